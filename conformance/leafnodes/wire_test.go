@@ -96,20 +96,29 @@ var internal = regexp.MustCompile(`\$SYS|\$JS|\$LDS|_R_|_GR_|\$GR|^INFO|^PONG|_I
 // told returns the lines since the last call, without those of the servers themselves. nc is a client of the hub.
 func (m *member) told(nc *nats.Conn) (all []string) {
 	m.t.Helper()
-	m.marks++
+	if m.marks++; m.marks == 1 {
+		m.Send("PING\r\n")
+		all = m.until("PONG") // from now on, the hub tells each change
+	}
 	mark := fmt.Sprintf("%smark%d", m.prefix, m.marks)
 	sub := harness.Subscribe(m.t, nc, mark, "")
 	harness.Flush(m.t, nc)
 	if err := sub.Unsubscribe(); err != nil {
 		m.t.Fatal(err)
 	}
+	return append(all, m.until("LS- "+mark)...)
+}
+
+// until returns the lines before the last one, without those of the servers themselves.
+func (m *member) until(last string) (all []string) {
+	m.t.Helper()
 	for {
 		line := m.Next()
+		if line == last {
+			return all
+		}
 		if strings.HasPrefix(line, "INFO") {
 			m.infos++
-		}
-		if line == "LS- "+mark {
-			return all
 		}
 		if !strings.HasPrefix(line, "L") && !strings.HasPrefix(line, "H") && !internal.MatchString(line) {
 			m.t.Fatalf("%s after %q", line, all)
