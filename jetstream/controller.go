@@ -81,7 +81,7 @@ func (c *controller) step() bool {
 		c.calls[0] = nil
 		c.calls = c.calls[1:]
 	}
-	room := c.full && len(c.calls) < c.limit/2
+	room := c.full && len(c.calls) <= c.limit/2
 	c.full = c.full && !room
 	c.mu.Unlock()
 	if room {

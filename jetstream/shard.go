@@ -92,7 +92,7 @@ func (s *shard) took(b *batch) {
 	o := &s.js.options
 	bytes, msgs := s.inbox.bytes.Add(-int64(b.bytes)), s.inbox.msgs.Add(-int64(len(b.items)))
 	b.release()
-	if bytes < o.BufferedBytes/2 && msgs < o.BufferedMsgs/2 && s.inbox.full.CompareAndSwap(true, false) {
+	if bytes <= o.BufferedBytes/2 && msgs <= o.BufferedMsgs/2 && s.inbox.full.CompareAndSwap(true, false) {
 		s.js.core.Room()
 	}
 }

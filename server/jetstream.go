@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"peregrine/account"
@@ -26,8 +27,9 @@ type jetStream struct {
 	spare  sync.Pool
 	places sync.Map // jetstream.Place by account name
 
-	mu   sync.Mutex         // guards held
-	held []*delivery.Origin // publishers that are not read until JetStream has room
+	mu    sync.Mutex         // guards held, and changes of rooms
+	rooms atomic.Uint64      // number of calls of Room
+	held  []*delivery.Origin // publishers that are not read until JetStream has room
 }
 
 // startJetStream opens the server's streams and serves them, if JetStream is
@@ -149,6 +151,7 @@ func (b *streamBatch) free() {
 // Room implements jetstream.Core.
 func (j *jetStream) Room() {
 	j.mu.Lock()
+	j.rooms.Add(1)
 	held := j.held
 	j.held = nil
 	j.mu.Unlock()
@@ -157,12 +160,18 @@ func (j *jetStream) Room() {
 	}
 }
 
-// hold stops the reading of a publisher until there is room.
-func (j *jetStream) hold(o *delivery.Origin) {
-	o.Hold()
+// hold stops the reading of a publisher until there is room. rooms is the value of j.rooms before the
+// verdict. If Room was called since then, no other call may follow, so the publisher is read on.
+func (j *jetStream) hold(o *delivery.Origin, rooms uint64) {
 	j.mu.Lock()
-	j.held = append(j.held, o)
+	full := j.rooms.Load() == rooms
+	if full {
+		j.held = append(j.held, o)
+	}
 	j.mu.Unlock()
+	if full {
+		o.Hold() // Room releases the publisher in a later turn of this loop
+	}
 }
 
 // place is an account for JetStream. It implements jetstream.Place.
@@ -276,6 +285,7 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 	if m.From != nil {
 		in.Client = (*streamClient)(m.From)
 	}
+	rooms := j.rooms.Load()
 	verdict := r.to.Take(in)
 	if verdict == jetstream.Passed {
 		return false
@@ -285,7 +295,7 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 		d.AtTurnEnd(j.turns[d.Index])
 	}
 	if verdict == jetstream.TakenFull && m.From != nil {
-		j.hold(m.From)
+		j.hold(m.From, rooms)
 	}
 	return true
 }
