@@ -238,7 +238,7 @@ var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 	jsSize("max_buffered_size", nil, "", func(j *JetStream) *int64 { return &j.MaxBufferedSize },
 		fixedJS("StreamMaxBufferedSize", Spec{Use: "MaxBufferedSize", Standard: "128MB", Range: "0 or more bytes", Doc: "Bytes that may wait to be stored in a stream."})),
 	jsCount("max_buffered_msgs", func(j *JetStream) *int { return &j.MaxBufferedMsgs },
-		fixedJS("StreamMaxBufferedMsgs", Spec{Use: "MaxBufferedMsgs", Standard: "10000", Range: "0 or more", Doc: "Number of messages that may wait to be stored in a stream."})),
+		fixedJS("StreamMaxBufferedMsgs", Spec{Use: "MaxBufferedMsgs", Standard: "100000", Range: "0 or more", Doc: "Number of messages that may wait to be stored in a stream."})),
 	jsCount("request_queue_limit", func(j *JetStream) *int64 { return &j.RequestQueue },
 		fixedJS("JetStreamRequestQueueLimit", Spec{Use: "RequestQueue", Default: "10000", Range: "1 or more", Doc: "Number of requests that may wait."})),
 	jsCount("info_queue_limit", func(j *JetStream) *int64 { return &j.InfoQueue },
