@@ -52,7 +52,7 @@ type batchItem struct {
 const batchChunk = 64 << 10
 
 // Add copies a message into the batch.
-func (b *Batch) Add(m Outgoing) {
+func (b *Batch) Add(m *Outgoing) {
 	size := len(m.Header) + len(m.Payload)
 	need := len(m.Subject) + len(m.As) + len(m.Reply) + size + headExtra
 	var large *loop.Shared
@@ -72,10 +72,11 @@ func (b *Batch) Add(m Outgoing) {
 	if len(m.Reply) > 0 {
 		at = append(at, ' ')
 	}
-	item := batchItem{
-		acc: m.Account, to: m.To, shared: large, asks: m.Asks,
-		sizes: int32(len(at)), header: int32(len(m.Header)), subject: int32(len(m.Subject)), as: int32(len(m.As)), reply: int32(len(m.Reply)),
-	}
+	b.items = append(b.items, batchItem{})
+	item := &b.items[len(b.items)-1] // filled in place: copying a struct that was just written stalls the processor
+	item.acc, item.to, item.shared, item.asks = m.Account, m.To, large, m.Asks
+	item.sizes, item.header = int32(len(at)), int32(len(m.Header))
+	item.subject, item.as, item.reply = int32(len(m.Subject)), int32(len(m.As)), int32(len(m.Reply))
 	if len(m.Header) > 0 {
 		at = append(codec.AppendUint(at, uint64(len(m.Header))), ' ')
 	}
@@ -85,7 +86,6 @@ func (b *Batch) Add(m Outgoing) {
 	if item.bytes = at; large == nil {
 		b.room = b.room[len(at):]
 	}
-	b.items = append(b.items, item)
 }
 
 // Len returns the number of messages.
@@ -131,8 +131,8 @@ func (d *Dispatcher) Deliver(b *Batch, done func()) bool {
 // deliverBatch runs as a turn of its own, so d.msg and d.scratch are free.
 func (d *Dispatcher) deliverBatch(b *Batch) {
 	for items := b.items; len(items) > 0; {
-		n := same(items)
-		if n == 1 || !d.deliverSame(items[:n]) {
+		n, r := d.same(items)
+		if n == 1 || !d.deliverSame(items[:n], r) {
 			for i := range items[:n] {
 				d.deliverItem(&items[i])
 			}

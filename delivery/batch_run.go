@@ -6,30 +6,41 @@ import (
 	"peregrine/loop"
 )
 
-// same returns how many of the first items, at least one, may be delivered together: they go to
-// the subscribers of one subject, and have a reply subject as the messages of a consumer have.
-func same(items []batchItem) int {
+// same returns how many of the first items, at least one, have the same receivers. For more than
+// one, it also returns the receivers. Messages of a consumer have one subject. Acknowledgements for
+// a publisher go to different subjects of one inbox.
+func (d *Dispatcher) same(items []batchItem) (n int, r *Receivers) {
 	first := &items[0]
-	if first.to != nil || first.shared != nil || first.reply == 0 {
-		return 1
+	if len(items) == 1 || !first.joins(first) || !items[1].joins(first) {
+		return 1, nil
 	}
-	subject := first.bytes[:first.subject]
-	for n := 1; n < len(items); n++ {
-		if i := &items[n]; i.acc != first.acc || i.to != nil || i.shared != nil || i.reply == 0 || !bytes.Equal(i.bytes[:i.subject], subject) {
-			return n
+	if first.reply == 0 {
+		inbox := d.cache.Siblings(first.acc.Interest, first.matched())
+		for n < len(items) && items[n].joins(first) && inbox.Has(items[n].matched()) {
+			n++
 		}
+		return max(n, 1), inbox.Result
 	}
-	return len(items)
+	for n < len(items) && items[n].joins(first) && bytes.Equal(items[n].matched(), first.matched()) {
+		n++
+	}
+	if n == 1 {
+		return 1, nil
+	}
+	return n, d.cache.MatchInto(first.acc.Interest, first.matched(), &d.scratch)
 }
 
-// deliverSame delivers the items, which same has found, if they all go to one client. Limits and
+// joins reports whether i may be delivered together with first, if they have the same receivers.
+func (i *batchItem) joins(first *batchItem) bool {
+	return i.acc == first.acc && i.to == nil && i.shared == nil && (i.reply == 0) == (first.reply == 0)
+}
+
+// deliverSame delivers the items, which same has found, if r is one client. Limits and
 // counters then cost once for all of them. Otherwise it returns false, and nothing has happened.
-func (d *Dispatcher) deliverSame(items []batchItem) bool {
+func (d *Dispatcher) deliverSame(items []batchItem, r *Receivers) bool {
 	if d.Trace || d.hub.returning.Load() > 0 { // each message is looked at
 		return false
 	}
-	first := &items[0]
-	r := d.cache.MatchInto(first.acc.Interest, first.bytes[:first.subject], &d.scratch)
 	if len(r.Plain) != 1 || len(r.Groups) > 0 {
 		return false
 	}
@@ -92,12 +103,15 @@ func (d *Dispatcher) copyItems(q *loop.Queue, items []batchItem, length int, sub
 	}
 }
 
+// matched returns the subject that selects the receivers.
+func (i *batchItem) matched() []byte { return i.bytes[:i.subject] }
+
 // shown returns the subject that receivers see.
 func (i *batchItem) shown() []byte {
 	if i.as > 0 {
 		return i.bytes[i.subject : i.subject+i.as]
 	}
-	return i.bytes[:i.subject]
+	return i.matched()
 }
 
 // size returns the length of header and payload.

@@ -26,13 +26,13 @@ func TestBatch(t *testing.T) {
 		d := h.hub.Dispatchers()[round%2]
 		batch.Reset()
 		for i := range 1000 {
-			batch.Add(Outgoing{Account: accA, Subject: []byte("x.a"), Reply: []byte("r"), Payload: fmt.Appendf(nil, "%04d", i)})
+			batch.Add(&Outgoing{Account: accA, Subject: []byte("x.a"), Reply: []byte("r"), Payload: fmt.Appendf(nil, "%04d", i)})
 		}
-		batch.Add(Outgoing{Account: accB, Subject: []byte("x.b"), Header: header, Payload: []byte("hi")})
-		batch.Add(Outgoing{Account: accB, Subject: []byte("x.b"), Reply: []byte("r"), Header: header})
-		batch.Add(Outgoing{Account: accB, Subject: []byte("nobody"), Payload: []byte("hi")})
-		batch.Add(Outgoing{Account: accB, Subject: []byte("large"), Payload: large})
-		batch.Add(Outgoing{Account: accB, Subject: []byte("x.c")})
+		batch.Add(&Outgoing{Account: accB, Subject: []byte("x.b"), Header: header, Payload: []byte("hi")})
+		batch.Add(&Outgoing{Account: accB, Subject: []byte("x.b"), Reply: []byte("r"), Header: header})
+		batch.Add(&Outgoing{Account: accB, Subject: []byte("nobody"), Payload: []byte("hi")})
+		batch.Add(&Outgoing{Account: accB, Subject: []byte("large"), Payload: large})
+		batch.Add(&Outgoing{Account: accB, Subject: []byte("x.c")})
 		done := make(chan bool)
 		if !d.Deliver(&batch, func() { close(done) }) {
 			t.Fatal("the loop has stopped")
@@ -73,10 +73,10 @@ func TestBatchOfNeighbours(t *testing.T) {
 	r.Plain[0].Client.Headers.Store(false)
 	var batch Batch
 	for i := range 5 {
-		batch.Add(Outgoing{Account: acc, Subject: []byte("x"), As: []byte("orders"), Reply: []byte("r"), Payload: fmt.Append(nil, i)})
+		batch.Add(&Outgoing{Account: acc, Subject: []byte("x"), As: []byte("orders"), Reply: []byte("r"), Payload: fmt.Append(nil, i)})
 	}
 	for i := range 3 {
-		batch.Add(Outgoing{Account: acc, Subject: []byte("y"), Reply: []byte("r"), Header: []byte("NATS/1.0\r\nA: b\r\n\r\n"), Payload: fmt.Append(nil, i)})
+		batch.Add(&Outgoing{Account: acc, Subject: []byte("y"), Reply: []byte("r"), Header: []byte("NATS/1.0\r\nA: b\r\n\r\n"), Payload: fmt.Append(nil, i)})
 	}
 	done := make(chan bool)
 	h.hub.Dispatchers()[0].Deliver(&batch, func() { close(done) })
@@ -108,7 +108,7 @@ func TestBatchToOneSubscription(t *testing.T) {
 	var batch Batch
 	for _, sub := range r.Plain {
 		if sub.SID == "2" {
-			batch.Add(Outgoing{Account: acc, To: sub, Subject: []byte("x"), Payload: []byte("only")})
+			batch.Add(&Outgoing{Account: acc, To: sub, Subject: []byte("x"), Payload: []byte("only")})
 		}
 	}
 	done := make(chan bool)
@@ -136,9 +136,9 @@ func TestBatchShowsAnotherSubject(t *testing.T) {
 	reply := a.request()
 	acc, header := h.accounts["A"], []byte("NATS/1.0\r\nA: b\r\n\r\n")
 	var batch Batch
-	batch.Add(Outgoing{Account: acc, Subject: []byte("in.1"), As: []byte("orders.new"), Reply: []byte("ack"), Payload: []byte("hi")})
-	batch.Add(Outgoing{Account: acc, Subject: []byte(reply), As: []byte("orders.new"), Payload: []byte("hi")})
-	batch.Add(Outgoing{Account: acc, Subject: []byte(reply), As: []byte("orders.new"), Reply: []byte("$JS.ACK.x"), Header: header})
+	batch.Add(&Outgoing{Account: acc, Subject: []byte("in.1"), As: []byte("orders.new"), Reply: []byte("ack"), Payload: []byte("hi")})
+	batch.Add(&Outgoing{Account: acc, Subject: []byte(reply), As: []byte("orders.new"), Payload: []byte("hi")})
+	batch.Add(&Outgoing{Account: acc, Subject: []byte(reply), As: []byte("orders.new"), Reply: []byte("$JS.ACK.x"), Header: header})
 	done := make(chan bool)
 	h.hub.Dispatchers()[1].Deliver(&batch, func() { close(done) })
 	recv(t, done)
@@ -164,7 +164,7 @@ func TestBatchAllocatesNothing(t *testing.T) {
 	round := func() {
 		batch.Reset()
 		for range 1000 {
-			batch.Add(Outgoing{Account: acc, Subject: subject, Reply: subject, Payload: payload})
+			batch.Add(&Outgoing{Account: acc, Subject: subject, Reply: subject, Payload: payload})
 		}
 		h.hub.Dispatchers()[0].Deliver(&batch, func() { done <- true })
 		<-done
@@ -173,4 +173,30 @@ func TestBatchAllocatesNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(20, round); n > 20 {
 		t.Errorf("%.0f allocations for 1,000 messages", n)
 	}
+}
+
+// Answers for one inbox keep their own subjects. A subscriber of one of these subjects gets its answer, too.
+func TestBatchOfAnswers(t *testing.T) {
+	h := newHouse(t)
+	a, b := h.connect("A"), h.connect("A")
+	a.send("SUB in.a.* 1\r\n")
+	a.sync()
+	b.send("SUB in.b.* 1\r\nSUB in.a.3 2\r\n")
+	b.sync()
+	var batch Batch
+	for _, subject := range strings.Fields("in.a.1 in.a.2 in.a.3 in.a.4 in.a.5 in.a.6.deep in.b.1 in.b.2 in.c.1 in.c.2 in.a.7") {
+		batch.Add(&Outgoing{Account: h.accounts["A"], Subject: []byte(subject), Payload: []byte("ok")})
+	}
+	done := make(chan bool)
+	h.hub.Dispatchers()[0].Deliver(&batch, func() { close(done) })
+	recv(t, done)
+	for i := range batch.Len() {
+		if want := i != 5 && i != 8 && i != 9; batch.Reached(i) != want {
+			t.Errorf("message %d reached somebody: %v, want %v", i, !want, want)
+		}
+	}
+	for _, last := range "123457" {
+		a.expect(fmt.Sprintf("MSG in.a.%c 1 2", last), "ok")
+	}
+	b.expect("MSG in.a.3 2 2", "ok", "MSG in.b.1 1 2", "ok", "MSG in.b.2 1 2", "ok")
 }

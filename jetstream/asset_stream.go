@@ -56,18 +56,16 @@ func (a *streamAsset) publish(i *item) {
 	a.effects(int(i.loop)) // republished messages leave before the answer
 	if len(reply) > 0 && answer != stream.AnswerNone {
 		o := s.box(int(i.loop))
-		out := Outgoing{Place: a.handle.acc.place, To: reply}
+		from := o.begin()
 		if answer == stream.AnswerAck {
-			from := o.begin()
 			if ack.Error == nil {
 				o.room = ack.AppendAfter(append(o.room, a.ackHead()...))
 			} else {
 				ack.Stream, ack.Domain = a.handle.name, s.js.options.Domain
 				o.room = api.AppendPubAck(o.room, &ack)
 			}
-			out.Payload = o.end(from)
 		}
-		o.add(out)
+		o.answer(a.handle.acc.place, reply, o.end(from))
 	}
 	a.after(int(i.loop))
 }

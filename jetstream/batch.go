@@ -60,12 +60,12 @@ func (b *batch) add(kind itemKind, in *Incoming) *item {
 	}
 	from := len(b.room)
 	b.room = append(append(append(append(b.room, in.Subject...), in.Reply...), in.Header...), in.Payload...)
-	b.items = append(b.items, item{
-		kind: kind, trial: in.Trial, loop: int32(in.Loop), data: b.room[from:len(b.room):len(b.room)],
-		subject: uint32(len(in.Subject)), reply: uint32(len(in.Reply)), header: uint32(len(in.Header)),
-	})
+	b.items = append(b.items, item{})
+	i := &b.items[len(b.items)-1] // filled in place: copying a struct that was just written stalls the processor
+	i.kind, i.trial, i.loop, i.data = kind, in.Trial, int32(in.Loop), b.room[from:len(b.room):len(b.room)]
+	i.subject, i.reply, i.header = uint32(len(in.Subject)), uint32(len(in.Reply)), uint32(len(in.Header))
 	b.bytes += n + itemBytes
-	return &b.items[len(b.items)-1]
+	return i
 }
 
 // itemBytes is the size of an item without its data, for limits.

@@ -15,6 +15,8 @@ type Core interface {
 type Batch interface {
 	// Add copies a message into the batch.
 	Add(m Outgoing)
+	// Answer is a cheaper Add for a message that has only a subject and a payload.
+	Answer(in Place, to, payload []byte)
 	// Send has one loop deliver the messages, in their order. done is called when the
 	// loop has them no more. The batch must not be used again.
 	Send(loop int, done func())

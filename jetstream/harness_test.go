@@ -81,6 +81,10 @@ type testBatch struct {
 	msgs []*testMessage
 }
 
+func (b *testBatch) Answer(in Place, to, payload []byte) {
+	b.Add(Outgoing{Place: in, To: to, Payload: payload})
+}
+
 func (b *testBatch) Add(m Outgoing) {
 	shown := m.Subject
 	if shown == nil {

@@ -37,11 +37,26 @@ func (o *outbox) text(s string) []byte {
 
 // add copies a message.
 func (o *outbox) add(m Outgoing) {
+	o.open().Add(m)
+	o.added(len(m.Payload) + len(m.Header))
+}
+
+// answer copies a message that has only a subject and a payload.
+func (o *outbox) answer(in Place, to, payload []byte) {
+	o.open().Answer(in, to, payload)
+	o.added(len(payload))
+}
+
+func (o *outbox) open() Batch {
 	if o.batch == nil {
 		o.batch = o.core.Batch()
 	}
-	o.batch.Add(m)
-	o.bytes += len(m.Payload) + len(m.Header) + outBytes
+	return o.batch
+}
+
+// added counts a message of that size and frees its parts.
+func (o *outbox) added(size int) {
+	o.bytes += size + outBytes
 	if o.room = o.room[:0]; cap(o.room) > outRoomMax {
 		o.room = nil
 	}

@@ -127,9 +127,14 @@ type streamBatch struct {
 
 // Add implements jetstream.Batch.
 func (b *streamBatch) Add(m jetstream.Outgoing) {
-	b.batch.Add(delivery.Outgoing{
+	b.batch.Add(&delivery.Outgoing{
 		Account: m.Place.(*place).acc, Subject: m.To, As: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Asks: m.Asks,
 	})
+}
+
+// Answer implements jetstream.Batch.
+func (b *streamBatch) Answer(in jetstream.Place, to, payload []byte) {
+	b.batch.Add(&delivery.Outgoing{Account: in.(*place).acc, Subject: to, Payload: payload})
 }
 
 // Send implements jetstream.Batch.
@@ -278,7 +283,8 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 	if !r.asked {
 		subject = m.Shown()
 	}
-	*in = jetstream.Incoming{Loop: d.Index, Subject: subject, Reply: m.Reply, Header: m.Kept(header), Payload: payload, Trial: m.TraceOnly()}
+	*in = jetstream.Incoming{}
+	in.Loop, in.Subject, in.Reply, in.Header, in.Payload, in.Trial = d.Index, subject, m.Reply, m.Kept(header), payload, m.TraceOnly()
 	if m.Trace != nil {
 		in.Trace = &streamTrace{m.Trace, j.srv.directory().System(), in.Subject}
 	}

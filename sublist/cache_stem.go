@@ -43,14 +43,7 @@ func (c *Cache[T]) ofStem(l *List[T], s string) *Result[T] {
 	if c.strays++; c.strays%stemSample == 0 {
 		return nil
 	}
-	if c.stems == nil {
-		c.stems = make([]stem[T], stemCount)
-	}
-	text := s[:end]
-	st := &c.stems[(hashOf(text)^l.salt)%stemCount]
-	if st.list != l || st.seen != l.changes.Load() || view(st.text[:st.size]) != text {
-		c.learnStem(st, l, text)
-	}
+	st := c.stemOf(l, s[:end])
 	if st.res == nil || st.one && strings.IndexByte(s[end:], separator) >= 0 {
 		return nil
 	}
@@ -58,6 +51,48 @@ func (c *Cache[T]) ofStem(l *List[T], s string) *Result[T] {
 		return nil
 	}
 	return st.res
+}
+
+// stemOf returns the current stem with that text.
+func (c *Cache[T]) stemOf(l *List[T], text string) *stem[T] {
+	if c.stems == nil {
+		c.stems = make([]stem[T], stemCount)
+	}
+	st := &c.stems[(hashOf(text)^l.salt)%stemCount]
+	if st.list != l || st.seen != l.changes.Load() || view(st.text[:st.size]) != text {
+		c.learnStem(st, l, text)
+	}
+	return st
+}
+
+// Siblings are subjects of three tokens that differ in the last one and have the same receivers,
+// such as the reply subjects of one client.
+type Siblings[T any] struct {
+	Result *Result[T] // shared and immutable; nil: there are no such subjects
+	list   *List[T]
+	stem   string
+}
+
+// Siblings returns the siblings that begin with the first two tokens of subject. They borrow
+// subject. Their result is that of a match at the time of this call.
+func (c *Cache[T]) Siblings(l *List[T], subject []byte) Siblings[T] {
+	s := view(subject)
+	end := stemEnd(s)
+	if end == 0 || end > stemText || !matchable(s) {
+		return Siblings[T]{}
+	}
+	return Siblings[T]{c.stemOf(l, s[:end]).res, l, s[:end]}
+}
+
+// Has reports whether subject is one of the siblings.
+func (g *Siblings[T]) Has(subject []byte) bool {
+	s := view(subject)
+	last, ok := strings.CutPrefix(s, g.stem)
+	if g.Result == nil || !ok || last == "" || strings.IndexByte(last, separator) >= 0 {
+		return false
+	}
+	hash := hashOf(s)
+	return g.list.literals(hash).find(hash, s) == nil
 }
 
 // learnStem finds the result for the subjects that begin with text.

@@ -17,7 +17,7 @@ func TestStems(t *testing.T) {
 	patterns := []string{"a.b.*", "a.b.>", "a.>", "a.*.>", "*.b.*", ">", "a.b.*.c", "a.b.c.>", "a.b.c", "a.b.c.d", "a.*.c", "x.y.*", "x.y.>", "*.*.c", "a.b"}
 	var there []*sub
 	var scratch, want Result[sub]
-	stems, n := 0, 0
+	stems, siblings, n := 0, 0, 0
 	for range 30_000 {
 		if r.IntN(20) == 0 {
 			if i := r.IntN(4); i < len(there) {
@@ -49,9 +49,14 @@ func TestStems(t *testing.T) {
 		if !slices.Equal(sorted(got.Plain), sorted(want.Plain)) {
 			t.Fatalf("%s among %d subscriptions: %d receivers instead of %d", subject, len(there), len(got.Plain), len(want.Plain))
 		}
+		if g := c.Siblings(l, []byte("a.b.first")); g.Has(subject) {
+			if siblings++; !slices.Equal(sorted(g.Result.Plain), sorted(want.Plain)) {
+				t.Fatalf("sibling %s: %d receivers instead of %d", subject, len(g.Result.Plain), len(want.Plain))
+			}
+		}
 	}
-	if stems < 1000 {
-		t.Errorf("stems were asked %d times", stems)
+	if stems < 1000 || siblings < 20 {
+		t.Errorf("stems were asked %d times, and %d subjects were siblings", stems, siblings)
 	}
 }
 

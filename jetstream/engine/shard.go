@@ -298,8 +298,8 @@ func (s *Shard) confirm() {
 		s.flights = append(s.flights[:0], s.flights[n:]...)
 		s.landed -= n
 		s.safe.Store(uint64(s.synced))
-		if first := s.engine.shards[0]; first != s {
-			first.bell.ring()
+		if first := s.engine.shards[0]; first != s && s.engine.snapshotWaits.Load() {
+			first.bell.ring() // see saveCatalog
 		}
 	}
 	if n > 0 || s.durable > durable {

@@ -15,10 +15,12 @@ func (s *Stream) Copy(m *store.Message, out *Effects) *api.Error {
 	s.read(m.Header)
 	s.op = Op{Kind: OpStore, Time: m.Time, Seq: m.Seq, Subject: m.Subject, Header: m.Header, Payload: m.Payload}
 	s.op.ID = s.header.Value(m.Header, api.HeaderMsgID)
-	if ack := s.checkRoom(api.PubAck{}, nil); ack.Error != nil {
-		return ack.Error
+	if err := s.checkRoom(nil); err != nil {
+		return err
 	}
-	return s.carryOut(api.PubAck{}, out).Error
+	var ack api.PubAck
+	s.carryOut(&ack, out)
+	return ack.Error
 }
 
 // Advance makes seq+1 the next sequence of a mirror, because the origin has no message

@@ -152,7 +152,7 @@ func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, A
 func (s *Stream) storeFast(b *fastBatch, r *fastReply, m *Message, now int64, out *Effects) (api.PubAck, Answer) {
 	ack := s.decide(m, now, nil)
 	if ack.Error == nil && !ack.Duplicate {
-		ack = s.carryOut(ack, out)
+		s.carryOut(&ack, out)
 	}
 	commit := r.op == fastCommit
 	first := !b.gapOK && b.last == 1

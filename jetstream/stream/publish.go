@@ -64,7 +64,7 @@ func (s *Stream) Publish(m *Message, now int64, out *Effects) (ack api.PubAck, a
 			return ack, AnswerNone
 		}
 		if ack.Error == nil && !ack.Duplicate {
-			ack = s.carryOut(ack, out)
+			s.carryOut(&ack, out)
 		}
 	}
 	if s.config.NoAck {
@@ -90,14 +90,14 @@ func (s *Stream) read(header []byte) {
 	}
 }
 
-// carryOut applies the operation in s.op, the result of decide.
-func (s *Stream) carryOut(ack api.PubAck, out *Effects) api.PubAck {
+// carryOut applies the operation in s.op, the result of decide, and completes its acknowledgement.
+func (s *Stream) carryOut(ack *api.PubAck, out *Effects) {
 	seq, _, err := s.change(&s.op, out)
 	if err != nil {
-		return api.PubAck{Error: api.ErrStreamStoreFailed.WithError(err)}
+		*ack = refuse(api.ErrStreamStoreFailed.WithError(err))
+		return
 	}
 	ack.Seq = uint64(seq)
-	return ack
 }
 
 func refuse(err *api.Error) api.PubAck { return api.PubAck{Error: err} }
@@ -107,7 +107,8 @@ func refuse(err *api.Error) api.PubAck { return api.PubAck{Error: err} }
 // batch, or is nil.
 func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
 	op, h := &s.op, &s.header
-	*op = Op{Kind: OpStore, Time: now, Subject: m.Subject, Header: m.Header, Payload: m.Payload}
+	*op = Op{}
+	op.Kind, op.Time, op.Subject, op.Header, op.Payload = OpStore, now, m.Subject, m.Header, m.Payload
 	if s.transform != nil && !m.kept && s.transform.Matches(op.Subject) {
 		s.buffer.subject = s.transform.Apply(s.buffer.subject[:0], op.Subject, s.options.Random)
 		op.Subject = s.buffer.subject
@@ -124,7 +125,7 @@ func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
 		if err := s.checkStaged(m, now, batch); err != nil {
 			return refuse(err)
 		}
-		return s.checkRoom(ack, batch)
+		return api.PubAck{Error: s.checkRoom(batch)}
 	}
 	if err := s.checkConditions(m); err != nil {
 		return refuse(err)
@@ -148,7 +149,10 @@ func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
 	if most := s.config.MaxMsgSize; most >= 0 && len(op.Header)+len(op.Payload) > int(most) { // with what was added
 		return refuse(api.ErrStreamMessageExceedsMaximum.Err())
 	}
-	return s.checkRoom(ack, nil)
+	if err := s.checkRoom(nil); err != nil {
+		return refuse(err)
+	}
+	return ack
 }
 
 // checkSize checks the limits that do not depend on headers. A stream's own maximum
@@ -392,20 +396,20 @@ func (s *Stream) checkLate(m *Message, batch *staged) *api.Error {
 // checkRoom checks the limits of the account, the server and the stream, and finds the
 // message's time to live. If the stream has interest retention and no consumer needs the
 // message, the message only uses up a sequence.
-func (s *Stream) checkRoom(ack api.PubAck, batch *staged) api.PubAck {
+func (s *Stream) checkRoom(batch *staged) *api.Error {
 	op, h := &s.op, &s.header
 	if batch != nil { // here messages count that nobody wants
 		if err := s.admitStaged(batch); err != nil {
-			return refuse(api.ErrStreamStoreFailed.WithError(err))
+			return api.ErrStreamStoreFailed.WithError(err)
 		}
 	}
 	if s.config.Retention == api.RetentionInterest && len(s.members.match(op.Subject)) == 0 {
 		op.Kind, op.Header, op.Payload = OpSkip, nil, nil
-		return ack
+		return nil
 	}
 	if h.Has(api.HeaderTTL) {
 		if err := s.setTTL(); err != nil {
-			return refuse(err)
+			return err
 		}
 	}
 	msg := store.Message{Subject: op.Subject, Header: op.Header, Payload: op.Payload}
@@ -415,15 +419,15 @@ func (s *Stream) checkRoom(ack api.PubAck, batch *staged) api.PubAck {
 			size += batch.bytes
 		}
 		if err := s.options.Room(size); err != nil {
-			return refuse(err)
+			return err
 		}
 	}
 	if batch == nil && s.config.Discard == api.DiscardNew {
 		if err := s.messages.Admit(&msg, h.Has(api.HeaderRollup)); err != nil {
-			return refuse(api.ErrStreamStoreFailed.WithError(err))
+			return api.ErrStreamStoreFailed.WithError(err)
 		}
 	}
-	return ack
+	return nil
 }
 
 // setTTL sets the time to live from the header. If expired messages leave a marker, the
