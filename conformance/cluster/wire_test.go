@@ -196,7 +196,8 @@ func TestInterestLines(t *testing.T) {
 		raw := harness.NewPeer(t, c)
 		raw.Send("CONNECT {\"verbose\":false}\r\nSUB twice 1\r\nSUB twice 1\r\nUNSUB 1\r\nPING\r\n")
 		raw.Await("PONG")
-		step("same sid", slices.Compact(v.told(nc)))
+		v.Await("RS+ $G twice")
+		v.Await("RS- $G twice") // it may be told after the PONG
 		return out.String()
 	})
 }
