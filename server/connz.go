@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -23,7 +24,7 @@ const closedSubsMax = 128
 type closedRecords struct {
 	mu    sync.Mutex // guards all fields
 	max   int
-	ring  []ConnInfo
+	ring  []*ConnInfo // pointers to immutable records, so that a loop never waits while megabytes are copied
 	next  int
 	total uint64
 }
@@ -33,21 +34,26 @@ func (r *closedRecords) add(c ConnInfo) {
 	defer r.mu.Unlock()
 	r.total++
 	if len(r.ring) < r.max {
-		r.ring = append(r.ring, c)
+		r.ring = append(r.ring, &c)
 		return
 	}
 	if r.max <= 0 {
 		return
 	}
-	r.ring[r.next] = c
+	r.ring[r.next] = &c
 	r.next = (r.next + 1) % r.max
 }
 
 // list returns the records, oldest first.
 func (r *closedRecords) list() []ConnInfo {
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	return append(append(make([]ConnInfo, 0, len(r.ring)), r.ring[r.next:]...), r.ring[:r.next]...)
+	records := slices.Concat(r.ring[r.next:], r.ring[:r.next])
+	r.mu.Unlock()
+	all := make([]ConnInfo, len(records))
+	for i, c := range records {
+		all[i] = *c
+	}
+	return all
 }
 
 // remember records a closed session.
