@@ -92,7 +92,6 @@ type Link struct {
 	carriers   map[*delivery.Account]*carrier
 	recent     *carrier // of the last account with interest; nil: none
 	key        []byte   // temporary memory of hear
-	wake       loop.Timer
 
 	first func(b []byte)    // gets the first bytes of the other server instead of the parser; may be nil
 	next  func(rest []byte) // gets the bytes behind the present line instead of the parser; may be nil
@@ -126,19 +125,8 @@ func (s *Links) newLink(c *loop.Conn, peer netip.AddrPort, kind *Kind, of codec.
 	l.Owner, l.Kind, l.parser.Dialect = l, kind.Type, of
 	l.accounts, l.carriers = map[string]*delivery.Account{}, map[*delivery.Account]*carrier{}
 	l.lastSeen.Store(l.Dispatcher.Loop.Now())
-	l.sweep()
+	l.Dispatcher.ConnOpened()
 	return l
-}
-
-const (
-	sweepInterval = time.Second
-	sweepLines    = 4096
-)
-
-// sweep removes ended subscriptions from the match cache of the loop.
-func (l *Link) sweep() {
-	l.Dispatcher.Sweep(sweepLines)
-	l.Dispatcher.Loop.AfterFunc(&l.wake, sweepInterval, l.sweep)
 }
 
 // Data implements loop.Handler.
@@ -332,7 +320,7 @@ func (l *Link) Closed(_ *loop.Conn, err error) {
 	l.closing = true
 	own := l.Dispatcher.Loop
 	own.Cancel(&l.pinging.timer)
-	own.Cancel(&l.wake)
+	l.Dispatcher.ConnClosed()
 	l.links.remove(l)
 	l.forgetAll()
 	why := reasonOf(err)

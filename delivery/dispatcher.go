@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"math"
 	"math/rand/v2"
 
 	"peregrine/account"
@@ -23,6 +22,7 @@ type Dispatcher struct {
 	noBodies   bool // traces show only headers
 	counters   *account.Counters
 	cache      *sublist.Cache[Subscription]
+	sweeper    sweeper
 	scratch    Receivers
 	recent     Receivers // of fresh
 	returnRoom []byte    // of ForwardAway
@@ -63,16 +63,3 @@ func (d *Dispatcher) Random() uint64 { return d.rng.Uint64() }
 // turn. When a client reads the answer to its PING, its earlier messages have therefore
 // been passed on. f must neither wait nor publish. On the loop.
 func (d *Dispatcher) AtTurnEnd(f func()) { d.Loop.BeforeFlush(f) }
-
-// Handled returns the number of messages that the loop has received and delivered.
-func (d *Dispatcher) Handled() int64 { return d.counters.InMsgs.Load() + d.counters.OutMsgs.Load() }
-
-// Sweep checks the next lines results of the match cache, and removes those that
-// contain ended subscriptions.
-func (d *Dispatcher) Sweep(lines int) { d.cache.Sweep(lines) }
-
-// SweepAll removes all references to ended subscriptions.
-func (d *Dispatcher) SweepAll() {
-	d.cache.Sweep(math.MaxInt)
-	d.scratch, d.recent = Receivers{}, Receivers{}
-}

@@ -2,7 +2,6 @@ package server
 
 import (
 	"sync/atomic"
-	"time"
 
 	"peregrine/delivery"
 	"peregrine/loop"
@@ -13,8 +12,6 @@ import (
 type worker struct {
 	*delivery.Dispatcher
 	srv      *Server
-	sweeper  loop.Timer
-	handled  int64    // messages at the last sweep
 	sessions *session // first of a linked list
 	count    atomic.Int64
 	line     []byte // room for a line that is sent
@@ -34,33 +31,8 @@ func (w *worker) link(c *session) {
 		c.next.prev = c
 	}
 	w.sessions = c
-	if w.count.Add(1) == 1 {
-		w.Loop.AfterFunc(&w.sweeper, sweepInterval, w.sweep)
-	}
-}
-
-const (
-	sweepInterval = time.Second
-	sweepRest     = 10 * time.Second // for a loop without messages: each wake-up costs more than the sweep
-	sweepLines    = 4096
-)
-
-// sweep removes ended subscriptions from the match cache. Each call handles a part of
-// the cache, or all of it if the loop has no sessions or no messages.
-func (w *worker) sweep() {
-	if w.count.Load() == 0 {
-		w.SweepAll()
-		return
-	}
-	next := sweepInterval
-	if handled := w.Handled(); handled != w.handled {
-		w.handled = handled
-		w.Sweep(sweepLines)
-	} else {
-		w.SweepAll()
-		next = sweepRest
-	}
-	w.Loop.AfterFunc(&w.sweeper, next, w.sweep)
+	w.count.Add(1)
+	w.ConnOpened()
 }
 
 func (w *worker) unlink(c *session) {
@@ -74,6 +46,7 @@ func (w *worker) unlink(c *session) {
 	}
 	c.prev, c.next = nil, nil
 	w.count.Add(-1)
+	w.ConnClosed()
 	w.srv.connections.Add(-1)
 }
 
