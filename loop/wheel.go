@@ -28,6 +28,7 @@ type wheel struct {
 	tick  int64 // ns
 	now   int64 // number of ticks handled so far
 	slots [wheelSlots]Timer
+	ripe  Timer // entries of the slot of now that are not handled yet
 	used  [wheelSlots / 64]uint64
 	count int
 }
@@ -35,6 +36,7 @@ type wheel struct {
 func (w *wheel) init(tick time.Duration, now int64) {
 	w.tick = int64(tick)
 	w.now = now / w.tick
+	w.ripe.prev, w.ripe.next = &w.ripe, &w.ripe
 	for i := range w.slots {
 		s := &w.slots[i]
 		s.prev, s.next = s, s
@@ -79,34 +81,44 @@ func (w *wheel) next() int64 {
 	return 0
 }
 
-// advance fires the timers that are due at now. It checks each slot at most
-// once.
-func (w *wheel) advance(now int64) {
+// advance fires the timers that are due at now. It checks each slot at most once. It asks
+// enough after each timer, and returns false if it has stopped because of the answer.
+func (w *wheel) advance(now int64, enough func() bool) (done bool) {
 	to := now / w.tick
 	if to-w.now > wheelSlots {
 		// Checking each slot once is enough, because due entries are recognized
 		// by their expiry.
 		w.now = to - wheelSlots
 	}
-	for w.now < to {
-		w.now++
-		slot := int(w.now % wheelSlots)
-		if w.used[slot/64]&(1<<(slot%64)) == 0 {
-			continue
-		}
-		s := &w.slots[slot]
-		for t := s.next; t != s; {
-			next := t.next
-			if t.at <= w.now {
-				w.remove(t)
+	for {
+		for t := w.ripe.next; t != &w.ripe; t = w.ripe.next {
+			if w.remove(t); t.at <= w.now {
 				t.fn()
-				// fn may have changed the list, so start again at its beginning. Fired
-				// timers are no longer in the list.
-				next = s.next
+			} else {
+				w.add(t, t.at*w.tick) // for a later round
 			}
-			t = next
+			if enough() {
+				return false
+			}
 		}
+		if w.now >= to {
+			return true
+		}
+		w.now++
+		w.take(int(w.now % wheelSlots))
 	}
+}
+
+// take moves the entries of a slot to ripe, which is empty.
+func (w *wheel) take(slot int) {
+	s, bit := &w.slots[slot], uint64(1)<<(slot%64)
+	if w.used[slot/64]&bit == 0 {
+		return
+	}
+	w.used[slot/64] &^= bit
+	w.ripe.next, w.ripe.prev = s.next, s.prev
+	s.next.prev, s.prev.next = &w.ripe, &w.ripe
+	s.next, s.prev = s, s
 }
 
 const (
@@ -151,13 +163,18 @@ func (l *Loop) scheduleWake() {
 	l.wakeTimer.Reset(time.Duration(max(next-l.now(), int64(time.Millisecond))))
 }
 
+// runTimers fires the due timers for which the turn has time, and leaves the others to the next turn.
 func (l *Loop) runTimers() {
 	now := l.now()
 	if l.wakeAt == 0 || now < l.wakeAt {
 		return
 	}
 	l.wakeAt = 0
-	l.fine.advance(now)
-	l.coarse.advance(now)
-	l.scheduleWake()
+	enough := func() bool { return l.now()-now >= int64(parseTime) }
+	if fine, coarse := l.fine.advance(now, enough), l.coarse.advance(now, enough); fine && coarse {
+		l.scheduleWake()
+		return
+	}
+	l.wakeAt = now
+	l.ring()
 }

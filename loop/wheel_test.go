@@ -63,6 +63,12 @@ func wheelRun(t *testing.T, seed uint64) {
 		}
 		w.add(&m.Timer, at)
 	}
+	advance := func() {
+		for !w.advance(now, func() bool { return r.IntN(3) == 0 }) {
+			cancel(timers[r.IntN(len(timers))]) // between two turns
+			arm(timers[r.IntN(len(timers))], now+int64(r.IntN(1200*tick)))
+		}
+	}
 	for range 600 {
 		switch r.IntN(4) {
 		case 0:
@@ -71,12 +77,12 @@ func wheelRun(t *testing.T, seed uint64) {
 			cancel(timers[r.IntN(len(timers))])
 		case 2:
 			now += int64(r.IntN(30 * tick))
-			w.advance(now)
+			advance()
 		case 3:
 			if r.IntN(10) == 0 {
 				now += int64(r.IntN(1500 * tick)) // longer than a round
 			}
-			w.advance(now)
+			advance()
 		}
 		wheelCheck(t, seed, w, timers, now)
 	}
@@ -179,4 +185,23 @@ func TestIdleLoopSleeps(t *testing.T) {
 			t.Error("woken without a reason")
 		}
 	})
+}
+
+// Timers that are due together fire in their order, over as many calls as the caller wants.
+func TestWheelStops(t *testing.T) {
+	w := &wheel{}
+	w.init(10, 0)
+	fired := -1
+	for i := range 3 {
+		w.add(&Timer{fn: func() { fired = i }}, 10)
+	}
+	always := func() bool { return true }
+	for i := range 3 {
+		if done := w.advance(10, always); done || fired != i {
+			t.Fatalf("call %d has fired timer %d, done %v", i, fired, done)
+		}
+	}
+	if !w.advance(10, always) || w.next() != 0 {
+		t.Error("the wheel has work left")
+	}
 }
