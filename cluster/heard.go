@@ -232,7 +232,7 @@ func (l *Link) distance() delivery.Distance {
 }
 
 // forgetBatch bounds the interest that one turn forgets.
-const forgetBatch = 1024
+const forgetBatch = 256
 
 // forgetAll removes the interest of the other server when the link has ended.
 func (l *Link) forgetAll() {

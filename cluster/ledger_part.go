@@ -9,7 +9,7 @@ const (
 	ledgerStripes = 32
 	// ledgerPartMax is the number of entries from which a part is divided, so that a turn of a loop can copy all keys of
 	// a part.
-	ledgerPartMax = 2048
+	ledgerPartMax = 512
 	ledgerSplit   = 16 // parts that take the place of one
 	ledgerDepth   = 6  // a part is divided so often at most. Entries with one subject stay together
 )

@@ -52,7 +52,7 @@ type table[E any] struct {
 
 const (
 	minCells   = 4
-	maxCells   = 16 << 10 // a table that needs more is divided
+	maxCells   = 2 << 10 // a table that needs more is divided
 	tableParts = 16
 	partBits   = 4
 	// The first division uses the bits of a hash from partShift on, the next ones
