@@ -290,13 +290,15 @@ func (o *once) end() {
 }
 
 // queueOnce queues m by reference to a shared copy. It returns false, and queues
-// nothing, if m is too small for that, or if queueTail queues it by reference
+// nothing, if m is too small or too large for that, or if queueTail queues it by reference
 // anyway.
 func (d *Dispatcher) queueOnce(q *loop.Queue, m *Message, sub *Subscription) bool {
-	if m.shared != nil || len(m.Tail) >= lendMin {
+	if m.shared != nil || len(m.Tail) >= lendMin && !q.FarBehind() {
 		return false
 	}
-	d.plainHead(m, sub)
+	if d.plainHead(m, sub); len(d.head)+len(m.Tail) > pageShare {
+		return false
+	}
 	o := &d.once
 	switch {
 	case o.shared == nil:

@@ -72,6 +72,7 @@ type Loop struct {
 	chunks    chunkStore
 	segSpare  [][]seg
 	segRoom   int               // segments for which segSpare has room
+	segGrown  uint8             // counts the lists of segments that have grown
 	kept      map[*byte]*Shared // copies of bytes borrowed in this turn, by the address of their last byte
 	stages    []*Queue          // staged output for connections of other loops, by slot
 	staged    []*Queue

@@ -37,6 +37,9 @@ func (q *Queue) Behind() bool { return q.base+q.bytes >= behindMin }
 // behindMin is a backlog in bytes that receivers without delay rarely have.
 const behindMin = 8 << 10
 
+// FarBehind reports whether so many bytes wait for the connection that lending it more saves no copy.
+func (q *Queue) FarBehind() bool { return q.base+q.bytes >= 2*writeMax }
+
 // Len returns the unsent bytes.
 func (q *Queue) Len() int { return q.bytes }
 
@@ -177,14 +180,18 @@ func (q *Queue) lend(l *Loop, b []byte) {
 // part of the read buffer: the queue gets a reference to that buffer, and the loop uses
 // another one. Queues that have borrowed the same bytes share one copy.
 func (q *Queue) keep(l *Loop) {
-	n := 0 // bytes in the read buffer
-	for i := q.head; i < len(q.segs); i++ {
-		if s := &q.segs[i]; s.ck == nil && s.sh == nil && l.wasRead(s.b) {
-			n += len(s.b)
+	// Borrowed segments are the newest ones, and the queue of a slow receiver may be very long.
+	first, n := len(q.segs), 0 // n counts bytes in the read buffer
+	for left := q.lent; left > 0; {
+		first--
+		if s := &q.segs[first]; s.ck == nil && s.sh == nil {
+			if left--; l.wasRead(s.b) {
+				n += len(s.b)
+			}
 		}
 	}
 	take := n > 0 && n >= l.group.keepMin
-	for i := q.head; q.lent > 0; i++ {
+	for i := first; q.lent > 0; i++ {
 		s := &q.segs[i]
 		switch {
 		case s.ck != nil || s.sh != nil:
@@ -343,6 +350,12 @@ func (q *Queue) push(l *Loop, s seg) {
 		n := copy(q.segs, q.segs[q.head:])
 		clear(q.segs[n:])
 		q.segs, q.head = q.segs[:n], 0
+	}
+	if n := len(q.segs); n == cap(q.segs) {
+		// The receivers of one subject fill their lists at the same pace. Lists of
+		// different sizes do not all have to grow in the same turn.
+		l.segGrown++
+		q.segs = append(make([]seg, 0, n+n*(8+int(l.segGrown%16))/16), q.segs...)
 	}
 	q.segs = append(q.segs, s)
 }
