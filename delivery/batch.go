@@ -10,8 +10,7 @@ import (
 // batch and passes it to Dispatcher.Deliver; after the call of done, it may use the
 // batch again.
 //
-// A batch is delivered in one turn of the loop, so it should stay well under a
-// megabyte.
+// The loop may serve clients between the parts of a large batch.
 type Batch struct {
 	items  []batchItem
 	chunks []*loop.Shared // contain the messages
@@ -120,17 +119,28 @@ func (b *Batch) free() {
 // the loop has stopped, Deliver returns false, done is not called, and the caller keeps
 // b.
 func (d *Dispatcher) Deliver(b *Batch, done func()) bool {
+	rest := b.items
+	for ; len(rest) > taskItems; rest = rest[taskItems:] {
+		if part := rest[:taskItems]; !d.Loop.PostTask(func() { d.deliverItems(part) }) {
+			return false
+		}
+	}
+	last := rest
 	return d.Loop.PostTask(func() {
-		d.deliverBatch(b)
+		d.deliverItems(last)
+		b.free()
 		if done != nil {
 			d.Loop.AfterFlush(done)
 		}
 	})
 }
 
-// deliverBatch runs as a turn of its own, so d.msg and d.scratch are free.
-func (d *Dispatcher) deliverBatch(b *Batch) {
-	for items := b.items; len(items) > 0; {
+// taskItems is the number of messages that one task of the loop delivers.
+const taskItems = 512
+
+// deliverItems runs as a task, so d.msg and d.scratch are free.
+func (d *Dispatcher) deliverItems(items []batchItem) {
+	for len(items) > 0 {
 		n, r := d.same(items)
 		if n == 1 || !d.deliverSame(items[:n], r) {
 			for i := range items[:n] {
@@ -143,7 +153,6 @@ func (d *Dispatcher) deliverBatch(b *Batch) {
 		}
 	}
 	d.msg, d.mapFrame = Message{}, codec.Frame{}
-	b.free()
 }
 
 func (d *Dispatcher) deliverItem(item *batchItem) {

@@ -104,9 +104,12 @@ func (d *Dispatcher) nextPart() {
 	}
 }
 
-// deliverPart queues the message for some subscribers. It returns whether there are more.
+// deliverPart queues the message for some subscribers. It returns false if all have it already.
 func (d *Dispatcher) deliverPart() (more bool) {
 	p := d.parts.queue[0]
+	if p.next == len(p.to) {
+		return false // passing the output on takes a turn of its own
+	}
 	d.once, d.fan = p.once, len(p.to)
 	m := &p.run.first
 	for n := 0; p.next < len(p.to) && n < partMax && (n == 0 || n%partMin > 0 || !d.Loop.Spent()); n++ {
@@ -120,7 +123,7 @@ func (d *Dispatcher) deliverPart() (more bool) {
 	}
 	p.once, d.once, d.fan = d.once, once{}, 0
 	d.flushTally(p.account)
-	return p.next < len(p.to)
+	return true
 }
 
 // end releases the memory of the message and continues to read its publisher.

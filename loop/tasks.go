@@ -4,8 +4,9 @@ package loop
 // A turn runs only as many of them as it has time for. They keep their order; functions of
 // Post and the input of clients may overtake them.
 type tasks struct {
-	list []func()
-	head int // tasks before head have run
+	list   []func()
+	head   int  // tasks before head have run
+	waited bool // the last turn had no time for a task
 }
 
 func (t *tasks) add(fn func()) { t.list = append(t.list, fn) }
@@ -38,12 +39,14 @@ func (l *Loop) Later(fn func()) {
 	l.ring()
 }
 
-// runTasks runs tasks until the turn has no time left, and at least one.
+// runTasks runs tasks until the turn has no time left. If other work has used all of its time, the
+// tasks wait for the next turn, which runs at least one.
 func (l *Loop) runTasks() {
-	for !l.tasks.empty() {
+	l.tasks.waited = !l.tasks.waited && !l.tasks.empty() && l.Overdue()
+	for !l.tasks.empty() && !l.tasks.waited {
 		l.turn.mail = true // their output is written in this turn
 		l.tasks.next()()
-		if l.turn.steps >= l.group.bounds.steps || l.now()-l.turnAt >= int64(parseTime) {
+		if l.turn.steps >= l.group.bounds.steps || l.Overdue() {
 			break
 		}
 	}

@@ -87,6 +87,10 @@ func (l *Loop) full() bool {
 // written.
 func (l *Loop) late() bool { return l.now()-l.turnAt >= 2*int64(turnTime) }
 
+// Overdue reports whether the turn has no time for more work. It is for steps that are
+// too slow for Spent, because it reads the clock each time. Owner only.
+func (l *Loop) Overdue() bool { return l.now()-l.turnAt >= int64(parseTime) }
+
 // Spent reports whether a handler must stop because its connection has used its
 // share of the turn. A handler calls it after each frame and returns from Data
 // when it is true. The remaining bytes are passed to the handler again after other
