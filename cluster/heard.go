@@ -231,44 +231,40 @@ func (l *Link) distance() delivery.Distance {
 	return delivery.Near
 }
 
-// forgetBatch bounds the interest that one turn forgets.
-const forgetBatch = 256
-
-// forgetAll removes the interest of the other server when the link has ended.
+// forgetAll removes the interest of the other server when the link has ended. That may take
+// many turns: there may be a million subjects, or a thousand other links that hear of each.
 func (l *Link) forgetAll() {
-	most := forgetBatch
+	own := l.Dispatcher.Loop
 	for _, c := range l.carriers {
-		if most = c.forgetSome(most, func(string) bool { return true }); most == 0 {
-			l.Dispatcher.Loop.Later(l.forgetAll)
+		if !c.forgetSome(func(string) bool { return true }, own.Overdue) {
+			own.Later(l.forgetAll)
 			return
 		}
 	}
 }
 
-// forgetSome forgets interest in the subjects that drop selects, at most so many. It returns how many more it could
-// have forgotten.
-func (c *carrier) forgetSome(most int, drop func(subject string) bool) int {
+// forgetSome forgets interest in the subjects that drop selects. It asks enough after each
+// subject, and returns false if it has stopped because of the answer.
+func (c *carrier) forgetSome(drop func(subject string) bool, enough func() bool) (done bool) {
 	for key := range c.heard.subjects {
-		if most <= 0 {
-			return 0
-		}
 		for subject := range c.acc.Interest.WithKey(key, c.heard.plain) {
 			if drop(subject) {
 				c.forgetPlain(subject)
-				most--
 			}
+		}
+		if enough() {
+			return false
 		}
 	}
 	for key, sub := range c.heard.subs {
-		if most <= 0 {
-			return 0
-		}
 		if i, _ := cutHeardKey(key); drop(i.Subject) {
 			c.forget(key, sub)
-			most--
+		}
+		if enough() {
+			return false
 		}
 	}
-	return max(most, 0)
+	return true
 }
 
 // each calls f for all interest of the other server.

@@ -114,6 +114,9 @@ func (t *leafLink) Carries(_ *Link, account string) bool {
 func (t *leafLink) Weight(l *Link, _ string, e *Entry) int32 {
 	n, j := e.Own, t.joined.Load()
 	for _, b := range e.Behind {
+		if n > 0 && e.Plain {
+			break // each of a thousand leaf nodes may have the subject
+		}
 		if j.hears(l, &b) {
 			n += b.Weight
 		}
@@ -132,7 +135,9 @@ func (j *leafJoined) hears(l *Link, b *Behind) bool {
 	if !leaf {
 		return j.hub
 	}
-	return !j.isolated && (j.hub || other.joined.Load().hub)
+	// The interest of a replaced link stays for some turns. Its leaf node would take it for a loop.
+	far := other.joined.Load()
+	return !j.isolated && (j.hub || far.hub) && !j.same(&far.leafPeer)
 }
 
 // sameCluster reports whether the present message of l comes from a leaf node of the cluster behind to.

@@ -18,6 +18,11 @@ type leafPeer struct {
 	dialled       bool // this server has dialled
 }
 
+// same reports whether one remote of one leaf node has dialled both links. Then the newer link replaces the other.
+func (p *leafPeer) same(other *leafPeer) bool {
+	return !p.dialled && p.remoteAccount != "" && *p == *other
+}
+
 // leafPeers are the leaf links of a server. It decides which of them may exist; the caller
 // closes the others.
 type leafPeers map[LinkID]leafPeer
@@ -33,8 +38,7 @@ func (p leafPeers) add(id LinkID, peer leafPeer) (old LinkID, replaces, loop boo
 			if !other.dialled && peer.cluster != "" && other.cluster == peer.cluster {
 				return 0, false, true
 			}
-		case !other.dialled && other.name == peer.name && other.cluster == peer.cluster &&
-			peer.remoteAccount != "" && other.remoteAccount == peer.remoteAccount:
+		case peer.same(&other):
 			old, replaces = at, true
 		}
 	}

@@ -26,6 +26,7 @@ type Interest struct{ Subject, Queue string }
 // Entry is the number of subscribers to an Interest. It is immutable.
 type Entry struct {
 	Own    int32    // on this server
+	Plain  bool     // they are in no queue group, so every weight above 0 means the same
 	Behind []Behind // on the far side of links; only kinds of links that pass interest on are here
 }
 
@@ -83,6 +84,7 @@ func (g *Ledger) change(d *delivery.Dispatcher, i Interest, now Behind) {
 	s, hash := g.at(i)
 	s.mu.Lock()
 	old := s.get(hash, i)
+	old.Plain = i.Queue == ""
 	e := old.with(now)
 	s.set(hash, i, e)
 	// A link that joins the audience later finds the change in the ledger.
@@ -138,7 +140,9 @@ func (l *Link) begin(d *delivery.Dispatcher, g *Ledger, i Interest, cluster stri
 	if q := d.Loop.Queue(l.Conn, interestMax(g, i)); q != nil {
 		weight := int32(1)
 		d.Loop.Commit(q, l.dialect.AppendInterest(d.Loop.Reserve(q, interestMax(g, i)), l, g.acc.Name, i, cluster, weight))
-		l.check(d, note{g, i, cluster, begun})
+		if d != l.Dispatcher || i.Queue != "" { // on the link's own loop, no end can overtake the line
+			l.check(d, note{g, i, cluster, begun})
+		}
 	}
 }
 

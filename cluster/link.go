@@ -27,7 +27,7 @@ type Dialect interface {
 	// Heard is called when the interest of the other server has changed; weight 0 is the end. cluster names
 	// the leaf nodes that have the subscribers, and is empty otherwise.
 	Heard(l *Link, acc *delivery.Account, i Interest, cluster string, weight int32)
-	// Closed is called once, after the interest of the other server has been forgotten.
+	// Closed is called once. The interest of the other server is forgotten in later turns.
 	Closed(l *Link, why Reason)
 
 	// Any goroutine may call the following methods. They must not wait.
@@ -322,7 +322,7 @@ func (l *Link) Closed(_ *loop.Conn, err error) {
 	own.Cancel(&l.pinging.timer)
 	l.Dispatcher.ConnClosed()
 	l.links.remove(l)
-	l.forgetAll()
+	own.Later(l.forgetAll) // many links may end in one turn
 	why := reasonOf(err)
 	if why == SlowConsumer && !l.late {
 		l.links.slow[l.kind.Type].Add(1)

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"math"
 	"net/url"
 	"slices"
 
@@ -89,7 +88,7 @@ func (r *Routes) setRules(in, out *account.SubjectPermission) {
 			}
 		}
 		for _, c := range l.carriers {
-			c.forgetSome(math.MaxInt, func(subject string) bool { return !r.exports.Load().allows(subject) })
+			c.forgetSome(func(subject string) bool { return !r.exports.Load().allows(subject) }, func() bool { return false })
 		}
 	})
 }

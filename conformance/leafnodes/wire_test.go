@@ -382,3 +382,21 @@ func TestSharedAddress(t *testing.T) {
 		}
 	})
 }
+
+// A leaf node connects again while the hub still has its old link. It does not hear its own interest, which it
+// would take for a loop.
+func TestReplacedLink(t *testing.T) {
+	t.Parallel()
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+		_, port := startHub(t, seat, settings{hubLeafNodes: "compression: off"})
+		for range 2 {
+			m := join(t, port, `,"remote_account":"$G"`)
+			m.Send("LS+ $LDS.own\r\nPING\r\n")
+			for line := m.Next(); line != "PONG"; line = m.Next() {
+				if line == "LS+ $LDS.own" || harness.Ended(line) {
+					t.Fatal(line)
+				}
+			}
+		}
+	})
+}
