@@ -60,6 +60,32 @@ func (p *proven) note(hash, password string) {
 	}
 }
 
+// Passwords compares passwords that belong to no directory, such as those of routes. It
+// remembers which one has matched each hash. Any goroutine may use it.
+type Passwords struct{ proven *proven }
+
+// NewPasswords returns Passwords that know no hash yet.
+func NewPasswords() Passwords { return Passwords{newProven()} }
+
+// Quick reports whether Same can answer without computing a hash.
+func (p Passwords) Quick(configured, given string) bool {
+	return !IsBcrypt(configured) || p.proven.matches(configured, given)
+}
+
+// Same is SamePassword, but computes a hash only once for the right password.
+func (p Passwords) Same(configured, given string) bool {
+	switch {
+	case !IsBcrypt(configured):
+		return samePlain(configured, given)
+	case p.proven.matches(configured, given):
+		return true
+	case sameHashed(configured, given):
+		p.proven.note(configured, given)
+		return true
+	}
+	return false
+}
+
 // Follow copies the entries of old to d, for hashes that both directories have.
 // d also learns what old proves later. Call it before d is used.
 func (d *Directory) Follow(old *Directory) {

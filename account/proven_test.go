@@ -99,3 +99,23 @@ func TestWhatIsShown(t *testing.T) {
 		}
 	}
 }
+
+func TestPasswordsOfLinks(t *testing.T) {
+	b, err := bcrypt.GenerateFromPassword([]byte("right"), bcrypt.MinCost)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, hash := NewPasswords(), string(b)
+	check := func(configured, given string, quick, same bool) {
+		t.Helper()
+		if q, s := p.Quick(configured, given), p.Same(configured, given); q != quick || s != same {
+			t.Errorf("quick %v, same %v", q, s)
+		}
+	}
+	check("right", "right", true, true)
+	check("right", "wrong", true, false)
+	check(hash, "wrong", false, false)
+	check(hash, "right", false, true)
+	check(hash, "right", true, true)
+	check(hash, "wrong", false, false)
+}

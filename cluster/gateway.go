@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/account"
 	"peregrine/codec"
 	"peregrine/delivery"
 	"peregrine/loop"
@@ -124,17 +123,10 @@ func (t *gatewayLink) connect(l *Link, arg []byte) {
 		return
 	}
 	t.checking = true
-	l.Hold()
-	go func() {
-		ok := c.User == o.User && account.SamePassword(o.Password, c.Password)
-		l.Dispatcher.Loop.Post(func() {
-			l.Release()
-			t.checking = false
-			if !l.closing {
-				t.admit(l, &c, ok)
-			}
-		})
-	}()
+	l.checkPassword(o.Password, c.Password, func(ok bool) {
+		t.checking = false
+		t.admit(l, &c, ok && c.User == o.User)
+	})
 }
 
 // admit answers the CONNECT of a server. It is ok if its password is right.

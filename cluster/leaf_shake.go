@@ -267,7 +267,7 @@ func (t *leafLink) connect(l *Link, arg []byte) {
 	case c.Gateway != "":
 		l.Refuse(WrongGateway, fmt.Sprintf("Rejecting connection from gateway %q on the leafnode port", c.Gateway))
 		return
-	case strings.Contains(c.Cluster, " "):
+	case strings.ContainsAny(c.Cluster, " \t\r\n"):
 		l.Refuse(ProtocolViolation, "cluster name cannot contain spaces")
 		return
 	case c.Cluster != "" && c.Cluster == t.n.cluster():
@@ -286,7 +286,7 @@ func (t *leafLink) connect(l *Link, arg []byte) {
 		client.TLS = &state
 	}
 	l.Hold()
-	t.n.o().Authenticate(client, func(id *account.Identity, err error) {
+	t.n.o().Authenticate(l.Conn, client, func(id *account.Identity, err error) {
 		l.Dispatcher.Loop.Post(func() {
 			l.Release()
 			if !l.closing {

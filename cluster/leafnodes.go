@@ -47,8 +47,8 @@ type LeafOptions struct {
 	// ErrorReports and LostErrorReports are as in RouteOptions.
 	ErrorReports, LostErrorReports int
 
-	// Authenticate decides about a leaf node. It calls done once, on any goroutine.
-	Authenticate func(c *account.Client, done func(*account.Identity, error))
+	// Authenticate decides about a leaf node. It calls done once, on any goroutine, unless the connection ends first.
+	Authenticate func(link *loop.Conn, c *account.Client, done func(*account.Identity, error))
 	// Event is called on the link's loop when a link is ready, and when it has ended because of why.
 	Event func(x *Status, o *delivery.Origin, why Reason)
 	// Cluster returns the name of this server's cluster, or the server's name without one.

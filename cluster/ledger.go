@@ -137,9 +137,9 @@ func (l *Link) begin(d *delivery.Dispatcher, g *Ledger, i Interest, cluster stri
 		home.Loop.Post(func() { l.begin(home, g, i, cluster) })
 		return
 	}
-	if q := d.Loop.Queue(l.Conn, interestMax(g, i)); q != nil {
+	if q := d.Loop.Queue(l.Conn, interestMax(g, i, cluster)); q != nil {
 		weight := int32(1)
-		d.Loop.Commit(q, l.dialect.AppendInterest(d.Loop.Reserve(q, interestMax(g, i)), l, g.acc.Name, i, cluster, weight))
+		d.Loop.Commit(q, l.dialect.AppendInterest(d.Loop.Reserve(q, interestMax(g, i, cluster)), l, g.acc.Name, i, cluster, weight))
 		if d != l.Dispatcher || i.Queue != "" { // on the link's own loop, no end can overtake the line
 			l.check(d, note{g, i, cluster, begun})
 		}
@@ -147,12 +147,12 @@ func (l *Link) begin(d *delivery.Dispatcher, g *Ledger, i Interest, cluster stri
 }
 
 // interestMax bounds the length of a line about i.
-func interestMax(g *Ledger, i Interest) int {
-	return len(g.acc.Name) + len(i.Subject) + len(i.Queue) + interestExtra
+func interestMax(g *Ledger, i Interest, cluster string) int {
+	return len(g.acc.Name) + len(cluster) + len(i.Subject) + len(i.Queue) + interestExtra
 }
 
-// interestExtra is room for the verb, an origin and the weight.
-const interestExtra = 320
+// interestExtra is room for the verb, the blanks and the weight.
+const interestExtra = 32
 
 // check makes the link's loop look at the ledger after the output of this turn.
 func (l *Link) check(d *delivery.Dispatcher, n note) {
@@ -195,8 +195,8 @@ func (l *Link) settle(notes []note) {
 		weight := l.dialect.Weight(l, n.cluster, &e)
 		// The end is told once, because of the note about it. It may also have overtaken the line that begins the interest.
 		if weight == 0 && n.why != changed || weight > 0 && n.i.Queue != "" && !(n.why == begun && weight == 1) {
-			if q := own.Queue(l.Conn, interestMax(n.g, n.i)); q != nil {
-				own.Commit(q, l.dialect.AppendInterest(own.Reserve(q, interestMax(n.g, n.i)), l, n.g.acc.Name, n.i, n.cluster, weight))
+			if q := own.Queue(l.Conn, interestMax(n.g, n.i, n.cluster)); q != nil {
+				own.Commit(q, l.dialect.AppendInterest(own.Reserve(q, interestMax(n.g, n.i, n.cluster)), l, n.g.acc.Name, n.i, n.cluster, weight))
 			}
 		}
 		s.mu.Unlock()

@@ -123,6 +123,7 @@ func (s *Links) newLink(c *loop.Conn, peer netip.AddrPort, kind *Kind, of codec.
 	l := &Link{links: s, dialect: d, kind: kind, turns: make([]linkTurn, len(s.c.Hub.Dispatchers()))}
 	l.Dispatcher, l.Conn, l.Peer, l.Opened, l.Door, l.Relays = s.c.Hub.Dispatchers()[c.Loop().Index()], c, peer, time.Now(), &kind.Door, true
 	l.Owner, l.Kind, l.parser.Dialect = l, kind.Type, of
+	l.parser.MaxControlLine = s.c.MaxControlLine
 	l.accounts, l.carriers = map[string]*delivery.Account{}, map[*delivery.Account]*carrier{}
 	l.lastSeen.Store(l.Dispatcher.Loop.Now())
 	l.Dispatcher.ConnOpened()
@@ -144,7 +145,9 @@ func (l *Link) Data(_ *loop.Conn, b []byte, sh *loop.Shared) (consumed, need int
 			break
 		}
 		if n == 0 {
-			need = l.parser.Need()
+			if need = l.parser.Need(); need > 0 && !l.ready { // a stranger's payload gets no memory
+				l.Refuse(AuthenticationFailure, "Authorization Violation")
+			}
 			break
 		}
 		consumed += n
@@ -172,6 +175,9 @@ func (l *Link) Data(_ *loop.Conn, b []byte, sh *loop.Shared) (consumed, need int
 	return consumed, need
 }
 
+// strangerBacklog bounds the answers, in bytes, that wait for a server which has not logged in.
+const strangerBacklog = 64 << 10
+
 // line handles a line without a payload.
 func (l *Link) line(f *codec.LinkFrame) {
 	if l.Dispatcher.Trace {
@@ -179,6 +185,11 @@ func (l *Link) line(f *codec.LinkFrame) {
 	}
 	switch f.Verb {
 	case codec.LinkPing:
+		if !l.ready && l.Conn.Pending() > strangerBacklog {
+			l.closing = true
+			l.Conn.Abort(ProtocolViolation)
+			return
+		}
 		l.Send([]byte("PONG\r\n"))
 	case codec.LinkPong:
 		l.pong()
@@ -220,6 +231,18 @@ func traced(f *codec.LinkFrame) string {
 		return "INFO"
 	}
 	return string(f.Arg)
+}
+
+// checkPassword stops reading until a password is compared. Then it calls done on the link's loop, unless the link has ended.
+func (l *Link) checkPassword(configured, given string, done func(ok bool)) {
+	l.Hold()
+	l.links.c.CheckPassword(l.Conn, l.Peer, configured, given, func(ok bool) {
+		l.Dispatcher.Loop.Post(func() {
+			if l.Release(); !l.closing {
+				done(ok)
+			}
+		})
+	})
 }
 
 // Ready makes the link accept interest and messages, and tells it the interest of this server.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,11 @@ type Config struct {
 	Account func(name string) *delivery.Account
 	// Accounts returns all accounts.
 	Accounts func() []*delivery.Account
+	// CheckPassword compares the password of a route or gateway with the configured one, which may be a hash. It
+	// does not wait. It calls done once, on any goroutine, unless the connection ends first.
+	CheckPassword func(c *loop.Conn, peer netip.AddrPort, configured, given string, done func(ok bool))
+	// MaxControlLine bounds the lines of other servers, see codec.LinkParser.
+	MaxControlLine int32
 	// WriteDeadline is how long output may wait for a link.
 	WriteDeadline time.Duration
 }

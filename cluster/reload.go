@@ -121,8 +121,8 @@ func (l *Link) retellOne(g *Ledger, i Interest, e *Entry, has bool) {
 		if has {
 			weight = l.dialect.Weight(l, cluster, e)
 		}
-		if q := own.Queue(l.Conn, interestMax(g, i)); q != nil {
-			own.Commit(q, l.dialect.(*routeLink).interestLine(own.Reserve(q, interestMax(g, i)), g.acc.Name, i, cluster, weight))
+		if q := own.Queue(l.Conn, interestMax(g, i, cluster)); q != nil {
+			own.Commit(q, l.dialect.(*routeLink).interestLine(own.Reserve(q, interestMax(g, i, cluster)), g.acc.Name, i, cluster, weight))
 		}
 	}
 }

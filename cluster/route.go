@@ -37,23 +37,18 @@ func (t *routeLink) Line(l *Link, f *codec.LinkFrame) {
 	}
 }
 
-// connect checks the password of a CONNECT. A hash takes long to check, so a goroutine does that.
+// connect checks the password of a CONNECT. A hash takes long to check, so a worker does that.
 func (t *routeLink) connect(l *Link, arg []byte) {
 	want := t.r.password()
-	if !account.IsBcrypt(want) {
+	var c routeConnect
+	if !account.IsBcrypt(want) || json.Unmarshal(arg, &c) != nil {
 		t.r.step(l, func(m *Mesh, out []Effect) []Effect { return m.Connect(t.id(l), arg, nil, out) })
 		return
 	}
 	own := append([]byte(nil), arg...)
-	l.Hold()
-	go func() {
-		var c routeConnect
-		matches := json.Unmarshal(own, &c) == nil && account.SamePassword(want, c.Password)
-		l.Dispatcher.Loop.Post(func() {
-			l.Release()
-			t.r.step(l, func(m *Mesh, out []Effect) []Effect { return m.Connect(t.id(l), own, &matches, out) })
-		})
-	}()
+	l.checkPassword(want, c.Password, func(matches bool) {
+		t.r.step(l, func(m *Mesh, out []Effect) []Effect { return m.Connect(t.id(l), own, &matches, out) })
+	})
 }
 
 // Pong implements Dialect.

@@ -127,7 +127,7 @@ func (l *Link) tell(g *Ledger, keys []Interest) {
 		e := s.get(hash, i) // empty if it has ended meanwhile
 		for _, cluster := range l.clusters(&e) {
 			if weight := l.dialect.Weight(l, cluster, &e); weight > 0 {
-				own.Commit(q, l.dialect.AppendInterest(own.Reserve(q, interestMax(g, i)), l, g.acc.Name, i, cluster, weight))
+				own.Commit(q, l.dialect.AppendInterest(own.Reserve(q, interestMax(g, i, cluster)), l, g.acc.Name, i, cluster, weight))
 			}
 		}
 	}

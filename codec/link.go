@@ -1,6 +1,9 @@
 package codec
 
-import "bytes"
+import (
+	"bytes"
+	"math"
+)
 
 // Links are connections between servers. Their three dialects have the same shape, a
 // control line with or without a payload, and most verbs in common:
@@ -92,6 +95,13 @@ var linkTables = [...][]linkVerb{Route: routeVerbs, Gateway: gatewayVerbs, LeafN
 // LinkControlLine is the usual limit for the arguments of a line between servers: 16 times
 // that of clients.
 const LinkControlLine = 16 * MaxControlLineDefault
+
+// LinkControlLineFor returns that limit for a server whose clients have the limit given. It exceeds theirs
+// by at most 1 MiB, because each read buffer has room for the longest line.
+func LinkControlLineFor(clients int32) int32 {
+	n := int64(max(clients, MaxControlLineDefault))
+	return int32(min(16*n, n+1<<20, math.MaxInt32))
+}
 
 // LinkParser cuts the bytes of another server into frames. The exported fields may change
 // between frames. One goroutine owns it.

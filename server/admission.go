@@ -20,7 +20,8 @@ import (
 //	              └─▶ a password hash                        (turns: hashes)
 type admission struct {
 	srv    *Server
-	sess   *session // nil: a leaf node logs in
+	sess   *session   // nil: another server logs in
+	link   *loop.Conn // of that server
 	client *account.Client
 	answer func(*account.Identity, error)
 	gone   atomic.Bool // the session has ended, so its login needs no decision
@@ -76,12 +77,16 @@ const (
 // tell yet, there returns false and the loop calls again after probeWait. A worker
 // calls there, which asks the session's loop and waits for its answer.
 func (l *admission) there(again func()) bool {
-	if l.sess == nil {
-		return true
-	}
 	answer := make(chan bool, 1)
-	c := l.sess
-	posted := c.w.Loop.Post(func() {
+	c, conn := l.sess, l.link
+	if c != nil {
+		conn = c.Conn
+	}
+	posted := conn.Loop().Post(func() {
+		if c == nil {
+			answer <- serverThere(conn)
+			return
+		}
 		state := c.lookForPeer(l)
 		if state == loop.PeerDone {
 			c.w.Loop.AfterFunc(new(loop.Timer), probeWait, again)

@@ -109,15 +109,5 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 	return c
 }
 
-// authenticateLeaf decides about a leaf node.
-func (s *Server) authenticateLeaf(c *account.Client, done func(*account.Identity, error)) {
-	o := s.options()
-	if o.Authenticator == nil && o.Operator == nil && !o.LeafNode.directory.Required() {
-		done(account.NewIdentity(o.LeafNode.Account), nil)
-		return
-	}
-	s.authenticator(&admission{srv: s}).Authenticate(c, done)
-}
-
 // LeafNodes returns the links to leaf nodes and hubs, or nil.
 func (s *Server) LeafNodes() *cluster.LeafNodes { return s.leafNodes.Load() }

@@ -54,6 +54,8 @@ type Server struct {
 	hashes   turns // checks of password hashes
 	lookups  turns // fetches of accounts from the resolver
 	callouts turns // questions to auth callout services
+	// linkPasswords compares the passwords of routes and gateways.
+	linkPasswords account.Passwords
 	// permissions shares the permissions of users that are not in the
 	// configuration.
 	permissions account.Shared
@@ -119,7 +121,7 @@ func New(o Options, log Logger) (*Server, error) {
 		log: log, id: id, pair: pair, xkey: xkey, curve: curve,
 		prepared: make(chan struct{}), quit: make(chan struct{}), done: make(chan struct{}), started: time.Now(),
 	}
-	s.failures = newFailures()
+	s.failures, s.linkPasswords = newFailures(), account.NewPasswords()
 	s.hashes = turns{failures: s.failures, max: proofWorkers()}
 	s.lookups = turns{failures: s.failures, max: fetchesMax}
 	s.callouts = turns{failures: s.failures, max: calloutsMax}
@@ -147,7 +149,10 @@ func New(o Options, log Logger) (*Server, error) {
 	s.global = s.accounts.find(account.Global)
 	s.opts.Store(&o)
 	if s.links != nil {
-		s.links.Set(cluster.Config{Hub: s.hub, Log: log, Account: s.accounts.named, Accounts: s.accounts.all, WriteDeadline: o.WriteDeadline})
+		s.links.Set(cluster.Config{
+			Hub: s.hub, Log: log, Account: s.accounts.named, Accounts: s.accounts.all, CheckPassword: s.checkLinkPassword,
+			WriteDeadline: o.WriteDeadline, MaxControlLine: codec.LinkControlLineFor(o.MaxControlLine),
+		})
 		s.accounts.setLearned(s.links.Learned)
 	}
 	s.linkAll(book)
@@ -375,7 +380,7 @@ func (s *Server) startLoops() (*loop.Group, error) {
 	s.workers = make([]*worker, s.options().allLoops())
 	partial := int(s.options().MaxControlLine)
 	if s.links != nil {
-		partial = max(partial, codec.LinkControlLine)
+		partial = int(codec.LinkControlLineFor(s.options().MaxControlLine))
 	}
 	return loop.NewGroup(loop.Config{
 		Loops: s.options().allLoops(), LinkLoops: s.options().LinkLoops, PinCPUs: s.options().PinCPUs, NewEngine: s.options().NewEngine,
