@@ -27,8 +27,9 @@ func names(v any) (all []string) {
 func TestPages(t *testing.T) {
 	t.Parallel()
 	s := settings{top: accounts, cluster: "ping_interval: \"200ms\", ping_max: 1000\n  authorization { user: u, password: hidden }\n  permissions { import: { deny: \"no.>\" } }"}
-	compare(t, s, func(t *testing.T, a, b *node) string {
-		reload(t, b.Server, "nats://"+a.route, "nats://u:hidden@"+a.route)
+	harness.ComparePairs(t, func(t *testing.T, seats [2]harness.Seat) string {
+		a := start(t, seats[0], "a", s)
+		b := start(t, seats[1], "b", s, &node{route: "u:hidden@" + a.route})
 		x, y := connect(t, a, as("exp")), connect(t, b, as("exp"))
 		harness.Heard(t, x, y)
 		harness.Subscribe(t, y, "news", "group")

@@ -312,11 +312,15 @@ func TestLogOfLinks(t *testing.T) {
 		about := regexp.MustCompile(`\[(?:INF|ERR|WRN)\] (.*(?:connection created|connection closed|gateway connection|Connecting to).*)$`)
 		reason := regexp.MustCompile(`closed: \w+ \w+`) // who notices first that a server ends differs from run to run
 		secret := regexp.MustCompile(`127\.0\.0\.1:\d+|\bN[A-Z2-7]{55}\b|id:\d+|\(attempt \d+\)`)
+		far.AwaitCount(`Inbound gateway connection from "H" .* registered`, 2)
 		a.Stop()
 		var out []string
 		for _, s := range []*site{b, far, leaf} {
 			closed := map[*site]string{b: `Router connection closed`, far: `Gateway connection closed`, leaf: `Leafnode connection closed`}[s]
-			s.Await(closed)
+			s.Await(closed + `.* - Remote: a, Host: `)
+			if s == far { // it also has a link that the other server has dialled
+				s.Await(closed + `.* - Remote: a$`)
+			}
 			for _, line := range s.Log.Lines() {
 				// A handshake that takes too long is repeated.
 				if m := about.FindStringSubmatch(line); m != nil && (!strings.Contains(line, "connection closed") || strings.Contains(line, " - Remote: ")) {
