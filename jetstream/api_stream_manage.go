@@ -87,8 +87,14 @@ func (c *call) waitsFor(name string) bool {
 		c.fail(api.ErrStreamNameExistRestoreFailed.Err())
 		return true
 	}
-	s.deferred = append(s.deferred, c)
+	s.postpone(c)
 	return true
+}
+
+// postpone lets a call wait until the change of the stream has ended.
+func (s *Stream) postpone(c *call) {
+	s.deferred = append(s.deferred, c)
+	c.js.controller.count(c, 1)
 }
 
 // begin marks a stream as changing. end removes the mark and runs the deferred calls.
@@ -102,7 +108,13 @@ func (a *Account) end(s *Stream) {
 	}
 	calls := s.deferred
 	s.deferred = nil
-	for _, c := range calls {
+	for i, c := range calls {
+		if next := a.changing[s.name]; next != nil && next.restoring == nil {
+			next.deferred = append(calls[i:], next.deferred...) // each of them would be parsed only to wait again
+			return
+		}
+		calls[i] = nil
+		a.js.controller.count(c, -1)
 		c.run()
 	}
 }

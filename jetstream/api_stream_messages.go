@@ -57,7 +57,7 @@ var _ = serves(endpoint{
 })
 
 var _ = serves(endpoint{
-	name: "STREAM.MSG.GET", answer: "stream_msg_get_response", args: 1, quiet: true,
+	name: "STREAM.MSG.GET", answer: "stream_msg_get_response", args: 1, quiet: true, get: true,
 	empty: func(r api.Response) any { return &api.MsgGetResponse{Response: r} },
 	read: func(c *call) (any, *api.Error) {
 		r, err := required[api.MsgGetRequest](c)
@@ -78,16 +78,12 @@ var _ = serves(endpoint{
 			c.message(&m, r.NoHeaders)
 			return
 		}
-		reader, views := new(store.Reader), []store.View{v}
-		a.shard.js.readers.read(reader, views, nil, func(msgs []store.Message) {
-			a.shard.do(func() {
-				a.core.Messages().Warm(&views[0], reader.Chunk())
-				if msgs[0].Seq == 0 {
-					c.fail(api.ErrNoMessageFound.Err())
-					return
-				}
-				c.message(&msgs[0], r.NoHeaders)
-			})
+		a.readForGet([]store.View{v}, func(msgs []store.Message) {
+			if msgs[0].Seq == 0 {
+				c.fail(api.ErrNoMessageFound.Err())
+				return
+			}
+			c.message(&msgs[0], r.NoHeaders)
 		})
 	},
 })

@@ -21,7 +21,7 @@ var _ = serves(endpoint{
 	serve: func(c *call) {
 		if s := c.acc.changing[c.args[0]]; s != nil && s.restoring != nil {
 			s.restoring.abandon() // a client that begins again has given up what it sent before
-			s.deferred = append(s.deferred, c)
+			s.postpone(c)
 			return
 		}
 		cfg, err := c.acc.rules().RestoreStream(c.args[0], c.request.(*api.StreamRestoreRequest))

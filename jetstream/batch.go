@@ -36,6 +36,14 @@ func (i *item) parts() (subject, reply, header, payload []byte) {
 	return i.data[:a:a], i.data[a:b:b], i.data[b:c:c], i.data[c:]
 }
 
+// size returns the memory of the item, for limits.
+func (i *item) size() int64 {
+	if i.call != nil {
+		return itemBytes + int64(i.call.size)
+	}
+	return itemBytes + int64(len(i.data))
+}
+
 // batch holds the messages that one turn of a loop sends to a shard. It owns its
 // memory, which is reused when the shard has handled the batch.
 type batch struct {

@@ -21,6 +21,7 @@ type call struct {
 	header   []byte
 	head     []byte // header block of the answer
 	body     []byte
+	size     int             // bytes of the request as it came
 	request  any             // result of endpoint.read
 	client   json.RawMessage // describes the client for advisories
 	stream   *Stream         // for endpoints that shards answer
@@ -51,6 +52,8 @@ type endpoint struct {
 	mute bool
 	// quiet endpoints are counted and audited only if they fail.
 	quiet bool
+	// get endpoints answer with stored messages, see gets.
+	get bool
 }
 
 const responseType = "io.nats.jetstream.api.v1."
@@ -97,6 +100,7 @@ func (js *JetStream) call(acc *Account, in *Incoming, rest []byte) Verdict {
 	if in.Client != nil {
 		c.client = in.Client.Describe()
 	}
+	c.size = len(c.subject) + len(c.reply) + len(c.header) + len(c.body) + len(c.client)
 	if acc.limits.Load() == nil {
 		c.fail(api.ErrNotEnabledForAccount.Err())
 		return Taken
@@ -104,8 +108,11 @@ func (js *JetStream) call(acc *Account, in *Incoming, rest []byte) Verdict {
 	if e.stream != nil {
 		if s := acc.find([]byte(args[0])); s != nil {
 			c.stream = s
-			i := js.feeders[in.Loop].batch(s.shard).add(itemCall, &Incoming{Loop: in.Loop})
-			i.call = c
+			b := js.feeders[in.Loop].batch(s.shard)
+			b.add(itemCall, &Incoming{Loop: in.Loop}).call = c
+			if b.bytes += c.size; e.get {
+				return s.shard.getVerdict()
+			}
 			return s.shard.verdict()
 		}
 	}

@@ -5,19 +5,22 @@ import "sync"
 // controller is the goroutine that manages the list of streams. Requests that
 // create, change, delete or list streams run on it, one after the other.
 type controller struct {
-	mu     sync.Mutex // guards calls, funcs and closed
-	calls  []*call
-	funcs  []func()
-	closed bool
-	bell   chan struct{}
-	done   chan struct{}
-	limit  int // number of calls that may wait
-	full   bool
-	room   func() // called when the controller takes calls again
+	mu       sync.Mutex // guards calls, deferred, bytes, funcs, closed and full
+	calls    []*call
+	deferred int   // number of calls that wait for a change of their stream
+	bytes    int64 // of all waiting calls
+	funcs    []func()
+	closed   bool
+	bell     chan struct{}
+	done     chan struct{}
+	limit    int   // number of calls that may wait
+	bytesMax int64 // their bytes
+	full     bool
+	room     func() // called when the controller takes calls again
 }
 
-func newController(limit int, room func()) *controller {
-	c := &controller{bell: make(chan struct{}, 1), done: make(chan struct{}), limit: limit, room: room}
+func newController(limit int, bytesMax int64, room func()) *controller {
+	c := &controller{bell: make(chan struct{}, 1), done: make(chan struct{}), limit: limit, bytesMax: bytesMax, room: room}
 	go c.run()
 	return c
 }
@@ -27,7 +30,8 @@ func newController(limit int, room func()) *controller {
 func (c *controller) take(call *call) Verdict {
 	c.mu.Lock()
 	c.calls = append(c.calls, call)
-	full := len(c.calls) >= c.limit
+	c.bytes += int64(call.size)
+	full := len(c.calls)+c.deferred >= c.limit || c.bytes >= c.bytesMax
 	c.full = c.full || full
 	c.mu.Unlock()
 	c.ring()
@@ -35,6 +39,14 @@ func (c *controller) take(call *call) Verdict {
 		return TakenFull
 	}
 	return Taken
+}
+
+// count adds a deferred call to the waiting ones, or removes it if by is -1. On the controller.
+func (c *controller) count(call *call, by int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.deferred += by
+	c.bytes += int64(by * call.size)
 }
 
 // do runs f on the controller, before the waiting calls. Any goroutine may call
@@ -78,10 +90,11 @@ func (c *controller) step() bool {
 		c.funcs = c.funcs[1:]
 	case len(c.calls) > 0 && !c.closed:
 		f = c.calls[0].run
+		c.bytes -= int64(c.calls[0].size)
 		c.calls[0] = nil
 		c.calls = c.calls[1:]
 	}
-	room := c.full && len(c.calls) <= c.limit/2
+	room := c.full && len(c.calls)+c.deferred <= c.limit/2 && c.bytes <= c.bytesMax/2
 	c.full = c.full && !room
 	c.mu.Unlock()
 	if room {

@@ -95,11 +95,17 @@ func (d *directGet) next() {
 			d.finish(sent)
 			return
 		}
-		if d.asset.shard.flying.Load() > flyingMax {
-			d.asset.shard.do(d.next)
+		if !d.asset.shard.mayGet() {
+			d.later()
 			return
 		}
 	}
+}
+
+// later leaves the next messages until other gets have had their turn.
+func (d *directGet) later() {
+	g := &d.asset.shard.gets
+	g.begun = append(g.begun, d.next)
 }
 
 // read reads messages from disk, sends them, and continues with next.
@@ -108,25 +114,19 @@ func (d *directGet) read(found []stream.Found, more bool) {
 	for i := range found {
 		views[i] = found[i].View
 	}
-	reader := new(store.Reader)
-	d.asset.shard.js.readers.read(reader, views, nil, func(msgs []store.Message) {
-		d.asset.shard.do(func() {
-			if len(views) == 1 { // many are read in order, and are not asked for again
-				d.asset.core.Messages().Warm(&views[0], reader.Chunk())
+	d.asset.readForGet(views, func(msgs []store.Message) {
+		sent := false
+		for i := range msgs {
+			if msgs[i].Seq != 0 {
+				d.send(&found[i], &msgs[i])
+				sent = true
 			}
-			sent := false
-			for i := range msgs {
-				if msgs[i].Seq != 0 {
-					d.send(&found[i], &msgs[i])
-					sent = true
-				}
-			}
-			if more {
-				d.next()
-				return
-			}
-			d.finish(sent)
-		})
+		}
+		if more {
+			d.later()
+			return
+		}
+		d.finish(sent)
 	})
 }
 

@@ -22,7 +22,7 @@ func (s *Stream) getNow(in *Incoming) bool {
 	}
 	defer shard.engine.Release()
 	a := s.asset
-	if a == nil || a.gone || !shard.rests() {
+	if a == nil || a.gone || !shard.rests() || !shard.roomForGets() {
 		return false
 	}
 	messages := a.core.Messages()
@@ -36,7 +36,9 @@ func (s *Stream) getNow(in *Incoming) bool {
 	}
 	origin := api.Origin{Stream: s.name, Subject: m.Subject, Seq: uint64(m.Seq), Time: m.Time}
 	f.room = api.AppendDirect(f.room[:0], m.Header, &origin)
-	js.send(in.Loop, Outgoing{Place: s.acc.place, To: in.Reply, Header: f.room, Payload: m.Payload})
+	b := js.core.Batch()
+	b.Add(Outgoing{Place: s.acc.place, To: in.Reply, Header: f.room, Payload: m.Payload})
+	shard.launch(b, in.Loop, int64(max(len(f.room)+len(m.Payload), roomBytes))) // no batch takes less memory
 	return true
 }
 
@@ -67,5 +69,5 @@ func (s *shard) rests() bool {
 	s.inbox.mu.Lock()
 	empty := len(s.inbox.batches)+len(s.inbox.calls) == 0
 	s.inbox.mu.Unlock()
-	return empty && len(s.work)+len(s.segments) == 0 && s.open == nil && s.failed == nil && s.engine.Mark() == s.engine.Durable()
+	return empty && len(s.work)+len(s.gets.waiting)+len(s.segments) == 0 && s.open == nil && s.failed == nil && s.engine.Mark() == s.engine.Durable()
 }

@@ -170,7 +170,7 @@ func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 	js.engine = e
 	js.tell(report)
 	js.readers = newReaders(min(2*o.Shards, o.ReadersMax))
-	js.controller = newController(o.RequestsMax, core.Room)
+	js.controller = newController(o.RequestsMax, o.BufferedBytes, core.Room)
 	for i := range js.feeders {
 		js.feeders[i].batches = make([]*batch, o.Shards)
 	}

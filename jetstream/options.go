@@ -26,7 +26,7 @@ type Options struct {
 	// RequestsMax bounds the API requests that wait.
 	RequestsMax int
 	// BufferedBytes and BufferedMsgs bound the messages that wait for a shard. At the limit,
-	// publishers are not read for a while.
+	// publishers are not read for a while. BufferedBytes also bounds the API requests that wait.
 	BufferedBytes, BufferedMsgs int64
 	// ReadersMax bounds the messages that are being read from disk. The default is
 	// 4096.

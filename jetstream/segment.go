@@ -14,6 +14,16 @@ type segment struct {
 	calls []func() // functions that also run then
 }
 
+// bytes returns the size of the messages. seg may be nil.
+func (seg *segment) bytes() (n int64) {
+	if seg != nil {
+		for i := range seg.boxes {
+			n += int64(seg.boxes[i].bytes)
+		}
+	}
+	return n
+}
+
 // outbox holds messages for one loop.
 type outbox struct {
 	core  Core
@@ -143,10 +153,8 @@ func (s *shard) send() {
 		s.segments[n] = nil
 		for loop := range seg.boxes {
 			if o := &seg.boxes[loop]; o.batch != nil {
-				size, batch := int64(o.bytes), o.batch
+				s.launch(o.batch, loop, int64(o.bytes))
 				o.batch, o.bytes = nil, 0
-				s.flying.Add(size)
-				batch.Send(loop, func() { s.landed(size) })
 			}
 		}
 		for i, f := range seg.calls {
@@ -169,6 +177,12 @@ const sparesMax = 16
 // flyingMax is the number of undelivered bytes in loops from which consumers of
 // the shard stop delivering.
 const flyingMax = 64 << 20
+
+// launch sends a batch of that size to a loop. Any goroutine may call it.
+func (s *shard) launch(b Batch, loop int, size int64) {
+	s.flying.Add(size)
+	b.Send(loop, func() { s.landed(size) })
+}
 
 // landed is called when a loop has delivered the messages of a segment.
 func (s *shard) landed(size int64) {

@@ -11,13 +11,14 @@ import (
 )
 
 // shard runs the streams and consumers of one shard of the engine. All fields
-// except inbox belong to the shard's goroutine.
+// except inbox and the atomic ones belong to the shard's goroutine.
 type shard struct {
 	js     *JetStream
 	engine *engine.Shard
 	index  int
 
 	inbox inbox
+	gets  gets
 
 	now      int64
 	turn     uint64   // number of this turn
@@ -78,9 +79,16 @@ func (s *shard) do(f func()) {
 }
 
 // verdict returns TakenFull if publishers have to wait, else Taken.
-func (s *shard) verdict() Verdict {
+func (s *shard) verdict() Verdict { return s.verdictAt(1) }
+
+// readerVerdict is the verdict for acknowledgements, pull requests and gets. Their limit is
+// higher, so that consumers go on while publishers wait.
+func (s *shard) readerVerdict() Verdict { return s.verdictAt(2) }
+
+// verdictAt returns TakenFull if the inbox has so many times its limit.
+func (s *shard) verdictAt(times int64) Verdict {
 	o := &s.js.options
-	if s.inbox.bytes.Load() < o.BufferedBytes && s.inbox.msgs.Load() < o.BufferedMsgs {
+	if s.inbox.bytes.Load()/times < o.BufferedBytes && s.inbox.msgs.Load()/times < o.BufferedMsgs {
 		return Taken
 	}
 	s.inbox.full.Store(true)
@@ -112,6 +120,7 @@ func (s *shard) Turn(now int64) (more bool) {
 		f()
 	}
 	more = s.items()
+	more = s.serveGets() || more
 	s.fire()
 	more = s.deliver() || more
 	s.commit()
@@ -129,8 +138,12 @@ func (s *shard) items() (more bool) {
 		b := s.work[0]
 		for ; s.at < len(b.items) && items < turnItems && bytes < turnBytes; s.at++ {
 			i := &b.items[s.at]
-			items, bytes = items+1, bytes+len(i.data)
-			s.handle(i)
+			items, bytes = items+1, bytes+int(i.size())
+			if i.isGet() {
+				s.get(i)
+			} else {
+				s.handle(i)
+			}
 		}
 		if s.at < len(b.items) {
 			break

@@ -1,0 +1,111 @@
+package jetstream
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"peregrine/jetstream/api"
+	"peregrine/vfs"
+)
+
+// A client that sends requests of any kind faster than they are served has to wait, and goes on afterwards.
+func TestRequestersWait(t *testing.T) {
+	const limit = 1 << 20
+	body := []byte("{" + strings.Repeat(" ", limit/4) + "}")
+	for _, subject := range []string{
+		"$JS.API.DIRECT.GET.S", "$JS.API.STREAM.MSG.GET.S", "$JS.API.STREAM.INFO.S", "$JS.API.STREAM.NAMES",
+		"$JS.API.CONSUMER.MSG.NEXT.S.C", "$JS.ACK.S.C.1.1.1.1.0",
+	} {
+		t.Run(subject, func(t *testing.T) {
+			c := newTestCore(t, 1)
+			c.options, c.limits = &Options{Shards: 1, MaxPayload: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30, BufferedBytes: limit}, Unlimited()
+			c.start(vfs.NewMem())
+			defer c.stop()
+			c.create(api.StreamConfig{Name: "S", AllowDirect: true})
+			c.ask("$JS.API.CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}`)
+			js, busy, free := c.js.Load(), make(chan bool), make(chan bool)
+			release := sync.OnceFunc(func() { close(free) })
+			defer release()
+			for _, do := range []func(func()){js.shards[0].do, js.controller.do} {
+				do(func() { busy <- true; <-free })
+				<-busy
+			}
+			taken := make(chan Verdict)
+			for sent, verdict := 0, Taken; verdict != TakenFull; sent += len(body) {
+				c.loops[0] <- func() {
+					v := c.place.matching(subject)[0].receiver.Take(&Incoming{Subject: []byte(subject), Reply: []byte("r"), Payload: body})
+					js.EndTurn(0)
+					taken <- v
+				}
+				if verdict = <-taken; verdict == Passed || sent > 3*limit {
+					t.Fatalf("verdict %v after %d bytes", verdict, sent)
+				}
+			}
+			release()
+			<-c.room
+		})
+	}
+}
+
+// Gets wait while the disk is busy with others. Publishers go on meanwhile, and each get has its answer in the end.
+func TestGetsWait(t *testing.T) {
+	c := newTest(t)
+	c.create(api.StreamConfig{Name: "S", AllowDirect: true})
+	const messages = 3 * directPart
+	payload := func(i int) string { return fmt.Sprintf("%*d", turnBytes/directPart, i) } // a turn for each part
+	for i := range messages {
+		c.ask("S", payload(i))
+	}
+	s, set := c.js.Load().account("A").find([]byte("S")).shard, make(chan bool)
+	s.do(func() { s.gets.reading += getsReadingMax; close(set) })
+	<-set
+	all, one := c.inbox("all"), c.inbox("one")
+	c.publish(0, "$JS.API.DIRECT.GET.S", "all", fmt.Sprintf(`{"seq":1,"batch":%d,"max_bytes":100000000}`, messages))
+	c.publish(0, "$JS.API.STREAM.MSG.GET.S", "one", `{"seq":2`+strings.Repeat(" ", getsWaitingMax)+"}")
+	c.ask("S", "meanwhile")
+	if s.getVerdict() != TakenFull || s.verdict() != Taken {
+		t.Errorf("verdicts: %v for gets, %v for publishers", s.getVerdict(), s.verdict())
+	}
+	s.do(func() { s.gets.reading -= getsReadingMax })
+	for i := range messages {
+		if got := all.next().Payload; got != payload(i) {
+			t.Fatalf("message %d is %q", i, strings.TrimSpace(got))
+		}
+	}
+	if got := one.next().Payload; !strings.Contains(got, `"seq":2,`) {
+		t.Errorf("answer %.200s", got)
+	}
+	<-c.room
+}
+
+// Requests that wait for a change of their stream count for the limit, and keep their order.
+func TestDeferredRequestsWait(t *testing.T) {
+	const limit = 5
+	c := newTestCore(t, 1)
+	c.options, c.limits = &Options{Shards: 1, MaxPayload: 1 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30, RequestsMax: limit}, Unlimited()
+	c.start(vfs.NewMem())
+	defer c.stop()
+	c.create(api.StreamConfig{Name: "S"})
+	js, busy, free := c.js.Load(), make(chan bool), make(chan bool)
+	js.shards[0].do(func() { close(busy); <-free })
+	<-busy
+	answers := c.inbox("answers")
+	for i := range 2 * limit {
+		c.publish(0, "$JS.API.STREAM.UPDATE.S", "answers", fmt.Sprintf(`{"name":"S","description":"number %d"}`, i))
+		c.ask("$JS.API.STREAM.NAMES", "") // the controller has seen the update
+	}
+	js.controller.mu.Lock()
+	if !js.controller.full {
+		t.Error("clients need not wait")
+	}
+	js.controller.mu.Unlock()
+	close(free)
+	for i := range 2 * limit {
+		if got := answers.next().Payload; !strings.Contains(got, fmt.Sprint("number ", i)) {
+			t.Fatalf("answer %d: %s", i, got)
+		}
+	}
+	<-c.room
+}
