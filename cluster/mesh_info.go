@@ -92,6 +92,9 @@ func (m *Mesh) ids() []LinkID {
 	return all
 }
 
+// poolMax bounds the pool that another server may ask for. An address has no more ports to dial from.
+const poolMax = 1 << 16
+
 // Info handles an INFO line: the first one ends the handshake, others bring news.
 func (m *Mesh) Info(id LinkID, arg []byte, out []Effect) []Effect {
 	r := m.links[id]
@@ -115,6 +118,8 @@ func (m *Mesh) Info(id LinkID, arg []byte, out []Effect) []Effect {
 		return m.refuse(r, DuplicateRoute, "", out)
 	case i.ID == "":
 		return m.refuse(r, WrongPort, "", out)
+	case i.PoolSize > poolMax:
+		return m.refuse(r, ProtocolViolation, fmt.Sprintf("Invalid route pool size: %d", i.PoolSize), out)
 	case i.Name == m.self.Name:
 		out = append(out, Effect{Do: LogError, Link: id, Text: fmt.Sprintf("Remote server has a duplicate name: %q", i.Name)})
 		return m.refuse(r, DuplicateServerName, "", out)

@@ -18,11 +18,15 @@ import (
 func TestReloads(t *testing.T) {
 	t.Parallel()
 	const top = "accounts { A { users: [{user: exp, password: x}] } }"
-	compare(t, settings{cluster: "authorization { user: u, password: old }\n  compression: off\n  permissions { export: { deny: \"no.>\" } }", top: top}, func(t *testing.T, a, b *node) string {
+	s := settings{cluster: "authorization { user: u, password: old }\n  compression: off\n  permissions { export: { deny: \"no.>\" } }", top: top}
+	compare(t, s, func(t *testing.T, a, b *node) string {
 		// compare has given no password, so both servers are apart.
 		b.Await(`Authorization Violation`)
 		var out strings.Builder
-		reload(t, b.Server, "nats://"+a.route, "nats://u:old@"+a.route)
+		// nats-server may not dial again if the password comes while it is being refused.
+		b.Stop()
+		b = start(t, b.Seat, "b", s)
+		reload(t, b.Server, "routes: []", fmt.Sprintf("routes: [%q]", "nats://u:old@"+a.route))
 		x, y := connect(t, a, as("exp")), connect(t, b, as("exp"))
 		harness.Heard(t, x, y)
 		ids := func() string {

@@ -63,3 +63,10 @@ func TestLongLines(t *testing.T) {
 		v.heard()
 	})
 }
+
+func TestHugePool(t *testing.T) {
+	t.Parallel()
+	p := harness.Dial(t, start(t, harness.Peregrine, "a", settings{}).route)
+	p.Send("CONNECT {\"cluster\":\"town\"}\r\nINFO {\"server_id\":\"NX\",\"route_pool_size\":%d}\r\n", 1<<60)
+	p.Await("-ERR 'Invalid route pool size")
+}
