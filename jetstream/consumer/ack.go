@@ -36,9 +36,9 @@ func (c *Consumer) Ack(a *Ack, now int64) {
 	c.used = now
 	switch {
 	case a.Seq > c.state.Delivered().Stream || a.Seq == 0:
-		// No message with this sequence was delivered, so there is neither an
-		// effect nor a confirmation.
-		if a.Kind != AckedNext {
+		// No message with this sequence was delivered, at least since the last reset. The
+		// answer has no effect, so the client is not told that the message is settled.
+		if a.Kind == Acked || a.Kind == Termed || a.Seq == 0 && a.Kind != AckedNext {
 			return
 		}
 	case a.Kind == Acked || a.Kind == AckedNext:
