@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unsafe"
 
 	"peregrine/jetstream/api"
 )
@@ -176,5 +177,18 @@ func TestScheduleReplacedOften(t *testing.T) {
 	h.pass(time.Hour, time.Minute)
 	if n := h.count("target"); n != 3001 {
 		t.Errorf("%d messages, want 3001", n)
+	}
+}
+
+// A schedule takes at most 32 bytes beside its message and its subject.
+func TestScheduleMemory(t *testing.T) {
+	const n = 1_000_000
+	var q schedules
+	for i := range int64(n) {
+		q.add(dueAt{at: i})
+	}
+	each := float64(cap(q.heap)) * float64(unsafe.Sizeof(dueAt{})) / n
+	if t.Logf("%.1f bytes each", each); each > 32 {
+		t.Fail()
 	}
 }
