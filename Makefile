@@ -49,10 +49,8 @@ build: ## build bin/peregrine
 .PHONY: test
 test: browser format vet lint ## formatting, vet, staticcheck and all tests of all modules
 	$(GO) test ./...
-	@for module in $(MODULES); do \
-		echo "$(GO) test ./...  (in $$module)"; \
-		( cd $$module && $(GO) test -count=1 ./... ); \
-	done
+	GO=$(GO) conformance/run -timeout 20m
+	cd benchmarks && $(GO) test -count=1 ./...
 
 # Without Chromium, the test that needs it fails and names what to install.
 .PHONY: browser

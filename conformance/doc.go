@@ -30,11 +30,18 @@
 //	config     a corpus of configuration files, checked by both binaries
 //	operator   flags, signals, files and log lines in both seats
 //	jetstream  recorded requests to the JetStream API, over the wire
+//	hosting    JetStream in accounts, domains and monitoring
+//	durability streams after kills and failing disks
+//	cluster, gateways, leafnodes
+//	           links between servers, in every pair of seats
+//	websocket  frames, logins and browsers
+//	embedding  a server within another module's program
 //	load       order, slow receivers, many connections, leaks
 //
 // # Running
 //
-//	go test ./...                     everything, a few minutes on two cores
+//	go test ./...                     everything, ten minutes on two cores
+//	./run                             the same as make test runs it
 //	go test . -run Scripts/pub        some scripts
 //	go test . -v -transcripts         the reference's transcripts
 //	SOAK=1 go test . ./load -timeout 1h the heavier variants
