@@ -112,7 +112,7 @@ func randomConsumer(r *rand.Rand, removes bool, stored int) string {
 		config = append(config, `"deliver_policy":"last"`)
 	case 2:
 		if !removes {
-			config = append(config, `"deliver_policy":"last_per_subject","filter_subject":"s.>"`)
+			config = append(config[:2], `"deliver_policy":"last_per_subject","filter_subject":"s.>"`) // instead of other filters
 		}
 	case 3:
 		config = append(config, fmt.Sprintf(`"deliver_policy":"by_start_sequence","opt_start_seq":%d`, 1+r.IntN(stored+1)))

@@ -37,8 +37,8 @@ func (c *Consumer) Ack(a *Ack, now int64) {
 	switch {
 	case a.Seq > c.state.Delivered().Stream || a.Seq == 0:
 		// No message with this sequence was delivered, at least since the last reset. The
-		// answer has no effect, so the client is not told that the message is settled.
-		if a.Kind == Acked || a.Kind == Termed || a.Seq == 0 && a.Kind != AckedNext {
+		// answer has no effect, so the client is not told that a message is settled which may still come.
+		if (a.Kind == Acked || a.Kind == Termed) && a.Seq >= max(c.next, c.drained+1) || a.Seq == 0 && a.Kind != AckedNext {
 			return
 		}
 	case a.Kind == Acked || a.Kind == AckedNext:

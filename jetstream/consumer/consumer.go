@@ -35,6 +35,7 @@ type Consumer struct {
 	rest uint64      // number of matching messages from next on, if counted is set
 	// counted is false if rest has to be computed again.
 	counted bool
+	drained store.Seq // the stream's last sequence when nothing was left to deliver
 
 	pending  int // messages that wait for an acknowledgement, without spent ones
 	repeated int // pending messages that were delivered more than once
@@ -407,7 +408,7 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.pending, c.repeated, c.spent = 0, 0, 0
 	c.ledger = &noLedger
 	c.ahead = c.ahead.clear()
-	c.start.Next, c.next, c.counted = seq, seq, false
+	c.start.Next, c.next, c.counted, c.drained = seq, seq, false, 0
 	c.findSkipped(seq - 1)
 	c.lastActive, c.lastAck, c.used = 0, 0, now
 	return seq

@@ -265,6 +265,7 @@ func (c *Consumer) following() (candidate, outcome) {
 		}
 		if c.counted && c.rest == 0 {
 			c.ahead = c.ahead.release()
+			_, c.drained = c.msgs.Bounds()
 			return candidate{}, nothing
 		}
 		if !c.lookAhead() {
