@@ -14,13 +14,15 @@ func Run(b []byte, f *Frame, n, max int) (frames int) {
 	if f.Line < wordSize {
 		return 0 // no PUB line is so short
 	}
-	line := string(b[:f.Line]) // compared, but not kept: no allocation
-	last := len(line) - wordSize
 	// Lines that differ mostly differ at their end, in the last token of the subject
-	// or in the size. So the end is compared first.
-	tail := binary.LittleEndian.Uint64(b[last:])
+	// or in the size. So the end is compared first. Three words cover most lines.
+	last := f.Line - wordSize
+	middle := min(wordSize, last)
+	head, body, tail := word(b), word(b[middle:]), word(b[last:])
 	for at := n; at+n <= end; at += n {
-		if binary.LittleEndian.Uint64(b[at+last:]) != tail || string(b[at:at+len(line)]) != line || b[at+n-2] != '\r' || b[at+n-1] != '\n' {
+		next := b[at : at+n]
+		if word(next[last:]) != tail || word(next) != head || word(next[middle:]) != body || next[n-2] != '\r' || next[n-1] != '\n' ||
+			last > 2*wordSize && string(next[2*wordSize:last]) != string(b[2*wordSize:last]) {
 			break
 		}
 		frames++
@@ -29,3 +31,5 @@ func Run(b []byte, f *Frame, n, max int) (frames int) {
 }
 
 const wordSize = 8
+
+func word(b []byte) uint64 { return binary.LittleEndian.Uint64(b) }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 )
 
@@ -75,5 +76,23 @@ func BenchmarkRun(b *testing.B) {
 	b.SetBytes(int64(len(in)))
 	for b.Loop() {
 		Run(in, &f, n, len(in))
+	}
+}
+
+// Each byte of a line of any length counts, and no line is copied.
+func TestRunOfLongLines(t *testing.T) {
+	for size := 1; size < 50; size++ {
+		one := "PUB " + strings.Repeat("s", size) + " 0\r\n\r\n"
+		b, f, n := []byte(one+one+one), Frame{Line: len(one) - 2}, len(one)
+		if allocs := testing.AllocsPerRun(5, func() { Run(b, &f, n, len(b)) }); allocs > 0 {
+			t.Errorf("%q: %v allocations", one, allocs)
+		}
+		for i := range n {
+			b[2*n+i]++
+			if got := Run(b, &f, n, len(b)); got != 1 {
+				t.Errorf("%q: a run of %d", b, got)
+			}
+			b[2*n+i]--
+		}
 	}
 }

@@ -140,6 +140,18 @@ func (q *Queue) appendRun(l *Loop, head, b []byte, frame, skip int) {
 // Each message consists of head and of a frame of b without its first skip bytes.
 func FillRun(dst, head, b []byte, frame, skip int) {
 	each := len(head) + frame - skip
+	// Moves of a fixed size cost less than a call. The next message overwrites what they write too much.
+	type half = [16]byte
+	if h := len(head); h <= 32 && frame-skip <= 32 {
+		var padded [32]byte
+		copy(padded[:], head)
+		for ; len(dst) >= 64 && len(b) >= skip+32; dst, b = dst[each:], b[frame:] {
+			to, from := dst[h:h+32], b[skip:skip+32]
+			*(*half)(dst), *(*half)(dst[16:]) = half(padded[:16]), half(padded[16:])
+			*(*half)(to) = half(from)
+			*(*half)(to[16:]) = half(from[16:])
+		}
+	}
 	for ; len(b) > 0; dst, b = dst[each:], b[frame:] {
 		copy(dst, head)
 		copy(dst[len(head):], b[skip:frame])

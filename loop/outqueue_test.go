@@ -198,3 +198,24 @@ func TestReferencesCostLittle(t *testing.T) {
 	}
 	l.chunks.publish()
 }
+
+func TestFillRun(t *testing.T) {
+	const skip, frames = 3, 5
+	text := make([]byte, 256)
+	for i := range text {
+		text[i] = byte(i)
+	}
+	for h := range 40 {
+		for frame := skip + 1; frame < 40; frame++ {
+			head, b := text[200:200+h], text[:frames*frame]
+			var want []byte
+			for i := range frames {
+				want = append(append(want, head...), b[i*frame+skip:(i+1)*frame]...)
+			}
+			got := make([]byte, len(want)+64)
+			if FillRun(got[:len(want)], head, b, frame, skip); !bytes.Equal(got, append(want, make([]byte, 64)...)) {
+				t.Fatalf("head of %d, frames of %d bytes: %v", h, frame, got)
+			}
+		}
+	}
+}
