@@ -14,10 +14,10 @@ var TurnBounds = [...]time.Duration{
 }
 
 const (
-	// watchEvery is the total duration of turns between two readings of the thread's
-	// clock. Each reading is a system call, which is too expensive for every small
-	// turn.
-	watchEvery = 100 * time.Microsecond
+	// watchEvery is the total duration of short turns, or of the pauses between them, after
+	// which the thread's clock is read again. A reading before each request would add
+	// a tenth to its cost.
+	watchEvery = 500 * time.Microsecond
 	// absurdTurn is the duration from which Config.LongTurn is called, at most once per
 	// absurdPause.
 	absurdTurn  = 50 * time.Millisecond
@@ -61,12 +61,12 @@ func (w *watch) read() {
 }
 
 // watchTurn records a turn of duration d; d includes time in which other threads used
-// the CPU. The recorded time is at most twice watchEvery too long. On systems without
+// the CPU. Then the recorded time is at most twice watchEvery too long. On systems without
 // clocks for threads, watchTurn records d.
 func (l *Loop) watchTurn(d int64) {
 	w := &l.watch
 	w.ended = l.turnAt + d
-	if w.since += d; w.since < int64(watchEvery) {
+	if w.since += d; w.since < int64(watchEvery) && d < int64(TurnBounds[0]) {
 		return
 	}
 	tid, cpu := w.tid, w.cpu

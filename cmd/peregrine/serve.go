@@ -55,7 +55,7 @@ func serve(s *settings, stderr io.Writer) int {
 	}
 	p.monitor = monitor.New(assembly.Source{Server: p.server, Effective: &p.effective}, log)
 	trapSignals(signals)
-	reserveProcessor(p.server.Options().Loops)
+	reserveProcessor(p.server.Options().Loops + p.server.Options().LinkLoops)
 	p.memoryLimit, p.containerMemory = debug.SetMemoryLimit(-1), math.MaxInt64
 	if os.Getenv("GOMEMLIMIT") == "" {
 		p.containerMemory = containerMemory(os.DirFS("/"))
