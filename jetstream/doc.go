@@ -28,7 +28,8 @@
 //	I3 Streams of one account do not overlap: the controller alone creates and updates
 //	   them.
 //	I4 Everything that waits is bounded: publishers stop being read while a shard has too
-//	   much, consumers stop while a loop has.
+//	   much, consumers and gets stop while a loop has. Clients that flood it with requests or
+//	   acknowledgements stop being read, too.
 //
 // # Sources
 //
