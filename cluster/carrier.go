@@ -27,6 +27,9 @@ func (l *Link) message(f *codec.LinkFrame, sh *loop.Shared, in []byte) (more int
 		}
 		in = in[:f.Line+f.Size+2]
 	}
+	if t, ok := l.dialect.(*routeLink); ok && f.HeaderLen > 0 && !t.mayTrace(l, f) {
+		return 0
+	}
 	l.origin = f.Origin
 	if l.taker != nil && l.taker(l, acc, f, sh) {
 		return 0

@@ -63,6 +63,15 @@ func (t *routeLink) Accepts(_ *Link, _ *delivery.Account, f *codec.LinkFrame) bo
 	return t.r.exports.Load().allows(string(f.Subject))
 }
 
+// mayTrace reports whether the other server may publish to the subject for the events of a message, if it is traced.
+func (t *routeLink) mayTrace(l *Link, f *codec.LinkFrame) bool {
+	if dest := delivery.TraceDest(&f.Frame); dest != "" && !t.r.imports.Load().allows(dest) {
+		l.Errorf("Publish Violation - Subject %q", dest)
+		return false
+	}
+	return true
+}
+
 // Heard implements Dialect.
 func (t *routeLink) Heard(l *Link, acc *delivery.Account, i Interest, cluster string, weight int32) {
 	if l.links.passOn.Load() {

@@ -72,14 +72,13 @@ var elsewhere = map[string]string{
 
 // untested are behaviours without a test, and why.
 var untested = map[string]string{
-	"3.29":   "it concerns servers that do not tell all of their interest from the start; both servers do",
-	"M4.7":   "as 3.29",
-	"M2.14":  "each page is made for one request",
-	"M8.4":   "how many messages servers send in some time depends on the machine",
-	"R46":    "clusters work without JetStream",
-	"R47":    "as R46",
-	"G24":    "as R46",
-	"M10.14": "with routes that may not carry answers between accounts, services of other accounts do not work either",
+	"3.29":  "it concerns servers that do not tell all of their interest from the start; both servers do",
+	"M4.7":  "as 3.29",
+	"M2.14": "each page is made for one request",
+	"M8.4":  "how many messages servers send in some time depends on the machine",
+	"R46":   "clusters work without JetStream",
+	"R47":   "as R46",
+	"G24":   "as R46",
 }
 
 // TestAllBehavioursAreCovered finds a test for each behaviour.

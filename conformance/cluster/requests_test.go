@@ -238,3 +238,25 @@ system_account: SYS
 		return out.String()
 	})
 }
+
+// A traced message is dropped if its events must not go where it says. Behind a service import, that is a subject below _R_.
+//
+// TestTraceBeyondPermissions covers M10.14.
+func TestTraceBeyondPermissions(t *testing.T) {
+	t.Parallel()
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+		n := start(t, seat, "a", settings{cluster: `permissions { import: { deny: "_R_.>" } }`})
+		v, nc := visit(t, n, "NX", ""), connect(t, n)
+		sub := harness.Subscribe(t, nc, "svc", "")
+		harness.Flush(t, nc)
+		for _, dest := range []string{"_R_.x.y", "events"} {
+			header := "NATS/1.0\r\nNats-Trace-Dest: " + dest + "\r\n\r\n"
+			v.Send("HMSG $G svc %d %d\r\n%s%s\r\n", len(header), len(header)+len(dest), header, dest)
+		}
+		v.Send("RMSG $G svc 3\r\nend\r\n")
+		if got := harness.Take(t, sub); len(got) != 1 || !strings.HasPrefix(got[0], "svc  events") {
+			t.Fatalf("delivered: %q", got)
+		}
+		n.Await(`Publish Violation - Subject "_R_.x.y"`)
+	})
+}
