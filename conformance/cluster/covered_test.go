@@ -72,10 +72,8 @@ var elsewhere = map[string]string{
 
 // untested are behaviours without a test, and why.
 var untested = map[string]string{
-	"3.29":  "it concerns servers that do not tell all of their interest from the start; both servers do",
-	"M4.7":  "as 3.29",
 	"M2.14": "each page is made for one request",
-	"M8.4":  "how many messages servers send in some time depends on the machine",
+	"M8.4":  "it depends on time, and ten nats-servers send about 250 messages themselves",
 	"R46":   "clusters work without JetStream",
 	"R47":   "as R46",
 	"G24":   "as R46",

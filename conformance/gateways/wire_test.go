@@ -274,3 +274,27 @@ func TestSlowGateway(t *testing.T) {
 		})
 	}
 }
+
+// A server tells its interest from the start. So more than a thousand unwanted subjects get no answer, and change no mode.
+//
+// TestUnwantedSubjects covers 3.29 M4.7.
+func TestUnwantedSubjects(t *testing.T) {
+	t.Parallel()
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+		n := start(t, seat, "A", "a", settings{})
+		v := call(t, n, listen(t).Addr().String())
+		for i := range 1100 {
+			v.Send("RMSG $G unwanted.%d 0\r\n\r\n", i)
+		}
+		v.Send("PING\r\n")
+		for line := v.note(); line != "PONG"; line = v.note() {
+			if strings.Contains(line, "unwanted") || strings.HasPrefix(line, "A-") || strings.Contains(line, `"gateway_cmd_payload":"JEc="`) {
+				t.Fatal(line)
+			}
+		}
+		page := fmt.Sprint(harness.Page(t, n.Server, "/gatewayz?acc_name=$G")["inbound_gateways"])
+		if !strings.Contains(page, "interest_mode:Interest-Only") || strings.Contains(page, "no_interest_count") {
+			t.Error(page)
+		}
+	})
+}
