@@ -42,6 +42,9 @@ func TestGroupLeavesAtOnce(t *testing.T) {
 	h := newHouse(t, from, to)
 	exporter, importer := &notebook{left: map[string][]int32{}, done: make(chan struct{}, 1)}, &notebook{left: map[string][]int32{}, done: make(chan struct{}, 1)}
 	ExchangeOf(h.accounts["A"]).ledger, ExchangeOf(h.accounts["B"]).ledger = exporter, importer
+	for _, d := range h.hub.Dispatchers() {
+		d.Loop.Post(func() {}) // the race detector sees no order in a socket
+	}
 	p := h.connect("B")
 	var lines strings.Builder
 	for i := range 3 * dropBatch {
