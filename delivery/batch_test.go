@@ -187,8 +187,13 @@ func TestBatchOfAnswers(t *testing.T) {
 	for _, subject := range strings.Fields("in.a.1 in.a.2 in.a.3 in.a.4 in.a.5 in.a.6.deep in.b.1 in.b.2 in.c.1 in.c.2 in.a.7") {
 		batch.Add(&Outgoing{Account: h.accounts["A"], Subject: []byte(subject), Payload: []byte("ok")})
 	}
-	done := make(chan bool)
-	h.hub.Dispatchers()[0].Deliver(&batch, func() { close(done) })
+	d, done := h.hub.Dispatchers()[0], make(chan bool)
+	d.Loop.Post(func() {
+		if n, _ := d.same(batch.items); n != 2 {
+			t.Errorf("%d answers are delivered together, want the first two", n)
+		}
+	})
+	d.Deliver(&batch, func() { close(done) })
 	recv(t, done)
 	for i := range batch.Len() {
 		if want := i != 5 && i != 8 && i != 9; batch.Reached(i) != want {
