@@ -233,8 +233,11 @@ func (s *settings) useBinaries(ctx context.Context) error {
 		}
 		b.A.Path = self
 	}
-	if b.B.Path == "" {
-		b.B.Path, _ = exec.LookPath("nats-server") // without a binary only seat A is measured
+	switch b.B.Path { // without a binary only seat A is measured
+	case "":
+		b.B.Path, _ = exec.LookPath("nats-server")
+	case "none":
+		b.B.Path = ""
 	}
 	if err := b.A.identify(ctx); err != nil {
 		return err

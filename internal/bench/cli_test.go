@@ -120,6 +120,11 @@ func TestTwoSided(t *testing.T) {
 		!strings.Contains(stdout, "does not start with TLS yet") {
 		t.Errorf("code %d\n%s\n%s", code, stdout, stderr)
 	}
+	code, stdout, stderr = command("--server", wrapper, "--reference", "none", "--scenario", "rr1-64", "--pairs", "1",
+		"--duration", "20ms", "--warmup", "10ms", "--no-ceiling")
+	if code != exitOK || !strings.Contains(stderr, "no ratios") {
+		t.Errorf("without a reference: code %d\n%s\n%s", code, stdout, stderr)
+	}
 }
 
 func TestSecretsStayOutOfReports(t *testing.T) {

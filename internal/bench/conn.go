@@ -128,14 +128,26 @@ func open(t *Target) (*conn, error) {
 	return c, nil
 }
 
-// adopt takes nc over from Go's network poller.
+// adopt takes nc over from Go's network poller. TCPConn.File would register its copy with that
+// poller again. Each arriving message would then wake a second thread, at the sender's cost.
 func adopt(nc net.Conn) (*conn, error) {
 	defer nc.Close()
-	file, err := nc.(*net.TCPConn).File()
+	raw, err := nc.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		return nil, err
 	}
-	return &conn{file: file, fd: int(file.Fd())}, nil // Fd makes the descriptor blocking
+	var fd int
+	if failed := raw.Control(func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }); failed != nil {
+		return nil, failed
+	}
+	if err != nil {
+		return nil, os.NewSyscallError("dup", err)
+	}
+	if err := unix.SetNonblock(fd, false); err != nil {
+		unix.Close(fd)
+		return nil, os.NewSyscallError("fcntl", err)
+	}
+	return &conn{file: os.NewFile(uintptr(fd), "socket"), fd: fd}, nil
 }
 
 func (c *conn) openTLS(nc net.Conn, conf *tls.Config) error {
