@@ -42,6 +42,9 @@ type pacing struct {
 	tid    int
 }
 
+// quiet reports whether the turn is that of a quiet client.
+func (t *budget) quiet() bool { return t.input > 0 && t.input+t.output <= quietTurn }
+
 // noteQuiet records that a quiet client is served.
 func (g *Group) noteQuiet(now int64) {
 	if now-g.quietAt.Load() > int64(quietFor)/8 {
@@ -53,7 +56,7 @@ func (g *Group) noteQuiet(now int64) {
 func (l *Loop) pace(c *Conn) {
 	t, p, g := &l.turn, &l.pacing, l.group
 	if t.output < wideOutput || t.output < wideFactor*t.input {
-		if t.input > 0 && t.input+t.output <= quietTurn {
+		if t.quiet() {
 			g.noteQuiet(l.turnAt)
 		}
 		return

@@ -9,7 +9,8 @@ import (
 
 // writev writes iov to a non-blocking socket. It uses RawSyscall, which costs
 // less, because the call cannot block. If it writes less than all bytes, it
-// returns an error: ErrAgain if the socket is full.
+// returns an error: ErrAgain if the socket is full. sendto and recvfrom skip the
+// checks for files that write and read make.
 func writev(fd int, iov [][]byte) (n int, err error) {
 	var vecs [iovMax]unix.Iovec
 	total, count := 0, 0
@@ -29,7 +30,7 @@ func writev(fd int, iov [][]byte) (n int, err error) {
 		var r uintptr
 		var e unix.Errno
 		if count == 1 {
-			r, _, e = unix.RawSyscall(unix.SYS_WRITE, uintptr(fd), uintptr(unsafe.Pointer(vecs[0].Base)), uintptr(total))
+			r, _, e = unix.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(vecs[0].Base)), uintptr(total), unix.MSG_NOSIGNAL, 0, 0)
 		} else {
 			r, _, e = unix.RawSyscall(unix.SYS_WRITEV, uintptr(fd), uintptr(unsafe.Pointer(&vecs[0])), uintptr(count))
 		}
@@ -51,7 +52,7 @@ func writev(fd int, iov [][]byte) (n int, err error) {
 // ErrAgain, io.EOF if the peer has closed, or another one.
 func read(fd int, b []byte) (n int, err error) {
 	for {
-		r, _, e := unix.RawSyscall(unix.SYS_READ, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)))
+		r, _, e := unix.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), 0, 0, 0)
 		switch {
 		case e == unix.EINTR:
 		case e == unix.EAGAIN:

@@ -18,6 +18,11 @@ const (
 	// which the thread's clock is read again. A reading before each request would add
 	// a tenth to its cost.
 	watchEvery = 500 * time.Microsecond
+	// After a quiet client's turn, a pause of up to watchEvery counts as quietPause, because the
+	// thread sleeps for most of it.
+	quietPause = 30 * time.Microsecond
+	// yieldEvery is less than the 10 ms after which Go's scheduler interrupts a goroutine.
+	yieldEvery = 8 * time.Millisecond
 	// absurdTurn is the duration from which Config.LongTurn is called, at most once per
 	// absurdPause.
 	absurdTurn  = 50 * time.Millisecond
@@ -33,6 +38,7 @@ type watch struct {
 	since int64 // duration of all turns since the last reading
 	apart int64 // time between these turns
 	ended int64 // loop time at which the last turn ended
+	slice int64 // loop time from which the loop has run without yielding
 	told  int64 // loop time of the last call of LongTurn, 0 if there was none
 
 	// Written by the loop, read by monitors.
@@ -47,12 +53,28 @@ type watch struct {
 func (l *Loop) keepThread() {
 	runtime.LockOSThread()
 	w := &l.watch
-	if w.apart += l.turnAt - w.ended; w.apart >= int64(watchEvery) {
+	pause := l.turnAt - w.ended
+	switch {
+	case pause >= int64(yieldEvery):
+		w.slice = l.turnAt
+	case pause < int64(watchEvery) && l.turn.quiet():
+		pause = min(pause, int64(quietPause))
+	}
+	if w.apart += pause; w.apart >= int64(watchEvery) {
 		w.read()
 	}
 }
 
-func (l *Loop) releaseThread() { runtime.UnlockOSThread() }
+// releaseThread also yields to Go's scheduler now and then. A loop that never does so is
+// interrupted within a turn, or loses its processor while it waits. After the latter, the
+// runtime's monitor thread wakes up fifty times.
+func (l *Loop) releaseThread() {
+	runtime.UnlockOSThread()
+	if w := &l.watch; w.ended-w.slice >= int64(yieldEvery) {
+		runtime.Gosched()
+		w.slice, w.apart = w.ended, int64(watchEvery) // the next turn may have another thread
+	}
+}
 
 // read reads the thread's clock.
 func (w *watch) read() {

@@ -12,9 +12,9 @@
 //
 // # How it waits
 //
-//	event ─▶ look ─▶ nothing, several times ─▶ busy? ─yes─▶ wait a millisecond, P held
-//	  ▲                                          │ no              │ nothing
-//	  └──────────────────────────────────────────┴──▶ wait for ever, P given up
+//	event ─▶ busy? ─yes─▶ look, several times ─▶ wait a millisecond, P held
+//	  ▲        │ no                                 │ nothing
+//	  └────────┴────────────────────────────────────┴──▶ wait for ever, P given up
 //
 // If Go's scheduler knows that a thread waits in a system call, the wait costs more
 // than the call itself: other threads wake up to look for work and take the loop's

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// looks is the number of looks without an event after which the engine
+	// looks is the number of looks without an event after which a busy engine
 	// waits.
 	looks = 3
 	// busyBytes is the size of a read or write that indicates load. Under load
@@ -94,12 +94,12 @@ func (e *Engine) Run(ev loop.Events) error {
 
 // wait returns when there are events. See doc.go for how it waits.
 func (e *Engine) wait() (n int, err error) {
-	for range looks {
-		if n, err = e.look(0); n > 0 || err != nil {
-			return n, err
-		}
-	}
 	if e.busy > 0 {
+		for range looks {
+			if n, err = e.look(0); n > 0 || err != nil {
+				return n, err
+			}
+		}
 		e.busy--
 		if n, err = e.look(busyWait); n > 0 || err != nil {
 			return n, err
