@@ -1,6 +1,10 @@
 package jetstream
 
-import "sync"
+import (
+	"sync"
+
+	"peregrine/jetstream/api"
+)
 
 // itemKind is the kind of a message for a shard.
 type itemKind uint8
@@ -74,6 +78,16 @@ func (b *batch) add(kind itemKind, in *Incoming) *item {
 	i.subject, i.reply, i.header = uint32(len(in.Subject)), uint32(len(in.Reply)), uint32(len(in.Header))
 	b.bytes += n + itemBytes
 	return i
+}
+
+// onlyForLog reports whether all items are messages for streams in files.
+func (b *batch) onlyForLog() bool {
+	for i := range b.items {
+		if it := &b.items[i]; it.kind != itemPublish || it.stream.config.Load().Storage != api.StorageFile {
+			return false
+		}
+	}
+	return true
 }
 
 // itemBytes is the size of an item without its data, for limits.

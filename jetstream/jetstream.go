@@ -142,9 +142,13 @@ func refuseForeign(dir string) error {
 	return nil
 }
 
+// shardsDefault is computed when the program starts, because the server raises GOMAXPROCS
+// above the number of cores later.
+var shardsDefault = runtime.GOMAXPROCS(0)
+
 func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 	if o.Shards == 0 {
-		o.Shards = runtime.GOMAXPROCS(0)
+		o.Shards = shardsDefault
 	}
 	o.complete()
 	js := &JetStream{

@@ -46,7 +46,7 @@ type Options struct {
 	ServerName, ClusterName, ServerID string
 	Version                           string // of the API, for answers
 	MaxPayload, MaxPending            int
-	Shards                            int // default: GOMAXPROCS
+	Shards                            int // default: one for each core
 
 	diskBytes int64 // size of the disk; 0: unknown
 	measured  bool  // MaxStorage was derived from the free space

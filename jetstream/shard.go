@@ -60,14 +60,25 @@ const (
 	readyItems = 256  // messages that a consumer may deliver in any turn
 )
 
+// Publishers wake the shard at once if its inbox has so many messages or bytes, because the disk
+// would otherwise wait while the shard handles them.
+const (
+	wakeItems = 32
+	wakeBytes = 32 << 10
+)
+
 // post sends a batch to the shard. Any goroutine may call it.
 func (s *shard) post(b *batch) {
-	s.inbox.bytes.Add(int64(b.bytes))
-	s.inbox.msgs.Add(int64(len(b.items)))
+	bytes, msgs := s.inbox.bytes.Add(int64(b.bytes)), s.inbox.msgs.Add(int64(len(b.items)))
+	patient := msgs < wakeItems && bytes < wakeBytes && b.onlyForLog()
 	s.inbox.mu.Lock()
 	s.inbox.batches = append(s.inbox.batches, b)
 	s.inbox.mu.Unlock()
-	s.engine.Ring()
+	if patient {
+		s.engine.RingForLog()
+	} else {
+		s.engine.Ring()
+	}
 }
 
 // do runs f on the shard in its next turn. Any goroutine may call it.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"peregrine/jetstream/api"
@@ -108,4 +109,41 @@ func TestDeferredRequestsWait(t *testing.T) {
 		}
 	}
 	<-c.room
+}
+
+// Messages that arrive while the disk syncs are stored after it, in order, whichever shard has their stream.
+func TestPublishDuringSync(t *testing.T) {
+	for _, subjects := range []string{"A", "AAA", "AB", "BA", "ABAB", strings.Repeat("A", 2*wakeItems)} {
+		var slow atomic.Bool
+		syncing, synced := make(chan bool), make(chan bool)
+		c := newTestCore(t, 1)
+		c.start(vfs.NewFaulty(vfs.NewMem(), func(call vfs.Call) vfs.Fault {
+			if call.Op == vfs.OpWriteSync && strings.Contains(call.Name, "seg-") && slow.Swap(false) {
+				close(syncing)
+				<-synced
+			}
+			return vfs.Fault{}
+		}))
+		acks := map[rune]*testInbox{}
+		for _, name := range "AB" {
+			c.create(api.StreamConfig{Name: string(name)})
+			acks[name] = c.inbox("acks." + string(name))
+		}
+		slow.Store(true)
+		c.publish(0, "A", "acks.A", "first")
+		<-syncing
+		for _, name := range subjects {
+			c.publish(0, string(name), acks[name].subject, "later")
+		}
+		c.loops[0] <- func() { close(synced) }
+		last := map[rune]int{}
+		for _, name := range "A" + subjects {
+			last[name]++
+			if got := acks[name].next().Payload; !strings.Contains(got, fmt.Sprintf(`"seq":%d}`, last[name])) {
+				t.Errorf("%s: message %d of %c: %s", subjects, last[name], name, got)
+			}
+		}
+		c.stop()
+		close(c.loops[0])
+	}
 }

@@ -25,7 +25,7 @@ type proof struct {
 
 // proofWorkers returns the number of workers. It leaves half of the CPUs to the
 // loops.
-func proofWorkers() int { return max(1, runtime.GOMAXPROCS(0)/2) }
+func proofWorkers() int { return max(1, min(loopsDefault, runtime.GOMAXPROCS(0))/2) }
 
 // do queues a job for the login of l.
 func (p *proofs) do(l *admission, run func()) {

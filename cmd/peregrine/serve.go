@@ -55,7 +55,7 @@ func serve(s *settings, stderr io.Writer) int {
 	}
 	p.monitor = monitor.New(assembly.Source{Server: p.server, Effective: &p.effective}, log)
 	trapSignals(signals)
-	reserveProcessor(p.server.Options().Loops + p.server.Options().LinkLoops)
+	reserveProcessors(p.server.Options().Loops+p.server.Options().LinkLoops, options.JetStream != nil)
 	p.memoryLimit, p.containerMemory = debug.SetMemoryLimit(-1), math.MaxInt64
 	if os.Getenv("GOMEMLIMIT") == "" {
 		p.containerMemory = containerMemory(os.DirFS("/"))
@@ -83,12 +83,17 @@ func serve(s *settings, stderr io.Writer) int {
 	return 0
 }
 
-// reserveProcessor lets the Go scheduler run one more goroutine at the same
-// time than there are loops, because a busy loop occupies its processor even
-// while it waits. The environment variable GOMAXPROCS has precedence.
-func reserveProcessor(loops int) {
-	if os.Getenv("GOMAXPROCS") == "" && runtime.GOMAXPROCS(0) <= loops {
-		runtime.GOMAXPROCS(loops + 1)
+// reserveProcessors lets the Go scheduler run more goroutines at the same time than there are
+// loops, because a busy loop occupies its processor even while it waits. With streams, a shard
+// and the log's committer need one each. If no processor is idle, the runtime takes them from
+// waiting threads all the time. The environment variable GOMAXPROCS has precedence.
+func reserveProcessors(loops int, streams bool) {
+	need := loops + 1
+	if streams {
+		need += 2
+	}
+	if os.Getenv("GOMAXPROCS") == "" && runtime.GOMAXPROCS(0) < need {
+		runtime.GOMAXPROCS(need)
 	}
 }
 

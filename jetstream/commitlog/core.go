@@ -365,6 +365,20 @@ func (c *core) closeBatch() transfer {
 	return t
 }
 
+// onlyWriter returns the writer of the batch that is being written, or nil if the batch has
+// none or several.
+func (c *core) onlyWriter() (only *Writer) {
+	for _, w := range c.writers {
+		if w.inFlight {
+			if only != nil {
+				return nil
+			}
+			only = w
+		}
+	}
+	return only
+}
+
 // room tells refused writers to try again.
 func (c *core) room() {
 	for _, w := range c.writers {

@@ -17,6 +17,7 @@ import (
 type Log struct {
 	committed atomic.Uint64
 	synced    atomic.Uint64
+	alone     atomic.Pointer[Writer] // see Alone; changed with mu
 
 	mu      sync.Mutex // guards core, damages, closing, doubt
 	core    *core
@@ -117,6 +118,7 @@ func (w *Writer) Append(b *Batch) error {
 	if l.closing {
 		return ErrClosed
 	}
+	l.alone.Store(nil)
 	err := l.core.append(w, b)
 	if err == ErrFull && l.core.prepare.starved {
 		l.files.hurry.Store(true) // also finishes a segment that is being filled
@@ -143,6 +145,12 @@ func (l *Log) Committed() Position { return Position(l.committed.Load()) }
 // below Committed.
 func (l *Log) Synced() Position { return Position(l.synced.Load()) }
 
+// Alone returns the only writer with records in the batch that the disk is writing. It
+// returns nil if there is no such writer, or if the next batch has begun. The writer will
+// receive Events.Committed or Events.Stopped after this call, and no record that it appends
+// before that event can be written earlier than one that it appends then.
+func (l *Log) Alone() *Writer { return l.alone.Load() }
+
 // Sync asks for a sync of all appended records soon, whatever the sync interval
 // is. Events.Committed is called again when they are on disk.
 func (l *Log) Sync() {
@@ -161,6 +169,9 @@ func (l *Log) Step() bool {
 		t, ok, l.again = *l.again, true, nil
 	}
 	l.retry = false
+	if ok && t.buf != nil && len(t.directs) == 0 { // Directs may have to wait for disk space
+		l.alone.Store(l.core.onlyWriter())
+	}
 	told := l.takeEvents()
 	l.mu.Unlock()
 	l.deliver()
@@ -175,6 +186,7 @@ func (l *Log) Step() bool {
 		l.mu.Unlock()
 		return told
 	}
+	l.alone.Store(nil)
 	l.core.done(t, err)
 	if l.core.flood > 0 {
 		l.files.hurry.Store(true)

@@ -37,6 +37,30 @@ type ask struct {
 // Ring makes the shard run a step. Any goroutine may call it.
 func (s *Shard) Ring() { s.bell.ring() }
 
+// RingForLog is like Ring for a little work that has no effect before the log has committed
+// it. While the disk writes a batch of this shard alone, the shard sleeps on: the end of that
+// write wakes it in time for the next batch. Any goroutine may call it.
+func (s *Shard) RingForLog() {
+	if s.engine.log.Alone() != s.writer {
+		s.bell.ring()
+	}
+}
+
+// append passes b to the log. The log will then write the next batch without a pause, so
+// append wakes the shard that RingForLog has left sleeping.
+func (s *Shard) append(b *commitlog.Batch) error {
+	alone := s.engine.log.Alone()
+	err := s.writer.Append(b)
+	if alone != nil {
+		for _, other := range s.engine.shards {
+			if other.writer == alone && other != s {
+				other.bell.ring()
+			}
+		}
+	}
+	return err
+}
+
 // Wake makes the shard run a step at the time at, in Unix nanoseconds, or earlier. Of
 // several calls the earliest time counts. A step clears it, so an application with
 // timers calls Wake at the end of each Turn. Only the shard's goroutine may call it.

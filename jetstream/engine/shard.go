@@ -343,7 +343,7 @@ func (s *Shard) flush() {
 				return
 			}
 		}
-		switch err := s.writer.Append(b); err {
+		switch err := s.append(b); err {
 		case nil:
 		case commitlog.ErrFull:
 			s.refused = true
