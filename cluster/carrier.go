@@ -84,7 +84,7 @@ func (l *Link) carrier(acc *delivery.Account) *carrier {
 	}
 	c := l.carriers[acc]
 	if c == nil {
-		c = &carrier{l: l, acc: acc, env: l.envelope(acc), loops: make([]carrierTurn, len(l.turns))}
+		c = &carrier{l: l, acc: acc, env: l.envelope(acc), loops: make([]carrierTurn, len(l.links.notes()))}
 		c.heard.subjects, c.heard.subs = make(map[uint64]struct{}), make(map[string]*delivery.Subscription)
 		c.heard.plain = &delivery.Subscription{Via: c, Remote: true, Distance: l.distance()}
 		c.heard.ageless = l.distance() != delivery.ViaLeaf || l.links.gateways.Load() == nil

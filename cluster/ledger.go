@@ -101,48 +101,14 @@ func (g *Ledger) change(d *delivery.Dispatcher, i Interest, now Behind) {
 		}
 	}
 	s.mu.Unlock()
-	for _, l := range begins {
-		l.begin(d, g, i, now.Cluster)
+	if len(begins) > 0 {
+		(&note{g, i, now.Cluster, begun}).begin(d, begins)
 	}
-	for _, l := range ends {
-		l.check(d, note{g, i, now.Cluster, ended})
+	if len(ends) > 0 {
+		(&note{g, i, now.Cluster, ended}).send(d, ends...)
 	}
-	for _, l := range checks {
-		l.check(d, note{g, i, now.Cluster, changed})
-	}
-}
-
-// note asks the loop of a link to look at the ledger.
-type note struct {
-	g       *Ledger
-	i       Interest
-	cluster string // see Dialect.Weight
-	why     change
-}
-
-// change is what has happened to an interest.
-type change uint8
-
-const (
-	begun   change = iota // the line that begins the interest is on its way
-	changed               // a queue group has another number of members
-	ended
-)
-
-// begin tells on the caller's loop that interest begins.
-func (l *Link) begin(d *delivery.Dispatcher, g *Ledger, i Interest, cluster string) {
-	if d == nil {
-		// Messages that the caller publishes take this way, too.
-		home := g.links.c.Hub.Home(g.acc)
-		home.Loop.Post(func() { l.begin(home, g, i, cluster) })
-		return
-	}
-	if q := d.Loop.Queue(l.Conn, interestMax(g, i, cluster)); q != nil {
-		weight := int32(1)
-		d.Loop.Commit(q, l.dialect.AppendInterest(d.Loop.Reserve(q, interestMax(g, i, cluster)), l, g.acc.Name, i, cluster, weight))
-		if d != l.Dispatcher || i.Queue != "" { // on the link's own loop, no end can overtake the line
-			l.check(d, note{g, i, cluster, begun})
-		}
+	if len(checks) > 0 {
+		(&note{g, i, now.Cluster, changed}).send(d, checks...)
 	}
 }
 
@@ -153,55 +119,6 @@ func interestMax(g *Ledger, i Interest, cluster string) int {
 
 // interestExtra is room for the verb, the blanks and the weight.
 const interestExtra = 32
-
-// check makes the link's loop look at the ledger after the output of this turn.
-func (l *Link) check(d *delivery.Dispatcher, n note) {
-	own := l.Conn.Loop()
-	if d == nil {
-		own.Post(func() { l.settle([]note{n}) })
-		return
-	}
-	t := &l.turns[d.Index]
-	if len(t.notes) == 0 {
-		d.Loop.AfterFlush(func() {
-			notes := t.notes
-			t.notes = nil
-			own.Post(func() { l.settle(notes) })
-		})
-	}
-	t.notes = append(t.notes, n)
-}
-
-// covers reports whether n makes the link's loop tell everything that another note would.
-func (n *note) covers(m *note) bool {
-	return n.g == m.g && n.i == m.i && n.cluster == m.cluster && (n.why == m.why || n.why == ended)
-}
-
-// settle tells the present state of what the notes name. It runs on the link's loop.
-func (l *Link) settle(notes []note) {
-	if l.Conn.Gone() {
-		return
-	}
-	own := l.Conn.Loop()
-	for k, n := range notes {
-		if k+1 < len(notes) && notes[k+1].covers(&n) {
-			continue
-		}
-		s, hash := n.g.at(n.i)
-		// While the lock is held, nobody else can begin this interest. So the line that ends
-		// it comes before a later one that begins it: this loop has the right to write now.
-		s.mu.Lock()
-		e := s.get(hash, n.i)
-		weight := l.dialect.Weight(l, n.cluster, &e)
-		// The end is told once, because of the note about it. It may also have overtaken the line that begins the interest.
-		if weight == 0 && n.why != changed || weight > 0 && n.i.Queue != "" && !(n.why == begun && weight == 1) {
-			if q := own.Queue(l.Conn, interestMax(n.g, n.i, n.cluster)); q != nil {
-				own.Commit(q, l.dialect.AppendInterest(own.Reserve(q, interestMax(n.g, n.i, n.cluster)), l, n.g.acc.Name, n.i, n.cluster, weight))
-			}
-		}
-		s.mu.Unlock()
-	}
-}
 
 // has reports whether a link is in the audience.
 func (g *Ledger) has(l *Link) bool { return slices.Contains(*g.audience.Load(), l) }

@@ -64,10 +64,10 @@ type Link struct {
 	delivery.Origin // publishes the messages of the other server
 
 	// Fixed when the connection opens.
-	links   *Links
-	dialect Dialect
-	kind    *Kind
-	turns   []linkTurn // by loop, each owned by it
+	links    *Links
+	dialect  Dialect
+	kind     *Kind
+	lastNote []int // by loop, each owned by it: index of the newest note for the link in noteQueues.out
 
 	// Cluster is the cluster behind a leaf node. It is set before the link is ready.
 	Cluster string
@@ -103,12 +103,6 @@ type Link struct {
 	around func(l *Link, account string, complete bool)
 }
 
-// linkTurn is the state of a link on one loop.
-type linkTurn struct {
-	notes []note
-	_     [64]byte
-}
-
 // linkPing tracks whether the other server is alive.
 type linkPing struct {
 	timer       loop.Timer
@@ -120,7 +114,7 @@ type linkPing struct {
 
 // newLink returns the handler of a new connection, on its loop.
 func (s *Links) newLink(c *loop.Conn, peer netip.AddrPort, kind *Kind, of codec.Dialect, d Dialect) *Link {
-	l := &Link{links: s, dialect: d, kind: kind, turns: make([]linkTurn, len(s.c.Hub.Dispatchers()))}
+	l := &Link{links: s, dialect: d, kind: kind, lastNote: make([]int, len(s.notes()))}
 	l.Dispatcher, l.Conn, l.Peer, l.Opened, l.Door, l.Relays = s.c.Hub.Dispatchers()[c.Loop().Index()], c, peer, time.Now(), &kind.Door, true
 	l.Owner, l.Kind, l.parser.Dialect = l, kind.Type, of
 	l.parser.MaxControlLine = s.c.MaxControlLine

@@ -30,7 +30,8 @@ type Config struct {
 
 // Links are the connections of a server to others. There is one Links for all dialects.
 type Links struct {
-	c Config // complete before the first link
+	c     Config               // complete before the first link
+	notes func() []*noteQueues // by loop; the loops do not exist yet at Set
 
 	mu   sync.Mutex // guards the next two
 	all  map[*Link]struct{}
@@ -48,7 +49,15 @@ type Links struct {
 func New() *Links { return &Links{all: make(map[*Link]struct{})} }
 
 // Set gives Links its server. It must be called before the first link opens.
-func (s *Links) Set(c Config) { s.c = c }
+func (s *Links) Set(c Config) {
+	s.c = c
+	s.notes = sync.OnceValue(func() (all []*noteQueues) {
+		for _, d := range c.Hub.Dispatchers() {
+			all = append(all, &noteQueues{links: s, loop: d.Loop})
+		}
+		return all
+	})
+}
 
 // NewLedger makes the ledger of a new account, for delivery.HubConfig.
 func (s *Links) NewLedger(acc *delivery.Account) delivery.Ledger {

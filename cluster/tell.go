@@ -19,8 +19,8 @@ type telling struct {
 }
 
 const (
-	tellTurn  = 512 // entries that one turn tells
-	tellLines = 256 // entries for which a stripe stays locked
+	tellTurn  = 512 // entries that one turn tells at most
+	tellLines = 128 // entries for which a stripe stays locked, and that a turn tells even if it is late
 	// tellAhead is the output, in bytes, at which telling pauses until the other server has read some of it.
 	tellAhead = 1 << 20
 	tellPause = 2 * time.Millisecond
@@ -38,7 +38,7 @@ func (l *Link) tellOn(t *telling) {
 	}
 	for seen := 0; !l.Conn.Gone() && !l.closing; {
 		switch {
-		case seen >= tellTurn:
+		case seen >= tellTurn || seen >= tellLines && own.Overdue():
 			own.Later(func() { l.tellOn(t) })
 			return
 		case len(t.keys) > 0:

@@ -85,22 +85,24 @@ func (c *Client) publishInParts(m *Message, r *Receivers, in []byte, repeats int
 	if q.next == nil {
 		q.next, q.part = d.nextPart, d.deliverPart
 	}
-	d.Loop.Later(q.next)
+	d.Loop.AfterMail(q.next)
 }
 
 // nextPart delivers the next part of the first message in the queue.
 func (d *Dispatcher) nextPart() {
 	q := &d.parts
 	p := q.queue[0]
-	if !d.Loop.Part(p.from.Conn, q.part) {
-		n := copy(q.queue, q.queue[1:])
-		q.queue[n] = nil
-		q.queue = q.queue[:n]
-		p.end()
-		q.spare = p
-	}
-	if len(q.queue) > 0 {
+	if d.Loop.Part(p.from.Conn, q.part) {
 		d.Loop.Later(q.next)
+		return
+	}
+	n := copy(q.queue, q.queue[1:])
+	q.queue[n] = nil
+	q.queue = q.queue[:n]
+	p.end()
+	q.spare = p
+	if len(q.queue) > 0 {
+		d.Loop.AfterMail(q.next)
 	}
 }
 

@@ -1,5 +1,7 @@
 package loop
 
+import "slices"
+
 // The baton of a connection is the right to write to its socket.
 //
 //	          owner queues its first byte            owner's queue is empty
@@ -129,6 +131,10 @@ func (l *Loop) handOver(c *Conn, q *Queue, kind itemKind) {
 		q.keep(l)
 	}
 	n := l.post(c.loop)
+	if len(n.items) == cap(n.items) { // append would grow a large node in many small steps
+		share := len(l.staged)/max(l.group.clients-1, 1) + 1
+		n.items, n.segs = slices.Grow(n.items, share), slices.Grow(n.segs, share)
+	}
 	lo := len(n.segs)
 	n.segs = append(n.segs, q.segs[q.head:]...)
 	n.load += q.bytes + callCost

@@ -350,8 +350,11 @@ func (l *Loop) Woken() error {
 	}
 	l.runTasks()
 	l.end()
-	if len(l.unread) > 0 {
-		l.readAside()
+	// Connections with little input share a round, because the poller reports all of them in each round.
+	for n, from := len(l.unread), l.turnAt; n > 0; n-- {
+		if l.readAside(); l.turn.spent || l.watch.ended-from >= int64(parseTime) {
+			break
+		}
 	}
 	if l.stopping && l.live == 0 {
 		return ErrStop

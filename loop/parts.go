@@ -7,12 +7,17 @@ package loop
 type parts struct {
 	conns  []*Conn  // connections of this loop; they stay dirty
 	staged []*Queue // output for connections of other loops; it stays staged
+	queued bool     // the message is queued for all receivers, and conns are being released
 }
 
-// Part runs fn, which queues the next part of a message of the connection from. fn returns whether
-// more parts follow; they need turns of their own (see Later). The parts of another message must not
+// releaseMax is the number of the loop's own receivers that one call of Part releases.
+const releaseMax = 256
+
+// Part runs fn, which queues the next part of a message of the connection from, and returns whether
+// more parts follow. After the last part, further calls release the output and do not run fn. Part returns
+// whether it must be called again, by another task (see Later). The parts of another message must not
 // begin in between. Only a task of the loop may call Part.
-func (l *Loop) Part(from *Conn, fn func() (more bool)) (more bool) {
+func (l *Loop) Part(from *Conn, fn func() (more bool)) (again bool) {
 	if l.stallOn != nil {
 		l.applyStall(l.current)
 	}
@@ -20,21 +25,44 @@ func (l *Loop) Part(from *Conn, fn func() (more bool)) (more bool) {
 	if !from.closing {
 		l.current = from
 	}
-	if more = fn(); more {
-		l.withhold()
-		return true
-	}
 	p := &l.parts
-	for i, q := range p.staged {
-		q.withheld, p.staged[i] = false, nil
-		l.staged = append(l.staged, q)
+	switch {
+	case p.queued:
+		keep := max(len(p.conns)-min(releaseMax, l.group.bounds.steps), 0)
+		for _, c := range p.conns[keep:] {
+			c.out.withheld = false
+			l.dirty = append(l.dirty, c)
+		}
+		clear(p.conns[keep:])
+		p.conns, p.queued = p.conns[:keep], keep > 0
+		return p.queued
+	case fn():
+		l.withhold()
+	default:
+		// Other loops get all of their share at once. The loop's own receivers can wait, because no
+		// other output overtakes their queues.
+		for i, q := range p.staged {
+			q.withheld, p.staged[i] = false, nil
+			l.staged = append(l.staged, q)
+		}
+		p.staged, p.queued = p.staged[:0], true
+		l.flush()
 	}
-	for i, c := range p.conns {
-		c.out.withheld, p.conns[i] = false, nil
-		l.dirty = append(l.dirty, c)
+	return true
+}
+
+// AfterMail is like Later, but fn waits until the loop with the fullest mailbox has emptied it. That
+// loop does so in one turn, so messages for very many receivers must not pile up there.
+func (l *Loop) AfterMail(fn func()) {
+	fullest, load := l, l.group.bounds.load/2
+	for _, other := range l.group.loops {
+		if n := other.mailLoad.Load(); n > load && other != l {
+			fullest, load = other, n
+		}
 	}
-	p.staged, p.conns = p.staged[:0], p.conns[:0]
-	return false
+	if fullest == l || !fullest.Post(func() { l.PostTask(fn) }) {
+		l.Later(fn)
+	}
 }
 
 // withhold keeps the output of this turn until the last part is queued.

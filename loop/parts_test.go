@@ -75,3 +75,21 @@ func TestPartsLeaveTogether(t *testing.T) {
 		}
 	})
 }
+
+// TestAfterMail: the function waits for a loop with a full mailbox, and for no other.
+func TestAfterMail(t *testing.T) {
+	bounded(t, 2, bounds{cost: 1 << 30, steps: 1 << 20, load: 1 << 20}, func(s *sim) {
+		for _, load := range []int64{1 << 10, 1 << 20} {
+			ran := false
+			s.g.loops[1].mailLoad.Add(load)
+			s.g.loops[0].AfterMail(func() { ran = true })
+			if s.wake(0); ran != (load < 1<<20) {
+				t.Errorf("load %d: has run at once: %v", load, ran)
+			}
+			s.g.loops[1].mailLoad.Add(-load)
+			if s.settle(); !ran {
+				t.Errorf("load %d: has never run", load)
+			}
+		}
+	})
+}

@@ -182,12 +182,20 @@ func (l *Loop) readAside() {
 
 // readResumed passes input to handlers that have finished waiting. It runs
 // after the flush, because the handlers may use the read buffer again, and
-// borrowed parts of it must be written or copied first.
+// borrowed parts of it must be written or copied first. Input for which the turn has
+// no time is set aside.
 func (l *Loop) readResumed() {
 	for i := 0; i < len(l.resumed); i++ {
 		c := l.resumed[i]
 		l.resumed[i] = nil
 		if c.closing || c.pauses&pauseHandler != 0 {
+			continue
+		}
+		if l.turn.steps >= l.group.bounds.steps || l.Overdue() {
+			if !c.aside {
+				c.aside = true
+				l.queueAside(c)
+			}
 			continue
 		}
 		c.readKept()

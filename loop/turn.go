@@ -10,7 +10,7 @@ import "time"
 //	            ▼                                                              ▼
 //	         flush: small queues first, then large ones ─▶ full? ─▶ backlog ─▶ Woken
 //	                                                                           │
-//	   a piece of the backlog, one connection of unread, the bell again ◀──────┘
+//	   a piece of the backlog, a piece of unread, the bell again ◀─────────────┘
 //
 // The bell makes the loop continue after the poller has returned new events. A
 // request that arrives during a flood therefore waits for one turn and not for the

@@ -367,3 +367,30 @@ func TestTurnTimes(t *testing.T) {
 		t.Errorf("classes %v, longest %v, told %d times", st.TurnTimes, st.LongestTurn, told)
 	}
 }
+
+// TestResumedInputTakesTurns: the kept input of connections that go on together is not handled in one turn.
+func TestResumedInputTakesTurns(t *testing.T) {
+	bounded(t, 1, bounds{cost: 1 << 30, steps: 1, load: 1 << 30}, func(s *sim) {
+		const publishers = 10
+		to := s.adopt(0, nil)
+		to.window = wide
+		var held []*Conn
+		for range publishers {
+			p := s.adopt(0, nil)
+			p.feed(append(frame(flagHold, 10), frame(0, 10, to.index)...))
+			held = append(held, p.conn)
+		}
+		s.g.loops[0].Post(func() {
+			for _, c := range held {
+				c.h.(*simHandler).held = false
+				c.PauseReading(false)
+			}
+		})
+		if s.wake(0); !to.arrived() || to.next[0] > 2 {
+			t.Errorf("%d messages in one round", to.next[0])
+		}
+		if s.settle(); !to.arrived() || to.next[0] != publishers {
+			t.Errorf("%d of %d messages in the end", to.next[0], publishers)
+		}
+	})
+}
