@@ -3,6 +3,7 @@ package cluster
 import (
 	"slices"
 	"strings"
+	"sync"
 
 	"peregrine/account"
 	"peregrine/sublist"
@@ -31,6 +32,16 @@ var streamSystemSubjects = append([]string{"$JSC.>", "$NRG.>"}, streamSubjects..
 // newLeafRules returns rules for a link. send and receive are the permissions of this side; deny are
 // subjects that cross in neither direction, and keep those that do not leave this server.
 func newLeafRules(send, receive *account.SubjectPermission, deny, keep []string, strict bool) *leafRules {
+	if strict && send == nil && receive == nil && len(keep) == 0 && slices.Equal(deny, streamSubjects) {
+		return usualHubRules()
+	}
+	return buildLeafRules(send, receive, deny, keep, strict)
+}
+
+// usualHubRules are shared by a hub's links without permissions, of which there may be thousands.
+var usualHubRules = sync.OnceValue(func() *leafRules { return buildLeafRules(nil, nil, streamSubjects, nil, true) })
+
+func buildLeafRules(send, receive *account.SubjectPermission, deny, keep []string, strict bool) *leafRules {
 	return &leafRules{
 		send: publishing(denying(denying(send, deny), keep)), groups: deniedGroups(send),
 		admit: publishing(receive), ask: denying(receive, deny), api: receive, strict: strict,
