@@ -166,6 +166,7 @@ type Peregrine struct {
 	LogFormat     string
 	MemoryLimit   int64 // bytes
 	OutboundLimit int64 // bytes
+	NoBusyPoll    bool
 	// ProxyAddresses are the networks that may send PROXY headers; empty: any
 	// address may.
 	ProxyAddresses []netip.Prefix

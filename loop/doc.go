@@ -62,5 +62,6 @@
 // An Engine does the I/O of one loop: loop/epoll and loop/uring on Linux, loop/gnet on all
 // platforms. It asks the loop for a buffer before it gives it data, and writes the bytes
 // that the loop gives it. It never sees a frame. An engine that is also a BatchWriter
-// writes to many sockets at once (together.go).
+// writes to many sockets at once (together.go). The engines for Linux poll instead of
+// sleeping while a client sends one request right after the other (poll.go).
 package loop

@@ -145,6 +145,7 @@ func (l *Loop) writePiece(c *Conn, q *Queue) error {
 	iov, size := q.piece(l.iovs[:0], writeMax)
 	n, err := l.engine.Write(c.fd, iov)
 	l.turn.cost += n + callCost
+	l.polling.wrote(c.id, l.turnAt)
 	c.sent += uint64(n)
 	q.sent(l, n)
 	if n > 0 && (err != nil || size >= writeMax) {

@@ -30,6 +30,8 @@ type Config struct {
 	// OutboundMax bounds the memory for bytes that wait for the sockets of all
 	// connections. 0: no limit.
 	OutboundMax int64
+	// NoPolling lets idle loops sleep at once, even if the next request is about to come.
+	NoPolling bool
 	// Fail is called when a loop ends because of an error, on any goroutine.
 	Fail func(l *Loop, err error)
 	// LongTurn, if set, is called on the loop after a turn of absurdTurn or more, at
@@ -44,6 +46,7 @@ type Group struct {
 	start      time.Time
 	partialMax int
 	bounds     bounds
+	noPolling  bool
 	longTurn   func(l *Loop, took time.Duration)
 	memory     memory
 	quietAt    atomic.Int64                                  // loop time of the last turn of a quiet client, roughly; 0: none
@@ -84,6 +87,7 @@ func NewGroup(cfg Config) (*Group, error) {
 	}
 	g := &Group{clients: cfg.Loops - cfg.LinkLoops, start: time.Now(), partialMax: max(cfg.PartialMax, partialMin), bounds: defaultBounds, longTurn: cfg.LongTurn, write: writev, waits: threadWaits, shaking: newShakes(handshakeSlots())}
 	g.memory.max, g.memory.over = cfg.OutboundMax, make(chan struct{})
+	g.noPolling = cfg.NoPolling
 	g.keepMin = g.readBufferLen() / 2
 	for i := range cfg.Loops {
 		l := &Loop{group: g, index: i, cpu: -1, gap: stepsFree, iovs: make([][]byte, iovMax), rbuf: g.newReadBuffer()}

@@ -99,6 +99,7 @@ type Loop struct {
 	coarse    wheel
 	wakeAt    int64
 	pacing    pacing
+	polling   polling
 	fetched   int64 // see Fetch
 	stopping  bool
 }

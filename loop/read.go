@@ -71,6 +71,7 @@ func (l *Loop) Received(fd, n int, err error) {
 		}
 	case n > 0:
 		l.current = c
+		l.polling.asked(c.id, n, l.turnAt)
 		c.read(n)
 	}
 	if err != nil && c.tls != nil && c.tls.hs != nil {

@@ -52,6 +52,7 @@ type Options struct {
 	// OutboundLimit is the memory in bytes for output that waits for all clients
 	// together; 0 is half of the process's memory limit, negative no limit.
 	OutboundLimit int64  `option:"peregrine.outbound_limit"`
+	NoBusyPoll    bool   `option:"peregrine.no_busy_poll"` // see loop.Config.NoPolling
 	Engine        string // name of the engine, for messages
 	// NewEngine makes the engines of the loops. Package main sets it from
 	// Engine, and leaves it nil for an unknown name.

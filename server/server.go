@@ -394,6 +394,7 @@ func (s *Server) startLoops() (*loop.Group, error) {
 			s.log.Fatalf("Event loop %d failed: %v", l.Index(), err)
 		},
 		OutboundMax: max(0, s.options().OutboundLimit),
+		NoPolling:   s.options().NoBusyPoll,
 		LongTurn: func(l *loop.Loop, took time.Duration) {
 			s.log.Warnf("Event loop %d was busy for %v with one event, all of its clients waited", l.Index(), took.Round(time.Millisecond))
 		},

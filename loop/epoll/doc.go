@@ -16,6 +16,9 @@
 //	  ▲        │ no                                 │ nothing
 //	  └────────┴────────────────────────────────────┴──▶ wait for ever, P given up
 //
+// Before all of this, the loop may make the engine look for a while, because the next request of
+// a client is about to come (loop.Poller).
+//
 // If Go's scheduler knows that a thread waits in a system call, the wait costs more
 // than the call itself: other threads wake up to look for work and take the loop's
 // processor (P), and the loop then has to wait for another P and continues on another

@@ -33,9 +33,14 @@ type Engine struct {
 	poll   int // descriptor of the epoll instance
 	bell   int // eventfd; it is edge-triggered and never read
 	ev     loop.Events
-	fds    []interest // indexed by descriptor
+	poller loop.Poller // ev, if it is one
+	fds    []interest  // indexed by descriptor
 	events []unix.EpollEvent
 	busy   int // number of waits until the engine is no longer busy
+
+	look0  func() bool // lookOnce, allocated once
+	found  int         // results of lookOnce
+	failed error
 }
 
 // interest describes which events are registered for a descriptor.
@@ -56,6 +61,7 @@ func New() (loop.Engine, error) {
 		return nil, os.NewSyscallError("eventfd", err)
 	}
 	e := &Engine{poll: poll, bell: bell, events: make([]unix.EpollEvent, eventsMin)}
+	e.look0 = e.lookOnce
 	err = unix.EpollCtl(poll, unix.EPOLL_CTL_ADD, bell, &unix.EpollEvent{Fd: int32(bell), Events: unix.EPOLLIN | unix.EPOLLET})
 	if err != nil {
 		_ = e.Close()
@@ -67,6 +73,7 @@ func New() (loop.Engine, error) {
 // Run implements loop.Engine.
 func (e *Engine) Run(ev loop.Events) error {
 	e.ev = ev
+	e.poller, _ = ev.(loop.Poller)
 	for {
 		n, err := e.wait()
 		if err != nil {
@@ -94,6 +101,9 @@ func (e *Engine) Run(ev loop.Events) error {
 
 // wait returns when there are events. See doc.go for how it waits.
 func (e *Engine) wait() (n int, err error) {
+	if e.poller != nil && e.poller.Poll(e.look0) {
+		return e.found, e.failed
+	}
 	if e.busy > 0 {
 		for range looks {
 			if n, err = e.look(0); n > 0 || err != nil {
@@ -112,6 +122,12 @@ func (e *Engine) wait() (n int, err error) {
 			return n, err
 		}
 	}
+}
+
+// lookOnce reports whether there are events, or an error.
+func (e *Engine) lookOnce() bool {
+	e.found, e.failed = e.look(0)
+	return e.found > 0 || e.failed != nil
 }
 
 // look calls epoll_wait for at most ms milliseconds without telling Go's

@@ -31,6 +31,8 @@ type Engine struct {
 	pool    *pool
 	bell    int // eventfd; it is never read
 	ev      loop.Events
+	poller  loop.Poller       // ev, if it is one
+	due     func() bool       // ring.due, allocated once
 	socks   []sock            // indexed by descriptor
 	kept    map[int]*leftover // by descriptor
 	results []result          // in the order in which they came
@@ -108,6 +110,8 @@ func (e *Engine) Run(ev loop.Events) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	e.ev = ev
+	e.poller, _ = ev.(loop.Poller)
+	e.due = e.ring.due
 	if err := e.ring.enable(); err != nil {
 		return err
 	}
@@ -134,13 +138,15 @@ func (e *Engine) listenBell() {
 // explains why a busy engine does not tell the scheduler that it waits.
 func (e *Engine) wait() {
 	r := e.ring
-	for range looks {
-		if r.due() || e.hurry || len(e.results) > 0 { // WriteBatch may have taken results
-			e.hurry = false
-			r.enter(0, enterGetEvents, nil)
-			e.collect()
-			return
-		}
+	ready := e.hurry || len(e.results) > 0 // WriteBatch may have taken results
+	for i := 0; i < looks && !ready; i++ {
+		ready = r.due()
+	}
+	if ready || e.poller != nil && e.poller.Poll(e.due) {
+		e.hurry = false
+		r.enter(0, enterGetEvents, nil)
+		e.collect()
+		return
 	}
 	if e.busy > 0 {
 		e.busy--
