@@ -10,7 +10,7 @@ import (
 const (
 	defaultEntries  = 32768   // subjects in a cache
 	defaultPointers = 1 << 19 // pointers in results that belong to the cache alone
-	firstEntries    = 256     // size of a new cache, which doubles when it is full
+	firstEntries    = 256     // size of a new cache, which doubles when a group is full
 	provenEntries   = 8192    // from this size on it doubles only for subjects that return
 	ways            = 4       // places at which a subject may be stored
 	inlineText      = 48      // bytes of a subject that are stored in a source itself
@@ -48,6 +48,7 @@ type Cache[T any] struct {
 	matches  uint64
 	hits     uint64
 	window   window
+	fetched  uint64                    // see Fetch
 	next     atomic.Pointer[layout[T]] // memory for a larger cache, see grow
 	asked    bool                      // it is being allocated
 
@@ -108,13 +109,20 @@ func keyOf(s []byte) key {
 // digest hashes a subject for the cache. It is cheaper than hashOf, which is needed
 // only for subjects that are not cached.
 func (c *Cache[T]) digest(s []byte, k *key) uint64 {
-	hi, lo := bits.Mul64(k.first^c.seed, k.last^uint64(len(s))^0x9e3779b97f4a7c15)
-	h := hi ^ lo
+	h := c.digestEnds(k.first, k.last, len(s))
 	for i := 8; i < len(s)-8; i += 8 {
-		hi, lo = bits.Mul64(h^binary.LittleEndian.Uint64(s[i:]), c.seed|1)
+		hi, lo := bits.Mul64(h^binary.LittleEndian.Uint64(s[i:]), c.seed|1)
 		h = hi ^ lo
 	}
 	return h
+}
+
+// digestEnds is the digest of a subject of n bytes without its middle. Up to 16 bytes, there is no middle.
+func (c *Cache[T]) digestEnds(first, last uint64, n int) uint64 {
+	hi, lo := bits.Mul64(first^c.seed, last^uint64(n)^0x9e3779b97f4a7c15)
+	// After one multiplication, subjects that are numbered in sequence would fall into a few groups for some seeds.
+	hi, lo = bits.Mul64(hi^lo, 0xd6e8feb86659fd93)
+	return hi ^ lo
 }
 
 // NewCache returns an empty cache.
@@ -156,6 +164,16 @@ func (c *Cache[T]) MatchInto(l *List[T], subject []byte, scratch *Result[T]) *Re
 func (c *Cache[T]) Known(l *List[T], subject []byte) *Result[T] {
 	if c.tags == nil {
 		return nil
+	}
+	if n := len(subject); n >= 8 && n <= 16 { // the usual case without calls
+		first, last := binary.LittleEndian.Uint64(subject), binary.LittleEndian.Uint64(subject[n-8:])
+		tag := c.digestEnds(first, last, n) ^ l.salt
+		if e := &c.lines[c.likely(tag)]; e.key.first == first && e.key.last == last && int(e.size) == n && e.list == l &&
+			e.warm && e.res != nil && e.seen == l.changes.Load() {
+			c.matches++
+			c.hits++
+			return e.res
+		}
 	}
 	k := keyOf(subject)
 	i := c.find(l, subject, c.digest(subject, &k)^l.salt, &k)

@@ -58,7 +58,7 @@ func (c *Cache[T]) claim(tag uint64) int {
 			return i
 		}
 		base, _ := c.first(tag)
-		if len(c.lines) < c.o.Entries && c.used*2 >= len(c.lines) && (len(c.lines) < provenEntries || c.evicted[base/ways] == tag && !c.window.few) && c.grow() {
+		if c.tooSmall(c.evicted[base/ways] == tag) && c.grow() {
 			continue
 		}
 		c.turn++
@@ -73,6 +73,20 @@ func (c *Cache[T]) claim(tag uint64) int {
 		i := base + c.turn%ways
 		c.evict(i)
 		return i
+	}
+}
+
+// tooSmall reports whether the cache should grow because a subject finds its group full. returns
+// means that the group has evicted this subject last.
+func (c *Cache[T]) tooSmall(returns bool) bool {
+	switch n := len(c.lines); {
+	case n >= c.o.Entries:
+		return false
+	case n >= provenEntries:
+		return c.used*2 >= n && returns && !c.window.few
+	default:
+		// In a small cache, the subjects of one crowded group would be a large share of all messages.
+		return c.used*8 >= n
 	}
 }
 

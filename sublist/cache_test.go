@@ -3,6 +3,7 @@ package sublist
 import (
 	"bytes"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -259,5 +260,38 @@ func TestCacheTellsSubjectsApart(t *testing.T) {
 			}
 		}
 		c.Sweep(1 << 20) // puts subjects together
+	}
+}
+
+// Subjects that differ only in their last digits all get a line, whatever seed the cache has. Otherwise
+// one start of a server in some would be much slower than the others.
+func TestCacheKeepsSubjectsThatReturn(t *testing.T) {
+	l := New[sub](Options{})
+	fill(t, l, []string{"orders.*"})
+	l.salt = 1 // otherwise it depends on the tests before
+	var subjects [][]byte
+	for i := range 100 {
+		subjects = append(subjects, fmt.Appendf(nil, "orders.%03d", i))
+	}
+	for seed := range uint64(300) {
+		c := NewCache[sub](CacheOptions{})
+		c.start()
+		c.seed = rand.New(rand.NewPCG(seed, 1)).Uint64()
+		var scratch Result[sub]
+		for range 100 {
+			for _, s := range subjects {
+				c.MatchInto(l, s, &scratch)
+			}
+		}
+		c.Fetch(l, len(subjects), func(i int) []byte { return subjects[i] })
+		unknown := 0
+		for _, s := range subjects {
+			if c.Known(l, s) == nil {
+				unknown++
+			}
+		}
+		if unknown > 3 { // a group may be crowded by chance
+			t.Errorf("seed %d: %d of %d subjects have no line in a cache of %d", seed, unknown, len(subjects), len(c.lines))
+		}
 	}
 }

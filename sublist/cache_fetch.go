@@ -1,0 +1,53 @@
+package sublist
+
+const (
+	// fetchEntries is the size from which a cache does not stay in the processor's cache while
+	// the bytes of messages pass through it.
+	fetchEntries = 2048
+	// FetchMax is the number of subjects that one call of Fetch takes.
+	FetchMax = 32
+)
+
+// Large reports whether Fetch makes matches faster.
+func (c *Cache[T]) Large() bool { return len(c.lines) >= fetchEntries }
+
+// Fetch reads the memory that matches of n subjects will need, FetchMax at most. A match waits for
+// its tag and then for its line. Here no read depends on a branch, so the processor waits for all tags
+// at once, and then for all lines. Fetch changes no result.
+func (c *Cache[T]) Fetch(l *List[T], n int, subject func(i int) []byte) {
+	if c.tags == nil {
+		return
+	}
+	var all [FetchMax]uint64
+	tags := all[:min(n, FetchMax)]
+	for i := range tags {
+		s := subject(i)
+		k := keyOf(s)
+		tags[i] = c.digest(s, &k) ^ l.salt
+	}
+	sum := uint64(0)
+	for _, tag := range tags {
+		base, _ := c.first(tag)
+		sum += c.tags[base]
+	}
+	for _, tag := range tags {
+		sum += c.lines[c.likely(tag)].seen
+	}
+	c.fetched = sum // otherwise the compiler would drop the reads
+}
+
+// likely returns the line that has a tag, without a branch. If there is none, or more than one, it
+// returns any line of the tag's group.
+func (c *Cache[T]) likely(tag uint64) int {
+	base := int(tag) & (len(c.tags) - 1) &^ (ways - 1)
+	group := (*[ways]uint64)(c.tags[base:])
+	return base + (one(group[1] == tag) | 2*one(group[2] == tag) | 3*one(group[3] == tag))
+}
+
+// one returns 1 if b is set, else 0. The compiler needs no branch for it.
+func one(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
