@@ -41,6 +41,26 @@ func (p *Parser) Ahead(b []byte) (a Ahead) {
 	return Ahead{Subject: subject, Size: size, End: end}
 }
 
+// Alike returns how many frames, limit at most, follow the first frame of b and differ from it
+// only in the bytes of their subjects and payloads. a describes the first frame, and so all of them.
+// Their places are known in advance, so the processor checks several at the same time.
+func (a Ahead) Alike(b []byte, limit int) (n int) {
+	rest := a.End - 2 - a.Size - a.Subject // blank, size and line end
+	if rest > 8 || len(b) < a.Subject+8 {
+		return 0
+	}
+	mask := ^uint64(0) >> (64 - 8*uint(rest))
+	want := binary.LittleEndian.Uint64(b[a.Subject:])
+	for b = b[a.End:]; n < limit && len(b) >= a.End+8; b = b[a.End:] {
+		if binary.LittleEndian.Uint32(b) != wordPub || (binary.LittleEndian.Uint64(b[a.Subject:])^want)&mask != 0 ||
+			b[a.End-2] != '\r' || b[a.End-1] != '\n' || tokenEnd(b, AheadSubject) != a.Subject {
+			break
+		}
+		n++
+	}
+	return n
+}
+
 // sizeWord reads the decimal number at the start of a little-endian word without a
 // branch for each digit. It returns 0 digits if there is none, or none that ends within
 // the word.

@@ -50,3 +50,29 @@ func TestAhead(t *testing.T) {
 		}
 	}
 }
+
+// TestAlike changes each byte of some frames to each interesting value. Alike must count the frames
+// for which Ahead says the same as for the first one.
+func TestAlike(t *testing.T) {
+	p := Parser{MaxPayload: 1 << 20}
+	for _, frame := range []string{"PUB a 0\r\n\r\n", "PUB orders.17 2\r\nhi\r\n", "PUB some.longer.subject.of.it 00012\r\nhello, world\r\n"} {
+		b := []byte(strings.Repeat(frame, 4) + "PING\r\nPING\r\nPING\r\n")
+		a := p.Ahead(b)
+		if all, some, cut := a.Alike(b, 9), a.Alike(b, 2), a.Alike(b[:3*len(frame)-1], 9); all != 3 || some != 2 || cut != 1 {
+			t.Errorf("%q: %d alike, %d with a limit of 2, %d before a cut frame", frame, all, some, cut)
+		}
+		for i := len(frame); i < 4*len(frame); i++ {
+			old := b[i]
+			for _, b[i] = range []byte(" \t\r\n\x00019xp.\xff") {
+				want := 0
+				for want < 3 && p.Ahead(b[(want+1)*len(frame):]) == a {
+					want++
+				}
+				if got := a.Alike(b, 9); got != want {
+					t.Fatalf("%q: %d frames are alike, want %d", b, got, want)
+				}
+			}
+			b[i] = old
+		}
+	}
+}

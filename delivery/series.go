@@ -3,6 +3,7 @@ package delivery
 import (
 	"peregrine/codec"
 	"peregrine/loop"
+	"peregrine/sublist"
 )
 
 // A series is publishes without a reply, one behind the other, to any subjects whose
@@ -16,7 +17,7 @@ import (
 //	some           as many next time, seriesMin at least
 //	none           seriesRest messages take the usual way before the next attempt
 const (
-	seriesMax  = 32
+	seriesMax  = sublist.FetchMax
 	seriesMin  = 4
 	seriesRest = 32
 )
@@ -95,27 +96,48 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 // look finds the next messages, window at most, and who receives them. It returns how
 // many there are.
 func (s *series) look(window int) int {
-	n, at := 0, 0
-	for n < window && at < runMax {
-		a := s.parser.Ahead(s.bytes[at:])
-		if a.End == 0 || a.End-a.Subject > lendMin { // long tails are not copied
-			break
-		}
-		if first := s.bytes[at+codec.AheadSubject]; first == '_' || first == '$' { // perhaps reserved
-			break
-		}
-		s.seen[n].Ahead, s.seen[n].at = a, at
-		at += a.End
-		n++
-	}
+	n := s.parse(window)
 	cache, interest := s.from.Dispatcher.cache, s.from.Account.Interest
+	if cache.Large() {
+		cache.Fetch(interest, n, s.subject)
+	}
 	for i := range s.seen[:n] {
 		a := &s.seen[i]
-		if a.to = cache.Known(interest, s.bytes[a.at+codec.AheadSubject:a.at+a.Subject]); a.to == nil {
+		if a.to = cache.Known(interest, s.subject(i)); a.to == nil {
 			return i
 		}
 	}
 	return n
+}
+
+// parse finds the frames of the next messages, window at most, and returns their number.
+func (s *series) parse(window int) (n int) {
+	var a codec.Ahead
+	for at, alike := 0, 0; n < window && at < runMax; at, n = at+a.End, n+1 {
+		if alike > 0 {
+			alike--
+		} else {
+			end := a.End
+			if a = s.parser.Ahead(s.bytes[at:]); a.End == 0 || a.End-a.Subject > lendMin { // long tails are not copied
+				break
+			}
+			if a.End == end {
+				alike = a.Alike(s.bytes[at:], window-n-1)
+			}
+		}
+		if first := s.bytes[at+codec.AheadSubject]; first == '_' || first == '$' { // perhaps reserved
+			break
+		}
+		m := &s.seen[n]
+		m.Subject, m.Size, m.End, m.at = a.Subject, a.Size, a.End, at
+	}
+	return n
+}
+
+// subject returns the subject of message i.
+func (s *series) subject(i int) []byte {
+	a := &s.seen[i]
+	return s.bytes[a.at+codec.AheadSubject : a.at+a.Subject]
 }
 
 // deliverNeighbours delivers messages that have the same receivers. It is false, and
@@ -235,6 +257,8 @@ func (d *Dispatcher) shareSeries(q *loop.Queue, seen []ahead, length int, middle
 // encode appends the lines of messages to out as far as it has room. It returns how many
 // it has appended.
 func (s *series) encode(out []byte, seen []ahead, middle string) ([]byte, int) {
+	var padded [8]byte
+	short := copy(padded[:], middle) == len(middle)
 	for i := range seen {
 		a := &seen[i]
 		at, n := len(out), a.End-1+len(middle)
@@ -242,6 +266,10 @@ func (s *series) encode(out []byte, seen []ahead, middle string) ([]byte, int) {
 			return out, i
 		}
 		out = out[:at+n]
+		if short && a.Subject <= 32 && a.End-a.Subject <= 33 && cap(out)-at >= shortRoom && len(s.bytes)-a.at >= shortRoom {
+			encodeShort((*[shortRoom]byte)(out[at:cap(out)]), (*[shortRoom]byte)(s.bytes[a.at:]), a.Subject, &padded, len(middle))
+			continue
+		}
 		to, from := out[at:], s.bytes[a.at:a.at+a.End]
 		copy(to, from[:a.Subject])
 		copy(to, "MSG")
@@ -249,4 +277,19 @@ func (s *series) encode(out []byte, seen []ahead, middle string) ([]byte, int) {
 		copy(to[a.Subject+len(middle):], from[a.Subject+1:])
 	}
 	return out, len(seen)
+}
+
+// shortRoom is the number of bytes that encodeShort may read and write.
+const shortRoom = 32 + 8 + 32
+
+// encodeShort encodes a message whose subject ends at most 32 bytes into its frame, and whose tail has at
+// most 32 bytes. Moves of a fixed size cost less than calls. Each overwrites what the one before has written too much.
+func encodeShort(to, from *[shortRoom]byte, subject int, middle *[8]byte, middleLen int) {
+	type half = [16]byte
+	*(*half)(to[:]), *(*half)(to[16:]) = half(from[:]), half(from[16:])
+	*(*[4]byte)(to[:]) = [4]byte{'M', 'S', 'G', ' '}
+	*(*[8]byte)(to[subject:]) = *middle
+	tail, rest := to[subject+middleLen:][:32], from[subject+1:][:32]
+	*(*half)(tail) = half(rest)
+	*(*half)(tail[16:]) = half(rest[16:])
 }

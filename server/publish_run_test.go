@@ -44,7 +44,7 @@ func testRuns(t *testing.T, seed uint64, varied bool, change func(o *Options)) {
 	receivers := []*runReceiver{
 		{matches: func(s string) bool { return s == "run.a" }, sid: "1", headers: true},
 		{matches: all, sid: "22", headers: true},
-		{matches: all, sid: "w", headers: false},
+		{matches: all, sid: "without.headers", headers: false},
 		{matches: func(s string) bool { return s == "run.b" }, sid: "m", max: 50 + rng.IntN(200), headers: true},
 		{matches: all, sid: "any", max: 50 + rng.IntN(200), headers: true},
 		{matches: func(s string) bool { return s == "run.c" }, sid: "q", headers: true},
@@ -67,6 +67,7 @@ func testRuns(t *testing.T, seed uint64, varied bool, change func(o *Options)) {
 	}
 	var subject, payload string
 	var header bool
+	var size, length int
 	flush := func() {
 		pub.send(in.String())
 		in.Reset()
@@ -88,10 +89,15 @@ func testRuns(t *testing.T, seed uint64, varied bool, change func(o *Options)) {
 			if varied {
 				left, header = 1, rng.IntN(100) == 0
 				if rng.IntN(50) != 0 {
-					subject = "run." + strings.Repeat("x", 1+rng.IntN(40))
+					if rng.IntN(8) == 0 { // most neighbours have frames of the same shape
+						length = rng.IntN(40)
+					}
+					subject = "run." + strings.Repeat("x", length) + string(rune('d'+rng.IntN(3)))
 				}
 			}
-			size := 6 + rng.IntN(60)
+			if !varied || rng.IntN(8) == 0 || size == 0 {
+				size = 6 + rng.IntN(60)
+			}
 			payload = strings.Repeat("x", size-6)
 			line = fmt.Sprintf("PUB %s %d\r\n", subject, size)
 			if header {
