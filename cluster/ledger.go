@@ -88,7 +88,11 @@ func (g *Ledger) change(d *delivery.Dispatcher, i Interest, now Behind) {
 	e := old.with(now)
 	s.set(hash, i, e)
 	// A link that joins the audience later finds the change in the ledger.
-	for _, l := range *g.audience.Load() {
+	audience := *g.audience.Load()
+	for n, l := range audience {
+		if n%fetchEach == 0 && len(audience) >= manyLinks {
+			s.fetched = fetchDialects(audience[n:])
+		}
 		before, after := l.dialect.Weight(l, now.Cluster, &old), l.dialect.Weight(l, now.Cluster, &e)
 		switch {
 		case before == after, i.Queue == "" && before > 0 && after > 0:

@@ -142,13 +142,15 @@ func (l *Loop) writeOut(c *Conn) {
 
 // writePiece writes the front of q to the socket of c.
 func (l *Loop) writePiece(c *Conn, q *Queue) error {
-	iov, size := q.piece(l.iovs[:0], writeMax)
+	limit := l.writeSize.limit()
+	iov, size := q.piece(l.iovs[:0], limit)
 	n, err := l.engine.Write(c.fd, iov)
 	l.turn.cost += n + callCost
+	l.turn.largest = max(l.turn.largest, n)
 	l.polling.wrote(c.id, l.turnAt)
 	c.sent += uint64(n)
 	q.sent(l, n)
-	if n > 0 && (err != nil || size >= writeMax) {
+	if n > 0 && (err != nil || size >= limit) {
 		c.progressAt.Store(l.turnAt)
 	}
 	return err

@@ -72,7 +72,7 @@ type Loop struct {
 	chunks    chunkStore
 	segSpare  [][]seg
 	segRoom   int               // segments for which segSpare has room
-	segGrown  uint8             // counts the lists of segments that have grown
+	segGrown  uint8             // counts the lists of segments that were made
 	kept      map[*byte]*Shared // copies of bytes borrowed in this turn, by the address of their last byte
 	stages    []*Queue          // staged output for connections of other loops, by slot
 	staged    []*Queue
@@ -100,6 +100,7 @@ type Loop struct {
 	wakeAt    int64
 	pacing    pacing
 	polling   polling
+	writeSize writeSize
 	fetched   int64 // see Fetch
 	stopping  bool
 }

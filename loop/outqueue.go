@@ -353,7 +353,8 @@ func (q *Queue) push(l *Loop, s seg) {
 			l.segSpare = l.segSpare[:n-1]
 			l.segRoom -= cap(q.segs)
 		} else {
-			q.segs = make([]seg, 0, 8)
+			l.segGrown++ // see below
+			q.segs = make([]seg, 0, 8+l.segGrown%8)
 		}
 	}
 	if len(q.segs) == cap(q.segs) && q.head > len(q.segs)/2 {

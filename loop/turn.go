@@ -62,6 +62,7 @@ type budget struct {
 	steps     int   // steps of handlers: frames and deliveries
 	input     int   // bytes that handlers have consumed
 	output    int   // bytes that handlers have queued
+	largest   int   // bytes of the largest write
 	look      int   // number of steps at which the clock is read next
 	looked    int64 // loop time of the last reading
 	spent     bool  // the handler was told to stop

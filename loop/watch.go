@@ -89,6 +89,7 @@ func (l *Loop) watchTurn(d int64) {
 	w := &l.watch
 	w.ended = l.turnAt + d
 	if w.since += d; w.since < int64(watchEvery) && d < int64(TurnBounds[0]) {
+		l.writeSize.adapt(l.turn.largest, time.Duration(d))
 		return
 	}
 	tid, cpu := w.tid, w.cpu
@@ -98,6 +99,7 @@ func (l *Loop) watchTurn(d int64) {
 		return // the loop has moved to another thread with another clock, so the CPU time of this turn is unknown
 	}
 	took = min(took, d) // the CPU time may include earlier, shorter turns
+	l.writeSize.adapt(l.turn.largest, time.Duration(took))
 	if took > w.longest.Load() {
 		w.longest.Store(took)
 	}

@@ -1,0 +1,53 @@
+package loop
+
+import (
+	"testing"
+	"time"
+)
+
+// TestWriteSizeFollowsCost simulates a flood on a system whose writes become slow and then fast again.
+func TestWriteSizeFollowsCost(t *testing.T) {
+	var w writeSize
+	// longest returns the longest of some turns, without the first one.
+	longest := func(perKiB time.Duration) (most time.Duration) {
+		for turn := range 100 {
+			took := time.Duration(w.limit()>>10) * perKiB
+			if w.adapt(w.limit(), took); turn > 0 {
+				most = max(most, took)
+			}
+		}
+		return most
+	}
+	if longest(500 * time.Nanosecond); w.limit() != writeMax {
+		t.Errorf("fast writes are limited to %d bytes", w.limit())
+	}
+	if took := longest(5 * time.Microsecond); took > 2*turnTime {
+		t.Errorf("slow writes take %v", took)
+	}
+	if longest(time.Millisecond); w.limit() != writeMin {
+		t.Errorf("very slow writes are limited to %d bytes", w.limit())
+	}
+	if longest(500 * time.Nanosecond); w.limit() != writeMax {
+		t.Errorf("writes stay limited to %d bytes", w.limit())
+	}
+	if w.adapt(100, time.Second); w.limit() != writeMax {
+		t.Errorf("a slow turn without a large write limits writes to %d bytes", w.limit())
+	}
+}
+
+// TestWritesKeepTheirLimit: a loop whose writes were slow writes a large message in small pieces.
+func TestWritesKeepTheirLimit(t *testing.T) {
+	bounded(t, 1, defaultBounds, func(s *sim) {
+		l := s.g.loops[0]
+		l.together.engine = nil
+		p, to := s.adopt(0, nil), s.adopt(0, nil)
+		to.window = wide
+		l.writeSize.adapt(writeMax, time.Second)
+		writes := 0
+		s.onWrite = func(int, *simSock) { writes++ }
+		p.feed(frame(0, writeMin/2, to.index, to.index, to.index, to.index, to.index, to.index))
+		if s.settle(); writes < 3 {
+			t.Errorf("%d writes for three times the limit", writes)
+		}
+	})
+}
