@@ -28,8 +28,8 @@ type chunk struct {
 
 var chunkPools [chunkClasses]sync.Pool
 
-// chunksLive counts the chunks outside the pools, and chunkBytes their memory. Tests
-// use the former to find leaks.
+// chunksLive counts the chunks outside the pools, and chunkBytes their memory and that of the
+// queues' lists of segments. Tests use the former to find leaks.
 var chunksLive, chunkBytes atomic.Int64
 
 // chunkStore holds the free chunks of one loop. The sync.Pool behind it returns chunks
@@ -37,7 +37,7 @@ var chunksLive, chunkBytes atomic.Int64
 type chunkStore struct {
 	free [chunkClasses][]*chunk
 	live int64 // taken minus returned since the last publish
-	held int64 // their bytes
+	held int64 // their bytes, and those of lists of segments
 }
 
 func (s *chunkStore) get(class int) *chunk {

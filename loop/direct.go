@@ -170,7 +170,7 @@ func (c *Conn) receiveRest(segs []seg) {
 	l := c.loop
 	c.gotBaton()
 	before := c.out.bytes
-	c.out.prepend(segs)
+	c.out.prepend(l, segs)
 	c.arrived(c.out.bytes - before)
 	if c.aborted {
 		c.out.drop(l)

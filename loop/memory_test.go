@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+	"unsafe"
 )
 
 // TestOutboundMax: when the queues of all connections hold too much together, producers
@@ -86,4 +87,41 @@ func TestSharedPage(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestListsAreOutboundMemory: small messages that receivers share, and that do not lie one behind the
+// other, cost each receiver a segment. That memory counts for the limit, until the receiver is closed.
+func TestListsAreOutboundMemory(t *testing.T) {
+	simRun(t, 1, 1, 0, func(s *sim) {
+		const receivers, messages, size = 50, 1000, 20
+		var all []*simSock
+		for range receivers {
+			all = append(all, s.adopt(0, nil))
+		}
+		l, before := s.g.loops[0], OutboundBytes()
+		s.turn(0, func(Events) {
+			l.begin()
+			for range messages {
+				sh, room := l.Share(2 * size) // the second half is for other receivers
+				for _, k := range all {
+					l.AppendShared(l.Queue(k.conn, size), sh, room[:size])
+				}
+			}
+			l.end()
+		})
+		s.settle()
+		if got, least := OutboundBytes()-before, int64(receivers*messages*unsafe.Sizeof(seg{})); got < least {
+			t.Errorf("%d bytes are counted, but the lists alone have %d", got, least)
+		}
+		s.turn(0, func(Events) {
+			l.begin()
+			for _, k := range all {
+				k.conn.Abort(ErrStopped)
+			}
+			l.end()
+		})
+		if left := OutboundBytes() - before; left != 0 {
+			t.Errorf("%d bytes are counted when all receivers are closed", left)
+		}
+	})
 }

@@ -290,7 +290,7 @@ func (q *Queue) take(l *Loop, segs []seg) {
 }
 
 // prepend puts segs, the rest of an incomplete write, at the front.
-func (q *Queue) prepend(segs []seg) {
+func (q *Queue) prepend(l *Loop, segs []seg) {
 	n := 0
 	for i := range segs {
 		n += len(segs[i].b)
@@ -300,7 +300,7 @@ func (q *Queue) prepend(segs []seg) {
 		copy(q.segs[q.head:], segs)
 	} else {
 		rest := append([]seg(nil), q.segs[q.head:]...)
-		q.segs = append(append(q.segs[:0], segs...), rest...)
+		q.setList(l, append(append(q.segs[:0], segs...), rest...))
 		q.head = 0
 	}
 	q.bytes += n
@@ -348,13 +348,13 @@ func (q *Queue) sent(l *Loop, n int) {
 func (q *Queue) push(l *Loop, s seg) {
 	if q.segs == nil {
 		if n := len(l.segSpare); n > 0 {
-			q.segs = l.segSpare[n-1]
+			q.setList(l, l.segSpare[n-1])
 			l.segSpare[n-1] = nil
 			l.segSpare = l.segSpare[:n-1]
 			l.segRoom -= cap(q.segs)
 		} else {
 			l.segGrown++ // see below
-			q.segs = make([]seg, 0, 8+l.segGrown%8)
+			q.setList(l, make([]seg, 0, 8+l.segGrown%8))
 		}
 	}
 	if len(q.segs) == cap(q.segs) && q.head > len(q.segs)/2 {
@@ -368,7 +368,7 @@ func (q *Queue) push(l *Loop, s seg) {
 		// The receivers of one subject fill their lists at the same pace. Lists of
 		// different sizes do not all have to grow in the same turn.
 		l.segGrown++
-		q.segs = append(make([]seg, 0, n+n*(8+int(l.segGrown%16))/16), q.segs...)
+		q.setList(l, append(make([]seg, 0, n+1+n*(8+int(l.segGrown%16))/16), q.segs...))
 	}
 	q.segs = append(q.segs, s)
 }
@@ -384,7 +384,15 @@ func (q *Queue) reset(l *Loop) {
 		l.segSpare = append(l.segSpare, q.segs[:0])
 		l.segRoom += n
 	}
-	q.segs, q.head, q.class, q.tail = nil, 0, 0, nil
+	q.setList(l, nil)
+	q.head, q.class, q.tail = 0, 0, nil
+}
+
+// setList replaces the list of segments. Lists count as outbound memory: if many receivers share small
+// messages, their lists are much larger than the messages.
+func (q *Queue) setList(l *Loop, segs []seg) {
+	l.chunks.held += int64(cap(segs)-cap(q.segs)) * int64(unsafe.Sizeof(seg{}))
+	q.segs = segs
 }
 
 // drop frees everything unsent.

@@ -80,7 +80,7 @@ func (m *queueModel) step(l *Loop, r *rand.Rand, staged *queueModel) (lent []byt
 		staged.moved(l)
 	case 7: // the rest of a write that another loop began arrives
 		staged.send(l, r)
-		m.q.prepend(staged.q.segs[staged.q.head:])
+		m.q.prepend(l, staged.q.segs[staged.q.head:])
 		m.want = append(append([]byte(nil), staged.want...), m.want...)
 		staged.moved(l)
 	case 8, 9:

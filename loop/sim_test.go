@@ -36,6 +36,7 @@ type sim struct {
 	after    func() // runs when the group has stopped
 	waste    int    // writes in a row that moved no byte
 	chunks0  int64
+	held0    int64
 	shared0  int64
 }
 
@@ -84,6 +85,7 @@ func simRun(t *testing.T, n int, seed uint64, preempt int, body func(s *sim)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 0x9e3779b97f4a7c15)), byFD: map[int]*simSock{}, parts: map[*Loop][]*simPart{}, preempt: preempt}
 		s.chunks0, s.shared0 = BuffersInUse()
+		s.held0 = chunkBytes.Load()
 		s.busy = make([]bool, n)
 		s.seq = make([][]uint32, n)
 		g, err := NewGroup(Config{Loops: n, NewEngine: s.newEngine})
@@ -526,13 +528,17 @@ func (s *sim) shutdown() {
 		}
 	}
 	var live int64
+	held := chunkBytes.Load() - s.held0
 	for _, l := range s.g.loops {
-		live += l.chunks.live
+		live, held = live+l.chunks.live, held+l.chunks.held
 		if n := l.conns.Load(); n != 0 {
 			s.fail("loop %d counts %d connections", l.index, n)
 		}
 	}
 	if chunks, shared := BuffersInUse(); chunks+live != s.chunks0 || shared != s.shared0 {
 		s.fail("%d chunks and %d shared buffers are not back", chunks+live-s.chunks0, shared-s.shared0)
+	}
+	if held != 0 {
+		s.fail("%d bytes of chunks and lists are still counted", held)
 	}
 }

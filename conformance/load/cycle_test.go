@@ -2,7 +2,10 @@ package load
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"io"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -49,19 +52,55 @@ func TestCycles(t *testing.T) {
 						t.Errorf("cut off while publishing: %v", err)
 					}
 				})
-				asker.in.Reset(&paced{r: io.MultiReader(bytes.NewReader(buffered(asker.in)), asker.conn), rate: 60e6, start: time.Now()})
-				for i := range count {
-					if _, err := asker.next(); err != nil {
-						t.Fatalf("cut off after %d of %d messages: %v\n%s", i, count, err, server.Log.Tail(5))
-					}
-				}
+				readSlowly(t, server, asker, count)
 				all.Wait()
 			})
 		})
 	}
 }
 
-// echoAll sends count messages back.
+// TestCycleThroughImport is like TestCycles for requests to a service of another account.
+func TestCycleThroughImport(t *testing.T) {
+	count := scaled(100_000)
+	conf := harness.File(t, "server", `
+		accounts {
+			ASKER { users: [{user: asker, password: a}], imports: [{service: {account: SERVICE, subject: out}}] }
+			SERVICE { users: [{user: service, password: s}], exports: [{service: out}] }
+		}`)
+	each(t, peers(), func(t *testing.T, seat harness.Seat) {
+		server := start(t, seat, "-c", conf)
+		asker, service := openAs(t, server, "asker", "a").wide(), openAs(t, server, "service", "s").wide()
+		if err := errors.Join(asker.sync("SUB back 1\r\n"), service.sync("SUB out 1\r\n")); err != nil {
+			t.Fatal(err)
+		}
+		var all sync.WaitGroup
+		all.Go(func() { echoAll(t, service, count) })
+		all.Go(func() {
+			request := "PUB out back 1024\r\n" + strings.Repeat("x", 1024) + "\r\n"
+			for range count {
+				asker.write(request)
+			}
+			if err := asker.out.Flush(); err != nil {
+				t.Errorf("cut off while asking: %v", err)
+			}
+		})
+		readSlowly(t, server, asker, count)
+		all.Wait()
+	})
+}
+
+// readSlowly reads count messages at 60 MB/s.
+func readSlowly(t *testing.T, server *harness.Server, c *client, count int) {
+	t.Helper()
+	c.in.Reset(&paced{r: io.MultiReader(bytes.NewReader(buffered(c.in)), c.conn), rate: 60e6, start: time.Now()})
+	for i := range count {
+		if _, err := c.next(); err != nil {
+			t.Fatalf("cut off after %d of %d messages: %v\n%s", i, count, err, server.Log.Tail(5))
+		}
+	}
+}
+
+// echoAll sends count messages to their reply subjects, or else to "back".
 func echoAll(t *testing.T, c *client, count int) {
 	for i := range count {
 		m, err := c.next()
@@ -69,7 +108,7 @@ func echoAll(t *testing.T, c *client, count int) {
 			t.Errorf("the answering client was cut off after %d messages: %v", i, err)
 			return
 		}
-		c.publish("back", m.Data)
+		c.publish(cmp.Or(string(m.Reply), "back"), m.Data)
 		if c.in.Buffered() == 0 {
 			if err := c.out.Flush(); err != nil {
 				t.Errorf("the answering client: %v", err)

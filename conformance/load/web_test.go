@@ -75,7 +75,7 @@ func dialWeb(web string, packs bool) (*client, error) {
 	c := &client{conn: conn.(*net.TCPConn), out: bufio.NewWriterSize(frames{conn}, 4<<10)}
 	c.in = bufio.NewReaderSize(&websocket.Reader{Source: raw, Unmasked: true, Unpacks: packs, MaxPayload: 64 << 20}, 4<<10)
 	if err == nil {
-		err = c.greet()
+		err = c.greet("")
 	}
 	if err != nil {
 		conn.Close()

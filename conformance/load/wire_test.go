@@ -63,27 +63,30 @@ type client struct {
 
 // message is one delivery; Data is borrowed until the next call of next.
 type message struct {
-	Subject, Sid []byte
-	Data         []byte
+	Subject, Sid, Reply []byte
+	Data                []byte
 }
 
 // linger is how long anything may take, lifetime that of a connection.
 const linger, lifetime = 2 * time.Minute, 20 * time.Minute
 
-func dial(server *harness.Server) (*client, error) {
+func dial(server *harness.Server) (*client, error) { return dialAs(server, "") }
+
+// dialAs adds login, which are fields with a leading comma, to CONNECT.
+func dialAs(server *harness.Server, login string) (*client, error) {
 	conn, err := net.DialTimeout("tcp", server.Addr, linger)
 	if err != nil {
 		return nil, err
 	}
 	c := &client{conn: conn.(*net.TCPConn), in: bufio.NewReaderSize(conn, 4<<10), out: bufio.NewWriterSize(conn, 4<<10)}
-	if err := c.greet(); err != nil {
+	if err := c.greet(login); err != nil {
 		conn.Close()
 		return nil, err
 	}
 	return c, nil
 }
 
-func (c *client) greet() error {
+func (c *client) greet(login string) error {
 	if err := c.conn.SetDeadline(time.Now().Add(linger)); err != nil {
 		return err
 	}
@@ -94,7 +97,7 @@ func (c *client) greet() error {
 	if !bytes.HasPrefix(line, []byte("INFO {")) {
 		return fmt.Errorf("greeting %.40q", line)
 	}
-	if err := c.sync("CONNECT {\"verbose\":false}\r\n"); err != nil {
+	if err := c.sync(`CONNECT {"verbose":false` + login + "}\r\n"); err != nil {
 		return err
 	}
 	return c.conn.SetDeadline(time.Now().Add(lifetime))
@@ -103,7 +106,17 @@ func (c *client) greet() error {
 // open is dial for a connection that lasts as long as the test.
 func open(t *testing.T, server *harness.Server) *client {
 	t.Helper()
-	c, err := dial(server)
+	return openAs(t, server, "", "")
+}
+
+// openAs is open for a user, if there is one.
+func openAs(t *testing.T, server *harness.Server, user, password string) *client {
+	t.Helper()
+	login := ""
+	if user != "" {
+		login = fmt.Sprintf(`,"user":%q,"pass":%q`, user, password)
+	}
+	c, err := dialAs(server, login)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -193,12 +206,13 @@ func (c *client) delivery(line []byte) (message, error) {
 	if err != nil || size < 0 {
 		return message{}, fmt.Errorf("%w: %.60q", errProtocol, line)
 	}
-	head := len(subject) + 1 + len(sid)
+	reply := rest[:max(bytes.LastIndexByte(rest, ' '), 0)]
+	head := len(subject) + 1 + len(sid) + len(reply)
 	if cap(c.data) < head+size+2 {
 		c.data = make([]byte, head+size+2)
 	}
 	b := append(c.data[:0], subject...)
-	b = append(append(b, ' '), sid...)
+	b = append(append(append(b, ' '), sid...), reply...)
 	b = b[:head+size+2]
 	if _, err := io.ReadFull(c.in, b[head:]); err != nil {
 		return message{}, err
@@ -206,7 +220,7 @@ func (c *client) delivery(line []byte) (message, error) {
 	if string(b[head+size:]) != "\r\n" {
 		return message{}, fmt.Errorf("%w: payload ends in %q", errProtocol, b[head+size:])
 	}
-	return message{Subject: b[:len(subject)], Sid: b[len(subject)+1 : head], Data: b[head : head+size]}, nil
+	return message{Subject: b[:len(subject)], Sid: b[len(subject)+1:][:len(sid)], Reply: b[head-len(reply) : head], Data: b[head : head+size]}, nil
 }
 
 // varz is the part of the monitoring page that these tests look at.
