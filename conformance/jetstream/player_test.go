@@ -83,6 +83,7 @@ func (p *player) play(steps []string) []string {
 func (p *player) step(step string) {
 	verb, rest, _ := strings.Cut(step, " ")
 	first, second, _ := strings.Cut(rest, " ")
+	first = expand(first)
 	switch verb {
 	case "header":
 		p.heading = append(p.heading, expand(rest))
@@ -91,7 +92,6 @@ func (p *player) step(step string) {
 	case "api":
 		p.ask("$JS.API."+first, expand(second), *patience)
 	case "create", "update":
-		first = expand(first)
 		p.ask("$JS.API.STREAM."+strings.ToUpper(verb)+"."+first, with(`"name":"`+first+`"`, expand(second)), *patience)
 	case "info":
 		p.ask("$JS.API.STREAM.INFO."+first, second, *patience)
@@ -111,7 +111,7 @@ func (p *player) step(step string) {
 		p.client().sync()
 	case "send":
 		reply, body, _ := strings.Cut(second, " ")
-		p.client().publishBlock(first, reply, p.header(), expand(body))
+		p.client().publishBlock(first, expand(reply), p.header(), expand(body))
 	case "listen":
 		p.client().listen[first] = p.client().subscribe(first, "")
 		p.client().sync()
