@@ -80,39 +80,16 @@ func (e Entry) with(now Behind) Entry {
 }
 
 func (g *Ledger) change(d *delivery.Dispatcher, i Interest, now Behind) {
-	var begins, ends, checks []*Link
 	s, hash := g.at(i)
 	s.mu.Lock()
 	old := s.get(hash, i)
 	old.Plain = i.Queue == ""
 	e := old.with(now)
 	s.set(hash, i, e)
-	// A link that joins the audience later finds the change in the ledger.
-	audience := *g.audience.Load()
-	for n, l := range audience {
-		if n%fetchEach == 0 && len(audience) >= manyLinks {
-			s.fetched = fetchDialects(audience[n:])
-		}
-		before, after := l.dialect.Weight(l, now.Cluster, &old), l.dialect.Weight(l, now.Cluster, &e)
-		switch {
-		case before == after, i.Queue == "" && before > 0 && after > 0:
-		case before == 0:
-			begins = append(begins, l)
-		case after == 0:
-			ends = append(ends, l)
-		default:
-			checks = append(checks, l)
-		}
-	}
+	links := *g.audience.Load() // a link that joins the audience later finds the change in the ledger
 	s.mu.Unlock()
-	if len(begins) > 0 {
-		(&note{g, i, now.Cluster, begun}).begin(d, begins)
-	}
-	if len(ends) > 0 {
-		(&note{g, i, now.Cluster, ended}).send(d, ends...)
-	}
-	if len(checks) > 0 {
-		(&note{g, i, now.Cluster, changed}).send(d, checks...)
+	if len(links) > 0 {
+		(&news{g: g, i: i, cluster: now.Cluster, old: old, now: e, links: links}).spread(d)
 	}
 }
 

@@ -18,7 +18,6 @@ const (
 type ledgerStripe struct {
 	mu sync.Mutex
 	ledgerPart
-	fetched int64 // see fetchDialects
 }
 
 // ledgerPart has the entries of subjects whose hashes have some bits in common.

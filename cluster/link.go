@@ -127,6 +127,7 @@ func (s *Links) newLink(c *loop.Conn, peer netip.AddrPort, kind *Kind, of codec.
 // Data implements loop.Handler.
 func (l *Link) Data(_ *loop.Conn, b []byte, sh *loop.Shared) (consumed, need int) {
 	d, f := l.Dispatcher, &l.frame
+	d.Sender = &l.Origin
 	if first := l.first; first != nil {
 		l.first = nil
 		first(b)

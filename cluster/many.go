@@ -6,7 +6,7 @@ import (
 	"peregrine/loop"
 )
 
-// A hub tells each new subject to all of its leaf nodes in one turn. Most of that time is spent waiting for
+// A hub tells each new subject to all of its leaf nodes. Most of that time is spent waiting for
 // memory, because the processor's cache has lost the links since the last subject.
 const (
 	// manyLinks is the number of links from which their memory is fetched ahead, and they share their lines.

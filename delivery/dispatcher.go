@@ -15,6 +15,8 @@ type Dispatcher struct {
 	Index int // index of the loop
 	// Frame is the frame that a connection of the loop has parsed last.
 	Frame codec.Frame
+	// Sender is the connection that has sent Frame, or the last line of a link. See Current.
+	Sender *Origin
 	// These fields select what is logged; see HubOptions.
 	Debug, Trace bool
 
@@ -47,6 +49,14 @@ type Dispatcher struct {
 
 // Receivers contains the subscriptions that match a subject.
 type Receivers = sublist.Result[Subscription]
+
+// Current returns the connection whose input the loop is handling, or nil if there is none or it is closing.
+func (d *Dispatcher) Current() *Origin {
+	if o := d.Sender; o != nil && o.Conn == d.Loop.Current() && !o.Conn.Gone() {
+		return o
+	}
+	return nil
+}
 
 // Reload applies the current options of the hub.
 func (d *Dispatcher) Reload() {

@@ -198,9 +198,11 @@ func (l *leaving) gone(d *Dispatcher, in *Exchange, sub *Subscription) {
 
 // leave removes the subscriptions in l from the account's interest, and continues in the next turn if there are many.
 func (c *Client) leave(l *leaving) {
-	d, x, most := c.Dispatcher, ExchangeOf(l.acc), dropBatch
+	d, x, done := c.Dispatcher, ExchangeOf(l.acc), 0
+	// The end of one subscription takes long if many links have to hear of it.
+	enough := func() bool { done++; return done > dropBatch || done > 1 && x.ledger != nil && d.Loop.Overdue() }
 	for sid, sub := range l.subs {
-		if most--; most < 0 {
+		if enough() {
 			d.Loop.Later(func() { c.leave(l) })
 			return
 		}
@@ -219,7 +221,7 @@ func (c *Client) leave(l *leaving) {
 		}
 	}
 	for m, count := range l.groups {
-		if most--; most < 0 {
+		if enough() {
 			d.Loop.Later(func() { c.leave(l) })
 			return
 		}

@@ -74,3 +74,18 @@ func TestTasksRunBeforeTheEnd(t *testing.T) {
 		}
 	})
 }
+
+// TestTasksSkipALateTurn: tasks do not prolong a turn that other work has used up. They run in the
+// next one, even if that is late, too.
+func TestTasksSkipALateTurn(t *testing.T) {
+	simRun(t, 1, 1, 0, func(s *sim) {
+		l, ran := s.g.loops[0], false
+		l.PostTask(func() { ran = true })
+		for turn := range 2 {
+			l.Post(func() { s.sleep(parseTime) })
+			if s.wake(0); ran != (turn == 1) {
+				t.Errorf("after late turn %d, the task has run: %v", turn, ran)
+			}
+		}
+	})
+}

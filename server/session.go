@@ -103,6 +103,7 @@ func (c *session) Data(lc *loop.Conn, b []byte, sh *loop.Shared) (consumed, need
 		return used + consumed, need
 	}
 	d := c.Dispatcher
+	d.Sender = &c.Origin
 	f := &d.Frame
 	active := false
 	if c.auth.awaiting && len(b) > 0 && !c.parser.Skipping() && !c.mayStart(b[0]) {
