@@ -302,7 +302,7 @@ var peregrineBlock = block[Peregrine]{entries: []entry[Peregrine]{
 		Spec{Unset: "half of the memory of the machine or container", Range: "-1 is no limit",
 			Doc: "Memory for messages that wait for clients, in total. From three quarters of it on, publishers are slowed down. At the limit, the client with the most waiting bytes is closed."}),
 	boolean("no_busy_poll", func(p *Peregrine) *bool { return &p.NoBusyPoll },
-		Spec{Default: "false", Doc: "Lets event loops sleep as soon as they are idle. Otherwise a loop polls for up to 60 µs after it has answered a client that sends one request right after the other."}),
+		Spec{Default: "false", Doc: "Lets event loops sleep as soon as they are idle. Otherwise, with epoll and io_uring, a loop polls for up to 60 µs after it has answered a client that sends one request right after the other."}),
 	custom("proxy_addresses", kindTexts, readProxyAddresses, func(p *Peregrine) any { return p.ProxyAddresses },
 		Spec{Unset: "everybody", Range: `addresses and networks, such as "10.0.0.0/8"`, Reload: Live, Log: "proxy_addresses = %v",
 			Use: "ProxyAddresses", Doc: "Addresses that may send the headers of `proxy_protocol`. Connections from other addresses are ordinary clients."}),

@@ -43,13 +43,8 @@ func (c *Client) Publish(f *codec.Frame, sh *loop.Shared, t *Trace, in []byte) (
 		m.share()
 	}
 	plain = in != nil && c.repeatable(m, r)
-	if d.wide(m, r, in) {
-		repeats := 0
-		if plain {
-			repeats = d.repeats(m, in)
-		}
-		// Different messages one behind the other cost less if they are delivered together, see series.
-		if repeats > 0 || !plain || len(in) == m.length() {
+	if len(r.Plain) > partsMin {
+		if repeats, wide := d.wide(m, r, in, plain); wide {
 			c.publishInParts(m, r, in, repeats)
 			return d.countRepeats(m, repeats), false
 		}

@@ -10,6 +10,7 @@ import (
 // A message for very many subscribers is delivered in parts, each in a turn of its own, so
 // that other clients of the loop get their turns in between. Its publisher is not read until
 // the last part is queued. No subscriber gets the message before that (see loop.Loop.Part).
+// Streams, links, imports and queue groups get the message last, because some of them pass it on at once.
 const (
 	// partsMin is the number of subscribers above which a message is delivered in parts.
 	// For fewer ones, a turn takes less than a millisecond.
@@ -30,8 +31,10 @@ type parted struct {
 	run     Run // its first message has the frame above
 	once    once
 	to      []*Subscription
-	next    int  // the first subscriber that has not got it yet
-	reached bool // a subscriber has taken it
+	others  Receivers // those of to that are no clients, up to next
+	groups  bool      // the subject had queue groups
+	next    int       // the first subscriber that has not got it yet
+	reached bool      // a subscriber has taken it
 }
 
 // inParts contains the messages that are delivered in parts. The dispatcher owns it.
@@ -42,10 +45,30 @@ type inParts struct {
 	part  func() bool // Dispatcher.deliverPart
 }
 
-// wide reports whether m, which begins in, is delivered in parts to r.
-func (d *Dispatcher) wide(m *Message, r *Receivers, in []byte) bool {
-	return len(r.Plain) > partsMin && len(r.Groups) == 0 && in != nil && m.Tail != nil && m.Trace == nil && !d.Trace &&
-		m.Frame == &d.Frame && onlyClients(r)
+// wide reports whether m, which begins in, is delivered in parts, and how many of the next frames go with
+// it. r has more than partsMin plain receivers. plain is the result of Client.repeatable.
+func (d *Dispatcher) wide(m *Message, r *Receivers, in []byte, plain bool) (repeats int, wide bool) {
+	if in == nil || m.Tail == nil || m.Trace != nil || d.Trace || m.Frame != &d.Frame {
+		return 0, false
+	}
+	if plain && len(in) > m.length() {
+		// Other messages one behind the other cost less if they are delivered together, see series.
+		if !m.repeatsOnce(in) || !onlyClients(r) {
+			return 0, false
+		}
+		repeats = d.repeats(m, in)
+		return repeats, repeats > 0
+	}
+	clients := 0
+	for _, sub := range r.Plain {
+		if sub.Client == nil {
+			continue
+		}
+		if clients++; clients > partsMin {
+			return 0, true
+		}
+	}
+	return 0, false
 }
 
 // publishInParts delivers m, and the next frames of in that repeat its control line, in later
@@ -58,7 +81,7 @@ func (c *Client) publishInParts(m *Message, r *Receivers, in []byte, repeats int
 		p = new(parted)
 	}
 	n := m.length()
-	p.from, p.account, p.to, p.next, p.reached = c, c.Account, r.Plain, 0, false
+	p.from, p.account, p.to, p.groups = c, c.Account, r.Plain, len(r.Groups) > 0
 	if r == &d.scratch {
 		p.to = append([]*Subscription(nil), r.Plain...)
 	}
@@ -110,6 +133,7 @@ func (d *Dispatcher) nextPart() {
 func (d *Dispatcher) deliverPart() (more bool) {
 	p := d.parts.queue[0]
 	if p.next == len(p.to) {
+		d.deliverToOthers(p)
 		return false // passing the output on takes a turn of its own
 	}
 	d.once, d.fan = p.once, len(p.to)
@@ -117,7 +141,9 @@ func (d *Dispatcher) deliverPart() (more bool) {
 	for n := 0; p.next < len(p.to) && n < partMax && (n == 0 || n%partMin > 0 || !d.Loop.Spent()); n++ {
 		sub := p.to[p.next]
 		d.fetch(p.to, p.next)
-		if p.next++; p.run.frames > 1 {
+		if p.next++; sub.Client == nil {
+			p.others.Plain = append(p.others.Plain, sub)
+		} else if p.run.frames > 1 {
 			d.deliverRun(&p.run, sub)
 		} else if d.deliver(m, sub) {
 			p.reached = true
@@ -126,6 +152,17 @@ func (d *Dispatcher) deliverPart() (more bool) {
 	p.once, d.once, d.fan = d.once, once{}, 0
 	d.flushTally(p.account)
 	return true
+}
+
+// deliverToOthers delivers the message to its queue groups and to the receivers that are no clients. A run has none.
+func (d *Dispatcher) deliverToOthers(p *parted) {
+	if p.groups { // the first result may have been in d.scratch
+		p.others.Groups = d.cache.MatchInto(p.account.Interest, p.frame.Subject, &d.scratch).Groups
+	}
+	if len(p.others.Plain)+len(p.others.Groups) > 0 {
+		p.reached = d.deliverAll(&p.run.first, &p.others) || p.reached
+		d.flushTally(p.account)
+	}
 }
 
 // end releases the memory of the message and continues to read its publisher.
@@ -137,6 +174,7 @@ func (p *parted) end() {
 	p.once.end()
 	p.run.end()
 	p.bytes.Release()
-	*p = parted{run: Run{head: p.run.head[:0]}}
+	clear(p.others.Plain)
+	*p = parted{run: Run{head: p.run.head[:0]}, others: Receivers{Plain: p.others.Plain[:0]}}
 	c.Release()
 }

@@ -2,7 +2,9 @@ package delivery
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -117,4 +119,62 @@ func TestPublisherLeavesBetweenParts(t *testing.T) {
 			reader.expect("hi")
 		}
 	}
+}
+
+// TestPartsWithOtherReceivers: a message for very many subscriptions is also delivered in parts if a stream and a
+// queue group want it. These get each message once and in order.
+func TestPartsWithOtherReceivers(t *testing.T) {
+	const subs, messages = 2 * partsMin, 5
+	s, store := newHouse(t), new(stream)
+	if _, err := Listen(s.accounts["A"], "many.*", "", store); err != nil {
+		t.Fatal(err)
+	}
+	reader, worker := s.connect("A"), s.connect("A")
+	var lines strings.Builder
+	for sid := range subs {
+		fmt.Fprintf(&lines, "SUB many.* %d\r\n", sid)
+	}
+	reader.send(lines.String())
+	reader.sync()
+	worker.send("SUB many.> workers 1\r\n")
+	worker.sync()
+	var parted atomic.Int32
+	for _, l := range s.group.Loops() {
+		done := make(chan bool)
+		l.Post(func() {
+			d := l.Local.(*Dispatcher)
+			d.parts.next, d.parts.part = d.nextPart, func() bool {
+				more := d.deliverPart()
+				if !more {
+					parted.Add(1)
+				} else if len(store.turns[d.Index]) > 0 {
+					t.Error("the stream has the message before all subscribers have it")
+				}
+				return more
+			}
+			close(done)
+		})
+		<-done
+	}
+	p := s.connect("A")
+	var want []string
+	for n := range messages {
+		p.send(fmt.Sprintf("PUB many.%d answer 1\r\n%[1]d\r\n", n))
+		want = append(want, fmt.Sprintf(`many.%d answer "" %[1]d`, n))
+	}
+	p.sync()
+	if stored, _, _ := store.state(); !slices.Equal(stored, want) || parted.Load() != messages {
+		t.Errorf("%d messages were delivered in parts, and the stream has %q", parted.Load(), stored)
+	}
+	for n := range messages {
+		worker.expect(fmt.Sprintf("MSG many.%d 1 answer 1", n), fmt.Sprint(n))
+		for range subs {
+			if line := reader.line(); !strings.HasPrefix(line, fmt.Sprintf("MSG many.%d ", n)) {
+				t.Fatalf("got %q for message %d", line, n)
+			}
+			reader.expect(fmt.Sprint(n))
+		}
+	}
+	worker.sync()
+	reader.sync()
 }
