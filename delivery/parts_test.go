@@ -26,21 +26,13 @@ func TestManySubscribersTakeTurns(t *testing.T) {
 		readers = append(readers, c)
 	}
 	largest := make([]int, len(s.group.Loops()))
-	for i, l := range s.group.Loops() {
-		done := make(chan bool)
-		l.Post(func() {
-			d := l.Local.(*Dispatcher)
-			d.parts.next, d.parts.part = d.nextPart, func() bool {
-				p := d.parts.queue[0]
-				before := p.next
-				more := d.deliverPart()
-				largest[i] = max(largest[i], p.next-before)
-				return more
-			}
-			close(done)
-		})
-		<-done
-	}
+	s.onPart(func(d *Dispatcher) bool {
+		p := d.parts.queue[0]
+		before := p.next
+		more := d.deliverPart()
+		largest[d.Index] = max(largest[d.Index], p.next-before)
+		return more
+	})
 	last := s.connect("A")
 	last.send("SUB last 1\r\n")
 	last.sync()
@@ -95,21 +87,13 @@ func TestPublisherLeavesBetweenParts(t *testing.T) {
 	}
 	reader.send(lines.String())
 	reader.sync()
-	for _, l := range s.group.Loops() {
-		done := make(chan bool)
-		l.Post(func() {
-			d := l.Local.(*Dispatcher)
-			d.parts.next, d.parts.part = d.nextPart, func() bool {
-				more := d.deliverPart()
-				if more {
-					d.parts.queue[0].from.Conn.Abort(nil)
-				}
-				return more
-			}
-			close(done)
-		})
-		<-done
-	}
+	s.onPart(func(d *Dispatcher) bool {
+		more := d.deliverPart()
+		if more {
+			d.parts.queue[0].from.Conn.Abort(nil)
+		}
+		return more
+	})
 	for range 2 {
 		s.connect("A").send("PUB many 2\r\nhi\r\n")
 		for range subs {
@@ -139,23 +123,15 @@ func TestPartsWithOtherReceivers(t *testing.T) {
 	worker.send("SUB many.> workers 1\r\n")
 	worker.sync()
 	var parted atomic.Int32
-	for _, l := range s.group.Loops() {
-		done := make(chan bool)
-		l.Post(func() {
-			d := l.Local.(*Dispatcher)
-			d.parts.next, d.parts.part = d.nextPart, func() bool {
-				more := d.deliverPart()
-				if !more {
-					parted.Add(1)
-				} else if len(store.turns[d.Index]) > 0 {
-					t.Error("the stream has the message before all subscribers have it")
-				}
-				return more
-			}
-			close(done)
-		})
-		<-done
-	}
+	s.onPart(func(d *Dispatcher) bool {
+		more := d.deliverPart()
+		if !more {
+			parted.Add(1)
+		} else if len(store.turns[d.Index]) > 0 {
+			t.Error("the stream has the message before all subscribers have it")
+		}
+		return more
+	})
 	p := s.connect("A")
 	var want []string
 	for n := range messages {
@@ -177,4 +153,17 @@ func TestPartsWithOtherReceivers(t *testing.T) {
 	}
 	worker.sync()
 	reader.sync()
+}
+
+// onPart makes all loops call part instead of Dispatcher.deliverPart.
+func (s *house) onPart(part func(d *Dispatcher) bool) {
+	for _, l := range s.group.Loops() {
+		done := make(chan bool)
+		l.Post(func() {
+			d := l.Local.(*Dispatcher)
+			d.parts.next, d.parts.part = d.nextPart, func() bool { return part(d) }
+			close(done)
+		})
+		<-done
+	}
 }
