@@ -29,3 +29,17 @@ func (l *Loop) fetchItems(items []item) {
 	}
 	l.fetched = sum
 }
+
+// fetchStaged does so for the first of some staged queues. Without it, each atomic operation on a
+// connection would wait for memory alone.
+func (l *Loop) fetchStaged(queues []*Queue) {
+	sum := int64(0)
+	for _, q := range queues[:min(len(queues), fetchEach)] {
+		c := q.conn
+		sum += int64(c.slot) + c.flying.Load() + c.outMsgs.Load() + c.outBytes.Load() + int64(c.inflight.Load())
+		if len(q.segs) > 0 {
+			sum += int64(len(q.segs[0].b))
+		}
+	}
+	l.fetched = sum
+}

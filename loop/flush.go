@@ -50,6 +50,9 @@ func (l *Loop) flush() {
 func (l *Loop) flushStaged() {
 	direct := l.direct[:0]
 	for i := 0; i < len(l.staged); i++ {
+		if i%fetchEach == 0 && len(l.staged) > fetchEach {
+			l.fetchStaged(l.staged[i:])
+		}
 		q := l.staged[i]
 		l.staged[i] = nil
 		if l.takeStaged(q) {

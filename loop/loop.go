@@ -73,6 +73,7 @@ type Loop struct {
 	segSpare  [][]seg
 	segRoom   int               // segments for which segSpare has room
 	segGrown  uint8             // counts the lists of segments that were made
+	growing   []*Queue          // queues whose lists of segments a task will grow
 	kept      map[*byte]*Shared // copies of bytes borrowed in this turn, by the address of their last byte
 	stages    []*Queue          // staged output for connections of other loops, by slot
 	staged    []*Queue

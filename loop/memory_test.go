@@ -125,3 +125,34 @@ func TestListsAreOutboundMemory(t *testing.T) {
 		}
 	})
 }
+
+// TestListsGrowBetweenMessages: the list of a receiver that does not read grows in turns of its own, and
+// keeps its bytes in order.
+func TestListsGrowBetweenMessages(t *testing.T) {
+	simRun(t, 1, 1, 0, func(s *sim) {
+		l, k := s.g.loops[0], s.adopt(0, nil)
+		var want []byte
+		for n := range 500 {
+			s.turn(0, func(Events) {
+				l.begin()
+				sh, room := l.Share(4)
+				room = append(room[:0], byte(n), byte(n>>8))
+				want = append(want, room...)
+				size := cap(k.conn.out.segs)
+				if l.AppendShared(l.Queue(k.conn, len(room)), sh, room); n > 0 && cap(k.conn.out.segs) != size {
+					t.Errorf("the list grows with message %d", n)
+				}
+				l.end()
+			})
+			s.settle()
+		}
+		if got := bytes.Join(k.conn.out.iov(nil, len(want)), nil); !bytes.Equal(got, want) {
+			t.Errorf("the queue has other bytes: %d of %d", len(got), len(want))
+		}
+		s.turn(0, func(Events) {
+			l.begin()
+			k.conn.Abort(ErrStopped)
+			l.end()
+		})
+	})
+}

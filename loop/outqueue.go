@@ -343,58 +343,6 @@ func (q *Queue) sent(l *Loop, n int) {
 	q.reset(l)
 }
 
-// push adds s to the list of segments. An idle queue has no list; push takes
-// one from the loop's spare lists.
-func (q *Queue) push(l *Loop, s seg) {
-	if q.segs == nil {
-		if n := len(l.segSpare); n > 0 {
-			q.setList(l, l.segSpare[n-1])
-			l.segSpare[n-1] = nil
-			l.segSpare = l.segSpare[:n-1]
-			l.segRoom -= cap(q.segs)
-		} else {
-			l.segGrown++ // see below
-			q.setList(l, make([]seg, 0, 8+l.segGrown%8))
-		}
-	}
-	if len(q.segs) == cap(q.segs) && q.head > len(q.segs)/2 {
-		// Sent segments are removed, because the list of a queue that is never empty
-		// would otherwise grow without end.
-		n := copy(q.segs, q.segs[q.head:])
-		clear(q.segs[n:])
-		q.segs, q.head = q.segs[:n], 0
-	}
-	if n := len(q.segs); n == cap(q.segs) {
-		// The receivers of one subject fill their lists at the same pace. Lists of
-		// different sizes do not all have to grow in the same turn.
-		l.segGrown++
-		q.setList(l, append(make([]seg, 0, n+1+n*(8+int(l.segGrown%16))/16), q.segs...))
-	}
-	q.segs = append(q.segs, s)
-}
-
-const (
-	segRoomMax = 1 << 16 // segments for which the spare lists of a loop have room
-	segListMax = 4096    // longer lists are not kept
-)
-
-// reset returns the list of segments, which is empty, to the loop.
-func (q *Queue) reset(l *Loop) {
-	if n := cap(q.segs); n > 0 && l.segRoom+n <= segRoomMax && n <= segListMax {
-		l.segSpare = append(l.segSpare, q.segs[:0])
-		l.segRoom += n
-	}
-	q.setList(l, nil)
-	q.head, q.class, q.tail = 0, 0, nil
-}
-
-// setList replaces the list of segments. Lists count as outbound memory: if many receivers share small
-// messages, their lists are much larger than the messages.
-func (q *Queue) setList(l *Loop, segs []seg) {
-	l.chunks.held += int64(cap(segs)-cap(q.segs)) * int64(unsafe.Sizeof(seg{}))
-	q.segs = segs
-}
-
 // drop frees everything unsent.
 func (q *Queue) drop(l *Loop) {
 	for i := q.head; i < len(q.segs); i++ {

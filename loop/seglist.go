@@ -1,0 +1,97 @@
+package loop
+
+import "unsafe"
+
+// push adds s to the list of segments. An idle queue has no list; push takes
+// one from the loop's spare lists.
+func (q *Queue) push(l *Loop, s seg) {
+	if q.segs == nil {
+		if n := len(l.segSpare); n > 0 {
+			q.setList(l, l.segSpare[n-1])
+			l.segSpare[n-1] = nil
+			l.segSpare = l.segSpare[:n-1]
+			l.segRoom -= cap(q.segs)
+		} else {
+			l.segGrown++ // see below
+			q.setList(l, make([]seg, 0, 8+l.segGrown%8))
+		}
+	}
+	if len(q.segs) == cap(q.segs) && q.head > len(q.segs)/2 {
+		// Sent segments are removed, because the list of a queue that is never empty
+		// would otherwise grow without end.
+		n := copy(q.segs, q.segs[q.head:])
+		clear(q.segs[n:])
+		q.segs, q.head = q.segs[:n], 0
+	}
+	switch room := cap(q.segs) - len(q.segs); {
+	case room == 0:
+		q.grow(l)
+	case room == growAhead && q.conn != nil && q == &q.conn.out && (q.conn.blocked || q.conn.later):
+		l.growLater(q)
+	}
+	q.segs = append(q.segs, s)
+}
+
+// grow replaces the list of segments by a longer one. The receivers of one subject fill their lists
+// at the same pace. So lists get different sizes, and long ones begin at different places: otherwise
+// all of them would grow, or reach a new page of memory, in the same turn.
+func (q *Queue) grow(l *Loop) {
+	const segsInPage = 4096 / int(unsafe.Sizeof(seg{}))
+	l.segGrown++
+	unsent, head := q.segs[q.head:], 0
+	n := len(unsent)
+	if n >= segsInPage/2 {
+		head = int(l.segGrown) % min(n/2, segsInPage)
+	}
+	q.setList(l, append(make([]seg, head, head+n+2*growAhead+n*(4+int(l.segGrown%16))/16), unsent...))
+	q.head = head
+}
+
+// growAhead is the free room, in segments, at which the list of a queue that waits to be written is due to grow.
+const growAhead = 4
+
+// growLater leaves the growth of a list to a task. A turn that queues a message for a thousand receivers
+// cannot end before the last one, and new memory for their lists would be most of its cost.
+func (l *Loop) growLater(q *Queue) {
+	if l.growing = append(l.growing, q); len(l.growing) == 1 {
+		l.Later(l.growLists)
+	}
+}
+
+func (l *Loop) growLists() {
+	for i, q := range l.growing {
+		if i > 0 && l.Overdue() {
+			n := copy(l.growing, l.growing[i:])
+			clear(l.growing[n:])
+			l.growing = l.growing[:n]
+			l.Later(l.growLists)
+			return
+		}
+		if !q.empty() && cap(q.segs)-len(q.segs) <= growAhead {
+			q.grow(l)
+		}
+	}
+	l.growing = nil
+}
+
+const (
+	segRoomMax = 1 << 16 // segments for which the spare lists of a loop have room
+	segListMax = 4096    // longer lists are not kept
+)
+
+// reset returns the list of segments, which is empty, to the loop.
+func (q *Queue) reset(l *Loop) {
+	if n := cap(q.segs); n > 0 && l.segRoom+n <= segRoomMax && n <= segListMax {
+		l.segSpare = append(l.segSpare, q.segs[:0])
+		l.segRoom += n
+	}
+	q.setList(l, nil)
+	q.head, q.class, q.tail = 0, 0, nil
+}
+
+// setList replaces the list of segments. Lists count as outbound memory: if many receivers share small
+// messages, their lists are much larger than the messages.
+func (q *Queue) setList(l *Loop, segs []seg) {
+	l.chunks.held += int64(cap(segs)-cap(q.segs)) * int64(unsafe.Sizeof(seg{}))
+	q.segs = segs
+}
