@@ -8,11 +8,11 @@ import (
 // TestWriteSizeFollowsCost simulates a flood on a system whose writes become slow and then fast again.
 func TestWriteSizeFollowsCost(t *testing.T) {
 	var w writeSize
-	// longest returns the longest of some turns, without the first one.
+	// longest returns the longest of some turns, without the first two.
 	longest := func(perKiB time.Duration) (most time.Duration) {
 		for turn := range 100 {
 			took := time.Duration(w.limit()>>10) * perKiB
-			if w.adapt(w.limit(), took); turn > 0 {
+			if w.adapt(w.limit(), took); turn > 1 {
 				most = max(most, took)
 			}
 		}
@@ -21,7 +21,7 @@ func TestWriteSizeFollowsCost(t *testing.T) {
 	if longest(500 * time.Nanosecond); w.limit() != writeMax {
 		t.Errorf("fast writes are limited to %d bytes", w.limit())
 	}
-	if took := longest(5 * time.Microsecond); took > 2*turnTime {
+	if took := longest(5 * time.Microsecond); took >= slowTurn {
 		t.Errorf("slow writes take %v", took)
 	}
 	if longest(time.Millisecond); w.limit() != writeMin {
@@ -30,8 +30,9 @@ func TestWriteSizeFollowsCost(t *testing.T) {
 	if longest(500 * time.Nanosecond); w.limit() != writeMax {
 		t.Errorf("writes stay limited to %d bytes", w.limit())
 	}
-	if w.adapt(100, time.Second); w.limit() != writeMax {
-		t.Errorf("a slow turn without a large write limits writes to %d bytes", w.limit())
+	w.adapt(100, time.Second) // without a large write
+	if w.adapt(writeMax, time.Second); w.limit() != writeMax {
+		t.Errorf("one slow write limits writes to %d bytes", w.limit())
 	}
 }
 
@@ -42,7 +43,7 @@ func TestWritesKeepTheirLimit(t *testing.T) {
 		l.together.engine = nil
 		p, to := s.adopt(0, nil), s.adopt(0, nil)
 		to.window = wide
-		l.writeSize.adapt(writeMax, time.Second)
+		l.writeSize.less = writeMax - writeMin
 		writes := 0
 		s.onWrite = func(int, *simSock) { writes++ }
 		p.feed(frame(0, writeMin/2, to.index, to.index, to.index, to.index, to.index, to.index))
