@@ -101,9 +101,13 @@ func (s *series) look(window int) int {
 	if cache.Large() {
 		cache.Fetch(interest, n, s.subject)
 	}
+	mappings := s.from.Account.Mappings.Load()
 	for i := range s.seen[:n] {
-		a := &s.seen[i]
-		if a.to = cache.Known(interest, s.subject(i)); a.to == nil {
+		a, subject := &s.seen[i], s.subject(i)
+		if mappings.Concerns(subject) { // the cache may know it from before a reload, or as a destination
+			return i
+		}
+		if a.to = cache.Known(interest, subject); a.to == nil {
 			return i
 		}
 	}

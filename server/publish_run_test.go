@@ -6,6 +6,9 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"peregrine/account"
+	"peregrine/sublist/transform"
 )
 
 // Messages whose control lines repeat, taken as runs, and plain ones to many subjects,
@@ -131,5 +134,25 @@ func testRuns(t *testing.T, seed uint64, varied bool, change func(o *Options)) {
 	flush()
 	for _, r := range receivers {
 		r.sync() // and nothing more
+	}
+}
+
+// A mapped subject is mapped in a series, too, even if the match cache knows it as the destination of another mapping.
+func TestSeriesAreMapped(t *testing.T) {
+	var definitions []*account.Definition
+	for _, name := range modelAccounts {
+		definitions = append(definitions, account.NewDefinition(name))
+	}
+	for _, m := range [][2]string{{"m.old", "m.new"}, {"m.older", "m.old"}} {
+		definitions[0].Mappings = append(definitions[0].Mappings,
+			account.Mapping{Source: m[0], Destinations: []transform.Destination{{Subject: m[1], Weight: 100}}})
+	}
+	s, _ := startServer(t, withUsers(t, account.Contents{Accounts: definitions, Users: modelUsers()}))
+	c := connectAs(t, s, modelAccounts[0])
+	c.send("SUB > 1\r\nPUB m.older 0\r\n\r\nPUB plain 0\r\n\r\nPUB m.old 0\r\n\r\nPUB plain 0\r\n\r\nPING\r\n")
+	for _, subject := range []string{"m.old", "plain", "m.new", "plain"} {
+		if line, _ := c.line(), c.line(); line != "MSG "+subject+" 1 0" {
+			t.Fatalf("got %q, want a message to %s", line, subject)
+		}
 	}
 }
