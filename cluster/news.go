@@ -12,7 +12,6 @@ type news struct {
 	cluster  string // see Dialect.Weight
 	old, now Entry
 	links    []*Link // that have not heard of it yet; shared
-	fetched  int64   // see fetchDialects
 }
 
 // newsPart is the number of links that hear of a change between two looks at the time.
@@ -58,10 +57,7 @@ func (n *news) tellPart(d *delivery.Dispatcher) {
 	var begins, ends, checks []*Link
 	part := n.links[:min(len(n.links), newsPart)]
 	n.links = n.links[len(part):]
-	for k, l := range part {
-		if k%fetchEach == 0 && len(part) >= manyLinks {
-			n.fetched += fetchDialects(part[k:])
-		}
+	for _, l := range part {
 		before, after := l.dialect.Weight(l, n.cluster, &n.old), l.dialect.Weight(l, n.cluster, &n.now)
 		switch {
 		case before == after, n.i.Queue == "" && before > 0 && after > 0:

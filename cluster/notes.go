@@ -53,20 +53,9 @@ func (n *note) begin(d *delivery.Dispatcher, links []*Link) {
 		home.Loop.Post(func() { n.begin(home, links) })
 		return
 	}
-	var line sharedLine
-	defer line.end()
-	for i, l := range links {
-		var open bool
-		if len(links) < manyLinks {
-			open = n.tell(d.Loop, l, 1)
-		} else {
-			if i%fetchEach == 0 {
-				line.fetched += fetchQueues(d.Loop, links[i:])
-			}
-			open = line.tell(n, d.Loop, l)
-		}
+	for _, l := range links {
 		// On the link's own loop, no end can overtake the line.
-		if open && (d != l.Dispatcher || n.i.Queue != "") {
+		if n.tell(d.Loop, l, 1) && (d != l.Dispatcher || n.i.Queue != "") {
 			n.send(d, l)
 		}
 	}
