@@ -98,9 +98,7 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 func (s *series) look(window int) int {
 	n := s.parse(window)
 	cache, interest := s.from.Dispatcher.cache, s.from.Account.Interest
-	if cache.Large() {
-		cache.Fetch(interest, n, s.subject)
-	}
+	cache.Fetch(interest, n, s.subject)
 	mappings := s.from.Account.Mappings.Load()
 	for i := range s.seen[:n] {
 		a, subject := &s.seen[i], s.subject(i)

@@ -8,14 +8,11 @@ const (
 	FetchMax = 32
 )
 
-// Large reports whether Fetch makes matches faster.
-func (c *Cache[T]) Large() bool { return len(c.lines) >= fetchEntries }
-
 // Fetch reads the memory that matches of n subjects will need, FetchMax at most. A match waits for
 // its tag and then for its line. Here no read depends on a branch, so the processor waits for all tags
-// at once, and then for all lines. Fetch changes no result.
+// at once, and then for all lines. Fetch changes no result, and does nothing in a small cache.
 func (c *Cache[T]) Fetch(l *List[T], n int, subject func(i int) []byte) {
-	if c.tags == nil {
+	if len(c.lines) < fetchEntries {
 		return
 	}
 	var all [FetchMax]uint64

@@ -197,6 +197,13 @@ func TestCacheSize(t *testing.T) {
 	if len(once.lines) != provenEntries || len(again.lines) <= provenEntries {
 		t.Errorf("%d lines for subjects that come once, %d for those that come again", len(once.lines), len(again.lines))
 	}
+	for c, want := range map[*Cache[sub]]int{again: FetchMax, NewCache[sub](CacheOptions{}): 0} {
+		asked := 0
+		c.Fetch(l, 2*FetchMax, func(i int) []byte { asked++; return fmt.Appendf(nil, "a.%d", i) })
+		if asked != want {
+			t.Errorf("a cache of %d lines fetches %d subjects, want %d", len(c.lines), asked, want)
+		}
+	}
 	stored, last := 0, windowMatches
 	for i := 100_000 - last; i < 100_000; i++ {
 		if once.Known(l, fmt.Appendf(nil, "a.%d", i)) != nil {
@@ -283,7 +290,6 @@ func TestCacheKeepsSubjectsThatReturn(t *testing.T) {
 				c.MatchInto(l, s, &scratch)
 			}
 		}
-		c.Fetch(l, len(subjects), func(i int) []byte { return subjects[i] })
 		unknown := 0
 		for _, s := range subjects {
 			if c.Known(l, s) == nil {
