@@ -12,7 +12,7 @@ func (q *Queue) push(l *Loop, s seg) {
 			l.segSpare = l.segSpare[:n-1]
 			l.segRoom -= cap(q.segs)
 		} else {
-			l.segGrown++ // see below
+			l.segGrown++ // see grow
 			q.setList(l, make([]seg, 0, 8+l.segGrown%8))
 		}
 	}

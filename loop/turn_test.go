@@ -355,9 +355,13 @@ func TestTurnTimes(t *testing.T) {
 		l.turns.Add(1)
 		l.watchTurn(int64(watchEvery / 10))
 	}
+	l.turn.largest = writeMax
 	busy(3 * time.Millisecond)
 	busy(2 * absurdTurn)
 	busy(2 * absurdTurn)
+	if n := l.writeSize.limit(); n != writeMin {
+		t.Errorf("after slow turns, writes have up to %d bytes", n)
+	}
 	st := g.Stats()[0]
 	small, sum := st.TurnTimes[0], int64(0)
 	for _, n := range st.TurnTimes {

@@ -44,11 +44,11 @@ func TestWritesKeepTheirLimit(t *testing.T) {
 		p, to := s.adopt(0, nil), s.adopt(0, nil)
 		to.window = wide
 		l.writeSize.less = writeMax - writeMin
-		writes := 0
-		s.onWrite = func(int, *simSock) { writes++ }
+		writes, largest := 0, 0
+		s.onWrite = func(int, *simSock) { writes, largest = writes+1, max(largest, l.turn.largest) }
 		p.feed(frame(0, writeMin/2, to.index, to.index, to.index, to.index, to.index, to.index))
-		if s.settle(); writes < 3 {
-			t.Errorf("%d writes for three times the limit", writes)
+		if s.settle(); writes < 3 || largest != writeMin {
+			t.Errorf("%d writes for three times the limit, the largest is noted with %d bytes", writes, largest)
 		}
 	})
 }
