@@ -97,7 +97,7 @@ func (s *settings) define(f *flag.FlagSet) *texts {
 	f.IntVar(&o.Window, "window", o.Window, "`bytes` of deliveries under way, over all subscribers")
 	f.IntVar(&o.Readers, "readers", o.Readers, "reader threads of the generator")
 	f.Uint64Var(&o.Seed, "seed", o.Seed, "of random subjects and of the order of seats")
-	f.DurationVar(&s.bench.WaitQuiet, "wait-quiet", 0, "before each pair, wait so long at most for other processes to calm down")
+	f.DurationVar(&s.bench.WaitQuiet, "wait-quiet", 0, "for each pair, spend so long at most on waiting for other processes to calm down, and on repeating the pair while the host of a virtual machine disturbs it")
 	f.StringVar(&s.bench.Dir, "dir", "", "`folder` on the disk where streams are to be kept (default: that for temporary files)")
 	f.BoolVar(&x.noCeiling, "no-ceiling", false, "leave out the runs against a bare relay")
 	f.StringVar(&x.server, "server", "", "`path` of the server in seat A (default: this program)")

@@ -58,7 +58,7 @@ func (s *settings) run(ctx context.Context, args []string, stdout, stderr io.Wri
 		fmt.Fprintln(stderr, "bench: nothing was run")
 		return exitUsage
 	}
-	if report.OtherCores > disturbedCores {
+	if report.disturbed() {
 		fmt.Fprintln(stderr, "bench:", report.quietness())
 	}
 	if err := s.finish(report, stdout); err != nil {

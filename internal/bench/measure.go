@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"context"
 	"fmt"
 	"time"
 )
@@ -22,7 +21,8 @@ func (r *run) snapshot(flows []*flow) (snapshot, error) {
 		if s.server, err = r.target.cpu(); err != nil {
 			return s, err
 		}
-		s.machine, _ = machineCPU()
+		m, _ := readMachine()
+		s.machine = m.busy
 	}
 	for _, f := range flows {
 		s.progress = append(s.progress, f.got.Load())
@@ -138,36 +138,4 @@ func (r *run) recordMemory() {
 	if _, peak, err := readMemory(r.target.PID); err == nil {
 		r.values["rss_peak_mb"] = float64(peak) / (1 << 20)
 	}
-}
-
-// quietLook is the time for which the machine is watched before it counts as
-// quiet.
-const quietLook = 250 * time.Millisecond
-
-// awaitQuiet waits until other processes have used less than disturbedCores for
-// a moment. It gives up after WaitQuiet; the report then shows the disturbance.
-func (b *Bench) awaitQuiet(ctx context.Context) error {
-	deadline := time.Now().Add(b.WaitQuiet)
-	for time.Now().Before(deadline) {
-		before, err := machineCPU()
-		if err != nil {
-			return nil // the system does not tell
-		}
-		self := selfCPU().total()
-		select {
-		case <-time.After(quietLook):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		after, err := machineCPU()
-		if err != nil {
-			return nil
-		}
-		others := after - before - (selfCPU().total() - self)
-		if others.Seconds() < disturbedCores*quietLook.Seconds() {
-			return nil
-		}
-		b.Progress("waiting for the machine to calm down")
-	}
-	return nil
 }

@@ -19,8 +19,8 @@ type Bench struct {
 	URL     *Target // a running server in place of A
 	Pairs   int
 	Ceiling bool // also measure the relay
-	// WaitQuiet is the longest time to wait, before each pair, for a machine
-	// without other load.
+	// WaitQuiet is the longest time to spend, for each pair, on waiting for a machine
+	// without other load and on repeating the pair because the host has disturbed it.
 	WaitQuiet time.Duration
 	Dir       string // for streams; empty: the system's folder for temporary files
 	Options   Options
@@ -69,30 +69,38 @@ func (b *Bench) aroundCeilings(ctx context.Context, c *Comparison) error {
 }
 
 func (b *Bench) runPairs(ctx context.Context, c *Comparison) error {
-	seats := b.seats()
 	c.BFirst = b.order(c.Scenario.Name)
-	for pair, bFirst := range c.BFirst {
-		if err := b.awaitQuiet(ctx); err != nil {
+	for pair := range c.BFirst {
+		runs, dropped, err := b.calmPair(ctx, func() ([]Result, error) { return b.runPair(ctx, c, pair) })
+		if c.Dropped += dropped; err != nil {
 			return err
 		}
-		for i := range seats {
-			seat := i
-			if bFirst {
-				seat = len(seats) - 1 - i
-			}
-			b.Progress(fmt.Sprintf("%s  pair %d/%d  %s", c.Scenario.Name, pair+1, b.Pairs, seats[seat].Name))
-			res, err := b.once(ctx, c.Scenario, seats[seat])
-			if err != nil {
-				return err
-			}
-			if seat == 0 {
-				c.A = append(c.A, res)
-			} else {
-				c.B = append(c.B, res)
-			}
-		}
+		c.A, c.B = append(c.A, runs[0]), append(c.B, runs[1:]...)
 	}
 	return nil
+}
+
+// runPair runs the scenario once on each server. The results have the order of the seats.
+func (b *Bench) runPair(ctx context.Context, c *Comparison, pair int) ([]Result, error) {
+	seats := b.seats()
+	runs := make([]Result, len(seats))
+	for i := range seats {
+		seat := i
+		if c.BFirst[pair] {
+			seat = len(seats) - 1 - i
+		}
+		b.Progress(fmt.Sprintf("%s  pair %d/%d  %s", c.Scenario.Name, pair+1, b.Pairs, seats[seat].Name))
+		before, _ := readMachine()
+		res, err := b.once(ctx, c.Scenario, seats[seat])
+		if err != nil {
+			return nil, err
+		}
+		if after, err := readMachine(); err == nil {
+			res.Values[stolenPct] = after.stolenSince(before)
+		}
+		runs[seat] = res
+	}
+	return runs, nil
 }
 
 // order returns for each pair whether B begins. Each seat begins half of the

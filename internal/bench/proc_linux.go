@@ -69,27 +69,36 @@ func kilobytes(s string) int64 {
 	return n << 10
 }
 
-// machineCPU returns the CPU time of all processes together. It includes the
-// kernel's own work and time that the host has stolen.
-func machineCPU() (time.Duration, error) {
+// readMachine returns the CPU times of the whole machine.
+func readMachine() (machine, error) {
 	b, err := os.ReadFile("/proc/stat")
 	if err != nil {
-		return 0, err
+		return machine{}, err
 	}
-	line, _, _ := strings.Cut(string(b), "\n")
+	return parseMachine(string(b))
+}
+
+// parseMachine reads the text of /proc/stat.
+func parseMachine(stat string) (m machine, err error) {
+	line, _, _ := strings.Cut(stat, "\n")
+	const idle, iowait, steal = 4, 5, 8
 	fields := strings.Fields(line) // cpu user nice system idle iowait irq softirq steal …
-	if len(fields) < 9 {
-		return 0, fmt.Errorf("/proc/stat: %q", line)
+	if len(fields) <= steal {
+		return machine{}, fmt.Errorf("/proc/stat: %q", line)
 	}
-	var busy time.Duration
-	for i, f := range fields[1:9] {
-		n, err := strconv.ParseInt(f, 10, 64)
+	for i := 1; i <= steal; i++ {
+		n, err := strconv.ParseInt(fields[i], 10, 64)
 		if err != nil {
-			return 0, fmt.Errorf("/proc/stat: %q", line)
+			return machine{}, fmt.Errorf("/proc/stat: %q", line)
 		}
-		if i != 3 && i != 4 { // idle, iowait
-			busy += time.Duration(n) * tick
+		t := time.Duration(n) * tick
+		m.all += t
+		if i != idle && i != iowait {
+			m.busy += t
+		}
+		if i == steal {
+			m.stolen = t
 		}
 	}
-	return busy, nil
+	return m, nil
 }

@@ -15,4 +15,4 @@ func exactCPU(int) (time.Duration, error) { return 0, errNoProc }
 
 func readMemory(int) (now, peak int64, err error) { return 0, 0, errNoProc }
 
-func machineCPU() (time.Duration, error) { return 0, errNoProc }
+func readMachine() (machine, error) { return machine{}, errNoProc }

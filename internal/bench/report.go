@@ -62,6 +62,7 @@ type ScenarioReport struct {
 	Main    string               `json:"main"`
 	Sync    string               `json:"sync"` // data that was on disk before an acknowledgement
 	Order   string               `json:"order,omitempty"`
+	Dropped int                  `json:"dropped_pairs,omitempty"` // see Comparison
 	A       map[string][]float64 `json:"a,omitempty"`
 	B       map[string][]float64 `json:"b,omitempty"`
 	Ratio   map[string]Spread    `json:"ratio,omitempty"` // A/B, or A-B for differences
@@ -76,7 +77,7 @@ type ScenarioReport struct {
 func (r *Report) add(c Comparison) *ScenarioReport {
 	s := ScenarioReport{
 		Name: c.Scenario.Name, Title: c.Scenario.Title, Doc: c.Scenario.Doc, Group: c.Scenario.Group,
-		Main: c.Scenario.Main, Sync: syncTexts[c.Scenario.Sync], Skipped: c.Skipped, Ceiling: c.Ceiling,
+		Main: c.Scenario.Main, Sync: syncTexts[c.Scenario.Sync], Skipped: c.Skipped, Dropped: c.Dropped, Ceiling: c.Ceiling,
 		CurveA: latencyCurve(c.A), CurveB: latencyCurve(c.B),
 	}
 	if c.Err != nil {
@@ -101,25 +102,45 @@ func (r *Report) add(c Comparison) *ScenarioReport {
 		}
 	}
 	r.Scenarios = append(r.Scenarios, s)
-	r.OtherCores = r.otherCores()
+	r.OtherCores = r.overall(othersCores)
 	return &r.Scenarios[len(r.Scenarios)-1]
 }
 
-func (r *Report) otherCores() float64 {
+// overall returns the median of a metric over all runs of both servers.
+func (r *Report) overall(metric string) float64 {
 	var all []float64
 	for _, s := range r.Scenarios {
-		all = append(append(all, s.A[othersCores]...), s.B[othersCores]...)
+		all = append(append(all, s.A[metric]...), s.B[metric]...)
 	}
 	return spreadOf(all).Median
 }
 
-// quietness describes how much other processes disturbed the measurement.
+// disturbed reports whether other processes or the host have disturbed most runs.
+func (r *Report) disturbed() bool {
+	return r.OtherCores > disturbedCores || r.overall(stolenPct) > stolenMax
+}
+
+// quietness describes how much other processes and the host disturbed the measurement.
 func (r *Report) quietness() string {
 	text := fmt.Sprintf("other processes used %.2f cores meanwhile", r.OtherCores)
-	if r.OtherCores > disturbedCores {
+	if stolen := r.overall(stolenPct); stolen > 0 {
+		text += fmt.Sprintf(", and the host took %.1f %% of the time", stolen)
+	}
+	if r.disturbed() {
 		text += ": a busy machine, so read the ratios and CPU per message, not the absolute figures"
 	}
+	dropped := 0
+	for _, s := range r.Scenarios {
+		dropped += s.Dropped
+	}
+	if dropped > 0 {
+		text += "; " + droppedText(dropped)
+	}
 	return text
+}
+
+func droppedText(pairs int) string {
+	return fmt.Sprintf("pairs that do not count because the host took more than %d %% of the time: %d", stolenMax, pairs)
 }
 
 // mainMetric returns the metric that matters most in the scenario.
@@ -206,7 +227,7 @@ func joinReports(paths []string) (*Report, error) {
 		names[s.Name] = i
 	}
 	slices.SortStableFunc(all.Scenarios, func(a, b ScenarioReport) int { return names[a.Name] - names[b.Name] })
-	all.OtherCores = all.otherCores()
+	all.OtherCores = all.overall(othersCores)
 	return all, nil
 }
 

@@ -26,6 +26,9 @@ func (r *Report) writeText(w io.Writer, s *ScenarioReport) {
 	if p50, ok := s.Ceiling["lat_p50_us"]; ok {
 		fmt.Fprintf(w, "  the bare relay's latency: p50 %s µs, p99 %s µs\n", human(p50), human(s.Ceiling["lat_p99_us"]))
 	}
+	if s.Dropped > 0 {
+		fmt.Fprintf(w, "  %s\n", droppedText(s.Dropped))
+	}
 	if s.Skipped != "" {
 		fmt.Fprintf(w, "  %s\n", s.Skipped)
 	}

@@ -22,6 +22,7 @@ type Comparison struct {
 	Scenario *Scenario
 	A, B     []Result // by pair
 	BFirst   []bool   // by pair: B ran before A
+	Dropped  int      // pairs that do not count because the host has disturbed them
 	Ceiling  Values   // figures of the relay; nil if they would have no meaning
 	Skipped  string   // reason why the scenario was not run
 	Err      error    // reason why results are missing

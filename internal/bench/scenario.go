@@ -53,6 +53,7 @@ var Metrics = []Metric{
 	{Name: "server_cores", Title: "server's share", Unit: "cores", Neutral: true},
 	{Name: "generator_cores", Title: "generator's share", Unit: "cores", Neutral: true},
 	{Name: othersCores, Title: "everybody else's share", Unit: "cores", Neutral: true, Difference: true},
+	{Name: stolenPct, Title: "time taken by the host", Unit: "%", Neutral: true, Difference: true},
 }
 
 // othersCores is the metric for the CPU use of other processes.
