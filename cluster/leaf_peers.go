@@ -19,31 +19,58 @@ type leafPeer struct {
 }
 
 // same reports whether one remote of one leaf node has dialled both links. Then the newer link replaces the other.
-func (p *leafPeer) same(other *leafPeer) bool {
-	return !p.dialled && p.remoteAccount != "" && *p == *other
-}
+func (p *leafPeer) same(other *leafPeer) bool { return p.replaceable() && *p == *other }
+
+// replaceable reports whether the peer says enough to be recognised when it dials again.
+func (p *leafPeer) replaceable() bool { return !p.dialled && p.remoteAccount != "" }
 
 // leafPeers are the leaf links of a server. It decides which of them may exist; the caller
-// closes the others.
-type leafPeers map[LinkID]leafPeer
+// closes the others. No decision takes longer if there are many links.
+type leafPeers struct {
+	links    map[LinkID]leafPeer
+	newest   map[leafPeer]LinkID // of the links that are replaceable
+	accepted map[leafSource]int  // numbers of the links that other servers have dialled
+}
+
+// leafSource is an account of this server and a cluster that is linked with it.
+type leafSource struct{ account, cluster string }
+
+func newLeafPeers() *leafPeers {
+	return &leafPeers{make(map[LinkID]leafPeer), make(map[leafPeer]LinkID), make(map[leafSource]int)}
+}
 
 // add registers a link that has finished its handshake. It returns the link that it replaces, if any.
 // loop is set if this account is already connected with a server of the same cluster in the
 // other direction.
-func (p leafPeers) add(id LinkID, peer leafPeer) (old LinkID, replaces, loop bool) {
-	for at, other := range p {
-		switch {
-		case other.account != peer.account:
-		case peer.dialled:
-			if !other.dialled && peer.cluster != "" && other.cluster == peer.cluster {
-				return 0, false, true
-			}
-		case peer.same(&other):
-			old, replaces = at, true
-		}
+func (p *leafPeers) add(id LinkID, peer leafPeer) (old LinkID, replaces, loop bool) {
+	source := leafSource{peer.account, peer.cluster}
+	if !peer.dialled {
+		p.accepted[source]++
+	} else if peer.cluster != "" && p.accepted[source] > 0 {
+		return 0, false, true
 	}
-	p[id] = peer
+	if peer.replaceable() {
+		old, replaces = p.newest[peer]
+		p.newest[peer] = id
+	}
+	p.links[id] = peer
 	return old, replaces, false
+}
+
+// remove forgets a link, if it is registered.
+func (p *leafPeers) remove(id LinkID) {
+	peer, ok := p.links[id]
+	delete(p.links, id)
+	if !ok || peer.dialled {
+		return
+	}
+	if p.newest[peer] == id {
+		delete(p.newest, peer)
+	}
+	source := leafSource{peer.account, peer.cluster}
+	if p.accepted[source]--; p.accepted[source] == 0 {
+		delete(p.accepted, source)
+	}
 }
 
 // addresses are the servers that a remote may be reached at. The first one is next. They identify the remote while a

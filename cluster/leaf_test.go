@@ -11,7 +11,7 @@ import (
 
 // Of two links to one leaf node, the newer one stays. Links of different accounts of the leaf node are independent.
 func TestLeafPeers(t *testing.T) {
-	p := make(leafPeers)
+	p := newLeafPeers()
 	leaf := leafPeer{account: "A", name: "n", cluster: "c", remoteAccount: "L"}
 	other := leaf
 	other.remoteAccount = "M"
@@ -30,8 +30,25 @@ func TestLeafPeers(t *testing.T) {
 			t.Errorf("%d: replaces %d (%v), loop %v", i, old, replaces, circles)
 		}
 		if replaces {
-			delete(p, old)
+			p.remove(old)
 		}
+	}
+	if old, replaces, _ := p.add(6, leaf); old != 3 || !replaces {
+		t.Errorf("after the end of the first link, the third replaces %d (%v)", old, replaces)
+	}
+	for _, id := range []LinkID{2, 3, 3, 4} {
+		p.remove(id)
+	}
+	if _, _, circles := p.add(7, back); !circles {
+		t.Error("no loop, although one link of that cluster is left")
+	}
+	p.remove(6)
+	if _, _, circles := p.add(8, back); circles {
+		t.Error("a loop with links that have ended")
+	}
+	p.remove(5)
+	if p.remove(8); len(p.links)+len(p.newest)+len(p.accepted) != 0 {
+		t.Errorf("left: %+v", p)
 	}
 }
 

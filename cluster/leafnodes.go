@@ -109,7 +109,7 @@ type LeafNodes struct {
 	listener    *loop.Listener // nil: leaf nodes cannot connect
 	limits      *loop.Limits
 
-	peers   leafPeers
+	peers   *leafPeers
 	loops   map[string]string      // for each account, the subject that reveals loops
 	remotes map[string]*LeafRemote // by key; a reload replaces them
 	others  leafURLs               // of the other servers of this cluster
@@ -134,7 +134,7 @@ type leafDial struct {
 func (s *Links) ListenLeafNodes(o LeafOptions, group *loop.Group) (*LeafNodes, error) {
 	n := &LeafNodes{
 		links: s, group: group, limits: s.limits(o.WriteDeadline, !o.CloseSlow),
-		peers: make(leafPeers), loops: make(map[string]string), remotes: make(map[string]*LeafRemote),
+		peers: newLeafPeers(), loops: make(map[string]string), remotes: make(map[string]*LeafRemote),
 	}
 	n.init()
 	n.options.Store(&o)
@@ -361,7 +361,7 @@ func (n *LeafNodes) register(id LinkID, p leafPeer) (old LinkID, replaces, loope
 func (n *LeafNodes) forget(id LinkID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.peers, id)
+	n.peers.remove(id)
 }
 
 // close ends another link.
@@ -375,7 +375,7 @@ func (n *LeafNodes) close(id LinkID, why Reason, text string) {
 func (n *LeafNodes) closed(t *leafLink, l *Link) {
 	n.mu.Lock()
 	delete(n.open, t.id(l))
-	delete(n.peers, t.id(l))
+	n.peers.remove(t.id(l))
 	again := t.dial != nil && !n.ended
 	if again {
 		n.dials.Go(func() { n.dial(t.dial.remote, n.o().Reconnect+t.pause, n.o().LostErrorReports) })

@@ -15,7 +15,7 @@ type news struct {
 }
 
 // newsPart is the number of links that hear of a change between two looks at the time.
-const newsPart = 128
+const newsPart = 64
 
 // spread tells the links. d is the dispatcher of the caller's loop, or nil. If no connection has caused the
 // change, nobody can be made to wait for later turns, so all links hear of it at once.
