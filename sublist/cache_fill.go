@@ -35,6 +35,8 @@ type sources[T any] [sourcesEach]source[T]
 
 const sourcesEach = 64
 
+func newSources[T any]() *sources[T] { return (*sources[T])(written(make([]source[T], sourcesEach))) }
+
 // source returns the source of a line that is or was in use.
 func (c *Cache[T]) source(i int) *source[T] { return &c.sources[i/sourcesEach][i%sourcesEach] }
 
@@ -106,7 +108,7 @@ func (c *Cache[T]) miss(l *List[T], subject []byte, tag uint64, k *key, scratch 
 	c.tags[i] = tag
 	c.used++
 	if at := &c.sources[i/sourcesEach]; *at == nil {
-		*at = new(sources[T])
+		*at = newSources[T]()
 	}
 	e, src := &c.lines[i], c.source(i)
 	e.list, e.key, e.size, e.warm = l, *k, int32(len(s)), false

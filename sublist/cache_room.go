@@ -20,7 +20,7 @@ func (c *Cache[T]) start() {
 
 func newLayout[T any](n int) layout[T] {
 	return layout[T]{
-		tags: make([]uint64, n), lines: make([]line[T], n), evicted: make([]uint64, n/ways),
+		tags: written(make([]uint64, n)), lines: written(make([]line[T], n)), evicted: written(make([]uint64, n/ways)),
 		sources: make([]*sources[T], (n+sourcesEach-1)/sourcesEach),
 	}
 }
@@ -116,7 +116,7 @@ func (c *Cache[T]) grow() bool {
 			c.o.Go(func() {
 				next := newLayout[T](n)
 				for i := range next.sources {
-					next.sources[i] = new(sources[T])
+					next.sources[i] = newSources[T]()
 				}
 				c.next.Store(&next)
 			})

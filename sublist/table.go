@@ -184,7 +184,7 @@ func cellsFor(n int) int {
 // rebuild replaces the cells by a new array with room for more than n values.
 // Readers of the old array still find every value that was in it.
 func (t *table[E]) rebuild(n int) []cell[E] {
-	cells := make([]cell[E], cellsFor(n))
+	cells := written(make([]cell[E], cellsFor(n)))
 	mask := uint64(len(cells) - 1)
 	if old := t.cells.Load(); old != nil {
 		eachCell(*old, func(h uint64, e *E) bool {
@@ -200,6 +200,13 @@ func (t *table[E]) rebuild(n int) []cell[E] {
 	t.used = t.live
 	t.cells.Store(&cells)
 	return cells
+}
+
+// written writes to new memory before anything reads it. If a read came first, the system would map its page of
+// zeros there, and would have to interrupt the other processors at the first write.
+func written[E any](s []E) []E {
+	clear(s)
+	return s
 }
 
 // divide moves the values to new parts. Readers of the old cells still find every
