@@ -71,7 +71,8 @@ func (l *Loop) growLists() {
 			q.grow(l)
 		}
 	}
-	l.growing = nil
+	clear(l.growing)
+	l.growing = l.growing[:0]
 }
 
 const (

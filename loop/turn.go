@@ -26,8 +26,8 @@ const (
 	// callCost is the cost of a system call, expressed as the number of bytes that
 	// can be copied in the same time.
 	callCost = 8 << 10
-	// costFree is the cost up to which a turn may write for another turnTime. Most turns
-	// whose handler took long can write all of their output then.
+	// costFree is the cost up to which a turn in which a handler has run may write for another
+	// turnTime. Most turns whose handler took long can write all of their output then.
 	costFree = 128 << 10
 	// callsFree is the cost of the first writes, for which the loop does not read the
 	// clock. The others are timed one by one: a write to a receiver that does not read can
@@ -78,7 +78,7 @@ func (l *Loop) full() bool {
 		return true
 	case cost < callsFree:
 		return false
-	case cost < costFree:
+	case cost < costFree && l.turn.steps > 0:
 		return l.late()
 	}
 	return l.now()-l.turnAt >= int64(turnTime)

@@ -398,3 +398,27 @@ func TestResumedInputTakesTurns(t *testing.T) {
 		}
 	})
 }
+
+// TestBacklogTurnsAreShorter: only a turn in which a handler has run may write for twice turnTime.
+func TestBacklogTurnsAreShorter(t *testing.T) {
+	bounded(t, 1, defaultBounds, func(s *sim) {
+		s.g.loops[0].together.engine = nil
+		p := s.adopt(0, nil)
+		var to []int
+		for range 20 {
+			k := s.adopt(0, nil)
+			k.window = wide
+			to = append(to, k.index)
+		}
+		writes := 0
+		s.onWrite = func(int, *simSock) {
+			writes++
+			s.sleep(turnTime / 4)
+		}
+		p.feed(frame(0, 10, to...))
+		first := writes
+		if s.wake(0); first != 8 || writes-first != 4 {
+			t.Errorf("%d writes in the publisher's turn, %d in the next one", first, writes-first)
+		}
+	})
+}
