@@ -21,6 +21,10 @@ const (
 	// is incomplete. fillStep is the first size of that buffer: a peer must
 	// send bytes before it gets more memory.
 	fillMin = 8 << 10
+	// After a frame of hugeMin bytes or more, the next read has only headReadSize bytes. The next frame is
+	// probably as large, and all that this read takes of it has to be copied into its buffer.
+	hugeMin      = readBufferSize / 2
+	headReadSize = 4 << 10
 	// readSizeMin is the minimum size of a read, however long the handler needs
 	// for its bytes.
 	readSizeMin = 8 << 10

@@ -20,6 +20,9 @@ func (l *Loop) ReadBuffer(fd int) []byte {
 
 // readSize returns the size limit of the next read.
 func (c *Conn) readSize() int {
+	if c.huge {
+		return headReadSize
+	}
 	size := readBufferSize
 	if c.bulk && c.tls == nil {
 		size = bulkReadSize
@@ -104,7 +107,7 @@ func (c *Conn) read(n int) {
 		c.dropPartial()
 	}
 	l.lent = 0
-	c.more = n >= c.readSize()
+	c.more, c.huge = n >= c.readSize(), false
 	c.consume(b)
 	c.weigh(n)
 	c.bulk = l.lent > len(b)/2
@@ -262,6 +265,7 @@ func (c *Conn) readFill(n int) {
 	}
 	sh := c.fill
 	c.fill, c.filled, c.fillNeed = nil, 0, 0
+	c.huge = c.tls == nil && len(sh.buf) >= hugeMin
 	used, _ := c.h.Data(c, sh.buf, sh)
 	c.loop.turn.input += used
 	if used < len(sh.buf) && !c.closing {

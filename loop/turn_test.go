@@ -422,3 +422,27 @@ func TestBacklogTurnsAreShorter(t *testing.T) {
 		}
 	})
 }
+
+// TestHugeFramesAreReadInPlace: after one very large frame, the loop copies only a few bytes of the next one.
+func TestHugeFramesAreReadInPlace(t *testing.T) {
+	bounded(t, 1, defaultBounds, func(s *sim) {
+		p, to := s.adopt(0, nil), s.adopt(0, nil)
+		to.window = 1 << 30
+		// first returns the size of the first read of a frame.
+		first := func(payload int) int {
+			p.in = frame(flagRefer, payload, to.index)
+			all := len(p.in)
+			p.read(all)
+			n := all - len(p.in)
+			s.settle()
+			return n
+		}
+		for i, c := range []struct{ payload, first int }{
+			{2 * readBufferSize, readBufferSize}, {2 * readBufferSize, headReadSize}, {hugeMin / 2, headReadSize}, {2 * readBufferSize, readBufferSize},
+		} {
+			if n := first(c.payload); n != c.first || !to.arrived() {
+				t.Errorf("frame %d: the first read has %d bytes, want %d; arrived: %v", i, n, c.first, to.arrived())
+			}
+		}
+	})
+}
