@@ -297,3 +297,20 @@ func TestOptionsAreChecked(t *testing.T) {
 	check("lame duck grace period", func(o *Options) { o.LameDuckGracePeriod = time.Hour })
 	check(`engine "io_uring" is not part of this build`, func(o *Options) { o.Engine = "io_uring" })
 }
+
+// TestSessionsShareConnectOptions: clients that send the same CONNECT one after the other need its memory once.
+func TestSessionsShareConnectOptions(t *testing.T) {
+	s, _ := startServer(t, func(o *Options) { o.Loops = 1 })
+	for range 3 {
+		connect(t, s)
+	}
+	w, different := s.workers[0], make(chan int)
+	w.Loop.Post(func() {
+		options := map[*connectOptions]bool{}
+		w.each(func(c *session) { options[c.connect] = true })
+		different <- len(options)
+	})
+	if n := <-different; n != 1 {
+		t.Errorf("three sessions have %d copies of their options", n)
+	}
+}
