@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"encoding/json"
 
 	"peregrine/account"
@@ -60,15 +61,24 @@ func (s *Server) infoFor(c *session) Info {
 	return info
 }
 
+// infoScratch is the memory in which a loop encodes INFO lines, so that new connections leave little garbage.
+type infoScratch struct {
+	info Info
+	json bytes.Buffer
+	line []byte
+}
+
 // sendInfo queues an INFO line.
 func (c *session) sendInfo(info Info) {
-	b, err := json.Marshal(info)
-	if err != nil {
+	s := &c.w.info
+	s.info = info
+	s.json.Reset()
+	if err := json.NewEncoder(&s.json).Encode(&s.info); err != nil {
 		c.errorf("INFO: %v", err)
 		return
 	}
-	c.w.line = codec.AppendInfo(c.w.line[:0], b)
-	c.send(c.w.line)
+	s.line = codec.AppendInfo(s.line[:0], bytes.TrimSuffix(s.json.Bytes(), []byte("\n")))
+	c.send(s.line)
 }
 
 // ServerInfo describes a server in its events.

@@ -14,7 +14,7 @@ type worker struct {
 	srv      *Server
 	sessions *session // first of a linked list
 	count    atomic.Int64
-	line     []byte // room for a line that is sent
+	info     infoScratch
 
 	// These are the values of the last session that has set them, for others to share.
 	connect *connectOptions
