@@ -152,15 +152,6 @@ func (p *process) stop() {
 	}
 }
 
-func freePort() (int, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, err
-	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port, nil
-}
-
 // tailBuffer keeps the last 4 KiB of a server's output.
 type tailBuffer struct {
 	mu sync.Mutex
