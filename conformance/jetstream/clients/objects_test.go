@@ -72,13 +72,30 @@ func TestObjectListing(t *testing.T) {
 		w, err := store.Watch(ctx)
 		check(t, err)
 		defer func() { _ = w.Stop() }()
+		// A deletion replaces the object's description, so the watcher must have got that one first.
+		told := func(name string, deleted bool) {
+			t.Helper()
+			var info *jetstream.ObjectInfo
+			for info == nil { // nil ends the initial values
+				select {
+				case info = <-w.Updates():
+				case <-ctx.Done():
+					t.Fatalf("the watcher does not tell of %s (deleted: %v)", name, deleted)
+				}
+			}
+			if info.Name != name || info.Deleted != deleted {
+				t.Fatalf("the watcher tells of %s (deleted: %v), want %s (%v)", info.Name, info.Deleted, name, deleted)
+			}
+		}
 		var want []string
 		for i := range 20 {
 			name := fmt.Sprint("object", 10+i)
 			_, err := store.PutBytes(ctx, name, make([]byte, i*20_000))
 			check(t, err)
+			told(name, false)
 			if i%3 == 0 {
 				check(t, store.Delete(ctx, name))
+				told(name, true)
 			} else {
 				want = append(want, name)
 			}
@@ -91,23 +108,5 @@ func TestObjectListing(t *testing.T) {
 		}
 		slices.Sort(names)
 		same(t, "objects", names, want...)
-		updates, deleted := 0, 0
-		for updates+deleted < 27 {
-			select {
-			case info := <-w.Updates():
-				switch {
-				case info == nil:
-				case info.Deleted:
-					deleted++
-				default:
-					updates++
-				}
-			case <-ctx.Done():
-				t.Fatalf("the watcher told of %d objects and %d deletions", updates, deleted)
-			}
-		}
-		if updates != 20 || deleted != 7 {
-			t.Errorf("the watcher told of %d objects and %d deletions", updates, deleted)
-		}
 	})
 }
