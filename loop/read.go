@@ -20,11 +20,12 @@ func (l *Loop) ReadBuffer(fd int) []byte {
 
 // readSize returns the size limit of the next read.
 func (c *Conn) readSize() int {
-	if c.huge {
-		return headReadSize
-	}
 	size := readBufferSize
-	if c.bulk && c.tls == nil {
+	switch {
+	case c.tls != nil: // its bytes are copied anyway
+	case c.huge:
+		return headReadSize
+	case c.bulk:
 		size = bulkReadSize
 	}
 	if c.stall.limited {
@@ -265,7 +266,7 @@ func (c *Conn) readFill(n int) {
 	}
 	sh := c.fill
 	c.fill, c.filled, c.fillNeed = nil, 0, 0
-	c.huge = c.tls == nil && len(sh.buf) >= hugeMin
+	c.huge = len(sh.buf) >= hugeMin
 	used, _ := c.h.Data(c, sh.buf, sh)
 	c.loop.turn.input += used
 	if used < len(sh.buf) && !c.closing {

@@ -438,11 +438,16 @@ func TestHugeFramesAreReadInPlace(t *testing.T) {
 			return n
 		}
 		for i, c := range []struct{ payload, first int }{
-			{2 * readBufferSize, readBufferSize}, {2 * readBufferSize, headReadSize}, {hugeMin / 2, headReadSize}, {2 * readBufferSize, readBufferSize},
+			{2 * readBufferSize, readBufferSize}, {2 * readBufferSize, headReadSize},
+			{hugeMin / 2, headReadSize}, {2 * readBufferSize, readBufferSize}, // a smaller frame in a buffer of its own ends that
+			{100, 100 + frameHead + 2}, {2 * readBufferSize, readBufferSize}, // so does one without
 		} {
 			if n := first(c.payload); n != c.first || !to.arrived() {
 				t.Errorf("frame %d: the first read has %d bytes, want %d; arrived: %v", i, n, c.first, to.arrived())
 			}
 		}
 	})
+	if n := (&Conn{huge: true, tls: new(secure)}).readSize(); n != readBufferSize {
+		t.Errorf("over TLS, a read after a huge frame has %d bytes", n)
+	}
 }
