@@ -62,7 +62,7 @@ func (c *session) onConnect(f *codec.Frame) {
 		return
 	}
 	c.request.fill(&o)
-	c.setConnect(o)
+	c.setConnect(c.w.shareConnect(o))
 	c.stage.connected = true
 	c.Headers.Store(o.Headers && !c.w.srv.options().NoHeaders)
 	c.parser.HeadersOK = c.Headers.Load()
@@ -73,15 +73,19 @@ func (c *session) onConnect(f *codec.Frame) {
 	c.authenticate(func() { c.finishConnect(first) })
 }
 
-// setConnect applies the options of a CONNECT. Sessions with the same options as the last
-// one share them, because many clients are instances of one program.
-func (c *session) setConnect(o connectOptions) {
-	if last := c.w.connect; last == nil || *last != o {
-		own := o
-		c.w.connect = &own
+// setConnect applies the options of a CONNECT, which must not change afterwards.
+func (c *session) setConnect(o *connectOptions) {
+	c.connect, c.Echo, c.NoResponders = o, o.Echo, o.NoResponders
+}
+
+// shareConnect returns a copy of o. Sessions with the same options as the last one share that copy,
+// because many clients are instances of one program.
+func (w *worker) shareConnect(o connectOptions) *connectOptions {
+	if w.connect == nil || *w.connect != o {
+		own := o // o itself would be allocated at each call
+		w.connect = &own
 	}
-	c.connect = c.w.connect
-	c.Echo, c.NoResponders = o.Echo, o.NoResponders
+	return w.connect
 }
 
 // finishConnect completes CONNECT after the client has logged in.

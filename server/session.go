@@ -84,7 +84,7 @@ func (w *worker) newSession(c *loop.Conn, peer netip.AddrPort, kind account.Conn
 	s.Dispatcher, s.Conn, s.Peer, s.Opened, s.Account = w.Dispatcher, c, peer, time.Now(), w.srv.global
 	o := w.srv.options()
 	s.parser = codec.Parser{MaxControlLine: o.MaxControlLine, MaxPayload: o.MaxPayload, Side: codec.ServerSide}
-	s.connect, s.Echo = &defaultConnect, defaultConnect.Echo
+	s.setConnect(&defaultConnect)
 	c.SetLimits(w.srv.clientLimits.Load())
 	w.link(s)
 	s.debugf("Client connection created")
