@@ -26,6 +26,10 @@ type OwnedMessage struct {
 	Header  []byte // a whole header block, "NATS/1.0" to the empty line; nil: none
 	Payload []byte // without the header
 
+	// firstLoop makes the first loop deliver the message instead of that of its account. Such messages
+	// keep their order across accounts.
+	firstLoop bool
+
 	// These fields are set in received messages.
 	Account *Account          // account of the subscription
 	From    *Account          // account of the publisher; nil if the server itself published the message
@@ -81,6 +85,9 @@ func (h *Hub) Publish(acc *Account, m *OwnedMessage, done func(reached bool)) er
 func (h *Hub) postInto(acc *Account, m *OwnedMessage, done func(reached bool)) error {
 	f, shared := m.frame()
 	d := h.Home(acc)
+	if m.firstLoop {
+		d = h.dispatchers[0]
+	}
 	posted := d.Loop.Post(func() {
 		reached := d.publishInternal(acc, f, shared)
 		d.Loop.AfterFlush(func() { done(reached) })

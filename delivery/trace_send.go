@@ -130,7 +130,7 @@ func (q *traceQueue) publish(t *Trace) {
 	h := q.hub
 	text, err := json.Marshal(&traceReport{h.serverInfo(), traceRequest{t.headers, t.size}, t.hops, t.events})
 	if err == nil {
-		m := &OwnedMessage{Subject: t.Dest}
+		m := &OwnedMessage{Subject: t.Dest, firstLoop: true} // an answer and its request may be in different accounts
 		m.Header, m.Payload = t.coding.Pack(text)
 		err = h.Publish(t.acc, m, nil)
 	}

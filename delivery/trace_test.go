@@ -1,8 +1,11 @@
 package delivery
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
+	"peregrine/account"
 	"peregrine/codec"
 )
 
@@ -28,6 +31,31 @@ func TestTraceQueueIsBounded(t *testing.T) {
 	q.send(small)
 	if len(q.in) != 1 || q.dropped.Load() != 2 || q.events.Load() != traceEventsMax+1 {
 		t.Errorf("%d wait, %d lost, %d events", len(q.in), q.dropped.Load(), q.events.Load())
+	}
+}
+
+// The trace of an answer must not overtake that of its request, which belongs to another account.
+func TestTracesOfAccountsKeepTheirOrder(t *testing.T) {
+	const accounts, traces = 32, 1000
+	defs := []*account.Definition{account.NewDefinition("W")}
+	for n := range accounts {
+		def := account.NewDefinition(fmt.Sprint("A", n))
+		def.Exports = []account.Export{{Subject: "t"}}
+		defs[0].Imports = append(defs[0].Imports, account.Import{Account: def.Name, Subject: "t"})
+		defs = append(defs, def)
+	}
+	s := newHouse(t, defs...)
+	c := s.connect("W")
+	c.send("SUB t 1\r\n")
+	c.sync()
+	for n := range traces {
+		s.hub.traces.send(&Trace{acc: s.accounts[fmt.Sprint("A", n%accounts)], Dest: "t", size: n + 1})
+	}
+	for n := range traces {
+		c.line() // MSG
+		if text := c.line(); !strings.Contains(text, fmt.Sprintf(`"msgsize":%d}`, n+1)) {
+			t.Fatalf("trace %d is %s", n+1, text)
+		}
 	}
 }
 

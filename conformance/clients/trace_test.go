@@ -276,16 +276,17 @@ func TestTraces(t *testing.T) {
 				e.trace("c", "traces", "far.mapped", "", here) + e.trace("c", "traces", "far.mapped", "", here, only) + open()
 		}},
 		{"answer", func(e *tracing) string {
-			asked := subscribe(e.t, e.by["a"], "svc.open")
-			got := e.listen("b", "inbox")
-			flush(e.t, e.by["a"])
-			// The answer has a trace, too. It belongs to another account, and could overtake that of the request.
-			text := e.trace("b", "traces", "ask.open", "inbox", here)
-			m := next(e.t, asked)
-			if err := m.RespondMsg(&nats.Msg{Header: m.Header, Data: []byte("answer")}); err != nil {
+			if _, err := e.by["a"].Subscribe("svc.open", func(m *nats.Msg) {
+				answer := nats.NewMsg(m.Reply)
+				answer.Header = m.Header
+				answer.Data = []byte("answer")
+				_ = m.RespondMsg(answer)
+			}); err != nil {
 				e.t.Fatal(err)
 			}
-			return text + got(1)
+			got := e.listen("b", "inbox")
+			flush(e.t, e.by["a"])
+			return e.trace("b", "traces", "ask.open", "inbox", here) + got(1)
 		}},
 		{"answer is traced", func(e *tracing) string {
 			asked := subscribe(e.t, e.by["a"], "svc.open")
