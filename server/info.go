@@ -68,17 +68,25 @@ type infoScratch struct {
 	line []byte
 }
 
-// sendInfo queues an INFO line.
-func (c *session) sendInfo(info Info) {
-	s := &c.w.info
-	s.info = info
+// encode returns the line for info. It is valid until the next call.
+func (s *infoScratch) encode(info Info) ([]byte, error) {
+	s.info = info // the encoder would make a copy on the heap
 	s.json.Reset()
 	if err := json.NewEncoder(&s.json).Encode(&s.info); err != nil {
+		return nil, err
+	}
+	s.line = codec.AppendInfo(s.line[:0], bytes.TrimSuffix(s.json.Bytes(), []byte("\n")))
+	return s.line, nil
+}
+
+// sendInfo queues an INFO line.
+func (c *session) sendInfo(info Info) {
+	line, err := c.w.info.encode(info)
+	if err != nil {
 		c.errorf("INFO: %v", err)
 		return
 	}
-	s.line = codec.AppendInfo(s.line[:0], bytes.TrimSuffix(s.json.Bytes(), []byte("\n")))
-	c.send(s.line)
+	c.send(line)
 }
 
 // ServerInfo describes a server in its events.
