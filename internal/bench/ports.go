@@ -15,27 +15,18 @@ var givenPorts struct {
 
 // freePort returns a loopback port that nobody listens on, and that it has not returned lately.
 func freePort() (int, error) {
-	for {
+	givenPorts.mu.Lock()
+	defer givenPorts.mu.Unlock()
+	for last := givenPorts.last[:]; ; {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return 0, err
 		}
 		defer l.Close() // not earlier, so that the next try gets another port
-		if port := l.Addr().(*net.TCPAddr).Port; givePort(port) {
+		if port := l.Addr().(*net.TCPAddr).Port; !slices.Contains(last, port) {
+			copy(last[1:], last)
+			last[0] = port
 			return port, nil
 		}
 	}
-}
-
-// givePort adds port to givenPorts. It returns false if port is there already.
-func givePort(port int) bool {
-	givenPorts.mu.Lock()
-	defer givenPorts.mu.Unlock()
-	last := givenPorts.last[:]
-	if slices.Contains(last, port) {
-		return false
-	}
-	copy(last[1:], last)
-	last[0] = port
-	return true
 }
