@@ -73,7 +73,7 @@ func (r operatorReceiver) Take(in *Incoming) Verdict {
 	return Taken
 }
 
-// purge deletes all streams of an account.
+// purge deletes all streams of an account. It answers when they are gone and count for no limit any more.
 func (c *call) purge() {
 	js, name := c.js, c.args[0]
 	if strings.ContainsAny(name, `\/`) {
@@ -82,21 +82,32 @@ func (c *call) purge() {
 	}
 	a := js.account(name)
 	js.reportPurge(name, a)
+	left := 1 // deletions under way, and this function; the controller owns it
+	done := func() {
+		if left--; left == 0 {
+			c.answer(&api.AccountPurgeResponse{Response: c.response(), Initiated: true})
+		}
+	}
+	deleteFound := func(f *foundStream) {
+		left++
+		f.delete(func() { js.controller.do(done) })
+	}
 	if a != nil {
 		for _, s := range a.every() {
 			if a.changing[s.name] == nil {
-				s.delete(func() {})
+				left++
+				s.delete(done)
 			}
 		}
 		for _, f := range a.offline {
 			a.unpark(f)
-			f.delete(func() {})
+			deleteFound(f)
 		}
 	}
 	for _, f := range js.found[name] {
 		js.forgive(f.id)
-		f.delete(func() {})
+		deleteFound(f)
 	}
 	delete(js.found, name)
-	c.answer(&api.AccountPurgeResponse{Response: c.response(), Initiated: true})
+	done()
 }
