@@ -67,6 +67,9 @@ func TestEveryScenario(t *testing.T) {
 		skipped[name] = "takes too long; make bench-full runs it"
 	}
 	for _, s := range full {
+		if strings.HasPrefix(s.Name, "real-") { // TestRealWork runs them
+			continue
+		}
 		t.Run(s.Name, func(t *testing.T) {
 			if why := skipped[s.Name]; why != "" {
 				t.Skip(why)

@@ -89,7 +89,7 @@ type texts struct {
 func (s *settings) define(f *flag.FlagSet) *texts {
 	x, o := &texts{}, &s.bench.Options
 	f.BoolVar(&s.list, "list", false, "list the scenarios and exit")
-	f.StringVar(&x.scenario, "scenario", "quick", "`names` separated by commas, or quick, or full")
+	f.StringVar(&x.scenario, "scenario", "quick", "`names` separated by commas, or quick, real or full")
 	f.IntVar(&s.bench.Pairs, "pairs", 5, "runs of each server, interleaved")
 	f.DurationVar(&o.Duration, "duration", 700*time.Millisecond, "measured part of a run")
 	f.DurationVar(&o.Warmup, "warmup", 200*time.Millisecond, "unmeasured start of a run")
@@ -99,6 +99,8 @@ func (s *settings) define(f *flag.FlagSet) *texts {
 	f.Uint64Var(&o.Seed, "seed", o.Seed, "of random subjects and of the order of seats")
 	f.DurationVar(&s.bench.WaitQuiet, "wait-quiet", 0, "for each pair, spend so long at most on waiting for other processes to calm down, and on repeating the pair while the host of a virtual machine disturbs it")
 	f.StringVar(&s.bench.Dir, "dir", "", "`folder` on the disk where streams are to be kept (default: that for temporary files)")
+	f.StringVar(&s.bench.SmallDisk, "small-disk", "", "`folder` on a file system of 64 MiB, for the scenarios that need one (default: mount one, which needs root)")
+	f.Float64Var(&o.Scale, "scale", o.Scale, "run the scenarios of real work at this `part` of their size, 0.001 to 1")
 	f.BoolVar(&x.noCeiling, "no-ceiling", false, "leave out the runs against a bare relay")
 	f.StringVar(&x.server, "server", "", "`path` of the server in seat A (default: this program)")
 	f.StringVar(&x.reference, "reference", "", "`path` of the server in seat B (default: nats-server in PATH; none: one-sided)")
@@ -175,7 +177,7 @@ func (s *settings) understand(x *texts) error {
 	b.A.CPUs, errServer = parseCPUs(x.serverCPUs)
 	b.B.CPUs = b.A.CPUs
 	s.clientCPU, errClient = parseCPUs(x.clientCPUs)
-	return errors.Join(s.checkNumbers(), s.checkOutputs(), errName, errServer, errClient)
+	return errors.Join(s.checkNumbers(), s.checkOutputs(), checkSmallDisk(b.SmallDisk), errName, errServer, errClient)
 }
 
 // checkOutputs returns an error if a report could not be written after the measurement,
@@ -215,6 +217,8 @@ func (s *settings) checkNumbers() error {
 		return errors.New("--window: 65536 to 1073741824")
 	case o.Readers < 1 || o.Readers > 256:
 		return errors.New("--readers: 1 to 256")
+	case !(o.Scale >= 0.001 && o.Scale <= 1):
+		return errors.New("--scale: 0.001 to 1")
 	}
 	if s.base != "" {
 		_, err := LoadReport(s.base)
@@ -345,7 +349,7 @@ func writeList(w io.Writer) {
 		if s.Quick {
 			mark = "*"
 		}
-		fmt.Fprintf(w, " %s %-16s %s\n", mark, s.Name, prefixed(s.Title+": ", s.Doc)+s.Later)
+		fmt.Fprintf(w, " %s %-22s %s\n", mark, s.Name, prefixed(s.Title+": ", s.Doc)+s.Later)
 	}
 	fmt.Fprintf(w, "\n* in the quick set. This machine has %d cores.\n", runtime.NumCPU())
 }

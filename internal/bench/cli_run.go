@@ -31,15 +31,18 @@ func (s *settings) run(ctx context.Context, args []string, stdout, stderr io.Wri
 	s.bench.Progress = line.show
 	code := exitOK
 	ran := 0
-	for i, sc := range s.scenarios {
-		line.begin(i)
-		c := s.bench.Compare(ctx, sc)
+	for _, together := range sharedRuns(s.scenarios) {
+		line.begin(len(report.Scenarios))
+		all := s.bench.compareTogether(ctx, together)
 		line.clear()
 		if ctx.Err() != nil {
 			code = exitInterrupted
 			break
 		}
-		report.writeText(stdout, report.add(c))
+		for _, c := range all {
+			report.writeText(stdout, report.add(c))
+		}
+		c := all[0] // a shared run has one outcome
 		if c.Skipped == "" {
 			ran++
 		}
@@ -137,6 +140,9 @@ func (s *settings) newReport(args []string) *Report {
 			Readers: o.Readers, Seed: o.Seed, ServerCPUs: s.bench.A.CPUs, ClientCPUs: s.clientCPU,
 		},
 	}
+	if o.Scale < 1 {
+		r.Settings.Scale = o.Scale
+	}
 	r.Seats = append(r.Seats, seatOf(s.bench.A))
 	if s.bench.URL == nil && s.bench.B.Path != "" {
 		r.Seats = append(r.Seats, seatOf(s.bench.B))
@@ -193,6 +199,9 @@ func newProgress(w io.Writer, s *settings) *progress {
 	for _, sc := range s.scenarios {
 		if s.bench.feasible(sc) == nil {
 			each := max(s.bench.Options.Duration, sc.AtLeast) + s.bench.Options.Warmup + startStop
+			if sc.takes > 0 {
+				each = time.Duration(float64(sc.takes) * s.bench.Options.Scale)
+			}
 			p.estimate += each * time.Duration(s.bench.Pairs*len(s.bench.seats()))
 			if s.bench.Ceiling && sc.Wire {
 				p.estimate += 3 * (300*time.Millisecond + 150*time.Millisecond + startStop)

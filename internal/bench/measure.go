@@ -9,6 +9,7 @@ import (
 type snapshot struct {
 	at       time.Time
 	server   CPU
+	exact    time.Duration // the server's CPU time without rounding
 	self     CPU
 	machine  time.Duration // CPU time of all processes; 0: unknown
 	progress []uint64
@@ -21,6 +22,7 @@ func (r *run) snapshot(flows []*flow) (snapshot, error) {
 		if s.server, err = r.target.cpu(); err != nil {
 			return s, err
 		}
+		s.exact = r.target.exactCPU(s.server)
 		m, _ := readMachine()
 		s.machine = m.busy
 	}
@@ -30,18 +32,34 @@ func (r *run) snapshot(flows []*flow) (snapshot, error) {
 	return s, nil
 }
 
+// exactCPU returns the CPU time of the server, or of both, without rounding. On a system
+// without such a clock it returns the sum of rounded.
+func (t *Target) exactCPU(rounded CPU) time.Duration {
+	all, err := exactCPU(t.PID)
+	if err == nil && t.far != nil {
+		var far time.Duration
+		far, err = exactCPU(t.far.PID)
+		all += far
+	}
+	if err != nil {
+		return rounded.total()
+	}
+	return all
+}
+
 // span is the difference of two snapshots.
 type span struct {
 	wall   time.Duration
 	server CPU
+	exact  time.Duration // the sum of server without rounding
 	self   CPU
 	others time.Duration // CPU time of processes other than server and generator
 	got    []uint64      // by flow
 }
 
 func (a snapshot) until(b snapshot) span {
-	s := span{wall: b.at.Sub(a.at), server: b.server.minus(a.server), self: b.self.minus(a.self)}
-	s.others = max(0, b.machine-a.machine-s.server.total()-s.self.total())
+	s := span{wall: b.at.Sub(a.at), server: b.server.minus(a.server), exact: b.exact - a.exact, self: b.self.minus(a.self)}
+	s.others = max(0, b.machine-a.machine-s.exact-s.self.total())
 	for i := range a.progress {
 		s.got = append(s.got, b.progress[i]-a.progress[i])
 	}
@@ -57,11 +75,19 @@ func (s span) total() (n uint64) {
 
 // measure measures flows for the duration d.
 func (r *run) measure(d time.Duration, flows ...*flow) (span, error) {
+	if r.metered {
+		return r.phase(func() error { return r.observe(d, flows) }, flows...)
+	}
+	return r.across(func() error { return r.observe(d, flows) }, flows...)
+}
+
+// across measures flows and processes while work runs.
+func (r *run) across(work func() error, flows ...*flow) (span, error) {
 	before, err := r.snapshot(flows)
 	if err != nil {
 		return span{}, err
 	}
-	if err := r.observe(d, flows); err != nil {
+	if err := work(); err != nil {
 		return span{}, err
 	}
 	after, err := r.snapshot(flows)
@@ -112,10 +138,10 @@ func (r *run) record(s span, messages float64, frameBytes int) {
 		return
 	}
 	micros := func(d time.Duration) float64 { return float64(d) / 1e3 / messages }
-	v["cpu_us_per_msg"] = micros(s.server.total())
+	v["cpu_us_per_msg"] = micros(s.exact)
 	v["cpu_user_us_per_msg"] = micros(s.server.User)
 	v["cpu_sys_us_per_msg"] = micros(s.server.Sys)
-	if cpu := s.server.total().Seconds(); cpu > 0 {
+	if cpu := s.exact.Seconds(); cpu > 0 {
 		v["msgs_per_cpu_s"] = messages / cpu
 	}
 }
@@ -126,7 +152,7 @@ func (r *run) recordShares(s span) {
 	sec := s.wall.Seconds()
 	r.values["generator_cores"] = s.self.total().Seconds() / sec
 	if r.target.PID != 0 {
-		r.values["server_cores"] = s.server.total().Seconds() / sec
+		r.values["server_cores"] = s.exact.Seconds() / sec
 		r.values[othersCores] = s.others.Seconds() / sec
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"runtime"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -23,12 +24,13 @@ type Bench struct {
 	// without other load and on repeating the pair because the host has disturbed it.
 	WaitQuiet time.Duration
 	Dir       string // for streams; empty: the system's folder for temporary files
+	SmallDisk string // a folder on a file system of 64 MiB; empty: the benchmark mounts one
 	Options   Options
 	Progress  func(string)
 }
 
-// Compare runs s on fresh servers of A and B in turn, pair by pair. Only one
-// server exists at any moment.
+// Compare runs s on fresh servers of A and B in turn, pair by pair. The servers of
+// the two seats never exist at the same time.
 func (b *Bench) Compare(ctx context.Context, s *Scenario) (c Comparison) {
 	c.Scenario = s
 	defer func() {
@@ -138,7 +140,7 @@ func (b *Bench) feasible(s *Scenario) error {
 		return fmt.Errorf("%w: %d loops want %d cores, this machine has %d", ErrSkipped, s.Loops, s.Loops, runtime.NumCPU())
 	case b.URL == nil:
 		return nil
-	case s.Loops > 0 || s.TLS || s.Web != webNothing || s.Linked != nil || s.Leafs || s.Config != "" || s.Sync != syncNothing:
+	case s.Loops > 0 || s.TLS || s.Web != webNothing || s.Linked != nil || s.Leafs || s.Config != "" || s.Sync != syncNothing || s.Group == groupReal:
 		return fmt.Errorf("%w: the scenario decides how the server is started, and --url names one that runs already", ErrSkipped)
 	case s.Process && b.URL.PID == 0:
 		return ErrNeedsProcess
@@ -150,11 +152,29 @@ func (b *Bench) feasible(s *Scenario) error {
 func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error) {
 	o := b.Options
 	o.Duration = max(o.Duration, s.AtLeast)
+	if s.Group == groupReal {
+		o.Duration = max(b.Options.Duration, o.shortened(s.AtLeast))
+		o.Patience *= realPatience
+	}
+	if s.parts != nil && s.sharing.waitOnly {
+		return b.overlap(ctx, s.parts, c)
+	}
 	if b.URL != nil {
 		return runScenario(ctx, s, b.URL, o)
 	}
 	if s.Loops > 0 {
 		c = c.withLoops(s.Loops)
+	}
+	if s.memoryLimit > 0 && !c.Peregrine {
+		c.Env = append(slices.Clip(c.Env), fmt.Sprint("GOMEMLIMIT=", s.memoryLimit))
+	}
+	var place placement
+	if s.pinned {
+		var err error
+		if place, err = placeApart(c.CPUs); err != nil {
+			return Result{}, err
+		}
+		c = place.pin(c)
 	}
 	var extra []string
 	var certs *certificates
@@ -198,14 +218,19 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 		defer os.Remove(path)
 		extra = append(extra, "-c", path)
 	}
-	dir := ""
+	st := &store{}
 	if s.Sync != syncNothing {
-		args, folder, remove, err := b.storage(s)
-		if err != nil {
+		var err error
+		if st, err = b.storage(s, c); err != nil {
 			return Result{}, err
 		}
-		defer remove()
-		dir, extra = folder, append(extra, args...)
+		defer st.remove()
+		extra = append(extra, st.args...)
+	}
+	if s.before != nil {
+		if err := c.prepare(ctx, s, o, extra); err != nil {
+			return Result{}, err
+		}
 	}
 	other := c
 	c, pages := c.watchTurns()
@@ -217,7 +242,13 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 		return Result{}, err
 	}
 	defer func() { p.stop() }()
-	p.Dir = dir
+	p.Dir, p.data = st.dir, st.data
+	if s.pinned { // after the start, because a server inherits the generator's CPUs
+		defer pinSelf(place.allowed)
+		if err := pinSelf([]int{place.clients}); err != nil {
+			return Result{}, err
+		}
+	}
 	if s.Leafs {
 		p.leafs = webAddress(leafPort)
 		if err := p.awaitReady(ctx, p.leafs); err != nil {
@@ -254,6 +285,7 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 	res, err := runScenario(ctx, s, &p.Target, o)
 	if err == nil {
 		turnTimes(ctx, pages, res.Values)
+		res.note = st.note + place.note
 	}
 	if err != nil || s.again == nil {
 		return res, err
@@ -263,6 +295,17 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 		p = next
 	}
 	return res, err
+}
+
+// prepare runs s.before on a server of its own, and stops that server.
+func (c Command) prepare(ctx context.Context, s *Scenario, o Options, args []string) error {
+	p, err := c.start(ctx, args...)
+	if err != nil {
+		return err
+	}
+	defer p.stop()
+	_, err = runScenario(ctx, &Scenario{Name: s.Name, run: s.before}, &p.Target, o)
+	return err
 }
 
 // withLoops limits the server to n cores: Peregrine by its flag --loops,

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -62,6 +63,41 @@ func readMemory(pid int) (now, peak int64, err error) {
 		return 0, 0, fmt.Errorf("/proc/%d/status: the process has ended", pid)
 	}
 	return now, peak, nil
+}
+
+// resetPeak makes the present resident memory of pid its peak.
+func resetPeak(pid int) error {
+	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0)
+}
+
+// readWritten returns the bytes that pid has sent to block devices so far. A write into the
+// page cache counts when it makes a page dirty.
+func readWritten(pid int) (int64, error) {
+	path := fmt.Sprintf("/proc/%d/io", pid)
+	n, err := strconv.ParseInt(procField(path, "write_bytes"), 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("%s does not tell the bytes written", path)
+	}
+	return n, nil
+}
+
+// deletedSpace returns the disk space of files below dir that are deleted, but that pid keeps open.
+func deletedSpace(pid int, dir string) (space int64) {
+	dir, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return 0
+	}
+	dir, _ = filepath.Abs(dir)
+	seen := map[uint64]bool{}
+	links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
+	for _, link := range links {
+		var st unix.Stat_t
+		if path, _ := os.Readlink(link); strings.HasPrefix(path, dir+"/") && unix.Stat(link, &st) == nil && st.Nlink == 0 && !seen[st.Ino] {
+			seen[st.Ino] = true
+			space += st.Blocks * statBlock
+		}
+	}
+	return space
 }
 
 func kilobytes(s string) int64 {

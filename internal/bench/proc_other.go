@@ -16,3 +16,9 @@ func exactCPU(int) (time.Duration, error) { return 0, errNoProc }
 func readMemory(int) (now, peak int64, err error) { return 0, 0, errNoProc }
 
 func readMachine() (machine, error) { return machine{}, errNoProc }
+
+func resetPeak(int) error { return errNoProc }
+
+func readWritten(int) (int64, error) { return 0, errNoProc }
+
+func deletedSpace(int, string) int64 { return 0 }

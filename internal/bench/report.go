@@ -48,6 +48,7 @@ type Settings struct {
 	WindowBytes int     `json:"window_bytes"`
 	Readers     int     `json:"readers"`
 	Seed        uint64  `json:"seed"`
+	Scale       float64 `json:"scale,omitempty"` // of the scenarios of real work; 0: their full size
 	ServerCPUs  []int   `json:"server_cpus,omitempty"`
 	ClientCPUs  []int   `json:"client_cpus,omitempty"`
 }
@@ -60,7 +61,8 @@ type ScenarioReport struct {
 	Doc     string               `json:"doc"`
 	Group   string               `json:"group"`
 	Main    string               `json:"main"`
-	Sync    string               `json:"sync"` // data that was on disk before an acknowledgement
+	Sync    string               `json:"sync"`           // data that was on disk before an acknowledgement
+	Note    string               `json:"note,omitempty"` // placement on CPUs, or the file system
 	Order   string               `json:"order,omitempty"`
 	Dropped int                  `json:"dropped_pairs,omitempty"` // see Comparison
 	A       map[string][]float64 `json:"a,omitempty"`
@@ -79,6 +81,12 @@ func (r *Report) add(c Comparison) *ScenarioReport {
 		Name: c.Scenario.Name, Title: c.Scenario.Title, Doc: c.Scenario.Doc, Group: c.Scenario.Group,
 		Main: c.Scenario.Main, Sync: syncTexts[c.Scenario.Sync], Skipped: c.Skipped, Dropped: c.Dropped, Ceiling: c.Ceiling,
 		CurveA: latencyCurve(c.A), CurveB: latencyCurve(c.B),
+	}
+	if s.Group == groupReal && r.Settings.Scale > 0 {
+		s.Title += fmt.Sprintf(" (at %.3g %% of the size)", 100*r.Settings.Scale)
+	}
+	if len(c.A) > 0 {
+		s.Note = c.A[0].note
 	}
 	if c.Err != nil {
 		s.Error = c.Err.Error()

@@ -54,7 +54,12 @@ func (r *Report) panels() (out []panel) {
 	add("Server CPU per message, µs", "Less is better.", "cpu_us_per_msg", always)
 	add("Resident memory per idle connection, KiB", "Less is better.", "kib_per_conn", always)
 	add("Connections made a second", "More is better.", "conns_per_s", always)
-	add("Peak resident memory, MiB", "Less is better.", "rss_peak_mb", saturated)
+	add("Peak resident memory, MiB", "Less is better.", "rss_peak_mb", func(s *ScenarioReport) bool {
+		return saturated(s) || s.Group == groupReal
+	})
+	add("Server CPU of the measured phase, ms", "Less is better.", "cpu_ms", always)
+	add("Disk space, MiB", "Less is better.", "disk_mb", always)
+	add("Bytes written, MiB", "Less is better.", "written_mb", always)
 	return out
 }
 
@@ -71,7 +76,7 @@ func (r *Report) curvePanels() (out []panel) {
 func (r *Report) rows() (out []row) {
 	for i := range r.Scenarios {
 		s := &r.Scenarios[i]
-		title := s.Title
+		title := s.Title + prefixed("; ", s.Note)
 		for _, m := range Metrics {
 			if len(s.A[m.Name]) == 0 || !s.shows(m.Name) {
 				continue

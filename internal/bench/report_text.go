@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"text/tabwriter"
 )
@@ -25,6 +26,9 @@ func (r *Report) writeText(w io.Writer, s *ScenarioReport) {
 	}
 	if p50, ok := s.Ceiling["lat_p50_us"]; ok {
 		fmt.Fprintf(w, "  the bare relay's latency: p50 %s µs, p99 %s µs\n", human(p50), human(s.Ceiling["lat_p99_us"]))
+	}
+	if s.Note != "" {
+		fmt.Fprintf(w, "  %s\n", s.Note)
 	}
 	if s.Dropped > 0 {
 		fmt.Fprintf(w, "  %s\n", droppedText(s.Dropped))
@@ -94,6 +98,12 @@ func ratioSpread(m Metric, all map[string]Spread) string {
 // main figure.
 var markdownMetrics = []string{"msgs_per_s", "cpu_us_per_msg", "lat_p50_us", "lat_p99_us", "lat_p999_us", "rss_peak_mb", "rss_after_mb", "longest_turn_us"}
 
+// realMetrics are further figures of the summary table. Only scenarios of real work have them.
+var realMetrics = []string{
+	"put_watched_us", "put_alone_us", "wait_consumers_ms", "wait_subjects_ms", "wait_purge_ms", "wait_calm_ms",
+	"beyond_live12_mb", "live_mb", "limit_pct", "time_s", "cpu_ms", "disk_mb", "written_mb",
+}
+
 // Markdown writes the whole report.
 func (r *Report) Markdown(out io.Writer) error {
 	w := &bytes.Buffer{}
@@ -138,7 +148,7 @@ func (r *Report) markdownRows(w io.Writer, s *ScenarioReport) {
 	if s.Skipped != "" || s.Error != "" {
 		fmt.Fprintf(w, "| %s | %s |\n", s.Title, strings.ReplaceAll(s.Skipped+s.Error, "|", "\\|"))
 	}
-	title := s.Title
+	title := s.Title + prefixed("; ", s.Note)
 	for _, m := range Metrics {
 		if len(s.A[m.Name]) == 0 || !s.shows(m.Name) {
 			continue
@@ -163,15 +173,7 @@ func (r *Report) markdownRows(w io.Writer, s *ScenarioReport) {
 }
 
 func (s *ScenarioReport) shows(metric string) bool {
-	if metric == s.Main {
-		return true
-	}
-	for _, m := range markdownMetrics {
-		if m == metric {
-			return true
-		}
-	}
-	return false
+	return metric == s.Main || slices.Contains(markdownMetrics, metric) || slices.Contains(realMetrics, metric)
 }
 
 // syncShort returns the first word of the sync policy.

@@ -14,6 +14,8 @@ type Values map[string]float64
 type Result struct {
 	Values Values
 	hist   *hdrhistogram.Histogram // latencies in ns; nil without any
+	note   string                  // a circumstance of the run that reports state
+	parts  []Result                // by scenario, if several have shared the run
 }
 
 // Comparison holds the results of interleaved runs of one scenario. B is empty

@@ -24,6 +24,7 @@ type Options struct {
 	Readers  int           // reader threads
 	Patience time.Duration // time for which the server may stay silent
 	Seed     uint64        // for random subjects and for the order of seats
+	Scale    float64       // part of their full size at which the scenarios of real work run
 }
 
 // DefaultOptions returns the options that hold without flags.
@@ -35,6 +36,7 @@ func DefaultOptions() Options {
 		Readers:  max(1, runtime.NumCPU()/4),
 		Patience: defaultPatience,
 		Seed:     1,
+		Scale:    1,
 	}
 }
 
@@ -54,6 +56,12 @@ type run struct {
 	values Values
 	hist   *hdrhistogram.Histogram // latencies, if the scenario measures them
 
+	metered bool     // measure also records the costs of a phase
+	filled  any      // the data that an earlier scenario of a shared run has left in the server
+	parts   []Result // of the scenarios of a shared run
+	loaded  func()   // lets the next scenario of a shared run begin; nil: none waits
+	clients int      // number of calls of client
+
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	stop    atomic.Bool // publishers finish their block and end
@@ -72,7 +80,7 @@ type run struct {
 func runScenario(ctx context.Context, s *Scenario, t *Target, o Options) (Result, error) {
 	own := *t
 	own.Patience = o.Patience
-	r := &run{Options: o, target: &own, values: Values{}}
+	r := &run{Options: o, target: &own, values: Values{}, metered: s.Group == groupReal}
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	defer r.close()
 	for range max(1, o.Readers) {
@@ -94,7 +102,7 @@ func runScenario(ctx context.Context, s *Scenario, t *Target, o Options) (Result
 	if err != nil {
 		return Result{}, fmt.Errorf("%s on %s: %w", s.Name, t.Name, r.explain(err))
 	}
-	return Result{Values: r.values, hist: r.hist}, nil
+	return Result{Values: r.values, hist: r.hist, parts: r.parts}, nil
 }
 
 // watchTarget makes the run fail as soon as the server's process ends. It also

@@ -25,6 +25,21 @@ type Metric struct {
 
 // Metrics are all figures that runs can have, in the order of reports.
 var Metrics = []Metric{
+	{Name: "watcher_factor", Title: "CPU of a put beside a watcher, against none", Unit: "×", Lower: true, Difference: true},
+	{Name: "put_watched_us", Title: "· beside the watcher", Unit: "µs", Lower: true},
+	{Name: "put_alone_us", Title: "· without a watcher", Unit: "µs", Lower: true},
+	{Name: "wait_max_ms", Title: "longest wait of other streams", Short: "longest wait", Unit: "ms", Lower: true},
+	{Name: "wait_consumers_ms", Title: "· beside new consumers", Unit: "ms", Lower: true},
+	{Name: "wait_subjects_ms", Title: "· beside pages of subjects", Unit: "ms", Lower: true},
+	{Name: "wait_purge_ms", Title: "· beside the purge of a tenth", Unit: "ms", Lower: true},
+	{Name: "wait_calm_ms", Title: "longest wait beside no request", Unit: "ms", Lower: true},
+	{Name: "beyond_live_mb", Title: "disk space beyond the live bytes", Unit: "MiB", Lower: true, Difference: true},
+	{Name: "beyond_live12_mb", Title: "disk space beyond 1.2 × the live bytes", Unit: "MiB", Lower: true, Difference: true},
+	{Name: "live_mb", Title: "live bytes", Unit: "MiB", Neutral: true},
+	{Name: "refused", Title: "refused", Unit: "messages", Lower: true, Difference: true},
+	{Name: "limit_pct", Title: "peak memory against the limit", Unit: "%", Lower: true},
+	{Name: "time_s", Title: "time", Unit: "s", Lower: true},
+	{Name: "cpu_ms", Title: "server CPU", Short: "CPU", Unit: "ms", Lower: true},
 	{Name: "msgs_per_s", Title: "messages", Unit: "msg/s"},
 	{Name: "mb_per_s", Title: "payload and frames", Unit: "MB/s"},
 	{Name: "conns_per_s", Title: "connections", Unit: "conn/s"},
@@ -48,6 +63,8 @@ var Metrics = []Metric{
 	{Name: "idle_cpu_pct", Title: "CPU while nothing happens", Unit: "% of a core", Lower: true},
 	{Name: "rss_peak_mb", Title: "peak resident memory", Unit: "MiB", Lower: true},
 	{Name: "rss_after_mb", Title: "resident memory 2 s later", Unit: "MiB", Lower: true},
+	{Name: "disk_mb", Title: "disk space", Unit: "MiB", Lower: true},
+	{Name: "written_mb", Title: "bytes written", Unit: "MiB", Lower: true},
 	{Name: "longest_turn_us", Title: "longest turn of a loop, CPU time", Short: "longest turn", Unit: "µs", Lower: true},
 	{Name: "long_turns", Title: "long turns", Unit: "2 ms or more", Lower: true, Difference: true},
 	{Name: "server_cores", Title: "server's share", Unit: "cores", Neutral: true},
@@ -82,15 +99,28 @@ type Scenario struct {
 	run     func(*run) error
 	// again, when set, follows the run: it ends the server and starts it on the same data.
 	again func(ctx context.Context, p *process, begin func() (*process, error), v Values) (*process, error)
+	// before, when set, runs on an earlier server that leaves its data to the server of the run.
+	before func(*run) error
+
+	memoryLimit int64         // bytes that the server is told to keep to; 0: no limit
+	smallDisk   bool          // the streams are on a file system of smallDiskBytes
+	pinned      bool          // the server has one CPU, the generator another one
+	takes       time.Duration // rough time of a run of fixed work, for the progress line
+
+	// Scenarios with the same sharing run together when several of them are chosen.
+	sharing *sharing
+	parts   []*Scenario // the scenarios for which this one stands
 }
 
 // FindScenarios returns the scenarios of a comma-separated list. "quick" is the
-// short set, "full" all that can run today. The error for an unknown name lists
-// the known ones.
+// short set, "real" the scenarios of real work, "full" all that can run today. The
+// error for an unknown name lists the known ones.
 func FindScenarios(list string) ([]*Scenario, error) {
 	switch list {
 	case "quick":
 		return selectScenarios(func(s *Scenario) bool { return s.Quick }), nil
+	case "real":
+		return selectScenarios(func(s *Scenario) bool { return s.Group == groupReal }), nil
 	case "full", "all":
 		return selectScenarios(func(s *Scenario) bool { return s.Later == "" }), nil
 	}

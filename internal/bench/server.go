@@ -24,6 +24,7 @@ type Target struct {
 	PID    int    // 0: unknown, so there are no figures about the process
 	TLS    *tls.Config
 	Dir    string                                                       // folder for the files of a run, on the disk of the server's streams; "": none
+	data   string                                                       // the server's store_dir; "": none
 	web    string                                                       // host:port for WebSocket; "": clients do not speak it
 	far    *Target                                                      // the other server of the cluster; nil: none
 	join   func(ctx context.Context, extra ...string) (*process, error) // starts that server; nil: it is there

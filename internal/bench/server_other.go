@@ -19,3 +19,5 @@ func onCPUs(cpus []int, start func() error) error {
 }
 
 func pinSelf([]int) error { return errPin }
+
+func allowedCPUs() ([]int, error) { return nil, errPin }

@@ -14,6 +14,7 @@ const (
 	syncNothing  syncing = iota // no JetStream
 	syncDefaults                // as each server does on its own
 	syncAlways                  // both have `sync_interval: always`
+	syncInterval                // both have `sync_interval: "2m"`
 )
 
 // texts of reports; the first word stands for the rest in tables.
@@ -21,25 +22,48 @@ var syncTexts = [...]string{
 	syncNothing:  "none (core messages, nothing stored)",
 	syncDefaults: "default (Peregrine syncs before each acknowledgement, nats-server every two minutes)",
 	syncAlways:   "always (both servers sync before each acknowledgement)",
+	syncInterval: "2m (both servers acknowledge first and sync every two minutes)",
 }
 
-// storage gives the servers of a scenario a folder for their streams and a configuration
-// that names it. remove deletes both, and everything else in dir.
-func (b *Bench) storage(s *Scenario) (args []string, dir string, remove func(), err error) {
-	dir, err = os.MkdirTemp(b.Dir, "bench-*")
+// store is the place of a server's streams.
+type store struct {
+	args   []string // make the server use it
+	dir    string   // for other files of the run
+	data   string   // the server's store_dir
+	note   string   // names the file system, if the scenario depends on it
+	remove func()   // deletes all of it
+}
+
+// storage gives the server of a scenario a folder for its streams and a configuration
+// that names it.
+func (b *Bench) storage(s *Scenario, c Command) (*store, error) {
+	dir, err := os.MkdirTemp(b.Dir, "bench-*")
 	if err != nil {
-		return nil, "", nil, err
-	}
-	remove = func() { os.RemoveAll(dir) }
-	always := ""
-	if s.Sync == syncAlways {
-		always = "  sync_interval: always\n"
+		return nil, err
 	}
 	path := filepath.Join(dir, "server.conf")
-	text := fmt.Sprintf("jetstream {\n  store_dir: %q\n  max_file_store: 64GB\n%s}\n", filepath.Join(dir, "store"), always)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		remove()
-		return nil, "", nil, err
+	st := &store{args: []string{"-c", path}, dir: dir, data: filepath.Join(dir, "store"), remove: func() { os.RemoveAll(dir) }}
+	settings := "  max_file_store: 64GB\n"
+	if s.smallDisk {
+		settings = "" // each server derives its limit from the disk
+		if err := b.moveToSmallDisk(st); err != nil {
+			st.remove()
+			return nil, err
+		}
 	}
-	return []string{"-c", path}, dir, remove, nil
+	switch s.Sync {
+	case syncAlways:
+		settings += "  sync_interval: always\n"
+	case syncInterval:
+		settings += "  sync_interval: \"2m\"\n"
+	}
+	text := fmt.Sprintf("jetstream {\n  store_dir: %q\n%s}\n", st.data, settings)
+	if s.memoryLimit > 0 && c.Peregrine {
+		text += fmt.Sprintf("peregrine { memory_limit: %d }\n", s.memoryLimit)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		st.remove()
+		return nil, err
+	}
+	return st, nil
 }
