@@ -3,7 +3,6 @@ package vfs
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,7 +15,7 @@ type DiskOptions struct {
 	// Buffered refuses direct I/O even where the file system has it.
 	Buffered bool
 	// ReadOnly refuses every call that could change something, with ErrReadOnly.
-	// OpenDisk does not create the root, and Lock locks only existing files.
+	// OpenDisk does not create the root, and Lock takes a shared lock on an existing file.
 	ReadOnly bool
 	// Logf, if set, receives one line if the file system refuses direct I/O.
 	Logf func(format string, args ...any)
@@ -197,27 +196,6 @@ func (d *Disk) SyncDir(dir string) error {
 		err = closeErr
 	}
 	return wrap(err)
-}
-
-// Lock implements FS.
-func (d *Disk) Lock(name string) (io.Closer, error) {
-	full, err := d.path("lock", name)
-	if err != nil {
-		return nil, err
-	}
-	mode := os.O_RDWR | os.O_CREATE
-	if d.options.ReadOnly {
-		mode = os.O_RDONLY
-	}
-	f, err := os.OpenFile(full, mode, 0o640)
-	if err != nil {
-		return nil, wrap(err)
-	}
-	if err := lockFile(f); err != nil {
-		f.Close()
-		return nil, fmt.Errorf("vfs: lock %s: %w", name, err)
-	}
-	return f, nil
 }
 
 // Space implements FS.

@@ -53,3 +53,12 @@ func cannotAllocate(err error) bool {
 // adviseHuge asks for huge pages. An error is ignored, because small pages work
 // too.
 func adviseHuge(b []byte) { _ = unix.Madvise(b, unix.MADV_HUGEPAGE) }
+
+// blockUnit returns the size of the blocks that statfs counts. Bsize is only the preferred size
+// of a transfer, which is 256 times larger on virtiofs.
+func blockUnit(st *unix.Statfs_t) int64 {
+	if st.Frsize > 0 {
+		return int64(st.Frsize)
+	}
+	return int64(st.Bsize)
+}

@@ -67,3 +67,13 @@ func TestPagesGoBack(t *testing.T) {
 		runtime.GC()
 	}
 }
+
+// statfs counts blocks of Frsize, whatever the preferred size of a transfer is.
+func TestSpaceUnit(t *testing.T) {
+	for _, st := range []unix.Statfs_t{{Bsize: 1 << 20, Frsize: 4096}, {Bsize: 4096}} {
+		st.Blocks, st.Bavail = 1000, 10
+		if got, want := spaceOf(&st), (Space{Total: 1000 * 4096, Free: 10 * 4096}); got != want {
+			t.Errorf("Bsize %d, Frsize %d: %+v", st.Bsize, st.Frsize, got)
+		}
+	}
+}

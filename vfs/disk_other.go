@@ -23,3 +23,6 @@ func allocate(int, int64, int64) error { return unix.ENOTSUP }
 func cannotAllocate(err error) bool { return errors.Is(err, unix.ENOTSUP) }
 
 func adviseHuge([]byte) {}
+
+// blockUnit returns the size of the blocks that statfs counts.
+func blockUnit(st *unix.Statfs_t) int64 { return int64(st.Bsize) }

@@ -16,8 +16,14 @@ func mapFile(fd int, size int64) ([]byte, error) {
 
 func unmap(b []byte) error { return unix.Munmap(b) }
 
-func lockFile(f *os.File) error {
-	err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+// lockFile takes a shared or an exclusive lock. On NFS, an exclusive lock needs a file that is
+// open for writing, and a shared one a file that is open for reading.
+func lockFile(f *os.File, shared bool) error {
+	kind := unix.LOCK_EX
+	if shared {
+		kind = unix.LOCK_SH
+	}
+	err := unix.Flock(int(f.Fd()), kind|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		return ErrLocked
 	}
@@ -29,8 +35,19 @@ func diskSpace(root string) (Space, error) {
 	if err := unix.Statfs(root, &st); err != nil {
 		return Space{}, err
 	}
-	unit := int64(st.Bsize)
-	return Space{Total: int64(st.Blocks) * unit, Free: int64(st.Bavail) * unit}, nil
+	return spaceOf(&st), nil
+}
+
+func spaceOf(st *unix.Statfs_t) Space {
+	unit := blockUnit(st)
+	return Space{Total: int64(st.Blocks) * unit, Free: int64(st.Bavail) * unit}
+}
+
+// allocated returns the disk space that the file occupies, in bytes.
+func (f *diskFile) allocated() (int64, error) {
+	var st unix.Stat_t
+	err := unix.Fstat(f.fd, &st)
+	return int64(st.Blocks) * 512, wrap(err) // the unit of st_blocks is the same on all file systems
 }
 
 // mapPages maps size bytes at an address that is a multiple of hugePage. size

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"errors"
+	"math/rand/v2"
 	"syscall"
 )
 
@@ -11,6 +12,32 @@ import (
 func NoRoom(err error) bool {
 	var failed *syncError
 	return (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) && !errors.As(err, &failed)
+}
+
+// Reserve makes a file occupy size bytes of the disk, so that removing the file frees them.
+// The file must not be Direct, and its content is undefined afterwards.
+//
+// Allocate leaves a hole on macOS, on ZFS and on NFS before 4.2. Reserve then writes random
+// bytes, because a file system with compression stores no zeros.
+func Reserve(f File, size int64) error {
+	if err := f.Allocate(0, size); err != nil {
+		return err
+	}
+	onDisk, ok := f.(interface{ allocated() (int64, error) })
+	if !ok {
+		return nil
+	}
+	if n, err := onDisk.allocated(); err != nil || n >= size {
+		return err
+	}
+	random, piece := rand.NewChaCha8([32]byte{}), make([]byte, min(size, 256<<10))
+	for off := int64(0); off < size; off += int64(len(piece)) {
+		random.Read(piece) // never fails
+		if _, err := f.WriteAt(piece[:min(int64(len(piece)), size-off)], off); err != nil {
+			return err
+		}
+	}
+	return f.SyncData()
 }
 
 // syncError is the failure of a sync.

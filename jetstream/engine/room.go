@@ -130,7 +130,7 @@ func (e *Engine) makeSpare(size int64) error {
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(f.Allocate(0, size), f.Close()); err != nil {
+	if err = errors.Join(vfs.Reserve(f, size), f.Close()); err != nil {
 		return errors.Join(err, e.dropSpare())
 	}
 	return nil

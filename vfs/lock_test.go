@@ -1,0 +1,51 @@
+package vfs
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// A refused lock names its holder. Read-only disks share the lock, which NFS requires of files
+// that are not open for writing.
+func TestLockHolder(t *testing.T) {
+	dir := t.TempDir()
+	writer, err := OpenDisk(dir, DiskOptions{})
+	must(t, err)
+	reader, err := OpenDisk(dir, DiskOptions{ReadOnly: true})
+	must(t, err)
+	refusal := func(d *Disk) (locked *LockError) {
+		t.Helper()
+		if _, err := d.Lock("lock"); !errors.As(err, &locked) || !errors.Is(err, ErrLocked) {
+			t.Fatalf("locked twice: %v", err)
+		}
+		return locked
+	}
+	held, err := writer.Lock("lock")
+	must(t, err)
+	for _, d := range []*Disk{writer, reader} {
+		if e := refusal(d); e.Shared || !strings.Contains(e.Error(), fmt.Sprintf("process %d on host ", os.Getpid())) {
+			t.Errorf("%+v: %v", *e, e)
+		}
+	}
+	for _, text := range []string{"", "12", "x y\n", "12 a\x1b[2J\n", strings.Repeat("1", 1000)} {
+		must(t, os.WriteFile(filepath.Join(dir, "lock"), []byte(text), 0o600))
+		if e := refusal(writer); e.Holder != "" {
+			t.Errorf("the holder of %q is %q", text, e.Holder)
+		}
+	}
+	must(t, held.Close())
+	wantContent(t, writer, "lock", "")
+
+	for range 2 {
+		shared, err := reader.Lock("lock")
+		must(t, err)
+		defer shared.Close()
+	}
+	if e := refusal(writer); !e.Shared {
+		t.Errorf("%+v", *e)
+	}
+}
