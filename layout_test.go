@@ -35,7 +35,7 @@ var order = []string{
 	"delivery", "account/claimstore", "account/operator", "account",
 	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
 	// Helpers.
-	"internal/fair", "internal/logging", "vfs",
+	"internal/fair", "internal/logging", "internal/watchdog", "vfs",
 }
 
 // edges lists all imports between packages of this module, and of other modules, each
@@ -53,6 +53,9 @@ var edges = map[string]string{
 	"cmd/peregrine → internal/logging":    "opens the server's log",
 	"cmd/peregrine → " + xcrypto:          "sub-command passwd",
 	"cmd/peregrine → " + xterm:            "hides passwords while they are typed",
+	"cmd/peregrine → internal/watchdog":   "logs the stacks when a stop takes too long",
+	"server → internal/watchdog":          "finds stuck loops and shards",
+	"jetstream → internal/watchdog":       "probes shards and the disk",
 	"cmd/peregrine → monitor":             "starts the monitoring server",
 	"cmd/peregrine → server":              "starts and stops the server",
 	"cmd/peregrine → internal/storebench": "sub-command store bench",

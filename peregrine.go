@@ -27,9 +27,14 @@ type Options struct {
 	// The other fields take precedence over the configuration.
 
 	// Host is the address to listen on, Port the port for clients: -1 is any free one.
-	// Without a configuration, "" is 127.0.0.1 and 0 is any free port.
+	// Without a configuration, "" is 127.0.0.1 and 0 is any free port. With one, they stand
+	// for its values, whose defaults are those of nats-server: all addresses, and port 4222.
 	Host string
 	Port int
+	// DontListen opens no port for clients, whatever Host, Port and the configuration say. Only this
+	// process can connect, through InProcessConn. Other ports of a configuration, such as that for
+	// monitoring, still open.
+	DontListen bool
 	// StoreDir turns JetStream on and is the folder for its data.
 	StoreDir string
 	// Log receives the server's log. It is written to from one goroutine. Without it, the
@@ -64,7 +69,7 @@ func Start(o Options) (*Server, error) {
 	for _, w := range warnings {
 		s.log.Warnf("%s", w)
 	}
-	options.Program = program{s}
+	options.Program, options.DontListen = program{s}, o.DontListen
 	options.BeforeListen = s.listen
 	if s.server, err = server.New(options, s.log); err != nil {
 		s.log.Close()
@@ -172,13 +177,16 @@ func (s *Server) listen() error {
 	return s.monitor.Listen(assembly.MonitorOptions(c, s.server.MonitorTLS()))
 }
 
-// ClientURL returns the URL that clients connect to.
+// ClientURL returns the URL that clients connect to. With DontListen it is empty.
 func (s *Server) ClientURL() string {
+	addr := s.server.Addr()
+	if addr == nil {
+		return ""
+	}
 	scheme := "nats"
 	if s.server.Options().TLS != nil {
 		scheme = "tls"
 	}
-	addr := s.server.Addr()
 	if addr.IP.IsUnspecified() {
 		return fmt.Sprintf("%s://127.0.0.1:%d", scheme, addr.Port)
 	}
@@ -189,8 +197,8 @@ func (s *Server) ClientURL() string {
 // nats.InProcessServer calls it.
 func (s *Server) InProcessConn() (net.Conn, error) { return s.server.InProcessConn() }
 
-// Shutdown closes all connections and returns when nothing of the server is left. It may
-// be called again.
+// Shutdown closes all connections and returns when nothing of the server is left, or after
+// peregrine.stop_timeout with an error in the log. It may be called again.
 func (s *Server) Shutdown() {
 	s.shutdown.Do(func() {
 		s.server.Shutdown()

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"peregrine/config/grammar"
 )
@@ -303,6 +304,8 @@ var peregrineBlock = block[Peregrine]{entries: []entry[Peregrine]{
 			Doc: "Memory for messages that wait for clients, in total. From three quarters of it on, publishers are slowed down. At the limit, the client with the most waiting bytes is closed."}),
 	boolean("no_busy_poll", func(p *Peregrine) *bool { return &p.NoBusyPoll },
 		Spec{Default: "false", Doc: "Lets event loops sleep as soon as they are idle. Otherwise, with epoll and io_uring, a loop polls for up to 60 µs after it has answered a client that sends one request right after the other."}),
+	duration("stop_timeout", "", func(p *Peregrine) *time.Duration { return &p.StopTimeout },
+		Spec{Default: `"25s"`, Doc: "Time for a graceful stop. After it, the server logs the stacks of its goroutines and ends with status 1. A value of 0 or less is the default."}),
 	custom("proxy_addresses", kindTexts, readProxyAddresses, func(p *Peregrine) any { return p.ProxyAddresses },
 		Spec{Unset: "everybody", Range: `addresses and networks, such as "10.0.0.0/8"`, Reload: Live, Log: "proxy_addresses = %v",
 			Use: "ProxyAddresses", Doc: "Addresses that may send the headers of `proxy_protocol`. Connections from other addresses are ordinary clients."}),

@@ -21,6 +21,7 @@ type HandlerQueue struct {
 	bytes    atomic.Int64
 	bytesMax int64
 	dropped  atomic.Int64
+	running  atomic.Int32 // 1 while a handler runs
 
 	share   int              // messages that may wait for one other account; 0: no limit
 	mu      sync.Mutex       // guards waiting
@@ -47,8 +48,27 @@ func (h *Hub) NewSharedQueue(name string, msgsMax int, bytesMax int64, share int
 		hub: h, name: name, in: make(chan waitingMessage, msgsMax), bytesMax: bytesMax,
 		share: share, waiting: make(map[*Account]int),
 	}
+	h.queuesMu.Lock()
+	h.queues = append(h.queues, q)
+	h.queuesMu.Unlock()
 	h.Go(q.run)
 	return q
+}
+
+// QueueStats counts the messages of a HandlerQueue.
+type QueueStats struct {
+	Name             string
+	Waiting, Running int
+}
+
+// Queues returns the figures of all handler queues. Any goroutine may call it.
+func (h *Hub) Queues() (all []QueueStats) {
+	h.queuesMu.Lock()
+	defer h.queuesMu.Unlock()
+	for _, q := range h.queues {
+		all = append(all, QueueStats{Name: q.name, Waiting: len(q.in), Running: int(q.running.Load())})
+	}
+	return all
 }
 
 func (q *HandlerQueue) run() {
@@ -58,7 +78,9 @@ func (q *HandlerQueue) run() {
 			q.bytes.Add(-d.size)
 			q.leave(d.of)
 			if !d.h.l.sub.closed.Load() {
+				q.running.Store(1)
 				d.h.handle(d.msg)
+				q.running.Store(0)
 			}
 		case <-q.hub.quit:
 			return

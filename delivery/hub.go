@@ -68,6 +68,9 @@ type Hub struct {
 
 	handlers sync.WaitGroup // goroutines that end with the server
 	traces   *traceQueue
+
+	queuesMu sync.Mutex // guards queues
+	queues   []*HandlerQueue
 }
 
 // NewHub returns a hub without loops; Config.Start of the loops gives it their

@@ -235,9 +235,11 @@ func (c *testCore) stop() {
 	}
 }
 
-func newTest(t *testing.T) *testCore {
+func newTest(t *testing.T) *testCore { return newTestOn(t, vfs.NewMem()) }
+
+func newTestOn(t *testing.T, disk vfs.FS) *testCore {
 	c := newTestCore(t, 2)
-	c.start(vfs.NewMem())
+	c.start(disk)
 	t.Cleanup(func() {
 		c.stop()
 		for _, loop := range c.loops {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/watchdog"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
@@ -33,6 +34,7 @@ type JetStream struct {
 	controller *controller
 	jobs       jobs
 	batches    stream.BatchLimits
+	watched    []*watchdog.Part
 
 	mu       sync.RWMutex // guards accounts; the controller changes them
 	accounts map[string]*Account
@@ -54,7 +56,8 @@ type JetStream struct {
 }
 
 // ErrForeign means that the data directory has files of another server.
-var ErrForeign = errors.New("this folder has the streams of another server: give each server a store_dir of its own")
+var ErrForeign = errors.New("this folder has the streams of another server, nats-server, whose format Peregrine does not read; nothing was changed. " +
+	"To move them, give Peregrine a store_dir of its own, run both servers, and back up and restore each account (docs/migrating.md)")
 
 // ErrKey says that the data directory was encrypted with a key that is not configured.
 var ErrKey = errors.New("wrong encryption key, or none: set encryption_key, and prev_encryption_key if it has just changed; nothing was changed")
@@ -190,6 +193,7 @@ func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 		})
 		return a
 	})
+	js.watch()
 	js.holds(held)
 	js.findBroken(report.Broken)
 	return js, nil

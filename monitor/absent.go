@@ -9,16 +9,6 @@ import (
 // any case, and would take an error for a broken server. So each page answers as
 // nats-server does with that part switched off, and refuses the same wrong options.
 
-type ipqueueszRequest struct {
-	All    bool   `json:"all"`
-	Filter string `json:"filter"`
-}
-
-func (r *ipqueueszRequest) read(p *params) {
-	r.All, r.Filter = p.boolean("all"), p.values.Get("queues")
-}
-func (*ipqueueszRequest) answer(*Monitor) (any, error) { return block{}, nil }
-
 type raftzRequest struct {
 	Account string `json:"account"`
 	Group   string `json:"group"`

@@ -31,6 +31,12 @@ const (
 	healthConsumer   = "CONSUMER"
 )
 
+// progressSource is a Source that watches the progress of the server's parts.
+type progressSource interface {
+	// Stuck describes the parts that make no progress.
+	Stuck() []string
+}
+
 // healthzRequest says which checks are made.
 type healthzRequest struct {
 	Enabled     bool   `json:"js-enabled"`
@@ -108,6 +114,14 @@ func (m *Monitor) health(r *healthzRequest) (code int, errs []healthError) {
 	}
 	if err := m.source.Ready(); err != nil {
 		return one(http.StatusInternalServerError, healthConnection, err.Error())
+	}
+	if source, ok := m.source.(progressSource); ok { // every kind of probe has to see this
+		for _, text := range source.Stuck() {
+			errs = append(errs, healthError{Type: healthConnection, Error: text})
+		}
+		if len(errs) > 0 {
+			return http.StatusServiceUnavailable, errs
+		}
 	}
 	if r.Remotes {
 		for _, hub := range m.source.LostHubs() {

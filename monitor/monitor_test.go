@@ -126,7 +126,7 @@ func conns() []Conn {
 	}
 }
 
-func startMonitor(t *testing.T, f *fakeServer) (*Monitor, *testLog) {
+func startMonitor(t *testing.T, f Source) (*Monitor, *testLog) {
 	t.Helper()
 	log := &testLog{}
 	m := New(f, log)

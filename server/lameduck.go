@@ -7,6 +7,9 @@ import (
 	"peregrine/system"
 )
 
+// lameDuckLate is the time after the end of LameDuckDuration at which the server shuts down in any case.
+const lameDuckLate = 2 * time.Second
+
 // LameDuck stops accepting connections and tells clients to reconnect elsewhere. After
 // the grace period it closes the remaining ones one by one, and then shuts down. It
 // returns when the server has ended. Further calls wait for the first one.
@@ -21,6 +24,10 @@ func (s *Server) LameDuck() {
 	s.leaving.Store(true)
 	s.mu.Unlock()
 	s.log.Noticef("Entering lame duck mode, stop accepting new clients")
+	// A stuck loop closes no clients, and must not keep the server in this mode.
+	late := time.AfterFunc(s.options().LameDuckDuration+lameDuckLate, s.Shutdown)
+	defer late.Stop()
+	<-s.prepared
 	s.sys.Farewell(system.Subject(lameDuckEventOf, s.id), shutdownFlush)
 	if r := s.routes.Load(); r != nil {
 		r.LameDuck()
@@ -28,7 +35,7 @@ func (s *Server) LameDuck() {
 	if n := s.leafNodes.Load(); n != nil {
 		n.LameDuck()
 	}
-	s.listener.Close()
+	s.closeClientPort()
 	s.closeWebSocket()
 	s.log.Debugf("Client accept loop exiting..")
 	if s.connections.Load() == 0 {

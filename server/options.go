@@ -26,6 +26,7 @@ type Options struct {
 	Host        string `option:"host"`        // listen address; "" is 0.0.0.0
 	Port        int    `option:"port"`        // 0 is DefaultPort, -1 any free port
 	ServerName  string `option:"server_name"` // "" is the server's id
+	DontListen  bool   // no port for clients is opened; they use InProcessConn
 	ClusterName string // selects the mappings of this cluster; "" is no cluster, or the name in Cluster
 	// Cluster configures links to the other servers of a cluster; nil is none.
 	Cluster *ClusterOptions
@@ -75,6 +76,7 @@ type Options struct {
 
 	LameDuckDuration    time.Duration `option:"lame_duck_duration"`
 	LameDuckGracePeriod time.Duration `option:"lame_duck_grace_period"`
+	StopTimeout         time.Duration `option:"peregrine.stop_timeout"` // deadline of Shutdown
 
 	NoHeaders           bool `option:"no_header_support"`      // refuse HPUB
 	NoFastProducerStall bool `option:"no_fast_producer_stall"` // never slow down a producer because of a slow receiver
@@ -177,6 +179,7 @@ func DefaultOptions() Options {
 // complete replaces zero values by defaults. It returns an error if the options
 // cannot work.
 func (o *Options) complete() error {
+	o.StopTimeout = max(o.StopTimeout, 0)
 	config.Defaults().FillZero(o)
 	if t := o.TLS; t != nil {
 		own := *t

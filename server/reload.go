@@ -40,7 +40,7 @@ func (s *Server) Reload(o Options) error {
 	if err := s.setTLS(&o, running); err != nil {
 		return err
 	}
-	o.Port, o.ServerName, o.Program = old.Port, old.ServerName, old.Program
+	o.Port, o.DontListen, o.ServerName, o.Program = old.Port, old.DontListen, old.ServerName, old.Program
 	if o.Cluster != nil && o.Cluster.Name == "" {
 		o.ClusterName = old.ClusterName
 	}

@@ -2,7 +2,6 @@ package server
 
 import (
 	"crypto/fips140"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -19,6 +18,7 @@ import (
 	"peregrine/cluster"
 	"peregrine/codec"
 	"peregrine/delivery"
+	"peregrine/internal/watchdog"
 	"peregrine/jetstream/api"
 	"peregrine/loop"
 	"peregrine/system"
@@ -44,7 +44,8 @@ type Server struct {
 	curve nkeys.KeyPair // of xkey
 
 	group    *loop.Group
-	listener *loop.Listener
+	listener atomic.Pointer[loop.Listener] // for clients
+	port     atomic.Int32                  // for clients, known before the listener opens; 0 with DontListen
 	workers  []*worker
 	hub      *delivery.Hub // delivers all messages
 	accounts *liveAccounts
@@ -74,7 +75,12 @@ type Server struct {
 	staleConns    atomic.Int64
 	failedLogins  atomic.Int64
 
-	leaving atomic.Bool // LameDuck or Shutdown has begun: no new clients
+	ready     atomic.Bool // Start has succeeded
+	leaving   atomic.Bool // LameDuck or Shutdown has begun: no new clients
+	abandoned atomic.Bool // Shutdown has missed its deadline
+
+	watchdog  *watchdog.Watchdog
+	loopParts []*watchdog.Part // owned by the watchdog's goroutine
 
 	mu       sync.Mutex // guards the next three
 	running  bool
@@ -121,6 +127,7 @@ func New(o Options, log Logger) (*Server, error) {
 		log: log, id: id, pair: pair, xkey: xkey, curve: curve,
 		prepared: make(chan struct{}), quit: make(chan struct{}), done: make(chan struct{}), started: time.Now(),
 	}
+	s.watchdog = watchdog.New(s.watched, log)
 	s.failures, s.linkPasswords = newFailures(), account.NewPasswords()
 	s.hashes = turns{failures: s.failures, max: proofWorkers()}
 	s.lookups = turns{failures: s.failures, max: fetchesMax}
@@ -232,111 +239,6 @@ func (s *Server) Options() Options { return *s.options() }
 
 func (s *Server) options() *Options { return s.opts.Load() }
 
-// Addr returns the address that clients connect to; nil before Start.
-func (s *Server) Addr() *net.TCPAddr {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.listener == nil {
-		return nil
-	}
-	return s.listener.Addr()
-}
-
-// Start opens the listener. It returns when clients can connect.
-func (s *Server) Start() error {
-	s.banner()
-	if f := s.options().BeforeListen; f != nil {
-		if err := f(); err != nil {
-			return err
-		}
-	}
-	group, err := s.startLoops()
-	if err != nil {
-		return err
-	}
-	port := s.options().Port
-	if port == -1 {
-		port = 0
-	}
-	address := net.JoinHostPort(s.options().Host, strconv.Itoa(port))
-	ln, err := loop.Listen(address)
-	if err != nil {
-		group.Stop()
-		return fmt.Errorf("Error listening on port: %s, %q", address, err.Error()) //nolint:staticcheck // the text is the reference's
-	}
-	s.mu.Lock()
-	if s.stopped {
-		s.mu.Unlock()
-		ln.Close()
-		group.Stop()
-		return errors.New("server was shut down while it started")
-	}
-	s.group, s.listener, s.running = group, ln, true
-	s.mu.Unlock()
-	s.hub.Start()
-	s.startQueues()
-	info := s.baseInfo(ln.Addr())
-	s.info.Store(&info)
-	if err = s.startClaims(); err == nil {
-		err = s.startJetStream()
-	}
-	if err == nil {
-		err = s.startWebSocket()
-	}
-	if err == nil {
-		err = s.startGateways()
-	}
-	if err == nil {
-		err = s.startLeafNodes()
-	}
-	if err == nil {
-		err = s.startCluster()
-	}
-	if err == nil {
-		s.log.Noticef("Listening for client connections on %s", net.JoinHostPort(s.options().Host, strconv.Itoa(ln.Addr().Port)))
-		s.startTLS()
-	}
-	close(s.prepared)
-	if err != nil {
-		s.Shutdown()
-		return err
-	}
-	err = ln.Serve(s.accept, func(err error, retry time.Duration) {
-		if retry == 0 {
-			s.log.Fatalf("Client Accept error: %v", err)
-			return
-		}
-		s.log.Errorf("Temporary Client Accept Error (%v), sleeping %dms", err, retry.Milliseconds())
-	})
-	if err == nil {
-		err = s.serveWebSocket()
-	}
-	if err != nil {
-		s.Shutdown()
-		return err
-	}
-	s.log.Noticef("Server is ready")
-	if n := s.leafNodes.Load(); n != nil {
-		if err := n.Start(); err != nil {
-			s.Shutdown()
-			return err
-		}
-	}
-	if r := s.routes.Load(); r != nil {
-		if err := r.Start(); err != nil {
-			s.Shutdown()
-			return err
-		}
-	}
-	if g := s.gateways.Load(); g != nil {
-		if err := g.Start(); err != nil {
-			s.Shutdown()
-			return err
-		}
-	}
-	return nil
-}
-
 // banner logs the version and the options that matter at a start.
 func (s *Server) banner() {
 	s.log.Noticef("Starting nats-server")
@@ -401,10 +303,10 @@ func (s *Server) startLoops() (*loop.Group, error) {
 	})
 }
 
-func (s *Server) baseInfo(addr *net.TCPAddr) Info {
+func (s *Server) baseInfo() Info {
 	info := Info{
 		ID: s.id, Name: s.options().ServerName, Version: Version, Proto: 1, Go: runtime.Version(),
-		Host: s.options().Host, Port: addr.Port, Headers: !s.options().NoHeaders,
+		Host: s.options().Host, Port: int(s.port.Load()), Headers: !s.options().NoHeaders,
 		MaxPayload: s.options().MaxPayload, APILevel: jsAPILevel, XKey: s.xkey,
 	}
 	if c := s.options().Cluster; c != nil && c.Port != 0 {
@@ -446,70 +348,3 @@ func (s *Server) adopt(fd int, peer netip.AddrPort, kind account.ConnectionTypes
 	}
 	return ok
 }
-
-// Shutdown closes every connection and returns when everything has ended. Any goroutine
-// may call it; later calls wait for the first one.
-func (s *Server) Shutdown() {
-	s.mu.Lock()
-	if s.stopped {
-		s.mu.Unlock()
-		<-s.done
-		return
-	}
-	s.stopped = true
-	running := s.running
-	s.leaving.Store(true)
-	s.mu.Unlock()
-	s.log.Noticef("Initiating Shutdown...")
-	if running {
-		<-s.prepared
-		s.sys.Farewell(system.Subject(shutdownEventOf, s.id), shutdownFlush)
-	}
-	close(s.quit)
-	if running {
-		s.listener.Close()
-		s.closeWebSocket()
-		if r := s.routes.Load(); r != nil {
-			r.Stop()
-		}
-		if n := s.leafNodes.Load(); n != nil {
-			n.Stop()
-		}
-		if g := s.gateways.Load(); g != nil {
-			g.Stop()
-		}
-		s.log.Debugf("Client accept loop exiting..")
-		if j := s.jetStream.Load(); j != nil {
-			j.js.Farewell(shutdownFlush)
-		}
-		s.closeAll()
-		s.stopJetStream()
-		s.group.Stop()
-	}
-	s.hub.Wait()
-	s.stopClaims()
-	s.closeTLS()
-	s.log.Noticef("Server Exiting..")
-	close(s.done)
-}
-
-// shutdownFlush bounds the time for clients to receive their last bytes.
-const shutdownFlush = time.Second
-
-// closeAll closes all sessions, after the last messages of JetStream, which are tasks of the loops, too. It waits until
-// their output is written, at most for shutdownFlush.
-func (s *Server) closeAll() {
-	for _, w := range s.workers {
-		w.Loop.PostTask(func() { w.each(func(c *session) { c.close(ServerShutdown) }) })
-	}
-	deadline := time.Now().Add(shutdownFlush)
-	for s.connections.Load() > 0 && time.Now().Before(deadline) {
-		time.Sleep(time.Millisecond)
-	}
-}
-
-// Wait returns when the server has ended.
-func (s *Server) Wait() { <-s.done }
-
-// Ended returns a channel that is closed when the server has ended.
-func (s *Server) Ended() <-chan struct{} { return s.done }

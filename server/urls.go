@@ -33,7 +33,12 @@ func urlsOf(host string, port int) []string {
 }
 
 // clientURLs returns the addresses of this server for clients.
-func (s *Server) clientURLs(info *Info) []string { return urlsOf(info.Host, info.Port) }
+func (s *Server) clientURLs(info *Info) []string {
+	if s.options().DontListen {
+		return nil
+	}
+	return urlsOf(info.Host, info.Port)
+}
 
 // webSocketURLs returns the addresses of this server for clients over WebSocket.
 func (s *Server) webSocketURLs() []string {
@@ -78,7 +83,7 @@ func (s *Server) setPeerURLs(clients, web []string) {
 func (s *Server) refreshInfo() {
 	s.infoMu.Lock()
 	defer s.infoMu.Unlock()
-	info := s.baseInfo(s.Addr())
+	info := s.baseInfo()
 	s.info.Store(&info)
 }
 

@@ -49,6 +49,9 @@ func New(c Config) *Account {
 	return &Account{c: c, events: make(chan notice, OutboxSize), answers: make(chan notice)}
 }
 
+// Waiting returns the number of events that wait for publication.
+func (a *Account) Waiting() int { return len(a.events) }
+
 // Find returns the system account, nil if there is none.
 func (a *Account) Find() *delivery.Account { return a.c.Find() }
 

@@ -55,6 +55,7 @@ func serve(s *settings, stderr io.Writer) int {
 	}
 	p.monitor = monitor.New(assembly.Source{Server: p.server, Effective: &p.effective}, log)
 	trapSignals(signals)
+	defer p.guardStop()()
 	reserveProcessors(p.server.Options().Loops+p.server.Options().LinkLoops, options.JetStream != nil)
 	p.memoryLimit, p.containerMemory = debug.SetMemoryLimit(-1), math.MaxInt64
 	if os.Getenv("GOMEMLIMIT") == "" {
@@ -80,6 +81,9 @@ func serve(s *settings, stderr io.Writer) int {
 	p.attend(signals)
 	p.closeMonitors()
 	p.removePorts()
+	if p.server.Abandoned() {
+		return 1
+	}
 	return 0
 }
 

@@ -175,11 +175,17 @@ func (s Source) Ready() error {
 	if o := s.Effective.Load().Options; o.WebSocket != nil && o.WebSocket.Port != 0 && s.Server.WebSocketAddr() == nil {
 		return errNoWebSocket
 	}
-	if s.Server.Addr() == nil || s.Server.InLameDuck() {
+	if !s.Server.Ready() || s.Server.InLameDuck() {
 		return errNotListening
 	}
 	return nil
 }
+
+// Stuck describes the parts of the server that make no progress.
+func (s Source) Stuck() []string { return s.Server.Stuck() }
+
+// Queues returns the server's internal queues.
+func (s Source) Queues() map[string]monitor.Queue { return s.Server.Queues() }
 
 // Routes returns the links to the other servers of the cluster.
 func (s Source) Routes(subs bool) []monitor.Route { return s.Server.RouteInfos(subs) }

@@ -1,0 +1,55 @@
+package jetstream
+
+import (
+	"fmt"
+
+	"peregrine/internal/watchdog"
+	"peregrine/jetstream/engine"
+)
+
+// diskPatience is the number of the watchdog's rounds that a write to the commit log may take.
+// It is larger than that of goroutines, because a busy disk can need seconds for a sync.
+const diskPatience = 5 * watchdog.Patience
+
+// Watched returns the parts of JetStream that have to make progress.
+func (js *JetStream) Watched() []*watchdog.Part { return js.watched }
+
+// watch makes the parts for Watched. The shards have started.
+func (js *JetStream) watch() {
+	js.watched = []*watchdog.Part{{
+		Name: "JetStream controller", Patience: watchdog.Patience,
+		Probe: func(answer func(bool)) { js.controller.do(func() { answer(true) }) },
+	}}
+	for _, s := range js.shards {
+		var durable engine.Mark // at the last probe; owned by the shard
+		js.watched = append(js.watched, &watchdog.Part{
+			Name: fmt.Sprintf("JetStream shard %d", s.index), Patience: watchdog.Patience,
+			Probe: func(answer func(bool)) { s.engine.Do(func(*engine.Shard) { answer(true) }) },
+		}, &watchdog.Part{
+			Name: fmt.Sprintf("Writing to disk for JetStream shard %d", s.index), Patience: diskPatience,
+			Probe: func(answer func(bool)) {
+				s.engine.Do(func(e *engine.Shard) {
+					// A failed disk has its own report, with the reason.
+					progress := e.Durable() != durable || e.Durable() == e.Mark() || e.Err() != nil
+					durable = e.Durable()
+					answer(progress)
+				})
+			},
+		})
+	}
+}
+
+// Queues returns the numbers of waiting requests and batches, by the name of their queue.
+// Any goroutine may call it.
+func (js *JetStream) Queues() map[string]int {
+	c := js.controller
+	c.mu.Lock()
+	queues := map[string]int{"JetStream API queue": len(c.calls) + c.deferred}
+	c.mu.Unlock()
+	for _, s := range js.shards {
+		s.inbox.mu.Lock()
+		queues[fmt.Sprintf("JetStream shard %d", s.index)] = len(s.inbox.batches) + len(s.inbox.calls)
+		s.inbox.mu.Unlock()
+	}
+	return queues
+}

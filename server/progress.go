@@ -1,0 +1,42 @@
+package server
+
+import (
+	"fmt"
+	"slices"
+
+	"peregrine/internal/watchdog"
+	"peregrine/monitor"
+)
+
+// watched returns the parts that the watchdog probes. The loops have started.
+func (s *Server) watched() []*watchdog.Part {
+	if s.loopParts == nil {
+		for _, l := range s.group.Loops() {
+			s.loopParts = append(s.loopParts, &watchdog.Part{
+				Name: fmt.Sprintf("Event loop %d", l.Index()), Patience: watchdog.Patience,
+				Probe: func(answer func(bool)) { l.Post(func() { answer(true) }) },
+			})
+		}
+	}
+	if j := s.jetStream.Load(); j != nil {
+		return slices.Concat(s.loopParts, j.js.Watched())
+	}
+	return s.loopParts
+}
+
+// Stuck describes the event loops, shards and disks that have made no progress for some seconds.
+func (s *Server) Stuck() []string { return slices.Clone(s.watchdog.Stuck()) }
+
+// Queues returns the server's internal queues by name.
+func (s *Server) Queues() map[string]monitor.Queue {
+	queues := map[string]monitor.Queue{"System sendQ": {Pending: s.sys.Waiting()}}
+	for _, q := range s.hub.Queues() {
+		queues["System recvQ "+q.Name] = monitor.Queue{Pending: q.Waiting, InProgress: q.Running}
+	}
+	if j := s.jetStream.Load(); j != nil {
+		for name, n := range j.js.Queues() {
+			queues[name] = monitor.Queue{Pending: n}
+		}
+	}
+	return queues
+}
