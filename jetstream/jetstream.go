@@ -76,17 +76,14 @@ func Open(o Options, core Core, log Log) (*JetStream, error) {
 	if err := refuseForeign(dir); err != nil {
 		return nil, fmt.Errorf("JetStream in %s: %w", dir, err)
 	}
-	disk, err := vfs.OpenDisk(dir, vfs.DiskOptions{})
+	disk, err := vfs.OpenDisk(dir, vfs.DiskOptions{Logf: log.Noticef})
 	if err != nil {
 		return nil, fmt.Errorf("JetStream in %s: %w", dir, err)
 	}
 	o.choose(disk)
 	js, err := open(o, core, log, disk)
-	if errors.Is(err, engine.ErrKey) {
-		err = ErrKey
-	}
 	if err != nil {
-		return nil, fmt.Errorf("JetStream in %s: %w", dir, err)
+		return nil, fmt.Errorf("JetStream in %s: %w", dir, advise(err))
 	}
 	js.banner(dir)
 	return js, nil
