@@ -30,7 +30,7 @@ var order = []string{
 	"jetstream", "jetstream/inspect",
 	"jetstream/stream", "jetstream/stream/schedule", "jetstream/consumer", "jetstream/origin", "jetstream/backup", "jetstream/api",
 	"jetstream/engine", "jetstream/store", "jetstream/store/seqset", "jetstream/store/subjecttree", "jetstream/store/timewheel",
-	"jetstream/commitlog",
+	"jetstream/commitlog", "jetstream/internal/nanos",
 	// Messages: from a publisher to its receivers.
 	"delivery", "account/claimstore", "account/operator", "account",
 	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
@@ -169,6 +169,11 @@ var edges = map[string]string{
 	"jetstream/stream → sublist":                   "filters of consumers",
 	"jetstream/stream → sublist/transform":         "subjects of incoming and republished messages",
 	"jetstream/stream → " + xxhash:                 "hashes of message ids",
+
+	"jetstream → jetstream/internal/nanos":          "times that do not overflow",
+	"jetstream/consumer → jetstream/internal/nanos": "times that do not overflow",
+	"jetstream/store → jetstream/internal/nanos":    "times that do not overflow",
+	"jetstream/stream → jetstream/internal/nanos":   "times that do not overflow",
 
 	"jetstream/consumer → jetstream/api":   "reply subjects for acknowledgements",
 	"jetstream/consumer → jetstream/store": "reads messages and stores the consumer's state",

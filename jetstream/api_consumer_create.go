@@ -85,13 +85,18 @@ func (s *Stream) put(name string, cfg *api.ConsumerConfig) (*consumerAsset, *api
 		return nil, api.ErrStreamNotFound.Err()
 	}
 	old := a.consumers[name]
-	switch {
-	case old == nil:
+	if old == nil {
 		return a.add(cfg)
-	case old.config.Equal(cfg):
-		return old, nil
 	}
-	return old, old.update(cfg)
+	if !old.config.Equal(cfg) {
+		if err := old.update(cfg); err != nil {
+			return nil, err
+		}
+	}
+	if cfg.Sourcing { // a mirror or source asks again, and counts deliveries from the start
+		old.reset(0)
+	}
+	return old, nil
 }
 
 // putBack restores the controller's entry for a consumer after a failure. old

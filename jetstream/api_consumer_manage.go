@@ -6,6 +6,7 @@ import (
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 )
 
@@ -100,9 +101,7 @@ var _ = serves(endpoint{
 			c.fail(err)
 			return
 		}
-		seq := m.core.Reset(store.Seq(r.Seq), m.stream.shard.now)
-		m.stream.core.Moved(m.member)
-		m.save()
+		seq := m.reset(store.Seq(r.Seq))
 		if codec.HeaderGet(c.header, streamIdentity) != nil {
 			c.head = identityHead(m.stream.handle)
 		}
@@ -116,7 +115,7 @@ func (m *consumerAsset) mayReset(r *api.ConsumerResetRequest) *api.Error {
 	first := store.Seq(0)
 	if at := m.config.OptStartTime; at != nil {
 		var err error
-		if first, err = m.stream.core.Messages().SequenceFromTime(at.UnixNano()); err != nil {
+		if first, err = m.stream.core.Messages().SequenceFromTime(nanos.Of(*at)); err != nil {
 			return api.ErrConsumerInvalidReset.WithError(err)
 		}
 	}

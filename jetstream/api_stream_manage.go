@@ -376,6 +376,7 @@ func (a *streamAsset) retire() {
 		o.end(true)
 	}
 	a.gone = true
+	a.shard.disarm(&a.timer)
 	delete(a.shard.assets, a.engine.ID())
 	a.holds(0)
 }
@@ -391,6 +392,7 @@ func (a *streamAsset) delete() {
 		o.end(true)
 	}
 	a.gone = true
+	a.shard.disarm(&a.timer)
 	a.shard.js.forgive(a.engine.ID())
 	delete(a.shard.assets, a.engine.ID())
 	a.holds(0)

@@ -10,6 +10,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
 )
@@ -270,7 +271,7 @@ func (r *restoration) revive(in *backup.Reader) error {
 				return err
 			}
 		} else if _, have := msgs.Bounds(); have < last {
-			if err := msgs.Skip(last, in.State.LastTime.UnixNano()); err != nil {
+			if err := msgs.Skip(last, nanos.Of(in.State.LastTime)); err != nil {
 				return err
 			}
 		}

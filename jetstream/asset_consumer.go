@@ -23,11 +23,11 @@ type consumerAsset struct {
 	config  *api.ConsumerConfig
 	created time.Time
 	gone    bool
+	timer
 
-	ready   bool // it is in shard.ready
-	warm    bool // in shard.warm
-	touched bool // it is in shard.touched
-	at      int64
+	ready   bool        // it is in shard.ready
+	warm    bool        // in shard.warm
+	touched bool        // it is in shard.touched
 	settled []store.Seq // messages to report to the stream after the consumer's turn
 	heard   hearing
 	fetch   *fetch // reads messages from disk; nil if there was nothing to read lately
@@ -159,27 +159,23 @@ func (c *consumerAsset) after() {
 			break
 		}
 	}
-	if at := c.core.NextTick(a.shard.now); at != 0 && (c.at == 0 || at < c.at) {
-		c.at = at
+	if at := c.core.NextTick(a.shard.now); at != 0 {
 		a.shard.arm(at, c)
 	}
 }
 
-func (c *consumerAsset) due() int64 { return c.at }
-
-func (c *consumerAsset) tick() {
-	c.at = 0
-	if c.gone {
-		return
-	}
+// tick implements ticker.
+func (c *consumerAsset) tick() (more bool) {
 	c.core.Tick(c.stream.shard.now)
 	if c.ended {
 		c.delete()
-		return
+		c.stream.after(0) // the stream may have messages that only this consumer needed
+		return false
 	}
 	c.changed()
 	c.wake()
 	c.after()
+	return false
 }
 
 // Deliver implements consumer.Port.

@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"math"
 	"time"
 
 	"peregrine/jetstream/api"
@@ -30,9 +29,9 @@ type streamAsset struct {
 	places    map[string]*engine.ConsumerAsset // stored positions of sources
 	traced    map[string]origin.Position       // positions found in the headers of later messages, after a restart
 	used      uint64                           // bytes that this stream adds to the account's usage
-	at        int64                            // time of the armed timer
 	silent    int64                            // refused messages are not logged before this time
 	reader    store.Reader
+	timer
 }
 
 // publish stores a message and answers its publisher.
@@ -102,9 +101,8 @@ func (a *streamAsset) effects(loop int) {
 func (a *streamAsset) after(loop int) {
 	a.effects(loop)
 	a.account()
-	if at := a.core.NextTick(); at != math.MaxInt64 && (a.at == 0 || at < a.at) {
-		a.at = max(at, 1)
-		a.shard.arm(a.at, a)
+	if !a.gone {
+		a.shard.arm(a.core.NextTick(), a)
 	}
 }
 
@@ -130,22 +128,17 @@ func (a *streamAsset) holds(bytes uint64) {
 	a.used = bytes
 }
 
-func (a *streamAsset) due() int64 { return a.at }
-
-func (a *streamAsset) tick() {
-	a.at = 0
-	if a.gone {
-		return
-	}
+// tick implements ticker.
+func (a *streamAsset) tick() (more bool) {
 	more, err := a.core.Tick(a.shard.now, &a.shard.effects)
 	if !a.memory {
 		a.shard.waits()
 	}
 	a.after(0)
-	if more && err == nil && a.at == 0 {
-		a.at = a.shard.now + 1
-		a.shard.arm(a.at, a)
+	if more = more && err == nil; more {
+		a.shard.arm(a.shard.now, a)
 	}
+	return more
 }
 
 // filtersOf returns the filter subjects of a consumer. An empty list means all

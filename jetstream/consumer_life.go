@@ -10,6 +10,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 )
 
@@ -50,14 +51,18 @@ func (a *streamAsset) settings(c *api.ConsumerConfig) *consumer.Config {
 	return a.common
 }
 
-// inactive returns the time after which an unused consumer is deleted. It is a little longer
-// than configured, so that clients which pull exactly that often are not too late.
+// inactive returns the time after which an unused consumer is deleted. For a pull consumer
+// it is a little longer than configured, so that clients which pull exactly that often are not
+// too late. The default has this grace for a push consumer too.
 func inactive(c *api.ConsumerConfig) time.Duration {
 	const grace = 500 * time.Millisecond
-	if c.InactiveThreshold <= 0 {
+	switch {
+	case c.InactiveThreshold <= 0:
 		return 0
+	case c.IsPush() && (c.Durable != "" || c.InactiveThreshold != api.DefaultInactiveThreshold):
+		return c.InactiveThreshold
 	}
-	return c.InactiveThreshold + grace
+	return time.Duration(nanos.Add(int64(c.InactiveThreshold), grace))
 }
 
 // samplePercent parses the percentage of acknowledgements to measure, with or without %.
@@ -90,7 +95,7 @@ func (a *streamAsset) add(cfg *api.ConsumerConfig) (*consumerAsset, *api.Error) 
 	settings := a.settings(cfg)
 	var at int64
 	if cfg.OptStartTime != nil {
-		at = cfg.OptStartTime.UnixNano()
+		at = nanos.Of(*cfg.OptStartTime)
 	}
 	start, err := consumer.Begin(a.core.Messages(), settings.Filter, deliverPolicies[cfg.DeliverPolicy], store.Seq(cfg.OptStartSeq), at)
 	if err != nil {
@@ -129,7 +134,7 @@ func (a *streamAsset) adopt(asset *engine.ConsumerAsset, meta *consumerMeta, cfg
 		Name: name, Config: a.settings(cfg), Start: meta.Start, Messages: a.core.Messages(), State: asset.State, Port: c, Fresh: fresh,
 	}, a.shard.now)
 	if until := cfg.PauseUntil; until != nil {
-		c.core.Pause(until.UnixNano(), a.shard.now)
+		c.core.Pause(nanos.Of(*until), a.shard.now)
 	}
 	member, err := a.core.Add(c, filtersOf(cfg), c.handle.hidden)
 	if err != nil {
@@ -194,6 +199,17 @@ func (c *consumerAsset) update(cfg *api.ConsumerConfig) *api.Error {
 	return nil
 }
 
+// reset forgets the pending messages and continues at seq; 0 is the message after the ack floor.
+// It returns the sequence at which the consumer continues.
+func (c *consumerAsset) reset(seq store.Seq) store.Seq {
+	seq = c.core.Reset(seq, c.stream.shard.now)
+	c.stream.core.Moved(c.member)
+	c.save()
+	c.changed()
+	c.wake()
+	return seq
+}
+
 // save stores the configuration.
 func (c *consumerAsset) save() {
 	c.stream.shard.engine.UpdateConsumer(c.engine, encodeMeta(&consumerMeta{Created: c.created, Config: *c.config, Start: c.core.Start()}))
@@ -208,7 +224,7 @@ func (c *consumerAsset) pause(until *time.Time) {
 	c.config = &cfg
 	at := int64(0)
 	if until != nil {
-		at = until.UnixNano()
+		at = nanos.Of(*until)
 	}
 	c.core.Pause(at, c.stream.shard.now)
 	c.save()
@@ -254,6 +270,7 @@ func (s *Stream) forget(cfg *api.ConsumerConfig) {
 func (c *consumerAsset) end(text string) {
 	c.core.Close(409, text, text != "Consumer Deleted")
 	c.gone = true
+	c.stream.shard.disarm(&c.timer)
 	if c.unwatch != nil {
 		c.unwatch()
 	}

@@ -22,10 +22,10 @@ type originLink struct {
 	source *api.StreamSource
 	mirror bool
 	link   *origin.Link
-	at     int64 // time of the armed timer
-	moved  bool  // it is in shard.moved
-	direct bool  // it is in Account.mirrors
+	moved  bool // it is in shard.moved
+	direct bool // it is in Account.mirrors
 	gone   bool
+	timer
 
 	// place stores the position of a source. It is a consumer for the engine. A mirror
 	// has none: its position is its last message.
@@ -126,6 +126,7 @@ func (o *originLink) begin(index string, shared bool) (err error) {
 // end stops copying.
 func (o *originLink) end(remove bool) {
 	o.gone = true
+	o.stream.shard.disarm(&o.timer)
 	o.stream.handle.acc.setFollower(o, false)
 	o.link.Close(remove)
 	if o.unasked != nil {
@@ -141,10 +142,7 @@ func (o *originLink) end(remove bool) {
 // after arms the link's timer and marks its position for storing.
 func (o *originLink) after() {
 	s := o.stream.shard
-	if at := o.link.NextTick(); at != math.MaxInt64 && (o.at == 0 || at < o.at) {
-		o.at = max(at, 1)
-		s.arm(o.at, o)
-	}
+	s.arm(o.link.NextTick(), o)
 	if o.place != nil && !o.moved && uint64(o.place.State.Delivered().Stream) != o.link.Seq() {
 		o.moved = true
 		s.moved = append(s.moved, o)
@@ -178,14 +176,11 @@ func (a *Account) mirrorOf(name []byte) *Stream {
 	return a.mirrors[string(name)]
 }
 
-func (o *originLink) due() int64 { return o.at }
-
-func (o *originLink) tick() {
-	o.at = 0
-	if !o.gone {
-		o.link.Tick(o.stream.shard.now)
-		o.after()
-	}
+// tick implements ticker.
+func (o *originLink) tick() (more bool) {
+	o.link.Tick(o.stream.shard.now)
+	o.after()
+	return false
 }
 
 // savePlaces stores the positions of sources, after the messages that they have copied.

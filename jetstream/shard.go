@@ -132,7 +132,7 @@ func (s *shard) Turn(now int64) (more bool) {
 	}
 	more = s.items()
 	more = s.serveGets() || more
-	s.fire()
+	more = s.fire() || more
 	more = s.deliver() || more
 	s.commit()
 	s.savePlaces()

@@ -3,6 +3,7 @@ package consumer
 import (
 	"slices"
 
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 )
 
@@ -183,7 +184,7 @@ func (c *Consumer) naked(a *Ack, now int64) {
 	if a.Delay > 0 {
 		// The stored time of delivery is changed such that the wait ends after the
 		// delay. So the delay also holds after a restart.
-		p.Time = now + a.Delay - c.cfg.wait(p.Deliveries)
+		p.Time = min(nanos.Add(now, a.Delay), spentTime-1) - c.cfg.wait(p.Deliveries)
 		c.state.Put(p)
 		delete(c.queued, a.Seq)
 		c.await(&p)
@@ -264,7 +265,9 @@ func (c *Consumer) await(p *store.PendingMessage) {
 }
 
 // deadline returns the time at which a pending message is delivered again.
-func (c *Consumer) deadline(p *store.PendingMessage) int64 { return p.Time + c.cfg.wait(p.Deliveries) }
+func (c *Consumer) deadline(p *store.PendingMessage) int64 {
+	return nanos.Add(p.Time, c.cfg.wait(p.Deliveries))
+}
 
 func (c *Consumer) rebuildDue() {
 	if len(c.due) > 0 {
@@ -284,7 +287,7 @@ func (c *Consumer) rebuildDue() {
 // expire queues the pending messages whose deadline has passed, ordered by
 // sequence.
 func (c *Consumer) expire(now int64) {
-	if c.cfg.Ack == AckNone || c.cfg.Ack == AckFlow {
+	if !c.cfg.repeats() {
 		return
 	}
 	var over []store.Seq

@@ -75,6 +75,9 @@ type Config struct {
 // Push reports whether the configuration is that of a push consumer.
 func (c *Config) Push() bool { return c.DeliverSubject != "" }
 
+// repeats reports whether a delivery without an acknowledgement is repeated after some time.
+func (c *Config) repeats() bool { return c.Ack == AckAll || c.Ack == AckExplicit }
+
 // wait returns the time until a message that was delivered n times is delivered
 // again, in nanoseconds.
 func (c *Config) wait(n uint32) int64 {

@@ -3,6 +3,7 @@ package consumer
 import (
 	"slices"
 
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 )
 
@@ -95,7 +96,7 @@ func (p *pinState) mark(c *Consumer, d *Delivery, r *request, now int64) {
 
 func (p *pinState) extend(c *Consumer, now int64) {
 	if c.cfg.PriorityTimeout > 0 {
-		p.until = now + int64(c.cfg.PriorityTimeout)
+		p.until = nanos.Add(now, c.cfg.PriorityTimeout)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 )
 
@@ -133,10 +134,10 @@ func (c *Consumer) Pull(q *Request, now int64) {
 	}
 	r := &request{Request: *q}
 	if q.Expires > 0 {
-		r.expires = now + int64(q.Expires)
+		r.expires = nanos.Add(now, q.Expires)
 	}
 	if q.Heartbeat > 0 {
-		r.beat = now + int64(q.Heartbeat)
+		r.beat = nanos.Add(now, q.Heartbeat)
 	}
 	c.enqueue(r)
 }
@@ -150,7 +151,7 @@ func (c *Consumer) refuse(q *Request) (code int, text string) {
 		return 409, "Consumer is push based"
 	case q.Bad != "":
 		return 400, "Bad Request - " + q.Bad
-	case q.Heartbeat > 0 && 2*q.Heartbeat > q.Expires:
+	case q.Heartbeat > 0 && q.Heartbeat > q.Expires/2:
 		return 400, "Bad Request - heartbeat value too large"
 	case cfg.MaxRequestBatch > 0 && q.Batch > cfg.MaxRequestBatch:
 		return 409, fmt.Sprintf("Exceeded MaxRequestBatch of %d", cfg.MaxRequestBatch)
@@ -232,7 +233,7 @@ func (c *Consumer) served(r *request, size int, now int64) {
 		}
 	}
 	if r.Heartbeat > 0 {
-		r.beat = now + int64(r.Heartbeat)
+		r.beat = nanos.Add(now, r.Heartbeat)
 	}
 	c.requests.remove(r)
 	if r.Batch > 0 {
@@ -258,7 +259,7 @@ func (c *Consumer) expireRequests(now int64) {
 			return
 		case r.beat != 0 && r.beat <= now:
 			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 100, Text: "Idle Heartbeat", Placed: true, Last: c.place()})
-			r.beat = now + int64(r.Heartbeat)
+			r.beat = nanos.Add(now, r.Heartbeat)
 		}
 		c.requests.note(r)
 	})

@@ -1,6 +1,10 @@
 package consumer
 
-import "time"
+import (
+	"time"
+
+	"peregrine/jetstream/internal/nanos"
+)
 
 // These are the window sizes of flow control, in bytes that a client has not
 // confirmed.
@@ -37,7 +41,7 @@ func (p *pushState) init(cfg *Config, now int64) {
 func (p *pushState) rest(cfg *Config, now int64) {
 	p.beat = 0
 	if cfg.Push() && cfg.Heartbeat > 0 {
-		p.beat = now + int64(cfg.Heartbeat)
+		p.beat = nanos.Add(now, cfg.Heartbeat)
 	}
 }
 
@@ -78,9 +82,10 @@ func (p *pushState) ready(c *Consumer, now int64) bool {
 // pause, one message may always leave, however large it is.
 func (p *pushState) burst(cfg *Config) int64 { return sendTime(cfg, cfg.BurstBytes) }
 
-// sendTime returns the time that so many bytes need at the rate limit.
+// sendTime returns the time that so many bytes need at the rate limit. It is at most 73 years,
+// so that the present time plus two such times is in range.
 func sendTime(cfg *Config, bytes int) int64 {
-	return int64(float64(bytes) * 8 / float64(cfg.RateBits) * float64(time.Second))
+	return int64(min(float64(bytes)*8/float64(cfg.RateBits)*float64(time.Second), 1<<61))
 }
 
 // sent counts a sent message.

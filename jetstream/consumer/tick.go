@@ -1,6 +1,9 @@
 package consumer
 
-import "peregrine/jetstream/store"
+import (
+	"peregrine/jetstream/internal/nanos"
+	"peregrine/jetstream/store"
+)
 
 // Tick does everything that is due at now: it repeats messages without an
 // acknowledgement, ends requests, sends heartbeats, and ends a pause or the consumer
@@ -39,9 +42,12 @@ func (c *Consumer) Tick(now int64) {
 // NextTick returns the time of the next call of Tick, or 0 for never. It may be
 // earlier than necessary.
 func (c *Consumer) NextTick(now int64) int64 {
+	if c.closed {
+		return 0
+	}
 	next := int64(0)
 	sooner := func(at int64) {
-		if at != 0 && (next == 0 || at < next) {
+		if at != 0 && at != nanos.Never && (next == 0 || at < next) {
 			next = at
 		}
 	}
@@ -51,8 +57,8 @@ func (c *Consumer) NextTick(now int64) int64 {
 	sooner(c.pin.until)
 	sooner(c.replay.wake)
 	sooner(c.endsAt(now))
-	if len(c.due) > 0 {
-		sooner(c.due[0].at)
+	if len(c.due) > 0 && c.cfg.repeats() {
+		sooner(max(c.due[0].at, 1))
 	}
 	if c.cfg.Push() && c.cfg.RateBits > 0 && c.push.active && (!c.counted || c.rest > 0) {
 		if at := c.push.free - c.push.burst(c.cfg); at > now {
@@ -72,9 +78,9 @@ func (c *Consumer) endsAt(now int64) int64 {
 		if c.push.active {
 			return 0
 		}
-		return max(c.push.since, c.used) + int64(c.cfg.Inactive)
+		return nanos.Add(max(c.push.since, c.used), c.cfg.Inactive)
 	}
-	at := c.used + int64(c.cfg.Inactive)
+	at := nanos.Add(c.used, c.cfg.Inactive)
 	if c.requests.len > 0 {
 		// Waiting requests keep the consumer alive. Whether their clients still
 		// listen is checked only when this time has come.
@@ -82,7 +88,7 @@ func (c *Consumer) endsAt(now int64) int64 {
 			c.expireRequests(now)
 			if c.requests.len > 0 {
 				c.used = now
-				return now + int64(c.cfg.Inactive)
+				return nanos.Add(now, c.cfg.Inactive)
 			}
 		}
 		return at
@@ -92,7 +98,7 @@ func (c *Consumer) endsAt(now int64) int64 {
 		for _, wait := range c.cfg.Backoff {
 			longest = max(longest, int64(wait))
 		}
-		at = max(at, c.lastActive+longest+int64(c.cfg.Inactive))
+		at = max(at, nanos.Add(nanos.Add(c.lastActive, longest), c.cfg.Inactive))
 	}
 	return at
 }

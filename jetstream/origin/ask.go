@@ -177,7 +177,7 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 
 // begin starts following a consumer of the origin.
 func (l *Link) begin(c *api.ConsumerInfo, identity string, now int64) {
-	start := c.Delivered.Stream
+	start := passed(c)
 	if !l.o.Mirror {
 		if l.recreated || identity != "" && l.identity != "" && identity != l.identity {
 			l.seq = 0
@@ -194,4 +194,17 @@ func (l *Link) begin(c *api.ConsumerInfo, identity string, now int64) {
 		l.deliver = l.o.Source.Consumer.DeliverSubject
 	}
 	l.o.Port.Listen(l.deliver)
+}
+
+// passed returns the sequence up to which a consumer has nothing for the link. The link does not
+// listen before it has the answer, so it has missed each delivery that the answer counts. Such
+// messages do not count as passed: the link would acknowledge them without a copy.
+func passed(c *api.ConsumerInfo) uint64 {
+	switch {
+	case c.Delivered.Consumer == 0 && c.NumAckPending == 0:
+		return c.Delivered.Stream
+	case c.Config.AckPolicy == api.AckFlowControl:
+		return c.AckFloor.Stream
+	}
+	return 0
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/jetstream/store/timewheel"
 )
@@ -23,7 +24,7 @@ func (s *Messages) NextExpiry() (int64, bool, error) {
 	if err != nil {
 		return 0, false, err
 	}
-	if due := stored + int64(s.options.Limits.MaxAge); !some || due < at {
+	if due := nanos.Add(stored, s.options.Limits.MaxAge); !some || due < at {
 		at = due
 	}
 	return at, true, nil

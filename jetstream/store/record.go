@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/cespare/xxhash/v2"
+
+	"peregrine/jetstream/internal/nanos"
 )
 
 var little = binary.LittleEndian
@@ -139,5 +141,5 @@ func (m *Message) deadline() (int64, bool) {
 	if m.TTL == 0 || m.TTL == TTLNever {
 		return 0, false
 	}
-	return m.Time + int64(m.TTL)*1e9, true
+	return nanos.Add(m.Time, int64(m.TTL)*1e9), true
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 )
 
@@ -145,7 +146,7 @@ func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck,
 	if err != nil {
 		return refuse(err), AnswerAck
 	}
-	b.deadline = now + int64(s.options.Batches.Timeout)
+	b.deadline = nanos.Add(now, s.options.Batches.Timeout)
 	s.batches.expect(b.deadline)
 	b.last++
 	switch {

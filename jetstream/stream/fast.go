@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/nanos"
 )
 
 // Fast ingest lets a publisher send messages without waiting for each answer. The
@@ -115,7 +116,7 @@ func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, A
 	if err != nil {
 		return refuse(err), AnswerAck
 	}
-	b.deadline = now + int64(s.options.Batches.Timeout)
+	b.deadline = nanos.Add(now, s.options.Batches.Timeout)
 	s.batches.expect(b.deadline)
 	msg := *m
 	if s.header.Has(api.HeaderRequiredAPILevel) {

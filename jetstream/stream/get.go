@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 )
 
@@ -48,7 +49,7 @@ func (s *Stream) find(r *api.MsgGetRequest) (store.View, error) {
 // start returns the first sequence of a request.
 func (s *Stream) start(r *api.MsgGetRequest) (store.Seq, error) {
 	if r.StartTime != nil {
-		return s.messages.SequenceFromTime(r.StartTime.UnixNano())
+		return s.messages.SequenceFromTime(nanos.Of(*r.StartTime))
 	}
 	return store.Seq(r.Seq), nil
 }
@@ -138,7 +139,7 @@ func (s *Stream) directMulti(g *Get, r *api.MsgGetRequest) (*Get, string) {
 	first, last := s.messages.Bounds()
 	g.UpTo = store.Seq(r.UpToSeq)
 	if r.UpToTime != nil {
-		seq, err := s.messages.SequenceFromTime(r.UpToTime.UnixNano())
+		seq, err := s.messages.SequenceFromTime(nanos.Of(*r.UpToTime))
 		if err != nil || seq <= first {
 			return nil, api.StatusNoResults
 		}

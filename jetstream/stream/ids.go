@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 )
 
@@ -186,7 +187,7 @@ func (d *ids) next() (int64, bool) {
 		return 0, true // expire goes on to the next chunk
 	}
 	at, _, _, _ := d.entry(place(d.first)<<32 | place(d.read))
-	return at + d.window, true
+	return nanos.Add(at, d.window), true
 }
 
 // setWindow changes the time for which ids are stored. With 0, none are.

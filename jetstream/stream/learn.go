@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 )
 
@@ -134,8 +135,8 @@ func (s *Stream) learnSchedule(m *store.Message, h *api.Headers) {
 	}
 	if scheduler := h.Value(m.Header, api.HeaderScheduler); scheduler != nil {
 		at, err := time.Parse(time.RFC3339Nano, string(h.Value(m.Header, api.HeaderScheduleNext)))
-		if err == nil && at.UnixNano() > l.fired[string(scheduler)] {
-			l.fired[string(scheduler)] = at.UnixNano()
+		if err == nil && nanos.Of(at) > l.fired[string(scheduler)] {
+			l.fired[string(scheduler)] = nanos.Of(at)
 		}
 	}
 	sch, some, _ := scheduleOf(m.Header, h)
@@ -143,6 +144,6 @@ func (s *Stream) learnSchedule(m *store.Message, h *api.Headers) {
 		return
 	}
 	if next, ok := sch.Next(time.Unix(0, m.Time), time.Unix(0, l.now)); ok {
-		l.schedules[string(m.Subject)] = dueAt{next.UnixNano(), m.Seq}
+		l.schedules[string(m.Subject)] = dueAt{nanos.Of(next), m.Seq}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream/schedule"
 	"peregrine/sublist"
@@ -182,7 +183,7 @@ func (s *Stream) schedule(m *store.Message) {
 		return
 	}
 	if next, ok := sch.Next(time.Unix(0, m.Time), time.Unix(0, m.Time)); ok {
-		s.schedules.add(dueAt{next.UnixNano(), m.Seq})
+		s.schedules.add(dueAt{nanos.Of(next), m.Seq})
 		s.tidySchedules()
 	}
 }
@@ -239,7 +240,7 @@ func (s *Stream) fire(due dueAt, now int64, out *Effects) bool {
 		return false
 	}
 	if sch.Repeats() {
-		s.schedules.add(dueAt{again.UnixNano(), due.seq})
+		s.schedules.add(dueAt{max(nanos.Of(again), now+1), due.seq})
 	}
 	return true
 }

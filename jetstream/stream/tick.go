@@ -1,5 +1,7 @@
 package stream
 
+import "peregrine/jetstream/internal/nanos"
+
 // These are limits for one call of Tick, so that the shard can go on with other
 // streams.
 const (
@@ -28,7 +30,7 @@ func (s *Stream) NextTick() int64 {
 	}
 	next := s.schedules.next()
 	if at, some := s.ids.next(); some {
-		next = min(next, at+s.ids.window/8) // later than necessary, so that many ids expire together
+		next = min(next, nanos.Add(at, s.ids.window/8)) // later than necessary, so that many ids expire together
 	}
 	if s.batches.due != 0 {
 		next = min(next, s.batches.due)

@@ -1,0 +1,24 @@
+package nanos
+
+import (
+	"math"
+	"time"
+)
+
+// Never is the upper end of the range. No timer fires at this time.
+const Never = math.MaxInt64
+
+// Add returns the time d after at, or the nearest end of the range.
+func Add[D ~int64](at int64, d D) int64 {
+	sum := at + int64(d)
+	switch {
+	case d > 0 && sum < at:
+		return Never
+	case d < 0 && sum > at:
+		return math.MinInt64
+	}
+	return sum
+}
+
+// Of returns t in Unix nanoseconds, or the nearest end of the range.
+func Of(t time.Time) int64 { return int64(t.Sub(time.Unix(0, 0))) }
