@@ -46,6 +46,8 @@ var flagKinds = map[string]func(*Options, string) error{
 	"loops":    func(o *Options, text string) (err error) { o.peregrine().Loops, err = strconv.Atoi(text); return err },
 	"pin-cpus": func(o *Options, text string) (err error) { o.peregrine().PinCPUs, err = ParseCPUs(text); return err },
 	"engine":   func(o *Options, text string) error { o.peregrine().Engine = text; return nil },
+
+	"busy-poll": setBusyPoll,
 }
 
 // flagPaths has the options that such flags set.

@@ -167,6 +167,7 @@ type Peregrine struct {
 	MemoryLimit   int64 // bytes
 	OutboundLimit int64 // bytes
 	NoBusyPoll    bool
+	BusyPoll      time.Duration // the largest value is "always"
 	StopTimeout   time.Duration
 	// ProxyAddresses are the networks that may send PROXY headers; empty: any
 	// address may.

@@ -32,6 +32,10 @@ type Config struct {
 	OutboundMax int64
 	// NoPolling lets idle loops sleep at once, even if the next request is about to come.
 	NoPolling bool
+	// BusyPoll is the time after its last read or write for which a loop polls instead of
+	// sleeping, or PollAlways. It needs an engine that calls Poller.Poll. If there are PinCPUs,
+	// only the pinned loops do so.
+	BusyPoll time.Duration
 	// Fail is called when a loop ends because of an error, on any goroutine.
 	Fail func(l *Loop, err error)
 	// LongTurn, if set, is called on the loop after a turn of absurdTurn or more, at
@@ -93,6 +97,9 @@ func NewGroup(cfg Config) (*Group, error) {
 		l := &Loop{group: g, index: i, cpu: -1, gap: stepsFree, iovs: make([][]byte, iovMax), rbuf: g.newReadBuffer()}
 		if i < len(cfg.PinCPUs) {
 			l.cpu = cfg.PinCPUs[i]
+		}
+		if l.cpu >= 0 || len(cfg.PinCPUs) == 0 {
+			l.polling.busy = cfg.BusyPoll
 		}
 		e, err := cfg.NewEngine()
 		if err != nil {

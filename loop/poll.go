@@ -39,10 +39,15 @@ type polling struct {
 	answered bool   // the loop has answered the last request of asker promptly, and has not polled since
 	rest     int    // answers that remain without a poll
 	nextRest int    // value of rest after the next poll in vain
+
+	busy     time.Duration // Config.BusyPoll of this loop
+	slice    time.Duration // time after which a busy poll yields
+	activeAt int64         // loop time of the last read or write; 0: none
 }
 
 // asked records that a turn has read size bytes from the connection id.
 func (p *polling) asked(id uint64, size int, now int64) {
+	p.activeAt = now
 	if id != p.asker || size > quietTurn {
 		p.asker, p.row = id, 0
 	}
@@ -51,6 +56,7 @@ func (p *polling) asked(id uint64, size int, now int64) {
 
 // wrote records a write to the connection id.
 func (p *polling) wrote(id uint64, now int64) {
+	p.activeAt = now
 	if id == p.asker {
 		p.answered = now-p.askedAt < int64(pollTime)
 	}
@@ -80,6 +86,9 @@ func (p *polling) ended(found bool) {
 
 // Poll implements Poller.
 func (l *Loop) Poll(look func() bool) bool {
+	if l.polling.busy > 0 {
+		return l.busyPoll(look)
+	}
 	if l.group.noPolling || !l.polling.due() {
 		return false
 	}

@@ -55,6 +55,8 @@ type Options struct {
 	OutboundLimit int64  `option:"peregrine.outbound_limit"`
 	NoBusyPoll    bool   `option:"peregrine.no_busy_poll"` // see loop.Config.NoPolling
 	Engine        string // name of the engine, for messages
+	// BusyPoll is the time for which loops poll before they sleep, see loop.Config.BusyPoll.
+	BusyPoll time.Duration `option:"peregrine.busy_poll"`
 	// NewEngine makes the engines of the loops. Package main sets it from
 	// Engine, and leaves it nil for an unknown name.
 	NewEngine func() (loop.Engine, error)
@@ -263,5 +265,5 @@ func (o *Options) completeLoops() error {
 	if o.Loops == 0 {
 		o.Loops = loopsDefault
 	}
-	return nil
+	return o.checkPolling()
 }

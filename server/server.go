@@ -261,6 +261,7 @@ func (s *Server) banner() {
 	if len(s.options().PinCPUs) == 0 {
 		s.log.Noticef("  Loops:    %d, not pinned", s.options().Loops)
 	}
+	s.logPolling()
 	if s.directory().PlainPasswords() {
 		s.log.Warnf("Plaintext passwords detected, use nkeys or bcrypt")
 	}
@@ -296,7 +297,8 @@ func (s *Server) startLoops() (*loop.Group, error) {
 			s.log.Fatalf("Event loop %d failed: %v", l.Index(), err)
 		},
 		OutboundMax: max(0, s.options().OutboundLimit),
-		NoPolling:   s.options().NoBusyPoll,
+		NoPolling:   !s.options().pollsBriefly(),
+		BusyPoll:    s.options().BusyPoll,
 		LongTurn: func(l *loop.Loop, took time.Duration) {
 			s.log.Warnf("Event loop %d was busy for %v with one event, all of its clients waited", l.Index(), took.Round(time.Millisecond))
 		},

@@ -32,7 +32,7 @@ type Engine struct {
 	bell    int // eventfd; it is never read
 	ev      loop.Events
 	poller  loop.Poller       // ev, if it is one
-	due     func() bool       // ring.due, allocated once
+	due     func() bool       // look, allocated once
 	socks   []sock            // indexed by descriptor
 	kept    map[int]*leftover // by descriptor
 	results []result          // in the order in which they came
@@ -111,7 +111,7 @@ func (e *Engine) Run(ev loop.Events) error {
 	defer runtime.UnlockOSThread()
 	e.ev = ev
 	e.poller, _ = ev.(loop.Poller)
-	e.due = e.ring.due
+	e.due = e.look
 	if err := e.ring.enable(); err != nil {
 		return err
 	}
@@ -160,6 +160,16 @@ func (e *Engine) wait() {
 			return
 		}
 	}
+}
+
+// look reports whether Run has something to do. It first hands over the requests that wait,
+// because they have no results before that.
+func (e *Engine) look() bool {
+	r := e.ring
+	if r.waiting() > 0 {
+		r.enter(0, 0, nil)
+	}
+	return r.due() || r.err != nil
 }
 
 // collect takes the results that are there. It reports whether Run has something to do.

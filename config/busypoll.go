@@ -1,0 +1,57 @@
+package config
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"peregrine/config/grammar"
+)
+
+// pollAlways is the value of Peregrine.BusyPoll for "always".
+const pollAlways = time.Duration(math.MaxInt64)
+
+var busyPollOption = custom("busy_poll", "duration or `always`", readBusyPoll, func(p *Peregrine) any { return p.BusyPoll },
+	Spec{Unset: "only the short poll, see `no_busy_poll`", Range: "a duration such as `\"500us\"`, or `always`; 0 is `no_busy_poll`", Field: "BusyPoll", Use: "BusyPoll",
+		Flag: commandFlag(LoopFlags, "busy-poll", "<time>", "Poll instead of sleeping after traffic, e.g. 500us, or always"),
+		Doc:  "Time for which an event loop polls after its last read or write, before it sleeps. A loop that polls uses a whole CPU. Needs epoll or io_uring. See [tuning.md](tuning.md)."})
+
+func readBusyPoll(r *reader, k key, p *Peregrine) {
+	text := k.Str
+	switch {
+	case k.Kind == grammar.Int && k.Int == 0:
+		text = "0"
+	case k.Kind != grammar.String:
+		r.errorf(k.Value, `busy_poll: expected a duration such as "500us", or "always", got %s`, k.Kind)
+		return
+	}
+	d, err := parseBusyPoll(text)
+	if err != nil {
+		r.errorf(k.Value, "busy_poll: %v", err)
+		return
+	}
+	p.BusyPoll, p.NoBusyPoll = d, p.NoBusyPoll || d == 0
+}
+
+// setBusyPoll applies the flag, which replaces both busy_poll and no_busy_poll of the file.
+func setBusyPoll(o *Options, text string) error {
+	d, err := parseBusyPoll(text)
+	if err != nil {
+		return fmt.Errorf("busy-poll: %w", err)
+	}
+	p := o.peregrine()
+	p.BusyPoll, p.NoBusyPoll = d, d == 0
+	return nil
+}
+
+func parseBusyPoll(text string) (time.Duration, error) {
+	if strings.EqualFold(text, "always") {
+		return pollAlways, nil
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 {
+		return 0, fmt.Errorf(`%q is neither a duration such as "500us" nor "always"`, text)
+	}
+	return d, nil
+}
