@@ -35,7 +35,7 @@ var order = []string{
 	"delivery", "account/claimstore", "account/operator", "account",
 	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
 	// Helpers.
-	"internal/fair", "internal/logging", "internal/watchdog", "vfs",
+	"internal/fair", "internal/logging", "internal/machine", "internal/watchdog", "vfs",
 }
 
 // edges lists all imports between packages of this module, and of other modules, each
@@ -56,6 +56,7 @@ var edges = map[string]string{
 	"cmd/peregrine → internal/watchdog":   "logs the stacks when a stop takes too long",
 	"server → internal/watchdog":          "finds stuck loops and shards",
 	"jetstream → internal/watchdog":       "probes shards and the disk",
+	"cmd/peregrine → internal/machine":    "the memory limit of the container",
 	"cmd/peregrine → monitor":             "starts the monitoring server",
 	"cmd/peregrine → server":              "starts and stops the server",
 	"cmd/peregrine → internal/storebench": "sub-command store bench",
@@ -143,6 +144,7 @@ var edges = map[string]string{
 	"certs → " + compress: "stores OCSP answers in the format of the reference server",
 	"certs → " + xcrypto:  "OCSP",
 
+	"jetstream → internal/machine":    "budgets follow the usable memory",
 	"jetstream → codec":               "header blocks of answers",
 	"jetstream → jetstream/api":       "requests, answers and their rules",
 	"jetstream → jetstream/commitlog": "the sync interval of the log",
@@ -244,6 +246,10 @@ var edges = map[string]string{
 	"loop → " + gnet:       "socket options and accepting",
 	"loop → " + unix:       "processor affinity, writev",
 	"loop → internal/fair": "TLS handshakes take turns",
+
+	"loop → internal/machine": "the limits of the machine and the container",
+
+	"internal/machine → " + unix: "the memory of the machine",
 
 	"codec/websocket → " + compress: "compresses and decompresses messages",
 

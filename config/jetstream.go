@@ -174,7 +174,7 @@ var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 		Spec{Aliases: []string{"store", "storedir"}, Use: "Options.StoreDir", Unset: "the top-level `store_dir`", Range: "a path; a folder `jetstream` in it is used", Reload: Partly, ReloadNote: "not while JetStream is on",
 			Part: PartJetStream, Doc: "Folder of streams."}),
 	jsSize("max_memory_store", []string{"max_mem_store", "max_mem"}, "max_mem_store", func(j *JetStream) *int64 { return &j.MaxMemory },
-		Spec{Default: "-1", ZeroCounts: true, Reload: Partly, ReloadNote: "up from a size, no other way", Field: "JetStreamMaxMemory", Use: "MaxMemory", Doc: "Memory for streams; -1 is 75 % of the machine's."}),
+		Spec{Default: "-1", ZeroCounts: true, Reload: Partly, ReloadNote: "up from a size, no other way", Field: "JetStreamMaxMemory", Use: "MaxMemory", Doc: "Memory for streams; -1 is 75 % of the memory of the machine, the container or `memory_limit`, whichever is least."}),
 	jsSize("max_file_store", []string{"max_file"}, "max_file_store", func(j *JetStream) *int64 { return &j.MaxStore },
 		Spec{Default: "-1", ZeroCounts: true, Reload: Partly, ReloadNote: "up from a size, no other way", Field: "JetStreamMaxStore", Use: "MaxStore", Doc: "Disk for streams; -1 is 75 % of what is free."}),
 	text("domain", func(j *JetStream) *string { return &j.Domain },

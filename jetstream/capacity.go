@@ -1,12 +1,7 @@
 package jetstream
 
 import (
-	"math"
-	"os"
-	"runtime/debug"
-	"strconv"
-	"strings"
-
+	"peregrine/internal/machine"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/commitlog"
 	"peregrine/vfs"
@@ -53,7 +48,7 @@ func (o *Options) choose(disk vfs.FS) {
 	o.Sized = o.MaxMemory > 0 && o.MaxStorage > 0
 	if o.MaxMemory < 0 {
 		o.MaxMemory = 256 << 20
-		if n := usableMemory(); n > 0 {
+		if n := machine.UsableMemory(o.MemoryLimit); n > 0 {
 			o.MaxMemory = n / 4 * 3
 		}
 	}
@@ -92,21 +87,3 @@ func (o *Options) log() commitlog.Options {
 // spare returns the disk space that is reserved for deletions and acknowledgements, in
 // case other data fill the disk.
 func (o *Options) spare() int64 { return min(32<<20, o.diskBytes/20) }
-
-// usableMemory returns the memory limit of the Go runtime, else the memory of the
-// machine, or 0 if neither is known.
-func usableMemory() int64 {
-	if n := debug.SetMemoryLimit(-1); n != math.MaxInt64 {
-		return n
-	}
-	text, err := os.ReadFile("/proc/meminfo")
-	if err != nil {
-		return 0
-	}
-	_, rest, _ := strings.Cut(string(text), "MemTotal:")
-	kib, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.SplitN(rest, "\n", 2)[0], "kB")), 10, 64)
-	if err != nil {
-		return 0
-	}
-	return kib << 10
-}

@@ -14,11 +14,14 @@ type Options struct {
 	Dir       string
 	Temporary bool
 	// MaxMemory and MaxStorage bound the bytes that all accounts together may store. A
-	// negative value is three quarters of the machine's memory, or of the free disk
+	// negative value is three quarters of the usable memory, or of the free disk
 	// space.
 	MaxMemory, MaxStorage int64
 	Sized                 bool // both were given; Open sets it
-	Domain                string
+	// MemoryLimit is the configured limit for the memory of the process; 0 is none. The limits
+	// of the machine, the container and the Go runtime apply too.
+	MemoryLimit int64
+	Domain      string
 	// SyncInterval is the time between syncs of the log; 0 syncs before each
 	// answer.
 	SyncInterval time.Duration

@@ -1,14 +1,13 @@
 package main
 
 import (
-	"io/fs"
-	"math"
-	"path"
-	"strconv"
-	"strings"
+	"os"
+	"runtime/debug"
 	// Tokens may limit users to certain hours of a time zone, and container images
 	// have no time zone files.
 	_ "time/tzdata"
+
+	"peregrine/internal/machine"
 )
 
 // containerReserve is the part of a container's memory, in percent, that the Go
@@ -16,62 +15,44 @@ import (
 // written.
 const containerReserve = 10
 
-// memoryFiles are the files with the memory limits of a control group: two of version
-// 2, one of version 1.
-var memoryFiles = []string{"memory.max", "memory.high", "memory.limit_in_bytes"}
-
-// containerMemory returns the memory limit in bytes of this process's control groups,
-// or math.MaxInt64 if there is none. machine is the root of the file system.
-func containerMemory(machine fs.FS) int64 {
-	limit := int64(math.MaxInt64)
-	groups, err := fs.ReadFile(machine, "proc/self/cgroup")
-	if err != nil {
-		return limit // not Linux
-	}
-	for line := range strings.Lines(string(groups)) {
-		// A line is "number:controllers:/path", without controllers for version 2.
-		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(parts) != 3 {
-			continue
-		}
-		root := "sys/fs/cgroup"
-		switch {
-		case parts[1] == "memory":
-			root += "/memory"
-		case parts[1] != "":
-			continue
-		}
-		limit = min(limit, groupMemory(machine, root, parts[2]))
-	}
-	return limit
+// memoryLimits are the limits that the process finds at its start, in bytes.
+// machine.NoLimit is none.
+type memoryLimits struct {
+	environment int64 // GOMEMLIMIT
+	container   int64
 }
 
-// groupMemory returns the lowest limit of a group and its parents. In a container,
-// group may be a path of the host; then only the root group can be read.
-func groupMemory(machine fs.FS, root, group string) int64 {
-	limit := int64(math.MaxInt64)
-	for group = path.Clean("/" + group); ; group = path.Dir(group) {
-		for _, name := range memoryFiles {
-			text, err := fs.ReadFile(machine, path.Join(root, group, name))
-			if err != nil {
-				continue
-			}
-			// No limit is written as "max" in version 2, and as a number near the largest
-			// one in version 1.
-			if n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && n > 0 && n < math.MaxInt64/2 {
-				limit = min(limit, n)
-			}
-		}
-		if group == "/" {
-			return limit
-		}
+func findMemoryLimits() memoryLimits {
+	l := memoryLimits{environment: debug.SetMemoryLimit(-1), container: machine.ContainerMemory()}
+	if os.Getenv("GOMEMLIMIT") == "off" {
+		l.container = machine.NoLimit
 	}
+	return l
 }
 
-// runtimeShare returns the part of a container's memory for the Go runtime.
-func runtimeShare(limit int64) int64 {
-	if limit == math.MaxInt64 {
-		return limit
+// forRuntime returns the limit for the Go runtime: the configured one, else that of the
+// environment. If that limit is missing or above the container's, a share of the container's
+// memory takes its place, and ofContainer is true.
+func (l memoryLimits) forRuntime(configured int64) (limit int64, ofContainer bool) {
+	if limit = configured; limit <= 0 {
+		limit = l.environment
 	}
-	return limit - limit/100*containerReserve
+	if limit <= l.container {
+		return limit, false
+	}
+	return l.container - l.container/100*containerReserve, true
+}
+
+// changeMemoryLimit sets the Go runtime's memory limit.
+func (p *process) changeMemoryLimit() {
+	limit, _ := p.memory.forRuntime(p.options.Peregrine.MemoryLimit)
+	debug.SetMemoryLimit(limit)
+}
+
+// tellMemoryLimit logs the memory limit if it results from the container's
+// memory.
+func (p *process) tellMemoryLimit() {
+	if limit, ofContainer := p.memory.forRuntime(p.options.Peregrine.MemoryLimit); ofContainer {
+		p.log.Noticef("Memory limit: %d MiB, of the container's %d MiB", limit>>20, p.memory.container>>20)
+	}
 }

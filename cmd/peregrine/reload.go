@@ -2,9 +2,7 @@ package main
 
 import (
 	"errors"
-	"math"
 	"runtime"
-	"runtime/debug"
 
 	"peregrine/config"
 	"peregrine/internal/assembly"
@@ -102,23 +100,5 @@ func (p *process) changeBlockRate() {
 	runtime.SetBlockProfileRate(rate)
 	if rate > 0 {
 		p.log.Warnf("Block profiling is enabled (rate %d), this may have a performance impact", rate)
-	}
-}
-
-// changeMemoryLimit sets the Go runtime's memory limit: from the configuration, else
-// from the environment, else from the container's memory.
-func (p *process) changeMemoryLimit() {
-	limit := p.options.Peregrine.MemoryLimit
-	if limit <= 0 {
-		limit = min(p.memoryLimit, runtimeShare(p.containerMemory))
-	}
-	debug.SetMemoryLimit(limit)
-}
-
-// tellMemoryLimit logs the memory limit if it results from the container's
-// memory.
-func (p *process) tellMemoryLimit() {
-	if p.options.Peregrine.MemoryLimit <= 0 && p.containerMemory < math.MaxInt64 {
-		p.log.Noticef("Memory limit: %d MiB, of the container's %d MiB", runtimeShare(p.containerMemory)>>20, p.containerMemory>>20)
 	}
 }

@@ -4,11 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"os/signal"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -37,6 +35,8 @@ func serve(s *settings, stderr io.Writer) int {
 	}
 	p := &process{settings: s, reloads: make(chan chan<- error), stopped: make(chan struct{})}
 	p.use(o)
+	p.memory = findMemoryLimits()
+	p.changeMemoryLimit() // before the server derives its defaults from the limit
 	options, err := assembly.ServerOptions(o)
 	if err != nil {
 		return refuse(stderr, err)
@@ -57,11 +57,6 @@ func serve(s *settings, stderr io.Writer) int {
 	trapSignals(signals)
 	defer p.guardStop()()
 	reserveProcessors(p.server.Options().Loops+p.server.Options().LinkLoops, options.JetStream != nil)
-	p.memoryLimit, p.containerMemory = debug.SetMemoryLimit(-1), math.MaxInt64
-	if os.Getenv("GOMEMLIMIT") == "" {
-		p.containerMemory = containerMemory(os.DirFS("/"))
-	}
-	p.changeMemoryLimit()
 	if err := p.start(signals); err != nil {
 		if p.pidFile != nil {
 			p.pidFile.restore()
@@ -109,10 +104,7 @@ type process struct {
 	monitor  *monitor.Monitor
 	reloads  chan chan<- error // requests to reload that did not come as signals
 	stopped  chan struct{}     // closed when the server has ended
-	// memoryLimit is the environment's GOMEMLIMIT, for a configuration without a
-	// limit. containerMemory is the container's limit, for the case that neither
-	// has one. math.MaxInt64 is no limit.
-	memoryLimit, containerMemory int64
+	memory   memoryLimits
 	// effective is a copy of options for other goroutines.
 	effective atomic.Pointer[assembly.Effective]
 

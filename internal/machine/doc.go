@@ -1,0 +1,17 @@
+// Package machine tells how much of the machine this process may use.
+//
+// # Words
+//
+// A control group is a set of Linux processes with common limits. Containers and systemd
+// units are control groups. A process is in one group of version 2, and in one group of
+// version 1 for each controller. The limits of a group's parents apply too.
+//
+// # Failure
+//
+// A file that is missing or cannot be parsed sets no limit.
+//
+// # Sources
+//
+// Linux: cgroups(7), proc_pid_mountinfo(5), admin-guide/cgroup-v2 and
+// admin-guide/cgroup-v1/memory. macOS: sysctl(3).
+package machine

@@ -1,0 +1,66 @@
+package machine
+
+import (
+	"io/fs"
+	"math"
+	"os"
+	"path"
+	"runtime/debug"
+	"strconv"
+	"strings"
+)
+
+// NoLimit is the size of a limit that is not set, as for the Go runtime.
+const NoLimit = math.MaxInt64
+
+// UsableMemory returns the bytes that this process may use, or 0 if that is unknown. The
+// result is the least of the machine's memory, ContainerMemory, the limit of the Go runtime
+// (GOMEMLIMIT) and configured. A configured limit of 0 or less is none.
+func UsableMemory(configured int64) int64 {
+	return least(installedMemory(), ContainerMemory(), debug.SetMemoryLimit(-1), configured)
+}
+
+// least returns the lowest of the limits that are set, or 0.
+func least(limits ...int64) (n int64) {
+	for _, limit := range limits {
+		if limit > 0 && limit != NoLimit && (n == 0 || limit < n) {
+			n = limit
+		}
+	}
+	return n
+}
+
+// ContainerMemory returns the lowest memory limit of this process's control groups in
+// bytes, or NoLimit.
+func ContainerMemory() int64 { return groupMemory(os.DirFS("/")) }
+
+// memoryFiles have the limits of a control group: two of version 2, one of version 1.
+var memoryFiles = []string{"memory.max", "memory.high", "memory.limit_in_bytes"}
+
+// groupMemory is ContainerMemory for the file system at root.
+func groupMemory(root fs.FS) int64 {
+	limit := int64(NoLimit)
+	for _, dir := range groupDirs(root, "memory") {
+		for _, name := range memoryFiles {
+			text, _ := fs.ReadFile(root, path.Join(dir, name))
+			limit = min(limit, parseLimit(string(text)))
+		}
+		// Version 1 also tells the limit of parents that a container cannot see.
+		stat, _ := fs.ReadFile(root, path.Join(dir, "memory.stat"))
+		for line := range strings.Lines(string(stat)) {
+			if text, ok := strings.CutPrefix(line, "hierarchical_memory_limit "); ok {
+				limit = min(limit, parseLimit(text))
+			}
+		}
+	}
+	return limit
+}
+
+// parseLimit parses a number of bytes. Version 2 writes no limit as "max", and version 1 as a
+// number near the largest one.
+func parseLimit(text string) int64 {
+	if n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64); err == nil && n > 0 && n < NoLimit/2 {
+		return n
+	}
+	return NoLimit
+}

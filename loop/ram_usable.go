@@ -1,0 +1,7 @@
+package loop
+
+import "peregrine/internal/machine"
+
+// UsableMemory returns the number of bytes that this process may use: the machine's
+// memory, or less if a control group or the Go runtime has a limit. 0: unknown.
+func UsableMemory() int64 { return machine.UsableMemory(0) }
