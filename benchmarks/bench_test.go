@@ -66,6 +66,12 @@ func TestEveryScenario(t *testing.T) {
 	} {
 		skipped[name] = "takes too long; make bench-full runs it"
 	}
+	// Each of these takes seconds, and combines parts that other scenarios cover.
+	if os.Getenv("SOAK") == "" {
+		for _, name := range []string{"neighbour-tls", "neighbour-ws", "js-async-always", "ws-idle5k"} {
+			skipped[name] = "SOAK=1 runs it"
+		}
+	}
 	for _, s := range full {
 		if strings.HasPrefix(s.Name, "real-") { // TestRealWork runs them
 			continue
@@ -80,6 +86,81 @@ func TestEveryScenario(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// B1 for the scenarios of real work, at a thousandth of their size: every check of an answer
+// holds on both servers, and every report has the figures. With SOAK=1 they have a tenth of
+// their size, and each also runs without the scenarios that share its server.
+func TestRealWork(t *testing.T) {
+	realWork, err := bench.FindScenarios("real")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if os.Getenv("SOAK") == "" {
+		runRealWork(t, "real", "0.001", len(realWork))
+		runRealWork(t, "real-object-get,real-subjects-stall", "0.001", 2) // without their predecessors
+		return
+	}
+	runRealWork(t, "real", "0.1", len(realWork))
+	for _, s := range realWork {
+		runRealWork(t, s.Name, "0.01", 1)
+	}
+}
+
+func runRealWork(t *testing.T, list, scale string, scenarios int) {
+	t.Helper()
+	reports, data := t.TempDir(), t.TempDir()
+	at := func(name string) string { return filepath.Join(reports, name) }
+	var stdout, stderr bytes.Buffer
+	code := bench.Main([]string{
+		"--server", binaries.peregrine, "--reference", binaries.reference, "--scenario", list, "--scale", scale, "--pairs", "1",
+		"--duration", "20ms", "--warmup", "10ms", "--dir", data, "--json", at("json"), "--markdown", at("markdown"), "--html", at("html"),
+	}, &stdout, &stderr)
+	if code != 0 {
+		t.Fatalf("code %d\n%s\n%s", code, stdout.String(), stderr.String())
+	}
+	if left, err := os.ReadDir(data); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %v, %v", left, err)
+	}
+	if mounts, _ := os.ReadFile("/proc/mounts"); bytes.Contains(mounts, []byte(data)) {
+		t.Errorf("a file system is still mounted below %s", data)
+	}
+	r, err := bench.LoadReport(at("json"))
+	if err != nil || len(r.Scenarios) != scenarios {
+		t.Fatalf("%v; want %d scenarios:\n%s", err, scenarios, stdout.String())
+	}
+	measured := 0
+	for _, s := range r.Scenarios {
+		t.Run(s.Name, func(t *testing.T) {
+			if s.Skipped != "" {
+				t.Skip(s.Skipped)
+			}
+			measured++
+			for _, figure := range []string{s.Main, "cpu_ms", "rss_peak_mb", "disk_mb", "written_mb"} {
+				if len(s.A[figure]) != 1 || len(s.B[figure]) != 1 {
+					t.Fatalf("no figure %s on both sides: %v, %v", figure, s.A, s.B)
+				}
+			}
+			for _, seat := range []map[string][]float64{s.A, s.B} {
+				if live := seat["live_mb"]; len(live) > 0 && seat["disk_mb"][0] < live[0] && s.Main != "refused" {
+					t.Errorf("%v MiB of disk space hold %v MiB of messages", seat["disk_mb"], live)
+				}
+			}
+		})
+	}
+	texts := map[string][]byte{"terminal": stdout.Bytes()}
+	for _, name := range []string{"markdown", "html"} {
+		if texts[name], err = os.ReadFile(at(name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, text := range texts {
+		for _, row := range []string{"server CPU, ms", "peak resident memory, MiB", "disk space, MiB", "bytes written, MiB", "% of the size"} {
+			if n := bytes.Count(text, []byte(row)); n < measured {
+				t.Errorf("%s has %q %d times for %d scenarios", name, row, n, measured)
+			}
+		}
 	}
 }
 

@@ -40,6 +40,10 @@ func TestBadInput(t *testing.T) {
 	fails("--patience", "--patience", "1ms")
 	fails("--window", "--window", "5")
 	fails("--readers", "--readers", "0")
+	fails("--scale", "--scale", "0")
+	fails("--scale", "--scale", "NaN")
+	fails("--small-disk", "--small-disk", "/nonexistent")
+	fails("--small-disk", "--small-disk", t.TempDir()) // too large
 	fails("--wait-quiet", "--wait-quiet", "-1s")
 	fails("--server and --reference start some", "--url", unused, "--server", "x")
 	fails("CPU list", "--server-cpus", "2-x")
@@ -114,13 +118,13 @@ func TestTwoSided(t *testing.T) {
 	if err := os.WriteFile(wrapper, []byte("#!/bin/sh\nexec '"+fake.Path+"' fake-server \"$@\"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	code, stdout, stderr := command("--server", wrapper, "--reference", wrapper, "--scenario", "rr1-64,loops2,tls1to1-1k", "--pairs", "1",
+	code, stdout, stderr := command("--server", wrapper, "--reference", wrapper, "--scenario", "rr16-64,loops2,tls1to1-1k", "--pairs", "1",
 		"--duration", "20ms", "--warmup", "10ms", "--window", "131072", "--changes", "--wait-quiet", "1ms")
 	if code != exitOK || !strings.Contains(stdout, "ceiling") || !strings.Contains(stdout, "too few") ||
 		!strings.Contains(stdout, "does not start with TLS yet") {
 		t.Errorf("code %d\n%s\n%s", code, stdout, stderr)
 	}
-	code, stdout, stderr = command("--server", wrapper, "--reference", "none", "--scenario", "rr1-64", "--pairs", "1",
+	code, stdout, stderr = command("--server", wrapper, "--reference", "none", "--scenario", "rr16-64", "--pairs", "1",
 		"--duration", "20ms", "--warmup", "10ms", "--no-ceiling")
 	if code != exitOK || !strings.Contains(stderr, "no ratios") {
 		t.Errorf("without a reference: code %d\n%s\n%s", code, stdout, stderr)

@@ -13,6 +13,9 @@
 //	window      the most bytes of deliveries under way
 //	relay       a process that moves the same bytes and does nothing else
 //	ceiling     what the generator reaches against the relay
+//	real work   scenarios with large streams and a fixed amount of work (real_*.go)
+//	phase       the measured part of such a scenario, without the filling
+//	shared run  one run for several scenarios, which fill a server or wait only once
 //
 // # Way of a run
 //
@@ -30,6 +33,10 @@
 // start + i/rate, and its latency counts from that time even if it left later (no
 // coordinated omission).
 //
+// Scenarios of real work use a client that parses every message. The generator keeps
+// a model of each stream, and each payload begins with its own sequence, so every
+// answer is compared with what was stored.
+//
 // # Ownership
 //
 // A connection's read side belongs to one reader thread, its write side to one
@@ -41,9 +48,10 @@
 //
 //	I1  at the end of a run, deliveries arrived = deliveries due
 //	I2  from one publisher to one subscriber, stamps come in order
-//	I3  no frame is allocated, formatted or copied per message
+//	I3  no frame is allocated, formatted or copied per message, except in real work
 //	I4  a run ends within a bounded time whatever the server does
-//	I5  when Main returns, no process that it started is left
+//	I5  when Main returns, no process that it started is left, and no mount
+//	I6  in real work, an answer that contradicts the model fails the run
 //
 // # Failure
 //
@@ -53,6 +61,6 @@
 //
 // # Sources
 //
-// The NATS client protocol; proc(5) for stat and status; Gil Tene, "How NOT to
+// The NATS client protocol; proc(5) for stat, status, io and clear_refs; Gil Tene, "How NOT to
 // Measure Latency", for intended send times.
 package bench

@@ -152,10 +152,13 @@ func (c *client) request(subject, body string) (message, error) {
 
 // apiAnswer holds the fields of the JetStream API's answers that scenarios check.
 type apiAnswer struct {
-	Error     json.RawMessage `json:"error"`
-	Total     int             `json:"total"`
-	Purged    int             `json:"purged"`
-	Pending   int             `json:"num_pending"`
+	Error   json.RawMessage `json:"error"`
+	Total   int             `json:"total"`
+	Purged  int             `json:"purged"`
+	Pending int             `json:"num_pending"`
+	Message struct {
+		Sequence int `json:"seq"`
+	} `json:"message"`
 	Delivered struct {
 		Count int `json:"consumer_seq"`
 	} `json:"delivered"`
