@@ -66,7 +66,7 @@ type columns struct {
 	subject []uint32 // flags and index into names
 	back    []uint32 // distance to the previous message of the subject
 	names   []string
-	ids     map[string]uint32 // index of names; built when first needed
+	ids     map[string]uint32 // index of names while columns are made from records
 }
 
 // next returns the first sequence after the block.
@@ -92,21 +92,6 @@ func (b *block) chunkAt(offset uint32) *chunk {
 	return b.chunks[i]
 }
 
-// name returns the index of a subject, or -1 if the block has no message of it.
-func (b *block) name(subject string) int {
-	ix := b.ix
-	if ix.ids == nil {
-		ix.ids = make(map[string]uint32, len(ix.names))
-		for i, name := range ix.names {
-			ix.ids[name] = uint32(i)
-		}
-	}
-	if i, ok := ix.ids[subject]; ok {
-		return int(i)
-	}
-	return -1
-}
-
 // reserve makes room for slots.
 func (ix *columns) reserve(slots int) {
 	ix.offset = make([]uint32, 0, slots)
@@ -114,7 +99,7 @@ func (ix *columns) reserve(slots int) {
 	ix.back = make([]uint32, 0, slots)
 }
 
-// intern is like name, but adds a missing subject.
+// intern adds a subject to the names and returns its index.
 func (ix *columns) intern(subject string) uint32 {
 	i := uint32(len(ix.names))
 	ix.names = append(ix.names, subject)
@@ -175,6 +160,7 @@ func (s *Messages) raw(b *block, slot int) ([]byte, error) {
 	c := b.chunkAt(from)
 	records := c.mem
 	if records == nil {
+		s.spend(stepsRead)
 		var err error
 		if record, ok := s.mapped(s.scratch.record[:0], b, c, from, to); ok {
 			s.scratch.record = record

@@ -118,6 +118,8 @@ func (pl *play) change(p *pair) error {
 	case op < 19:
 		seq := min(p.seq(), m.last)
 		if _, err := s.Compact(seq); err != nil {
+			pl.doubt = m.fork()
+			pl.doubt.compact(seq)
 			return err
 		}
 		m.compact(seq)

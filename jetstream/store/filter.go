@@ -2,6 +2,7 @@ package store
 
 import (
 	"slices"
+	"strings"
 
 	"peregrine/jetstream/store/subjecttree"
 )
@@ -11,6 +12,7 @@ import (
 type Filter struct {
 	literals []string // sorted
 	patterns []string
+	index    *patternIndex // of patterns if there are many, else nil
 }
 
 // NewFilter returns a filter for messages that match any of the given subjects
@@ -29,6 +31,9 @@ func NewFilter(subjects ...string) Filter {
 	}
 	slices.Sort(f.literals)
 	f.literals = slices.Compact(f.literals)
+	if len(f.patterns) > fewPatterns {
+		f.index = indexPatterns(f.patterns)
+	}
 	return f
 }
 
@@ -37,13 +42,20 @@ func (f Filter) All() bool { return len(f.literals) == 0 && len(f.patterns) == 0
 
 // Matches reports whether a subject matches.
 func (f Filter) Matches(subject string) bool {
-	if f.All() {
-		return true
+	return f.All() || f.matchesBefore(subject, len(f.patterns))
+}
+
+// matchesBefore reports whether a subject matches a literal or one of the first n patterns.
+func (f *Filter) matchesBefore(subject string, n int) bool {
+	if len(f.literals) > 0 {
+		if _, found := slices.BinarySearch(f.literals, subject); found {
+			return true
+		}
 	}
-	if _, found := slices.BinarySearch(f.literals, subject); found {
-		return true
+	if f.index != nil {
+		return f.index.matches(subject, n)
 	}
-	for _, pattern := range f.patterns {
+	for _, pattern := range f.patterns[:n] {
 		if subjecttree.Matches(pattern, subject) {
 			return true
 		}
@@ -59,24 +71,109 @@ func (f Filter) literal() (string, bool) {
 	return "", false
 }
 
-// eachSubject calls visit for each matching subject of the stream once, until
-// visit returns false. The order follows the parts of the filter.
-func (s *Messages) eachSubject(f Filter, visit func(name string, v *subject) bool) {
-	if f.All() {
-		s.subjects.Walk(visit)
+// fewPatterns is the number of patterns up to which a subject is compared with each.
+const fewPatterns = 4
+
+// patternIndex is a tree of patterns with one level for each token. The cost of a match does
+// not depend on the number of patterns. end and full are 1 + the index of a pattern, or 0.
+type patternIndex struct {
+	tokens map[string]*patternIndex
+	star   *patternIndex
+	end    int // the first pattern that ends here
+	full   int // the first pattern that continues with `>`
+}
+
+func indexPatterns(patterns []string) *patternIndex {
+	root := &patternIndex{}
+	for i, pattern := range slices.Backward(patterns) {
+		root.add(pattern, i+1)
+	}
+	return root
+}
+
+func (x *patternIndex) add(pattern string, number int) {
+	if pattern == ">" {
+		x.full = number
 		return
 	}
+	token, rest, more := strings.Cut(pattern, ".")
+	next := x.star
+	if token != "*" {
+		next = x.tokens[token]
+	}
+	if next == nil {
+		next = &patternIndex{}
+		switch {
+		case token == "*":
+			x.star = next
+		case x.tokens == nil:
+			x.tokens = map[string]*patternIndex{token: next}
+		default:
+			x.tokens[token] = next
+		}
+	}
+	if more {
+		next.add(rest, number)
+	} else {
+		next.end = number
+	}
+}
+
+// matches reports whether the rest of a subject matches one of the first n patterns.
+func (x *patternIndex) matches(subject string, n int) bool {
+	if x.full > 0 && x.full <= n && subject != "" {
+		return true
+	}
+	token, rest, more := strings.Cut(subject, ".")
+	candidates := [2]*patternIndex{x.tokens[token]}
+	if token != "" {
+		candidates[1] = x.star
+	}
+	for _, next := range candidates {
+		if next != nil && (more && next.matches(rest, n) || !more && next.end > 0 && next.end <= n) {
+			return true
+		}
+	}
+	return false
+}
+
+// widen returns the zero filter if f is known to match all subjects that the stream has now,
+// as the filter of a watcher of all keys does. Otherwise it returns f.
+func (s *Messages) widen(f Filter) Filter {
+	if len(f.patterns) == 1 && s.subjects.Covers(f.patterns[0]) {
+		return Filter{}
+	}
+	return f
+}
+
+// eachSubject calls visit for each matching subject of the stream once. The order follows the
+// parts of the filter. The walk ends early if visit returns false or if it would take more than
+// budget steps; then eachSubject returns false.
+func (s *Messages) eachSubject(f Filter, budget uint64, visit func(name string, v *subject) bool) bool {
+	end := s.steps + budget
+	step := func() bool {
+		s.spend(stepsNode)
+		return s.steps <= end
+	}
+	if f.All() {
+		done := true
+		s.subjects.Walk(func(name string, v *subject) bool {
+			done = step() && visit(name, v)
+			return done
+		})
+		return done
+	}
 	for _, literal := range f.literals {
-		if v := s.subjects.FindString(literal); v != nil && !visit(literal, v) {
-			return
+		if v := s.subjects.FindString(literal); !step() || v != nil && !visit(literal, v) {
+			return false
 		}
 	}
 	for i, pattern := range f.patterns {
-		seen := Filter{f.literals, f.patterns[:i]} // matches the subjects that were visited before
-		if !s.subjects.Match(pattern, func(name string, v *subject) bool {
-			return (!seen.All() && seen.Matches(name)) || visit(name, v)
+		if !s.subjects.Search(pattern, step, func(name string, v *subject) bool {
+			return f.matchesBefore(name, i) || visit(name, v)
 		}) {
-			return
+			return false
 		}
 	}
+	return true
 }

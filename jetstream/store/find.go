@@ -71,16 +71,9 @@ func (s *Messages) lostBetween(from, seq Seq) error {
 // LoadPrev reads the last matching message at or before from into m. Errors:
 // ErrNotFound if there is none.
 func (s *Messages) LoadPrev(f Filter, from Seq, m *Message) error {
-	found := Seq(0)
-	err := s.scanBack(f, min(from, s.last), s.first, func(seq Seq) bool {
-		found = seq
-		return false
-	})
+	found, err := s.scanLast(f, from, s.first)
 	if err != nil {
 		return err
-	}
-	if found == 0 {
-		return ErrNotFound
 	}
 	return s.Load(found, m)
 }
@@ -89,11 +82,21 @@ func (s *Messages) LoadPrev(f Filter, from Seq, m *Message) error {
 // message at or before upTo, ascending. upTo 0 is no limit. Errors: ErrTooMany if
 // most is positive and there are more results.
 func (s *Messages) MultiLast(f Filter, upTo Seq, most int, out []Seq) ([]Seq, error) {
+	if upTo == 0 {
+		upTo = s.last
+	}
 	from := len(out)
+	if f = s.widen(f); f.All() && s.msgs == uint64(s.subjects.Len()) { // each message is the only one of its subject
+		n := s.countIn(s.first, upTo)
+		if most > 0 && n > uint64(most) {
+			return out, ErrTooMany
+		}
+		return s.appendSequences(slices.Grow(out, int(n)), upTo), nil
+	}
 	var failed error
-	s.eachSubject(f, func(name string, v *subject) bool {
+	s.eachSubject(f, unlimited, func(name string, v *subject) bool {
 		seq := v.last
-		if upTo > 0 && seq > upTo {
+		if seq > upTo {
 			if seq, failed = s.atOrBefore(name, v, upTo); errors.Is(failed, ErrNotFound) {
 				failed = nil
 				return true
@@ -102,14 +105,48 @@ func (s *Messages) MultiLast(f Filter, upTo Seq, most int, out []Seq) ([]Seq, er
 		if failed == nil && most > 0 && len(out)-from >= most {
 			failed = ErrTooMany
 		}
+		if len(out) == cap(out) {
+			out = slices.Grow(out, len(out)) // append would copy a long list more often
+		}
 		out = append(out, seq)
 		return failed == nil
 	})
 	if failed != nil {
 		return out[:from], failed
 	}
-	slices.Sort(out[from:])
+	s.sort(out[from:])
 	return out, nil
+}
+
+// appendSequences appends the sequences of all messages up to last.
+func (s *Messages) appendSequences(out []Seq, last Seq) []Seq {
+	last = min(last, s.last)
+	next := s.first
+	upTo := func(end Seq) {
+		for ; next < end; next++ {
+			s.spend(stepsSlot)
+			out = append(out, next)
+		}
+	}
+	s.deleted.Each(uint64(next), uint64(last), func(gap seqset.Range) bool {
+		upTo(Seq(gap.First))
+		next = Seq(gap.Last) + 1
+		return true
+	})
+	upTo(last + 1)
+	return out
+}
+
+// countIn returns the number of messages from first to last.
+func (s *Messages) countIn(first, last Seq) uint64 {
+	first, last = max(first, s.first), min(last, s.last)
+	switch {
+	case first > last:
+		return 0
+	case first == s.first && last == s.last:
+		return s.msgs
+	}
+	return uint64(last-first) + 1 - s.deleted.CountIn(uint64(first), uint64(last))
 }
 
 // SequenceFromTime returns the sequence of the first message at or after a time
@@ -131,10 +168,12 @@ func (s *Messages) SequenceFromTime(t int64) (Seq, error) {
 				return at >= t
 			})
 		}
+		from = int(min(Seq(s.deleted.NextAbsent(uint64(max(b.first+Seq(from), s.first)))), b.next()) - b.first)
 		for slot := from; slot < b.slots && failed == nil; slot++ {
 			if b.ix.subject[slot]&slotAbsent != 0 {
 				continue
 			}
+			s.spend(stepsNode)
 			raw, err := s.raw(b, slot)
 			if err != nil {
 				return 0, err
@@ -152,17 +191,15 @@ func (s *Messages) SequenceFromTime(t int64) (Seq, error) {
 
 // timeFrom returns the timestamp of the first record at or after a slot.
 func (s *Messages) timeFrom(b *block, slot int) (int64, error) {
-	for ; slot < b.slots; slot++ {
-		if b.ix.subject[slot]&slotAbsent != 0 {
-			continue
-		}
-		raw, err := s.raw(b, slot)
-		if err != nil {
-			return 0, err
-		}
-		return recordTime(raw), nil
+	seq := Seq(s.deleted.NextAbsent(uint64(max(b.first+Seq(slot), s.first))))
+	if seq >= b.next() {
+		return b.maxTime, nil
 	}
-	return b.maxTime, nil
+	raw, err := s.raw(b, int(seq-b.first))
+	if err != nil {
+		return 0, err
+	}
+	return recordTime(raw), nil
 }
 
 // nextMatch returns the first matching sequence at or after from.
@@ -171,115 +208,102 @@ func (s *Messages) nextMatch(f Filter, from Seq) (Seq, error) {
 	if s.msgs == 0 || from > s.last {
 		return 0, ErrNotFound
 	}
-	if f.All() {
+	if f = s.widen(f); f.All() {
 		if seq := Seq(s.deleted.NextAbsent(uint64(from))); seq <= s.last {
 			return seq, nil
 		}
 		return 0, ErrNotFound
 	}
 	if name, ok := f.literal(); ok {
-		return s.nextLiteral(name, from)
+		switch v := s.subjects.FindString(name); {
+		case v == nil || v.last < from:
+			return 0, ErrNotFound
+		case v.last == from || v.count == 1:
+			return v.last, nil
+		case v.oldest() >= from:
+			return s.firstOf(v)
+		}
 	}
-	const nearby = 256 // number of sequences to check before using the tree
-	seq, err := s.scanFirst(f, from, min(from+nearby, s.last))
-	if seq != 0 || err != nil {
-		return seq, err
-	}
-	low, high := s.bounds(f)
-	if high < from {
-		return 0, ErrNotFound
-	}
-	if seq, err = s.scanFirst(f, max(low, from), high); seq == 0 && err == nil {
-		err = ErrNotFound
-	}
-	return seq, err
-}
-
-// bounds returns two sequences between which all matches are.
-func (s *Messages) bounds(f Filter) (low, high Seq) {
-	low = s.last + 1
-	s.eachSubject(f, func(_ string, v *subject) bool {
-		low, high = min(low, v.first&^firstStale), max(high, v.last)
-		return true
-	})
-	return low, high
-}
-
-func (s *Messages) scanFirst(f Filter, from, to Seq) (found Seq, err error) {
-	err = s.scan(f, from, to, func(_ *block, _ int, seq Seq) bool {
+	found := Seq(0)
+	err := s.search(f, from, s.last, func(_ *block, _ int, seq Seq) bool {
 		found = seq
 		return false
 	})
+	if found == 0 && err == nil {
+		err = ErrNotFound
+	}
 	return found, err
 }
 
-// nextLiteral is like nextMatch for one subject.
-func (s *Messages) nextLiteral(name string, from Seq) (Seq, error) {
-	v := s.subjects.FindString(name)
-	switch {
-	case v == nil || v.last < from:
-		return 0, ErrNotFound
-	case v.last == from || v.count == 1:
-		return v.last, nil
-	case v.first&firstStale == 0 && v.first >= from:
-		return v.first, nil
-	}
-	seq, err := s.scanFirst(Filter{literals: []string{name}}, max(from, v.first&^firstStale), v.last)
-	if seq == 0 && err == nil {
-		err = ErrNotFound
-	}
-	return seq, err
-}
-
-// lastMatch returns the newest matching sequence.
+// lastMatch returns the newest matching sequence. Like search, it tries the tree and a scan in turn.
 func (s *Messages) lastMatch(f Filter) (Seq, error) {
 	if s.msgs == 0 {
 		return 0, ErrNotFound
 	}
-	if f.All() {
-		return Seq(s.deleted.PrevAbsent(uint64(s.last))), nil
+	from := Seq(s.deleted.PrevAbsent(uint64(s.last)))
+	if f = s.widen(f); f.All() {
+		return from, nil
 	}
-	_, high := s.bounds(f)
-	if high == 0 {
-		return 0, ErrNotFound
+	for budget := uint64(searchFirst); from >= s.first; budget *= searchGrowth {
+		last := Seq(0)
+		if s.eachSubject(f, treeBudget(budget+s.loadCost(from)), func(_ string, v *subject) bool {
+			last = max(last, v.last)
+			return true
+		}) {
+			if last == 0 {
+				break
+			}
+			return last, nil
+		}
+		to := from - min(Seq(budget/stepsName), from-s.first)
+		if last, err := s.scanLast(f, from, to); !errors.Is(err, ErrNotFound) {
+			return last, err
+		}
+		from = Seq(s.deleted.PrevAbsent(uint64(to - 1)))
 	}
-	return high, nil
+	return 0, ErrNotFound
 }
 
-// firstOf returns a subject's oldest message. If the subject has few messages,
-// following them back from the newest one is faster than searching from the
-// start.
+// oldest returns a sequence at or before the subject's oldest message.
+func (v *subject) oldest() Seq { return v.first &^ firstStale }
+
+// sparse reports whether following all links of a subject costs less than scanning the
+// average distance between two of its messages.
+func (v *subject) sparse() bool {
+	const few = 16
+	return v.count <= few || v.count*stepsLink <= uint64(v.last-v.oldest())/v.count*stepsCompare
+}
+
+// firstOf returns a subject's oldest message.
 func (s *Messages) firstOf(v *subject) (Seq, error) {
 	if v.first&firstStale == 0 {
 		return v.first, nil
 	}
-	const few = 64
 	b, slot := s.slotOf(v.last)
 	if err := s.columns(b); err != nil {
 		return 0, err
 	}
 	name := b.nameOf(slot)
-	if v.count <= few {
+	if v.sparse() {
 		if seq, err := s.walkBack(v.last, int(v.count)-1); err != nil || seq != 0 {
-			v.first = seq
+			if err == nil {
+				v.first = seq
+			}
 			return seq, err
 		}
 	}
-	seq, err := s.scanFirst(Filter{literals: []string{name}}, max(v.first&^firstStale, s.first), v.last)
-	if err == nil {
+	_, err := s.scan(Filter{literals: []string{name}}, v.oldest(), v.last, unlimited, func(_ *block, _ int, seq Seq) bool {
 		v.first = seq
-	}
-	return seq, err
+		return false
+	})
+	return v.oldest(), err
 }
 
 // walkBack follows the chain of a subject's messages back by steps. It returns
 // 0 if the chain is interrupted.
 func (s *Messages) walkBack(seq Seq, steps int) (Seq, error) {
-	for steps > 0 {
-		b, slot := s.slotOf(seq)
-		if b == nil {
-			return 0, nil
-		}
+	b, slot := s.slotOf(seq)
+	for b != nil && steps > 0 {
 		if err := s.columns(b); err != nil {
 			return 0, err
 		}
@@ -287,6 +311,7 @@ func (s *Messages) walkBack(seq Seq, steps int) (Seq, error) {
 		if back == chainNone || back == chainFar {
 			return 0, nil
 		}
+		s.spend(stepsLink)
 		seq -= Seq(back)
 		if b, slot = s.slotOf(seq); b == nil {
 			return 0, nil
@@ -298,6 +323,9 @@ func (s *Messages) walkBack(seq Seq, steps int) (Seq, error) {
 			steps--
 		}
 	}
+	if b == nil {
+		return 0, nil
+	}
 	return seq, nil
 }
 
@@ -306,24 +334,21 @@ func (s *Messages) before(name string, seq Seq) (Seq, error) {
 	if found, err := s.walkBack(seq, 1); found != 0 || err != nil {
 		return found, err
 	}
-	found := Seq(0)
-	err := s.scanBack(Filter{literals: []string{name}}, seq-1, s.first, func(seq Seq) bool {
-		found = seq
-		return false
-	})
-	if found == 0 && err == nil {
-		err = ErrNotFound
-	}
-	return found, err
+	return s.scanLast(Filter{literals: []string{name}}, seq-1, s.first)
 }
 
-// atOrBefore returns the newest message of a subject at or before upTo.
+// atOrBefore returns the newest message of a subject at or before upTo. The subject's last
+// message must be after upTo.
 func (s *Messages) atOrBefore(name string, v *subject, upTo Seq) (Seq, error) {
-	if v.first&^firstStale > upTo {
+	if v.oldest() > upTo {
 		return 0, ErrNotFound
 	}
+	const near = 64
 	seq := v.last
-	for range 256 {
+	for n := uint64(1); n <= near || v.sparse(); n++ {
+		if n == v.count {
+			return 0, ErrNotFound
+		}
 		next, err := s.walkBack(seq, 1)
 		if err != nil {
 			return 0, err
@@ -335,15 +360,7 @@ func (s *Messages) atOrBefore(name string, v *subject, upTo Seq) (Seq, error) {
 			return seq, nil
 		}
 	}
-	found := Seq(0)
-	err := s.scanBack(Filter{literals: []string{name}}, min(upTo, seq), s.first, func(seq Seq) bool {
-		found = seq
-		return false
-	})
-	if found == 0 && err == nil {
-		err = ErrNotFound
-	}
-	return found, err
+	return s.scanLast(Filter{literals: []string{name}}, upTo, v.oldest())
 }
 
 // slotOf returns the block and slot of a sequence, also of a removed message.

@@ -69,7 +69,10 @@ func (s *Messages) enforce(v *subject) error {
 
 func (s *Messages) enforceSubject(v *subject) error {
 	l := &s.options.Limits
-	for l.MaxMsgsPerSubject > 0 && v.count > uint64(l.MaxMsgsPerSubject) {
+	if l.MaxMsgsPerSubject > 0 && v.count > uint64(l.MaxMsgsPerSubject)+1 {
+		return s.shorten(v, v.count-uint64(l.MaxMsgsPerSubject))
+	}
+	if l.MaxMsgsPerSubject > 0 && v.count > uint64(l.MaxMsgsPerSubject) {
 		first, err := s.firstOf(v)
 		if err == nil {
 			err = s.drop(first, ByLimit)
@@ -77,6 +80,27 @@ func (s *Messages) enforceSubject(v *subject) error {
 		if err != nil {
 			return s.stop(err)
 		}
+	}
+	return nil
+}
+
+// shorten removes the n oldest messages of a subject, which one search finds.
+func (s *Messages) shorten(v *subject, n uint64) error {
+	name, err := s.Subject(v.last)
+	if err != nil {
+		return s.stop(err)
+	}
+	found := make([]Seq, 0, n)
+	err = s.search(Filter{literals: []string{name}}, v.oldest(), v.last, func(_ *block, _ int, seq Seq) bool {
+		s.spend(stepsSlot)
+		found = append(found, seq)
+		return len(found) < cap(found)
+	})
+	for i := 0; i < len(found) && err == nil; i++ {
+		err = s.drop(found[i], ByLimit)
+	}
+	if err != nil {
+		return s.stop(err)
 	}
 	return nil
 }
@@ -141,11 +165,13 @@ func (s *Messages) applyLimits(l Limits) error {
 	}
 	if n := l.MaxMsgsPerSubject; n > 0 && (old.MaxMsgsPerSubject <= 0 || n < old.MaxMsgsPerSubject) {
 		var over []*subject
-		s.subjects.Walk(func(_ string, v *subject) bool {
+		surplus := s.msgs - uint64(s.subjects.Len()) // messages beyond the first of each subject
+		s.eachSubject(Filter{}, unlimited, func(_ string, v *subject) bool {
 			if v.count > uint64(n) {
 				over = append(over, v)
 			}
-			return true
+			surplus -= v.count - 1
+			return surplus >= uint64(n)
 		})
 		for _, v := range over {
 			if err := s.enforceSubject(v); err != nil {

@@ -32,6 +32,16 @@ func (s *Messages) Subject(seq Seq) (string, error) {
 	return b.nameOf(slot), nil
 }
 
+// Missing reports whether a message was removed or never stored. A lost message is not missing.
+// Missing never reads the disk.
+func (s *Messages) Missing(seq Seq) bool {
+	s.spend(stepsLink)
+	if s.disk != nil && s.lost.Contains(uint64(seq)) {
+		return false
+	}
+	return seq < s.first || seq > s.last || s.deleted.Contains(uint64(seq))
+}
+
 // NextHeader returns the sequence of the first message at or after from that has a
 // header block. Blocks without headers cost nothing. Errors: ErrNotFound, and those
 // of loading columns.
@@ -52,6 +62,7 @@ func (s *Messages) nextMarked(from Seq, mark uint32) (Seq, error) {
 			return 0, err
 		}
 		for slot := int(max(from, b.first) - b.first); slot < b.slots; slot++ {
+			s.spend(stepsSlot)
 			if b.ix.subject[slot]&(mark|slotAbsent) == mark {
 				return b.first + Seq(slot), nil
 			}

@@ -35,6 +35,7 @@ type Messages struct {
 	stopped  error
 	encoded  []byte // record of the message that is being replayed; nil: it must be encoded
 	scratch  scratch
+	meter
 
 	directMin int // size from which records may be written directly
 
@@ -55,10 +56,12 @@ const firstStale = Seq(1) << 63
 
 // scratch is memory that queries reuse.
 type scratch struct {
-	names   []uint8
-	log     []byte
-	record  []byte
-	viewing viewing
+	names    []uint8
+	subjects []*subject
+	seqs     []Seq
+	log      []byte
+	record   []byte
+	viewing  viewing
 }
 
 // NewMemory returns an empty stream without files.
@@ -268,6 +271,7 @@ func (s *Messages) columns(b *block) error {
 		b.used = true
 		return nil
 	}
+	s.spend(stepsColumn * uint64(b.slots))
 	return s.loadColumns(b)
 }
 

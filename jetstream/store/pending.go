@@ -8,9 +8,10 @@ func (s *Messages) NumPending(f Filter, from Seq, lastPerSubject bool) (uint64, 
 	if s.msgs == 0 || from > s.last {
 		return 0, nil
 	}
+	f = s.widen(f)
 	if lastPerSubject {
 		n := uint64(0)
-		s.eachSubject(f, func(_ string, v *subject) bool {
+		s.eachSubject(f, unlimited, func(_ string, v *subject) bool {
 			if v.last >= from {
 				n++
 			}
@@ -18,43 +19,69 @@ func (s *Messages) NumPending(f Filter, from Seq, lastPerSubject bool) (uint64, 
 		})
 		return n, nil
 	}
+	ahead := s.countIn(from, s.last)
 	if f.All() {
-		return uint64(s.last-from) + 1 - s.deleted.CountIn(uint64(from), uint64(s.last)), nil
-	}
-	ahead, mixed := uint64(0), false
-	s.eachSubject(f, func(_ string, v *subject) bool {
-		switch {
-		case v.last < from:
-		case v.first&firstStale == 0 && v.first >= from:
-			ahead += v.count
-		case v.last == from:
-			ahead++
-		default:
-			mixed = true
-		}
-		return !mixed
-	})
-	if !mixed {
 		return ahead, nil
 	}
-	return s.countFrom(f, from)
+	// The tree is tried for as long as a scan would take, or to its end if that cannot take much longer.
+	budget := ahead * stepsName
+	if ahead >= uint64(s.subjects.Len())/2 {
+		budget = unlimited
+	}
+	c := census{from: from, whole: from == s.first, low: from}
+	if !s.eachSubject(f, budget+s.loadCost(from), c.add) {
+		return s.countMatches(f, from, s.last)
+	}
+	if len(c.split) == 0 {
+		return c.ahead, nil
+	}
+	behind := s.countIn(c.low, from-1)
+	ahead = s.countIn(from, c.high)
+	if n, ok, err := s.countLinked(c.split, from, treeBudget(min(behind, ahead)*stepsName)); ok || err != nil {
+		return c.ahead + n, err
+	}
+	if ahead <= behind {
+		return s.countMatches(f, from, c.high)
+	}
+	n, err := s.countMatches(f, c.low, from-1)
+	return c.total - n, err
 }
 
-// countFrom counts matching messages one by one.
-func (s *Messages) countFrom(f Filter, from Seq) (n uint64, err error) {
-	if s.last-from < from-s.first {
-		err = s.scan(f, from, s.last, func(*block, int, Seq) bool {
-			n++
-			return true
-		})
-		return n, err
+// census sorts subjects by where their messages are, seen from one sequence.
+type census struct {
+	from      Seq
+	whole     bool       // the stream has no message before from
+	ahead     uint64     // messages of the subjects that have none before from
+	split     []*subject // subjects that may have messages on both sides
+	total     uint64     // messages of all subjects
+	low, high Seq        // bounds of these messages
+}
+
+func (c *census) add(_ string, v *subject) bool {
+	c.total += v.count
+	c.low, c.high = min(c.low, v.oldest()), max(c.high, v.last)
+	switch {
+	case v.last < c.from:
+	case v.oldest() >= c.from || c.whole:
+		c.ahead += v.count
+	default:
+		c.split = append(c.split, v)
 	}
-	s.eachSubject(f, func(_ string, v *subject) bool {
-		n += v.count
-		return true
-	})
-	err = s.scan(f, s.first, from-1, func(*block, int, Seq) bool {
-		n--
+	return true
+}
+
+// countLinked counts the messages of some subjects at or after from by following their links.
+// It returns false if followLinks does.
+func (s *Messages) countLinked(subjects []*subject, from Seq, budget uint64) (n uint64, ok bool, err error) {
+	ok, err = s.followLinks(subjects, from, budget, func(Seq) { n++ })
+	return n, ok, err
+}
+
+// countMatches counts matching messages one by one.
+func (s *Messages) countMatches(f Filter, from, to Seq) (n uint64, err error) {
+	_, err = s.scan(f, from, to, unlimited, func(*block, int, Seq) bool {
+		s.spend(stepsSlot)
+		n++
 		return true
 	})
 	return n, err
@@ -78,7 +105,15 @@ func (s *Messages) FilteredState(f Filter, from Seq) (SimpleState, error) {
 // until visit returns false. The names are shared and immutable. Subjects that
 // match one pattern are visited in order.
 func (s *Messages) Subjects(f Filter, visit func(subject string, msgs uint64) bool) {
-	s.eachSubject(f, func(name string, v *subject) bool { return visit(name, v.count) })
+	s.eachSubject(f, unlimited, func(name string, v *subject) bool { return visit(name, v.count) })
+}
+
+// NumSubjects returns the number of matching subjects. It returns false if only Subjects can tell.
+func (s *Messages) NumSubjects(f Filter) (int, bool) {
+	if !s.widen(f).All() {
+		return 0, false
+	}
+	return s.subjects.Len(), true
 }
 
 // SubjectState returns a summary of the messages on one literal subject.

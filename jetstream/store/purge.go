@@ -2,7 +2,6 @@ package store
 
 import (
 	"fmt"
-	"slices"
 
 	"peregrine/jetstream/store/seqset"
 )
@@ -38,11 +37,7 @@ func (s *Messages) Purge(p Purge) (uint64, error) {
 // for each. Keep applies to the newest of all matching messages, also those
 // beyond limit.
 func (s *Messages) purge(p Purge, limit Seq) (uint64, error) {
-	find := s.purgeMatches
-	if _, ok := p.Filter.literal(); ok {
-		find = s.purgeSubject
-	}
-	doomed, err := find(p, limit)
+	doomed, err := s.doomed(p, limit)
 	if err != nil || doomed.Len() == 0 {
 		return 0, err
 	}
@@ -59,53 +54,23 @@ func (s *Messages) purge(p Purge, limit Seq) (uint64, error) {
 	return doomed.Len(), nil
 }
 
-// purgeMatches finds the messages that a purge removes by checking all messages
-// up to limit.
-func (s *Messages) purgeMatches(p Purge, limit Seq) (*seqset.Set, error) {
-	doomed := &seqset.Set{}
-	total, err := s.NumPending(p.Filter, 0, false)
-	if err != nil || total <= p.Keep {
-		return doomed, err
-	}
-	left := total - p.Keep
-	err = s.scan(p.Filter, s.first, limit, func(_ *block, _ int, seq Seq) bool {
-		if left == 0 {
-			return false
-		}
-		left--
-		doomed.Add(uint64(seq), uint64(seq))
-		return true
-	})
-	return doomed, err
-}
-
-// purgeSubject finds the messages that a purge of one subject removes. It
-// follows the subject's messages backwards from the newest, so that the cost
-// depends on the size of the subject and not of the stream.
-func (s *Messages) purgeSubject(p Purge, limit Seq) (*seqset.Set, error) {
-	doomed := &seqset.Set{}
-	name, _ := p.Filter.literal()
-	v := s.subjects.FindString(name)
-	if v == nil || v.count <= p.Keep {
-		return doomed, nil
-	}
-	var found []Seq
-	seq, err := v.last, error(nil)
-	for n := uint64(1); ; n++ {
-		if n > p.Keep && seq <= limit {
-			found = append(found, seq)
-		}
-		if n == v.count {
-			break
-		}
-		if seq, err = s.before(name, seq); err != nil {
+// doomed finds the messages up to limit that a purge removes.
+func (s *Messages) doomed(p Purge, limit Seq) (*seqset.Set, error) {
+	doomed, left := &seqset.Set{}, s.msgs
+	if p.Keep > 0 {
+		total, err := s.NumPending(p.Filter, 0, false)
+		if err != nil || total <= p.Keep {
 			return doomed, err
 		}
+		left = total - p.Keep
 	}
-	for _, seq := range slices.Backward(found) {
+	err := s.search(p.Filter, s.first, limit, func(_ *block, _ int, seq Seq) bool {
+		s.spend(stepsNode)
 		doomed.Add(uint64(seq), uint64(seq))
-	}
-	return doomed, nil
+		left--
+		return left > 0
+	})
+	return doomed, err
 }
 
 // Compact removes the messages below seq and returns their number. If seq is
@@ -121,11 +86,11 @@ func (s *Messages) Compact(seq Seq) (uint64, error) {
 	if seq <= s.first && seq <= s.last {
 		return 0, nil
 	}
+	s.log(logCompact, uint64(seq)) // before any pause, so that it is in one batch with the message of a rollup
 	n, err := s.compact(seq)
 	if err != nil {
 		return n, s.stop(err)
 	}
-	s.log(logCompact, uint64(seq))
 	return n, nil
 }
 

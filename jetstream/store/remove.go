@@ -98,6 +98,7 @@ func (s *Messages) drop(seq Seq, reason Reason) error {
 
 // remove removes an existing message. Its block stays until tidy is called.
 func (s *Messages) remove(b *block, slot int) error {
+	s.spend(stepsRemove)
 	seq := b.first + Seq(slot)
 	word := b.ix.subject[slot]
 	if word&slotTTL != 0 {
@@ -232,6 +233,7 @@ func (s *Messages) removeQuiet(seq Seq) error {
 // squeeze frees the memory of removed messages in a sealed block of a memory
 // stream. Readers may continue to use the old chunks.
 func (s *Messages) squeeze(b *block) {
+	s.spend(stepsColumn * uint64(b.slots))
 	old := *b
 	offset := append([]uint32{}, b.ix.offset...)
 	b.chunks, b.end = nil, 0

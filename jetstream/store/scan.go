@@ -2,118 +2,172 @@ package store
 
 // chooser decides which slots of one block match a filter.
 type chooser struct {
-	b      *block
-	filter Filter
-	every  bool
-	none   bool
-	one    uint32  // the only matching name, if names is nil
-	memo   []uint8 // result for each name: 0 unknown, 1 matches, 2 does not match
+	filter  Filter
+	every   bool
+	literal string // the only subject that matches, if single is set
+	single  bool
+	ix      *columns
+	memo    []uint8 // result for each name: 0 unknown, 1 matches, 2 does not match; may be nil
+	steps   uint64  // spent on names, and not counted by the stream yet
 }
 
-// choose prepares a chooser for a block whose columns are loaded. The next call
-// uses the memory of memo again.
-func (s *Messages) choose(f Filter, b *block) chooser {
-	c := chooser{b: b, filter: f, every: f.All()}
-	if c.every {
-		return c
-	}
-	if name, ok := f.literal(); ok {
-		i := b.name(name)
-		c.none = i < 0
-		c.one = uint32(i)
-		return c
-	}
-	if n := len(b.ix.names); cap(s.scratch.names) < n {
-		s.scratch.names = make([]uint8, n, n+n/4)
-	}
-	c.memo = s.scratch.names[:len(b.ix.names)]
-	clear(c.memo)
+func choose(f Filter) chooser {
+	c := chooser{filter: f, every: f.All()}
+	c.literal, c.single = f.literal()
 	return c
 }
 
-func (c *chooser) matches(slot int) bool {
-	word := c.b.ix.subject[slot]
-	if word&slotAbsent != 0 {
-		return false
+// enter prepares a chooser for some slots of a block whose columns are loaded. Results are
+// remembered only if names are likely to occur twice.
+func (s *Messages) enter(c *chooser, b *block, slots int) {
+	c.ix, c.memo = b.ix, nil
+	names := len(b.ix.names)
+	if c.every || names > slots/2 {
+		return
 	}
-	if c.every {
-		return true
+	if cap(s.scratch.names) < names {
+		s.scratch.names = make([]uint8, names, names+names/4)
 	}
-	name := word & slotName
-	if c.memo == nil {
-		return name == c.one
+	c.memo = s.scratch.names[:names]
+	clear(c.memo)
+}
+
+// matches reports whether the slot with this word has a matching message.
+func (c *chooser) matches(word uint32) bool {
+	return word&slotAbsent == 0 && (c.every || c.matchesName(word&slotName))
+}
+
+func (c *chooser) matchesName(name uint32) (matches bool) {
+	if c.memo != nil && c.memo[name] != 0 {
+		return c.memo[name] == 1
 	}
-	if c.memo[name] == 0 {
-		c.memo[name] = 2
-		if c.filter.Matches(c.b.ix.names[name]) {
+	if c.single {
+		c.steps += stepsCompare
+		matches = c.ix.names[name] == c.literal
+	} else {
+		c.steps += stepsName
+		matches = c.filter.matchesBefore(c.ix.names[name], len(c.filter.patterns))
+	}
+	if c.memo != nil {
+		if c.memo[name] = 2; matches {
 			c.memo[name] = 1
 		}
 	}
-	return c.memo[name] == 1
+	return matches
 }
 
-// scan calls visit for the matching messages between from and to, in ascending
-// order, until visit returns false. visit must not change the stream or call
-// scan.
-func (s *Messages) scan(f Filter, from, to Seq, visit func(b *block, slot int, seq Seq) bool) error {
+// absent reports that a block with few names has no match. It returns false if that is not known.
+func (c *chooser) absent(slots int) bool {
+	if c.memo == nil || len(c.memo) > slots/16 {
+		return false
+	}
+	for name := range c.memo {
+		if c.matchesName(uint32(name)) {
+			return false
+		}
+	}
+	return true
+}
+
+// count adds the work for some slots without a match to the stream's steps.
+func (s *Messages) count(c *chooser, slots int) {
+	steps := c.steps + uint64(slots)*stepsSlot
+	c.steps = 0
+	s.spend(steps)
+}
+
+// scanRun is the number of slots after which a scan counts its steps and skips removed messages.
+const scanRun = 64
+
+// scan calls visit for the matching messages between from and to, in ascending order. visit must
+// not change the stream or start another search. If the slots without a match have cost more than
+// budget steps, scan returns the sequence at which to continue. It returns 0 if it has reached to,
+// or if visit has returned false.
+func (s *Messages) scan(f Filter, from, to Seq, budget uint64, visit func(b *block, slot int, seq Seq) bool) (Seq, error) {
 	from, to = max(from, s.first), min(to, s.last)
 	if s.msgs == 0 || from > to {
-		return nil
+		return 0, nil
 	}
+	c, wasted := choose(f), uint64(0)
 	for i := max(s.blockOf(from), 0); i < len(s.blocks) && s.blocks[i].first <= to; i++ {
 		b := s.blocks[i]
 		if b.live == 0 || b.next() <= from {
 			continue
 		}
-		if err := s.columns(b); err != nil {
-			return err
+		if from = max(from, b.first); wasted > budget {
+			return from, nil
 		}
-		c := s.choose(f, b)
-		if c.none {
+		if b.ix == nil {
+			wasted += stepsColumn * uint64(b.slots)
+		}
+		if err := s.columns(b); err != nil {
+			return 0, err
+		}
+		slot, end := int(from-b.first), int(min(Seq(b.slots), to-b.first+1))
+		slots := int(min(uint64(end-slot), max(budget, scanRun)))
+		if s.enter(&c, b, slots); c.absent(slots) {
+			wasted += c.steps
+			s.count(&c, 1)
 			continue
 		}
-		slot := 0
-		if from > b.first {
-			slot = int(from - b.first)
-		}
-		end := int(min(Seq(b.slots), to-b.first+1))
-		for ; slot < end; slot++ {
-			if c.matches(slot) && !visit(b, slot, b.first+Seq(slot)) {
-				return nil
+		for slot < end {
+			missed, present := 0, false
+			for stop := min(slot+scanRun, end); slot < stop; slot++ {
+				word := b.ix.subject[slot]
+				present = present || word&slotAbsent == 0
+				if !c.matches(word) {
+					missed++
+				} else if !visit(b, slot, b.first+Seq(slot)) {
+					s.count(&c, missed)
+					return 0, nil
+				}
+			}
+			wasted += uint64(missed) * (stepsSlot + c.steps/scanRun)
+			s.count(&c, missed)
+			if !present {
+				slot = int(min(Seq(s.deleted.NextAbsent(uint64(b.first)+uint64(slot))), b.next()) - b.first)
+			}
+			if wasted > budget && slot < end {
+				return b.first + Seq(slot), nil
 			}
 		}
 	}
-	return nil
+	return 0, nil
 }
 
-// scanBack calls visit for the matching messages from from down to to, until
-// visit returns false.
-func (s *Messages) scanBack(f Filter, from, to Seq, visit func(seq Seq) bool) error {
+// scanLast returns the newest matching message from from down to to. Errors: ErrNotFound.
+func (s *Messages) scanLast(f Filter, from, to Seq) (Seq, error) {
 	from, to = min(from, s.last), max(to, s.first)
 	if s.msgs == 0 || from < to {
-		return nil
+		return 0, ErrNotFound
 	}
+	c := choose(f)
 	for i := s.blockOf(from); i >= 0 && s.blocks[i].next() > to; i-- {
 		b := s.blocks[i]
 		if b.live == 0 {
 			continue
 		}
 		if err := s.columns(b); err != nil {
-			return err
+			return 0, err
 		}
-		c := s.choose(f, b)
-		if c.none {
+		slot, end := int(min(from, b.next()-1)-b.first), int(max(to, b.first)-b.first)
+		if s.enter(&c, b, slot-end+1); c.absent(slot - end + 1) {
+			s.count(&c, 1)
 			continue
 		}
-		slot := b.slots - 1
-		if from < b.next() {
-			slot = int(from - b.first)
-		}
-		for ; slot >= 0 && b.first+Seq(slot) >= to; slot-- {
-			if c.matches(slot) && !visit(b.first+Seq(slot)) {
-				return nil
+		for slot >= end {
+			start := slot
+			for stop := max(slot-scanRun+1, end); slot >= stop; slot-- {
+				if c.matches(b.ix.subject[slot]) {
+					s.count(&c, start-slot)
+					return b.first + Seq(slot), nil
+				}
+			}
+			s.count(&c, start-slot)
+			if slot >= end {
+				slot = max(int(int64(s.deleted.PrevAbsent(uint64(b.first)+uint64(slot)))-int64(b.first)), -1)
 			}
 		}
 	}
-	return nil
+	return 0, ErrNotFound
 }

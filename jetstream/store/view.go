@@ -74,11 +74,7 @@ func (s *Messages) Views(f Filter, from Seq, out []View) ([]View, Seq, error) {
 		}
 	}
 	next := max(to+1, from)
-	if !f.All() {
-		low, high := s.bounds(f)
-		from, to = max(from, low), min(to, high)
-	}
-	err := s.scan(f, from, to, func(b *block, slot int, seq Seq) bool {
+	err := s.search(f, from, to, func(b *block, slot int, seq Seq) bool {
 		if len(out) == cap(out) {
 			next = seq
 			return false

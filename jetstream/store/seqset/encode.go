@@ -16,8 +16,8 @@ func (s *Set) Append(dst []byte) []byte {
 	dst = append(dst, version)
 	dst = binary.AppendUvarint(dst, uint64(s.parts))
 	end := uint64(0)
-	for _, ranges := range s.pages {
-		for _, r := range ranges {
+	for _, p := range s.pages {
+		for _, r := range p.ranges {
 			dst = binary.AppendUvarint(dst, r.First-end)
 			dst = binary.AppendUvarint(dst, r.Last-r.First)
 			end = r.Last

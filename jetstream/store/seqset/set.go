@@ -15,9 +15,35 @@ func (r Range) Len() uint64 { return r.Last - r.First + 1 }
 
 // A Set is a set of numbers. The zero value is empty.
 type Set struct {
-	pages [][]Range
+	pages []page
 	count uint64 // number of numbers
 	parts int    // number of ranges
+}
+
+// page holds neighbouring ranges.
+type page struct {
+	ranges []Range
+	count  uint64 // number of numbers
+	shared bool   // another set uses the memory of ranges, see Clone
+}
+
+func (p *page) last() uint64 { return p.ranges[len(p.ranges)-1].Last }
+
+// own returns the page after making its ranges safe to change.
+func (p *page) own() *page {
+	if p.shared {
+		p.ranges, p.shared = slices.Clone(p.ranges), false
+	}
+	return p
+}
+
+// Clone returns a copy that another goroutine may own. The two sets share each page until one
+// of them changes it, so the cost depends only on the number of pages.
+func (s *Set) Clone() Set {
+	for i := range s.pages {
+		s.pages[i].shared = true
+	}
+	return Set{slices.Clone(s.pages), s.count, s.parts}
 }
 
 // Len returns the number of numbers in the set.
@@ -29,31 +55,28 @@ func (s *Set) Ranges() int { return s.parts }
 // Clear empties the set.
 func (s *Set) Clear() { *s = Set{} }
 
-// seek finds the first range that ends at or after n; page is len(s.pages) if
+// seek finds the first range that ends at or after number; page is len(s.pages) if
 // there is none.
-func (s *Set) seek(n uint64) (page, i int) {
-	page = sort.Search(len(s.pages), func(p int) bool {
-		ranges := s.pages[p]
-		return ranges[len(ranges)-1].Last >= n
-	})
-	if page == len(s.pages) {
-		return page, 0
+func (s *Set) seek(number uint64) (page, i int) {
+	if n := len(s.pages); n == 0 || s.pages[n-1].last() < number {
+		return n, 0
 	}
-	ranges := s.pages[page]
-	return page, sort.Search(len(ranges), func(i int) bool { return ranges[i].Last >= n })
+	page = sort.Search(len(s.pages), func(p int) bool { return s.pages[p].last() >= number })
+	ranges := s.pages[page].ranges
+	return page, sort.Search(len(ranges), func(i int) bool { return ranges[i].Last >= number })
 }
 
 // Contains reports whether n is in the set.
 func (s *Set) Contains(n uint64) bool {
 	page, i := s.seek(n)
-	return page < len(s.pages) && s.pages[page][i].First <= n
+	return page < len(s.pages) && s.pages[page].ranges[i].First <= n
 }
 
 // NextAbsent returns the first number at or after n that is not in the set.
 func (s *Set) NextAbsent(n uint64) uint64 {
 	page, i := s.seek(n)
-	if page < len(s.pages) && s.pages[page][i].First <= n {
-		return s.pages[page][i].Last + 1
+	if page < len(s.pages) && s.pages[page].ranges[i].First <= n {
+		return s.pages[page].ranges[i].Last + 1
 	}
 	return n
 }
@@ -62,11 +85,11 @@ func (s *Set) NextAbsent(n uint64) uint64 {
 // if there is none above 0.
 func (s *Set) PrevAbsent(n uint64) uint64 {
 	page, i := s.seek(n)
-	if page < len(s.pages) && s.pages[page][i].First <= n {
-		if s.pages[page][i].First == 0 {
+	if page < len(s.pages) && s.pages[page].ranges[i].First <= n {
+		if s.pages[page].ranges[i].First == 0 {
 			return 0
 		}
-		return s.pages[page][i].First - 1
+		return s.pages[page].ranges[i].First - 1
 	}
 	return n
 }
@@ -86,20 +109,22 @@ func (s *Set) Add(first, last uint64) (added uint64) {
 	}
 	page, i := s.seek(near)
 	if page < len(s.pages) {
-		ranges := s.pages[page]
-		if r := &ranges[i]; r.First <= first && r.Last >= last {
+		ranges := s.pages[page].ranges
+		if r := ranges[i]; r.First <= first && r.Last >= last {
 			return 0
 		} else if r.Last == near && r.Last+1 == first && s.fits(page, i, last) {
 			s.count += last - r.Last // the usual case: a range grows
-			r.Last = last
+			p := s.pages[page].own()
+			p.count += last - r.Last
+			p.ranges[i].Last = last
 			return last - first + 1
 		}
 	}
-	for page < len(s.pages) && s.pages[page][i].First <= last+1 {
-		r := s.pages[page][i]
+	for page < len(s.pages) && s.pages[page].ranges[i].First <= last+1 {
+		r := s.pages[page].ranges[i]
 		first, last = min(first, r.First), max(last, r.Last)
 		s.take(page, i)
-		if page < len(s.pages) && i == len(s.pages[page]) {
+		if page < len(s.pages) && i == len(s.pages[page].ranges) {
 			page, i = page+1, 0
 		}
 	}
@@ -111,10 +136,10 @@ func (s *Set) Add(first, last uint64) (added uint64) {
 // next range.
 func (s *Set) fits(page, i int, last uint64) bool {
 	switch {
-	case i+1 < len(s.pages[page]):
-		return s.pages[page][i+1].First > last+1
+	case i+1 < len(s.pages[page].ranges):
+		return s.pages[page].ranges[i+1].First > last+1
 	case page+1 < len(s.pages):
-		return s.pages[page+1][0].First > last+1
+		return s.pages[page+1].ranges[0].First > last+1
 	}
 	return true
 }
@@ -122,32 +147,37 @@ func (s *Set) fits(page, i int, last uint64) bool {
 // take removes range i of a page. An empty page is removed too; page then is
 // the index of the next page, and i is 0.
 func (s *Set) take(page, i int) {
-	s.count -= s.pages[page][i].Len()
+	p := s.pages[page].own()
+	s.count -= p.ranges[i].Len()
+	p.count -= p.ranges[i].Len()
 	s.parts--
-	s.pages[page] = slices.Delete(s.pages[page], i, i+1)
-	if len(s.pages[page]) == 0 {
+	if p.ranges = slices.Delete(p.ranges, i, i+1); len(p.ranges) == 0 {
 		s.pages = slices.Delete(s.pages, page, page+1)
 	}
 }
 
 // put inserts a range at a place that seek has found.
-func (s *Set) put(page, i int, r Range) {
+func (s *Set) put(at, i int, r Range) {
 	s.count += r.Len()
 	s.parts++
-	if page == len(s.pages) {
-		if page > 0 && len(s.pages[page-1]) < pageRanges {
-			s.pages[page-1] = append(s.pages[page-1], r)
+	if at == len(s.pages) {
+		if at == 0 || len(s.pages[at-1].ranges) >= pageRanges {
+			s.pages = append(s.pages, page{ranges: append(make([]Range, 0, 4), r), count: r.Len()})
 			return
 		}
-		s.pages = append(s.pages, append(make([]Range, 0, 4), r))
-		return
+		at, i = at-1, len(s.pages[at-1].ranges)
 	}
-	s.pages[page] = slices.Insert(s.pages[page], i, r)
-	if ranges := s.pages[page]; len(ranges) > pageRanges {
-		half := len(ranges) / 2
-		upper := append(make([]Range, 0, pageRanges), ranges[half:]...)
-		s.pages[page] = ranges[:half]
-		s.pages = slices.Insert(s.pages, page+1, upper)
+	p := s.pages[at].own()
+	p.ranges = slices.Insert(p.ranges, i, r)
+	p.count += r.Len()
+	if len(p.ranges) > pageRanges {
+		half := len(p.ranges) / 2
+		upper := page{ranges: append(make([]Range, 0, pageRanges), p.ranges[half:]...)}
+		for _, r := range upper.ranges {
+			upper.count += r.Len()
+		}
+		p.ranges, p.count = p.ranges[:half], p.count-upper.count
+		s.pages = slices.Insert(s.pages, at+1, upper)
 	}
 }
 
@@ -157,10 +187,10 @@ func (s *Set) Remove(first, last uint64) (removed uint64) {
 	before := s.count
 	for first <= last {
 		page, i := s.seek(first)
-		if page == len(s.pages) || s.pages[page][i].First > last {
+		if page == len(s.pages) || s.pages[page].ranges[i].First > last {
 			break
 		}
-		r := s.pages[page][i]
+		r := s.pages[page].ranges[i]
 		s.take(page, i)
 		if r.Last > last {
 			s.place(Range{last + 1, r.Last})
@@ -183,17 +213,12 @@ func (s *Set) place(r Range) {
 
 // DropBelow removes all numbers below n, whole pages at a time.
 func (s *Set) DropBelow(n uint64) {
-	for len(s.pages) > 0 {
-		ranges := s.pages[0]
-		if ranges[len(ranges)-1].Last >= n {
-			break
-		}
-		for _, r := range ranges {
-			s.count -= r.Len()
-		}
-		s.parts -= len(ranges)
-		s.pages = slices.Delete(s.pages, 0, 1)
+	whole := 0
+	for ; whole < len(s.pages) && s.pages[whole].last() < n; whole++ {
+		s.count -= s.pages[whole].count
+		s.parts -= len(s.pages[whole].ranges)
 	}
+	s.pages = slices.Delete(s.pages, 0, whole)
 	if n > 0 {
 		s.Remove(0, n-1)
 	}
@@ -203,7 +228,7 @@ func (s *Set) DropBelow(n uint64) {
 func (s *Set) DropAbove(n uint64) {
 	for len(s.pages) > 0 {
 		last := len(s.pages) - 1
-		ranges := s.pages[last]
+		ranges := s.pages[last].ranges
 		r := ranges[len(ranges)-1]
 		if r.Last <= n {
 			return
@@ -216,12 +241,25 @@ func (s *Set) DropAbove(n uint64) {
 	}
 }
 
-// CountIn returns how many of the numbers from first to last are in the set.
+// CountIn returns how many of the numbers from first to last are in the set. It does not
+// look at the ranges of pages that lie completely between them.
 func (s *Set) CountIn(first, last uint64) (n uint64) {
-	s.Each(first, last, func(r Range) bool {
-		n += r.Len()
-		return true
-	})
+	if first > last {
+		return 0
+	}
+	for at, i := s.seek(first); at < len(s.pages); at, i = at+1, 0 {
+		p := &s.pages[at]
+		if p.ranges[0].First >= first && p.last() <= last {
+			n += p.count
+			continue
+		}
+		for _, r := range p.ranges[i:] {
+			if r.First > last {
+				return n
+			}
+			n += Range{max(r.First, first), min(r.Last, last)}.Len()
+		}
+	}
 	return n
 }
 
@@ -231,7 +269,7 @@ func (s *Set) CountIn(first, last uint64) (n uint64) {
 func (s *Set) Each(first, last uint64, visit func(Range) bool) {
 	page, i := s.seek(first)
 	for ; page < len(s.pages); page, i = page+1, 0 {
-		for _, r := range s.pages[page][i:] {
+		for _, r := range s.pages[page].ranges[i:] {
 			if r.First > last || first > last {
 				return
 			}

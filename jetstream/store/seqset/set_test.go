@@ -87,10 +87,17 @@ func check(t *testing.T, s *Set) {
 	t.Helper()
 	parts, end := 0, uint64(0)
 	for _, page := range s.pages {
-		if len(page) == 0 {
+		if len(page.ranges) == 0 {
 			t.Fatal("empty page (I2)")
 		}
-		for _, r := range page {
+		count := uint64(0)
+		for _, r := range page.ranges {
+			count += r.Len()
+		}
+		if count != page.count {
+			t.Fatalf("a page has %d numbers and counts %d", count, page.count)
+		}
+		for _, r := range page.ranges {
 			if r.First > r.Last || (parts > 0 && r.First < end+2) {
 				t.Fatalf("range %v after %d (I1)", r, end)
 			}
@@ -105,6 +112,40 @@ func check(t *testing.T, s *Set) {
 	again, rest, err := Decode(append(b, 1, 2, 3))
 	if err != nil || len(rest) != 3 || !bytes.Equal(again.Append(nil), b) || again.Len() != s.Len() {
 		t.Fatalf("decode: %v", err)
+	}
+}
+
+// A clone keeps its content whatever happens to the original, and the other way round.
+func TestClone(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	var s Set
+	for round := range 40 {
+		clone := s.Clone()
+		changed, kept := &s, &clone
+		if round%4 == 3 {
+			changed, kept = kept, changed
+		}
+		want := kept.Append(nil)
+		for range 300 {
+			switch n := r.Uint64N(20_000); r.IntN(100) {
+			case 0:
+				changed.DropBelow(n / 20)
+			case 1:
+				changed.DropAbove(20_000 - n/20)
+			case 2, 3, 4, 5:
+				changed.Remove(n, n+r.Uint64N(30))
+			default:
+				changed.Add(n, n+r.Uint64N(3))
+			}
+		}
+		check(t, changed)
+		check(t, kept)
+		if !bytes.Equal(kept.Append(nil), want) {
+			t.Fatalf("round %d: a change of one set has changed the other", round)
+		}
+	}
+	if len(s.pages) < 4 {
+		t.Fatalf("only %d pages", len(s.pages))
 	}
 }
 

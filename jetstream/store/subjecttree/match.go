@@ -70,52 +70,95 @@ func (m *matcher) only() (byte, bool) {
 
 // Matches reports whether a literal subject matches a pattern.
 func Matches(pattern, subject string) bool {
+	if p, s := len(pattern)-1, len(subject)-1; p >= 0 && s >= 0 && pattern[p] != subject[s] && pattern[p] != '*' && pattern[p] != '>' {
+		return false
+	}
 	m := matcher{pattern: pattern}
 	return m.steps(subject) && m.matched()
+}
+
+// Covers reports that a pattern matches all subjects of the tree. It looks only at their
+// common prefix, so it may return false for a pattern with `*` that matches all of them.
+func (t *Tree[V]) Covers(pattern string) bool {
+	if t.root == nil {
+		return true
+	}
+	if l, ok := t.root.(*leaf[V]); ok {
+		return Matches(pattern, l.subject)
+	}
+	m, in := matcher{pattern: pattern}, t.root.inner()
+	return m.steps(in.prefix) && (m.full || !m.inStar && m.tokenIs('>') && in.end == nil)
 }
 
 // Match calls visit for the matching subjects in order until visit returns
 // false, and reports whether all of them were visited. visit must not change
 // the tree. An empty pattern matches the empty subject.
 func (t *Tree[V]) Match(pattern string, visit func(subject string, value *V) bool) bool {
-	if t.root == nil {
-		return true
+	return t.Search(pattern, always, visit)
+}
+
+// Search is Match for a caller that limits the cost. It calls step before each node, also
+// before those that lead to no match, and ends when step returns false.
+func (t *Tree[V]) Search(pattern string, step func() bool, visit func(subject string, value *V) bool) bool {
+	w := walker[V]{step, visit}
+	return t.root == nil || w.match(t.root, matcher{pattern: pattern}, 0)
+}
+
+func always() bool { return true }
+
+// walker holds the functions of a search. Its methods return false when the search ends early.
+type walker[V any] struct {
+	step  func() bool
+	visit func(string, *V) bool
+}
+
+// walk visits all subjects below n.
+func (w *walker[V]) walk(n node[V]) bool {
+	if !w.step() {
+		return false
 	}
-	return match(t.root, matcher{pattern: pattern}, 0, visit)
+	if l, ok := n.(*leaf[V]); ok {
+		return w.visit(l.subject, &l.value)
+	}
+	if l := n.inner().end; l != nil && !w.visit(l.subject, &l.value) {
+		return false
+	}
+	for _, child, at := n.next(0); child != nil; _, child, at = n.next(at) {
+		if !w.walk(child) {
+			return false
+		}
+	}
+	return true
 }
 
 // match visits the matching subjects below n. m has already matched the depth
 // bytes of the path to n.
-func match[V any](n node[V], m matcher, depth int, visit func(string, *V) bool) bool {
+func (w *walker[V]) match(n node[V], m matcher, depth int) bool {
 	if m.full {
-		return walk(n, visit)
+		return w.walk(n)
+	}
+	if !w.step() {
+		return false
 	}
 	if l, ok := n.(*leaf[V]); ok {
-		if m.steps(l.subject[depth:]) && m.matched() {
-			return visit(l.subject, &l.value)
-		}
-		return true
+		return !m.steps(l.subject[depth:]) || !m.matched() || w.visit(l.subject, &l.value)
 	}
 	in := n.inner()
 	if !m.steps(in.prefix) {
 		return true
 	}
 	depth += len(in.prefix)
-	if in.end != nil && m.matched() && !visit(in.end.subject, &in.end.value) {
+	if in.end != nil && m.matched() && !w.visit(in.end.subject, &in.end.value) {
 		return false
 	}
 	if c, certain := m.only(); certain {
 		slot := n.child(c)
-		if slot == nil || !m.step(c) {
-			return true
-		}
-		return match(*slot, m, depth+1, visit)
+		return slot == nil || !m.step(c) || w.match(*slot, m, depth+1)
 	}
-	return n.each(func(c byte, child node[V]) bool {
-		below := m
-		if !below.step(c) {
-			return true
+	for c, child, at := n.next(0); child != nil; c, child, at = n.next(at) {
+		if below := m; below.step(c) && !w.match(child, below, depth+1) {
+			return false
 		}
-		return match(child, below, depth+1, visit)
-	})
+	}
+	return true
 }

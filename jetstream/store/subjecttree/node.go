@@ -10,9 +10,9 @@ type node[V any] interface {
 	// larger node that replaces it. remove is the inverse.
 	add(c byte, n node[V]) node[V]
 	remove(c byte) node[V]
-	// each calls visit for the children in order until visit returns false, and
-	// reports whether all of them were visited.
-	each(visit func(c byte, n node[V]) bool) bool
+	// next returns the first child at or after a place, with its byte and the place after
+	// it. The first place is 0. The child is nil if there is none.
+	next(place int) (c byte, n node[V], after int)
 }
 
 // head contains the fields that all inner nodes have.
@@ -45,12 +45,12 @@ type node256[V any] struct {
 	kids [256]node[V]
 }
 
-func (h *head[V]) inner() *head[V]                        { return h }
-func (l *leaf[V]) inner() *head[V]                        { return nil }
-func (l *leaf[V]) child(byte) *node[V]                    { return nil }
-func (l *leaf[V]) add(byte, node[V]) node[V]              { panic("subjecttree: add to a leaf") }
-func (l *leaf[V]) remove(byte) node[V]                    { panic("subjecttree: remove from a leaf") }
-func (l *leaf[V]) each(func(c byte, n node[V]) bool) bool { return true }
+func (h *head[V]) inner() *head[V]               { return h }
+func (l *leaf[V]) inner() *head[V]               { return nil }
+func (l *leaf[V]) child(byte) *node[V]           { return nil }
+func (l *leaf[V]) add(byte, node[V]) node[V]     { panic("subjecttree: add to a leaf") }
+func (l *leaf[V]) remove(byte) node[V]           { panic("subjecttree: remove from a leaf") }
+func (l *leaf[V]) next(int) (byte, node[V], int) { return 0, nil, 0 }
 
 func (n *node4[V]) child(c byte) *node[V] {
 	for i := range n.count {
@@ -79,8 +79,11 @@ func (n *node4[V]) remove(c byte) node[V] {
 	return n
 }
 
-func (n *node4[V]) each(visit func(byte, node[V]) bool) bool {
-	return visitAll(n.keys[:n.count], n.kids[:n.count], visit)
+func (n *node4[V]) next(place int) (byte, node[V], int) {
+	if place >= n.count {
+		return 0, nil, 0
+	}
+	return n.keys[place], n.kids[place], place + 1
 }
 
 func (n *node16[V]) child(c byte) *node[V] {
@@ -117,8 +120,11 @@ func (n *node16[V]) remove(c byte) node[V] {
 	return smaller
 }
 
-func (n *node16[V]) each(visit func(byte, node[V]) bool) bool {
-	return visitAll(n.keys[:n.count], n.kids[:n.count], visit)
+func (n *node16[V]) next(place int) (byte, node[V], int) {
+	if place >= n.count {
+		return 0, nil, 0
+	}
+	return n.keys[place], n.kids[place], place + 1
 }
 
 func (n *node48[V]) child(c byte) *node[V] {
@@ -155,21 +161,20 @@ func (n *node48[V]) remove(c byte) node[V] {
 	}
 	smaller := &node16[V]{head: n.head}
 	i := 0
-	n.each(func(c byte, child node[V]) bool {
+	for c, child, at := n.next(0); child != nil; c, child, at = n.next(at) {
 		smaller.keys[i], smaller.kids[i] = c, child
 		i++
-		return true
-	})
+	}
 	return smaller
 }
 
-func (n *node48[V]) each(visit func(byte, node[V]) bool) bool {
-	for key, p := range n.place {
-		if p != 0 && !visit(byte(key), n.kids[p-1]) {
-			return false
+func (n *node48[V]) next(place int) (byte, node[V], int) {
+	for ; place < len(n.place); place++ {
+		if p := n.place[place]; p != 0 {
+			return byte(place), n.kids[p-1], place + 1
 		}
 	}
-	return true
+	return 0, nil, 0
 }
 
 func (n *node256[V]) child(c byte) *node[V] {
@@ -192,21 +197,20 @@ func (n *node256[V]) remove(c byte) node[V] {
 	}
 	smaller := &node48[V]{head: n.head}
 	i := 0
-	n.each(func(c byte, child node[V]) bool {
+	for c, child, at := n.next(0); child != nil; c, child, at = n.next(at) {
 		smaller.kids[i], smaller.place[c] = child, byte(i+1)
 		i++
-		return true
-	})
+	}
 	return smaller
 }
 
-func (n *node256[V]) each(visit func(byte, node[V]) bool) bool {
-	for key, child := range n.kids {
-		if child != nil && !visit(byte(key), child) {
-			return false
+func (n *node256[V]) next(place int) (byte, node[V], int) {
+	for ; place < len(n.kids); place++ {
+		if child := n.kids[place]; child != nil {
+			return byte(place), child, place + 1
 		}
 	}
-	return true
+	return 0, nil, 0
 }
 
 // put inserts a key in order into arrays that hold count keys.
@@ -228,13 +232,4 @@ func take[V any](keys []byte, kids []node[V], count int, c byte) {
 	copy(keys[i:count], keys[i+1:count])
 	copy(kids[i:count], kids[i+1:count])
 	kids[count-1] = nil
-}
-
-func visitAll[V any](keys []byte, kids []node[V], visit func(byte, node[V]) bool) bool {
-	for i, c := range keys {
-		if !visit(c, kids[i]) {
-			return false
-		}
-	}
-	return true
 }

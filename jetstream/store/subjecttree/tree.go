@@ -194,12 +194,7 @@ func tidy[V any](n node[V]) node[V] {
 	case in.count == 0:
 		return in.end
 	case in.count == 1 && in.end == nil:
-		var only node[V]
-		var c byte
-		n.each(func(b byte, child node[V]) bool {
-			c, only = b, child
-			return false
-		})
+		c, only, _ := n.next(0)
 		if below := only.inner(); below != nil {
 			below.prefix = in.prefix + string([]byte{c}) + below.prefix
 		}
@@ -212,18 +207,9 @@ func tidy[V any](n node[V]) node[V] {
 // must not change the tree.
 func (t *Tree[V]) Walk(visit func(subject string, value *V) bool) {
 	if t.root != nil {
-		walk(t.root, visit)
+		w := walker[V]{always, visit}
+		w.walk(t.root)
 	}
-}
-
-func walk[V any](n node[V], visit func(string, *V) bool) bool {
-	if l, ok := n.(*leaf[V]); ok {
-		return visit(l.subject, &l.value)
-	}
-	if l := n.inner().end; l != nil && !visit(l.subject, &l.value) {
-		return false
-	}
-	return n.each(func(_ byte, child node[V]) bool { return walk(child, visit) })
 }
 
 // IsLiteral reports whether a pattern has no wildcard token.

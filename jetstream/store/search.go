@@ -1,0 +1,169 @@
+package store
+
+import "slices"
+
+// There are two ways to the messages that match a filter, and each can cost a million times as
+// much as the other:
+//
+//	scan   looks at every slot in order             cheap if many messages match, or few are left
+//	tree   finds the subjects, follows their links  cheap if the filter leads to few subjects
+//
+// A search tries both in turn, with a budget that grows in each round. So it costs a small multiple
+// of the cheaper way, and needs no estimate.
+const (
+	searchFirst  = 512 // steps of the first round
+	searchGrowth = 4
+)
+
+// treeBudget returns the steps that the tree gets beside a scan of so many. It gets fewer,
+// because its work is lost if it does not reach the end.
+func treeBudget(scan uint64) uint64 { return max(scan/4, 32*stepsNode) }
+
+// loadCost returns the steps for loading the columns of the block that has seq.
+func (s *Messages) loadCost(seq Seq) uint64 {
+	if b, _ := s.slotOf(seq); b != nil && b.ix == nil {
+		return stepsColumn * uint64(b.slots)
+	}
+	return 0
+}
+
+// search calls visit for the matching messages between from and to, in ascending order, until
+// visit returns false. visit must not change the stream or start another search.
+func (s *Messages) search(f Filter, from, to Seq, visit func(b *block, slot int, seq Seq) bool) (err error) {
+	if f = s.widen(f); f.All() {
+		_, err = s.scan(f, from, to, unlimited, visit)
+		return err
+	}
+	from, to = max(from, s.first), min(to, s.last)
+	if s.loadCost(from) == 0 { // a consumer that keeps up finds its messages here
+		if from, err = s.scan(f, from, to, searchFirst/2, visit); from == 0 {
+			return err
+		}
+	}
+	subjects, known := s.scratch.subjects[:0], false
+	defer func() {
+		clear(subjects)
+		s.scratch.subjects = keepSmall(subjects)
+	}()
+	for budget := uint64(searchFirst); ; budget *= searchGrowth {
+		if !known {
+			clear(subjects)
+			if subjects, known = s.subjectsBetween(f, from, to, treeBudget(budget+s.loadCost(from)), subjects[:0]); known {
+				from, to = narrow(subjects, from, to)
+			}
+		}
+		if from > to {
+			return nil
+		}
+		if known {
+			if done, err := s.visitLinked(subjects, from, to, treeBudget(budget+s.loadCost(from)), visit); done || err != nil {
+				return err
+			}
+		}
+		if from, err = s.scan(f, from, to, budget, visit); from == 0 {
+			return err
+		}
+	}
+}
+
+// keepSmall returns the memory of a list for the next search, unless it is large.
+func keepSmall[T any](list []T) []T {
+	if cap(list) > 256 {
+		return nil
+	}
+	return list[:0]
+}
+
+// subjectsBetween appends the matching subjects that may have messages between from and to. It
+// returns false if the budget was not enough to find all of them.
+func (s *Messages) subjectsBetween(f Filter, from, to Seq, budget uint64, out []*subject) ([]*subject, bool) {
+	all := s.eachSubject(f, budget, func(_ string, v *subject) bool {
+		if v.last >= from && v.oldest() <= to {
+			out = append(out, v)
+		}
+		return true
+	})
+	return out, all
+}
+
+// narrow returns the part of a range that has the messages of some subjects.
+func narrow(subjects []*subject, from, to Seq) (Seq, Seq) {
+	low, high := to+1, Seq(0)
+	for _, v := range subjects {
+		low, high = min(low, v.oldest()), max(high, v.last)
+	}
+	return max(from, low), min(to, high)
+}
+
+// visitLinked is search for known subjects. If it returns false, it has visited nothing.
+func (s *Messages) visitLinked(subjects []*subject, from, to Seq, budget uint64, visit func(*block, int, Seq) bool) (bool, error) {
+	seqs := s.scratch.seqs[:0]
+	all, err := s.followLinks(subjects, from, budget, func(seq Seq) {
+		if seq <= to {
+			seqs = append(seqs, seq)
+		}
+	})
+	if s.scratch.seqs = keepSmall(seqs); !all {
+		return false, err
+	}
+	s.sort(seqs)
+	for _, seq := range seqs {
+		b, slot, err := s.locate(seq)
+		if err != nil || !visit(b, slot, seq) {
+			return true, err
+		}
+	}
+	return true, nil
+}
+
+// followLinks calls found for the messages of some subjects at or after from, newest first for
+// each subject. It returns false if the budget is used up or a chain is interrupted.
+func (s *Messages) followLinks(subjects []*subject, from Seq, budget uint64, found func(Seq)) (bool, error) {
+	end := s.steps + budget
+	for _, v := range subjects {
+		s.spend(stepsLink)
+		for seq, n := v.last, uint64(1); seq >= from; n++ {
+			if found(seq); s.steps > end {
+				return false, nil
+			}
+			if n == v.count {
+				break
+			}
+			var err error
+			if seq, err = s.walkBack(seq, 1); seq == 0 {
+				return false, err
+			}
+		}
+	}
+	return true, nil
+}
+
+// sort sorts sequences of the stream. A long list gets a radix sort, which can pause.
+func (s *Messages) sort(seqs []Seq) {
+	const bits, short = 11, 1024
+	if len(seqs) <= short {
+		slices.Sort(seqs)
+		return
+	}
+	source, target := seqs, make([]Seq, len(seqs))
+	for shift := 0; (s.last-s.first)>>shift > 0; shift += bits {
+		var places [1 << bits]int
+		digit := func(seq Seq) *int { return &places[(seq-s.first)>>shift%(1<<bits)] }
+		for _, seq := range source {
+			s.spend(stepsSlot)
+			*digit(seq)++
+		}
+		next := 0
+		for i, n := range places {
+			places[i], next = next, next+n
+		}
+		for _, seq := range source {
+			s.spend(stepsSlot)
+			place := digit(seq)
+			target[*place] = seq
+			*place++
+		}
+		source, target = target, source
+	}
+	copy(seqs, source)
+}

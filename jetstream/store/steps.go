@@ -1,0 +1,61 @@
+package store
+
+// A step is the unit in which a stream measures its work: about as long as a look at one slot,
+// a few nanoseconds. Searches choose their way by steps, and long calls pause by them.
+const (
+	stepsSlot    = 1
+	stepsCompare = 2   // comparing a name with a literal subject
+	stepsName    = 8   // matching a name with patterns
+	stepsColumn  = 6   // loading the columns of one slot
+	stepsNode    = 16  // visiting a node of the subject tree
+	stepsLink    = 16  // going from a message to the previous one of its subject
+	stepsRemove  = 128 // removing a message
+	stepsRead    = 2048
+
+	// unlimited is a budget that no call uses up.
+	unlimited = 1 << 62
+
+	// paceSteps is the number of steps between two calls of the function of Pace.
+	paceSteps = 1 << 15
+)
+
+// meter counts the steps of a stream.
+type meter struct {
+	steps  uint64
+	paceAt uint64 // value of steps at which pace is called next
+	pace   func(periods int)
+	paused bool // pace is running
+}
+
+// Steps returns the work that the stream has done since it was opened. A step takes a few
+// nanoseconds. Appending a message and reading it from memory do not count.
+func (s *Messages) Steps() uint64 { return s.steps }
+
+// Pace sets a function that the stream calls from within its methods, after periods of work of
+// a few tenths of a millisecond each. pace may suspend the call while its goroutine does other
+// work. The stream is then in the middle of a search or a change, and only Paused, Held, Stop and
+// Stopped may be called until pace returns.
+func (s *Messages) Pace(pace func(periods int)) { s.pace, s.paceAt = pace, s.steps+paceSteps }
+
+// Paused reports whether a call is suspended in the function of Pace.
+func (s *Messages) Paused() bool { return s.paused }
+
+// Spend counts work that the owner does for n elements of a list, as a map or a heap costs it.
+// It may call the function of Pace.
+func (s *Messages) Spend(n int) { s.spend(uint64(n) * stepsNode) }
+
+func (m *meter) spend(steps uint64) {
+	if m.steps += steps; m.steps >= m.paceAt {
+		m.endPeriod()
+	}
+}
+
+func (m *meter) endPeriod() {
+	periods := 1 + (m.steps-m.paceAt)/paceSteps
+	m.paceAt = m.steps + paceSteps
+	if m.pace != nil {
+		m.paused = true
+		m.pace(int(periods))
+		m.paused = false
+	}
+}
