@@ -4,14 +4,12 @@ import (
 	"bufio"
 	"bytes"
 	"crypto/rand"
-	"crypto/sha1"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	mathrand "math/rand/v2"
 	"net/http"
-	"strings"
 )
 
 // Ask is the request of a client, and what the server has to answer.
@@ -29,7 +27,7 @@ func (a *Ask) Request(host, path string) []byte {
 	b := fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: %s\r\nSec-WebSocket-Version: 13\r\n",
 		path, host, a.key)
 	if a.Packs {
-		b = append(b, "Sec-WebSocket-Extensions: permessage-deflate; server_no_context_takeover; client_no_context_takeover\r\n"...)
+		b = append(b, "Sec-WebSocket-Extensions: "+deflateTerms+"\r\n"...)
 	}
 	if a.Unmasked {
 		b = append(b, "Nats-No-Masking: true\r\n"...)
@@ -51,17 +49,16 @@ func (a *Ask) Answer(b []byte) (p *Peer, used int, err error) {
 		return nil, 0, fmt.Errorf("invalid answer to the websocket request: %w", err)
 	}
 	defer r.Body.Close()
-	sum := sha1.Sum([]byte(a.key + acceptGUID))
 	switch {
 	case r.StatusCode != http.StatusSwitchingProtocols:
 		return nil, 0, fmt.Errorf("the server refuses websocket: %s", r.Status)
 	case !hasToken(r.Header, "Upgrade", "websocket"), !hasToken(r.Header, "Connection", "Upgrade"),
-		r.Header.Get("Sec-Websocket-Accept") != base64.StdEncoding.EncodeToString(sum[:]):
+		r.Header.Get("Sec-Websocket-Accept") != acceptKey(a.key):
 		return nil, 0, errors.New("invalid websocket connection")
 	}
 	p = &Peer{Unmasked: a.Unmasked && r.Header.Get("Nats-No-Masking") == "true"}
-	if extensions := strings.Join(r.Header.Values("Sec-Websocket-Extensions"), ","); strings.Contains(extensions, "permessage-deflate") {
-		if !a.Packs || !strings.Contains(extensions, "server_no_context_takeover") || !strings.Contains(extensions, "client_no_context_takeover") {
+	for _, e := range extensions(r.Header) {
+		if !a.Packs || p.Packs || !e.answersOffer() {
 			return nil, 0, errors.New("the server wants a kind of websocket compression that was not offered")
 		}
 		p.Packs = true

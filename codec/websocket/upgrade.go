@@ -166,7 +166,7 @@ func (t *Terms) agree(r *http.Request) (*Peer, int, error) {
 	if err := t.checkOrigin(r); err != nil {
 		return nil, http.StatusForbidden, fmt.Errorf("origin not allowed: %w", err)
 	}
-	p.Packs = t.Packs && offersDeflate(r.Header)
+	p.Packs = t.Packs && deflateAnswer(r.Header) != ""
 	p.Unmasked = r.Header.Get("Nats-No-Masking") == "true"
 	p.Forwarded, _ = netip.ParseAddr(r.Header.Get("X-Forwarded-For"))
 	if p.Kind != Leaf {
@@ -181,18 +181,6 @@ func hasToken(h http.Header, name, token string) bool {
 	for _, line := range h.Values(name) {
 		for part := range strings.SplitSeq(line, ",") {
 			if strings.EqualFold(strings.Trim(part, " \t"), token) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-func offersDeflate(h http.Header) bool {
-	for _, line := range h.Values("Sec-Websocket-Extensions") {
-		for part := range strings.SplitSeq(line, ",") {
-			name, _, _ := strings.Cut(part, ";")
-			if strings.EqualFold(strings.Trim(name, " \t"), "permessage-deflate") {
 				return true
 			}
 		}
@@ -263,15 +251,20 @@ func (t *Terms) checkOrigin(r *http.Request) error {
 	return nil
 }
 
-// accept is the answer to a request that meets the terms.
-func (t *Terms) accept(r *http.Request, p *Peer) []byte {
+// acceptKey returns the value of Sec-WebSocket-Accept for the key of a client.
+func acceptKey(key string) string {
 	var sum [sha1.Size]byte
 	// FIPS 140 forbids SHA-1 where it protects something. Here it does not.
-	fips140.WithoutEnforcement(func() { sum = sha1.Sum([]byte(r.Header.Get("Sec-Websocket-Key") + acceptGUID)) })
+	fips140.WithoutEnforcement(func() { sum = sha1.Sum([]byte(key + acceptGUID)) })
+	return base64.StdEncoding.EncodeToString(sum[:])
+}
+
+// accept is the answer to a request that meets the terms.
+func (t *Terms) accept(r *http.Request, p *Peer) []byte {
 	b := append(make([]byte, 0, 192), "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: "...)
-	b = append(base64.StdEncoding.AppendEncode(b, sum[:]), "\r\n"...)
+	b = append(append(b, acceptKey(r.Header.Get("Sec-Websocket-Key"))...), "\r\n"...)
 	if p.Packs {
-		b = append(b, "Sec-WebSocket-Extensions: permessage-deflate; server_no_context_takeover; client_no_context_takeover\r\n"...)
+		b = fmt.Appendf(b, "Sec-WebSocket-Extensions: %s\r\n", deflateAnswer(r.Header))
 	}
 	if p.Unmasked {
 		b = append(b, "Nats-No-Masking: true\r\n"...)

@@ -26,6 +26,9 @@ type Writer struct {
 	Browser, Whole bool
 	// Masks is set if the frames have masks: the writer is that of a client.
 	Masks bool
+	// MessageMax bounds a packed message before it is packed, in bytes, because peers refuse
+	// messages that unpack to more than their max_payload. 0 is no bound of its own.
+	MessageMax int
 }
 
 // WriterFor returns a writer for a client whose request has the User-Agent agent.
@@ -42,6 +45,9 @@ func WriterFor(agent string, packs bool) Writer {
 // is appended to dst. Otherwise AppendPacked makes the frame.
 func (w *Writer) Next(dst []byte, waiting int) (head []byte, n int, packs bool) {
 	if w.Masks || w.Packs && waiting >= packMin {
+		if w.Packs && w.MessageMax > 0 {
+			waiting = min(waiting, w.MessageMax)
+		}
 		return dst, min(waiting, packMax), true
 	}
 	if w.Browser {
