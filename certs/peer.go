@@ -179,7 +179,7 @@ func (p *Peers) cached(l link, subject, key string) (answer *ocsp.Response, revo
 	if raw == nil {
 		return nil, false
 	}
-	answer, err := ocsp.ParseResponseForCert(raw, l.leaf, l.issuer)
+	answer, err := parseAnswer(raw, l.leaf, l.issuer)
 	if err != nil || !delegated(l.issuer, answer) {
 		p.log.Debugf("Invalid cached OCSP response for [%s] with fingerprint [%s]", subject, key)
 		p.cache.drop(key, p.log)
@@ -202,7 +202,7 @@ func (p *Peers) ask(l link, subject string) (answer *ocsp.Response, reason strin
 		p.log.Warnf("Attempt to obtain OCSP response from CA responder for [%s] failed: %s", subject, err)
 		return nil, "Failed OCSP response fetch", err
 	}
-	answer, err = ocsp.ParseResponseForCert(raw, l.leaf, l.issuer)
+	answer, err = parseAnswer(raw, l.leaf, l.issuer)
 	switch {
 	case err != nil:
 		p.log.Errorf("Could not parse OCSP CA response for [%s]: %s", subject, err)
@@ -219,7 +219,7 @@ func (p *Peers) ask(l link, subject string) (answer *ocsp.Response, reason strin
 }
 
 func (p *Peers) fetch(l link) ([]byte, error) {
-	request, err := ocsp.CreateRequest(l.leaf, l.issuer, nil)
+	request, err := newRequest(l.leaf, l.issuer)
 	if err != nil {
 		return nil, err
 	}

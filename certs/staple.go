@@ -224,7 +224,7 @@ func (m *monitor) name() string {
 
 // parse reads an answer and checks its signer and its dates.
 func (m *monitor) parse(raw []byte) (*staple, error) {
-	answer, err := ocsp.ParseResponseForCert(raw, m.leaf, m.issuer)
+	answer, err := parseAnswer(raw, m.leaf, m.issuer)
 	if err != nil {
 		return nil, err
 	}
@@ -253,7 +253,7 @@ func (m *monitor) fromFile() (*staple, error) {
 // written, fromResponder returns the answer and an error. If no responder knows the
 // certificate, the answer has the status "unknown".
 func (m *monitor) fromResponder(ctx context.Context) (*staple, error) {
-	request, err := ocsp.CreateRequest(m.leaf, m.issuer, nil)
+	request, err := newRequest(m.leaf, m.issuer)
 	if err != nil {
 		return nil, err
 	}
@@ -427,7 +427,7 @@ func issuerOf(cert *tls.Certificate, authorities []*x509.Certificate) (*x509.Cer
 		if err != nil {
 			return nil, fmt.Errorf("failed to parse cert: %v", err)
 		}
-		if second.CheckSignature(leaf.SignatureAlgorithm, leaf.RawTBSCertificate, leaf.Signature) == nil {
+		if signedBy(leaf, second) {
 			issuer = second
 		}
 	} else {

@@ -23,7 +23,7 @@ func StapledPeer(kind string) func(tls.ConnectionState) error {
 		if len(chain) < 2 {
 			return errors.New("no issuer found for the certificate of the OCSP Staple")
 		}
-		answer, err := ocsp.ParseResponseForCert(state.OCSPResponse, chain[0], chain[1])
+		answer, err := parseAnswer(state.OCSPResponse, chain[0], chain[1])
 		if err != nil {
 			return fmt.Errorf("failed to parse OCSP Staple from %s peer: %w", kind, err)
 		}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"crypto/fips140"
 	"errors"
 	"fmt"
 	"os"
@@ -348,6 +349,9 @@ func jsCipher[T any](at func(*T) *string, part Part) entry[T] {
 		}
 		switch strings.ToLower(name) {
 		case "chacha", "chachapoly":
+			if fips140.Enabled() {
+				r.errorf(k.Value, "Cipher type %q cannot be used in FIPS-140 mode", name)
+			}
 			*at(into) = "chacha"
 		case "aes":
 			*at(into) = "aes"
@@ -432,6 +436,9 @@ func (o *Options) checkJetStream() error {
 		if slices.Contains(reservedDomains, j.Domain) {
 			return fmt.Errorf("invalid domain name: %q is reserved", j.Domain)
 		}
+	}
+	if j.Enabled && j.EncryptionKey+j.PrevKey != "" && fips140.Enforced() {
+		return errors.New("JetStream cannot encrypt in FIPS 140-only mode: use GODEBUG=fips140=on with `cipher: aes`, or an encrypted disk")
 	}
 	if !j.Enabled || o.Cluster == nil || o.Cluster.Port == 0 {
 		return nil

@@ -108,6 +108,9 @@ func (k *keyring) openCatalog(head, body []byte) ([]byte, error) {
 		k.stale = i > 0 || key.Cipher != c
 		key.Cipher = c
 		aead, err := key.AEAD()
+		if err != nil && c <= store.AES { // FIPS 140-only mode forbids the cipher
+			return nil, fmt.Errorf("%w: %w", ErrKey, err)
+		}
 		if err != nil {
 			return nil, ErrCorrupt
 		}

@@ -3,10 +3,12 @@ package store
 import (
 	"crypto/aes"
 	"crypto/cipher"
+	"crypto/fips140"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"hash"
 	"io"
 
 	"golang.org/x/crypto/chacha20poly1305"
@@ -32,7 +34,9 @@ type Key struct {
 // DeriveKey derives a key from the operator's secret as nats-server does:
 // HMAC-SHA256 of info and context, with the secret as its key.
 func DeriveKey(c Cipher, secret, info, context string) Key {
-	h := hmac.New(sha256.New, []byte(secret))
+	var h hash.Hash
+	// A short secret would panic in FIPS 140-only mode. AEAD refuses every key in that mode.
+	fips140.WithoutEnforcement(func() { h = hmac.New(sha256.New, []byte(secret)) })
 	io.WriteString(h, info)
 	io.WriteString(h, context)
 	k := Key{Cipher: c}
