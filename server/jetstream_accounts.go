@@ -142,12 +142,12 @@ func limitsIn(l *account.JetStreamLimits) api.AccountLimits {
 // and the subjects of JetStream's domain.
 func (o *Options) whole(def *account.Definition) *account.Definition {
 	full := system.WithServices(o.Directory.System(), def)
-	if domain := o.DefaultDomains[def.Name]; domain != "" {
-		d := *full
-		d.Mappings = append(slices.Clone(full.Mappings), account.Mapping{
-			Source: "$JS.API.>", Destinations: []transform.Destination{{Subject: "$JS." + domain + ".API.>", Weight: 100}},
-		})
-		return &d
+	if domain := o.DefaultDomains[def.Name]; domain != "" && def.JetStream == nil {
+		mappings := api.DomainMappings(domain)
+		for i, m := range mappings {
+			mappings[i] = api.DomainMapping{From: m.To, To: m.From}
+		}
+		return withMappings(full, mappings)
 	}
 	if o.JetStream == nil || o.JetStream.Domain == "" {
 		return full
@@ -159,6 +159,11 @@ func (o *Options) whole(def *account.Definition) *account.Definition {
 	case limitsOf(def, o.onlyGlobal()) == nil:
 		return full
 	}
+	return withMappings(full, mappings)
+}
+
+// withMappings returns a definition with further mappings. The account's own mappings of the same subjects stay.
+func withMappings(full *account.Definition, mappings []api.DomainMapping) *account.Definition {
 	d := *full
 	d.Mappings = slices.Clone(full.Mappings)
 	for _, m := range mappings {
