@@ -16,6 +16,7 @@
 // # Files
 //
 //	link.go, links.go, connections.go        what all dialects share
+//	dial.go, proxy.go                        lookups of names, and attempts to connect
 //	ledger*.go, tell.go                      interest that this server tells
 //	heard.go, carrier.go                     interest of the other server, and messages for it
 //	route*.go, mesh*.go                      routes

@@ -48,6 +48,7 @@ type gatewayJoined struct {
 // gatewayDial is one attempt to connect to another cluster.
 type gatewayDial struct {
 	name, address  string
+	at             string // "ip:port" of address
 	user, password string
 	host           string // that the certificate must have
 }
@@ -260,6 +261,7 @@ func (t *gatewayLink) meet(l *Link, i *GatewayInfo) {
 		l.Close(DuplicateRoute)
 		return
 	}
+	l.links.dialer.worked(d.at)
 	c := routeConnect{User: d.user, Password: d.password, TLSRequired: o.TLS != nil, Name: o.Self.ID, Gateway: o.Name}
 	own := t.g.info()
 	l.Send(append(c.line(), own.line()...))
@@ -350,6 +352,9 @@ func (t *gatewayLink) Envelope(_ *Link, name string) delivery.Envelope {
 
 // Closed implements Dialect.
 func (t *gatewayLink) Closed(l *Link, why Reason) {
+	if t.dial != nil && t.joined.Load() == nil { // the name may have an address of another cluster, or of this one
+		l.links.dialer.failed(t.dial.at)
+	}
 	l.Dispatcher.Loop.Cancel(&t.timer)
 	for _, g := range t.guesses {
 		g.end()

@@ -104,14 +104,14 @@ func (n *neighbour) shuffled(rng *rand.Rand) []string {
 }
 
 // failed counts a round of attempts to connect. It returns how long to wait for the next one; ok is false if there is none.
-func (n *neighbour) failed(retries int, backoff bool) (wait time.Duration, ok bool) {
+func (n *neighbour) failed(retries int, grow bool) (wait time.Duration, ok bool) {
 	n.attempts++
 	if n.remote == nil && n.in == 0 && n.attempts > retries {
 		return 0, false
 	}
 	wait = dialPause
-	if backoff {
-		wait = min(dialPause<<min(n.attempts-1, 5), dialPauseMax)
+	if grow {
+		wait = backoff(n.attempts - 1)
 	}
 	return wait, true
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -206,14 +205,17 @@ func (g *Gateways) connect(name, address, kind string, attempt int) bool {
 		log.Noticef("Connecting to %s gateway %q (%s) at %s (attempt %d)", kind, name, address, address, attempt)
 		report = log.Errorf
 	}
-	ctx, cancel := context.WithTimeout(g.life, dialTimeout)
-	defer cancel()
-	fd, peer, err := loop.Dial(ctx, new(net.Dialer), address)
+	var fd int
+	var peer netip.AddrPort
+	c, where, err := g.links.dialer.dial(g.life, address, dialTimeout)
+	if err == nil {
+		fd, peer, err = loop.Descriptor(c)
+	}
 	if err != nil {
 		report("Error connecting to %s gateway %q (%s) at %s (attempt %d): %v", kind, name, address, address, attempt, err)
 		return false
 	}
-	d := &gatewayDial{name: name, address: address, user: g.o().User, password: g.o().Password}
+	d := &gatewayDial{name: name, address: address, at: where.at, user: g.o().User, password: g.o().Password}
 	g.mu.Lock()
 	n := g.mesh.neighbours[name]
 	d.host = n.hostOf(address)

@@ -25,6 +25,7 @@ type leafLink struct {
 	dial   *leafDial     // nil: the other server has dialled
 	shake  leafShake     // owned by the loop
 	web    bool          // a leaf node has come over WebSocket
+	frames *leafFrames   // nil without WebSocket; owned by the loop
 	pause  time.Duration // before this server dials again, in addition to the usual pause
 	joined atomic.Pointer[leafJoined]
 	// answers is set if the other server passes answers on to other clusters.

@@ -78,6 +78,7 @@ func (p *leafPeers) remove(id LinkID) {
 type addresses struct {
 	configured []*url.URL
 	list       []*url.URL
+	own        map[string]bool // "ip:port" and "host:port" that lead only to the cluster of this server
 }
 
 func newAddresses(configured []*url.URL, shuffle func(n int, swap func(i, j int))) *addresses {
@@ -93,6 +94,16 @@ func (a *addresses) next() *url.URL {
 	u := a.list[0]
 	a.list = append(a.list[1:len(a.list):len(a.list)], u)
 	return u
+}
+
+// noteOwn notes that an attempt has reached the cluster of this server. It reports whether the remote has other addresses.
+func (a *addresses) noteOwn(d *leafDial) (others bool) {
+	if a.own == nil || len(a.own) > 2*answersMax {
+		a.own = make(map[string]bool)
+	}
+	a.own[d.at] = true
+	a.own[d.address] = !slices.ContainsFunc(d.others, func(at string) bool { return !a.own[at] })
+	return slices.ContainsFunc(a.list, func(u *url.URL) bool { return !a.own[u.Host] })
 }
 
 // discover replaces the addresses that the hub has told by hosts. New ones come first. The others keep their order, because a

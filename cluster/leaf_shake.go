@@ -46,12 +46,22 @@ func (t *leafLink) expect(l *Link, wait time.Duration, why Reason, text string) 
 	l.Dispatcher.Loop.AfterFunc(&t.shake.timer, wait, func() { l.Refuse(why, text) })
 }
 
+// expectGreeting waits for the INFO of a hub, or for the CONNECT of a leaf node. The time begins again after each
+// step that comes before: round trips of TLS and WebSocket do not count.
+func (t *leafLink) expectGreeting(l *Link) {
+	if t.dial != nil {
+		t.expect(l, t.dial.remote.FirstInfoTimeout, ReadError, "")
+	} else {
+		t.expect(l, t.n.o().AuthTimeout, AuthenticationTimeout, string(AuthenticationTimeout))
+	}
+}
+
 // Opened implements Dialect.
 func (t *leafLink) Opened(l *Link) {
 	o := t.n.o()
+	t.expectGreeting(l)
 	if d := t.dial; d != nil {
 		l.Noticef("Leafnode connection created for account: %s (%s) ", d.remote.account(), d.address)
-		t.expect(l, d.remote.FirstInfoTimeout, ReadError, "")
 		switch {
 		case d.remote.HandshakeFirst, d.url.Scheme == "wss", d.web() && d.remote.TLS != nil:
 			t.encrypt(l, nil)
@@ -62,7 +72,6 @@ func (t *leafLink) Opened(l *Link) {
 	}
 	l.Noticef("Leafnode connection created ")
 	t.shake.nonce = newNonce()
-	t.expect(l, o.AuthTimeout, AuthenticationTimeout, string(AuthenticationTimeout))
 	switch {
 	case t.web, o.TLS == nil || !o.HandshakeFirst:
 		t.greet(l)
@@ -77,6 +86,7 @@ func (t *leafLink) Opened(l *Link) {
 		l.Dispatcher.Loop.AfterFunc(&wait, o.HandshakeFallback, func() {
 			if l.first != nil && !l.closing {
 				l.first = nil
+				t.expectGreeting(l)
 				t.greet(l)
 			}
 		})
@@ -100,6 +110,7 @@ func (t *leafLink) greet(l *Link) {
 // encrypt begins TLS. early are bytes of the other server that belong to it.
 func (t *leafLink) encrypt(l *Link, early []byte) {
 	t.shake.secure = true
+	l.Dispatcher.Loop.Cancel(&t.shake.timer) // TLS has a time limit of its own
 	l.Debugf("Starting TLS leafnode %s handshake", map[bool]string{true: "client", false: "server"}[t.dial != nil])
 	side := t.n.o().TLS
 	if t.dial != nil {
@@ -110,6 +121,7 @@ func (t *leafLink) encrypt(l *Link, early []byte) {
 
 // Secured implements secured. The handshake of servers continues after that of TLS.
 func (t *leafLink) Secured(l *Link) {
+	t.expectGreeting(l)
 	switch {
 	case t.dial == nil && !t.shake.greeted:
 		t.greet(l)
@@ -158,6 +170,9 @@ func (t *leafLink) heardHub(l *Link, i *LeafInfo) {
 			return
 		}
 		s.info = *i
+		if t.frames != nil {
+			t.frames.limit(i.MaxPayload)
+		}
 		if !d.remote.IgnoreDiscovered {
 			t.n.discovered(d.remote, i)
 		}
@@ -198,6 +213,7 @@ func (t *leafLink) agree(l *Link) {
 	tell.ClientID, tell.Compression = s.info.ClientID, mode
 	l.Send(tell.line())
 	l.compress(mode, r.Thresholds)
+	t.expect(l, max(r.FirstInfoTimeout, t.n.o().PingInterval), StaleConnection, "")
 }
 
 // login sends CONNECT.
@@ -329,7 +345,7 @@ func (t *leafLink) admit(l *Link, c *LeafConnect, id *account.Identity, err erro
 		acc:      acc, hub: !c.Hub, isolated: t.n.o().Isolate || c.Isolate, headers: c.Headers, proto: c.Protocol, version: c.Version, user: id.User,
 		answers: delivery.NewAnswers(id.Permissions),
 		rules:   newLeafRules(denying(subscribe, filled(c.DenyPub, c.RemoteAccount, acc.Name)), publish, t.n.denied(acc), t.n.kept(c.Domain), !c.Hub),
-	}, c.Domain)
+	}, c.Domain, c.JetStream)
 }
 
 // join ends the handshake of a leaf node. i is the answer to its CONNECT.
@@ -347,11 +363,11 @@ func (t *leafLink) join(l *Link, i *LeafInfo) {
 		acc:      acc, hub: r.Hub, isolated: r.Isolate || t.n.o().Isolate, headers: hello.Headers && t.n.o().Self.Headers, proto: hello.Proto,
 		rules: newLeafRules(denying(permissionOf(i.Export), filled(r.DenyExports, acc.Name, name)),
 			denying(permissionOf(i.Import), filled(r.DenyImports, acc.Name, name)), t.n.denied(acc), t.n.kept(hello.Domain), r.Hub),
-	}, hello.Domain)
+	}, hello.Domain, hello.JetStream)
 }
 
-// ready makes the link carry interest and messages.
-func (t *leafLink) ready(l *Link, j *leafJoined, domain string) {
+// ready makes the link carry interest and messages. The other server has a JetStream domain, and runs JetStream if streams is set.
+func (t *leafLink) ready(l *Link, j *leafJoined, domain string, streams bool) {
 	old, replaces, looped := t.n.register(t.id(l), j.leafPeer)
 	switch {
 	case looped:
@@ -367,6 +383,9 @@ func (t *leafLink) ready(l *Link, j *leafJoined, domain string) {
 		return
 	}
 	l.Dispatcher.Loop.Cancel(&t.shake.timer)
+	if t.dial != nil {
+		l.links.dialer.worked(t.dial.at)
+	}
 	if !j.hub {
 		l.kind = hubKind
 	}
@@ -374,9 +393,17 @@ func (t *leafLink) ready(l *Link, j *leafJoined, domain string) {
 	l.Cluster, l.Who, l.Account = j.cluster, t.shake.who, j.acc
 	l.taker = t.take
 	l.parser.MaxPayload = t.n.o().MaxPayload(j.acc)
+	if t.frames != nil {
+		t.frames.trust()
+		t.frames.limit(l.parser.MaxPayload)
+	}
 	l.BelongTo(j.acc)
 	t.joined.Store(j)
 	l.Noticef("JetStream using domains: local %q, remote %q", t.n.o().Self.Domain, domain)
+	if t.n.system(j.acc) && t.n.sharesDomain(domain, streams) {
+		l.Warnf("JetStream is not extended: this server and %q share the system account and the domain %q, but each keeps its own streams. "+
+			"Give each server a domain of its own", j.name, domain)
+	}
 	l.StartPing(t.n.o().PingInterval, t.n.o().MaxPingsOut)
 	l.Ready()
 	t.importStreams(l)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"io"
+	"math"
 	"net/netip"
 	"path"
 	"strings"
@@ -22,6 +23,22 @@ type leafFrames struct {
 	websocket.Writer
 }
 
+// Limits of compressed WebSocket messages, in bytes. Such a message is a piece of the stream, with any number of NATS messages.
+const (
+	strangerMessageMax = 64 << 10 // packed or unpacked, before a leaf node has logged in
+	linkMessageMax     = 64 << 20 // packed
+)
+
+// trust lifts the limit of unpacked messages. They pass the parser piece by piece, which limits each NATS message.
+func (f *leafFrames) trust() { f.MaxPayload, f.PackedMax = math.MaxInt, linkMessageMax }
+
+// limit keeps packed messages within the max_payload of a server, if it has one.
+func (f *leafFrames) limit(maxPayload int32) {
+	if n := int(maxPayload); n > 0 && (f.MessageMax == 0 || n < f.MessageMax) {
+		f.MessageMax = n
+	}
+}
+
 // From, Pack and Last implement loop.Framing; the other methods are those of the fields.
 func (f *leafFrames) From(source io.Reader) { f.Source = source }
 
@@ -40,10 +57,11 @@ func (n *LeafNodes) AdoptWeb(c *loop.Conn, peer netip.AddrPort, p *websocket.Pee
 	if n.listener == nil {
 		return false
 	}
-	c.StartFraming(&leafFrames{
-		websocket.Reader{Unmasked: p.Unmasked, Unpacks: p.Packs, MaxPayload: int(n.o().Self.MaxPayload)}, websocket.Writer{Packs: p.Packs},
-	})
-	t := &leafLink{n: n, web: true}
+	t := &leafLink{n: n, web: true, frames: &leafFrames{
+		websocket.Reader{Unmasked: p.Unmasked, Unpacks: p.Packs, MaxPayload: strangerMessageMax, PackedMax: strangerMessageMax}, websocket.Writer{Packs: p.Packs},
+	}}
+	t.frames.limit(n.o().Self.MaxPayload) // a leaf node does not tell its own
+	c.StartFraming(t.frames)
 	l := n.newLink(c, peer, t)
 	c.SetHandler(l)
 	t.Opened(l)
@@ -73,9 +91,12 @@ func (t *leafLink) ask(l *Link) {
 			l.first = answered
 		default:
 			f := &leafFrames{
-				websocket.Reader{Client: true, Unmasked: peer.Unmasked, Unpacks: peer.Packs, MaxPayload: int(t.n.o().Self.MaxPayload)},
+				websocket.Reader{Client: true, Unmasked: peer.Unmasked, Unpacks: peer.Packs},
 				websocket.Writer{Masks: !peer.Unmasked, Packs: peer.Packs},
 			}
+			t.frames = f
+			f.trust()
+			t.expectGreeting(l)
 			f.Precede(all[used:])
 			l.Conn.StartFraming(f)
 			l.Conn.ReadOn()

@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"context"
+	"cmp"
 	"crypto/tls"
 	"encoding/base64"
 	"fmt"
@@ -125,6 +125,7 @@ type leafDial struct {
 	remote  *LeafRemote
 	url     *url.URL
 	address string // "host:port"
+	reached        // the hub, or the proxy on the way
 	jwt     string
 	key     nkeys.KeyPair // nil: none
 	name    string        // that the certificate of the hub must have
@@ -339,6 +340,14 @@ func (n *LeafNodes) kept(domain string) []string {
 	return nil
 }
 
+// sharesDomain reports whether nats-server would make one JetStream of this server and another one with the same system account.
+// streams tells whether the other server runs JetStream.
+func (n *LeafNodes) sharesDomain(domain string, streams bool) bool {
+	o := n.o()
+	both := o.Self.JetStream && streams || domain != "" && (o.Self.JetStream || streams)
+	return both && domain == o.Self.Domain && len(o.PlainStreams) == 0
+}
+
 // loopSubject returns the subject that reveals loops: a server that is told its own one is
 // connected with itself.
 func (n *LeafNodes) loopSubject(acc *delivery.Account) string {
@@ -373,7 +382,14 @@ func (n *LeafNodes) close(id LinkID, why Reason, text string) {
 
 // closed forgets a link. If this server has dialled, it does so again.
 func (n *LeafNodes) closed(t *leafLink, l *Link) {
+	if t.dial != nil && t.joined.Load() == nil {
+		n.links.dialer.failed(t.dial.at)
+	}
+	own := t.dial != nil && n.ownCluster(&t.shake.info)
 	n.mu.Lock()
+	if own && t.dial.remote.addresses.noteOwn(t.dial) {
+		t.pause = 0 // the remote has addresses that may lead to a hub
+	}
 	delete(n.open, t.id(l))
 	n.peers.remove(t.id(l))
 	again := t.dial != nil && !n.ended
@@ -383,8 +399,16 @@ func (n *LeafNodes) closed(t *leafLink, l *Link) {
 	n.mu.Unlock()
 }
 
+// ownCluster reports whether an INFO line comes from this server or from another one of its cluster. Such a server is no hub.
+func (n *LeafNodes) ownCluster(i *LeafInfo) bool {
+	return i.ID == n.o().Self.ID || i.Cluster != "" && i.Cluster == n.cluster()
+}
+
 // discovered takes over the addresses that a hub has told.
 func (n *LeafNodes) discovered(r *LeafRemote, i *LeafInfo) {
+	if n.ownCluster(i) {
+		return
+	}
 	hosts := i.URLs
 	if strings.HasPrefix(r.URLs[0].Scheme, "ws") {
 		hosts = i.WSConnectURLs
@@ -472,16 +496,16 @@ func (n *LeafNodes) connect(d *leafDial) (fd int, peer netip.AddrPort, err error
 			return 0, peer, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(n.life, d.remote.DialTimeout)
-	defer cancel()
+	var c net.Conn
 	if p := d.remote.Proxy; p != nil {
-		c, err := p.dial(ctx, d.address)
-		if err != nil {
-			return 0, peer, err
-		}
-		return loop.Descriptor(c)
+		c, d.reached, err = p.dial(n.life, n.links.dialer, d.address)
+	} else {
+		c, d.reached, err = n.links.dialer.dial(n.life, d.address, d.remote.DialTimeout)
 	}
-	return loop.Dial(ctx, new(net.Dialer), d.address)
+	if err != nil {
+		return 0, peer, err
+	}
+	return loop.Descriptor(c)
 }
 
 // sign returns the credentials for a hub that has sent a nonce.
@@ -515,7 +539,7 @@ func (r *LeafRemote) side(d *leafDial) *loop.TLS {
 	if config.ServerName == "" {
 		config.ServerName = d.name
 	}
-	return &loop.TLS{Config: config, Client: true, Timeout: r.TLSTimeout}
+	return &loop.TLS{Config: config, Client: true, Timeout: cmp.Or(r.TLSTimeout, r.FirstInfoTimeout)}
 }
 
 // LameDuck accepts no more leaf nodes.

@@ -30,8 +30,9 @@ type Config struct {
 
 // Links are the connections of a server to others. There is one Links for all dialects.
 type Links struct {
-	c     Config               // complete before the first link
-	notes func() []*noteQueues // by loop; the loops do not exist yet at Set
+	c      Config               // complete before the first link
+	notes  func() []*noteQueues // by loop; the loops do not exist yet at Set
+	dialer *dialer
 
 	mu   sync.Mutex // guards the next two
 	all  map[*Link]struct{}
@@ -46,7 +47,7 @@ type Links struct {
 }
 
 // New returns Links without a connection. Set completes it.
-func New() *Links { return &Links{all: make(map[*Link]struct{})} }
+func New() *Links { return &Links{all: make(map[*Link]struct{}), dialer: newDialer()} }
 
 // Set gives Links its server. It must be called before the first link opens.
 func (s *Links) Set(c Config) {

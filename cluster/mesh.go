@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"hash/fnv"
 	"math/rand/v2"
 	"net"
@@ -27,7 +28,8 @@ type Mesh struct {
 	peers map[string]*peer // servers with at least one route, by id
 	// dialling has the attempts under way, so that a server is not dialled twice at a time.
 	dialling map[dialKey]bool
-	itself   map[string]bool // addresses that lead to this server
+	itself   map[string]bool       // "ip:port" of the addresses that lead to this server
+	names    map[string]*routeName // routes of the configuration with a host name, by "host:port"
 	down     bool
 }
 
@@ -59,12 +61,23 @@ type Dial struct {
 	Explicit       bool   // the address is in the configuration
 	gossip         byte
 	attempt        int
-	lost           bool // there was a route
+	lost           bool   // there was a route
+	at             string // "ip:port" of Address; "": the dialer chooses
+	server         string // id of the server that has answered there
 }
 
-type dialKey struct{ address, account string }
+type dialKey struct{ address, at, account string }
 
-func (d *Dial) key() dialKey { return dialKey{d.Address, d.Account} }
+// key identifies an attempt. A name in the configuration has attempts for each of its addresses.
+func (d *Dial) key() dialKey {
+	if d.Explicit {
+		return dialKey{d.Address, d.at, d.Account}
+	}
+	return dialKey{d.Address, "", d.Account}
+}
+
+// target returns the address to connect to.
+func (d *Dial) target() string { return cmp.Or(d.at, d.Address) }
 
 // route is one connection.
 type route struct {
@@ -79,6 +92,7 @@ type route struct {
 	login     routeConnect
 	confirmed bool // the other server has answered after it got our INFO
 	closing   bool
+	mirrored  bool       // the other end is this server
 	packed    bool       // the route is compressed
 	held      *RouteInfo // the route waits for the decision about another one, see settle
 }
@@ -131,6 +145,7 @@ const (
 	TellCluster               // Bytes to each other server of this cluster
 	LogError                  // Text about Link; 0 is no link
 	LogDebug
+	lookUp // find the addresses of "host:port" in Text after a pause of After
 )
 
 // Effect is something that the caller of a Mesh has to do.
@@ -190,7 +205,7 @@ const dialsMax = 1000
 func NewMesh(o MeshOptions, seed uint64) *Mesh {
 	m := &Mesh{
 		rng: rand.New(rand.NewPCG(seed, 0)), links: make(map[LinkID]*route), peers: make(map[string]*peer),
-		dialling: make(map[dialKey]bool), itself: make(map[string]bool),
+		dialling: make(map[dialKey]bool), itself: make(map[string]bool), names: make(map[string]*routeName),
 	}
 	m.setOptions(o)
 	return m
@@ -217,7 +232,7 @@ func (m *Mesh) setOptions(o MeshOptions) {
 // Start dials the servers in the configuration.
 func (m *Mesh) Start(out []Effect) []Effect {
 	for _, u := range m.o.Routes {
-		out = m.solicit(dialOf(u), 0, out)
+		out = m.seek(dialOf(u), out)
 	}
 	return out
 }
@@ -245,7 +260,7 @@ func (m *Mesh) solicit(d Dial, after time.Duration, out []Effect) []Effect {
 }
 
 func (m *Mesh) dial(d Dial, after time.Duration, out []Effect) []Effect {
-	if m.down || m.dialling[d.key()] || m.itself[d.Address] || d.Explicit && !m.configured(d.Address) {
+	if m.down || m.dialling[d.key()] || m.itself[d.target()] || d.Explicit && !m.listed(&d) {
 		return out
 	}
 	if !d.Explicit && len(m.dialling) >= dialsMax {
@@ -264,11 +279,15 @@ func (m *Mesh) configured(address string) bool {
 func (m *Mesh) again(d Dial, failed bool, out []Effect) []Effect {
 	pause := time.Duration(m.rng.Int64N(int64(dialSpread)))
 	if d.Explicit || failed {
-		wait := dialPause
-		if m.o.Backoff {
-			wait = min(dialPause<<min(d.attempt, 5), dialPauseMax)
+		wait := m.retryPause(d.attempt)
+		if failed && m.spare(&d) {
+			wait = max(wait, min(backoff(d.attempt), sparePauseMax))
 		}
 		pause += wait
+	}
+	out = m.doubt(&d, failed, out)
+	if !d.Explicit && m.peers[d.server] == nil { // a name that a server has advertised may have other addresses now
+		d.at = ""
 	}
 	if failed {
 		if d.attempt++; !d.Explicit && d.attempt > m.o.ConnectRetries {
@@ -280,16 +299,32 @@ func (m *Mesh) again(d Dial, failed bool, out []Effect) []Effect {
 	return m.dial(d, pause, out)
 }
 
-// Wanted reports whether an attempt is still useful when its pause is over. The login in the configuration may have
-// changed meanwhile.
-func (m *Mesh) Wanted(d *Dial) bool {
+// retryPause returns the pause after a number of failed attempts.
+func (m *Mesh) retryPause(attempts int) time.Duration {
+	if m.o.Backoff {
+		return backoff(attempts)
+	}
+	return dialPause
+}
+
+// backoff returns a pause that doubles with each failed attempt.
+func backoff(attempts int) time.Duration { return min(dialPause<<min(attempts, 5), dialPauseMax) }
+
+// setLogin gives d the login that the configuration has now.
+func (m *Mesh) setLogin(d *Dial) {
 	for _, u := range m.o.Routes {
 		if d.Explicit && u.Host == d.Address {
 			now := dialOf(u)
 			d.User, d.Password = now.User, now.Password
 		}
 	}
-	if !m.down && (!d.Explicit || m.configured(d.Address)) && (d.Account == "" || slices.Contains(m.o.Accounts, d.Account)) {
+}
+
+// Wanted reports whether an attempt is still useful when its pause is over. The login in the configuration may have
+// changed meanwhile.
+func (m *Mesh) Wanted(d *Dial) bool {
+	m.setLogin(d)
+	if !m.down && (!d.Explicit || m.listed(d)) && (d.Account == "" || slices.Contains(m.o.Accounts, d.Account)) {
 		return true
 	}
 	delete(m.dialling, d.key())
@@ -357,6 +392,10 @@ func (m *Mesh) Closed(id LinkID, out []Effect) []Effect {
 	}
 	if r.dial == nil {
 		return out
+	}
+	if d := *r.dial; r.mirrored && !d.Explicit { // the name may have an address of another server, too
+		d.at = ""
+		return m.dial(d, 0, out)
 	}
 	out = m.again(*r.dial, r.peer == nil, out)
 	if alone && m.o.PoolSize > 0 { // a server that replaces the other one may have a pool

@@ -113,7 +113,8 @@ func (m *Mesh) Info(id LinkID, arg []byte, out []Effect) []Effect {
 		return m.refuse(r, AuthenticationFailure, "Authorization Violation", out)
 	case i.ID == m.self.ID:
 		if r.dial != nil {
-			m.itself[r.dial.Address] = true
+			m.itself[r.dial.target()] = true
+			r.mirrored = true
 		}
 		return m.refuse(r, DuplicateRoute, "", out)
 	case i.ID == "":
@@ -159,6 +160,9 @@ func (m *Mesh) compress(r *route, mode string, out []Effect) []Effect {
 
 // register gives a route its place among those of the other server.
 func (m *Mesh) register(r *route, i *RouteInfo, out []Effect) []Effect {
+	if r.solicited {
+		m.answered(r.dial, i.ID)
+	}
 	p := m.peers[i.ID]
 	if p == nil {
 		p = &peer{info: *i, hash: delivery.NodeHash(i.ID), pinned: make(map[string]*route)}

@@ -170,7 +170,7 @@ func TestRemovedRoute(t *testing.T) {
 //
 // TestEarlyPong covers 1.9.
 func TestEarlyPong(t *testing.T) {
-	u := &url.URL{Scheme: "nats", Host: "10.0.0.1:1"}
+	u := &url.URL{Scheme: "nats", Host: "127.0.0.1:1"}
 	m := NewMesh(MeshOptions{Self: RouteInfo{ServerInfo: ServerInfo{ID: "NA", Name: "a"}}, Name: "c", PoolSize: 3, Routes: []*url.URL{u}}, 1)
 	dials := func(out []Effect) (n int) {
 		for _, e := range out {
@@ -184,7 +184,7 @@ func TestEarlyPong(t *testing.T) {
 	if n := dials(out); n != 1 {
 		t.Fatalf("%d attempts at the start", n)
 	}
-	m.Opened(1, out[0].Dial, "10.0.0.1", nil)
+	m.Opened(1, out[0].Dial, "127.0.0.1", nil)
 	if out := m.Pong(1, nil); len(out) > 0 {
 		t.Errorf("an early PONG has the effects %v", out)
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/base64"
@@ -21,44 +22,59 @@ import (
 type HTTPProxy struct {
 	URL                *url.URL
 	Username, Password string
-	Timeout            time.Duration // for the proxy's answer
+	Timeout            time.Duration // for the connection to each address of the proxy, and again for its answer
+	TLSTimeout         time.Duration // for the handshake with an https proxy; 0 is Timeout
 	TLS                *tls.Config   // for an https proxy; nil: the machine's authorities
 }
 
 // proxyAnswerMax bounds the proxy's answer in bytes.
 const proxyAnswerMax = 16 << 10
 
-// dial connects to address through the proxy.
-func (p *HTTPProxy) dial(ctx context.Context, address string) (net.Conn, error) {
+// dial connects to address through the proxy. ctx ends with the server; each step has a time limit of its own.
+func (p *HTTPProxy) dial(ctx context.Context, d *dialer, address string) (net.Conn, reached, error) {
 	port := p.URL.Port()
 	if port == "" {
 		port = map[bool]string{true: "443", false: "80"}[p.URL.Scheme == "https"]
 	}
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(p.URL.Hostname(), port))
+	socket, where, err := d.dial(ctx, net.JoinHostPort(p.URL.Hostname(), port), p.Timeout)
 	if err != nil {
-		return nil, fmt.Errorf("connecting to the proxy: %w", err)
+		return nil, where, fmt.Errorf("connecting to the proxy: %w", err)
 	}
-	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
+	stop := context.AfterFunc(ctx, func() { _ = socket.Close() })
 	defer stop()
-	secure := p.URL.Scheme == "https"
-	if secure {
-		config := &tls.Config{MinVersion: tls.VersionTLS12}
-		if p.TLS != nil {
-			config = p.TLS.Clone()
-		}
-		if config.ServerName == "" {
-			config.ServerName = p.URL.Hostname()
-		}
-		c = tls.Client(c, config)
+	c, err := p.secure(socket)
+	if err == nil {
+		err = p.ask(c, address)
 	}
-	if err := p.ask(c, address); err != nil {
-		c.Close()
-		return nil, err
+	if err != nil {
+		d.failed(where.at)
+		socket.Close()
+		return nil, where, err
 	}
-	if secure {
-		return loop.Bridge(c)
+	if c != socket {
+		c, err = loop.Bridge(c)
 	}
-	return c, nil
+	return c, where, err
+}
+
+// secure makes the TLS handshake with an https proxy. It returns c itself for other proxies.
+func (p *HTTPProxy) secure(c net.Conn) (net.Conn, error) {
+	if p.URL.Scheme != "https" {
+		return c, nil
+	}
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	if p.TLS != nil {
+		config = p.TLS.Clone()
+	}
+	if config.ServerName == "" {
+		config.ServerName = p.URL.Hostname()
+	}
+	secured := tls.Client(c, config)
+	_ = c.SetDeadline(time.Now().Add(cmp.Or(p.TLSTimeout, p.Timeout)))
+	if err := secured.Handshake(); err != nil {
+		return nil, fmt.Errorf("proxy TLS handshake failed: %w", err)
+	}
+	return secured, nil
 }
 
 // ask makes the proxy connect to address. It reads no byte behind the answer: the hub speaks first.
@@ -85,7 +101,7 @@ func (p *HTTPProxy) ask(c net.Conn, address string) error {
 		return fmt.Errorf("invalid answer of the proxy: %w", err)
 	}
 	defer r.Body.Close()
-	if r.StatusCode != http.StatusOK {
+	if r.StatusCode/100 != 2 { // RFC 9110, 9.3.6
 		return fmt.Errorf("proxy CONNECT failed: %s", r.Status)
 	}
 	return c.SetDeadline(time.Time{})

@@ -169,13 +169,15 @@ func (m *Mesh) Reload(o MeshOptions, refused map[LinkID]bool, again, news bool, 
 	}
 	for _, u := range o.Routes {
 		if !slices.ContainsFunc(before, func(old *url.URL) bool { return old.Host == u.Host }) {
-			out = m.solicit(dialOf(u), 0, out)
+			out = m.seek(dialOf(u), out)
 			continue
 		}
 		for _, account := range o.Accounts {
 			if d := dialOf(u); o.PoolSize > 0 && !slices.Contains(single, account) {
 				d.Account = account
-				out = m.dial(d, 0, out)
+				for _, d.at = range m.addressesOf(u.Host) {
+					out = m.dial(d, 0, out)
+				}
 			}
 		}
 	}

@@ -1,8 +1,8 @@
 package cluster
 
 import (
-	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -201,6 +201,9 @@ func (r *Routes) step(at *Link, event func(m *Mesh, out []Effect) []Effect) {
 		case Connect:
 			r.attempt(func() { r.dial(e.Dial, e.After) })
 			continue
+		case lookUp:
+			r.attempt(func() { r.lookup(e.Text, e.After) })
+			continue
 		case URLs:
 			r.tellURLs()
 			continue
@@ -287,8 +290,25 @@ func (r *Routes) closed(l *Link, t *routeLink, why Reason) {
 	})
 }
 
-// dialTimeout bounds one attempt to connect.
-const dialTimeout = time.Second
+// lookup finds the addresses of a name in the configuration after a pause.
+func (r *Routes) lookup(address string, after time.Duration) {
+	if !r.pause(after) {
+		return
+	}
+	r.mu.Lock()
+	attempt, wanted := r.mesh.lookupWanted(address)
+	r.mu.Unlock()
+	if !wanted {
+		return
+	}
+	all, err := r.links.dialer.lookup(r.life, address)
+	if err != nil {
+		r.report(&Dial{attempt: attempt}, false, err)
+	}
+	var dns *net.DNSError
+	answered := err == nil || errors.As(err, &dns) && dns.IsNotFound
+	r.step(nil, func(m *Mesh, out []Effect) []Effect { return m.resolved(address, all, answered, out) })
+}
 
 // dial connects to another server after a pause.
 func (r *Routes) dial(d *Dial, after time.Duration) {
@@ -296,30 +316,42 @@ func (r *Routes) dial(d *Dial, after time.Duration) {
 		return
 	}
 	r.mu.Lock()
-	wanted := r.mesh.Wanted(d)
+	wanted, itself := r.mesh.Wanted(d), sortedKeys(r.mesh.itself)
 	r.mu.Unlock()
 	if !wanted {
 		return
 	}
-	log := r.links.c.Log
-	log.Debugf("Trying to connect to route on %s", d.Address)
-	ctx, cancel := context.WithTimeout(r.life, dialTimeout)
-	defer cancel()
-	fd, peer, err := loop.Dial(ctx, new(net.Dialer), d.Address)
-	if err != nil {
-		reports := r.o().ErrorReports
-		if d.lost {
-			reports = r.o().LostErrorReports
+	r.links.c.Log.Debugf("Trying to connect to route on %s (%s)", d.Address, d.target())
+	c, where, err := r.links.dialer.dial(r.life, d.target(), dialTimeout, itself...)
+	if err == nil {
+		var fd int
+		var peer netip.AddrPort
+		if fd, peer, err = loop.Descriptor(c); err == nil {
+			if !d.Explicit {
+				d.at = where.at
+			}
+			r.adopt(fd, peer, d)
+			return
 		}
-		if d.attempt%max(reports, 1) == 0 {
-			log.Errorf("Error trying to connect to route (attempt %d): %v", d.attempt+1, err)
-		} else {
-			log.Debugf("Error trying to connect to route (attempt %d): %v", d.attempt+1, err)
-		}
-		r.step(nil, func(m *Mesh, out []Effect) []Effect { return m.Failed(d, out) })
-		return
 	}
-	r.adopt(fd, peer, d)
+	quiet := errors.Is(err, errItself)
+	r.step(nil, func(m *Mesh, out []Effect) []Effect {
+		quiet = quiet || m.spare(d)
+		return m.Failed(d, out)
+	})
+	r.report(d, quiet, err)
+}
+
+// report logs a failed attempt. It is an error if the configuration wants one now, unless quiet is set.
+func (r *Routes) report(d *Dial, quiet bool, err error) {
+	log, reports := r.links.c.Log.Debugf, r.o().ErrorReports
+	if d.lost {
+		reports = r.o().LostErrorReports
+	}
+	if !quiet && d.attempt%max(reports, 1) == 0 && r.life.Err() == nil {
+		log = r.links.c.Log.Errorf
+	}
+	log("Error trying to connect to route (attempt %d): %v", d.attempt+1, err)
 }
 
 // tellURLs tells clients where the other servers are.

@@ -26,12 +26,14 @@ type world struct {
 	steps   int
 	dials   int // attempts to connect
 	refused map[Reason]int
+	simNames
 }
 
 type simServer struct {
 	w       *world
 	name    string
 	address string
+	second  string // a further address; "": none
 	o       MeshOptions
 	mesh    *Mesh // nil: the server is down
 	life    int   // number of starts
@@ -130,6 +132,10 @@ func (s *simServer) carryOut(out []Effect) {
 			s.w.at(e.After+s.w.delay(), func() { s.dial(e.Dial, life) })
 			continue
 		}
+		if e.Do == lookUp {
+			s.lookup(e.Text, e.After)
+			continue
+		}
 		s.tellOutside(&e)
 		end := s.ends[e.Link]
 		if end == nil || end.closed {
@@ -159,12 +165,12 @@ func (s *simServer) dial(d *Dial, life int) {
 	}
 	s.w.dials++
 	for _, to := range s.w.servers {
-		if to.address != d.Address || to.mesh == nil || s.cut[to] {
+		if to.address != d.target() && to.second != d.target() || to.mesh == nil || s.cut[to] {
 			continue
 		}
 		a, b := s.connect(to, codec.Route)
-		s.carryOut(s.mesh.Opened(a.id, d, "10.0.0.1", nil))
-		to.carryOut(to.mesh.Opened(b.id, nil, "10.0.0.1", nil))
+		s.carryOut(s.mesh.Opened(a.id, d, "127.0.0.1", nil))
+		to.carryOut(to.mesh.Opened(b.id, nil, "127.0.0.1", nil))
 		return
 	}
 	s.carryOut(s.mesh.Failed(d, nil))
@@ -288,14 +294,14 @@ func (w *world) check(when string) {
 func newWorld(t *testing.T, rng *rand.Rand, n int, knows func(i, j int) bool) *world {
 	w := &world{t: t, rng: rng, refused: map[Reason]int{}}
 	for i := range n {
-		s := &simServer{w: w, name: string(rune('a' + i)), address: fmt.Sprintf("10.0.0.1:%d", 100+i), cut: map[*simServer]bool{}}
+		s := &simServer{w: w, name: string(rune('a' + i)), address: fmt.Sprintf("127.0.0.1:%d", 100+i), cut: map[*simServer]bool{}}
 		s.o = MeshOptions{
-			Self: RouteInfo{ServerInfo: ServerInfo{Name: s.name, Host: "10.0.0.1", Port: 100 + i, Headers: true}}, Name: "town",
+			Self: RouteInfo{ServerInfo: ServerInfo{Name: s.name, Host: "127.0.0.1", Port: 100 + i, Headers: true}}, Name: "town",
 			PoolSize: 1 + rng.IntN(4), Accounts: []string{"$SYS"}, ConnectRetries: 1000,
 		}
 		for j := range n {
 			if knows(i, j) {
-				s.o.Routes = append(s.o.Routes, &url.URL{Scheme: "nats", Host: fmt.Sprintf("10.0.0.1:%d", 100+j)})
+				s.o.Routes = append(s.o.Routes, &url.URL{Scheme: "nats", Host: fmt.Sprintf("127.0.0.1:%d", 100+j)})
 			}
 		}
 		w.servers = append(w.servers, s)

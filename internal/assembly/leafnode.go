@@ -141,7 +141,7 @@ func httpProxy(p *config.LeafProxy, timeout time.Duration) (*cluster.HTTPProxy, 
 	if err != nil {
 		return nil, err
 	}
-	out := &cluster.HTTPProxy{URL: where, Username: p.Username, Password: p.Password, Timeout: timeout}
+	out := &cluster.HTTPProxy{URL: where, Username: p.Username, Password: p.Password, Timeout: timeout, TLSTimeout: server.DefaultTLSTimeout}
 	if p.Timeout > 0 {
 		out.Timeout = p.Timeout
 	}
@@ -151,6 +151,9 @@ func httpProxy(p *config.LeafProxy, timeout time.Duration) (*cluster.HTTPProxy, 
 			return nil, err
 		}
 		out.TLS = of.Config()
+		if t.Timeout > 0 {
+			out.TLSTimeout = t.Timeout
+		}
 	}
 	return out, nil
 }
