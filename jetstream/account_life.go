@@ -228,6 +228,9 @@ func (a *Account) restored() {
 // withdraw stops serving the account's streams. They stay as they are, for restore.
 func (a *Account) withdraw() {
 	a.part()
+	if len(a.streams)+len(a.offline) > 0 {
+		a.js.log.Warnf("JetStream account '%s' has streams that are not served any more: the account is gone, or has no JetStream. Their data is kept", a.name)
+	}
 	for _, s := range a.every() {
 		if a.changing[s.name] == nil { // else end does it
 			a.shelve(s)

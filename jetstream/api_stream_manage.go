@@ -393,6 +393,9 @@ func (a *streamAsset) delete() {
 	}
 	a.gone = true
 	a.shard.disarm(&a.timer)
+	for _, id := range a.shard.js.lostOf(a.engine.ID()) {
+		a.shard.js.forgive(id)
+	}
 	a.shard.js.forgive(a.engine.ID())
 	delete(a.shard.assets, a.engine.ID())
 	a.holds(0)

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"time"
@@ -50,6 +51,12 @@ type restoration struct {
 	in     *upload
 	used   streamAsset // bytes that count for the account during the restore
 	begun  time.Time
+	// refused is why the account cannot have the stream. As with nats-server, the client gets the
+	// reason as the answer to its archive.
+	refused error
+	// exact is set for an archive that begins with the stream's state. Archives of old servers tell
+	// it last. They also contain deleted messages, and consumers that today's rules refuse.
+	exact bool
 }
 
 // restore starts the restore of a stream with a complete configuration, and tells the
@@ -57,9 +64,15 @@ type restoration struct {
 func (c *call) restore(cfg *api.StreamConfig) *api.Error {
 	a := c.acc
 	in := newUpload(c)
+	var refused error
+	again := *cfg
+	if _, _, err := a.rules().AddStream(&again, false); err != nil {
+		refused = fmt.Errorf("error adding stream: %w", err)
+		cfg = &api.StreamConfig{Name: cfg.Name} // it takes no subjects and no room meanwhile
+	}
 	s := &Stream{acc: a, name: cfg.Name, shard: c.js.pick(), consumers: map[string]*Consumer{}, restoring: in}
 	s.config.Store(cfg)
-	r := &restoration{call: c, stream: s, in: in, begun: time.Now().UTC()}
+	r := &restoration{call: c, stream: s, in: in, begun: time.Now().UTC(), refused: refused}
 	r.used = streamAsset{handle: s, shard: s.shard, memory: cfg.Storage == api.StorageMemory}
 	subject := "$JS.SNAPSHOT.RESTORE." + cfg.Name + "." + c.js.newID()
 	leave, err := a.place.Join(subject, r.in)
@@ -99,10 +112,17 @@ func (r *restoration) run() error {
 }
 
 func (r *restoration) read() error {
+	if r.refused != nil {
+		return r.refused
+	}
 	if err := r.create(); err != nil {
 		return err
 	}
 	in, err := backup.NewReader(r.in)
+	if err == nil {
+		r.exact = in.State.Msgs > 0 || len(in.Consumers) > 0
+		err = r.fits(in.State.Bytes)
+	}
 	if err == nil {
 		err = r.messages(in)
 	}
@@ -116,6 +136,45 @@ func (r *restoration) read() error {
 		return err
 	}
 	return r.revive(in)
+}
+
+// fits refuses an archive whose declared size needs room that other streams have reserved.
+func (r *restoration) fits(bytes uint64) error {
+	js, a, cfg := r.call.js, r.stream.acc, r.stream.config.Load()
+	if bytes <= uint64(max(cfg.MaxBytes, 0)) {
+		return nil
+	}
+	return js.jobs.await(js.controller.do, func() error {
+		if a.limits.Load() == nil {
+			return api.ErrNotEnabledForAccount.Err()
+		}
+		larger := api.StreamConfigRequest{StreamConfig: *cfg}
+		larger.MaxBytes = int64(min(bytes, math.MaxInt64))
+		if _, err := a.rules().UpdateStream(cfg.Name, &larger); err != nil && err.Code == r.noRoom().Code {
+			return err
+		}
+		return nil
+	})
+}
+
+// noRoom is the error for an archive that exceeds a limit of the account or the server.
+func (r *restoration) noRoom() *api.Error {
+	if r.used.memory {
+		return api.ErrMemoryResourcesExceeded.Err()
+	}
+	return api.ErrStorageResourcesExceeded.Err()
+}
+
+// checkSize refuses a message that no client could publish to the stream.
+func (r *restoration) checkSize(m *store.Message) error {
+	size := len(m.Header) + len(m.Payload)
+	if most := r.call.js.options.MaxPayload; most > 0 && size > most {
+		return fmt.Errorf("message sequence %d exceeds maximum payload size", m.Seq)
+	}
+	if most := r.meta.Config.MaxMsgSize; most >= 0 && size > int(most) {
+		return fmt.Errorf("message sequence %d exceeds maximum message size", m.Seq)
+	}
+	return nil
 }
 
 // create creates the stream in the engine, without limits, because an archive may contain
@@ -156,6 +215,9 @@ func (r *restoration) messages(in *backup.Reader) error {
 	for {
 		var m store.Message
 		err := in.Next(&m)
+		if err == nil && r.exact {
+			err = r.checkSize(&m)
+		}
 		if err == nil {
 			room = keep(room, &m)
 			batch = append(batch, m)
@@ -187,10 +249,10 @@ func (r *restoration) store(batch []store.Message) error {
 		}
 	}
 	_, held := r.asset.Messages.Held()
-	if err := r.stream.room(held - min(held, r.used.used)); err != nil {
-		return err
-	}
 	r.used.holds(held)
+	if r.stream.room(0) != nil {
+		return r.noRoom()
+	}
 	return nil
 }
 
@@ -198,13 +260,21 @@ func (r *restoration) store(batch []store.Message) error {
 func (r *restoration) consumers(in *backup.Reader) error {
 	js, cfg := r.call.js, r.stream.config.Load()
 	err := js.jobs.await(js.controller.do, func() error {
+		if r.stream.acc.limits.Load() == nil {
+			return api.ErrNotEnabledForAccount.Err()
+		}
 		rules, set := r.stream.acc.rules(), r.stream.acc.set.ConsumerSet(cfg.Name)
 		for _, c := range in.Consumers {
 			if !api.ValidName(c.Config.Name) || set.Consumer(c.Config.Name) != nil {
 				return api.ErrConsumerBadDurableName.Err()
 			}
-			if err := rules.CheckConsumer(cfg, c.Config, false); err != nil {
-				return err
+			err := rules.CheckConsumer(cfg, c.Config, false)
+			if err == nil && r.exact {
+				target := api.Target{Stream: cfg.Name, Consumer: c.Config.Name}
+				_, err = rules.CreateConsumer(target, &api.CreateConsumerRequest{Stream: cfg.Name, Config: *c.Config}, "")
+			}
+			if err != nil {
+				return fmt.Errorf("failed to add consumer %q: %w", c.Config.Name, err)
 			}
 			set.Put(c.Config, "")
 		}

@@ -23,6 +23,7 @@ type streamAsset struct {
 	acks    string // see ackHead
 
 	consumers map[string]*consumerAsset
+	lost      []*lostConsumer
 	common    *consumer.Config                 // settings of the newest consumer
 	visible   []*consumerAsset                 // see listed; nil after a change
 	origins   map[string]*originLink           // by index name, like the next two

@@ -91,6 +91,9 @@ var deliverPolicies = map[api.DeliverPolicy]consumer.DeliverPolicy{
 
 // add creates a consumer with a complete configuration.
 func (a *streamAsset) add(cfg *api.ConsumerConfig) (*consumerAsset, *api.Error) {
+	if err := a.checkLost(cfg); err != nil {
+		return nil, err
+	}
 	s := a.shard
 	settings := a.settings(cfg)
 	var at int64
@@ -184,6 +187,9 @@ func (c *consumerAsset) watch() {
 // update applies a new configuration, which has passed the rules.
 func (c *consumerAsset) update(cfg *api.ConsumerConfig) *api.Error {
 	a := c.stream
+	if err := a.checkLost(cfg); err != nil {
+		return err
+	}
 	if err := a.core.Refilter(c.member, filtersOf(cfg)); err != nil {
 		return api.ErrConsumerCreate.WithError(err)
 	}

@@ -42,7 +42,8 @@ type Place interface {
 	Listening(subject string) bool
 	// Imports reports whether the account imports a service under subject.
 	Imports(subject string) bool
-	// Join passes messages to r whose subjects match pattern. leave ends that.
+	// Join passes messages to r whose subjects match pattern. leave ends that. Other servers
+	// hear of the interest before they get any batch that is sent later.
 	Join(pattern string, r Receiver) (leave func(), err error)
 	// Watch calls changed when the first subscription to exactly subject begins, and when
 	// the last one ends. It counts members of the queue group, or plain subscriptions if

@@ -29,7 +29,8 @@ type originLink struct {
 
 	// place stores the position of a source. It is a consumer for the engine. A mirror
 	// has none: its position is its last message.
-	place *engine.ConsumerAsset
+	place    *engine.ConsumerAsset
+	identity string // of the origin, as place has it
 
 	unasked func() // ends the subscription for an answer; nil: none
 	unheard func() // ends the subscription for messages
@@ -110,6 +111,7 @@ func (o *originLink) begin(index string, shared bool) (err error) {
 		}
 		a.keepPlace(index, o.place)
 		options.Seq, options.Identity = uint64(o.place.State.Delivered().Stream), meta.Identity
+		o.identity = meta.Identity
 		if p := a.traced[index]; p.Seq > options.Seq {
 			options.Seq, options.Identity = p.Seq, p.Identity
 		}
@@ -143,7 +145,7 @@ func (o *originLink) end(remove bool) {
 func (o *originLink) after() {
 	s := o.stream.shard
 	s.arm(o.link.NextTick(), o)
-	if o.place != nil && !o.moved && uint64(o.place.State.Delivered().Stream) != o.link.Seq() {
+	if o.place != nil && !o.moved && (uint64(o.place.State.Delivered().Stream) != o.link.Seq() || o.identity != o.link.Identity()) {
 		o.moved = true
 		s.moved = append(s.moved, o)
 	}
@@ -197,9 +199,9 @@ func (s *shard) savePlaces() {
 		o.place.State.Stand(store.Position{Delivery: store.DeliverySeq(last), Stream: store.Seq(o.link.Seq())}, store.Position{})
 		// If this consumer has stopped, Failed reports that.
 		_ = o.place.State.Commit()
-		if m, _, err := readConsumerMeta(o.place.Meta()); err == nil && m.Source != nil && m.Source.Identity != o.link.Identity() {
-			m.Source.Identity = o.link.Identity()
-			s.engine.UpdateConsumer(o.place, encodeMeta(m))
+		if o.identity != o.link.Identity() {
+			o.identity = o.link.Identity()
+			s.engine.UpdateConsumer(o.place, encodeMeta(&consumerMeta{Source: &sourceMeta{origin.IndexName(o.source), o.identity}}))
 		}
 	}
 	s.moved = s.moved[:0]
@@ -350,7 +352,14 @@ func (a *streamAsset) trace(done func(error)) {
 		from = min(from, last+1)
 	}
 	a.traced = make(map[string]origin.Position)
-	a.traceFrom(from, new(store.Reader), done)
+	a.scanSourced(from, new(store.Reader), func(p origin.Position, _ *store.Message) bool {
+		for _, s := range a.core.Config().Sources {
+			if p.Is(s) {
+				a.traced[origin.IndexName(s)] = p
+			}
+		}
+		return true
+	}, done)
 }
 
 // traceNew is like trace, but reads nothing if the positions of all sources are known. A new source
@@ -365,7 +374,13 @@ func (a *streamAsset) traceNew(done func(error)) {
 	done(nil)
 }
 
-func (a *streamAsset) traceFrom(from store.Seq, reader *store.Reader, done func(error)) {
+// scanSourced calls visit for the copied messages from a sequence on, until it returns false. The
+// message is borrowed. visit and done run on the shard.
+func (a *streamAsset) scanSourced(from store.Seq, reader *store.Reader, visit func(origin.Position, *store.Message) bool, done func(error)) {
+	if a.gone {
+		done(api.ErrStreamNotFound.Err())
+		return
+	}
 	views := make([]store.View, 0, 256)
 	for len(views) < cap(views) {
 		seq, err := a.core.Messages().NextHeader(from)
@@ -387,26 +402,21 @@ func (a *streamAsset) traceFrom(from store.Seq, reader *store.Reader, done func(
 	a.shard.js.readers.read(reader, views, nil, func(msgs []store.Message) {
 		a.shard.do(func() {
 			for i := range msgs {
-				a.traceMessage(&msgs[i])
+				if p, ok := sourceOf(&msgs[i]); ok && !visit(p, &msgs[i]) {
+					done(nil)
+					return
+				}
 			}
-			a.traceFrom(from, reader, done)
+			a.scanSourced(from, reader, visit, done)
 		})
 	})
 }
 
-// traceMessage reads the position of a source from the header of a message.
-func (a *streamAsset) traceMessage(m *store.Message) {
+// sourceOf reads the position of a source from the header of a message.
+func sourceOf(m *store.Message) (origin.Position, bool) {
 	var h api.Headers
 	h.Parse(m.Header)
-	p, ok := origin.ParseHeader(string(h.Value(m.Header, api.HeaderStreamSource)))
-	if !ok {
-		return
-	}
-	for _, s := range a.core.Config().Sources {
-		if p.Is(s) {
-			a.traced[origin.IndexName(s)] = p
-		}
-	}
+	return origin.ParseHeader(string(h.Value(m.Header, api.HeaderStreamSource)))
 }
 
 // retryOrigins makes links try again that wait for the stream name, because it has just

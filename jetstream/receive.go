@@ -27,8 +27,8 @@ type apiReceiver struct {
 func (r apiReceiver) Take(in *Incoming) Verdict {
 	rest := in.Subject[r.prefix:]
 	next, direct := bytes.HasPrefix(rest, []byte(nextPrefix)), bytes.HasPrefix(rest, []byte(directPrefix))
-	if r.acc.limits.Load() == nil && r.acc.place.Imports(string(in.Subject)) {
-		return Passed // the account imports the API of another account
+	if p := r.acc.place; r.acc.limits.Load() == nil && (p.Imports(apiPrefix+"INFO") || p.Imports(string(in.Subject))) {
+		return Passed // the account imports the API of another account, or a part of it
 	}
 	if in.Trace != nil && !next && !direct {
 		in.Trace.Asks()

@@ -1,6 +1,8 @@
 package jetstream
 
 import (
+	"slices"
+
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
@@ -21,8 +23,9 @@ func (s *shard) revive(handle *Stream, asset *engine.StreamAsset, meta *streamMe
 		done(err)
 		return
 	}
-	a := handle.asset
+	a, lost := handle.asset, s.js.lostOf(asset.ID())
 	asset.Consumers(func(c *engine.ConsumerAsset) {
+		lost = slices.DeleteFunc(lost, func(id engine.ID) bool { return id == c.ID() })
 		m, err := metas[c.ID()], error(nil)
 		if m == nil {
 			m, _, err = readConsumerMeta(c.Meta())
@@ -35,9 +38,13 @@ func (s *shard) revive(handle *Stream, asset *engine.StreamAsset, meta *streamMe
 			_, err = a.adopt(c, m, &m.Config, false)
 		}
 		if err != nil {
-			s.js.log.Errorf("JetStream consumer %s of stream %q cannot be served: %v", c.ID(), handle.name, err)
+			s.js.lose(c.ID(), err)
+			a.standIn(c.ID(), c)
 		}
 	})
+	for _, id := range lost {
+		a.standIn(id, nil)
+	}
 	a.core.Recheck()
 	a.learn(func(err error) {
 		if err != nil {

@@ -37,6 +37,7 @@ func (t *trouble) of(account, stream, consumer string) bool {
 func (js *JetStream) identify(id engine.ID) (t trouble) {
 	meta, stream := js.engine.Meta(id)
 	if stream != 0 {
+		t.consumer = lostName(id)
 		if m, _, err := readConsumerMeta(meta); err == nil {
 			t.consumer = m.Config.Name
 		}
@@ -83,22 +84,6 @@ func (js *JetStream) forgive(id engine.ID) {
 	js.mu.Lock()
 	delete(js.troubles, id)
 	js.mu.Unlock()
-}
-
-// forgetLost deletes a consumer that could not be opened, and reports whether there was one. On
-// the stream's shard.
-func (a *streamAsset) forgetLost(name string) (found bool) {
-	js, of := a.shard.js, a.handle
-	js.mu.Lock()
-	defer js.mu.Unlock()
-	for id, t := range js.troubles {
-		if t.lost && t.consumer == name && t.stream == of.name && t.account == of.acc.name {
-			a.shard.engine.Forget(id)
-			delete(js.troubles, id)
-			found = true
-		}
-	}
-	return found
 }
 
 // tell logs the problems that were found while opening the data directory.

@@ -26,6 +26,7 @@ type jetStream struct {
 	armed  []bool     // by loop: turns[i] runs at the end of this turn
 	spare  sync.Pool
 	places sync.Map // jetstream.Place by account name
+	order  streamOrder
 
 	mu    sync.Mutex         // guards held, and changes of rooms
 	rooms atomic.Uint64      // number of calls of Room
@@ -65,6 +66,9 @@ func (s *Server) startJetStream() error {
 	s.log.Noticef("Took %s to start JetStream", time.Since(begun))
 	if err != nil {
 		return errOnAccounts(err)
+	}
+	for _, name := range js.Stored() {
+		s.log.Warnf("JetStream account '%s' has streams that are not served: the account is unknown, or has no JetStream. Their data is kept", name)
 	}
 	return nil
 }
@@ -140,9 +144,15 @@ func (b *streamBatch) Answer(in jetstream.Place, to, payload []byte) {
 // Send implements jetstream.Batch.
 func (b *streamBatch) Send(loop int, done func()) {
 	b.done = done
+	if !b.j.order.holds(b, loop) {
+		b.post(loop)
+	}
+}
+
+// post passes the batch to a loop.
+func (b *streamBatch) post(loop int) {
 	if !b.j.srv.hub.Dispatchers()[loop].Deliver(&b.batch, b.delivered) {
-		b.free()
-		done()
+		b.delivered()
 	}
 }
 
@@ -213,6 +223,7 @@ func (p *place) Join(pattern string, r jetstream.Receiver) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
+	p.j.order.subscribed(p.j.srv.hub, p.acc)
 	return l.Close, nil
 }
 

@@ -15,6 +15,7 @@ type Wire struct {
 	Bytes  atomic.Int64 // in both directions
 	Opened atomic.Int64 // connections so far
 	Delay  atomic.Int64 // nanoseconds that bytes take in each direction
+	Drops  atomic.Bool  // bytes are lost; a connection that has lost some passes no more
 
 	pieces bool
 	hold   sync.RWMutex // locked while no bytes pass
@@ -95,8 +96,11 @@ func (w *Wire) copy(e *wireEnds, to, from net.Conn) {
 		w.open = slices.DeleteFunc(w.open, func(other *wireEnds) bool { return other == e })
 	}()
 	b := make([]byte, 32<<10)
-	for size := 0; ; {
+	for size, broken := 0, false; ; {
 		n, err := from.Read(b)
+		if broken = broken || w.Drops.Load(); broken {
+			n = 0
+		}
 		w.Bytes.Add(int64(n))
 		time.Sleep(time.Duration(w.Delay.Load())) // the way is longer
 		w.await()

@@ -143,6 +143,10 @@ func (l *Link) setupFailed(text string) *api.Error {
 // Answered handles the answer to a request. Answers to earlier requests are
 // ignored.
 func (l *Link) Answered(number int, header, body []byte, now int64) {
+	if l.stage == comparing && number == l.number {
+		l.compare(body, now)
+		return
+	}
 	if l.stage != asking || number != l.number {
 		return
 	}
@@ -153,8 +157,7 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 	}
 	switch {
 	case r.Error != nil && r.Error.Code == api.ErrConsumerStreamIdentityMismatch:
-		l.seq, l.identity, l.recreated = 0, "", true
-		l.again(now)
+		l.changed(now)
 	case r.Error != nil && l.level > 0 && (r.Error.Code == api.ErrRequiredApiLevel || r.Error.Code == api.ErrInvalidJSON):
 		if l.level--; l.level < sourceLevelOf {
 			l.level, l.plain = 0, true
@@ -180,7 +183,7 @@ func (l *Link) begin(c *api.ConsumerInfo, identity string, now int64) {
 	start := passed(c)
 	if !l.o.Mirror {
 		if l.recreated || identity != "" && l.identity != "" && identity != l.identity {
-			l.seq = 0
+			l.forget()
 		}
 		l.identity, l.recreated = identity, false
 	} else if start > l.seq {

@@ -66,6 +66,7 @@ type stage uint8
 const (
 	resting stage = iota
 	asking
+	comparing // see Historian
 	following
 	closed
 )
@@ -169,13 +170,13 @@ func (l *Link) Retry(now int64) {
 
 // Linked is called when the server has a new link to another server, which may have the origin. A
 // link that waits after a failure, or for an answer that seems to be lost, asks soon. A link that
-// follows its consumer asks soon if the consumer remains silent.
+// follows its consumer, or has just asked, asks soon if the origin remains silent.
 func (l *Link) Linked(now int64) {
 	switch {
 	case l.stage == asking && now >= l.asked+requestRest:
 		l.fails = 0
 		l.again(now)
-	case l.stage == following:
+	case l.stage == asking, l.stage == following:
 		l.linked = now
 	default:
 		l.Retry(now)
@@ -204,10 +205,17 @@ func (l *Link) Tick(now int64) {
 	case resting:
 		l.ask(now)
 	case asking:
+		if now < l.at { // the request has gone to a link between servers that was about to end
+			l.fails = 0
+			l.again(now)
+			return
+		}
 		l.failed(l.problem, now)
 		if c := l.o.Source.Consumer; c != nil {
 			l.o.Port.Listen(c.DeliverSubject) // a message from the consumer ends the wait
 		}
+	case comparing:
+		l.restart(now)
 	case following:
 		l.again(now)
 	}
@@ -217,7 +225,12 @@ func (l *Link) Tick(now int64) {
 // never.
 func (l *Link) NextTick() int64 {
 	switch l.stage {
-	case resting, asking:
+	case resting, comparing:
+		return l.at
+	case asking:
+		if l.asked <= l.linked {
+			return min(l.at, l.linked+silenceLinked)
+		}
 		return l.at
 	case following:
 		if l.heard < l.linked {

@@ -5,16 +5,24 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// Copy stores a message of this mirror's origin, with the same sequence and time. It only
-// checks whether there is room, because the origin has already acted on the message's headers.
+// Copy stores a message of this mirror's origin, with the same sequence and time. The origin has
+// checked the conditions in its headers. Sizes, room and rollups follow the mirror's own settings.
 // A message at or before the last one counts as stored.
 func (s *Stream) Copy(m *store.Message, out *Effects) *api.Error {
 	if _, last := s.messages.Bounds(); m.Seq <= last {
 		return nil
 	}
 	s.read(m.Header)
-	s.op = Op{Kind: OpStore, Time: m.Time, Seq: m.Seq, Subject: m.Subject, Header: m.Header, Payload: m.Payload}
+	s.op = Op{Kind: OpStore, Time: m.Time, Seq: m.Seq, Subject: s.transformed(m.Subject), Header: m.Header, Payload: m.Payload}
+	defer func() { s.op = Op{} }() // it refers to memory that others share
 	s.op.ID = s.header.Value(m.Header, api.HeaderMsgID)
+	if err := s.checkSize(&s.op); err != nil {
+		return err
+	}
+	if rollup := s.header.Rollup(m.Header); s.rollsUp() && rollup != api.RollupInvalid {
+		s.op.Rollup = rollup
+	}
+	s.endSchedule()
 	if err := s.checkRoom(nil); err != nil {
 		return err
 	}

@@ -109,9 +109,8 @@ func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
 	op, h := &s.op, &s.header
 	*op = Op{}
 	op.Kind, op.Time, op.Subject, op.Header, op.Payload = OpStore, now, m.Subject, m.Header, m.Payload
-	if s.transform != nil && !m.kept && s.transform.Matches(op.Subject) {
-		s.buffer.subject = s.transform.Apply(s.buffer.subject[:0], op.Subject, s.options.Random)
-		op.Subject = s.buffer.subject
+	if s.transform != nil && !m.kept {
+		op.Subject = s.transformed(op.Subject)
 	}
 	if err := s.checkSize(op); err != nil {
 		return refuse(err)
@@ -154,6 +153,18 @@ func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
 	}
 	return ack
 }
+
+// transformed returns the subject with which a message is stored. It is valid until the next call.
+func (s *Stream) transformed(subject []byte) []byte {
+	if s.transform == nil || !s.transform.Matches(subject) {
+		return subject
+	}
+	s.buffer.subject = s.transform.Apply(s.buffer.subject[:0], subject, s.options.Random)
+	return s.buffer.subject
+}
+
+// rollsUp reports whether a message may remove earlier ones.
+func (s *Stream) rollsUp() bool { return s.config.AllowRollup && !s.config.DenyPurge }
 
 // checkSize checks the limits that do not depend on headers. A stream's own maximum
 // includes header and payload.
@@ -367,10 +378,8 @@ func (s *Stream) checkLate(m *Message, batch *staged) *api.Error {
 	if want := h.Value(op.Header, api.HeaderExpectedLastMsgID); want != nil && !bytes.Equal(want, s.lastID) {
 		return api.ErrStreamWrongLastMsgID.With(string(s.lastID))
 	}
-	allowed := s.config.AllowRollup && !s.config.DenyPurge
-	if allowed && s.config.AllowMsgSchedules && string(h.Value(op.Header, api.HeaderScheduleNext)) == scheduleEnds {
-		op.Scheduler = h.Value(op.Header, api.HeaderScheduler)
-	}
+	allowed := s.rollsUp()
+	s.endSchedule()
 	if !h.Has(api.HeaderRollup) {
 		return nil
 	}
@@ -391,6 +400,15 @@ func (s *Stream) checkLate(m *Message, batch *staged) *api.Error {
 		op.Rollup = rollup
 	}
 	return nil
+}
+
+// endSchedule lets the last message of a schedule remove that schedule, also in a stream that has
+// only copies of both.
+func (s *Stream) endSchedule() {
+	op, h := &s.op, &s.header
+	if h.Has(api.HeaderScheduleNext) && s.rollsUp() && string(h.Value(op.Header, api.HeaderScheduleNext)) == scheduleEnds {
+		op.Scheduler = h.Value(op.Header, api.HeaderScheduler)
+	}
 }
 
 // checkRoom checks the limits of the account, the server and the stream, and finds the

@@ -1,0 +1,149 @@
+package jetstream
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
+	"peregrine/vfs"
+)
+
+// consume creates a durable pull consumer of stream S.
+func (c *testCore) consume(name, filter string) *api.Error {
+	c.t.Helper()
+	cfg := api.ConsumerConfig{Durable: name, AckPolicy: api.AckExplicit, FilterSubject: filter}
+	return c.call("CONSUMER.CREATE.S."+name, &api.CreateConsumerRequest{Stream: "S", Config: cfg}, nil)
+}
+
+func (c *testCore) succeeds(err *api.Error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// holds checks the number of messages of stream S. The first request lets a sweep of a few
+// messages finish.
+func (c *testCore) holds(when string, want uint64) {
+	c.t.Helper()
+	var r api.StreamInfoResponse
+	for range 2 {
+		c.succeeds(c.call("STREAM.INFO.S", nil, &r))
+	}
+	if r.State.Msgs != want {
+		c.t.Errorf("%s: %d messages, want %d", when, r.State.Msgs, want)
+	}
+}
+
+// spoil restarts JetStream such that consumer LOST of stream S cannot be opened: its files are
+// damaged, or its entry in the catalog has no meaning. It returns the name that the consumer
+// has then.
+func (c *testCore) spoil(disk *vfs.Mem, entry bool) string {
+	c.t.Helper()
+	s, found := c.js.Load().account("A").find([]byte("S")), make(chan engine.ID, 1)
+	s.shard.do(func() {
+		asset := s.asset.consumers["LOST"].engine
+		if entry {
+			s.shard.engine.UpdateConsumer(asset, []byte{metaVersion, '?'})
+		}
+		s.shard.after(func() { found <- asset.ID() })
+	})
+	id := fmt.Sprintf("%016x", uint64(<-found))
+	c.stop()
+	defer c.start(disk)
+	if entry {
+		return id
+	}
+	streams, err := disk.List("streams")
+	if err != nil || len(streams) != 1 {
+		c.t.Fatal(streams, err)
+	}
+	dir, spoilt := "streams/"+streams[0].Name+"/consumers", 0
+	files, _ := disk.List(dir)
+	for _, f := range files {
+		if bytes.Contains([]byte(f.Name), []byte(id)) && disk.Corrupt(dir+"/"+f.Name, func(b []byte) []byte { return make([]byte, len(b)) }) == nil {
+			spoilt++
+		}
+	}
+	if spoilt == 0 {
+		c.t.Fatalf("no file of %s in %v", id, files)
+	}
+	return "LOST"
+}
+
+// A consumer that cannot be opened keeps its messages, whatever else happens to the stream.
+func TestLostConsumerKeepsInterest(t *testing.T) {
+	for _, entry := range []bool{false, true} {
+		for _, first := range []api.Retention{api.RetentionInterest, api.RetentionLimits} {
+			t.Run(fmt.Sprint(first, " entry ", entry), func(t *testing.T) {
+				c, disk := newTestCore(t, 1), vfs.NewMem()
+				c.start(disk)
+				defer c.stop()
+				cfg := api.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Retention: first}
+				c.create(cfg)
+				c.succeeds(c.consume("LOST", ""))
+				c.succeeds(c.consume("OTHER", "s.both"))
+				for _, subject := range []string{"s.own", "s.own", "s.both", "s.both", "s.both"} {
+					c.ask(subject, "x")
+				}
+				c.ask("$JS.API.CONSUMER.MSG.NEXT.S.LOST", "")
+				name := c.spoil(disk, entry)
+				c.holds("after the start", 5)
+				cfg.Retention = api.RetentionInterest
+				c.succeeds(c.call("STREAM.UPDATE.S", &cfg, nil))
+				c.holds("after an update", 5)
+				c.ask("s.own", "x")
+				c.holds("after a publish", 6)
+				c.ask(c.ask("$JS.API.CONSUMER.MSG.NEXT.S.OTHER", "").Reply, "+ACK")
+				c.holds("after an acknowledgement", 6)
+				c.succeeds(c.call("CONSUMER.RESET.S.OTHER", &api.ConsumerResetRequest{Seq: 5}, nil))
+				c.holds("after a reset", 6)
+				c.succeeds(c.consume("OTHER", "s.none"))
+				c.holds("after a change of a filter", 6)
+				c.succeeds(c.call("CONSUMER.DELETE.S.OTHER", nil, nil))
+				c.holds("without other consumers", 6)
+				c.succeeds(c.consume("OTHER", "s.both"))
+				c.restart(disk)
+				c.holds("after another start", 6)
+				if found := c.js.Load().Troubles("", "", ""); len(found) != 1 || found[0].Consumer != name {
+					t.Errorf("troubles %+v", found)
+				}
+				c.succeeds(c.call("CONSUMER.DELETE.S."+name, nil, nil))
+				c.holds("after its deletion", 3)
+				c.restart(disk)
+				if found := c.js.Load().Troubles("", "", ""); len(found) != 0 {
+					t.Errorf("troubles %+v", found)
+				}
+			})
+		}
+	}
+}
+
+// No new consumer of a work queue takes the messages of one that cannot be opened. A consumer of
+// the same name takes its place.
+func TestLostConsumerKeepsItsQueue(t *testing.T) {
+	c, disk := newTestCore(t, 1), vfs.NewMem()
+	c.start(disk)
+	defer c.stop()
+	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s.*"}, Retention: api.RetentionWorkQueue})
+	c.succeeds(c.consume("LOST", "s.own"))
+	c.ask("s.own", "x")
+	c.ask("$JS.API.CONSUMER.MSG.NEXT.S.LOST", "")
+	c.spoil(disk, false)
+	refused := func(name, filter string) {
+		t.Helper()
+		if err := c.consume(name, filter); err == nil || err.Code != api.ErrConsumerWQConsumerNotUnique {
+			t.Errorf("consumer %s of %q: %v", name, filter, err)
+		}
+	}
+	refused("ALL", "")
+	refused("SOME", "s.*")
+	c.succeeds(c.consume("OTHER", "s.other"))
+	refused("OTHER", "s.own")
+	c.holds("with the lost consumer", 1)
+	c.succeeds(c.consume("LOST", "s.own"))
+	c.ask(c.ask("$JS.API.CONSUMER.MSG.NEXT.S.LOST", "").Reply, "+ACK")
+	c.holds("after the acknowledgement", 0)
+}

@@ -1,0 +1,72 @@
+package origin
+
+import (
+	"encoding/json"
+	"strconv"
+
+	"peregrine/jetstream/api"
+)
+
+// A stream gets a new identity when it is restored from a backup, although it keeps its messages.
+// So a source that meets a new identity asks the origin for the message that it copied last. If
+// that is still the same message, the source continues after it. In any doubt the source begins
+// again, because a second copy does less harm than a missing one.
+
+// A Historian is a Port that can look at the copies. With any other Port, a source always begins
+// again if its origin has a new identity.
+type Historian interface {
+	// Compare finds out whether the stream has a copy of m, which is at position p of the
+	// origin. Link.Compared receives the result with the same number.
+	Compare(number int, p Position, m *api.StoredMsg)
+	// Recreated reports that the source begins again at the first message of its origin.
+	Recreated()
+}
+
+// changed handles the answer that the origin has another identity.
+func (l *Link) changed(now int64) {
+	if _, ok := l.o.Port.(Historian); !ok || l.seq == 0 {
+		l.restart(now)
+		return
+	}
+	l.number++
+	l.stage, l.at = comparing, now+resetLate
+	l.o.Port.Ask(l.number, l.subject("STREAM.MSG.GET."+l.o.Source.Name), nil, []byte(`{"seq":`+strconv.FormatUint(l.seq, 10)+`}`))
+}
+
+// compare handles the origin's answer with the message that was copied last.
+func (l *Link) compare(body []byte, now int64) {
+	var r api.MsgGetResponse
+	if json.Unmarshal(body, &r) != nil || r.Message == nil || r.Message.Sequence != l.seq {
+		l.restart(now)
+		return
+	}
+	l.at = now + failureMost // the copy may be on disk
+	l.o.Port.(Historian).Compare(l.number, Position{Index: l.index, Seq: l.seq, Identity: l.identity}, r.Message)
+}
+
+// Compared handles the result of Historian.Compare.
+func (l *Link) Compared(number int, same bool, now int64) {
+	switch {
+	case l.stage != comparing || number != l.number:
+	case same:
+		l.identity = "" // the next answer has the new one
+		l.again(now)
+	default:
+		l.restart(now)
+	}
+}
+
+// restart makes a source copy its origin from the beginning.
+func (l *Link) restart(now int64) {
+	l.forget()
+	l.identity, l.recreated = "", true
+	l.again(now)
+}
+
+// forget drops the position in an origin that is gone.
+func (l *Link) forget() {
+	if h, ok := l.o.Port.(Historian); ok && l.seq > 0 {
+		h.Recreated()
+	}
+	l.seq = 0
+}
