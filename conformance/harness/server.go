@@ -108,6 +108,9 @@ func Run(tb testing.TB, seat Seat, command ...string) *Server {
 		tb.Fatalf("%s: start %s: %v", seat, command[0], err)
 	}
 	tb.Cleanup(s.cleanup)
+	if seat == Reference {
+		noteReferenceRun(tb)
+	}
 
 	var readers sync.WaitGroup
 	readers.Go(func() { s.Log.consume(stderr) })
