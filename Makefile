@@ -72,7 +72,7 @@ format: ## fail when a file is not gofmt-ed
 vet: ## go vet in all modules
 	$(GO) vet ./...
 	$(GO) vet -tags invariants ./...
-	@for module in $(MODULES); do echo "$(GO) vet ./...  (in $$module)"; ( cd $$module && $(GO) vet ./... ); done
+	@for module in $(MODULES) tools; do echo "$(GO) vet ./...  (in $$module)"; ( cd $$module && $(GO) vet ./... ); done
 
 # tools/ is a module of its own: what it needs stays out of the product's go.mod.
 STATICCHECK := $(GO) tool -modfile="$(CURDIR)/tools/go.mod" staticcheck
@@ -83,7 +83,7 @@ macos: ## go vet of the root module as on macOS
 
 .PHONY: lint
 lint: ## staticcheck in all modules
-	@for module in . $(MODULES); do echo "staticcheck ./...  (in $$module)"; ( cd $$module && $(STATICCHECK) ./... ); done
+	@for module in . $(MODULES) tools; do echo "staticcheck ./...  (in $$module)"; ( cd $$module && $(STATICCHECK) ./... ); done
 
 .PHONY: race
 race: ## tests of the root module with the race detector

@@ -64,6 +64,11 @@ type Spec struct {
 	Aside   bool   // the option only tunes others, so it does not need Part by itself
 	Secret  bool   // the value is never shown
 	Doc     string
+
+	// Deprecated: Use Flag.Names.
+	Flags []string
+	// Deprecated: Use Part and Part.Missing.
+	Waiting Part
 }
 
 // Option is a row of the table.
@@ -253,5 +258,12 @@ func (b *block[T]) rows(prefix string, at func(*Options) *T) []Option {
 func Table() []Option { return table() }
 
 var table = sync.OnceValue(func() []Option {
-	return topBlock.rows("", func(o *Options) *Options { return o })
+	all := topBlock.rows("", func(o *Options) *Options { return o })
+	for i := range all {
+		o := &all[i]
+		if o.Flags = o.Flag.Names; o.Part.Missing() {
+			o.Waiting = o.Part
+		}
+	}
+	return all
 })

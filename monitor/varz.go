@@ -177,7 +177,7 @@ func (m *Monitor) varz(now time.Time) *varz {
 		Proxies:   trustedProxies(id.TrustedProxies),
 		Peregrine: m.own(id),
 	}
-	setOptions(reflect.ValueOf(v).Elem(), id.Options)
+	setOptions(reflect.ValueOf(v).Elem(), id.options())
 	v.setTLS(id.TLS)
 	if m.options.TLS != nil {
 		v.HTTPSPort = m.options.Port
