@@ -139,7 +139,7 @@ func (s *Links) ListenLeafNodes(o LeafOptions, group *loop.Group) (*LeafNodes, e
 	}
 	n.init()
 	n.options.Store(&o)
-	s.passOn.Store(true)
+	s.passRoutesOn()
 	s.leafNodes.Store(n)
 	if o.Port == 0 {
 		return n, nil

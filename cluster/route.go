@@ -14,9 +14,11 @@ var routeKind = &Kind{Name: "Route", Long: "Router", Door: delivery.Door{Type: "
 // routeLink is the dialect of one route. The Mesh makes its decisions.
 type routeLink struct {
 	r      *Routes
-	dial   *Dial                  // nil: the other server has dialled
-	opened bool                   // the mesh knows the link; owned by the loop
-	joined atomic.Pointer[Joined] // nil until the handshake is over
+	dial   *Dial // nil: the other server has dialled
+	opened bool  // the mesh knows the link; owned by the loop
+	// weights has the queue groups of the other server with more than one member, until the ledgers have them. Owned by the loop.
+	weights map[groupAt]int32
+	joined  atomic.Pointer[Joined] // nil until the handshake is over
 }
 
 func (t *routeLink) id(l *Link) LinkID { return LinkID(l.Conn.ID()) }
@@ -76,6 +78,9 @@ func (t *routeLink) mayTrace(l *Link, f *codec.LinkFrame) bool {
 func (t *routeLink) Heard(l *Link, acc *delivery.Account, i Interest, cluster string, weight int32) {
 	if l.links.passOn.Load() {
 		ledgerOf(acc).SetBehind(l.Dispatcher, i, Behind{l, cluster, weight})
+	}
+	if i.Queue != "" && (t.weights != nil || !l.links.passOn.Load()) {
+		t.weigh(groupAt{acc, i, cluster}, weight)
 	}
 }
 

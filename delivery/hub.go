@@ -40,6 +40,8 @@ type HubConfig struct {
 	ServerInfo func() any
 	// NewLedger makes the ledger of an account; nil: there are no links to other servers.
 	NewLedger func(acc *Account) Ledger
+	// Dormant leaves the ledgers empty until CountSubscriptions. A server without links saves their memory and time that way.
+	Dormant bool
 	// Find returns an account by its name, nil if there is none. It is only needed with links to other servers.
 	Find func(name string) *Account
 	// SendBack sends answers to other clusters; nil: there are no links to other servers.
@@ -53,6 +55,7 @@ type Hub struct {
 	quit       <-chan struct{}
 	serverInfo func() any
 	newLedger  func(*Account) Ledger
+	dormant    atomic.Bool // see HubConfig.Dormant
 	find       func(string) *Account
 	sendBack   SendBack
 	returning  atomic.Int64 // requests of other clusters that accounts remember
@@ -80,6 +83,7 @@ func NewHub(c HubConfig) *Hub {
 		log: c.Log, quit: c.Quit, serverInfo: c.ServerInfo, newLedger: c.NewLedger, sendBack: c.SendBack, find: c.Find, node: sublist.Hash(c.Options.ServerName),
 		dispatchers: make([]*Dispatcher, c.Loops), counters: make([]account.Counters, c.Loops),
 	}
+	h.dormant.Store(c.Dormant)
 	h.SetOptions(c.Options)
 	return h
 }

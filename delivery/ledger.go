@@ -11,17 +11,61 @@ type Ledger interface {
 	Left(d *Dispatcher, subject, queue string, count int32)
 }
 
-// joined tells the ledger of the account that a subscription has begun.
+// States of a subscription in the ledger of its account. The owner of the subscription and CountSubscriptions may change
+// it at the same time:
+//
+//	0 ─▶ ledgerDue ─▶ ledgerBusy ─▶ ledgerDone ─▶ 0
+const (
+	ledgerDue  = 1 + iota // the ledger must hear of it, but has not yet
+	ledgerBusy            // somebody tells the ledger; if the subscription ends meanwhile, the same caller tells that, too
+	ledgerDone
+)
+
+// counts reports whether the ledger follows the subscriptions.
+func (x *Exchange) counts() bool { return x.ledger != nil && !x.hub.dormant.Load() }
+
+// joined tells the ledger of the account that a subscription has begun. It is in the account's interest already.
 func (x *Exchange) joined(d *Dispatcher, sub *Subscription) {
-	if x.ledger != nil {
-		x.ledger.Joined(d, sub.Subject, sub.Queue)
+	if sub.inLedger.Store(ledgerDue); x.counts() {
+		x.count(d, sub)
 	}
 }
 
-// left tells the ledger of the account that count subscriptions have ended.
-func (x *Exchange) left(d *Dispatcher, subject, queue string, count int32) {
-	if x.ledger != nil {
-		x.ledger.Left(d, subject, queue, count)
+// count tells the ledger of a subscription, unless somebody else does or it has ended.
+func (x *Exchange) count(d *Dispatcher, sub *Subscription) {
+	if !sub.inLedger.CompareAndSwap(ledgerDue, ledgerBusy) {
+		return
+	}
+	x.ledger.Joined(d, sub.Subject, sub.Queue)
+	if !sub.inLedger.CompareAndSwap(ledgerBusy, ledgerDone) {
+		x.ledger.Left(d, sub.Subject, sub.Queue, 1)
+	}
+}
+
+// uncount reports whether the caller has to tell the ledger that a subscription has ended. It has left the account's interest already.
+func (x *Exchange) uncount(sub *Subscription) bool {
+	return x.counts() && sub.inLedger.Swap(0) == ledgerDone
+}
+
+// left tells the ledger of the account that a subscription has ended.
+func (x *Exchange) left(d *Dispatcher, sub *Subscription) {
+	if x.uncount(sub) {
+		x.ledger.Left(d, sub.Subject, sub.Queue, 1)
+	}
+}
+
+// CountSubscriptions ends the state of HubConfig.Dormant: the ledgers hear of all subscriptions that exist, and of all further
+// changes. accounts returns every account that may have subscriptions. It must not be called on a loop.
+func (h *Hub) CountSubscriptions(accounts func() []*Account) {
+	if !h.dormant.Swap(false) {
+		return
+	}
+	for _, acc := range accounts() {
+		x := ExchangeOf(acc)
+		acc.Interest.Range(func(_, _ string, sub *Subscription) bool {
+			x.count(nil, sub)
+			return true
+		})
 	}
 }
 

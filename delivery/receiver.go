@@ -61,6 +61,6 @@ func (l *Listener) Close() {
 		ExchangeOf(l.acc).followers.drop(l)
 		l.acc.Interest.Remove(l.sub.Subject, l.sub.Queue, &l.sub)
 		ExchangeOf(l.acc).ownUnsubs.Add(1)
-		ExchangeOf(l.acc).left(nil, l.sub.Subject, l.sub.Queue, 1)
+		ExchangeOf(l.acc).left(nil, &l.sub)
 	}
 }

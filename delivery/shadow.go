@@ -118,7 +118,7 @@ func dropShadows(d *Dispatcher, sub *Subscription) {
 
 func (s *shadow) end(d *Dispatcher) {
 	if s.leave() {
-		s.source.from.left(d, s.sub.Subject, s.sub.Queue, 1)
+		s.source.from.left(d, &s.sub)
 	}
 }
 

@@ -30,6 +30,7 @@ type Subscription struct {
 	Delivered atomic.Int64
 	Max       atomic.Int64 // 0: no maximum
 	closed    atomic.Bool
+	inLedger  atomic.Uint32         // see ledgerDue
 	guard     atomic.Pointer[guard] // nil: every message may be delivered
 }
 
@@ -124,7 +125,7 @@ func (c *Client) DropSub(sub *Subscription) {
 	c.Account.Interest.Remove(sub.Subject, sub.Queue, sub)
 	dropShadows(c.Dispatcher, sub)
 	x := ExchangeOf(c.Account)
-	x.left(c.Dispatcher, sub.Subject, sub.Queue, 1)
+	x.left(c.Dispatcher, sub)
 	x.interestGone(sub.Subject)
 	if c.Dispatcher.Trace {
 		c.Tracef("<-> [DELSUB %s]", sub.SID)
@@ -187,7 +188,10 @@ type membership struct {
 // gone notes that a subscription has left the interest of an account.
 func (l *leaving) gone(d *Dispatcher, in *Exchange, sub *Subscription) {
 	if sub.Queue == "" {
-		in.left(d, sub.Subject, "", 1)
+		in.left(d, sub)
+		return
+	}
+	if !in.uncount(sub) {
 		return
 	}
 	if l.groups == nil {
@@ -200,7 +204,7 @@ func (l *leaving) gone(d *Dispatcher, in *Exchange, sub *Subscription) {
 func (c *Client) leave(l *leaving) {
 	d, x, done := c.Dispatcher, ExchangeOf(l.acc), 0
 	// The end of one subscription takes long if many links have to hear of it.
-	enough := func() bool { done++; return done > dropBatch || done > 1 && x.ledger != nil && d.Loop.Overdue() }
+	enough := func() bool { done++; return done > dropBatch || done > 1 && x.counts() && d.Loop.Overdue() }
 	for sid, sub := range l.subs {
 		if enough() {
 			d.Loop.Later(func() { c.leave(l) })
@@ -226,7 +230,7 @@ func (c *Client) leave(l *leaving) {
 			return
 		}
 		delete(l.groups, m)
-		m.in.left(d, m.subject, m.queue, count)
+		m.in.ledger.Left(d, m.subject, m.queue, count)
 	}
 	if x.waiting.count.Load() > 0 {
 		x.scanWaiting()

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -101,6 +103,13 @@ func (l *liveAccounts) all() []*liveAccount {
 		all = append(all, a)
 	}
 	return all
+}
+
+// withRetired returns all accounts that may have subscriptions.
+func (l *liveAccounts) withRetired() []*liveAccount {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return slices.AppendSeq(slices.Collect(maps.Values(l.byName)), maps.Values(l.retired))
 }
 
 // moveTo moves the session, which must have no subscriptions, to account a. If a is

@@ -75,9 +75,6 @@ func linkCounts(of func(cluster.Type) int64) monitor.LinkCounts {
 
 // ofClients subtracts the messages of links from the totals.
 func (s *Server) ofClients(all account.Totals) account.Totals {
-	if s.links == nil {
-		return all
-	}
 	t := s.links.Traffic()
 	return account.Totals{
 		InMsgs: max(all.InMsgs-t.InMsgs, 0), InBytes: max(all.InBytes-t.InBytes, 0),

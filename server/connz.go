@@ -228,9 +228,7 @@ func (s *Server) Stats() Stats {
 		Totals:       s.hub.Totals(),
 	}
 	st.Clients = s.ofClients(st.Totals)
-	if s.links != nil {
-		st.SlowLinks, st.StaleLinks = linkCounts(s.links.Slow), linkCounts(s.links.Stale)
-	}
+	st.SlowLinks, st.StaleLinks = linkCounts(s.links.Slow), linkCounts(s.links.Stale)
 	for _, a := range s.accounts.all() {
 		if a.Connections() > 0 {
 			st.ActiveAccounts++

@@ -22,11 +22,21 @@ type elsewhere struct {
 
 type connectionCount struct{ all, leafNodes int64 }
 
-// listenElsewhere subscribes to the events of other servers.
+// listenElsewhere subscribes to the events of other servers, once.
 func (s *Server) listenElsewhere(sys *liveAccount) {
-	s.elsewhere.byServer, s.elsewhere.heard = make(map[string]map[string]connectionCount), make(map[string]time.Time)
+	e := &s.elsewhere
+	e.mu.Lock()
+	listening := e.byServer != nil
+	if !listening {
+		e.byServer, e.heard = make(map[string]map[string]connectionCount), make(map[string]time.Time)
+	}
+	e.mu.Unlock()
+	if listening {
+		return
+	}
 	for subject, handle := range map[string]func(*delivery.OwnedMessage){
-		system.Subject(connsEventOf, "*"): s.onConnsElsewhere,
+		system.Subject(connsEventOf, "*"):      s.onConnsElsewhere,
+		delivery.LatencySubject + s.hub.Node(): func(m *delivery.OwnedMessage) { s.hub.HearLatency(m.Payload) },
 		system.Subject(shutdownEventOf, "*"): func(m *delivery.OwnedMessage) {
 			var from system.ServerInfo
 			if json.Unmarshal(m.Payload, &from) == nil {

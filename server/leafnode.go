@@ -73,11 +73,34 @@ func (s *Server) startLeafNodes() error {
 	if l := s.options().LeafNode; l == nil || !l.Used {
 		return nil
 	}
+	s.hub.CountSubscriptions(s.accounts.withRetired)
 	n, err := s.links.ListenLeafNodes(s.leafOptions(), s.group)
 	if err == nil {
 		s.leafNodes.Store(n)
 	}
 	return err
+}
+
+// startFirstRemotes connects a running server that had no leaf nodes with the hubs that a reload has added. The links share
+// the loops of clients, unless the server has other links.
+func (s *Server) startFirstRemotes() error {
+	if l := s.options().LeafNode; l == nil || !l.Used {
+		return nil
+	}
+	if <-s.prepared; s.leafNodes.Load() != nil { // the server was still starting
+		return nil
+	}
+	if sys := s.systemAccount(); sys != nil {
+		s.listenElsewhere(sys)
+	}
+	if err := s.startLeafNodes(); err != nil {
+		return err
+	}
+	n := s.leafNodes.Load()
+	if s.leaving.Load() { // Shutdown may have missed them
+		n.Stop()
+	}
+	return n.Start()
 }
 
 // leafOptions returns the options for package cluster.

@@ -58,7 +58,9 @@ func nameAt(port int) []*url.URL {
 func TestRouteNameIncludesItself(t *testing.T) {
 	t.Parallel()
 	far, own := twoHosts(t)
-	b, _ := startServer(t, func(o *Options) { o.Cluster = &ClusterOptions{Name: "c", Host: far, Port: -1, AuthTimeout: clientTimeout} })
+	b, _ := startServer(t, func(o *Options) {
+		o.Cluster = &ClusterOptions{Name: "c", Host: far, Port: -1, AuthTimeout: clientTimeout}
+	})
 	port := b.Routes().Addr().Port
 	var n names
 	n.set(own)
@@ -67,7 +69,9 @@ func TestRouteNameIncludesItself(t *testing.T) {
 	})
 	eventually(t, "the server has met itself", nil, func() bool { return log.has("Duplicate Route") })
 	n.set(own, far)
-	eventually(t, "all routes exist", nil, func() bool { return len(a.RouteInfos(false)) == a.options().Cluster.PoolSize+len(a.options().Cluster.Accounts) })
+	eventually(t, "all routes exist", nil, func() bool {
+		return len(a.RouteInfos(false)) == a.options().Cluster.PoolSize+len(a.options().Cluster.Accounts)
+	})
 	if log.has("ERR") {
 		t.Errorf("errors in the log: %q", log.lines)
 	}
@@ -77,7 +81,9 @@ func TestRouteNameIncludesItself(t *testing.T) {
 func TestRemoteNameIncludesItself(t *testing.T) {
 	t.Parallel()
 	far, own := twoHosts(t)
-	hub, _ := startServer(t, func(o *Options) { o.LeafNode = &LeafNodeOptions{Used: true, Host: far, Port: -1, AuthTimeout: clientTimeout} })
+	hub, _ := startServer(t, func(o *Options) {
+		o.LeafNode = &LeafNodeOptions{Used: true, Host: far, Port: -1, AuthTimeout: clientTimeout}
+	})
 	port := hub.LeafNodes().Addr().Port
 	n := new(names)
 	n.set(own, far)
@@ -99,7 +105,9 @@ func TestRemoteNameIncludesItself(t *testing.T) {
 func TestGatewayNameIncludesItself(t *testing.T) {
 	t.Parallel()
 	far, own := twoHosts(t)
-	b, _ := startServer(t, func(o *Options) { o.Gateway = &GatewayOptions{Name: "B", Host: far, Port: -1, AuthTimeout: clientTimeout} })
+	b, _ := startServer(t, func(o *Options) {
+		o.Gateway = &GatewayOptions{Name: "B", Host: far, Port: -1, AuthTimeout: clientTimeout}
+	})
 	port := b.gateways.Load().Addr().Port
 	var n names
 	n.set(own)

@@ -81,10 +81,8 @@ func (s *Server) link() {
 	if len(changed) == 0 || !s.hub.Running() {
 		return
 	}
-	if s.links != nil {
-		for _, a := range changed {
-			s.links.StreamsChanged(a)
-		}
+	for _, a := range changed {
+		s.links.StreamsChanged(a)
 	}
 	s.onLoops(func(w *worker) {
 		w.each(func(c *session) {

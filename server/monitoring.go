@@ -41,13 +41,10 @@ func (s *Server) listenForRequests(sys *liveAccount) {
 			s.log.Errorf("Error listening on %s: %v", subject, err)
 		}
 	}
-	if s.links != nil {
+	if s.options().linked() {
 		s.listenElsewhere(sys)
 	}
 	q := &s.queues
-	if s.links != nil {
-		listen(q.info, delivery.LatencySubject+s.hub.Node(), func(m *delivery.OwnedMessage) { s.hub.HearLatency(m.Payload) })
-	}
 	listen(q.users, system.Subject(system.UserInfoOf, "*"), s.onUserInfo)
 	listen(q.info, accountRequest+"*.CONNS", s.onConnsRequest)
 	listen(q.accounts, accountRequest+"NSUBS", s.onSubscriptionsRequest)

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -25,6 +24,9 @@ func (s *Server) Reload(o Options) error {
 	}
 	if err := o.complete(); err != nil {
 		return err
+	}
+	if old.LinkLoops == 0 { // loops cannot be added
+		o.LinkLoops = 0
 	}
 	if err := fixed(old, &o); err != nil {
 		return err
@@ -70,18 +72,23 @@ func (s *Server) Reload(o Options) error {
 	if g := s.gateways.Load(); g != nil && o.Gateway.used() {
 		g.Reload(s.gatewayOptions())
 	}
+	if s.leafNodes.Load() == nil {
+		if err := s.startFirstRemotes(); err != nil {
+			return err
+		}
+	}
 	s.recheckPinned(old.TLS, o.TLS)
 	s.evict(o.MaxConn)
 	s.evictFrom()
 	return s.reloadJetStream()
 }
 
-// followLeafNodes keeps the links to other servers, although the last remote may be gone.
+// followLeafNodes keeps the links to other servers, although the last remote may be gone. A reload may add remotes, but no port.
 func (o *Options) followLeafNodes(old *Options) error {
 	was := old.LeafNode != nil && old.LeafNode.Used
 	switch {
-	case !was && o.LeafNode != nil && o.LeafNode.Used:
-		return errors.New("config reload not supported for LeafNode: the server was started without leaf nodes")
+	case !was && o.LeafNode != nil && o.LeafNode.Used && o.LeafNode.Port != 0:
+		return fmt.Errorf("config reload not supported for LeafNode: field \"Port\": old=0, new=%d", o.LeafNode.Port)
 	case was:
 		own := LeafNodeOptions{}
 		if o.LeafNode != nil {

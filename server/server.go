@@ -141,11 +141,10 @@ func New(o Options, log Logger) (*Server, error) {
 		Options: hubOptions(&o), Loops: o.allLoops(), Log: log, Quit: s.quit,
 		ServerInfo: func() any { return s.sys.Info() },
 	}
-	if o.LinkLoops > 0 {
-		s.links = cluster.New()
-		hub.NewLedger, hub.SendBack = s.links.NewLedger, s.links.SendBack
-		hub.Find = func(name string) *liveAccount { return s.accounts.named(name) }
-	}
+	s.links = cluster.New()
+	hub.NewLedger, hub.SendBack = s.links.NewLedger, s.links.SendBack
+	hub.Find = func(name string) *liveAccount { return s.accounts.named(name) }
+	hub.Dormant = !o.linked() // a reload may add the first link
 	s.hub = delivery.NewHub(hub)
 	s.sys = system.New(system.Config{
 		Hub: s.hub, Log: log, Quit: s.quit, Find: s.systemAccount, Describe: s.describeServer,
@@ -155,13 +154,11 @@ func New(o Options, log Logger) (*Server, error) {
 	s.accounts = newLiveAccounts(s.hub, o.Directory)
 	s.global = s.accounts.find(account.Global)
 	s.opts.Store(&o)
-	if s.links != nil {
-		s.links.Set(cluster.Config{
-			Hub: s.hub, Log: log, Account: s.accounts.named, Accounts: s.accounts.all, CheckPassword: s.checkLinkPassword,
-			WriteDeadline: o.WriteDeadline, MaxControlLine: codec.LinkControlLineFor(o.MaxControlLine),
-		})
-		s.accounts.setLearned(s.links.Learned)
-	}
+	s.links.Set(cluster.Config{
+		Hub: s.hub, Log: log, Account: s.accounts.named, Accounts: s.accounts.all, CheckPassword: s.checkLinkPassword,
+		WriteDeadline: o.WriteDeadline, MaxControlLine: codec.LinkControlLineFor(o.MaxControlLine),
+	})
+	s.accounts.setLearned(s.links.Learned)
 	s.linkAll(book)
 	s.closed.max = o.MaxClosedClients
 	s.clientLimits.Store(clientLimits(&o))
@@ -282,7 +279,7 @@ func gitCommit() string {
 func (s *Server) startLoops() (*loop.Group, error) {
 	s.workers = make([]*worker, s.options().allLoops())
 	partial := int(s.options().MaxControlLine)
-	if s.links != nil {
+	if s.options().LinkLoops > 0 {
 		partial = int(codec.LinkControlLineFor(s.options().MaxControlLine))
 	}
 	return loop.NewGroup(loop.Config{
