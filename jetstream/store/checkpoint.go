@@ -14,7 +14,8 @@ import (
 // give positions below that of the state to new records, and a replay would skip them.
 type checkpoint struct {
 	position uint64
-	head     []byte // the state, without the blocks
+	state    *frozenState
+	head     []byte // the blocks, encoded
 	blocks   []block
 	refs     []*block // the originals of the copies in blocks
 	sizes    []uint32 // sizes of their chunks
@@ -31,12 +32,8 @@ func (s *Messages) checkpointJob() *Job {
 	if s.options.Log != nil {
 		c.position = s.options.Log.End()
 	}
-	blocks := s.blocks
-	s.blocks = nil
-	c.head = s.appendState(nil, c.position)
-	c.head = c.head[:len(c.head)-1] // removes the number of blocks, which is 0
-	s.blocks = blocks
-	for _, b := range blocks {
+	c.state = s.freeze(c.position)
+	for _, b := range s.blocks {
 		if b.end == 0 && b.size == 0 {
 			continue
 		}
@@ -99,11 +96,13 @@ func (b *block) filled() (end int64) {
 // stateJob returns the job that makes a checkpoint durable.
 func (s *Messages) stateJob(c *checkpoint) *Job {
 	generation := s.generation + 1
-	content, err := s.encodeState(c.head, generation)
+	key := s.key
 	list, proven := append([]garbage{}, s.garbage[:c.garbage]...), s.proven
 	return &Job{
 		retry: func() {}, // nothing to do: s.next still has the checkpoint
 		run: func(j *Job) error {
+			d := disk{files: j.files, key: key, codec: j.codec}
+			content, err := d.encodeState(append(c.state.append(nil), c.head...), generation)
 			if err != nil {
 				return err
 			}

@@ -39,7 +39,7 @@ func (s *Messages) NextTTL() (int64, bool) {
 }
 
 // Expire removes messages that are expired at now because of MaxAge or their
-// TTL, at most limit of them. more means that others are left. Options.Removed
+// TTL, at most limit of them; for TTLs the limit is at least ttlBatch. more means that others are left. Options.Removed
 // is called for each.
 func (s *Messages) Expire(now int64, limit int) (more bool, err error) {
 	if s.stopped != nil {
@@ -47,8 +47,8 @@ func (s *Messages) Expire(now int64, limit int) (more bool, err error) {
 	}
 	s.removing = &seqset.Set{}
 	defer func() { s.removing = nil }()
-	n, err := s.expireTTL(now)
-	if err == nil && s.options.Limits.MaxAge > 0 {
+	n, more, err := s.expireTTL(now, max(limit, ttlBatch))
+	if err == nil && !more && s.options.Limits.MaxAge > 0 {
 		more, err = s.expireAge(now-int64(s.options.Limits.MaxAge), limit-n)
 	}
 	if s.removing.Len() > 0 {
@@ -60,17 +60,20 @@ func (s *Messages) Expire(now int64, limit int) (more bool, err error) {
 	return more, err
 }
 
-func (s *Messages) expireTTL(now int64) (n int, err error) {
+// ttlBatch is worth one search of the timer wheel.
+const ttlBatch = 1000
+
+func (s *Messages) expireTTL(now int64, most int) (n int, more bool, err error) {
 	if s.options.Limits.IgnoreTTL {
-		return 0, nil
+		return 0, false, nil
 	}
-	s.wheel.Expire(now, func(e timewheel.Entry) {
+	more = s.wheel.ExpireSome(now, most, func(e timewheel.Entry) {
 		if err == nil {
 			n++
 			err = s.drop(Seq(e.Seq), ByTTL)
 		}
 	})
-	return n, err
+	return n, more, err
 }
 
 // expireAge removes messages in order, up to the first one that is younger than

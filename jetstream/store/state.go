@@ -34,7 +34,30 @@ var stateNames = [2]string{"state.a", "state.b"}
 // the timer wheel; the set of lost messages; garbage: count, and for each file the length of
 // its name, its name, wipe + 2 keep; blocks: count, and each as in appendBlock.
 func (s *Messages) appendState(dst []byte, position uint64) []byte {
-	dst = binary.AppendUvarint(dst, s.identity)
+	dst = s.freeze(position).append(dst)
+	dst = binary.AppendUvarint(dst, uint64(len(s.blocks)))
+	for _, b := range s.blocks {
+		dst = s.appendBlock(dst, b, s.tainted(b))
+	}
+	return dst
+}
+
+// frozenState is the content of a checkpoint up to its blocks. The parts that grow with the number
+// of messages are not encoded yet, so that a job can do this on its own goroutine.
+type frozenState struct {
+	front, back   []byte
+	deleted, lost seqset.Set
+	wheel         timewheel.Wheel
+}
+
+func (f *frozenState) append(dst []byte) []byte {
+	dst = f.deleted.Append(append(dst, f.front...))
+	dst = f.wheel.Append(dst)
+	return append(f.lost.Append(dst), f.back...)
+}
+
+func (s *Messages) freeze(position uint64) *frozenState {
+	dst := binary.AppendUvarint(nil, s.identity)
 	dst = binary.AppendUvarint(dst, position)
 	dst = appendLimits(dst, &s.options.Limits)
 	for _, v := range []uint64{uint64(s.first), uint64(s.last), boolean(s.started)} {
@@ -44,20 +67,15 @@ func (s *Messages) appendState(dst []byte, position uint64) []byte {
 	for _, v := range []uint64{s.msgs, s.bytes, uint64(s.nextBlock)} {
 		dst = binary.AppendUvarint(dst, v)
 	}
-	dst = s.deleted.Append(dst)
-	dst = s.wheel.Append(dst)
-	dst = s.lost.Append(dst)
-	dst = binary.AppendUvarint(dst, uint64(len(s.garbage)))
+	f := &frozenState{front: dst, deleted: s.deleted.Clone(), lost: s.lost.Clone(), wheel: s.wheel.Clone()}
+	dst = binary.AppendUvarint(nil, uint64(len(s.garbage)))
 	for _, g := range s.garbage {
 		dst = binary.AppendUvarint(dst, uint64(len(g.name)))
 		dst = append(dst, g.name...)
 		dst = binary.AppendUvarint(dst, boolean(g.wipe)+2*boolean(g.evidence))
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(s.blocks)))
-	for _, b := range s.blocks {
-		dst = s.appendBlock(dst, b, s.tainted(b))
-	}
-	return dst
+	f.back = dst
+	return f
 }
 
 // appendBlock encodes a block: id, generation, first, slots, live, bytes, end, sealed,

@@ -42,6 +42,26 @@ type slot struct {
 	entries []Entry
 	removed int   // number of entries whose deadline is gone
 	low     int64 // lower bound of the deadlines, if there are any
+	shared  bool  // another wheel uses the memory of entries, see Clone
+}
+
+// own makes the entries safe to change.
+func (s *slot) own() {
+	if s.shared {
+		s.entries, s.shared = slices.Clone(s.entries), false
+	}
+}
+
+// Clone returns a copy that another goroutine may own. The two wheels share each slot until one
+// of them changes an entry of it, so the cost depends only on the number of slots.
+func (w *Wheel) Clone() Wheel {
+	c := Wheel{slots: make([]slot, len(w.slots)), count: w.count, low: w.low}
+	for i := range w.slots {
+		w.slots[i].shared = true
+		c.slots[i] = w.slots[i]
+		c.slots[i].entries = slices.Clip(c.slots[i].entries) // only the original appends in place
+	}
+	return c
 }
 
 // Len returns the number of entries.
@@ -88,6 +108,7 @@ func (w *Wheel) reserve(n int) {
 
 func (s *slot) add(e Entry) {
 	if len(s.entries) == s.removed {
+		s.own()
 		s.entries, s.removed, s.low = s.entries[:0], 0, e.Deadline
 	}
 	s.low = min(s.low, e.Deadline)
@@ -95,6 +116,7 @@ func (s *slot) add(e Entry) {
 		s.entries = append(s.entries, e)
 		return
 	}
+	s.own()
 	i, there := s.find(e.Seq)
 	if there { // it was removed before
 		s.entries[i] = e
@@ -123,7 +145,7 @@ func (s *slot) tidy() {
 			entries = append(entries, e)
 		}
 	}
-	s.entries, s.removed = entries, 0
+	s.entries, s.removed, s.shared = entries, 0, false
 }
 
 // Remove removes an entry by its sequence and deadline. It returns false if
@@ -137,6 +159,7 @@ func (w *Wheel) Remove(seq uint64, deadline int64) bool {
 	if !there || s.entries[i].Deadline == gone {
 		return false
 	}
+	s.own()
 	s.entries[i].Deadline = gone
 	s.removed++
 	w.count--
@@ -155,6 +178,7 @@ func (w *Wheel) Forget(first, last uint64) {
 		at, _ := s.find(first)
 		for ; at < len(s.entries) && s.entries[at].Seq <= last; at++ {
 			if s.entries[at].Deadline != gone {
+				s.own()
 				s.entries[at].Deadline = gone
 				s.removed++
 				w.count--
@@ -171,15 +195,19 @@ func (w *Wheel) Next() (int64, bool) { return w.low, w.count > 0 }
 
 // Expire removes the entries that are due at now and passes them to expired in
 // order.
-func (w *Wheel) Expire(now int64, expired func(Entry)) {
+func (w *Wheel) Expire(now int64, expired func(Entry)) { w.ExpireSome(now, math.MaxInt, expired) }
+
+// ExpireSome is Expire for at most most entries, which need not be the earliest. more means that
+// others may be due.
+func (w *Wheel) ExpireSome(now int64, most int, expired func(Entry)) (more bool) {
 	if w.count == 0 || now < w.low {
-		return
+		return false
 	}
-	due, low := w.due[:0], int64(math.MaxInt64)
+	due, low, start := w.due[:0], int64(math.MaxInt64), w.slot(w.low)
 	for i := range w.slots {
-		s := &w.slots[i]
-		if len(s.entries) > s.removed && s.low <= now {
-			due = s.expire(now, due)
+		s := &w.slots[(start+i)%len(w.slots)]
+		if len(s.entries) > s.removed && s.low <= now && len(due) < most {
+			due = s.expire(now, due, most)
 		}
 		if len(s.entries) > s.removed {
 			low = min(low, s.low)
@@ -197,12 +225,18 @@ func (w *Wheel) Expire(now int64, expired func(Entry)) {
 	if cap(w.due) > 1024 {
 		w.due = nil
 	}
+	return w.count > 0 && w.low <= now
 }
 
-// expire moves the entries that are due at now to due.
-func (s *slot) expire(now int64, due []Entry) []Entry {
-	s.low = math.MaxInt64
+// expire moves the entries that are due at now to due, until that has most.
+func (s *slot) expire(now int64, due []Entry, most int) []Entry {
+	s.own()
+	low := int64(math.MaxInt64)
 	for i := range s.entries {
+		if len(due) == most {
+			low = s.low
+			break
+		}
 		switch e := &s.entries[i]; {
 		case e.Deadline == gone:
 		case e.Deadline <= now:
@@ -210,9 +244,10 @@ func (s *slot) expire(now int64, due []Entry) []Entry {
 			e.Deadline = gone
 			s.removed++
 		default:
-			s.low = min(s.low, e.Deadline)
+			low = min(low, e.Deadline)
 		}
 	}
+	s.low = low
 	s.tidy()
 	return due
 }

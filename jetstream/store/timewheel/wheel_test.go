@@ -103,6 +103,35 @@ func TestMemory(t *testing.T) {
 	}
 }
 
+// Many entries that are due at once expire in parts, and a clone keeps all of them meanwhile.
+func TestExpireSomeBesideAClone(t *testing.T) {
+	const entries, part = 5000, 300
+	var w Wheel
+	for seq := range uint64(entries) {
+		w.Add(seq+1, int64(seq%7)*tick/2)
+	}
+	w.Add(entries+1, 100*tick)
+	want, clone := w.Append(nil), w.Clone()
+	w.Remove(8, 0)
+	w.Add(8, 0)
+	w.Forget(9, 9)
+	seen := map[uint64]bool{9: true}
+	for more := true; more; {
+		before := len(seen)
+		more = w.ExpireSome(10*tick, part, func(e Entry) { seen[e.Seq] = true })
+		if n := len(seen) - before; n > part || more && n < part {
+			t.Fatalf("%d entries in one part, more: %t", n, more)
+		}
+	}
+	if next, _ := w.Next(); len(seen) != entries || w.Len() != 1 || next > 100*tick {
+		t.Errorf("%d expired, %d left, next at %d", len(seen), w.Len(), next)
+	}
+	w.Add(entries+2, 0)
+	if string(clone.Append(nil)) != string(want) {
+		t.Error("the clone has changed")
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	var w Wheel
 	w.Add(5, 100)
