@@ -1,11 +1,12 @@
 package consumer
 
 import (
-	"errors"
 	"math"
+	"slices"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
+	"peregrine/jetstream/store/seqset"
 )
 
 // Options are the arguments of New.
@@ -32,6 +33,7 @@ type Consumer struct {
 
 	next store.Seq   // the first sequence that was not examined yet
 	skip []store.Seq // newest messages of their subjects that are not delivered yet, ascending
+	gone *seqset.Set // removed messages that are still in skip; may be nil
 	rest uint64      // number of matching messages from next on, if counted is set
 	// counted is false if rest has to be computed again.
 	counted bool
@@ -188,7 +190,7 @@ func (c *Consumer) setBack() {
 // findSkipped finds the newest messages of their subjects that still have to be
 // delivered, for a consumer that begins with such messages.
 func (c *Consumer) findSkipped(delivered store.Seq) {
-	c.skip = nil
+	c.skip, c.gone = nil, nil
 	if c.start.Bound == 0 || delivered >= c.start.Bound {
 		return
 	}
@@ -196,15 +198,13 @@ func (c *Consumer) findSkipped(delivered store.Seq) {
 	if err != nil {
 		found = nil
 	}
-	for len(found) > 0 && found[0] <= delivered {
-		found = found[1:]
-	}
-	c.skip, c.next = found, max(c.next, c.start.Bound+1)
+	at, _ := slices.BinarySearch(found, delivered+1)
+	c.skip, c.next = found[at:], max(c.next, c.start.Bound+1)
 }
 
 func (c *Consumer) lastStored() store.Seq {
-	st, _ := c.msgs.State()
-	return st.Last
+	_, last := c.msgs.Bounds()
+	return last
 }
 
 // Config returns the consumer's present configuration.
@@ -264,17 +264,38 @@ func (c *Consumer) Removed(seq store.Seq, now int64) {
 // removed.
 const removedReason = "Unacknowledged message was deleted"
 
+// skipNear is the number of entries at the beginning of skip that may have been read ahead.
+const skipNear = 4096
+
+// dropSkipped removes a message from skip. Moving a long list for each message would cost too much,
+// so a distant message is only noted. Its turn then finds that it is gone.
 func (c *Consumer) dropSkipped(seq store.Seq) bool {
-	for i, s := range c.skip {
-		if s == seq {
-			c.skip = append(c.skip[:i:i], c.skip[i+1:]...)
-			return true
+	at, found := slices.BinarySearch(c.skip, seq)
+	switch {
+	case !found:
+	case at < skipNear:
+		copy(c.skip[1:], c.skip[:at])
+		c.skip = c.skip[1:]
+	default:
+		if c.gone == nil {
+			c.gone = new(seqset.Set)
 		}
-		if s > seq {
-			break
-		}
+		c.gone.Add(uint64(seq), uint64(seq))
 	}
-	return false
+	return found
+}
+
+// skipped returns the number of messages in skip that still exist.
+func (c *Consumer) skipped() uint64 {
+	if c.gone == nil {
+		return uint64(len(c.skip))
+	}
+	if len(c.skip) == 0 {
+		c.gone = nil
+		return 0
+	}
+	c.gone.DropBelow(uint64(c.skip[0]))
+	return uint64(len(c.skip)) - c.gone.Len()
 }
 
 // Purged reports that any number of messages may have been removed. Call Run
@@ -282,18 +303,12 @@ func (c *Consumer) dropSkipped(seq store.Seq) bool {
 func (c *Consumer) Purged(now int64) {
 	c.counted, c.ahead = false, c.ahead.clear()
 	for _, p := range c.state.AllPending(nil) {
-		if _, err := c.msgs.View(p.Stream); errors.Is(err, store.ErrNotFound) {
+		if c.msgs.Missing(p.Stream) {
 			c.forget(p)
 			c.lastAck = now
 		}
 	}
-	kept := c.skip[:0]
-	for _, seq := range c.skip {
-		if _, err := c.msgs.View(seq); !errors.Is(err, store.ErrNotFound) {
-			kept = append(kept, seq)
-		}
-	}
-	c.skip = kept
+	c.skip, c.gone = slices.DeleteFunc(c.skip, c.msgs.Missing), nil
 	st, err := c.msgs.State()
 	if err != nil {
 		return
@@ -337,12 +352,8 @@ func (c *Consumer) Needs(seq store.Seq) bool {
 	if _, ok := c.state.Pending(seq); ok {
 		return true
 	}
-	for _, s := range c.skip {
-		if s == seq {
-			return true
-		}
-	}
-	return false
+	_, found := slices.BinarySearch(c.skip, seq)
+	return found
 }
 
 // count returns rest, and computes it first if necessary.
@@ -351,7 +362,7 @@ func (c *Consumer) count() uint64 {
 		n, err := c.msgs.NumPending(c.cfg.Filter, c.next, false)
 		c.rest, c.counted = n, err == nil
 	}
-	return c.rest + uint64(len(c.skip))
+	return c.rest + c.skipped()
 }
 
 // Commit stores the changes since the last call. Call it at the end of each turn
