@@ -85,6 +85,8 @@ type Stream struct {
 	shard  *shard
 	config atomic.Pointer[api.StreamConfig]
 
+	backlog atomic.Int64 // bytes that wait for the end of a pause; the shard writes it, loops read it
+
 	mu        sync.RWMutex // guards consumers; the shard changes them, loops read them
 	consumers map[string]*Consumer
 
@@ -157,5 +159,5 @@ func (s *Stream) Take(in *Incoming) Verdict {
 	if in.Trace != nil {
 		i.traced = in.Trace.Stores(s.name)
 	}
-	return s.shard.verdict()
+	return s.verdict(s.shard.verdict())
 }

@@ -258,7 +258,7 @@ func (a *Account) shelve(s *Stream) {
 		shard: s.shard, id: s.asset.engine.ID(), asset: s.asset.engine, meta: &streamMeta{Account: a.name, Created: s.created, Config: *cfg},
 	})
 	s.shard.streams.Add(-1)
-	s.shard.do(s.asset.retire)
+	s.do(s.asset.retire)
 }
 
 // part ends interest in what serve has begun, but for the API.

@@ -54,7 +54,7 @@ func (c *call) createConsumer() {
 	}
 	old := c.acc.set.ConsumerSet(s.name).Consumer(d.Name)
 	c.acc.set.ConsumerSet(s.name).Put(d.Config, "")
-	s.shard.do(func() {
+	s.do(func() {
 		c.shard = s.shard
 		m, err := s.put(d.Name, d.Config)
 		if err != nil {

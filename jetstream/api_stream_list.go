@@ -84,16 +84,18 @@ func gather[T any](js *JetStream, streams []*Stream, ask func(*streamAsset) T, t
 		return
 	}
 	left := new(atomic.Int64)
-	left.Store(int64(len(byShard)))
+	left.Store(int64(len(streams)))
 	for sh, list := range byShard {
-		sh.do(func() {
+		sh.soon(func() {
 			for _, i := range list {
-				if a := streams[i].asset; a != nil && !a.gone {
-					answers[i] = ask(a)
-				}
-			}
-			if left.Add(-1) == 0 {
-				js.controller.do(func() { then(answers) })
+				streams[i].submit(errand{do: func() {
+					if a := streams[i].asset; a != nil && !a.gone {
+						answers[i] = ask(a)
+					}
+					if left.Add(-1) == 0 {
+						js.controller.do(func() { then(answers) })
+					}
+				}})
 			}
 		})
 	}

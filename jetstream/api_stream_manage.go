@@ -61,7 +61,7 @@ func (c *call) created(s *Stream) {
 
 // describe answers with information from the stream's shard.
 func (c *call) describe(s *Stream, answer func(*api.StreamInfo) any) {
-	s.shard.do(func() {
+	s.do(func() {
 		c.shard = s.shard
 		if s.asset == nil || s.asset.gone {
 			c.fail(api.ErrStreamNotFound.Err())
@@ -137,7 +137,7 @@ func (a *Account) make(cfg *api.StreamConfig, done func(*Stream, *api.Error)) {
 			a.end(s)
 		})
 	}
-	s.shard.do(func() {
+	s.do(func() {
 		s.created = time.Unix(0, s.shard.now).UTC()
 		meta := &streamMeta{Account: a.name, Created: s.created, Config: *cfg}
 		s.shard.engine.CreateStream(encodeMeta(meta), a.js.streamOptions(meta), func(asset *engine.StreamAsset, err error) {
@@ -205,6 +205,7 @@ func (s *shard) adopt(handle *Stream, asset *engine.StreamAsset, meta *streamMet
 	}
 	handle.asset, handle.created = a, meta.Created
 	s.assets[asset.ID()] = a
+	asset.Messages.Pace(a.pace)
 	a.after(0)
 	return nil
 }
@@ -266,7 +267,7 @@ func (s *Stream) change(c *call, old, cfg *api.StreamConfig) {
 	a.reserve(old, -1)
 	a.reserve(cfg, 1)
 	a.set.Put(cfg, s.created, "")
-	s.shard.do(func() {
+	s.do(func() {
 		asset := s.asset
 		err := asset.core.Configure(cfg, s.shard.now, &s.shard.effects)
 		asset.after(0)
@@ -350,7 +351,7 @@ func (s *Stream) delete(done func()) {
 	a.mu.Unlock()
 	a.reserve(s.config.Load(), -1)
 	a.set.Remove(s.name)
-	s.shard.do(func() {
+	s.do(func() {
 		s.asset.delete()
 		s.shard.after(func() {
 			a.js.controller.do(func() {

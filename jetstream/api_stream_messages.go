@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"encoding/json"
 	"time"
 
 	"peregrine/jetstream/api"
@@ -19,9 +20,34 @@ var _ = serves(endpoint{
 			return
 		}
 		paged := a.core.AddDetails(&info.State, r)
-		c.answer(&api.StreamInfoResponse{Response: c.response(), Paged: paged, StreamInfo: info})
+		answer := &api.StreamInfoResponse{Response: c.response(), Paged: paged, StreamInfo: info}
+		if len(info.State.Subjects)+len(info.State.Deleted)/8 > detailsInTurn {
+			c.answerLarge(a, answer)
+			return
+		}
+		c.answer(answer)
 	},
 })
+
+// detailsInTurn is the number of subjects whose JSON takes about a millisecond.
+const detailsInTurn = 1000
+
+// answerLarge is answer for a response whose encoding would take too long for the shard. v must
+// not refer to anything that changes.
+func (c *call) answerLarge(a *streamAsset, v any) {
+	var body []byte
+	var err error
+	a.aside(func() {
+		body, err = json.Marshal(v)
+		c.audit(json.RawMessage(body))
+	})
+	c.count()
+	if err != nil {
+		c.js.log.Errorf("JetStream response on %q: %v", c.subject, err)
+	} else if len(c.reply) > 0 {
+		c.sendBytes(body)
+	}
+}
 
 var _ = serves(endpoint{
 	name: "STREAM.PURGE", answer: "stream_purge_response", args: 1,

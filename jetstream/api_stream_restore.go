@@ -93,7 +93,7 @@ func (c *call) restore(cfg *api.StreamConfig) *api.Error {
 }
 
 func (r *restoration) onShard(f func() error) error {
-	return r.call.js.jobs.await(r.stream.shard.do, f)
+	return r.call.js.jobs.await(r.stream.do, f)
 }
 
 // sentOn is the number of bytes that a client may send after its restore has failed. Until
@@ -385,7 +385,7 @@ func (r *restoration) finish(err error) {
 		r.reportEnd(refused)
 		s.restoring = nil
 		s.acc.end(s)
-		s.shard.do(func() {
+		s.do(func() {
 			answer := &api.StreamCreateResponse{Response: api.Response{Type: responseType + "stream_create_response", Error: refused}}
 			if refused == nil && s.asset != nil && !s.asset.gone {
 				answer.StreamInfo, answer.Error = s.asset.info(changed)

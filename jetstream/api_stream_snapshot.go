@@ -168,7 +168,7 @@ var errGone = errors.New("stream deleted")
 
 // onShard runs f on the stream's shard and waits for its result.
 func (s *snapshot) onShard(f func() error) error {
-	return s.asset.shard.js.jobs.await(s.asset.shard.do, func() error {
+	return s.asset.shard.js.jobs.await(s.asset.handle.do, func() error {
 		if s.asset.gone {
 			return errGone
 		}

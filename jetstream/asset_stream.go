@@ -32,6 +32,7 @@ type streamAsset struct {
 	used      uint64                           // bytes that this stream adds to the account's usage
 	silent    int64                            // refused messages are not logged before this time
 	reader    store.Reader
+	pause     pausing
 	timer
 }
 

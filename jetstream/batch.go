@@ -54,6 +54,7 @@ type batch struct {
 	items []item
 	room  []byte
 	bytes int
+	kept  bool // a paused errand uses the items, so the memory is not reused
 }
 
 const (
@@ -95,6 +96,9 @@ const itemBytes = 128
 
 // release releases the batch's memory for reuse.
 func (b *batch) release() {
+	if b.kept {
+		return
+	}
 	clear(b.items)
 	b.items, b.bytes, b.room = b.items[:0], 0, b.room[:0]
 	if cap(b.room) > roomMax {

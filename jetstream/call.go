@@ -111,9 +111,9 @@ func (js *JetStream) call(acc *Account, in *Incoming, rest []byte) Verdict {
 			b := js.feeders[in.Loop].batch(s.shard)
 			b.add(itemCall, &Incoming{Loop: in.Loop}).call = c
 			if b.bytes += c.size; e.get {
-				return s.shard.getVerdict()
+				return s.verdict(s.shard.getVerdict())
 			}
-			return s.shard.verdict()
+			return s.verdict(s.shard.verdict())
 		}
 	}
 	return js.controller.take(c)

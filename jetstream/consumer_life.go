@@ -173,7 +173,7 @@ func (c *consumerAsset) watch() {
 	c.unwatch = c.stream.handle.acc.place.Watch(subject, group, func(now bool) {
 		listening.Store(now)
 		if watching.Load() {
-			s.do(func() {
+			c.stream.handle.do(func() {
 				look()
 				c.wake()
 				c.after()

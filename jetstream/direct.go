@@ -105,7 +105,7 @@ func (d *directGet) next() {
 // later leaves the next messages until other gets have had their turn.
 func (d *directGet) later() {
 	g := &d.asset.shard.gets
-	g.begun = append(g.begun, d.next)
+	g.begun = append(g.begun, func() { d.asset.perform(errand{do: d.next}) })
 }
 
 // read reads messages from disk, sends them, and continues with next.

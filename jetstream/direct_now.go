@@ -69,5 +69,5 @@ func (s *shard) rests() bool {
 	s.inbox.mu.Lock()
 	empty := len(s.inbox.batches)+len(s.inbox.calls) == 0
 	s.inbox.mu.Unlock()
-	return empty && len(s.work)+len(s.gets.waiting)+len(s.segments) == 0 && s.open == nil && s.failed == nil && s.engine.Mark() == s.engine.Durable()
+	return empty && len(s.work)+len(s.pauses.busy)+len(s.gets.waiting)+len(s.segments) == 0 && s.open == nil && s.failed == nil && s.engine.Mark() == s.engine.Durable()
 }

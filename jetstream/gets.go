@@ -69,7 +69,7 @@ func (s *shard) serveGets() (more bool) {
 			if left := g.bytes.Add(-i.size()); left <= getsWaitingMax/2 && left+i.size() > getsWaitingMax/2 {
 				s.js.core.Room()
 			}
-			s.handle(i)
+			s.handleWaiting(*i)
 			*i = item{}
 		}
 	}
@@ -97,7 +97,7 @@ func (a *streamAsset) readForGet(views []store.View, then func([]store.Message))
 	}
 	s.gets.reading += size
 	s.js.readers.read(reader, views, nil, func(msgs []store.Message) {
-		s.do(func() {
+		a.handle.do(func() {
 			s.gets.reading -= size
 			if len(views) == 1 { // many are read in order, and are not asked for again
 				a.core.Messages().Warm(&views[0], reader.Chunk())

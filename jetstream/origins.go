@@ -192,7 +192,7 @@ func (s *shard) savePlaces() {
 	for i, o := range s.moved {
 		s.moved[i] = nil
 		o.moved = false
-		if o.gone || o.stream.gone {
+		if o.gone || o.stream.gone || o.stream.paused() { // a paused link is listed again by its next message
 			continue
 		}
 		_, last := o.stream.core.Messages().Bounds()
@@ -237,7 +237,7 @@ type answerReceiver struct {
 func (r answerReceiver) Take(in *Incoming) Verdict {
 	header, body := bytes.Clone(in.Header), bytes.Clone(in.Payload)
 	s := r.o.stream.shard
-	s.do(func() {
+	r.o.stream.handle.do(func() {
 		if !r.o.gone {
 			r.o.link.Answered(r.number, header, body, s.now)
 			r.o.after()
@@ -268,7 +268,7 @@ func (o *originLink) Listen(subject string) {
 func (o *originLink) Take(in *Incoming) Verdict {
 	s := o.stream.shard
 	s.js.feeders[in.Loop].batch(s).add(itemOrigin, in).origin = o
-	return s.verdict()
+	return o.stream.handle.verdict(s.verdict())
 }
 
 // take passes a message to the link.
@@ -400,7 +400,7 @@ func (a *streamAsset) scanSourced(from store.Seq, reader *store.Reader, visit fu
 		return
 	}
 	a.shard.js.readers.read(reader, views, nil, func(msgs []store.Message) {
-		a.shard.do(func() {
+		a.handle.do(func() {
 			for i := range msgs {
 				if p, ok := sourceOf(&msgs[i]); ok && !visit(p, &msgs[i]) {
 					done(nil)
@@ -427,7 +427,7 @@ func (a *Account) retryOrigins(name string) {
 	a.mu.RUnlock()
 	for _, o := range links {
 		s := o.stream.shard
-		s.do(func() {
+		o.stream.handle.do(func() {
 			if !o.gone {
 				o.link.Retry(s.now)
 				o.after()
@@ -448,7 +448,7 @@ func (js *JetStream) Linked(account string) {
 			continue
 		}
 		s := stream.shard
-		s.do(func() {
+		stream.do(func() {
 			if stream.asset == nil {
 				return
 			}

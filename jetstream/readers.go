@@ -150,7 +150,7 @@ func (c *consumerAsset) Fetch(views []store.View) {
 	f.views = append(f.views[:0], views...)
 	s := c.stream.shard
 	s.js.readers.read(&f.reader, f.views, f.room(), func(msgs []store.Message) {
-		s.do(func() {
+		c.stream.handle.do(func() {
 			clear(f.views)
 			if c.gone {
 				return

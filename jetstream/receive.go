@@ -64,7 +64,7 @@ func (a *Account) toConsumer(in *Incoming, kind itemKind, stream, consumer []byt
 	}
 	i := a.js.feeders[in.Loop].batch(s.shard).add(kind, in)
 	i.stream, i.consumer = s, c
-	return s.shard.readerVerdict()
+	return s.verdict(s.shard.readerVerdict())
 }
 
 // direct takes a direct get. rest is <stream> or <stream>.<subject>.
@@ -80,7 +80,7 @@ func (a *Account) direct(in *Incoming, rest []byte) Verdict {
 		return Taken
 	}
 	a.js.feeders[in.Loop].batch(s.shard).add(itemDirect, in).stream = s
-	return s.shard.getVerdict()
+	return s.verdict(s.shard.getVerdict())
 }
 
 // ackReceiver receives acknowledgements.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
 )
 
 // Stats are the usage of JetStream and the number of its API requests, for the server
@@ -193,6 +194,15 @@ func (js *JetStream) Options() Options {
 	o, c := js.options, js.capacity.Load()
 	o.Limits, o.MaxMemory, o.MaxStorage = c.limits, c.maxMemory, c.maxStore
 	return o
+}
+
+// Turns returns how long the turns of each shard have taken. It does not wait for the shards.
+func (js *JetStream) Turns() []engine.TurnTimes {
+	all := make([]engine.TurnTimes, len(js.shards))
+	for i, s := range js.shards {
+		all[i] = s.engine.TurnTimes()
+	}
+	return all
 }
 
 // Dir returns the folder of the data.

@@ -89,7 +89,7 @@ func (a *streamAsset) learn(done func(error)) {
 		return
 	}
 	a.shard.js.readers.read(&a.reader, views, nil, func(msgs []store.Message) {
-		a.shard.do(func() {
+		a.handle.do(func() {
 			if a.gone {
 				return
 			}

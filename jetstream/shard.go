@@ -17,8 +17,9 @@ type shard struct {
 	engine *engine.Shard
 	index  int
 
-	inbox inbox
-	gets  gets
+	inbox  inbox
+	gets   gets
+	pauses pauses
 
 	now      int64
 	turn     uint64   // number of this turn
@@ -81,8 +82,8 @@ func (s *shard) post(b *batch) {
 	}
 }
 
-// do runs f on the shard in its next turn. Any goroutine may call it.
-func (s *shard) do(f func()) {
+// soon runs f on the shard in its next turn. Streams may be paused then, see do. Any goroutine may call it.
+func (s *shard) soon(f func()) {
 	s.inbox.mu.Lock()
 	s.inbox.calls = append(s.inbox.calls, f)
 	s.inbox.mu.Unlock()
@@ -127,19 +128,25 @@ func (s *shard) Turn(now int64) (more bool) {
 	calls := s.inbox.calls
 	s.inbox.calls = nil
 	s.inbox.mu.Unlock()
+	more = s.serveBacklogs()
 	for _, f := range calls {
 		f()
 	}
-	more = s.items()
+	more = s.items() || more
 	more = s.serveGets() || more
 	more = s.fire() || more
 	more = s.deliver() || more
+	s.endTurn()
+	return more
+}
+
+// endTurn stores and sends the results of a turn.
+func (s *shard) endTurn() {
 	s.commit()
 	s.savePlaces()
 	s.cool()
 	s.seal()
 	s.alarm()
-	return more
 }
 
 // items handles messages from loops. more means that some are left.
@@ -147,17 +154,15 @@ func (s *shard) items() (more bool) {
 	items, bytes := 0, 0
 	for len(s.work) > 0 && items < turnItems && bytes < turnBytes {
 		b := s.work[0]
-		for ; s.at < len(b.items) && items < turnItems && bytes < turnBytes; s.at++ {
-			i := &b.items[s.at]
-			items, bytes = items+1, bytes+int(i.size())
-			if i.isGet() {
-				s.get(i)
-			} else {
-				s.handle(i)
-			}
+		from, owner := s.at, b.items[s.at].owner()
+		for ; s.at < len(b.items) && items < turnItems && bytes < turnBytes && b.items[s.at].owner() == owner; s.at++ {
+			items, bytes = items+1, bytes+int(b.items[s.at].size())
+		}
+		if owner.submit(errand{items: b.items[from:s.at]}) {
+			b.kept = true
 		}
 		if s.at < len(b.items) {
-			break
+			continue
 		}
 		s.at = 0
 		s.work[0] = nil
@@ -217,20 +222,25 @@ func (s *shard) deliver() (more bool) {
 	s.ready = nil
 	budget := max(readyItems, turnOut/max(len(ready), 1))
 	for _, c := range ready {
-		c.ready = false
-		if c.gone {
-			continue
-		}
-		s.warmUp(c)
-		if c.core.Run(s.now, budget) {
-			c.wake()
-			more = true
-		}
-		c.after()
+		more = c.stream.perform(errand{consumer: c, budget: budget}) || more
 	}
 	if s.ready == nil {
 		s.ready = ready[:0]
 	}
+	return more
+}
+
+// runConsumer lets a consumer deliver at most budget messages. more means that it has others.
+func (s *shard) runConsumer(c *consumerAsset, budget int) (more bool) {
+	c.ready = false
+	if c.gone {
+		return false
+	}
+	s.warmUp(c)
+	if more = c.core.Run(s.now, budget); more {
+		c.wake()
+	}
+	c.after()
 	return more
 }
 
@@ -253,7 +263,7 @@ func (s *shard) cool() {
 	}
 	s.coolAt = s.now + coolAfter
 	s.warm = slices.DeleteFunc(s.warm, func(c *consumerAsset) bool {
-		if !c.gone && (c.core.LastUsed() > s.now-coolAfter || !c.core.Cool()) {
+		if c.stream.paused() || !c.gone && (c.core.LastUsed() > s.now-coolAfter || !c.core.Cool()) {
 			return false
 		}
 		c.fetch, c.settled, c.warm = nil, nil, false
@@ -296,6 +306,6 @@ var _ consumer.Port = (*consumerAsset)(nil)
 func (s *shard) Expired(st *engine.StreamAsset, now int64) {
 	if a := s.assets[st.ID()]; a != nil && !a.gone {
 		s.now = now
-		a.tick()
+		a.perform(errand{ticker: a})
 	}
 }

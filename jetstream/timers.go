@@ -113,7 +113,7 @@ func (s *shard) fire() (more bool) {
 		t, owner := s.timers[0].timer, s.timers[0].owner
 		s.disarm(t)
 		t.rest = 0
-		progress := owner.tick()
+		progress := s.tick(owner)
 		t.rest = s.now + 1
 		if t.at == 0 || t.at > s.now {
 			t.idle = 0

@@ -155,12 +155,21 @@ type Traffic struct{ InMsgs, InBytes, OutMsgs, OutBytes int64 }
 
 // Figures are figures that nats-server does not have.
 type Figures struct {
-	Loops          []Loop // by number
-	OutboundBytes  int64  // memory of the bytes that wait for clients
-	OutboundLimit  int64  // limit of OutboundBytes; 0 is no limit
-	Chunks         int64  // outbound chunks in use
-	SharedPayloads int64  // payloads that several loops are writing
-	FailedLogins   int64  // refused logins
+	Loops          []Loop  // by number
+	OutboundBytes  int64   // memory of the bytes that wait for clients
+	OutboundLimit  int64   // limit of OutboundBytes; 0 is no limit
+	Chunks         int64   // outbound chunks in use
+	SharedPayloads int64   // payloads that several loops are writing
+	FailedLogins   int64   // refused logins
+	Shards         []Shard // of JetStream, by number
+}
+
+// Shard is one goroutine of JetStream with its streams. Its times are elapsed times, not CPU times.
+type Shard struct {
+	ID          int           `json:"id"`
+	Turns       int64         `json:"turns"`
+	LongestTurn time.Duration `json:"longest_turn"` // nanoseconds
+	TurnTimes   []TurnClass   `json:"turn_times"`
 }
 
 // Loop is one event loop.

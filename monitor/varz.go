@@ -147,6 +147,9 @@ type own struct {
 	SharedPayloads int64         `json:"shared_payloads"`
 	FailedLogins   int64         `json:"failed_logins"`
 	Loops          []Loop        `json:"loops"`
+
+	LongestShardTurn time.Duration `json:"longest_shard_turn,omitempty"` // nanoseconds; the longest of all shards
+	Shards           []Shard       `json:"shards,omitempty"`
 }
 
 // varzRequest has no options.
@@ -234,6 +237,10 @@ func (m *Monitor) own(id Identity) own {
 	o := own{Version: id.OwnVersion, Engine: id.Engine, OutboundBytes: f.OutboundBytes, OutboundLimit: f.OutboundLimit, Chunks: f.Chunks, SharedPayloads: f.SharedPayloads, FailedLogins: f.FailedLogins, Loops: f.Loops}
 	for _, l := range f.Loops {
 		o.LongestTurn = max(o.LongestTurn, l.LongestTurn)
+	}
+	o.Shards = f.Shards
+	for _, s := range f.Shards {
+		o.LongestShardTurn = max(o.LongestShardTurn, s.LongestTurn)
 	}
 	return o
 }

@@ -18,6 +18,23 @@ func (s *Server) JetStream() monitor.JetStream {
 	return nil
 }
 
+// Shards returns the turn times of JetStream's shards for package monitor, or nil without
+// JetStream. It does not wait for the shards.
+func (s *Server) Shards() (shards []monitor.Shard) {
+	j := s.jetStream.Load()
+	if j == nil {
+		return nil
+	}
+	for id, t := range j.js.Turns() {
+		shard := monitor.Shard{ID: id, Turns: t.Turns, LongestTurn: t.Longest}
+		for _, class := range t.Classes {
+			shard.TurnTimes = append(shard.TurnTimes, monitor.TurnClass(class))
+		}
+		shards = append(shards, shard)
+	}
+	return shards
+}
+
 // streamMonitor implements monitor.JetStream.
 type streamMonitor struct{ j *jetStream }
 

@@ -105,7 +105,7 @@ func (s Source) Figures() monitor.Figures {
 	st := s.Server.Stats()
 	f := monitor.Figures{
 		OutboundBytes: st.Outbound, OutboundLimit: st.OutboundLimit, Chunks: st.Chunks, SharedPayloads: st.Shared,
-		FailedLogins: st.FailedLogins, Loops: make([]monitor.Loop, len(st.Loops)),
+		FailedLogins: st.FailedLogins, Loops: make([]monitor.Loop, len(st.Loops)), Shards: s.Server.Shards(),
 	}
 	for i, l := range st.Loops {
 		f.Loops[i] = monitor.Loop{

@@ -60,9 +60,15 @@ func (s *Shard) forget(now int64) {
 // wipe makes the shard's streams overwrite erased messages.
 func (s *Shard) wipe() {
 	for _, st := range s.list {
-		if st.Messages.Wipe() {
-			s.enqueue(&st.asset)
-		}
+		s.wipeStream(st)
+	}
+}
+
+func (s *Shard) wipeStream(st *StreamAsset) {
+	if st.paused() {
+		s.postpone(st, func() { s.wipeStream(st) })
+	} else if st.Messages.Wipe() {
+		s.enqueue(&st.asset)
 	}
 }
 

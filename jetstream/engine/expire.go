@@ -75,6 +75,10 @@ const (
 // schedule finds the next expiry time of a changed stream. That may require
 // reading the first message from disk, so it is done only if necessary.
 func (s *Shard) schedule(st *StreamAsset, now int64) {
+	if st.paused() {
+		s.postponeExpiry(st, now)
+		return
+	}
 	ttl, some := st.Messages.NextTTL()
 	if st.expiry != 0 && !st.retimed {
 		if some && ttl < st.expiry {
@@ -109,6 +113,10 @@ func (s *Shard) expire(now int64) (more bool) {
 			return true
 		}
 		st := s.timers[0]
+		if st.paused() {
+			s.postponeExpiry(st, now)
+			continue
+		}
 		before, _ := st.Messages.Held()
 		left, err := st.Messages.Expire(now, expireBatch)
 		if after, _ := st.Messages.Held(); after < before && s.app != nil {
@@ -119,6 +127,8 @@ func (s *Shard) expire(now int64) (more bool) {
 		case err != nil:
 			s.timers.set(st, 0)
 			s.assetFailed(&st.asset, err)
+		case st.paused():
+			s.postponeExpiry(st, now)
 		case left:
 			return true
 		default:

@@ -198,8 +198,10 @@ func (s *Shard) loop() {
 	defer timer.Stop()
 	for {
 		s.step.Lock()
-		now := time.Now().UnixNano()
+		begun := time.Now()
+		now := begun.UnixNano()
 		more := s.Step(now)
+		s.turns.record(time.Since(begun))
 		s.step.Unlock()
 		if s.idle {
 			return

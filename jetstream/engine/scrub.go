@@ -44,7 +44,7 @@ func (s *Shard) scrub(now int64) {
 			c.scrub = &store.Scrub{}
 		}
 		if !a.removed {
-			if a.busy || s.running >= o.Workers {
+			if a.busy || a.paused() || s.running >= o.Workers {
 				c.at = now + scrubLater
 				return
 			}
@@ -95,7 +95,12 @@ func (s *Shard) scrubPiece(a *asset, j *store.Job, now int64) {
 	c := &s.scrubs
 	sc, before := c.scrub, c.scrub.Bytes
 	a.busy, c.running = true, true
-	s.submit(j.Run, func() {
+	var finish func()
+	finish = func() {
+		if a.paused() {
+			s.postpone(a.stream, finish)
+			return
+		}
 		c.running = false
 		damage, lost := len(sc.Damage), len(sc.Lost)
 		s.done(a, j)
@@ -105,7 +110,8 @@ func (s *Shard) scrubPiece(a *asset, j *store.Job, now int64) {
 		}
 		s.enqueue(a) // its files should be written again
 		s.engine.options.Damaged(Damage{a.id, sc.Damage[damage:], sc.Lost[lost:]})
-	})
+	}
+	s.submit(j.Run, finish)
 }
 
 // scrubbed schedules the next piece such that the rate is kept.

@@ -48,7 +48,8 @@ type Shard struct {
 	inbox  inbox
 	step   sync.Mutex // held during each step, and by Hold
 
-	safe atomic.Uint64 // copy of synced for the first shard
+	safe  atomic.Uint64 // copy of synced for the first shard
+	turns turnWatch
 
 	// Owned by the goroutine.
 	writer    *commitlog.Writer
@@ -76,6 +77,7 @@ type Shard struct {
 	due           []*asset // assets that may have a job
 	waiting       []*asset // assets that wait until the log has taken or committed their records
 	removals      []removal
+	postponed     []postponed
 	running       int // number of jobs on workers
 	timers        expiryHeap
 	wakeAt        int64 // see Wake; 0: never
@@ -219,6 +221,7 @@ func (s *Shard) Step(now int64) (more bool) {
 		}
 		more = s.failed == nil && s.expire(now) || more
 	}
+	proceeds := s.proceed(now)
 	s.flush()
 	s.settle(now)
 	s.clean()
@@ -230,7 +233,7 @@ func (s *Shard) Step(now int64) (more bool) {
 	s.trim(now)
 	s.scrub(now)
 	s.idle = s.closing && s.finished()
-	return more && (s.failed != nil || !s.Full())
+	return proceeds || more && (s.failed != nil || !s.Full())
 }
 
 // collect handles the messages in the inbox.

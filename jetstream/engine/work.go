@@ -45,6 +45,11 @@ func (s *Shard) start(a *asset) {
 	if a.removed || a.busy || s.failed != nil {
 		return
 	}
+	if a.paused() {
+		a.queued = true
+		s.postpone(a.stream, func() { s.due = append(s.due, a) })
+		return
+	}
 	if a.store.stopped() != nil {
 		s.spillStopped(a)
 		return
@@ -94,6 +99,10 @@ func (s *Shard) wait(a *asset) {
 
 // done handles a finished job.
 func (s *Shard) done(a *asset, j *store.Job) {
+	if a.paused() {
+		s.postpone(a.stream, func() { s.done(a, j) })
+		return
+	}
 	a.busy = false
 	a.store.finish(j)
 	if a.removed {

@@ -370,7 +370,7 @@ func (s *Messages) Read() bool {
 // beyond cacheBytes, and the columns and open files of sealed blocks that were
 // not used since the last call.
 func (s *Messages) Trim(cacheBytes int) {
-	if s.disk == nil {
+	if s.disk == nil || s.paused {
 		return
 	}
 	limit := s.files.CacheBytes

@@ -18,6 +18,7 @@ func (s *Messages) RemoveSet(set *seqset.Set) error {
 	there := &seqset.Set{}
 	set.Each(uint64(s.first), uint64(s.last), func(r seqset.Range) bool {
 		for seq := s.deleted.NextAbsent(r.First); seq <= r.Last; seq = s.deleted.NextAbsent(seq + 1) {
+			s.spend(stepsNode)
 			there.Add(seq, seq)
 		}
 		return true

@@ -33,8 +33,8 @@ func (s *Messages) Steps() uint64 { return s.steps }
 
 // Pace sets a function that the stream calls from within its methods, after periods of work of
 // a few tenths of a millisecond each. pace may suspend the call while its goroutine does other
-// work. The stream is then in the middle of a search or a change, and only Paused, Held, Stop and
-// Stopped may be called until pace returns.
+// work. The stream is then in the middle of a search or a change, so its owner must neither
+// change it nor look for messages until pace returns. Calls that free memory do nothing meanwhile.
 func (s *Messages) Pace(pace func(periods int)) { s.pace, s.paceAt = pace, s.steps+paceSteps }
 
 // Paused reports whether a call is suspended in the function of Pace.

@@ -160,6 +160,7 @@ func (s *Stream) applyConfigure(op *Op, out *Effects) error {
 	}
 	old := s.config
 	for s.ids.expire(op.Time, tickIDs) { // otherwise a longer window would bring them back
+		s.messages.Spend(tickIDs)
 	}
 	if err := s.adopt(c); err != nil {
 		return err

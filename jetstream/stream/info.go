@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"slices"
 	"time"
 
 	"peregrine/jetstream/api"
@@ -41,8 +42,12 @@ func timeOf(nanos int64) time.Time {
 // returns the description of the page of subjects.
 func (s *Stream) AddDetails(st *api.StreamState, r *api.StreamInfoRequest) (p api.Paged) {
 	if r.DeletedDetails {
+		st.Deleted = slices.Grow(st.Deleted, min(st.NumDeleted, deletedRoom))
 		s.messages.Deleted(func(first, last store.Seq) bool {
 			for seq := first; seq <= last; seq++ {
+				if seq%16 == 0 {
+					s.messages.Spend(1)
+				}
 				st.Deleted = append(st.Deleted, uint64(seq))
 			}
 			return true
@@ -51,25 +56,29 @@ func (s *Stream) AddDetails(st *api.StreamState, r *api.StreamInfoRequest) (p ap
 	if r.SubjectsFilter == "" {
 		return p
 	}
-	total := 0
 	filter := store.NewFilter(r.SubjectsFilter)
-	s.messages.Subjects(filter, func(string, uint64) bool {
-		total++
-		return true
-	})
+	total, known := s.messages.NumSubjects(filter)
+	from, at := max(r.Offset, 0), 0
+	subjects := make(map[string]uint64, min(max(total-from, 0), api.SubjectDetailsLimit))
+	if !known || from < total {
+		s.messages.Subjects(filter, func(subject string, msgs uint64) bool {
+			if at++; at > from && len(subjects) < api.SubjectDetailsLimit {
+				s.messages.Spend(2)
+				subjects[subject] = msgs
+			}
+			return !known || len(subjects) < api.SubjectDetailsLimit
+		})
+	}
+	if !known {
+		total = at
+	}
 	if total == 0 {
 		return p
 	}
-	from, to, p := api.Page(r.Offset, total, api.SubjectDetailsLimit)
-	p.Offset = max(r.Offset, 0)
-	st.Subjects = make(map[string]uint64, to-from)
-	at := 0
-	s.messages.Subjects(filter, func(subject string, msgs uint64) bool {
-		if at >= from {
-			st.Subjects[subject] = msgs
-		}
-		at++
-		return at < to
-	})
+	_, _, p = api.Page(r.Offset, total, api.SubjectDetailsLimit)
+	p.Offset, st.Subjects = from, subjects
 	return p
 }
+
+// deletedRoom is the number of deleted sequences for which AddDetails allocates memory in advance.
+const deletedRoom = 1 << 24

@@ -86,11 +86,9 @@ func (s *Stream) applyPurge(filter string, below store.Seq, keep uint64, now int
 // of them, where the stream begins.
 func (s *Stream) tellPassed(filter string, purged store.Filter, now int64) {
 	first, last := s.messages.Bounds()
-	below, err := s.messages.Next(purged, first)
-	if err != nil {
-		below = last + 1
-	}
+	below := store.Seq(0) // found when a member needs it
 	for _, m := range s.members.all {
+		s.messages.Spend(1)
 		all, some := len(m.filters) > 0, len(m.filters) == 0
 		for _, f := range m.filters {
 			within := sublist.SubsetMatch(f, filter)
@@ -98,6 +96,10 @@ func (s *Stream) tellPassed(filter string, purged store.Filter, now int64) {
 		}
 		switch {
 		case all:
+			if below == 0 {
+				next, _ := s.messages.Next(purged, first)
+				below = cmp.Or(next, last+1)
+			}
 			m.consumer.Passed(below, now)
 		case some:
 			m.consumer.Passed(first, now)

@@ -139,6 +139,7 @@ func (s *Stream) Sweep(now int64, most int, out *Effects) (more bool, err error)
 	}
 	var gone seqset.Set
 	for ; most > 0; most-- {
+		s.messages.Spend(2)
 		seq, err := s.messages.Next(w.filter, w.next)
 		if err == nil {
 			w.next = seq + 1

@@ -1,0 +1,247 @@
+package jetstream
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"peregrine/jetstream/api"
+	"peregrine/vfs"
+)
+
+// bigSubjects is the number of subjects of the large stream: enough for many pauses in a walk.
+const bigSubjects = 40_000
+
+// turnSteps is the most work of one stream that a step of its shard may contain: its periods, and
+// the columns of one block.
+const turnSteps = (streamPeriods+1)<<15 + 6*2*bigSubjects
+
+// bigTest has a large stream BIG and a small stream OTHER on one shard.
+type bigTest struct {
+	*testCore
+	disk *vfs.Mem
+}
+
+func newBigTest(t *testing.T, cfg api.StreamConfig) *bigTest {
+	c := &bigTest{newTestCore(t, 2), vfs.NewMem()}
+	c.options, c.limits = &Options{Shards: 1, ServerName: "server", MaxPayload: 1 << 20, MaxPending: 64 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30}, Unlimited()
+	c.start(c.disk)
+	t.Cleanup(func() {
+		c.stop()
+		for _, loop := range c.loops {
+			close(loop)
+		}
+		c.done.Wait()
+	})
+	cfg.Name, cfg.Subjects, cfg.AllowDirect, cfg.AllowRollup = "BIG", []string{"S.>"}, true, true
+	c.create(cfg)
+	c.create(api.StreamConfig{Name: "OTHER"})
+	return c
+}
+
+func (c *bigTest) big() *Stream { return c.js.Load().account("A").find([]byte("BIG")) }
+
+// fill publishes one message for each subject.
+func (c *bigTest) fill() {
+	s := c.big()
+	c.loops[0] <- func() {
+		for n := range bigSubjects {
+			s.Take(&Incoming{Subject: fmt.Appendf(nil, "S.r%d.d%d.t%d", n%10, n, n/10%100)})
+		}
+		c.js.Load().EndTurn(0)
+	}
+	c.state()
+}
+
+func (c *bigTest) state() api.StreamState {
+	var r api.StreamInfoResponse
+	if err := c.call("STREAM.INFO.BIG", nil, &r); err != nil {
+		c.t.Fatal(err)
+	}
+	return r.State
+}
+
+// together sends messages in one turn of a loop.
+func (c *bigTest) together(msgs ...testMessage) {
+	c.loops[0] <- func() {
+		for _, m := range msgs {
+			m.Subject = m.To
+			c.deliver(0, &m)
+		}
+		c.js.Load().EndTurn(0)
+	}
+}
+
+// longestTurn calls f. It returns the steps of BIG meanwhile, and the most of them in one turn.
+func (c *bigTest) longestTurn(f func()) (all, most uint64) {
+	s, begun, done := c.big(), make(chan bool), make(chan bool)
+	var stop atomic.Bool
+	var first, last uint64
+	var look func()
+	look = func() {
+		now := s.asset.core.Messages().Steps()
+		if most, last = max(most, now-last), now; stop.Load() {
+			close(done)
+			return
+		}
+		s.shard.soon(look)
+	}
+	s.do(func() {
+		first = s.asset.core.Messages().Steps()
+		last = first
+		s.shard.soon(look)
+		close(begun)
+	})
+	<-begun
+	f()
+	stop.Store(true)
+	<-done
+	return last - first, most
+}
+
+// Each costly request is done in many short turns, and has the right answer.
+func TestLongRequestsRunInPieces(t *testing.T) {
+	c := newBigTest(t, api.StreamConfig{})
+	c.fill()
+	c.fill()
+	const create = `{"stream_name":"BIG","config":{"ack_policy":"explicit",%s}}`
+	for _, r := range []struct{ subject, body, header, want string }{
+		{"CONSUMER.CREATE.BIG.a", fmt.Sprintf(create, `"filter_subject":"S.*.*.t7"`), "", `"num_pending":800,`},
+		{"CONSUMER.CREATE.BIG.b", fmt.Sprintf(create, `"filter_subject":"S.>","deliver_policy":"last_per_subject"`), "", `"num_pending":40000,`},
+		{"CONSUMER.RESET.BIG.a", `{"seq":40001}`, "", `"num_pending":400,`},
+		{"STREAM.INFO.BIG", `{"subjects_filter":"S.>"}`, "", `"total":40000,`},
+		{"STREAM.INFO.BIG", `{"subjects_filter":"S.*.*.t7","offset":399}`, "", `"subjects":{"S.r9.d9079.t7":2}`},
+		{"STREAM.MSG.GET.BIG", `{"next_by_subj":"S.*.*.none"}`, "", `"err_code":10037`},
+		{"STREAM.MSG.GET.BIG", `{"last_by_subj":"S.*.*.none"}`, "", `"err_code":10037`},
+		{"DIRECT.GET.BIG", `{"multi_last":["S.*.*.t7"],"batch":1}`, "", "Nats-Num-Pending: 399"},
+		{"DIRECT.GET.BIG", `{"next_by_subj":"S.*.*.t7","seq":1,"batch":1}`, "", "Nats-Num-Pending: 799"},
+		{"STREAM.PURGE.BIG", `{"filter":"S.r3.>"}`, "", `"purged":8000`},
+		{"STREAM.PURGE.BIG", `{"seq":10001}`, "", `"purged":9000`},
+		{"STREAM.UPDATE.BIG", `{"name":"BIG","subjects":["S.>"],"allow_rollup_hdrs":true,"max_msgs_per_subject":1}`, "", `"messages":36000,`},
+		{"STREAM.UPDATE.BIG", `{"name":"BIG","subjects":["S.>"],"allow_rollup_hdrs":true,"max_msgs":20000}`, "", `"messages":20000,`},
+		{"STREAM.PURGE.BIG", `{"keep":10000}`, "", `"purged":10000`},
+		{"S.all", "", "Nats-Rollup: all", `"seq":80001`},
+	} {
+		var m *testMessage
+		all, most := c.longestTurn(func() {
+			if r.header != "" {
+				m = c.ask(r.subject, r.body, r.header)
+			} else {
+				m = c.ask(apiPrefix+r.subject, r.body)
+			}
+		})
+		if got := m.Header + m.Payload; !strings.Contains(got, r.want) {
+			t.Errorf("%s %s: no %s in %.600s", r.subject, r.body, r.want, got)
+		}
+		if all <= turnSteps || most > turnSteps {
+			t.Errorf("%s %s: %d steps, %d in one turn; the limit is %d", r.subject, r.body, all, most, turnSteps)
+		}
+	}
+	if st := c.state(); st.Msgs != 1 {
+		t.Errorf("%d messages after the rollup", st.Msgs)
+	}
+	if turns := c.js.Load().Turns()[0]; turns.Turns < 100 || turns.Longest <= 0 {
+		t.Errorf("turn times %+v", turns)
+	}
+}
+
+// Other streams are served during a purge. Later messages and requests for the same stream wait
+// for its end, and keep their order.
+func TestOrderAroundAPause(t *testing.T) {
+	c := newBigTest(t, api.StreamConfig{Republish: &api.Republish{Source: "S.late.>", Destination: "again.>"}})
+	c.fill()
+	answers, again := c.inbox("answer.*"), c.inbox("again.>")
+	c.together(
+		testMessage{To: apiPrefix + "STREAM.PURGE.BIG", Reply: "answer.purge", Payload: `{"filter":"S.*.*.*"}`},
+		testMessage{To: "OTHER", Reply: "answer.other"},
+		testMessage{To: "S.late.a.b", Reply: "answer.first", Payload: "one"},
+		testMessage{To: apiPrefix + "DIRECT.GET.BIG.S.late.a.b", Reply: "answer.get"},
+		testMessage{To: "OTHER", Reply: "answer.other"},
+		testMessage{To: "S.late.a.b", Reply: "answer.second", Payload: "two"},
+	)
+	for _, want := range [][2]string{{"other", `"seq":1`}, {"other", `"seq":2`}, {"purge", `"purged":40000`}, {"first", `"seq":40001`}, {"get", "one"}, {"second", `"seq":40002`}} {
+		if m := answers.next(); m.To != "answer."+want[0] || !strings.Contains(m.Payload, want[1]) {
+			t.Fatalf("got %+v, want %q", m, want)
+		}
+	}
+	if one, two := again.next(), again.next(); one.Payload != "one" || two.Payload != "two" {
+		t.Errorf("republished %+v and %+v", one, two)
+	}
+}
+
+// The clients of a paused stream stop being read when its backlog is full. Other clients go on.
+func TestBacklogIsBounded(t *testing.T) {
+	c := newBigTest(t, api.StreamConfig{})
+	s, other := c.big(), c.js.Load().account("A").find([]byte("OTHER"))
+	paused, free := make(chan bool), make(chan bool)
+	s.do(func() { s.asset.aside(func() { close(paused); <-free }) })
+	<-paused
+	take := func(s *Stream, subject string) Verdict {
+		verdict := make(chan Verdict)
+		c.loops[0] <- func() {
+			v := s.Take(&Incoming{Subject: []byte(subject), Payload: make([]byte, 1<<19)})
+			c.js.Load().EndTurn(0)
+			verdict <- v
+		}
+		defer c.ask("OTHER", "") // the shard has seen the message then
+		return <-verdict
+	}
+	sent := uint64(1)
+	for ; take(s, "S.a") != TakenFull && sent < 2*backlogMax>>19; sent++ {
+	}
+	verdict := take(other, "OTHER")
+	close(free)
+	if sent != backlogMax>>19+1 || verdict != Taken {
+		t.Fatalf("full after %d messages; verdict %v for another stream", sent, verdict)
+	}
+	<-c.room
+	if st := c.state(); st.Msgs != sent {
+		t.Errorf("%d of %d messages", st.Msgs, sent)
+	}
+}
+
+// A stop in the middle of a purge completes it.
+func TestStopDuringAPause(t *testing.T) {
+	c := newBigTest(t, api.StreamConfig{})
+	c.fill()
+	other := c.inbox("other")
+	c.together(
+		testMessage{To: apiPrefix + "STREAM.PURGE.BIG", Payload: `{"keep":5}`},
+		testMessage{To: "OTHER", Reply: "other"},
+	)
+	other.next()
+	c.stop()
+	c.start(c.disk)
+	if st := c.state(); st.Msgs != 5 || st.NumSubjects != 5 {
+		t.Errorf("state %+v", st)
+	}
+}
+
+// A watcher receives the newest message of each key that is left, and knows how many follow,
+// while keys far ahead of it are overwritten and purged.
+func TestWatcherBesideRemovals(t *testing.T) {
+	c := newBigTest(t, api.StreamConfig{MaxMsgsPerSubject: 1})
+	c.fill()
+	m := c.ask(apiPrefix+"CONSUMER.CREATE.BIG.w", `{"stream_name":"BIG","config":{"ack_policy":"none","filter_subject":"S.>","deliver_policy":"last_per_subject"}}`)
+	if !strings.Contains(m.Payload, `"num_pending":40000,`) {
+		t.Fatal(m.Payload)
+	}
+	for n := 5; n < bigSubjects; n += 1000 {
+		c.ask(fmt.Sprintf("S.r%d.d%d.t%d", n%10, n, n/10%100), "new")
+	}
+	c.ask(apiPrefix+"STREAM.PURGE.BIG", `{"filter":"S.*.*.t7"}`)
+	const left = bigSubjects - bigSubjects/100
+	in := c.inbox("watch")
+	request, _ := json.Marshal(map[string]int{"batch": left})
+	c.publish(0, apiPrefix+"CONSUMER.MSG.NEXT.BIG.w", "watch", string(request))
+	seen := map[string]bool{}
+	for n := left - 1; n >= 0; n-- {
+		m := in.next()
+		if seen[m.Subject] || strings.HasSuffix(m.Subject, ".t7") || !strings.HasSuffix(m.Reply, fmt.Sprint(".", n)) {
+			t.Fatalf("with %d left: %+v", n, m)
+		}
+		seen[m.Subject] = true
+	}
+}
