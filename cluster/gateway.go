@@ -119,7 +119,7 @@ func (t *gatewayLink) connect(l *Link, arg []byte) {
 	case c.Gateway == "":
 		l.Refuse(WrongPort, "attempted to connect to gateway port")
 		return
-	case o.User == "":
+	case o.User == "" || o.ByCertificate:
 		t.admit(l, &c, true)
 		return
 	}

@@ -25,6 +25,7 @@ type GatewayOptions struct {
 	AuthTimeout    time.Duration
 	TLS            *loop.TLS
 	Known          func(tls.ConnectionState) bool // accepts servers that dial by their certificates; nil accepts all
+	ByCertificate  bool                           // the certificate of a server that dials is its login; CONNECT needs no user
 	RemoteTLS      map[string]*loop.TLS           // for clusters with settings of their own, by name
 	PingInterval   time.Duration
 	MaxPingsOut    int
@@ -129,7 +130,7 @@ func (g *Gateways) step(at *Link, event func(m *gatewayMesh, out []Effect) []Eff
 func (g *Gateways) Reload(o GatewayOptions) {
 	now := *g.o()
 	g.links.warnInsecure(now.TLS, o.TLS, "gateways")
-	now.TLS, now.RemoteTLS, now.Known = o.TLS, o.RemoteTLS, o.Known
+	now.TLS, now.RemoteTLS, now.Known, now.ByCertificate = o.TLS, o.RemoteTLS, o.Known, o.ByCertificate
 	g.options.Store(&now)
 	for _, l := range g.all() {
 		l.Dispatcher.Loop.Post(func() { l.recheck(g.side(l.dialect.(*gatewayLink).dial)) })

@@ -164,7 +164,7 @@ func (t *leafLink) heardHub(l *Link, i *LeafInfo) {
 		t.join(l, i)
 	case s.sent:
 	case s.info.ID == "":
-		if i.ClientID == 0 || i.URLs == nil {
+		if i.ClientID == 0 || i.URLs == nil && !i.InfoOnConnect {
 			l.Errorf("attempted to connect to wrong port")
 			l.Close(WrongPort)
 			return

@@ -28,6 +28,7 @@ type LeafOptions struct {
 	Host              string
 	Port              int // 0: leaf nodes cannot connect; -1: any free port
 	Advertise         string
+	NoAdvertise       bool // leaf nodes are not told the address of this server
 	TLS               *loop.TLS
 	HandshakeFirst    bool          // TLS comes before INFO
 	HandshakeFallback time.Duration // INFO comes first for leaf nodes that send nothing within this time; 0: never
@@ -152,7 +153,9 @@ func (s *Links) ListenLeafNodes(o LeafOptions, group *loop.Group) (*LeafNodes, e
 	self := &o.Self
 	self.Host, self.Port = announced(o.Host, ln.Addr().Port, o.Advertise)
 	self.IP = net.JoinHostPort(self.Host, strconv.Itoa(self.Port))
-	self.URLs = []string{self.IP}
+	if !o.NoAdvertise {
+		self.URLs = []string{self.IP}
+	}
 	n.options.Store(&o)
 	return n, nil
 }
@@ -334,7 +337,7 @@ func (n *LeafNodes) denied(acc *delivery.Account) []string {
 
 // kept returns the subject of this server's domain. Requests for it do not leave the server.
 func (n *LeafNodes) kept(domain string) []string {
-	if own := n.o().Self.Domain; own != "" && own != domain {
+	if own := n.o().Self.Domain; n.o().Self.JetStream && own != "" && own != domain {
 		return []string{"$JS." + own + ".API.>"}
 	}
 	return nil

@@ -42,6 +42,7 @@ type MeshOptions struct {
 	Name           string    // of the cluster
 	Dynamic        bool      // the name was made up
 	User, Password string    // expected from others, and sent to servers found by gossip
+	ByCertificate  bool      // the certificate of a server that dials is its login; CONNECT needs no user
 	Routes         []*url.URL
 	PoolSize       int      // less than 1: no pool
 	Accounts       []string // accounts with a route of their own

@@ -32,7 +32,7 @@ func (m *Mesh) Connect(id LinkID, arg []byte, matches *bool, out []Effect) []Eff
 		return m.refuse(r, WrongPort, "attempted to connect to route port", out)
 	case c.Gateway != "":
 		return m.refuse(r, WrongGateway, fmt.Sprintf("Rejecting connection from gateway %q on the Route port", c.Gateway), out)
-	case m.o.User != "" && (c.User != m.o.User || matches == nil && !account.SamePassword(m.o.Password, c.Password) || matches != nil && !*matches):
+	case m.o.User != "" && !m.o.ByCertificate && (c.User != m.o.User || matches == nil && !account.SamePassword(m.o.Password, c.Password) || matches != nil && !*matches):
 		return m.refuse(r, AuthenticationFailure, "Authorization Violation", out)
 	}
 	out, ok := m.agree(r, c.Cluster, c.Dynamic, true, out)

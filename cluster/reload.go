@@ -24,7 +24,7 @@ func (r *Routes) Reload(o RouteOptions) {
 
 	refused := make(map[LinkID]bool)
 	for id, c := range logins {
-		if o.User != "" && (c.User != o.User || !account.SamePassword(o.Password, c.Password)) {
+		if o.User != "" && !o.ByCertificate && (c.User != o.User || !account.SamePassword(o.Password, c.Password)) {
 			refused[id] = true
 		}
 	}
@@ -42,7 +42,9 @@ func (r *Routes) Reload(o RouteOptions) {
 	r.links.warnInsecure(old.TLS, o.TLS, "routes")
 	r.each(func(l *Link) {
 		l.Conn.SetLimits(r.limits.Load())
-		l.recheck(o.TLS)
+		if t := l.dialect.(*routeLink); l.recheck(o.TLS) && o.ByCertificate && t.dial == nil && t.opened {
+			l.expects(o.Known)
+		}
 		l.pinging.every, l.pinging.most = o.PingInterval, o.MaxPingsOut
 		clear(l.accounts)
 		if l.packing != nil && isLevel(o.Compression) {

@@ -65,7 +65,7 @@ var leafBlock = block[LeafNode]{entries: []entry[LeafNode]{
 	text("advertise", func(l *LeafNode) *string { return &l.Advertise },
 		Spec{Aliases: []string{"leafnode_advertise"}, Unset: "the listen address", Range: "host or host:port", Part: PartLeafNode, Doc: "Address told to leaf nodes."}),
 	boolean("no_advertise", func(l *LeafNode) *bool { return &l.NoAdvertise },
-		Spec{Part: PartLeafNode, Ignored: "leaf nodes are told only the address of this server", Doc: "Do not tell leaf nodes about the other servers."}),
+		Spec{Part: PartLeafNode, Field: "NoAdvertise", Doc: "Do not tell leaf nodes the address of this server, neither here nor through the other servers of the cluster."}),
 	duration("reconnect", "reconnect", func(l *LeafNode) *time.Duration { return &l.Reconnect },
 		Spec{Aliases: []string{"reconnect_delay", "reconnect_interval"}, Default: `"1s"`, Field: "ReconnectInterval", Part: PartLeafNode, Doc: "Time between attempts to connect to a remote."}),
 	duration("dial_timeout", "", func(l *LeafNode) *time.Duration { return &l.DialTimeout },

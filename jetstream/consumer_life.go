@@ -28,6 +28,7 @@ func (a *streamAsset) settings(c *api.ConsumerConfig) *consumer.Config {
 		MaxWaiting: c.MaxWaiting, MaxRequestBatch: c.MaxRequestBatch, MaxRequestExpires: c.MaxRequestExpires, MaxRequestMaxBytes: c.MaxRequestMaxBytes,
 		Groups: c.PriorityGroups, PriorityTimeout: c.PinnedTTL,
 	}
+	s.Domain, s.AccountHash = a.ackScope()
 	switch c.AckPolicy {
 	case api.AckAll:
 		s.Ack = consumer.AckAll

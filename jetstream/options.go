@@ -22,6 +22,8 @@ type Options struct {
 	// of the machine, the container and the Go runtime apply too.
 	MemoryLimit int64
 	Domain      string
+	// ScopedAcks and ScopedReplies put the domain and the account into subjects, see scope.go.
+	ScopedAcks, ScopedReplies bool
 	// SyncInterval is the time between syncs of the log; 0 syncs before each
 	// answer.
 	SyncInterval time.Duration

@@ -216,7 +216,7 @@ func (o *originLink) Ask(number int, subject string, header, body []byte) {
 		o.unasked = nil
 	}
 	if number > 0 {
-		inbox := "$JSC.R." + a.shard.js.newID()[:8]
+		inbox := o.replyPrefix(body) + a.shard.js.newID()[:8]
 		leave, err := a.handle.acc.place.Join(inbox, answerReceiver{o, number})
 		if err != nil {
 			a.shard.js.log.Errorf("JetStream stream %q cannot ask for %q: %v", a.handle.name, o.source.Name, err)

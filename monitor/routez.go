@@ -49,6 +49,9 @@ type Cluster struct {
 	WriteDeadline time.Duration `json:"write_deadline,omitempty"`
 	WriteTimeout  string        `json:"write_timeout,omitempty"`
 	TLSNotAfter   time.Time     `json:"tls_cert_not_after,omitzero"`
+	// ConnectURLs and WSConnectURLs are the addresses that clients are told, for the top level of /varz.
+	ConnectURLs   []string `json:"-"`
+	WSConnectURLs []string `json:"-"`
 	// Import and Export are for /routez.
 	Import *SubjectRule `json:"-"`
 	Export *SubjectRule `json:"-"`

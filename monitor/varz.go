@@ -66,6 +66,9 @@ type varz struct {
 	TLSVerify         bool `json:"tls_verify,omitempty"`
 	TLSOCSPPeerVerify bool `json:"tls_ocsp_peer_verify,omitempty"`
 
+	ConnectURLs   []string `json:"connect_urls,omitempty"`
+	WSConnectURLs []string `json:"ws_connect_urls,omitempty"`
+
 	MaxConnections   int           `json:"max_connections"`
 	MaxSubscriptions int           `json:"max_subscriptions,omitempty"`
 	PingInterval     time.Duration `json:"ping_interval"`
@@ -182,6 +185,7 @@ func (m *Monitor) varz(now time.Time) *varz {
 	}
 	setOptions(reflect.ValueOf(v).Elem(), id.options())
 	v.setTLS(id.TLS)
+	v.ConnectURLs, v.WSConnectURLs = id.Cluster.ConnectURLs, id.Cluster.WSConnectURLs
 	if m.options.TLS != nil {
 		v.HTTPSPort = m.options.Port
 	} else {

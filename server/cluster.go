@@ -95,7 +95,7 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 		ErrorReports: o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
 		Servers: s.setNeighbours, URLs: s.setPeerURLs, Renamed: s.setClusterName,
 	}
-	r.Known = c.TLS.known()
+	r.Known, r.ByCertificate = c.TLS.known(c.User), c.TLS.maps()
 	if r.TLS = s.linkTLS.Load().route.side(); r.TLS != nil {
 		r.Self.TLSRequired, r.Self.TLSVerify = true, true
 	}

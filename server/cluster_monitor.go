@@ -50,6 +50,9 @@ func (s *Server) ClusterInfo() monitor.Cluster {
 			PoolSize: c.PoolSize, Import: ownRule(c.Import), Export: ownRule(c.Export),
 		}
 	}
+	if info := s.info.Load(); info != nil {
+		m.ConnectURLs, m.WSConnectURLs = info.ConnectURLs, info.webURLs
+	}
 	for _, u := range c.Routes {
 		m.URLs = append(m.URLs, u.Host)
 	}

@@ -81,7 +81,7 @@ func (s *Server) gatewayOptions() cluster.GatewayOptions {
 			c.RemoteTLS[r.Name] = own.loop
 		}
 	}
-	c.Known = g.TLS.known()
+	c.Known, c.ByCertificate = g.TLS.known(g.User), g.TLS.maps()
 	if g.TLS != nil {
 		c.Self.TLSRequired, c.Self.TLSVerify = true, true
 	}

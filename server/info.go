@@ -96,11 +96,11 @@ type ServerInfo = system.ServerInfo
 func (s *Server) describeServer() ServerInfo {
 	o := s.options()
 	i := ServerInfo{
-		Name: o.ServerName, Host: s.info.Load().Host, ID: s.id, Version: Version, Cluster: s.clusterName(),
+		Name: o.ServerName, Host: s.info.Load().Host, ID: s.id, Version: Version, Cluster: s.clusterName(), Domain: o.domain(),
 		Tags: o.Tags, Metadata: o.Metadata, FeatureFlags: o.FeatureFlags,
 	}
 	if o.JetStream != nil {
-		i.JetStream, i.Domain, i.Flags = true, o.JetStream.Domain, flagJetStream|flagSnapshots|flagAccountNRG
+		i.JetStream, i.Flags = true, flagJetStream|flagSnapshots|flagAccountNRG
 	}
 	return i
 }

@@ -17,6 +17,8 @@ type LeafNodeOptions struct {
 	Port      int // 0: leaf nodes cannot connect; -1: any free port
 	Advertise string
 	TLS       *TLSOptions
+	// NoAdvertise keeps the address of this server from leaf nodes.
+	NoAdvertise bool
 
 	// Users may connect as leaf nodes. Without any, the users of the server may.
 	Users []*account.User
@@ -61,6 +63,14 @@ func (l *LeafNodeOptions) complete(o *Options) (err error) {
 		c.CertificateMap = l.TLS.maps()
 	})
 	return err
+}
+
+// domain returns the JetStream domain that the server belongs to. A server without JetStream may have one, too.
+func (o *Options) domain() string {
+	if o.JetStream != nil {
+		return o.JetStream.Domain
+	}
+	return o.IdleDomain
 }
 
 // linked reports whether the server has links to others.
@@ -109,7 +119,7 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 	l := o.LeafNode
 	c := cluster.LeafOptions{
 		Self: cluster.LeafInfo{ServerInfo: s.linkInfo(), APILevel: jsAPILevel},
-		Host: l.Host, Port: l.Port, Advertise: hostPort(l.Advertise), AuthTimeout: l.AuthTimeout, PingInterval: l.PingInterval, MaxPingsOut: l.MaxPingsOut,
+		Host: l.Host, Port: l.Port, Advertise: hostPort(l.Advertise), NoAdvertise: l.NoAdvertise, AuthTimeout: l.AuthTimeout, PingInterval: l.PingInterval, MaxPingsOut: l.MaxPingsOut,
 		WriteDeadline: l.WriteDeadline, CloseSlow: l.CloseSlow, Compression: l.Compression, Thresholds: l.Thresholds,
 		MinVersion: l.MinVersion, Isolate: l.Isolate, Reconnect: l.Reconnect, Remotes: s.linkTLS.Load().hubs, PlainStreams: l.PlainStreams,
 		ErrorReports: o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
@@ -121,9 +131,7 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 		},
 	}
 	c.Self.WSConnectURLs = s.webSocketURLs()
-	if j := o.JetStream; j != nil {
-		c.Self.JetStream, c.Self.Domain = true, j.Domain
-	}
+	c.Self.JetStream, c.Self.Domain = o.JetStream != nil, o.domain()
 	if t := l.TLS; t != nil {
 		c.TLS = s.linkTLS.Load().leaf.side()
 		c.HandshakeFirst, c.HandshakeFallback = t.HandshakeFirst, t.HandshakeFallback

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 
+	"peregrine/account"
 	"peregrine/certs"
 	"peregrine/cluster"
 	"peregrine/loop"
@@ -85,6 +86,21 @@ func (s *Server) prepareLink(o *Options, t *TLSOptions, kind string) (*listenerT
 		return err
 	}}
 	return c, nil
+}
+
+// known returns what decides about servers that connect, or nil if any may. With Map, a certificate that names user is accepted, too.
+func (t *TLSOptions) known(user string) func(tls.ConnectionState) bool {
+	if t == nil || t.KnownHosts == nil && !t.Map {
+		return nil
+	}
+	return func(peer tls.ConnectionState) bool {
+		if len(peer.PeerCertificates) == 0 {
+			return false
+		}
+		cert := peer.PeerCertificates[0]
+		_, _, named := account.NewCertificateIndex(nil).Find(cert, func(name string) bool { return name == user })
+		return t.Map && named || certs.ForHost(cert, t.KnownHosts)
+	}
 }
 
 // checkHub returns a copy of a remote that also checks the certificate of the hub by OCSP.

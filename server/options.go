@@ -32,6 +32,10 @@ type Options struct {
 	Cluster *ClusterOptions
 	// DefaultDomains are JetStream domains by account, for clients that do not name one.
 	DefaultDomains map[string]string
+	// IdleDomain is the JetStream domain of a server that runs no JetStream. Events and INFO name it.
+	IdleDomain string
+	// FeatureLog are lines for the log at the start, about the feature flags in the configuration.
+	FeatureLog []string
 	// Gateway configures links to other clusters; nil is none.
 	Gateway *GatewayOptions
 	// LeafNode configures links that extend accounts to other servers; nil is none.

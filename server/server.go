@@ -250,6 +250,9 @@ func (s *Server) banner() {
 		s.log.Noticef("  Node:     %s", api.Hash(s.options().ServerName))
 	}
 	s.log.Noticef("  ID:       %s", s.id)
+	for _, line := range s.options().FeatureLog {
+		s.log.Noticef("%s", line)
+	}
 	for i := range s.options().Loops {
 		if len(s.options().PinCPUs) > 0 {
 			s.log.Noticef("  Loop %d:   CPU %d", i, s.options().PinCPUs[i])
@@ -311,7 +314,7 @@ func (s *Server) baseInfo() Info {
 	if c := s.options().Cluster; c != nil && c.Port != 0 {
 		info.Cluster = s.options().ClusterName
 	}
-	info.JetStream = s.options().JetStream != nil
+	info.JetStream, info.Domain = s.options().JetStream != nil, s.options().domain()
 	if t := s.options().TLS; t != nil {
 		info.TLSRequired, info.TLSAvailable, info.TLSVerify = !t.AllowNonTLS, t.AllowNonTLS, t.Verify
 	}

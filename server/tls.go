@@ -35,16 +35,6 @@ type TLSOptions struct {
 	KnownHosts []string
 }
 
-// known returns what decides about servers that connect, or nil if any may.
-func (t *TLSOptions) known() func(tls.ConnectionState) bool {
-	if t == nil || t.KnownHosts == nil {
-		return nil
-	}
-	return func(peer tls.ConnectionState) bool {
-		return len(peer.PeerCertificates) > 0 && certs.ForHost(peer.PeerCertificates[0], t.KnownHosts)
-	}
-}
-
 // DefaultTLSTimeout is the time for a handshake.
 const DefaultTLSTimeout = 2 * time.Second
 

@@ -5,8 +5,10 @@ import "testing"
 // A request reaches the servers that all parts of its filter match.
 func TestConcerns(t *testing.T) {
 	a := New(Config{
-		Describe: func() ServerInfo { return ServerInfo{Name: "east-1", Host: "10.0.0.1", Tags: []string{"ssd", "az:a"}} },
-		Cluster:  func() string { return "east" },
+		Describe: func() ServerInfo {
+			return ServerInfo{Name: "east-1", Host: "10.0.0.1", Domain: "edge", Tags: []string{"ssd", "az:a"}}
+		},
+		Cluster: func() string { return "east" },
 	})
 	for options, want := range map[string]bool{
 		``:                       true,
@@ -20,6 +22,8 @@ func TestConcerns(t *testing.T) {
 		`{"cluster":"east","host":"10.0.0.2"}`: false,
 		`{"tags":["SSD"," az:a "]}`:            true,
 		`{"tags":["ssd","az:b"]}`:              false,
+		`{"domain":"edge"}`:                    true,
+		`{"domain":"edg"}`:                     false,
 		`{"domain":"hub"}`:                     false,
 	} {
 		if got, err := a.Concerns([]byte(options)); got != want || err != nil {

@@ -39,6 +39,24 @@ func TestKnownHosts(t *testing.T) {
 	}
 }
 
+// With verify_and_map, the certificate of a route or gateway must name the user of the configuration, and replaces the password.
+func TestServersLogInByCertificate(t *testing.T) {
+	t.Parallel()
+	ca := newAuthority(t, "authority")
+	named := func(name string) identity {
+		return ca.issue(t, name, func(c *x509.Certificate) { c.DNSNames = []string{name + ".example"} })
+	}
+	server, known, other := named("server"), named("known"), named("other")
+	listen := block(ca, server, "timeout: 20", "verify_and_map: true") + "\nauthorization { user: known.example, password: x, timeout: 20 }"
+	eachLink(t, linkKinds[:2], listen, func(p *parts) string {
+		p.dial("B", block(ca, known, "timeout: 20"))
+		p.await("B")
+		p.dial("C", block(ca, other, "timeout: 20")).Await(`(?i)Authorization Violation|connection closed`)
+		p.await("B")
+		return ""
+	})
+}
+
 // Certificates may be for names although servers learn each other's IP addresses: the name is that of the configuration.
 //
 // TestNamesOfLearnedServers covers 7.2.

@@ -30,7 +30,12 @@ func ServerOptions(o *config.Options) (server.Options, error) {
 	if options.Operator, err = operatorMode(o); err != nil {
 		return server.Options{}, err
 	}
-	options.JetStream = JetStreamOptions(o)
+	options.JetStream, options.FeatureLog = JetStreamOptions(o), featureLog(o)
+	if j := options.JetStream; j != nil {
+		j.ScopedAcks, j.ScopedReplies = options.FeatureFlags["js_ack_fc_v2"], options.FeatureFlags["js_api_reply_v2"]
+	} else if o.JetStream != nil {
+		options.IdleDomain = o.JetStream.Domain
+	}
 	if options.Cluster, err = clusterOptions(o); err != nil {
 		return server.Options{}, err
 	}

@@ -50,7 +50,7 @@ func linkTLS(t *config.TLS, urls []*url.URL) (*server.TLSOptions, error) {
 		return nil, err
 	}
 	of.Verify = true
-	out := &server.TLSOptions{Options: of, Timeout: t.Timeout}
+	out := &server.TLSOptions{Options: of, Timeout: t.Timeout, Map: t.Map}
 	if t.CheckKnownURLs {
 		out.KnownHosts = []string{}
 		for _, u := range urls {

@@ -24,7 +24,7 @@ func leafNodeOptions(o *config.Options) (*server.LeafNodeOptions, error) {
 	}
 	out := &server.LeafNodeOptions{
 		Used: l.Port != 0 || len(l.Remotes) > 0,
-		Host: l.Host, Port: l.Port, Advertise: l.Advertise, PingInterval: l.PingInterval, MaxPingsOut: l.MaxPingsOut,
+		Host: l.Host, Port: l.Port, Advertise: l.Advertise, NoAdvertise: l.NoAdvertise, PingInterval: l.PingInterval, MaxPingsOut: l.MaxPingsOut,
 		WriteDeadline: l.WriteDeadline, CloseSlow: l.WriteTimeout == config.WriteTimeoutClose, MinVersion: l.MinVersion, Isolate: l.Isolate, Reconnect: l.Reconnect,
 	}
 	out.HubPeers = make(map[*cluster.LeafRemote]*certs.PeerOptions)

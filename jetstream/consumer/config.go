@@ -31,6 +31,8 @@ const (
 // says otherwise. Consumers may share a Config, which must not change.
 type Config struct {
 	Stream string
+	// Domain and AccountHash precede Stream in the subjects of acknowledgements and flow control, if AccountHash is set.
+	Domain, AccountHash string
 
 	Filter store.Filter
 	Ack    AckPolicy

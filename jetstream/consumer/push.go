@@ -3,6 +3,7 @@ package consumer
 import (
 	"time"
 
+	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/nanos"
 )
 
@@ -109,7 +110,8 @@ func (p *pushState) ask(c *Consumer) {
 	if p.asked != "" {
 		return
 	}
-	p.asked, p.askedSize = "$JS.FC."+c.cfg.Stream+"."+c.name+"."+c.port.NewID(), p.underWay
+	prefix := api.AppendFlowControlPrefix(nil, c.cfg.Domain, c.cfg.AccountHash, c.cfg.Stream, c.name)
+	p.asked, p.askedSize = string(prefix)+c.port.NewID(), p.underWay
 	c.port.Tell(&Status{To: c.cfg.DeliverSubject, Tag: p.tag, Code: 100, Text: "FlowControl Request", Reply: p.asked})
 }
 

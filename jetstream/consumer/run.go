@@ -37,7 +37,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 			return false
 		}
 		if c.desk == nil {
-			c.desk = &desk{prefix: api.AppendAckPrefix(nil, "", "", c.cfg.Stream, c.name)}
+			c.desk = &desk{prefix: api.AppendAckPrefix(nil, c.cfg.Domain, c.cfg.AccountHash, c.cfg.Stream, c.name)}
 		}
 		if n := c.pour(now, budget); n > 0 {
 			budget -= n - 1
