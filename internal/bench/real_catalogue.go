@@ -42,7 +42,7 @@ var realWork = asRealWork([]*Scenario{
 	{Name: "real-subjects-purge", Title: "purge of one device among 1,000,000 subjects", Main: "cpu_ms", sharing: sharedFleet, takes: time.Second,
 		Doc: "100 purges with a wildcard filter that matches one message.",
 		run: onFilled(fillFleet, (*fleet).purgeDevices)},
-	{Name: "real-subjects-stall", Title: "other streams beside requests to 1,000,000 subjects", Main: "wait_max_ms", sharing: sharedFleet, takes: 4 * time.Second,
+	{Name: "real-subjects-stall", Title: "other streams beside requests to 1,000,000 subjects", Main: "wait_max_ms", sharing: sharedFleet, takes: 7 * time.Second,
 		Doc: "The longest wait for an acknowledgement beside 30 new consumers, pages of subjects, searches, purges and the deletion of the stream.",
 		run: onFilled(fillFleet, (*fleet).stall)},
 
