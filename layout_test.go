@@ -137,6 +137,8 @@ var edges = map[string]string{
 	"system → monitor":  "the list of monitoring pages, and their errors",
 	"system → sublist":  "checks account names, which are used in subjects",
 
+	"monitor → internal/machine": "shows the memory limit",
+
 	"config → config/grammar":    "options are read from the parsed tree",
 	"config → " + nkeys:          "checks the public keys of users, accounts and operators",
 	"config → sublist/transform": "evaluates mapping functions while reading a file",

@@ -7,7 +7,6 @@ import (
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/origin"
-	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
 )
 
@@ -31,7 +30,7 @@ type streamAsset struct {
 	traced    map[string]origin.Position       // positions found in the headers of later messages, after a restart
 	used      uint64                           // bytes that this stream adds to the account's usage
 	silent    int64                            // refused messages are not logged before this time
-	reader    store.Reader
+	resident  int64                            // bytes that this stream adds to budget.held
 	pause     pausing
 	timer
 }
@@ -123,6 +122,7 @@ func (a *streamAsset) holds(bytes uint64) {
 	if a.memory {
 		acc.memory.Add(n)
 		js.memory.Add(n)
+		a.weigh(bytes)
 	} else {
 		acc.storage.Add(n)
 		js.storage.Add(n)

@@ -24,6 +24,7 @@ func (js *JetStream) Reload(o *Options) {
 		c.maxStore = o.MaxStorage
 	}
 	js.capacity.Store(&c)
+	js.budget.resize(heapOf(o.MemoryLimit))
 }
 
 // complete sets the defaults for the limits of queues.
@@ -31,9 +32,7 @@ func (o *Options) complete() {
 	if o.RequestsMax <= 0 {
 		o.RequestsMax = 10_000
 	}
-	if o.BufferedBytes <= 0 {
-		o.BufferedBytes = 32 << 20
-	}
+	o.heap = heapOf(o.MemoryLimit)
 	if o.BufferedMsgs <= 0 {
 		o.BufferedMsgs = 100_000
 	}
@@ -47,7 +46,7 @@ func (o *Options) complete() {
 func (o *Options) choose(disk vfs.FS) {
 	o.Sized = o.MaxMemory > 0 && o.MaxStorage > 0
 	if o.MaxMemory < 0 {
-		o.MaxMemory = 256 << 20
+		o.MaxMemory, o.guessed = 256<<20, true
 		if n := machine.UsableMemory(o.MemoryLimit); n > 0 {
 			o.MaxMemory = n / 4 * 3
 		}
@@ -77,11 +76,23 @@ func (js *JetStream) holds(bytes uint64) {
 // log returns the options of the commit log. On a small disk its files are smaller, and are
 // freed sooner.
 func (o *Options) log() commitlog.Options {
-	l := commitlog.Options{SyncInterval: o.SyncInterval}
+	l := commitlog.Options{SyncInterval: o.SyncInterval, QueueBytes: int(min(max(o.heap/64, 1<<20), 8<<20))}
 	if n := o.diskBytes; n > 0 && n < 4<<30 {
 		l.PressureBytes, l.SegmentBytesMax = n/16, n/64
 	}
 	return l
+}
+
+// workers returns the number of file jobs that run at the same time. A job has a buffer of
+// 2 MiB outside the heap.
+func (o *Options) workers() int { return int(min(max(o.heap/(24<<20), 2), 16)) }
+
+// bufferedBytes returns the size of the messages that may wait for a shard.
+func (js *JetStream) bufferedBytes() int64 {
+	if n := js.options.BufferedBytes; n > 0 {
+		return n
+	}
+	return js.budget.inbox()
 }
 
 // spare returns the disk space that is reserved for deletions and acknowledgements, in

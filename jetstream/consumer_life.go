@@ -277,6 +277,7 @@ func (s *Stream) forget(cfg *api.ConsumerConfig) {
 func (c *consumerAsset) end(text string) {
 	c.core.Close(409, text, text != "Consumer Deleted")
 	c.gone = true
+	c.dropFetch()
 	c.stream.shard.disarm(&c.timer)
 	if c.unwatch != nil {
 		c.unwatch()

@@ -27,7 +27,8 @@ const (
 	getsWaitingMax = 1 << 20   // bytes of waiting requests at which their clients are not read
 	getsBegunMax   = 32        // incomplete answers at which no other one begins
 	getsReadingMax = 8 << 20   // bytes of running reads at which no other one begins
-	readBytes      = 128 << 10 // memory of a read beside its messages
+	readBytes      = 8 << 10   // memory of a read beside its messages
+	chunkBytes     = 128 << 10 // more memory of a read that keeps a whole chunk
 )
 
 // isGet reports whether i is a request for stored messages.
@@ -82,27 +83,42 @@ func (s *shard) mayGet() bool { return s.open.bytes() < turnBytes && s.roomForGe
 // roomForGets reports whether the reads and the unsent messages of the shard are within their
 // limits. The shard is woken when either shrinks.
 func (s *shard) roomForGets() bool {
-	unsent := s.flying.Load()
+	most := s.js.budget.flying()
+	return s.unsent() <= most && int64(s.gets.reading) < min(most, getsReadingMax)
+}
+
+// unsent returns the size of the messages of earlier turns that loops have not delivered.
+func (s *shard) unsent() int64 {
+	n := s.flying.Load()
 	for _, seg := range s.segments {
-		unsent += seg.bytes()
+		n += seg.bytes()
 	}
-	return unsent <= flyingMax && s.gets.reading < getsReadingMax
+	return n
 }
 
 // readForGet reads messages from disk, and passes them to then on the shard.
+//
+// A single message is read alone. Its whole chunk is read and stays in memory if the chunk
+// is popular, or cannot be read in parts. Many messages are read in order, and are not asked for
+// again.
 func (a *streamAsset) readForGet(views []store.View, then func([]store.Message)) {
-	s, reader, size := a.shard, new(store.Reader), readBytes
-	for i := range views {
-		size += views[i].Size()
+	s, size := a.shard, sizeOf(views)+readBytes
+	var reader *store.Reader
+	popular := len(views) == 1 && a.core.Messages().Missed(&views[0])
+	if popular || len(views) == 1 && !views[0].Separate() {
+		reader, size = new(store.Reader), size+chunkBytes
 	}
 	s.gets.reading += size
-	s.js.readers.read(reader, views, nil, func(msgs []store.Message) {
-		a.handle.do(func() {
-			s.gets.reading -= size
-			if len(views) == 1 { // many are read in order, and are not asked for again
-				a.core.Messages().Warm(&views[0], reader.Chunk())
-			}
-			then(msgs)
-		})
+	a.read(reader, views, nil, func(msgs []store.Message) {
+		s.gets.reading -= size
+		switch {
+		case reader == nil || a.gone:
+		case popular:
+			a.engine.Keep(&views[0], reader.Chunk())
+		default:
+			a.core.Messages().Warm(&views[0], reader.Chunk())
+			a.engine.Measure()
+		}
+		then(msgs)
 	})
 }

@@ -47,6 +47,7 @@ type JetStream struct {
 
 	// capacity has the limits that a reload can change.
 	capacity atomic.Pointer[capacity]
+	budget   budget
 
 	memory, storage                 atomic.Int64 // sizes of all streams, in reported bytes
 	reservedMemory, reservedStorage int64        // owned by the controller
@@ -160,11 +161,13 @@ func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 	if n := int64(o.Batches.Total); n > 0 {
 		js.batches.AtomicSlots.Most, js.batches.FastSlots.Most = n, n
 	}
-	js.batches.Memory = &stream.Slots{Most: max(o.MaxMemory/8, 64<<20)}
+	js.batches.Memory = &stream.Slots{Most: max(o.MaxMemory/8, min(64<<20, o.heap/4))}
+	js.budget.shards, js.budget.wake = int64(o.Shards), js.wakeShards
+	js.budget.resize(o.heap)
 	js.jobs.closing = make(chan struct{})
 	var metas streamMetas
 	e, report, err := engine.Open(disk, engine.Options{
-		Shards: o.Shards, Log: o.log(), SpareBytes: o.spare(), Keys: js.options.CatalogKeys(),
+		Shards: o.Shards, Workers: o.workers(), Memory: js.budget.free, Log: o.log(), SpareBytes: o.spare(), Keys: js.options.CatalogKeys(),
 		Stream:   func(id engine.ID, meta []byte) engine.StreamOptions { return js.reopen(metas.read(id, meta)) },
 		Consumer: js.consumerKeys, Logf: log.Warnf, Damaged: js.damaged,
 	})
@@ -174,7 +177,7 @@ func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 	js.engine = e
 	js.tell(report)
 	js.readers = newReaders(min(2*o.Shards, o.ReadersMax))
-	js.controller = newController(o.RequestsMax, o.BufferedBytes, core.Room)
+	js.controller = newController(o.RequestsMax, js.bufferedBytes(), core.Room)
 	for i := range js.feeders {
 		js.feeders[i].batches = make([]*batch, o.Shards)
 	}

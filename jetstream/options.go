@@ -32,6 +32,7 @@ type Options struct {
 	RequestsMax int
 	// BufferedBytes and BufferedMsgs bound the messages that wait for a shard. At the limit,
 	// publishers are not read for a while. BufferedBytes also bounds the API requests that wait.
+	// Its default follows the usable memory, up to 32 MiB.
 	BufferedBytes, BufferedMsgs int64
 	// ReadersMax bounds the messages that are being read from disk. The default is
 	// 4096.
@@ -54,6 +55,8 @@ type Options struct {
 	Shards                            int // default: one for each core
 
 	diskBytes int64 // size of the disk; 0: unknown
+	heap      int64 // memory for the Go runtime at the start
+	guessed   bool  // MaxMemory was derived from the usable memory
 	measured  bool  // MaxStorage was derived from the free space
 }
 

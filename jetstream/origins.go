@@ -382,7 +382,7 @@ func (a *streamAsset) scanSourced(from store.Seq, reader *store.Reader, visit fu
 		return
 	}
 	views := make([]store.View, 0, 256)
-	for len(views) < cap(views) {
+	for bytes := 0; len(views) < cap(views) && bytes < fetchMax; {
 		seq, err := a.core.Messages().NextHeader(from)
 		if errors.Is(err, store.ErrNotFound) {
 			break
@@ -392,7 +392,7 @@ func (a *streamAsset) scanSourced(from store.Seq, reader *store.Reader, visit fu
 			done(err)
 			return
 		}
-		views = append(views, v)
+		views, bytes = append(views, v), bytes+v.Size()
 		from = seq + 1
 	}
 	if len(views) == 0 {

@@ -263,7 +263,7 @@ func (a *streamAsset) catchUp() int {
 	}
 	switch {
 	case e.ticker != nil && streamOf(e.ticker) == nil:
-	case e.consumer != nil && s.flying.Load() > flyingMax:
+	case e.consumer != nil && s.flying.Load() > s.js.budget.flying():
 		s.ready = append(s.ready, e.consumer)
 	default:
 		a.perform(e)

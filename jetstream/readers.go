@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"peregrine/jetstream/store"
+	"peregrine/vfs"
 )
 
 // readers read messages from disk, so that shards do not wait for the disk.
@@ -17,9 +18,9 @@ type readers struct {
 
 // readJob holds messages to read, in order.
 type readJob struct {
-	reader *store.Reader // only one job at a time uses it
+	reader *store.Reader // only one job at a time uses it; nil: a store.Picker reads
 	views  []store.View
-	room   []byte // memory for the messages; may be too small
+	room   []byte // memory for the messages; nil: new memory
 	then   func([]store.Message)
 }
 
@@ -34,8 +35,8 @@ func newReaders(n int) *readers {
 
 // read reads the messages of views. It then calls then on another goroutine, with one
 // message for each view. A message that could not be read has no sequence. The
-// messages are in room as far as that is large enough, and in memory of their own. If the
-// readers stop first, then is not called.
+// messages are in room, or in memory of their own if room is too small. Without a reader,
+// nothing is read in advance. If the readers stop first, then is not called.
 func (r *readers) read(reader *store.Reader, views []store.View, room []byte, then func([]store.Message)) {
 	r.mu.Lock()
 	r.jobs = append(r.jobs, readJob{reader, views, room, then})
@@ -80,23 +81,40 @@ func (j *readJob) load() []store.Message {
 		out = make([]store.Message, len(j.views))
 	}
 	room := j.room
+	if size := sizeOf(j.views); cap(room) < size {
+		room = vfs.DirtyBuffer(size)[:0]
+	}
+	picker := pickers.Get().(*store.Picker)
 	for i := range j.views {
-		if m := &out[i]; j.reader.Load(&j.views[i], m) == nil {
-			room = keep(room, m)
+		var err error
+		if j.reader != nil {
+			err = j.reader.Load(&j.views[i], &out[i])
 		} else {
-			*m = store.Message{}
+			err = picker.Load(j.views[i:], &out[i])
+		}
+		if err == nil {
+			room = keep(room, &out[i])
+		} else {
+			out[i] = store.Message{}
 		}
 	}
+	picker.Done()
+	pickers.Put(picker)
 	return out
 }
 
-// keep copies a message to room, or to new memory if room is full. It returns the memory
-// for the next message.
-func keep(room []byte, m *store.Message) []byte {
-	n := len(m.Subject) + len(m.Header) + len(m.Payload)
-	if cap(room)-len(room) < n {
-		room = make([]byte, 0, max(n, roomBytes))
+var pickers = sync.Pool{New: func() any { return new(store.Picker) }}
+
+// sizeOf returns the size of the messages of views.
+func sizeOf(views []store.View) (n int) {
+	for i := range views {
+		n += views[i].Size()
 	}
+	return n
+}
+
+// keep appends a message to room, and makes the message refer to its copy.
+func keep(room []byte, m *store.Message) []byte {
 	from := len(room)
 	room = append(append(append(room, m.Subject...), m.Header...), m.Payload...)
 	all := room[from:len(room):len(room)]
@@ -113,51 +131,39 @@ func (r *readers) close() {
 	r.done.Wait()
 }
 
-// fetch reads messages from disk for a consumer. The reader stores its position,
-// which makes reading in order fast.
-type fetch struct {
-	reader store.Reader
-	views  []store.View
-	// rooms have the messages of the last two reads of several messages: while those of one are
-	// delivered, the next read is under way.
-	rooms [2][]byte
-	turn  int
-}
-
-// room returns memory for the messages of f.views.
-func (f *fetch) room() []byte {
-	if len(f.views) == 1 {
-		return nil // it may be one out of order, which waits longer than the others
-	}
-	size := 0
-	for i := range f.views {
-		size += f.views[i].Size()
-	}
-	f.turn = 1 - f.turn
-	room := &f.rooms[f.turn]
-	if cap(*room) < size {
-		*room = make([]byte, 0, max(size, roomBytes))
-	}
-	return (*room)[:0]
-}
-
-// Fetch implements consumer.Port.
-func (c *consumerAsset) Fetch(views []store.View) {
-	if c.fetch == nil {
-		c.fetch = new(fetch)
-	}
-	f := c.fetch
-	f.views = append(f.views[:0], views...)
-	s := c.stream.shard
-	s.js.readers.read(&f.reader, f.views, f.room(), func(msgs []store.Message) {
-		c.stream.handle.do(func() {
-			clear(f.views)
-			if c.gone {
-				return
-			}
-			c.core.Fetched(msgs)
-			forget(msgs)
-			c.wake()
+// read is readers.read for a stream, but calls then on the shard. A compaction may move a
+// message before it is read; read then reads it in its new place. views must stay as they
+// are until then is called.
+func (a *streamAsset) read(reader *store.Reader, views []store.View, room []byte, then func([]store.Message)) {
+	a.shard.js.readers.read(reader, views, room, func(msgs []store.Message) {
+		a.handle.do(func() {
+			a.engine.Measure() // finding the messages may have loaded columns
+			a.readMoved(views, msgs, then)
 		})
+	})
+}
+
+// readMoved reads those of msgs again that are missing because they have moved, and then
+// calls then.
+func (a *streamAsset) readMoved(views []store.View, msgs []store.Message, then func([]store.Message)) {
+	var moved []store.View
+	var at []int
+	for i := range msgs {
+		if msgs[i].Seq != 0 || a.gone {
+			continue
+		}
+		if v, err := a.core.Messages().View(views[i].Seq()); err == nil && v.Moved(&views[i]) {
+			moved, at = append(moved, v), append(at, i)
+		}
+	}
+	if len(moved) == 0 {
+		then(msgs)
+		return
+	}
+	a.read(nil, moved, nil, func(again []store.Message) {
+		for k, i := range at {
+			msgs[i] = again[k]
+		}
+		then(msgs)
 	})
 }

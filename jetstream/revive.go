@@ -88,7 +88,7 @@ func (a *streamAsset) learn(done func(error)) {
 		done(err)
 		return
 	}
-	a.shard.js.readers.read(&a.reader, views, nil, func(msgs []store.Message) {
+	a.shard.js.readers.read(nil, views, nil, func(msgs []store.Message) {
 		a.handle.do(func() {
 			if a.gone {
 				return

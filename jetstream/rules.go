@@ -46,7 +46,7 @@ func (s *Stream) room(bytes uint64) *api.Error {
 		limits, ok = all.forOne()
 	}
 	memory := s.config.Load().Storage == api.StorageMemory
-	if !memory && js.engine.DiskFull() {
+	if !memory && js.engine.DiskFull() || memory && js.outOfMemory(s.config.Load()) {
 		return api.ErrInsufficientResources.Err()
 	}
 	used, total, limit, server := a.storage.Load(), js.storage.Load(), limits.MaxStorage, most.maxStore

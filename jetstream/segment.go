@@ -174,10 +174,6 @@ func (s *shard) send() {
 // sparesMax is how many segments a shard keeps to use them again.
 const sparesMax = 16
 
-// flyingMax is the number of undelivered bytes in loops from which consumers of
-// the shard stop delivering.
-const flyingMax = 64 << 20
-
 // launch sends a batch of that size to a loop. Any goroutine may call it.
 func (s *shard) launch(b Batch, loop int, size int64) {
 	s.flying.Add(size)
@@ -186,7 +182,7 @@ func (s *shard) launch(b Batch, loop int, size int64) {
 
 // landed is called when a loop has delivered the messages of a segment.
 func (s *shard) landed(size int64) {
-	if now := s.flying.Add(-size); now+size > flyingMax/2 && now <= flyingMax/2 {
+	if now, half := s.flying.Add(-size), s.js.budget.flying()/2; now+size > half && now <= half {
 		s.engine.Ring()
 	}
 }

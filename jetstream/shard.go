@@ -17,9 +17,10 @@ type shard struct {
 	engine *engine.Shard
 	index  int
 
-	inbox  inbox
-	gets   gets
-	pauses pauses
+	inbox   inbox
+	gets    gets
+	pauses  pauses
+	fetches fetches
 
 	now      int64
 	turn     uint64   // number of this turn
@@ -100,7 +101,7 @@ func (s *shard) readerVerdict() Verdict { return s.verdictAt(2) }
 // verdictAt returns TakenFull if the inbox has so many times its limit.
 func (s *shard) verdictAt(times int64) Verdict {
 	o := &s.js.options
-	if s.inbox.bytes.Load()/times < o.BufferedBytes && s.inbox.msgs.Load()/times < o.BufferedMsgs {
+	if s.inbox.bytes.Load()/times < s.js.bufferedBytes() && s.inbox.msgs.Load()/times < o.BufferedMsgs {
 		return Taken
 	}
 	s.inbox.full.Store(true)
@@ -112,7 +113,7 @@ func (s *shard) took(b *batch) {
 	o := &s.js.options
 	bytes, msgs := s.inbox.bytes.Add(-int64(b.bytes)), s.inbox.msgs.Add(-int64(len(b.items)))
 	b.release()
-	if bytes <= o.BufferedBytes/2 && msgs <= o.BufferedMsgs/2 && s.inbox.full.CompareAndSwap(true, false) {
+	if bytes <= s.js.bufferedBytes()/2 && msgs <= o.BufferedMsgs/2 && s.inbox.full.CompareAndSwap(true, false) {
 		s.js.core.Room()
 	}
 }
@@ -144,6 +145,7 @@ func (s *shard) Turn(now int64) (more bool) {
 func (s *shard) endTurn() {
 	s.commit()
 	s.savePlaces()
+	s.limitFetches()
 	s.cool()
 	s.seal()
 	s.alarm()
@@ -215,13 +217,21 @@ func (s *shard) absent(i *item) {
 // deliver runs the consumers that are ready. more means that some have more to
 // deliver.
 func (s *shard) deliver() (more bool) {
-	if s.flying.Load() > flyingMax {
-		return false // landed wakes the shard again
+	if len(s.ready) == 0 {
+		return false
+	}
+	room := s.js.budget.flying() - s.unsent()
+	if room < 0 {
+		return false // landed and Durable wake the shard again
 	}
 	ready := s.ready
 	s.ready = nil
 	budget := max(readyItems, turnOut/max(len(ready), 1))
-	for _, c := range ready {
+	for i, c := range ready {
+		if i > 0 && s.open.bytes() > room {
+			s.ready = append(ready[i:], s.ready...) // the others come first in the next turn
+			return true
+		}
 		more = c.stream.perform(errand{consumer: c, budget: budget}) || more
 	}
 	if s.ready == nil {
@@ -250,9 +260,11 @@ const coolAfter = int64(2e9)
 // warmUp notes that a consumer may hold memory for deliveries.
 func (s *shard) warmUp(c *consumerAsset) {
 	if !c.warm {
+		if len(s.warm) == 0 {
+			s.coolAt = s.now + coolAfter
+		}
 		c.warm = true
 		s.warm = append(s.warm, c)
-		s.coolAt = max(s.coolAt, s.now+coolAfter)
 	}
 }
 
@@ -266,7 +278,8 @@ func (s *shard) cool() {
 		if c.stream.paused() || !c.gone && (c.core.LastUsed() > s.now-coolAfter || !c.core.Cool()) {
 			return false
 		}
-		c.fetch, c.settled, c.warm = nil, nil, false
+		c.dropFetch()
+		c.settled, c.warm = nil, false
 		return true
 	})
 	if len(s.warm) == 0 {

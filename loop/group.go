@@ -30,6 +30,9 @@ type Config struct {
 	// OutboundMax bounds the memory for bytes that wait for the sockets of all
 	// connections. 0: no limit.
 	OutboundMax int64
+	// OutboundRoom, if set, tells a lower bound than OutboundMax while others need the memory.
+	// Any loop calls it, in turns with much waiting output.
+	OutboundRoom func() int64
 	// NoPolling lets idle loops sleep at once, even if the next request is about to come.
 	NoPolling bool
 	// BusyPoll is the time after its last read or write for which a loop polls instead of
@@ -90,7 +93,7 @@ func NewGroup(cfg Config) (*Group, error) {
 		return nil, fmt.Errorf("loop: %d CPUs for %d loops", n, cfg.Loops)
 	}
 	g := &Group{clients: cfg.Loops - cfg.LinkLoops, start: time.Now(), partialMax: max(cfg.PartialMax, partialMin), bounds: defaultBounds, longTurn: cfg.LongTurn, write: writev, waits: threadWaits, shaking: newShakes(handshakeSlots())}
-	g.memory.max, g.memory.over = cfg.OutboundMax, make(chan struct{})
+	g.memory.max, g.memory.room, g.memory.over = cfg.OutboundMax, cfg.OutboundRoom, make(chan struct{})
 	g.noPolling = cfg.NoPolling
 	g.keepMin = g.readBufferLen() / 2
 	for i := range cfg.Loops {

@@ -18,6 +18,8 @@ import (
 const (
 	// tidyMin is the outbound memory, in bytes, from which tidy runs.
 	tidyMin = 32 << 20
+	// roomMin is the lowest limit that Config.OutboundRoom can set.
+	roomMin = 8 << 20
 	// tidyLook is the time between two checks of the memory, tidyPause the minimum
 	// time between two collections.
 	tidyLook  = 250 * time.Millisecond
@@ -26,7 +28,8 @@ const (
 
 // memory is the state of the common limit. Any goroutine may use it.
 type memory struct {
-	max      int64 // 0: no limit
+	max      int64        // 0: no limit
+	room     func() int64 // see Config.OutboundRoom
 	shedding atomic.Bool
 	tidying  atomic.Bool
 	over     chan struct{} // closed when the loops have ended
@@ -46,6 +49,9 @@ func (l *Loop) watchMemory(p *Conn) {
 		go g.tidy(held)
 	}
 	limit := g.memory.max
+	if g.memory.room != nil && held >= roomMin/2 {
+		limit = min(limit, max(g.memory.room(), roomMin))
+	}
 	if limit == 0 || held < limit/4*3 {
 		return
 	}

@@ -3,8 +3,9 @@ package monitor
 import (
 	"reflect"
 	"runtime"
-	"runtime/debug"
 	"time"
+
+	"peregrine/internal/machine"
 )
 
 // tlsTimeoutSeconds is the value that nats-server shows without TLS.
@@ -251,8 +252,7 @@ func (m *Monitor) own(id Identity) own {
 
 // memoryLimit returns GOMEMLIMIT, or 0 if there is no limit.
 func memoryLimit() int64 {
-	const none = 1<<63 - 1
-	if limit := debug.SetMemoryLimit(-1); limit != none {
+	if limit := machine.ProcessLimit(); limit != machine.NoLimit {
 		return limit
 	}
 	return 0

@@ -149,6 +149,8 @@ type Options struct {
 	// BeforeListen runs after the banner is logged and before the server
 	// listens. If it returns an error, Start returns that error.
 	BeforeListen func() error
+
+	outboundGuessed bool // OutboundLimit is the default
 }
 
 // These defaults are nats-server's.
@@ -245,7 +247,7 @@ func (o *Options) completeLoops() error {
 		o.LinkLoops = cmp.Or(o.LinkLoops, 1)
 	}
 	if o.OutboundLimit == 0 {
-		o.OutboundLimit = loop.UsableMemory() / 2
+		o.OutboundLimit, o.outboundGuessed = o.defaultOutbound(), true
 	}
 	if o.NewEngine == nil {
 		return fmt.Errorf("engine %q is not part of this build; there are gnet and, on Linux, epoll and io_uring", o.Engine)

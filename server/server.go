@@ -296,9 +296,9 @@ func (s *Server) startLoops() (*loop.Group, error) {
 		Fail: func(l *loop.Loop, err error) {
 			s.log.Fatalf("Event loop %d failed: %v", l.Index(), err)
 		},
-		OutboundMax: max(0, s.options().OutboundLimit),
-		NoPolling:   !s.options().pollsBriefly(),
-		BusyPoll:    s.options().BusyPoll,
+		OutboundMax: max(0, s.options().OutboundLimit), OutboundRoom: s.outboundRoom,
+		NoPolling: !s.options().pollsBriefly(),
+		BusyPoll:  s.options().BusyPoll,
 		LongTurn: func(l *loop.Loop, took time.Duration) {
 			s.log.Warnf("Event loop %d was busy for %v with one event, all of its clients waited", l.Index(), took.Round(time.Millisecond))
 		},

@@ -7,11 +7,12 @@ import (
 	// have no time zone files.
 	_ "time/tzdata"
 
+	"peregrine/config"
 	"peregrine/internal/machine"
 )
 
-// containerReserve is the part of a container's memory, in percent, that the Go
-// runtime must not use: it is for mapped files, sockets and pages that are being
+// containerReserve is the part of a container's memory, in percent, that the
+// process must not use: it is for the page cache, sockets and pages that are being
 // written.
 const containerReserve = 10
 
@@ -30,10 +31,10 @@ func findMemoryLimits() memoryLimits {
 	return l
 }
 
-// forRuntime returns the limit for the Go runtime: the configured one, else that of the
-// environment. If that limit is missing or above the container's, a share of the container's
+// forProcess returns the limit for the process: the configured one, else GOMEMLIMIT.
+// If that limit is missing or above the container's, a share of the container's
 // memory takes its place, and ofContainer is true.
-func (l memoryLimits) forRuntime(configured int64) (limit int64, ofContainer bool) {
+func (l memoryLimits) forProcess(configured int64) (limit int64, ofContainer bool) {
 	if limit = configured; limit <= 0 {
 		limit = l.environment
 	}
@@ -43,16 +44,17 @@ func (l memoryLimits) forRuntime(configured int64) (limit int64, ofContainer boo
 	return l.container - l.container/100*containerReserve, true
 }
 
-// changeMemoryLimit sets the Go runtime's memory limit.
-func (p *process) changeMemoryLimit() {
-	limit, _ := p.memory.forRuntime(p.options.Peregrine.MemoryLimit)
-	debug.SetMemoryLimit(limit)
+// limitMemory sets the memory limit of the process. The server derives its budgets from this
+// limit, so it must be set before the server takes the options.
+func (p *process) limitMemory(o *config.Options) {
+	limit, _ := p.memory.forProcess(o.Peregrine.MemoryLimit)
+	machine.SetProcessLimit(limit)
 }
 
 // tellMemoryLimit logs the memory limit if it results from the container's
 // memory.
 func (p *process) tellMemoryLimit() {
-	if limit, ofContainer := p.memory.forRuntime(p.options.Peregrine.MemoryLimit); ofContainer {
+	if limit, ofContainer := p.memory.forProcess(p.options.Peregrine.MemoryLimit); ofContainer {
 		p.log.Noticef("Memory limit: %d MiB, of the container's %d MiB", limit>>20, p.memory.container>>20)
 	}
 }

@@ -14,7 +14,7 @@ func TestRuntimeLimit(t *testing.T) {
 	const none = machine.NoLimit
 	f := func(l memoryLimits, configured, want int64) {
 		t.Helper()
-		if got, _ := l.forRuntime(configured); got != want {
+		if got, _ := l.forProcess(configured); got != want {
 			t.Errorf("%d, want %d", got, want)
 		}
 	}

@@ -18,7 +18,7 @@ var takers = map[string]func(p *process){
 	"pid_file":               (*process).movePIDFile,
 	"ports_file_dir":         (*process).movePorts,
 	"prof_block_rate":        (*process).changeBlockRate,
-	"peregrine.memory_limit": func(p *process) { p.changeMemoryLimit(); p.tellMemoryLimit() },
+	"peregrine.memory_limit": (*process).tellMemoryLimit,
 }
 
 // reload reads the configuration file again and applies the options that can
@@ -48,7 +48,9 @@ func (p *process) reload() error {
 		}
 		return err
 	}
+	p.limitMemory(next)
 	if err := p.server.Reload(options); err != nil {
+		p.limitMemory(p.options)
 		if newLog != nil {
 			newLog.Cancel()
 		}

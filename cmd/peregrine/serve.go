@@ -36,7 +36,7 @@ func serve(s *settings, stderr io.Writer) int {
 	p := &process{settings: s, reloads: make(chan chan<- error), stopped: make(chan struct{})}
 	p.use(o)
 	p.memory = findMemoryLimits()
-	p.changeMemoryLimit() // before the server derives its defaults from the limit
+	p.limitMemory(o)
 	options, err := assembly.ServerOptions(o)
 	if err != nil {
 		return refuse(stderr, err)

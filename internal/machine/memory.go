@@ -5,7 +5,6 @@ import (
 	"math"
 	"os"
 	"path"
-	"runtime/debug"
 	"strconv"
 	"strings"
 )
@@ -14,10 +13,10 @@ import (
 const NoLimit = math.MaxInt64
 
 // UsableMemory returns the bytes that this process may use, or 0 if that is unknown. The
-// result is the least of the machine's memory, ContainerMemory, the limit of the Go runtime
+// result is the least of the machine's memory, ContainerMemory, ProcessLimit
 // (GOMEMLIMIT) and configured. A configured limit of 0 or less is none.
 func UsableMemory(configured int64) int64 {
-	return least(installedMemory(), ContainerMemory(), debug.SetMemoryLimit(-1), configured)
+	return least(installedMemory(), ContainerMemory(), ProcessLimit(), configured)
 }
 
 // least returns the lowest of the limits that are set, or 0.

@@ -110,6 +110,7 @@ func (c *Consumer) Cool() bool {
 	}
 	c.ahead = c.ahead.clear()
 	c.desk = nil
+	c.state.Shrink()
 	if c.pending+c.spent == 0 {
 		c.ledger = &noLedger
 	}

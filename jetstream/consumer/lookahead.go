@@ -1,23 +1,33 @@
 package consumer
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
 	"peregrine/jetstream/store"
 )
 
+// A Limiter is a Port that bounds the memory of its consumer. The results may change at any time.
+type Limiter interface {
+	// ReadBytes returns the size of the messages of one Fetch. A larger message is read alone.
+	ReadBytes() int
+	// WindowBytes returns the size beyond which the window of flow control does not grow.
+	WindowBytes() int
+}
+
 const (
 	aheadMin   = 64 // messages that are looked up at once; more while that finds so many
 	aheadMax   = 1024
-	aheadBytes = 128 << 10 // of them, unless the first has more
+	aheadBytes = 128 << 10 // of them, for a port that is no Limiter
+	aheadEntry = 128       // bytes that a message counts at least
 )
 
-// within returns how many of the views have aheadBytes together, at least one.
-func within(views []store.View) int {
+// within returns how many of the views have so many bytes together, at least one.
+func within(views []store.View, bytes int) int {
 	size := 0
 	for i := range views {
-		if size += views[i].Size(); size > aheadBytes {
+		if size += views[i].Size(); size > bytes {
 			return max(i, 1)
 		}
 	}
@@ -37,11 +47,12 @@ type lookahead struct {
 	head    int
 	latest  int       // where the entries of the last search begin
 	cool    bool      // that search found messages on disk
-	full    bool      // that search found as many as views has room for
+	newest  bool      // the entries are of Consumer.skip
+	want    int       // number of messages for the next search; 0: aheadMin
 	from    store.Seq // the sequence at which the next search begins
 	waiting int       // number of entries that are being read
 
-	single entry // a message out of order: a repeated delivery, or the newest of its subject
+	single entry // a message out of order: a repeated delivery, or a second attempt
 }
 
 type entry struct {
@@ -84,7 +95,7 @@ func (l *lookahead) clear() *lookahead {
 		}
 		l.entries[i].seq = 0
 	}
-	l.single.seq, l.from = 0, 0
+	l.single.seq, l.from, l.newest = 0, 0, false
 	if l.single.state != onDisk {
 		l.single.state = absent
 	}
@@ -107,14 +118,20 @@ func (l *lookahead) drop(seq store.Seq) {
 	}
 }
 
-// search returns the messages that match at or after from, and the sequence after them.
-func (l *lookahead) search(msgs *store.Messages, f store.Filter, from store.Seq) ([]store.View, store.Seq, error) {
-	if l.full && cap(l.views) < aheadMax {
-		l.views = make([]store.View, 0, 2*cap(l.views))
+// room returns memory for the views of a search for messages of so many bytes.
+func (l *lookahead) room(bytes int) []store.View {
+	n := min(cmp.Or(l.want, aheadMin), max(bytes/aheadEntry, 1))
+	if cap(l.views) < n {
+		l.views = make([]store.View, 0, n)
 	}
-	views, next, err := msgs.Views(f, from, l.views[:0])
-	l.full = len(views) == cap(views)
-	return views, next, err
+	return l.views[:0:n]
+}
+
+// learn sizes the next search. The last one has found views, and n of them were used.
+func (l *lookahead) learn(views []store.View, n int) {
+	if n < len(views) || n == cap(views) {
+		l.want = min(2*n, aheadMax)
+	}
 }
 
 // behind reports whether it is time to look for more messages, although some are left: those of

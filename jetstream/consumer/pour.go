@@ -5,18 +5,19 @@ import (
 )
 
 // pour delivers the messages that are in memory, at most budget of them, for a push consumer
-// without acknowledgements. It returns their number. Run does the same for any consumer and any
+// without acknowledgements. It returns their number, and subtracts their size from
+// bytes. Run does the same for any consumer and any
 // message, but needs longer for each.
-func (c *Consumer) pour(now int64, budget int) (n int) {
+func (c *Consumer) pour(now int64, budget int, bytes *int) (n int) {
 	l := c.ahead
-	if l == nil || !c.cfg.Push() || c.cfg.Ack != AckNone || c.cfg.Original || len(c.skip) > 0 {
+	if l == nil || !c.cfg.Push() || c.cfg.Ack != AckNone || c.cfg.Original || len(c.skip) > 0 || l.newest {
 		return 0
 	}
 	rest, last, from := c.count(), c.state.Delivered(), l.head
 	k := c.desk
 	d := &k.delivery
 	*d = Delivery{To: c.cfg.DeliverSubject, Tag: c.push.tag, Count: 1, HeadersOnly: c.cfg.HeadersOnly}
-	for ; n < budget && l.head < len(l.entries) && c.push.ready(c, now); n++ {
+	for ; n < budget && *bytes > 0 && l.head < len(l.entries) && c.push.ready(c, now); n++ {
 		e := &l.entries[l.head]
 		if e.state != present || e.seq == 0 || l.behind() {
 			break
@@ -32,7 +33,9 @@ func (c *Consumer) pour(now int64, budget int) (n int) {
 		d.Message, d.Ack = m, k.ack
 		c.port.Deliver(d)
 		c.port.Settled(e.seq)
-		c.push.sent(c, len(m.Subject)+len(k.ack)+len(m.Header)+len(m.Payload), now)
+		size := len(m.Subject) + len(k.ack) + len(m.Header) + len(m.Payload)
+		*bytes -= size
+		c.push.sent(c, size, now)
 	}
 	if n > 0 {
 		c.next = l.entries[l.head-1].seq + 1

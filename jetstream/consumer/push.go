@@ -125,6 +125,9 @@ func (c *Consumer) FlowControl(subject string, upTo uint64, now int64) {
 	}
 	c.used = now
 	p.window = min(2*p.window, windowMax)
+	if l, ok := c.port.(Limiter); ok {
+		p.window = min(p.window, l.WindowBytes())
+	}
 	p.underWay = max(p.underWay-p.askedSize, 0)
 	p.asked, p.askedSize = "", 0
 	if c.cfg.Ack == AckFlow && upTo > 0 {

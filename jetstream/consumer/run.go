@@ -25,21 +25,27 @@ type candidate struct {
 	skipped bool // it is c.skip[0]
 }
 
-// Run delivers messages as far as that is possible, but at most budget. more
-// means that it could deliver more at once.
+// runBytes is the size of the messages after which Run returns.
+const runBytes = 1 << 20
+
+// Run delivers messages as far as that is possible, but at most budget, and not much more
+// than runBytes. more means that it could deliver more at once.
 func (c *Consumer) Run(now int64, budget int) (more bool) {
 	if c.closed || c.halted(now) {
 		return false
 	}
-	result := nothing
+	result, bytes := nothing, runBytes
 	for ; budget > 0; budget-- {
+		if bytes <= 0 {
+			return true
+		}
 		if !c.ready(now) {
 			return false
 		}
 		if c.desk == nil {
 			c.desk = &desk{prefix: api.AppendAckPrefix(nil, c.cfg.Domain, c.cfg.AccountHash, c.cfg.Stream, c.name)}
 		}
-		if n := c.pour(now, budget); n > 0 {
+		if n := c.pour(now, budget, &bytes); n > 0 {
 			budget -= n - 1
 			continue
 		}
@@ -59,6 +65,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 			}
 			to = r.To
 		}
+		bytes -= c.size()
 		c.deliver(&next, to, r, now)
 	}
 	if result == nothing && budget > 0 {
@@ -110,15 +117,8 @@ func (c *Consumer) find() (candidate, outcome) {
 	if c.cfg.MaxAckPending > 0 && c.cfg.Ack != AckNone && c.pending >= c.cfg.MaxAckPending {
 		return candidate{}, gated
 	}
-	for len(c.skip) > 0 {
-		seq := c.skip[0]
-		switch c.load(seq) {
-		case found:
-			return candidate{seq: seq, skipped: true}, found
-		case reading:
-			return candidate{}, reading
-		}
-		c.skip = c.skip[1:]
+	if next, result := c.newest(); result != nothing {
+		return next, result
 	}
 	return c.following()
 }
@@ -217,6 +217,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	case next.skipped:
 		c.skip = c.skip[1:]
 		c.ahead.doneSingle()
+		c.ahead.done(next.seq)
 	default:
 		c.next = next.seq + 1
 		if c.counted && c.rest > 0 {
@@ -282,7 +283,7 @@ func (c *Consumer) lookAhead() bool {
 		l = newLookahead()
 	}
 	from := max(c.next, l.from)
-	views, next, err := l.search(c.msgs, c.cfg.Filter, from)
+	views, next, err := c.msgs.Views(c.cfg.Filter, from, l.room(c.readBytes()))
 	var lost *store.LostError
 	if errors.As(err, &lost) {
 		// Lost messages cannot be delivered, so they are skipped.
@@ -309,15 +310,25 @@ func (c *Consumer) readOn() {
 	if c.counted && c.rest <= uint64(len(l.entries)-l.head) {
 		return
 	}
-	if views, next, err := l.search(c.msgs, c.cfg.Filter, l.from); err == nil && len(views) > 0 {
+	if views, next, err := c.msgs.Views(c.cfg.Filter, l.from, l.room(c.readBytes())); err == nil && len(views) > 0 {
 		c.add(views, next)
 	}
 }
 
-// add puts views behind the messages that are there, as many as aheadBytes allow. next is the
+// readBytes returns the size of the messages that the consumer looks up at once.
+func (c *Consumer) readBytes() int {
+	if l, ok := c.port.(Limiter); ok {
+		return l.ReadBytes()
+	}
+	return aheadBytes
+}
+
+// add puts views behind the messages that are there, as many as readBytes allows. next is the
 // sequence after them.
 func (c *Consumer) add(views []store.View, next store.Seq) {
-	if n := within(views); n < len(views) {
+	n := within(views, c.readBytes())
+	c.ahead.learn(views, n)
+	if n < len(views) {
 		next = views[n].Seq()
 		clear(views[n:])
 		views = views[:n]

@@ -23,6 +23,7 @@ type StreamAsset struct {
 	rank      int         // in the shard's list
 	active    bool        // changed since its last trim
 	cache     int
+	memory    streamMemory
 	leaving   int // deleted consumers whose files still exist
 }
 
@@ -55,7 +56,8 @@ type asset struct {
 	begun    Mark               // mark that the running checkpoint will cover
 	bytes    int                // size of the records since the last check for jobs
 
-	tailName string
+	tailName   string
+	unmeasured int // size of the records since the last StreamAsset.Measure
 
 	want    bool // a checkpoint is due
 	queued  bool // in one of the shard's lists of assets with work
@@ -98,6 +100,7 @@ func (a *asset) Shard() *Shard { return a.shard }
 func (a *asset) AppendDirect(kind uint8, head []byte, d *store.Direct, n int) {
 	a.Append(kind, head, nil)
 	a.bytes += n
+	a.unmeasured += n
 	a.shard.batches[len(a.shard.batches)-1].AddDirect(d, n)
 }
 
@@ -111,6 +114,7 @@ func (a *asset) Append(kind uint8, head, body []byte) {
 		a.shard.touched = append(a.shard.touched, a)
 	}
 	a.bytes += len(head) + len(body)
+	a.unmeasured += len(head) + len(body)
 	if a.owner != nil {
 		a.shard.add(a.owner, commitlog.Kind(kind), head, body)
 		a.marked = a.shard.mark

@@ -30,6 +30,7 @@ type Engine struct {
 	snapshotWaits atomic.Bool // writing the catalog's files waits until the log has its changes
 	erased        atomic.Bool // files contain erased messages, see erasures
 	room          diskRoom
+	memory        memoryTotals
 	unnoted       atomic.Int64 // number of assets that still have to record damage of the log
 	tasks         *queue
 	started       bool

@@ -150,6 +150,7 @@ func (s *Shard) DeleteStream(st *StreamAsset) {
 	for _, c := range st.consumers {
 		s.deleteConsumer(c, func() error { return nil }) // the files are deleted together with the folder
 	}
+	s.count(st, store.Footprint{})
 	delete(s.streams, st.id)
 	last := len(s.list) - 1
 	s.list[st.rank] = s.list[last]

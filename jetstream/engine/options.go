@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"io"
+	"math"
 	"time"
 
 	"peregrine/jetstream/commitlog"
@@ -59,6 +60,9 @@ type Options struct {
 	// filled the disk, the file is deleted to make room for deletions and acknowledgements.
 	// The default is no such file.
 	SpareBytes int64
+	// Memory returns the bytes of memory of which the streams in files may use about a
+	// third. Any shard calls it, often. The default is no limit.
+	Memory func() int64
 	// ScrubRate is the number of bytes per second that are read in the background,
 	// to find damage before it matters. The default is 4 MiB; a negative value turns
 	// this off.
@@ -87,6 +91,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.ScrubRest <= 0 {
 		o.ScrubRest = time.Hour
+	}
+	if o.Memory == nil {
+		o.Memory = func() int64 { return math.MaxInt64 }
 	}
 	if o.Damaged == nil {
 		o.Damaged = func(Damage) {}

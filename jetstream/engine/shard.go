@@ -98,6 +98,7 @@ type Shard struct {
 	forgets       erasures
 	starved       []*asset // assets whose jobs wait for disk space
 	disk          diskWatch
+	memory        shardMemory
 	closing       bool
 	idle          bool // closed, and all work is done
 }
@@ -144,9 +145,9 @@ func (s *Shard) Streams(visit func(*StreamAsset)) {
 	}
 }
 
-// Full reports that the log accepts no records at the moment, so Turn is not
-// called.
-func (s *Shard) Full() bool { return s.refused || s.relief || s.unhanded() > loadMax }
+// Full reports that the log accepts no records at the moment, or that too many wait for their
+// files. Turn is then not called.
+func (s *Shard) Full() bool { return s.refused || s.relief || s.unhanded() > loadMax || s.crowded() }
 
 func (s *Shard) unhanded() (n int) {
 	for _, b := range s.batches {
@@ -224,6 +225,7 @@ func (s *Shard) Step(now int64) (more bool) {
 	proceeds := s.proceed(now)
 	s.flush()
 	s.settle(now)
+	s.balance(now)
 	s.clean()
 	s.work()
 	s.saveCatalog(now)
@@ -397,6 +399,7 @@ func (s *Shard) settle(now int64) {
 		if a.stream != nil {
 			a.stream.active = true
 			s.schedule(a.stream, now)
+			a.stream.changed()
 		}
 		if a.owner != nil && (a.bytes >= lookBytes || a.retimed) {
 			a.bytes = 0

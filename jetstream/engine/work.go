@@ -108,6 +108,9 @@ func (s *Shard) done(a *asset, j *store.Job) {
 	if a.removed {
 		return
 	}
+	if a.stream != nil {
+		a.stream.Measure()
+	}
 	if err := a.store.stopped(); err != nil {
 		s.assetFailed(a, err)
 		s.enqueue(a) // the log may wait for it
@@ -253,11 +256,6 @@ func (s *Shard) trim(now int64) {
 		}
 		st := s.list[s.trimmed]
 		s.trimmed++
-		cache := 0
-		if st.Messages.Read() || st.active {
-			cache = st.cache / 2
-		}
-		st.active = false
-		st.Messages.Trim(cache)
+		st.age(st.Messages.Read())
 	}
 }

@@ -57,6 +57,9 @@ type chunk struct {
 	done  bool   // accepts no more records
 	told  bool   // known from the log since the opening, and in no checkpoint yet
 
+	popular bool  // in memory because of Keep
+	misses  uint8 // see Missed
+
 	direct *Direct // set if the log writes this chunk; nil otherwise
 }
 
@@ -192,7 +195,7 @@ func (b *block) fill(seq Seq) {
 func (s *Messages) place(b *block, m *Message, size int) []byte {
 	c := b.openChunk(size, s.options.ChunkBytes)
 	if c.mem == nil && len(b.chunks) > 1 {
-		c.mem = vfs.DirtyBuffer(max(size, s.options.ChunkBytes))[:0] // uninitialised, because records will fill it
+		c.mem = vfs.DirtyBuffer(chunkRoom(size, int(b.chunks[len(b.chunks)-2].size), s.options.ChunkBytes))[:0] // uninitialised, because records will fill it
 	}
 	at := len(c.mem)
 	c.mem = grow(c.mem, size, s.options.ChunkBytes)[:at+size]
@@ -204,6 +207,17 @@ func (s *Messages) place(b *block, m *Message, size int) []byte {
 	c.size += uint32(size)
 	s.placed += uint64(size)
 	return c.mem[at:]
+}
+
+// chunkRoom returns the memory for a new chunk whose first record has size bytes. The chunk
+// before it has before bytes. The new one will probably be as large, and have records like
+// the first one.
+func chunkRoom(size, before, limit int) int {
+	const slack = 256 // for each record
+	if before+size <= limit/2 {
+		return max(size, before)
+	}
+	return max(size, min(limit/size*(size+slack), limit))
 }
 
 // enlist adds a message to the columns and figures. Its record is at the end of

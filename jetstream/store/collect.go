@@ -33,18 +33,17 @@ func (c *ConsumerState) collect() *consumerEdits {
 func (c *ConsumerState) Put(p PendingMessage) {
 	e := c.collect()
 	e.seqs = append(e.seqs, p.Stream)
-	c.setPending(p)
+	c.pending.put(p)
 }
 
 // Settle removes a pending message. It returns false if the message was not
 // pending.
 func (c *ConsumerState) Settle(seq Seq) bool {
-	if _, ok := c.pending[seq]; !ok {
+	if !c.pending.remove(seq) {
 		return false
 	}
 	e := c.collect()
 	e.seqs = append(e.seqs, seq)
-	delete(c.pending, seq)
 	return true
 }
 
@@ -58,17 +57,17 @@ func (c *ConsumerState) Stand(delivered, floor Position) {
 
 // Clear removes all pending messages.
 func (c *ConsumerState) Clear() {
-	if len(c.pending) > 0 {
+	if c.pending.live > 0 {
 		e := c.collect()
 		e.cleared, e.seqs = true, e.seqs[:0]
-		c.pending = nil
+		c.pending = pendingSet{}
 	}
 }
 
 // Each calls visit for each pending message, in no particular order, until visit
 // returns false. visit may settle that message.
 func (c *ConsumerState) Each(visit func(PendingMessage) bool) {
-	for _, p := range c.pending {
+	for p := range c.pending.all {
 		if !visit(p) {
 			return
 		}
@@ -83,12 +82,13 @@ func (c *ConsumerState) Commit() error {
 		return c.stopped
 	}
 	c.edits = nil
+	c.pending.tidy()
 	if c.log != nil {
 		slices.Sort(e.seqs)
 		ch := &e.change
 		ch.Delivered, ch.AckFloor = c.delivered, c.floor
 		for _, seq := range slices.Compact(e.seqs) {
-			if p, ok := c.pending[seq]; ok {
+			if p, ok := c.pending.get(seq); ok {
 				ch.Pending = append(ch.Pending, p)
 			} else if !e.cleared {
 				ch.Settled = append(ch.Settled, seq)

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -48,8 +47,8 @@ type ConsumerChange struct {
 type ConsumerState struct {
 	delivered Position
 	floor     Position
-	pending   map[Seq]PendingMessage // nil for none
-	edits     *consumerEdits         // changes that are not logged yet; nil: none
+	pending   pendingSet
+	edits     *consumerEdits // changes that are not logged yet; nil: none
 
 	files      *Files // Dir is the folder with the two files; shared with other consumers
 	name       string
@@ -169,22 +168,14 @@ func (c *ConsumerState) Delivered() Position { return c.delivered }
 func (c *ConsumerState) AckFloor() Position { return c.floor }
 
 // Pending returns a pending message, or false if seq is not pending.
-func (c *ConsumerState) Pending(seq Seq) (PendingMessage, bool) {
-	p, ok := c.pending[seq]
-	return p, ok
-}
+func (c *ConsumerState) Pending(seq Seq) (PendingMessage, bool) { return c.pending.get(seq) }
 
 // NumPending returns the number of pending messages.
-func (c *ConsumerState) NumPending() int { return len(c.pending) }
+func (c *ConsumerState) NumPending() int { return c.pending.live }
 
 // AllPending appends the pending messages to out, ordered by sequence.
 func (c *ConsumerState) AllPending(out []PendingMessage) []PendingMessage {
-	from := len(out)
-	for _, p := range c.pending {
-		out = append(out, p)
-	}
-	slices.SortFunc(out[from:], func(a, b PendingMessage) int { return cmp.Compare(a.Stream, b.Stream) })
-	return out
+	return slices.AppendSeq(slices.Grow(out, c.pending.live), c.pending.all)
 }
 
 // Apply changes the state and logs the change, after the changes that are not
@@ -204,18 +195,12 @@ func (c *ConsumerState) Apply(ch *ConsumerChange) error {
 func (c *ConsumerState) apply(ch *ConsumerChange) {
 	c.delivered, c.floor = ch.Delivered, ch.AckFloor
 	for _, p := range ch.Pending {
-		c.setPending(p)
+		c.pending.put(p)
 	}
 	for _, seq := range ch.Settled {
-		delete(c.pending, seq)
+		c.pending.remove(seq)
 	}
-}
-
-func (c *ConsumerState) setPending(p PendingMessage) {
-	if c.pending == nil {
-		c.pending = map[Seq]PendingMessage{}
-	}
-	c.pending[p.Stream] = p
+	c.pending.tidy()
 }
 
 // Replay applies a record of the log. Errors: ErrCorrupt.
@@ -225,7 +210,7 @@ func (c *ConsumerState) Replay(kind uint8, payload []byte) error {
 		return ErrCorrupt
 	}
 	if kind == logConsumerAnew {
-		c.pending = nil
+		c.pending = pendingSet{}
 	}
 	c.apply(&ch)
 	return nil

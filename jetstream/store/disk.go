@@ -90,13 +90,16 @@ type disk struct {
 	saved      Seq             // blocks that begin before it have nothing to write or sync
 	pending    []pendingChunk
 	roomy      int64 // bytes that may be written directly before the free space is checked
+
+	cache
 }
 
 // blockFile holds the fields of a block that concern its file.
 type blockFile struct {
-	sealed     bool // accepts no more records
-	used       bool // the columns were used since the last Trim
-	gone       bool // no longer a part of the stream
+	sealed     bool  // accepts no more records
+	used       bool  // the columns were used since the last Trim
+	gone       bool  // no longer a part of the stream
+	loads      uint8 // times that the columns were loaded since Trim has freed them, up to loadsMax
 	generation uint32
 	tried      uint32      // largest generation for which a file may exist
 	size       int64       // offset at which the next write begins
@@ -287,15 +290,18 @@ func (s *Messages) hot(b *block) { s.evicted = min(s.evicted, b.first) }
 
 // evict removes written chunks from memory, oldest first, until the cache is half
 // full. Readers may still use the removed memory.
-func (s *Messages) evict(except *chunk) {
+func (s *Messages) evict(except *chunk) { s.evictTo((s.files.CacheBytes-s.extra)/2, except) }
+
+// evictTo is evict down to so many bytes. Popular chunks stay and do not count.
+func (s *Messages) evictTo(bytes int, except *chunk) {
 	s.settleDirect()
 	all := true // true while all blocks so far are without cached chunks
 	for _, b := range s.blocks[max(s.blockOf(s.evicted), 0):] {
 		for _, c := range b.chunks {
-			if s.cached <= s.files.CacheBytes/2 {
+			if s.cached-s.extra <= bytes {
 				return
 			}
-			if c.mem == nil || !c.place.written() {
+			if c.mem == nil || !c.place.written() || c.popular {
 				continue
 			}
 			if c == except || c.isPending() {
@@ -353,6 +359,7 @@ func (s *Messages) loadColumns(b *block) error {
 	if err != nil {
 		return fmt.Errorf("store: columns of block %d: %w", b.id, err)
 	}
+	b.loads, s.columnsOf = min(b.loads+1, loadsMax), blockMark{}
 	return s.adopt(b, ix, b.end)
 }
 
@@ -373,18 +380,15 @@ func (s *Messages) Trim(cacheBytes int) {
 	if s.disk == nil || s.paused {
 		return
 	}
-	limit := s.files.CacheBytes
-	s.files.CacheBytes = 2 * cacheBytes
-	s.evict(nil)
-	s.files.CacheBytes = limit
+	s.evictTo(cacheBytes, nil)
 	for _, b := range s.blocks {
 		if b.used {
 			b.used = false
 			continue
 		}
 		if b.sealed && b.settled() && s.busy == nil {
-			b.ix = nil
-			s.closeFiles(b)
+			s.dropColumns(b)
+			b.loads = 0
 		}
 	}
 	if cap(s.scratch.log) > 4096 || cap(s.scratch.names) > 4096 || s.scratch.viewing.block != nil {

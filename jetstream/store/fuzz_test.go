@@ -147,7 +147,7 @@ func FuzzConsumerFile(f *testing.F) {
 		}
 		all := ConsumerChange{Delivered: c.delivered, AckFloor: c.floor, Pending: c.AllPending(nil)}
 		again := NewMemoryConsumer(nil)
-		if !all.sameAfter(again) || again.delivered != c.delivered || len(again.pending) != len(c.pending) {
+		if !all.sameAfter(again) || again.delivered != c.delivered || again.NumPending() != c.NumPending() {
 			t.Fatal("decoded and encoded is not the same")
 		}
 	})

@@ -64,7 +64,7 @@ func (s *Messages) Work() *Job {
 	default:
 		if blocks := s.wasteful(); blocks != nil {
 			j = s.compactJob(blocks)
-		} else if s.unwritten() >= s.files.FlushBytes {
+		} else if s.flushDue() {
 			j = s.writeJob(false)
 		}
 	}

@@ -37,6 +37,8 @@ type Messages struct {
 	scratch  scratch
 	meter
 
+	residence residence // of a stream in memory
+
 	directMin int // size from which records may be written directly
 
 	*disk // nil for a stream in memory

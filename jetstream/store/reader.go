@@ -37,6 +37,8 @@ type Reader struct {
 	piece *piece   // piece with the last chunk
 	ahead []*piece // pieces read in advance, in order
 	spare [][]byte // unused memory for pieces
+
+	single bool // it reads each chunk alone, and nothing in advance
 }
 
 // piece is a run of adjacent chunks of one block that are read together.
@@ -99,7 +101,7 @@ func (r *Reader) read(b *coldBlock, index int) error {
 		r.block, r.index = b, index // the same block, as another view describes it
 		return nil
 	}
-	inOrder := r.chunk != nil && r.block.follow(r.index).is(b, index)
+	inOrder := !r.single && r.chunk != nil && r.block.follow(r.index).is(b, index)
 	if r.chunk = nil; r.codec == nil || r.codec.bind != b.bind || r.block == nil || r.block.files.Dir != b.files.Dir {
 		codec, err := b.format()
 		if err != nil {

@@ -66,11 +66,14 @@ func (s *Stream) Learning() bool {
 	return s.learning.stage == learnWindow
 }
 
+// learnBytes is the size of the messages after which Unlearnt returns.
+const learnBytes = 512 << 10
+
 // Unlearnt appends views of the next messages for Learn to out, up to its capacity. If it
 // appends none, learning is complete.
 func (s *Stream) Unlearnt(out []store.View) ([]store.View, error) {
 	l := &s.learning
-	for l.stage != learned && len(out) < cap(out) {
+	for bytes := 0; l.stage != learned && len(out) < cap(out) && bytes < learnBytes; {
 		seq, err := s.messages.NextHeader(l.next)
 		if err = ignoreMissing(err); err != nil {
 			return out, err
@@ -86,7 +89,7 @@ func (s *Stream) Unlearnt(out []store.View) ([]store.View, error) {
 		if err != nil {
 			return out, err
 		}
-		out = append(out, v)
+		out, bytes = append(out, v), bytes+v.Size()
 		l.next = seq + 1
 	}
 	return out, nil

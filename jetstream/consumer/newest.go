@@ -1,0 +1,60 @@
+package consumer
+
+import "slices"
+
+// newest finds the first message of c.skip that still exists. It reads these messages ahead
+// like others, but c.skip alone decides which of them are delivered.
+func (c *Consumer) newest() (candidate, outcome) {
+	for len(c.skip) > 0 {
+		want := c.skip[0]
+		seq, result := c.ahead.first(&c.desk.message)
+		switch {
+		case result == reading:
+			return candidate{}, reading
+		case result == found && seq < want: // removed after it was read
+			c.ahead.done(seq)
+			continue
+		case result == found && seq == want:
+			if c.ahead.behind() {
+				c.readNewest()
+			}
+			return candidate{seq: seq, skipped: true}, found
+		case result == nothing && (c.ahead == nil || c.ahead.from <= want):
+			if c.ahead.busy() {
+				return candidate{}, reading
+			}
+			c.readNewest()
+			continue
+		}
+		// The message is gone, or reading it has failed.
+		if result = c.load(want); result != nothing {
+			return candidate{seq: want, skipped: true}, result
+		}
+		c.skip = c.skip[1:]
+	}
+	if c.ahead != nil && c.ahead.newest {
+		c.ahead = c.ahead.clear()
+	}
+	return candidate{}, nothing
+}
+
+// readNewest looks up the next messages of c.skip, and starts reading those that are on disk.
+func (c *Consumer) readNewest() {
+	if c.ahead == nil {
+		c.ahead = newLookahead()
+	}
+	l, bytes := c.ahead, c.readBytes()
+	l.newest, l.latest = true, len(l.entries)
+	at, _ := slices.BinarySearch(c.skip, l.from)
+	views := l.room(bytes)
+	seqs := c.skip[at:min(at+cap(views), len(c.skip))]
+	if len(seqs) == 0 {
+		return
+	}
+	for _, seq := range seqs {
+		if v, err := c.msgs.View(seq); err == nil {
+			views = append(views, v)
+		}
+	}
+	c.add(views, seqs[len(seqs)-1]+1)
+}

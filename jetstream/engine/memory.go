@@ -1,0 +1,248 @@
+package engine
+
+import (
+	"runtime/debug"
+	"runtime/metrics"
+	"slices"
+	"sync/atomic"
+
+	"peregrine/jetstream/store"
+)
+
+// All streams in files share three budgets, one for each part of a store.Footprint. They are
+// parts of Options.Memory:
+//
+//	recent    Over the budget, the streams that have most write their chunks early and empty
+//	          their caches. At one and a half times the budget, Turn waits for these writes.
+//	popular   At the budget, no more chunks are kept. Each visit of trim frees the oldest ones.
+//	columns   Over the budget, streams free the columns that they do not need repeatedly. At
+//	          four times the budget, they free all that were unused for a tick.
+//
+// A shard may use what the other shards leave, and always its equal part.
+const (
+	recentPart, popularPart, columnsPart = 6, 8, 16
+
+	recentMin, recentMax = 2 << 20, 192 << 20
+	// recentFree is the memory of a stream that does not count. Writing less than a page of
+	// the disk would waste space.
+	recentFree = 4 << 10
+	// measureBytes is the size of records after which a stream is measured again.
+	measureBytes = 8 << 10
+	// returnMin is the least freed memory that is worth a collection.
+	returnMin = 16 << 20
+)
+
+// memoryTotals are the footprints of all streams, in bytes. Any goroutine may use them.
+type memoryTotals struct {
+	recent, popular, columns atomic.Int64
+	peak                     atomic.Int64 // largest sum since memory last went back to the system
+}
+
+func (t *memoryTotals) sum() int64 { return t.recent.Load() + t.popular.Load() + t.columns.Load() }
+
+// shardMemory is a shard's use of the budget for recent chunks.
+type shardMemory struct {
+	recent int64
+	grown  int64 // added to recent since level was computed
+	level  int   // bytes that one stream may have; 0: no limit
+	at     int64 // time of the next tick
+}
+
+// streamMemory is a stream's part of the totals.
+type streamMemory struct {
+	store.Footprint
+	columns int // Columns after the last ShedColumns
+}
+
+// budgets returns the present limits for memoryTotals.
+func (e *Engine) budgets() (recent, popular, columns int64) {
+	free := e.options.Memory()
+	return min(max(free/recentPart, recentMin), recentMax), free / popularPart, free / columnsPart
+}
+
+// Keep offers the records of a chunk that store.Messages.Missed has called popular. They stay
+// in memory if the budget has room, else they go to the stream's small cache.
+func (st *StreamAsset) Keep(v *store.View, records []byte) {
+	e := st.shard.engine
+	if _, popular, _ := e.budgets(); e.memory.popular.Load()+int64(len(records)) <= popular {
+		st.Messages.Keep(v, records)
+	} else {
+		st.Messages.Warm(v, records)
+	}
+	st.Measure()
+}
+
+// Measure counts the stream's memory, and frees what is beyond the budgets. The application
+// calls it after reading messages from disk. The engine notices all other changes.
+func (st *StreamAsset) Measure() {
+	if st.removed || st.owner == nil || st.paused() {
+		return
+	}
+	s, m := st.shard, &st.memory
+	f := st.Messages.Footprint()
+	if level := s.memory.level; level > 0 && f.Recent > level {
+		if st.Messages.Shed(level) {
+			s.enqueue(&st.asset)
+		}
+		f = st.Messages.Footprint()
+	}
+	if m.columns = min(m.columns, f.Columns); f.Columns > m.columns && !st.busy {
+		if _, _, most := s.engine.budgets(); s.engine.memory.columns.Load()+int64(f.Columns-m.Columns) > most {
+			st.Messages.ShedColumns()
+			f = st.Messages.Footprint()
+			m.columns = f.Columns
+		}
+	}
+	f.Recent = max(f.Recent-recentFree, 0)
+	s.count(st, f)
+}
+
+// changed measures a stream that has changed in this step, unless the change is small.
+func (st *StreamAsset) changed() {
+	if st.unmeasured >= measureBytes {
+		st.Measure()
+	}
+}
+
+// count replaces the stream's part of the totals.
+func (s *Shard) count(st *StreamAsset, f store.Footprint) {
+	old, t := st.memory.Footprint, &s.engine.memory
+	if st.memory.Footprint, st.unmeasured = f, 0; f == old {
+		return
+	}
+	more := int64(f.Recent - old.Recent)
+	s.memory.recent += more
+	s.memory.grown += max(more, 0)
+	recent := t.recent.Add(more)
+	t.popular.Add(int64(f.Popular - old.Popular))
+	t.columns.Add(int64(f.Columns - old.Columns))
+	if sum := t.sum(); sum > t.peak.Load() {
+		t.peak.Store(sum)
+	}
+	if most, _, _ := s.engine.budgets(); recent > most && recent-more <= most {
+		for _, other := range s.engine.shards {
+			other.bell.ring() // a sleeping shard may have more than its part
+		}
+	}
+}
+
+// allowance returns the memory for recent chunks that the shard may have at present.
+func (s *Shard) allowance() int64 {
+	most, _, _ := s.engine.budgets()
+	others := s.engine.memory.recent.Load() - s.memory.recent
+	return max(most-others, most/int64(len(s.engine.shards)))
+}
+
+// crowded reports whether messages arrive faster than jobs write them. The end of a job wakes
+// the shard. Without jobs, waiting would not help.
+func (s *Shard) crowded() bool {
+	return s.running > 0 && s.memory.level > 0 && s.memory.recent > s.allowance()*3/2
+}
+
+// balance keeps the shard's streams within the budgets. Each step calls it.
+func (s *Shard) balance(now int64) {
+	m := &s.memory
+	tick := now >= m.at
+	if m.recent > 0 {
+		if most := s.allowance(); m.recent > most && (m.level == 0 || m.grown >= most/8 || tick) {
+			s.lower(most / 4 * 3)
+		} else if tick && m.recent < most/4*3 {
+			m.level += m.level / 2
+		}
+	}
+	if m.recent == 0 || m.level > recentMax {
+		m.level = 0
+	}
+	if tick {
+		m.at = now + trimEvery
+		s.squeeze()
+		s.returnMemory()
+	}
+}
+
+// lower sets the level at which the streams have target bytes together, and applies it.
+func (s *Shard) lower(target int64) {
+	var sizes []int
+	for _, st := range s.list {
+		if st.memory.Recent > 0 {
+			sizes = append(sizes, st.memory.Recent)
+		}
+	}
+	s.memory.level = recentFree + max(waterline(sizes, target), 1)
+	for _, st := range s.list {
+		if st.memory.Recent > s.memory.level-recentFree {
+			st.Measure()
+		}
+	}
+	s.memory.grown = 0
+}
+
+// waterline returns the size to which the largest of sizes must shrink so that the sum is
+// target. It sorts sizes.
+func waterline(sizes []int, target int64) int {
+	slices.Sort(sizes)
+	for i, size := range sizes {
+		if each := target / int64(len(sizes)-i); int64(size) > each {
+			return int(each)
+		}
+		target -= int64(size)
+	}
+	return recentMax
+}
+
+// squeeze frees popular chunks and columns that are beyond their budgets, because the budgets
+// have shrunk or because ShedColumns has kept them.
+func (s *Shard) squeeze() {
+	_, popular, columns := s.engine.budgets()
+	t := &s.engine.memory
+	halve, trim := t.popular.Load() > popular, t.columns.Load() > 4*columns
+	if !halve && !trim {
+		return
+	}
+	for _, st := range s.list {
+		if st.paused() {
+			continue
+		}
+		if halve {
+			st.Messages.Unkeep(st.memory.Popular / 2)
+		}
+		if trim && st.memory.Columns > 0 {
+			st.Messages.Trim(st.cache)
+		}
+		st.Measure()
+	}
+}
+
+// age frees memory of a stream when trim visits it. read tells whether messages were looked up
+// since the last visit.
+func (st *StreamAsset) age(read bool) {
+	if st.paused() {
+		return
+	}
+	cache, popular := 0, 0
+	if read || st.active {
+		cache = st.cache / 2
+	}
+	if read {
+		popular = st.memory.Popular / 8 * 7 // chunks that are still popular soon come back
+	}
+	st.active = false
+	st.Messages.Unkeep(popular)
+	st.Messages.Trim(cache)
+	st.Measure()
+}
+
+// returnMemory gives freed memory back to the system when the shard rests. An idle process
+// would keep it for minutes. The collection is not worth its time if most memory is still live.
+func (s *Shard) returnMemory() {
+	t := &s.engine.memory
+	peak, sum := t.peak.Load(), t.sum()
+	if s.rested == 0 || s.closing || peak-sum < returnMin || sum > peak/2 {
+		return
+	}
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	if t.peak.CompareAndSwap(peak, sum) && uint64(peak-sum) > live[0].Value.Uint64()/4 {
+		s.submit(debug.FreeOSMemory, func() {})
+	}
+}

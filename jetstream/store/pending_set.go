@@ -1,0 +1,95 @@
+package store
+
+import (
+	"cmp"
+	"slices"
+)
+
+// pendingSet holds the pending messages of a consumer, ordered by sequence. Deliveries add at
+// the end and acknowledgements mostly remove at the beginning, so a list is faster than a map
+// and needs a third of its memory. A removed entry stays until tidy. The zero value is empty.
+type pendingSet struct {
+	entries []pendingEntry
+	live    int // entries that are not removed
+}
+
+// pendingEntry is a PendingMessage with a flag in its padding.
+type pendingEntry struct {
+	stream     Seq
+	delivery   DeliverySeq
+	time       int64
+	deliveries uint32
+	removed    bool
+}
+
+func (e *pendingEntry) message() PendingMessage {
+	return PendingMessage{Stream: e.stream, Delivery: e.delivery, Time: e.time, Deliveries: e.deliveries}
+}
+
+// find returns the index that the entry of seq has, or would have.
+func (s *pendingSet) find(seq Seq) (i int, found bool) {
+	n := len(s.entries)
+	if n == 0 || seq > s.entries[n-1].stream {
+		return n, false
+	}
+	if i := seq - s.entries[0].stream; i < Seq(n) && s.entries[i].stream == seq {
+		return int(i), true // there are no gaps
+	}
+	return slices.BinarySearchFunc(s.entries, seq, func(e pendingEntry, seq Seq) int { return cmp.Compare(e.stream, seq) })
+}
+
+func (s *pendingSet) get(seq Seq) (PendingMessage, bool) {
+	if i, found := s.find(seq); found && !s.entries[i].removed {
+		return s.entries[i].message(), true
+	}
+	return PendingMessage{}, false
+}
+
+// put adds a message, or replaces an existing one.
+func (s *pendingSet) put(p PendingMessage) {
+	e := pendingEntry{stream: p.Stream, delivery: p.Delivery, time: p.Time, deliveries: p.Deliveries}
+	i, found := s.find(p.Stream)
+	if !found || s.entries[i].removed {
+		s.live++
+	}
+	if found {
+		s.entries[i] = e
+	} else {
+		s.entries = slices.Insert(s.entries, i, e)
+	}
+}
+
+// remove returns false if the message is not pending. It moves no entry.
+func (s *pendingSet) remove(seq Seq) bool {
+	i, found := s.find(seq)
+	if !found || s.entries[i].removed {
+		return false
+	}
+	s.entries[i].removed = true
+	s.live--
+	return true
+}
+
+// tidy drops the removed entries if they are the majority.
+func (s *pendingSet) tidy() {
+	if 2*s.live < len(s.entries) {
+		s.entries = slices.DeleteFunc(s.entries, func(e pendingEntry) bool { return e.removed })
+	}
+}
+
+// all yields the messages in order. The loop may remove messages.
+func (s *pendingSet) all(yield func(PendingMessage) bool) {
+	for i := 0; i < len(s.entries); i++ {
+		if e := &s.entries[i]; !e.removed && !yield(e.message()) {
+			return
+		}
+	}
+}
+
+// Shrink frees the memory that settled messages have left.
+func (c *ConsumerState) Shrink() {
+	if s := &c.pending; 2*s.live < cap(s.entries) {
+		s.tidy()
+		s.entries = append([]pendingEntry(nil), s.entries...)
+	}
+}
