@@ -63,5 +63,6 @@
 // platforms. It asks the loop for a buffer before it gives it data, and writes the bytes
 // that the loop gives it. It never sees a frame. An engine that is also a BatchWriter
 // writes to many sockets at once (together.go). The engines for Linux poll instead of
-// sleeping while a client sends one request right after the other (poll.go).
+// sleeping while a client sends one request right after the other (poll.go), while two
+// clients exchange requests and replies (relay.go), or as Config.BusyPoll says (busypoll.go).
 package loop

@@ -105,6 +105,7 @@ type Loop struct {
 	wakeAt    int64
 	pacing    pacing
 	polling   polling
+	relaying  relaying
 	writeSize writeSize
 	fetched   int64 // see Fetch
 	stopping  bool
@@ -330,6 +331,9 @@ func (l *Loop) end() {
 			l.readResumed()
 		}
 		l.settle()
+	}
+	if l.current != nil || l.turn.cost > 0 {
+		l.polling.activeAt = l.turnAt
 	}
 	if l.current != nil {
 		l.pace(l.current)

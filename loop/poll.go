@@ -37,8 +37,7 @@ type polling struct {
 	askedAt  int64  // loop time of that read
 	row      int    // its small requests in a row, at most pollRow
 	answered bool   // the loop has answered the last request of asker promptly, and has not polled since
-	rest     int    // answers that remain without a poll
-	nextRest int    // value of rest after the next poll in vain
+	backoff
 
 	busy     time.Duration // Config.BusyPoll of this loop
 	slice    time.Duration // time after which a busy poll yields
@@ -47,7 +46,6 @@ type polling struct {
 
 // asked records that a turn has read size bytes from the connection id.
 func (p *polling) asked(id uint64, size int, now int64) {
-	p.activeAt = now
 	if id != p.asker || size > quietTurn {
 		p.asker, p.row = id, 0
 	}
@@ -56,7 +54,6 @@ func (p *polling) asked(id uint64, size int, now int64) {
 
 // wrote records a write to the connection id.
 func (p *polling) wrote(id uint64, now int64) {
-	p.activeAt = now
 	if id == p.asker {
 		p.answered = now-p.askedAt < int64(pollTime)
 	}
@@ -68,28 +65,43 @@ func (p *polling) due() bool {
 		return false
 	}
 	p.answered = false
-	if p.rest > 0 {
-		p.rest--
+	return !p.rests()
+}
+
+// backoff leaves out polls after polls in vain.
+type backoff struct {
+	rest     int // polls that are still left out
+	nextRest int // value of rest after the next poll in vain
+}
+
+// rests reports whether a poll is left out, and counts it.
+func (b *backoff) rests() bool {
+	if b.rest == 0 {
 		return false
 	}
+	b.rest--
 	return true
 }
 
 // ended records the result of a poll.
-func (p *polling) ended(found bool) {
+func (b *backoff) ended(found bool) {
 	if found {
-		p.nextRest /= 2
+		b.nextRest /= 2
 		return
 	}
-	p.rest, p.nextRest = p.nextRest, min(max(2*p.nextRest, 1), pollRestMax)
+	b.rest, b.nextRest = b.nextRest, min(max(2*b.nextRest, 1), pollRestMax)
 }
 
 // Poll implements Poller.
 func (l *Loop) Poll(look func() bool) bool {
-	if l.polling.busy > 0 {
+	switch {
+	case l.polling.busy > 0:
 		return l.busyPoll(look)
-	}
-	if l.group.noPolling || !l.polling.due() {
+	case l.group.noPolling:
+		return false
+	case l.relaying.due():
+		return l.relayPoll(look)
+	case !l.polling.due():
 		return false
 	}
 	found := look()

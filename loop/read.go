@@ -76,7 +76,9 @@ func (l *Loop) Received(fd, n int, err error) {
 	case n > 0:
 		l.current = c
 		l.polling.asked(c.id, n, l.turnAt)
+		l.relaying.read(c)
 		c.read(n)
+		l.relaying.passed = l.turn.quiet() && l.turn.output > 0 && !c.dirty
 	}
 	if err != nil && c.tls != nil && c.tls.hs != nil {
 		c.endOfHandshakeInput(err)

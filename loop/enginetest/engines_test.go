@@ -2,6 +2,7 @@ package enginetest
 
 import (
 	"testing"
+	"time"
 
 	"peregrine/loop"
 	"peregrine/loop/gnet"
@@ -12,6 +13,9 @@ var engines = map[string]func() (loop.Engine, error){"gnet": gnet.New}
 
 // newEngine makes the engines of the running test; tests run one at a time.
 var newEngine func() (loop.Engine, error)
+
+// busyPoll is Config.BusyPoll for the running test.
+var busyPoll time.Duration
 
 // each runs a test on every engine.
 func each(t *testing.T, test func(t *testing.T)) {

@@ -84,7 +84,7 @@ func newHub(t *testing.T, loops int, sub *loop.Limits, cpus ...int) *hub {
 	h.news = sync.NewCond(&h.mu)
 	h.list.Store(&[]*loop.Conn{})
 	var err error
-	if h.g, err = loop.NewGroup(loop.Config{Loops: loops, PinCPUs: cpus, NewEngine: newEngine}); err != nil {
+	if h.g, err = loop.NewGroup(loop.Config{Loops: loops, PinCPUs: cpus, NewEngine: newEngine, BusyPoll: busyPoll}); err != nil {
 		t.Fatal(err)
 	}
 	if h.ln, err = loop.Listen("127.0.0.1:0"); err != nil {

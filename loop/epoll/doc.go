@@ -17,7 +17,7 @@
 //	  └────────┴────────────────────────────────────┴──▶ wait for ever, P given up
 //
 // Before all of this, the loop may make the engine look for a while, because the next request of
-// a client is about to come (loop.Poller).
+// a client is about to come, or because it must not sleep (loop.Poller).
 //
 // If Go's scheduler knows that a thread waits in a system call, the wait costs more
 // than the call itself: other threads wake up to look for work and take the loop's

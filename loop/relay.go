@@ -1,0 +1,92 @@
+package loop
+
+import "time"
+
+// In request/reply between two clients, the loop that has passed on a message receives the next
+// one a moment later: the reply, or the next request. So the loop polls for such a pair too:
+//
+//	request ─▶ pass on ─▶ poll ─▶ reply ─▶ pass on ─▶ poll ─▶ request …
+//
+// The loop recognises the pair by its reads: they come from at most two connections, and each of
+// these has received a message since its last read. A publisher that only sends causes no poll,
+// and neither do many clients. Polls in vain are left out more and more, as in poll.go.
+//
+// The clients of a pair may belong to two loops, which then both poll. If the clients run on the
+// same machine, they may need the processors of these loops. So the thread yields before each
+// look. A thread of another program may then keep the processor for milliseconds, and the loop
+// polls seldom while that happens often.
+const (
+	// relayTime is the time for the work of both clients.
+	relayTime = 150 * time.Microsecond
+	// A poll that takes relayLate has lost its processor. If that happens twice within lateApart
+	// polls, the rest after it doubles, from lateRestMin up to lateRestMax messages.
+	relayLate   = 4 * relayTime
+	lateApart   = 256
+	lateRestMin = 64
+	lateRestMax = 16 << 10
+)
+
+// relaying is the state of the polls for a pair. Owned by the loop.
+type relaying struct {
+	peers  [2]peer // the connections that were read last, newest first
+	row    int     // reads in a row that fit a pair, at most pollRow
+	passed bool    // the last read had a small message for another client, and no poll has followed
+	backoff
+	lateRest  int // rest after the last poll that lost its processor
+	sinceLate int // polls since then, at most lateApart
+}
+
+// peer is a connection that may be one of a pair.
+type peer struct {
+	id    uint64
+	heard int64 // messages that it had received at its last read; -1: unknown
+}
+
+// read records a read from c, before the handler runs.
+func (r *relaying) read(c *Conn) {
+	p := &r.peers[0]
+	if p.id != c.id {
+		*p, r.peers[1] = r.peers[1], *p
+	}
+	if p.id != c.id {
+		*p, r.row = peer{c.id, -1}, 0
+		return
+	}
+	if heard := c.outMsgs.Load(); heard != p.heard {
+		p.heard, r.row = heard, min(r.row+1, pollRow)
+	} else {
+		r.row = 0
+	}
+}
+
+// due reports whether the loop polls now.
+func (r *relaying) due() bool {
+	passed := r.passed
+	r.passed = false
+	return passed && r.row == pollRow && !r.rests()
+}
+
+// endedAfter records the result of a poll.
+func (r *relaying) endedAfter(took time.Duration, found bool) {
+	if took < relayLate {
+		r.sinceLate = min(r.sinceLate+1, lateApart)
+		r.ended(found)
+		return
+	}
+	if r.sinceLate == lateApart {
+		r.lateRest = 0
+	}
+	r.lateRest = min(max(2*r.lateRest, lateRestMin), lateRestMax)
+	r.rest, r.sinceLate = r.lateRest, 0
+}
+
+// relayPoll polls for the next message of a pair.
+func (l *Loop) relayPoll(look func() bool) (found bool) {
+	start, took := l.now(), time.Duration(0)
+	for !found && took < relayTime {
+		yieldThread()
+		found, took = look(), time.Duration(l.now()-start)
+	}
+	l.relaying.endedAfter(took, found)
+	return found
+}
