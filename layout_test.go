@@ -249,7 +249,8 @@ var edges = map[string]string{
 	"loop → " + unix:       "processor affinity, writev",
 	"loop → internal/fair": "TLS handshakes take turns",
 
-	"loop → internal/machine": "the limits of the machine and the container",
+	"server → internal/machine": "loops and polling follow the CPU quota",
+	"loop → internal/machine":   "the limits of the machine and the container",
 
 	"internal/machine → " + unix: "the memory of the machine",
 

@@ -175,7 +175,7 @@ const loopsMax = 256
 // loopsDefault is computed once, when the program starts, so that a reload
 // finds the same number: an embedding program may have changed GOMAXPROCS
 // since.
-var loopsDefault = min(runtime.GOMAXPROCS(0), loopsMax)
+var loopsDefault = withinQuota(min(runtime.GOMAXPROCS(0), loopsMax), cpuQuota)
 
 // DefaultOptions returns the options of an empty configuration.
 func DefaultOptions() Options {

@@ -3,10 +3,24 @@ package server
 import (
 	"errors"
 	"fmt"
+	"math"
 	"runtime"
 
+	"peregrine/internal/machine"
 	"peregrine/loop"
 )
+
+// cpuQuota is the CPU quota when the program starts, in CPUs; 0 is none.
+var cpuQuota = machine.CPUQuota()
+
+// withinQuota returns the number of loops, at most most, that a quota keeps busy. Go's own
+// choice for a quota is at least two.
+func withinQuota(most int, quota float64) int {
+	if quota > 0 && quota < float64(most) {
+		return int(math.Ceil(quota))
+	}
+	return most
+}
 
 // checkPolling returns an error if the loops cannot poll as the options say.
 func (o *Options) checkPolling() error {
@@ -22,14 +36,18 @@ func (o *Options) checkPolling() error {
 	return nil
 }
 
-// pollsBriefly reports whether loops poll for an event that is about to come.
-func (o *Options) pollsBriefly() bool { return !o.NoBusyPoll }
+// pollsBriefly reports whether loops poll for an event that is about to come. Under a CPU
+// quota they do not: polls would use up the quota, and the kernel would then stop the process.
+func (o *Options) pollsBriefly() bool { return !o.NoBusyPoll && cpuQuota == 0 }
 
 // logPolling tells how the loops poll, if that is not the default.
 func (s *Server) logPolling() {
 	o := s.options()
 	switch o.BusyPoll {
 	case 0:
+		if cpuQuota > 0 {
+			s.log.Noticef("  Polling:  off, because the CPU quota is %.3g", cpuQuota)
+		}
 		return
 	case loop.PollAlways:
 		s.log.Noticef("  Polling:  always")
@@ -40,7 +58,9 @@ func (s *Server) logPolling() {
 	if len(o.PinCPUs) > 0 {
 		polling = o.Loops
 	}
-	if cpus := runtime.NumCPU(); polling >= cpus {
+	if cpuQuota > 0 && float64(polling) >= cpuQuota {
+		s.log.Warnf("Polling loops can use up the CPU quota (loops: %d, quota: %.3g), and the kernel then stops the server for a while", polling, cpuQuota)
+	} else if cpus := runtime.NumCPU(); polling >= cpus {
 		s.log.Warnf("Polling loops can occupy all usable CPUs (loops: %d, CPUs: %d), so other threads and local clients wait: use fewer loops", polling, cpus)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -56,7 +55,7 @@ func serve(s *settings, stderr io.Writer) int {
 	p.monitor = monitor.New(assembly.Source{Server: p.server, Effective: &p.effective}, log)
 	trapSignals(signals)
 	defer p.guardStop()()
-	reserveProcessors(p.server.Options().Loops+p.server.Options().LinkLoops, options.JetStream != nil)
+	reserveProcessors(p.server.Options().Loops, p.server.Options().LinkLoops, options.JetStream != nil)
 	if err := p.start(signals); err != nil {
 		if p.pidFile != nil {
 			p.pidFile.restore()
@@ -80,20 +79,6 @@ func serve(s *settings, stderr io.Writer) int {
 		return 1
 	}
 	return 0
-}
-
-// reserveProcessors lets the Go scheduler run more goroutines at the same time than there are
-// loops, because a busy loop occupies its processor even while it waits. With streams, a shard
-// and the log's committer need one each. If no processor is idle, the runtime takes them from
-// waiting threads all the time. The environment variable GOMAXPROCS has precedence.
-func reserveProcessors(loops int, streams bool) {
-	need := loops + 1
-	if streams {
-		need += 2
-	}
-	if os.Getenv("GOMAXPROCS") == "" && runtime.GOMAXPROCS(0) < need {
-		runtime.GOMAXPROCS(need)
-	}
 }
 
 // process is the running server with its log, its monitor and its files.

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"os"
+	"runtime"
+
+	"peregrine/internal/machine"
+)
+
+// reserveProcessors raises GOMAXPROCS for the loops, unless the environment sets it.
+func reserveProcessors(loops, linkLoops int, streams bool) {
+	need := processorsNeeded(loops, linkLoops, streams, machine.CPUQuota())
+	if os.Getenv("GOMAXPROCS") == "" && runtime.GOMAXPROCS(0) < need {
+		runtime.GOMAXPROCS(need)
+	}
+}
+
+// processorsNeeded returns how many goroutines should be able to run at the same time. That is
+// more than there are loops, because a busy loop occupies its processor even while it waits. With
+// streams, a shard and the log's committer need one each. If no processor is idle, the runtime
+// takes them from waiting threads all the time.
+//
+// Under a CPU quota there is only one more than loops for clients. The garbage collector runs on
+// all processors, and would use up the quota early in a period.
+func processorsNeeded(loops, linkLoops int, streams bool, quota float64) int {
+	switch {
+	case quota > 0:
+		return loops + 1
+	case streams:
+		return loops + linkLoops + 3
+	}
+	return loops + linkLoops + 1
+}
