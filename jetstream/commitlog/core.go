@@ -28,6 +28,8 @@ type core struct {
 	flight batchBuffer
 	busy   bool // the disk is writing flight, or syncing
 
+	stagedMax int // size of the part of a batch that can be staged; 0: no staging
+
 	end       Position // end of the placed records
 	recordEnd Position // end of the last placed record
 	chain     uint64   // checksum of that record
@@ -66,6 +68,8 @@ type batchBuffer struct {
 	off     int64 // offset in the segment
 	directs []Direct
 	direct  int // bytes that those write
+	slot    int // its slot in the staging file
+	staged  int // bytes of header and records in that slot
 }
 
 // segment is one file of the log.
@@ -93,6 +97,7 @@ type transfer struct {
 	target  *segment
 	buf     []byte
 	off     int64
+	slot    int // of buf in the staging file
 	sync    bool
 	end     Position // end of the written data after the transfer
 }
@@ -296,7 +301,7 @@ func (c *core) next() (transfer, bool) {
 	if n := len(c.live); n > 1 && c.live[n-2].dirty {
 		return c.syncOnly(c.live[n-2]), true // a new segment begins after the old one is on disk
 	}
-	if c.open.used > 0 {
+	if c.batchDue() {
 		return c.closeBatch(), true
 	}
 	if c.syncDue && c.active().dirty {
@@ -339,7 +344,7 @@ func (c *core) closeBatch() transfer {
 	c.evidence = c.synced
 	s := o.segment
 	s.next = o.off + int64(padded)
-	t := transfer{directs: o.directs, target: s, buf: o.memory[:padded], off: o.off, end: at(s.number, o.off+int64(o.used))}
+	t := transfer{directs: o.directs, target: s, buf: o.memory[:padded], off: o.off, slot: o.slot, end: at(s.number, o.off+int64(o.used))}
 	t.sync = c.options.SyncInterval == 0 || c.syncDue
 	c.syncDue = false
 	s.dirty = true
@@ -402,14 +407,16 @@ func (c *core) done(t transfer, err error) {
 		c.synced = t.end
 		c.stats.Syncs++
 	}
-	c.flight.used, c.flight.direct = 0, 0
+	c.flight.used, c.flight.direct, c.flight.staged = 0, 0, 0
 	clear(c.flight.directs)
 	c.flight.directs = c.flight.directs[:0]
 	if t.sync || c.options.SyncInterval > 0 {
-		c.committed = t.end
+		c.committed = max(c.committed, t.end)
 	}
+	written := c.committed
+	c.commitStaged()
 	for _, w := range c.writers {
-		if w.inFlight || t.sync && c.options.SyncInterval > 0 {
+		if w.inFlight || t.sync && c.options.SyncInterval > 0 || w.inOpen && c.committed > written {
 			w.inFlight = false
 			c.events = append(c.events, event{kind: eventCommitted, writer: w, position: c.committed})
 		}

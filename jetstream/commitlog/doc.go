@@ -8,7 +8,8 @@
 //	           Records that an owner appends one after the other may become one record
 //	           (Batch.Extend).
 //	batch      the records of one write. It is committed when it is synced; with a sync
-//	           interval, when it is written.
+//	           interval, when it is written or staged.
+//	staged     copied to a mapped file, which survives the end of the process (staging.go)
 //	segment    one preallocated file, reused when no owner needs its records. Under a light
 //	           load it is filled with zeros beforehand, which makes syncs faster.
 //	position   segment number and offset
@@ -35,7 +36,7 @@
 // # Invariants
 //
 //	I1 Committed positions only grow. Everything before one is on disk (with a sync
-//	   interval: written).
+//	   interval: written or staged).
 //	I2 A batch is written only after the batch before it is on disk (with a sync
 //	   interval: after that was written; a segment begins after the segment before it
 //	   is on disk). So a crash can tear one batch, or one interval.
@@ -58,6 +59,7 @@
 //	seg-NNNNNN.log │ header │ header │ batch │ batch │ … │      4 KiB each
 //	batch          │ header 64 B │ record │ record │ … │ zeros to 4 KiB │
 //	record         │ header 32 B │ payload │ zeros to 8 B │
+//	staging        with a sync interval, until a clean end: the two newest batches
 //	quarantine/    files kept as evidence
 //
 // Every sum begins with the binding of log identity and segment number, and with the
@@ -81,7 +83,8 @@
 // the last write was cut short: its valid beginning is kept and the log ends there. Batches
 // that an earlier recovery cut off are recognised, because a later epoch began before them. An
 // idle log writes an empty batch (settles), so that damage to its last batch can be told from a
-// write cut short, even after a kill.
+// write cut short, even after a kill. Staged records that continue the log at its end are then
+// written to their places and replayed.
 //
 // # While it runs
 //

@@ -40,6 +40,7 @@ type files struct {
 	zeros    []byte // prewriteBytes zeros; allocated when needed
 	pages    *vfs.Pages
 	hurry    atomic.Bool
+	staging  *staging // nil: none; fixed by Open
 }
 
 func (f *files) path(name string) string { return path.Join(f.dir, name) }
@@ -114,6 +115,11 @@ func (f *files) run(t task, log uint64) (*segment, error) {
 	case taskNote:
 		return nil, nil
 	case taskWipe:
+		if f.staging != nil { // its blocks on disk may have copies of the segment's records
+			if err := f.staging.shared.Sync(); err != nil {
+				return nil, err
+			}
+		}
 		return nil, f.wipe(t.segment)
 	case taskRemove:
 		return nil, f.remove(t.segment)

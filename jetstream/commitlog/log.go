@@ -120,6 +120,9 @@ func (w *Writer) Append(b *Batch) error {
 	}
 	l.alone.Store(nil)
 	err := l.core.append(w, b)
+	if err == nil && b.bytes > 0 && l.files.staging != nil {
+		l.stage(b.bytes)
+	}
 	if err == ErrFull && l.core.prepare.starved {
 		l.files.hurry.Store(true) // also finishes a segment that is being filled
 	}
@@ -130,13 +133,17 @@ func (w *Writer) Append(b *Batch) error {
 // wake wakes the goroutines that have work. The caller holds the lock.
 func (l *Log) wake() {
 	c := l.core
-	if !c.busy && (c.open.used > 0 || c.leaves() || c.syncDue || c.settleDue || len(c.events) > 0) {
+	if !c.busy && (c.batchDue() || c.leaves() || c.syncDue || c.settleDue || len(c.events) > 0) {
 		l.commit.ring()
 	}
 	if c.taskDue() {
 		l.preparer.ring()
 	}
 }
+
+// Staging reports whether records can be committed when Append returns, see
+// Options.StagingBytes.
+func (l *Log) Staging() bool { return l.files.staging != nil }
 
 // Committed returns the end of the committed records.
 func (l *Log) Committed() Position { return Position(l.committed.Load()) }
@@ -169,7 +176,7 @@ func (l *Log) Step() bool {
 		t, ok, l.again = *l.again, true, nil
 	}
 	l.retry = false
-	if ok && t.buf != nil && len(t.directs) == 0 { // Directs may have to wait for disk space
+	if ok && t.buf != nil && len(t.directs) == 0 && l.files.staging == nil { // Directs may have to wait for disk space, staged records wait for nothing
 		l.alone.Store(l.core.onlyWriter())
 	}
 	told := l.takeEvents()
@@ -179,6 +186,9 @@ func (l *Log) Step() bool {
 		return told
 	}
 	err := l.transfer(t)
+	if s := l.files.staging; s != nil && err == nil && t.buf != nil {
+		s.reset(t.slot)
+	}
 	l.mu.Lock()
 	if len(t.directs) > 0 && vfs.NoRoom(err) && !l.closing {
 		again := t // a copy, so that t is not allocated

@@ -94,7 +94,13 @@ func (o *opening) run(replay Replay) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := o.restore(r); err != nil {
+		return nil, err
+	}
 	if err := o.secure(r); err != nil {
+		return nil, err
+	}
+	if err := o.files.removeStaging(); err != nil {
 		return nil, err
 	}
 	return o.finish(r)
@@ -474,6 +480,7 @@ func (o *opening) finish(r *recovery) (*Log, error) {
 	o.owners(l, r)
 	o.fill(c, r)
 	l.damages = r.damages
+	l.startStaging()
 	return l, nil
 }
 

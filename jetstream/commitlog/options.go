@@ -36,6 +36,11 @@ type Options struct {
 	// it is on disk. Otherwise it is committed when it is written, and Tick
 	// syncs; see Log.TickAfter.
 	SyncInterval time.Duration
+	// StagingBytes, with a sync interval, is the size of a file in which records survive the
+	// end of the process until their batch is written. Most records are then committed when
+	// Append returns, before Events.Committed, so writers must look at Log.Committed after each
+	// Append. 0: no such file.
+	StagingBytes int
 	// SettleAfter is the idle time after which the log records on disk that its
 	// last batch was synced. Later damage to that batch can then be
 	// distinguished from an incomplete write. The default is 1 s; a negative
@@ -86,6 +91,7 @@ func (o Options) withDefaults() Options {
 	o.PressureBytes = min(o.PressureBytes, o.LiveBytesMax/2)
 	o.SegmentBytesMin = max(vfs.AlignUp(o.SegmentBytesMin), segmentHead+vfs.BlockSize)
 	o.SegmentBytesMax = min(max(vfs.AlignUp(o.SegmentBytesMax), o.SegmentBytesMin), segmentMax/2)
+	o.StagingBytes = min(o.StagingBytes, stagingMax)
 	if o.Logf == nil {
 		o.Logf = func(string, ...any) {}
 	}

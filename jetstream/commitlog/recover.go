@@ -53,8 +53,10 @@ type candidate struct {
 func (c *candidate) position(r *recovery) Position { return at(r.live[c.index].number, c.off) }
 
 // run scans all segments.
-func (r *recovery) run() error {
-	index, off := 0, int64(segmentHead)
+func (r *recovery) run() error { return r.scan(0, segmentHead) }
+
+// scan replays the batches from off of a segment on.
+func (r *recovery) scan(index int, off int64) error {
 	for index < len(r.live) {
 		next, nextOff, ok, err := r.link(index, off)
 		if err != nil {

@@ -44,12 +44,17 @@ func (c *core) tickAfter() time.Duration {
 	switch {
 	case c.stopped != nil:
 		return 0
-	case c.options.SyncInterval > 0 && c.active().dirty:
+	case c.unsynced():
 		return c.options.SyncInterval
 	case c.options.SettleAfter > 0 && c.recordEnd > c.evidence:
 		return c.options.SettleAfter
 	}
 	return 0
+}
+
+// unsynced reports whether records wait for the end of a sync interval.
+func (c *core) unsynced() bool {
+	return c.options.SyncInterval > 0 && (c.active().dirty || c.open.staged > 0)
 }
 
 // Tick syncs what is written if there is a sync interval, and settles a log that
@@ -58,7 +63,7 @@ func (l *Log) Tick() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.core
-	if c.options.SyncInterval > 0 && c.active().dirty {
+	if c.unsynced() {
 		c.syncDue = true
 	} else {
 		c.settleDue = c.stats.Batches == l.batches
@@ -147,7 +152,7 @@ func (l *Log) closeFiles() error {
 	for _, s := range segments {
 		err = errors.Join(err, s.file.Close())
 	}
-	err = errors.Join(err, f.metaFile.Close(), l.lock.Close())
+	err = errors.Join(err, f.closeStaging(err == nil && c.synced >= c.committed), f.metaFile.Close(), l.lock.Close())
 	if c.stopped == nil {
 		c.stopped = ErrClosed
 	}

@@ -25,6 +25,8 @@ type world struct {
 	scrub   *Scrub
 
 	model   []*modelRecord // in the order of their positions
+	adding  []*modelRecord // those of a running Append
+	batch   *Batch         // of that Append
 	owners  map[OwnerID]*modelOwner
 	synced  Position // as told by the log before a crash
 	serial  int
@@ -73,6 +75,13 @@ func (w *world) fork(random *rand.Rand) *world {
 	for id, o := range w.owners {
 		own := *o
 		other.owners[id] = &own
+	}
+	other.adding, other.model = nil, slices.Clip(w.model)
+	for i, m := range w.adding { // Append is writing them to the staging file
+		m.position = w.batch.Position(i)
+		if other.model = append(other.model, m); m.dropped {
+			other.owners[m.owner].dropped = m.position
+		}
 	}
 	return &other
 }
@@ -278,7 +287,9 @@ func (w *world) append(n int) error {
 
 // submit appends a batch and enters it into the model; false if it was refused.
 func (w *world) submit(b *Batch, records []*modelRecord) (bool, error) {
+	w.adding, w.batch = records, b
 	err := w.writer.Append(b)
+	w.adding = nil
 	if errors.Is(err, ErrFull) {
 		w.full = true
 		return false, nil
