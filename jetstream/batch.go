@@ -145,7 +145,11 @@ func (js *JetStream) EndTurn(loop int) {
 	for i, b := range f.batches {
 		if b != nil {
 			f.batches[i] = nil
-			js.shards[i].post(b)
+			if js.shards[i].publishNow(b); len(b.items) > 0 {
+				js.shards[i].post(b)
+			} else {
+				b.release()
+			}
 		}
 	}
 }

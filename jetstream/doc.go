@@ -12,7 +12,8 @@
 // Streams and consumers (packages stream and consumer) belong to shards, and each shard
 // is one goroutine. Loops find streams by name in their Account, which the controller
 // updates, and send batches to the shards. Shards send segments to the loops. Neither
-// side waits for the other.
+// side waits for the other. A loop may hold a sleeping shard for work that uses only memory:
+// a direct get (direct_now.go), and with a sync interval a few messages (publish_now.go).
 //
 //	loop ─ Receiver.Take ─▶ batch ─ EndTurn ─▶ shard: stream, consumers ─▶ store ─▶ log
 //	  │                                          │                                  │

@@ -88,7 +88,7 @@ func (p *opening) run() error {
 		e.options.Log.Proof = p.proof()
 	}
 	e.options.Log.ReadAhead = e.options.Workers > 1
-	e.log, p.report.Log, err = commitlog.Open(e.fs, logDir, e.options.Log, commitlog.Replay{Record: p.record, Damaged: p.damage})
+	e.log, p.report.Log, err = commitlog.Open(e.fs, logDir, staged(e.options.Log), commitlog.Replay{Record: p.record, Damaged: p.damage})
 	p.busy.group.Wait()
 	if errors.Is(err, commitlog.ErrForeign) {
 		err = fmt.Errorf("%w: %w", ErrLogLost, err)

@@ -200,16 +200,18 @@ func (s *Shard) loop() {
 		s.step.Lock()
 		begun := time.Now()
 		now := begun.UnixNano()
-		more := s.Step(now)
+		more := s.Step(now) || s.confirmable()
 		s.turns.record(time.Since(begun))
+		idle, sleep := s.idle, s.sleep(now)
+		s.sleepsUntil = now + int64(sleep)
 		s.step.Unlock()
-		if s.idle {
+		if idle {
 			return
 		}
 		if more {
 			continue
 		}
-		timer.Reset(s.sleep(now))
+		timer.Reset(sleep)
 		select {
 		case <-s.bell:
 		case <-timer.C:
@@ -219,7 +221,7 @@ func (s *Shard) loop() {
 
 // Hold keeps the shard from its next step, if none is running and the engine is not closing;
 // else it returns false. Until Release, the caller may look at what the shard owns, but must
-// neither change anything nor wait. Any goroutine.
+// not wait. A caller that changes something calls Changed. Any goroutine.
 func (s *Shard) Hold() bool {
 	if !s.step.TryLock() {
 		return false

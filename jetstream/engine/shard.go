@@ -81,6 +81,7 @@ type Shard struct {
 	running       int // number of jobs on workers
 	timers        expiryHeap
 	wakeAt        int64 // see Wake; 0: never
+	sleepsUntil   int64 // time of the next step without a Ring
 	trimAt        int64
 	steps         int       // number of steps since the last tick, see trim
 	rested        int       // number of ticks without other work
@@ -364,7 +365,7 @@ func (s *Shard) flush() {
 		s.end = b.End()
 		s.handed += Mark(b.Len())
 		s.wrote(b.Bytes())
-		s.flights = append(s.flights, flight{s.end, s.handed})
+		s.fly(flight{s.end, s.handed})
 		b.Reset()
 		s.spare = append(s.spare, b)
 		s.batches = append(s.batches[:0], s.batches[1:]...)

@@ -1,0 +1,82 @@
+package store
+
+// These limit the work of an append that Light accepts.
+const (
+	lightDrops = 16  // messages that limits remove
+	lightLinks = 256 // steps along the chain of a subject's messages
+)
+
+// Light reports whether appending a message reads no file and takes little time, including the
+// removals that limits cause. size is at least the size of subject, header and payload together.
+// The result is false for a stream in memory, whose removals may copy a block.
+func (s *Messages) Light(subject []byte, size int) bool {
+	size += recordMin
+	if s.disk == nil || s.stopped != nil || s.batch.last != 0 || size >= s.directMin {
+		return false
+	}
+	l := &s.options.Limits
+	if most := uint64(l.MaxMsgsPerSubject); l.MaxMsgsPerSubject > 0 {
+		if v := s.subjects.Find(subject); v != nil && (v.count > most || v.count == most && s.lightSize(s.lightFirst(v)) == 0) {
+			return false
+		}
+	}
+	if l.Discard == DiscardNew {
+		return true
+	}
+	msgs, bytes, seq := s.msgs+1, s.bytes+s.reported(size, true), s.first
+	for range lightDrops + 1 {
+		if (l.MaxMsgs <= 0 || msgs <= uint64(l.MaxMsgs)) && (l.MaxBytes <= 0 || bytes <= uint64(l.MaxBytes)) {
+			return true
+		}
+		freed := s.lightSize(seq)
+		if freed == 0 {
+			return false
+		}
+		msgs, bytes, seq = msgs-1, bytes-freed, Seq(s.deleted.NextAbsent(uint64(seq)+1))
+	}
+	return false
+}
+
+// loaded returns the block and slot of a sequence, or nil if the columns are not in memory.
+func (s *Messages) loaded(seq Seq) (*block, int) {
+	if i := s.blockOf(seq); i >= 0 && s.blocks[i].ix != nil && seq < s.blocks[i].next() {
+		return s.blocks[i], int(seq - s.blocks[i].first)
+	}
+	return nil, 0
+}
+
+// lightSize returns the reported size of a message, or 0 if its removal may read a file. The
+// removal of a message with a TTL reads its record.
+func (s *Messages) lightSize(seq Seq) uint64 {
+	b, slot := s.loaded(seq)
+	if b == nil || b.ix.subject[slot]&(slotAbsent|slotTTL) != 0 {
+		return 0
+	}
+	return s.slotReported(b, slot)
+}
+
+// lightFirst is like firstOf, but returns 0 instead of reading a file or searching.
+func (s *Messages) lightFirst(v *subject) Seq {
+	if v.first&firstStale == 0 {
+		return v.first
+	}
+	seq, left := v.last, v.count
+	for range lightLinks {
+		b, slot := s.loaded(seq)
+		if b == nil {
+			break
+		}
+		if b.ix.subject[slot]&slotAbsent == 0 {
+			if left--; left == 0 {
+				v.first = seq
+				return seq
+			}
+		}
+		back := b.ix.back[slot]
+		if back == chainNone || back == chainFar {
+			break
+		}
+		seq -= Seq(back)
+	}
+	return 0
+}

@@ -1,0 +1,26 @@
+package stream
+
+import (
+	"bytes"
+
+	"peregrine/jetstream/api"
+)
+
+// lightHeaders are the headers whose checks use only memory, and that remove no messages.
+var lightHeaders = api.SetOf(api.HeaderMsgID, api.HeaderExpectedStream, api.HeaderExpectedLastSeq,
+	api.HeaderExpectedLastSubjectSeq, api.HeaderExpectedLastMsgID)
+
+// Light reports whether Publish of m reads no file and takes little time. It changes nothing
+// that a client can see.
+func (s *Stream) Light(m *Message) bool {
+	if s.transform != nil || s.config.AllowMsgCounter || s.Removals() || isFast(m.Reply) {
+		return false
+	}
+	if s.read(m.Header); s.header.Set.Any(^lightHeaders) {
+		return false
+	}
+	if s.header.Has(api.HeaderExpectedLastSubjectSeq) && bytes.ContainsAny(m.Subject, "*>") {
+		return false
+	}
+	return s.messages.Light(m.Subject, len(m.Subject)+len(m.Header)+len(m.Payload))
+}
