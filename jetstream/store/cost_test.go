@@ -78,6 +78,13 @@ var costCases = []costCase{
 	{"count a region", perMessage(4), func(_ *testing.T, s *Messages, _ int) error {
 		return second(s.NumPending(NewFilter("S.r1.>"), 1, false))
 	}},
+	{"count many wide filters", perMessage(160), func(_ *testing.T, s *Messages, _ int) error {
+		var parts []string
+		for i := range 60 {
+			parts = append(parts, fmt.Sprintf("S.*.*.t%d", i))
+		}
+		return second(s.NumPending(NewFilter(parts...), 1, false))
+	}},
 	{"newest of all", perMessage(30), func(_ *testing.T, s *Messages, _ int) error {
 		return second(s.MultiLast(NewFilter("S.>"), 0, 0, nil))
 	}},

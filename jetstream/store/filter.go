@@ -168,12 +168,30 @@ func (s *Messages) eachSubject(f Filter, budget uint64, visit func(name string, 
 			return false
 		}
 	}
+	begun, test := s.steps, f.testSteps()
 	for i, pattern := range f.patterns {
+		// Each pattern that begins with wildcards walks much of the tree. If the patterns so far
+		// suggest that one walk for all others costs less, that walk follows.
+		left := uint64(len(f.patterns) - i)
+		if i > 0 && left > 1 && (s.steps-begun)/uint64(i)*left > uint64(s.subjects.Len())*(stepsNode+test) {
+			return s.eachSubject(Filter{}, end-min(s.steps, end), func(name string, v *subject) bool {
+				s.spend(test)
+				return !f.matchesBefore(name, len(f.patterns)) || f.matchesBefore(name, i) || visit(name, v)
+			})
+		}
 		if !s.subjects.Search(pattern, step, func(name string, v *subject) bool {
+			if i > 0 {
+				s.spend(test)
+			}
 			return f.matchesBefore(name, i) || visit(name, v)
 		}) {
 			return false
 		}
 	}
 	return true
+}
+
+// testSteps returns the cost of matching one subject.
+func (f *Filter) testSteps() uint64 {
+	return stepsName * uint64(min(len(f.patterns), fewPatterns)+min(len(f.literals), 2))
 }

@@ -24,7 +24,7 @@ func (s *Messages) NumPending(f Filter, from Seq, lastPerSubject bool) (uint64, 
 		return ahead, nil
 	}
 	// The tree is tried for as long as a scan would take, or to its end if that cannot take much longer.
-	budget := ahead * stepsName
+	budget := ahead * f.testSteps()
 	if ahead >= uint64(s.subjects.Len())/2 {
 		budget = unlimited
 	}
@@ -37,7 +37,7 @@ func (s *Messages) NumPending(f Filter, from Seq, lastPerSubject bool) (uint64, 
 	}
 	behind := s.countIn(c.low, from-1)
 	ahead = s.countIn(from, c.high)
-	if n, ok, err := s.countLinked(c.split, from, treeBudget(min(behind, ahead)*stepsName)); ok || err != nil {
+	if n, ok, err := s.countLinked(c.split, from, treeBudget(min(behind, ahead)*f.testSteps())); ok || err != nil {
 		return c.ahead + n, err
 	}
 	if ahead <= behind {

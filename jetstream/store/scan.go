@@ -45,7 +45,7 @@ func (c *chooser) matchesName(name uint32) (matches bool) {
 		c.steps += stepsCompare
 		matches = c.ix.names[name] == c.literal
 	} else {
-		c.steps += stepsName
+		c.steps += c.filter.testSteps()
 		matches = c.filter.matchesBefore(c.ix.names[name], len(c.filter.patterns))
 	}
 	if c.memo != nil {

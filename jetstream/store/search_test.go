@@ -79,6 +79,9 @@ func TestSearchesOfLongStreams(t *testing.T) {
 
 // randomDevices returns the parts of a filter.
 func randomDevices(r *rand.Rand, devices int) (parts []string) {
+	for i := range []int{0, 0, 0, 0, 0, 0, 12}[r.IntN(7)] {
+		parts = append(parts, fmt.Sprintf("*.*.*.t%d", i/2+r.IntN(2)))
+	}
 	for range []int{1, 1, 1, 2, 9}[r.IntN(5)] {
 		n := r.IntN(1 + r.IntN(devices))
 		parts = append(parts, []string{
