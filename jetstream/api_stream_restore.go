@@ -67,7 +67,9 @@ func (c *call) restore(cfg *api.StreamConfig) *api.Error {
 	var refused error
 	again := *cfg
 	if _, _, err := a.rules().AddStream(&again, false); err != nil {
-		refused = fmt.Errorf("error adding stream: %w", err)
+		if refused = fmt.Errorf("error adding stream: %w", err); err.Code == api.ErrStreamCreate {
+			refused = errors.New("error adding stream: " + err.Description) // the general code says nothing more
+		}
 		cfg = &api.StreamConfig{Name: cfg.Name} // it takes no subjects and no room meanwhile
 	}
 	s := &Stream{acc: a, name: cfg.Name, shard: c.js.pick(), consumers: map[string]*Consumer{}, restoring: in}

@@ -172,6 +172,7 @@ func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 		}
 		return 0, ""
 	}
+	c.dropUnheard()
 	wanted := int64(0)
 	c.requests.each(func(r *request) { wanted += int64(r.Batch) })
 	if there < wanted {
@@ -180,13 +181,45 @@ func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 	return 0, ""
 }
 
-// endNoWait ends the no_wait requests when there are no messages left.
-func (c *Consumer) endNoWait() {
+// dropUnheard removes the requests whose clients no longer listen.
+func (c *Consumer) dropUnheard() {
+	c.requests.each(func(r *request) {
+		if !c.port.Listening(r.To) {
+			c.requests.remove(r)
+		}
+	})
+}
+
+// tickRequests handles the requests when one of them expires or needs a heartbeat. That moment
+// also ends the no_wait requests that MaxAckPending has held up.
+func (c *Consumer) tickRequests(now int64) {
+	due := false // soonest may be too early
+	if c.requests.noWait > 0 {
+		c.requests.each(func(r *request) { due = due || r.expired(now) || r.beat != 0 && r.beat <= now })
+	}
+	if due {
+		c.endNoWait(now)
+	}
+	c.expireRequests(now)
+}
+
+func (r *request) expired(now int64) bool { return r.expires != 0 && r.expires <= now }
+
+// timeOut ends a request that has expired. It has kept the consumer in use until now.
+func (c *Consumer) timeOut(r *request, now int64) {
+	c.used = now
+	c.end(r, 408, "Request Timeout")
+}
+
+// endNoWait ends the no_wait requests when the consumer has no message for them. A request with an
+// expiry waits for its first message.
+func (c *Consumer) endNoWait(now int64) {
 	if c.requests.noWait == 0 {
 		return
 	}
 	c.requests.each(func(r *request) {
-		if r.NoWait && (r.delivered > 0 || r.expires == 0) {
+		if r.NoWait && !r.expired(now) && (r.delivered > 0 || r.expires == 0) {
+			c.used = now
 			c.requests.remove(r)
 			c.port.Tell(&Status{To: r.To, Tag: r.Tag, Code: 404, Text: "No Messages"})
 		}
@@ -199,8 +232,8 @@ func (c *Consumer) pick(now int64, size int) *request {
 	for r := c.requests.first; r != nil; {
 		next := r.next
 		switch {
-		case r.expires != 0 && r.expires <= now:
-			c.end(r, 408, "Request Timeout")
+		case r.expired(now):
+			c.timeOut(r, now)
 		case !c.eligible(r, now):
 		case !c.port.Listening(r.To):
 			c.requests.remove(r)
@@ -251,8 +284,8 @@ func (c *Consumer) expireRequests(now int64) {
 	c.requests.soonest = 0
 	c.requests.each(func(r *request) {
 		switch {
-		case r.expires != 0 && r.expires <= now:
-			c.end(r, 408, "Request Timeout")
+		case r.expired(now):
+			c.timeOut(r, now)
 			return
 		case !c.port.Listening(r.To):
 			c.requests.remove(r)

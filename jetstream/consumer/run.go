@@ -32,6 +32,7 @@ const runBytes = 1 << 20
 // than runBytes. more means that it could deliver more at once.
 func (c *Consumer) Run(now int64, budget int) (more bool) {
 	if c.closed || c.halted(now) {
+		c.endNoWait(now)
 		return false
 	}
 	result, bytes := nothing, runBytes
@@ -61,6 +62,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 		var r *request
 		if !c.cfg.Push() {
 			if r = c.pick(now, c.size()); r == nil {
+				c.endNoWait(now)
 				return false
 			}
 			to = r.To
@@ -69,7 +71,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 		c.deliver(&next, to, r, now)
 	}
 	if result == nothing && budget > 0 {
-		c.endNoWait()
+		c.endNoWait(now)
 	}
 	return budget == 0
 }

@@ -21,7 +21,7 @@ func (c *Consumer) Tick(now int64) {
 	}
 	c.expire(now)
 	if at := c.requests.soonest; at != 0 && at <= now {
-		c.expireRequests(now)
+		c.tickRequests(now)
 	}
 	c.pin.tick(c, now)
 	if p := &c.push; p.beat != 0 && p.beat <= now {
@@ -88,10 +88,12 @@ func (c *Consumer) endsAt(now int64) int64 {
 			c.expireRequests(now)
 			if c.requests.len > 0 {
 				c.used = now
-				return nanos.Add(now, c.cfg.Inactive)
 			}
+			at = nanos.Add(c.used, c.cfg.Inactive)
 		}
-		return at
+		if c.requests.len > 0 {
+			return at
+		}
 	}
 	if c.pending > 0 {
 		longest := int64(c.cfg.AckWait)
@@ -118,8 +120,9 @@ type Info struct {
 	PinnedAt            int64
 }
 
-// Info returns the state at the time now.
+// Info returns the state at the time now. It drops requests whose clients have left.
 func (c *Consumer) Info(now int64) Info {
+	c.dropUnheard()
 	i := Info{Delivered: c.state.Delivered(), AckFloor: c.state.AckFloor(), LastDelivery: c.lastActive, LastAck: c.lastAck,
 		AckPending: c.pending, Waiting: c.requests.len, Rest: c.count(), Bound: c.cfg.Push() && c.push.active}
 	if c.cfg.MaxDeliver != 1 {
