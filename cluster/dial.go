@@ -88,6 +88,9 @@ func (d *dialer) lookup(ctx context.Context, address string) ([]string, error) {
 	return all, nil
 }
 
+// reportDue reports whether a failed attempt to connect is an error in the log: the first one, and each one of a number. attempt begins with 1.
+func reportDue(attempt, each int) bool { return attempt == 1 || attempt%max(each, 1) == 0 }
+
 // reached describes where a connection leads.
 type reached struct {
 	at     string   // "ip:port"

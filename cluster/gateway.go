@@ -298,13 +298,13 @@ func (*gatewayLink) Heard(l *Link, acc *delivery.Account, i Interest, _ string, 
 func (t *gatewayLink) Carries(*Link, string) bool { return t.dial == nil && t.joined.Load() != nil }
 
 // Weight implements Dialect. Another cluster hears of the interest of this whole cluster and its leaf nodes, but
-// not how many members a queue group has.
+// not how many members a queue group has. It has links of its own to hubs.
 func (*gatewayLink) Weight(_ *Link, _ string, e *Entry) int32 {
 	if e.Own > 0 {
 		return 1
 	}
 	for _, b := range e.Behind {
-		if _, other := b.Link.dialect.(*gatewayLink); !other {
+		if _, other := b.Link.dialect.(*gatewayLink); !other && b.Link.kind != hubKind {
 			return 1
 		}
 	}

@@ -80,7 +80,7 @@ func (m *gatewayMesh) register(name string, id LinkID) bool {
 	if n == nil || n.out != 0 {
 		return false
 	}
-	n.out, n.dialling, n.attempts = id, false, 0
+	n.out, n.dialling, n.attempts, n.linked = id, false, 0, true
 	return true
 }
 

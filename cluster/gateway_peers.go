@@ -23,7 +23,8 @@ type neighbour struct {
 	out      LinkID         // the link that this server has dialled; 0: none
 	in       int            // links that its servers have dialled
 	dialling bool
-	attempts int // since the last link
+	linked   bool // this server has had a link
+	attempts int  // since the last link
 }
 
 // GatewayRemote is another cluster in the configuration.

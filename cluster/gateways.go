@@ -188,9 +188,13 @@ func (g *Gateways) dial(name string, pause time.Duration) {
 	g.mu.Lock()
 	n := g.mesh.neighbours[name]
 	kind, attempt, addresses := n.kind(), n.attempts+1, n.shuffled(g.mesh.rng)
+	reports := g.o().ErrorReports
+	if n.linked {
+		reports = g.o().LostErrorReports
+	}
 	g.mu.Unlock()
 	for _, address := range addresses {
-		if g.connect(name, address, kind, attempt) {
+		if g.connect(name, address, kind, attempt, reports) {
 			return
 		}
 	}
@@ -198,11 +202,10 @@ func (g *Gateways) dial(name string, pause time.Duration) {
 }
 
 // connect dials one address of a cluster.
-func (g *Gateways) connect(name, address, kind string, attempt int) bool {
+func (g *Gateways) connect(name, address, kind string, attempt, reports int) bool {
 	log := g.links.c.Log
-	reports := max(g.o().ErrorReports, 1)
 	report := log.Debugf
-	if (attempt-1)%reports == 0 {
+	if reportDue(attempt, reports) {
 		log.Noticef("Connecting to %s gateway %q (%s) at %s (attempt %d)", kind, name, address, address, attempt)
 		report = log.Errorf
 	}

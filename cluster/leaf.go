@@ -49,6 +49,7 @@ type leafJoined struct {
 	proto    int               // protocol level of the other server
 	version  string
 	user     string // that the other server has logged in as
+	proxyKey string // of the trusted proxy that it came through
 }
 
 func (t *leafLink) id(l *Link) LinkID { return LinkID(l.Conn.ID()) }

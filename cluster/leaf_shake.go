@@ -296,7 +296,7 @@ func (t *leafLink) connect(l *Link, arg []byte) {
 	}
 	client := &account.Client{
 		ID: l.Conn.ID(), Type: kind, Peer: l.Peer, Nonce: t.shake.nonce, Name: c.Name, Version: c.Version,
-		Credentials: account.Credentials{User: c.User, Pass: c.Password, Token: c.Token, JWT: c.JWT, Nkey: c.Nkey, Sig: c.Sig},
+		Credentials: account.Credentials{User: c.User, Pass: c.Password, Token: c.Token, JWT: c.JWT, Nkey: c.Nkey, Sig: c.Sig, ProxySig: c.ProxySig},
 	}
 	if state, ok := l.Conn.TLSState(); ok {
 		client.TLS = &state
@@ -342,7 +342,7 @@ func (t *leafLink) admit(l *Link, c *LeafConnect, id *account.Identity, err erro
 	t.shake.who = id
 	t.ready(l, &leafJoined{
 		leafPeer: leafPeer{account: acc.Name, name: c.Name, cluster: c.Cluster, remoteAccount: c.RemoteAccount},
-		acc:      acc, hub: !c.Hub, isolated: t.n.o().Isolate || c.Isolate, headers: c.Headers, proto: c.Protocol, version: c.Version, user: id.User,
+		acc:      acc, hub: !c.Hub, isolated: t.n.o().Isolate || c.Isolate, headers: c.Headers, proto: c.Protocol, version: c.Version, user: id.User, proxyKey: id.ProxyKey,
 		answers: delivery.NewAnswers(id.Permissions),
 		rules:   newLeafRules(denying(subscribe, filled(c.DenyPub, c.RemoteAccount, acc.Name)), publish, t.n.denied(acc), t.n.kept(c.Domain), !c.Hub),
 	}, c.Domain, c.JetStream)

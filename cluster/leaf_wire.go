@@ -47,6 +47,7 @@ type LeafConnect struct {
 	Isolate       bool     `json:"isolate,omitempty"`
 	Compression   string   `json:"compress_mode,omitempty"`
 	RemoteAccount string   `json:"remote_account,omitempty"` // the sender's account
+	ProxySig      string   `json:"proxy_sig,omitempty"`      // the nonce, signed by a trusted proxy on the way
 	Protocol      int      `json:"protocol,omitempty"`
 
 	// Only clients and gateways that use the wrong port send these.

@@ -43,6 +43,7 @@ type LeafOptions struct {
 	Isolate           bool
 	Reconnect         time.Duration
 	Remotes           []*LeafRemote
+	TrustedProxies    []string // public keys; a reload ends the links that came through other proxies
 	PlainStreams      []string // accounts that use the hub's JetStream without naming its domain
 
 	// ErrorReports and LostErrorReports are as in RouteOptions.
@@ -260,6 +261,9 @@ func (n *LeafNodes) Reload(o LeafOptions) {
 				l.Close(ClientClosed)
 				return
 			}
+			if l.Who != nil && l.Who.ProxyKey != "" && !slices.Contains(o.TrustedProxies, l.Who.ProxyKey) {
+				l.Refuse(proxyNotTrusted, "Authorization Violation")
+			}
 			if t.dial == nil {
 				l.recheck(o.TLS)
 			}
@@ -267,6 +271,9 @@ func (n *LeafNodes) Reload(o LeafOptions) {
 		})
 	}
 }
+
+// proxyNotTrusted ends the link of a leaf node whose proxy has left the configuration.
+const proxyNotTrusted Reason = "Proxy Not Trusted"
 
 // outdated reports whether the remote was removed or has another compression since this server has dialled.
 func (t *leafLink) outdated() bool {
@@ -484,7 +491,7 @@ func (n *LeafNodes) dial(r *LeafRemote, pause time.Duration, reports int) {
 			n.adopt(fd, peer, d)
 			return
 		}
-		if (attempt-1)%max(reports, 1) == 0 {
+		if reportDue(attempt, reports) {
 			log.Errorf("Error trying to connect as leafnode to remote server %q (attempt %d): %v", d.address, attempt, err)
 		} else {
 			log.Debugf("Error trying to connect as leafnode to remote server %q (attempt %d): %v", d.address, attempt, err)

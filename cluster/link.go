@@ -76,6 +76,7 @@ type Link struct {
 
 	lastSeen atomic.Int64 // loop time of the last line
 	numSubs  atomic.Int64
+	tls      atomic.Pointer[LinkTLS] // nil until the link is ready, and without TLS
 
 	// Owned by the loop.
 	parser     codec.LinkParser
@@ -243,6 +244,9 @@ func (l *Link) checkPassword(configured, given string, done func(ok bool)) {
 // Ready makes the link accept interest and messages, and tells it the interest of this server.
 func (l *Link) Ready() {
 	l.ready = true
+	if state, ok := l.Conn.TLSState(); ok {
+		l.tls.Store(&LinkTLS{Version: state.Version, CipherSuite: state.CipherSuite, Peer: state.PeerCertificates})
+	}
 	l.links.add(l)
 	l.listen(l.links.c.Accounts())
 }

@@ -348,7 +348,7 @@ func (r *Routes) report(d *Dial, quiet bool, err error) {
 	if d.lost {
 		reports = r.o().LostErrorReports
 	}
-	if !quiet && d.attempt%max(reports, 1) == 0 && r.life.Err() == nil {
+	if !quiet && reportDue(d.attempt+1, reports) && r.life.Err() == nil {
 		log = r.links.c.Log.Errorf
 	}
 	log("Error trying to connect to route (attempt %d): %v", d.attempt+1, err)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/x509"
 	"net/netip"
 	"time"
 
@@ -26,12 +27,20 @@ type Status struct {
 	Subs                 []Heard // only on request
 	Account              string  // the account that the link belongs to
 	User                 string  // that a leaf node has logged in as
+	ProxyKey             string  // of the trusted proxy that a leaf node came through
 	Spoke                bool    // the other server is the hub of this one
 	Isolated             bool    // the other server is not told the interest of other leaf nodes
 	Compression          string
 	WebSocket            bool             // the lines are in frames of WebSocket
+	TLS                  *LinkTLS         // nil: none
 	Gateway              string           // name of the other cluster
 	Accounts             []GatewayAccount // only on request, of links to other clusters
+}
+
+// LinkTLS is the result of the TLS handshake of a link.
+type LinkTLS struct {
+	Version, CipherSuite uint16
+	Peer                 []*x509.Certificate
 }
 
 // GatewayAccount describes what another cluster knows or has told about an account.
@@ -114,7 +123,7 @@ func OfLeafNode(sub *delivery.Subscription) bool {
 func (t *leafLink) status(l *Link) Status {
 	s, j := l.status(), t.joined.Load()
 	s.RemoteName, s.Version, s.Account, s.Spoke, s.Isolated = j.name, j.version, j.acc.Name, !j.hub, j.isolated
-	s.Solicited, s.User = t.dial != nil, j.user
+	s.Solicited, s.User, s.ProxyKey = t.dial != nil, j.user, j.proxyKey
 	s.WebSocket = t.web || t.dial != nil && t.dial.web()
 	return s
 }
@@ -199,7 +208,7 @@ func (l *Link) status() Status {
 	return Status{
 		ID: l.Conn.ID(), Peer: l.Peer, Opened: l.Opened, Active: time.Now().Add(-time.Duration(own.Clock() - l.lastSeen.Load())), RTT: time.Duration(l.RTT.Load()),
 		Pending: l.Conn.Pending(), InMsgs: l.InMsgs.Load(), InBytes: l.InBytes.Load(), OutMsgs: out, OutBytes: bytes,
-		NumSubs: l.numSubs.Load(), Compression: l.Compression(),
+		NumSubs: l.numSubs.Load(), Compression: l.Compression(), TLS: l.tls.Load(),
 	}
 }
 

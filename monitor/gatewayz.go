@@ -117,6 +117,9 @@ func (r *gatewayzRequest) answer(m *Monitor) (any, error) {
 		}
 		x := &gatewayzLink{Configured: g.Configured, Connection: newConnInfo(&g.Conn, now)}
 		x.Connection.Kind, x.Connection.Type = "Gateway", ""
+		if t := g.Conn.TLS; t != nil {
+			x.Connection.TLSVersion, x.Connection.TLSCipher = t.Version, t.CipherSuite
+		}
 		if accounts {
 			x.Accounts = r.accounts(&g)
 		}

@@ -52,6 +52,8 @@ type Cluster struct {
 	// ConnectURLs and WSConnectURLs are the addresses that clients are told, for the top level of /varz.
 	ConnectURLs   []string `json:"-"`
 	WSConnectURLs []string `json:"-"`
+	// Others is the number of other servers that the system account knows, of all clusters.
+	Others int `json:"-"`
 	// Import and Export are for /routez.
 	Import *SubjectRule `json:"-"`
 	Export *SubjectRule `json:"-"`

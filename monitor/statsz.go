@@ -43,16 +43,17 @@ func (*statszRequest) answer(m *Monitor) (any, error) {
 	if js := m.jetStream(false); js.Stats != nil {
 		streams = &js
 	}
+	id := m.source.Identity()
 	routes, servers := m.routeStats()
 	return &statsz{
-		Start: m.source.Identity().Start.UTC(), Mem: process.resident, CPU: process.cpu,
+		Start: id.Start.UTC(), Mem: process.resident, CPU: process.cpu,
 		Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), MemLimit: memoryLimit(),
 		Connections: t.Connections, TotalConnections: t.TotalConnections, ActiveAccounts: t.ActiveAccounts,
 		Subscriptions: t.Subscriptions, Sent: DataStats{Msgs: t.OutMsgs, Bytes: t.OutBytes}, Received: DataStats{Msgs: t.InMsgs, Bytes: t.InBytes},
 		SentToClients: DataStats{Msgs: t.Clients.OutMsgs, Bytes: t.Clients.OutBytes}, FromClients: DataStats{Msgs: t.Clients.InMsgs, Bytes: t.Clients.InBytes},
 		SlowConsumers: t.SlowConsumers + t.SlowLinks.sum(), SlowStats: byKind(t.SlowConsumers, t.SlowLinks),
 		StaleConnections: t.StaleConnections + t.StaleLinks.sum(), StaleStats: byKind(t.StaleConnections, t.StaleLinks),
-		StalledClients: t.StalledClients, Routes: routes, Gateways: m.gatewayStats(), ActiveServers: 1 + servers, JetStream: streams,
+		StalledClients: t.StalledClients, Routes: routes, Gateways: m.gatewayStats(), ActiveServers: 1 + max(servers, id.Cluster.Others), JetStream: streams,
 	}, nil
 }
 

@@ -66,7 +66,7 @@ func (r *subszRequest) answer(m *Monitor) (any, error) {
 		body.set(interest)
 		if r.List {
 			conns := m.collect(Query{Subscriptions: true, Account: r.Account}, r.gone)
-			body.setList(conns, r)
+			body.setList(slices.DeleteFunc(conns, func(c Conn) bool { return c.Kind != "" }), r) // /leafz has the interest of links
 		}
 	}
 	return body, nil

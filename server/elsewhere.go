@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +18,7 @@ type elsewhere struct {
 	mu         sync.Mutex                            // guards the rest
 	byServer   map[string]map[string]connectionCount // by the id of the server and the name of the account
 	heard      map[string]time.Time                  // the last event of each server
+	reporting  map[string]time.Time                  // the last statistics of each server
 	neighbours []string                              // servers of the cluster, by id
 }
 
@@ -29,6 +31,7 @@ func (s *Server) listenElsewhere(sys *liveAccount) {
 	listening := e.byServer != nil
 	if !listening {
 		e.byServer, e.heard = make(map[string]map[string]connectionCount), make(map[string]time.Time)
+		e.reporting = make(map[string]time.Time)
 	}
 	e.mu.Unlock()
 	if listening {
@@ -36,6 +39,7 @@ func (s *Server) listenElsewhere(sys *liveAccount) {
 	}
 	for subject, handle := range map[string]func(*delivery.OwnedMessage){
 		system.Subject(connsEventOf, "*"):      s.onConnsElsewhere,
+		system.Subject(statsEventOf, "*"):      s.onStatsElsewhere,
 		delivery.LatencySubject + s.hub.Node(): func(m *delivery.OwnedMessage) { s.hub.HearLatency(m.Payload) },
 		system.Subject(shutdownEventOf, "*"): func(m *delivery.OwnedMessage) {
 			var from system.ServerInfo
@@ -77,6 +81,26 @@ func (s *Server) onConnsElsewhere(m *delivery.OwnedMessage) {
 	s.shed(a)
 }
 
+// reportingMax bounds the servers whose statistics are noted.
+const reportingMax = 1 << 16
+
+// onStatsElsewhere notes that another server is active.
+func (s *Server) onStatsElsewhere(m *delivery.OwnedMessage) {
+	e, id := &s.elsewhere, strings.Split(m.Subject, ".")[2]
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if _, known := e.reporting[id]; id != s.id && (known || len(e.reporting) < reportingMax) {
+		e.reporting[id] = time.Now()
+	}
+}
+
+// active returns how many other servers publish their statistics.
+func (e *elsewhere) active() int {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return len(e.reporting)
+}
+
 // shed closes the youngest connections of an account that is over its limits because clients have connected to several
 // servers at the same time. The other servers do the same, so more may close than necessary; their clients come back.
 func (s *Server) shed(a *liveAccount) {
@@ -115,6 +139,7 @@ func (s *Server) forgetServers(ids ...string) {
 		gone := e.byServer[id]
 		delete(e.byServer, id)
 		delete(e.heard, id)
+		delete(e.reporting, id)
 		for name := range maps.Keys(gone) {
 			if a := s.accounts.named(name); a != nil {
 				e.count(a)
@@ -148,6 +173,7 @@ func (s *Server) forgetSilent(now time.Time) {
 			silent = append(silent, id)
 		}
 	}
+	maps.DeleteFunc(s.elsewhere.reporting, func(_ string, at time.Time) bool { return now.Sub(at) > silenceMax })
 	s.elsewhere.mu.Unlock()
 	s.forgetServers(silent...)
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"peregrine/cluster"
@@ -65,13 +66,13 @@ func (s *Server) leafNodeConn(x *cluster.Status) ConnInfo {
 	c := ConnInfo{
 		ID: x.ID, Kind: "Leafnode", Peer: x.Peer, Opened: x.Opened, LastActivity: x.Active, RTT: x.RTT, Pending: x.Pending,
 		InMsgs: x.InMsgs, InBytes: x.InBytes, OutMsgs: x.OutMsgs, OutBytes: x.OutBytes, NumSubs: int(x.NumSubs),
-		Account: x.Account, AccountTag: s.accountTag(x.Account), User: x.User,
+		Account: x.Account, AccountTag: s.accountTag(x.Account), User: x.User, ProxyKey: x.ProxyKey, TLS: describeLinkTLS(x.TLS),
 	}
 	if !x.Solicited {
 		c.Name, c.Version = x.RemoteName, x.Version
 	}
 	for _, sub := range x.Subs {
-		c.Subs = append(c.Subs, SubInfo{Subject: sub.Subject, Queue: sub.Queue})
+		c.Subs = append(c.Subs, SubInfo{Subject: sub.Subject, Queue: sub.Queue, SID: strings.TrimSpace(sub.Subject + " " + sub.Queue)})
 	}
 	return c
 }

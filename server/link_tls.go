@@ -103,6 +103,14 @@ func (t *TLSOptions) known(user string) func(tls.ConnectionState) bool {
 	}
 }
 
+// describeLinkTLS returns nil for a link without TLS.
+func describeLinkTLS(t *cluster.LinkTLS) *ConnTLS {
+	if t == nil {
+		return nil
+	}
+	return describeTLS(&tls.ConnectionState{Version: t.Version, CipherSuite: t.CipherSuite, PeerCertificates: t.Peer}, false)
+}
+
 // checkHub returns a copy of a remote that also checks the certificate of the hub by OCSP.
 func (s *Server) checkHub(o *Options, r *cluster.LeafRemote, p *certs.PeerOptions) *cluster.LeafRemote {
 	out, before, peers := *r, r.TLS.VerifyConnection, s.peersOf(o, p, true)

@@ -311,9 +311,7 @@ func (s *Server) baseInfo() Info {
 		Host: s.options().Host, Port: int(s.port.Load()), Headers: !s.options().NoHeaders,
 		MaxPayload: s.options().MaxPayload, APILevel: jsAPILevel, XKey: s.xkey,
 	}
-	if c := s.options().Cluster; c != nil && c.Port != 0 {
-		info.Cluster = s.options().ClusterName
-	}
+	info.Cluster = s.clusterName()
 	info.JetStream, info.Domain = s.options().JetStream != nil, s.options().domain()
 	if t := s.options().TLS; t != nil {
 		info.TLSRequired, info.TLSAvailable, info.TLSVerify = !t.AllowNonTLS, t.AllowNonTLS, t.Verify

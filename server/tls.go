@@ -361,7 +361,12 @@ func (c *session) describeTLS() *ConnTLS {
 	if !ok {
 		return nil
 	}
-	t := &ConnTLS{Version: tlsVersion(state.Version), CipherSuite: tls.CipherSuiteName(state.CipherSuite), First: c.preface.first}
+	return describeTLS(&state, c.preface.first)
+}
+
+// describeTLS converts the result of a handshake. first tells that it came before INFO.
+func describeTLS(state *tls.ConnectionState, first bool) *ConnTLS {
+	t := &ConnTLS{Version: tlsVersion(state.Version), CipherSuite: tls.CipherSuiteName(state.CipherSuite), First: first}
 	for _, cert := range state.PeerCertificates {
 		t.Peer = append(t.Peer, peerCert(cert))
 	}

@@ -108,6 +108,22 @@ func TestPages(t *testing.T) {
 	})
 }
 
+// /varz has the addresses for clients from the first route on, the server's own one first.
+func TestConnectURLsInVarz(t *testing.T) {
+	t.Parallel()
+	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
+		a := start(t, seat, "a", settings{})
+		urls := func() []any { all, _ := harness.Page(t, a.Server, "/varz")["connect_urls"].([]any); return all }
+		out := fmt.Sprint(urls())
+		b := start(t, seat, "b", settings{}, a)
+		harness.Poll(t, "both addresses are there", func() bool { return len(urls()) == 2 })
+		out += fmt.Sprint(urls())
+		b.Stop()
+		harness.Poll(t, "one address is left", func() bool { return len(urls()) == 1 })
+		return strings.NewReplacer(a.Addr, "A", b.Addr, "B").Replace(out + fmt.Sprint(urls()))
+	})
+}
+
 // A server that does not answer is disconnected, and comes back with its interest.
 //
 // TestFrozenServer covers R22.

@@ -1,6 +1,7 @@
 package leafnodes
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
 
 	"peregrine/conformance/harness"
 )
@@ -73,6 +75,43 @@ func TestScopedSubjects(t *testing.T) {
 		harness.Poll(t, "the mirror is complete", func() bool { return api(t, leaf, "STREAM.INFO.M", "").State.Messages == messages })
 		log := regexp.MustCompile(`(Configured|Unsupported):.*`).FindAllString(strings.Join(p.hub.Log.Lines(), "\n"), -1)
 		return fmt.Sprint(ack, flow, head(ask.Reply, 5), strings.Contains(ask.Reply, ".S."+create.Config.Name+"."), log)
+	})
+}
+
+// proxy_required in the block authorization holds for all of its users. A leaf node that comes through a trusted proxy
+// is accepted, until a reload removes the proxy.
+func TestLeafNodeBehindTrustedProxy(t *testing.T) {
+	t.Parallel()
+	var proxies [2]nkeys.KeyPair
+	var keys [2]string
+	for i := range proxies {
+		proxies[i], _ = nkeys.CreateUser() // fails only without random numbers
+		keys[i], _ = proxies[i].PublicKey()
+	}
+	harness.Compare(t, func(t *testing.T, seat harness.Seat) (out string) {
+		hub, port := startHub(t, seat, settings{
+			hubLeafNodes: "compression: off\nauthorization { proxy_required: true, timeout: 50, users: [{user: u, password: x}] }",
+			hub:          fmt.Sprintf("proxies { trusted: [{key: %s}] }", keys[0]),
+		})
+		var peer *harness.Peer
+		for _, proxy := range []nkeys.KeyPair{nil, proxies[1], proxies[0]} {
+			peer = harness.Dial(t, port)
+			var info struct{ Nonce string }
+			if err := json.Unmarshal([]byte(strings.TrimPrefix(peer.Next(), "INFO ")), &info); err != nil {
+				t.Fatal(err)
+			}
+			var sig []byte
+			if proxy != nil {
+				sig, _ = proxy.Sign([]byte(info.Nonce))
+			}
+			peer.Send(`CONNECT {"name":"leaf","user":"u","pass":"x","proxy_sig":%q}`+"\r\n", base64.RawURLEncoding.EncodeToString(sig))
+			out += peer.Next()[:4] + "\n"
+		}
+		harness.Poll(t, "the link is there", func() bool { return harness.Page(t, hub, "/varz")["leafnodes"] == 1.0 })
+		out += fmt.Sprint(strings.Contains(fmt.Sprint(harness.Page(t, hub, "/connz?acc=$G")), keys[0]))
+		harness.Reload(t, hub, keys[0], keys[1])
+		peer.End()
+		return out
 	})
 }
 

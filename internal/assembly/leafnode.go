@@ -35,7 +35,7 @@ func leafNodeOptions(o *config.Options) (*server.LeafNodeOptions, error) {
 			out.Users = []*account.User{{Name: a.User, Password: a.Password, Nkey: a.Nkey, Account: a.Account, ProxyRequired: a.ProxyRequired}}
 		}
 		for _, u := range a.Users {
-			out.Users = append(out.Users, &account.User{Name: u.Name, Password: u.Password, Account: u.Account, ProxyRequired: u.ProxyRequired})
+			out.Users = append(out.Users, &account.User{Name: u.Name, Password: u.Password, Account: u.Account, ProxyRequired: u.ProxyRequired || a.ProxyRequired})
 		}
 	}
 	if t := l.TLS; t != nil {
