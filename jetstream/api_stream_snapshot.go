@@ -71,6 +71,7 @@ func (a *streamAsset) snapshot(c *call, r *api.StreamSnapshotRequest) (*snapshot
 	}
 	s := &snapshot{call: c, asset: a, to: r.DeliverSubject, state: st, bell: make(chan struct{}, 1), begun: time.Now().UTC()}
 	if !r.NoConsumers {
+		s.consumers = a.archivedLost()
 		for _, m := range a.consumers {
 			if !m.handle.hidden {
 				s.consumers = append(s.consumers, m.archived(st.LastSeq))

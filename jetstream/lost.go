@@ -1,10 +1,12 @@
 package jetstream
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/backup"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
@@ -17,6 +19,7 @@ import (
 type lostConsumer struct {
 	id      engine.ID
 	name    string
+	config  *api.ConsumerConfig   // nil: unknown
 	filters []string              // none: all messages, or the configuration is unknown
 	asset   *engine.ConsumerAsset // nil if the engine could not open it
 	member  *stream.Member
@@ -56,7 +59,7 @@ func (a *streamAsset) standIn(id engine.ID, asset *engine.ConsumerAsset) {
 		if m.Source != nil {
 			return // the headers of the messages tell the position of a source
 		}
-		l.name, l.filters = m.Config.Name, filtersOf(&m.Config)
+		l.name, l.config, l.filters = m.Config.Name, &m.Config, filtersOf(&m.Config)
 	}
 	var err error
 	if l.member, err = a.core.Add(l, l.filters, true); err != nil {
@@ -88,6 +91,21 @@ func (a *streamAsset) forgetLost(name string) (found bool) {
 		a.after(0)
 	}
 	return found
+}
+
+// archivedLost returns the lost consumers of a stream with interest retention for an archive. They begin
+// again at the first message. Without them, a restore would remove the messages that only they need.
+func (a *streamAsset) archivedLost() (list []*backup.Consumer) {
+	if a.core.Config().Retention != api.RetentionInterest {
+		return nil
+	}
+	for _, l := range a.lost {
+		cfg := cmp.Or(l.config, &api.ConsumerConfig{Name: l.name, Durable: l.name, AckPolicy: api.AckExplicit})
+		if !cfg.Direct {
+			list = append(list, &backup.Consumer{Config: cfg, State: &backup.ConsumerState{}})
+		}
+	}
+	return list
 }
 
 // checkLost refuses a consumer of a work queue that could take the messages of a lost one.

@@ -110,6 +110,11 @@ func TestLostConsumerKeepsInterest(t *testing.T) {
 				if found := c.js.Load().Troubles("", "", ""); len(found) != 1 || found[0].Consumer != name {
 					t.Errorf("troubles %+v", found)
 				}
+				archive, other := c.backup("S"), newTest(t)
+				if r := other.restore(cfg, archive); r.Error != nil {
+					t.Fatal(r.Error)
+				}
+				other.holds("in a restored backup", 6)
 				c.succeeds(c.call("CONSUMER.DELETE.S."+name, nil, nil))
 				c.holds("after its deletion", 3)
 				c.restart(disk)

@@ -246,10 +246,10 @@ func (s *Shard) sleep(now int64) time.Duration {
 	if s.wakeAt > 0 {
 		next = min(next, s.wakeAt)
 	}
-	if s.forgets.at > 0 {
+	if s.forgets.at > 0 && s.failed == nil {
 		next = min(next, s.forgets.at)
 	}
-	if len(s.timers) > 0 {
+	if len(s.timers) > 0 && s.failed == nil {
 		next = min(next, s.timers[0].expiry)
 	}
 	if c := &s.scrubs; c.at > 0 && !c.running && s.failed == nil {

@@ -28,6 +28,8 @@
 //	   gap in the deliveries begins the link again behind the last copy.
 //	I2 Requests are two seconds apart at least, however often the link fails.
 //	I3 An answer to flow control names only messages that were given to the Port.
+//	I4 A source keeps its position under a new identity of its origin only if the origin still has
+//	   the message that was copied last.
 //
 // # Sources
 //
