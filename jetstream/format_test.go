@@ -35,6 +35,7 @@ var keptCiphers = map[string]store.Cipher{"clear": store.NoCipher, "chacha": sto
 // in the clear, and under each cipher. They were left by a kill, so they have blocks,
 // checkpoints and a log with records to replay. v1b is version 1, too, with features that came
 // later: schedules, atomic batches, delete markers, mirrors, and more kinds of consumers.
+// v1staged was written with a sync interval, so its newest records are only in the staging file.
 //
 // When the format changes: raise catalogVersion in package engine, have the engine read the
 // version before it, and keep directories of the new version:
@@ -92,6 +93,9 @@ func keptCore(t *testing.T, cipher store.Cipher, shards int) *testCore {
 // keepDirectory writes a directory and its text.
 func keepDirectory(t *testing.T, name string, cipher store.Cipher) {
 	c, disk := keptCore(t, cipher, 2), vfs.NewMem()
+	if strings.Contains(name, "staged") {
+		c.options.SyncInterval = longTime
+	}
 	large := 300 << 10 // messages that are stored in a way of their own
 	if cipher != store.NoCipher {
 		large = 3000 // encrypted, no message is, and nothing makes them small again

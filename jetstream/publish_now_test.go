@@ -11,6 +11,7 @@ import (
 
 	"peregrine/internal/seeds"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
 
@@ -142,6 +143,18 @@ func TestLoopWakesShard(t *testing.T) {
 		Republish: &api.Republish{Source: "t", Destination: "copy.t"}})
 	c.untilOnLoop("t")
 	for !strings.Contains(markers.next().Header, "MaxAge") {
+	}
+}
+
+// TestKeptDirectoryNeedsStaging: the saved directory has records that only its staging file holds.
+func TestKeptDirectoryNeedsStaging(t *testing.T) {
+	const name = formats + "/v1staged-clear.zip"
+	without := unpack(t, name)
+	if err := without.Remove("log/staging"); err != nil {
+		t.Fatal(err)
+	}
+	if describe(t, without, store.NoCipher) == describe(t, unpack(t, name), store.NoCipher) {
+		t.Error("the directory is the same without the file")
 	}
 }
 

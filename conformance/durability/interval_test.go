@@ -1,9 +1,13 @@
 package durability
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,7 +21,7 @@ import (
 
 // intervalFlags make a server sync too seldom for a test to see it.
 func intervalFlags(t *testing.T) []string {
-	return []string{"-c", harness.File(t, "interval.conf", `jetstream { sync_interval: "2m" }`)}
+	return []string{"-c", harness.File(t, "interval", `jetstream { sync_interval: "2m" }`)}
 }
 
 // TestKillWithInterval is TestKill for a server that acknowledges before it syncs.
@@ -87,6 +91,44 @@ func TestKillBetweenPuts(t *testing.T) {
 		putting.Wait()
 		if len(told[0]) < min(least, keys) {
 			t.Fatalf("round %d: the puts ended before the kill", round)
+		}
+	}
+}
+
+// TestStagingFileAfterKill: the staging file has no plain text if streams are encrypted, and the
+// store command knows the file and its messages.
+func TestStagingFileAfterKill(t *testing.T) {
+	const secret = "a plain text"
+	for _, key := range []string{`key: "test key"`, ""} {
+		dir := t.TempDir()
+		s := start(t, dir, "-c", harness.File(t, "key", "jetstream { sync_interval: \"2m\"\n"+key+" }"))
+		js, err := jetstream.New(open(t, s))
+		if err == nil {
+			_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"})
+		}
+		var content []byte
+		for n := 0; err == nil && len(bytes.Trim(content, "\x00")) < 1000; n++ { // a sync empties the file
+			if _, err = js.Publish(t.Context(), "S", []byte(secret)); err == nil {
+				content, err = os.ReadFile(filepath.Join(dir, "jetstream", "log", "staging"))
+			}
+			if n == 1000 {
+				t.Fatal("the staging file stays empty")
+			}
+		}
+		if s.Kill(); err != nil {
+			t.Fatal(err)
+		}
+		if plain := bytes.Contains(content, []byte(secret)); plain != (key == "") {
+			t.Errorf("with %q, plain text in the file: %v", key, plain)
+		}
+		if key != "" {
+			continue
+		}
+		for _, command := range []string{"check", "dump"} {
+			out, err := exec.Command(harness.Binary(t, harness.Peregrine), "store", command, dir).CombinedOutput()
+			if err != nil || bytes.Contains(out, []byte("staging")) || command == "dump" && bytes.Count(out, []byte("payload 12 bytes")) < bytes.Count(content, []byte(secret)) {
+				t.Errorf("store %v: %v\n%s", command, err, out)
+			}
 		}
 	}
 }

@@ -197,6 +197,52 @@ func TestStagingFileOfAnotherTime(t *testing.T) {
 	}
 }
 
+// TestStagingUnreadable: Open does not go on without the staged records, unless it is told to.
+func TestStagingUnreadable(t *testing.T) {
+	mem := vfs.NewMem()
+	w := stagedWorld(t, mem, stagingOptions())
+	w.put(t, []byte("staged"))
+	w.fs = vfs.NewFaulty(mem.Clone(), func(c vfs.Call) vfs.Fault {
+		if c.Op == vfs.OpRead && c.Name == stagingPath {
+			return vfs.Fault{Err: syscall.EIO}
+		}
+		return vfs.Fault{}
+	})
+	if err := w.open(); !errors.Is(err, syscall.EIO) {
+		t.Errorf("Open: %v", err)
+	}
+	w.options.FenceUnreadable = true
+	must(t, w.open())
+}
+
+// FuzzStaging opens a log whose staging file is changed and cut. The log must have its synced
+// records, and a beginning of the others.
+func FuzzStaging(f *testing.F) {
+	for _, off := range []uint16{0, 4, slotHead + 8, slotHead + batchHead, 300, 16 << 10, 16<<10 + slotHead + batchHead} {
+		f.Add([]byte{0xff, 0xff, 0xff, 0x7f}, off, uint16(0))
+		f.Add([]byte{1}, off, off)
+	}
+	f.Fuzz(func(t *testing.T, patch []byte, off, cut uint16) {
+		mem := vfs.NewMem()
+		w := stagedWorld(t, mem, stagingOptions())
+		for i := range 12 {
+			if w.put(t, fmt.Appendf(nil, "%50d", i)); i == 3 {
+				w.log.Sync()
+				must(t, w.step())
+			} else if i == 7 { // the batch is closed, but the process ends before its write
+				w.log.Sync()
+				w.log.core.next()
+			}
+		}
+		disk := mem.Clone()
+		must(t, disk.Corrupt(stagingPath, func(b []byte) []byte {
+			copy(b[int(off)%len(b):], patch)
+			return b[:len(b)-int(cut)%len(b)]
+		}))
+		must(t, w.goOn(disk, true, nil))
+	})
+}
+
 // TestForgetCoversStaging: the disk has no copy of a record in the staging file after a Forget (I8).
 func TestForgetCoversStaging(t *testing.T) {
 	mem, secret := vfs.NewMem(), []byte("a secret that must go")

@@ -156,7 +156,7 @@ func (f *folder) take(name string) {
 		f.stream = true
 	case twin && base == "catalog":
 		f.catalog = true
-	case name == "meta" || strings.HasPrefix(name, "seg-") && (end == ".log" || end == ".new"):
+	case name == "meta" || name == "staging" || strings.HasPrefix(name, "seg-") && (end == ".log" || end == ".new"):
 		f.log = true
 	case twin && len(f.consumers) > 0 && f.consumers[len(f.consumers)-1] == base:
 	case twin:
