@@ -206,6 +206,7 @@ func (s *shard) adopt(handle *Stream, asset *engine.StreamAsset, meta *streamMet
 	handle.asset, handle.created = a, meta.Created
 	s.assets[asset.ID()] = a
 	asset.Messages.Pace(a.pace)
+	asset.Messages.Offload(a.aside)
 	a.after(0)
 	return nil
 }

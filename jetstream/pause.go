@@ -195,7 +195,7 @@ func (a *streamAsset) pace(periods int) {
 }
 
 // aside runs f on another goroutine, and pauses the stream until f has returned. It is for long
-// work that cannot pause. f must not use anything that belongs to the shard.
+// work that cannot pause. f may use what belongs to this stream alone.
 func (a *streamAsset) aside(f func()) {
 	s, w := a.shard, a.shard.pauses.current
 	if w == nil || w.stream != a || s.pauses.hurried {

@@ -169,6 +169,7 @@ func (s *Messages) raw(b *block, slot int) ([]byte, error) {
 			s.scratch.record = record
 			return record, nil
 		}
+		s.spend(stepsChunk)
 		if records, err = s.chunkBytes(b, c); err != nil {
 			var m Message
 			record := sparedRecords(err, b.file, c.place, from-c.start, to-c.start)

@@ -115,10 +115,10 @@ var costCases = []costCase{
 	{"purge all but most", constant(fewSteps), func(_ *testing.T, s *Messages, _ int) error {
 		return second(s.Purge(Purge{Filter: NewFilter("S.>"), Keep: s.msgs - 10}))
 	}},
-	{"purge a region", perMessage(40), func(_ *testing.T, s *Messages, _ int) error {
+	{"purge a region", perMessage(50), func(_ *testing.T, s *Messages, _ int) error {
 		return second(s.Purge(Purge{Filter: NewFilter("S.r3.>")}))
 	}},
-	{"one message for each subject", perMessage(300), func(_ *testing.T, s *Messages, _ int) error {
+	{"one message for each subject", perMessage(400), func(_ *testing.T, s *Messages, _ int) error {
 		return s.SetLimits(Limits{MaxMsgsPerSubject: 1})
 	}},
 }

@@ -355,7 +355,11 @@ func (s *Messages) loadColumns(b *block) error {
 	if s.disk == nil || len(b.parts) == 0 {
 		return fmt.Errorf("store: block %d has no columns: %w", b.id, ErrCorrupt)
 	}
-	ix, err := b.readColumns(func(p place) ([]byte, error) { return s.readChunk(nil, b, kindIndex, p) })
+	var ix *columns
+	var err error
+	s.readBlock(b, func() {
+		ix, err = b.readColumns(func(p place) ([]byte, error) { return s.readChunk(nil, b, kindIndex, p) })
+	})
 	if err != nil {
 		return fmt.Errorf("store: columns of block %d: %w", b.id, err)
 	}

@@ -49,6 +49,25 @@ func (b *block) finalParts() int {
 	return n
 }
 
+// columnsPart is a part of a block's columns that another goroutine may encode.
+type columnsPart struct {
+	columns
+	size int // of the encoding
+}
+
+// since returns the columns from a slot and a name on. It copies the subjects, because removals
+// change them. The other columns only grow.
+func (ix *columns) since(slot, name int) *columnsPart {
+	p := &columnsPart{columns: columns{
+		offset: ix.offset[slot:], subject: slices.Clone(ix.subject[slot:]), back: ix.back[slot:], names: ix.names[name:],
+	}}
+	p.size = 12 + 12*len(p.offset) + 4*len(p.names)
+	for _, name := range p.names {
+		p.size += len(name)
+	}
+	return p
+}
+
 // appendColumns encodes a block's columns from a slot and a name on.
 //
 // Shape, little-endian: slots u32 | names u32 | bytes of names u32 | offsets u32

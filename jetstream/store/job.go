@@ -134,9 +134,9 @@ type target struct {
 	generation uint32
 	off        int64
 	items      []item
-	index      []byte    // columns; nil if they are not written now
-	due        bool      // the columns had to be written
-	part       indexPart // the new part of the columns, after the lasting ones
+	index      *columnsPart // columns; nil if they are not written now
+	due        bool         // the columns had to be written
+	part       indexPart    // the new part of the columns, after the lasting ones
 	lasting    int
 }
 
@@ -205,7 +205,7 @@ func (s *Messages) targetOf(b *block, sync bool) *target {
 				slot, name = b.parts[t.lasting-1].slots, b.parts[t.lasting-1].names
 			}
 		}
-		t.index = appendColumns(nil, b.ix, slot, name)
+		t.index = b.ix.since(slot, name)
 		t.part = indexPart{chunks: len(b.chunks), slots: len(b.ix.offset), names: len(b.ix.names)}
 		t.due, b.indexDue = b.indexDue, false
 	}
@@ -227,7 +227,7 @@ func (t *target) room() (n int64) {
 		n += place{stored: uint32(len(t.items[i].mem))}.room()
 	}
 	if t.index != nil {
-		n += place{stored: uint32(len(t.index))}.room()
+		n += place{stored: uint32(t.index.size)}.room()
 	}
 	return n
 }
@@ -285,7 +285,7 @@ func (j *Job) writeTarget(t *target, sync bool) (err error) {
 		}
 	}
 	if t.index != nil {
-		if t.part.place, err = w.add(kindIndex, t.index, uint32(t.part.chunks)); err != nil {
+		if t.part.place, err = w.add(kindIndex, appendColumns(nil, &t.index.columns, 0, 0), uint32(t.part.chunks)); err != nil {
 			return err
 		}
 	}

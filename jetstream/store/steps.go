@@ -4,13 +4,14 @@ package store
 // a few nanoseconds. Searches choose their way by steps, and long calls pause by them.
 const (
 	stepsSlot    = 1
-	stepsCompare = 2   // comparing a name with a literal subject
-	stepsName    = 8   // matching a name with patterns
-	stepsColumn  = 6   // loading the columns of one slot
-	stepsNode    = 16  // visiting a node of the subject tree
-	stepsLink    = 16  // going from a message to the previous one of its subject
-	stepsRemove  = 128 // removing a message
-	stepsRead    = 2048
+	stepsCompare = 2        // comparing a name with a literal subject
+	stepsName    = 8        // matching a name with patterns
+	stepsColumn  = 6        // loading the columns of one slot
+	stepsNode    = 16       // visiting a node of the subject tree
+	stepsLink    = 16       // going from a message to the previous one of its subject
+	stepsRemove  = 192      // removing a message
+	stepsRead    = 2048     // reading a record through the mapping of its file
+	stepsChunk   = 32 << 10 // reading a chunk
 
 	// unlimited is a budget that no call uses up.
 	unlimited = 1 << 62
@@ -21,10 +22,11 @@ const (
 
 // meter counts the steps of a stream.
 type meter struct {
-	steps  uint64
-	paceAt uint64 // value of steps at which pace is called next
-	pace   func(periods int)
-	paused bool // pace is running
+	steps   uint64
+	paceAt  uint64 // value of steps at which pace is called next
+	pace    func(periods int)
+	offload func(work func())
+	paused  bool // pace or offload is running
 }
 
 // Steps returns the work that the stream has done since it was opened. A step takes a few
@@ -37,7 +39,25 @@ func (s *Messages) Steps() uint64 { return s.steps }
 // change it nor look for messages until pace returns. Calls that free memory do nothing meanwhile.
 func (s *Messages) Pace(pace func(periods int)) { s.pace, s.paceAt = pace, s.steps+paceSteps }
 
-// Paused reports whether a call is suspended in the function of Pace.
+// Offload sets a function for long reads from disk. It must run work, on any goroutine, and may
+// suspend the call meanwhile as the function of Pace may.
+func (s *Messages) Offload(offload func(work func())) { s.offload = offload }
+
+// offloadSlots is the size of a block from which its columns are worth another goroutine.
+const offloadSlots = 8192
+
+// readBlock runs read, which reads the columns of a block.
+func (m *meter) readBlock(b *block, read func()) {
+	if m.offload == nil || b.slots < offloadSlots {
+		read()
+		return
+	}
+	m.paused = true
+	m.offload(read)
+	m.paused = false
+}
+
+// Paused reports whether a call is suspended in the function of Pace or Offload.
 func (s *Messages) Paused() bool { return s.paused }
 
 // Spend counts work that the owner does for n elements of a list, as a map or a heap costs it.
