@@ -25,6 +25,7 @@ func (js *JetStream) Reload(o *Options) {
 	}
 	js.capacity.Store(&c)
 	js.budget.resize(heapOf(o.MemoryLimit))
+	js.engine.SetRoom(js.options.room(c.maxStore))
 }
 
 // complete sets the defaults for the limits of queues.
@@ -71,16 +72,20 @@ func (js *JetStream) holds(bytes uint64) {
 	}
 	o := &js.options
 	js.capacity.Store(&capacity{o.Limits, o.MaxMemory, o.MaxStorage})
+	js.engine.SetRoom(o.room(o.MaxStorage))
 }
 
-// log returns the options of the commit log. On a small disk its files are smaller, and are
-// freed sooner.
+// log returns the options of the commit log. The engine chooses its sizes.
 func (o *Options) log() commitlog.Options {
-	l := commitlog.Options{SyncInterval: o.SyncInterval, QueueBytes: int(min(max(o.heap/64, 1<<20), 8<<20))}
-	if n := o.diskBytes; n > 0 && n < 4<<30 {
-		l.PressureBytes, l.SegmentBytesMax = n/16, n/64
+	return commitlog.Options{SyncInterval: o.SyncInterval, QueueBytes: int(min(max(o.heap/64, 1<<20), 8<<20))}
+}
+
+// room returns the size of the data that the directory may hold with this limit for streams.
+func (o *Options) room(limit int64) int64 {
+	if o.diskBytes > 0 {
+		return min(limit, o.diskBytes)
 	}
-	return l
+	return limit
 }
 
 // workers returns the number of file jobs that run at the same time. A job has a buffer of
@@ -96,5 +101,5 @@ func (js *JetStream) bufferedBytes() int64 {
 }
 
 // spare returns the disk space that is reserved for deletions and acknowledgements, in
-// case other data fill the disk.
-func (o *Options) spare() int64 { return min(32<<20, o.diskBytes/20) }
+// case other data fill the disk: a segment of the log and some checkpoints.
+func (o *Options) spare() int64 { return min(6<<20, o.diskBytes/20) }

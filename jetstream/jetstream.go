@@ -167,7 +167,8 @@ func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 	js.jobs.closing = make(chan struct{})
 	var metas streamMetas
 	e, report, err := engine.Open(disk, engine.Options{
-		Shards: o.Shards, Workers: o.workers(), Memory: js.budget.free, Log: o.log(), SpareBytes: o.spare(), Keys: js.options.CatalogKeys(),
+		Shards: o.Shards, Workers: o.workers(), Memory: js.budget.free, Log: o.log(),
+		RoomBytes: new(o.room(o.MaxStorage)), SpareBytes: o.spare(), Keys: js.options.CatalogKeys(),
 		Stream:   func(id engine.ID, meta []byte) engine.StreamOptions { return js.reopen(metas.read(id, meta)) },
 		Consumer: js.consumerKeys, Logf: log.Warnf, Damaged: js.damaged,
 	})

@@ -26,6 +26,9 @@ type Disk struct {
 	root    string
 	options DiskOptions
 	refused atomic.Bool // direct I/O was refused, and the log has the line about it
+
+	anchored atomic.Pointer[fs.FileInfo] // the root while a lock is held, see Verify
+	locks    atomic.Int64                // number of held exclusive locks
 }
 
 // OpenDisk returns the tree below root, which it creates if needed. A new root is durable
@@ -54,10 +57,20 @@ func (d *Disk) path(op, name string) (string, error) {
 	if err := checkName(op, name); err != nil {
 		return "", err
 	}
-	if d.options.ReadOnly && (op == "remove" || op == "rename" || op == "mkdir") {
-		return "", pathError(op, name, ErrReadOnly)
+	if op == "remove" || op == "rename" || op == "mkdir" {
+		if err := d.mayChange(op, name); err != nil {
+			return "", err
+		}
 	}
 	return filepath.Join(d.root, filepath.FromSlash(name)), nil
+}
+
+// mayChange returns an error if the disk is read-only, or if its root is displaced.
+func (d *Disk) mayChange(op, name string) error {
+	if d.options.ReadOnly {
+		return pathError(op, name, ErrReadOnly)
+	}
+	return d.Verify()
 }
 
 // Open implements FS.
@@ -67,10 +80,10 @@ func (d *Disk) Open(name string, flag Flag) (File, error) {
 		return nil, err
 	}
 	mode := os.O_RDONLY
-	if flag.writes() && d.options.ReadOnly {
-		return nil, pathError("open", name, ErrReadOnly)
-	}
 	if flag.writes() {
+		if err := d.mayChange("open", name); err != nil {
+			return nil, err
+		}
 		mode = os.O_RDWR
 	}
 	if flag&Create != 0 {

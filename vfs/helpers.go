@@ -111,6 +111,44 @@ func overwrite(fsys FS, name string, data []byte) (err error) {
 	return f.SyncData()
 }
 
+// CopyFile copies an open file to a new name. After a crash the copy is complete or missing.
+func CopyFile(fsys FS, name string, from File) (err error) {
+	if err := RemoveAll(fsys, name+freshSuffix); err != nil {
+		return err
+	}
+	to, err := fsys.Open(name+freshSuffix, Create)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, to.Close()) }()
+	piece := Buffer(1 << 20)
+	for off, last := int64(0), false; !last; off += int64(len(piece)) {
+		n, err := from.ReadAt(piece, off)
+		if last = n < len(piece); err != nil && err != io.EOF {
+			return err
+		}
+		if _, err := to.WriteAt(piece[:n], off); err != nil {
+			return err
+		}
+	}
+	if err := to.SyncData(); err != nil {
+		return err
+	}
+	if err := fsys.Rename(name+freshSuffix, name); err != nil {
+		return err
+	}
+	return fsys.SyncDir(path.Dir(name))
+}
+
+// MakeDirs creates a directory and its parents, and makes their names durable.
+func MakeDirs(fsys FS, dir string) error {
+	err := fsys.MkdirAll(dir)
+	for ; err == nil && dir != "."; dir = path.Dir(dir) {
+		err = fsys.SyncDir(path.Dir(dir))
+	}
+	return err
+}
+
 // RemoveAll removes a file, or a directory with its content. It is no error if
 // there is nothing of that name. It does not sync the parent directory.
 func RemoveAll(fsys FS, name string) error {

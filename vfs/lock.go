@@ -37,6 +37,7 @@ func (e *LockError) Unwrap() error { return ErrLocked }
 // its file until Close.
 type diskLock struct {
 	file   *os.File
+	disk   *Disk
 	signed bool
 }
 
@@ -62,8 +63,9 @@ func (d *Disk) Lock(name string) (io.Closer, error) {
 		}
 		return nil, fmt.Errorf("vfs: lock %s: %w", name, err)
 	}
-	l := &diskLock{file: f, signed: !d.options.ReadOnly}
+	l := &diskLock{file: f, disk: d, signed: !d.options.ReadOnly}
 	if l.signed {
+		d.anchor()
 		// The signature only serves an error message, so a full disk may refuse it.
 		host, _ := os.Hostname()
 		_ = f.Truncate(0)
@@ -75,6 +77,8 @@ func (d *Disk) Lock(name string) (io.Closer, error) {
 // Close releases the lock.
 func (l *diskLock) Close() error {
 	if l.signed {
+		l.signed = false
+		l.disk.unanchor()
 		_ = l.file.Truncate(0) // the next holder replaces a signature that stays
 	}
 	return l.file.Close()

@@ -259,9 +259,9 @@ func (o *batchBuffer) grow(n, bound int) {
 func (c *core) roll(need int64, urgent bool) *segment {
 	limit := c.options.LiveBytesMax
 	if urgent {
-		limit += 2 * c.options.SegmentBytesMax
+		limit += c.urgentBytes()
 	}
-	if c.liveBytes() >= limit {
+	if c.reaches(limit) {
 		c.full(limit)
 		return nil
 	}
@@ -282,7 +282,7 @@ func (c *core) roll(need int64, urgent bool) *segment {
 // full is called when the log has reached its size limit.
 func (c *core) full(limit int64) {
 	c.press()
-	if !c.fullLogged {
+	if !c.fullLogged && !c.narrow() {
 		c.fullLogged = true
 		c.options.Logf("Commit log is full: %d bytes are needed by their owners, limit %d", c.liveBytes(), limit)
 	}

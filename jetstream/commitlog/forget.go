@@ -44,15 +44,15 @@ func (c *core) forget() {
 func (c *core) marked(s *segment) bool { return s.number <= c.wipe && s.wiped < s.size }
 
 // leaving reports whether the log should continue in another segment, although the active one has
-// room: because of a Forget, or because small batches would be slow in it.
+// room: because of a Forget or a Rest, or because small batches would be slow in it.
 func (c *core) leaving() bool {
 	s := c.active()
-	return s.number <= c.wipe || s.raw && c.flood == 0 && !c.tight
+	return s.number <= c.wipe || s.raw && c.flood == 0 && !c.tight || c.cramping()
 }
 
 // leaves reports whether the next batch begins another segment for that reason.
 func (c *core) leaves() bool {
-	return c.leaving() && c.ready != nil && c.liveBytes() < c.options.LiveBytesMax
+	return c.leaving() && c.ready != nil && !c.reaches(c.options.LiveBytesMax)
 }
 
 // left asks for checkpoints that free the marked segments, once the log has left

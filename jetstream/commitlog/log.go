@@ -343,7 +343,7 @@ func (l *Log) Stats() Stats {
 func (l *Log) Full() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.core.liveBytes() >= l.core.options.LiveBytesMax
+	return l.core.reaches(l.core.options.LiveBytesMax)
 }
 
 // Damages returns the fenced ranges that Open and scrubs have found.

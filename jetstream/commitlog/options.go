@@ -79,6 +79,8 @@ type Options struct {
 	ReadAhead bool
 	// Logf, if set, receives messages for operators.
 	Logf func(format string, args ...any)
+
+	sized bool // the sizes come from Within, so batches may be much larger than segments
 }
 
 func (o Options) withDefaults() Options {
@@ -87,7 +89,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.SegmentBytesMin, 4<<20)
 	setDefault(&o.SegmentBytesMax, 32<<20)
 	setDefault(&o.PressureBytes, 128<<20)
-	setDefault(&o.LiveBytesMax, 1<<30)
+	setDefault(&o.LiveBytesMax, liveMost)
 	o.PressureBytes = min(o.PressureBytes, o.LiveBytesMax/2)
 	o.SegmentBytesMin = max(vfs.AlignUp(o.SegmentBytesMin), segmentHead+vfs.BlockSize)
 	o.SegmentBytesMax = min(max(vfs.AlignUp(o.SegmentBytesMax), o.SegmentBytesMin), segmentMax/2)

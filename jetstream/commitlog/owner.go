@@ -118,7 +118,7 @@ func (c *core) claim(l *Log, id OwnerID) *Owner {
 
 // pressure returns the size of the log at which it asks for checkpoints.
 func (c *core) pressure() int64 {
-	if c.tight {
+	if c.tight || c.shrinking() {
 		return 0
 	}
 	return c.options.PressureBytes

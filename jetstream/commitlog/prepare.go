@@ -22,6 +22,8 @@ type preparing struct {
 	retryAt int64 // offset in the active segment at which to try again
 	number  uint64
 	slot    uint64
+	lifted  bool   // see Lift
+	restEnd uint64 // value of Stats.Bytes at which the last Rest ends
 }
 
 // starve records that an Append waits for a segment of at least want bytes.
@@ -57,7 +59,7 @@ type task struct {
 func (c *core) taskDue() bool {
 	return !c.prepare.running && c.stopped == nil &&
 		(c.makeDue() || c.noted != c.wipe ||
-			len(c.free) > 0 && !c.waits() && (c.findDamaged() >= 0 || c.findMarked() >= 0 || c.findSurplus() >= 0))
+			len(c.free) > 0 && !c.waits() && (c.findDamaged() >= 0 || c.findMarked() >= 0 || c.findSurplus() >= 0 || c.findBallast() >= 0))
 }
 
 // Retry reports that the disk may have space again. A log that lacks a segment tries to create
@@ -96,14 +98,19 @@ func (c *core) nextTask() (task, bool) {
 	p.running = true
 	t := task{first: c.first(), wipe: c.wipe, made: made{c.synced, c.active().number, c.epoch}}
 	switch {
+	case c.findBallast() >= 0: // first, because the next segment may need the space
+		t.kind = taskRemove
+		t.segment = c.takeFree(c.findBallast())
 	case c.makeDue():
-		if c.ready != nil { // too small for the waiting batch
+		if c.ready != nil { // too small for the waiting batch, or too large for a rest
 			c.free = append(c.free, c.ready)
 			c.ready = nil
 		}
 		t.kind = taskMake
 		t.size = c.nextSize()
-		t.segment = c.takeFree(c.findFree(t.size))
+		if i := c.findFree(t.size); i >= 0 && (p.starved || !c.shrinking() || !c.large(c.free[i])) {
+			t.segment = c.takeFree(i)
+		}
 		p.number++
 		t.number = p.number
 		if t.segment == nil {
@@ -130,7 +137,10 @@ func (c *core) nextTask() (task, bool) {
 func (c *core) makeDue() bool {
 	p := &c.prepare
 	if c.ready != nil {
-		return p.starved && c.ready.size < p.want
+		if p.starved {
+			return c.ready.size < p.want
+		}
+		return c.large(c.ready) && c.shrinking() && !c.waits()
 	}
 	active := c.active()
 	return !c.waits() && (p.starved || active.next > active.size/2 || c.leaving())
@@ -141,7 +151,7 @@ func (c *core) makeDue() bool {
 func (c *core) nextSize() int64 {
 	size := c.active().size
 	switch {
-	case c.tight || c.prepare.failed:
+	case c.tight || c.prepare.failed || c.shrinking():
 		size = 0
 	case len(c.live) > 3:
 		size *= 2
@@ -171,7 +181,10 @@ func (c *core) findSurplus() int {
 	if bytes <= c.pressure() {
 		return -1
 	}
-	return c.findFree(0)
+	if i = c.findFree(0); i >= 0 && c.free[i].number == c.prepare.number {
+		return -1
+	}
+	return i
 }
 
 // findFree returns the index of the smallest valid free segment with at least

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 
@@ -25,6 +26,9 @@ type StreamAsset struct {
 	cache     int
 	memory    streamMemory
 	leaving   int // deleted consumers whose files still exist
+	space     streamSpace
+	direct    directChoice
+	unfiled   *unfiled // nil if its folder is durable
 }
 
 // A ConsumerAsset is a consumer of a stream of an engine. It belongs to the goroutine
@@ -101,6 +105,7 @@ func (a *asset) AppendDirect(kind uint8, head []byte, d *store.Direct, n int) {
 	a.Append(kind, head, nil)
 	a.bytes += n
 	a.unmeasured += n
+	a.stream.space.logged += n
 	a.shard.batches[len(a.shard.batches)-1].AddDirect(d, n)
 }
 
@@ -115,6 +120,10 @@ func (a *asset) Append(kind uint8, head, body []byte) {
 	}
 	a.bytes += len(head) + len(body)
 	a.unmeasured += len(head) + len(body)
+	if a.stream != nil {
+		a.stream.space.logged += len(head) + len(body)
+		a.stream.direct.logged(len(body))
+	}
 	if a.owner != nil {
 		a.shard.add(a.owner, commitlog.Kind(kind), head, body)
 		a.marked = a.shard.mark
@@ -222,7 +231,7 @@ func consumerName(id ID) string { return fmt.Sprintf("%016x", uint64(id)) }
 // files returns the location of a stream's files.
 func (e *Engine) files(id ID, o *StreamOptions) store.Files {
 	return store.Files{FS: e.fs, Dir: path.Join(streamDir(id), messagesDir), Compress: o.Compress, Keys: o.Keys,
-		Random: e.options.Random, FlushBytes: o.FlushBytes, DirectBytes: o.DirectBytes, CacheBytes: o.CacheBytes, Logf: e.options.Logf}
+		Random: e.options.Random, FlushBytes: o.FlushBytes, DirectBytes: cmp.Or(o.DirectBytes, directLeast), CacheBytes: o.CacheBytes, Logf: e.options.Logf}
 }
 
 // consumerFiles returns the location of a consumer's files. Consumers without keys share it.

@@ -12,6 +12,7 @@
 //	job         work with files that a store hands out and a worker does
 //	catalog     the list of streams and consumers, each with bytes (meta) that only
 //	            the application understands
+//	sweep       compaction and checkpoint that return a stream's disk space, see reclaimer
 //	doomed      deleted, but with files that are still there
 //	tail        a file with log records of an asset that could not be opened
 //
@@ -32,9 +33,10 @@
 // # Invariants
 //
 //	I1 Durable(m) is told only when the log has committed every record up to m.
-//	I2 A stream's folder is durable before its catalog entry is logged. The folder is
-//	   removed after the deletion is committed. So a folder without an entry belongs
-//	   to nobody, and an entry without a folder is damage.
+//	I2 A stream's folder is made after its entry is durable in the log, and is durable
+//	   before the catalog's files have the entry. The folder is removed after the deletion
+//	   is committed. So a folder without an entry belongs to nobody, and an entry in the
+//	   catalog's files without a folder is damage.
 //	I3 A checkpoint begins when the log has taken all records of its asset, and the
 //	   position of the checkpoint is the end of those records.
 //	I4 The catalog's files hold every change before a committed position. They may
@@ -65,8 +67,11 @@
 //
 // # Failure
 //
-//	the log or the catalog     All shards stop: changes are refused, Durable does not
-//	cannot be written          move, reads go on.
+//	the log, the catalog or    All shards stop: changes are refused, Durable does not
+//	a new stream's folder      move, reads go on.
+//	cannot be written
+//	files are removed by       See guard.
+//	another program
 //	a store fails              That stream or consumer stops, the others go on.
 //	a stream cannot be opened  It is reported and left as it is, with its consumers.
 //	both catalogs are bad, or  Open fails.

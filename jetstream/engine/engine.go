@@ -2,7 +2,6 @@ package engine
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"path"
@@ -10,7 +9,6 @@ import (
 	"sync/atomic"
 
 	"peregrine/jetstream/commitlog"
-	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
 
@@ -31,6 +29,7 @@ type Engine struct {
 	erased        atomic.Bool // files contain erased messages, see erasures
 	room          diskRoom
 	memory        memoryTotals
+	guard         *guard       // nil before Start, and on other file systems than vfs.Disk
 	unnoted       atomic.Int64 // number of assets that still have to record damage of the log
 	tasks         *queue
 	started       bool
@@ -70,12 +69,14 @@ func (e *Engine) Close() error {
 		return ErrClosing
 	}
 	if e.started {
+		e.endGuard()
 		for _, s := range e.shards {
 			s.bell.ring()
 		}
 		e.loops.Wait()
 		e.tasks.close()
 		e.workers.Wait()
+		e.rescue()
 	} else {
 		e.drain()
 	}
@@ -145,24 +146,6 @@ func (e *Engine) doubtful() bool {
 	return false
 }
 
-// makeStream creates the folders and files of a new stream. After a crash, a
-// folder without an entry in the catalog is removed.
-func (e *Engine) makeStream(c *create) (*store.Messages, error) {
-	dir := streamDir(c.id)
-	for _, d := range []string{dir, path.Join(dir, consumersDir)} {
-		if err := e.fs.MkdirAll(d); err != nil {
-			return nil, fmt.Errorf("engine: make %s: %w", d, err)
-		}
-	}
-	for _, d := range []string{streamsDir, dir} {
-		if err := e.fs.SyncDir(d); err != nil {
-			return nil, fmt.Errorf("engine: make %s: %w", dir, err)
-		}
-	}
-	st, _, err := store.Open(c.options.Options, e.files(c.id, &c.options))
-	return st, err
-}
-
 // goneSuffix marks the folder of a deleted stream while it is being removed,
 // because an incomplete folder is no longer a stream.
 const goneSuffix = ".gone"
@@ -188,7 +171,7 @@ func (e *Engine) removeConsumer(id, stream ID) error {
 	} else if err != nil {
 		return err
 	}
-	for _, end := range []string{".a", ".b", tailEnding} {
+	for _, end := range []string{".a", ".b", tailEnding, vfs.Unfinished(".a"), vfs.Unfinished(".b")} {
 		if err := vfs.RemoveAll(e.fs, path.Join(dir, consumerName(id)+end)); err != nil {
 			return err
 		}

@@ -8,15 +8,6 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// create is a stream that is being created.
-type create struct {
-	id      ID
-	meta    []byte
-	options StreamOptions
-	stream  *store.Messages
-	err     error
-}
-
 // CreateStream creates a stream. meta must not change afterwards; Options.Stream
 // receives it when the stream is opened again. done runs on the shard's goroutine,
 // also after an error, and perhaps before CreateStream returns. The stream
@@ -30,36 +21,39 @@ func (s *Shard) CreateStream(meta []byte, o StreamOptions, done func(*StreamAsse
 		done(nil, err)
 		return
 	}
-	c := &create{id: s.newID(), meta: meta, options: o}
-	st := s.newStream(c.id, meta, o)
-	c.options.Options.Log = &st.asset
+	st := s.newStream(s.newID(), meta, o)
+	o.Options.Log = &st.asset
 	if o.Memory {
-		st.Messages = store.NewMemory(c.options.Options)
+		st.Messages = store.NewMemory(o.Options)
 		s.join(st)
 		done(st, nil)
 		return
 	}
-	s.submit(func() { c.stream, c.err = s.engine.makeStream(c) }, func() {
-		if c.err == nil && s.failed != nil {
-			c.err = s.failed
-		}
-		if c.err != nil {
-			done(nil, c.err)
-			return
-		}
-		st.Messages = c.stream
-		st.own()
-		s.join(st)
-		s.put(&entry{id: c.id, meta: meta})
-		done(st, nil)
-	})
+	var err error
+	if st.Messages, err = s.engine.newMessages(st.id, &o); err != nil {
+		done(nil, err)
+		return
+	}
+	st.own()
+	s.join(st)
+	u := &unfiled{entry: s.mark + 1, position: s.engine.log.Synced()}
+	s.lacksFolder(st, u)
+	s.put(&entry{id: st.id, meta: meta})
+	// A replay without the folder takes the limits and the first sequence from the log. Neither
+	// change can fail in an empty stream.
+	_ = st.Messages.SetLimits(o.Options.Limits)
+	if first := o.Options.FirstSeq; first > 1 {
+		_, _ = st.Messages.Compact(first)
+	}
+	u.created = s.mark
+	done(st, nil)
 }
 
 func (s *Shard) newID() ID { return s.engine.catalog.newID(s.index, len(s.engine.shards)) }
 
 func (s *Shard) newStream(id ID, meta []byte, o StreamOptions) *StreamAsset {
 	e := s.engine
-	st := &StreamAsset{consumers: map[ID]*ConsumerAsset{}, cache: o.CacheBytes,
+	st := &StreamAsset{consumers: map[ID]*ConsumerAsset{}, cache: o.CacheBytes, direct: directChoice{fixed: o.DirectBytes != 0},
 		home: store.Files{FS: e.fs, Dir: path.Join(streamDir(id), consumersDir), Random: e.options.Random, Logf: e.options.Logf}}
 	if st.cache <= 0 {
 		st.cache = 4 << 20
@@ -73,6 +67,7 @@ func (a *asset) own() { a.owner = a.shard.writer.Owner(commitlog.OwnerID(a.id)) 
 
 // join adds a stream to the shard.
 func (s *Shard) join(st *StreamAsset) {
+	st.Messages.LimitBlocks(s.engine.blockMax())
 	s.streams[st.id] = st
 	st.rank = len(s.list)
 	s.list = append(s.list, st)
@@ -231,9 +226,16 @@ func (s *Shard) clean() {
 			r.a.noting = false
 			s.engine.noted()
 		}
+		if st := r.a.stream; st != nil && st.unfiled != nil {
+			if !st.unfiled.visible {
+				r.files = func() error { return nil }
+			}
+			s.needsNoFolder(st)
+		}
 		var err error
 		s.submit(func() { err = r.files() }, func() {
 			r.a.owner.Release()
+			s.freed()
 			if r.of != nil {
 				r.of.leaving--
 			}

@@ -25,6 +25,7 @@ import (
 func Open(fsys vfs.FS, o Options) (*Engine, *Report, error) {
 	o = o.withDefaults()
 	e := &Engine{fs: fsys, options: o, ring: newKeyring(o), tasks: newQueue()}
+	e.options.Log = e.room.begin(&o)
 	for i := range o.Shards {
 		e.shards = append(e.shards, newShard(e, i))
 	}
@@ -169,6 +170,9 @@ func (p *opening) renewCatalog() error {
 	if p.found && !fresh && !e.ring.stale {
 		return nil
 	}
+	if err := p.makeFolders(); err != nil {
+		return err
+	}
 	content, err := e.catalog.encode(e.catalog.generation+1, e.catalog.position, e.ring)
 	if err != nil {
 		return err
@@ -198,7 +202,7 @@ func (p *opening) openAll() error {
 			consumers = append(consumers, x)
 		}
 	}
-	p.each(streams, p.openStream)
+	p.each(streams, func(x *entry) { p.openStream(x, 0) })
 	p.each(consumers, p.openConsumer)
 	for _, err := range p.report.Broken {
 		if errors.Is(err, vfs.ErrCrashed) {
@@ -224,8 +228,9 @@ func (p *opening) each(list []*entry, open func(*entry)) {
 	group.Wait()
 }
 
-// openStream opens a stream of the catalog.
-func (p *opening) openStream(x *entry) {
+// openStream opens a stream of the catalog. logged is the position of its entry if only the log
+// has the entry, else 0.
+func (p *opening) openStream(x *entry, logged commitlog.Position) {
 	e := p.e
 	s := e.shards[uint64(x.id)%uint64(len(e.shards))]
 	o := e.options.Stream(x.id, x.meta)
@@ -233,13 +238,16 @@ func (p *opening) openStream(x *entry) {
 	o.Options.Log = &st.asset
 	files := e.files(x.id, &o)
 	var report *store.Report
-	// The folder is created before the entry, so a missing folder is damage.
 	there, err := store.Exists(files)
-	if err == nil && !there {
-		err = fmt.Errorf("engine: nothing in %s: %w", files.Dir, ErrCorrupt)
-	}
-	if err == nil {
+	switch {
+	case err != nil:
+	case there:
 		st.Messages, report, err = store.Open(o.Options, files)
+	case logged != 0 && e.missing(files.Dir):
+		st.Messages, err = e.newMessages(x.id, &o)
+		report = &store.Report{Position: uint64(logged)}
+	default: // see I2
+		err = fmt.Errorf("engine: nothing in %s: %w", files.Dir, ErrCorrupt)
 	}
 	_, none := e.fs.Stat(tailFile(x.id, 0))
 	names, _ := p.consumerFiles(x.id) // after an error, openConsumer looks for each file
@@ -255,6 +263,9 @@ func (p *opening) openStream(x *entry) {
 	st.position = commitlog.Position(report.Position)
 	st.marked, st.saved = 0, 0
 	s.join(st)
+	if logged != 0 {
+		s.lacksFolder(st, &unfiled{entry: 1, created: 1, position: logged, visible: there})
+	}
 	p.report.Streams++
 	p.files[x.id] = names
 	if !errors.Is(none, fs.ErrNotExist) {

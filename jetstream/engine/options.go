@@ -48,17 +48,22 @@ type Options struct {
 	// encrypted.
 	Keys []store.Key
 	// Stream returns the options for opening a stream in the catalog. meta is
-	// the stream's meta. nil opens all streams with the zero value.
+	// the stream's meta. nil opens all streams with the zero value. Limits and FirstSeq
+	// count only if a crash has cut the records of a stream's creation.
 	Stream func(id ID, meta []byte) StreamOptions
 	// Consumer returns the keys for a consumer's files.
 	Consumer func(id, stream ID, meta []byte) []store.Key
 	// DiskReserve is the disk space in bytes that is reserved for deletions,
 	// acknowledgements and checkpoints. If less is free, Shard.DiskFull returns true.
-	// The default is 256 MiB, but at most a twentieth of the disk.
+	// The default is 256 MiB, but at most a twentieth of the disk; 4 MiB on small disks.
 	DiskReserve int64
+	// RoomBytes, if set, points to the size of the data that the directory may hold. The log,
+	// blocks and garbage then take only a small part of that size, and a log without load
+	// shrinks; see Engine.SetRoom.
+	RoomBytes *int64
 	// SpareBytes is the size of a file that only reserves disk space. If something else has
 	// filled the disk, the file is deleted to make room for deletions and acknowledgements.
-	// The default is no such file.
+	// The file takes at most a twentieth of RoomBytes. The default is no such file.
 	SpareBytes int64
 	// Memory returns the bytes of memory of which the streams in files may use about a
 	// third. Any shard calls it, often. The default is no limit.
@@ -128,7 +133,7 @@ type StreamOptions struct {
 	// for a new stream; an existing one has stored its limits.
 	Options store.Options
 	// Compress, Keys, FlushBytes, DirectBytes and CacheBytes are described in
-	// store.Files.
+	// store.Files. Without DirectBytes, the engine decides by size and load; see directChoice.
 	Compress    bool
 	Keys        []store.Key
 	FlushBytes  int

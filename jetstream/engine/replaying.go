@@ -93,6 +93,9 @@ func (p *opening) leave(a *asset) {
 		p.report.Consumers--
 	}
 	clear(st.consumers)
+	if st.unfiled != nil {
+		a.shard.needsNoFolder(st)
+	}
 	delete(a.shard.streams, a.id)
 	a.shard.list = slices.DeleteFunc(a.shard.list, func(other *StreamAsset) bool { return other == st })
 	for i, other := range a.shard.list {
@@ -113,7 +116,7 @@ func (p *opening) change(at commitlog.Position, kind commitlog.Kind, data []byte
 	}
 	switch {
 	case fresh != nil && fresh.stream == 0:
-		p.openStream(fresh)
+		p.openStream(fresh, at)
 	case fresh != nil:
 		p.openConsumer(fresh)
 	}

@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"sync/atomic"
 
 	"peregrine/jetstream/commitlog"
@@ -23,20 +24,67 @@ type diskWatch struct {
 	at      int64 // time of the next measurement, Unix nanoseconds
 	running bool
 	patient int // steps for which a closing shard has waited for the log
+	fresh   newStreams
+	reclaimer
 }
 
 // diskRoom is the engine's knowledge of the free space on its disk.
 type diskRoom struct {
-	crowded atomic.Bool  // see Shard.DiskFull
-	short   atomic.Bool  // a write failed for lack of space since the last measurement
-	left    atomic.Int64 // bytes that may be written before the next measurement
-	spare   bool         // the spare file exists; owned by the running measurement
+	crowded atomic.Bool   // see Shard.DiskFull
+	pressed atomic.Bool   // less than three times the reserve is free, or will be
+	short   atomic.Bool   // a write failed for lack of space since the last measurement
+	left    atomic.Int64  // bytes that may be written before the next measurement
+	bytes   atomic.Int64  // see Options.RoomBytes
+	dead    atomic.Int64  // dead bytes of all streams at their last surveys
+	alarms  atomic.Uint64 // number of measurements that have found the disk pressed
+
+	log   commitlog.Options // as the caller has set them; immutable
+	spare int64             // size of the spare file, 0 without one; owned by the running measurement
 }
 
+// begin takes the sizes from o, and returns the options of the log.
+func (r *diskRoom) begin(o *Options) commitlog.Options {
+	r.log = o.Log
+	if o.RoomBytes == nil {
+		r.bytes.Store(noBound)
+		return o.Log
+	}
+	r.bytes.Store(min(max(*o.RoomBytes, 0), noBound-1))
+	return o.Log.Within(r.bytes.Load())
+}
+
+// SetRoom changes Options.RoomBytes. Files follow as they are replaced. Any goroutine may call it.
+func (e *Engine) SetRoom(bytes int64) {
+	bytes = min(max(bytes, 0), noBound-1)
+	if e.room.bytes.Swap(bytes) != bytes {
+		e.log.Resize(e.room.log.Within(bytes))
+		e.lookSoon()
+	}
+}
+
+// lookSoon makes the first shard measure the free space in its next step.
+func (e *Engine) lookSoon() {
+	e.room.left.Store(0)
+	e.shards[0].bell.ring()
+}
+
+// freed is called when files have been removed. Publishers need not wait for the next regular
+// measurement then.
+func (s *Shard) freed() {
+	if e := s.engine; e.tight() && !e.room.short.Load() {
+		e.lookSoon()
+	}
+}
+
+// tight reports whether the log should be as small as possible.
+func (e *Engine) tight() bool { return e.DiskFull() || e.room.pressed.Load() }
+
 const (
-	reserveDisk = 256 << 20
-	reservePart = 20
-	spareName   = "spare" // a file of Options.SpareBytes that only reserves space
+	reserveDisk  = 256 << 20
+	reserveLeast = 4 << 20 // for what is on its way when the disk is measured
+	reservePart  = 20
+	noBound      = math.MaxInt64 // diskRoom.bytes without Options.RoomBytes
+	spareName    = "spare"       // a file of Options.SpareBytes that only reserves space
 )
 
 // DiskFull reports that at most the reserve of the disk is free. The application should
@@ -49,6 +97,8 @@ func (e *Engine) DiskFull() bool { return e.room.crowded.Load() }
 // watch measures the free space, and retries writes that failed for lack of space. Only
 // the first shard measures.
 func (s *Shard) watch(now int64) {
+	s.askFolders()
+	s.reclaim(now)
 	w, room := &s.disk, &s.engine.room
 	if now < w.at && !s.closing && (s.index != 0 || room.left.Load() > 0) || w.running || s.failed != nil {
 		return
@@ -72,7 +122,8 @@ func (s *Shard) watch(now int64) {
 		return
 	}
 	e := s.engine
-	if e.log.Retry(e.DiskFull()) {
+	e.log.Lift(e.DiskFull())
+	if e.log.Retry(e.tight()) {
 		e.noRoom(commitlog.ErrFull)
 	}
 	w.running = true
@@ -89,7 +140,8 @@ func (s *Shard) watch(now int64) {
 // were never durable, and were never acknowledged. giveUp reports whether it has ended the
 // wait.
 func (s *Shard) giveUp() bool {
-	if s.engine.log.Retry(s.DiskFull()); !s.DiskFull() || !s.refused && s.synced == s.mark {
+	s.engine.log.Lift(s.DiskFull())
+	if s.engine.log.Retry(s.engine.tight()); !s.DiskFull() || !s.refused && s.synced == s.mark {
 		return false
 	}
 	if s.disk.patient++; s.disk.patient < erasePolled {
@@ -104,22 +156,33 @@ func (s *Shard) giveUp() bool {
 func (e *Engine) look() (freed bool) {
 	space, err := e.fs.Space()
 	if err != nil {
+		e.room.left.Store(1 << 20) // otherwise the next measurement follows at once
 		return false
 	}
 	reserve, short := e.options.DiskReserve, e.room.short.Swap(false)
 	if reserve <= 0 {
-		reserve = min(reserveDisk, space.Total/reservePart)
+		reserve = min(reserveDisk, max(space.Total/reservePart, min(reserveLeast, space.Total/8)))
 	}
 	e.measured(space.Free, reserve, short)
-	e.room.left.Store(max((space.Free-reserve)/4, reserve/4, 1<<20))
-	spare := e.options.SpareBytes
+	soon := space.Free - e.log.Stats().LiveBytes // blocks may lack all that is in the log
+	overdue := e.room.left.Swap(max((soon-reserve)/4, reserve/4, 1<<20)) < 0
+	if e.room.pressed.Store(soon < 3*reserve); e.tight() {
+		e.room.alarms.Add(1)
+	}
+	if overdue || e.tight() {
+		for _, s := range e.shards {
+			s.bell.ring()
+		}
+	}
+	spare := vfs.AlignDown(min(e.options.SpareBytes, e.room.bytes.Load()/reservePart))
 	switch {
-	case spare <= 0:
-	case e.room.spare && short:
-		e.room.spare = false
+	case e.room.spare > 0 && (short || e.room.spare != spare):
+		e.room.spare = 0
 		return e.dropSpare() == nil
-	case !e.room.spare && !short && space.Free >= reserve+reserve/2+spare:
-		e.room.spare = e.makeSpare(spare) == nil
+	case spare > 0 && e.room.spare == 0 && !short && space.Free >= reserve+reserve/2+spare:
+		if e.makeSpare(spare) == nil {
+			e.room.spare = spare
+		}
 	}
 	return false
 }
@@ -167,6 +230,7 @@ func (e *Engine) measured(free, reserve int64, short bool) {
 // wrote counts bytes that the log has taken. They will be written to disk once
 // or twice.
 func (s *Shard) wrote(n int) {
+	s.disk.written += int64(n)
 	if left := s.engine.room.left.Add(int64(-n)); left <= 0 && left > int64(-n) {
 		s.engine.shards[0].bell.ring()
 	}

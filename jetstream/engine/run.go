@@ -114,6 +114,7 @@ func (e *Engine) Start(app func(*Shard) App) {
 	}
 	e.started = true
 	e.look() // the disk may be full before the first message
+	e.startGuard()
 	e.log.Start()
 	for range e.options.Workers {
 		e.workers.Add(1)
@@ -242,7 +243,7 @@ func (s *Shard) sleep(now int64) time.Duration {
 	if s.relief || s.closing {
 		return erasePoll * time.Millisecond // nothing wakes this shard when another one frees space, or when the log has overwritten its files
 	}
-	next := s.trimAt
+	next := s.reclaimAt(now, s.trimAt)
 	if s.wakeAt > 0 {
 		next = min(next, s.wakeAt)
 	}

@@ -74,7 +74,7 @@ func (s *Shard) beginRound(now int64) {
 	}
 	c.round = []*asset{}
 	for _, st := range s.list {
-		if st.owner != nil {
+		if st.owner != nil && st.unfiled == nil {
 			c.round = append(c.round, &st.asset)
 		}
 	}

@@ -147,8 +147,10 @@ func (s *Shard) Streams(visit func(*StreamAsset)) {
 }
 
 // Full reports that the log accepts no records at the moment, or that too many wait for their
-// files. Turn is then not called.
-func (s *Shard) Full() bool { return s.refused || s.relief || s.unhanded() > loadMax || s.crowded() }
+// files. It is also true during a hold for disk space. Turn is then not called.
+func (s *Shard) Full() bool {
+	return s.refused || s.relief || s.disk.holding || s.unhanded() > loadMax || s.crowded()
+}
 
 func (s *Shard) unhanded() (n int) {
 	for _, b := range s.batches {

@@ -80,7 +80,13 @@ func newSim(seed uint64) *sim {
 		w.options.Keys, w.stream.Keys, w.stream.Compress = nil, nil, false
 		w.stream.DirectBytes = 150 + r.IntN(200)
 	}
-	w.options.Stream = func(ID, []byte) StreamOptions { return w.stream }
+	w.options.Stream = func(_ ID, meta []byte) StreamOptions {
+		o := w.stream
+		if strings.HasPrefix(string(meta), "limited") {
+			o.Options.Limits.MaxMsgs = 20
+		}
+		return o
+	}
 	w.options.Consumer = func(ID, ID, []byte) []store.Key { return w.stream.Keys }
 	return w
 }
@@ -287,11 +293,13 @@ func (p *player) create() {
 		return
 	}
 	p.creates++
+	kind := []string{"limited", "new"}[p.sim.r.IntN(2)]
+	meta := fmt.Appendf(nil, "%s %d", kind, p.sim.r.IntN(1000))
 	o := p.sim.stream
-	if p.sim.r.IntN(2) == 0 {
+	if kind == "limited" {
 		o.Options.Limits.MaxMsgs = 20
 	}
-	p.s.CreateStream(fmt.Appendf(nil, "new %d", p.sim.r.IntN(1000)), o, func(st *StreamAsset, err error) {
+	p.s.CreateStream(meta, o, func(st *StreamAsset, err error) {
 		p.creates--
 		p.check(err)
 		if err == nil {

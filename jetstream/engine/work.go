@@ -50,6 +50,9 @@ func (s *Shard) start(a *asset) {
 		s.postpone(a.stream, func() { s.due = append(s.due, a) })
 		return
 	}
+	if s.awaitsFolder(a) {
+		return
+	}
 	if a.store.stopped() != nil {
 		s.spillStopped(a)
 		return
@@ -60,6 +63,13 @@ func (s *Shard) start(a *asset) {
 	going := a.store.unfinished()
 	if !going {
 		a.store.commit()
+	}
+	if st := a.stream; st != nil && !going {
+		if j := s.sweep(st); j != nil {
+			a.busy = true
+			s.submit(j.Run, func() { s.done(a, j) })
+			return
+		}
 	}
 	if a.want && !going {
 		if a.marked > s.handed {
@@ -104,6 +114,10 @@ func (s *Shard) done(a *asset, j *store.Job) {
 		return
 	}
 	a.busy = false
+	garbage := int64(0)
+	if a.stream != nil {
+		garbage = a.stream.Messages.Garbage()
+	}
 	a.store.finish(j)
 	if a.removed {
 		return
@@ -123,6 +137,9 @@ func (s *Shard) done(a *asset, j *store.Job) {
 	if a.store.unfinished() {
 		s.enqueue(a)
 		return
+	}
+	if a.stream != nil && a.stream.Messages.Garbage() < garbage {
+		s.freed()
 	}
 	if oldest := a.owner.Oldest(); oldest != 0 && oldest < a.before {
 		a.want = true
@@ -145,7 +162,8 @@ const (
 
 // saveCatalog writes the catalog's files some time after a change, and at the end. Only
 // the first shard does this. The write waits until all changes in it are on disk in the
-// log, so that a crash cannot leave a change without the earlier ones.
+// log, so that a crash cannot leave a change without the earlier ones. It also waits for the
+// folders of its streams (I2).
 func (s *Shard) saveCatalog(now int64) {
 	e := s.engine
 	c := e.catalog
@@ -165,13 +183,16 @@ func (s *Shard) saveCatalog(now int64) {
 	}
 	k := s.snapshot
 	for i, other := range e.shards {
-		if Mark(other.safe.Load()) < k.marks[i] {
+		if Mark(other.safe.Load()) < k.marks[i] || !other.filed(k.marks[i]) {
 			return
 		}
 	}
 	s.snapshot, s.saving = nil, true
 	e.snapshotWaits.Store(false)
 	s.submit(func() {
+		if k.err == nil {
+			k.err = e.verify()
+		}
 		if k.err == nil {
 			k.err = writeCatalog(e.fs, k.content, k.proven)
 		}

@@ -264,6 +264,7 @@ func (s *Messages) roomFor(seq Seq, size int) *block {
 	if size >= s.directMin {
 		limit = max(limit, min(32*size, directBlock)) // so that there is not one file for every few messages
 	}
+	limit = s.blockBytes(limit)
 	if n := len(s.blocks); n > 0 {
 		b := s.blocks[n-1]
 		if !b.sealed && b.ix != nil && (b.end == 0 || int(b.end)+size <= limit) && seq-b.next() <= gapMax &&

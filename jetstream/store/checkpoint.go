@@ -20,6 +20,7 @@ type checkpoint struct {
 	refs     []*block // the originals of the copies in blocks
 	sizes    []uint32 // sizes of their chunks
 	garbage  int      // number of files that it no longer needs
+	freed    int64    // their size
 }
 
 // checkpointJob starts a checkpoint.
@@ -28,7 +29,7 @@ func (s *Messages) checkpointJob() *Job {
 	for _, b := range s.blocks {
 		s.closeChunk(b)
 	}
-	c := &checkpoint{garbage: len(s.garbage)}
+	c := &checkpoint{garbage: len(s.garbage), freed: s.garbageBytes}
 	if s.options.Log != nil {
 		c.position = s.options.Log.End()
 	}
@@ -114,6 +115,7 @@ func (s *Messages) stateJob(c *checkpoint) *Job {
 		finish: func(j *Job) {
 			s.generation, s.position, s.proven = generation, c.position, true
 			s.garbage = append([]garbage{}, s.garbage[c.garbage:]...)
+			s.garbageBytes -= c.freed
 			s.next = nil
 			s.stale = s.stale && s.unsound()
 			if s.options.Log != nil {

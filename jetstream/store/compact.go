@@ -12,9 +12,10 @@ const slotsMax = 1 << 24
 
 // wasteful returns neighbouring blocks that should be rewritten as one, or nil: a
 // block with erased messages or damaged records, a block of which less than half
-// is in use, or several small blocks.
+// is in use, a block that Reclaim concerns, or several small blocks.
 func (s *Messages) wasteful() []*block {
 	if !s.waste && len(s.erasing) == 0 {
+		s.share = 0
 		return nil
 	}
 	for i, b := range s.blocks {
@@ -22,13 +23,14 @@ func (s *Messages) wasteful() []*block {
 		if forced && !b.sealed {
 			s.seal(b)
 		}
-		if b.bad || s.blockPending(b) || !b.sealed || (!forced && !worth(b, i == 0)) || b.end == 0 {
+		if b.bad || s.blockPending(b) || !b.sealed || (!forced && !worth(b, i == 0) && (b.live == 0 || !s.thin(b))) || b.end == 0 {
 			continue
 		}
 		if b.settled() {
 			return s.blocks[i : i+1]
 		}
 		if forced {
+			s.share = 0
 			return nil // the next checkpoint has to write it first
 		}
 	}
@@ -37,7 +39,7 @@ func (s *Messages) wasteful() []*block {
 			return s.blocks[i : i+n]
 		}
 	}
-	s.waste = false
+	s.waste, s.share = false, 0
 	return nil
 }
 
@@ -59,11 +61,11 @@ func worth(b *block, oldest bool) bool {
 // they are small together. The largest one is at most half of them, so a
 // message is rewritten only a logarithmic number of times.
 func (s *Messages) smallRun(i int) (n int) {
-	bytes, live, largest := 0, 0, 0
+	bytes, live, largest, full := 0, 0, 0, s.blockBytes(s.options.BlockBytes)
 	for _, b := range s.blocks[i:] {
 		span := uint64(b.next() - s.blocks[i].first)
-		if !b.sealed || b.bad || b.heal || s.erasing[b] || b.live == 0 || !b.settled() || s.blockPending(b) || b.bytes > s.options.BlockBytes/4 ||
-			bytes+b.bytes > s.options.BlockBytes/2 || span > uint64(min(slotsMax, 1<<16+16*(live+b.live))) {
+		if !b.sealed || b.bad || b.heal || s.erasing[b] || b.live == 0 || !b.settled() || s.blockPending(b) || b.bytes > full/4 ||
+			bytes+b.bytes > full/2 || span > uint64(min(slotsMax, 1<<16+16*(live+b.live))) {
 			break
 		}
 		bytes, live, largest = bytes+b.bytes, live+b.live, max(largest, b.bytes)
@@ -86,6 +88,8 @@ type compaction struct {
 	wipe       bool  // the old files contain erased messages
 	evidence   bool  // the old files are evidence of damage
 	broken     error // error for data that could not be read
+	need       int64 // estimated size of the new file
+	cramped    bool  // the disk has no room for the new file, so nothing was done
 
 	first  Seq
 	ix     columns
@@ -113,9 +117,11 @@ func (s *Messages) compactJob(blocks []*block) *Job {
 	for _, b := range blocks {
 		if err := s.columns(b); err != nil {
 			s.files.Logf("store: compact: %v", err)
-			b.bad = true // the scrubber will check it
+			b.bad, s.share = true, 0 // the scrubber will check it
 			return nil
 		}
+		size, dead := s.spaceOf(b)
+		c.need += size - dead
 		c.wipe = c.wipe || s.tainted(b)
 		c.evidence = c.evidence || b.heal
 		c.parts = append(c.parts, partOf(b))
@@ -131,6 +137,12 @@ func (s *Messages) compactJob(blocks []*block) *Job {
 			s.waste = true
 		},
 		run: func(j *Job) error {
+			if !c.wipe && !c.evidence { // saving space is no reason to fill the disk
+				if space, err := j.files.FS.Space(); err == nil && space.Free < c.need+c.need/4 {
+					c.cramped = true
+					return nil
+				}
+			}
 			err := c.run(j)
 			if vfs.NoRoom(err) {
 				j.files.FS.Remove(j.path(blockName(c.id, c.generation))) // frees the space; the next checkpoint tries again
@@ -176,6 +188,8 @@ func (c *compaction) run(j *Job) (err error) {
 	if err := k.flush(); err != nil {
 		return err
 	}
+	// The slots of removed messages may take more room than the records of the others.
+	j.codec.compress = j.codec.compress || len(c.ix.offset) > k.count+k.count/4+slotsFew
 	if c.index, err = w.add(kindIndex, appendColumns(nil, &c.ix, 0, 0), uint32(len(c.chunks))); err != nil {
 		return err
 	}
@@ -189,12 +203,16 @@ func (c *compaction) run(j *Job) (err error) {
 	return j.files.FS.SyncDir(j.files.Dir)
 }
 
+// slotsFew is the number of slots whose columns fit into the padding of a chunk.
+const slotsFew = 256
+
 // packer copies the records of existing messages to new chunks.
 type packer struct {
-	c    *compaction
-	w    *chunkWriter
-	out  []byte // the next chunk's
-	from uint32 // where it begins
+	c     *compaction
+	w     *chunkWriter
+	out   []byte // the next chunk's
+	from  uint32 // where it begins
+	count int    // of all records
 }
 
 func (k *packer) flush() error {
@@ -300,6 +318,7 @@ func (k *packer) record(b []byte) error {
 	}
 	k.out = append(k.out, b...)
 	k.c.end += uint32(len(b))
+	k.count++
 	return nil
 }
 
@@ -316,6 +335,10 @@ func (k *packer) column(seq Seq, word, back, size uint32) {
 
 // compacted replaces the old blocks by the new one.
 func (s *Messages) compacted(c *compaction) {
+	if c.cramped {
+		s.waste, s.share = false, 0
+		return
+	}
 	for _, p := range c.parts {
 		c.wipe = c.wipe || s.tainted(p.b) // erased since the beginning, so both files contain the message
 	}
@@ -331,6 +354,7 @@ func (s *Messages) compacted(c *compaction) {
 	}
 	if c.overtaken() {
 		s.garbage = append(s.garbage, fresh)
+		s.garbageBytes += c.size
 		s.eraseAgain(c)
 		return
 	}
@@ -338,6 +362,7 @@ func (s *Messages) compacted(c *compaction) {
 	i := s.blockOf(b.first)
 	for k, p := range c.parts {
 		s.garbage = append(s.garbage, garbage{blockName(p.id, p.generation), c.wipe, c.evidence})
+		s.garbageBytes += p.b.size
 		for _, chunk := range p.b.chunks {
 			s.cached -= len(chunk.mem)
 		}

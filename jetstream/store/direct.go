@@ -21,6 +21,14 @@ type DirectLog interface {
 	AppendDirect(kind uint8, head []byte, d *Direct, n int)
 }
 
+// A SelectiveLog is a DirectLog that decides about each message.
+type SelectiveLog interface {
+	DirectLog
+	// TakesDirect reports whether a record of size bytes should be written directly. It is
+	// asked from Files.DirectBytes on.
+	TakesDirect(size int) bool
+}
+
 // A Direct is a chunk with one large message that is written to its block's file
 // when the log writes the record that refers to it.
 //
@@ -31,8 +39,11 @@ type Direct struct {
 	file *directFile
 	buf  []byte // the complete chunk
 	off  int64
-	from *vfs.Pages  // a copy of buf, unless that is too large
-	done atomic.Bool // the chunk is on disk
+	next atomic.Pointer[Direct] // the chunk right behind this one in the file, or nil
+	done atomic.Bool            // the chunk is on disk
+
+	// Owned by the caller of the methods.
+	written bool // the next Sync of the file covers the chunk, or an earlier one has
 }
 
 // directFile is the file of a block to which the log writes. It belongs to the
@@ -46,22 +57,19 @@ type directFile struct {
 	err   error    // the first error; later calls do nothing
 }
 
-// Write implements commitlog.Direct.
+// Write implements commitlog.Direct. It also writes the chunks that follow in the file, even if
+// their references are in a later batch: one large write costs much less than several small ones.
 func (d *Direct) Write() error {
 	f := d.file
+	if d.written {
+		return nil
+	}
 	err := f.err
 	if err == nil && f.file == nil {
 		f.file, err = f.fs.Open(f.name, vfs.Write|vfs.Create|vfs.Direct)
 	}
-	switch {
-	case err != nil:
-	case d.from == nil:
-		err = writeLarge(f.file, d.buf, d.off)
-	default:
-		if _, err = f.file.WriteAt(d.from.Bytes()[:len(d.buf)], d.off); err == nil {
-			spareWrites.Put(d.from)
-			d.from = nil
-		}
+	if err == nil {
+		err = d.writeRun()
 	}
 	if err == nil {
 		return nil
@@ -70,6 +78,28 @@ func (d *Direct) Write() error {
 		f.err = err
 	}
 	return fmt.Errorf("store: write %s at %d: %w", f.name, d.off, err)
+}
+
+// writeRun writes d, and as many of its neighbours as fit into one transfer.
+func (d *Direct) writeRun() (err error) {
+	f, count := d.file, 1
+	if len(d.buf) > writeBytes {
+		err = writeLarge(f.file, d.buf, d.off)
+	} else {
+		p := writePages(0)
+		defer spareWrites.Put(p)
+		n := copy(p.Bytes(), d.buf)
+		for next := d.next.Load(); next != nil && n+len(next.buf) <= writeBytes; next = next.next.Load() {
+			n += copy(p.Bytes()[n:], next.buf)
+			count++
+		}
+		_, err = f.file.WriteAt(p.Bytes()[:n], d.off)
+	}
+	for ; err == nil && count > 0; count-- {
+		d.written, d.buf = true, nil
+		d = d.next.Swap(nil)
+	}
+	return err
 }
 
 // writeLarge copies b to pages and writes them, which costs less than writing b from
@@ -97,7 +127,6 @@ func (d *Direct) Sync() error {
 	if f.err != nil {
 		return fmt.Errorf("store: sync %s: %w", f.name, f.err)
 	}
-	d.buf = nil
 	d.done.Store(true)
 	return nil
 }
@@ -141,6 +170,9 @@ func (s *Messages) directLog(size int) DirectLog {
 	if !ok || s.full {
 		return nil
 	}
+	if selective, ok := log.(SelectiveLog); ok && !selective.TakesDirect(size) {
+		return nil
+	}
 	if s.roomy -= int64(size); s.roomy < 0 {
 		space, err := s.files.FS.Space()
 		if err != nil || space.Free < directFree+directLook+int64(size) {
@@ -176,9 +208,10 @@ func (s *Messages) placeDirect(log DirectLog, b *block, m *Message, size int) {
 		b.direct = &directFile{fs: s.files.FS, dir: s.files.Dir, name: s.path(b.fileName())}
 	}
 	d := &Direct{file: b.direct, buf: buf, off: p.off}
-	if len(buf) <= writeBytes {
-		d.from = writePages(0)
-		copy(d.from.Bytes(), buf) // copied here, because the log has less time
+	if n := len(s.pending); n > 0 {
+		if last := s.pending[n-1]; last.c.direct.file == d.file && last.c.place.off+last.c.place.room() == d.off {
+			last.c.direct.next.Store(d)
+		}
 	}
 	c := &chunk{start: b.end, size: uint32(size), mem: record, place: p, done: true, direct: d}
 	b.chunks = append(b.chunks, c)

@@ -89,9 +89,11 @@ type disk struct {
 	read       bool            // messages were looked up since the last call of Read
 	saved      Seq             // blocks that begin before it have nothing to write or sync
 	pending    []pendingChunk
-	roomy      int64 // bytes that may be written directly before the free space is checked
+	initial    []byte // the state of a stream from New, without identity and position
+	roomy      int64  // bytes that may be written directly before the free space is checked
 
 	cache
+	reclaiming
 }
 
 // blockFile holds the fields of a block that concern its file.
@@ -150,7 +152,7 @@ func (s *Messages) sealAnew(b *block) {
 	if s.disk != nil {
 		b.indexDue = true
 		s.due(b)
-		s.waste = s.waste || int(b.end) < s.options.BlockBytes/4
+		s.waste = s.waste || int(b.end) < s.blockBytes(s.options.BlockBytes)/4
 	}
 }
 
@@ -175,6 +177,7 @@ func (s *Messages) discard(b *block) {
 	s.closeFiles(b)
 	if b.size > 0 || s.busy != nil {
 		s.garbage = append(s.garbage, garbage{b.fileName(), s.tainted(b), b.heal})
+		s.garbageBytes += b.size
 	}
 	delete(s.erasing, b)
 	delete(s.erased, b)

@@ -61,6 +61,9 @@ func (s *Messages) Work() *Job {
 		}
 	case s.want:
 		j = s.checkpointJob()
+	case s.unsettled:
+		s.unsettled = false
+		j = s.writeJob(false) // only written blocks can be compacted
 	default:
 		if blocks := s.wasteful(); blocks != nil {
 			j = s.compactJob(blocks)

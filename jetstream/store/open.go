@@ -39,8 +39,7 @@ const quarantineDir = "quarantine"
 // changes were lost. Errors: ErrCorrupt if both copies of the state are
 // damaged, ErrKey, and errors of the file system.
 func Open(o Options, f Files) (*Messages, *Report, error) {
-	s := newStream(o)
-	s.disk = &disk{files: f.withDefaults(), erasing: map[*block]bool{}, erased: map[*block]bool{}}
+	s := newOnDisk(o, f)
 	r := &Report{}
 	body, found, err := s.readState()
 	if err != nil {
@@ -69,6 +68,12 @@ func Open(o Options, f Files) (*Messages, *Report, error) {
 	s.setDirect()
 	s.ageFrom = s.first
 	return s, r, nil
+}
+
+func newOnDisk(o Options, f Files) *Messages {
+	s := newStream(o)
+	s.disk = &disk{files: f.withDefaults(), erasing: map[*block]bool{}, erased: map[*block]bool{}}
+	return s
 }
 
 // setKeys prepares the codec after the state was read. A stream that is not
@@ -111,17 +116,7 @@ func (s *Messages) create() error {
 	if _, err := io.ReadFull(s.random(), id[:]); err != nil {
 		return fmt.Errorf("store: random: %w", err)
 	}
-	s.identity = little.Uint64(id[:])
-	s.disk.bind = s.identity
-	s.last = max(s.options.FirstSeq, 1) - 1
-	s.first = s.last + 1
-	if len(s.files.Keys) > 0 {
-		if err := s.newKey(); err != nil {
-			return err
-		}
-	}
-	var err error
-	if s.codec, err = s.newFormat(); err != nil {
+	if err := s.begin(little.Uint64(id[:])); err != nil {
 		return err
 	}
 	if s.options.Log != nil {
@@ -140,24 +135,18 @@ func (s *Messages) create() error {
 	return nil
 }
 
-// createFolder creates the stream's folder. After a crash, either the folder
-// exists with both copies of the state, or it does not exist.
-func createFolder(f Files, state []byte) error {
-	j := &Job{files: f}
-	j.files.Dir += ".new"
-	if err := vfs.RemoveAll(f.FS, j.files.Dir); err != nil {
-		return err
+// begin sets identity, first sequence and key of a new stream.
+func (s *Messages) begin(identity uint64) (err error) {
+	s.identity, s.disk.bind = identity, identity
+	s.last = max(s.options.FirstSeq, 1) - 1
+	s.first = s.last + 1
+	if len(s.files.Keys) > 0 {
+		if err := s.newKey(); err != nil {
+			return err
+		}
 	}
-	if err := f.FS.MkdirAll(j.files.Dir); err != nil {
-		return err
-	}
-	if err := j.writeState(state, false); err != nil {
-		return err
-	}
-	if err := f.FS.Rename(j.files.Dir, f.Dir); err != nil {
-		return err
-	}
-	return f.FS.SyncDir(path.Dir(f.Dir))
+	s.codec, err = s.newFormat()
+	return err
 }
 
 // tidyFolder moves files that the state does not mention to quarantine. Files that the
@@ -177,9 +166,9 @@ func (s *Messages) tidyFolder(r *Report) error {
 	if err != nil {
 		return fmt.Errorf("store: list %s: %w", s.files.Dir, err)
 	}
-	there := map[string]bool{}
+	there, sizes := map[string]bool{}, map[string]int64{}
 	for _, e := range entries {
-		there[e.Name] = true
+		there[e.Name], sizes[e.Name] = true, e.Size
 	}
 	s.garbage = slices.DeleteFunc(s.garbage, func(g garbage) bool { return !there[g.name] })
 	for _, g := range s.garbage {
@@ -195,6 +184,9 @@ func (s *Messages) tidyFolder(r *Report) error {
 			return err
 		}
 		r.Quarantined = append(r.Quarantined, e.Name)
+	}
+	for _, g := range s.garbage {
+		s.garbageBytes += sizes[g.name]
 	}
 	return nil
 }

@@ -1,0 +1,197 @@
+package engine
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"sync/atomic"
+
+	"github.com/cespare/xxhash/v2"
+
+	"peregrine/jetstream/commitlog"
+	"peregrine/jetstream/store"
+	"peregrine/vfs"
+)
+
+// A new stream is only a few records in the log, so it costs one sync. Its folder is made in the
+// background: when the stream or a consumer has to write a file, and at the latest before the
+// catalog's files name the stream (I2).
+//
+//	CreateStream ─▶ log: entry, limits ─▶ folder with the first state ─▶ catalog's files
+//	                  └─ crash: the replay of the entry creates the stream again
+type newStreams struct {
+	list   []*StreamAsset // streams whose folders are not durable, oldest first
+	asked  int            // number of those that were asked to make their folders
+	oldest atomic.Uint64  // mark of the entry of the first one; 0: none
+}
+
+// unfiled describes a stream whose folder is not durable yet.
+type unfiled struct {
+	entry    Mark               // of its entry in the catalog; 1 after a replay
+	created  Mark               // of the last record of its creation
+	position commitlog.Position // none of its records is before it
+	visible  bool               // an earlier process has made the folder, but perhaps not synced it
+	due      bool
+}
+
+// newMessages returns the store of a stream without a folder. The identity follows from numbers
+// that a replay knows.
+func (e *Engine) newMessages(id ID, o *StreamOptions) (*store.Messages, error) {
+	identity := xxhash.Sum64(little.AppendUint64(little.AppendUint64(nil, e.catalog.identity), uint64(id)))
+	return store.New(o.Options, e.files(id, o), identity)
+}
+
+// lacksFolder records that the folder of a stream has to be made.
+func (s *Shard) lacksFolder(st *StreamAsset, u *unfiled) {
+	n := &s.disk.fresh
+	st.unfiled = u
+	if n.list = append(n.list, st); len(n.list) == 1 {
+		n.oldest.Store(uint64(u.entry))
+	}
+}
+
+// needsNoFolder ends lacksFolder: the folder is durable, or the deletion of the stream is.
+func (s *Shard) needsNoFolder(st *StreamAsset) {
+	n := &s.disk.fresh
+	st.unfiled = nil
+	done := 0
+	for done < len(n.list) && n.list[done].unfiled == nil {
+		done++
+	}
+	clear(n.list[:done])
+	n.list, n.asked = n.list[done:], max(n.asked-done, 0)
+	if len(n.list) == 0 {
+		n.list = nil
+		n.oldest.Store(0)
+	} else {
+		n.oldest.Store(uint64(n.list[0].unfiled.entry))
+	}
+	if done > 0 && s.engine.snapshotWaits.Load() {
+		s.engine.shards[0].bell.ring() // see saveCatalog
+	}
+}
+
+// filed reports whether the folders of all streams are durable whose entries have a mark up to m.
+// Any goroutine may call it.
+func (s *Shard) filed(m Mark) bool {
+	oldest := Mark(s.disk.fresh.oldest.Load())
+	return oldest == 0 || oldest > max(m, 1)
+}
+
+// askFolders makes the new streams make their folders if the catalog waits for them.
+func (s *Shard) askFolders() {
+	n := &s.disk.fresh
+	if n.asked == len(n.list) || !s.engine.snapshotWaits.Load() {
+		return
+	}
+	for _, st := range n.list[n.asked:] {
+		if st.unfiled != nil {
+			st.unfiled.due = true
+			s.enqueue(&st.asset)
+		}
+	}
+	n.asked = len(n.list)
+	s.bell.ring()
+}
+
+// awaitsFolder reports whether an asset can have no job because its stream has no folder. It
+// starts making the folder if there is a reason.
+func (s *Shard) awaitsFolder(a *asset) bool {
+	st := a.stream
+	if st == nil {
+		st = s.consumers[a.id].stream
+	}
+	u := st.unfiled
+	if u == nil {
+		return false
+	}
+	u.due = u.due || a.want || s.memory.level > 0 || a.store.stale() || st.space.logged >= lookBytes
+	switch {
+	case !u.due:
+	case a.stream == nil:
+		s.enqueue(&st.asset)
+		s.wait(a)
+	case s.synced < u.created: // a crash would leave a folder without an entry
+		s.wait(a)
+	default:
+		s.makeFolder(st)
+	}
+	return true
+}
+
+// makeFolder starts the job that makes the folder of a stream.
+func (s *Shard) makeFolder(st *StreamAsset) {
+	e, u, a := s.engine, st.unfiled, &st.asset
+	position, unchanged := u.position, a.marked == u.created && u.entry > 1
+	if unchanged {
+		position = e.log.Synced() // the first state then is a checkpoint of all its records
+	}
+	job := e.folderJob(st, position)
+	var err error
+	a.busy = true
+	s.submit(func() { err = job() }, func() {
+		a.busy = false
+		switch {
+		case a.removed:
+			u.visible = true
+		case vfs.NoRoom(err) && !s.closing:
+			e.noRoom(err)
+			s.starved = append(s.starved, a)
+		case err != nil:
+			e.log.Abort(err) // the catalog cannot be written without the folder
+		default:
+			if unchanged {
+				a.begun = u.created
+				a.Need(uint64(position))
+				a.want = a.want && a.marked > a.saved
+			}
+			s.needsNoFolder(st)
+			s.enqueue(a)
+			s.wake()
+		}
+	})
+}
+
+// folderJob returns a function that makes the folder of a stream durable, on any goroutine.
+func (e *Engine) folderJob(st *StreamAsset, position commitlog.Position) func() error {
+	dir, visible := streamDir(st.id), st.unfiled.visible
+	create := func() error { return e.fs.SyncDir(dir) }
+	if !visible {
+		create = st.Messages.FirstState(uint64(position))
+	}
+	return func() error {
+		if err := e.verify(); err != nil {
+			return err
+		}
+		err := e.fs.MkdirAll(path.Join(dir, consumersDir))
+		if err == nil {
+			err = create()
+		}
+		if err == nil {
+			err = e.fs.SyncDir(streamsDir)
+		}
+		if err == nil {
+			return nil
+		}
+		if !visible { // its names may never be durable, so they must not be found later
+			vfs.RemoveAll(e.fs, dir)
+		}
+		return fmt.Errorf("engine: make %s: %w", dir, err)
+	}
+}
+
+// makeFolders makes the folders of the streams that the replay has created.
+func (p *opening) makeFolders() error {
+	for _, s := range p.e.shards {
+		for _, st := range slices.Clone(s.disk.fresh.list) {
+			if st.unfiled == nil {
+				continue
+			}
+			if err := p.e.folderJob(st, st.unfiled.position)(); err != nil {
+				return err
+			}
+			s.needsNoFolder(st)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,108 @@
+package engine
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"peregrine/jetstream/store"
+	"peregrine/vfs"
+)
+
+// A new stream costs one sync. After a power cut before it has a folder, it is there with its
+// limits, first sequence, messages and consumer, also if the key has changed.
+func TestNewStreamCostsOneSync(t *testing.T) {
+	disk, syncs := vfs.NewMem(), 0
+	w := newSim(1)
+	w.options.Shards, w.options.Keys, w.stream = 1, nil, StreamOptions{}
+	w.options.Log.SegmentBytesMin, w.options.Log.SegmentBytesMax = 1<<20, 1<<20
+	w.options.Log.PressureBytes, w.options.Log.LiveBytesMax = 8<<20, 32<<20
+	_, err := w.open(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+		if c.Op.Syncs() {
+			syncs++
+		}
+		return vfs.Fault{}
+	}))
+	must(t, err)
+	s := w.e.shards[0]
+	var st *StreamAsset
+	create := func() {
+		o := StreamOptions{Options: store.Options{Limits: store.Limits{MaxMsgs: 3}, FirstSeq: 100}}
+		s.CreateStream([]byte("s"), o, func(made *StreamAsset, err error) { must(t, err); st = made })
+		must(t, w.settle())
+	}
+	create() // the first change of the catalog is saved at once
+	syncs = 0
+	for range 20 {
+		create()
+	}
+	if syncs != 20 {
+		t.Errorf("%d syncs for 20 streams", syncs)
+	}
+	fill(t, w, st, 5)
+	_, err = s.CreateConsumer(st, []byte("c"))
+	must(t, err)
+	must(t, w.settle())
+	want, err := s.dump()
+	must(t, err)
+	for _, keys := range [][]store.Key{nil, {store.DeriveKey(store.AES, "new", "x", "")}} {
+		w.options.Keys, w.stream.Keys = keys, keys
+		crashed := disk.Clone()
+		for _, idle := range []time.Duration{0, 0, 5 * time.Second, 0} {
+			crashed = crashed.Crash(w.r, vfs.CrashOptions{})
+			report, err := w.open(crashed)
+			must(t, err)
+			must(t, clean(report))
+			if got, err := w.e.shards[0].dump(); err != nil || got != want || len(report.Quarantined) > 0 {
+				t.Fatalf("%s, %v, %+v", difference(want, got), err, report)
+			}
+			must(t, w.pass(idle))
+		}
+	}
+}
+
+// killedFolderScenario kills the process in each call while it makes the folder of a stream. The
+// next process sees names that are not on disk, saves the catalog and loses power.
+func killedFolderScenario(skip func(vfs.Call) bool) error {
+	for n, last := int64(1), false; !last; n++ {
+		w, disk := newSim(1), vfs.NewMem()
+		w.options.Shards = 1
+		var killed *vfs.Mem
+		from := int64(-1)
+		fsys := vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+			if from >= 0 && c.Number == from+n {
+				killed = disk.Clone()
+			}
+			return vfs.Fault{}
+		})
+		if _, err := w.open(fsys); err != nil {
+			return err
+		}
+		w.e.shards[0].CreateStream([]byte("s"), w.stream, func(*StreamAsset, error) {})
+		w.e.shards[0].flush()
+		w.e.log.Step()
+		from = fsys.Calls()
+		if err := w.settle(); err != nil {
+			return err
+		}
+		if last = killed == nil; last {
+			killed = disk.Clone()
+		}
+		if _, err := w.open(vfs.NewFaulty(killed, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })); err != nil {
+			return err
+		}
+		if err := w.settle(); err != nil {
+			return err
+		}
+		report, err := w.open(killed.Crash(rand.New(rand.NewPCG(3, uint64(n))), vfs.CrashOptions{}))
+		if err != nil || report.Streams != 1 {
+			return fmt.Errorf("killed at call %d: %+v, %v", n, report, err)
+		}
+	}
+	return nil
+}
+
+func TestKilledWhileMakingFolder(t *testing.T) {
+	must(t, killedFolderScenario(func(vfs.Call) bool { return false }))
+}

@@ -1,0 +1,303 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"peregrine/jetstream/store"
+	"peregrine/vfs"
+)
+
+// guard notices when another program removes, moves or replaces files of a running engine. It
+// has a goroutine of its own, so shards at rest sleep on. Only a real disk has a guard.
+//
+//	missing or replaced          reaction
+//	the directory                the log stops; nothing is written to the directory at that path
+//	a file of the log            the log stops; missing files are written again from the open ones
+//	catalog, lock, a state       written again from memory; the engine goes on
+//	a block with messages        the stream stops
+type guard struct {
+	disk *vfs.Disk
+	stop chan struct{} // closed by Close
+	done chan struct{}
+
+	// Owned by the goroutine.
+	generation uint64 // of the catalog's files when streams was listed
+	streams    []watched
+	next       int  // index in streams
+	lacking    bool // the last round has missed a file at the top of the directory
+	failed     int  // number of rounds since the log was stopped
+}
+
+// watched is a stream with the stamps of its folders at its last census.
+type watched struct {
+	id     ID
+	stamps [2]vfs.Stamp
+	seen   bool
+	rest   int64 // rounds to leave out, because a census of many files is costly
+}
+
+const (
+	guardEvery   = 2 * time.Second
+	guardStreams = 64       // streams that one round looks at
+	guardBytes   = 64 << 10 // size of a folder for which a census leaves out one round
+)
+
+// startGuard starts the guard if the directory is on a real disk.
+func (e *Engine) startGuard() {
+	disk, ok := e.fs.(*vfs.Disk)
+	if !ok {
+		return
+	}
+	g := &guard{disk: disk, stop: make(chan struct{}), done: make(chan struct{})}
+	e.guard = g
+	go func() {
+		defer close(g.done)
+		tick := time.NewTicker(guardEvery)
+		defer tick.Stop()
+		for {
+			select {
+			case <-tick.C:
+				g.round(e)
+			case <-g.stop:
+				return
+			}
+		}
+	}()
+}
+
+// endGuard ends the guard's goroutine after a last look, so that a stop writes no checkpoints
+// into a directory that is gone.
+func (e *Engine) endGuard() {
+	if g := e.guard; g != nil {
+		close(g.stop)
+		<-g.done
+		if e.verify() == nil && g.lacks(e) {
+			g.mend(e)
+		}
+	}
+}
+
+// verify stops the log and returns an error if the directory or the log is not in its place. Any
+// goroutine may call it.
+func (e *Engine) verify() error {
+	if e.guard == nil {
+		return nil
+	}
+	err := e.guard.disk.Verify()
+	if err == nil {
+		err = e.log.Verify(e.guard.disk)
+	}
+	if err != nil {
+		err = fmt.Errorf("%w; restart the server", err)
+		e.log.Abort(err)
+	}
+	return err
+}
+
+// round looks at the top of the directory, and at some streams. It repairs only what was missing
+// in the round before too, because a removal of the whole directory may be under way.
+func (g *guard) round(e *Engine) {
+	if g.failed > 0 || e.verify() != nil {
+		if g.failed++; g.failed == 2 {
+			e.rescue()
+		}
+		return
+	}
+	before := g.lacking
+	if g.lacking = g.lacks(e); g.lacking && before {
+		g.mend(e)
+	}
+	if e.log.Err() == nil {
+		g.visit(e)
+	}
+}
+
+// missing reports whether nothing has a name.
+func (e *Engine) missing(name string) bool {
+	_, err := e.fs.Stat(name)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// lacks reports whether mend has something to do.
+func (g *guard) lacks(e *Engine) bool {
+	return e.missing(catalogNames[0]) || e.missing(catalogNames[1]) || e.missing(streamsDir) || g.disk.Displaced(e.lock, lockName)
+}
+
+// mend makes the lock, the folder of the streams and the catalog's files again.
+func (g *guard) mend(e *Engine) {
+	e.options.Logf("engine: another program has removed files of %s, which are written again", g.disk.Root())
+	if g.disk.Displaced(e.lock, lockName) {
+		lock, err := e.fs.Lock(lockName)
+		if err != nil {
+			e.log.Abort(err)
+			return
+		}
+		e.lock.Close()
+		e.lock = lock
+	}
+	if err := vfs.MakeDirs(e.fs, streamsDir); err != nil {
+		e.log.Abort(err)
+	}
+	e.catalog.mu.Lock()
+	e.catalog.proven, e.catalog.dirty = false, true
+	e.catalog.mu.Unlock()
+	e.shards[0].bell.ring()
+}
+
+// visit asks for a census of the next streams whose folders have changed.
+func (g *guard) visit(e *Engine) {
+	if generation := e.catalog.written(); g.generation != generation && g.next == 0 {
+		g.generation = generation
+		g.list(e)
+	}
+	end := min(g.next+guardStreams, len(g.streams))
+	for i := g.next; i < end; i++ {
+		w := &g.streams[i]
+		if w.rest > 0 {
+			w.rest--
+			continue
+		}
+		id, dir := w.id, streamDir(w.id)
+		stamps := [2]vfs.Stamp{g.disk.Stamp(path.Join(dir, messagesDir)), g.disk.Stamp(path.Join(dir, consumersDir))}
+		if w.seen && stamps == w.stamps {
+			continue
+		}
+		w.stamps, w.seen, w.rest = stamps, true, (stamps[0].Size+stamps[1].Size)/guardBytes
+		e.shards[uint64(id)%uint64(len(e.shards))].Do(func(s *Shard) { s.census(id) })
+	}
+	if g.next = end; end == len(g.streams) {
+		g.next = 0
+	}
+}
+
+// list takes the streams from the catalog.
+func (g *guard) list(e *Engine) {
+	old := g.streams
+	g.streams = nil
+	for _, x := range e.catalog.all() {
+		if x.stream != 0 || x.doomed {
+			continue
+		}
+		for len(old) > 0 && old[0].id < x.id {
+			old = old[1:]
+		}
+		if len(old) > 0 && old[0].id == x.id {
+			g.streams = append(g.streams, old[0])
+		} else {
+			g.streams = append(g.streams, watched{id: x.id})
+		}
+	}
+}
+
+// census looks for the files of a stream and its consumers.
+func (s *Shard) census(id ID) {
+	e, st := s.engine, s.streams[id]
+	if st == nil || st.unfiled != nil || st.stopped() != nil || s.closing {
+		return
+	}
+	if st.paused() {
+		s.postpone(st, func() { s.census(id) })
+		return
+	}
+	own, consumers := st.Messages.Census(), map[ID]*store.Census{}
+	for id, c := range st.consumers {
+		if census := c.State.Census(); census != nil {
+			consumers[id] = census
+		}
+	}
+	var err error
+	st.leaving++ // keeps a deletion from removing the folder meanwhile
+	s.submit(func() {
+		own.Run()
+		for _, c := range consumers {
+			c.Run()
+		}
+		for _, name := range []string{messagesDir, consumersDir} {
+			if dir := path.Join(streamDir(id), name); err == nil && e.missing(dir) {
+				if err = e.verify(); err == nil {
+					err = vfs.MakeDirs(e.fs, dir)
+				}
+			}
+		}
+	}, func() {
+		st.leaving--
+		s.counted(st, own, consumers, err)
+	})
+}
+
+// counted handles the result of a census.
+func (s *Shard) counted(st *StreamAsset, own *store.Census, consumers map[ID]*store.Census, err error) {
+	if st.removed || s.failed != nil {
+		return
+	}
+	if st.paused() {
+		s.postpone(st, func() { s.counted(st, own, consumers, err) })
+		return
+	}
+	if err = errors.Join(err, st.Messages.Compare(own)); err != nil {
+		st.stop(err)
+		s.assetFailed(&st.asset, err)
+		return
+	}
+	again := func(a *asset) {
+		s.engine.options.Logf("engine: another program has removed the state of %016x, which is written again", uint64(a.id))
+		a.want = true
+		s.enqueue(a)
+	}
+	if own.Stateless {
+		st.Messages.Restate()
+		again(&st.asset)
+	}
+	for _, id := range slices.Sorted(maps.Keys(consumers)) {
+		if c := st.consumers[id]; c != nil && consumers[id].Stateless {
+			c.State.Restate()
+			again(&c.asset)
+		}
+	}
+}
+
+// rescue completes a directory that has lost files of the log, so that the next start can open
+// it. A directory that was emptied or replaced stays as it is.
+func (e *Engine) rescue() {
+	if g := e.guard; g == nil || g.disk.Verify() != nil || e.log.Verify(g.disk) == nil {
+		return
+	}
+	noCatalog := e.missing(catalogNames[0]) && e.missing(catalogNames[1])
+	streams, _ := e.fs.List(streamsDir)
+	log, _ := e.fs.List(logDir)
+	if noCatalog && len(streams)+len(log) == 0 {
+		return
+	}
+	err := e.log.Restore()
+	if err == nil && noCatalog {
+		err = e.rescueCatalog()
+	}
+	if err != nil {
+		e.options.Logf("engine: cannot write the missing files again: %v", err)
+	}
+}
+
+// rescueCatalog writes the catalog's files with the streams that have a folder. The replay of
+// the log adds new streams.
+func (e *Engine) rescueCatalog() error {
+	c := newCatalog()
+	e.catalog.mu.Lock()
+	c.identity, c.next, c.position, c.generation = e.catalog.identity, e.catalog.next, e.catalog.position, e.catalog.generation
+	e.catalog.mu.Unlock()
+	for _, x := range e.catalog.all() {
+		if x.stream == 0 && !e.missing(path.Join(streamDir(x.id), messagesDir)) || c.find(x.stream) != nil {
+			c.put(x)
+		}
+	}
+	content, err := c.encode(c.generation+1, c.position, e.ring)
+	if err != nil {
+		return err
+	}
+	return writeCatalog(e.fs, content, false)
+}

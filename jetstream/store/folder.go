@@ -1,0 +1,128 @@
+package store
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+
+	"peregrine/vfs"
+)
+
+// New returns an empty stream whose folder is made later, by the function that FirstState
+// returns. Until then the caller must not call Work or Scrub, and the stream exists only in the
+// log. To replay these records after a crash, call New again with the same identity.
+// Errors: those of Files.Random.
+func New(o Options, f Files, identity uint64) (*Messages, error) {
+	s := newOnDisk(o, f)
+	if err := s.begin(identity); err != nil {
+		return nil, err
+	}
+	state := s.appendState(nil, 0)
+	s.initial = state[len(binary.AppendUvarint(nil, identity))+1:]
+	s.generation, s.proven = 1, true
+	s.setDirect()
+	return s, nil
+}
+
+// FirstState returns a function that makes the folder of a stream from New, with the state that
+// the stream had then. A replay of that state begins at position. Any goroutine may call the
+// function, and again after an error. The folder above must exist.
+func (s *Messages) FirstState(position uint64) func() error {
+	body := binary.AppendUvarint(binary.AppendUvarint(nil, s.identity), position)
+	content, err := s.encodeState(append(body, s.initial...), 1)
+	files := s.files
+	return func() error {
+		if err != nil {
+			return err
+		}
+		return createFolder(files, content)
+	}
+}
+
+// A Census compares the folder of a stream or consumer with the files that should be there.
+// Another program may have removed some.
+type Census struct {
+	files   Files
+	blocks  []address
+	states  [2]string
+	missing []address
+	// Stateless means that a copy of the state is missing.
+	Stateless bool
+}
+
+// Census lists the files that the stream needs now.
+func (s *Messages) Census() *Census {
+	c := &Census{files: s.files, states: [2]string{s.path(stateNames[0]), s.path(stateNames[1])}}
+	for _, b := range s.blocks {
+		if b.live > 0 && len(b.chunks) > 0 && b.chunks[0].place.written() && !b.chunks[0].isPending() {
+			c.blocks = append(c.blocks, address{block: b.id, generation: b.generation})
+		}
+	}
+	return c
+}
+
+// Census lists the files of a consumer, or returns nil if it has none yet.
+func (c *ConsumerState) Census() *Census {
+	if c.name == "" || c.generation == 0 {
+		return nil
+	}
+	return &Census{files: *c.files, states: c.names()}
+}
+
+// Run looks for the files. Any goroutine may call it, also while a job runs.
+func (c *Census) Run() {
+	gone := func(name string) bool {
+		_, err := c.files.FS.Stat(name)
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	c.Stateless = gone(c.states[0]) || gone(c.states[1])
+	for _, at := range c.blocks {
+		if gone(path.Join(c.files.Dir, blockName(at.block, at.generation))) {
+			c.missing = append(c.missing, at)
+		}
+	}
+}
+
+// Compare returns an error if a census has not found a file with messages that still exist.
+func (s *Messages) Compare(c *Census) error {
+	if len(c.missing) == 0 {
+		return nil
+	}
+	missing := make(map[address]bool, len(c.missing))
+	for _, at := range c.missing {
+		missing[at] = true
+	}
+	for _, b := range s.blocks {
+		if b.live > 0 && missing[address{block: b.id, generation: b.generation}] {
+			return fmt.Errorf("store: %s was removed or moved by another program: %w", s.path(b.fileName()), fs.ErrNotExist)
+		}
+	}
+	return nil
+}
+
+// Restate makes the next checkpoint create the files of the state anew.
+func (s *Messages) Restate() { s.proven, s.stale = false, true }
+
+// Restate is like that of Messages.
+func (c *ConsumerState) Restate() { c.proven, c.stale = false, true }
+
+// createFolder creates the stream's folder. After a crash, either the folder
+// exists with both copies of the state, or it does not exist.
+func createFolder(f Files, state []byte) error {
+	dir := f.Dir + ".new"
+	if err := vfs.RemoveAll(f.FS, dir); err != nil {
+		return err
+	}
+	if err := f.FS.MkdirAll(dir); err != nil {
+		return err
+	}
+	if err := vfs.WriteTwice(f.FS, [2]string{path.Join(dir, stateNames[0]), path.Join(dir, stateNames[1])}, state, false); err != nil {
+		return err
+	}
+	if err := f.FS.Rename(dir, f.Dir); err != nil {
+		return err
+	}
+	return f.FS.SyncDir(path.Dir(f.Dir))
+}

@@ -1,0 +1,109 @@
+package store
+
+import "peregrine/vfs"
+
+// Usage divides the disk space of a stream's blocks, in bytes. Records that are still in memory
+// count as if they were written.
+type Usage struct {
+	Live    int64 // existing messages
+	Dead    int64 // removed messages and padding in blocks; compaction frees them
+	Garbage int64 // files that the next checkpoint removes
+}
+
+// reclaiming is the part of a stream that returns disk space.
+type reclaiming struct {
+	garbageBytes int64 // size of the files in disk.garbage
+	blockMax     int   // see LimitBlocks; 0: none
+	share        int64 // see Reclaim; 0: not running
+	unsettled    bool  // Reclaim has not written the blocks yet
+}
+
+// Usage returns the disk space of the stream. Its cost grows with the number of blocks.
+func (s *Messages) Usage() (u Usage) {
+	if s.disk == nil {
+		return u
+	}
+	u.Garbage = s.garbageBytes
+	for _, b := range s.blocks {
+		size, dead := s.spaceOf(b)
+		u.Live += size - dead
+		u.Dead += dead
+	}
+	return u
+}
+
+// Garbage returns Usage.Garbage at a constant cost.
+func (s *Messages) Garbage() int64 {
+	if s.disk == nil {
+		return 0
+	}
+	return s.garbageBytes
+}
+
+// spaceOf estimates the size of a block's file, and the part that compaction would free. The
+// part is 0 for a block that compaction has just written.
+func (s *Messages) spaceOf(b *block) (size, dead int64) {
+	if b.end == 0 {
+		return 0, 0
+	}
+	size = b.size
+	if !b.sealed || !b.settled() {
+		size = max(size, int64(b.end))
+	}
+	dead = int64(float64(size) * float64(int(b.end)-b.bytes) / float64(b.end))
+	// Each checkpoint ends a chunk. After compaction, two neighbours hold more than a full one.
+	extra := len(b.chunks) - (2*int(b.end)/s.options.ChunkBytes + 1)
+	return size, min(size, dead+int64(max(extra, 0))*vfs.BlockSize/2)
+}
+
+// Reclaim makes Work rewrite every block of which more than one part in share is dead, also the
+// block that takes new messages. Without Reclaim, a block must be half dead. The old files are
+// garbage afterwards. A share of 0 ends the work early.
+func (s *Messages) Reclaim(share int) {
+	if s.disk == nil || s.stopped != nil {
+		return
+	}
+	if s.share, s.unsettled = int64(share), share > 0; share == 0 {
+		return
+	}
+	s.waste = true
+	if n := len(s.blocks); n > 0 && s.thin(s.blocks[n-1]) {
+		last := s.blocks[n-1]
+		s.seal(last)
+		s.tidy(last)
+	}
+}
+
+// Reclaiming reports whether the work of Reclaim goes on.
+func (s *Messages) Reclaiming() bool { return s.disk != nil && s.stopped == nil && s.share > 0 }
+
+// thin reports whether a running Reclaim concerns a block.
+func (s *Messages) thin(b *block) bool {
+	if s.share == 0 {
+		return false
+	}
+	size, dead := s.spaceOf(b)
+	return dead > size/s.share
+}
+
+// LimitBlocks bounds the size of new blocks below Options.BlockBytes. 0 removes the bound.
+func (s *Messages) LimitBlocks(bytes int) {
+	if s.disk != nil {
+		s.blockMax = bytes
+	}
+}
+
+// blockBytes reduces the size of a block for a small disk or a small stream, because removed
+// messages stay in a file until the whole block is removed or rewritten.
+func (s *Messages) blockBytes(size int) int {
+	if s.disk == nil {
+		return size
+	}
+	if most := s.options.Limits.MaxBytes; most > 0 {
+		size = int(min(int64(size), max(most/8, 1<<20)))
+	}
+	if s.blockMax > 0 {
+		size = min(size, s.blockMax)
+	}
+	return size
+}
