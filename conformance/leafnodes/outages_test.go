@@ -41,6 +41,7 @@ func TestQueueOverBrokenLine(t *testing.T) {
 
 func survive(t *testing.T, of [2]harness.Seat, random *rand.Rand, outages int, longest time.Duration) {
 	s := settings{hub: `jetstream { domain: hub, store_dir: "STORE" }`, leaf: `jetstream { domain: edge, store_dir: "STORE" }`}
+	s.hubLeafNodes = "no_advertise: true" // else the leaf node finds a way around the line
 	hubServer, port := startHub(t, of[0], s)
 	line := harness.NewWire(t, port, false)
 	hub, edge := harness.Connect(t, hubServer), harness.Connect(t, startLeaf(t, of[1], "edge", s, line.Addr))
@@ -74,8 +75,10 @@ func survive(t *testing.T, of [2]harness.Seat, random *rand.Rand, outages int, l
 		line.Drops.Store(true)
 		publish(200)
 		time.Sleep(time.Duration(random.Int64N(int64(longest) + 1))) // the length of the outage
+		opened := line.Opened.Load()
 		line.Drops.Store(false)
 		line.Cut(0)
+		harness.Poll(t, "the leaf node connects again", func() bool { return line.Opened.Load() > opened })
 		publish(random.IntN(2))
 		if n == outages-1 || random.IntN(4) > 0 {
 			arrived()
