@@ -149,10 +149,14 @@ func (c *consumerAsset) after() {
 	for len(c.settled) > 0 {
 		settled := c.settled
 		c.settled = nil
-		for _, seq := range settled {
-			// If the stream has stopped, Failed reports that.
-			_ = a.core.Settled(c.member, seq, a.shard.now, &a.shard.effects)
-		}
+		// The consumer's state is stored during a pause. A crash then would leave acknowledged
+		// messages in a work queue.
+		a.core.Messages().Unpaused(func() {
+			for _, seq := range settled {
+				// If the stream has stopped, Failed reports that.
+				_ = a.core.Settled(c.member, seq, a.shard.now, &a.shard.effects)
+			}
+		})
 		a.account()
 		if c.settled == nil {
 			c.settled = settled[:0]

@@ -31,6 +31,8 @@
 //	I4 Everything that waits is bounded: publishers stop being read while a shard has too
 //	   much, consumers and gets stop while a loop has. Clients that flood it with requests or
 //	   acknowledgements stop being read, too.
+//	I5 No request keeps a shard from its other streams. A long one pauses, and later work of
+//	   its stream waits in order, see pause.go.
 //
 // # Sources
 //

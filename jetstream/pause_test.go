@@ -44,11 +44,13 @@ func newBigTest(t *testing.T, cfg api.StreamConfig) *bigTest {
 func (c *bigTest) big() *Stream { return c.js.Load().account("A").find([]byte("BIG")) }
 
 // fill publishes one message for each subject.
-func (c *bigTest) fill() {
+func (c *bigTest) fill() { c.fillWith(nil) }
+
+func (c *bigTest) fillWith(payload []byte) {
 	s := c.big()
 	c.loops[0] <- func() {
 		for n := range bigSubjects {
-			s.Take(&Incoming{Subject: fmt.Appendf(nil, "S.r%d.d%d.t%d", n%10, n, n/10%100)})
+			s.Take(&Incoming{Subject: fmt.Appendf(nil, "S.r%d.d%d.t%d", n%10, n, n/10%100), Payload: payload})
 		}
 		c.js.Load().EndTurn(0)
 	}
@@ -168,6 +170,28 @@ func TestOrderAroundAPause(t *testing.T) {
 	}
 	if one, two := again.next(), again.next(); one.Payload != "one" || two.Payload != "two" {
 		t.Errorf("republished %+v and %+v", one, two)
+	}
+}
+
+// After a restart the columns of a large block are on disk. Other streams do not wait while they are read.
+func TestColumnsAreReadAside(t *testing.T) {
+	c := newBigTest(t, api.StreamConfig{MaxMsgsPerSubject: 1})
+	c.fillWith(make([]byte, 200))
+	c.stop()
+	c.start(c.disk)
+	answers := c.inbox("answer.*")
+	c.together(
+		testMessage{To: "S.r1.d1.t0", Reply: "answer.big", Payload: "new"},
+		testMessage{To: apiPrefix + "DIRECT.GET.BIG.S.r1.d1.t0", Reply: "answer.get"},
+		testMessage{To: "OTHER", Reply: "answer.other"},
+	)
+	for _, want := range [][2]string{{"other", `"seq":1`}, {"big", `"seq":40001`}, {"get", "new"}} {
+		if m := answers.next(); m.To != "answer."+want[0] || !strings.Contains(m.Payload, want[1]) {
+			t.Fatalf("got %+v, want %q", m, want)
+		}
+	}
+	if st := c.state(); st.Msgs != bigSubjects || st.NumDeleted != 1 {
+		t.Errorf("state %+v", st)
 	}
 }
 

@@ -319,6 +319,10 @@ var _ consumer.Port = (*consumerAsset)(nil)
 func (s *shard) Expired(st *engine.StreamAsset, now int64) {
 	if a := s.assets[st.ID()]; a != nil && !a.gone {
 		s.now = now
-		a.perform(errand{ticker: a})
+		a.core.Expired(now, &s.effects) // not as an errand, so that markers are logged with the removals
+		if !a.memory {
+			s.waits()
+		}
+		a.after(0)
 	}
 }

@@ -51,7 +51,8 @@ func (f *fakeServer) Totals() Totals {
 }
 
 func (f *fakeServer) Figures() Figures {
-	return Figures{Loops: []Loop{{ID: 0, CPU: 3, LongestTurn: 5}, {ID: 1, CPU: -1, LongestTurn: 7}}, OutboundBytes: 8, OutboundLimit: 9, Chunks: 3, SharedPayloads: 4}
+	return Figures{Loops: []Loop{{ID: 0, CPU: 3, LongestTurn: 5}, {ID: 1, CPU: -1, LongestTurn: 7}}, OutboundBytes: 8, OutboundLimit: 9, Chunks: 3, SharedPayloads: 4,
+		Shards: []Shard{{ID: 0, LongestTurn: 12}, {ID: 1, LongestTurn: 11}}}
 }
 
 func (f *fakeServer) Conns(q Query) []Conn {
@@ -184,7 +185,7 @@ func TestVarz(t *testing.T) {
 		`"slow_consumers": 1`, `"stale_connections": 2`, `"stalled_clients": 3`, `"subscriptions": 3`, `"http_req_stats": {`, `"/varz": 1`,
 		`"config_load_time": "`, `"config_digest": ""`, `"pinned_account_fails": 4`, `"slow_consumer_stats": {`, `"clients": 1`, `"stale_connection_stats": {`, `"clients": 2`,
 		`"disk_io_wait_stats": {`, `"peregrine": {`, `"version": "0.1.0"`, `"engine": "gnet"`, `"longest_turn": 7`, `"outbound_bytes": 8`, `"outbound_limit": 9`, `"outbound_chunks": 3`,
-		`"shared_payloads": 4`, `"loops": [`, `"cpu": 3`, `"cpu": -1`,
+		`"shared_payloads": 4`, `"loops": [`, `"cpu": 3`, `"cpu": -1`, `"longest_shard_turn": 12`, `"shards": [`, `"longest_turn": 11`,
 	}
 	rest := body
 	for _, want := range wantInOrder {

@@ -100,6 +100,9 @@ func (c *Consumer) settleTo(seq store.Seq) {
 			c.forget(p)
 			c.port.Settled(p.Stream)
 		}
+		if c.cfg.Ack == AckAll { // which no consumer of a work queue has, see store.Messages.Unpaused
+			c.msgs.Spend(4)
+		}
 	}
 	if c.pending == 0 && c.state.Delivered().Stream <= seq {
 		c.state.Stand(c.state.Delivered(), c.state.Delivered())
@@ -292,6 +295,7 @@ func (c *Consumer) expire(now int64) {
 	}
 	var over []store.Seq
 	for len(c.due) > 0 && c.due[0].at <= now {
+		c.msgs.Spend(2)
 		d := c.due.pop()
 		p, ok := c.state.Pending(d.seq)
 		if _, queued := c.queued[d.seq]; !ok || queued || p.Time == spentTime {
@@ -307,6 +311,7 @@ func (c *Consumer) expire(now int64) {
 	}
 	slices.Sort(over)
 	for _, seq := range slices.Compact(over) {
+		c.msgs.Spend(1)
 		c.repeat(seq)
 	}
 }

@@ -305,6 +305,7 @@ func (c *Consumer) Purged(now int64) {
 	c.counted, c.ahead = false, c.ahead.clear()
 	for _, p := range c.state.AllPending(nil) {
 		if c.msgs.Missing(p.Stream) {
+			c.msgs.Spend(3)
 			c.forget(p)
 			c.lastAck = now
 		}

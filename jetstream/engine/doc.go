@@ -47,6 +47,8 @@
 //	I6 An opening may read files from the page cache that the disk does not have, after
 //	   a process whose sync failed. Unless the log was closed cleanly, the engine
 //	   releases nothing for a checkpoint until this process has written one itself.
+//	I7 The engine changes nothing in a store that is paused in the middle of a call, and
+//	   begins no job for it, see Pauser.
 //
 // # Layout
 //

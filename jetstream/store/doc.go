@@ -38,6 +38,12 @@
 // read it on another goroutine instead. The memory of records never changes after it was
 // written, so readers need no lock.
 //
+// # Cost
+//
+// The cost of a query follows its answer: a search tries a scan and the subject tree in turn, see
+// search.go. The stream counts its work in steps (Steps). A long call lets its owner do other work
+// in between (Pace, Offload); the stream is Paused meanwhile.
+//
 // # Invariants
 //
 //	I1 A stream is a function of the log: replay from a checkpoint gives the same

@@ -42,6 +42,7 @@ func (s *Messages) purge(p Purge, limit Seq) (uint64, error) {
 		return 0, err
 	}
 	s.logSet(doomed)
+	s.endCalm()
 	doomed.Each(0, uint64(firstStale), func(r seqset.Range) bool {
 		for seq := r.First; seq <= r.Last && err == nil; seq++ {
 			err = s.drop(Seq(seq), ByRequest)
@@ -86,7 +87,8 @@ func (s *Messages) Compact(seq Seq) (uint64, error) {
 	if seq <= s.first && seq <= s.last {
 		return 0, nil
 	}
-	s.log(logCompact, uint64(seq)) // before any pause, so that it is in one batch with the message of a rollup
+	s.log(logCompact, uint64(seq))
+	s.endCalm()
 	n, err := s.compact(seq)
 	if err != nil {
 		return n, s.stop(err)

@@ -24,6 +24,7 @@ const (
 type meter struct {
 	steps   uint64
 	paceAt  uint64 // value of steps at which pace is called next
+	calmTo  uint64 // value of steps before which no call is suspended, see Unpaused
 	pace    func(periods int)
 	offload func(work func())
 	paused  bool // pace or offload is running
@@ -48,7 +49,7 @@ const offloadSlots = 8192
 
 // readBlock runs read, which reads the columns of a block.
 func (m *meter) readBlock(b *block, read func()) {
-	if m.offload == nil || b.slots < offloadSlots {
+	if m.offload == nil || b.slots < offloadSlots || m.calm() {
 		read()
 		return
 	}
@@ -60,9 +61,31 @@ func (m *meter) readBlock(b *block, read func()) {
 // Paused reports whether a call is suspended in the function of Pace or Offload.
 func (s *Messages) Paused() bool { return s.paused }
 
+// unpausedSteps bounds Unpaused to some milliseconds. It is enough for the columns of one block.
+const unpausedSteps = 1 << 20
+
+// Unpaused calls f, for changes that should reach the log together. No call is suspended until f
+// has returned, a purge is logged, or the work has become too long.
+func (s *Messages) Unpaused(f func()) {
+	outer := s.calmTo
+	if outer == 0 {
+		s.calmTo = s.steps + unpausedSteps
+	}
+	f()
+	if outer == 0 {
+		s.calmTo = 0
+		s.spend(0)
+	}
+}
+
 // Spend counts work that the owner does for n elements of a list, as a map or a heap costs it.
 // It may call the function of Pace.
 func (s *Messages) Spend(n int) { s.spend(uint64(n) * stepsNode) }
+
+func (m *meter) calm() bool { return m.steps < m.calmTo }
+
+// endCalm allows pauses for the rest of Unpaused.
+func (m *meter) endCalm() { m.calmTo = min(m.calmTo, 1) }
 
 func (m *meter) spend(steps uint64) {
 	if m.steps += steps; m.steps >= m.paceAt {
@@ -71,6 +94,9 @@ func (m *meter) spend(steps uint64) {
 }
 
 func (m *meter) endPeriod() {
+	if m.calm() {
+		return
+	}
 	periods := 1 + (m.steps-m.paceAt)/paceSteps
 	m.paceAt = m.steps + paceSteps
 	if m.pace != nil {

@@ -15,7 +15,12 @@ func (s *Stream) change(op *Op, out *Effects) (seq store.Seq, n uint64, err erro
 	if s.applied != nil {
 		s.applied = AppendOp(s.applied, op)
 	}
-	seq, n, err = s.Apply(op, out)
+	if op.Rollup != api.RollupNone || len(op.Scheduler) > 0 {
+		// A crash during a pause would leave the message beside those that it replaces.
+		s.messages.Unpaused(func() { seq, n, err = s.Apply(op, out) })
+	} else {
+		seq, n, err = s.Apply(op, out)
+	}
 	s.tellRemovals(op.Time)
 	if len(s.removals.markers) > 0 {
 		s.markAll(op.Time, out)

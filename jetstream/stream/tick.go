@@ -13,13 +13,18 @@ const (
 // Tick does everything that is due, and handles messages that the engine has removed. more
 // means that it should be called again at once.
 func (s *Stream) Tick(now int64, out *Effects) (more bool, err error) {
-	s.tellRemovals(now)
-	s.markAll(now, out)
+	s.Expired(now, out)
 	s.expireBatches(now, out)
 	more = s.ids.expire(now, tickIDs)
 	more = s.runSchedules(now, tickSchedules, out) || more
 	left, err := s.Sweep(now, tickSweep, out)
 	return more || left, err
+}
+
+// Expired is the part of Tick that handles messages that the engine has removed.
+func (s *Stream) Expired(now int64, out *Effects) {
+	s.tellRemovals(now)
+	s.markAll(now, out)
 }
 
 // NextTick returns the time of the next call of Tick in Unix nanoseconds, or math.MaxInt64

@@ -10,7 +10,7 @@
 //
 // # Ownership
 //
-// One goroutine owns a Set.
+// One goroutine owns a Set. Clone makes a copy for another goroutine.
 //
 // # Invariants
 //

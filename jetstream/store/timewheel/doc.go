@@ -10,7 +10,7 @@
 // # Ownership
 //
 // One goroutine owns a Wheel. It has no clock: the caller passes the time to
-// Expire.
+// Expire. Clone makes a copy for another goroutine.
 //
 // # Invariants
 //
