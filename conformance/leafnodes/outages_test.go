@@ -41,9 +41,10 @@ func TestQueueOverBrokenLine(t *testing.T) {
 
 func survive(t *testing.T, of [2]harness.Seat, random *rand.Rand, outages int, longest time.Duration) {
 	s := settings{hub: `jetstream { domain: hub, store_dir: "STORE" }`, leaf: `jetstream { domain: edge, store_dir: "STORE" }`}
-	s.hubLeafNodes = "no_advertise: true" // else the leaf node finds a way around the line
+	line := harness.NewWire(t, "", false)
+	s.hubLeafNodes = fmt.Sprintf("advertise: %q", line.Addr) // else the leaf node finds a way around the line
 	hubServer, port := startHub(t, of[0], s)
-	line := harness.NewWire(t, port, false)
+	line.Lead(port)
 	hub, edge := harness.Connect(t, hubServer), harness.Connect(t, startLeaf(t, of[1], "edge", s, line.Addr))
 	harness.Heard(t, hub, edge)
 	api(t, edge, "STREAM.CREATE.OUT", `{"name":"OUT","subjects":["out"],"retention":"workqueue"}`)
