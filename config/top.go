@@ -304,7 +304,7 @@ var peregrineBlock = block[Peregrine]{entries: []entry[Peregrine]{
 			Doc: "Memory for messages that wait for clients, in total. From three quarters of it on, publishers are slowed down. At the limit, the client with the most waiting bytes is closed."}),
 	busyPollOption,
 	boolean("no_busy_poll", func(p *Peregrine) *bool { return &p.NoBusyPoll },
-		Spec{Default: "false", Doc: "Lets event loops sleep as soon as they are idle. Otherwise, with epoll and io_uring, a loop polls for up to 60 µs after it has answered a client that sends one request right after the other, and briefly after it has passed on a request or a reply. Under a CPU quota it does not."}),
+		Spec{Default: "false", Doc: "Lets event loops sleep as soon as they are idle. Otherwise, with epoll and io_uring, a loop polls for up to 60 µs after it has answered a client that sends one request right after the other, and for up to 250 µs after it has passed on a request or a reply of two clients that take turns. Under a CPU quota it does not."}),
 	duration("stop_timeout", "", func(p *Peregrine) *time.Duration { return &p.StopTimeout },
 		Spec{Default: `"25s"`, Doc: "Time for a graceful stop. After it, the server logs the stacks of its goroutines and ends with status 1. A value of 0 or less is the default."}),
 	custom("proxy_addresses", kindTexts, readProxyAddresses, func(p *Peregrine) any { return p.ProxyAddresses },

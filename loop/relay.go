@@ -9,18 +9,19 @@ import "time"
 //
 // The loop recognises the pair by its reads: they come from at most two connections, and each of
 // these has received a message since its last read. A publisher that only sends causes no poll,
-// and neither do many clients. Polls in vain are left out more and more, as in poll.go.
+// and neither do many clients. Polls in vain are left out more and more, as in poll.go. Each
+// peer has its own count of them: a reply may come at once although the next request does not.
 //
 // The clients of a pair may belong to two loops, which then both poll. If the clients run on the
 // same machine, they may need the processors of these loops. So the thread yields before each
 // look. A thread of another program may then keep the processor for milliseconds, and the loop
 // polls seldom while that happens often.
 const (
-	// relayTime is the time for the work of both clients.
-	relayTime = 150 * time.Microsecond
+	// relayTime is enough for the work of both clients, if they use a stock library.
+	relayTime = 250 * time.Microsecond
 	// A poll that takes relayLate has lost its processor. If that happens twice within lateApart
 	// polls, the rest after it doubles, from lateRestMin up to lateRestMax messages.
-	relayLate   = 4 * relayTime
+	relayLate   = 3 * relayTime
 	lateApart   = 256
 	lateRestMin = 64
 	lateRestMax = 16 << 10
@@ -31,15 +32,17 @@ type relaying struct {
 	peers  [2]peer // the connections that were read last, newest first
 	row    int     // reads in a row that fit a pair, at most pollRow
 	passed bool    // the last read had a small message for another client, and no poll has followed
-	backoff
-	lateRest  int // rest after the last poll that lost its processor
+
+	rest      int // polls that are still left out because one has lost its processor
+	lateRest  int // value of rest after the last poll that lost its processor
 	sinceLate int // polls since then, at most lateApart
 }
 
 // peer is a connection that may be one of a pair.
 type peer struct {
-	id    uint64
-	heard int64 // messages that it had received at its last read; -1: unknown
+	id      uint64
+	heard   int64 // messages that it had received at its last read; -1: unknown
+	backoff       // of the polls after its messages; a new peer inherits it
 }
 
 // read records a read from c, before the handler runs.
@@ -49,7 +52,7 @@ func (r *relaying) read(c *Conn) {
 		*p, r.peers[1] = r.peers[1], *p
 	}
 	if p.id != c.id {
-		*p, r.row = peer{c.id, -1}, 0
+		p.id, p.heard, r.row = c.id, -1, 0
 		return
 	}
 	if heard := c.outMsgs.Load(); heard != p.heard {
@@ -63,14 +66,21 @@ func (r *relaying) read(c *Conn) {
 func (r *relaying) due() bool {
 	passed := r.passed
 	r.passed = false
-	return passed && r.row == pollRow && !r.rests()
+	switch {
+	case !passed || r.row < pollRow:
+		return false
+	case r.rest > 0:
+		r.rest--
+		return false
+	}
+	return !r.peers[0].rests()
 }
 
 // endedAfter records the result of a poll.
 func (r *relaying) endedAfter(took time.Duration, found bool) {
 	if took < relayLate {
 		r.sinceLate = min(r.sinceLate+1, lateApart)
-		r.ended(found)
+		r.peers[0].ended(found)
 		return
 	}
 	if r.sinceLate == lateApart {

@@ -44,7 +44,8 @@ func TestPollsOnlyForPairs(t *testing.T) {
 	f("one client of a pair", 1, true, quick, messages-10, messages)
 	f("a publisher that only sends", 1, false, quick, 0, 0)
 	f("three clients", 3, true, quick, 0, 0)
-	f("a slow pair", 2, true, each(1, relayTime), 1, 12+messages/pollRestMax)
+	f("a slow pair", 2, true, each(1, relayTime), 1, 24+messages/pollRestMax)
+	f("quick replies to slow requests", 2, true, each(2, relayTime), messages/2-10, messages/2+12+messages/pollRestMax)
 	f("a processor that is lost now and then", 2, true, each(2000, relayLate), messages*9/10, messages)
 	f("a processor that is lost often", 2, true, each(20, relayLate), 1, messages/100)
 }
