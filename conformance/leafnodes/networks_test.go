@@ -62,7 +62,7 @@ func TestHandshakeOnASlowLine(t *testing.T) {
 		hub, port := startHub(t, seat, settings{hubLeafNodes: fmt.Sprintf("tls { cert_file: %q, key_file: %q, timeout: 60 }", cert, key)})
 		line := harness.NewWire(t, port, false)
 		line.Delay.Store(int64(200 * time.Millisecond))
-		startLeaf(t, seat, "leaf", settings{remote: fmt.Sprintf("first_info_timeout: \"500ms\", tls { ca_file: %q, timeout: 60 }", cert)}, line.Addr)
+		startLeaf(t, seat, "leaf", settings{remote: fmt.Sprintf("ignore_discovered_servers: true, first_info_timeout: \"500ms\", tls { ca_file: %q, timeout: 60 }", cert)}, line.Addr)
 		harness.Poll(t, "the hub has a leaf node", func() bool { return harness.Page(t, hub, "/varz")["leafnodes"] == 1.0 })
 	})
 }
