@@ -21,6 +21,9 @@ func (l *Loop) busyPoll(look func() bool) bool {
 		if now-w.slice >= int64(p.slice) {
 			l.yield()
 		}
+		if l.group.pollsOnAllCPUs { // other threads would wait for the end of the loop's time slice
+			yieldThread()
+		}
 	}
 	return true
 }

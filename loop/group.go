@@ -1,6 +1,7 @@
 package loop
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"runtime"
@@ -65,6 +66,8 @@ type Group struct {
 	nextLoop   atomic.Uint32
 	nextID     atomic.Uint64
 
+	pollsOnAllCPUs bool // with Config.BusyPoll, polling loops leave no CPU to other threads
+
 	readBuffers sync.Pool // of *Shared
 	keepMin     int       // least number of unwritten bytes for which a queue keeps a read buffer, so that few bytes cannot pin much memory
 
@@ -95,6 +98,7 @@ func NewGroup(cfg Config) (*Group, error) {
 	g := &Group{clients: cfg.Loops - cfg.LinkLoops, start: time.Now(), partialMax: max(cfg.PartialMax, partialMin), bounds: defaultBounds, longTurn: cfg.LongTurn, write: writev, waits: threadWaits, shaking: newShakes(handshakeSlots())}
 	g.memory.max, g.memory.room, g.memory.over = cfg.OutboundMax, cfg.OutboundRoom, make(chan struct{})
 	g.noPolling = cfg.NoPolling
+	g.pollsOnAllCPUs = cmp.Or(len(cfg.PinCPUs), cfg.Loops) >= runtime.NumCPU()
 	g.keepMin = g.readBufferLen() / 2
 	for i := range cfg.Loops {
 		l := &Loop{group: g, index: i, cpu: -1, gap: stepsFree, iovs: make([][]byte, iovMax), rbuf: g.newReadBuffer()}
