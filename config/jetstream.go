@@ -237,7 +237,7 @@ var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 	jsSize("max_outstanding_catchup", nil, "", func(j *JetStream) *int64 { return &j.MaxCatchup },
 		fixedJS("JetStreamMaxCatchup", Spec{Part: PartStreamCluster, Aside: true, Standard: "64MB", Range: "0 or more bytes", Doc: "Bytes that may be on their way to replicas that are behind."})),
 	jsSize("max_buffered_size", nil, "", func(j *JetStream) *int64 { return &j.MaxBufferedSize },
-		fixedJS("StreamMaxBufferedSize", Spec{Use: "MaxBufferedSize", Standard: "128MB", Range: "0 or more bytes", Doc: "Bytes that may wait to be stored in a stream."})),
+		fixedJS("StreamMaxBufferedSize", Spec{Use: "MaxBufferedSize", Standard: "128MB", Range: "0 or more bytes", Doc: "Bytes that may wait to be stored, for each shard. Without this key, the usable memory decides: 32 MiB at most."})),
 	jsCount("max_buffered_msgs", func(j *JetStream) *int { return &j.MaxBufferedMsgs },
 		fixedJS("StreamMaxBufferedMsgs", Spec{Use: "MaxBufferedMsgs", Standard: "100000", Range: "0 or more", Doc: "Number of messages that may wait to be stored in a stream."})),
 	jsCount("request_queue_limit", func(j *JetStream) *int64 { return &j.RequestQueue },

@@ -87,7 +87,7 @@ func (b *budget) fetched() int64 { return min(b.part.Load(), 3<<20) }
 func (b *budget) window() int64 { return max(b.free()/16, 1<<20) }
 
 // readerBytes is the memory of a consumer that reads ahead.
-const readerBytes = 5 << 20
+const readerBytes = 7 << 20
 
 // takeReader reports whether one more consumer may read ahead. If so, the caller must call
 // returnReader later.

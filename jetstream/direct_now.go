@@ -29,7 +29,10 @@ func (s *Stream) getNow(in *Incoming) bool {
 	if key != nil {
 		seq = messages.LastOf(key)
 	}
-	v, ok := messages.InMemory(seq)
+	v, ok := messages.Indexed(seq)
+	if ok && !v.Hot() {
+		return a.readNow(in, v)
+	}
 	var m store.Message
 	if !ok || v.Load(&m) != nil {
 		return false

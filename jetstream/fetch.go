@@ -32,8 +32,8 @@ type fetch struct {
 }
 
 const (
-	// One read has fetchFirst bytes, and up to fetchMax in a long run.
-	fetchMin, fetchFirst, fetchMax = 8 << 10, 128 << 10, 512 << 10
+	// One read has fetchFirst bytes, up to fetchMax in a long run, and fetchAhead with a reader.
+	fetchMin, fetchFirst, fetchMax, fetchAhead = 8 << 10, 128 << 10, 512 << 10, 1 << 20
 	// fetchEntry is the memory beside its bytes that a message of a read needs in all lists.
 	fetchEntry = 512
 	// aheadAfter is the length of a run from which reading ahead is worth its memory.
@@ -43,6 +43,9 @@ const (
 // ReadBytes implements consumer.Limiter.
 func (c *consumerAsset) ReadBytes() int {
 	s, want := c.stream.shard, fetchFirst
+	if c.fetch != nil && c.fetch.reader != nil {
+		return fetchAhead
+	}
 	if c.fetch != nil {
 		want = min(max(c.fetch.run/4, want), fetchMax)
 	}
@@ -60,10 +63,10 @@ func (c *consumerAsset) Fetch(views []store.View) {
 	}
 	f := c.fetch
 	f.views, f.busy = append(f.views[:0], views...), true
-	room, reader := f.room(), f.chooseReader(&s.js.budget)
+	j := f.job(&s.js.budget)
 	s.fetches.running++
 	s.fetches.charge(f)
-	c.stream.read(reader, f.views, room, func(msgs []store.Message) {
+	j.then = func(msgs []store.Message) {
 		clear(f.views)
 		f.busy = false
 		s.fetches.running--
@@ -74,12 +77,27 @@ func (c *consumerAsset) Fetch(views []store.View) {
 		c.core.Fetched(msgs)
 		forget(msgs)
 		c.wake()
-	})
+	}
+	c.stream.read(j)
 }
 
-// chooseReader returns the reader for f.views, or nil if they are read without one.
-func (f *fetch) chooseReader(b *budget) *store.Reader {
-	run := store.Run(f.views)
+// job returns the job that reads f.views.
+func (f *fetch) job(b *budget) readJob {
+	size, run := sizeOf(f.views), store.Run(f.views)
+	j := readJob{reader: f.chooseReader(b, run), views: f.views}
+	switch {
+	case len(f.views) == 1: // it may be one out of order, which waits longer than the others
+	case j.reader != nil && f.views[0].Separate() && size >= run/4: // few messages would keep many pieces
+		j.lend = true
+	default:
+		j.room = f.room(size)
+	}
+	return j
+}
+
+// chooseReader returns the reader for f.views, or nil if they are read without one. run is the
+// result of store.Run.
+func (f *fetch) chooseReader(b *budget, run int) *store.Reader {
 	if run == 0 {
 		f.run = 0
 		return nil
@@ -93,12 +111,8 @@ func (f *fetch) chooseReader(b *budget) *store.Reader {
 	return f.reader
 }
 
-// room returns memory for the messages of f.views.
-func (f *fetch) room() []byte {
-	if len(f.views) == 1 {
-		return nil // it may be one out of order, which waits longer than the others
-	}
-	size := sizeOf(f.views)
+// room returns memory for messages of so many bytes.
+func (f *fetch) room(size int) []byte {
 	f.turn = 1 - f.turn
 	room := &f.rooms[f.turn]
 	if cap(*room) < size || cap(*room) > 4*size+fetchMin {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"sync/atomic"
 
+	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
 
@@ -109,7 +110,7 @@ func (a *streamAsset) readForGet(views []store.View, then func([]store.Message))
 		reader, size = new(store.Reader), size+chunkBytes
 	}
 	s.gets.reading += size
-	a.read(reader, views, nil, func(msgs []store.Message) {
+	a.read(readJob{reader: reader, views: views, then: func(msgs []store.Message) {
 		s.gets.reading -= size
 		switch {
 		case reader == nil || a.gone:
@@ -120,5 +121,33 @@ func (a *streamAsset) readForGet(views []store.View, then func([]store.Message))
 			a.engine.Measure()
 		}
 		then(msgs)
+	}})
+}
+
+// readNow starts the read for a direct get of one message that is not in memory, and has the
+// reader send the answer. The shard sleeps on. It returns false if the shard has to answer.
+// The caller holds the shard, see getNow.
+func (a *streamAsset) readNow(in *Incoming, v store.View) bool {
+	if !v.Separate() || a.core.Messages().Missed(&v) {
+		return false
+	}
+	s, handle := a.shard, a.handle
+	request := Incoming{Loop: in.Loop, Subject: bytes.Clone(in.Subject), Reply: bytes.Clone(in.Reply), Payload: bytes.Clone(in.Payload)}
+	size := int64(v.Size() + roomBytes) // no batch takes less memory
+	s.flying.Add(size)
+	s.js.readers.read(nil, []store.View{v}, nil, func(msgs []store.Message) {
+		defer s.landed(size)
+		m := &msgs[0]
+		if m.Seq == 0 { // the shard knows whether the message has moved
+			b := batches.Get().(*batch)
+			b.add(itemDirect, &request).stream = handle
+			s.post(b)
+			return
+		}
+		origin := api.Origin{Stream: handle.name, Subject: m.Subject, Seq: uint64(m.Seq), Time: m.Time}
+		b := s.js.core.Batch()
+		b.Add(Outgoing{Place: handle.acc.place, To: request.Reply, Header: api.AppendDirect(nil, m.Header, &origin), Payload: m.Payload})
+		s.launch(b, request.Loop, size)
 	})
+	return true
 }

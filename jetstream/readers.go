@@ -21,6 +21,7 @@ type readJob struct {
 	reader *store.Reader // only one job at a time uses it; nil: a store.Picker reads
 	views  []store.View
 	room   []byte // memory for the messages; nil: new memory
+	lend   bool   // the messages may stay in the reader's memory, see store.Reader.Lend
 	then   func([]store.Message)
 }
 
@@ -38,8 +39,13 @@ func newReaders(n int) *readers {
 // messages are in room, or in memory of their own if room is too small. Without a reader,
 // nothing is read in advance. If the readers stop first, then is not called.
 func (r *readers) read(reader *store.Reader, views []store.View, room []byte, then func([]store.Message)) {
+	r.start(readJob{reader: reader, views: views, room: room, then: then})
+}
+
+// start queues a job.
+func (r *readers) start(j readJob) {
 	r.mu.Lock()
-	r.jobs = append(r.jobs, readJob{reader, views, room, then})
+	r.jobs = append(r.jobs, j)
 	r.mu.Unlock()
 	r.more.Signal()
 }
@@ -81,26 +87,34 @@ func (j *readJob) load() []store.Message {
 		out = make([]store.Message, len(j.views))
 	}
 	room := j.room
-	if size := sizeOf(j.views); cap(room) < size {
+	if j.lend {
+		j.reader.Round()
+	} else if size := sizeOf(j.views); cap(room) < size {
 		room = vfs.DirtyBuffer(size)[:0]
 	}
 	picker := pickers.Get().(*store.Picker)
 	for i := range j.views {
-		var err error
-		if j.reader != nil {
-			err = j.reader.Load(&j.views[i], &out[i])
-		} else {
-			err = picker.Load(j.views[i:], &out[i])
-		}
-		if err == nil {
-			room = keep(room, &out[i])
-		} else {
+		switch lent, err := j.one(picker, i, &out[i]); {
+		case err != nil:
 			out[i] = store.Message{}
+		case !lent:
+			room = keep(room, &out[i])
 		}
 	}
 	picker.Done()
 	pickers.Put(picker)
 	return out
+}
+
+// one reads the message of view i. Unless it is lent, its content is borrowed until the next call.
+func (j *readJob) one(picker *store.Picker, i int, m *store.Message) (lent bool, err error) {
+	switch {
+	case j.reader == nil:
+		return false, picker.Load(j.views[i:], m)
+	case j.lend:
+		return j.reader.Lend(&j.views[i], m)
+	}
+	return false, j.reader.Load(&j.views[i], m)
 }
 
 var pickers = sync.Pool{New: func() any { return new(store.Picker) }}
@@ -131,16 +145,18 @@ func (r *readers) close() {
 	r.done.Wait()
 }
 
-// read is readers.read for a stream, but calls then on the shard. A compaction may move a
-// message before it is read; read then reads it in its new place. views must stay as they
-// are until then is called.
-func (a *streamAsset) read(reader *store.Reader, views []store.View, room []byte, then func([]store.Message)) {
-	a.shard.js.readers.read(reader, views, room, func(msgs []store.Message) {
+// read starts a job for a stream, and calls j.then on the shard. A compaction may move a
+// message before it is read; read then reads it in its new place. j.views must stay as they
+// are until j.then is called.
+func (a *streamAsset) read(j readJob) {
+	views, then := j.views, j.then
+	j.then = func(msgs []store.Message) {
 		a.handle.do(func() {
 			a.engine.Measure() // finding the messages may have loaded columns
 			a.readMoved(views, msgs, then)
 		})
-	})
+	}
+	a.shard.js.readers.start(j)
 }
 
 // readMoved reads those of msgs again that are missing because they have moved, and then
@@ -160,10 +176,10 @@ func (a *streamAsset) readMoved(views []store.View, msgs []store.Message, then f
 		then(msgs)
 		return
 	}
-	a.read(nil, moved, nil, func(again []store.Message) {
+	a.read(readJob{views: moved, then: func(again []store.Message) {
 		for k, i := range at {
 			msgs[i] = again[k]
 		}
 		then(msgs)
-	})
+	}})
 }

@@ -61,6 +61,9 @@ type Options struct {
 	// ErrFull. It also bounds the time of a replay, and the memory of owners that write
 	// their data to their own files more slowly than to the log. The default is 1 GiB.
 	LiveBytesMax int64
+	// ReplayBytes, if set, is the memory that owners have for the records of a replay. It
+	// lowers the sizes above, so that a start after a crash needs no more.
+	ReplayBytes int64
 	// Identity is the random number of a new log. All checksums depend on it.
 	// The default comes from crypto/rand.
 	Identity uint64
@@ -90,6 +93,9 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.SegmentBytesMax, 32<<20)
 	setDefault(&o.PressureBytes, 128<<20)
 	setDefault(&o.LiveBytesMax, liveMost)
+	if n := o.ReplayBytes; n > 0 {
+		o.LiveBytesMax, o.SegmentBytesMax = min(o.LiveBytesMax, n), min(o.SegmentBytesMax, n/8)
+	}
 	o.PressureBytes = min(o.PressureBytes, o.LiveBytesMax/2)
 	o.SegmentBytesMin = max(vfs.AlignUp(o.SegmentBytesMin), segmentHead+vfs.BlockSize)
 	o.SegmentBytesMax = min(max(vfs.AlignUp(o.SegmentBytesMax), o.SegmentBytesMin), segmentMax/2)

@@ -142,6 +142,11 @@ func (s *Shard) crowded() bool {
 // balance keeps the shard's streams within the budgets. Each step calls it.
 func (s *Shard) balance(now int64) {
 	m := &s.memory
+	if m.at == 0 {
+		for _, st := range s.list {
+			st.Measure() // the replay has left its records in memory
+		}
+	}
 	tick := now >= m.at
 	if m.recent > 0 {
 		if most := s.allowance(); m.recent > most && (m.level == 0 || m.grown >= most/8 || tick) {
@@ -195,16 +200,16 @@ func waterline(sizes []int, target int64) int {
 func (s *Shard) squeeze() {
 	_, popular, columns := s.engine.budgets()
 	t := &s.engine.memory
-	halve, trim := t.popular.Load() > popular, t.columns.Load() > 4*columns
-	if !halve && !trim {
+	kept, trim := t.popular.Load(), t.columns.Load() > 4*columns
+	if kept <= popular && !trim {
 		return
 	}
 	for _, st := range s.list {
 		if st.paused() {
 			continue
 		}
-		if halve {
-			st.Messages.Unkeep(st.memory.Popular / 2)
+		if kept > popular {
+			st.Messages.Unkeep(int(float64(st.memory.Popular) * float64(popular) / float64(kept)))
 		}
 		if trim && st.memory.Columns > 0 {
 			st.Messages.Trim(st.cache)

@@ -138,6 +138,16 @@ func (s *Messages) dropColumns(b *block) {
 	s.closeFiles(b)
 }
 
+// Indexed is View for a message whose columns are in memory, and returns false for others. It
+// reads nothing from disk.
+func (s *Messages) Indexed(seq Seq) (View, bool) {
+	if i := s.blockOf(seq); i < 0 || s.blocks[i].ix == nil {
+		return View{}, false
+	}
+	v, err := s.View(seq)
+	return v, err == nil
+}
+
 // popularAfter is the number of single reads from a chunk that cost about as much as
 // reading the whole chunk.
 const popularAfter = 8
@@ -149,11 +159,8 @@ func (s *Messages) Missed(v *View) (popular bool) {
 	if c == nil {
 		return false
 	}
-	c.misses++
-	if popular = c.misses >= popularAfter; popular {
-		c.misses = 0
-	}
-	return popular
+	c.misses = min(c.misses+1, popularAfter)
+	return c.misses == popularAfter
 }
 
 // chunkOf returns the chunk of a cold view, or nil if the chunk is in memory or has moved.
@@ -195,12 +202,26 @@ func (s *Messages) Unkeep(bytes int) {
 		p := s.popular[n]
 		if !p.b.gone && p.b.generation == p.generation { // otherwise cached is already without it
 			s.cached -= len(p.c.mem)
-			p.c.mem, p.c.popular = nil, false
+			p.c.mem, p.c.popular, p.c.misses = nil, false, 0
 		}
 		s.extend(-int(p.c.size))
 	}
 	if s.popular = slices.Delete(s.popular, 0, n); len(s.popular) == 0 {
 		s.popular = nil
+	}
+}
+
+// uncache frees the written chunks of a block that is about to lose records.
+func (s *Messages) uncache(b *block) {
+	if s.disk == nil {
+		return
+	}
+	s.Unkeep(0)
+	for _, c := range b.chunks {
+		if c.place.written() && !c.isPending() {
+			s.cached -= len(c.mem)
+			c.mem = nil
+		}
 	}
 }
 

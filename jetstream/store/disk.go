@@ -312,7 +312,7 @@ func (s *Messages) evictTo(bytes int, except *chunk) {
 				continue
 			}
 			s.cached -= len(c.mem)
-			c.mem = nil
+			c.mem, c.misses = nil, 0
 		}
 		if all {
 			s.evicted = b.next()

@@ -179,6 +179,8 @@ func TestFileModel(t *testing.T) {
 				p.s.Checkpoint()
 			case 5:
 				p.s.Trim(r.IntN(2) * 1000)
+			case 6, 7:
+				stir(t, p.s, r)
 			}
 			if err := p.s.Stopped(); err != nil {
 				p.fail("%v", err)

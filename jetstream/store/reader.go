@@ -20,7 +20,7 @@ const (
 // goroutine uses it. It keeps the data it has read. When messages are read in
 // order, it reads large pieces without filling the page cache, and reads the next
 // pieces in advance on goroutines that end by themselves. A Reader that has read
-// in order uses about 4 MiB.
+// in order uses about 4 MiB, and 2 MiB more with Lend.
 //
 //	chunk ─▶ in the current piece ─▶ in a piece read in advance ─▶ read the chunk alone,
 //	         or a whole piece if the chunk follows the last one
@@ -38,6 +38,9 @@ type Reader struct {
 	ahead []*piece // pieces read in advance, in order
 	spare [][]byte // unused memory for pieces
 
+	lent    [2][][]byte // memory of pieces that Lend has used, in this round and in the one before
+	inPlace bool        // chunk is a part of piece
+
 	single bool // it reads each chunk alone, and nothing in advance
 }
 
@@ -49,6 +52,7 @@ type piece struct {
 	n        int // number of bytes that the file had
 	err      error
 	done     chan struct{} // closed when the piece has been read
+	lent     bool          // messages from Lend are in buf
 }
 
 // Load reads the message of a view into m. The content of m is borrowed until
@@ -79,6 +83,25 @@ func (r *Reader) Load(v *View, m *Message) error {
 		return fmt.Errorf("store: load %d: %w", v.seq, ErrCorrupt)
 	}
 	return nil
+}
+
+// Lend is like Load, but avoids a copy for callers that keep messages for a while. If lent is
+// true, the content of m stays as it is until the second call of Round after this one.
+func (r *Reader) Lend(v *View, m *Message) (lent bool, err error) {
+	if err = r.Load(v, m); err != nil || v.cold == nil || r.chunk == nil || !r.inPlace {
+		return false, err
+	}
+	r.piece.lent = true
+	return true, nil
+}
+
+// Round ends the use of the messages that were lent before the last call of Round.
+func (r *Reader) Round() {
+	for _, buf := range r.lent[1] {
+		r.recycle(buf)
+	}
+	clear(r.lent[1])
+	r.lent[0], r.lent[1] = r.lent[1][:0], r.lent[0]
 }
 
 // Chunk returns the records of the chunk that the last message was in, for Messages.Warm.
@@ -153,7 +176,7 @@ func (p *piece) open(r *Reader, b *coldBlock, index int) ([]byte, error) {
 		return nil, fmt.Errorf("store: read %s at %d: cut short: %w", b.name, place.off, ErrCorrupt)
 	}
 	chunk, inPlace, err := r.codec.openInPlace(r.plain[:0], p.buf[at:p.n], kindRecords, b.address(place), place)
-	if !inPlace {
+	if r.inPlace = inPlace; !inPlace {
 		r.plain = chunk
 	}
 	return chunk, err
@@ -198,10 +221,21 @@ func (r *Reader) pieceWith(b *coldBlock, index int, inOrder bool) (*piece, error
 
 // turnTo makes a piece the current one.
 func (r *Reader) turnTo(p *piece) {
-	if r.piece != nil && len(r.spare) < readAhead {
-		r.spare = append(r.spare, r.piece.buf)
+	switch old := r.piece; {
+	case old == nil:
+	case !old.lent:
+		r.recycle(old.buf)
+	case len(r.lent[0]) < readAhead: // the garbage collector frees the others
+		r.lent[0] = append(r.lent[0], old.buf)
 	}
 	r.piece = p
+}
+
+// recycle keeps the memory of a piece for another one.
+func (r *Reader) recycle(buf []byte) {
+	if len(r.spare) < readAhead {
+		r.spare = append(r.spare, buf)
+	}
 }
 
 // memory returns a buffer of size bytes.

@@ -1,0 +1,194 @@
+package store
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"peregrine/internal/seeds"
+	"peregrine/vfs"
+)
+
+func hasPayload(m *Message, seq Seq) bool {
+	return m.Seq == seq && bytes.HasPrefix(m.Payload, fmt.Append(nil, "payload ", seq, "\x00"))
+}
+
+// someViews returns views of up to n messages from first on, at most gap apart.
+func someViews(t *testing.T, s *Messages, r *rand.Rand, first Seq, n, gap int) (views []View) {
+	for seq := first; seq <= s.last && len(views) < n; seq += Seq(1 + r.IntN(gap)) {
+		v, err := s.View(seq)
+		if err != nil {
+			t.Fatal(err)
+		}
+		views = append(views, v)
+	}
+	return views
+}
+
+// One Picker reads near and distant messages of streams in every format.
+func TestPicker(t *testing.T) {
+	const n = 4000
+	var streams []*Messages
+	for _, f := range []Files{{}, {Compress: true}, {Keys: []Key{{Cipher: ChaCha, Secret: [32]byte{1}}}}} {
+		s := coldStream(t, vfs.NewMem(), f, n)
+		defer s.Close()
+		streams = append(streams, s)
+	}
+	r := rand.New(rand.NewPCG(1, 2))
+	for _, s := range streams {
+		var p Picker
+		for range 30 {
+			views := someViews(t, s, r, Seq(1+r.IntN(n)), 1+r.IntN(400), 1<<r.IntN(6))
+			for i := range views {
+				var m Message
+				if err := p.Load(views[i:], &m); err != nil || !hasPayload(&m, views[i].seq) {
+					t.Fatalf("load %d: %d, %v", views[i].seq, m.Seq, err)
+				}
+			}
+			p.Done()
+		}
+	}
+}
+
+// A Picker notices a changed bit, a short file and a missing file, and reads the other messages.
+func TestPickerDamage(t *testing.T) {
+	fsys := vfs.NewMem()
+	s := coldStream(t, fsys, Files{}, 200)
+	defer s.Close()
+	views := someViews(t, s, rand.New(rand.NewPCG(1, 2)), 1, 200, 1)
+	name := views[0].cold.name
+	f := func(want error, first, last Seq) {
+		t.Helper()
+		var p Picker
+		defer p.Done()
+		for i := range views {
+			var m Message
+			seq, err := views[i].seq, p.Load(views[i:], &m)
+			if bad := seq >= first && seq <= last; bad && !errors.Is(err, want) || !bad && (err != nil || !hasPayload(&m, seq)) {
+				t.Fatalf("load %d: %d, %v", seq, m.Seq, err)
+			}
+		}
+	}
+	from, _ := views[149].inFile()
+	if err := fsys.FlipBit(name, 8*(from+100)); err != nil {
+		t.Fatal(err)
+	}
+	f(ErrCorrupt, 150, 150)
+	file, err := fsys.Open(name, vfs.Write)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(file.Truncate(from+10), file.Close()); err != nil {
+		t.Fatal(err)
+	}
+	f(ErrCorrupt, 150, 200)
+	if err := fsys.Remove(name); err != nil {
+		t.Fatal(err)
+	}
+	f(ErrNotFound, 1, 200)
+}
+
+// Lent messages stay as they are during the next round, whatever the reader reads meanwhile.
+func TestLend(t *testing.T) {
+	const n = 20_000
+	s := coldStream(t, vfs.NewMem(), Files{}, n)
+	defer s.Close()
+	r := rand.New(rand.NewPCG(3, 4))
+	var reader Reader
+	var before []Message
+	for next := Seq(1); next <= n; {
+		reader.Round()
+		var now []Message
+		for _, v := range someViews(t, s, r, next, 1+r.IntN(2500), 1+r.IntN(2)) {
+			var m Message
+			if lent, err := reader.Lend(&v, &m); err != nil || !lent {
+				t.Fatalf("message %d: lent %t, %v", v.seq, lent, err)
+			}
+			now, next = append(now, m), v.seq+1
+		}
+		for _, p := range reader.ahead {
+			<-p.done
+		}
+		for _, m := range slices.Concat(before, now) {
+			if !hasPayload(&m, m.Seq) {
+				t.Fatalf("message %d has changed to %.20q", m.Seq, m.Payload)
+			}
+		}
+		before = now
+	}
+}
+
+// The pending messages of a consumer behave like a map.
+func TestPendingSet(t *testing.T) {
+	seeds.Each(t, 10, func(t *testing.T, seed uint64) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		c, want, last := NewMemoryConsumer(nil), map[Seq]PendingMessage{}, Seq(50)
+		for step := range 2000 {
+			seq := last - Seq(r.IntN(50))
+			switch op := r.IntN(20); {
+			case op < 8:
+				if op > 0 {
+					last += Seq(1 + r.IntN(1+int(seed%3)))
+					seq = last
+				}
+				want[seq] = PendingMessage{Stream: seq, Delivery: DeliverySeq(step), Time: r.Int64(), Deliveries: r.Uint32N(3)}
+				c.Put(want[seq])
+			case op < 17:
+				if _, ok := want[seq]; c.Settle(seq) != ok {
+					t.Fatalf("settling %d does not return %t", seq, ok)
+				}
+				delete(want, seq)
+			case op == 17:
+				c.Each(func(p PendingMessage) bool { return p.Stream > seq || c.Settle(p.Stream) })
+				maps.DeleteFunc(want, func(s Seq, _ PendingMessage) bool { return s <= seq })
+			case op == 18:
+				c.Shrink()
+			default:
+				c.Commit()
+			}
+			all := c.AllPending(nil)
+			for i, seq := range slices.Sorted(maps.Keys(want)) {
+				if p, ok := c.Pending(seq); !ok || p != want[seq] || len(all) != len(want) || all[i] != p {
+					t.Fatalf("step %d: %+v instead of %+v, %d of %d", step, p, want[seq], len(all), len(want))
+				}
+			}
+			if c.NumPending() != len(want) {
+				t.Fatalf("step %d: %d are pending instead of %d", step, c.NumPending(), len(want))
+			}
+		}
+	})
+}
+
+// stir changes at random which parts of a stream are in memory. The size of the cache must stay
+// that of the chunks in it.
+func stir(t *testing.T, s *Messages, r *rand.Rand) {
+	switch r.IntN(4) {
+	case 0:
+		s.Shed(r.IntN(2000))
+	case 1:
+		s.ShedColumns()
+	case 2:
+		s.Unkeep(r.IntN(2000))
+	default:
+		var reader Reader
+		var m Message
+		if v, err := s.View(s.first + Seq(r.Uint64N(uint64(s.last+2-s.first)))); err == nil && reader.Load(&v, &m) == nil {
+			s.Keep(&v, reader.Chunk())
+		}
+	}
+	cached := 0
+	for _, b := range s.blocks {
+		for _, c := range b.chunks {
+			if c.place.written() {
+				cached += len(c.mem)
+			}
+		}
+	}
+	if cached != s.cached || s.extra < 0 {
+		t.Fatalf("%d bytes are cached, but %d are counted, %d of them as popular", cached, s.cached, s.extra)
+	}
+}
