@@ -211,20 +211,6 @@ func (s *Messages) Unkeep(bytes int) {
 	}
 }
 
-// uncache frees the written chunks of a block that is about to lose records.
-func (s *Messages) uncache(b *block) {
-	if s.disk == nil {
-		return
-	}
-	s.Unkeep(0)
-	for _, c := range b.chunks {
-		if c.place.written() && !c.isPending() {
-			s.cached -= len(c.mem)
-			c.mem = nil
-		}
-	}
-}
-
 func (s *Messages) extend(bytes int) {
 	s.extra += bytes
 	s.files.CacheBytes += bytes

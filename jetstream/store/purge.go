@@ -196,7 +196,6 @@ func (s *Messages) cutBlocks(seq Seq) error {
 			return err
 		}
 		slots := int(seq-b.first) + 1
-		s.uncache(b)
 		b.cutSlots(slots)
 		s.sealAnew(b)
 		break
