@@ -242,7 +242,13 @@ func (st *StreamAsset) age(read bool) {
 func (s *Shard) returnMemory() {
 	t := &s.engine.memory
 	peak, sum := t.peak.Load(), t.sum()
-	if s.rested == 0 || s.closing || peak-sum < returnMin || sum > peak/2 {
+	if s.rested == 0 || s.closing {
+		return
+	}
+	if t.recent.Load() == 0 {
+		store.DropSpare()
+	}
+	if peak-sum < returnMin || sum > peak/2 {
 		return
 	}
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"sync"
 
 	"peregrine/vfs"
 )
@@ -338,13 +337,9 @@ func (w *chunkWriter) add(kind uint8, raw []byte, start uint32) (place, error) {
 	return p, nil
 }
 
-// spareWrites holds unused memory of writeBytes. New memory for each job would not
-// be in the processor's cache.
-var spareWrites sync.Pool
-
 func writePages(need int) *vfs.Pages {
 	if need <= writeBytes {
-		if p, ok := spareWrites.Get().(*vfs.Pages); ok {
+		if p := spareWrites.Get(); p != nil {
 			return p
 		}
 	}
