@@ -69,6 +69,12 @@ func survive(t *testing.T, of [2]harness.Seat, random *rand.Rand, outages int, l
 			return copied >= sent
 		})
 	}
+	emptied := func() {
+		harness.Poll(t, "the queue is empty", func() bool {
+			time.Sleep(harness.Quiet)
+			return api(t, edge, "STREAM.INFO.OUT", "").State.Messages == 0
+		})
+	}
 	publish(1)
 	arrived()
 	for n := range outages {
@@ -81,13 +87,16 @@ func survive(t *testing.T, of [2]harness.Seat, random *rand.Rand, outages int, l
 		line.Cut(0)
 		harness.Poll(t, "the leaf node connects again", func() bool { return line.Opened.Load() > opened })
 		publish(random.IntN(2))
-		if n == outages-1 || random.IntN(4) > 0 {
+		switch next := random.IntN(4); {
+		case n == outages-1 || next == 0:
 			arrived()
-		} else {
+			emptied()
+		case next == 1 && of[0] == harness.Peregrine: // a source of nats-server may then rest for minutes
 			time.Sleep(time.Duration(random.Int64N(int64(longest) + 1))) // the next outage meets the source while it recovers
+		default:
+			arrived()
 		}
 	}
-	harness.Poll(t, "the queue is empty", func() bool { return api(t, edge, "STREAM.INFO.OUT", "").State.Messages == 0 })
 	if n := api(t, hub, "STREAM.INFO.IN", "").State.Messages; n != sent {
 		t.Fatalf("the hub has %d of %d messages", n, sent)
 	}

@@ -9,8 +9,8 @@ import (
 	"peregrine/jetstream/api"
 )
 
-// An answer may count deliveries that the link has never seen. The link neither skips nor
-// acknowledges their messages.
+// An answer of nats-server may count deliveries that the link has never seen, even without pending
+// acknowledgements. The link neither skips nor acknowledges their messages.
 func TestAnswerCountsMissedDeliveries(t *testing.T) {
 	for _, mirror := range []bool{false, true} {
 		for _, policy := range []api.AckPolicy{api.AckFlowControl, api.AckNone} {
@@ -22,8 +22,6 @@ func TestAnswerCountsMissedDeliveries(t *testing.T) {
 			info := api.ConsumerInfo{Name: r.body.Config.Name, Config: &r.body.Config, Delivered: api.SequenceInfo{Consumer: 200, Stream: 200}}
 			if policy == api.AckNone {
 				info.AckFloor = info.Delivered
-			} else {
-				info.NumAckPending = 200
 			}
 			body, _ := json.Marshal(&api.ConsumerInfoResponse{ConsumerInfo: &info})
 			w.link.Answered(r.number, nil, body, w.now)
