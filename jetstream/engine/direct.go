@@ -1,5 +1,7 @@
 package engine
 
+import "sync/atomic"
+
 // directChoice decides which messages of a stream go to their block at once. Such a message is
 // written once instead of twice, but its batch needs two syncs instead of one.
 //
@@ -41,4 +43,12 @@ func (a *asset) TakesDirect(size int) bool {
 		return false
 	}
 	return a.marked > s.durable || size >= directBulk && s.engine.options.Log.SyncInterval <= 0
+}
+
+// Runs implements store.SelectiveLog. A consumer will read the messages soon.
+func (a *asset) Runs() *atomic.Int32 {
+	if len(a.stream.consumers) > 0 {
+		return nil
+	}
+	return &a.shard.engine.room.runs
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"hash/crc32"
 	"math/rand/v2"
 	"path"
 	"strings"
@@ -252,4 +253,42 @@ func TestCrashWhileReclaiming(t *testing.T) {
 			t.Errorf("after %d crashes: %+v, the log has %d of %d bytes", crashes, u, log, before)
 		}
 	})
+}
+
+// Messages of a run are readable before, while and after the log writes them, and their memory
+// is free afterwards.
+func TestRunsAreReadable(t *testing.T) {
+	r, w := seeds.Rand(t, 1), roomy(t, vfs.NewMem(), 1<<30)
+	st := w.newStream(t, store.Limits{})
+	must(t, w.settle())
+	var sums []uint32
+	check := func(i int) {
+		var m store.Message
+		if err := st.Messages.Load(store.Seq(i+1), &m); err != nil || crc32.ChecksumIEEE(m.Payload) != sums[i] {
+			t.Fatalf("message %d: %v", i+1, err)
+		}
+	}
+	most, payload := int32(0), make([]byte, 2*directAlways)
+	for range 120 {
+		p := payload[:directAlways+r.IntN(directAlways)]
+		seeds.Bytes{R: r}.Read(p[:64])
+		_, err := st.Messages.Append(&store.Message{Time: w.now, Subject: []byte("a"), Payload: p})
+		must(t, err)
+		sums, most = append(sums, crc32.ChecksumIEEE(p)), max(most, w.e.room.runs.Load())
+		switch r.IntN(8) {
+		case 0, 1:
+			check(len(sums) - 1 - r.IntN(min(len(sums), 8)))
+		case 2:
+			st.shard.flush()
+		case 3:
+			w.e.turn()
+		}
+	}
+	must(t, w.settle())
+	for i := range sums {
+		check(i)
+	}
+	if left := w.e.room.runs.Load(); most < 2 || left != 0 {
+		t.Errorf("%d runs at most, %d at the end", most, left)
+	}
 }

@@ -36,6 +36,7 @@ type diskRoom struct {
 	left    atomic.Int64  // bytes that may be written before the next measurement
 	bytes   atomic.Int64  // see Options.RoomBytes
 	dead    atomic.Int64  // dead bytes of all streams at their last surveys
+	runs    atomic.Int32  // see store.SelectiveLog
 	alarms  atomic.Uint64 // number of measurements that have found the disk pressed
 
 	log   commitlog.Options // as the caller has set them; immutable

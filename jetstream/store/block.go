@@ -161,6 +161,9 @@ func (s *Messages) load(b *block, slot int, m *Message) error {
 func (s *Messages) raw(b *block, slot int) ([]byte, error) {
 	from, to := b.record(slot)
 	c := b.chunkAt(from)
+	if c.direct != nil {
+		s.recall(b, c)
+	}
 	records := c.mem
 	if records == nil {
 		s.spend(stepsRead)

@@ -27,6 +27,9 @@ type SelectiveLog interface {
 	// TakesDirect reports whether a record of size bytes should be written directly. It is
 	// asked from Files.DirectBytes on.
 	TakesDirect(size int) bool
+	// Runs returns a counter that all streams of the log share, for the memory of messages that
+	// leave it as soon as they are on disk. nil means that readers will need the messages.
+	Runs() *atomic.Int32
 }
 
 // A Direct is a chunk with one large message that is written to its block's file
@@ -37,7 +40,8 @@ type SelectiveLog interface {
 // Until then, the chunk stays in memory and its place is not read.
 type Direct struct {
 	file *directFile
-	buf  []byte // the complete chunk
+	buf  []byte     // the complete chunk
+	run  *directRun // holds buf; nil: buf is on the heap
 	off  int64
 	next atomic.Pointer[Direct] // the chunk right behind this one in the file, or nil
 	done atomic.Bool            // the chunk is on disk
@@ -83,20 +87,28 @@ func (d *Direct) Write() error {
 // writeRun writes d, and as many of its neighbours as fit into one transfer.
 func (d *Direct) writeRun() (err error) {
 	f, count := d.file, 1
-	if len(d.buf) > writeBytes {
+	switch {
+	case d.run != nil:
+		n := len(d.buf)
+		for next := d.next.Load(); next != nil && next.run == d.run; next = next.next.Load() {
+			n += len(next.buf)
+			count++
+		}
+		_, err = f.file.WriteAt(d.buf[:n], d.off)
+	case len(d.buf) > writeBytes:
 		err = writeLarge(f.file, d.buf, d.off)
-	} else {
+	default:
 		p := writePages(0)
 		defer spareWrites.Put(p)
 		n := copy(p.Bytes(), d.buf)
-		for next := d.next.Load(); next != nil && n+len(next.buf) <= writeBytes; next = next.next.Load() {
+		for next := d.next.Load(); next != nil && next.run == nil && n+len(next.buf) <= writeBytes; next = next.next.Load() {
 			n += copy(p.Bytes()[n:], next.buf)
 			count++
 		}
 		_, err = f.file.WriteAt(p.Bytes()[:n], d.off)
 	}
 	for ; err == nil && count > 0; count-- {
-		d.written, d.buf = true, nil
+		d.written = true
 		d = d.next.Swap(nil)
 	}
 	return err
@@ -127,7 +139,14 @@ func (d *Direct) Sync() error {
 	if f.err != nil {
 		return fmt.Errorf("store: sync %s: %w", f.name, f.err)
 	}
-	d.done.Store(true)
+	if d.done.Swap(true) {
+		return nil
+	}
+	if d.run != nil {
+		d.run.release(d)
+	} else {
+		d.buf = nil
+	}
 	return nil
 }
 
@@ -199,26 +218,33 @@ func (s *Messages) plain() bool { return s.codec.seal == nil && !s.files.Compres
 func (s *Messages) placeDirect(log DirectLog, b *block, m *Message, size int) {
 	s.settleDirect()
 	p := place{off: b.size, stored: uint32(size)}
-	buf := vfs.DirtyBuffer(int(p.room()))
+	if b.direct == nil {
+		b.direct = &directFile{fs: s.files.FS, dir: s.files.Dir, name: s.path(b.fileName())}
+	}
+	d, before := &Direct{file: b.direct, off: p.off}, (*Direct)(nil)
+	if n := len(s.pending); n > 0 {
+		if last := s.pending[n-1].c; last.direct.file == d.file && last.place.off+last.place.room() == d.off {
+			before = last.direct
+		}
+	}
+	s.directMemory(d, before, int(p.room()))
+	buf := d.buf
 	clear(buf[chunkHead+size:])
 	record, sum := appendRecordSums(buf[chunkHead:chunkHead:chunkHead+size], m, s.identity)
 	p.sum = s.codec.putChunkHead(buf, kindRecords, uint32(size), b.end, address{b.id, b.generation, p.off}, sum)
 	b.size += p.room()
-	if b.direct == nil {
-		b.direct = &directFile{fs: s.files.FS, dir: s.files.Dir, name: s.path(b.fileName())}
+	if before != nil {
+		before.next.Store(d) // from now on the log may write d
 	}
-	d := &Direct{file: b.direct, buf: buf, off: p.off}
-	if n := len(s.pending); n > 0 {
-		if last := s.pending[n-1]; last.c.direct.file == d.file && last.c.place.off+last.c.place.room() == d.off {
-			last.c.direct.next.Store(d)
-		}
+	c := &chunk{start: b.end, size: uint32(size), place: p, done: true, direct: d}
+	if d.run == nil {
+		c.mem = record
 	}
-	c := &chunk{start: b.end, size: uint32(size), mem: record, place: p, done: true, direct: d}
 	b.chunks = append(b.chunks, c)
 	s.pending = append(s.pending, pendingChunk{b, c})
 	b.pending++
 	s.hot(b)
-	if s.cached += size; s.cached > s.files.CacheBytes {
+	if s.cached += len(c.mem); s.cached > s.files.CacheBytes {
 		s.evict(nil)
 	}
 	head := appendReference(s.scratch.log[:0], m, b, p, s.identity)

@@ -102,6 +102,9 @@ func (s *Messages) view(b *block, slot int) View {
 	if s.disk != nil {
 		s.read = true
 	}
+	if c.direct != nil {
+		s.recall(b, c)
+	}
 	if c.mem != nil {
 		v.record = c.mem[v.from:v.to:v.to]
 		return v
