@@ -41,6 +41,9 @@
 // is right on both kinds of file systems or on neither. Touching a mapping beyond the end
 // of a file that was cut is a bus error; Guard turns it into ErrFault.
 //
+// Another program may remove or move files that are in use. While a Disk holds a lock, it refuses
+// changes if its root is no longer the same directory; see Disk.Verify and Disk.Displaced.
+//
 // # Crashing at every call
 //
 // Run the work once on NewFaulty(mem, hook), with a hook that returns Fault{Crash: true,

@@ -49,3 +49,27 @@ func TestLockHolder(t *testing.T) {
 		t.Errorf("%+v", *e)
 	}
 }
+
+// A disk with a lock changes nothing in a directory that has taken the place of its root.
+func TestDisplacedRoot(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "root")
+	d, err := OpenDisk(dir, DiskOptions{})
+	must(t, err)
+	lock, err := d.Lock("lock")
+	must(t, err)
+	if err := d.Verify(); err != nil || d.Displaced(lock, "lock") {
+		t.Fatalf("displaced from the start: %v", err)
+	}
+	must(t, os.RemoveAll(dir))
+	must(t, os.Mkdir(dir, 0o700))
+	must(t, os.WriteFile(filepath.Join(dir, "lock"), nil, 0o600))
+	_, err = d.Open("a", Create)
+	for _, err := range []error{err, d.Verify(), d.MkdirAll("b"), d.Remove("lock"), d.Rename("lock", "c")} {
+		wantIs(t, err, ErrDisplaced)
+	}
+	if !d.Displaced(lock, "lock") {
+		t.Error("another file counts as the lock")
+	}
+	must(t, lock.Close())
+	must(t, d.MkdirAll("b"))
+}

@@ -12,6 +12,7 @@
 //	staged     copied to a mapped file, which survives the end of the process (staging.go)
 //	segment    one preallocated file, reused when no owner needs its records. Under a light
 //	           load it is filled with zeros beforehand, which makes syncs faster.
+//	rest       a time without load, in which the log returns its disk space (size.go)
 //	position   segment number and offset
 //	tail       the end of the log
 //	damage     a range that was on disk and cannot be read any more
@@ -98,7 +99,8 @@
 //
 //	failed write or sync   The log stops for good and says so. It never retries.
 //	full disk              New segments wait. When the active one is full, Append answers
-//	                       ErrFull until there is room (Retry).
+//	                       ErrFull until there is room (Retry). So does a write without space.
+//	files are removed      Verify notices that, and Restore writes them again.
 //	crash, kill -9         Everything committed is there, in order, once.
 //	process dies between
 //	write and sync         Open writes the unproven tail again and syncs it.

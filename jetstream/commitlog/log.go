@@ -36,7 +36,7 @@ type Log struct {
 	armed    bool        // with mu: the timer runs
 	batches  uint64      // with mu: number of batches when the timer was armed
 	events   []event     // belongs to the caller of Step
-	again    *transfer   // with mu: a transfer whose Directs found no disk space
+	again    *transfer   // with mu: a transfer that found no disk space
 	retry    bool        // with mu: there may be disk space again
 }
 
@@ -190,7 +190,8 @@ func (l *Log) Step() bool {
 		s.reset(t.slot)
 	}
 	l.mu.Lock()
-	if len(t.directs) > 0 && vfs.NoRoom(err) && !l.closing {
+	if (len(t.directs) > 0 || l.core.prepare.retries) && vfs.NoRoom(err) && !l.closing {
+		l.alone.Store(nil)
 		again := t // a copy, so that t is not allocated
 		l.again = &again
 		l.mu.Unlock()

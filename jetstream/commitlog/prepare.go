@@ -22,6 +22,7 @@ type preparing struct {
 	retryAt int64 // offset in the active segment at which to try again
 	number  uint64
 	slot    uint64
+	retries bool   // the owner calls Retry, so a batch without space can wait
 	lifted  bool   // see Lift
 	restEnd uint64 // value of Stats.Bytes at which the last Rest ends
 }
@@ -66,12 +67,15 @@ func (c *core) taskDue() bool {
 // one, and data without space are written again. Until then Append returns ErrFull. tight
 // means that little space is free; then the log keeps as few segments as possible, and small
 // ones. short reports that the log cannot continue without more space.
+//
+// After the first call, a batch that finds no space in its segment waits too, instead of stopping
+// the log. That happens on file systems without preallocation or with copy-on-write.
 func (l *Log) Retry(tight bool) (short bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.core
 	short = c.prepare.failed && c.prepare.starved || l.again != nil
-	c.prepare.retryAt = 0
+	c.prepare.retryAt, c.prepare.retries = 0, true
 	if c.tight != tight {
 		c.tight = tight
 		c.press()

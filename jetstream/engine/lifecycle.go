@@ -227,7 +227,7 @@ func (s *Shard) clean() {
 			s.engine.noted()
 		}
 		if st := r.a.stream; st != nil && st.unfiled != nil {
-			if !st.unfiled.visible {
+			if !st.unfiled.visible && st.unfiled.entry > 1 { // no process has begun its folder
 				r.files = func() error { return nil }
 			}
 			s.needsNoFolder(st)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"peregrine/internal/seeds"
 	"peregrine/jetstream/store"
@@ -172,4 +173,36 @@ func keysOf(m map[string]string) (names []string) {
 		names = append(names, name)
 	}
 	return names
+}
+
+// On a file system with copy-on-write, even a write into a prepared segment can find no space.
+// The log then waits for the room of the spare file instead of stopping.
+func TestLogWriteWithoutSpace(t *testing.T) {
+	mem, full := vfs.NewMem(), false
+	w := roomy(t, mem, 1<<30)
+	must(t, w.e.Close())
+	w.options.SpareBytes, w.options.Log.SyncInterval, w.options.Log.StagingBytes = 1<<20, time.Minute, -1 // its writes have no sync
+	_, err := w.open(vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
+		if full = full && (c.Op != vfs.OpRemove || c.Name != spareName); full && (c.Op == vfs.OpWrite || c.Op == vfs.OpAllocate) {
+			return vfs.Fault{Err: syscall.ENOSPC}
+		}
+		return vfs.Fault{}
+	}))
+	must(t, err)
+	s := w.e.shards[0]
+	st := w.newStream(t, store.Limits{})
+	must(t, w.pass(3e9))
+	full = true
+	_, err = st.Messages.Append(&store.Message{Time: w.now, Subject: []byte("a")})
+	must(t, err)
+	for range 40 {
+		w.now += 1e9
+		s.app = quiet{w.apps[0]}
+		s.Step(w.now)
+		for w.e.turn() {
+		}
+	}
+	if full || s.Err() != nil || s.Durable() != s.Mark() {
+		t.Errorf("full %v, %d of %d durable: %v", full, s.Durable(), s.Mark(), s.Err())
+	}
 }

@@ -10,6 +10,8 @@
 //	columns     the index of a block: for each sequence an offset, a subject and the
 //	            distance to the subject's message before
 //	checkpoint  the durable state of a stream at one position of the log
+//	garbage     files without needed messages, which the next checkpoint removes
+//	dead        bytes of removed messages in blocks, which compaction frees (Reclaim)
 //	erased      removed, with its bytes overwritten
 //	lost        should be there and cannot be read
 //
