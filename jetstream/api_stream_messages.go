@@ -19,6 +19,11 @@ var _ = serves(endpoint{
 			c.fail(err)
 			return
 		}
+		// A sequence takes at least two bytes, and no client is sent more than MaxPending at once.
+		if most := a.shard.js.options.MaxPending; r.DeletedDetails && most > 0 && info.State.NumDeleted > most/2 {
+			c.fail(api.ErrStreamGeneral.With("too many deleted messages for one response"))
+			return
+		}
 		paged := a.core.AddDetails(&info.State, r)
 		answer := &api.StreamInfoResponse{Response: c.response(), Paged: paged, StreamInfo: info}
 		if len(info.State.Subjects)+len(info.State.Deleted)/8 > detailsInTurn {

@@ -277,4 +277,3 @@ func TestStreamsShareMemory(t *testing.T) {
 		}
 	}
 }
-

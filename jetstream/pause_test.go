@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
 
@@ -192,6 +193,25 @@ func TestColumnsAreReadAside(t *testing.T) {
 	}
 	if st := c.state(); st.Msgs != bigSubjects || st.NumDeleted != 1 {
 		t.Errorf("state %+v", st)
+	}
+}
+
+// A list of deleted messages that no client could receive is refused before it takes memory.
+func TestTooManyDeletedDetails(t *testing.T) {
+	c := newBigTest(t, api.StreamConfig{})
+	c.ask("S.a", "")
+	s := c.big()
+	for _, last := range []store.Seq{20_001, 1 << 40} {
+		skipped := make(chan error)
+		s.do(func() { skipped <- s.asset.core.Advance(last, s.shard.now, &s.shard.effects) }) // as a mirror does
+		if err := <-skipped; err != nil {
+			t.Fatal(err)
+		}
+		var r api.StreamInfoResponse
+		err := c.call("STREAM.INFO.BIG", &api.StreamInfoRequest{DeletedDetails: true}, &r)
+		if last == 1<<40 && (err == nil || !strings.Contains(err.Description, "too many deleted")) || last < 1<<40 && (err != nil || len(r.State.Deleted) != 20_000) {
+			t.Errorf("up to %d: error %v", last, err)
+		}
 	}
 }
 

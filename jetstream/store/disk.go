@@ -360,7 +360,7 @@ func (s *Messages) loadColumns(b *block) error {
 	}
 	var ix *columns
 	var err error
-	s.readBlock(b, func() {
+	s.aside(b.slots >= offloadSlots, func() {
 		ix, err = b.readColumns(func(p place) ([]byte, error) { return s.readChunk(nil, b, kindIndex, p) })
 	})
 	if err != nil {

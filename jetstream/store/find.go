@@ -3,7 +3,6 @@ package store
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"sort"
 
 	"peregrine/jetstream/store/seqset"
@@ -91,7 +90,7 @@ func (s *Messages) MultiLast(f Filter, upTo Seq, most int, out []Seq) ([]Seq, er
 		if most > 0 && n > uint64(most) {
 			return out, ErrTooMany
 		}
-		return s.appendSequences(slices.Grow(out, int(n)), upTo), nil
+		return s.appendSequences(withRoom(s, out, int(n)), upTo), nil
 	}
 	var failed error
 	s.eachSubject(f, unlimited, func(name string, v *subject) bool {
@@ -105,10 +104,7 @@ func (s *Messages) MultiLast(f Filter, upTo Seq, most int, out []Seq) ([]Seq, er
 		if failed == nil && most > 0 && len(out)-from >= most {
 			failed = ErrTooMany
 		}
-		if len(out) == cap(out) {
-			out = slices.Grow(out, len(out)) // append would copy a long list more often
-		}
-		out = append(out, seq)
+		out = push(s, out, seq)
 		return failed == nil
 	})
 	if failed != nil {

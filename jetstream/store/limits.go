@@ -90,11 +90,11 @@ func (s *Messages) shorten(v *subject, n uint64) error {
 	if err != nil {
 		return s.stop(err)
 	}
-	found := make([]Seq, 0, n)
+	found := withRoom(s, []Seq(nil), int(n))
 	err = s.search(Filter{literals: []string{name}}, v.oldest(), v.last, func(_ *block, _ int, seq Seq) bool {
 		s.spend(stepsSlot)
 		found = append(found, seq)
-		return len(found) < cap(found)
+		return uint64(len(found)) < n
 	})
 	for i := 0; i < len(found) && err == nil; i++ {
 		err = s.drop(found[i], ByLimit)
@@ -168,7 +168,7 @@ func (s *Messages) applyLimits(l Limits) error {
 		surplus := s.msgs - uint64(s.subjects.Len()) // messages beyond the first of each subject
 		s.eachSubject(Filter{}, unlimited, func(_ string, v *subject) bool {
 			if v.count > uint64(n) {
-				over = append(over, v)
+				over = push(s, over, v)
 			}
 			surplus -= v.count - 1
 			return surplus >= uint64(n)

@@ -28,7 +28,7 @@ func (s *Messages) NumPending(f Filter, from Seq, lastPerSubject bool) (uint64, 
 	if ahead >= uint64(s.subjects.Len())/2 {
 		budget = unlimited
 	}
-	c := census{from: from, whole: from == s.first, low: from}
+	c := census{stream: s, from: from, whole: from == s.first, low: from}
 	if !s.eachSubject(f, budget+s.loadCost(from), c.add) {
 		return s.countMatches(f, from, s.last)
 	}
@@ -37,8 +37,9 @@ func (s *Messages) NumPending(f Filter, from Seq, lastPerSubject bool) (uint64, 
 	}
 	behind := s.countIn(c.low, from-1)
 	ahead = s.countIn(from, c.high)
-	if n, ok, err := s.countLinked(c.split, from, treeBudget(min(behind, ahead)*f.testSteps())); ok || err != nil {
-		return c.ahead + n, err
+	linked := c.ahead
+	if ok, err := s.followLinks(c.split, from, treeBudget(min(behind, ahead)*f.testSteps()), func(Seq) { linked++ }); ok || err != nil {
+		return linked, err
 	}
 	if ahead <= behind {
 		return s.countMatches(f, from, c.high)
@@ -49,6 +50,7 @@ func (s *Messages) NumPending(f Filter, from Seq, lastPerSubject bool) (uint64, 
 
 // census sorts subjects by where their messages are, seen from one sequence.
 type census struct {
+	stream    *Messages
 	from      Seq
 	whole     bool       // the stream has no message before from
 	ahead     uint64     // messages of the subjects that have none before from
@@ -65,16 +67,9 @@ func (c *census) add(_ string, v *subject) bool {
 	case v.oldest() >= c.from || c.whole:
 		c.ahead += v.count
 	default:
-		c.split = append(c.split, v)
+		c.split = push(c.stream, c.split, v)
 	}
 	return true
-}
-
-// countLinked counts the messages of some subjects at or after from by following their links.
-// It returns false if followLinks does.
-func (s *Messages) countLinked(subjects []*subject, from Seq, budget uint64) (n uint64, ok bool, err error) {
-	ok, err = s.followLinks(subjects, from, budget, func(Seq) { n++ })
-	return n, ok, err
 }
 
 // countMatches counts matching messages one by one.
@@ -114,6 +109,18 @@ func (s *Messages) NumSubjects(f Filter) (int, bool) {
 		return 0, false
 	}
 	return s.subjects.Len(), true
+}
+
+// AppendDeleted appends each missing sequence between the first and the last message to out.
+func (s *Messages) AppendDeleted(out []uint64) []uint64 {
+	s.Deleted(func(first, last Seq) bool {
+		for seq := first; seq <= last; seq++ {
+			s.spend(stepsSlot)
+			out = push(s, out, uint64(seq))
+		}
+		return true
+	})
+	return out
 }
 
 // SubjectState returns a summary of the messages on one literal subject.

@@ -79,7 +79,7 @@ func keepSmall[T any](list []T) []T {
 func (s *Messages) subjectsBetween(f Filter, from, to Seq, budget uint64, out []*subject) ([]*subject, bool) {
 	all := s.eachSubject(f, budget, func(_ string, v *subject) bool {
 		if v.last >= from && v.oldest() <= to {
-			out = append(out, v)
+			out = push(s, out, v)
 		}
 		return true
 	})
@@ -100,7 +100,7 @@ func (s *Messages) visitLinked(subjects []*subject, from, to Seq, budget uint64,
 	seqs := s.scratch.seqs[:0]
 	all, err := s.followLinks(subjects, from, budget, func(seq Seq) {
 		if seq <= to {
-			seqs = append(seqs, seq)
+			seqs = push(s, seqs, seq)
 		}
 	})
 	if s.scratch.seqs = keepSmall(seqs); !all {
@@ -145,7 +145,7 @@ func (s *Messages) sort(seqs []Seq) {
 		slices.Sort(seqs)
 		return
 	}
-	source, target := seqs, make([]Seq, len(seqs))
+	source, target := seqs, withRoom(s, []Seq(nil), len(seqs))[:len(seqs)]
 	for shift := 0; (s.last-s.first)>>shift > 0; shift += bits {
 		var places [1 << bits]int
 		digit := func(seq Seq) *int { return &places[(seq-s.first)>>shift%(1<<bits)] }

@@ -1,5 +1,7 @@
 package store
 
+import "slices"
+
 // A step is the unit in which a stream measures its work: about as long as a look at one slot,
 // a few nanoseconds. Searches choose their way by steps, and long calls pause by them.
 const (
@@ -40,22 +42,44 @@ func (s *Messages) Steps() uint64 { return s.steps }
 // change it nor look for messages until pace returns. Calls that free memory do nothing meanwhile.
 func (s *Messages) Pace(pace func(periods int)) { s.pace, s.paceAt = pace, s.steps+paceSteps }
 
-// Offload sets a function for long reads from disk. It must run work, on any goroutine, and may
+// Offload sets a function for long work that cannot pause, such as a read from disk. It must run work, on any goroutine, and may
 // suspend the call meanwhile as the function of Pace may.
 func (s *Messages) Offload(offload func(work func())) { s.offload = offload }
 
-// offloadSlots is the size of a block from which its columns are worth another goroutine.
-const offloadSlots = 8192
+// Sizes from which work is worth another goroutine: the slots of a block whose columns are read, and
+// the elements of a list. The garbage collector makes a goroutine work for a large allocation.
+const (
+	offloadSlots    = 8192
+	offloadElements = 32 << 10
+)
 
-// readBlock runs read, which reads the columns of a block.
-func (m *meter) readBlock(b *block, read func()) {
-	if m.offload == nil || b.slots < offloadSlots || m.calm() {
-		read()
+// aside runs work, through the function of Offload if it is large.
+func (m *meter) aside(large bool, work func()) {
+	if m.offload == nil || !large || m.calm() {
+		work()
 		return
 	}
 	m.paused = true
-	m.offload(read)
+	m.offload(work)
 	m.paused = false
+}
+
+// withRoom returns list with room for n more elements.
+func withRoom[T any](s *Messages, list []T, n int) []T {
+	if len(list)+n < offloadElements {
+		return slices.Grow(list, n)
+	}
+	var grown []T
+	s.aside(true, func() { grown = slices.Grow(list, n) })
+	return grown
+}
+
+// push is append for a list that may become as long as the stream.
+func push[T any](s *Messages, list []T, element T) []T {
+	if len(list) == cap(list) {
+		list = withRoom(s, list, max(len(list), 8))
+	}
+	return append(list, element)
 }
 
 // Paused reports whether a call is suspended in the function of Pace or Offload.

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"slices"
 	"time"
 
 	"peregrine/jetstream/api"
@@ -42,16 +41,7 @@ func timeOf(nanos int64) time.Time {
 // returns the description of the page of subjects.
 func (s *Stream) AddDetails(st *api.StreamState, r *api.StreamInfoRequest) (p api.Paged) {
 	if r.DeletedDetails {
-		st.Deleted = slices.Grow(st.Deleted, min(st.NumDeleted, deletedRoom))
-		s.messages.Deleted(func(first, last store.Seq) bool {
-			for seq := first; seq <= last; seq++ {
-				if seq%16 == 0 {
-					s.messages.Spend(1)
-				}
-				st.Deleted = append(st.Deleted, uint64(seq))
-			}
-			return true
-		})
+		st.Deleted = s.messages.AppendDeleted(st.Deleted)
 	}
 	if r.SubjectsFilter == "" {
 		return p
@@ -59,11 +49,11 @@ func (s *Stream) AddDetails(st *api.StreamState, r *api.StreamInfoRequest) (p ap
 	filter := store.NewFilter(r.SubjectsFilter)
 	total, known := s.messages.NumSubjects(filter)
 	from, at := max(r.Offset, 0), 0
-	subjects := make(map[string]uint64, min(max(total-from, 0), api.SubjectDetailsLimit))
+	subjects := make(map[string]uint64) // it grows in small steps
 	if !known || from < total {
 		s.messages.Subjects(filter, func(subject string, msgs uint64) bool {
 			if at++; at > from && len(subjects) < api.SubjectDetailsLimit {
-				s.messages.Spend(2)
+				s.messages.Spend(3)
 				subjects[subject] = msgs
 			}
 			return !known || len(subjects) < api.SubjectDetailsLimit
@@ -79,6 +69,3 @@ func (s *Stream) AddDetails(st *api.StreamState, r *api.StreamInfoRequest) (p ap
 	p.Offset, st.Subjects = from, subjects
 	return p
 }
-
-// deletedRoom is the number of deleted sequences for which AddDetails allocates memory in advance.
-const deletedRoom = 1 << 24
