@@ -83,16 +83,20 @@ func (c *testCore) flood(n, size int, subject func() string) (refusal string) {
 	return refusal
 }
 
-// A stream that keeps half as much as the disk holds never refuses a message.
+// A stream that keeps half as much as the disk holds never refuses a message. Nor does a full
+// max_file_store on a volume of the size that docs/storage.md recommends.
 func TestSmallDiskNeverRefuses(t *testing.T) {
-	const keeps = 32 << 20
+	const keeps, ext4 = 32 << 20, 56 << 20 // what ext4 leaves of 64 MiB
+	oldest, keys := api.StreamConfig{MaxBytes: keeps}, api.StreamConfig{MaxMsgsPerSubject: 1}
 	r := seeds.Rand(t, 1)
 	for _, load := range []struct {
-		size int
-		cfg  api.StreamConfig
-	}{{4 << 10, api.StreamConfig{MaxBytes: keeps}}, {512 << 10, api.StreamConfig{MaxBytes: keeps}}, {16 << 10, api.StreamConfig{MaxMsgsPerSubject: 1}}} {
+		disk, limit int64
+		size        int
+		cfg         api.StreamConfig
+	}{{ext4, -1, 4 << 10, oldest}, {ext4, -1, 512 << 10, oldest}, {keeps*12/10 + 16<<20, keeps + 1<<20, 64 << 10, oldest},
+		{keeps*13/10 + 16<<20, keeps + 1<<20, 16 << 10, keys}} {
 		t.Run(fmt.Sprint(load.size), func(t *testing.T) {
-			c, _ := onSizedDisk(t, 56<<20, -1) // as much as ext4 leaves of 64 MiB
+			c, _ := onSizedDisk(t, load.disk, load.limit)
 			load.cfg.Name, load.cfg.Subjects = "S", []string{"s.*"}
 			c.create(load.cfg)
 			if refusal := c.flood(3*keeps/load.size, load.size, func() string { return fmt.Sprint("s.", r.IntN(keeps/load.size)) }); refusal != "" {
