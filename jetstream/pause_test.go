@@ -215,6 +215,30 @@ func TestTooManyDeletedDetails(t *testing.T) {
 	}
 }
 
+// Consumers that keep up cost nothing for the messages of others: neither for their next message,
+// nor for the sweep after their deletion.
+func TestCostOfConsumersAtTheEnd(t *testing.T) {
+	c := newBigTest(t, api.StreamConfig{Retention: api.RetentionInterest})
+	create := func(name, settings string) {
+		c.ask(apiPrefix+"CONSUMER.CREATE.BIG."+name, `{"stream_name":"BIG","config":{"ack_policy":"explicit",`+settings+`}}`)
+	}
+	create("slow", `"deliver_policy":"all"`)
+	create("rare", `"filter_subject":"S.*.*.rare"`)
+	in := c.inbox("rare")
+	c.publish(0, apiPrefix+"CONSUMER.MSG.NEXT.BIG.rare", "rare", "1")
+	c.fill()
+	steps, _ := c.longestTurn(func() {
+		c.ask("S.a.b.rare", "")
+		in.next()
+		create("brief", `"deliver_policy":"new"`)
+		c.ask(apiPrefix+"CONSUMER.DELETE.BIG.brief", "")
+		c.state()
+	})
+	if steps > 1000 {
+		t.Errorf("%d steps", steps)
+	}
+}
+
 // The clients of a paused stream stop being read when its backlog is full. Other clients go on.
 func TestBacklogIsBounded(t *testing.T) {
 	c := newBigTest(t, api.StreamConfig{})

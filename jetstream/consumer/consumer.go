@@ -37,6 +37,7 @@ type Consumer struct {
 	rest uint64      // number of matching messages from next on, if counted is set
 	// counted is false if rest has to be computed again.
 	counted bool
+	hint    store.Seq // while counted is set, no message from next up to it matches; 0: unknown
 	drained store.Seq // the stream's last sequence when nothing was left to deliver
 
 	pending  int // messages that wait for an acknowledgement, without spent ones
@@ -218,7 +219,9 @@ func (c *Consumer) Start() Start { return c.start }
 // Stored reports a new message that matches the filter. Call Run afterwards.
 func (c *Consumer) Stored(seq store.Seq, _ int64) {
 	if c.counted && seq >= c.next {
-		c.rest++
+		if c.rest++; c.rest == 1 {
+			c.hint = seq
+		}
 	}
 }
 
@@ -358,11 +361,21 @@ func (c *Consumer) Needs(seq store.Seq) bool {
 	return found
 }
 
+// searchStart returns the sequence at which the search for the next messages begins. So a consumer
+// that keeps up does not look at the messages of others.
+func (c *Consumer) searchStart() store.Seq {
+	hint := c.hint
+	if c.hint = 0; !c.counted {
+		return c.next
+	}
+	return max(c.next, hint)
+}
+
 // count returns rest, and computes it first if necessary.
 func (c *Consumer) count() uint64 {
 	if !c.counted {
 		n, err := c.msgs.NumPending(c.cfg.Filter, c.next, false)
-		c.rest, c.counted = n, err == nil
+		c.rest, c.counted, c.hint = n, err == nil, 0
 	}
 	return c.rest + c.skipped()
 }

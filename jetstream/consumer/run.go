@@ -284,7 +284,7 @@ func (c *Consumer) lookAhead() bool {
 	if l == nil {
 		l = newLookahead()
 	}
-	from := max(c.next, l.from)
+	from := max(c.searchStart(), l.from)
 	views, next, err := c.msgs.Views(c.cfg.Filter, from, l.room(c.readBytes()))
 	var lost *store.LostError
 	if errors.As(err, &lost) {

@@ -192,6 +192,6 @@ func (s *Stream) reconfigured(old *api.StreamConfig, out *Effects) {
 		}
 	}
 	if old.Retention != s.config.Retention && s.config.Retention == api.RetentionInterest {
-		s.sweepFor(nil)
+		s.sweepFor(nil, 0)
 	}
 }

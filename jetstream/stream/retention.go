@@ -41,7 +41,7 @@ func (s *Stream) Drop(m *Member, now int64, out *Effects) error {
 		_, _, err := s.change(&Op{Kind: OpPurge, Time: now}, out)
 		return err
 	}
-	s.sweepFor(m.filters)
+	s.sweepFor(m.filters, m.consumer.Oldest())
 	return nil
 }
 
@@ -58,7 +58,7 @@ func (s *Stream) Refilter(m *Member, filters []string) error {
 		return errors.Join(err, s.members.add(m))
 	}
 	if s.config.Retention == api.RetentionInterest {
-		s.sweepFor(old)
+		s.sweepFor(old, m.consumer.Oldest())
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (s *Stream) Refilter(m *Member, filters []string) error {
 func (s *Stream) Moved(m *Member) {
 	s.members.floor = 0
 	if s.config.Retention == api.RetentionInterest {
-		s.sweepFor(m.filters)
+		s.sweepFor(m.filters, 0)
 	}
 }
 
@@ -108,7 +108,7 @@ func (s *Stream) needed(subject string, seq store.Seq, done *Member) bool {
 // backup that has left the consumers out.
 func (s *Stream) Recheck() {
 	if s.config.Retention == api.RetentionInterest && len(s.members.all) > 0 {
-		s.sweepFor(nil)
+		s.sweepFor(nil, 0)
 	}
 }
 
@@ -119,12 +119,12 @@ type sweep struct {
 	next   store.Seq
 }
 
-// sweepFor starts a sweep of the messages that match the filters. If a sweep is in
-// progress, it starts again with all messages.
-func (s *Stream) sweepFor(filters []string) {
-	w := sweep{active: true, filter: store.NewFilter(filters...)}
+// sweepFor starts a sweep of the messages that match the filters, from a sequence on. A sweep in
+// progress becomes one of all messages.
+func (s *Stream) sweepFor(filters []string, from store.Seq) {
+	w := sweep{active: true, filter: store.NewFilter(filters...), next: from}
 	if s.sweep.active {
-		w.filter = store.Filter{}
+		w.filter, w.next = store.Filter{}, min(from, s.sweep.next)
 	}
 	s.sweep = w
 }

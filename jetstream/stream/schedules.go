@@ -297,12 +297,13 @@ func (s *Stream) tidySchedules() {
 	}
 	kept := q.heap[:0]
 	for _, e := range q.heap {
-		if _, err := s.messages.Subject(e.seq); err == nil {
+		if !s.messages.Missing(e.seq) {
 			kept = append(kept, e)
 		}
 	}
 	q.heap = kept
 	for i := len(kept)/2 - 1; i >= 0; i-- {
+		s.messages.Spend(1)
 		q.down(i)
 	}
 	q.full = 2 * len(kept)
