@@ -69,6 +69,7 @@ func (d *Disk) Displaced(open any, name string) bool {
 // A Stamp of a directory changes when a name in it changes. The zero value stands for a
 // directory that cannot be examined.
 type Stamp struct {
+	Inode   uint64
 	Changed int64 // Unix nanoseconds
 	Size    int64 // bytes; grows with the number of names
 }
@@ -83,5 +84,9 @@ func (d *Disk) Stamp(dir string) Stamp {
 	if err != nil {
 		return Stamp{}
 	}
-	return Stamp{info.ModTime().UnixNano(), info.Size()}
+	stamp := Stamp{Changed: info.ModTime().UnixNano(), Size: info.Size()}
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		stamp.Inode = st.Ino
+	}
+	return stamp
 }

@@ -35,7 +35,7 @@ func TestFilesAreRemoved(t *testing.T) {
 		name   string
 		harm   func(t *testing.T, dir string)
 		back   []string // the server goes on, and these files come back
-		remain int      // messages after the restart; -1: no stream
+		remain int      // messages after the restart; -1: no stream; 0: it is not opened
 	}{
 		{"folder", removeAll("."), nil, -1},
 		{"content", removeAll("*"), nil, -1},
@@ -45,6 +45,7 @@ func TestFilesAreRemoved(t *testing.T) {
 		{"segments", removeAll("log/seg-*"), nil, 2},
 		{"log and catalog", removeAll("log", "catalog.?"), nil, 2},
 		{"block", removeAll(stream + "messages/*.blk"), nil, 1},
+		{"stream", removeAll("streams/*"), nil, 0},
 		{"catalog and lock", removeAll("catalog.?", "lock"), []string{"catalog.a", "catalog.b", "lock"}, 3},
 		{"states", removeAll(stream+"messages/state.?", stream+"consumers"), []string{stream + "messages/state.b", stream + "consumers/*.b"}, 3},
 	}
@@ -97,7 +98,11 @@ func TestFilesAreRemoved(t *testing.T) {
 			nc := open(t, start(t, top))
 			var info streamInfo
 			err := api(nc, "STREAM.INFO.S", nil, &info)
-			if c.remain < 0 && !refusedFor(err, 10059) || c.remain >= 0 && (err != nil || info.State.Messages != uint64(c.remain)) {
+			if c.remain == 0 { // nothing tells what the stream has lost, so it is not opened
+				if err == nil {
+					t.Errorf("after a restart: %+v", info.State)
+				}
+			} else if c.remain < 0 && !refusedFor(err, 10059) || c.remain >= 0 && (err != nil || info.State.Messages != uint64(c.remain)) {
 				t.Errorf("after a restart: %+v, %v", info.State, err)
 			}
 			var consumer consumerInfo

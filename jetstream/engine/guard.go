@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
@@ -27,6 +28,9 @@ type guard struct {
 	done chan struct{}
 
 	// Owned by the goroutine.
+	top        [3]vfs.Stamp // of the directory, the log's folder and that of the streams
+	committed  commitlog.Position
+	alert      int    // number of rounds that still look closely
 	generation uint64 // of the catalog's files when streams was listed
 	streams    []watched
 	next       int  // index in streams
@@ -45,6 +49,7 @@ type watched struct {
 const (
 	guardEvery   = 2 * time.Second
 	guardStreams = 64       // streams that one round looks at
+	guardIdle    = 2        // the same while nothing is written and no folder at the top changes
 	guardBytes   = 64 << 10 // size of a folder for which a census leaves out one round
 )
 
@@ -103,6 +108,18 @@ func (e *Engine) verify() error {
 // round looks at the top of the directory, and at some streams. It repairs only what was missing
 // in the round before too, because a removal of the whole directory may be under way.
 func (g *guard) round(e *Engine) {
+	top := [3]vfs.Stamp{g.disk.Stamp("."), g.disk.Stamp(logDir), g.disk.Stamp(streamsDir)}
+	if top != g.top {
+		g.top, g.alert = top, 3+len(g.streams)/guardStreams // enough for a repair, and to reach every stream
+	}
+	if committed := e.log.Committed(); committed != g.committed {
+		g.committed, g.alert = committed, max(g.alert, 1)
+	}
+	if g.alert == 0 && g.failed == 0 && !g.lacking {
+		g.visit(e, guardIdle)
+		return
+	}
+	g.alert = max(g.alert-1, 0)
 	if g.failed > 0 || e.verify() != nil {
 		if g.failed++; g.failed == 2 {
 			e.rescue()
@@ -114,7 +131,7 @@ func (g *guard) round(e *Engine) {
 		g.mend(e)
 	}
 	if e.log.Err() == nil {
-		g.visit(e)
+		g.visit(e, guardStreams)
 	}
 }
 
@@ -150,13 +167,15 @@ func (g *guard) mend(e *Engine) {
 	e.shards[0].bell.ring()
 }
 
-// visit asks for a census of the next streams whose folders have changed.
-func (g *guard) visit(e *Engine) {
-	if generation := e.catalog.written(); g.generation != generation && g.next == 0 {
+// visit asks for a census of those of the next n streams whose folders have changed.
+func (g *guard) visit(e *Engine, n int) {
+	if generation := e.catalog.written(); g.generation != generation && (g.next == 0 || n == guardIdle) {
 		g.generation = generation
 		g.list(e)
+		g.next = 0
 	}
-	end := min(g.next+guardStreams, len(g.streams))
+	end := min(g.next+n, len(g.streams))
+	changed := map[*Shard][]ID{}
 	for i := g.next; i < end; i++ {
 		w := &g.streams[i]
 		if w.rest > 0 {
@@ -169,7 +188,11 @@ func (g *guard) visit(e *Engine) {
 			continue
 		}
 		w.stamps, w.seen, w.rest = stamps, true, (stamps[0].Size+stamps[1].Size)/guardBytes
-		e.shards[uint64(id)%uint64(len(e.shards))].Do(func(s *Shard) { s.census(id) })
+		s := e.shards[uint64(id)%uint64(len(e.shards))]
+		changed[s] = append(changed[s], id)
+	}
+	for s, ids := range changed {
+		s.Do(func(s *Shard) { s.census(ids...) })
 	}
 	if g.next = end; end == len(g.streams) {
 		g.next = 0
@@ -195,52 +218,79 @@ func (g *guard) list(e *Engine) {
 	}
 }
 
-// census looks for the files of a stream and its consumers.
-func (s *Shard) census(id ID) {
-	e, st := s.engine, s.streams[id]
-	if st == nil || st.unfiled != nil || st.stopped() != nil || s.closing {
-		return
-	}
-	if st.paused() {
-		s.postpone(st, func() { s.census(id) })
-		return
-	}
-	own, consumers := st.Messages.Census(), map[ID]*store.Census{}
-	for id, c := range st.consumers {
-		if census := c.State.Census(); census != nil {
-			consumers[id] = census
+// streamCensus is the census of a stream and its consumers.
+type streamCensus struct {
+	stream    *StreamAsset
+	own       *store.Census
+	consumers map[ID]*store.Census
+	err       error // of making a missing folder
+}
+
+// census looks for the files of streams and their consumers. It is a single job, so that a
+// shard without other work still counts as resting.
+func (s *Shard) census(ids ...ID) {
+	var counts []*streamCensus
+	for _, id := range ids {
+		switch st := s.streams[id]; {
+		case st == nil || st.unfiled != nil || st.stopped() != nil || s.closing:
+		case st.paused():
+			s.postpone(st, func() { s.census(id) })
+		default:
+			st.leaving++ // keeps a deletion from removing the folder meanwhile
+			counts = append(counts, censusOf(st))
 		}
 	}
-	var err error
-	st.leaving++ // keeps a deletion from removing the folder meanwhile
+	if len(counts) == 0 {
+		return
+	}
 	s.submit(func() {
-		own.Run()
-		for _, c := range consumers {
-			c.Run()
-		}
-		for _, name := range []string{messagesDir, consumersDir} {
-			if dir := path.Join(streamDir(id), name); err == nil && e.missing(dir) {
-				if err = e.verify(); err == nil {
-					err = vfs.MakeDirs(e.fs, dir)
-				}
-			}
+		for _, c := range counts {
+			c.run(s.engine)
 		}
 	}, func() {
-		st.leaving--
-		s.counted(st, own, consumers, err)
+		for _, c := range counts {
+			c.stream.leaving--
+			s.counted(c)
+		}
 	})
 }
 
+func censusOf(st *StreamAsset) *streamCensus {
+	n := &streamCensus{stream: st, own: st.Messages.Census(), consumers: map[ID]*store.Census{}}
+	for id, c := range st.consumers {
+		if census := c.State.Census(); census != nil {
+			n.consumers[id] = census
+		}
+	}
+	return n
+}
+
+// run looks for the files, and makes missing folders again. A worker calls it.
+func (n *streamCensus) run(e *Engine) {
+	n.own.Run()
+	for _, c := range n.consumers {
+		c.Run()
+	}
+	for _, name := range []string{messagesDir, consumersDir} {
+		if dir := path.Join(streamDir(n.stream.id), name); n.err == nil && e.missing(dir) {
+			if n.err = e.verify(); n.err == nil {
+				n.err = vfs.MakeDirs(e.fs, dir)
+			}
+		}
+	}
+}
+
 // counted handles the result of a census.
-func (s *Shard) counted(st *StreamAsset, own *store.Census, consumers map[ID]*store.Census, err error) {
+func (s *Shard) counted(n *streamCensus) {
+	st, own, consumers := n.stream, n.own, n.consumers
 	if st.removed || s.failed != nil {
 		return
 	}
 	if st.paused() {
-		s.postpone(st, func() { s.counted(st, own, consumers, err) })
+		s.postpone(st, func() { s.counted(n) })
 		return
 	}
-	if err = errors.Join(err, st.Messages.Compare(own)); err != nil {
+	if err := errors.Join(n.err, st.Messages.Compare(own)); err != nil {
 		st.stop(err)
 		s.assetFailed(&st.asset, err)
 		return
