@@ -332,7 +332,7 @@ func (r *restoration) consumer(c *backup.Consumer) error {
 // revive starts the stream like a stream from an earlier run.
 func (r *restoration) revive(in *backup.Reader) error {
 	alive := make(chan error, 1)
-	err := r.onShard(func() error {
+	complete := func() error {
 		s, msgs := r.stream.shard, r.asset.Messages
 		if err := msgs.RemoveSet(&in.Gone); err != nil {
 			return err
@@ -354,6 +354,15 @@ func (r *restoration) revive(in *backup.Reader) error {
 		s.engine.UpdateStream(r.asset, encodeMeta(r.meta))
 		r.used.holds(0)
 		s.revive(r.stream, r.asset, r.meta, nil, func(err error) { s.after(func() { alive <- err }) })
+		return nil
+	}
+	err := r.onShard(func() error {
+		r.asset.Messages.Pace(r.used.pace) // the limits may have to look at every subject
+		r.used.perform(errand{do: func() {
+			if err := complete(); err != nil {
+				alive <- err
+			}
+		}})
 		return nil
 	})
 	if err != nil {

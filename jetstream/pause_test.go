@@ -3,10 +3,14 @@ package jetstream
 import (
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"peregrine/internal/seeds"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
@@ -172,6 +176,78 @@ func TestOrderAroundAPause(t *testing.T) {
 	if one, two := again.next(), again.next(); one.Payload != "one" || two.Payload != "two" {
 		t.Errorf("republished %+v and %+v", one, two)
 	}
+}
+
+// Requests that pile up behind long ones get the answers that they get one at a time, and leave
+// the same stream after a crash. Consumers deliver and another stream works meanwhile.
+func TestPausesChangeNoAnswer(t *testing.T) {
+	seeds.Each(t, 1, func(t *testing.T, seed uint64) {
+		script := randomRequests(rand.New(rand.NewPCG(seed, 1)))
+		play := func(piled bool) (answers []string) {
+			c := newBigTest(t, api.StreamConfig{MaxMsgsPerSubject: 2})
+			c.fillWith(make([]byte, 200))
+			c.stop()
+			c.start(c.disk)
+			defer c.place.listen(testListener{pattern: "watch", client: func(*testMessage) {}})()
+			for _, filter := range []string{"S.*.*.t7", "S.>"} {
+				c.ask(apiPrefix+"CONSUMER.CREATE.BIG", `{"stream_name":"BIG","config":{"deliver_subject":"watch","deliver_policy":"last_per_subject","filter_subject":"`+filter+`"}}`)
+			}
+			in := c.inbox("answer.*")
+			for i := range script {
+				if c.together(script[i]); !piled {
+					answers = append(answers, summary(in.next()))
+				}
+			}
+			for len(answers) < len(script) {
+				answers = append(answers, summary(in.next()))
+			}
+			slices.Sort(answers)
+			before := c.state()
+			crashed := c.disk.Crash(rand.New(rand.NewPCG(seed, 2)), vfs.CrashOptions{})
+			c.js.Load().Close() // it fails, because the disk is gone
+			c.start(crashed)
+			if after := c.state(); after.Msgs != before.Msgs || after.NumSubjects != before.NumSubjects || after.Bytes != before.Bytes {
+				t.Errorf("state %+v, after a crash %+v", before, after)
+			}
+			return append(answers, fmt.Sprint(before.Msgs, before.NumSubjects, before.NumDeleted))
+		}
+		piled, single := play(true), play(false)
+		for i := range single {
+			if piled[i] != single[i] {
+				t.Fatalf("piled up: %s; one at a time: %s", piled[i], single[i])
+			}
+		}
+	})
+}
+
+// summary returns the parts of an answer that do not depend on the time.
+func summary(m *testMessage) string {
+	return m.To + fmt.Sprint(answerNumbers.FindAllString(m.Payload, -1))
+}
+
+var answerNumbers = regexp.MustCompile(`"(seq|purged|total|messages|success|err_code)":\w+`)
+
+func randomRequests(r *rand.Rand) (script []testMessage) {
+	for i := range 300 {
+		n := r.IntN(bigSubjects)
+		m := testMessage{To: fmt.Sprintf("S.r%d.d%d.t%d", n%10, n, n/10%100), Reply: fmt.Sprint("answer.", i)}
+		switch r.IntN(24) {
+		case 0:
+			m.To, m.Payload = apiPrefix+"STREAM.PURGE.BIG", fmt.Sprintf(`{"filter":"S.*.*.t%d"}`, n%100)
+		case 1:
+			m.To, m.Payload = apiPrefix+"STREAM.PURGE.BIG", fmt.Sprintf(`{"filter":"S.r%d.>","keep":%d}`, n%10, 3000+n%1000)
+		case 2:
+			m.To, m.Payload = apiPrefix+"STREAM.INFO.BIG", fmt.Sprintf(`{"subjects_filter":"S.r%d.>"}`, n%10)
+		case 3, 4:
+			m.To, m.Payload = apiPrefix+"STREAM.MSG.DELETE.BIG", fmt.Sprintf(`{"seq":%d,"no_erase":true}`, 1+n)
+		case 5, 6, 7:
+			m.Header = "NATS/1.0\r\nNats-Rollup: sub\r\n\r\n"
+		case 8, 9, 10, 11:
+			m.To = "OTHER"
+		}
+		script = append(script, m)
+	}
+	return script
 }
 
 // After a restart the columns of a large block are on disk. Other streams do not wait while they are read.
