@@ -1,12 +1,11 @@
 package main
 
 import (
+	"math"
 	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
-
-	"peregrine/loop"
 )
 
 // TestBusyPollOptions: the flag replaces both keys of the file, and wrong values are explained.
@@ -19,7 +18,7 @@ func TestBusyPollOptions(t *testing.T) {
 			t.Errorf("%s %s: %v, off: %v", keys, flags, p.BusyPoll, p.NoBusyPoll)
 		}
 	}
-	f("busy_poll: always", "", loop.PollAlways, false)
+	f("busy_poll: always", "", math.MaxInt64, false)
 	f(`busy_poll: "2ms"`, "", 2*time.Millisecond, false)
 	f("busy_poll: 500us", "", 500*time.Microsecond, false)
 	f("busy_poll: 0", "", 0, true)
