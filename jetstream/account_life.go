@@ -180,7 +180,7 @@ func (a *Account) revive(s *Stream, f *foundStream, done func()) {
 	f.shard.do(func() {
 		metas := f.metas
 		f.metas = nil // the consumers change from now on
-		f.shard.revive(s, f.asset, f.meta, metas, func(err error) {
+		f.shard.revive(s, f.asset, f.meta, metas, false, func(err error) {
 			consumers := s.configs()
 			msgs, _ := f.asset.Messages.Held()
 			if err != nil && s.asset != nil {

@@ -353,7 +353,7 @@ func (r *restoration) revive(in *backup.Reader) error {
 		r.meta.Restoring = false
 		s.engine.UpdateStream(r.asset, encodeMeta(r.meta))
 		r.used.holds(0)
-		s.revive(r.stream, r.asset, r.meta, nil, func(err error) { s.after(func() { alive <- err }) })
+		s.revive(r.stream, r.asset, r.meta, nil, true, func(err error) { s.after(func() { alive <- err }) })
 		return nil
 	}
 	err := r.onShard(func() error {

@@ -26,7 +26,7 @@ type lostConsumer struct {
 }
 
 func (*lostConsumer) Stored(store.Seq, int64)  {}
-func (*lostConsumer) Oldest() store.Seq        { return ^store.Seq(0) }
+func (*lostConsumer) Oldest() store.Seq        { return 1 }
 func (*lostConsumer) Removed(store.Seq, int64) {}
 func (*lostConsumer) Purged(int64)             {}
 func (*lostConsumer) Passed(store.Seq, int64)  {}

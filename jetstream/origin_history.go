@@ -13,6 +13,7 @@ var _ origin.Historian = (*originLink)(nil)
 
 // Compare implements origin.Historian. A copy is younger than its original, so the search begins
 // at the time of m. For a stream that was really created again, that is after the last copy.
+// If the origin's clock is ahead, the search may miss the copy, and the source begins again.
 func (o *originLink) Compare(number int, want origin.Position, m *api.StoredMsg) {
 	a, same := o.stream, false
 	done := func(error) { // after an error, same is false

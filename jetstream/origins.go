@@ -399,17 +399,15 @@ func (a *streamAsset) scanSourced(from store.Seq, reader *store.Reader, visit fu
 		done(nil)
 		return
 	}
-	a.shard.js.readers.read(reader, views, nil, func(msgs []store.Message) {
-		a.handle.do(func() {
-			for i := range msgs {
-				if p, ok := sourceOf(&msgs[i]); ok && !visit(p, &msgs[i]) {
-					done(nil)
-					return
-				}
+	a.read(readJob{reader: reader, views: views, then: func(msgs []store.Message) {
+		for i := range msgs {
+			if p, ok := sourceOf(&msgs[i]); ok && !visit(p, &msgs[i]) {
+				done(nil)
+				return
 			}
-			a.scanSourced(from, reader, visit, done)
-		})
-	})
+		}
+		a.scanSourced(from, reader, visit, done)
+	}})
 }
 
 // sourceOf reads the position of a source from the header of a message.

@@ -10,8 +10,9 @@ import (
 )
 
 // revive serves a stream from an earlier run, with its consumers. metas has what the catalog has
-// of them, or is nil. done runs on the shard, after the necessary message ids were read from disk.
-func (s *shard) revive(handle *Stream, asset *engine.StreamAsset, meta *streamMeta, metas map[engine.ID]*consumerMeta, done func(error)) {
+// of them, or is nil. archive means that the stream comes from a backup.
+// done runs on the shard, after the necessary message ids were read from disk.
+func (s *shard) revive(handle *Stream, asset *engine.StreamAsset, meta *streamMeta, metas map[engine.ID]*consumerMeta, archive bool, done func(error)) {
 	limits := stream.Limits(&meta.Config)
 	if m := asset.Messages; m.Stopped() == nil && m.Limits().IgnoreTTL != limits.IgnoreTTL { // from an earlier version
 		if err := m.SetLimits(limits); err != nil {
@@ -45,7 +46,9 @@ func (s *shard) revive(handle *Stream, asset *engine.StreamAsset, meta *streamMe
 	for _, id := range lost {
 		a.standIn(id, nil)
 	}
-	a.core.Recheck()
+	if !archive || len(a.consumers) > 0 { // a backup may leave the consumers out
+		a.core.Recheck()
+	}
 	a.learn(func(err error) {
 		if err != nil {
 			done(err)
@@ -88,21 +91,19 @@ func (a *streamAsset) learn(done func(error)) {
 		done(err)
 		return
 	}
-	a.shard.js.readers.read(nil, views, nil, func(msgs []store.Message) {
-		a.handle.do(func() {
-			if a.gone {
+	a.read(readJob{views: views, then: func(msgs []store.Message) {
+		if a.gone {
+			return
+		}
+		for i := range msgs {
+			if msgs[i].Seq == 0 {
+				continue
+			}
+			if err := a.core.Learn(&msgs[i]); err != nil {
+				done(err)
 				return
 			}
-			for i := range msgs {
-				if msgs[i].Seq == 0 {
-					continue
-				}
-				if err := a.core.Learn(&msgs[i]); err != nil {
-					done(err)
-					return
-				}
-			}
-			a.learn(done)
-		})
-	})
+		}
+		a.learn(done)
+	}})
 }

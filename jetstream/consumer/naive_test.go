@@ -153,12 +153,7 @@ func (n *naive) run() {
 		seq, repeated, gated := n.choose()
 		if seq == 0 {
 			if !gated {
-				for _, r := range slices.Clone(n.requests) {
-					if r.NoWait && (r.got > 0 || r.ends == 0) {
-						n.drop(r)
-						n.say("%s: 404 No Messages", r.To)
-					}
-				}
+				n.endNoWait()
 			}
 			return
 		}
@@ -177,10 +172,21 @@ func (n *naive) run() {
 		size := len(m.subject) + len(ack) + len("payload")
 		r := n.receiver(size)
 		if r == nil {
+			n.endNoWait()
 			return
 		}
 		n.deliver(seq, count, r.To, left, n.pinned(r))
 		n.served(r, size)
+	}
+}
+
+// endNoWait ends the requests that do not wait for further messages, unless they expire now.
+func (n *naive) endNoWait() {
+	for _, r := range slices.Clone(n.requests) {
+		if r.NoWait && (r.ends == 0 || r.got > 0 && r.ends > n.now) {
+			n.drop(r)
+			n.say("%s: 404 No Messages", r.To)
+		}
 	}
 }
 
@@ -291,6 +297,9 @@ func (n *naive) tick() {
 		if p.Time+n.cfg.wait(p.Deliveries) <= n.now && !slices.Contains(n.again, seq) && !n.spent(seq) {
 			n.again = append(n.again, seq)
 		}
+	}
+	if slices.ContainsFunc(n.requests, func(r *naiveRequest) bool { return r.ends != 0 && r.ends <= n.now }) {
+		n.endNoWait()
 	}
 	for _, r := range slices.Clone(n.requests) {
 		if r.ends != 0 && r.ends <= n.now {

@@ -104,10 +104,9 @@ func (s *Stream) needed(subject string, seq store.Seq, done *Member) bool {
 
 // Recheck makes Sweep examine all messages of a stream with interest retention. It is for
 // the time after a restart, when all consumers are there again, because some may need
-// fewer messages than before. A stream without consumers keeps its messages: it comes from a
-// backup that has left the consumers out.
+// fewer messages than before.
 func (s *Stream) Recheck() {
-	if s.config.Retention == api.RetentionInterest && len(s.members.all) > 0 {
+	if s.config.Retention == api.RetentionInterest {
 		s.sweepFor(nil, 0)
 	}
 }
