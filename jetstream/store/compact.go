@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"slices"
 
 	"peregrine/vfs"
 )
@@ -129,6 +130,10 @@ func (s *Messages) compactJob(blocks []*block) *Job {
 		delete(s.erased, b)
 	}
 	first.tried = max(first.tried, first.generation) + 1
+	// A crash may have left a later generation, which the next checkpoint removes (I6).
+	for slices.ContainsFunc(s.garbage, (garbage{name: blockName(first.id, first.tried)}).sameFile) {
+		first.tried++
+	}
 	c.generation = first.tried
 	return &Job{
 		retry: func() {
@@ -155,6 +160,8 @@ func (s *Messages) compactJob(blocks []*block) *Job {
 		finish: func(*Job) { s.compacted(c) },
 	}
 }
+
+func (g garbage) sameFile(other garbage) bool { return g.name == other.name }
 
 func partOf(b *block) part {
 	p := part{b: b, id: b.id, generation: b.generation, first: b.first, slots: b.slots, end: b.end, ix: *b.ix}
