@@ -50,11 +50,24 @@ func (l *Log) Rest() {
 // restBytes is the size of the batches after which a Rest ends.
 const restBytes = 256 << 10
 
+// EndRest ends a Rest at once.
+func (l *Log) EndRest() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.core.prepare.restEnd = 0
+}
+
+// Oversized reports whether a Rest would remove files.
+func (l *Log) Oversized() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.core.oversized()
+}
+
 // shrinking reports whether a resting log is still too large.
-func (c *core) shrinking() bool {
-	if c.stats.Bytes >= c.prepare.restEnd {
-		return false
-	}
+func (c *core) shrinking() bool { return c.stats.Bytes < c.prepare.restEnd && c.oversized() }
+
+func (c *core) oversized() bool {
 	bytes := c.liveBytes()
 	for _, s := range c.free {
 		bytes += s.size
@@ -119,7 +132,7 @@ func (l *Log) Lift(lifted bool) {
 // for the batches that all writers hold, or no checkpoint could begin.
 func (c *core) urgentBytes() int64 {
 	if c.options.sized {
-		return max(2*c.options.SegmentBytesMax, int64(len(c.writers))*BatchBytesMax)
+		return 2*liveMost + int64(len(c.writers))*BatchBytesMax // an earlier process may have had larger limits
 	}
 	return 2 * c.options.SegmentBytesMax
 }

@@ -30,6 +30,7 @@ func (s *Shard) noteErasures() {
 	}
 	s.erased = 0
 	s.engine.erased.Store(true)
+	s.engine.log.EndRest() // see restLog
 	if first := s.engine.shards[0]; first != s {
 		first.bell.ring()
 	}

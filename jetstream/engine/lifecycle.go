@@ -45,7 +45,7 @@ func (s *Shard) CreateStream(meta []byte, o StreamOptions, done func(*StreamAsse
 	if first := o.Options.FirstSeq; first > 1 {
 		_, _ = st.Messages.Compact(first)
 	}
-	u.created = s.mark
+	u.created, s.noted = s.mark, s.mark // the catalog waits for the folder, and so for these records
 	done(st, nil)
 }
 

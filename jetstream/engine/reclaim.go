@@ -165,14 +165,30 @@ func (s *Shard) timeSurvey(now int64) {
 	if r.calm++; logged-r.logged > calmBytes {
 		r.calm = 0
 	}
-	if r.calm >= calmSurveys && s.engine.room.bytes.Load() != noBound {
-		log.Rest()
+	rests := s.engine.room.bytes.Load() != noBound
+	waits := rests && s.engine.erased.Load()
+	if rests && r.calm >= calmSurveys {
+		s.restLog(now)
 	}
 	r.at = 0
-	if r.calm < calmSurveys || r.mark != s.mark {
+	if r.calm < calmSurveys || r.mark != s.mark || waits {
 		r.at = now + surveyEvery
 	}
 	r.last, r.mark, r.logged = now, s.mark, logged
+}
+
+// restLog lets the log shrink. A removed file cannot be overwritten any more, so the overwriting
+// of erased messages begins first, earlier than usual. The first shard does both, in this order.
+func (s *Shard) restLog(now int64) {
+	e := s.engine
+	switch {
+	case s.index != 0:
+		e.shards[0].Do(func(first *Shard) { first.restLog(now) })
+	case !e.erased.Load():
+		e.log.Rest()
+	case e.log.Oversized():
+		s.forgets.at = now
+	}
 }
 
 // chooseSweeps fills the queue. Beside a load, one idle stream a second is swept, so that many

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
@@ -123,8 +125,8 @@ func TestSpaceReturns(t *testing.T) {
 			must(t, w.pass(10*time.Second))
 			s, live := w.e.shards[0], int64(0)
 			for _, st := range s.list {
-				_, bytes := st.Messages.Held()
-				live += int64(bytes)
+				_, held := st.Messages.Held()
+				live += int64(held)
 			}
 			blocks, log := sizeOf(t, disk, streamsDir), sizeOf(t, disk, logDir)
 			if blocks > live+live/8+wasteAllowed+int64(streams)*32<<10 || log > 8<<20+8<<10 {
@@ -290,5 +292,78 @@ func TestRunsAreReadable(t *testing.T) {
 	}
 	if left := w.e.room.runs.Load(); most < 2 || left != 0 {
 		t.Errorf("%d runs at most, %d at the end", most, left)
+	}
+}
+
+// Crashes follow each other while keys with direct messages are overwritten and swept. A sweep
+// after a crash must not use the name of a file that the crash has left for removal.
+func TestCrashesBetweenSweeps(t *testing.T) {
+	seeds.Each(t, max(2, 5/stride), func(t *testing.T, seed uint64) {
+		w, disk := newSim(2*seed+1), vfs.NewMem()
+		w.options.Shards, w.options.RoomBytes = 1, new(int64(1<<30))
+		w.options.Log.SegmentBytesMin, w.options.Log.SegmentBytesMax = 1<<20, 1<<20 // it asks for no checkpoints
+		w.options.Log.PressureBytes, w.options.Log.LiveBytesMax = 8<<20, 32<<20
+		w.stream.Options.BlockBytes, w.stream.DirectBytes = 8<<20, 4000
+		var want [][]moment
+		for round := range 8 {
+			var crashed *vfs.Mem
+			left := -1 // changing calls until the crash
+			report, err := w.open(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+				if c.Op.Changes() && left >= 0 {
+					if left--; left < 0 {
+						want = w.want()
+						if crashed = disk.Clone(); w.r.IntN(2) == 0 { // a power cut, or else a kill
+							crashed = crashed.Crash(w.r, vfs.CrashOptions{Survive: 0.5})
+						}
+					}
+				}
+				return vfs.Fault{}
+			}))
+			must(t, err)
+			if err = cmp.Or(clean(report), w.same(want)); err != nil {
+				t.Fatalf("round %d: %v", round, err)
+			}
+			s := w.e.shards[0]
+			if round == 0 {
+				w.newStream(t, store.Limits{MaxMsgsPerSubject: 1})
+				must(t, w.pass(time.Second))
+			}
+			for range 24 * (1 - round%2) { // every other round only sweeps
+				m := store.Message{Time: w.now, Subject: []byte{'a' + byte(w.r.IntN(6))}, Payload: make([]byte, 2000+w.r.IntN(300_000))}
+				seeds.Bytes{R: w.r}.Read(m.Payload[:16])
+				_, err := s.list[0].Messages.Append(&m)
+				must(t, err)
+			}
+			must(t, w.settle())
+			w.apps[0].note()
+			left = w.r.IntN(16 + 40*(round%2))
+			must(t, w.pass(5*time.Second))
+			if disk, left = cmp.Or(crashed, disk.Clone()), -1; crashed == nil {
+				want = w.want()
+			}
+		}
+	})
+}
+
+// The log overwrites an erased message before it removes the file in a rest, and is small after
+// ten seconds all the same.
+func TestErasureBeforeRest(t *testing.T) {
+	disk := vfs.NewMem()
+	w := roomy(t, vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+		if c.Op == vfs.OpRemove {
+			if content, _ := vfs.ReadFile(disk, c.Name, 64<<20); bytes.Contains(content, []byte(secret)) {
+				t.Errorf("%s is removed with the message in it", c.Name)
+			}
+		}
+		return vfs.Fault{}
+	}), 1<<30)
+	st := w.newStream(t, store.Limits{})
+	seq, err := st.Messages.Append(&store.Message{Time: w.now, Subject: []byte("x"), Payload: []byte(secret)})
+	must(t, err)
+	w.put(t, st, 1200, 10_000, one)
+	must(t, st.Messages.Erase(seq))
+	must(t, w.pass(10*time.Second))
+	if names, log := readable(t, disk), sizeOf(t, disk, logDir); len(names) > 0 || log > 8<<20+8<<10 {
+		t.Errorf("the message is in %v, the log has %d bytes", names, log)
 	}
 }
