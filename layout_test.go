@@ -179,8 +179,9 @@ var edges = map[string]string{
 	"jetstream/store → jetstream/internal/nanos":    "times that do not overflow",
 	"jetstream/stream → jetstream/internal/nanos":   "times that do not overflow",
 
-	"jetstream/consumer → jetstream/api":   "reply subjects for acknowledgements",
-	"jetstream/consumer → jetstream/store": "reads messages and stores the consumer's state",
+	"jetstream/consumer → jetstream/store/seqset": "sets of sequences",
+	"jetstream/consumer → jetstream/api":          "reply subjects for acknowledgements",
+	"jetstream/consumer → jetstream/store":        "reads messages and stores the consumer's state",
 
 	"jetstream/origin → codec":             "headers of requests and copies",
 	"jetstream/origin → jetstream/api":     "requests to the API of the origin",
