@@ -217,11 +217,14 @@ func TestReadOfMovedMessage(t *testing.T) {
 	const n, size = 20, 1000
 	c := newColdCore(t, api.StreamConfig{}, n, size, ownSubject)
 	c.consumer("C", `"ack_policy":"none"`)
-	waits, goOn := make(chan string, 8), make(chan struct{})
+	waits, goOn := make(chan string), make(chan struct{})
 	hook := func(call vfs.Call) {
 		if strings.Contains(call.Site(), "picker.go") {
-			waits <- call.Name
-			<-goOn
+			select {
+			case waits <- call.Name:
+				<-goOn
+			case <-goOn:
+			}
 		}
 	}
 	c.hook.Store(&hook)

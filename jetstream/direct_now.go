@@ -29,13 +29,9 @@ func (s *Stream) getNow(in *Incoming) bool {
 	if key != nil {
 		seq = messages.LastOf(key)
 	}
-	v, ok := messages.Indexed(seq)
-	if ok && !v.Hot() {
-		return a.readNow(in, v)
-	}
 	var m store.Message
-	if !ok || v.Load(&m) != nil {
-		return false
+	if !messages.Peek(seq, &m) {
+		return a.readNow(in, seq)
 	}
 	origin := api.Origin{Stream: s.name, Subject: m.Subject, Seq: uint64(m.Seq), Time: m.Time}
 	f.room = api.AppendDirect(f.room[:0], m.Header, &origin)

@@ -97,12 +97,20 @@ func (s *shard) unsent() int64 {
 	return n
 }
 
-// readForGet reads messages from disk, and passes them to then on the shard.
+// readForGet reads messages from disk, and passes them to then on the shard. They are
+// borrowed until then returns.
 //
 // A single message is read alone. Its whole chunk is read and stays in memory if the chunk
 // is popular, or cannot be read in parts. Many messages are read in order, and are not asked for
 // again.
 func (a *streamAsset) readForGet(views []store.View, then func([]store.Message)) {
+	if len(views) == 1 {
+		var m [1]store.Message
+		if a.core.Messages().Attach(&views[0]); a.core.Messages().Peek(views[0].Seq(), &m[0]) {
+			then(m[:])
+			return
+		}
+	}
 	s, size := a.shard, sizeOf(views)+readBytes
 	var reader *store.Reader
 	popular := len(views) == 1 && a.core.Messages().Missed(&views[0])
@@ -127,8 +135,9 @@ func (a *streamAsset) readForGet(views []store.View, then func([]store.Message))
 // readNow starts the read for a direct get of one message that is not in memory, and has the
 // reader send the answer. The shard sleeps on. It returns false if the shard has to answer.
 // The caller holds the shard, see getNow.
-func (a *streamAsset) readNow(in *Incoming, v store.View) bool {
-	if !v.Separate() || a.core.Messages().Missed(&v) {
+func (a *streamAsset) readNow(in *Incoming, seq store.Seq) bool {
+	v, ok := a.core.Messages().Attached(seq)
+	if !ok || !v.Separate() || a.core.Messages().Missed(&v) {
 		return false
 	}
 	s, handle := a.shard, a.handle

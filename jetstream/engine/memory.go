@@ -235,6 +235,12 @@ func (st *StreamAsset) age(read bool) {
 	st.Messages.Unkeep(popular)
 	st.Messages.Trim(cache)
 	st.Measure()
+	if s := st.shard; s.rested > 0 && !s.closing { // under load, the reads would delay writes
+		_, most, _ := s.engine.budgets()
+		if read := st.Messages.Prefetch(most); read != nil {
+			s.submit(read, func() {})
+		}
+	}
 }
 
 // returnMemory gives freed memory back to the system when the shard rests. An idle process

@@ -44,6 +44,8 @@ type block struct {
 
 	ix *columns // nil: must be loaded from disk
 
+	warm warmth
+
 	blockFile
 }
 

@@ -23,6 +23,8 @@ type cache struct {
 	popular []popularChunk
 	extra   int // size of popular; a part of both cached and Files.CacheBytes
 
+	prefetched uint64 // value of placed when Prefetch had nothing left to read
+
 	columnBytes int
 	columnsOf   blockMark // the blocks for which columnBytes was computed; zero: it is outdated
 }
@@ -136,16 +138,6 @@ func (s *Messages) dropColumns(b *block) {
 		b.ix, s.columnsOf = nil, blockMark{}
 	}
 	s.closeFiles(b)
-}
-
-// Indexed is View for a message whose columns are in memory, and returns false for others. It
-// reads nothing from disk.
-func (s *Messages) Indexed(seq Seq) (View, bool) {
-	if i := s.blockOf(seq); i < 0 || s.blocks[i].ix == nil {
-		return View{}, false
-	}
-	v, err := s.View(seq)
-	return v, err == nil
 }
 
 // popularAfter is the number of single reads from a chunk that cost about as much as

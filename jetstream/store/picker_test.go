@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -196,5 +197,63 @@ func stir(t *testing.T, s *Messages, r *rand.Rand) {
 	}
 	if after := miscounted(s); after > before || after < 0 {
 		t.Fatalf("the size of the cache is wrong by %d bytes, and was by %d", after, before)
+	}
+}
+
+// After Prefetch, Peek reads the values of a bucket from the page cache. It returns no damaged one.
+func TestPeek(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux reads without waiting")
+	}
+	const n = 4000
+	disk, err := vfs.OpenDisk(t.TempDir(), vfs.DiskOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := coldStream(t, disk, Files{}, n)
+	defer s.Close()
+	if s.Prefetch(1<<30) != nil {
+		t.Error("a stream that is no bucket is prefetched")
+	}
+	if err := s.SetLimits(Limits{MaxMsgsPerSubject: n}); err != nil {
+		t.Fatal(err)
+	}
+	if s.Prefetch(1<<20) != nil {
+		t.Error("a bucket beyond the budget is prefetched")
+	}
+	s.Prefetch(1 << 30)()
+	if s.Prefetch(1<<30) != nil {
+		t.Error("a bucket is prefetched twice")
+	}
+	peek := func(seq Seq) bool {
+		v, err := s.View(seq)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Attach(&v)
+		var m Message
+		ok := s.Peek(seq, &m)
+		if ok && !hasPayload(&m, seq) {
+			t.Fatalf("message %d is %d: %.20q", seq, m.Seq, m.Payload)
+		}
+		return ok
+	}
+	if peek(1); !vfs.ReadCached(s.blocks[0].file, make([]byte, 1), 0) {
+		t.Skip("this file system cannot read without waiting")
+	}
+	for seq := Seq(1); seq <= n/2; seq += 50 {
+		if !peek(seq) {
+			t.Errorf("message %d is not in the page cache", seq)
+		}
+	}
+	v, _ := s.View(77)
+	f, err := disk.Open(v.cold.name, vfs.Write)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	from, _ := v.inFile()
+	if _, err := f.WriteAt([]byte("damage"), from+500); err != nil || peek(77) {
+		t.Errorf("a damaged message is returned, or: %v", err)
 	}
 }

@@ -155,17 +155,7 @@ func (r *Reader) read(b *coldBlock, index int) error {
 // will need them soon and should not wait for the disk. Errors are ignored here;
 // the owner gets them when it reads the columns.
 func (c *coldBlock) warm() {
-	f, err := c.files.FS.Open(c.name, 0)
-	if err != nil {
-		return
-	}
-	defer f.Close()
-	buf := make([]byte, min(c.index.room(), 256<<10))
-	for off, end := c.index.off, c.index.off+c.index.room(); off < end; off += int64(len(buf)) {
-		if _, err := f.ReadAt(buf[:min(int64(len(buf)), end-off)], off); err != nil {
-			return
-		}
-	}
+	readThrough(c.files.FS, c.name, c.index.off, c.index.off+c.index.room())
 }
 
 // open checks a chunk of the piece and returns its records.

@@ -1,0 +1,133 @@
+package store
+
+import (
+	"slices"
+
+	"peregrine/vfs"
+)
+
+// Gets of random keys rarely ask for the same chunk twice, so a cache of chunks does not help them.
+// The page cache does: it needs no memory of the process, and the kernel takes it back when
+// memory is scarce. Blocks are written past the page cache, so Prefetch puts them there.
+//
+//	get ─▶ chunk in memory ─▶ Peek: page cache, without waiting ─▶ Picker: disk, on a reader
+
+// peekMax is the size of the largest record that Peek reads from the page cache.
+const peekMax = 8 << 10
+
+// indexed is locate for a message whose columns are in memory. It returns nil for others.
+func (s *Messages) indexed(seq Seq) (*block, int) {
+	if i := s.blockOf(seq); i < 0 || s.blocks[i].ix == nil {
+		return nil, 0
+	}
+	b, slot, _ := s.locate(seq) // no block with an error
+	return b, slot
+}
+
+// Peek reads a message into m if that is possible without waiting: from memory, or from the page
+// cache after Attach. It returns false otherwise, and for a chunk that Missed calls popular.
+func (s *Messages) Peek(seq Seq, m *Message) bool {
+	b, slot := s.indexed(seq)
+	if b == nil {
+		return false
+	}
+	from, to := b.record(slot)
+	c := b.chunkAt(from)
+	if c.mem != nil {
+		v := s.view(b, slot)
+		return v.Load(m) == nil
+	}
+	size := int(to - from)
+	if b.file == nil || size > peekMax || !s.plain() || c.misses+1 >= popularAfter {
+		return false
+	}
+	record := slices.Grow(s.scratch.record[:0], size)[:size]
+	s.scratch.record = record
+	if !vfs.ReadCached(b.file, record, c.place.off+chunkHead+int64(from-c.start)) || recordOf(record, m, s.identity) != nil || m.Seq != seq {
+		return false
+	}
+	c.misses++
+	s.read = true
+	return true
+}
+
+// Attach opens the file of a message for Peek. Trim closes it again.
+func (s *Messages) Attach(v *View) {
+	if b, c := s.chunkOf(v); c != nil && v.Separate() {
+		_ = s.openFile(b) // the reader reports an error
+	}
+}
+
+// Attached is View for a message that is on disk, in a file that Attach has opened. It returns false
+// for others, and reads nothing from disk.
+func (s *Messages) Attached(seq Seq) (View, bool) {
+	b, slot := s.indexed(seq)
+	if b == nil || b.file == nil {
+		return View{}, false
+	}
+	v := s.view(b, slot)
+	return v, !v.Hot()
+}
+
+const (
+	prefetchMin = 1 << 20   // new bytes of a block that are worth reading
+	prefetchMax = 512 << 20 // bytes of one call
+)
+
+// Prefetch returns a function that reads newly written blocks into the page cache, or nil if there
+// is nothing to read. Any goroutine may call the function. Prefetch is for streams that keep the
+// newest small values of their subjects, and hold at most so many bytes.
+func (s *Messages) Prefetch(most int64) func() {
+	if s.disk == nil || s.options.Limits.MaxMsgsPerSubject <= 0 || s.bytes > uint64(most) || s.bytes > s.msgs*peekMax || s.placed == s.prefetched || s.busy != nil {
+		return nil
+	}
+	type span struct {
+		name     string
+		from, to int64
+	}
+	var spans []span
+	total := int64(0)
+	for _, b := range s.blocks {
+		if b.warm.generation != b.generation {
+			b.warm = warmth{generation: b.generation}
+		}
+		if n := b.size - b.warm.size; n >= prefetchMin && total < prefetchMax {
+			spans = append(spans, span{s.path(b.fileName()), b.warm.size, b.size})
+			b.warm.size, total = b.size, total+n
+		}
+	}
+	if total < prefetchMax && !s.waste {
+		s.prefetched = s.placed
+	}
+	if total == 0 {
+		return nil
+	}
+	fsys := s.files.FS
+	return func() {
+		for _, p := range spans {
+			readThrough(fsys, p.name, p.from, p.to)
+		}
+	}
+}
+
+// warmth tells which part of a block's file Prefetch has read.
+type warmth struct {
+	generation uint32
+	size       int64
+}
+
+// readThrough reads a range of a file into the page cache. It ignores errors: a later
+// read of these bytes reports them.
+func readThrough(fsys vfs.FS, name string, from, to int64) {
+	f, err := fsys.Open(name, 0)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	buf := vfs.DirtyBuffer(int(min(to-from, 256<<10)))
+	for off := from; off < to; off += int64(len(buf)) {
+		if _, err := f.ReadAt(buf[:min(int64(len(buf)), to-off)], off); err != nil {
+			return
+		}
+	}
+}

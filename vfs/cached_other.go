@@ -1,0 +1,5 @@
+//go:build !linux
+
+package vfs
+
+func readCached(int, []byte, int64) bool { return false }
