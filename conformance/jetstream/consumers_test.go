@@ -153,7 +153,7 @@ func startCases(t *testing.T, seat harness.Seat, n int) func() *harness.Server {
 	dir := t.TempDir()
 	config := filepath.Join(dir, "server.conf")
 	var text strings.Builder
-	text.WriteString("server_name: one\nport: -1\nmax_payload: 4MB\nauthorization { timeout: 120 }\naccounts {\n")
+	text.WriteString("server_name: one\nport: -1\nmax_payload: 4MB\nauthorization { timeout: 59 }\naccounts {\n")
 	for i := range n {
 		fmt.Fprintf(&text, `case%[1]d {
   jetstream: enabled

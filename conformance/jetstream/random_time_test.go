@@ -256,6 +256,9 @@ func (s *timedSide) quiet(which int, body string) {
 // lastStream is the header in which nats-server also counts the messages that a filter has passed over.
 var lastStream = regexp.MustCompile(`Nats-Last-Stream: \d+`)
 
+// searched is the same in the info of a consumer before its first delivery.
+var searched = regexp.MustCompile(`("delivered":\{"consumer_seq":0),"stream_seq":\d+`)
+
 func isBeat(f *frame) bool { return strings.HasPrefix(f.header, "NATS/1.0 100 Idle Heartbeat") }
 
 // take notes a frame. The number of heartbeats depends on the time, so they are left out.
@@ -318,6 +321,9 @@ func (s *timedSide) answer(number int, body string) {
 func (s *timedSide) view() string {
 	info := s.ask("$JS.API.CONSUMER.INFO.S.C", "").body
 	info = remaining.ReplaceAllString(versions.ReplaceAllString(moments.ReplaceAllString(info, "T"), ""), "")
+	if strings.Contains(info, "filter_subject") {
+		info = searched.ReplaceAllString(info, "$1")
+	}
 	lines := append([]string{}, s.seen...)
 	for which, c := range s.clients {
 		if c != nil {
