@@ -8,11 +8,13 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// A mirror keeps sequences, times and gaps, and does not carry out what headers ask for.
+// A mirror keeps sequences, times and gaps, and checks no conditions. Without the setting for
+// rollups, it does not act on them.
 func TestCopy(t *testing.T) {
 	h := begin(t, func(c *api.StreamConfig) {
 		c.Mirror, c.Subjects, c.AllowMsgTTL = &api.StreamSource{Name: "O"}, nil, true
 		c.Discard, c.MaxMsgs = api.DiscardNew, 5
+		c.AllowRollup = false
 	})
 	copied := func(want string, seq store.Seq, lines ...string) {
 		t.Helper()
@@ -48,4 +50,21 @@ func TestCopy(t *testing.T) {
 	if _, last := h.s.messages.Bounds(); last != 20 || len(h.stored()) != 5 {
 		t.Error(last, h.stored())
 	}
+}
+
+// A mirror that allows rollups removes what the origin has removed.
+func TestCopyRollsUp(t *testing.T) {
+	h := begin(t, func(c *api.StreamConfig) { c.Mirror, c.Subjects = &api.StreamSource{Name: "O"}, nil })
+	copied := func(seq store.Seq, subject string, lines ...string) {
+		t.Helper()
+		if err := h.s.Copy(&store.Message{Seq: seq, Time: h.now, Subject: []byte(subject), Header: []byte(block(lines...))}, &h.out); err != nil {
+			t.Fatal(err)
+		}
+	}
+	copied(1, "a")
+	copied(2, "b")
+	copied(5, "a", "Nats-Rollup: sub")
+	h.holds("2 b", "5 a [Nats-Rollup: sub]")
+	copied(7, "c", "Nats-Rollup: all")
+	h.holds("7 c [Nats-Rollup: all]")
 }
