@@ -300,7 +300,7 @@ var peregrineBlock = block[Peregrine]{entries: []entry[Peregrine]{
 		Spec{Unset: "GOMEMLIMIT of the environment, else nine tenths of the container's memory", Reload: Live, Taken: ByProgram, Log: "memory_limit = %v",
 			Doc: "Memory limit of the process. The garbage collector, and the caches and queues of streams follow it."}),
 	size("outbound_limit", func(p *Peregrine) *int64 { return &p.OutboundLimit },
-		Spec{Unset: "half of the usable memory; with JetStream a quarter, and at most half of what streams in memory leave", Range: "-1 is no limit",
+		Spec{Unset: "half of the usable memory; with JetStream a quarter, and at most half of what streams in memory leave; `memory_limit` and GOMEMLIMIT leave at least 1.5 × `max_pending`", Range: "-1 is no limit",
 			Doc: "Memory for messages that wait for clients, in total. From three quarters of it on, publishers are slowed down. At the limit, the client with the most waiting bytes is closed."}),
 	busyPollOption,
 	boolean("no_busy_poll", func(p *Peregrine) *bool { return &p.NoBusyPoll },

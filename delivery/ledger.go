@@ -21,6 +21,9 @@ const (
 	ledgerDone
 )
 
+// Dormant reports whether the hub is in the state of HubConfig.Dormant.
+func (h *Hub) Dormant() bool { return h.dormant.Load() }
+
 // counts reports whether the ledger follows the subscriptions.
 func (x *Exchange) counts() bool { return x.ledger != nil && !x.hub.dormant.Load() }
 

@@ -27,7 +27,7 @@ type orderStep struct {
 // subscribed holds later batches back until the links of acc have the subscriptions so far. Any
 // goroutine may call it.
 func (o *streamOrder) subscribed(hub *delivery.Hub, acc *delivery.Account) {
-	if delivery.ExchangeOf(acc).Ledger() == nil || !hub.Running() {
+	if hub.Dormant() || !hub.Running() {
 		return
 	}
 	step := &orderStep{waits: true}

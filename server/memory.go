@@ -1,25 +1,27 @@
 package server
 
-import (
-	"math"
+import "math"
 
-	"peregrine/loop"
-)
-
-// defaultOutbound returns the default of OutboundLimit. With JetStream, it is what the default
-// for streams in memory leaves.
-func (o *Options) defaultOutbound() int64 {
+// chooseOutbound sets the default of OutboundLimit. With JetStream, it is what the default for streams
+// in memory leaves. usable and physical are the memory with and without the limit of the garbage collector.
+// That limit is soft, so it leaves room for one client with max_pending bytes.
+func (o *Options) chooseOutbound(usable, physical int64) {
+	part := int64(2)
 	if o.JetStream != nil {
-		return loop.UsableMemory() / 4
+		part = 4
 	}
-	return loop.UsableMemory() / 2
+	o.OutboundLimit = max(usable/part, min(physical/part, o.MaxPending+o.MaxPending/2))
+	o.outboundGuessed = true
+	if usable < physical/10*8 { // the limit that follows from a container is nine tenths of it
+		o.outboundLeast = min(o.OutboundLimit, o.MaxPending+o.MaxPending/2)
+	}
 }
 
 // outboundRoom implements loop.Config.OutboundRoom. Unless the operator has set a limit, output
 // gets half of the memory that streams in memory leave.
 func (s *Server) outboundRoom() int64 {
-	if j := s.jetStream.Load(); j != nil && s.options().outboundGuessed {
-		return j.js.MemoryLeft() / 2
+	if j, o := s.jetStream.Load(), s.options(); j != nil && o.outboundGuessed {
+		return max(j.js.MemoryLeft()/2, o.outboundLeast)
 	}
 	return math.MaxInt64
 }

@@ -12,6 +12,7 @@ import (
 	"peregrine/account"
 	"peregrine/certs"
 	"peregrine/config"
+	"peregrine/internal/machine"
 	"peregrine/jetstream"
 	"peregrine/loop"
 )
@@ -150,7 +151,8 @@ type Options struct {
 	// listens. If it returns an error, Start returns that error.
 	BeforeListen func() error
 
-	outboundGuessed bool // OutboundLimit is the default
+	outboundGuessed bool  // OutboundLimit is the default
+	outboundLeast   int64 // streams in memory leave at least this much of it
 }
 
 // These defaults are nats-server's.
@@ -247,7 +249,7 @@ func (o *Options) completeLoops() error {
 		o.LinkLoops = cmp.Or(o.LinkLoops, 1)
 	}
 	if o.OutboundLimit == 0 {
-		o.OutboundLimit, o.outboundGuessed = o.defaultOutbound(), true
+		o.chooseOutbound(machine.UsableMemory(0), machine.PhysicalMemory())
 	}
 	if o.NewEngine == nil {
 		return fmt.Errorf("engine %q is not part of this build; there are gnet and, on Linux, epoll and io_uring", o.Engine)

@@ -281,10 +281,7 @@ func gitCommit() string {
 
 func (s *Server) startLoops() (*loop.Group, error) {
 	s.workers = make([]*worker, s.options().allLoops())
-	partial := int(s.options().MaxControlLine)
-	if s.options().LinkLoops > 0 {
-		partial = int(codec.LinkControlLineFor(s.options().MaxControlLine))
-	}
+	partial := int(codec.LinkControlLineFor(s.options().MaxControlLine)) // a reload may add the first link
 	return loop.NewGroup(loop.Config{
 		Loops: s.options().allLoops(), LinkLoops: s.options().LinkLoops, PinCPUs: s.options().PinCPUs, NewEngine: s.options().NewEngine,
 		PartialMax: partial + 1<<10,

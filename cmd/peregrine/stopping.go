@@ -33,11 +33,11 @@ func (p *process) guardStop() (end func()) {
 				watchdog.LogStacks(p.log)
 				p.log.Fatalf("The server has not stopped in time; exiting without a clean stop")
 			case sig := <-signals:
-				switch a := signalMeanings[sig]; {
-				case a == actionLameDuck:
-					lameDuck = true
+				switch a, o := signalMeanings[sig], p.server.Options(); {
+				case a == actionLameDuck && late == nil:
+					lameDuck, late = true, time.After(o.LameDuckDuration+o.StopTimeout+2*lateStop)
 				case first.IsZero() && (a == actionQuit || a == actionTerm && !lameDuck):
-					first, late = time.Now(), time.After(p.server.Options().StopTimeout+lateStop)
+					first, late = time.Now(), time.After(o.StopTimeout+lateStop)
 				case !first.IsZero() && (a == actionQuit || a == actionTerm) && time.Since(first) >= sameSignal:
 					p.log.Fatalf("Trapped a second %q signal; exiting without a clean stop", sig.String())
 				}

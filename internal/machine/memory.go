@@ -16,8 +16,11 @@ const NoLimit = math.MaxInt64
 // result is the least of the machine's memory, ContainerMemory, ProcessLimit
 // (GOMEMLIMIT) and configured. A configured limit of 0 or less is none.
 func UsableMemory(configured int64) int64 {
-	return least(installedMemory(), ContainerMemory(), ProcessLimit(), configured)
+	return least(PhysicalMemory(), ProcessLimit(), configured)
 }
+
+// PhysicalMemory is UsableMemory without the limits that only guide the garbage collector.
+func PhysicalMemory() int64 { return least(installedMemory(), ContainerMemory()) }
 
 // least returns the lowest of the limits that are set, or 0.
 func least(limits ...int64) (n int64) {
