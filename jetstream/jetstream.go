@@ -261,11 +261,13 @@ const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 func (js *JetStream) Farewell(patience time.Duration) {
 	told := make(chan struct{}, len(js.shards))
 	for _, s := range js.shards {
-		s.do(func() {
+		s.soon(func() {
 			for _, a := range s.assets {
-				for _, c := range a.consumers {
-					c.core.Close(409, "Server Shutdown", true)
-				}
+				a.perform(errand{do: func() { // a paused stream does not delay the stop
+					for _, c := range a.consumers {
+						c.core.Close(409, "Server Shutdown", true)
+					}
+				}})
 			}
 			s.after(func() { told <- struct{}{} })
 		})

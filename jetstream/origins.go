@@ -30,7 +30,8 @@ type originLink struct {
 	// place stores the position of a source. It is a consumer for the engine. A mirror
 	// has none: its position is its last message.
 	place    *engine.ConsumerAsset
-	identity string // of the origin, as place has it
+	reached  store.Position // for place: after the last complete copy, because the stream may be paused in the next
+	identity string         // of the origin, as place has it
 
 	unasked func() // ends the subscription for an answer; nil: none
 	unheard func() // ends the subscription for messages
@@ -145,6 +146,8 @@ func (o *originLink) end(remove bool) {
 func (o *originLink) after() {
 	s := o.stream.shard
 	s.arm(o.link.NextTick(), o)
+	_, last := o.stream.core.Messages().Bounds()
+	o.reached = store.Position{Delivery: store.DeliverySeq(last), Stream: store.Seq(o.link.Seq())}
 	if o.place != nil && !o.moved && (uint64(o.place.State.Delivered().Stream) != o.link.Seq() || o.identity != o.link.Identity()) {
 		o.moved = true
 		s.moved = append(s.moved, o)
@@ -192,11 +195,10 @@ func (s *shard) savePlaces() {
 	for i, o := range s.moved {
 		s.moved[i] = nil
 		o.moved = false
-		if o.gone || o.stream.gone || o.stream.paused() { // a paused link is listed again by its next message
+		if o.gone || o.stream.gone {
 			continue
 		}
-		_, last := o.stream.core.Messages().Bounds()
-		o.place.State.Stand(store.Position{Delivery: store.DeliverySeq(last), Stream: store.Seq(o.link.Seq())}, store.Position{})
+		o.place.State.Stand(o.reached, store.Position{})
 		// If this consumer has stopped, Failed reports that.
 		_ = o.place.State.Commit()
 		if o.identity != o.link.Identity() {

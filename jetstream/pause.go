@@ -45,6 +45,7 @@ type errand struct {
 	consumer *consumerAsset // delivers at most budget messages
 	budget   int
 	ticker   ticker
+	due      int64 // in a backlog: the time for ticker, see shard.tick; 0: the present
 	do       func()
 	bytes    int64 // in a backlog: its part of Stream.backlog
 }
@@ -265,6 +266,11 @@ func (a *streamAsset) catchUp() int {
 	case e.ticker != nil && streamOf(e.ticker) == nil:
 	case e.consumer != nil && s.flying.Load() > s.js.budget.flying():
 		s.ready = append(s.ready, e.consumer)
+	case e.due != 0:
+		now := s.now
+		s.now = e.due
+		a.perform(e)
+		s.now = now
 	default:
 		a.perform(e)
 	}
@@ -279,13 +285,19 @@ func (s *shard) serveBacklogs() (more bool) {
 	}
 	share := max(backlogItems/len(p.busy), 1)
 	for _, a := range p.busy {
-		for n := 0; n < share && !a.paused() && len(a.pause.backlog) > 0; {
+		for n := 0; n < share && !a.paused() && !a.expiring() && len(a.pause.backlog) > 0; {
 			n += a.catchUp()
 		}
 		more = more || !a.paused() && len(a.pause.backlog) > 0
 	}
 	p.prune()
 	return more
+}
+
+// expiring reports whether overdue messages are being removed. A backlog waits for that, because
+// long requests would leave too little time for it.
+func (a *streamAsset) expiring() bool {
+	return a.engine != nil && !a.gone && a.engine.Expiring(a.shard.now)
 }
 
 // prune removes the streams from busy that have caught up.
@@ -337,20 +349,17 @@ func (s *shard) resumeSome() (more bool) {
 	return more
 }
 
-// finishAll does all errands that are paused or in a backlog, however long that takes.
-func (s *shard) finishAll() {
+// endPauses does the errands that are paused, however long that takes. Backlogs stay.
+func (s *shard) endPauses() {
 	p := &s.pauses
 	p.hurried = true
 	for _, a := range p.busy {
 		if a.paused() {
 			a.resume()
-		}
-		for len(a.pause.backlog) > 0 {
-			a.catchUp()
+			s.engine.Ring() // for its backlog
 		}
 	}
 	p.hurried = false
-	p.prune()
 }
 
 // owner returns the stream that an item is for.
@@ -395,12 +404,19 @@ func streamOf(t ticker) *streamAsset {
 	return nil
 }
 
-// tick calls a ticker whose time has come, as an errand of its stream.
+// tick calls a ticker whose time has come, as an errand of its stream. Consumers and links tick
+// after the messages in the backlog, with the present time. Otherwise they would miss
+// acknowledgements, pull requests and heartbeats that have arrived in time.
 func (s *shard) tick(t ticker) (more bool) {
-	if a := streamOf(t); a != nil {
+	switch a := streamOf(t); {
+	case a == nil:
+		return t.tick()
+	case a.behind() && t != ticker(a):
+		a.postpone(errand{ticker: t, due: s.now})
+		return false
+	default:
 		return a.perform(errand{ticker: t})
 	}
-	return t.tick()
 }
 
 // do runs f on the stream's shard, after the stream's earlier work. f may use only this stream.
@@ -408,11 +424,11 @@ func (s *shard) tick(t ticker) (more bool) {
 func (s *Stream) do(f func()) { s.shard.soon(func() { s.submit(errand{do: f}) }) }
 
 // do runs f on the shard in its next turn, when no stream is paused. So f may use all streams, but
-// it makes them wait for a long request: Stream.do is for work that is frequent. Any goroutine may
-// call do.
+// it makes them wait for a long request, and overtakes their backlogs. Stream.do is for work on one
+// stream. Any goroutine may call do.
 func (s *shard) do(f func()) {
 	s.soon(func() {
-		s.finishAll()
+		s.endPauses()
 		f()
 	})
 }

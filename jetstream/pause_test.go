@@ -7,8 +7,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"peregrine/internal/seeds"
 	"peregrine/jetstream/api"
@@ -315,13 +317,110 @@ func TestCostOfConsumersAtTheEnd(t *testing.T) {
 	}
 }
 
+// hold pauses BIG until release is called.
+func (c *bigTest) hold() (release func()) {
+	s, paused, free := c.big(), make(chan bool), make(chan bool)
+	s.do(func() { s.asset.aside(func() { close(paused); <-free }) })
+	<-paused
+	release = sync.OnceFunc(func() { close(free) })
+	c.t.Cleanup(release)
+	return release
+}
+
+const longRequest = `{"subjects_filter":"S.*.*.none"}`
+
+// Messages expire although the stream is never without a long request.
+func TestExpiryBetweenPauses(t *testing.T) {
+	c := newBigTest(t, api.StreamConfig{MaxAge: time.Second})
+	c.fill()
+	in, late := c.inbox("info"), time.Now().Add(patience)
+	request := testMessage{To: apiPrefix + "STREAM.INFO.BIG", Reply: "info", Payload: longRequest}
+	c.together(slices.Repeat([]testMessage{request}, 20)...)
+	for !strings.Contains(in.next().Payload, `"messages":0,`) {
+		if c.together(request); time.Now().After(late) {
+			t.Fatal("the messages are still there")
+		}
+	}
+}
+
+// An acknowledgement that waits in the backlog is in time, however long it waits there.
+func TestAckInABacklog(t *testing.T) {
+	const wait = time.Second
+	c := newBigTest(t, api.StreamConfig{})
+	c.fill()
+	c.ask(apiPrefix+"CONSUMER.CREATE.BIG.c", fmt.Sprintf(`{"stream_name":"BIG","config":{"ack_policy":"explicit","max_ack_pending":1,"ack_wait":%d}}`, wait))
+	begun := time.Now()
+	first := c.ask(apiPrefix+"CONSUMER.MSG.NEXT.BIG.c", "1")
+	second := c.inbox("second")
+	c.publish(0, apiPrefix+"CONSUMER.MSG.NEXT.BIG.c", "second", "1")
+	c.ask("OTHER", "")
+	release := c.hold()
+	others := slices.Repeat([]testMessage{{To: "S.more"}}, 4*backlogItems) // several turns without a pause
+	c.together(append(others, testMessage{To: first.Reply})...)
+	c.ask("OTHER", "")
+	inTime := time.Since(begun) < wait
+	s, passed := c.big(), make(chan bool)
+	s.shard.soon(func() { // the deadline passes while the stream catches up
+		release()
+		s.asset.resume()
+		time.Sleep(wait)
+		close(passed)
+	})
+	<-passed
+	if m := second.next(); inTime && m.Subject == first.Subject {
+		t.Errorf("delivered again: %+v", m)
+	}
+}
+
+// The position of a source is stored although its stream pauses in the turn of the copy.
+func TestSourcePlaceBeforeAPause(t *testing.T) {
+	c := newBigTest(t, api.StreamConfig{Sources: []*api.StreamSource{{Name: "OTHER"}}})
+	c.fill()
+	c.ask("OTHER", "")
+	for c.state().Msgs == bigSubjects { // until the link works
+	}
+	release := c.hold()
+	c.ask("OTHER", "")
+	for c.big().backlog.Load() == 0 { // until the copy waits
+		c.ask(apiPrefix+"STREAM.INFO.OTHER", "")
+	}
+	in := c.inbox("answer")
+	c.together(
+		testMessage{To: apiPrefix + "STREAM.PURGE.BIG", Payload: `{"filter":"OTHER"}`},
+		testMessage{To: apiPrefix + "STREAM.INFO.BIG", Reply: "answer", Payload: longRequest},
+	)
+	c.ask(apiPrefix+"STREAM.INFO.OTHER", "")
+	release()
+	in.next()
+	c.stop()
+	c.start(c.disk)
+	c.ask("OTHER", "")
+	for c.state().Msgs == bigSubjects {
+	}
+	if st := c.state(); st.Msgs != bigSubjects+1 {
+		t.Errorf("%d copies after the start, want 1", st.Msgs-bigSubjects)
+	}
+}
+
+// The farewell of a stop does not wait for a paused stream.
+func TestFarewellBesideAPause(t *testing.T) {
+	c := newBigTest(t, api.StreamConfig{})
+	c.ask(apiPrefix+"CONSUMER.CREATE.OTHER.c", `{"stream_name":"OTHER","config":{"ack_policy":"explicit"}}`)
+	in := c.inbox("pull")
+	c.publish(0, apiPrefix+"CONSUMER.MSG.NEXT.OTHER.c", "pull", "1")
+	c.ask(apiPrefix+"STREAM.INFO.OTHER", "")
+	c.hold()
+	c.js.Load().Farewell(patience)
+	if m := in.next(); !strings.Contains(m.Header, "409 Server Shutdown") {
+		t.Errorf("got %+v", m)
+	}
+}
+
 // The clients of a paused stream stop being read when its backlog is full. Other clients go on.
 func TestBacklogIsBounded(t *testing.T) {
 	c := newBigTest(t, api.StreamConfig{})
 	s, other := c.big(), c.js.Load().account("A").find([]byte("OTHER"))
-	paused, free := make(chan bool), make(chan bool)
-	s.do(func() { s.asset.aside(func() { close(paused); <-free }) })
-	<-paused
+	release := c.hold()
 	take := func(s *Stream, subject string) Verdict {
 		verdict := make(chan Verdict)
 		c.loops[0] <- func() {
@@ -336,7 +435,7 @@ func TestBacklogIsBounded(t *testing.T) {
 	for ; take(s, "S.a") != TakenFull && sent < 2*backlogMax>>19; sent++ {
 	}
 	verdict := take(other, "OTHER")
-	close(free)
+	release()
 	if sent != backlogMax>>19+1 || verdict != Taken {
 		t.Fatalf("full after %d messages; verdict %v for another stream", sent, verdict)
 	}

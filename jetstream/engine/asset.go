@@ -25,7 +25,8 @@ type StreamAsset struct {
 	active    bool        // changed since its last trim
 	cache     int
 	memory    streamMemory
-	leaving   int // deleted consumers whose files still exist
+	expiring  bool // the last Expire has left messages that are due
+	leaving   int  // deleted consumers whose files still exist
 	space     streamSpace
 	direct    directChoice
 	unfiled   *unfiled // nil if its folder is durable

@@ -119,6 +119,7 @@ func (s *Shard) expire(now int64) (more bool) {
 		}
 		before, _ := st.Messages.Held()
 		left, err := st.Messages.Expire(now, expireBatch)
+		st.expiring = left
 		if after, _ := st.Messages.Held(); after < before && s.app != nil {
 			s.app.Expired(st, now)
 		}

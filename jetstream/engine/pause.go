@@ -35,6 +35,11 @@ func (s *Shard) postponeExpiry(st *StreamAsset, now int64) {
 	})
 }
 
+// Expiring reports whether the next step goes on removing expired messages of the stream.
+func (st *StreamAsset) Expiring(now int64) bool {
+	return st.expiring && st.expiry != 0 && st.expiry <= now && st.shard.failed == nil
+}
+
 // proceed calls the application's Proceed, and then does the work that has waited for it.
 func (s *Shard) proceed(now int64) (more bool) {
 	if app, ok := s.app.(Pauser); ok {
@@ -53,6 +58,9 @@ func (s *Shard) proceed(now int64) (more bool) {
 	})
 	for _, p := range due {
 		p.do()
+	}
+	if len(due) > 0 && !s.closing && s.failed == nil && !s.Full() { // before the next call pauses the stream again
+		more = s.expire(now) || more
 	}
 	return more
 }
