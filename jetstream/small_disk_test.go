@@ -136,7 +136,7 @@ func TestFullDiskRecovers(t *testing.T) {
 func TestDirectoryFollowsLimit(t *testing.T) {
 	c, disk := onSizedDisk(t, 1<<40, 10<<20)
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxBytes: 5 << 20})
-	if refusal := c.flood(400, 100_000, func() string { return "s" }); refusal != "" || disk.peak.Load() > 16<<20 {
+	if refusal := c.flood(400, 100_000, func() string { return "s" }); refusal != "" || disk.peak.Load() > 5<<20*12/10+16<<20 { // the formula of docs/storage.md
 		t.Errorf("%d bytes for a limit of 10 MiB; %s", disk.peak.Load(), refusal)
 	}
 	c, disk = onSizedDisk(t, 1<<40, 0)

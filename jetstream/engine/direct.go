@@ -37,6 +37,8 @@ func (a *asset) TakesDirect(size int) bool {
 	switch {
 	case a.stream.unfiled != nil:
 		return false
+	case a.stream.Messages.Garbage() > max(s.engine.room.bytes.Load()/16, 1<<20):
+		return false // checkpoints are behind, and only a full log makes publishers wait for them
 	case c.fixed || size >= directAlways:
 		return true
 	case c.run < directRun:

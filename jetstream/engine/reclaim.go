@@ -61,7 +61,7 @@ const (
 	wasteAllowed = 2 << 20   // waste of all streams that is not worth sweeps
 	wasteLarge   = 4 << 20   // waste for which a stream is swept that still has a light load
 	sweepsMax    = 8         // of a shard at the same time
-	overdueBytes = 512 << 10 // written since a measurement of the free space was due
+	overdueBytes = 128 << 10 // written since a measurement of the free space was due
 	holdMax      = int64(250e6)
 )
 

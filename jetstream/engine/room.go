@@ -31,7 +31,7 @@ type diskWatch struct {
 // diskRoom is the engine's knowledge of the free space on its disk.
 type diskRoom struct {
 	crowded atomic.Bool   // see Shard.DiskFull
-	pressed atomic.Bool   // less than three times the reserve is free, or will be
+	pressed atomic.Bool   // less than three times the reserve is free, or will be; until it is four times
 	short   atomic.Bool   // a write failed for lack of space since the last measurement
 	left    atomic.Int64  // bytes that may be written before the next measurement
 	bytes   atomic.Int64  // see Options.RoomBytes
@@ -166,8 +166,9 @@ func (e *Engine) look() (freed bool) {
 	}
 	e.measured(space.Free, reserve, short)
 	soon := space.Free - e.log.Stats().LiveBytes // blocks may lack all that is in the log
-	overdue := e.room.left.Swap(max((soon-reserve)/4, reserve/4, 1<<20)) < 0
-	if e.room.pressed.Store(soon < 3*reserve); e.tight() {
+	// The next measurement comes after a quarter of the room: each byte is written twice.
+	overdue := e.room.left.Swap(max((soon-reserve)/8, reserve/8, 1<<20)) < 0
+	if e.room.pressed.Store(soon < 3*reserve || e.room.pressed.Load() && soon < 4*reserve); e.tight() {
 		e.room.alarms.Add(1)
 	}
 	if overdue || e.tight() {
