@@ -65,9 +65,16 @@ func (p *cold) read(c *Consumer) {
 
 // While the messages of one read are delivered, the next read is under way, and every message
 // still comes once and in order.
-func TestReadingAhead(t *testing.T) { seeds.Each(t, 10, readingAhead) }
+func TestReadingAhead(t *testing.T) {
+	seeds.Each(t, 10, func(t *testing.T, seed uint64) { readingAhead(t, seed, 0) })
+}
 
-func readingAhead(t *testing.T, seed uint64) {
+// The same holds for the newest messages of their subjects, and for the messages after them.
+func TestReadingNewestAhead(t *testing.T) {
+	seeds.Each(t, 10, func(t *testing.T, seed uint64) { readingAhead(t, seed, 4500) })
+}
+
+func readingAhead(t *testing.T, seed uint64, bound store.Seq) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	disk := vfs.NewMem()
 	if err := disk.MkdirAll("s"); err != nil {
@@ -86,14 +93,14 @@ func readingAhead(t *testing.T, seed uint64) {
 	const n = 5000
 	now := int64(time.Hour)
 	for i := range store.Seq(n) {
-		if _, err := msgs.Append(&store.Message{Subject: []byte("s"), Payload: []byte(payloadOf(i + 1)), Time: now}); err != nil {
+		if _, err := msgs.Append(&store.Message{Subject: fmt.Append(nil, "s.", i), Payload: []byte(payloadOf(i + 1)), Time: now}); err != nil {
 			t.Fatal(err)
 		}
 		work()
 	}
 	msgs.Trim(0)
 	port := &cold{t: t}
-	c := New(Options{Name: "C", Config: &Config{Stream: "S", DeliverSubject: "d"}, Start: Start{Next: 1}, Messages: msgs,
+	c := New(Options{Name: "C", Config: &Config{Stream: "S", DeliverSubject: "d"}, Start: Start{Next: 1, Bound: bound}, Messages: msgs,
 		State: store.NewMemoryConsumer(nil), Port: port, Fresh: true}, now)
 	c.Interest(true, 0, now)
 	removed, beside := map[store.Seq]bool{}, 0
@@ -101,16 +108,16 @@ func readingAhead(t *testing.T, seed uint64) {
 		if rounds > 10*n {
 			t.Fatalf("no more than %d messages came, %d were removed", len(port.seqs), len(removed))
 		}
-		next, under := c.next, len(port.views) > 0
+		delivered, under := len(port.seqs), len(port.views) > 0
 		c.Run(now, 1+rnd.IntN(100))
-		moved := c.next > next
+		moved := len(port.seqs) > delivered
 		if moved && under {
 			beside++
 		}
 		if len(port.views) > 0 && (!moved || rnd.IntN(4) == 0) {
 			port.read(c)
 		}
-		if seq := c.next + store.Seq(rnd.IntN(600)); seq <= n && !removed[seq] {
+		if seq := c.state.Delivered().Stream + 1 + store.Seq(rnd.IntN(600)); seq <= n && !removed[seq] {
 			if err := msgs.Remove(seq); err != nil {
 				t.Fatal(err)
 			}
