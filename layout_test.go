@@ -25,7 +25,8 @@ var order = []string{
 	// The server: clients, operators, configuration.
 	"server", "system", "monitor", "config", "config/grammar", "certs",
 	// Links to other servers.
-	"cluster",
+	"cluster", "cluster/internal/route", "cluster/internal/gateway", "cluster/internal/leaf",
+	"cluster/internal/link", "cluster/internal/dial", "cluster/internal/compress", "cluster/internal/wire",
 	// Streams: rules, requests, storage.
 	"jetstream", "jetstream/inspect",
 	"jetstream/stream", "jetstream/stream/schedule", "jetstream/consumer", "jetstream/origin", "jetstream/backup", "jetstream/api",
@@ -120,16 +121,61 @@ var edges = map[string]string{
 
 	"server → cluster": "routes to the other servers of a cluster",
 
-	"cluster → account":         "permissions and passwords of links",
-	"cluster → codec":           "the lines between servers",
-	"cluster → codec/websocket": "leaf nodes may use WebSocket",
-	"cluster → delivery":        "interest and messages of other servers",
-	"cluster → " + compress:     "links may be compressed",
-	"cluster → loop":            "each link runs on a loop",
-	"cluster → sublist":         "compares interest with permissions",
-	"cluster → " + nkeys:        "leaf nodes sign nonces of their hub",
+	"cluster → cluster/internal/compress": "links may be compressed",
+	"cluster → cluster/internal/dial":     "connects to other servers",
+	"cluster → cluster/internal/gateway":  "gateways",
+	"cluster → cluster/internal/leaf":     "leaf nodes",
+	"cluster → cluster/internal/link":     "the core of all links",
+	"cluster → cluster/internal/route":    "routes",
+	"cluster → cluster/internal/wire":     "shared parts of INFO and CONNECT",
+	"cluster → codec":                     "frames in the exported Dialect",
+	"cluster → delivery":                  "interest and messages of other servers",
+	"cluster → loop":                      "each link runs on a loop",
 
-	"cluster → sublist/transform": "functions in the deny lists of leaf nodes",
+	"cluster/internal/route → account":                   "permissions and passwords of links",
+	"cluster/internal/route → cluster/internal/compress": "links may be compressed",
+	"cluster/internal/route → cluster/internal/dial":     "connects to other servers",
+	"cluster/internal/route → cluster/internal/link":     "the core of all links",
+	"cluster/internal/route → cluster/internal/wire":     "shared parts of INFO and CONNECT",
+	"cluster/internal/route → codec":                     "the lines between servers",
+	"cluster/internal/route → delivery":                  "interest and messages of other servers",
+	"cluster/internal/route → loop":                      "each link runs on a loop",
+
+	"cluster/internal/gateway → cluster/internal/dial": "connects to other servers",
+	"cluster/internal/gateway → cluster/internal/link": "the core of all links",
+	"cluster/internal/gateway → cluster/internal/wire": "shared parts of INFO and CONNECT",
+	"cluster/internal/gateway → codec":                 "the lines between servers",
+	"cluster/internal/gateway → delivery":              "interest and messages of other servers",
+	"cluster/internal/gateway → loop":                  "each link runs on a loop",
+	"cluster/internal/gateway → sublist":               "compares subjects of interest",
+
+	"cluster/internal/leaf → " + nkeys:                  "leaf nodes sign nonces of their hub",
+	"cluster/internal/leaf → account":                   "permissions and passwords of links",
+	"cluster/internal/leaf → cluster/internal/compress": "links may be compressed",
+	"cluster/internal/leaf → cluster/internal/dial":     "connects to other servers",
+	"cluster/internal/leaf → cluster/internal/link":     "the core of all links",
+	"cluster/internal/leaf → cluster/internal/wire":     "shared parts of INFO and CONNECT",
+	"cluster/internal/leaf → codec":                     "the lines between servers",
+	"cluster/internal/leaf → codec/websocket":           "leaf nodes may use WebSocket",
+	"cluster/internal/leaf → delivery":                  "interest and messages of other servers",
+	"cluster/internal/leaf → loop":                      "each link runs on a loop",
+	"cluster/internal/leaf → sublist":                   "compares subjects of interest",
+	"cluster/internal/leaf → sublist/transform":         "functions in the deny lists of leaf nodes",
+
+	"cluster/internal/link → account":                   "permissions and passwords of links",
+	"cluster/internal/link → cluster/internal/compress": "links may be compressed",
+	"cluster/internal/link → cluster/internal/dial":     "connects to other servers",
+	"cluster/internal/link → cluster/internal/wire":     "shared parts of INFO and CONNECT",
+	"cluster/internal/link → codec":                     "the lines between servers",
+	"cluster/internal/link → delivery":                  "interest and messages of other servers",
+	"cluster/internal/link → loop":                      "each link runs on a loop",
+	"cluster/internal/link → sublist":                   "compares subjects of interest",
+
+	"cluster/internal/dial → loop": "passes TLS connections of proxies to a loop",
+
+	"cluster/internal/compress → " + compress: "S2 blocks",
+
+	"cluster/internal/wire → codec": "the lines between servers",
 
 	"system → account":  "adds imports of the system account's services to every account",
 	"system → codec":    "headers of requests",
@@ -268,7 +314,6 @@ var testEdges = map[string]string{
 
 	"account/claimstore → internal/seeds":  "repeatable random tests",
 	"account → internal/seeds":             "repeatable random tests",
-	"cluster → internal/seeds":             "repeatable random tests",
 	"codec → internal/seeds":               "repeatable random tests",
 	"codec/websocket → internal/seeds":     "repeatable random tests",
 	"jetstream → internal/seeds":           "repeatable random tests",
@@ -284,6 +329,11 @@ var testEdges = map[string]string{
 	"jetstream/origin → sublist":           "subject filters in the simulated origin",
 	"sublist → internal/seeds":             "repeatable random tests",
 	"sublist/transform → internal/seeds":   "repeatable random tests",
+
+	"cluster/internal/route → cluster/internal/gateway": "the simulation runs all kinds of links",
+	"cluster/internal/route → cluster/internal/leaf":    "the simulation runs all kinds of links",
+	"cluster/internal/route → internal/seeds":           "repeatable random tests",
+	"cluster/internal/link → internal/seeds":            "repeatable random tests",
 
 	"delivery → loop/gnet": "an engine for the loops under test",
 

@@ -35,7 +35,7 @@ var behaviours = map[string]int{
 var elsewhere = map[string]string{
 	"3.35": "conformance/gateways/links_test.go TestAccounts", // answers cross although nobody has subscribed to their subjects
 
-	"4.2": "cluster/leaf_test.go TestAddresses",
+	"4.2": "cluster/internal/leaf/leaf_test.go TestAddresses",
 
 	"7.14": "conformance/leafnodes/web_test.go TestWebSocket",
 
@@ -89,7 +89,7 @@ func TestAllBehavioursAreCovered(t *testing.T) {
 		shown[fmt.Sprint("R", n)] = true
 	}
 	title, number := regexp.MustCompile(`(?m)^// Test\w+ covers .*$`), regexp.MustCompile(`\b[A-Z]?\d+(\.\d+)?\b`)
-	for _, pattern := range []string{"*", "../gateways/*", "../leafnodes/*", "../secure/links*", "../../cluster/*", "../../config/advertise"} {
+	for _, pattern := range []string{"*", "../gateways/*", "../leafnodes/*", "../secure/links*", "../../cluster/internal/*/*", "../../config/advertise"} {
 		files, err := filepath.Glob(pattern + "_test.go")
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: no files, %v", pattern, err)

@@ -1,0 +1,379 @@
+package gateway
+
+import (
+	"encoding/json"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"peregrine/cluster/internal/link"
+	"peregrine/cluster/internal/wire"
+	"peregrine/codec"
+	"peregrine/delivery"
+	"peregrine/loop"
+)
+
+// Links between clusters. Messages go from the server that has dialled to the other one, and interest the
+// other way, so two clusters have links in both directions.
+//
+//	inbound                                outbound: this server has dialled
+//	INFO                              ──▶
+//	                                  ◀──  CONNECT, INFO
+//	for each account:
+//	INFO begins, RS+ …, INFO complete ──▶
+//	                                  ◀──  RMSG …
+var linkKind = &link.Kind{
+	Type: link.TypeGateway, Name: "Gateway", Long: "Gateway", Door: delivery.Door{Type: "nats", Tag: "gid"},
+	Distance: delivery.ViaGateway, LoginFirst: true,
+}
+
+// dialect is the dialect of one link between clusters.
+type dialect struct {
+	link.Defaults
+	g      *Gateways
+	dial   *dialAttempt // nil: the other server has dialled
+	joined atomic.Pointer[session]
+
+	// Owned by the loop.
+	timer              loop.Timer                               // ends a handshake that takes too long
+	connected          bool                                     // CONNECT has arrived
+	checking           bool                                     // the password of a CONNECT is being checked
+	optimistic         bool                                     // the other server does not send all of its interest
+	modes              map[string]string                        // the interest mode of each account; the other server sets the modes of an outbound link
+	optimisticAccounts map[*delivery.Account]*optimisticAccount // accounts in optimistic mode
+}
+
+// session describes a link that is ready. It is immutable.
+type session struct {
+	name        string // of the other cluster
+	id          string // of the other server
+	headers     bool
+	replyPrefix []byte // see delivery.ForwardAway; nil for an inbound link
+}
+
+// dialAttempt is one attempt to connect to another cluster.
+type dialAttempt struct {
+	name, address  string
+	at             string // "ip:port" of address
+	user, password string
+	host           string // that the certificate must have
+}
+
+// Opened implements link.Dialect.
+func (t *dialect) Opened(l *link.Link) {
+	o := t.g.o()
+	wait, why, text := o.AuthTimeout, link.AuthenticationTimeout, string(link.AuthenticationTimeout)
+	if d := t.dial; d != nil {
+		l.Noticef("Creating outbound gateway connection to %q (%s)", d.name, d.address)
+		wait, why, text = o.PingInterval*time.Duration(o.MaxPingsOut+1), link.StaleConnection, ""
+	} else {
+		l.Noticef("Processing inbound gateway connection")
+		i := t.g.info()
+		l.Send(i.Line())
+	}
+	l.Dispatcher.Loop.AfterFunc(&t.timer, wait, func() { l.Refuse(why, text) })
+}
+
+// Secured implements link.Dialect.
+func (t *dialect) Secured(l *link.Link) {
+	if l.RecheckCertificate(t.g.tlsFor(t.dial)) && (t.dial != nil || l.CheckKnownHost(t.g.o().Known)) {
+		t.Opened(l)
+	}
+}
+
+// Line implements link.Dialect.
+func (t *dialect) Line(l *link.Link, f *codec.LinkFrame) {
+	switch f.Verb {
+	case codec.LinkConnect:
+		if t.dial == nil && !t.connected && !t.checking {
+			t.connect(l, f.Arg)
+		}
+	case codec.LinkInfo:
+		var i Info
+		if err := json.Unmarshal(f.Arg, &i); err != nil {
+			l.Errorf("Invalid gateway INFO: %v", err)
+			l.Close(link.ProtocolViolation)
+			return
+		}
+		if t.dial != nil {
+			t.handleOutboundInfo(l, &i)
+		} else {
+			t.handleInboundInfo(l, &i)
+		}
+	case codec.LinkAccountOn, codec.LinkAccountOff:
+		if t.dial == nil || !l.IsReady() {
+			l.Refuse(link.ProtocolViolation, "")
+			return
+		}
+		t.handleAccount(l, f)
+	}
+}
+
+// connect handles the CONNECT line of a server that has dialled. A hash of a password takes long to check, so
+// a goroutine does that.
+func (t *dialect) connect(l *link.Link, arg []byte) {
+	var c wire.Connect
+	if err := json.Unmarshal(arg, &c); err != nil {
+		l.Errorf("Invalid gateway CONNECT: %v", err)
+		l.Close(link.ProtocolViolation)
+		return
+	}
+	o := t.g.o()
+	switch {
+	case c.Gateway == "":
+		l.Refuse(link.WrongPort, "attempted to connect to gateway port")
+		return
+	case o.User == "" || o.ByCertificate:
+		t.admit(l, &c, true)
+		return
+	}
+	t.checking = true
+	l.CheckPassword(o.Password, c.Password, func(ok bool) {
+		t.checking = false
+		t.admit(l, &c, ok && c.User == o.User)
+	})
+}
+
+// admit answers the CONNECT of a server. It is ok if its password is right.
+func (t *dialect) admit(l *link.Link, c *wire.Connect, ok bool) {
+	switch {
+	case !ok:
+		l.Refuse(link.AuthenticationFailure, "Authorization Violation")
+	case t.g.mesh.rejects(c.Gateway):
+		l.Refuse(link.WrongGateway, fmt.Sprintf("Connection to gateway %q rejected", t.g.o().Name))
+	default:
+		t.connected = true
+		t.joined.Store(&session{name: c.Gateway, id: c.Name})
+	}
+}
+
+// handleInboundInfo handles an INFO line of a server that has dialled. The first one ends the handshake.
+func (t *dialect) handleInboundInfo(l *link.Link, i *Info) {
+	switch {
+	case !t.connected:
+		l.Refuse(link.AuthenticationFailure, "Authorization Violation")
+		return
+	case l.IsReady():
+		t.g.discover(i.Gateway, i.URLs)
+		return
+	case t.g.duplicate(i.Name):
+		t.refuseName(l, i.Name)
+		return
+	}
+	j := *t.joined.Load()
+	j.id, j.headers = i.ID, i.Headers
+	t.joined.Store(&j)
+	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindGateway, Name: i.Name, Traces: i.Proto >= wire.ProtoTracing}
+	t.modes = make(map[string]string)
+	l.OnAccountSync, l.OnInterest, l.OnMessage = t.frameAccount, t.refuseInterest, l.Registry.TakeReply
+	l.Chooses = true
+	t.ready(l)
+	l.Noticef("Inbound gateway connection from %q (%s) registered", j.name, j.id)
+	t.g.step(l, func(m *Mesh, out []Effect) []Effect { return m.Inbound(l.ID(), i, out) })
+}
+
+func (t *dialect) refuseName(l *link.Link, name string) {
+	l.Errorf("Remote server has a duplicate name: %q", name)
+	l.Close(link.DuplicateServerName)
+}
+
+// ready makes the link carry interest and messages.
+func (t *dialect) ready(l *link.Link) {
+	l.Dispatcher.Loop.Cancel(&t.timer)
+	l.StartPing(t.g.o().PingInterval, t.g.o().MaxPingsOut)
+	l.Ready()
+}
+
+// frameAccount tells the other server that the interest of an account follows, or is complete.
+func (t *dialect) frameAccount(l *link.Link, name string, complete bool) {
+	i, suffix := Info{Gateway: t.g.o().Name, Command: commandBegin, About: []byte(name)}, ""
+	if complete {
+		i.Command, suffix = commandComplete, " complete"
+	}
+	t.modes[name] = modeInterestOnly
+	l.Debugf("Gateway %q: switching account %q to %s mode%s", t.joined.Load().name, name, modeInterestOnly, suffix)
+	l.Send(i.Line())
+}
+
+// refuseInterest ends an inbound link on which the other server sends interest. It is the link's OnInterest.
+func (*dialect) refuseInterest(l *link.Link, f *codec.LinkFrame) bool {
+	verb := "RS+"
+	if f.Verb == codec.LinkUnsub {
+		verb = "RS-"
+	}
+	l.Errorf("Received %s from gateway on inbound connection", verb)
+	l.Close(link.ProtocolViolation)
+	return true
+}
+
+// refuseMessage ends an outbound link on which the other server sends messages. It is the link's OnMessage.
+func (*dialect) refuseMessage(l *link.Link, _ *delivery.Account, _ *codec.LinkFrame, _ *loop.Shared) bool {
+	l.Errorf("Received a message from gateway on outbound connection")
+	l.Close(link.ProtocolViolation)
+	return true
+}
+
+// handleOutboundInfo handles an INFO line of the server that this one has dialled.
+func (t *dialect) handleOutboundInfo(l *link.Link, i *Info) {
+	if !l.IsReady() {
+		t.handleFirstInfo(l, i)
+		return
+	}
+	j := t.joined.Load()
+	switch i.Command {
+	case 0:
+		t.renewed(i.URLs)
+	case CommandGossip:
+		if i.Gateway != j.name && !t.g.mesh.rejects(i.Gateway) {
+			t.g.discover(i.Gateway, i.URLs)
+		}
+	case commandBegin, commandComplete:
+		if len(i.About) == 0 {
+			text := "Account absent from receive-all-subscriptions-start command"
+			if i.Command == commandComplete {
+				text = "Account absent from receive-all-subscriptions-complete command"
+			}
+			l.Refuse(link.ProtocolViolation, text)
+			return
+		}
+		t.switchToInterestOnly(l, string(i.About), i.Command == commandComplete)
+	default:
+		l.Warnf("Received unknown command %v from gateway %q", i.Command, j.name)
+	}
+}
+
+// handleFirstInfo answers the first INFO line of the server that this one has dialled.
+func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
+	o, d := t.g.o(), t.dial
+	switch {
+	case i.Gateway == "":
+		l.Refuse(link.WrongPort, fmt.Sprintf("Attempt to connect to gateway %q using wrong port", d.name))
+		return
+	case i.Gateway != d.name:
+		l.Errorf("Failing connection to gateway %q, remote gateway name is %q", d.name, i.Gateway)
+		l.Send(codec.AppendErr(nil, fmt.Sprintf("Connection from %q rejected, wanted to connect to %q, this is %q", o.Name, d.name, i.Gateway)))
+		l.Close(link.WrongGateway)
+		return
+	case t.g.duplicate(i.Name):
+		t.refuseName(l, i.Name)
+		return
+	}
+	t.g.conns.Mu.Lock()
+	isNew := t.g.mesh.Register(d.name, l.ID())
+	t.g.conns.Mu.Unlock()
+	if !isNew {
+		l.Close(link.DuplicateRoute)
+		return
+	}
+	l.Registry.Dialer.Worked(d.at)
+	c := wire.Connect{User: d.user, Password: d.password, TLSRequired: o.TLS != nil, Name: o.Self.ID, Gateway: o.Name}
+	own := t.g.info()
+	l.Send(append(c.Line(), own.Line()...))
+	l.Debugf("Gateway connect protocol sent to %q", d.name)
+	t.joined.Store(&session{name: d.name, id: i.ID, headers: i.Headers, replyPrefix: t.g.replyPrefix})
+	t.modes, t.optimisticAccounts = make(map[string]string), make(map[*delivery.Account]*optimisticAccount)
+	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindGateway, Name: i.Name, Traces: i.Proto >= wire.ProtoTracing}
+	l.OnInterest, l.OnMessage = t.handleOptimisticInterest, t.refuseMessage
+	t.ready(l)
+	if t.optimistic = !i.InterestOnly; t.optimistic {
+		t.beginOptimisticAll(l)
+	}
+	l.Noticef("Outbound gateway connection to %q (%s) registered", d.name, i.ID)
+	t.renewed(i.URLs)
+}
+
+// renewed takes the addresses that the other server advertises for its cluster.
+func (t *dialect) renewed(urls []string) {
+	t.g.step(nil, func(m *Mesh, out []Effect) []Effect { return m.Renewed(t.dial.name, urls, out) })
+}
+
+// Accepts implements link.Dialect.
+func (*dialect) Accepts(*link.Link, *delivery.Account, *codec.LinkFrame) bool { return true }
+
+// InterestChanged implements link.Dialect. Leaf nodes get the interest of other clusters.
+func (*dialect) InterestChanged(l *link.Link, acc *delivery.Account, i link.Interest, _ string, weight int32) {
+	link.TableOf(acc).SetBehind(l.Dispatcher, i, link.Behind{Link: l, Weight: weight})
+}
+
+// Carries implements link.Dialect.
+func (t *dialect) Carries(*link.Link, string) bool { return t.dial == nil && t.joined.Load() != nil }
+
+// Weight implements link.Dialect. Another cluster gets the interest of this whole cluster and its leaf nodes, but
+// not how many members a queue group has. It has links of its own to hubs.
+func (*dialect) Weight(_ *link.Link, _ string, e *link.Entry) int32 {
+	if e.Own > 0 {
+		return 1
+	}
+	for _, b := range e.Behind {
+		if kind := b.Link.Traits; kind.Type != link.TypeGateway && !kind.ToHub {
+			return 1
+		}
+	}
+	return 0
+}
+
+// AppendInterest implements link.Dialect.
+func (*dialect) AppendInterest(dst []byte, _ *link.Link, name string, i link.Interest, _ string, weight int32) []byte {
+	if weight > 0 {
+		return codec.AppendRouteSub(dst, "", name, i.Subject, i.Queue, weight)
+	}
+	return codec.AppendRouteUnsub(dst, "", name, i.Subject, i.Queue)
+}
+
+// Passes implements link.Dialect. Each server of a cluster has links to the others, so a message that came over a
+// route or from another cluster goes no further.
+func (*dialect) Passes(_ *link.Link, m *delivery.Message) bool {
+	switch {
+	case m.Returned():
+		return !link.HasPrefix(m.Subject, "_R_.")
+	case m.From == nil || m.Anew():
+		return true
+	}
+	from := link.Of(m.From)
+	return from == nil || from.Traits.Type == link.TypeLeafNode
+}
+
+// Forwarding implements link.Dialect.
+func (t *dialect) Forwarding(*link.Link, string) link.Forwarding {
+	return link.Forwarding{ReplyPrefix: t.joined.Load().replyPrefix}
+}
+
+// Envelope implements link.Dialect.
+func (t *dialect) Envelope(_ *link.Link, name string) delivery.Envelope {
+	return delivery.Envelope{Msg: "RMSG " + name + " ", HMsg: "HMSG " + name + " ", Plain: !t.joined.Load().headers}
+}
+
+// Closed implements link.Dialect.
+func (t *dialect) Closed(l *link.Link, why link.Reason) {
+	if t.dial != nil && t.joined.Load() == nil { // the name may have an address of another cluster, or of this one
+		l.Registry.Dialer.Failed(t.dial.at)
+	}
+	l.Dispatcher.Loop.Cancel(&t.timer)
+	for _, g := range t.optimisticAccounts {
+		g.end()
+	}
+	about, to := "", ""
+	if l.Neighbour != nil {
+		about = " - Remote: " + l.Neighbour.Name
+	}
+	if t.dial != nil {
+		to = t.dial.name
+		if l.Neighbour != nil {
+			about += ", Host: " + t.dial.address
+		}
+	}
+	l.Noticef("Gateway connection closed: %s%s", why, about)
+	t.g.conns.Remove(l)
+	t.g.step(nil, func(m *Mesh, out []Effect) []Effect { return m.Closed(l.ID(), to, out) })
+}
+
+// Simulated returns the kind and the dialect of a link whose handshake is over, for a simulation without
+// connections. The dialect only decides about interest and messages. dialled selects an outbound link.
+func Simulated(dialled bool) (*link.Kind, link.Dialect) {
+	t := new(dialect)
+	if dialled {
+		t.dial = new(dialAttempt)
+	}
+	t.joined.Store(new(session))
+	return linkKind, t
+}

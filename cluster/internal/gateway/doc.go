@@ -1,0 +1,15 @@
+// Package gateway connects clusters. A server dials one link to each other cluster and sends its messages there. It sends
+// its interest over the links that the servers of other clusters have dialled.
+//
+// # Files
+//
+//	mesh.go, neighbours.go   decides which clusters to dial, and keeps their addresses
+//	gateways.go              listens, dials and applies the effects of the mesh
+//	dialect.go               handshake, interest and messages on one link
+//	optimistic.go            optimistic mode, for servers before 2.9
+//	supercluster.go          link.Supercluster, for the other kinds of links
+//
+// # Ownership
+//
+// The lock of the link.Set guards the Mesh. A dialect belongs to the loop of its link. Each attempt to connect has a goroutine.
+package gateway

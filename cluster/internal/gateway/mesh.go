@@ -1,0 +1,212 @@
+package gateway
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"peregrine/cluster/internal/link"
+	"peregrine/cluster/internal/wire"
+)
+
+// Mesh decides which links to other clusters a server has. It is a step function like route.Mesh: each event appends
+// effects, which the caller applies in order.
+//
+//	Start, Discover, Inbound ─▶ Connect ─▶ Register ─▶ Closed ─┐
+//	                               ▲  └──▶ Failed ─────────────┤
+//	                               └────── after a pause ──────┘
+type Mesh struct {
+	o          *Options
+	rng        *rand.Rand
+	neighbours neighbours
+	in         map[link.ID]string // links that servers of other clusters have dialled, with the names of the clusters
+	urls       []string           // "host:port" of all servers of this cluster, sorted
+}
+
+// Effect is a task for the caller of a Mesh.
+type Effect struct {
+	Do    Action
+	Link  link.ID
+	Bytes []byte
+	Text  string
+	After time.Duration
+}
+
+// Action is the type of an Effect.
+type Action uint8
+
+// All actions.
+const (
+	Send      Action = iota // send Bytes to Link
+	Connect                 // dial the cluster Text after a pause of After
+	Broadcast               // send Bytes to each other server of this cluster
+)
+
+// NewMesh returns the mesh of one server. seed makes its random choices repeatable.
+func NewMesh(o *Options, seed uint64) *Mesh {
+	return &Mesh{
+		o: o, rng: rand.New(rand.NewPCG(seed, 0)), neighbours: make(neighbours), in: make(map[link.ID]string), urls: []string{o.Self.URL},
+	}
+}
+
+// startDelay is the time after the start for the servers of a cluster to find each other.
+const startDelay = time.Second
+
+// Start dials the clusters in the configuration, which may contain this one.
+func (m *Mesh) Start(out []Effect) []Effect {
+	m.neighbours.configure(slices.DeleteFunc(slices.Clone(m.o.Remotes), func(r *Remote) bool { return r.Name == m.o.Name }))
+	for _, name := range slices.Sorted(maps.Keys(m.neighbours)) {
+		out = m.reach(name, startDelay, out)
+	}
+	return out
+}
+
+// reach dials a cluster after a pause, unless there is a link or an attempt.
+func (m *Mesh) reach(name string, after time.Duration, out []Effect) []Effect {
+	n := m.neighbours[name]
+	if n == nil || n.out != 0 || n.dialling {
+		return out
+	}
+	n.dialling = true
+	return append(out, Effect{Do: Connect, Text: name, After: after})
+}
+
+// Failed is called when no server of a cluster could be reached.
+func (m *Mesh) Failed(name string, out []Effect) []Effect {
+	n := m.neighbours[name]
+	n.dialling = false
+	pause, again := n.failed(m.o.ConnectRetries, m.o.Backoff)
+	if !again {
+		delete(m.neighbours, name)
+		return out
+	}
+	return m.reach(name, pause, out)
+}
+
+// rejects reports whether a cluster may not connect.
+func (m *Mesh) rejects(name string) bool {
+	return m.o.RejectUnknown && !slices.ContainsFunc(m.o.Remotes, func(r *Remote) bool { return r.Name == name })
+}
+
+// Discover connects to a cluster that another server has announced.
+func (m *Mesh) Discover(name string, urls []string, out []Effect) []Effect {
+	if name != m.o.Name && m.neighbours.discover(name, urls) {
+		return m.reach(name, 0, out)
+	}
+	return out
+}
+
+// Register records the outbound link to a cluster. It returns false if the cluster already has one.
+func (m *Mesh) Register(name string, id link.ID) bool {
+	n := m.neighbours[name]
+	if n == nil || n.out != 0 {
+		return false
+	}
+	n.out, n.dialling, n.attempts, n.linked = id, false, 0, true
+	return true
+}
+
+// Inbound records a link that a server of another cluster has dialled. This server dials that cluster, too, and
+// announces all further clusters to the other server.
+func (m *Mesh) Inbound(id link.ID, i *Info, out []Effect) []Effect {
+	m.neighbours.discover(i.Gateway, i.URLs)
+	if n := m.neighbours[i.Gateway]; n != nil {
+		n.in++
+		m.in[id] = i.Gateway
+	}
+	out = m.reach(i.Gateway, 0, out)
+	for _, name := range slices.Sorted(maps.Keys(m.neighbours)) {
+		if n := m.neighbours[name]; name != i.Gateway && len(n.urls) > 0 {
+			update := Info{ServerInfo: wire.ServerInfo{ID: m.o.Self.ID}, Gateway: name, URLs: n.urls, Command: CommandGossip}
+			out = append(out, Effect{Do: Send, Link: id, Bytes: update.Line()})
+		}
+	}
+	return out
+}
+
+// Renewed takes the addresses that a server advertises for its own cluster, and passes them on to the servers of
+// this cluster.
+func (m *Mesh) Renewed(name string, urls []string, out []Effect) []Effect {
+	if n := m.neighbours[name]; n != nil {
+		n.replace(urls)
+	}
+	return m.broadcast(out)
+}
+
+// broadcast announces the connected clusters to the other servers of this cluster.
+func (m *Mesh) broadcast(out []Effect) []Effect {
+	self := &m.o.Self
+	var lines []byte
+	for _, name := range slices.Sorted(maps.Keys(m.neighbours)) {
+		if n := m.neighbours[name]; n.out != 0 {
+			update := wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "GW" + self.ID, Name: self.Name}, Gateway: name, GatewayURLs: n.urls, GatewayCommand: CommandGossip}
+			lines = append(lines, update.Line()...)
+		}
+	}
+	if len(lines) == 0 {
+		return out
+	}
+	return append(out, Effect{Do: Broadcast, Bytes: lines})
+}
+
+// Members takes the addresses of the other servers of this cluster. Other clusters get an INFO line after a change.
+func (m *Mesh) Members(urls []string, out []Effect) []Effect {
+	all := append([]string{m.o.Self.URL}, urls...)
+	slices.Sort(all)
+	all = slices.Compact(all)
+	if !slices.Equal(m.urls, all) {
+		m.urls = all
+		update := m.Info()
+		for _, id := range slices.Sorted(maps.Keys(m.in)) {
+			out = append(out, Effect{Do: Send, Link: id, Bytes: update.Line()})
+		}
+	}
+	return m.broadcast(out)
+}
+
+// Addresses returns the addresses of a known cluster in random order.
+func (m *Mesh) Addresses(name string, rng *rand.Rand) []string {
+	return m.neighbours[name].shuffled(rng)
+}
+
+// NumInbound returns the number of links that other clusters have dialled.
+func (m *Mesh) NumInbound() int { return len(m.in) }
+
+// Info describes this server.
+func (m *Mesh) Info() Info {
+	i := m.o.Self
+	i.URLs = slices.Clone(m.urls)
+	return i
+}
+
+// Closed forgets a link. If this server has dialled the cluster to, it does so again; to is empty if the other server
+// has dialled.
+func (m *Mesh) Closed(id link.ID, to string, out []Effect) []Effect {
+	if to == "" {
+		if n := m.neighbours[m.in[id]]; n != nil {
+			n.in--
+		}
+		delete(m.in, id)
+		return out
+	}
+	switch n := m.neighbours[to]; {
+	case n == nil || n.out != 0 && n.out != id:
+		return out
+	case n.out == 0:
+		return m.Failed(to, out)
+	default:
+		n.out = 0
+		return m.reach(to, n.lost(m.rng), out)
+	}
+}
+
+// toward returns the link to a cluster by its name in reply subjects; 0: there is none.
+func (m *Mesh) toward(cluster []byte) link.ID {
+	for _, n := range m.neighbours {
+		if n.out != 0 && n.hash == string(cluster) {
+			return n.out
+		}
+	}
+	return 0
+}

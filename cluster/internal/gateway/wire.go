@@ -1,0 +1,27 @@
+package gateway
+
+import "peregrine/cluster/internal/wire"
+
+// Info is the JSON of an INFO line between clusters.
+type Info struct {
+	wire.ServerInfo
+	Gateway      string   `json:"gateway,omitempty"`      // name of the cluster that the line is about
+	URLs         []string `json:"gateway_urls,omitempty"` // "host:port" of its servers
+	URL          string   `json:"gateway_url,omitempty"`  // of the sender
+	Command      byte     `json:"gateway_cmd,omitempty"`
+	About        []byte   `json:"gateway_cmd_payload,omitempty"` // an account
+	Returns      bool     `json:"gateway_nrp,omitempty"`         // the sender understands reply subjects with _GR_
+	InterestOnly bool     `json:"gateway_iom,omitempty"`         // the sender sends all of its interest
+}
+
+// Commands in INFO lines.
+const (
+	CommandGossip   byte = 1 // the line is about another cluster than the sender's
+	commandBegin    byte = 2 // all interest of an account follows
+	commandComplete byte = 3 // all interest of the account has been sent
+)
+
+// Line returns the INFO line.
+func (i *Info) Line() []byte {
+	return wire.InfoLine(i)
+}

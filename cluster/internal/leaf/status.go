@@ -1,0 +1,44 @@
+package leaf
+
+import "peregrine/cluster/internal/link"
+
+// Status returns the links that are ready, by id. It must not be called on a loop. subs also returns the
+// interest of the other servers.
+func (n *Nodes) Status(subs bool) (all []link.Status) {
+	for l, t := range n.conns.All() {
+		if t.joined.Load() == nil {
+			continue
+		}
+		s := t.status(l)
+		if subs {
+			s.Subs = l.RemoteSubs(n.conns.Life)
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// status describes a link that is ready, without its interest.
+func (t *dialect) status(l *link.Link) link.Status {
+	s, j := l.Status(), t.joined.Load()
+	s.RemoteName, s.Version, s.Account, s.Spoke, s.Isolated = j.name, j.version, j.acc.Name, !j.hub, j.isolated
+	s.Solicited, s.User, s.ProxyKey = t.dial != nil, j.user, j.proxyKey
+	s.WebSocket = t.web || t.dial != nil && t.dial.web()
+	return s
+}
+
+// Lost returns the remotes that this server is not connected to.
+func (n *Nodes) Lost() (lost []*Remote) {
+	connected := make(map[string]bool)
+	for _, t := range n.conns.All() {
+		if t.dial != nil && t.joined.Load() != nil {
+			connected[t.dial.remote.key()] = true
+		}
+	}
+	for _, r := range n.o().Remotes {
+		if !connected[r.key()] {
+			lost = append(lost, r)
+		}
+	}
+	return lost
+}

@@ -1,0 +1,213 @@
+package link
+
+import (
+	"peregrine/codec"
+	"peregrine/delivery"
+	"peregrine/loop"
+)
+
+// message delivers a message of the other server. It returns the length of further messages that
+// it has delivered.
+func (l *Link) message(f *codec.LinkFrame, sh *loop.Shared, in []byte) (more int) {
+	if !l.ready {
+		l.Refuse(AuthenticationFailure, "Authorization Violation")
+		return 0
+	}
+	acc := l.LookupAccount(f.Account)
+	if acc == nil {
+		l.Debugf("Unknown account %q for routed message on subject: %q", f.Account, f.Subject)
+		return 0
+	}
+	d := l.Dispatcher
+	if d.Trace {
+		l.Tracef("<<- [RMSG %s]", f.Arg)
+		if shown := d.Traced(f.Payload, max(f.HeaderLen, 0)); len(shown) > 0 {
+			l.Tracef("<<- MSG_PAYLOAD: [%q]", shown)
+		}
+		in = in[:f.Line+f.Size+2]
+	}
+	if f.HeaderLen > 0 && !l.dialect.MayTrace(l, f) {
+		return 0
+	}
+	l.origin = f.Origin
+	if l.OnMessage != nil && l.OnMessage(l, acc, f, sh) {
+		return 0
+	}
+	return d.Relay(&l.Origin, acc, &f.Frame, f.Groups, sh, in)
+}
+
+// Forwarder sends the messages of one account over a link. It receives the messages for all remote interest, on any
+// loop, and sends each message once.
+type Forwarder struct {
+	l        *Link
+	acc      *delivery.Account
+	interest remoteInterest // owned by the loop of the link
+	rules    Forwarding
+	env      delivery.Envelope
+	loops    []forwarderTurn // by loop, each owned by it
+}
+
+// forwarderTurn is the state of a forwarder on one loop.
+type forwarderTurn struct {
+	env     delivery.Envelope
+	origin  delivery.Envelope // for messages of the leaf nodes of the last cluster
+	of      string            // that cluster
+	waiting []waiting         // messages that are being delivered: the last one within the others
+	end     func()            // sends the last one
+	alone   bool              // only one plain subscription matched the last message
+	skipped bool              // the last message may not go over the link
+	nested  bool              // a message has led to another message for this forwarder
+	_       [64]byte
+}
+
+// waiting is a message that matched interest of the other server.
+type waiting struct {
+	m      *delivery.Message
+	plain  int
+	groups []string
+}
+
+// Envelope returns how messages of an account are written and counted.
+func (l *Link) Envelope(acc *delivery.Account) delivery.Envelope {
+	e := l.dialect.Envelope(l, acc.Name)
+	e.Account, e.Kind = acc, l.Traits.Type
+	return e
+}
+
+// Forwarder returns the receiver of an account's messages.
+func (l *Link) Forwarder(acc *delivery.Account) *Forwarder {
+	if c := l.recent; c != nil && c.acc == acc {
+		return c
+	}
+	c := l.forwarders[acc]
+	if c == nil {
+		c = &Forwarder{l: l, acc: acc, env: l.Envelope(acc), loops: make([]forwarderTurn, len(l.Registry.rechecks()))}
+		c.interest.subjects, c.interest.subs = make(map[uint64]struct{}), make(map[string]*delivery.Subscription)
+		c.interest.plain = &delivery.Subscription{Via: c, Remote: true, Distance: l.Traits.Distance}
+		c.interest.ageless = l.Traits.Distance != delivery.ViaLeaf || l.Registry.Supercluster() == nil
+		for i := range c.loops {
+			t := &c.loops[i]
+			t.env = c.env
+			d := l.Registry.Config.Hub.Dispatchers()[i]
+			t.end = func() { c.send(d, t) }
+		}
+		c.rules = l.dialect.Forwarding(l, acc.Name)
+		l.forwarders[acc] = c
+	}
+	l.recent = c
+	return c
+}
+
+// Receive implements delivery.Receiver.
+func (c *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription) bool {
+	t := &c.loops[d.Index]
+	n := len(t.waiting)
+	begins := n == 0 || t.waiting[n-1].m != m
+	if c.l.Conn.Gone() || !c.l.dialect.Passes(c.l, m) || comesFrom(m, sub.SID) || c.rules.DeniedGroups != nil && sub.Queue != "" && !c.rules.DeniedGroups.MayReceive(m.Subject, sub.Queue) {
+		t.skipped = begins
+		return false
+	}
+	t.skipped = false
+	if begins {
+		if n++; n <= cap(t.waiting) {
+			t.waiting = t.waiting[:n] // with the memory of an earlier message
+		} else {
+			t.waiting = append(t.waiting, waiting{})
+		}
+		t.nested = n > 1
+		w := &t.waiting[n-1]
+		w.m, w.plain, w.groups = m, 0, w.groups[:0]
+		d.AtMessageEnd(m, t.end)
+	}
+	if w := &t.waiting[n-1]; sub.Queue == "" {
+		w.plain++
+	} else {
+		w.groups = append(w.groups, sub.Queue)
+	}
+	return true
+}
+
+// Of returns the link that publishes as o. It returns nil if o is nil or belongs to a client.
+func Of(o *delivery.Origin) *Link {
+	if o == nil {
+		return nil
+	}
+	l, _ := o.Owner.(*Link)
+	return l
+}
+
+// comesFrom reports whether a leaf node of a cluster has sent the message.
+func comesFrom(m *delivery.Message, cluster string) bool {
+	if cluster == "" {
+		return false
+	}
+	from := Of(m.From)
+	return from != nil && from.FromCluster(cluster)
+}
+
+// send sends the last waiting message.
+func (c *Forwarder) send(d *delivery.Dispatcher, t *forwarderTurn) {
+	w := &t.waiting[len(t.waiting)-1]
+	t.env.Groups = w.groups
+	t.alone = w.plain == 1 && len(w.groups) == 0 && !t.nested
+	if c.rules.Answers != nil && len(w.m.Reply) > 0 {
+		c.rules.Answers.Note(w.m.Reply, d.Loop.Now())
+		t.alone = false
+	}
+	switch {
+	case w.m.Trace != nil:
+		d.ForwardTraced(c.l.Conn, c.acc, w.m, c.rules.ReplyPrefix, c.l.Neighbour, &t.env)
+	case c.rules.ReplyPrefix != nil:
+		d.ForwardAway(c.l.Conn, c.acc, w.m, nil, c.rules.ReplyPrefix, &t.env)
+	default:
+		env := &t.env
+		if c.rules.LeafPrefix != nil {
+			env = c.envelopeFor(w.m, t)
+		}
+		d.Forward(c.l.Conn, w.m, env)
+	}
+	w.m = nil
+	t.waiting = t.waiting[:len(t.waiting)-1]
+}
+
+// envelopeFor returns the envelope of a message. The other server must know which cluster of leaf nodes the message
+// comes from, so that the message does not return there by another way. t keeps the result for the next message.
+func (c *Forwarder) envelopeFor(m *delivery.Message, t *forwarderTurn) *delivery.Envelope {
+	from := Of(m.From)
+	if from == nil || from.Cluster == "" {
+		return &t.env
+	}
+	if t.of != from.Cluster {
+		prefix := c.rules.LeafPrefix(from.Cluster)
+		t.of, t.origin = from.Cluster, delivery.Envelope{Msg: prefix, HMsg: prefix, Sized: true, Plain: t.env.Plain, Account: t.env.Account, Kind: t.env.Kind}
+	}
+	t.origin.Groups = t.env.Groups
+	return &t.origin
+}
+
+// Admits implements delivery.Passage.
+func (c *Forwarder) Admits(m *delivery.Message, from *delivery.Account, sub *delivery.Subscription) bool {
+	return !c.l.Conn.Gone() && c.l.dialect.Passes(c.l, m) && !c.l.dialect.ImportsItself(c.l, from, sub)
+}
+
+// Repeats implements delivery.RunReceiver. Receive got a message with this control line just
+// before.
+func (c *Forwarder) Repeats(d *delivery.Dispatcher, m *delivery.Message) bool {
+	t := &c.loops[d.Index]
+	return t.skipped || t.alone && m.CanRepeat(&c.env)
+}
+
+// ReceiveRun implements delivery.RunReceiver.
+func (c *Forwarder) ReceiveRun(d *delivery.Dispatcher, r *delivery.Run) {
+	if !c.loops[d.Index].skipped {
+		d.ForwardRun(c.l.Conn, r, &c.env)
+	}
+}
+
+// RoundTrip implements delivery.Distanced.
+func (c *Forwarder) RoundTrip() int64 { return c.l.RTT.Load() }
+
+// FromCluster reports whether the present message of l comes from a leaf node of the cluster behind to.
+func (l *Link) FromCluster(to string) bool {
+	return to != "" && (l.Cluster == to || string(l.origin) == to)
+}

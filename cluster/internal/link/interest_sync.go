@@ -1,0 +1,183 @@
+package link
+
+import (
+	"slices"
+	"time"
+
+	"peregrine/delivery"
+	"peregrine/loop"
+)
+
+// interestSync is the interest that a link still has to send after it has become ready. Many subscriptions take many turns.
+type interestSync struct {
+	accounts []*delivery.Account // that come next
+	table    *InterestTable      // of the present account
+	stripe   int                 // that comes next
+	parts    []*tablePart        // of the last stripe, that come next
+	keys     []Interest          // of the last part, not sent yet
+	wake     loop.Timer
+}
+
+const (
+	syncTurn  = 512 // entries that one turn sends at most
+	syncLines = 128 // entries for which a stripe stays locked, and that a turn sends even if it is late
+	// syncAhead is the pending output, in bytes, at which the sync pauses until the other server has read some.
+	syncAhead = 1 << 20
+	syncPause = 2 * time.Millisecond
+)
+
+// syncAccounts adds the link to the audience of all accounts that it carries, and sends their
+// interest. It runs on the link's loop.
+func (l *Link) syncAccounts(accounts []*delivery.Account) {
+	l.continueSync(&interestSync{accounts: accounts})
+}
+
+func (l *Link) continueSync(t *interestSync) {
+	own := l.Conn.Loop()
+	if l.Conn.Pending() >= syncAhead && !l.Conn.Gone() {
+		own.AfterFunc(&t.wake, syncPause, func() { l.continueSync(t) })
+		return
+	}
+	for seen := 0; !l.Conn.Gone() && !l.closing; {
+		switch {
+		case seen >= syncTurn || seen >= syncLines && own.Overdue():
+			own.Later(func() { l.continueSync(t) })
+			return
+		case len(t.keys) > 0:
+			n := min(len(t.keys), syncLines)
+			l.sendInterest(t.table, t.keys[:n])
+			t.keys = t.keys[n:]
+			seen += n
+		case len(t.parts) > 0:
+			t.keys = t.table.stripes.Load()[t.stripe-1].keys(t.parts[0])
+			t.parts = t.parts[1:]
+		case t.table != nil && t.table.stripes.Load() != nil && t.stripe < tableStripes:
+			t.parts = t.table.stripes.Load()[t.stripe].all()
+			t.stripe++
+		case t.table != nil:
+			if l.OnAccountSync != nil {
+				l.OnAccountSync(l, t.table.acc.Name, true)
+				seen++
+			}
+			t.table = nil
+		case len(t.accounts) == 0:
+			return
+		default:
+			g := TableOf(t.accounts[0])
+			t.accounts = t.accounts[1:]
+			if !l.dialect.Carries(l, g.acc.Name) || g.has(l) {
+				continue
+			}
+			if l.OnAccountSync != nil {
+				l.OnAccountSync(l, g.acc.Name, false)
+			}
+			g.add(l)
+			t.table, t.stripe = g, 0
+		}
+	}
+}
+
+// all returns the parts of the stripe that have entries now.
+func (s *tableStripe) all() (parts []*tablePart) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.walk(func(p *tablePart) { parts = append(parts, p) })
+	return parts
+}
+
+// keys returns the present keys of a part of the stripe.
+func (s *tableStripe) keys(p *tablePart) (keys []Interest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p.walk(func(p *tablePart) { // it may have been divided meanwhile
+		keys = slices.Grow(keys, len(p.entries))
+		for i := range p.entries {
+			keys = append(keys, i)
+		}
+	})
+	return keys
+}
+
+// clusters returns the clusters of leaf nodes about which the link gets lines of their own, after "" for all others.
+func (l *Link) clusters(e *Entry) []string {
+	if len(e.Behind) == 0 {
+		return others
+	}
+	all := []string{""}
+	for n := range e.Behind {
+		if b := &e.Behind[n]; l.dialect.Apart(l, b) && !slices.Contains(all, b.Cluster) {
+			all = append(all, b.Cluster)
+		}
+	}
+	return all
+}
+
+var others = []string{""}
+
+// sendInterest sends the present weights for keys, which all belong to one stripe.
+func (l *Link) sendInterest(g *InterestTable, keys []Interest) {
+	own := l.Conn.Loop()
+	q := own.Queue(l.Conn, 0)
+	if q == nil {
+		return
+	}
+	s, _ := g.at(keys[0])
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, i := range keys {
+		_, hash := g.at(i)
+		e := s.get(hash, i) // empty if it has ended meanwhile
+		for _, cluster := range l.clusters(&e) {
+			if weight := l.dialect.Weight(l, cluster, &e); weight > 0 {
+				own.Commit(q, l.dialect.AppendInterest(own.Reserve(q, interestMax(g, i, cluster)), l, g.acc.Name, i, cluster, weight))
+			}
+		}
+	}
+}
+
+// ResendInterest sends all interest once more. The other server ignores duplicates.
+func (l *Link) ResendInterest() {
+	for _, acc := range l.Registry.Config.Accounts() {
+		if g := TableOf(acc); l.dialect.Carries(l, acc.Name) && g.has(l) {
+			l.continueSync(&interestSync{table: g})
+		}
+	}
+}
+
+// LineFunc appends a line about interest, like Dialect.AppendInterest, but without a check of permissions.
+type LineFunc func(dst []byte, account string, i Interest, cluster string, weight int32) []byte
+
+// SendFilterChange sends the interest that the filter now allows and the filter before did not, and ends the interest that
+// only before allows. It runs on the link's loop.
+func (l *Link) SendFilterChange(g *InterestTable, before, now func(subject string) bool, line LineFunc) {
+	stripes := g.stripes.Load()
+	if stripes == nil {
+		return
+	}
+	for n := range stripes {
+		s := &stripes[n]
+		s.mu.Lock()
+		s.walk(func(p *tablePart) {
+			for i, e := range p.entries {
+				if had, has := before(i.Subject), now(i.Subject); had != has {
+					l.sendFiltered(g, i, &e, has, line)
+				}
+			}
+		})
+		s.mu.Unlock()
+	}
+}
+
+// sendFiltered sends an interest that crosses the link from now on. If has is false, it sends the end of the interest.
+func (l *Link) sendFiltered(g *InterestTable, i Interest, e *Entry, has bool, line LineFunc) {
+	own := l.Conn.Loop()
+	for _, cluster := range l.clusters(e) {
+		weight := int32(0)
+		if has {
+			weight = l.dialect.Weight(l, cluster, e)
+		}
+		if q := own.Queue(l.Conn, interestMax(g, i, cluster)); q != nil {
+			own.Commit(q, line(own.Reserve(q, interestMax(g, i, cluster)), g.acc.Name, i, cluster, weight))
+		}
+	}
+}

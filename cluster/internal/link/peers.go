@@ -1,0 +1,93 @@
+package link
+
+import (
+	"peregrine/codec"
+	"peregrine/delivery"
+	"peregrine/loop"
+)
+
+// The kinds of links do not import each other. Each kind registers an interface of this file, and finds the other
+// kinds through the Registry. Any goroutine may call these interfaces. The caller must not hold the lock of a Set.
+
+// Cluster gives access to the other servers of this cluster. Routes implement it.
+type Cluster interface {
+	// HasServer reports whether another server of the cluster has the name.
+	HasServer(name string) bool
+	// Broadcast sends lines to each other server.
+	Broadcast(lines []byte)
+	// LinkTo returns the link that carries an account to a server, or nil. server is the name in reply subjects.
+	LinkTo(server []byte, account string) *Link
+	// ShareInterest adds the present remote interest of the cluster to the interest tables. It returns before they have all of it.
+	ShareInterest()
+}
+
+// Supercluster gives access to other clusters. Gateways implement it.
+type Supercluster interface {
+	// Discover connects to a cluster that another server has announced.
+	Discover(name string, urls []string)
+	// SendBack sends a reply to the cluster that its subject names. It returns false if no link leads there.
+	SendBack(d *delivery.Dispatcher, acc *delivery.Account, m *delivery.Message, subject []byte) bool
+	// RouteReply delivers or forwards a reply that has arrived on l. The subject names a cluster and a server.
+	RouteReply(l *Link, acc *delivery.Account, f *codec.LinkFrame, sh *loop.Shared)
+}
+
+// Members are the addresses of the other servers of this cluster, as "host:port".
+type Members struct{ Gateways, LeafNodes, WebSocket []string }
+
+// MemberWatcher follows the servers of this cluster.
+type MemberWatcher interface {
+	// MembersChanged is called when a server has come, gone or announced other addresses. It must not change m.
+	MembersChanged(m Members)
+}
+
+// SetCluster registers the routes.
+func (s *Registry) SetCluster(c Cluster) { s.routes.Store(&c) }
+
+// Cluster returns nil if the server has no routes.
+func (s *Registry) Cluster() Cluster {
+	if c := s.routes.Load(); c != nil {
+		return *c
+	}
+	return nil
+}
+
+// SetSupercluster registers the gateways. It must be called before the first link opens.
+func (s *Registry) SetSupercluster(g Supercluster) {
+	s.shareClusterInterest.Store(true)
+	s.gateways.Store(&g)
+}
+
+// Supercluster returns nil if the server has no gateways.
+func (s *Registry) Supercluster() Supercluster {
+	if g := s.gateways.Load(); g != nil {
+		return *g
+	}
+	return nil
+}
+
+// WatchMembers adds a watcher for the lifetime of the server.
+func (s *Registry) WatchMembers(w MemberWatcher) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.watchers = append(s.watchers, w)
+}
+
+// MembersChanged calls all watchers.
+func (s *Registry) MembersChanged(m Members) {
+	s.mu.Lock()
+	watchers := s.watchers
+	s.mu.Unlock()
+	for _, w := range watchers {
+		w.MembersChanged(m)
+	}
+}
+
+// ShareClusterInterest makes the interest tables follow the interest behind routes. It returns before they have all of it.
+func (s *Registry) ShareClusterInterest() {
+	if c := s.Cluster(); !s.shareClusterInterest.Swap(true) && c != nil {
+		c.ShareInterest()
+	}
+}
+
+// SharesClusterInterest reports whether routes add their remote interest to the interest tables.
+func (s *Registry) SharesClusterInterest() bool { return s.shareClusterInterest.Load() }

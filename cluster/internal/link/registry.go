@@ -1,0 +1,141 @@
+package link
+
+import (
+	"context"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"peregrine/cluster/internal/dial"
+	"peregrine/delivery"
+	"peregrine/loop"
+)
+
+// Config connects a Registry with a server.
+type Config struct {
+	Hub *delivery.Hub
+	Log delivery.Log
+	// Account returns the account with that name, nil if the server does not know it.
+	Account func(name string) *delivery.Account
+	// Accounts returns all accounts.
+	Accounts func() []*delivery.Account
+	// CheckPassword compares the password of a route or gateway with the configured one, which may be a hash. It
+	// does not wait. It calls done once, on any goroutine, unless the connection ends first.
+	CheckPassword func(c *loop.Conn, peer netip.AddrPort, configured, given string, done func(ok bool))
+	// MaxControlLine bounds the lines of other servers, see codec.LinkParser.
+	MaxControlLine int32
+	// WriteDeadline is how long output may wait for a link.
+	WriteDeadline time.Duration
+}
+
+// Registry has all links of a server, of all kinds.
+type Registry struct {
+	Config   Config                  // complete before the first link
+	rechecks func() []*recheckQueues // by loop; the loops do not exist yet at Set
+	Dialer   *dial.Dialer
+
+	mu       sync.Mutex // guards the next three
+	all      map[*Link]struct{}
+	past     Traffic // of links that have ended
+	watchers []MemberWatcher
+
+	routes   atomic.Pointer[Cluster]      // nil: none
+	gateways atomic.Pointer[Supercluster] // nil: none
+
+	shareClusterInterest atomic.Bool         // routes add their remote interest to the interest tables; leaf nodes and gateways need that
+	stale, slow          [types]atomic.Int64 // links that did not answer, or did not take their output in time
+}
+
+// NewRegistry returns a registry without a link. Set completes the registry.
+func NewRegistry() *Registry { return &Registry{all: make(map[*Link]struct{}), Dialer: dial.New()} }
+
+// Set connects the registry with its server. It must be called before the first link opens.
+func (s *Registry) Set(c Config) {
+	s.Config = c
+	s.rechecks = sync.OnceValue(func() (all []*recheckQueues) {
+		for _, d := range c.Hub.Dispatchers() {
+			all = append(all, &recheckQueues{registry: s, loop: d.Loop})
+		}
+		return all
+	})
+}
+
+// NewInterestTable makes the interest table of a new account, for delivery.HubConfig.
+func (s *Registry) NewInterestTable(acc *delivery.Account) delivery.Ledger {
+	g := newInterestTable(s, acc)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for l := range s.all {
+		if l.OnAccountSync == nil && l.dialect.Carries(l, acc.Name) {
+			g.add(l)
+		}
+	}
+	return g
+}
+
+// AccountAdded is called when the server knows a new account, or an old one again.
+func (s *Registry) AccountAdded(acc *delivery.Account) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for l := range s.all {
+		l.Dispatcher.Loop.Post(func() { l.accountAdded(acc) })
+	}
+}
+
+// StreamsChanged is called when an account has other stream imports.
+func (s *Registry) StreamsChanged(acc *delivery.Account) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for l := range s.all {
+		l.dialect.StreamsChanged(l, acc)
+	}
+}
+
+// add makes a link known to accounts that are created later.
+func (s *Registry) add(l *Link) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all[l] = struct{}{}
+}
+
+// remove removes a link from the registry and from the audience of each interest table.
+func (s *Registry) remove(l *Link) {
+	s.mu.Lock()
+	_, known := s.all[l]
+	if known {
+		s.past.add(l)
+		delete(s.all, l)
+	}
+	s.mu.Unlock()
+	if known {
+		for _, acc := range s.Config.Accounts() {
+			TableOf(acc).remove(l)
+		}
+	}
+}
+
+// Slow returns how often links of a type did not take their output in time.
+func (s *Registry) Slow(t Type) int64 { return s.slow[t].Load() }
+
+// Stale returns how many links of a type were closed because the other server did not answer.
+func (s *Registry) Stale(t Type) int64 { return s.stale[t].Load() }
+
+// Limits returns the limits of a link. The backlog slows down clients that publish to it, but closes no
+// link.
+func (s *Registry) Limits(deadline time.Duration, retry bool) *loop.Limits {
+	return &loop.Limits{
+		StallSoft: linkStallSoft, StallHard: linkStallHard, WriteDeadline: deadline, RetryWrites: retry, NeverStalled: true,
+	}
+}
+
+// The backlog of a link, in bytes, from which its publishers are slowed down, see loop.Limits.
+const (
+	linkStallSoft = 8 << 20
+	linkStallHard = 64 << 20
+)
+
+// SetResolver replaces the function that finds the IP addresses of a host name. It must be called before the first attempt to connect.
+func (s *Registry) SetResolver(lookupHost func(ctx context.Context, host string) ([]string, error)) {
+	s.Dialer.LookupHost = lookupHost
+}

@@ -1,0 +1,289 @@
+package link
+
+import (
+	"strings"
+
+	"peregrine/codec"
+	"peregrine/delivery"
+	"peregrine/sublist"
+)
+
+// The interest of the other server is in the subject lists of the accounts, like the
+// subscriptions of clients. A forwarder receives its messages.
+
+// remoteInterest is the interest of the other server in one account. Many subjects share a subscription, because the list of the
+// account stores the subjects, and their messages all go to one forwarder.
+type remoteInterest struct {
+	// subjects has the keys of the literal subjects with plain interest, see sublist.InsertPlain: the garbage collector does
+	// not look at numbers. plain receives the messages.
+	subjects map[uint64]struct{}
+	plain    *delivery.Subscription
+	// ageless is set if it does not matter when interest began, see Subscription.Began. Otherwise subjects is empty.
+	ageless bool
+	// subs has all other interest. Its keys are from appendInterestKey.
+	subs   map[string]*delivery.Subscription
+	latest *delivery.Subscription // the newest one
+}
+
+// appendInterestKey appends the key of a remote interest within an account: the subject, and behind it
+// the queue group and the cluster of leaf nodes, if there is one of them. Names have no blanks.
+func appendInterestKey(dst, subject, queue, origin []byte) []byte {
+	dst = append(dst, subject...)
+	if len(queue)+len(origin) > 0 {
+		dst = append(append(dst, ' '), queue...)
+		dst = append(append(dst, ' '), origin...)
+	}
+	return dst
+}
+
+// cutInterestKey returns the parts of a key.
+func cutInterestKey(key string) (i Interest, origin string) {
+	i.Subject, i.Queue, _ = strings.Cut(key, " ")
+	i.Queue, origin, _ = strings.Cut(i.Queue, " ")
+	return i, origin
+}
+
+// LookupAccount returns the account that a line names, or that the link belongs to. It is nil if this
+// server does not know it.
+func (l *Link) LookupAccount(name []byte) *delivery.Account {
+	if name == nil || l.last != nil && string(name) == l.last.Name {
+		return l.last
+	}
+	acc := l.accounts[string(name)]
+	if acc == nil {
+		if acc = l.Registry.Config.Account(string(name)); acc == nil {
+			return nil
+		}
+		l.accounts[acc.Name] = acc
+	}
+	l.last = acc
+	return acc
+}
+
+// BelongTo makes the link carry one account, which its lines do not name.
+func (l *Link) BelongTo(acc *delivery.Account) {
+	l.last, l.parser.OneAccount = acc, true
+}
+
+// handleInterest handles a line about the interest of the other server.
+func (l *Link) handleInterest(f *codec.LinkFrame) {
+	acc := l.LookupAccount(f.Account)
+	if acc == nil {
+		l.handleUnknownAccount(f)
+		return
+	}
+	c := l.Forwarder(acc)
+	if f.Queue == nil && f.Origin == nil && c.interest.ageless {
+		c.handlePlain(f)
+		return
+	}
+	l.key = appendInterestKey(l.key[:0], f.Subject, f.Queue, f.Origin)
+	sub := c.interest.subs[string(l.key)]
+	if f.Verb == codec.LinkUnsub {
+		if sub != nil {
+			c.remove(string(l.key), sub)
+		}
+		return
+	}
+	if sub != nil && f.Queue == nil || !l.dialect.Accepts(l, acc, f) {
+		return
+	}
+	key := string(l.key)
+	i, origin := cutInterestKey(key)
+	isNew := sub == nil
+	if isNew {
+		sub = c.subscription(i.Queue, origin)
+	}
+	if err := acc.Interest.Insert(i.Subject, i.Queue, l.Dispatcher.Index, f.Weight, sub); err != nil {
+		l.Send(codec.AppendErr(nil, "Invalid Subscription"))
+		return
+	}
+	if isNew {
+		c.interest.subs[key] = sub
+		l.numSubs.Add(1)
+	}
+	l.dialect.InterestChanged(l, acc, i, origin, max(f.Weight, 1))
+}
+
+// handlePlain handles a line about interest outside of queue groups. The account's subject list knows whether the interest is new.
+func (c *Forwarder) handlePlain(f *codec.LinkFrame) {
+	l, subject := c.l, string(f.Subject)
+	if f.Verb == codec.LinkUnsub {
+		c.removePlain(subject)
+		return
+	}
+	if !l.dialect.Accepts(l, c.acc, f) {
+		return
+	}
+	key, isNew, err := c.acc.Interest.InsertPlain(subject, l.Dispatcher.Index, c.interest.plain)
+	switch {
+	case err != nil:
+		l.Send(codec.AppendErr(nil, "Invalid Subscription"))
+		return
+	case !isNew:
+		return
+	case key != 0:
+		c.interest.subjects[key] = struct{}{}
+	default:
+		c.interest.subs[subject] = c.interest.plain
+	}
+	l.numSubs.Add(1)
+	l.dialect.InterestChanged(l, c.acc, Interest{Subject: subject}, "", 1)
+}
+
+func (c *Forwarder) removePlain(subject string) {
+	if !c.acc.Interest.Remove(subject, "", c.interest.plain) {
+		return
+	}
+	if key := sublist.KeyOf(subject); key == 0 {
+		delete(c.interest.subs, subject)
+	} else if !c.hasKey(key) {
+		delete(c.interest.subjects, key)
+	}
+	c.l.numSubs.Add(-1)
+	c.l.dialect.InterestChanged(c.l, c.acc, Interest{Subject: subject}, "", 0)
+}
+
+// hasKey reports whether there is still interest in a subject with that key.
+func (c *Forwarder) hasKey(key uint64) bool {
+	for range c.acc.Interest.WithKey(key, c.interest.plain) {
+		return true
+	}
+	return false
+}
+
+// subscription returns the receiver of the messages for a new remote interest.
+func (c *Forwarder) subscription(queue, origin string) *delivery.Subscription {
+	distance, began := c.l.Traits.Distance, delivery.Began(c.l.Dispatcher.Loop.Now())
+	if origin != "" {
+		distance = delivery.ViaLeaf
+	}
+	if s := c.interest.latest; s != nil && s.Queue == queue && s.SID == origin && s.Distance == distance && (s.Began == began || distance != delivery.ViaLeaf) {
+		return s
+	}
+	// SID is free in a subscription that belongs to no client.
+	c.interest.latest = &delivery.Subscription{Via: c, Remote: true, Distance: distance, Began: began, Queue: queue, SID: origin}
+	return c.interest.latest
+}
+
+// remove forgets one interest of the other server.
+func (c *Forwarder) remove(key string, sub *delivery.Subscription) {
+	i, origin := cutInterestKey(key)
+	c.acc.Interest.Remove(i.Subject, i.Queue, sub)
+	delete(c.interest.subs, key)
+	c.l.numSubs.Add(-1)
+	c.l.dialect.InterestChanged(c.l, c.acc, i, origin, 0)
+}
+
+// handleUnknownAccount keeps interest in an account that this server does not know yet. With operators, it learns of an
+// account when its first client comes.
+func (l *Link) handleUnknownAccount(f *codec.LinkFrame) {
+	name, key := string(f.Account), string(appendInterestKey(nil, f.Subject, f.Queue, f.Origin))
+	if f.Verb == codec.LinkUnsub {
+		if delete(l.unknownAccounts[name], key); len(l.unknownAccounts[name]) == 0 {
+			delete(l.unknownAccounts, name)
+		}
+		return
+	}
+	l.Debugf("Unknown account %q for subscription on subject %q", f.Account, f.Subject)
+	if l.unknownAccounts == nil {
+		l.unknownAccounts = make(map[string]map[string]int32)
+	}
+	if l.unknownAccounts[name] == nil {
+		l.unknownAccounts[name] = make(map[string]int32)
+	}
+	l.unknownAccounts[name][key] = f.Weight
+}
+
+// accountAdded is called when the server has learned of an account. It runs on the link's loop.
+func (l *Link) accountAdded(acc *delivery.Account) {
+	if !l.ready || l.closing {
+		return
+	}
+	l.dialect.AccountAdded(l, acc)
+	l.syncAccounts([]*delivery.Account{acc})
+	told := l.unknownAccounts[acc.Name]
+	delete(l.unknownAccounts, acc.Name)
+	for key, weight := range told {
+		i, origin := cutInterestKey(key)
+		f := codec.LinkFrame{Verb: codec.LinkSub, Account: []byte(acc.Name), Weight: weight}
+		f.Subject = []byte(i.Subject)
+		if i.Queue != "" {
+			f.Queue = []byte(i.Queue)
+		}
+		if origin != "" {
+			f.Origin = []byte(origin)
+		}
+		l.handleInterest(&f)
+	}
+}
+
+// removeAllInterest removes the interest of the other server when the link has ended. That may take
+// many turns: there may be a million subjects, or a thousand other links that get an update for each subject.
+func (l *Link) removeAllInterest() {
+	own := l.Dispatcher.Loop
+	for _, c := range l.forwarders {
+		if !c.removeSome(func(string) bool { return true }, own.Overdue) {
+			own.Later(l.removeAllInterest)
+			return
+		}
+	}
+}
+
+// removeSome forgets interest in the subjects that drop selects. It asks enough after each
+// subject, and returns false if it has stopped because of the answer.
+func (c *Forwarder) removeSome(drop func(subject string) bool, enough func() bool) (done bool) {
+	for key := range c.interest.subjects {
+		for subject := range c.acc.Interest.WithKey(key, c.interest.plain) {
+			if drop(subject) {
+				c.removePlain(subject)
+			}
+		}
+		if enough() {
+			return false
+		}
+	}
+	for key, sub := range c.interest.subs {
+		if i, _ := cutInterestKey(key); drop(i.Subject) {
+			c.remove(key, sub)
+		}
+		if enough() {
+			return false
+		}
+	}
+	return true
+}
+
+// Each calls f for all interest of the other server.
+func (c *Forwarder) Each(f func(i Interest)) {
+	for key := range c.interest.subjects {
+		for subject := range c.acc.Interest.WithKey(key, c.interest.plain) {
+			f(Interest{Subject: subject})
+		}
+	}
+	for key := range c.interest.subs {
+		i, _ := cutInterestKey(key)
+		f(i)
+	}
+}
+
+// DropInterest removes the remote interest in the subjects that drop selects. It runs on the link's loop.
+func (l *Link) DropInterest(drop func(subject string) bool) {
+	for _, c := range l.forwarders {
+		c.removeSome(drop, func() bool { return false })
+	}
+}
+
+// EachInterest calls f for all remote interest, including the interest in accounts that this server does not know.
+// It runs on the link's loop.
+func (l *Link) EachInterest(f func(account string, i Interest)) {
+	for acc, c := range l.forwarders {
+		c.Each(func(i Interest) { f(acc.Name, i) })
+	}
+	for name, keys := range l.unknownAccounts {
+		for key := range keys {
+			i, _ := cutInterestKey(key)
+			f(name, i)
+		}
+	}
+}

@@ -1,0 +1,152 @@
+package route
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+
+	"peregrine/account"
+	"peregrine/cluster/internal/compress"
+	"peregrine/cluster/internal/link"
+	"peregrine/cluster/internal/wire"
+)
+
+// Reload applies new options to routes. Host and Port stay. It must not be called on a loop.
+//
+// A change of the pool, of the accounts with routes of their own, or of the use of compression or TLS makes all
+// routes again, which takes about a second.
+func (r *Routes) Reload(o Options) {
+	old := r.o()
+	r.conns.Mu.Lock()
+	logins := make(map[link.ID]wire.Connect)
+	for id, t := range r.mesh.links {
+		if !t.solicited && t.connected {
+			logins[id] = t.login
+		}
+	}
+	r.conns.Mu.Unlock()
+
+	refused := make(map[link.ID]bool)
+	for id, c := range logins {
+		if o.User != "" && !o.ByCertificate && (c.User != o.User || !account.SamePassword(o.Password, c.Password)) {
+			refused[id] = true
+		}
+	}
+	again := old.PoolSize != o.PoolSize || !slices.Equal(old.Accounts, o.Accounts) || (old.TLS == nil) != (o.TLS == nil) ||
+		old.Compression != o.Compression && !(compress.IsLevel(old.Compression) && compress.IsLevel(o.Compression))
+	o.Host, o.Port, o.Self.Port = old.Host, old.Port, old.Self.Port
+	rules := !sameRule(old.Import, o.Import) || !sameRule(old.Export, o.Export)
+	if rules { // before the other servers get the new rules and send their interest again
+		r.setRules(o.Import, o.Export)
+	}
+	r.step(nil, func(m *Mesh, out []Effect) []Effect {
+		r.set(o)
+		return m.Reload(o.MeshOptions, refused, again, rules, out)
+	})
+	r.registry.WarnInsecure(old.TLS, o.TLS, "routes")
+	r.each(func(l *link.Link, t *dialect) {
+		l.Conn.SetLimits(r.limits.Load())
+		if l.RecheckCertificate(o.TLS) && o.ByCertificate && t.dial == nil && t.opened {
+			l.CheckKnownHost(o.Known)
+		}
+		l.Reload(o.PingInterval, o.MaxPingsOut, o.Compression, o.Thresholds)
+	})
+}
+
+func sameRule(a, b *account.SubjectPermission) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return slices.Equal(a.Allow, b.Allow) && slices.Equal(a.Deny, b.Deny)
+}
+
+// each runs f for every route on its loop.
+func (r *Routes) each(f func(l *link.Link, t *dialect)) {
+	for l, t := range r.conns.All() {
+		l.Dispatcher.Loop.Post(func() { f(l, t) })
+	}
+}
+
+// setRules changes which interest crosses routes. The other servers get the interest that is now allowed, and the end of
+// the interest that is now denied. Remote interest that the rules deny is removed.
+func (r *Routes) setRules(in, out *account.SubjectPermission) {
+	before, now := r.imports.Load(), newRule(in)
+	r.imports.Store(now)
+	r.exports.Store(newRule(out))
+	r.each(func(l *link.Link, t *dialect) {
+		if !l.IsReady() {
+			return
+		}
+		for _, acc := range l.Registry.Config.Accounts() {
+			if t.Carries(l, acc.Name) {
+				l.SendFilterChange(link.TableOf(acc), before.allows, now.allows, t.interestLine)
+			}
+		}
+		l.DropInterest(func(subject string) bool { return !r.exports.Load().allows(subject) })
+	})
+}
+
+// LameDuck tells the other servers that this one is going to end, so that they do not send clients here.
+func (r *Routes) LameDuck() { r.step(nil, (*Mesh).LameDuck) }
+
+// LameDuck tells the other servers that this one is going to end.
+func (m *Mesh) LameDuck(out []Effect) []Effect {
+	m.self.LameDuck = true
+	return m.announce(out)
+}
+
+// announce sends the present INFO over one route to each server.
+func (m *Mesh) announce(out []Effect) []Effect {
+	for _, id := range slices.Sorted(maps.Keys(m.peers)) {
+		i := m.self
+		out = append(out, Effect{Do: Send, Link: m.peers[id].routes()[0].id, Bytes: i.Line()})
+	}
+	return out
+}
+
+// Reload applies new options. The connections in refused have sent a wrong password. If again is set, all routes
+// are made again. If update is set, the other servers get a new INFO line.
+func (m *Mesh) Reload(o MeshOptions, refused map[link.ID]bool, again, update bool, out []Effect) []Effect {
+	before, single := m.o.Routes, m.o.Accounts
+	renamed := o.Name != m.o.Name && !o.Dynamic
+	if o.Dynamic {
+		o.Name, o.Dynamic = m.o.Name, m.o.Dynamic
+	}
+	ldm := m.self.LameDuck
+	m.setOptions(o)
+	m.self.LameDuck = ldm
+	for _, id := range m.ids() {
+		switch r := m.links[id]; {
+		case r.closing:
+		case refused[id]:
+			out = m.refuse(r, link.AuthenticationFailure, "Authorization Violation", out)
+		case again:
+			out = m.refuse(r, link.RouteRemoved, "", out)
+		case renamed:
+			out = m.refuse(r, link.ClusterNameConflict, "", out)
+		}
+	}
+	for _, u := range o.Routes {
+		if !slices.ContainsFunc(before, func(old *url.URL) bool { return old.Host == u.Host }) {
+			out = m.seek(dialOf(u), out)
+			continue
+		}
+		for _, account := range o.Accounts {
+			if d := dialOf(u); o.PoolSize > 0 && !slices.Contains(single, account) {
+				d.Account = account
+				for _, d.at = range m.addressesOf(u.Host) {
+					out = m.dial(d, 0, out)
+				}
+			}
+		}
+	}
+	if update { // over each route: the other server sends the interest of its accounts again
+		for _, id := range slices.Sorted(maps.Keys(m.peers)) {
+			for _, r := range m.peers[id].routes() {
+				i := m.self
+				out = append(out, Effect{Do: Send, Link: r.id, Bytes: i.Line()})
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,396 @@
+package route
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"peregrine/account"
+	"peregrine/cluster/internal/dial"
+	"peregrine/cluster/internal/link"
+	"peregrine/cluster/internal/wire"
+	"peregrine/codec"
+	"peregrine/delivery"
+	"peregrine/loop"
+)
+
+// Options configure the routes of a server.
+type Options struct {
+	MeshOptions
+	Host          string
+	Port          int // -1 is any free port
+	TLS           *loop.TLS
+	Known         func(tls.ConnectionState) bool // accepts servers that dial by their certificates; nil accepts all
+	AuthTimeout   time.Duration
+	PingInterval  time.Duration
+	MaxPingsOut   int
+	WriteDeadline time.Duration
+	Thresholds    []time.Duration // round trip times at which s2_auto compresses more
+	CloseSlow     bool            // close a link that misses its write deadline, even if it takes some bytes
+	Import        *account.SubjectPermission
+	Export        *account.SubjectPermission
+
+	// ErrorReports is the number of failed attempts to connect from one error in the log to the next;
+	// LostErrorReports is the same if there was a connection before.
+	ErrorReports, LostErrorReports int
+
+	// Servers is called with the ids of the other servers when one has come or gone.
+	Servers func(ids []string)
+	// URLs is called when the URLs for clients of the other servers have changed.
+	URLs func(urls, webSocket []string)
+	// Renamed is called when the cluster gets another name.
+	Renamed func(name string)
+}
+
+// Routes connects the servers of a cluster. It applies the effects of its Mesh.
+type Routes struct {
+	conns            link.Set[*dialect] // conns.Mu guards mesh, too
+	registry         *link.Registry
+	group            *loop.Group
+	current          atomic.Pointer[Options] // see o
+	limits           atomic.Pointer[loop.Limits]
+	listener         *loop.Listener
+	imports, exports atomic.Pointer[rule]
+
+	mesh *Mesh
+}
+
+// o returns the present options, which do not change.
+func (r *Routes) o() *Options { return r.current.Load() }
+
+func (r *Routes) set(o Options) {
+	r.limits.Store(r.registry.Limits(o.WriteDeadline, !o.CloseSlow))
+	r.current.Store(&o)
+}
+
+// rule limits the interest that crosses a route.
+type rule struct{ r *account.Rules }
+
+func newRule(p *account.SubjectPermission) *rule {
+	if p == nil {
+		return new(rule)
+	}
+	return &rule{(&account.Permissions{Subscribe: p}).Rules()}
+}
+
+func (r *rule) allows(subject string) bool { return r.r == nil || r.r.MaySubscribe(subject, "") }
+
+// Listen opens the port for routes. Start serves it.
+func Listen(s *link.Registry, o Options, group *loop.Group) (*Routes, error) {
+	port := max(o.Port, 0)
+	address := net.JoinHostPort(o.Host, strconv.Itoa(port))
+	ln, err := loop.Listen(address)
+	if err != nil {
+		return nil, fmt.Errorf("Error listening on router port: %d - %w", o.Port, err) //nolint:staticcheck // the text is the reference's
+	}
+	r := &Routes{registry: s, group: group, listener: ln}
+	r.conns.Init()
+	r.imports.Store(newRule(o.Import))
+	r.exports.Store(newRule(o.Export))
+	o.Self.Port = ln.Addr().Port
+	r.set(o)
+	r.mesh = NewMesh(o.MeshOptions, uint64(time.Now().UnixNano()))
+	s.SetCluster(clusterView{r})
+	return r, nil
+}
+
+// Addr returns the address for routes.
+func (r *Routes) Addr() *net.TCPAddr { return r.listener.Addr() }
+
+// Start accepts routes and dials the servers in the configuration.
+func (r *Routes) Start() error {
+	log := r.registry.Config.Log
+	log.Noticef("Cluster name is %s", r.o().Name)
+	if r.o().Dynamic {
+		log.Warnf("Cluster name was dynamically generated, consider setting one")
+	}
+	log.Noticef("Listening for route connections on %s", net.JoinHostPort(r.o().Host, strconv.Itoa(r.Addr().Port)))
+	err := r.listener.Serve(
+		func(fd int, peer netip.AddrPort) { r.adopt(fd, peer, nil) },
+		func(err error, retry time.Duration) {
+			log.Errorf("Temporary Route Accept Error (%v), sleeping %dms", err, retry.Milliseconds())
+		})
+	r.registry.WarnInsecure(nil, r.o().TLS, "routes")
+	if err == nil {
+		r.step(nil, func(m *Mesh, out []Effect) []Effect { return m.Start(out) })
+	}
+	return err
+}
+
+// adopt opens a link on a loop.
+func (r *Routes) adopt(fd int, peer netip.AddrPort, d *Dial) {
+	ok := r.group.AdoptLink(fd, r.group.NextID(), func(c *loop.Conn) loop.Handler {
+		t := &dialect{r: r, dial: d}
+		l := r.registry.NewLink(c, peer, kind, codec.Route, t)
+		c.SetLimits(r.limits.Load())
+		r.conns.Add(l.ID(), l, t)
+		if r.o().TLS != nil {
+			r.secure(l, d)
+		} else {
+			r.startHandshake(l, t)
+		}
+		return l
+	})
+	if !ok {
+		loop.CloseFD(fd)
+	}
+}
+
+// startHandshake begins the handshake of a route.
+func (r *Routes) startHandshake(l *link.Link, t *dialect) {
+	suffix := ""
+	if t.dial != nil {
+		suffix = " (" + t.dial.Address + ")"
+	}
+	l.Noticef("Route connection created%s", suffix)
+	wait, why, text := r.o().AuthTimeout, link.AuthenticationTimeout, string(link.AuthenticationTimeout)
+	if t.dial != nil || r.o().User == "" {
+		wait, why, text = r.o().PingInterval*time.Duration(r.o().MaxPingsOut+1), link.StaleConnection, ""
+	}
+	l.Dispatcher.Loop.AfterFunc(&t.timer, wait, func() {
+		if t.joined.Load() == nil {
+			l.Refuse(why, text)
+		}
+	})
+	t.Opened(l)
+}
+
+// secure begins a TLS handshake. Both sides show a certificate.
+func (r *Routes) secure(l *link.Link, d *Dial) {
+	side := r.o().TLS
+	if d != nil {
+		side = &loop.TLS{Config: side.Config.Clone(), Client: true, Timeout: side.Timeout, Verify: side.Verify}
+		host, _, _ := net.SplitHostPort(d.Address)
+		side.Config.ServerName = r.serverName(host)
+	}
+	l.Conn.StartTLS(side, l.Peer.Addr(), nil)
+}
+
+// serverName returns the name that the certificate of a server must have. A server that is known by
+// its address alone has a name of the configuration.
+func (r *Routes) serverName(host string) string {
+	if net.ParseIP(host) == nil {
+		return host
+	}
+	for _, u := range r.o().Routes {
+		if name := u.Hostname(); net.ParseIP(name) == nil {
+			return name
+		}
+	}
+	return host
+}
+
+// Secured implements link.Dialect.
+func (t *dialect) Secured(l *link.Link) {
+	if l.RecheckCertificate(t.r.o().TLS) && (t.dial != nil || l.CheckKnownHost(t.r.o().Known)) {
+		t.r.startHandshake(l, t)
+	}
+}
+
+// step gives an event to the mesh and applies the effects. at is the link whose loop calls, or
+// nil.
+func (r *Routes) step(at *link.Link, event func(m *Mesh, out []Effect) []Effect) {
+	r.conns.Mu.Lock()
+	out := event(r.mesh, nil)
+	r.conns.Mu.Unlock()
+	for i := range out {
+		e := &out[i]
+		switch e.Do {
+		case Connect:
+			r.conns.Attempt(func() { r.dial(e.Dial, e.After) })
+			continue
+		case lookUp:
+			r.conns.Attempt(func() { r.lookup(e.Text, e.After) })
+			continue
+		case URLs:
+			r.announceURLs()
+			continue
+		case Neighbour:
+			r.registry.Supercluster().Discover(e.Text, e.URLs)
+			continue
+		case Rename:
+			r.registry.Config.Log.Noticef("Cluster name updated to %s", e.Text)
+			r.o().Renamed(e.Text)
+			continue
+		}
+		switch l, t := r.conns.Find(e.Link); {
+		case l == nil:
+		case l == at:
+			r.apply(l, t, e)
+		default:
+			l.Dispatcher.Loop.Post(func() { r.apply(l, t, e) })
+		}
+	}
+}
+
+// apply applies an effect on the loop of the effect's link.
+func (r *Routes) apply(l *link.Link, t *dialect, e *Effect) {
+	switch e.Do {
+	case Send:
+		l.Send(e.Bytes)
+	case Refuse:
+		l.Refuse(e.Reason, e.Text)
+	case Join:
+		r.join(l, t, e.Route)
+	case Compress:
+		l.StartCompression(e.Text, r.o().Thresholds)
+	case Retell:
+		l.ResendInterest()
+	case Hold:
+		l.Hold()
+	case Release:
+		l.Release()
+	case LogError:
+		l.Errorf("%s", e.Text)
+	case LogDebug:
+		l.Debugf("%s", e.Text)
+	}
+}
+
+// join makes a route carry interest and messages.
+func (r *Routes) join(l *link.Link, t *dialect, j *Joined) {
+	suffix := ""
+	if j.Account != "" {
+		acc := r.registry.Config.Account(j.Account)
+		if acc == nil {
+			l.Refuse(link.MissingAccount, fmt.Sprintf("Unable to lookup account %q: account missing", j.Account))
+			return
+		}
+		l.BelongTo(acc)
+		suffix = fmt.Sprintf(" for account %q", j.Account)
+	}
+	t.joined.Store(j)
+	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindRoute, Name: j.Peer.Name, Traces: j.Peer.Proto >= wire.ProtoTracing}
+	l.Dispatcher.Loop.Cancel(&t.timer)
+	l.StartPing(r.o().PingInterval, r.o().MaxPingsOut)
+	if r.registry.Supercluster() != nil {
+		l.OnMessage = r.registry.TakeReply
+	}
+	l.Debugf("Registering remote route %q%s", j.Peer.ID, suffix)
+	l.Ready()
+	l.Debugf("Sent local subscriptions to route")
+}
+
+// closed logs the end of a route, and tells the mesh.
+func (r *Routes) closed(l *link.Link, t *dialect, why link.Reason) {
+	l.Dispatcher.Loop.Cancel(&t.timer)
+	if j := t.joined.Load(); j != nil {
+		l.Noticef("Router connection closed: %s - Remote: %s, Host: %s", why, j.Peer.Name, addressOf(j.Peer.IP))
+	} else {
+		l.Noticef("Router connection closed: %s", why)
+	}
+	r.conns.Remove(l)
+	r.step(nil, func(m *Mesh, out []Effect) []Effect {
+		if t.dial != nil && !t.opened { // the TLS handshake has failed
+			return m.Failed(t.dial, out)
+		}
+		return m.Closed(l.ID(), out)
+	})
+}
+
+// lookup finds the addresses of a name in the configuration after a pause.
+func (r *Routes) lookup(address string, after time.Duration) {
+	if !r.conns.Pause(after) {
+		return
+	}
+	r.conns.Mu.Lock()
+	attempt, wanted := r.mesh.lookupWanted(address)
+	r.conns.Mu.Unlock()
+	if !wanted {
+		return
+	}
+	all, err := r.registry.Dialer.Lookup(r.conns.Life, address)
+	if err != nil {
+		r.report(&Dial{attempt: attempt}, false, err)
+	}
+	var dns *net.DNSError
+	answered := err == nil || errors.As(err, &dns) && dns.IsNotFound
+	r.step(nil, func(m *Mesh, out []Effect) []Effect { return m.resolved(address, all, answered, out) })
+}
+
+// dial connects to another server after a pause.
+func (r *Routes) dial(d *Dial, after time.Duration) {
+	if !r.conns.Pause(after) {
+		return
+	}
+	r.conns.Mu.Lock()
+	wanted, itself := r.mesh.Wanted(d), slices.Sorted(maps.Keys(r.mesh.itself))
+	r.conns.Mu.Unlock()
+	if !wanted {
+		return
+	}
+	r.registry.Config.Log.Debugf("Trying to connect to route on %s (%s)", d.Address, d.target())
+	c, where, err := r.registry.Dialer.Dial(r.conns.Life, d.target(), dial.Timeout, itself...)
+	if err == nil {
+		var fd int
+		var peer netip.AddrPort
+		if fd, peer, err = loop.Descriptor(c); err == nil {
+			if !d.Explicit {
+				d.at = where.At
+			}
+			r.adopt(fd, peer, d)
+			return
+		}
+	}
+	quiet := errors.Is(err, dial.ErrItself)
+	r.step(nil, func(m *Mesh, out []Effect) []Effect {
+		quiet = quiet || m.spare(d)
+		return m.Failed(d, out)
+	})
+	r.report(d, quiet, err)
+}
+
+// report logs a failed attempt. It is an error if the configuration wants one now, unless quiet is set.
+func (r *Routes) report(d *Dial, quiet bool, err error) {
+	log, reports := r.registry.Config.Log.Debugf, r.o().ErrorReports
+	if d.lost {
+		reports = r.o().LostErrorReports
+	}
+	if !quiet && dial.ReportDue(d.attempt+1, reports) && r.conns.Life.Err() == nil {
+		log = r.registry.Config.Log.Errorf
+	}
+	log("Error trying to connect to route (attempt %d): %v", d.attempt+1, err)
+}
+
+// announceURLs tells clients where the other servers are.
+func (r *Routes) announceURLs() {
+	var urls, web, ids, gateways, leafs []string
+	r.conns.Mu.Lock()
+	if r.conns.StoppedLocked() { // the other servers are still there
+		r.conns.Mu.Unlock()
+		return
+	}
+	for _, p := range r.mesh.Peers() {
+		ids = append(ids, p.ID)
+		if p.GatewayURL != "" {
+			gateways = append(gateways, p.GatewayURL)
+		}
+		leafs = append(leafs, p.LeafNodeURLs...)
+		if !r.o().NoAdvertise && !p.LameDuck {
+			urls, web = append(urls, p.ConnectURLs...), append(web, p.WSConnectURLs...)
+		}
+	}
+	r.conns.Mu.Unlock()
+	r.registry.MembersChanged(link.Members{Gateways: gateways, LeafNodes: leafs, WebSocket: web})
+	r.o().Servers(ids)
+	r.o().URLs(urls, web)
+}
+
+func (r *Routes) password() string { return r.o().Password }
+
+// Stop accepts no more routes and ends all attempts to connect.
+func (r *Routes) Stop() {
+	r.conns.Mu.Lock()
+	r.mesh.Shutdown()
+	r.conns.Mu.Unlock()
+	if r.conns.Stop(r.listener) {
+		r.registry.Config.Log.Debugf("Route accept loop exiting..")
+	}
+}

@@ -1,0 +1,69 @@
+package wire
+
+import (
+	"encoding/json"
+
+	"peregrine/codec"
+)
+
+// RouteInfo is the JSON of an INFO line between the servers of a cluster.
+type RouteInfo struct {
+	ServerInfo
+	JetStream      bool         `json:"jetstream,omitempty"`
+	IP             string       `json:"ip,omitempty"`
+	Nonce          string       `json:"nonce,omitempty"`
+	Cluster        string       `json:"cluster,omitempty"`
+	Dynamic        bool         `json:"cluster_dynamic,omitempty"`
+	Domain         string       `json:"domain,omitempty"`
+	ConnectURLs    []string     `json:"connect_urls,omitempty"`
+	WSConnectURLs  []string     `json:"ws_connect_urls,omitempty"`
+	LameDuck       bool         `json:"ldm,omitempty"`
+	Compression    string       `json:"compression,omitempty"`
+	Import         *SubjectRule `json:"import,omitempty"`
+	Export         *SubjectRule `json:"export,omitempty"`
+	LeafOrigin     bool         `json:"lnoc,omitempty"`
+	LeafOriginEnds bool         `json:"lnocu,omitempty"`
+	PoolSize       int          `json:"route_pool_size,omitempty"`
+	PoolIndex      int          `json:"route_pool_idx,omitempty"`
+	Account        string       `json:"route_account,omitempty"`
+	AccountRequest string       `json:"route_acc_add_reqid,omitempty"`
+	GossipMode     byte         `json:"gossip_mode,omitempty"`
+
+	// These fields belong to gateways and leaf nodes of the sender's cluster.
+	GatewayURL     string   `json:"gateway_url,omitempty"`
+	Gateway        string   `json:"gateway,omitempty"`
+	GatewayURLs    []string `json:"gateway_urls,omitempty"`
+	GatewayCommand byte     `json:"gateway_cmd,omitempty"`
+	LeafNodeURLs   []string `json:"leafnode_urls,omitempty"`
+}
+
+// Line returns the INFO line.
+func (i *RouteInfo) Line() []byte {
+	return InfoLine(i)
+}
+
+// Connect is the JSON of a CONNECT line of a route or gateway.
+type Connect struct {
+	Echo        bool   `json:"echo"`
+	Verbose     bool   `json:"verbose"`
+	Pedantic    bool   `json:"pedantic"`
+	User        string `json:"user,omitempty"`
+	Password    string `json:"pass,omitempty"`
+	TLSRequired bool   `json:"tls_required"`
+	Headers     bool   `json:"headers"`
+	Name        string `json:"name"`
+	Cluster     string `json:"cluster"`
+	Dynamic     bool   `json:"cluster_dynamic,omitempty"`
+	LeafOrigin  bool   `json:"lnoc,omitempty"`
+	Gateway     string `json:"gateway,omitempty"`
+	Lang        string `json:"lang,omitempty"`
+}
+
+// Line returns the CONNECT line.
+func (c *Connect) Line() []byte {
+	b, err := json.Marshal(c)
+	if err != nil {
+		panic("cluster: " + err.Error())
+	}
+	return codec.AppendConnect(make([]byte, 0, len(b)+16), b)
+}
