@@ -18,7 +18,11 @@ import (
 func TestHubWithoutAdvertisement(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{hubLeafNodes: "no_advertise: true"}, func(t *testing.T, p *pair) string {
-		return fmt.Sprint(echo(t, p), strings.Contains(harness.Dial(t, p.port).Next(), "leafnode_urls"))
+		info := harness.Dial(t, p.port).Next()
+		if p.hub.Seat == harness.Peregrine && !strings.Contains(info, `"leafnode_urls":[]`) {
+			t.Errorf("a leaf node of 105f302 takes this for the wrong port: %s", info)
+		}
+		return fmt.Sprint(echo(t, p), strings.Contains(info, `"leafnode_urls":["`))
 	})
 }
 

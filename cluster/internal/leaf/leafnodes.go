@@ -274,7 +274,9 @@ func (n *Nodes) adopt(fd int, peer netip.AddrPort, d *dialAttempt) {
 func (n *Nodes) info() Info {
 	i := n.o().Self
 	n.conns.Mu.Lock()
-	i.URLs = slices.Concat(i.URLs, n.others.plain)
+	if i.URLs = slices.Concat(i.URLs, n.others.plain); i.URLs == nil && n.o().NoAdvertise {
+		i.URLs = []string{} // a leaf node of 105f302 takes INFO without this member for the wrong port
+	}
 	i.WSConnectURLs = slices.Concat(i.WSConnectURLs, n.others.web)
 	n.conns.Mu.Unlock()
 	i.Cluster, i.Compression = n.cluster(), n.o().Compression

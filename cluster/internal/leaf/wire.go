@@ -20,7 +20,7 @@ type Info struct {
 	APILevel      int               `json:"api_lvl,omitempty"`
 	Import        *wire.SubjectRule `json:"import,omitempty"`
 	Export        *wire.SubjectRule `json:"export,omitempty"`
-	URLs          []string          `json:"leafnode_urls,omitempty"`
+	URLs          []string          `json:"leafnode_urls,omitzero"`
 	WSConnectURLs []string          `json:"ws_connect_urls,omitempty"`
 	ConnectInfo   bool              `json:"connect_info,omitempty"` // the line answers a CONNECT
 	RemoteAccount string            `json:"remote_account,omitempty"`

@@ -116,7 +116,7 @@ func (m *Mesh) Info(id link.ID, arg []byte, out []Effect) []Effect {
 	case !r.solicited && !r.connected:
 		return m.refuse(r, link.AuthenticationFailure, "Authorization Violation", out)
 	case i.ID == m.self.ID:
-		if r.dial != nil {
+		if r.dial != nil && r.dial.server == "" { // else the address has led to another server, too, as a load balancer does
 			m.itself[r.dial.target()] = true
 			r.mirrored = true
 		}
