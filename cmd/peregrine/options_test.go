@@ -165,6 +165,8 @@ func TestOptionsReachTheConfiguration(t *testing.T) {
 			switch {
 			case strings.HasPrefix(name, "cluster") && o.Arg == "<url>":
 				value = "nats://h:1"
+			case name == "busy-poll":
+				value = "1ms"
 			case name == "routes":
 				flags = []config.Flag{{Name: "cluster", Value: "nats://h:1"}}
 				if err := before.ApplyFlags(flags, config.Env{}); err != nil {

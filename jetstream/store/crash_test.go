@@ -427,6 +427,36 @@ func compactScenario(skip func(vfs.Call) bool) (failed error) {
 	return failed
 }
 
+// reopenScenario writes the first checkpoint after an opening, which replaces the files of the state.
+// The log may then forget the message, so a crash must not bring the old files back.
+func reopenScenario(skip func(vfs.Call) bool) error {
+	disk, log := vfs.NewMem(), &memoryLog{}
+	s, _, err := Open(Options{Log: log}, Files{FS: disk, Dir: "s"})
+	if err != nil {
+		return err
+	}
+	s.Close()
+	faulty := vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
+	if s, _, err = Open(Options{Log: log}, Files{FS: faulty, Dir: "s"}); err != nil {
+		return err
+	}
+	defer s.Close()
+	if _, err := s.Append(&Message{Subject: []byte("a"), Payload: []byte("x"), Time: 1}); err != nil {
+		return err
+	}
+	s.Checkpoint()
+	for runJob(s) || s.Pending() {
+		log.committed = log.End()
+	}
+	crashed := disk.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{})
+	other, _, err := Open(Options{Log: &memoryLog{}}, Files{FS: crashed, Dir: "s"})
+	if err != nil {
+		return err
+	}
+	defer other.Close()
+	return other.Load(1, &Message{})
+}
+
 // Each sync that the engine makes is needed: without it a crash loses something.
 func TestMutants(t *testing.T) {
 	sites := map[string]bool{}
@@ -442,6 +472,7 @@ func TestMutants(t *testing.T) {
 	}
 	scenarios := []func(func(vfs.Call) bool) error{
 		compactScenario,
+		reopenScenario,
 		func(skip func(vfs.Call) bool) error { return mendScenario(t, false, skip) },
 		func(skip func(vfs.Call) bool) error { return mendScenario(t, true, skip) },
 		func(skip func(vfs.Call) bool) error { return consumerScenario(false, skip) },
