@@ -84,12 +84,12 @@ var _ func(peregrine.Options) (*peregrine.Server, error) = peregrine.Start
 var _ account.Account[string]
 var _ *string = &(&account.Account[string]{Name: new(account.Account[string]).Name}).Name
 var _ **sublist.List[string] = &(&account.Account[string]{Interest: new(account.Account[string]).Interest}).Interest
-var _ *atomic.Pointer[account.Definition] = &(&account.Account[string]{Definition: new(account.Account[string]).Definition}).Definition
-var _ *atomic.Pointer[transform.Mappings] = &(&account.Account[string]{Mappings: new(account.Account[string]).Mappings}).Mappings
+var _ *atomic.Pointer[account.Definition] = &(&account.Account[string]{Definition: *new(atomic.Pointer[account.Definition])}).Definition
+var _ *atomic.Pointer[transform.Mappings] = &(&account.Account[string]{Mappings: *new(atomic.Pointer[transform.Mappings])}).Mappings
 var _ *any = &(&account.Account[string]{Local: new(account.Account[string]).Local}).Local
-var _ *atomic.Int64 = &(&account.Account[string]{SlowConsumers: new(account.Account[string]).SlowConsumers}).SlowConsumers
-var _ *atomic.Int64 = &(&account.Account[string]{Updated: new(account.Account[string]).Updated}).Updated
-var _ *atomic.Int64 = &(&account.Account[string]{ConnsTold: new(account.Account[string]).ConnsTold}).ConnsTold
+var _ *atomic.Int64 = &(&account.Account[string]{SlowConsumers: *new(atomic.Int64)}).SlowConsumers
+var _ *atomic.Int64 = &(&account.Account[string]{Updated: *new(atomic.Int64)}).Updated
+var _ *atomic.Int64 = &(&account.Account[string]{ConnsTold: *new(atomic.Int64)}).ConnsTold
 var _ func(*account.Account[string]) int64 = (*account.Account[string]).Connections
 var _ func(*account.Account[string]) (int64, int64) = (*account.Account[string]).Excess
 var _ func(*account.Account[string], bool) bool = (*account.Account[string]).Join
@@ -123,11 +123,11 @@ const _ account.Response = account.Chunked
 var _ account.Client
 var _ *uint64 = &(&account.Client{ID: new(account.Client).ID}).ID
 var _ *account.ConnectionTypes = &(&account.Client{Type: new(account.Client).Type}).Type
-var _ *netip.AddrPort = &(&account.Client{Peer: new(account.Client).Peer}).Peer
+var _ *netip.AddrPort = &(&account.Client{Peer: *new(netip.AddrPort)}).Peer
 var _ **tls.ConnectionState = &(&account.Client{TLS: new(account.Client).TLS}).TLS
 var _ *string = &(&account.Client{Nonce: new(account.Client).Nonce}).Nonce
 var _ *string = &(&account.Client{ProxyKey: new(account.Client).ProxyKey}).ProxyKey
-var _ *account.Credentials = &(&account.Client{Credentials: new(account.Client).Credentials}).Credentials
+var _ *account.Credentials = &(&account.Client{Credentials: *new(account.Credentials)}).Credentials
 var _ *string = &(&account.Client{Name: new(account.Client).Name}).Name
 var _ *string = &(&account.Client{Lang: new(account.Client).Lang}).Lang
 var _ *string = &(&account.Client{Version: new(account.Client).Version}).Version
@@ -154,10 +154,10 @@ var _ *bool = &(&account.Contents{ProxyRequired: new(account.Contents).ProxyRequ
 var _ *bool = &(&account.Contents{AuthorizationGiven: new(account.Contents).AuthorizationGiven}).AuthorizationGiven
 var _ *bool = &(&account.Contents{CertificateMap: new(account.Contents).CertificateMap}).CertificateMap
 var _ map[account.Counters]bool
-var _ *atomic.Int64 = &(&account.Counters{InMsgs: new(account.Counters).InMsgs}).InMsgs
-var _ *atomic.Int64 = &(&account.Counters{InBytes: new(account.Counters).InBytes}).InBytes
-var _ *atomic.Int64 = &(&account.Counters{OutMsgs: new(account.Counters).OutMsgs}).OutMsgs
-var _ *atomic.Int64 = &(&account.Counters{OutBytes: new(account.Counters).OutBytes}).OutBytes
+var _ *atomic.Int64 = &(&account.Counters{InMsgs: *new(atomic.Int64)}).InMsgs
+var _ *atomic.Int64 = &(&account.Counters{InBytes: *new(atomic.Int64)}).InBytes
+var _ *atomic.Int64 = &(&account.Counters{OutMsgs: *new(atomic.Int64)}).OutMsgs
+var _ *atomic.Int64 = &(&account.Counters{OutBytes: *new(atomic.Int64)}).OutBytes
 var _ *[3]account.LinkCounters = &(&account.Counters{Links: new(account.Counters).Links}).Links
 var _ map[account.Credentials]bool
 var _ *string = &(&account.Credentials{User: new(account.Credentials).User}).User
@@ -184,10 +184,10 @@ const _ time.Duration = account.DefaultThreshold
 var _ account.Definition
 var _ *string = &(&account.Definition{Name: new(account.Definition).Name}).Name
 var _ *string = &(&account.Definition{Nkey: new(account.Definition).Nkey}).Nkey
-var _ *account.Limits = &(&account.Definition{Limits: new(account.Definition).Limits}).Limits
+var _ *account.Limits = &(&account.Definition{Limits: *new(account.Limits)}).Limits
 var _ **account.Permissions = &(&account.Definition{DefaultPermissions: new(account.Definition).DefaultPermissions}).DefaultPermissions
 var _ **account.JetStreamLimits = &(&account.Definition{JetStream: new(account.Definition).JetStream}).JetStream
-var _ *account.MsgTrace = &(&account.Definition{Trace: new(account.Definition).Trace}).Trace
+var _ *account.MsgTrace = &(&account.Definition{Trace: *new(account.MsgTrace)}).Trace
 var _ *[]account.Export = &(&account.Definition{Exports: new(account.Definition).Exports}).Exports
 var _ *[]account.Import = &(&account.Definition{Imports: new(account.Definition).Imports}).Imports
 var _ *[]account.Mapping = &(&account.Definition{Mappings: new(account.Definition).Mappings}).Mappings
@@ -252,7 +252,7 @@ var _ *string = &(&account.Identity{Label: new(account.Identity).Label}).Label
 var _ **account.Permissions = &(&account.Identity{Permissions: new(account.Identity).Permissions}).Permissions
 var _ *int64 = &(&account.Identity{MaxSubscriptions: new(account.Identity).MaxSubscriptions}).MaxSubscriptions
 var _ *int64 = &(&account.Identity{MaxPayload: new(account.Identity).MaxPayload}).MaxPayload
-var _ *time.Time = &(&account.Identity{Expires: new(account.Identity).Expires}).Expires
+var _ *time.Time = &(&account.Identity{Expires: *new(time.Time)}).Expires
 var _ **account.User = &(&account.Identity{Configured: new(account.Identity).Configured}).Configured
 var _ *string = &(&account.Identity{JWT: new(account.Identity).JWT}).JWT
 var _ *string = &(&account.Identity{NameTag: new(account.Identity).NameTag}).NameTag
@@ -306,10 +306,10 @@ var _ *int64 = &(&account.Limits{LeafNodes: new(account.Limits).LeafNodes}).Leaf
 var _ *int64 = &(&account.Limits{Subscriptions: new(account.Limits).Subscriptions}).Subscriptions
 var _ *int64 = &(&account.Limits{Payload: new(account.Limits).Payload}).Payload
 var _ map[account.LinkCounters]bool
-var _ *atomic.Int64 = &(&account.LinkCounters{InMsgs: new(account.LinkCounters).InMsgs}).InMsgs
-var _ *atomic.Int64 = &(&account.LinkCounters{InBytes: new(account.LinkCounters).InBytes}).InBytes
-var _ *atomic.Int64 = &(&account.LinkCounters{OutMsgs: new(account.LinkCounters).OutMsgs}).OutMsgs
-var _ *atomic.Int64 = &(&account.LinkCounters{OutBytes: new(account.LinkCounters).OutBytes}).OutBytes
+var _ *atomic.Int64 = &(&account.LinkCounters{InMsgs: *new(atomic.Int64)}).InMsgs
+var _ *atomic.Int64 = &(&account.LinkCounters{InBytes: *new(atomic.Int64)}).InBytes
+var _ *atomic.Int64 = &(&account.LinkCounters{OutMsgs: *new(atomic.Int64)}).OutMsgs
+var _ *atomic.Int64 = &(&account.LinkCounters{OutBytes: *new(atomic.Int64)}).OutBytes
 var _ map[account.LinkKind]bool
 var _ = (*uint8)(new(account.LinkKind))
 
@@ -512,7 +512,7 @@ var _ *string = &(&operator.Callout{Account: new(operator.Callout).Account}).Acc
 var _ **operator.Account = &(&operator.Callout{Claims: new(operator.Callout).Claims}).Claims
 var _ *string = &(&operator.Callout{Issuer: new(operator.Callout).Issuer}).Issuer
 var _ *string = &(&operator.Callout{XKey: new(operator.Callout).XKey}).XKey
-var _ *jwt.ServerID = &(&operator.Callout{Server: new(operator.Callout).Server}).Server
+var _ *jwt.ServerID = &(&operator.Callout{Server: *new(jwt.ServerID)}).Server
 var _ *nkeys.KeyPair = &(&operator.Callout{ServerKey: new(operator.Callout).ServerKey}).ServerKey
 var _ *nkeys.KeyPair = &(&operator.Callout{CurveKey: new(operator.Callout).CurveKey}).CurveKey
 var _ *func(name string) (*operator.Account, error) = &(&operator.Callout{Lookup: new(operator.Callout).Lookup}).Lookup
@@ -547,7 +547,7 @@ var _ operator.Question
 var _ **account.Client = &(&operator.Question{Client: new(operator.Question).Client}).Client
 var _ *bool = &(&operator.Question{Proxied: new(operator.Question).Proxied}).Proxied
 var _ *bool = &(&operator.Question{ProxyRequired: new(operator.Question).ProxyRequired}).ProxyRequired
-var _ *jwt.ClientInformation = &(&operator.Question{Info: new(operator.Question).Info}).Info
+var _ *jwt.ClientInformation = &(&operator.Question{Info: *new(jwt.ClientInformation)}).Info
 var _ **jwt.ClientTLS = &(&operator.Question{TLS: new(operator.Question).TLS}).TLS
 var _ *string = &(&operator.Question{UserKey: new(operator.Question).UserKey}).UserKey
 var _ *string = &(&operator.Question{Token: new(operator.Question).Token}).Token
@@ -748,7 +748,7 @@ var _ *string = &(&cluster.GatewayAccount{Mode: new(cluster.GatewayAccount).Mode
 var _ *int = &(&cluster.GatewayAccount{Unwanted: new(cluster.GatewayAccount).Unwanted}).Unwanted
 var _ *[]cluster.Heard = &(&cluster.GatewayAccount{Subs: new(cluster.GatewayAccount).Subs}).Subs
 var _ cluster.GatewayInfo
-var _ *cluster.ServerInfo = &(&cluster.GatewayInfo{ServerInfo: new(cluster.GatewayInfo).ServerInfo}).ServerInfo
+var _ *cluster.ServerInfo = &(&cluster.GatewayInfo{ServerInfo: *new(cluster.ServerInfo)}).ServerInfo
 var _ *string = &(&cluster.GatewayInfo{Gateway: new(cluster.GatewayInfo).Gateway}).Gateway
 var _ *[]string = &(&cluster.GatewayInfo{URLs: new(cluster.GatewayInfo).URLs}).URLs
 var _ *string = &(&cluster.GatewayInfo{URL: new(cluster.GatewayInfo).URL}).URL
@@ -757,7 +757,7 @@ var _ *[]byte = &(&cluster.GatewayInfo{About: new(cluster.GatewayInfo).About}).A
 var _ *bool = &(&cluster.GatewayInfo{Returns: new(cluster.GatewayInfo).Returns}).Returns
 var _ *bool = &(&cluster.GatewayInfo{InterestOnly: new(cluster.GatewayInfo).InterestOnly}).InterestOnly
 var _ cluster.GatewayOptions
-var _ *cluster.GatewayInfo = &(&cluster.GatewayOptions{Self: new(cluster.GatewayOptions).Self}).Self
+var _ *cluster.GatewayInfo = &(&cluster.GatewayOptions{Self: *new(cluster.GatewayInfo)}).Self
 var _ *string = &(&cluster.GatewayOptions{Name: new(cluster.GatewayOptions).Name}).Name
 var _ *string = &(&cluster.GatewayOptions{Host: new(cluster.GatewayOptions).Host}).Host
 var _ *int = &(&cluster.GatewayOptions{Port: new(cluster.GatewayOptions).Port}).Port
@@ -809,7 +809,7 @@ var _ *string = &(&cluster.Interest{Queue: new(cluster.Interest).Queue}).Queue
 const _ cluster.Action = cluster.Join
 
 var _ cluster.Joined
-var _ *cluster.RouteInfo = &(&cluster.Joined{Peer: new(cluster.Joined).Peer}).Peer
+var _ *cluster.RouteInfo = &(&cluster.Joined{Peer: *new(cluster.RouteInfo)}).Peer
 var _ *string = &(&cluster.Joined{Account: new(cluster.Joined).Account}).Account
 var _ func(*cluster.Joined, string) bool = (*cluster.Joined).Carries
 
@@ -819,10 +819,10 @@ var _ map[cluster.Kind]bool
 var _ *cluster.Type = &(&cluster.Kind{Type: new(cluster.Kind).Type}).Type
 var _ *string = &(&cluster.Kind{Name: new(cluster.Kind).Name}).Name
 var _ *string = &(&cluster.Kind{Long: new(cluster.Kind).Long}).Long
-var _ *delivery.Door = &(&cluster.Kind{Door: new(cluster.Kind).Door}).Door
+var _ *delivery.Door = &(&cluster.Kind{Door: *new(delivery.Door)}).Door
 var _ *bool = &(&cluster.Kind{Near: new(cluster.Kind).Near}).Near
 var _ cluster.LeafConnect
-var _ *cluster.LeafLogin = &(&cluster.LeafConnect{LeafLogin: new(cluster.LeafConnect).LeafLogin}).LeafLogin
+var _ *cluster.LeafLogin = &(&cluster.LeafConnect{LeafLogin: *new(cluster.LeafLogin)}).LeafLogin
 var _ *string = &(&cluster.LeafConnect{Version: new(cluster.LeafConnect).Version}).Version
 var _ *string = &(&cluster.LeafConnect{ID: new(cluster.LeafConnect).ID}).ID
 var _ *string = &(&cluster.LeafConnect{Name: new(cluster.LeafConnect).Name}).Name
@@ -839,7 +839,7 @@ var _ *int = &(&cluster.LeafConnect{Protocol: new(cluster.LeafConnect).Protocol}
 var _ *string = &(&cluster.LeafConnect{Lang: new(cluster.LeafConnect).Lang}).Lang
 var _ *string = &(&cluster.LeafConnect{Gateway: new(cluster.LeafConnect).Gateway}).Gateway
 var _ cluster.LeafInfo
-var _ *cluster.ServerInfo = &(&cluster.LeafInfo{ServerInfo: new(cluster.LeafInfo).ServerInfo}).ServerInfo
+var _ *cluster.ServerInfo = &(&cluster.LeafInfo{ServerInfo: *new(cluster.ServerInfo)}).ServerInfo
 var _ *bool = &(&cluster.LeafInfo{JetStream: new(cluster.LeafInfo).JetStream}).JetStream
 var _ *string = &(&cluster.LeafInfo{IP: new(cluster.LeafInfo).IP}).IP
 var _ *uint64 = &(&cluster.LeafInfo{ClientID: new(cluster.LeafInfo).ClientID}).ClientID
@@ -877,7 +877,7 @@ var _ func(*cluster.LeafNodes, bool) []cluster.Status = (*cluster.LeafNodes).Sta
 var _ func(*cluster.LeafNodes) = (*cluster.LeafNodes).Stop
 var _ func(*cluster.LeafNodes) []string = (*cluster.LeafNodes).URLs
 var _ cluster.LeafOptions
-var _ *cluster.LeafInfo = &(&cluster.LeafOptions{Self: new(cluster.LeafOptions).Self}).Self
+var _ *cluster.LeafInfo = &(&cluster.LeafOptions{Self: *new(cluster.LeafInfo)}).Self
 var _ *string = &(&cluster.LeafOptions{Host: new(cluster.LeafOptions).Host}).Host
 var _ *int = &(&cluster.LeafOptions{Port: new(cluster.LeafOptions).Port}).Port
 var _ *string = &(&cluster.LeafOptions{Advertise: new(cluster.LeafOptions).Advertise}).Advertise
@@ -930,7 +930,7 @@ var _ func(*cluster.Ledger, *delivery.Dispatcher, string, string) = (*cluster.Le
 var _ func(*cluster.Ledger, *delivery.Dispatcher, string, string, int32) = (*cluster.Ledger).Left
 var _ func(*cluster.Ledger, *delivery.Dispatcher, cluster.Interest, cluster.Behind) = (*cluster.Ledger).SetBehind
 var _ cluster.Link
-var _ *delivery.Origin = &(&cluster.Link{Origin: new(cluster.Link).Origin}).Origin
+var _ *delivery.Origin = &(&cluster.Link{Origin: *new(delivery.Origin)}).Origin
 var _ *string = &(&cluster.Link{Cluster: new(cluster.Link).Cluster}).Cluster
 var _ func(*cluster.Link, *delivery.Account) = (*cluster.Link).BelongTo
 var _ func(*cluster.Link) string = (*cluster.Link).ClientType
@@ -991,7 +991,7 @@ var _ func(*cluster.Mesh, []cluster.Effect) []cluster.Effect = (*cluster.Mesh).S
 var _ func(*cluster.Mesh, []byte, []cluster.Effect) []cluster.Effect = (*cluster.Mesh).Tell
 var _ func(*cluster.Mesh, *cluster.Dial) bool = (*cluster.Mesh).Wanted
 var _ cluster.MeshOptions
-var _ *cluster.RouteInfo = &(&cluster.MeshOptions{Self: new(cluster.MeshOptions).Self}).Self
+var _ *cluster.RouteInfo = &(&cluster.MeshOptions{Self: *new(cluster.RouteInfo)}).Self
 var _ *string = &(&cluster.MeshOptions{Name: new(cluster.MeshOptions).Name}).Name
 var _ *bool = &(&cluster.MeshOptions{Dynamic: new(cluster.MeshOptions).Dynamic}).Dynamic
 var _ *string = &(&cluster.MeshOptions{User: new(cluster.MeshOptions).User}).User
@@ -1028,7 +1028,7 @@ const _ cluster.Action = cluster.Rename
 const _ cluster.Action = cluster.Retell
 
 var _ cluster.RouteInfo
-var _ *cluster.ServerInfo = &(&cluster.RouteInfo{ServerInfo: new(cluster.RouteInfo).ServerInfo}).ServerInfo
+var _ *cluster.ServerInfo = &(&cluster.RouteInfo{ServerInfo: *new(cluster.ServerInfo)}).ServerInfo
 var _ *bool = &(&cluster.RouteInfo{JetStream: new(cluster.RouteInfo).JetStream}).JetStream
 var _ *string = &(&cluster.RouteInfo{IP: new(cluster.RouteInfo).IP}).IP
 var _ *string = &(&cluster.RouteInfo{Nonce: new(cluster.RouteInfo).Nonce}).Nonce
@@ -1054,7 +1054,7 @@ var _ *[]string = &(&cluster.RouteInfo{GatewayURLs: new(cluster.RouteInfo).Gatew
 var _ *byte = &(&cluster.RouteInfo{GatewayCommand: new(cluster.RouteInfo).GatewayCommand}).GatewayCommand
 var _ *[]string = &(&cluster.RouteInfo{LeafNodeURLs: new(cluster.RouteInfo).LeafNodeURLs}).LeafNodeURLs
 var _ cluster.RouteOptions
-var _ *cluster.MeshOptions = &(&cluster.RouteOptions{MeshOptions: new(cluster.RouteOptions).MeshOptions}).MeshOptions
+var _ *cluster.MeshOptions = &(&cluster.RouteOptions{MeshOptions: *new(cluster.MeshOptions)}).MeshOptions
 var _ *string = &(&cluster.RouteOptions{Host: new(cluster.RouteOptions).Host}).Host
 var _ *int = &(&cluster.RouteOptions{Port: new(cluster.RouteOptions).Port}).Port
 var _ **loop.TLS = &(&cluster.RouteOptions{TLS: new(cluster.RouteOptions).TLS}).TLS
@@ -1110,9 +1110,9 @@ var _ *string = &(&cluster.Status{RemoteName: new(cluster.Status).RemoteName}).R
 var _ *string = &(&cluster.Status{Version: new(cluster.Status).Version}).Version
 var _ *bool = &(&cluster.Status{Solicited: new(cluster.Status).Solicited}).Solicited
 var _ *bool = &(&cluster.Status{Configured: new(cluster.Status).Configured}).Configured
-var _ *netip.AddrPort = &(&cluster.Status{Peer: new(cluster.Status).Peer}).Peer
-var _ *time.Time = &(&cluster.Status{Opened: new(cluster.Status).Opened}).Opened
-var _ *time.Time = &(&cluster.Status{Active: new(cluster.Status).Active}).Active
+var _ *netip.AddrPort = &(&cluster.Status{Peer: *new(netip.AddrPort)}).Peer
+var _ *time.Time = &(&cluster.Status{Opened: *new(time.Time)}).Opened
+var _ *time.Time = &(&cluster.Status{Active: *new(time.Time)}).Active
 var _ *time.Duration = &(&cluster.Status{RTT: new(cluster.Status).RTT}).RTT
 var _ **cluster.SubjectRule = &(&cluster.Status{Import: new(cluster.Status).Import}).Import
 var _ **cluster.SubjectRule = &(&cluster.Status{Export: new(cluster.Status).Export}).Export
@@ -1263,7 +1263,7 @@ var _ func(int32) int32 = codec.LinkControlLineFor
 const _ codec.Verb = codec.LinkErr
 
 var _ codec.LinkFrame
-var _ *codec.Frame = &(&codec.LinkFrame{Frame: new(codec.LinkFrame).Frame}).Frame
+var _ *codec.Frame = &(&codec.LinkFrame{Frame: *new(codec.Frame)}).Frame
 var _ *codec.Verb = &(&codec.LinkFrame{Verb: new(codec.LinkFrame).Verb}).Verb
 var _ *[]byte = &(&codec.LinkFrame{Account: new(codec.LinkFrame).Account}).Account
 var _ *[]byte = &(&codec.LinkFrame{Origin: new(codec.LinkFrame).Origin}).Origin
@@ -1352,7 +1352,7 @@ const _ = proxyproto.Detect
 var _ *error = &proxyproto.ErrNone
 var _ *error = &proxyproto.ErrShort
 var _ map[proxyproto.Header]bool
-var _ *netip.AddrPort = &(&proxyproto.Header{Source: new(proxyproto.Header).Source}).Source
+var _ *netip.AddrPort = &(&proxyproto.Header{Source: *new(netip.AddrPort)}).Source
 var _ *int = &(&proxyproto.Header{Skip: new(proxyproto.Header).Skip}).Skip
 var _ func([]byte) (proxyproto.Header, int, error) = proxyproto.Parse
 
@@ -1378,7 +1378,7 @@ var _ *bool = &(&websocket.Peer{Unmasked: new(websocket.Peer).Unmasked}).Unmaske
 var _ *string = &(&websocket.Peer{Agent: new(websocket.Peer).Agent}).Agent
 var _ *[]*http.Cookie = &(&websocket.Peer{Cookies: new(websocket.Peer).Cookies}).Cookies
 var _ *http.Header = &(&websocket.Peer{Header: new(websocket.Peer).Header}).Header
-var _ *netip.Addr = &(&websocket.Peer{Forwarded: new(websocket.Peer).Forwarded}).Forwarded
+var _ *netip.Addr = &(&websocket.Peer{Forwarded: *new(netip.Addr)}).Forwarded
 var _ map[websocket.Reader]bool
 var _ *io.Reader = &(&websocket.Reader{Source: new(websocket.Reader).Source}).Source
 var _ *int = &(&websocket.Reader{MaxPayload: new(websocket.Reader).MaxPayload}).MaxPayload
@@ -1439,14 +1439,14 @@ var _ func(string, bool) websocket.Writer = websocket.WriterFor
 const _ config.FlagSection = config.AccessFlags
 
 var _ config.Account
-var _ *grammar.Pos = &(&config.Account{Pos: new(config.Account).Pos}).Pos
+var _ *grammar.Pos = &(&config.Account{Pos: *new(grammar.Pos)}).Pos
 var _ *string = &(&config.Account{Name: new(config.Account).Name}).Name
 var _ *string = &(&config.Account{Nkey: new(config.Account).Nkey}).Nkey
 var _ *[]*config.User = &(&config.Account{Users: new(config.Account).Users}).Users
 var _ **config.Permissions = &(&config.Account{DefaultPermissions: new(config.Account).DefaultPermissions}).DefaultPermissions
 var _ *[]config.Mapping = &(&config.Account{Mappings: new(config.Account).Mappings}).Mappings
-var _ *config.AccountLimits = &(&config.Account{Limits: new(config.Account).Limits}).Limits
-var _ *config.MsgTrace = &(&config.Account{Trace: new(config.Account).Trace}).Trace
+var _ *config.AccountLimits = &(&config.Account{Limits: *new(config.AccountLimits)}).Limits
+var _ *config.MsgTrace = &(&config.Account{Trace: *new(config.MsgTrace)}).Trace
 var _ **config.AccountJetStream = &(&config.Account{JetStream: new(config.Account).JetStream}).JetStream
 var _ *[]*config.Export = &(&config.Account{Exports: new(config.Account).Exports}).Exports
 var _ *[]*config.Import = &(&config.Account{Imports: new(config.Account).Imports}).Imports
@@ -1524,7 +1524,7 @@ var _ *bool = &(&config.Cluster{ConnectBackoff: new(config.Cluster).ConnectBacko
 var _ **config.Permissions = &(&config.Cluster{Permissions: new(config.Cluster).Permissions}).Permissions
 var _ *int = &(&config.Cluster{PoolSize: new(config.Cluster).PoolSize}).PoolSize
 var _ *[]string = &(&config.Cluster{Accounts: new(config.Cluster).Accounts}).Accounts
-var _ *config.Compression = &(&config.Cluster{Compression: new(config.Cluster).Compression}).Compression
+var _ *config.Compression = &(&config.Cluster{Compression: *new(config.Compression)}).Compression
 var _ *time.Duration = &(&config.Cluster{PingInterval: new(config.Cluster).PingInterval}).PingInterval
 var _ *int = &(&config.Cluster{MaxPingsOut: new(config.Cluster).MaxPingsOut}).MaxPingsOut
 var _ *time.Duration = &(&config.Cluster{WriteDeadline: new(config.Cluster).WriteDeadline}).WriteDeadline
@@ -1562,11 +1562,11 @@ var _ func(io.Writer) = config.Documentation
 var _ config.Env
 var _ *func(path string) ([]byte, error) = &(&config.Env{ReadFile: new(config.Env).ReadFile}).ReadFile
 var _ *func(name string) (string, bool) = &(&config.Env{LookupEnv: new(config.Env).LookupEnv}).LookupEnv
-var _ *grammar.Limits = &(&config.Env{Limits: new(config.Env).Limits}).Limits
+var _ *grammar.Limits = &(&config.Env{Limits: *new(grammar.Limits)}).Limits
 var _ *error = &config.ErrUnknownKey
 var _ func(io.Writer, string) error = config.Explain
 var _ config.Export
-var _ *grammar.Pos = &(&config.Export{Pos: new(config.Export).Pos}).Pos
+var _ *grammar.Pos = &(&config.Export{Pos: *new(grammar.Pos)}).Pos
 var _ *bool = &(&config.Export{Service: new(config.Export).Service}).Service
 var _ *string = &(&config.Export{Subject: new(config.Export).Subject}).Subject
 var _ *[]string = &(&config.Export{Accounts: new(config.Export).Accounts}).Accounts
@@ -1599,7 +1599,7 @@ var _ *[]*config.RemoteGateway = &(&config.Gateway{Gateways: new(config.Gateway)
 const _ = config.GlobalAccount
 
 var _ map[config.Import]bool
-var _ *grammar.Pos = &(&config.Import{Pos: new(config.Import).Pos}).Pos
+var _ *grammar.Pos = &(&config.Import{Pos: *new(grammar.Pos)}).Pos
 var _ *bool = &(&config.Import{Service: new(config.Import).Service}).Service
 var _ *string = &(&config.Import{Account: new(config.Import).Account}).Account
 var _ *string = &(&config.Import{Subject: new(config.Import).Subject}).Subject
@@ -1621,8 +1621,8 @@ var _ *string = &(&config.JetStream{PrevKey: new(config.JetStream).PrevKey}).Pre
 var _ *string = &(&config.JetStream{Cipher: new(config.JetStream).Cipher}).Cipher
 var _ *string = &(&config.JetStream{ExtensionHint: new(config.JetStream).ExtensionHint}).ExtensionHint
 var _ *string = &(&config.JetStream{UniqueTag: new(config.JetStream).UniqueTag}).UniqueTag
-var _ *config.JetStreamLimits = &(&config.JetStream{Limits: new(config.JetStream).Limits}).Limits
-var _ *config.TPM = &(&config.JetStream{TPM: new(config.JetStream).TPM}).TPM
+var _ *config.JetStreamLimits = &(&config.JetStream{Limits: *new(config.JetStreamLimits)}).Limits
+var _ *config.TPM = &(&config.JetStream{TPM: *new(config.TPM)}).TPM
 var _ *int64 = &(&config.JetStream{MaxCatchup: new(config.JetStream).MaxCatchup}).MaxCatchup
 var _ *int64 = &(&config.JetStream{MaxBufferedSize: new(config.JetStream).MaxBufferedSize}).MaxBufferedSize
 var _ *int = &(&config.JetStream{MaxBufferedMsgs: new(config.JetStream).MaxBufferedMsgs}).MaxBufferedMsgs
@@ -1642,7 +1642,7 @@ var _ *int = &(&config.JetStreamLimits{MaxHAAssets: new(config.JetStreamLimits).
 var _ *int = &(&config.JetStreamLimits{MaxRequestBatch: new(config.JetStreamLimits).MaxRequestBatch}).MaxRequestBatch
 var _ *int = &(&config.JetStreamLimits{DefaultMaxConsumers: new(config.JetStreamLimits).DefaultMaxConsumers}).DefaultMaxConsumers
 var _ *time.Duration = &(&config.JetStreamLimits{DuplicateWindow: new(config.JetStreamLimits).DuplicateWindow}).DuplicateWindow
-var _ *config.BatchLimits = &(&config.JetStreamLimits{Batch: new(config.JetStreamLimits).Batch}).Batch
+var _ *config.BatchLimits = &(&config.JetStreamLimits{Batch: *new(config.BatchLimits)}).Batch
 var _ func(config.JetStreamLimits) string = (config.JetStreamLimits).String
 var _ map[config.Latency]bool
 var _ *string = &(&config.Latency{Subject: new(config.Latency).Subject}).Subject
@@ -1665,7 +1665,7 @@ var _ *bool = &(&config.LeafNode{NoAdvertise: new(config.LeafNode).NoAdvertise})
 var _ *time.Duration = &(&config.LeafNode{Reconnect: new(config.LeafNode).Reconnect}).Reconnect
 var _ *time.Duration = &(&config.LeafNode{DialTimeout: new(config.LeafNode).DialTimeout}).DialTimeout
 var _ *string = &(&config.LeafNode{MinVersion: new(config.LeafNode).MinVersion}).MinVersion
-var _ *config.Compression = &(&config.LeafNode{Compression: new(config.LeafNode).Compression}).Compression
+var _ *config.Compression = &(&config.LeafNode{Compression: *new(config.Compression)}).Compression
 var _ *bool = &(&config.LeafNode{Isolate: new(config.LeafNode).Isolate}).Isolate
 var _ *time.Duration = &(&config.LeafNode{PingInterval: new(config.LeafNode).PingInterval}).PingInterval
 var _ *int = &(&config.LeafNode{MaxPingsOut: new(config.LeafNode).MaxPingsOut}).MaxPingsOut
@@ -1679,7 +1679,7 @@ var _ *string = &(&config.LeafProxy{Password: new(config.LeafProxy).Password}).P
 var _ *time.Duration = &(&config.LeafProxy{Timeout: new(config.LeafProxy).Timeout}).Timeout
 var _ **config.TLS = &(&config.LeafProxy{TLS: new(config.LeafProxy).TLS}).TLS
 var _ config.LeafRemote
-var _ *grammar.Pos = &(&config.LeafRemote{Pos: new(config.LeafRemote).Pos}).Pos
+var _ *grammar.Pos = &(&config.LeafRemote{Pos: *new(grammar.Pos)}).Pos
 var _ *[]*url.URL = &(&config.LeafRemote{URLs: new(config.LeafRemote).URLs}).URLs
 var _ *string = &(&config.LeafRemote{Account: new(config.LeafRemote).Account}).Account
 var _ *string = &(&config.LeafRemote{Credentials: new(config.LeafRemote).Credentials}).Credentials
@@ -1695,7 +1695,7 @@ var _ *bool = &(&config.LeafRemote{Migrate: new(config.LeafRemote).Migrate}).Mig
 var _ *time.Duration = &(&config.LeafRemote{MigrateDelay: new(config.LeafRemote).MigrateDelay}).MigrateDelay
 var _ *bool = &(&config.LeafRemote{Isolate: new(config.LeafRemote).Isolate}).Isolate
 var _ *bool = &(&config.LeafRemote{RequestIsolation: new(config.LeafRemote).RequestIsolation}).RequestIsolation
-var _ *config.Compression = &(&config.LeafRemote{Compression: new(config.LeafRemote).Compression}).Compression
+var _ *config.Compression = &(&config.LeafRemote{Compression: *new(config.Compression)}).Compression
 var _ *time.Duration = &(&config.LeafRemote{FirstInfoTimeout: new(config.LeafRemote).FirstInfoTimeout}).FirstInfoTimeout
 var _ *time.Duration = &(&config.LeafRemote{DialTimeout: new(config.LeafRemote).DialTimeout}).DialTimeout
 var _ *bool = &(&config.LeafRemote{Disabled: new(config.LeafRemote).Disabled}).Disabled
@@ -1765,7 +1765,7 @@ var _ *bool = &(&config.OperatorJWT{StrictSigning: new(config.OperatorJWT).Stric
 var _ config.Option
 var _ *string = &(&config.Option{Path: new(config.Option).Path}).Path
 var _ *string = &(&config.Option{Type: new(config.Option).Type}).Type
-var _ *config.Spec = &(&config.Option{Spec: new(config.Option).Spec}).Spec
+var _ *config.Spec = &(&config.Option{Spec: *new(config.Spec)}).Spec
 var _ func(*config.Option, *config.Options) (any, bool) = (*config.Option).Get
 var _ func(*config.Option) string = (*config.Option).Name
 var _ config.Options
@@ -1891,7 +1891,7 @@ var _ **config.SubjectPermission = &(&config.Permissions{Publish: new(config.Per
 var _ **config.SubjectPermission = &(&config.Permissions{Subscribe: new(config.Permissions).Subscribe}).Subscribe
 var _ **config.ResponsePermission = &(&config.Permissions{Responses: new(config.Permissions).Responses}).Responses
 var _ map[config.Problem]bool
-var _ *grammar.Pos = &(&config.Problem{Pos: new(config.Problem).Pos}).Pos
+var _ *grammar.Pos = &(&config.Problem{Pos: *new(grammar.Pos)}).Pos
 var _ *string = &(&config.Problem{Text: new(config.Problem).Text}).Text
 var _ func(config.Problem) string = (config.Problem).String
 var _ config.Problems
@@ -1947,7 +1947,7 @@ var _ *string = &(&config.Spec{ReloadNote: new(config.Spec).ReloadNote}).ReloadN
 var _ *config.Taker = &(&config.Spec{Taken: new(config.Spec).Taken}).Taken
 var _ *string = &(&config.Spec{Field: new(config.Spec).Field}).Field
 var _ *string = &(&config.Spec{Log: new(config.Spec).Log}).Log
-var _ *config.CommandFlag = &(&config.Spec{Flag: new(config.Spec).Flag}).Flag
+var _ *config.CommandFlag = &(&config.Spec{Flag: *new(config.CommandFlag)}).Flag
 var _ *string = &(&config.Spec{Varz: new(config.Spec).Varz}).Varz
 var _ *string = &(&config.Spec{Use: new(config.Spec).Use}).Use
 var _ *config.Part = &(&config.Spec{Part: new(config.Spec).Part}).Part
@@ -1982,7 +1982,7 @@ var _ *int64 = &(&config.TLS{RateLimit: new(config.TLS).RateLimit}).RateLimit
 var _ *bool = &(&config.TLS{HandshakeFirst: new(config.TLS).HandshakeFirst}).HandshakeFirst
 var _ *time.Duration = &(&config.TLS{HandshakeFallback: new(config.TLS).HandshakeFallback}).HandshakeFallback
 var _ **config.OCSPPeer = &(&config.TLS{OCSPPeer: new(config.TLS).OCSPPeer}).OCSPPeer
-var _ *config.CertStore = &(&config.TLS{Store: new(config.TLS).Store}).Store
+var _ *config.CertStore = &(&config.TLS{Store: *new(config.CertStore)}).Store
 var _ func(*config.TLS) *x509.CertPool = (*config.TLS).Authorities
 var _ func(*config.TLS) []*x509.Certificate = (*config.TLS).AuthorityList
 var _ func(*config.TLS) ([]tls.Certificate, error) = (*config.TLS).Certificates
@@ -2000,7 +2000,7 @@ var _ func() []config.Option = config.Table
 var _ map[config.Taker]bool
 var _ = (*uint8)(new(config.Taker))
 var _ config.User
-var _ *grammar.Pos = &(&config.User{Pos: new(config.User).Pos}).Pos
+var _ *grammar.Pos = &(&config.User{Pos: *new(grammar.Pos)}).Pos
 var _ *string = &(&config.User{Name: new(config.User).Name}).Name
 var _ *string = &(&config.User{Password: new(config.User).Password}).Password
 var _ *string = &(&config.User{Nkey: new(config.User).Nkey}).Nkey
@@ -2076,7 +2076,7 @@ var _ map[grammar.Entry]bool
 var _ *string = &(&grammar.Entry{Key: new(grammar.Entry).Key}).Key
 var _ **grammar.Value = &(&grammar.Entry{Value: new(grammar.Entry).Value}).Value
 var _ map[grammar.Error]bool
-var _ *grammar.Pos = &(&grammar.Error{Pos: new(grammar.Error).Pos}).Pos
+var _ *grammar.Pos = &(&grammar.Error{Pos: *new(grammar.Pos)}).Pos
 var _ *string = &(&grammar.Error{Text: new(grammar.Error).Text}).Text
 var _ func(*grammar.Error) string = (*grammar.Error).Error
 var _ func(*grammar.Error) error = (*grammar.Error).Unwrap
@@ -2099,7 +2099,7 @@ const _ grammar.Kind = grammar.Map
 var _ grammar.Options
 var _ *func(path string) ([]byte, error) = &(&grammar.Options{ReadFile: new(grammar.Options).ReadFile}).ReadFile
 var _ *func(name string) (string, bool) = &(&grammar.Options{LookupEnv: new(grammar.Options).LookupEnv}).LookupEnv
-var _ *grammar.Limits = &(&grammar.Options{Limits: new(grammar.Options).Limits}).Limits
+var _ *grammar.Limits = &(&grammar.Options{Limits: *new(grammar.Limits)}).Limits
 var _ *func(pos grammar.Pos, text string) = &(&grammar.Options{Advise: new(grammar.Options).Advise}).Advise
 var _ func(string, string, grammar.Options) (*grammar.Table, error) = grammar.Parse
 var _ func(string, grammar.Options) (*grammar.Table, error) = grammar.ParseFile
@@ -2122,14 +2122,14 @@ const _ grammar.Kind = grammar.Time
 
 var _ grammar.Value
 var _ *grammar.Kind = &(&grammar.Value{Kind: new(grammar.Value).Kind}).Kind
-var _ *grammar.Pos = &(&grammar.Value{Pos: new(grammar.Value).Pos}).Pos
+var _ *grammar.Pos = &(&grammar.Value{Pos: *new(grammar.Pos)}).Pos
 var _ *bool = &(&grammar.Value{Used: new(grammar.Value).Used}).Used
 var _ *string = &(&grammar.Value{Variable: new(grammar.Value).Variable}).Variable
 var _ *string = &(&grammar.Value{Str: new(grammar.Value).Str}).Str
 var _ *bool = &(&grammar.Value{Bool: new(grammar.Value).Bool}).Bool
 var _ *int64 = &(&grammar.Value{Int: new(grammar.Value).Int}).Int
 var _ *float64 = &(&grammar.Value{Float: new(grammar.Value).Float}).Float
-var _ *time.Time = &(&grammar.Value{Time: new(grammar.Value).Time}).Time
+var _ *time.Time = &(&grammar.Value{Time: *new(time.Time)}).Time
 var _ *[]*grammar.Value = &(&grammar.Value{List: new(grammar.Value).List}).List
 var _ **grammar.Table = &(&grammar.Value{Map: new(grammar.Value).Map}).Map
 var _ func(*grammar.Value) string = (*grammar.Value).String
@@ -2154,9 +2154,9 @@ var _ delivery.Bridge
 var _ func(*delivery.Bridge, *delivery.Dispatcher, func(set func(subject string, queue string, weight int32))) = (*delivery.Bridge).Renew
 var _ func(*delivery.Bridge, *delivery.Dispatcher, string, string, int32) = (*delivery.Bridge).Set
 var _ delivery.Client
-var _ *delivery.Origin = &(&delivery.Client{Origin: new(delivery.Client).Origin}).Origin
-var _ *atomic.Bool = &(&delivery.Client{Headers: new(delivery.Client).Headers}).Headers
-var _ *atomic.Int64 = &(&delivery.Client{NumSubs: new(delivery.Client).NumSubs}).NumSubs
+var _ *delivery.Origin = &(&delivery.Client{Origin: *new(delivery.Origin)}).Origin
+var _ *atomic.Bool = &(&delivery.Client{Headers: *new(atomic.Bool)}).Headers
+var _ *atomic.Int64 = &(&delivery.Client{NumSubs: *new(atomic.Int64)}).NumSubs
 var _ *bool = &(&delivery.Client{NoResponders: new(delivery.Client).NoResponders}).NoResponders
 var _ *map[string]*delivery.Subscription = &(&delivery.Client{Subs: new(delivery.Client).Subs}).Subs
 var _ func(*delivery.Client, *codec.Frame, map[string][]string, bool) (*delivery.Trace, delivery.TraceVerdict) = (*delivery.Client).BeginTrace
@@ -2217,7 +2217,7 @@ var _ func([]byte) ([]byte, []byte, []byte, bool) = delivery.CutReturn
 var _ delivery.Dispatcher
 var _ **loop.Loop = &(&delivery.Dispatcher{Loop: new(delivery.Dispatcher).Loop}).Loop
 var _ *int = &(&delivery.Dispatcher{Index: new(delivery.Dispatcher).Index}).Index
-var _ *codec.Frame = &(&delivery.Dispatcher{Frame: new(delivery.Dispatcher).Frame}).Frame
+var _ *codec.Frame = &(&delivery.Dispatcher{Frame: *new(codec.Frame)}).Frame
 var _ **delivery.Origin = &(&delivery.Dispatcher{Sender: new(delivery.Dispatcher).Sender}).Sender
 var _ *bool = &(&delivery.Dispatcher{Debug: new(delivery.Dispatcher).Debug}).Debug
 var _ *bool = &(&delivery.Dispatcher{Trace: new(delivery.Dispatcher).Trace}).Trace
@@ -2296,7 +2296,7 @@ var _ func(*delivery.Hub) = (*delivery.Hub).Start
 var _ func(*delivery.Hub) account.Totals = (*delivery.Hub).Totals
 var _ func(*delivery.Hub) = (*delivery.Hub).Wait
 var _ delivery.HubConfig
-var _ *delivery.HubOptions = &(&delivery.HubConfig{Options: new(delivery.HubConfig).Options}).Options
+var _ *delivery.HubOptions = &(&delivery.HubConfig{Options: *new(delivery.HubOptions)}).Options
 var _ *int = &(&delivery.HubConfig{Loops: new(delivery.HubConfig).Loops}).Loops
 var _ *delivery.Log = &(&delivery.HubConfig{Log: new(delivery.HubConfig).Log}).Log
 var _ *<-chan struct{} = &(&delivery.HubConfig{Quit: new(delivery.HubConfig).Quit}).Quit
@@ -2386,18 +2386,18 @@ var _ **account.Latency = &(&delivery.OpenRequest{Latency: new(delivery.OpenRequ
 var _ map[delivery.Origin]bool
 var _ **delivery.Dispatcher = &(&delivery.Origin{Dispatcher: new(delivery.Origin).Dispatcher}).Dispatcher
 var _ **loop.Conn = &(&delivery.Origin{Conn: new(delivery.Origin).Conn}).Conn
-var _ *netip.AddrPort = &(&delivery.Origin{Peer: new(delivery.Origin).Peer}).Peer
-var _ *time.Time = &(&delivery.Origin{Opened: new(delivery.Origin).Opened}).Opened
+var _ *netip.AddrPort = &(&delivery.Origin{Peer: *new(netip.AddrPort)}).Peer
+var _ *time.Time = &(&delivery.Origin{Opened: *new(time.Time)}).Opened
 var _ **delivery.Door = &(&delivery.Origin{Door: new(delivery.Origin).Door}).Door
 var _ *bool = &(&delivery.Origin{Relays: new(delivery.Origin).Relays}).Relays
 var _ *bool = &(&delivery.Origin{Chooses: new(delivery.Origin).Chooses}).Chooses
 var _ *account.LinkKind = &(&delivery.Origin{Kind: new(delivery.Origin).Kind}).Kind
 var _ **delivery.Neighbour = &(&delivery.Origin{Neighbour: new(delivery.Origin).Neighbour}).Neighbour
 var _ *any = &(&delivery.Origin{Owner: new(delivery.Origin).Owner}).Owner
-var _ *atomic.Int64 = &(&delivery.Origin{InMsgs: new(delivery.Origin).InMsgs}).InMsgs
-var _ *atomic.Int64 = &(&delivery.Origin{InBytes: new(delivery.Origin).InBytes}).InBytes
-var _ *atomic.Int64 = &(&delivery.Origin{RTT: new(delivery.Origin).RTT}).RTT
-var _ *atomic.Pointer[delivery.Ident] = &(&delivery.Origin{Ident: new(delivery.Origin).Ident}).Ident
+var _ *atomic.Int64 = &(&delivery.Origin{InMsgs: *new(atomic.Int64)}).InMsgs
+var _ *atomic.Int64 = &(&delivery.Origin{InBytes: *new(atomic.Int64)}).InBytes
+var _ *atomic.Int64 = &(&delivery.Origin{RTT: *new(atomic.Int64)}).RTT
+var _ *atomic.Pointer[delivery.Ident] = &(&delivery.Origin{Ident: *new(atomic.Pointer[delivery.Ident])}).Ident
 var _ **delivery.Account = &(&delivery.Origin{Account: new(delivery.Origin).Account}).Account
 var _ **account.Identity = &(&delivery.Origin{Who: new(delivery.Origin).Who}).Who
 var _ *bool = &(&delivery.Origin{Echo: new(delivery.Origin).Echo}).Echo
@@ -2471,8 +2471,8 @@ var _ *bool = &(&delivery.Subscription{Remote: new(delivery.Subscription).Remote
 var _ *delivery.Distance = &(&delivery.Subscription{Distance: new(delivery.Subscription).Distance}).Distance
 var _ *uint32 = &(&delivery.Subscription{Began: new(delivery.Subscription).Began}).Began
 var _ *string = &(&delivery.Subscription{SID: new(delivery.Subscription).SID}).SID
-var _ *atomic.Int64 = &(&delivery.Subscription{Delivered: new(delivery.Subscription).Delivered}).Delivered
-var _ *atomic.Int64 = &(&delivery.Subscription{Max: new(delivery.Subscription).Max}).Max
+var _ *atomic.Int64 = &(&delivery.Subscription{Delivered: *new(atomic.Int64)}).Delivered
+var _ *atomic.Int64 = &(&delivery.Subscription{Max: *new(atomic.Int64)}).Max
 var _ delivery.Trace
 var _ *string = &(&delivery.Trace{Dest: new(delivery.Trace).Dest}).Dest
 var _ func(*delivery.Trace, string) = (*delivery.Trace).Refuse
@@ -2508,12 +2508,12 @@ var _ func(*codec.Frame) *codec.Frame = delivery.WithoutTrace
 
 var _ jetstream.Account
 var _ jetstream.AccountLimits
-var _ *api.AccountLimits = &(&jetstream.AccountLimits{AccountLimits: new(jetstream.AccountLimits).AccountLimits}).AccountLimits
+var _ *api.AccountLimits = &(&jetstream.AccountLimits{AccountLimits: *new(api.AccountLimits)}).AccountLimits
 var _ *map[string]api.AccountLimits = &(&jetstream.AccountLimits{Tiers: new(jetstream.AccountLimits).Tiers}).Tiers
 var _ jetstream.AccountReport
 var _ *string = &(&jetstream.AccountReport{Name: new(jetstream.AccountReport).Name}).Name
 var _ *string = &(&jetstream.AccountReport{ID: new(jetstream.AccountReport).ID}).ID
-var _ *jetstream.Stats = &(&jetstream.AccountReport{Stats: new(jetstream.AccountReport).Stats}).Stats
+var _ *jetstream.Stats = &(&jetstream.AccountReport{Stats: *new(jetstream.Stats)}).Stats
 var _ *[]jetstream.StreamReport = &(&jetstream.AccountReport{Streams: new(jetstream.AccountReport).Streams}).Streams
 var _ map[jetstream.Batch]bool
 var _ jetstream.Batch = (interface {
@@ -2594,8 +2594,8 @@ var _ *int = &(&jetstream.Options{RequestsMax: new(jetstream.Options).RequestsMa
 var _ *int64 = &(&jetstream.Options{BufferedBytes: new(jetstream.Options).BufferedBytes}).BufferedBytes
 var _ *int64 = &(&jetstream.Options{BufferedMsgs: new(jetstream.Options).BufferedMsgs}).BufferedMsgs
 var _ *int = &(&jetstream.Options{ReadersMax: new(jetstream.Options).ReadersMax}).ReadersMax
-var _ *api.ServerLimits = &(&jetstream.Options{Limits: new(jetstream.Options).Limits}).Limits
-var _ *jetstream.BatchLimits = &(&jetstream.Options{Batches: new(jetstream.Options).Batches}).Batches
+var _ *api.ServerLimits = &(&jetstream.Options{Limits: *new(api.ServerLimits)}).Limits
+var _ *jetstream.BatchLimits = &(&jetstream.Options{Batches: *new(jetstream.BatchLimits)}).Batches
 var _ *string = &(&jetstream.Options{UniqueTag: new(jetstream.Options).UniqueTag}).UniqueTag
 var _ *int = &(&jetstream.Options{MaxHAAssets: new(jetstream.Options).MaxHAAssets}).MaxHAAssets
 var _ *store.Cipher = &(&jetstream.Options{Cipher: new(jetstream.Options).Cipher}).Cipher
@@ -2655,15 +2655,15 @@ var _ *uint64 = &(&jetstream.Stats{ReservedMemory: new(jetstream.Stats).Reserved
 var _ *uint64 = &(&jetstream.Stats{ReservedStorage: new(jetstream.Stats).ReservedStorage}).ReservedStorage
 var _ *int = &(&jetstream.Stats{Accounts: new(jetstream.Stats).Accounts}).Accounts
 var _ *int = &(&jetstream.Stats{HAAssets: new(jetstream.Stats).HAAssets}).HAAssets
-var _ *api.APIStats = &(&jetstream.Stats{API: new(jetstream.Stats).API}).API
+var _ *api.APIStats = &(&jetstream.Stats{API: *new(api.APIStats)}).API
 var _ jetstream.Stream
 var _ func(*jetstream.Stream, *jetstream.Incoming) jetstream.Verdict = (*jetstream.Stream).Take
 var _ jetstream.StreamReport
 var _ *string = &(&jetstream.StreamReport{Name: new(jetstream.StreamReport).Name}).Name
-var _ *time.Time = &(&jetstream.StreamReport{Created: new(jetstream.StreamReport).Created}).Created
+var _ *time.Time = &(&jetstream.StreamReport{Created: *new(time.Time)}).Created
 var _ **api.ClusterInfo = &(&jetstream.StreamReport{Cluster: new(jetstream.StreamReport).Cluster}).Cluster
 var _ **api.StreamConfig = &(&jetstream.StreamReport{Config: new(jetstream.StreamReport).Config}).Config
-var _ *api.StreamState = &(&jetstream.StreamReport{State: new(jetstream.StreamReport).State}).State
+var _ *api.StreamState = &(&jetstream.StreamReport{State: *new(api.StreamState)}).State
 var _ *[]*api.ConsumerInfo = &(&jetstream.StreamReport{Consumers: new(jetstream.StreamReport).Consumers}).Consumers
 var _ *[]*api.ConsumerInfo = &(&jetstream.StreamReport{Hidden: new(jetstream.StreamReport).Hidden}).Hidden
 var _ **api.StreamSourceInfo = &(&jetstream.StreamReport{Mirror: new(jetstream.StreamReport).Mirror}).Mirror
@@ -2674,7 +2674,7 @@ const _ jetstream.Verdict = jetstream.TakenFull
 
 var _ func([]byte, []byte) string = jetstream.Title
 var _ map[jetstream.Totals]bool
-var _ *jetstream.Stats = &(&jetstream.Totals{Stats: new(jetstream.Totals).Stats}).Stats
+var _ *jetstream.Stats = &(&jetstream.Totals{Stats: *new(jetstream.Stats)}).Stats
 var _ *int = &(&jetstream.Totals{Streams: new(jetstream.Totals).Streams}).Streams
 var _ *int = &(&jetstream.Totals{Consumers: new(jetstream.Totals).Consumers}).Consumers
 var _ *uint64 = &(&jetstream.Totals{Messages: new(jetstream.Totals).Messages}).Messages
@@ -2710,12 +2710,12 @@ var _ *uint64 = &(&api.APIStats{Total: new(api.APIStats).Total}).Total
 var _ *uint64 = &(&api.APIStats{Errors: new(api.APIStats).Errors}).Errors
 var _ *uint64 = &(&api.APIStats{Inflight: new(api.APIStats).Inflight}).Inflight
 var _ api.AccountInfo
-var _ *api.Tier = &(&api.AccountInfo{Tier: new(api.AccountInfo).Tier}).Tier
+var _ *api.Tier = &(&api.AccountInfo{Tier: *new(api.Tier)}).Tier
 var _ *string = &(&api.AccountInfo{Domain: new(api.AccountInfo).Domain}).Domain
-var _ *api.APIStats = &(&api.AccountInfo{API: new(api.AccountInfo).API}).API
+var _ *api.APIStats = &(&api.AccountInfo{API: *new(api.APIStats)}).API
 var _ *map[string]api.Tier = &(&api.AccountInfo{Tiers: new(api.AccountInfo).Tiers}).Tiers
 var _ map[api.AccountInfoResponse]bool
-var _ *api.Response = &(&api.AccountInfoResponse{Response: new(api.AccountInfoResponse).Response}).Response
+var _ *api.Response = &(&api.AccountInfoResponse{Response: *new(api.Response)}).Response
 var _ **api.AccountInfo = &(&api.AccountInfoResponse{AccountInfo: new(api.AccountInfoResponse).AccountInfo}).AccountInfo
 var _ map[api.AccountLimits]bool
 var _ *int64 = &(&api.AccountLimits{MaxMemory: new(api.AccountLimits).MaxMemory}).MaxMemory
@@ -2727,7 +2727,7 @@ var _ *int64 = &(&api.AccountLimits{MemoryMaxStreamBytes: new(api.AccountLimits)
 var _ *int64 = &(&api.AccountLimits{StorageMaxStreamBytes: new(api.AccountLimits).StorageMaxStreamBytes}).StorageMaxStreamBytes
 var _ *bool = &(&api.AccountLimits{MaxBytesRequired: new(api.AccountLimits).MaxBytesRequired}).MaxBytesRequired
 var _ map[api.AccountPurgeResponse]bool
-var _ *api.Response = &(&api.AccountPurgeResponse{Response: new(api.AccountPurgeResponse).Response}).Response
+var _ *api.Response = &(&api.AccountPurgeResponse{Response: *new(api.Response)}).Response
 var _ *bool = &(&api.AccountPurgeResponse{Initiated: new(api.AccountPurgeResponse).Initiated}).Initiated
 var _ api.Ack
 var _ *[]byte = &(&api.Ack{Stream: new(api.Ack).Stream}).Stream
@@ -2741,7 +2741,7 @@ var _ *uint64 = &(&api.Ack{Pending: new(api.Ack).Pending}).Pending
 const _ api.AckPolicy = api.AckAll
 
 var _ map[api.AckEvent]bool
-var _ *api.Event = &(&api.AckEvent{Event: new(api.AckEvent).Event}).Event
+var _ *api.Event = &(&api.AckEvent{Event: *new(api.Event)}).Event
 var _ *string = &(&api.AckEvent{Stream: new(api.AckEvent).Stream}).Stream
 var _ *string = &(&api.AckEvent{Consumer: new(api.AckEvent).Consumer}).Consumer
 var _ *uint64 = &(&api.AckEvent{ConsumerSeq: new(api.AckEvent).ConsumerSeq}).ConsumerSeq
@@ -2822,13 +2822,13 @@ var _ func([]byte, []byte, *api.Origin, uint64, int) []byte = api.AppendRepublis
 var _ func([]byte, int, string) []byte = api.AppendStatus
 var _ func([]byte, []byte, api.HeaderSet) []byte = api.AppendStored
 var _ map[api.AssetEvent]bool
-var _ *api.Event = &(&api.AssetEvent{Event: new(api.AssetEvent).Event}).Event
+var _ *api.Event = &(&api.AssetEvent{Event: *new(api.Event)}).Event
 var _ *string = &(&api.AssetEvent{Stream: new(api.AssetEvent).Stream}).Stream
 var _ *string = &(&api.AssetEvent{Consumer: new(api.AssetEvent).Consumer}).Consumer
 var _ *string = &(&api.AssetEvent{Action: new(api.AssetEvent).Action}).Action
 var _ *string = &(&api.AssetEvent{Domain: new(api.AssetEvent).Domain}).Domain
 var _ api.AuditEvent
-var _ *api.Event = &(&api.AuditEvent{Event: new(api.AuditEvent).Event}).Event
+var _ *api.Event = &(&api.AuditEvent{Event: *new(api.Event)}).Event
 var _ *string = &(&api.AuditEvent{Server: new(api.AuditEvent).Server}).Server
 var _ *json.RawMessage = &(&api.AuditEvent{Client: new(api.AuditEvent).Client}).Client
 var _ *string = &(&api.AuditEvent{Subject: new(api.AuditEvent).Subject}).Subject
@@ -2836,7 +2836,7 @@ var _ *string = &(&api.AuditEvent{Request: new(api.AuditEvent).Request}).Request
 var _ *string = &(&api.AuditEvent{Response: new(api.AuditEvent).Response}).Response
 var _ *string = &(&api.AuditEvent{Domain: new(api.AuditEvent).Domain}).Domain
 var _ map[api.BatchEvent]bool
-var _ *api.Event = &(&api.BatchEvent{Event: new(api.BatchEvent).Event}).Event
+var _ *api.Event = &(&api.BatchEvent{Event: *new(api.Event)}).Event
 var _ *string = &(&api.BatchEvent{Account: new(api.BatchEvent).Account}).Account
 var _ *string = &(&api.BatchEvent{Stream: new(api.BatchEvent).Stream}).Stream
 var _ *string = &(&api.BatchEvent{Domain: new(api.BatchEvent).Domain}).Domain
@@ -2928,10 +2928,10 @@ var _ *bool = &(&api.ConsumerDecision{Exists: new(api.ConsumerDecision).Exists})
 var _ api.ConsumerInfo
 var _ *string = &(&api.ConsumerInfo{Stream: new(api.ConsumerInfo).Stream}).Stream
 var _ *string = &(&api.ConsumerInfo{Name: new(api.ConsumerInfo).Name}).Name
-var _ *time.Time = &(&api.ConsumerInfo{Created: new(api.ConsumerInfo).Created}).Created
+var _ *time.Time = &(&api.ConsumerInfo{Created: *new(time.Time)}).Created
 var _ **api.ConsumerConfig = &(&api.ConsumerInfo{Config: new(api.ConsumerInfo).Config}).Config
-var _ *api.SequenceInfo = &(&api.ConsumerInfo{Delivered: new(api.ConsumerInfo).Delivered}).Delivered
-var _ *api.SequenceInfo = &(&api.ConsumerInfo{AckFloor: new(api.ConsumerInfo).AckFloor}).AckFloor
+var _ *api.SequenceInfo = &(&api.ConsumerInfo{Delivered: *new(api.SequenceInfo)}).Delivered
+var _ *api.SequenceInfo = &(&api.ConsumerInfo{AckFloor: *new(api.SequenceInfo)}).AckFloor
 var _ *int = &(&api.ConsumerInfo{NumAckPending: new(api.ConsumerInfo).NumAckPending}).NumAckPending
 var _ *int = &(&api.ConsumerInfo{NumRedelivered: new(api.ConsumerInfo).NumRedelivered}).NumRedelivered
 var _ *int = &(&api.ConsumerInfo{NumWaiting: new(api.ConsumerInfo).NumWaiting}).NumWaiting
@@ -2940,36 +2940,36 @@ var _ **api.ClusterInfo = &(&api.ConsumerInfo{Cluster: new(api.ConsumerInfo).Clu
 var _ *bool = &(&api.ConsumerInfo{PushBound: new(api.ConsumerInfo).PushBound}).PushBound
 var _ *bool = &(&api.ConsumerInfo{Paused: new(api.ConsumerInfo).Paused}).Paused
 var _ *time.Duration = &(&api.ConsumerInfo{PauseRemaining: new(api.ConsumerInfo).PauseRemaining}).PauseRemaining
-var _ *time.Time = &(&api.ConsumerInfo{Time: new(api.ConsumerInfo).Time}).Time
+var _ *time.Time = &(&api.ConsumerInfo{Time: *new(time.Time)}).Time
 var _ *[]api.PriorityGroup = &(&api.ConsumerInfo{PriorityGroups: new(api.ConsumerInfo).PriorityGroups}).PriorityGroups
 var _ map[api.ConsumerInfoResponse]bool
-var _ *api.Response = &(&api.ConsumerInfoResponse{Response: new(api.ConsumerInfoResponse).Response}).Response
+var _ *api.Response = &(&api.ConsumerInfoResponse{Response: *new(api.Response)}).Response
 var _ **api.ConsumerInfo = &(&api.ConsumerInfoResponse{ConsumerInfo: new(api.ConsumerInfoResponse).ConsumerInfo}).ConsumerInfo
 var _ map[api.ConsumerLimits]bool
 var _ *time.Duration = &(&api.ConsumerLimits{InactiveThreshold: new(api.ConsumerLimits).InactiveThreshold}).InactiveThreshold
 var _ *int = &(&api.ConsumerLimits{MaxAckPending: new(api.ConsumerLimits).MaxAckPending}).MaxAckPending
 var _ api.ConsumerListResponse
-var _ *api.Response = &(&api.ConsumerListResponse{Response: new(api.ConsumerListResponse).Response}).Response
-var _ *api.Paged = &(&api.ConsumerListResponse{Paged: new(api.ConsumerListResponse).Paged}).Paged
+var _ *api.Response = &(&api.ConsumerListResponse{Response: *new(api.Response)}).Response
+var _ *api.Paged = &(&api.ConsumerListResponse{Paged: *new(api.Paged)}).Paged
 var _ *[]*api.ConsumerInfo = &(&api.ConsumerListResponse{Consumers: new(api.ConsumerListResponse).Consumers}).Consumers
 var _ *[]string = &(&api.ConsumerListResponse{Missing: new(api.ConsumerListResponse).Missing}).Missing
 var _ *map[string]string = &(&api.ConsumerListResponse{Offline: new(api.ConsumerListResponse).Offline}).Offline
 var _ api.ConsumerNamesResponse
-var _ *api.Response = &(&api.ConsumerNamesResponse{Response: new(api.ConsumerNamesResponse).Response}).Response
-var _ *api.Paged = &(&api.ConsumerNamesResponse{Paged: new(api.ConsumerNamesResponse).Paged}).Paged
+var _ *api.Response = &(&api.ConsumerNamesResponse{Response: *new(api.Response)}).Response
+var _ *api.Paged = &(&api.ConsumerNamesResponse{Paged: *new(api.Paged)}).Paged
 var _ *[]string = &(&api.ConsumerNamesResponse{Consumers: new(api.ConsumerNamesResponse).Consumers}).Consumers
 var _ map[api.ConsumerPauseRequest]bool
-var _ *time.Time = &(&api.ConsumerPauseRequest{PauseUntil: new(api.ConsumerPauseRequest).PauseUntil}).PauseUntil
+var _ *time.Time = &(&api.ConsumerPauseRequest{PauseUntil: *new(time.Time)}).PauseUntil
 var _ map[api.ConsumerPauseResponse]bool
-var _ *api.Response = &(&api.ConsumerPauseResponse{Response: new(api.ConsumerPauseResponse).Response}).Response
+var _ *api.Response = &(&api.ConsumerPauseResponse{Response: *new(api.Response)}).Response
 var _ *bool = &(&api.ConsumerPauseResponse{Paused: new(api.ConsumerPauseResponse).Paused}).Paused
-var _ *time.Time = &(&api.ConsumerPauseResponse{PauseUntil: new(api.ConsumerPauseResponse).PauseUntil}).PauseUntil
+var _ *time.Time = &(&api.ConsumerPauseResponse{PauseUntil: *new(time.Time)}).PauseUntil
 var _ *time.Duration = &(&api.ConsumerPauseResponse{PauseRemaining: new(api.ConsumerPauseResponse).PauseRemaining}).PauseRemaining
 var _ map[api.ConsumerResetRequest]bool
 var _ *uint64 = &(&api.ConsumerResetRequest{Seq: new(api.ConsumerResetRequest).Seq}).Seq
 var _ func(*api.ConsumerResetRequest, *api.ConsumerConfig, uint64) *api.Error = (*api.ConsumerResetRequest).Check
 var _ map[api.ConsumerResetResponse]bool
-var _ *api.Response = &(&api.ConsumerResetResponse{Response: new(api.ConsumerResetResponse).Response}).Response
+var _ *api.Response = &(&api.ConsumerResetResponse{Response: *new(api.Response)}).Response
 var _ **api.ConsumerInfo = &(&api.ConsumerResetResponse{ConsumerInfo: new(api.ConsumerResetResponse).ConsumerInfo}).ConsumerInfo
 var _ *uint64 = &(&api.ConsumerResetResponse{ResetSeq: new(api.ConsumerResetResponse).ResetSeq}).ResetSeq
 var _ api.ConsumerSet
@@ -2994,10 +2994,10 @@ var _ func(api.Consumers, []string, string) bool = (api.Consumers).Collides
 var _ func(api.Consumers, string) *api.ConsumerConfig = (api.Consumers).Consumer
 var _ func(api.Consumers) int = (api.Consumers).Count
 var _ map[api.ConsumersRequest]bool
-var _ *api.PagedRequest = &(&api.ConsumersRequest{PagedRequest: new(api.ConsumersRequest).PagedRequest}).PagedRequest
+var _ *api.PagedRequest = &(&api.ConsumersRequest{PagedRequest: *new(api.PagedRequest)}).PagedRequest
 var _ api.CreateConsumerRequest
 var _ *string = &(&api.CreateConsumerRequest{Stream: new(api.CreateConsumerRequest).Stream}).Stream
-var _ *api.ConsumerConfig = &(&api.CreateConsumerRequest{Config: new(api.CreateConsumerRequest).Config}).Config
+var _ *api.ConsumerConfig = &(&api.CreateConsumerRequest{Config: *new(api.ConsumerConfig)}).Config
 var _ *api.ConsumerAction = &(&api.CreateConsumerRequest{Action: new(api.CreateConsumerRequest).Action}).Action
 var _ *bool = &(&api.CreateConsumerRequest{Pedantic: new(api.CreateConsumerRequest).Pedantic}).Pedantic
 var _ func([]byte, any, bool) *api.Error = api.Decode
@@ -3025,7 +3025,7 @@ var _ func(api.DeliverPolicy) ([]byte, error) = (api.DeliverPolicy).MarshalJSON
 var _ func(api.DeliverPolicy) string = (api.DeliverPolicy).String
 var _ func(*api.DeliverPolicy, []byte) error = (*api.DeliverPolicy).UnmarshalJSON
 var _ map[api.DeliveryEvent]bool
-var _ *api.Event = &(&api.DeliveryEvent{Event: new(api.DeliveryEvent).Event}).Event
+var _ *api.Event = &(&api.DeliveryEvent{Event: *new(api.Event)}).Event
 var _ *string = &(&api.DeliveryEvent{Stream: new(api.DeliveryEvent).Stream}).Stream
 var _ *string = &(&api.DeliveryEvent{Consumer: new(api.DeliveryEvent).Consumer}).Consumer
 var _ *uint64 = &(&api.DeliveryEvent{ConsumerSeq: new(api.DeliveryEvent).ConsumerSeq}).ConsumerSeq
@@ -3034,7 +3034,7 @@ var _ *uint64 = &(&api.DeliveryEvent{Deliveries: new(api.DeliveryEvent).Deliveri
 var _ *string = &(&api.DeliveryEvent{Reason: new(api.DeliveryEvent).Reason}).Reason
 var _ *string = &(&api.DeliveryEvent{Domain: new(api.DeliveryEvent).Domain}).Domain
 var _ api.DesiredCluster
-var _ *time.Time = &(&api.DesiredCluster{Created: new(api.DesiredCluster).Created}).Created
+var _ *time.Time = &(&api.DesiredCluster{Created: *new(time.Time)}).Created
 var _ *string = &(&api.DesiredCluster{Name: new(api.DesiredCluster).Name}).Name
 var _ *[]*api.DesiredPeer = &(&api.DesiredCluster{Replicas: new(api.DesiredCluster).Replicas}).Replicas
 var _ **api.DesiredOrigin = &(&api.DesiredCluster{Origin: new(api.DesiredCluster).Origin}).Origin
@@ -3313,7 +3313,7 @@ var _ func(*api.Error, error) bool = (*api.Error).Is
 var _ map[api.Event]bool
 var _ *string = &(&api.Event{Type: new(api.Event).Type}).Type
 var _ *string = &(&api.Event{ID: new(api.Event).ID}).ID
-var _ *time.Time = &(&api.Event{Time: new(api.Event).Time}).Time
+var _ *time.Time = &(&api.Event{Time: *new(time.Time)}).Time
 
 const _ = api.EventAPI
 const _ = api.EventAPILimitReached
@@ -3392,7 +3392,7 @@ var _ func([]byte) bool = api.IsJSON
 var _ func(string) bool = api.IsReserved
 var _ func([]byte) bool = api.LevelTooHigh
 var _ map[api.LimitEvent]bool
-var _ *api.Event = &(&api.LimitEvent{Event: new(api.LimitEvent).Event}).Event
+var _ *api.Event = &(&api.LimitEvent{Event: *new(api.Event)}).Event
 var _ *string = &(&api.LimitEvent{Server: new(api.LimitEvent).Server}).Server
 var _ *string = &(&api.LimitEvent{Domain: new(api.LimitEvent).Domain}).Domain
 var _ *int64 = &(&api.LimitEvent{Dropped: new(api.LimitEvent).Dropped}).Dropped
@@ -3413,7 +3413,7 @@ const _ = api.MaxRequestSize
 var _ map[api.MetaRescueRequest]bool
 var _ *int = &(&api.MetaRescueRequest{QuorumNeeded: new(api.MetaRescueRequest).QuorumNeeded}).QuorumNeeded
 var _ map[api.MetaRescueResponse]bool
-var _ *api.Response = &(&api.MetaRescueResponse{Response: new(api.MetaRescueResponse).Response}).Response
+var _ *api.Response = &(&api.MetaRescueResponse{Response: *new(api.Response)}).Response
 var _ *string = &(&api.MetaRescueResponse{Server: new(api.MetaRescueResponse).Server}).Server
 var _ *string = &(&api.MetaRescueResponse{ServerID: new(api.MetaRescueResponse).ServerID}).ServerID
 var _ *int = &(&api.MetaRescueResponse{PrevQuorum: new(api.MetaRescueResponse).PrevQuorum}).PrevQuorum
@@ -3436,7 +3436,7 @@ var _ *bool = &(&api.MsgGetRequest{NoHeaders: new(api.MsgGetRequest).NoHeaders})
 var _ func(*api.MsgGetRequest, string) string = (*api.MsgGetRequest).CheckDirect
 var _ func(*api.MsgGetRequest) bool = (*api.MsgGetRequest).Valid
 var _ map[api.MsgGetResponse]bool
-var _ *api.Response = &(&api.MsgGetResponse{Response: new(api.MsgGetResponse).Response}).Response
+var _ *api.Response = &(&api.MsgGetResponse{Response: *new(api.Response)}).Response
 var _ **api.StoredMsg = &(&api.MsgGetResponse{Message: new(api.MsgGetResponse).Message}).Message
 
 const _ = api.NamesLimit
@@ -3459,11 +3459,11 @@ var _ func([]byte) (api.PullRequest, error) = api.ParsePull
 var _ func([]byte) api.Reply = api.ParseReply
 var _ func([]byte) (api.TTL, bool) = api.ParseTTL
 var _ map[api.PauseEvent]bool
-var _ *api.Event = &(&api.PauseEvent{Event: new(api.PauseEvent).Event}).Event
+var _ *api.Event = &(&api.PauseEvent{Event: *new(api.Event)}).Event
 var _ *string = &(&api.PauseEvent{Stream: new(api.PauseEvent).Stream}).Stream
 var _ *string = &(&api.PauseEvent{Consumer: new(api.PauseEvent).Consumer}).Consumer
 var _ *bool = &(&api.PauseEvent{Paused: new(api.PauseEvent).Paused}).Paused
-var _ *time.Time = &(&api.PauseEvent{PauseUntil: new(api.PauseEvent).PauseUntil}).PauseUntil
+var _ *time.Time = &(&api.PauseEvent{PauseUntil: *new(time.Time)}).PauseUntil
 var _ *string = &(&api.PauseEvent{Domain: new(api.PauseEvent).Domain}).Domain
 var _ map[api.PeerInfo]bool
 var _ *string = &(&api.PeerInfo{Name: new(api.PeerInfo).Name}).Name
@@ -3485,7 +3485,7 @@ var _ func(api.PersistMode) ([]byte, error) = (api.PersistMode).MarshalJSON
 var _ func(api.PersistMode) string = (api.PersistMode).String
 var _ func(*api.PersistMode, []byte) error = (*api.PersistMode).UnmarshalJSON
 var _ map[api.PinEvent]bool
-var _ *api.Event = &(&api.PinEvent{Event: new(api.PinEvent).Event}).Event
+var _ *api.Event = &(&api.PinEvent{Event: *new(api.Event)}).Event
 var _ *string = &(&api.PinEvent{Account: new(api.PinEvent).Account}).Account
 var _ *string = &(&api.PinEvent{Stream: new(api.PinEvent).Stream}).Stream
 var _ *string = &(&api.PinEvent{Consumer: new(api.PinEvent).Consumer}).Consumer
@@ -3503,7 +3503,7 @@ const _ = api.Prefix
 var _ map[api.PriorityGroup]bool
 var _ *string = &(&api.PriorityGroup{Group: new(api.PriorityGroup).Group}).Group
 var _ *string = &(&api.PriorityGroup{PinnedClientID: new(api.PriorityGroup).PinnedClientID}).PinnedClientID
-var _ *time.Time = &(&api.PriorityGroup{PinnedTime: new(api.PriorityGroup).PinnedTime}).PinnedTime
+var _ *time.Time = &(&api.PriorityGroup{PinnedTime: *new(time.Time)}).PinnedTime
 
 const _ api.PriorityPolicy = api.PriorityNone
 const _ api.PriorityPolicy = api.PriorityOverflow
@@ -3583,7 +3583,7 @@ const _ api.Rollup = api.RollupNone
 const _ api.Rollup = api.RollupSubject
 
 var _ api.Rules
-var _ *api.ServerLimits = &(&api.Rules{Server: new(api.Rules).Server}).Server
+var _ *api.ServerLimits = &(&api.Rules{Server: *new(api.ServerLimits)}).Server
 var _ *map[string]api.AccountLimits = &(&api.Rules{Account: new(api.Rules).Account}).Account
 var _ *api.Streams = &(&api.Rules{Streams: new(api.Rules).Streams}).Streams
 var _ *func(subject string) bool = &(&api.Rules{HasInterest: new(api.Rules).HasInterest}).HasInterest
@@ -3648,7 +3648,7 @@ var _ func(api.Storage) ([]byte, error) = (api.Storage).MarshalJSON
 var _ func(api.Storage) string = (api.Storage).String
 var _ func(*api.Storage, []byte) error = (*api.Storage).UnmarshalJSON
 var _ map[api.StorageEvent]bool
-var _ *api.Event = &(&api.StorageEvent{Event: new(api.StorageEvent).Event}).Event
+var _ *api.Event = &(&api.StorageEvent{Event: *new(api.Event)}).Event
 var _ *string = &(&api.StorageEvent{Server: new(api.StorageEvent).Server}).Server
 var _ *string = &(&api.StorageEvent{ServerID: new(api.StorageEvent).ServerID}).ServerID
 var _ *string = &(&api.StorageEvent{Stream: new(api.StorageEvent).Stream}).Stream
@@ -3663,7 +3663,7 @@ var _ *string = &(&api.StoredMsg{Subject: new(api.StoredMsg).Subject}).Subject
 var _ *uint64 = &(&api.StoredMsg{Sequence: new(api.StoredMsg).Sequence}).Sequence
 var _ *[]byte = &(&api.StoredMsg{Header: new(api.StoredMsg).Header}).Header
 var _ *[]byte = &(&api.StoredMsg{Data: new(api.StoredMsg).Data}).Data
-var _ *time.Time = &(&api.StoredMsg{Time: new(api.StoredMsg).Time}).Time
+var _ *time.Time = &(&api.StoredMsg{Time: *new(time.Time)}).Time
 var _ map[api.StreamAlternate]bool
 var _ *string = &(&api.StreamAlternate{Name: new(api.StreamAlternate).Name}).Name
 var _ *string = &(&api.StreamAlternate{Domain: new(api.StreamAlternate).Domain}).Domain
@@ -3698,7 +3698,7 @@ var _ *bool = &(&api.StreamConfig{Sealed: new(api.StreamConfig).Sealed}).Sealed
 var _ *bool = &(&api.StreamConfig{DenyDelete: new(api.StreamConfig).DenyDelete}).DenyDelete
 var _ *bool = &(&api.StreamConfig{DenyPurge: new(api.StreamConfig).DenyPurge}).DenyPurge
 var _ *bool = &(&api.StreamConfig{AllowRollup: new(api.StreamConfig).AllowRollup}).AllowRollup
-var _ *api.ConsumerLimits = &(&api.StreamConfig{ConsumerLimits: new(api.StreamConfig).ConsumerLimits}).ConsumerLimits
+var _ *api.ConsumerLimits = &(&api.StreamConfig{ConsumerLimits: *new(api.ConsumerLimits)}).ConsumerLimits
 var _ *bool = &(&api.StreamConfig{AllowMsgTTL: new(api.StreamConfig).AllowMsgTTL}).AllowMsgTTL
 var _ *time.Duration = &(&api.StreamConfig{SubjectDeleteMarkerTTL: new(api.StreamConfig).SubjectDeleteMarkerTTL}).SubjectDeleteMarkerTTL
 var _ *bool = &(&api.StreamConfig{AllowMsgCounter: new(api.StreamConfig).AllowMsgCounter}).AllowMsgCounter
@@ -3711,40 +3711,40 @@ var _ func(*api.StreamConfig) *api.StreamConfig = (*api.StreamConfig).Clone
 var _ func(*api.StreamConfig, *api.StreamConfig) bool = (*api.StreamConfig).Equal
 var _ func(*api.StreamConfig) int = (*api.StreamConfig).Level
 var _ api.StreamConfigRequest
-var _ *api.StreamConfig = &(&api.StreamConfigRequest{StreamConfig: new(api.StreamConfigRequest).StreamConfig}).StreamConfig
+var _ *api.StreamConfig = &(&api.StreamConfigRequest{StreamConfig: *new(api.StreamConfig)}).StreamConfig
 var _ *bool = &(&api.StreamConfigRequest{Pedantic: new(api.StreamConfigRequest).Pedantic}).Pedantic
 var _ func(*api.StreamConfigRequest) *api.StreamConfig = (*api.StreamConfigRequest).Clone
 var _ func(*api.StreamConfigRequest, *api.StreamConfig) bool = (*api.StreamConfigRequest).Equal
 var _ func(*api.StreamConfigRequest) int = (*api.StreamConfigRequest).Level
 var _ map[api.StreamCreateResponse]bool
-var _ *api.Response = &(&api.StreamCreateResponse{Response: new(api.StreamCreateResponse).Response}).Response
+var _ *api.Response = &(&api.StreamCreateResponse{Response: *new(api.Response)}).Response
 var _ **api.StreamInfo = &(&api.StreamCreateResponse{StreamInfo: new(api.StreamCreateResponse).StreamInfo}).StreamInfo
 var _ *bool = &(&api.StreamCreateResponse{DidCreate: new(api.StreamCreateResponse).DidCreate}).DidCreate
 var _ func(time.Time) string = api.StreamIdentity
 var _ api.StreamInfo
-var _ *api.StreamConfig = &(&api.StreamInfo{Config: new(api.StreamInfo).Config}).Config
-var _ *time.Time = &(&api.StreamInfo{Created: new(api.StreamInfo).Created}).Created
-var _ *api.StreamState = &(&api.StreamInfo{State: new(api.StreamInfo).State}).State
+var _ *api.StreamConfig = &(&api.StreamInfo{Config: *new(api.StreamConfig)}).Config
+var _ *time.Time = &(&api.StreamInfo{Created: *new(time.Time)}).Created
+var _ *api.StreamState = &(&api.StreamInfo{State: *new(api.StreamState)}).State
 var _ *string = &(&api.StreamInfo{Domain: new(api.StreamInfo).Domain}).Domain
 var _ **api.ClusterInfo = &(&api.StreamInfo{Cluster: new(api.StreamInfo).Cluster}).Cluster
 var _ **api.StreamSourceInfo = &(&api.StreamInfo{Mirror: new(api.StreamInfo).Mirror}).Mirror
 var _ *[]*api.StreamSourceInfo = &(&api.StreamInfo{Sources: new(api.StreamInfo).Sources}).Sources
 var _ *[]api.StreamAlternate = &(&api.StreamInfo{Alternates: new(api.StreamInfo).Alternates}).Alternates
-var _ *time.Time = &(&api.StreamInfo{Time: new(api.StreamInfo).Time}).Time
+var _ *time.Time = &(&api.StreamInfo{Time: *new(time.Time)}).Time
 var _ map[api.StreamInfoRequest]bool
-var _ *api.PagedRequest = &(&api.StreamInfoRequest{PagedRequest: new(api.StreamInfoRequest).PagedRequest}).PagedRequest
+var _ *api.PagedRequest = &(&api.StreamInfoRequest{PagedRequest: *new(api.PagedRequest)}).PagedRequest
 var _ *bool = &(&api.StreamInfoRequest{DeletedDetails: new(api.StreamInfoRequest).DeletedDetails}).DeletedDetails
 var _ *string = &(&api.StreamInfoRequest{SubjectsFilter: new(api.StreamInfoRequest).SubjectsFilter}).SubjectsFilter
 var _ map[api.StreamInfoResponse]bool
-var _ *api.Response = &(&api.StreamInfoResponse{Response: new(api.StreamInfoResponse).Response}).Response
-var _ *api.Paged = &(&api.StreamInfoResponse{Paged: new(api.StreamInfoResponse).Paged}).Paged
+var _ *api.Response = &(&api.StreamInfoResponse{Response: *new(api.Response)}).Response
+var _ *api.Paged = &(&api.StreamInfoResponse{Paged: *new(api.Paged)}).Paged
 var _ **api.StreamInfo = &(&api.StreamInfoResponse{StreamInfo: new(api.StreamInfoResponse).StreamInfo}).StreamInfo
 var _ map[api.StreamListRequest]bool
-var _ *api.PagedRequest = &(&api.StreamListRequest{PagedRequest: new(api.StreamListRequest).PagedRequest}).PagedRequest
+var _ *api.PagedRequest = &(&api.StreamListRequest{PagedRequest: *new(api.PagedRequest)}).PagedRequest
 var _ *string = &(&api.StreamListRequest{Subject: new(api.StreamListRequest).Subject}).Subject
 var _ api.StreamListResponse
-var _ *api.Response = &(&api.StreamListResponse{Response: new(api.StreamListResponse).Response}).Response
-var _ *api.Paged = &(&api.StreamListResponse{Paged: new(api.StreamListResponse).Paged}).Paged
+var _ *api.Response = &(&api.StreamListResponse{Response: *new(api.Response)}).Response
+var _ *api.Paged = &(&api.StreamListResponse{Paged: *new(api.Paged)}).Paged
 var _ *[]*api.StreamInfo = &(&api.StreamListResponse{Streams: new(api.StreamListResponse).Streams}).Streams
 var _ *[]string = &(&api.StreamListResponse{Missing: new(api.StreamListResponse).Missing}).Missing
 var _ *map[string]string = &(&api.StreamListResponse{Offline: new(api.StreamListResponse).Offline}).Offline
@@ -3754,11 +3754,11 @@ var _ *string = &(&api.StreamMoveRequest{Cluster: new(api.StreamMoveRequest).Clu
 var _ *string = &(&api.StreamMoveRequest{Domain: new(api.StreamMoveRequest).Domain}).Domain
 var _ *[]string = &(&api.StreamMoveRequest{Tags: new(api.StreamMoveRequest).Tags}).Tags
 var _ map[api.StreamNamesRequest]bool
-var _ *api.PagedRequest = &(&api.StreamNamesRequest{PagedRequest: new(api.StreamNamesRequest).PagedRequest}).PagedRequest
+var _ *api.PagedRequest = &(&api.StreamNamesRequest{PagedRequest: *new(api.PagedRequest)}).PagedRequest
 var _ *string = &(&api.StreamNamesRequest{Subject: new(api.StreamNamesRequest).Subject}).Subject
 var _ api.StreamNamesResponse
-var _ *api.Response = &(&api.StreamNamesResponse{Response: new(api.StreamNamesResponse).Response}).Response
-var _ *api.Paged = &(&api.StreamNamesResponse{Paged: new(api.StreamNamesResponse).Paged}).Paged
+var _ *api.Response = &(&api.StreamNamesResponse{Response: *new(api.Response)}).Response
+var _ *api.Paged = &(&api.StreamNamesResponse{Paged: *new(api.Paged)}).Paged
 var _ *[]string = &(&api.StreamNamesResponse{Streams: new(api.StreamNamesResponse).Streams}).Streams
 var _ map[api.StreamPurgeRequest]bool
 var _ *uint64 = &(&api.StreamPurgeRequest{Sequence: new(api.StreamPurgeRequest).Sequence}).Sequence
@@ -3767,14 +3767,14 @@ var _ *uint64 = &(&api.StreamPurgeRequest{Keep: new(api.StreamPurgeRequest).Keep
 var _ func(*api.StreamPurgeRequest, *api.StreamConfig) *api.Error = (*api.StreamPurgeRequest).Check
 var _ func(*api.StreamPurgeRequest) bool = (*api.StreamPurgeRequest).Valid
 var _ map[api.StreamPurgeResponse]bool
-var _ *api.Response = &(&api.StreamPurgeResponse{Response: new(api.StreamPurgeResponse).Response}).Response
+var _ *api.Response = &(&api.StreamPurgeResponse{Response: *new(api.Response)}).Response
 var _ *bool = &(&api.StreamPurgeResponse{Success: new(api.StreamPurgeResponse).Success}).Success
 var _ *uint64 = &(&api.StreamPurgeResponse{Purged: new(api.StreamPurgeResponse).Purged}).Purged
 var _ api.StreamRestoreRequest
-var _ *api.StreamConfig = &(&api.StreamRestoreRequest{Config: new(api.StreamRestoreRequest).Config}).Config
-var _ *api.StreamState = &(&api.StreamRestoreRequest{State: new(api.StreamRestoreRequest).State}).State
+var _ *api.StreamConfig = &(&api.StreamRestoreRequest{Config: *new(api.StreamConfig)}).Config
+var _ *api.StreamState = &(&api.StreamRestoreRequest{State: *new(api.StreamState)}).State
 var _ map[api.StreamRestoreResponse]bool
-var _ *api.Response = &(&api.StreamRestoreResponse{Response: new(api.StreamRestoreResponse).Response}).Response
+var _ *api.Response = &(&api.StreamRestoreResponse{Response: *new(api.Response)}).Response
 var _ *string = &(&api.StreamRestoreResponse{DeliverSubject: new(api.StreamRestoreResponse).DeliverSubject}).DeliverSubject
 var _ api.StreamSet
 var _ func(*api.StreamSet, string) *api.ConsumerSet = (*api.StreamSet).ConsumerSet
@@ -3795,7 +3795,7 @@ var _ *int = &(&api.StreamSnapshotRequest{WindowSize: new(api.StreamSnapshotRequ
 var _ *bool = &(&api.StreamSnapshotRequest{CheckMsgs: new(api.StreamSnapshotRequest).CheckMsgs}).CheckMsgs
 var _ func(*api.StreamSnapshotRequest) *api.Error = (*api.StreamSnapshotRequest).Check
 var _ map[api.StreamSnapshotResponse]bool
-var _ *api.Response = &(&api.StreamSnapshotResponse{Response: new(api.StreamSnapshotResponse).Response}).Response
+var _ *api.Response = &(&api.StreamSnapshotResponse{Response: *new(api.Response)}).Response
 var _ **api.StreamConfig = &(&api.StreamSnapshotResponse{Config: new(api.StreamSnapshotResponse).Config}).Config
 var _ **api.StreamState = &(&api.StreamSnapshotResponse{State: new(api.StreamSnapshotResponse).State}).State
 var _ api.StreamSource
@@ -3820,9 +3820,9 @@ var _ api.StreamState
 var _ *uint64 = &(&api.StreamState{Msgs: new(api.StreamState).Msgs}).Msgs
 var _ *uint64 = &(&api.StreamState{Bytes: new(api.StreamState).Bytes}).Bytes
 var _ *uint64 = &(&api.StreamState{FirstSeq: new(api.StreamState).FirstSeq}).FirstSeq
-var _ *time.Time = &(&api.StreamState{FirstTime: new(api.StreamState).FirstTime}).FirstTime
+var _ *time.Time = &(&api.StreamState{FirstTime: *new(time.Time)}).FirstTime
 var _ *uint64 = &(&api.StreamState{LastSeq: new(api.StreamState).LastSeq}).LastSeq
-var _ *time.Time = &(&api.StreamState{LastTime: new(api.StreamState).LastTime}).LastTime
+var _ *time.Time = &(&api.StreamState{LastTime: *new(time.Time)}).LastTime
 var _ *int = &(&api.StreamState{NumSubjects: new(api.StreamState).NumSubjects}).NumSubjects
 var _ *map[string]uint64 = &(&api.StreamState{Subjects: new(api.StreamState).Subjects}).Subjects
 var _ *int = &(&api.StreamState{NumDeleted: new(api.StreamState).NumDeleted}).NumDeleted
@@ -3830,7 +3830,7 @@ var _ *[]uint64 = &(&api.StreamState{Deleted: new(api.StreamState).Deleted}).Del
 var _ **api.LostData = &(&api.StreamState{Lost: new(api.StreamState).Lost}).Lost
 var _ *int = &(&api.StreamState{Consumers: new(api.StreamState).Consumers}).Consumers
 var _ map[api.StreamUpdateResponse]bool
-var _ *api.Response = &(&api.StreamUpdateResponse{Response: new(api.StreamUpdateResponse).Response}).Response
+var _ *api.Response = &(&api.StreamUpdateResponse{Response: *new(api.Response)}).Response
 var _ **api.StreamInfo = &(&api.StreamUpdateResponse{StreamInfo: new(api.StreamUpdateResponse).StreamInfo}).StreamInfo
 var _ map[api.Streams]bool
 var _ api.Streams = (interface {
@@ -3858,7 +3858,7 @@ var _ func(*api.Subjects[string], string, string) bool = (*api.Subjects[string])
 var _ func(*api.Subjects[string], string, string) = (*api.Subjects[string]).Insert
 var _ func(*api.Subjects[string], string, string) = (*api.Subjects[string]).Remove
 var _ map[api.SuccessResponse]bool
-var _ *api.Response = &(&api.SuccessResponse{Response: new(api.SuccessResponse).Response}).Response
+var _ *api.Response = &(&api.SuccessResponse{Response: *new(api.Response)}).Response
 var _ *bool = &(&api.SuccessResponse{Success: new(api.SuccessResponse).Success}).Success
 var _ map[api.TTL]bool
 var _ = (*int64)(new(api.TTL))
@@ -3877,9 +3877,9 @@ var _ *uint64 = &(&api.Tier{ReservedMemory: new(api.Tier).ReservedMemory}).Reser
 var _ *uint64 = &(&api.Tier{ReservedStorage: new(api.Tier).ReservedStorage}).ReservedStorage
 var _ *int = &(&api.Tier{Streams: new(api.Tier).Streams}).Streams
 var _ *int = &(&api.Tier{Consumers: new(api.Tier).Consumers}).Consumers
-var _ *api.AccountLimits = &(&api.Tier{Limits: new(api.Tier).Limits}).Limits
+var _ *api.AccountLimits = &(&api.Tier{Limits: *new(api.AccountLimits)}).Limits
 var _ api.TransferEvent
-var _ *api.Event = &(&api.TransferEvent{Event: new(api.TransferEvent).Event}).Event
+var _ *api.Event = &(&api.TransferEvent{Event: *new(api.Event)}).Event
 var _ *string = &(&api.TransferEvent{Stream: new(api.TransferEvent).Stream}).Stream
 var _ **api.StreamState = &(&api.TransferEvent{State: new(api.TransferEvent).State}).State
 var _ **time.Time = &(&api.TransferEvent{Start: new(api.TransferEvent).Start}).Start
@@ -3926,8 +3926,8 @@ var _ map[backup.Consumer]bool
 var _ **api.ConsumerConfig = &(&backup.Consumer{Config: new(backup.Consumer).Config}).Config
 var _ **backup.ConsumerState = &(&backup.Consumer{State: new(backup.Consumer).State}).State
 var _ backup.ConsumerState
-var _ *backup.Position = &(&backup.ConsumerState{Delivered: new(backup.ConsumerState).Delivered}).Delivered
-var _ *backup.Position = &(&backup.ConsumerState{AckFloor: new(backup.ConsumerState).AckFloor}).AckFloor
+var _ *backup.Position = &(&backup.ConsumerState{Delivered: *new(backup.Position)}).Delivered
+var _ *backup.Position = &(&backup.ConsumerState{AckFloor: *new(backup.Position)}).AckFloor
 var _ *map[uint64]backup.Pending = &(&backup.ConsumerState{Pending: new(backup.ConsumerState).Pending}).Pending
 var _ *map[uint64]uint64 = &(&backup.ConsumerState{Redelivered: new(backup.ConsumerState).Redelivered}).Redelivered
 var _ *error = &backup.ErrArchive
@@ -3941,9 +3941,9 @@ var _ map[backup.Position]bool
 var _ *uint64 = &(&backup.Position{Consumer: new(backup.Position).Consumer}).Consumer
 var _ *uint64 = &(&backup.Position{Stream: new(backup.Position).Stream}).Stream
 var _ backup.Reader
-var _ *api.StreamState = &(&backup.Reader{State: new(backup.Reader).State}).State
+var _ *api.StreamState = &(&backup.Reader{State: *new(api.StreamState)}).State
 var _ *[]*backup.Consumer = &(&backup.Reader{Consumers: new(backup.Reader).Consumers}).Consumers
-var _ *seqset.Set = &(&backup.Reader{Gone: new(backup.Reader).Gone}).Gone
+var _ *seqset.Set = &(&backup.Reader{Gone: *new(seqset.Set)}).Gone
 var _ func(*backup.Reader, *store.Message) error = (*backup.Reader).Next
 var _ map[backup.Sender]bool
 var _ func(*backup.Sender, int64) = (*backup.Sender).Answered
@@ -4166,7 +4166,7 @@ var _ *string = &(&consumer.Advisory{Pin: new(consumer.Advisory).Pin}).Pin
 var _ func(*store.Messages, store.Filter, consumer.DeliverPolicy, store.Seq, int64) (consumer.Start, error) = consumer.Begin
 var _ consumer.Config
 var _ *string = &(&consumer.Config{Stream: new(consumer.Config).Stream}).Stream
-var _ *store.Filter = &(&consumer.Config{Filter: new(consumer.Config).Filter}).Filter
+var _ *store.Filter = &(&consumer.Config{Filter: *new(store.Filter)}).Filter
 var _ *consumer.AckPolicy = &(&consumer.Config{Ack: new(consumer.Config).Ack}).Ack
 var _ *time.Duration = &(&consumer.Config{AckWait: new(consumer.Config).AckWait}).AckWait
 var _ *[]time.Duration = &(&consumer.Config{Backoff: new(consumer.Config).Backoff}).Backoff
@@ -4243,8 +4243,8 @@ const _ consumer.Event = consumer.Ended
 var _ map[consumer.Event]bool
 var _ = (*uint8)(new(consumer.Event))
 var _ map[consumer.Info]bool
-var _ *store.Position = &(&consumer.Info{Delivered: new(consumer.Info).Delivered}).Delivered
-var _ *store.Position = &(&consumer.Info{AckFloor: new(consumer.Info).AckFloor}).AckFloor
+var _ *store.Position = &(&consumer.Info{Delivered: *new(store.Position)}).Delivered
+var _ *store.Position = &(&consumer.Info{AckFloor: *new(store.Position)}).AckFloor
 var _ *int64 = &(&consumer.Info{LastDelivery: new(consumer.Info).LastDelivery}).LastDelivery
 var _ *int64 = &(&consumer.Info{LastAck: new(consumer.Info).LastAck}).LastAck
 var _ *int = &(&consumer.Info{AckPending: new(consumer.Info).AckPending}).AckPending
@@ -4264,7 +4264,7 @@ var _ func(consumer.Options, int64) *consumer.Consumer = consumer.New
 var _ map[consumer.Options]bool
 var _ *string = &(&consumer.Options{Name: new(consumer.Options).Name}).Name
 var _ **consumer.Config = &(&consumer.Options{Config: new(consumer.Options).Config}).Config
-var _ *consumer.Start = &(&consumer.Options{Start: new(consumer.Options).Start}).Start
+var _ *consumer.Start = &(&consumer.Options{Start: *new(consumer.Start)}).Start
 var _ **store.Messages = &(&consumer.Options{Messages: new(consumer.Options).Messages}).Messages
 var _ **store.ConsumerState = &(&consumer.Options{State: new(consumer.Options).State}).State
 var _ *consumer.Port = &(&consumer.Options{Port: new(consumer.Options).Port}).Port
@@ -4334,7 +4334,7 @@ var _ *bool = &(&consumer.Status{Ended: new(consumer.Status).Ended}).Ended
 var _ *int = &(&consumer.Status{RestMessages: new(consumer.Status).RestMessages}).RestMessages
 var _ *int = &(&consumer.Status{RestSize: new(consumer.Status).RestSize}).RestSize
 var _ *bool = &(&consumer.Status{Placed: new(consumer.Status).Placed}).Placed
-var _ *store.Position = &(&consumer.Status{Last: new(consumer.Status).Last}).Last
+var _ *store.Position = &(&consumer.Status{Last: *new(store.Position)}).Last
 var _ *string = &(&consumer.Status{Stalled: new(consumer.Status).Stalled}).Stalled
 
 const _ consumer.AckKind = consumer.Termed
@@ -4408,7 +4408,7 @@ var _ func(vfs.FS, engine.Options) (*engine.Engine, *engine.Report, error) = eng
 var _ engine.Options
 var _ *int = &(&engine.Options{Shards: new(engine.Options).Shards}).Shards
 var _ *int = &(&engine.Options{Workers: new(engine.Options).Workers}).Workers
-var _ *commitlog.Options = &(&engine.Options{Log: new(engine.Options).Log}).Log
+var _ *commitlog.Options = &(&engine.Options{Log: *new(commitlog.Options)}).Log
 var _ *[]store.Key = &(&engine.Options{Keys: new(engine.Options).Keys}).Keys
 var _ *func(id engine.ID, meta []byte) engine.StreamOptions = &(&engine.Options{Stream: new(engine.Options).Stream}).Stream
 var _ *func(id engine.ID, stream engine.ID, meta []byte) []store.Key = &(&engine.Options{Consumer: new(engine.Options).Consumer}).Consumer
@@ -4468,7 +4468,7 @@ var _ func(*engine.StreamAsset, uint64) = (*engine.StreamAsset).Need
 var _ func(*engine.StreamAsset) *engine.Shard = (*engine.StreamAsset).Shard
 var _ engine.StreamOptions
 var _ *bool = &(&engine.StreamOptions{Memory: new(engine.StreamOptions).Memory}).Memory
-var _ *store.Options = &(&engine.StreamOptions{Options: new(engine.StreamOptions).Options}).Options
+var _ *store.Options = &(&engine.StreamOptions{Options: *new(store.Options)}).Options
 var _ *bool = &(&engine.StreamOptions{Compress: new(engine.StreamOptions).Compress}).Compress
 var _ *[]store.Key = &(&engine.StreamOptions{Keys: new(engine.StreamOptions).Keys}).Keys
 var _ *int = &(&engine.StreamOptions{FlushBytes: new(engine.StreamOptions).FlushBytes}).FlushBytes
@@ -4684,16 +4684,16 @@ const _ store.Cipher = store.ChaCha
 var _ map[store.Cipher]bool
 var _ = (*uint8)(new(store.Cipher))
 var _ store.ConsumerChange
-var _ *store.Position = &(&store.ConsumerChange{Delivered: new(store.ConsumerChange).Delivered}).Delivered
-var _ *store.Position = &(&store.ConsumerChange{AckFloor: new(store.ConsumerChange).AckFloor}).AckFloor
+var _ *store.Position = &(&store.ConsumerChange{Delivered: *new(store.Position)}).Delivered
+var _ *store.Position = &(&store.ConsumerChange{AckFloor: *new(store.Position)}).AckFloor
 var _ *[]store.PendingMessage = &(&store.ConsumerChange{Pending: new(store.ConsumerChange).Pending}).Pending
 var _ *[]store.Seq = &(&store.ConsumerChange{Settled: new(store.ConsumerChange).Settled}).Settled
 var _ store.ConsumerInspection
 var _ *uint64 = &(&store.ConsumerInspection{Generation: new(store.ConsumerInspection).Generation}).Generation
 var _ *uint64 = &(&store.ConsumerInspection{Position: new(store.ConsumerInspection).Position}).Position
 var _ *bool = &(&store.ConsumerInspection{Locked: new(store.ConsumerInspection).Locked}).Locked
-var _ *store.Position = &(&store.ConsumerInspection{Delivered: new(store.ConsumerInspection).Delivered}).Delivered
-var _ *store.Position = &(&store.ConsumerInspection{AckFloor: new(store.ConsumerInspection).AckFloor}).AckFloor
+var _ *store.Position = &(&store.ConsumerInspection{Delivered: *new(store.Position)}).Delivered
+var _ *store.Position = &(&store.ConsumerInspection{AckFloor: *new(store.Position)}).AckFloor
 var _ *[]store.PendingMessage = &(&store.ConsumerInspection{Pending: new(store.ConsumerInspection).Pending}).Pending
 var _ *int64 = &(&store.ConsumerInspection{Bytes: new(store.ConsumerInspection).Bytes}).Bytes
 var _ *[]store.Finding = &(&store.ConsumerInspection{Findings: new(store.ConsumerInspection).Findings}).Findings
@@ -4781,7 +4781,7 @@ var _ *store.Severity = &(&store.Finding{Severity: new(store.Finding).Severity})
 var _ *string = &(&store.Finding{File: new(store.Finding).File}).File
 var _ *int64 = &(&store.Finding{Offset: new(store.Finding).Offset}).Offset
 var _ *string = &(&store.Finding{Text: new(store.Finding).Text}).Text
-var _ *seqset.Range = &(&store.Finding{Lost: new(store.Finding).Lost}).Lost
+var _ *seqset.Range = &(&store.Finding{Lost: *new(seqset.Range)}).Lost
 
 const _ = store.HeaderBytesMax
 
@@ -4793,8 +4793,8 @@ var _ *uint64 = &(&store.Inspection{Generation: new(store.Inspection).Generation
 var _ *uint64 = &(&store.Inspection{Position: new(store.Inspection).Position}).Position
 var _ *store.Cipher = &(&store.Inspection{Cipher: new(store.Inspection).Cipher}).Cipher
 var _ *bool = &(&store.Inspection{Locked: new(store.Inspection).Locked}).Locked
-var _ *store.State = &(&store.Inspection{State: new(store.Inspection).State}).State
-var _ *store.Limits = &(&store.Inspection{Limits: new(store.Inspection).Limits}).Limits
+var _ *store.State = &(&store.Inspection{State: *new(store.State)}).State
+var _ *store.Limits = &(&store.Inspection{Limits: *new(store.Limits)}).Limits
 var _ *[]seqset.Range = &(&store.Inspection{Lost: new(store.Inspection).Lost}).Lost
 var _ *[]store.BlockInfo = &(&store.Inspection{Blocks: new(store.Inspection).Blocks}).Blocks
 var _ *int64 = &(&store.Inspection{Bytes: new(store.Inspection).Bytes}).Bytes
@@ -4927,7 +4927,7 @@ const _ store.Severity = store.Note
 var _ func(store.Options, store.Files) (*store.Messages, *store.Report, error) = store.Open
 var _ func(store.Log, *store.Files, string) (*store.ConsumerState, uint64, error) = store.OpenConsumer
 var _ store.Options
-var _ *store.Limits = &(&store.Options{Limits: new(store.Options).Limits}).Limits
+var _ *store.Limits = &(&store.Options{Limits: *new(store.Limits)}).Limits
 var _ *store.Accounting = &(&store.Options{Accounting: new(store.Options).Accounting}).Accounting
 var _ *store.Seq = &(&store.Options{FirstSeq: new(store.Options).FirstSeq}).FirstSeq
 var _ *int = &(&store.Options{BlockBytes: new(store.Options).BlockBytes}).BlockBytes
@@ -4943,11 +4943,11 @@ var _ map[store.Position]bool
 var _ *store.DeliverySeq = &(&store.Position{Delivery: new(store.Position).Delivery}).Delivery
 var _ *store.Seq = &(&store.Position{Stream: new(store.Position).Stream}).Stream
 var _ store.Purge
-var _ *store.Filter = &(&store.Purge{Filter: new(store.Purge).Filter}).Filter
+var _ *store.Filter = &(&store.Purge{Filter: *new(store.Filter)}).Filter
 var _ *store.Seq = &(&store.Purge{Before: new(store.Purge).Before}).Before
 var _ *uint64 = &(&store.Purge{Keep: new(store.Purge).Keep}).Keep
 var _ store.Reader
-var _ *atomic.Uint64 = &(&store.Reader{Misses: new(store.Reader).Misses}).Misses
+var _ *atomic.Uint64 = &(&store.Reader{Misses: *new(atomic.Uint64)}).Misses
 var _ func(*store.Reader) []byte = (*store.Reader).Chunk
 var _ func(*store.Reader, *store.View, *store.Message) error = (*store.Reader).Load
 var _ map[store.Reason]bool
@@ -5106,7 +5106,7 @@ var _ *[]stream.Abandoned = &(&stream.Effects{Abandoned: new(stream.Effects).Aba
 var _ *[]byte = &(&stream.Effects{Suppressed: new(stream.Effects).Suppressed}).Suppressed
 var _ func(*stream.Effects) = (*stream.Effects).Reset
 var _ stream.Found
-var _ *store.View = &(&stream.Found{View: new(stream.Found).View}).View
+var _ *store.View = &(&stream.Found{View: *new(store.View)}).View
 var _ *uint64 = &(&stream.Found{Pending: new(stream.Found).Pending}).Pending
 var _ *store.Seq = &(&stream.Found{Before: new(stream.Found).Before}).Before
 var _ stream.Get
@@ -5157,7 +5157,7 @@ var _ **api.StreamConfig = &(&stream.Options{Config: new(stream.Options).Config}
 var _ **store.Messages = &(&stream.Options{Messages: new(stream.Options).Messages}).Messages
 var _ *func(bytes uint64) *api.Error = &(&stream.Options{Room: new(stream.Options).Room}).Room
 var _ *transform.Random = &(&stream.Options{Random: new(stream.Options).Random}).Random
-var _ *stream.BatchLimits = &(&stream.Options{Batches: new(stream.Options).Batches}).Batches
+var _ *stream.BatchLimits = &(&stream.Options{Batches: *new(stream.BatchLimits)}).Batches
 var _ *int = &(&stream.Options{MaxPayload: new(stream.Options).MaxPayload}).MaxPayload
 var _ stream.Outgoing
 var _ *[]byte = &(&stream.Outgoing{Subject: new(stream.Outgoing).Subject}).Subject
@@ -5491,7 +5491,7 @@ var _ func() (loop.Engine, error) = uring.New
 
 var _ monitor.AccountInfo
 var _ *string = &(&monitor.AccountInfo{Name: new(monitor.AccountInfo).Name}).Name
-var _ *time.Time = &(&monitor.AccountInfo{Updated: new(monitor.AccountInfo).Updated}).Updated
+var _ *time.Time = &(&monitor.AccountInfo{Updated: *new(time.Time)}).Updated
 var _ *bool = &(&monitor.AccountInfo{System: new(monitor.AccountInfo).System}).System
 var _ *bool = &(&monitor.AccountInfo{Expired: new(monitor.AccountInfo).Expired}).Expired
 var _ *bool = &(&monitor.AccountInfo{Complete: new(monitor.AccountInfo).Complete}).Complete
@@ -5518,8 +5518,8 @@ var _ *int64 = &(&monitor.AccountStat{Conns: new(monitor.AccountStat).Conns}).Co
 var _ *int64 = &(&monitor.AccountStat{LeafNodes: new(monitor.AccountStat).LeafNodes}).LeafNodes
 var _ *int64 = &(&monitor.AccountStat{TotalConns: new(monitor.AccountStat).TotalConns}).TotalConns
 var _ *uint64 = &(&monitor.AccountStat{NumSubs: new(monitor.AccountStat).NumSubs}).NumSubs
-var _ *monitor.DataStats = &(&monitor.AccountStat{Sent: new(monitor.AccountStat).Sent}).Sent
-var _ *monitor.DataStats = &(&monitor.AccountStat{Received: new(monitor.AccountStat).Received}).Received
+var _ *monitor.DataStats = &(&monitor.AccountStat{Sent: *new(monitor.DataStats)}).Sent
+var _ *monitor.DataStats = &(&monitor.AccountStat{Received: *new(monitor.DataStats)}).Received
 var _ *int64 = &(&monitor.AccountStat{SlowConsumers: new(monitor.AccountStat).SlowConsumers}).SlowConsumers
 
 const _ monitor.State = monitor.All
@@ -5537,18 +5537,18 @@ var _ *bool = &(&monitor.Cluster{TLSVerify: new(monitor.Cluster).TLSVerify}).TLS
 var _ *int = &(&monitor.Cluster{PoolSize: new(monitor.Cluster).PoolSize}).PoolSize
 var _ *time.Duration = &(&monitor.Cluster{WriteDeadline: new(monitor.Cluster).WriteDeadline}).WriteDeadline
 var _ *string = &(&monitor.Cluster{WriteTimeout: new(monitor.Cluster).WriteTimeout}).WriteTimeout
-var _ *time.Time = &(&monitor.Cluster{TLSNotAfter: new(monitor.Cluster).TLSNotAfter}).TLSNotAfter
+var _ *time.Time = &(&monitor.Cluster{TLSNotAfter: *new(time.Time)}).TLSNotAfter
 var _ **monitor.SubjectRule = &(&monitor.Cluster{Import: new(monitor.Cluster).Import}).Import
 var _ **monitor.SubjectRule = &(&monitor.Cluster{Export: new(monitor.Cluster).Export}).Export
 var _ monitor.Conn
 var _ *uint64 = &(&monitor.Conn{ID: new(monitor.Conn).ID}).ID
 var _ *string = &(&monitor.Conn{Kind: new(monitor.Conn).Kind}).Kind
 var _ *string = &(&monitor.Conn{Type: new(monitor.Conn).Type}).Type
-var _ *netip.AddrPort = &(&monitor.Conn{Peer: new(monitor.Conn).Peer}).Peer
+var _ *netip.AddrPort = &(&monitor.Conn{Peer: *new(netip.AddrPort)}).Peer
 var _ *int = &(&monitor.Conn{Loop: new(monitor.Conn).Loop}).Loop
-var _ *time.Time = &(&monitor.Conn{Opened: new(monitor.Conn).Opened}).Opened
-var _ *time.Time = &(&monitor.Conn{LastActivity: new(monitor.Conn).LastActivity}).LastActivity
-var _ *time.Time = &(&monitor.Conn{Closed: new(monitor.Conn).Closed}).Closed
+var _ *time.Time = &(&monitor.Conn{Opened: *new(time.Time)}).Opened
+var _ *time.Time = &(&monitor.Conn{LastActivity: *new(time.Time)}).LastActivity
+var _ *time.Time = &(&monitor.Conn{Closed: *new(time.Time)}).Closed
 var _ *string = &(&monitor.Conn{Reason: new(monitor.Conn).Reason}).Reason
 var _ *time.Duration = &(&monitor.Conn{RTT: new(monitor.Conn).RTT}).RTT
 var _ *int64 = &(&monitor.Conn{Pending: new(monitor.Conn).Pending}).Pending
@@ -5606,7 +5606,7 @@ var _ monitor.Gateway
 var _ *string = &(&monitor.Gateway{Name: new(monitor.Gateway).Name}).Name
 var _ *bool = &(&monitor.Gateway{Outbound: new(monitor.Gateway).Outbound}).Outbound
 var _ *bool = &(&monitor.Gateway{Configured: new(monitor.Gateway).Configured}).Configured
-var _ *monitor.Conn = &(&monitor.Gateway{Conn: new(monitor.Gateway).Conn}).Conn
+var _ *monitor.Conn = &(&monitor.Gateway{Conn: *new(monitor.Conn)}).Conn
 var _ *[]monitor.GatewayAccount = &(&monitor.Gateway{Accounts: new(monitor.Gateway).Accounts}).Accounts
 var _ monitor.GatewayAccount
 var _ *string = &(&monitor.GatewayAccount{Name: new(monitor.GatewayAccount).Name}).Name
@@ -5627,7 +5627,7 @@ var _ *[]monitor.RemoteGateway = &(&monitor.Gateways{Gateways: new(monitor.Gatew
 var _ *bool = &(&monitor.Gateways{RejectUnknown: new(monitor.Gateways).RejectUnknown}).RejectUnknown
 var _ *time.Duration = &(&monitor.Gateways{WriteDeadline: new(monitor.Gateways).WriteDeadline}).WriteDeadline
 var _ *string = &(&monitor.Gateways{WriteTimeout: new(monitor.Gateways).WriteTimeout}).WriteTimeout
-var _ *time.Time = &(&monitor.Gateways{TLSNotAfter: new(monitor.Gateways).TLSNotAfter}).TLSNotAfter
+var _ *time.Time = &(&monitor.Gateways{TLSNotAfter: *new(time.Time)}).TLSNotAfter
 var _ monitor.Identity
 var _ *string = &(&monitor.Identity{ID: new(monitor.Identity).ID}).ID
 var _ *string = &(&monitor.Identity{Name: new(monitor.Identity).Name}).Name
@@ -5644,15 +5644,15 @@ var _ *[]string = &(&monitor.Identity{TrustedProxies: new(monitor.Identity).Trus
 var _ *map[string]any = &(&monitor.Identity{Options: new(monitor.Identity).Options}).Options
 var _ *bool = &(&monitor.Identity{AuthRequired: new(monitor.Identity).AuthRequired}).AuthRequired
 var _ *time.Duration = &(&monitor.Identity{AuthTimeout: new(monitor.Identity).AuthTimeout}).AuthTimeout
-var _ *time.Time = &(&monitor.Identity{Start: new(monitor.Identity).Start}).Start
-var _ *time.Time = &(&monitor.Identity{ConfigLoaded: new(monitor.Identity).ConfigLoaded}).ConfigLoaded
+var _ *time.Time = &(&monitor.Identity{Start: *new(time.Time)}).Start
+var _ *time.Time = &(&monitor.Identity{ConfigLoaded: *new(time.Time)}).ConfigLoaded
 var _ *string = &(&monitor.Identity{ConfigDigest: new(monitor.Identity).ConfigDigest}).ConfigDigest
 var _ *map[string]bool = &(&monitor.Identity{Features: new(monitor.Identity).Features}).Features
-var _ *monitor.TLS = &(&monitor.Identity{TLS: new(monitor.Identity).TLS}).TLS
-var _ *monitor.WebSocket = &(&monitor.Identity{WebSocket: new(monitor.Identity).WebSocket}).WebSocket
-var _ *monitor.Cluster = &(&monitor.Identity{Cluster: new(monitor.Identity).Cluster}).Cluster
-var _ *monitor.LeafNodes = &(&monitor.Identity{LeafNodes: new(monitor.Identity).LeafNodes}).LeafNodes
-var _ *monitor.Gateways = &(&monitor.Identity{Gateways: new(monitor.Identity).Gateways}).Gateways
+var _ *monitor.TLS = &(&monitor.Identity{TLS: *new(monitor.TLS)}).TLS
+var _ *monitor.WebSocket = &(&monitor.Identity{WebSocket: *new(monitor.WebSocket)}).WebSocket
+var _ *monitor.Cluster = &(&monitor.Identity{Cluster: *new(monitor.Cluster)}).Cluster
+var _ *monitor.LeafNodes = &(&monitor.Identity{LeafNodes: *new(monitor.LeafNodes)}).LeafNodes
+var _ *monitor.Gateways = &(&monitor.Identity{Gateways: *new(monitor.Gateways)}).Gateways
 var _ monitor.Import
 var _ *string = &(&monitor.Import{Subject: new(monitor.Import).Subject}).Subject
 var _ *string = &(&monitor.Import{Account: new(monitor.Import).Account}).Account
@@ -5710,9 +5710,13 @@ var _ *struct {
 	Level  int    "json:\"level\""
 	Total  uint64 "json:\"total\""
 	Errors uint64 "json:\"errors\""
-} = &(&monitor.JetStreamStats{API: new(monitor.JetStreamStats).API}).API
+} = &(&monitor.JetStreamStats{API: *new(struct {
+	Level  int    "json:\"level\""
+	Total  uint64 "json:\"total\""
+	Errors uint64 "json:\"errors\""
+})}).API
 var _ map[monitor.JetStreamTotals]bool
-var _ *monitor.JetStreamStats = &(&monitor.JetStreamTotals{JetStreamStats: new(monitor.JetStreamTotals).JetStreamStats}).JetStreamStats
+var _ *monitor.JetStreamStats = &(&monitor.JetStreamTotals{JetStreamStats: *new(monitor.JetStreamStats)}).JetStreamStats
 var _ *int = &(&monitor.JetStreamTotals{Streams: new(monitor.JetStreamTotals).Streams}).Streams
 var _ *int = &(&monitor.JetStreamTotals{Consumers: new(monitor.JetStreamTotals).Consumers}).Consumers
 var _ *uint64 = &(&monitor.JetStreamTotals{Messages: new(monitor.JetStreamTotals).Messages}).Messages
@@ -5750,7 +5754,7 @@ var _ *bool = &(&monitor.LeafNodes{TLSVerify: new(monitor.LeafNodes).TLSVerify})
 var _ *[]monitor.LeafRemote = &(&monitor.LeafNodes{Remotes: new(monitor.LeafNodes).Remotes}).Remotes
 var _ *time.Duration = &(&monitor.LeafNodes{WriteDeadline: new(monitor.LeafNodes).WriteDeadline}).WriteDeadline
 var _ *string = &(&monitor.LeafNodes{WriteTimeout: new(monitor.LeafNodes).WriteTimeout}).WriteTimeout
-var _ *time.Time = &(&monitor.LeafNodes{TLSNotAfter: new(monitor.LeafNodes).TLSNotAfter}).TLSNotAfter
+var _ *time.Time = &(&monitor.LeafNodes{TLSNotAfter: *new(time.Time)}).TLSNotAfter
 var _ *bool = &(&monitor.LeafNodes{OCSPPeer: new(monitor.LeafNodes).OCSPPeer}).OCSPPeer
 var _ monitor.LeafRemote
 var _ *string = &(&monitor.LeafRemote{Account: new(monitor.LeafRemote).Account}).Account
@@ -5833,8 +5837,8 @@ var _ *bool = &(&monitor.Route{Solicited: new(monitor.Route).Solicited}).Solicit
 var _ *bool = &(&monitor.Route{Configured: new(monitor.Route).Configured}).Configured
 var _ *string = &(&monitor.Route{IP: new(monitor.Route).IP}).IP
 var _ *int = &(&monitor.Route{Port: new(monitor.Route).Port}).Port
-var _ *time.Time = &(&monitor.Route{Start: new(monitor.Route).Start}).Start
-var _ *time.Time = &(&monitor.Route{LastActivity: new(monitor.Route).LastActivity}).LastActivity
+var _ *time.Time = &(&monitor.Route{Start: *new(time.Time)}).Start
+var _ *time.Time = &(&monitor.Route{LastActivity: *new(time.Time)}).LastActivity
 var _ *time.Duration = &(&monitor.Route{RTT: new(monitor.Route).RTT}).RTT
 var _ **monitor.SubjectRule = &(&monitor.Route{Import: new(monitor.Route).Import}).Import
 var _ **monitor.SubjectRule = &(&monitor.Route{Export: new(monitor.Route).Export}).Export
@@ -5903,7 +5907,7 @@ var _ *bool = &(&monitor.TLS{Required: new(monitor.TLS).Required}).Required
 var _ *bool = &(&monitor.TLS{Verify: new(monitor.TLS).Verify}).Verify
 var _ *bool = &(&monitor.TLS{OCSPPeerVerify: new(monitor.TLS).OCSPPeerVerify}).OCSPPeerVerify
 var _ *time.Duration = &(&monitor.TLS{Timeout: new(monitor.TLS).Timeout}).Timeout
-var _ *time.Time = &(&monitor.TLS{CertNotAfter: new(monitor.TLS).CertNotAfter}).CertNotAfter
+var _ *time.Time = &(&monitor.TLS{CertNotAfter: *new(time.Time)}).CertNotAfter
 var _ **monitor.PeerCache = &(&monitor.TLS{PeerCache: new(monitor.TLS).PeerCache}).PeerCache
 var _ map[monitor.Totals]bool
 var _ *int = &(&monitor.Totals{Connections: new(monitor.Totals).Connections}).Connections
@@ -5917,9 +5921,9 @@ var _ *int64 = &(&monitor.Totals{SlowConsumers: new(monitor.Totals).SlowConsumer
 var _ *int64 = &(&monitor.Totals{StaleConnections: new(monitor.Totals).StaleConnections}).StaleConnections
 var _ *int64 = &(&monitor.Totals{NotPinned: new(monitor.Totals).NotPinned}).NotPinned
 var _ *int64 = &(&monitor.Totals{StalledClients: new(monitor.Totals).StalledClients}).StalledClients
-var _ *monitor.Traffic = &(&monitor.Totals{Clients: new(monitor.Totals).Clients}).Clients
-var _ *monitor.LinkCounts = &(&monitor.Totals{SlowLinks: new(monitor.Totals).SlowLinks}).SlowLinks
-var _ *monitor.LinkCounts = &(&monitor.Totals{StaleLinks: new(monitor.Totals).StaleLinks}).StaleLinks
+var _ *monitor.Traffic = &(&monitor.Totals{Clients: *new(monitor.Traffic)}).Clients
+var _ *monitor.LinkCounts = &(&monitor.Totals{SlowLinks: *new(monitor.LinkCounts)}).SlowLinks
+var _ *monitor.LinkCounts = &(&monitor.Totals{StaleLinks: *new(monitor.LinkCounts)}).StaleLinks
 var _ *int = &(&monitor.Totals{ActiveAccounts: new(monitor.Totals).ActiveAccounts}).ActiveAccounts
 var _ map[monitor.Traffic]bool
 var _ *int64 = &(&monitor.Traffic{InMsgs: new(monitor.Traffic).InMsgs}).InMsgs
@@ -5946,7 +5950,7 @@ var _ *float64 = &(&monitor.WebSocket{AuthTimeout: new(monitor.WebSocket).AuthTi
 var _ *bool = &(&monitor.WebSocket{NoTLS: new(monitor.WebSocket).NoTLS}).NoTLS
 var _ *bool = &(&monitor.WebSocket{TLSMap: new(monitor.WebSocket).TLSMap}).TLSMap
 var _ *[]string = &(&monitor.WebSocket{TLSPinnedCerts: new(monitor.WebSocket).TLSPinnedCerts}).TLSPinnedCerts
-var _ *time.Time = &(&monitor.WebSocket{TLSCertNotAfter: new(monitor.WebSocket).TLSCertNotAfter}).TLSCertNotAfter
+var _ *time.Time = &(&monitor.WebSocket{TLSCertNotAfter: *new(time.Time)}).TLSCertNotAfter
 var _ *bool = &(&monitor.WebSocket{SameOrigin: new(monitor.WebSocket).SameOrigin}).SameOrigin
 var _ *[]string = &(&monitor.WebSocket{AllowedOrigins: new(monitor.WebSocket).AllowedOrigins}).AllowedOrigins
 var _ *bool = &(&monitor.WebSocket{Compression: new(monitor.WebSocket).Compression}).Compression
@@ -5960,7 +5964,7 @@ var _ *int64 = &(&server.AccountStats{LeafNodes: new(server.AccountStats).LeafNo
 var _ *int64 = &(&server.AccountStats{Subscriptions: new(server.AccountStats).Subscriptions}).Subscriptions
 var _ *uint64 = &(&server.AccountStats{Inserts: new(server.AccountStats).Inserts}).Inserts
 var _ *uint64 = &(&server.AccountStats{Removes: new(server.AccountStats).Removes}).Removes
-var _ *account.Totals = &(&server.AccountStats{Totals: new(server.AccountStats).Totals}).Totals
+var _ *account.Totals = &(&server.AccountStats{Totals: *new(account.Totals)}).Totals
 
 const _ server.Reason = server.AuthenticationExpired
 const _ server.Reason = server.AuthenticationFailure
@@ -6137,7 +6141,7 @@ var _ server.OperatorMode
 var _ **operator.Trust = &(&server.OperatorMode{Trust: new(server.OperatorMode).Trust}).Trust
 var _ *[]string = &(&server.OperatorMode{Pinned: new(server.OperatorMode).Pinned}).Pinned
 var _ *string = &(&server.OperatorMode{Sentinel: new(server.OperatorMode).Sentinel}).Sentinel
-var _ *server.ResolverOptions = &(&server.OperatorMode{Resolver: new(server.OperatorMode).Resolver}).Resolver
+var _ *server.ResolverOptions = &(&server.OperatorMode{Resolver: *new(server.ResolverOptions)}).Resolver
 var _ *map[string]string = &(&server.OperatorMode{Preload: new(server.OperatorMode).Preload}).Preload
 var _ *[]string = &(&server.OperatorMode{Banner: new(server.OperatorMode).Banner}).Banner
 var _ *[]string = &(&server.OperatorMode{Tokens: new(server.OperatorMode).Tokens}).Tokens
@@ -6191,7 +6195,7 @@ var _ *time.Duration = &(&server.Options{AuthTimeout: new(server.Options).AuthTi
 var _ *int = &(&server.Options{ConnectErrorReports: new(server.Options).ConnectErrorReports}).ConnectErrorReports
 var _ *int = &(&server.Options{ReconnectErrorReports: new(server.Options).ReconnectErrorReports}).ReconnectErrorReports
 var _ **server.TLSOptions = &(&server.Options{TLS: new(server.Options).TLS}).TLS
-var _ *certs.StapleOptions = &(&server.Options{Staple: new(server.Options).Staple}).Staple
+var _ *certs.StapleOptions = &(&server.Options{Staple: *new(certs.StapleOptions)}).Staple
 var _ **certs.CacheOptions = &(&server.Options{PeerCache: new(server.Options).PeerCache}).PeerCache
 var _ *bool = &(&server.Options{ProxyProtocol: new(server.Options).ProxyProtocol}).ProxyProtocol
 var _ *[]netip.Prefix = &(&server.Options{ProxyAddresses: new(server.Options).ProxyAddresses}).ProxyAddresses
@@ -6224,7 +6228,7 @@ var _ = (*uint8)(new(server.Reason))
 var _ func(server.Reason) string = (server.Reason).Error
 var _ func(server.Reason) string = (server.Reason).String
 var _ server.RemoteGateway
-var _ *cluster.GatewayRemote = &(&server.RemoteGateway{GatewayRemote: new(server.RemoteGateway).GatewayRemote}).GatewayRemote
+var _ *cluster.GatewayRemote = &(&server.RemoteGateway{GatewayRemote: *new(cluster.GatewayRemote)}).GatewayRemote
 var _ **server.TLSOptions = &(&server.RemoteGateway{TLS: new(server.RemoteGateway).TLS}).TLS
 var _ map[server.ResolverKind]bool
 var _ = (*int)(new(server.ResolverKind))
@@ -6280,7 +6284,7 @@ const _ server.Reason = server.SlowConsumerWriteDeadline
 const _ server.Reason = server.StaleConnection
 
 var _ server.Stats
-var _ *time.Time = &(&server.Stats{Started: new(server.Stats).Started}).Started
+var _ *time.Time = &(&server.Stats{Started: *new(time.Time)}).Started
 var _ *int64 = &(&server.Stats{Connections: new(server.Stats).Connections}).Connections
 var _ *int64 = &(&server.Stats{TotalConnections: new(server.Stats).TotalConnections}).TotalConnections
 var _ *int64 = &(&server.Stats{Subscriptions: new(server.Stats).Subscriptions}).Subscriptions
@@ -6291,10 +6295,10 @@ var _ *int = &(&server.Stats{ActiveAccounts: new(server.Stats).ActiveAccounts}).
 var _ *int64 = &(&server.Stats{NotPinned: new(server.Stats).NotPinned}).NotPinned
 var _ *uint64 = &(&server.Stats{Inserts: new(server.Stats).Inserts}).Inserts
 var _ *uint64 = &(&server.Stats{Removes: new(server.Stats).Removes}).Removes
-var _ *account.Totals = &(&server.Stats{Totals: new(server.Stats).Totals}).Totals
-var _ *account.Totals = &(&server.Stats{Clients: new(server.Stats).Clients}).Clients
-var _ *monitor.LinkCounts = &(&server.Stats{SlowLinks: new(server.Stats).SlowLinks}).SlowLinks
-var _ *monitor.LinkCounts = &(&server.Stats{StaleLinks: new(server.Stats).StaleLinks}).StaleLinks
+var _ *account.Totals = &(&server.Stats{Totals: *new(account.Totals)}).Totals
+var _ *account.Totals = &(&server.Stats{Clients: *new(account.Totals)}).Clients
+var _ *monitor.LinkCounts = &(&server.Stats{SlowLinks: *new(monitor.LinkCounts)}).SlowLinks
+var _ *monitor.LinkCounts = &(&server.Stats{StaleLinks: *new(monitor.LinkCounts)}).StaleLinks
 var _ *[]loop.Stats = &(&server.Stats{Loops: new(server.Stats).Loops}).Loops
 var _ *int64 = &(&server.Stats{Chunks: new(server.Stats).Chunks}).Chunks
 var _ *int64 = &(&server.Stats{Shared: new(server.Stats).Shared}).Shared
@@ -6305,7 +6309,7 @@ var _ *monitor.Sub = new(server.SubInfo)
 const _ server.Reason = server.TLSHandshakeError
 
 var _ server.TLSOptions
-var _ *certs.Options = &(&server.TLSOptions{Options: new(server.TLSOptions).Options}).Options
+var _ *certs.Options = &(&server.TLSOptions{Options: *new(certs.Options)}).Options
 var _ *time.Duration = &(&server.TLSOptions{Timeout: new(server.TLSOptions).Timeout}).Timeout
 var _ *bool = &(&server.TLSOptions{AllowNonTLS: new(server.TLSOptions).AllowNonTLS}).AllowNonTLS
 var _ *bool = &(&server.TLSOptions{HandshakeFirst: new(server.TLSOptions).HandshakeFirst}).HandshakeFirst
@@ -6321,7 +6325,7 @@ var _ *bool = &(&server.TLSStats{Required: new(server.TLSStats).Required}).Requi
 var _ *bool = &(&server.TLSStats{Verify: new(server.TLSStats).Verify}).Verify
 var _ *bool = &(&server.TLSStats{OCSPPeerVerify: new(server.TLSStats).OCSPPeerVerify}).OCSPPeerVerify
 var _ *time.Duration = &(&server.TLSStats{Timeout: new(server.TLSStats).Timeout}).Timeout
-var _ *time.Time = &(&server.TLSStats{NotAfter: new(server.TLSStats).NotAfter}).NotAfter
+var _ *time.Time = &(&server.TLSStats{NotAfter: *new(time.Time)}).NotAfter
 var _ **certs.CacheStats = &(&server.TLSStats{PeerCache: new(server.TLSStats).PeerCache}).PeerCache
 
 const _ server.ResolverKind = server.URLResolver
@@ -6522,7 +6526,7 @@ var _ *any = &(&system.Envelope{Error: new(system.Envelope).Error}).Error
 var _ map[system.Event]bool
 var _ *string = &(&system.Event{Type: new(system.Event).Type}).Type
 var _ *string = &(&system.Event{ID: new(system.Event).ID}).ID
-var _ *time.Time = &(&system.Event{Time: new(system.Event).Time}).Time
+var _ *time.Time = &(&system.Event{Time: *new(time.Time)}).Time
 
 const _ = system.EveryAccount
 
@@ -6548,7 +6552,7 @@ var _ *map[string]bool = &(&system.ServerInfo{FeatureFlags: new(system.ServerInf
 var _ *bool = &(&system.ServerInfo{JetStream: new(system.ServerInfo).JetStream}).JetStream
 var _ *uint64 = &(&system.ServerInfo{Flags: new(system.ServerInfo).Flags}).Flags
 var _ *uint64 = &(&system.ServerInfo{Seq: new(system.ServerInfo).Seq}).Seq
-var _ *time.Time = &(&system.ServerInfo{Time: new(system.ServerInfo).Time}).Time
+var _ *time.Time = &(&system.ServerInfo{Time: *new(time.Time)}).Time
 var _ func(string, string) string = system.Subject
 
 const _ = system.SubscribersSubject

@@ -132,7 +132,11 @@ func (l *listing) addType(t types.Type, name string) {
 func (l *listing) addFields(s *types.Struct, name string) {
 	for f := range s.Fields() {
 		if f.Exported() {
-			l.value(types.NewPointer(f.Type()), fmt.Sprintf("&(&%s{%s: new(%[1]s).%[2]s}).%[2]s", name, f.Name()))
+			zero := fmt.Sprintf("new(%s).%s", name, f.Name())
+			if _, ok := f.Type().Underlying().(*types.Struct); ok && nameable(f.Type()) {
+				zero = "*new(" + l.spell(f.Type()) + ")" // go vet refuses the copy of a field with a lock
+			}
+			l.value(types.NewPointer(f.Type()), fmt.Sprintf("&(&%s{%s: %s}).%[2]s", name, f.Name(), zero))
 		} else if inner, ok := f.Type().Underlying().(*types.Struct); ok && f.Embedded() {
 			for promoted := range inner.Fields() {
 				if promoted.Exported() {
