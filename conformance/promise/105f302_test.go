@@ -158,7 +158,7 @@ var _ *atomic.Int64 = &(&account.Counters{InMsgs: *new(atomic.Int64)}).InMsgs
 var _ *atomic.Int64 = &(&account.Counters{InBytes: *new(atomic.Int64)}).InBytes
 var _ *atomic.Int64 = &(&account.Counters{OutMsgs: *new(atomic.Int64)}).OutMsgs
 var _ *atomic.Int64 = &(&account.Counters{OutBytes: *new(atomic.Int64)}).OutBytes
-var _ *[3]account.LinkCounters = &(&account.Counters{Links: new(account.Counters).Links}).Links
+var _ *[3]account.LinkCounters = &(&account.Counters{Links: *new([3]account.LinkCounters)}).Links
 var _ map[account.Credentials]bool
 var _ *string = &(&account.Credentials{User: new(account.Credentials).User}).User
 var _ *string = &(&account.Credentials{Pass: new(account.Credentials).Pass}).Pass
@@ -4809,7 +4809,7 @@ var _ func(*store.Job) error = (*store.Job).Err
 var _ func(*store.Job) = (*store.Job).Run
 var _ map[store.Key]bool
 var _ *store.Cipher = &(&store.Key{Cipher: new(store.Key).Cipher}).Cipher
-var _ *[32]byte = &(&store.Key{Secret: new(store.Key).Secret}).Secret
+var _ *[32]byte = &(&store.Key{Secret: *new([32]byte)}).Secret
 var _ func(store.Key) (cipher.AEAD, error) = (store.Key).AEAD
 var _ map[store.Limits]bool
 var _ *int64 = &(&store.Limits{MaxMsgs: new(store.Limits).MaxMsgs}).MaxMsgs

@@ -133,8 +133,11 @@ func (l *listing) addFields(s *types.Struct, name string) {
 	for f := range s.Fields() {
 		if f.Exported() {
 			zero := fmt.Sprintf("new(%s).%s", name, f.Name())
-			if _, ok := f.Type().Underlying().(*types.Struct); ok && nameable(f.Type()) {
-				zero = "*new(" + l.spell(f.Type()) + ")" // go vet refuses the copy of a field with a lock
+			switch f.Type().Underlying().(type) {
+			case *types.Struct, *types.Array: // go vet refuses the copy of a field with a lock
+				if nameable(f.Type()) {
+					zero = "*new(" + l.spell(f.Type()) + ")"
+				}
 			}
 			l.value(types.NewPointer(f.Type()), fmt.Sprintf("&(&%s{%s: %s}).%[2]s", name, f.Name(), zero))
 		} else if inner, ok := f.Type().Underlying().(*types.Struct); ok && f.Embedded() {
