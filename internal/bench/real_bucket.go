@@ -35,10 +35,16 @@ func bucketOf(keys, overwrites int) func(*run) (*bucket, error) {
 		if err := b.put(r.scaled(overwrites, 0), func(int) int { return b.anyKey() }); err != nil {
 			return nil, err
 		}
-		_, err = b.holds(len(b.revision))
+		if _, err = b.holds(len(b.revision)); err == nil && overwrites > 0 {
+			err = r.pause(r.shortened(compactionDelay))
+		}
 		return b, err
 	}
 }
+
+// compactionDelay is the pause after overwrites. A server may compact its files a few seconds after
+// the load; that work belongs to the filling and not to the next scenario.
+const compactionDelay = 5 * time.Second
 
 func appendKey(dst []byte, key int) []byte { return appendNumbered(dst, bucketPrefix+"key", key) }
 
