@@ -8,6 +8,7 @@ import (
 	"path"
 	"strings"
 	"testing"
+	"time"
 
 	"peregrine/internal/seeds"
 	"peregrine/jetstream/commitlog"
@@ -101,6 +102,18 @@ func directory(t testing.TB, keys []store.Key) (running, closed *vfs.Mem) {
 	for m := range app.durable {
 		if m >= mark {
 			break
+		}
+	}
+	// The folders of new streams are made in the background.
+	for _, st := range all {
+		for limit := time.Now().Add(time.Minute); ; on(func(*engine.Shard) {}) {
+			_, err := disk.Stat(fmt.Sprintf("streams/%016x/messages", uint64(st.ID())))
+			if err == nil {
+				break
+			}
+			if time.Now().After(limit) {
+				t.Fatal(err)
+			}
 		}
 	}
 	running = disk.Clone()
