@@ -29,6 +29,7 @@ var order = []string{
 	"cluster/internal/link", "cluster/internal/dial", "cluster/internal/compress", "cluster/internal/wire",
 	// Streams: rules, requests, storage.
 	"jetstream", "jetstream/inspect",
+	"internal/drive",
 	"jetstream/stream", "jetstream/stream/schedule", "jetstream/consumer", "jetstream/origin", "jetstream/backup", "jetstream/api",
 	"jetstream/engine", "jetstream/store", "jetstream/store/seqset", "jetstream/store/subjecttree", "jetstream/store/timewheel",
 	"jetstream/commitlog", "jetstream/internal/nanos",
@@ -204,6 +205,9 @@ var edges = map[string]string{
 	"jetstream → jetstream/stream":    "the rules of streams",
 	"jetstream → sublist":             "finds the streams whose subjects overlap with a filter",
 	"jetstream → vfs":                 "opens the data directory",
+
+	"internal/drive → jetstream/engine": "a simulation opens and steps the engine",
+	"internal/drive → vfs":              "a simulation provides the disk",
 
 	"jetstream/inspect → jetstream/commitlog":    "checks log files",
 	"jetstream/inspect → jetstream/engine":       "tries to open a directory without changing it",
