@@ -37,7 +37,7 @@ var order = []string{
 	"delivery", "account/claimstore", "account/operator", "account",
 	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
 	// Helpers.
-	"internal/fair", "internal/logging", "internal/machine", "internal/watchdog", "vfs",
+	"internal/fair", "internal/watchdog", "internal/logging", "internal/machine", "internal/base62", "internal/minheap", "vfs",
 }
 
 // edges lists all imports between packages of this module, and of other modules, each
@@ -308,6 +308,25 @@ var edges = map[string]string{
 	"codec/websocket → " + compress: "compresses and decompresses messages",
 
 	"sublist/transform → sublist": "checks the subjects of transforms",
+
+	"server → internal/logging":            "the interface of the log",
+	"monitor → internal/logging":           "the interface of the log",
+	"certs → internal/logging":             "the interface of the log",
+	"delivery → internal/logging":          "the interface of the log",
+	"internal/watchdog → internal/logging": "the interface of the log",
+
+	"jetstream/origin → internal/base62": "names of consumers",
+	"jetstream/api → internal/base62":    "subjects for flow control",
+	"delivery → internal/base62":         "reply subjects of service imports",
+	"account → internal/base62":          "the name of the hidden user",
+	"sublist → internal/base62":          "hashes of names",
+
+	"jetstream/stream → internal/minheap":   "schedules by their time",
+	"jetstream/consumer → internal/minheap": "pending messages by their deadline",
+	"jetstream/engine → internal/minheap":   "streams by their next expiry",
+
+	"server → " + nuid:   "the name of a cluster without one",
+	"delivery → " + nuid: "ids of events",
 }
 
 // testEdges lists imports that only the tests of a package may have.
@@ -331,6 +350,7 @@ var testEdges = map[string]string{
 	"jetstream/stream → internal/seeds":    "repeatable random tests",
 	"jetstream/origin → internal/seeds":    "repeatable random tests",
 	"jetstream/origin → sublist":           "subject filters in the simulated origin",
+	"internal/minheap → internal/seeds":    "repeatable random tests",
 	"sublist → internal/seeds":             "repeatable random tests",
 	"sublist/transform → internal/seeds":   "repeatable random tests",
 
@@ -361,6 +381,7 @@ const (
 	jwt          = "github.com/nats-io/jwt/v2"
 	hdrhistogram = "github.com/HdrHistogram/hdrhistogram-go"
 	nkeys        = "github.com/nats-io/nkeys"
+	nuid         = "github.com/nats-io/nuid"
 	unix         = "golang.org/x/sys"
 	xcrypto      = "golang.org/x/crypto"
 	xterm        = "golang.org/x/term"

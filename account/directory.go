@@ -5,9 +5,10 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
+
+	"peregrine/internal/base62"
 )
 
 // Contents is the input of a Directory. The zero value lets every client into the
@@ -130,15 +131,7 @@ func (d *Directory) completeAccounts() error {
 
 // hiddenUser is a user name that no configuration can contain. It stays the same for
 // the life of the process, so its clients keep their user after a reload.
-var hiddenUser = sync.OnceValue(func() string {
-	const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
-	var b strings.Builder
-	b.WriteString("nats-")
-	for range 8 {
-		b.WriteByte(digits[rand.IntN(len(digits))])
-	}
-	return b.String()
-})
+var hiddenUser = sync.OnceValue(func() string { return "nats-" + base62.Random(8, rand.Uint64) })
 
 func (d *Directory) add(u *User) error {
 	if u.Account != "" && d.accounts[u.Account] == nil {

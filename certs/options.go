@@ -9,15 +9,12 @@ import (
 	"errors"
 	"strings"
 	"time"
+
+	"peregrine/internal/logging"
 )
 
 // Logger writes log lines. Its methods must not block.
-type Logger interface {
-	Noticef(format string, args ...any)
-	Warnf(format string, args ...any)
-	Errorf(format string, args ...any)
-	Debugf(format string, args ...any)
-}
+type Logger = logging.DebugLog
 
 // Options hold the settings of a TLS block.
 type Options struct {

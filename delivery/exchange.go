@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"peregrine/account"
+	"peregrine/internal/base62"
 	"peregrine/sublist"
 )
 
@@ -159,17 +160,6 @@ func takeService(list *[]*serviceImport, im *account.ServiceImport) *serviceImpo
 	return nil
 }
 
-const base62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
-
-// randomDigits appends n base-62 digits of random; n ≤ 10.
-func randomDigits(dst []byte, n int, random uint64) []byte {
-	for range n {
-		dst = append(dst, base62[random%62])
-		random /= 62
-	}
-	return dst
-}
-
 func newReplyPrefix() string {
-	return string(append(randomDigits([]byte("_R_."), 6, rand.Uint64()), '.'))
+	return string(append(base62.Append([]byte("_R_."), 6, rand.Uint64()), '.'))
 }

@@ -6,18 +6,13 @@ import (
 	"sync/atomic"
 
 	"peregrine/account"
+	"peregrine/internal/logging"
 	"peregrine/loop"
 	"peregrine/sublist"
 )
 
 // Log accepts log lines. It must not wait until they are written.
-type Log interface {
-	Noticef(format string, args ...any)
-	Warnf(format string, args ...any)
-	Errorf(format string, args ...any)
-	Debugf(format string, args ...any)
-	Tracef(format string, args ...any)
-}
+type Log = logging.TraceLog
 
 // HubOptions are the options for deliveries that a reload may change.
 type HubOptions struct {

@@ -2,8 +2,9 @@ package delivery
 
 import (
 	"encoding/json"
-	"math/rand/v2"
 	"time"
+
+	"github.com/nats-io/nuid"
 
 	"peregrine/account"
 )
@@ -94,14 +95,5 @@ func (x *Exchange) report(export *account.ServiceExport, s *sampling, v *service
 	}
 }
 
-// eventDigits is the length of an event's id.
-const eventDigits = 22
-
 // NewEventID returns a unique id for an event.
-func NewEventID() string {
-	b := make([]byte, 0, eventDigits)
-	for len(b) < eventDigits {
-		b = randomDigits(b, min(10, eventDigits-len(b)), rand.Uint64())
-	}
-	return string(b)
-}
+func NewEventID() string { return nuid.Next() }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"peregrine/account"
+	"peregrine/internal/base62"
 )
 
 // Bounds of a reply table.
@@ -143,7 +144,7 @@ func (t *replyTable) expect(d *Dispatcher, h *hop, a *awaited) replyKey {
 	id, sampled := t.add(d, p, hashOfReply(a.reply)), a.sample.on
 	t.sweepAfter(a.export.Threshold)
 
-	h.reply = randomDigits(append(h.reply[:0], t.prefix...), replyDigits, id)
+	h.reply = base62.Append(append(h.reply[:0], t.prefix...), replyDigits, id)
 	if sampled {
 		h.reply = append(append(append(h.reply, '.'), d.hub.node...), trackedMark...)
 	}
@@ -164,7 +165,7 @@ func (t *replyTable) expectEvents(d *Dispatcher, asker *Exchange, dest string) s
 	p.deadline = d.Loop.Now() + int64(eventsOf.Threshold)
 	id := t.add(d, p, hashOfReply(p.reply))
 	t.sweepAfter(eventsOf.Threshold)
-	return string(randomDigits([]byte(t.prefix), replyDigits, id))
+	return string(base62.Append([]byte(t.prefix), replyDigits, id))
 }
 
 // fastTail returns the last tokens of a reply subject that belongs to fast ingest, from the dot
@@ -265,12 +266,8 @@ func (t *replyTable) parse(subject []byte) (id uint64, tracked, ok bool) {
 	if len(rest) < replyDigits {
 		return 0, false, false
 	}
-	for i := replyDigits - 1; i >= 0; i-- {
-		d := bytes.IndexByte(base62Bytes, rest[i])
-		if d < 0 {
-			return 0, false, false
-		}
-		id = id*62 + uint64(d)
+	if id, ok = base62.Parse(rest[:replyDigits]); !ok {
+		return 0, false, false
 	}
 	rest = rest[replyDigits:]
 	if rest = rest[:len(rest)-len(fastTail(rest))]; len(rest) == 0 {
@@ -281,8 +278,6 @@ func (t *replyTable) parse(subject []byte) (id uint64, tracked, ok bool) {
 		string(rest[1:1+len(node)]) == node && string(rest[1+len(node):]) == trackedMark
 	return id, tracked, tracked
 }
-
-var base62Bytes = []byte(base62)
 
 // Receive implements Receiver: m answers a request. It returns true even if the request
 // does not wait any more, so the service never gets a "no responders" error.
@@ -508,7 +503,7 @@ func (x *Exchange) OpenRequests(max int) []OpenRequest {
 				continue
 			}
 			r := OpenRequest{Account: p.asker.Account.Name, Reply: string(p.reply), Share: p.share}
-			r.Subject = string(randomDigits([]byte(t.prefix), replyDigits, p.id))
+			r.Subject = string(base62.Append([]byte(t.prefix), replyDigits, p.id))
 			if p.sample.on {
 				r.Subject += "." + x.hub.node + trackedMark
 				r.Measured, r.Header, r.Latency = true, p.sample.header, p.export.Latency

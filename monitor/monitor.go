@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"peregrine/internal/logging"
 )
 
 // Limits on HTTP clients. The limits on headers are nats-server's. The time
@@ -26,11 +28,7 @@ const (
 )
 
 // Logger receives the monitor's log lines.
-type Logger interface {
-	Noticef(format string, args ...any)
-	Warnf(format string, args ...any)
-	Errorf(format string, args ...any)
-}
+type Logger = logging.NoticeLog
 
 // Options are the address and the paths of the HTTP pages.
 type Options struct {

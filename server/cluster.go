@@ -2,11 +2,12 @@ package server
 
 import (
 	"cmp"
-	"crypto/rand"
 	"net/url"
 	"runtime"
 	"slices"
 	"time"
+
+	"github.com/nats-io/nuid"
 
 	"peregrine/account"
 	"peregrine/cluster"
@@ -138,7 +139,7 @@ func infoRule(p *account.SubjectPermission) *cluster.SubjectRule {
 }
 
 // madeUpName returns a name for a cluster without one.
-func madeUpName() string { return rand.Text()[:22] }
+func madeUpName() string { return nuid.Next() }
 
 // setClusterName follows a change of the cluster's name.
 func (s *Server) setClusterName(name string) {

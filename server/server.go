@@ -18,6 +18,7 @@ import (
 	"peregrine/cluster"
 	"peregrine/codec"
 	"peregrine/delivery"
+	"peregrine/internal/logging"
 	"peregrine/internal/watchdog"
 	"peregrine/jetstream/api"
 	"peregrine/loop"
@@ -25,14 +26,7 @@ import (
 )
 
 // Logger receives log lines. Its methods must not wait.
-type Logger interface {
-	Noticef(format string, args ...any)
-	Warnf(format string, args ...any)
-	Errorf(format string, args ...any)
-	Fatalf(format string, args ...any)
-	Debugf(format string, args ...any)
-	Tracef(format string, args ...any)
-}
+type Logger = logging.FatalLog
 
 // Server is a NATS server.
 type Server struct {

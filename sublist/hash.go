@@ -1,6 +1,10 @@
 package sublist
 
-import "crypto/sha256"
+import (
+	"crypto/sha256"
+
+	"peregrine/internal/base62"
+)
 
 // hashDigits is the length of a Hash.
 const hashDigits = 8
@@ -9,11 +13,10 @@ const hashDigits = 8
 // in subjects of that server, or the name of an account in acknowledgements and
 // {{account-hash()}}.
 func Hash(name string) string {
-	const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	sum := sha256.Sum256([]byte(name))
 	out := make([]byte, hashDigits)
 	for i := range out {
-		out[i] = digits[sum[i]%62]
+		out[i] = base62.Digit(uint64(sum[i]))
 	}
 	return string(out)
 }

@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"peregrine/internal/logging"
 )
 
 // stacksMax bounds the lines of LogStacks.
@@ -16,7 +18,7 @@ const stacksMax = 64
 // LogStacks logs one line for each distinct stack, with the innermost call first. The lines
 // have no arguments of functions, so they show no secrets. Stacks with code of this module come
 // first, because a program that embeds the server may have more than stacksMax others.
-func LogStacks(log Log) {
+func LogStacks(log logging.NoticeLog) {
 	counts := map[string]int{}
 	for _, record := range goroutines() {
 		counts[describe(record.Stack())]++

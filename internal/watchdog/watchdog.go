@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"peregrine/internal/logging"
 )
 
 // Period is the time between two rounds of Run.
@@ -11,12 +13,6 @@ const Period = 2 * time.Second
 
 // Patience is the usual value of Part.Patience.
 const Patience = 3
-
-// Log receives the reports. Its methods must not wait.
-type Log interface {
-	Noticef(format string, args ...any)
-	Errorf(format string, args ...any)
-}
 
 // Part is a goroutine or device that has to make progress.
 type Part struct {
@@ -37,12 +33,14 @@ type Part struct {
 // Watchdog watches parts.
 type Watchdog struct {
 	parts func() []*Part
-	log   Log
+	log   logging.NoticeLog
 	stuck atomic.Pointer[[]string]
 }
 
 // New returns a watchdog. Each round watches the parts that parts returns then.
-func New(parts func() []*Part, log Log) *Watchdog { return &Watchdog{parts: parts, log: log} }
+func New(parts func() []*Part, log logging.NoticeLog) *Watchdog {
+	return &Watchdog{parts: parts, log: log}
+}
 
 // Run makes a round every Period, until quit is closed.
 func (w *Watchdog) Run(quit <-chan struct{}) {

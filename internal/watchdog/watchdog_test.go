@@ -13,6 +13,7 @@ import (
 type lines []string
 
 func (l *lines) Noticef(format string, args ...any) { *l = append(*l, fmt.Sprintf(format, args...)) }
+func (l *lines) Warnf(format string, args ...any)   { l.Noticef(format, args...) }
 func (l *lines) Errorf(format string, args ...any)  { l.Noticef(format, args...) }
 
 func (l lines) count(part string) (n int) {

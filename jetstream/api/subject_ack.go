@@ -2,9 +2,11 @@ package api
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"math"
 	"strconv"
+
+	"peregrine/internal/base62"
+	"peregrine/sublist"
 )
 
 // The reply subject of a delivered message is its ack subject: a client acknowledges by
@@ -163,25 +165,12 @@ func cutToken(s []byte) (token, rest []byte) {
 	return s, nil
 }
 
-const digits62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
-
 // AppendFlowControl appends a flow control subject: prefix, of AppendFlowControlPrefix,
 // and four characters out of random.
 func AppendFlowControl(dst, prefix []byte, random uint64) []byte {
-	dst = append(dst, prefix...)
-	for range 4 {
-		dst = append(dst, digits62[random%62])
-		random /= 62
-	}
-	return dst
+	return base62.Append(append(dst, prefix...), 4, random)
 }
 
 // Hash returns the 8 characters that stand for a name in subjects: of an account in the
 // second form of acks, of a server as a peer.
-func Hash(name string) string {
-	sum := sha256.Sum256([]byte(name))
-	for i := range sum[:8] {
-		sum[i] = digits62[sum[i]%62]
-	}
-	return string(sum[:8])
-}
+func Hash(name string) string { return sublist.Hash(name) }

@@ -1,8 +1,7 @@
 package consumer
 
 import (
-	"container/heap"
-
+	"peregrine/internal/minheap"
 	"peregrine/jetstream/store"
 )
 
@@ -46,46 +45,18 @@ type due struct {
 	seq store.Seq
 }
 
+func (d due) Before(other due) bool { return d.at < other.at }
+func (due) SetIndex(int)            {}
+
 // dueHeap has the earliest deadline first. Entries may be outdated, so the
 // deadline of the message itself counts.
-type dueHeap []due
+type dueHeap minheap.Heap[due]
 
-func (h dueHeap) Len() int           { return len(h) }
-func (h dueHeap) Less(i, j int) bool { return h[i].at < h[j].at }
-func (h dueHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *dueHeap) Push(x any)        { *h = append(*h, x.(due)) }
-func (h *dueHeap) Pop() any {
-	old := *h
-	x := old[len(old)-1]
-	*h = old[:len(old)-1]
-	return x
-}
-
-// push adds an entry. It avoids the interface of container/heap, because it runs
-// for each delivery, and the new entry nearly always stays at the end.
-func (h *dueHeap) push(d due) {
-	s := append(*h, d)
-	for i := len(s) - 1; i > 0; {
-		up := (i - 1) / 2
-		if s[up].at <= s[i].at {
-			break
-		}
-		s[up], s[i] = s[i], s[up]
-		i = up
-	}
-	*h = s
-}
+func (h *dueHeap) push(d due) { (*minheap.Heap[due])(h).Push(d) }
 
 func (h *dueHeap) pop() due {
-	s := *h
-	d := s[0]
-	last := len(s) - 1
-	s[0] = s[last]
-	*h = s[:last]
-	if last > 1 {
-		heap.Fix(h, 0)
-	}
-	if last == 0 && cap(s) > keepMax {
+	d := (*minheap.Heap[due])(h).Pop()
+	if len(*h) == 0 && cap(*h) > keepMax {
 		*h = nil
 	}
 	return d

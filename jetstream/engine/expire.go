@@ -1,69 +1,29 @@
 package engine
 
+import "peregrine/internal/minheap"
+
 // expiryHeap holds the streams with messages that will expire, the earliest
 // first.
-type expiryHeap []*StreamAsset
+type expiryHeap minheap.Heap[expiryEntry]
 
-func (h expiryHeap) swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].heapIndex, h[j].heapIndex = i, j
-}
+// expiryEntry is a stream in an expiryHeap.
+type expiryEntry struct{ *StreamAsset }
 
-// up and down restore the order after the time of the stream at i has changed.
-func (h expiryHeap) up(i int) {
-	for i > 0 {
-		parent := (i - 1) / 2
-		if h[parent].expiry <= h[i].expiry {
-			return
-		}
-		h.swap(i, parent)
-		i = parent
-	}
-}
-
-func (h expiryHeap) down(i int) {
-	for {
-		least := i
-		for _, child := range []int{2*i + 1, 2*i + 2} {
-			if child < len(h) && h[child].expiry < h[least].expiry {
-				least = child
-			}
-		}
-		if least == i {
-			return
-		}
-		h.swap(i, least)
-		i = least
-	}
-}
+func (e expiryEntry) Before(other expiryEntry) bool { return e.expiry < other.expiry }
+func (e expiryEntry) SetIndex(i int)                { e.heapIndex = i }
 
 // set sets the time of a stream; 0 removes it.
 func (h *expiryHeap) set(st *StreamAsset, at int64) {
-	old := st.expiry
+	heap, old := (*minheap.Heap[expiryEntry])(h), st.expiry
+	st.expiry = at
 	switch {
 	case at == old:
-		return
 	case at == 0:
-		h.remove(st)
-		return
+		heap.Remove(st.heapIndex)
 	case old == 0:
-		st.heapIndex = len(*h)
-		*h = append(*h, st)
-	}
-	st.expiry = at
-	h.up(st.heapIndex)
-	h.down(st.heapIndex)
-}
-
-func (h *expiryHeap) remove(st *StreamAsset) {
-	i, last := st.heapIndex, len(*h)-1
-	h.swap(i, last)
-	(*h)[last] = nil
-	*h = (*h)[:last]
-	st.expiry = 0
-	if i < last {
-		h.up(i)
-		h.down(i)
+		heap.Push(expiryEntry{st})
+	default:
+		heap.Fix(st.heapIndex)
 	}
 }
 
@@ -112,7 +72,7 @@ func (s *Shard) expire(now int64) (more bool) {
 		if budget == 0 {
 			return true
 		}
-		st := s.timers[0]
+		st := s.timers[0].StreamAsset
 		if st.paused() {
 			s.postponeExpiry(st, now)
 			continue

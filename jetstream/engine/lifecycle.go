@@ -152,9 +152,7 @@ func (s *Shard) DeleteStream(st *StreamAsset) {
 	s.list[st.rank].rank = st.rank
 	s.list[last] = nil
 	s.list = s.list[:last]
-	if st.expiry != 0 {
-		s.timers.remove(st)
-	}
+	s.timers.set(st, 0)
 	s.remove(&st.asset, nil, func() error { return s.engine.removeStream(st.id) })
 }
 

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"peregrine/internal/base62"
 	"peregrine/jetstream/api"
 )
 
@@ -110,15 +111,5 @@ func (l *Link) subject(rest string) string {
 	return strings.ReplaceAll(prefix+"."+rest, "..", ".")
 }
 
-const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
-
 // id returns eight random characters.
-func (l *Link) id() string {
-	var b [8]byte
-	n := l.o.Random()
-	for i := range b {
-		b[i] = digits[n%uint64(len(digits))]
-		n /= uint64(len(digits))
-	}
-	return string(b[:])
-}
+func (l *Link) id() string { return base62.Random(8, l.o.Random) }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"peregrine/codec"
+	"peregrine/internal/minheap"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
@@ -17,9 +18,9 @@ import (
 // entry stays and is ignored when its time comes. From time to time all such entries are
 // dropped.
 type schedules struct {
-	heap []dueAt // earliest first
-	full int     // number of entries at which those without a message are dropped
-	rest int64   // nothing is published before this time, because there was no room
+	heap minheap.Heap[dueAt] // earliest first
+	full int                 // number of entries at which those without a message are dropped
+	rest int64               // nothing is published before this time, because there was no room
 }
 
 // scheduleRest is the time after which schedules try again that found no room.
@@ -304,26 +305,18 @@ func (s *Stream) tidySchedules() {
 	q.heap = kept
 	for i := len(kept)/2 - 1; i >= 0; i-- {
 		s.messages.Spend(1)
-		q.down(i)
+		q.heap.Down(i)
 	}
 	q.full = 2 * len(kept)
 }
 
-func (e dueAt) before(other dueAt) bool {
+func (e dueAt) Before(other dueAt) bool {
 	return e.at < other.at || e.at == other.at && e.seq < other.seq
 }
 
-func (q *schedules) add(e dueAt) {
-	q.heap = append(q.heap, e)
-	for i := len(q.heap) - 1; i > 0; {
-		parent := (i - 1) / 2
-		if !q.heap[i].before(q.heap[parent]) {
-			return
-		}
-		q.heap[i], q.heap[parent] = q.heap[parent], q.heap[i]
-		i = parent
-	}
-}
+func (dueAt) SetIndex(int) {}
+
+func (q *schedules) add(e dueAt) { q.heap.Push(e) }
 
 // next returns the time of the next call of runSchedules, or math.MaxInt64 if there is none.
 func (q *schedules) next() int64 {
@@ -334,26 +327,4 @@ func (q *schedules) next() int64 {
 }
 
 // take removes and returns the first entry.
-func (q *schedules) take() dueAt {
-	first, last := q.heap[0], len(q.heap)-1
-	q.heap[0] = q.heap[last]
-	q.heap = q.heap[:last]
-	q.down(0)
-	return first
-}
-
-func (q *schedules) down(i int) {
-	for {
-		least := i
-		for child := 2*i + 1; child <= 2*i+2 && child < len(q.heap); child++ {
-			if q.heap[child].before(q.heap[least]) {
-				least = child
-			}
-		}
-		if least == i {
-			return
-		}
-		q.heap[i], q.heap[least] = q.heap[least], q.heap[i]
-		i = least
-	}
-}
+func (q *schedules) take() dueAt { return q.heap.Pop() }

@@ -1,0 +1,5 @@
+// Package minheap is a binary heap whose first element is the least one. Unlike container/heap it
+// passes elements by their own type, so adding one allocates only when the slice grows.
+//
+// A Heap belongs to one goroutine. The same calls give the same order, also among equal elements.
+package minheap
