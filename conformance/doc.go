@@ -36,6 +36,7 @@
 //	           links between servers, in every pair of seats
 //	websocket  frames, logins and browsers
 //	embedding  a server within another module's program
+//	manual     runs the commands of the README and of pages in docs/ as they are written
 //	load       order, slow receivers, many connections, leaks
 //
 // # Running
