@@ -37,7 +37,7 @@ var order = []string{
 	"delivery", "account/claimstore", "account/operator", "account",
 	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
 	// Helpers.
-	"internal/fair", "internal/watchdog", "internal/logging", "internal/machine", "internal/base62", "internal/minheap", "vfs",
+	"internal/fair", "internal/step", "internal/watchdog", "internal/logging", "internal/machine", "internal/base62", "internal/minheap", "vfs",
 }
 
 // edges lists all imports between packages of this module, and of other modules, each
@@ -247,6 +247,7 @@ var edges = map[string]string{
 	"jetstream/api → sublist/transform": "checks the subject transforms in configurations",
 
 	"jetstream/engine → jetstream/commitlog":    "makes the changes of all streams durable",
+	"jetstream/engine → internal/step":          "runs without goroutines in a simulation",
 	"jetstream/engine → jetstream/store":        "the storage of streams and consumers",
 	"jetstream/engine → jetstream/store/seqset": "ranges of lost messages",
 	"jetstream/engine → vfs":                    "all access to files",
@@ -260,8 +261,9 @@ var edges = map[string]string{
 	"jetstream/store → " + xcrypto:                  "ChaCha20-Poly1305",
 	"jetstream/store → " + xxhash:                   "checksums of records",
 
-	"jetstream/commitlog → vfs":       "all access to files",
-	"jetstream/commitlog → " + xxhash: "checksums of records",
+	"jetstream/commitlog → internal/step": "runs without goroutines in a simulation",
+	"jetstream/commitlog → vfs":           "all access to files",
+	"jetstream/commitlog → " + xxhash:     "checksums of records",
 
 	"vfs → " + unix: "direct I/O, preallocation and syncs of a disk",
 

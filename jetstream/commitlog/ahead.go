@@ -34,11 +34,11 @@ func (a *ahead) begin(s *segment, off, limit int64) {
 	}
 	a.segment, a.off, a.size = s, off, size
 	piece := a.memory[a.next][aheadRoom : aheadRoom+size]
-	go func() {
+	background(func() {
 		w := window{segment: s}
 		a.err = w.read(piece, off)
 		a.done <- struct{}{}
-	}()
+	})
 }
 
 // wait returns when no read is running, and reports whether there is a piece.

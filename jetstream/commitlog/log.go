@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"peregrine/vfs"
 )
@@ -31,13 +30,13 @@ type Log struct {
 	commit   bell
 	preparer bell
 	stop     chan struct{} // closed by Close
-	running  sync.WaitGroup
-	timer    *time.Timer // with mu
-	armed    bool        // with mu: the timer runs
-	batches  uint64      // with mu: number of batches when the timer was armed
-	events   []event     // belongs to the caller of Step
-	again    *transfer   // with mu: a transfer that found no disk space
-	retry    bool        // with mu: there may be disk space again
+	join     func()        // waits for the end of committer and preparer; nil before Start
+	timer    timer         // with mu
+	armed    bool          // with mu: the timer runs
+	batches  uint64        // with mu: number of batches when the timer was armed
+	events   []event       // belongs to the caller of Step
+	again    *transfer     // with mu: a transfer that found no disk space
+	retry    bool          // with mu: there may be disk space again
 }
 
 // bell wakes one sleeping goroutine.

@@ -1,10 +1,10 @@
 package commitlog
 
 import (
-	crand "crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -315,9 +315,7 @@ func (o *opening) identifyByContent(s *segment, taken map[uint64]bool) error {
 func (o *opening) create() error {
 	id := o.options.Identity
 	if id == 0 {
-		var b [8]byte
-		crand.Read(b[:]) // never fails
-		id = little.Uint64(b[:])
+		id = randomIdentity()
 	}
 	o.report.Fresh = len(o.report.Quarantined) == 0
 	o.hasMeta = true
@@ -520,13 +518,13 @@ func (o *opening) activate(c *core) error {
 
 // owners registers all owners of records. Each keeps all its segments for now.
 func (o *opening) owners(l *Log, r *recovery) {
-	for id, seen := range r.owners {
+	for _, id := range slices.Sorted(maps.Keys(r.owners)) { // the order of pins is the order of requests for checkpoints
+		seen := r.owners[id]
 		owner := l.core.claim(l, id)
 		owner.last = seen.last
 		l.core.pin(owner, seen.first)
 		o.report.Owners = append(o.report.Owners, OwnerReport{id, seen.first, seen.last, seen.records})
 	}
-	slices.SortFunc(o.report.Owners, func(a, b OwnerReport) int { return compare(uint64(a.Owner), uint64(b.Owner)) })
 	l.core.released()
 }
 

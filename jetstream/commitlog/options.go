@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"peregrine/internal/step"
 	"peregrine/vfs"
 )
 
@@ -80,6 +81,9 @@ type Options struct {
 	// ReadAhead makes Open read the next part of the log on another goroutine while it replays
 	// the current one.
 	ReadAhead bool
+	// Scheduler is for simulations. If it is set, the log starts no goroutine and reads no
+	// clock, and ReadAhead has no effect.
+	Scheduler step.Scheduler
 	// Logf, if set, receives messages for operators.
 	Logf func(format string, args ...any)
 
@@ -100,6 +104,7 @@ func (o Options) withDefaults() Options {
 	o.SegmentBytesMin = max(vfs.AlignUp(o.SegmentBytesMin), segmentHead+vfs.BlockSize)
 	o.SegmentBytesMax = min(max(vfs.AlignUp(o.SegmentBytesMax), o.SegmentBytesMin), segmentMax/2)
 	o.StagingBytes = min(o.StagingBytes, stagingMax)
+	o.ReadAhead = o.ReadAhead && o.Scheduler == nil
 	if o.Logf == nil {
 		o.Logf = func(string, ...any) {}
 	}

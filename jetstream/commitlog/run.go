@@ -6,30 +6,25 @@ import (
 )
 
 // Start runs the log on two goroutines until Close: the committer, which writes
-// batches, and the preparer of segments.
+// batches, and the preparer of segments. With Options.Scheduler they are actors.
 func (l *Log) Start() {
-	l.running.Add(2)
-	go l.loop(l.commit, l.Step)
-	go l.loop(l.preparer, l.Prepare)
+	var t timer
+	if s := l.core.options.Scheduler; s != nil {
+		t = l.startActors(s)
+	} else {
+		t = l.startGoroutines()
+	}
 	l.mu.Lock()
-	l.timer = time.AfterFunc(time.Hour, l.onTimer)
+	l.timer = t
 	l.arm()
 	l.wake()
 	l.mu.Unlock()
 }
 
-// loop works until there is nothing to do, and then waits for the bell.
-func (l *Log) loop(b bell, work func() bool) {
-	defer l.running.Done()
-	for {
-		for work() {
-		}
-		select {
-		case <-b:
-		case <-l.stop:
-			return
-		}
-	}
+// timer calls onTimer once after each Reset.
+type timer interface {
+	Reset(time.Duration) bool
+	Stop() bool
 }
 
 // TickAfter returns the time until the next call of Tick, or 0 if none is
@@ -116,7 +111,9 @@ func (l *Log) Close() error {
 	}
 	l.mu.Unlock()
 	close(l.stop)
-	l.running.Wait()
+	if l.join != nil {
+		l.join()
+	}
 	l.mu.Lock()
 	l.core.syncDue, l.core.settleDue = true, false
 	l.mu.Unlock()

@@ -3,7 +3,10 @@ package engine
 import (
 	"cmp"
 	"fmt"
+	"iter"
+	"maps"
 	"path"
+	"slices"
 
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -164,11 +167,22 @@ func (a *asset) Need(position uint64) {
 	}
 }
 
-// Consumers calls visit for each consumer of the stream, in no particular
-// order.
+// Consumers calls visit for each consumer of the stream, in the order of their ids.
 func (st *StreamAsset) Consumers(visit func(*ConsumerAsset)) {
-	for _, c := range st.consumers {
+	for c := range byID(st.consumers) {
 		visit(c)
+	}
+}
+
+// byID yields consumers in the order of their ids, so that records and jobs have the same
+// order in each run. It skips consumers that are deleted meanwhile.
+func byID(consumers map[ID]*ConsumerAsset) iter.Seq[*ConsumerAsset] {
+	return func(yield func(*ConsumerAsset) bool) {
+		for _, id := range slices.Sorted(maps.Keys(consumers)) {
+			if c := consumers[id]; c != nil && !yield(c) {
+				return
+			}
+		}
 	}
 }
 
@@ -232,7 +246,8 @@ func consumerName(id ID) string { return fmt.Sprintf("%016x", uint64(id)) }
 // files returns the location of a stream's files.
 func (e *Engine) files(id ID, o *StreamOptions) store.Files {
 	return store.Files{FS: e.fs, Dir: path.Join(streamDir(id), messagesDir), Compress: o.Compress, Keys: o.Keys,
-		Random: e.options.Random, FlushBytes: o.FlushBytes, DirectBytes: cmp.Or(o.DirectBytes, directLeast), CacheBytes: o.CacheBytes, Logf: e.options.Logf}
+		Random: e.options.Random, FlushBytes: o.FlushBytes, DirectBytes: cmp.Or(o.DirectBytes, directLeast), CacheBytes: o.CacheBytes, Logf: e.options.Logf,
+		Foreground: e.options.Scheduler != nil}
 }
 
 // consumerFiles returns the location of a consumer's files. Consumers without keys share it.

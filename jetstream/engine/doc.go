@@ -22,8 +22,8 @@
 // the shard's goroutine, and the application uses StreamAsset.Messages and
 // ConsumerAsset.State directly. Other goroutines use Ring and Do. Workers run jobs, and
 // make and remove folders. All shards share the catalog, which has a lock. Step is all
-// that a shard does, and it uses neither clock nor goroutine: Start calls it in a loop, a
-// simulation calls it itself.
+// that a shard does, and it uses neither clock nor goroutine: Start calls it in a loop
+// (shell.go), or makes it an actor of a simulation (actors.go).
 //
 //	         ┌─ shard: Turn ─▶ stores ─┐ records of a step
 //	loops ─▶ │  ▲ Durable              ▼            ▲ jobs back

@@ -5,7 +5,6 @@ import (
 	"io"
 	"io/fs"
 	"path"
-	"sync"
 	"sync/atomic"
 
 	"peregrine/jetstream/commitlog"
@@ -32,10 +31,8 @@ type Engine struct {
 	guard         *guard       // nil before Start, and on other file systems than vfs.Disk
 	unnoted       atomic.Int64 // number of assets that still have to record damage of the log
 	tasks         *queue
-	started       bool
+	join          func() // waits for the end of shards and workers; nil before Start
 	closing       atomic.Bool
-	workers       sync.WaitGroup
-	loops         sync.WaitGroup
 }
 
 // Shards returns the engine's shards, by index.
@@ -68,14 +65,12 @@ func (e *Engine) Close() error {
 	if !e.closing.CompareAndSwap(false, true) {
 		return ErrClosing
 	}
-	if e.started {
+	if e.join != nil {
 		e.endGuard()
 		for _, s := range e.shards {
 			s.bell.ring()
 		}
-		e.loops.Wait()
-		e.tasks.close()
-		e.workers.Wait()
+		e.join()
 		e.rescue()
 	} else {
 		e.drain()

@@ -53,41 +53,6 @@ const (
 	guardBytes   = 64 << 10 // size of a folder for which a census leaves out one round
 )
 
-// startGuard starts the guard if the directory is on a real disk.
-func (e *Engine) startGuard() {
-	disk, ok := e.fs.(*vfs.Disk)
-	if !ok {
-		return
-	}
-	g := &guard{disk: disk, stop: make(chan struct{}), done: make(chan struct{})}
-	e.guard = g
-	go func() {
-		defer close(g.done)
-		tick := time.NewTicker(guardEvery)
-		defer tick.Stop()
-		for {
-			select {
-			case <-tick.C:
-				g.round(e)
-			case <-g.stop:
-				return
-			}
-		}
-	}()
-}
-
-// endGuard ends the guard's goroutine after a last look, so that a stop writes no checkpoints
-// into a directory that is gone.
-func (e *Engine) endGuard() {
-	if g := e.guard; g != nil {
-		close(g.stop)
-		<-g.done
-		if e.verify() == nil && g.lacks(e) {
-			g.mend(e)
-		}
-	}
-}
-
 // verify stops the log and returns an error if the directory or the log is not in its place. Any
 // goroutine may call it.
 func (e *Engine) verify() error {

@@ -142,7 +142,7 @@ func (s *Shard) UpdateConsumer(c *ConsumerAsset, meta []byte) {
 // this process. The deletion survives a crash once the mark is durable; then
 // the files are removed.
 func (s *Shard) DeleteStream(st *StreamAsset) {
-	for _, c := range st.consumers {
+	for c := range byID(st.consumers) {
 		s.deleteConsumer(c, func() error { return nil }) // the files are deleted together with the folder
 	}
 	s.count(st, store.Footprint{})

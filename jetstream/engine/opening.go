@@ -88,7 +88,10 @@ func (p *opening) run() error {
 		e.options.Log.Expect = e.catalog.identity
 		e.options.Log.Proof = p.proof()
 	}
-	e.options.Log.ReadAhead = e.options.Workers > 1
+	e.options.Log.ReadAhead = e.options.parallel() > 1
+	if err := e.drawIdentity(); err != nil {
+		return err
+	}
 	e.log, p.report.Log, err = commitlog.Open(e.fs, logDir, staged(e.options.Log), commitlog.Replay{Record: p.record, Damaged: p.damage})
 	p.busy.group.Wait()
 	if errors.Is(err, commitlog.ErrForeign) {
@@ -221,9 +224,7 @@ func (p *opening) each(list []*entry, open func(*entry)) {
 		}
 	}
 	var group sync.WaitGroup
-	for range min(p.e.options.Workers, len(list)) - 1 {
-		group.Go(work)
-	}
+	spawn(&group, min(p.e.options.parallel(), len(list))-1, work)
 	work()
 	group.Wait()
 }

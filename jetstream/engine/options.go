@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"peregrine/internal/step"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"
@@ -80,6 +81,10 @@ type Options struct {
 	Damaged func(Damage)
 	// Random is the source of keys and identities. The default is crypto/rand.
 	Random io.Reader
+	// Scheduler is for simulations. If it is set, the engine starts no goroutine and reads no
+	// clock: Start adds actors to the scheduler, and Close waits in it. With the same Random
+	// and the same order of steps, the engine then writes the same bytes.
+	Scheduler step.Scheduler
 	// Logf, if set, receives messages for operators.
 	Logf func(format string, args ...any)
 }
@@ -109,6 +114,7 @@ func (o Options) withDefaults() Options {
 	if o.Log.Logf == nil {
 		o.Log.Logf = o.Logf
 	}
+	o.Log.Scheduler = o.Scheduler
 	if o.Stream == nil {
 		o.Stream = func(ID, []byte) StreamOptions { return StreamOptions{} }
 	}
@@ -116,6 +122,14 @@ func (o Options) withDefaults() Options {
 		o.Consumer = func(ID, ID, []byte) []store.Key { return nil }
 	}
 	return o
+}
+
+// parallel returns the number of goroutines that may open streams or replay records.
+func (o *Options) parallel() int {
+	if o.Scheduler != nil {
+		return 1
+	}
+	return o.Workers
 }
 
 // Damage describes data on disk that differ from the data written.

@@ -105,24 +105,19 @@ func (e logEvents) Checkpoint(o *commitlog.Owner, before commitlog.Position) {
 }
 
 // Start starts the goroutines of the log, the workers and the shards. They run
-// until Close. app returns the application of each shard; it may be nil.
+// until Close. app returns the application of each shard; it may be nil. With
+// Options.Scheduler, Start adds actors instead.
 func (e *Engine) Start(app func(*Shard) App) {
 	for _, s := range e.shards {
 		if app != nil {
 			s.app = app(s)
 		}
 	}
-	e.started = true
 	e.look() // the disk may be full before the first message
-	e.startGuard()
-	e.log.Start()
-	for range e.options.Workers {
-		e.workers.Add(1)
-		go e.worker()
-	}
-	for _, s := range e.shards {
-		e.loops.Add(1)
-		go s.loop()
+	if s := e.options.Scheduler; s != nil {
+		e.startActors(s)
+	} else {
+		e.startGoroutines()
 	}
 }
 
@@ -163,23 +158,17 @@ func (q *queue) pop(wait bool) (task, bool) {
 	return t, true
 }
 
+func (q *queue) empty() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.tasks) == 0
+}
+
 func (q *queue) close() {
 	q.mu.Lock()
 	q.closed = true
 	q.mu.Unlock()
 	q.more.Broadcast()
-}
-
-// worker runs tasks.
-func (e *Engine) worker() {
-	defer e.workers.Done()
-	for {
-		t, ok := e.tasks.pop(true)
-		if !ok {
-			return
-		}
-		t.do()
-	}
 }
 
 // do runs a task and returns it to its shard.
@@ -192,32 +181,12 @@ func (t task) do() {
 	t.shard.bell.ring()
 }
 
-// loop runs steps until the shard is closed.
-func (s *Shard) loop() {
-	defer s.engine.loops.Done()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		s.step.Lock()
-		begun := time.Now()
-		now := begun.UnixNano()
-		more := s.Step(now) || s.confirmable()
-		s.turns.record(time.Since(begun))
-		idle, sleep := s.idle, s.sleep(now)
-		s.sleepsUntil = now + int64(sleep)
-		s.step.Unlock()
-		if idle {
-			return
-		}
-		if more {
-			continue
-		}
-		timer.Reset(sleep)
-		select {
-		case <-s.bell:
-		case <-timer.C:
-		}
-	}
+// round runs a step, and sets the time of the next one. more means that the next step is due at
+// once. The caller holds s.step.
+func (s *Shard) round(now int64) (more bool) {
+	more = s.Step(now) || s.confirmable()
+	s.sleepsUntil = now + int64(s.sleep(now))
+	return more
 }
 
 // Hold keeps the shard from its next step, if none is running and the engine is not closing;

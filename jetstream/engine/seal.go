@@ -3,7 +3,6 @@ package engine
 import (
 	"crypto/cipher"
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -29,7 +28,7 @@ type keyring struct {
 func newKeyring(o Options) *keyring {
 	k := &keyring{keys: o.Keys, random: o.Random}
 	if k.random == nil {
-		k.random = rand.Reader
+		k.random = systemRandom
 	}
 	return k
 }

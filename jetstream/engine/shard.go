@@ -463,7 +463,7 @@ func (s *Shard) wantAll() {
 	for _, st := range s.list {
 		want(&st.asset)
 	}
-	for _, c := range s.consumers {
+	for c := range byID(s.consumers) {
 		c.commit()
 		want(&c.asset)
 	}

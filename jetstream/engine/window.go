@@ -2,7 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -135,13 +134,11 @@ func (p *opening) replayLater() {
 			w.lists[i].apply()
 		}
 	}
-	if p.e.options.Workers == 1 {
+	if p.e.options.parallel() == 1 {
 		work()
 		return
 	}
-	for range min(p.e.options.Workers, runtime.GOMAXPROCS(0), len(w.lists)) {
-		w.group.Go(work)
-	}
+	spawn(&w.group, min(p.e.options.Workers, processors(), len(w.lists)), work)
 }
 
 // replayed waits until the records of the last replayLater are replayed, and handles errors.

@@ -5,7 +5,6 @@ import (
 	"crypto/cipher"
 	"crypto/fips140"
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
 	"hash"
@@ -70,14 +69,11 @@ type sealer struct {
 }
 
 func newSealer(k Key, random io.Reader) (*sealer, error) {
-	if random == nil {
-		random = rand.Reader
-	}
 	aead, err := k.AEAD()
 	if err != nil {
 		return nil, err
 	}
-	return &sealer{cipher: k.Cipher, aead: aead, random: random}, nil
+	return &sealer{cipher: k.Cipher, aead: aead, random: orSystemRandom(random)}, nil
 }
 
 // append appends the encrypted form of plain to dst. open needs the same bound.

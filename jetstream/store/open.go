@@ -1,7 +1,6 @@
 package store
 
 import (
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -94,12 +93,7 @@ func (s *Messages) setKeys() (err error) {
 	return err
 }
 
-func (s *Messages) random() io.Reader {
-	if s.files.Random != nil {
-		return s.files.Random
-	}
-	return rand.Reader
-}
+func (s *Messages) random() io.Reader { return orSystemRandom(s.files.Random) }
 
 func (s *Messages) newKey() error {
 	s.key.Cipher = s.files.Keys[0].Cipher

@@ -141,7 +141,7 @@ func (r *Reader) read(b *coldBlock, index int) error {
 		return err
 	}
 	if inOrder && (index == 0 || r.block.name != b.name) && b.next != nil && b.next.index.written() {
-		go b.next.warm()
+		b.files.background(b.next.warm)
 	}
 	r.block, r.index, r.chunk = b, index, chunk
 	r.Misses.Add(1)
@@ -257,10 +257,10 @@ func (r *Reader) askAhead() {
 		p := &piece{block: next.block, from: next.index, to: next.block.run(next.index), done: make(chan struct{})}
 		p.buf = r.memory(max(p.size(), readBytes))
 		r.ahead = append(r.ahead, p)
-		go func() {
+		b.files.background(func() {
 			p.load(vfs.Direct)
 			close(p.done)
-		}()
+		})
 	}
 }
 

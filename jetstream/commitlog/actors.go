@@ -1,0 +1,68 @@
+package commitlog
+
+import (
+	"time"
+
+	"peregrine/internal/step"
+)
+
+// startActors is startGoroutines for a simulation.
+func (l *Log) startActors(s step.Scheduler) timer {
+	committer := &loopActor{bell: l.commit, work: l.Step, awake: true}
+	preparer := &loopActor{bell: l.preparer, work: l.Prepare, awake: true}
+	t := &timerActor{now: s.Now, at: step.Never, fire: l.onTimer}
+	s.Add(step.Actor{Name: "log committer", Blocks: true, Due: committer.due, Step: committer.step})
+	s.Add(step.Actor{Name: "log preparer", Blocks: true, Due: preparer.due, Step: preparer.step})
+	s.Add(step.Actor{Name: "log timer", Due: t.due, Step: t.step})
+	l.join = func() {
+		committer.stopped, preparer.stopped = true, true
+		s.Wait(func() bool { return !committer.awake && !preparer.awake })
+	}
+	return t
+}
+
+// loopActor is Log.loop as an actor.
+type loopActor struct {
+	bell    bell
+	work    func() bool
+	awake   bool // it is in a step, or its last step found work
+	stopped bool // the bell no longer wakes it
+}
+
+func (a *loopActor) due() int64 { return step.If(a.awake || !a.stopped && len(a.bell) > 0) }
+
+func (a *loopActor) step(int64) {
+	if !a.awake {
+		<-a.bell
+		a.awake = true
+	}
+	a.awake = a.work()
+}
+
+// timerActor is a timer in virtual time.
+type timerActor struct {
+	now  func() int64
+	at   int64
+	fire func()
+}
+
+// Reset implements timer.
+func (t *timerActor) Reset(d time.Duration) bool {
+	running := t.Stop()
+	t.at = t.now() + int64(d)
+	return running
+}
+
+// Stop implements timer.
+func (t *timerActor) Stop() bool {
+	running := t.at != step.Never
+	t.at = step.Never
+	return running
+}
+
+func (t *timerActor) due() int64 { return t.at }
+
+func (t *timerActor) step(int64) {
+	t.Stop()
+	t.fire()
+}

@@ -1,0 +1,42 @@
+package commitlog
+
+import (
+	"crypto/rand"
+	"sync"
+	"time"
+)
+
+// This file has all goroutines, clocks and system randomness of the package. A log with
+// Options.Scheduler and Options.Identity uses none of them; see actors.go.
+
+// startGoroutines starts the committer and the preparer, and returns the timer for Tick.
+func (l *Log) startGoroutines() timer {
+	var running sync.WaitGroup
+	l.join = running.Wait
+	running.Go(func() { l.loop(l.commit, l.Step) })
+	running.Go(func() { l.loop(l.preparer, l.Prepare) })
+	return time.AfterFunc(time.Hour, l.onTimer)
+}
+
+// loop works until there is nothing to do, and then waits for the bell.
+func (l *Log) loop(b bell, work func() bool) {
+	for {
+		for work() {
+		}
+		select {
+		case <-b:
+		case <-l.stop:
+			return
+		}
+	}
+}
+
+// background runs f on a goroutine of its own.
+func background(f func()) { go f() }
+
+// randomIdentity is the default of Options.Identity.
+func randomIdentity() uint64 {
+	var b [8]byte
+	rand.Read(b[:]) // never fails
+	return little.Uint64(b[:])
+}
