@@ -16,7 +16,8 @@ import (
 //	          their caches. At one and a half times the budget, Turn waits for these writes.
 //	popular   At the budget, no more chunks are kept. Each visit of trim frees the oldest ones.
 //	columns   Over the budget, streams free the columns that they do not need repeatedly. At
-//	          four times the budget, they free all that were unused for a tick.
+//	          four times the budget, they free all that were unused for a tick. Up to half
+//	          of the budget, key-value buckets keep theirs when they are idle.
 //
 // A shard may use what the other shards leave, and always its equal part.
 const (
@@ -233,10 +234,15 @@ func (st *StreamAsset) age(read bool) {
 	}
 	st.active = false
 	st.Messages.Unkeep(popular)
-	st.Messages.Trim(cache)
+	s := st.shard
+	_, most, columns := s.engine.budgets()
+	if s.engine.memory.columns.Load() <= columns/2 {
+		st.Messages.TrimCache(cache)
+	} else {
+		st.Messages.Trim(cache)
+	}
 	st.Measure()
-	if s := st.shard; s.rested > 0 && !s.closing { // under load, the reads would delay writes
-		_, most, _ := s.engine.budgets()
+	if s.rested > 0 && !s.closing { // under load, the reads would delay writes
 		if read := st.Messages.Prefetch(most); read != nil {
 			s.submit(read, func() {})
 		}

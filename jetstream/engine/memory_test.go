@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"fmt"
 	"runtime"
 	"testing"
 
@@ -79,5 +80,45 @@ func TestIdleMemory(t *testing.T) {
 	t.Logf("an idle stream holds %d bytes, an idle consumer %d", perStream, perConsumer)
 	if perStream > streamMax || perConsumer > consumerMax {
 		t.Errorf("more than %d and %d", streamMax, consumerMax)
+	}
+}
+
+// An idle key-value bucket keeps its columns while their budget has room. Other streams free them.
+func TestIdleBucketKeepsColumns(t *testing.T) {
+	fsys, err := vfs.OpenDisk(t.TempDir(), vfs.DiskOptions{})
+	must(t, err)
+	memory := int64(1 << 30)
+	e, _, err := Open(fsys, Options{Shards: 1, ScrubRate: -1, Memory: func() int64 { return memory }})
+	must(t, err)
+	defer e.Close()
+	s, now := e.shards[0], int64(1e18)
+	work := func(seconds int) {
+		for range seconds {
+			now += 1e9
+			for s.Step(now); e.turn(); {
+				s.Step(now)
+			}
+		}
+	}
+	filled := func(history int64) (st *StreamAsset) {
+		options := StreamOptions{Options: store.Options{Limits: store.Limits{MaxMsgsPerSubject: history}}}
+		s.CreateStream([]byte("{}"), options, func(created *StreamAsset, err error) { must(t, err); st = created })
+		work(2)
+		for key := range 10_000 {
+			_, err := st.Messages.Append(&store.Message{Time: now, Subject: fmt.Append(nil, "key.", key), Payload: make([]byte, 2000)})
+			must(t, err)
+		}
+		return st
+	}
+	bucket, other := filled(1), filled(0)
+	work(40)
+	columns := bucket.Messages.Footprint().Columns
+	if kept := other.Messages.Footprint().Columns; columns == 0 || kept != 0 {
+		t.Fatalf("the bucket has %d bytes of columns and the other stream %d", columns, kept)
+	}
+	memory = int64(columns) * columnsPart
+	work(40)
+	if kept := bucket.Messages.Footprint().Columns; kept > columns/2 {
+		t.Errorf("the bucket keeps %d bytes of columns with a budget of %d", kept, columns)
 	}
 }

@@ -385,7 +385,19 @@ func (s *Messages) Read() bool {
 // Trim releases memory whose content can be read from disk again: written chunks
 // beyond cacheBytes, and the columns and open files of sealed blocks that were
 // not used since the last call.
-func (s *Messages) Trim(cacheBytes int) {
+func (s *Messages) Trim(cacheBytes int) { s.trim(cacheBytes, false) }
+
+// historyMax is the largest number of values that a key-value bucket keeps of one key.
+const historyMax = 64
+
+// TrimCache is like Trim, but a key-value bucket keeps its columns. Each get or put may need any
+// block of a bucket, and loading the columns of a block costs as much as a hundred gets.
+func (s *Messages) TrimCache(cacheBytes int) {
+	history := s.options.Limits.MaxMsgsPerSubject
+	s.trim(cacheBytes, history > 0 && history <= historyMax)
+}
+
+func (s *Messages) trim(cacheBytes int, keepColumns bool) {
 	if s.disk == nil || s.paused {
 		return
 	}
@@ -395,9 +407,13 @@ func (s *Messages) Trim(cacheBytes int) {
 			b.used = false
 			continue
 		}
-		if b.sealed && b.settled() && s.busy == nil {
+		if !b.sealed || !b.settled() || s.busy != nil {
+			continue
+		}
+		if b.loads = 0; keepColumns {
+			s.closeFiles(b)
+		} else {
 			s.dropColumns(b)
-			b.loads = 0
 		}
 	}
 	if cap(s.scratch.log) > 4096 || cap(s.scratch.names) > 4096 || s.scratch.viewing.block != nil {
