@@ -43,7 +43,7 @@ var realWork = asRealWork([]*Scenario{
 		Doc: "100 purges with a wildcard filter that matches one message.",
 		run: onFilled(fillFleet, (*fleet).purgeDevices)},
 	{Name: "real-subjects-stall", Title: "other streams beside requests to 1,000,000 subjects", Main: "wait_max_ms", sharing: sharedFleet, takes: 7 * time.Second,
-		Doc: "The longest wait for an acknowledgement beside 30 new consumers, pages of subjects, searches, purges and the deletion of the stream.",
+		Doc: "The longest wait for an acknowledgement beside 30 new consumers, pages of subjects, searches, a backup, purges, new limits and the deletion of the stream.",
 		run: onFilled(fillFleet, (*fleet).stall)},
 
 	{Name: "real-memory-consumers", Title: "400 consumers that are behind", Main: "rss_peak_mb", takes: 2 * time.Second,

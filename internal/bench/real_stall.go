@@ -29,8 +29,10 @@ func (f *fleet) stall(r *run) error {
 		{"wait_consumers_ms", f.wildcardConsumers(r)},
 		{"wait_subjects_ms", func() (err error) { pages, err = f.subjectPages(0, all-min(all, subjectsPerPage)/2); return err }},
 		{"wait_last_ms", f.lastMessages()},
+		{"wait_backup_ms", func() error { return f.backup(all) }},
 		{"wait_purge_ms", func() error { return f.purge("S.r3.>", tenth) }},
-		{"wait_removal_ms", func() error { return f.removeRest(all - tenth) }},
+		{"wait_limits_ms", func() error { return f.limit((all - tenth) / 4 * 3) }},
+		{"wait_removal_ms", func() error { return f.removeRest((all - tenth) / 4 * 3) }},
 	}
 	err = r.job(func() error {
 		return inTurn(len(requests), func(i int) error {
@@ -65,6 +67,46 @@ func (f *fleet) lastMessages() func() error {
 		}
 		return f.tryConsumer("L", "S.>", "last_per_subject", all)
 	}
+}
+
+// backup reads a snapshot of the stream and drops it.
+func (f *fleet) backup(messages int) error {
+	chunks := f.inbox + ".backup"
+	if err := f.send("$JS.API.STREAM.SNAPSHOT.S", fmt.Sprintf(`{"deliver_subject":%q}`, chunks)); err != nil {
+		return err
+	}
+	for size := 0; ; {
+		m, err := f.next()
+		switch {
+		case err != nil:
+			return err
+		case string(m.subject) != chunks:
+			_, err = parseAnswer("STREAM.SNAPSHOT", m)
+		case len(m.body) > 0:
+			size += len(m.body)
+			if len(m.reply) > 0 {
+				err = f.c.write(fmt.Appendf(nil, "PUB %s 0\r\n\r\n", m.reply))
+			}
+		case size < messages || m.status() > 299:
+			return wrong("the snapshot of %d messages ended after %d bytes with %q", messages, size, m.header)
+		default:
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// limit updates the stream with a limit for each subject, which all subjects keep, and with a limit
+// that removes the oldest messages.
+func (f *fleet) limit(messages int) error {
+	config := fmt.Sprintf(`{"name":"S","subjects":["S.>"],"storage":"file","max_msgs_per_subject":1,"max_msgs":%d}`, messages)
+	if _, err := f.api("STREAM.UPDATE.S", config); err != nil {
+		return err
+	}
+	_, err := f.holds(messages)
+	return err
 }
 
 // removeRest purges the older half of the messages, then deletes the stream.

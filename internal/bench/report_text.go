@@ -100,8 +100,8 @@ var markdownMetrics = []string{"msgs_per_s", "cpu_us_per_msg", "lat_p50_us", "la
 
 // realMetrics are further figures of the summary table. Only scenarios of real work have them.
 var realMetrics = []string{
-	"put_watched_us", "put_alone_us", "wait_consumers_ms", "wait_subjects_ms", "wait_last_ms", "wait_purge_ms", "wait_removal_ms", "wait_calm_ms",
-	"beyond_live12_mb", "live_mb", "limit_pct", "time_s", "cpu_ms", "disk_mb", "written_mb",
+	"put_watched_us", "put_alone_us", "wait_consumers_ms", "wait_subjects_ms", "wait_last_ms", "wait_backup_ms", "wait_purge_ms",
+	"wait_limits_ms", "wait_removal_ms", "wait_calm_ms", "beyond_live12_mb", "live_mb", "limit_pct", "time_s", "cpu_ms", "disk_mb", "written_mb",
 }
 
 // Markdown writes the whole report.
