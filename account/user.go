@@ -106,6 +106,7 @@ type Client struct {
 	Credentials
 	Name, Lang, Version string
 	Protocol            int
+	MQTTClientID        string // the identifier that an MQTT client has sent
 	// Headers are those of a WebSocket client's request that auth callout services get. They may be secret.
 	Headers map[string][]string
 }

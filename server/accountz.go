@@ -8,6 +8,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery"
+	"peregrine/internal/resolver"
 	"peregrine/monitor"
 	"peregrine/sublist/transform"
 	"peregrine/system"
@@ -46,7 +47,7 @@ func (s *Server) AccountInfo(name string) (_ *monitor.AccountInfo, ok bool) {
 	}
 	x, stat := delivery.ExchangeOf(a), s.accountStat(a)
 	out := &monitor.AccountInfo{
-		Name: a.Name, Updated: time.Unix(0, a.Updated.Load()).UTC(), System: s.system(a), Complete: true, JetStream: s.streamsIn(a),
+		Name: a.Name, Updated: time.Unix(0, a.Updated.Load()).UTC(), System: s.system(a), JetStream: s.streamsIn(a),
 		LeafNodes: stat.LeafNodes, Clients: stat.Conns, NumSubs: stat.NumSubs, NameTag: stat.Name,
 		Responses: shownRequests(x),
 	}
@@ -69,9 +70,7 @@ func (s *Server) AccountInfo(name string) (_ *monitor.AccountInfo, ok bool) {
 			out.Mappings[source] = append(out.Mappings[source], monitor.Destination{Subject: d.Subject, Weight: d.Weight, Cluster: d.Cluster})
 		})
 	}
-	if s.claims != nil {
-		s.claims.describe(out)
-	}
+	describeToken(out, s.tokens.Status(out.Name))
 	return out, true
 }
 
@@ -104,24 +103,15 @@ func revocations(list map[string]int64) monitor.Revoked {
 	return out
 }
 
-// describe adds the contents of the account's token.
-func (c *claims) describe(out *monitor.AccountInfo) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	k := c.accounts[out.Name]
-	if k == nil {
+// describeToken adds the contents of the account's token.
+func describeToken(out *monitor.AccountInfo, st resolver.Status) {
+	out.Expired, out.Complete = st.Expired, st.Complete
+	if st.Account == nil {
 		return
 	}
-	out.Expired = k.expired
-	if k.current.Token == "" {
-		return
-	}
-	claims := k.current.Claims
-	out.JWT, out.IssuerKey, out.Tags, out.Claims = k.current.Token, claims.Issuer, claims.Tags, claims
+	claims := st.Account.Claims
+	out.JWT, out.IssuerKey, out.Tags, out.Claims = st.Account.Token, claims.Issuer, claims.Tags, claims
 	out.RevokedUser = revocations(claims.Revocations)
-	for _, im := range claims.Imports {
-		out.Complete = out.Complete && c.accounts[im.Account] != nil
-	}
 	results := jwt.CreateValidationResults()
 	claims.Validate(results)
 	for _, i := range results.Issues {

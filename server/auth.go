@@ -2,57 +2,47 @@ package server
 
 import (
 	"cmp"
-	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"peregrine/account"
+	"peregrine/codec"
+	"peregrine/internal/login"
+	"peregrine/internal/nonce"
 	"peregrine/loop"
 )
 
-// Authenticator decides the identity of a client. Options.Authenticator
-// replaces the server's own authenticator, which decides by Options.Directory.
-type Authenticator interface {
-	// Authenticate decides about c and calls done once, with an identity or with
-	// an error. It may call done before it returns or later, and from any
-	// goroutine. Authenticate is called on an event loop and must not wait: slow
-	// work belongs to a goroutine. The server reads nothing from the client
-	// until done is called. Authenticate must not change c, and may keep it
-	// until it calls done.
-	//
-	// If the error is an *account.Denial, it selects the reason for closing the
-	// connection; any other error closes it for bad credentials. An answer after
-	// more than two minutes is ignored.
-	Authenticate(c *account.Client, done func(*account.Identity, error))
-}
-
-// authHoldMax is how long a session waits for its authenticator.
-const authHoldMax = 2 * time.Minute
-
 // authState is the state of a session's login.
 type authState struct {
-	timer     loop.Timer // until CONNECT, until the answer, then until the identity expires
-	nonce     string
-	awaiting  bool            // only CONNECT is accepted
-	held      bool            // the authenticator has not answered
-	admission *admission      // the login under way, nil if none
-	told      bool            // the connect event was published
-	maxSubs   int64           // account.NoLimit: none
-	denial    *account.Denial // why the client was refused
+	timer    loop.Timer // until CONNECT, and after the login until the identity expires
+	nonce    string
+	awaiting bool            // only CONNECT is accepted
+	told     bool            // the connect event was published
+	attempt  *login.Attempt  // the login that waits for its decision; nil: none
+	maxSubs  int64           // account.NoLimit: none
+	denial   *account.Denial // why the client was refused
 }
+
+// held reports whether the session waits for the decision about its login.
+func (a *authState) held() bool { return a.attempt != nil }
+
+// applicant is a session as package login sees it.
+type applicant struct{ *session }
+
+func (a applicant) Directory() *account.Directory { return a.directoryOf(a.w.srv.options()) }
+func (a applicant) Describe() *account.Client     { return a.client() }
+func (a applicant) Closing() bool                 { return a.stage.closing }
+func (a applicant) Probe()                        { a.send(codec.AppendPing(nil)) }
+func (a applicant) TimedOut()                     { a.authTimeout() }
 
 // startAuth sets the limits of a new session, and its nonce if clients have to
 // sign one.
 func (c *session) startAuth() {
-	srv := c.w.srv
 	c.applyLimits()
-	if srv.nonceNeeded() {
-		c.auth.nonce = newNonce()
+	if c.w.srv.options().nonceNeeded() {
+		c.auth.nonce = nonce.New()
 	}
 }
 
@@ -60,19 +50,16 @@ func (c *session) startAuth() {
 // CONNECT does not arrive within AuthTimeout.
 func (c *session) startAwaiting() {
 	c.auth.awaiting = true
-	o := c.w.srv.options()
-	timeout := o.AuthTimeout
-	if c.overWeb() {
-		timeout = cmp.Or(o.WebSocket.AuthTimeout, timeout)
-	}
-	c.w.Loop.AfterFunc(&c.auth.timer, timeout, c.authTimeout)
+	c.w.Loop.AfterFunc(&c.auth.timer, c.authTimeLimit(), c.authTimeout)
 }
 
-// newNonce returns 15 unpredictable characters.
-func newNonce() string {
-	var raw [11]byte
-	_, _ = rand.Read(raw[:]) // rand.Read never returns an error
-	return base64.RawURLEncoding.EncodeToString(raw[:])
+// authTimeLimit returns the time that the client has to send its credentials.
+func (c *session) authTimeLimit() time.Duration {
+	o := c.w.srv.options()
+	if c.overWeb() {
+		return cmp.Or(o.WebSocket.AuthTimeout, o.AuthTimeout)
+	}
+	return o.AuthTimeout
 }
 
 // overWeb reports whether the client came in by the listener for WebSocket.
@@ -89,64 +76,28 @@ func (c *session) directoryOf(o *Options) *account.Directory {
 // authRequired reports whether the client has to log in.
 func (c *session) authRequired() bool {
 	o := c.w.srv.options()
-	return o.Authenticator != nil || o.Operator != nil || c.directoryOf(o).Required()
+	return o.login().Required(c.directoryOf(o))
 }
 
 // AuthRequired reports whether clients have to log in.
 func (s *Server) AuthRequired() bool {
 	o := s.options()
-	return o.Authenticator != nil || o.Operator != nil || o.Directory.Announced()
+	return o.login().External() || o.Directory.Announced()
 }
 
 // authAnnounced is the value of auth_required in the first INFO, which may
 // differ from authRequired.
 func (c *session) authAnnounced() bool {
 	o := c.w.srv.options()
-	return o.Authenticator != nil || o.Operator != nil || c.directoryOf(o).Announced() || c.overWeb() && c.authRequired()
+	return o.login().External() || c.directoryOf(o).Announced() || c.overWeb() && c.authRequired()
 }
 
-func (s *Server) nonceNeeded() bool {
-	o := s.options()
+func (o *Options) nonceNeeded() bool {
 	return o.AlwaysNonce || o.Operator != nil || len(o.TrustedProxies) > 0 || o.Directory.NonceNeeded()
 }
 
-// authenticator returns the authenticator for the client of l.
-func (s *Server) authenticator(l *admission) Authenticator {
-	if a := s.options().Authenticator; a != nil {
-		return a
-	}
-	return l
-}
-
-// noteDecision logs the notes and the warning of a directory's decision.
-func (s *Server) noteDecision(c *account.Client, r *account.Decision) {
-	if s.options().Debug {
-		for _, note := range r.Notes {
-			s.log.Debugf("%s - cid:%d - %s", c.Peer, c.ID, note)
-		}
-	}
-	if r.Warning != "" {
-		s.log.Warnf("%s", r.Warning)
-	}
-}
-
-func (c *session) authTimeout() {
-	if c.stage.closing {
-		return
-	}
-	c.sendErr(errAuthTimeout)
-	c.debugf("%s", errAuthTimeout)
-	c.close(AuthenticationTimeout)
-}
-
-func (c *session) authExpired() {
-	if c.stage.closing {
-		return
-	}
-	c.sendErr(errAuthExpired)
-	c.debugf("%s", errAuthExpired)
-	c.close(AuthenticationExpired)
-}
+func (c *session) authTimeout() { c.closeWith(errAuthTimeout, AuthenticationTimeout) }
+func (c *session) authExpired() { c.closeWith(errAuthExpired, AuthenticationExpired) }
 
 // mayStart reports whether a session that has to log in may begin with the byte
 // first. Only CONNECT may come first, unless no_auth_user names a configured
@@ -164,7 +115,7 @@ func (c *session) mayStart(first byte) bool {
 	}
 	c.stage.connected = true
 	c.authenticate(func() { c.identify(false) })
-	return !c.auth.held && !c.stage.closing
+	return !c.auth.held() && !c.stage.closing
 }
 
 // client describes the client for an authenticator.
@@ -172,80 +123,30 @@ func (c *session) client() *account.Client {
 	o := c.connect
 	return &account.Client{
 		ID: c.Conn.ID(), Type: c.kind, Peer: c.Peer, TLS: c.tlsState(), Nonce: c.auth.nonce,
-		Credentials: account.Credentials{
-			User: o.User, Pass: o.Pass, Token: o.Token,
-			Nkey: o.Nkey, JWT: o.JWT, Sig: o.Sig, ProxySig: o.ProxySig,
-		},
-		Name: o.Name, Lang: o.Lang, Version: o.Version, Protocol: o.Protocol, Headers: c.request.shown(),
+		Credentials: o.credentials(),
+		Name:        o.Name, Lang: o.Lang, Version: o.Version, Protocol: o.Protocol, Headers: c.request.shown(),
 	}
 }
 
-// An authenticator may answer before Authenticate returns or after it. These
-// states tell the two cases apart.
-const (
-	calling  uint32 = iota // Authenticate has neither returned nor answered
-	answered               // the answer came before Authenticate returned
-	waiting                // Authenticate has returned without an answer
-)
-
-// answer is the answer of an authenticator.
-type answer struct {
-	once  sync.Once // only the first answer counts
-	state atomic.Uint32
-	asked uint64 // generation of the directory when the question was asked
-	id    *account.Identity
-	err   error
+// credentials returns the fields that the login depends on.
+func (o *connectOptions) credentials() account.Credentials {
+	return account.Credentials{User: o.User, Pass: o.Pass, Token: o.Token, Nkey: o.Nkey, JWT: o.JWT, Sig: o.Sig, ProxySig: o.ProxySig}
 }
 
-// needsNobody reports whether the decision about the client is certain: it gives no credentials, and the server needs
-// none. This is a short cut, because a question to the authenticator takes memory.
-func (c *session) needsNobody() bool {
-	o, k := c.w.srv.options(), c.connect
-	return !c.authRequired() && o.Callout == nil && k.User == "" && k.Pass == "" && k.Token == "" && k.Nkey == "" && k.JWT == "" && k.ProxySig == ""
-}
-
-// authenticate asks the authenticator about the client and then calls after,
-// perhaps in a later turn. The session parses nothing until the answer has
-// come.
+// authenticate logs the client in and then calls after, perhaps in a later turn.
+// The session parses nothing until the decision has come.
 func (c *session) authenticate(after func()) {
 	c.auth.awaiting = false
 	c.w.Loop.Cancel(&c.auth.timer)
-	if c.needsNobody() {
+	o, given := c.w.srv.options(), c.connect.credentials()
+	if o.login().Anonymous(c.directoryOf(o), &given) {
 		c.decided(account.Anybody, nil, after)
 		return
 	}
-	a := &answer{asked: c.w.srv.directory().Generation}
-	l := &admission{srv: c.w.srv, sess: c}
-	c.auth.admission = l
-	c.w.srv.authenticator(l).Authenticate(c.client(), func(id *account.Identity, err error) {
-		a.once.Do(func() {
-			a.id, a.err = id, err
-			if !a.state.CompareAndSwap(calling, answered) {
-				c.w.Loop.Post(func() { c.resume(a, after) })
-			}
-		})
+	c.auth.attempt = c.w.srv.logins.Begin(c.Conn, applicant{c}, func(id *account.Identity, err error) {
+		c.auth.attempt = nil
+		c.decided(id, err, after)
 	})
-	if a.state.CompareAndSwap(calling, waiting) {
-		c.hold()
-		return
-	}
-	c.auth.admission = nil
-	c.decided(a.id, a.err, after)
-}
-
-// resume continues a session whose authenticator has answered.
-func (c *session) resume(a *answer, after func()) {
-	if c.stage.closing {
-		return
-	}
-	c.auth.held, c.auth.admission = false, nil
-	c.w.Loop.Cancel(&c.auth.timer)
-	if a.asked != c.w.srv.directory().Generation {
-		c.authenticate(after) // a reload has changed the directory since the question
-	} else {
-		c.decided(a.id, a.err, after)
-	}
-	c.Release()
 }
 
 // decided gives the session its identity and calls after, or closes the
@@ -275,7 +176,7 @@ func (c *session) become(id *account.Identity) error {
 	if a == nil {
 		return &account.Denial{Kind: account.AccountGone, Detail: "account " + id.Account + " does not exist"}
 	}
-	if err := c.w.srv.stillGood(id); err != nil {
+	if err := c.w.srv.logins.Check(id); err != nil {
 		return err
 	}
 	if !c.moveTo(a) {

@@ -31,7 +31,7 @@ func dialed(t *testing.T, s *Server) (*client, string) {
 	return c, c.line()
 }
 
-func login(user, pass string) string {
+func connectLine(user, pass string) string {
 	return fmt.Sprintf(`CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true,"user":%q,"pass":%q}`+"\r\n", user, pass)
 }
 
@@ -79,7 +79,7 @@ func TestPasswordsPlainAndHashed(t *testing.T) {
 		if !strings.Contains(info, `"auth_required":true`) {
 			t.Fatalf("INFO %s", info)
 		}
-		peer.send(login(c.user, c.pass) + "PING\r\n")
+		peer.send(connectLine(c.user, c.pass) + "PING\r\n")
 		if c.account == "" {
 			peer.refused("Authorization Violation")
 			eventually(t, "closed", nil, func() bool { return lastReason(t, s) == "Authentication Failure" })
@@ -107,21 +107,21 @@ func TestPasswordsPlainAndHashed(t *testing.T) {
 func TestHashesAreComputedBesideTheLoops(t *testing.T) {
 	users := withUsers(t, account.Contents{Users: []*account.User{{Name: "hashed", Password: bcrypted(t, "x")}, {Name: "plain", Password: "x"}}})
 	s, _ := startServer(t, func(o *Options) { users(o); o.Loops = 1 })
-	release := blockHashes(t, s)
+	release, _ := blockHashes(t, s)
 	slow, _ := dialed(t, s)
-	slow.send(login("hashed", "x") + "PING\r\n")
+	slow.send(connectLine("hashed", "x") + "PING\r\n")
 	w := s.workers[0]
 	eventually(t, "the log-in waits", nil, func() bool {
 		held := make(chan bool)
 		w.Loop.Post(func() {
 			any := false
-			w.each(func(c *session) { any = any || c.auth.held })
+			w.each(func(c *session) { any = any || c.auth.held() })
 			held <- any
 		})
 		return <-held
 	})
 	other, _ := dialed(t, s)
-	other.send(login("plain", "x"))
+	other.send(connectLine("plain", "x"))
 	other.sync()
 	release()
 	slow.expect("PONG")
@@ -133,7 +133,7 @@ func TestHeldSessionLosesNothing(t *testing.T) {
 	auth := newManualAuth()
 	s, _ := startServer(t, func(o *Options) { o.Authenticator, o.Loops = auth, 1 })
 	sub, _ := dialed(t, s)
-	sub.send(login("sub", ""))
+	sub.send(connectLine("sub", ""))
 	auth.next(t)(account.NewIdentity(""), nil)
 	sub.send("SUB foo 1\r\n")
 	sub.sync()
@@ -141,7 +141,7 @@ func TestHeldSessionLosesNothing(t *testing.T) {
 	pub, _ := dialed(t, s)
 	const n = 4000
 	var b strings.Builder
-	b.WriteString(login("pub", ""))
+	b.WriteString(connectLine("pub", ""))
 	for i := range n {
 		fmt.Fprintf(&b, "PUB foo 64\r\n%064d\r\n", i)
 	}
@@ -160,7 +160,7 @@ func TestHeldSessionThatLeaves(t *testing.T) {
 	auth := newManualAuth()
 	s, _ := startServer(t, func(o *Options) { o.Authenticator = auth })
 	c, _ := dialed(t, s)
-	c.send(login("me", "") + "PING\r\n")
+	c.send(connectLine("me", "") + "PING\r\n")
 	done := auth.next(t)
 	_ = c.Close()
 	done(nil, errors.New("no"))
@@ -212,20 +212,20 @@ func TestAccountConnectionLimit(t *testing.T) {
 	var in []*client
 	for range 2 {
 		c, _ := dialed(t, s)
-		c.send(login("a", "x"))
+		c.send(connectLine("a", "x"))
 		c.sync()
 		in = append(in, c)
 	}
 	// A second CONNECT takes no second place.
-	in[0].send(login("a", "x"))
+	in[0].send(connectLine("a", "x"))
 	in[0].sync()
 	c, _ := dialed(t, s)
-	c.send(login("a", "x"))
+	c.send(connectLine("a", "x"))
 	c.refused("maximum account active connections exceeded")
 	_ = in[1].Close()
 	eventually(t, "there is room again", nil, func() bool { return s.Stats().Connections == 1 })
 	c, _ = dialed(t, s)
-	c.send(login("a", "x"))
+	c.send(connectLine("a", "x"))
 	c.sync()
 }
 
@@ -241,7 +241,7 @@ func TestIdentityExpires(t *testing.T) {
 	auth := newManualAuth()
 	s, _ := startServer(t, func(o *Options) { o.Authenticator = auth })
 	c, _ := dialed(t, s)
-	c.send(login("me", ""))
+	c.send(connectLine("me", ""))
 	id := account.NewIdentity("")
 	id.Expires = time.Now().Add(30 * time.Millisecond)
 	auth.next(t)(id, nil)

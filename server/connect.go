@@ -162,7 +162,7 @@ func (c *session) logLabel() string {
 // operator mode, the name in its claims.
 func (c *session) accountLabel() string {
 	name := c.Account.Name
-	if tag := c.w.srv.accountTag(name); tag != name {
+	if tag := c.w.srv.tokens.Tag(name); tag != name {
 		return name + "/" + tag
 	}
 	return name
@@ -171,10 +171,10 @@ func (c *session) accountLabel() string {
 // tellJWT logs the keys that signed a user's token, to help operators debug
 // chains of trust.
 func (c *session) tellJWT(id *account.Identity) {
-	if !c.w.Debug || id.JWT == "" || c.w.srv.claims == nil {
+	if !c.w.Debug || id.JWT == "" {
 		return
 	}
-	a := c.w.srv.claims.snapshot(id.Account)
+	a := c.w.srv.tokens.Current(id.Account)
 	if a == nil {
 		return
 	}

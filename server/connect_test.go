@@ -102,7 +102,7 @@ func FuzzLogin(f *testing.F) {
 func loggedIn(t testing.TB, s *Server, user, password string) *client {
 	t.Helper()
 	c := greeted(t, s)
-	c.send(login(user, password))
+	c.send(connectLine(user, password))
 	c.sync()
 	return c
 }

@@ -76,7 +76,7 @@ func (c *session) describe() ConnInfo {
 		InMsgs: c.InMsgs.Load(), InBytes: c.InBytes.Load(), OutMsgs: out, OutBytes: outBytes,
 		NumSubs: len(c.Subs), Account: c.Account.Name, Stalls: c.Conn.Stalls(),
 	}
-	info.TLS, info.AccountTag = c.describeTLS(), c.w.srv.accountTag(c.Account.Name)
+	info.TLS, info.AccountTag = c.describeTLS(), c.w.srv.tokens.Tag(c.Account.Name)
 	info.LastActivity = c.Opened
 	if seen := c.lastSeen.Load(); seen > 0 {
 		info.LastActivity = time.Now().Add(-time.Duration(c.w.Loop.Now() - seen))
@@ -224,7 +224,7 @@ func (s *Server) Stats() Stats {
 		Started: s.started, Connections: s.connections.Load(), TotalConnections: s.totalConns.Load(),
 		SlowConsumers: s.slowConsumers.Load(), StaleConnections: s.staleConns.Load(),
 		FailedLogins: s.failedLogins.Load(),
-		NotPinned:    s.notPinned.Load(),
+		NotPinned:    s.logins.NotPinned(),
 		Totals:       s.hub.Totals(),
 	}
 	st.Clients = s.ofClients(st.Totals)

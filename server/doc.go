@@ -6,6 +6,10 @@
 // embeds a delivery.Client, which publishes and receives. A worker is the server's
 // state on one loop: its sessions and its delivery.Dispatcher.
 //
+// Package internal/login decides who a client is, and internal/resolver keeps the accounts
+// of operator mode. This package is their Host: it passes credentials in, and applies the
+// outcome to the session.
+//
 // A Program is what surrounds the server in the binary. It makes the bodies of
 // monitoring pages and reads the configuration again when an operator asks for that in
 // the system account.

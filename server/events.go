@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"time"
 
 	"peregrine/account"
@@ -96,24 +95,13 @@ func (c *session) eventInfo(acc *liveAccount) *delivery.ClientInfo {
 	v := &delivery.ClientInfo{
 		Start: &opened, Host: c.Peer.Addr().String(), ID: c.Conn.ID(), Account: acc.Name,
 		Name: o.Name, Lang: o.Lang, Version: o.Version,
-		IssuerKey: c.Issuer(), NameTag: c.w.srv.accountTag(c.Account.Name), Kind: "Client", ClientType: c.ClientType(),
+		IssuerKey: c.Issuer(), NameTag: c.w.srv.tokens.Tag(c.Account.Name), Kind: "Client", ClientType: c.ClientType(),
 	}
 	v.User, _ = c.client().Shown()
 	if who := c.Who; who != nil {
 		v.User, v.Tags, v.JWT = who.User, who.Tags, who.ShownJWT()
 	}
 	return v
-}
-
-// accountTag returns the name in the account's claims, or the account's own name if
-// they have none.
-func (s *Server) accountTag(name string) string {
-	if s.claims != nil {
-		if a := s.claims.snapshot(name); a != nil {
-			return cmp.Or(a.Claims.Name, name)
-		}
-	}
-	return name
 }
 
 // accountConns is an event with the number of an account's connections.
@@ -138,7 +126,7 @@ func (s *Server) accountStat(a *liveAccount) monitor.AccountStat {
 	sent.Gateways, received.Gateways = part(account.Gateways)
 	sent.Leafs, received.Leafs = part(account.LeafNodes)
 	return monitor.AccountStat{
-		Account: a.Name, Name: s.accountTag(a.Name),
+		Account: a.Name, Name: s.tokens.Tag(a.Name),
 		Conns: all - leafs, LeafNodes: leafs, TotalConns: all,
 		NumSubs: uint64(delivery.InterestStats(a).Subscriptions),
 		Sent:    sent, Received: received,

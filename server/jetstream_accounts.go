@@ -83,13 +83,13 @@ func (s *Server) followJetStream(defs []*account.Definition) {
 // findStored asks the resolver for accounts that have streams here: these are served before
 // anybody logs in. Accounts that cannot be found keep their streams.
 func (j *jetStream) findStored() {
-	if j.srv.claims == nil {
+	if j.srv.tokens == nil {
 		return
 	}
 	var found sync.WaitGroup
 	for _, name := range j.js.Stored() {
 		found.Go(func() {
-			if _, err := j.srv.claims.lookup(name); err != nil {
+			if _, err := j.srv.tokens.Lookup(name); err != nil {
 				j.srv.log.Warnf("JetStream account %q could not be resolved, its streams are not served: %v", name, err)
 			}
 		})

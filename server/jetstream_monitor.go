@@ -55,7 +55,7 @@ func (m streamMonitor) Accounts(q monitor.JetStreamQuery) []any {
 	})
 	all := make([]any, len(reports))
 	for i := range reports {
-		reports[i].Name = m.j.srv.accountTag(reports[i].ID)
+		reports[i].Name = m.j.srv.tokens.Tag(reports[i].ID)
 		all[i] = &reports[i]
 	}
 	return all
@@ -63,7 +63,7 @@ func (m streamMonitor) Accounts(q monitor.JetStreamQuery) []any {
 
 // Troubles implements monitor.JetStream.
 func (m streamMonitor) Troubles(account, stream, consumer string) []monitor.Trouble {
-	if c := m.j.srv.claims; c != nil && account != "" && c.known(account) && c.snapshot(account) == nil {
+	if c := m.j.srv.tokens; account != "" && c.Known(account) && c.Current(account) == nil {
 		return []monitor.Trouble{{Account: account, Text: fmt.Sprintf("JetStream account '%s' is expired", account)}}
 	}
 	var all []monitor.Trouble

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"io"
 	"strings"
 	"sync"
@@ -75,8 +74,7 @@ func TestLateConnectionsInShutdown(t *testing.T) {
 	}
 }
 
-// A log-in that needs the auth callout service ends with the server, whether the service was
-// asked already or not.
+// A log-in that waits for the answer of the auth callout service ends with the server.
 func TestCalloutDuringShutdown(t *testing.T) {
 	pair, err := nkeys.CreateAccount()
 	if err != nil {
@@ -84,7 +82,7 @@ func TestCalloutDuringShutdown(t *testing.T) {
 	}
 	issuer, _ := pair.PublicKey()
 	users := withUsers(t, account.Contents{Users: []*account.User{{Name: "auth", Password: "x"}}})
-	s, log := startServer(t, func(o *Options) {
+	s, _ := startServer(t, func(o *Options) {
 		users(o)
 		o.AuthTimeout, o.Callout = time.Hour, &CalloutOptions{Issuer: issuer, AuthUsers: []string{"auth"}}
 	})
@@ -97,11 +95,5 @@ func TestCalloutDuringShutdown(t *testing.T) {
 	s.Shutdown()
 	if _, err := io.Copy(io.Discard, waiting.r); err != nil {
 		t.Errorf("the waiting client ends with %v", err)
-	}
-	answer := make(chan error, 1)
-	s.callout(s.service(account.Global, ""), new(account.Client), finding{}, func(_ *account.Identity, err error) { answer <- err })
-	const text = "Authorization callout not available, eventing shut down"
-	if d, ok := errors.AsType[*account.Denial](<-answer); !ok || d.Reason != text || !log.has("WRN "+text) {
-		t.Errorf("refused with %+v; log %q", d, log.lines)
 	}
 }

@@ -50,7 +50,7 @@ func (s *Server) onLeafNode(x *cluster.Status, o *delivery.Origin, why cluster.R
 func (s *Server) leafNodeInfo(x *cluster.Status, o *delivery.Origin) *delivery.ClientInfo {
 	opened := x.Opened.UTC()
 	v := &delivery.ClientInfo{
-		Start: &opened, Host: x.Peer.Addr().String(), ID: x.ID, Account: x.Account, IssuerKey: o.Issuer(), NameTag: s.accountTag(x.Account), Kind: "Leafnode",
+		Start: &opened, Host: x.Peer.Addr().String(), ID: x.ID, Account: x.Account, IssuerKey: o.Issuer(), NameTag: s.tokens.Tag(x.Account), Kind: "Leafnode",
 	}
 	if !x.Solicited {
 		v.Name, v.Version = x.RemoteName, x.Version
@@ -66,7 +66,7 @@ func (s *Server) leafNodeConn(x *cluster.Status) ConnInfo {
 	c := ConnInfo{
 		ID: x.ID, Kind: "Leafnode", Peer: x.Peer, Opened: x.Opened, LastActivity: x.Active, RTT: x.RTT, Pending: x.Pending,
 		InMsgs: x.InMsgs, InBytes: x.InBytes, OutMsgs: x.OutMsgs, OutBytes: x.OutBytes, NumSubs: int(x.NumSubs),
-		Account: x.Account, AccountTag: s.accountTag(x.Account), User: x.User, ProxyKey: x.ProxyKey, TLS: describeLinkTLS(x.TLS),
+		Account: x.Account, AccountTag: s.tokens.Tag(x.Account), User: x.User, ProxyKey: x.ProxyKey, TLS: describeLinkTLS(x.TLS),
 	}
 	if !x.Solicited {
 		c.Name, c.Version = x.RemoteName, x.Version

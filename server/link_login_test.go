@@ -28,7 +28,7 @@ func TestServersThatHaveLeftCostNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _ := startServer(t, kind.set)
-			release := blockHashes(t, s)
+			release, waiting := blockHashes(t, s)
 			guess := func() *client {
 				nc, err := net.DialTCP("tcp", nil, kind.address(s))
 				if err != nil {
@@ -44,11 +44,7 @@ func TestServersThatHaveLeftCostNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			stays := guess()
-			eventually(t, "both wait for their turn", nil, func() bool {
-				s.hashes.mu.Lock()
-				defer s.hashes.mu.Unlock()
-				return len(s.hashes.fresh) == 2
-			})
+			eventually(t, "both wait for their turn", nil, func() bool { return waiting() == 2 })
 			release()
 			stays.expect("-ERR 'Authorization Violation'")
 			if rest, _ := io.ReadAll(leaves.r); len(rest) > 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"strings"
 
 	"peregrine/codec"
 	"peregrine/delivery"
@@ -27,6 +28,12 @@ const (
 	accountRequest = "$SYS.REQ.ACCOUNT."
 	everyServer    = "PING"
 )
+
+// subjectAccount returns the name of the account in a subject that begins with accountRequest.
+func subjectAccount(subject string) string {
+	name, _, _ := strings.Cut(strings.TrimPrefix(subject, accountRequest), ".")
+	return name
+}
 
 // quickServices only read a few counters. They have a queue of their own, so that they
 // do not wait for services that examine every connection.

@@ -247,7 +247,7 @@ func TestShutdownIsHeard(t *testing.T) {
 	}
 }
 
-// awaitSessions returns when all loops have told their sessions, also if they had to
+// AwaitSessions returns when all loops have told their sessions, also if they had to
 // agree on the youngest before.
 func TestAwaitSessions(t *testing.T) {
 	s := withAccounts(t, nil, "A")
@@ -259,7 +259,7 @@ func TestAwaitSessions(t *testing.T) {
 	for round := range 500 {
 		var told atomic.Int64
 		s.withYoungest("A", 1, func(_ *worker, over map[uint64]bool) { told.Add(int64(len(over))) })
-		s.awaitSessions()
+		resolverHost{s}.AwaitSessions()
 		if n := told.Load(); n != int64(3*len(s.workers)) {
 			t.Fatalf("round %d: %d were told", round, n)
 		}

@@ -23,7 +23,7 @@ func permitted(t testing.TB, p *account.Permissions) *Server {
 func (c *client) as(user string) *client {
 	c.t.Helper()
 	c.line()
-	c.send(login(user, "x"))
+	c.send(connectLine(user, "x"))
 	c.sync()
 	return c
 }

@@ -9,6 +9,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec/proxyproto"
+	"peregrine/internal/fair"
 )
 
 // preface is the state of a session before the client protocol begins. Its
@@ -215,7 +216,7 @@ func (c *session) secure(b []byte) {
 	c.debugf("Starting TLS client connection handshake")
 	c.w.Loop.Cancel(&c.pinging.timer)
 	c.preface.phase = securing
-	c.Conn.StartTLS(t.loop, site(c.Peer.Addr()), b)
+	c.Conn.StartTLS(t.loop, fair.Site(c.Peer.Addr()), b)
 }
 
 // begin ends the preface and starts the protocol.

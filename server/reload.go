@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"peregrine/config"
+	"peregrine/internal/resolver"
 )
 
 // Reload applies new options while the server runs. These may change: debug, trace
@@ -47,12 +48,12 @@ func (s *Server) Reload(o Options) error {
 		o.ClusterName = old.ClusterName
 	}
 	o.Directory.Follow(old.Directory)
-	s.accounts.follow(o.Directory, s.claimed)
+	s.accounts.follow(o.Directory, s.tokens.Known)
 	s.opts.Store(&o)
 	s.hub.SetOptions(hubOptions(&o))
 	s.clientLimits.Store(clientLimits(&o))
 	s.linkAll(book)
-	s.reloadClaims()
+	s.tokens.Reload()
 	if !running {
 		return nil
 	}
@@ -129,7 +130,7 @@ func fixed(old, o *Options) error {
 	if o.ServerName != "" && o.ServerName != old.ServerName {
 		return fmt.Errorf("config reload not supported for ServerName: old=%v, new=%v", old.ServerName, o.ServerName)
 	}
-	return fixedOperator(old.Operator, o.Operator)
+	return resolver.CheckReload(old.Operator, o.Operator)
 }
 
 // reload applies the new options to the sessions of one loop.
@@ -141,8 +142,10 @@ func (w *worker) reload(old, new *Options) {
 		c.Conn.SetLimits(limits)
 		c.auth.told = false
 		c.reviewIdentity(old, new)
-		c.reviewProxy(o.TrustedProxies)
-		if c.stage.connected && !c.stage.closing && !c.auth.held && !c.auth.told {
+		if !o.login().TrustsProxyOf(c.Who) {
+			c.violation(ProxyNotTrusted)
+		}
+		if c.stage.connected && !c.stage.closing && !c.auth.held() && !c.auth.told {
 			c.tellConnect() // the session was reviewed without a new login
 		}
 		if !c.stage.closing && c.preface.phase == speaking {

@@ -101,7 +101,7 @@ func TestReloadOfTheOneSecret(t *testing.T) {
 	reloaded(t, s, one)
 	silent.refused("Authorization Violation")
 	named.ended() // as in the reference, though it could have stayed
-	quiet.send(login("me", "x"))
+	quiet.send(connectLine("me", "x"))
 	quiet.sync()
 	reloaded(t, s, one) // nothing is new
 	quiet.sync()
@@ -122,11 +122,11 @@ func TestReloadOfTheOneSecret(t *testing.T) {
 	many.ended()
 	old := dialRaw(t, s)
 	old.line()
-	old.send(login("me", "x"))
+	old.send(connectLine("me", "x"))
 	old.refused("Authorization Violation")
 	old = dialRaw(t, s)
 	old.line()
-	old.send(login("me", "y"))
+	old.send(connectLine("me", "y"))
 	old.sync()
 }
 
@@ -176,7 +176,7 @@ func TestReloadWhileAnAuthenticatorThinks(t *testing.T) {
 	s, _ := startServer(t, func(o *Options) { o.Authenticator = auth })
 	c := dialRaw(t, s)
 	c.line()
-	c.send(login("me", "x"))
+	c.send(connectLine("me", "x"))
 	first := auth.next(t)
 	reloaded(t, s, account.Contents{})
 	first(account.NewIdentity(""), nil)

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"crypto/fips140"
 	"fmt"
 	"net"
 	"net/netip"
@@ -19,6 +18,8 @@ import (
 	"peregrine/codec"
 	"peregrine/delivery"
 	"peregrine/internal/logging"
+	"peregrine/internal/login"
+	"peregrine/internal/resolver"
 	"peregrine/internal/watchdog"
 	"peregrine/jetstream/api"
 	"peregrine/loop"
@@ -30,12 +31,9 @@ type Logger = logging.FatalLog
 
 // Server is a NATS server.
 type Server struct {
-	opts  atomic.Pointer[Options] // replaced as a whole by Reload
-	log   Logger
-	id    string
-	pair  nkeys.KeyPair // of id
-	xkey  string        // "" in FIPS 140 mode
-	curve nkeys.KeyPair // of xkey
+	opts atomic.Pointer[Options] // replaced as a whole by Reload
+	log  Logger
+	id   string
 
 	group    *loop.Group
 	listener atomic.Pointer[loop.Listener] // for clients
@@ -44,17 +42,9 @@ type Server struct {
 	hub      *delivery.Hub // delivers all messages
 	accounts *liveAccounts
 	global   *liveAccount
-	proofs   proofs
-	failures *failures
-	hashes   turns // checks of password hashes
-	lookups  turns // fetches of accounts from the resolver
-	callouts turns // questions to auth callout services
-	// linkPasswords compares the passwords of routes and gateways.
-	linkPasswords account.Passwords
-	// permissions shares the permissions of users that are not in the
-	// configuration.
-	permissions account.Shared
-	started     time.Time
+	logins   *login.Service
+	tokens   *resolver.Accounts // the accounts of operator mode; nil without operators
+	started  time.Time
 
 	tls           atomic.Pointer[listenerTLS] // for new connections; nil: TLS is off
 	linkTLS       atomic.Pointer[linkSides]   // for new links
@@ -87,9 +77,7 @@ type Server struct {
 	closed    closedRecords
 	queues    internalQueues
 	sys       *system.Account
-	claims    *claims // in operator mode, else nil
 	jetStream atomic.Pointer[jetStream]
-	notPinned atomic.Int64 // logins of users whose account is not pinned
 	linking   linking
 
 	links     *cluster.Links
@@ -110,22 +98,14 @@ func New(o Options, log Logger) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	curve, xkey, err := newCurveKeys()
-	if err != nil {
-		return nil, err
-	}
 	if o.ServerName == "" {
 		o.ServerName = id
 	}
 	s := &Server{
-		log: log, id: id, pair: pair, xkey: xkey, curve: curve,
+		log: log, id: id,
 		prepared: make(chan struct{}), quit: make(chan struct{}), done: make(chan struct{}), started: time.Now(),
 	}
 	s.watchdog = watchdog.New(s.watched, log)
-	s.failures, s.linkPasswords = newFailures(), account.NewPasswords()
-	s.hashes = turns{failures: s.failures, max: proofWorkers()}
-	s.lookups = turns{failures: s.failures, max: fetchesMax}
-	s.callouts = turns{failures: s.failures, max: calloutsMax}
 	s.underOperators(&o)
 	book, err := plan(&o)
 	if err != nil {
@@ -148,15 +128,18 @@ func New(o Options, log Logger) (*Server, error) {
 	s.accounts = newLiveAccounts(s.hub, o.Directory)
 	s.global = s.accounts.find(account.Global)
 	s.opts.Store(&o)
+	if err := s.prepareLogins(pair); err != nil {
+		return nil, err
+	}
 	s.links.Set(cluster.Config{
-		Hub: s.hub, Log: log, Account: s.accounts.named, Accounts: s.accounts.all, CheckPassword: s.checkLinkPassword,
+		Hub: s.hub, Log: log, Account: s.accounts.named, Accounts: s.accounts.all, CheckPassword: s.logins.CheckLinkPassword,
 		WriteDeadline: o.WriteDeadline, MaxControlLine: codec.LinkControlLineFor(o.MaxControlLine),
 	})
 	s.accounts.setLearned(s.links.Learned)
 	s.linkAll(book)
 	s.closed.max = o.MaxClosedClients
 	s.clientLimits.Store(clientLimits(&o))
-	if err := s.loadClaims(); err != nil {
+	if err := s.openResolver(); err != nil {
 		return nil, err
 	}
 	if err := s.setTLS(&o, false); err != nil {
@@ -184,22 +167,6 @@ func newID() (pair nkeys.KeyPair, id string, err error) {
 		return nil, "", fmt.Errorf("creating the server's id: %w", err)
 	}
 	return pair, id, nil
-}
-
-// newCurveKeys returns the keys for encrypted requests to auth callout services. In FIPS 140 mode there are none,
-// because that standard does not allow their algorithm.
-func newCurveKeys() (pair nkeys.KeyPair, public string, err error) {
-	if fips140.Enabled() {
-		return nil, "", nil
-	}
-	pair, err = nkeys.CreateCurveKeys()
-	if err == nil {
-		public, err = pair.PublicKey()
-	}
-	if err != nil {
-		return nil, "", fmt.Errorf("creating the server's curve key: %w", err)
-	}
-	return pair, public, nil
 }
 
 // stallSoft is the backlog of a receiver, in bytes, from which producers are slowed. A
@@ -300,7 +267,7 @@ func (s *Server) baseInfo() Info {
 	info := Info{
 		ID: s.id, Name: s.options().ServerName, Version: Version, Proto: 1, Go: runtime.Version(),
 		Host: s.options().Host, Port: int(s.port.Load()), Headers: !s.options().NoHeaders,
-		MaxPayload: s.options().MaxPayload, APILevel: jsAPILevel, XKey: s.xkey,
+		MaxPayload: s.options().MaxPayload, APILevel: jsAPILevel, XKey: s.logins.XKey(),
 	}
 	info.Cluster = s.clusterName()
 	info.JetStream, info.Domain = s.options().JetStream != nil, s.options().domain()

@@ -218,9 +218,7 @@ func (c *session) Closed(_ *loop.Conn, err error) {
 	r := c.closedEarly(reasonOf(err, false), err)
 	w.Loop.Cancel(&c.pinging.timer)
 	w.Loop.Cancel(&c.auth.timer)
-	if l := c.auth.admission; l != nil {
-		l.gone.Store(true)
-	}
+	c.auth.attempt.Abandon()
 	if r == SlowConsumerPendingBytes || r == SlowConsumerWriteDeadline {
 		c.slowConsumer(r, err)
 	}

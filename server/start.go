@@ -49,7 +49,7 @@ func (s *Server) Start() error {
 // never joins a cluster.
 func (s *Server) startParts() error {
 	for _, step := range []func() error{
-		s.chooseClientPort, s.startClaims, s.startJetStream, s.startWebSocket, s.startGateways, s.startLeafNodes, s.startCluster,
+		s.chooseClientPort, s.startResolver, s.startJetStream, s.startWebSocket, s.startGateways, s.startLeafNodes, s.startCluster,
 		s.openClientPort, s.serveWebSocket, s.serveLinks, s.serveClients,
 	} {
 		if err := step(); err != nil {

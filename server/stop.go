@@ -71,7 +71,7 @@ func (s *Server) stopParts(running bool) {
 		s.group.Stop()
 	}
 	s.hub.Wait()
-	s.stopClaims()
+	s.tokens.Close()
 	s.closeTLS()
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"peregrine/codec/proxyproto"
 	"peregrine/codec/websocket"
+	"peregrine/internal/fair"
 	"peregrine/loop"
 )
 
@@ -131,7 +132,7 @@ func (u *webUpgrade) startTLS(b []byte) {
 		u.conn.Close(io.EOF)
 		return
 	}
-	u.conn.StartTLS(t.loop, site(u.peer.Addr()), b)
+	u.conn.StartTLS(t.loop, fair.Site(u.peer.Addr()), b)
 }
 
 // Secured implements loop.SecureHandler.

@@ -42,7 +42,7 @@ func (s *Server) onUserInfo(m *delivery.OwnedMessage) {
 }
 
 func (s *Server) userInfo(acc *liveAccount, who *account.Identity) *userInfo {
-	out := &userInfo{Account: acc.Name, AccountName: s.accountTag(acc.Name)}
+	out := &userInfo{Account: acc.Name, AccountName: s.tokens.Tag(acc.Name)}
 	if who == nil {
 		return out
 	}

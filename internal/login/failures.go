@@ -1,4 +1,4 @@
-package server
+package login
 
 import (
 	"hash/maphash"
@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"peregrine/internal/fair"
 )
 
 // failures counts recent failed logins. Clients that fail often wait behind others
@@ -23,7 +25,7 @@ type failures struct {
 // origin identifies the source of logins: an address, or an address together with
 // a user name.
 type origin struct {
-	address netip.Addr // see site
+	address netip.Addr // see fair.Site
 	name    uint64     // hash of the user name; 0 stands for the address as a whole
 }
 
@@ -59,20 +61,10 @@ func (f *failures) of(address netip.Addr, name string) (all, named *failure) {
 	return f.entry(both[0]), f.entry(both[1])
 }
 
-// site returns the address itself or, for IPv6, that of its /64 network, since one site
-// owns all of it.
-func site(address netip.Addr) netip.Addr {
-	address = address.Unmap().WithZone("")
-	if address.Is6() {
-		address = netip.PrefixFrom(address, 64).Masked().Addr()
-	}
-	return address
-}
-
 // originsOf returns the origins for an address, and for a user name at that
 // address.
 func originsOf(address netip.Addr, name string) [2]origin {
-	address = site(address)
+	address = fair.Site(address)
 	return [2]origin{{address, 0}, {address, maphash.String(nameSeed, name) | 1}}
 }
 

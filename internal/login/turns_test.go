@@ -1,8 +1,6 @@
-package server
+package login
 
 import (
-	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -10,28 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-
-	"github.com/nats-io/nkeys"
+	"time"
 
 	"peregrine/account"
 )
-
-// blockHashes keeps the workers for password hashes busy until release is called.
-func blockHashes(t testing.TB, s *Server) (release func()) {
-	t.Helper()
-	done := make(chan struct{})
-	busy := make(chan struct{})
-	for range s.hashes.max {
-		s.hashes.add(&check{
-			all: new(failure), named: new(failure), gone: new(atomic.Bool), there: func() bool { return true },
-			run: func() { busy <- struct{}{}; <-done },
-		})
-		<-busy
-	}
-	release = sync.OnceFunc(func() { close(done) })
-	t.Cleanup(release)
-	return release
-}
 
 // order returns the names of checks in the order in which they get their turn. A
 // check whose user name begins with "bad" fails; the session of one that begins with "gone"
@@ -122,11 +102,16 @@ func TestFailingAddressesRunFew(t *testing.T) {
 			t.Fatal("unexpected check")
 		}
 	}
-	eventually(t, "workers without a check end", nil, func() bool {
+	workers := func() int {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		return q.workers == checksOfFailing
-	})
+		return q.workers
+	}
+	for deadline := time.Now().Add(2 * time.Minute); workers() != checksOfFailing; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("workers without a check do not end")
+		}
+	}
 	for range 2 * checksOfFailing {
 		add(good)
 	}
@@ -171,60 +156,22 @@ func TestFailuresAreForgotten(t *testing.T) {
 	}
 }
 
-// Signatures, tokens and plain passwords never wait for hashes, nor does a password
-// that has matched its hash before.
-func TestQuickProofsPassHashes(t *testing.T) {
-	pair, err := nkeys.CreateUser()
-	if err != nil {
-		t.Fatal(err)
-	}
-	key, _ := pair.PublicKey()
-	s, _ := startServer(t, withUsers(t, account.Contents{Users: []*account.User{
-		{Name: "hashed", Password: bcrypted(t, "x")}, {Name: "plain", Password: "x"}, {Nkey: key},
-	}}))
-	known, _ := dialed(t, s)
-	known.send(login("hashed", "x"))
-	known.sync()
-
-	blockHashes(t, s)
-	for range 3 {
-		stranger, _ := dialed(t, s)
-		stranger.send(login("nobody", "x"))
-	}
-	for _, user := range []string{"hashed", "plain"} {
-		c, _ := dialed(t, s)
-		c.send(login(user, "x"))
-		c.sync()
-	}
-	c, line := dialed(t, s)
-	var info Info
-	if err := json.Unmarshal([]byte(strings.TrimPrefix(line, "INFO ")), &info); err != nil {
-		t.Fatal(err)
-	}
-	sig, err := pair.Sign([]byte(info.Nonce))
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.send(fmt.Sprintf(`CONNECT {"verbose":false,"nkey":%q,"sig":%q}`+"\r\n", key, base64.RawURLEncoding.EncodeToString(sig)))
-	c.sync()
-}
-
 // A flood of signatures from one address delays those of others by one for each worker.
 // Clients that have left cost nothing.
 func TestProofsTakeTurns(t *testing.T) {
-	var p proofs
-	from := func(address string) *admission {
-		return &admission{client: &account.Client{Peer: netip.AddrPortFrom(netip.MustParseAddr(address), 1)}}
+	const workers = 2
+	p := proofs{workers: func() int { return workers }}
+	from := func(address string) *decision {
+		return &decision{client: &account.Client{Peer: netip.AddrPortFrom(netip.MustParseAddr(address), 1)}}
 	}
 	busy, release := make(chan struct{}), make(chan struct{})
-	for range proofWorkers() {
+	for range workers {
 		p.do(from("10.0.0.1"), func() { busy <- struct{}{}; <-release })
 		<-busy
 	}
 	var begun, held atomic.Int32
 	served, all := make(chan struct{}), make(chan struct{}, 100)
 	serve := sync.OnceFunc(func() { close(served) })
-	workers := int32(proofWorkers())
 	for i := range 100 {
 		l := from("10.0.0.1")
 		l.gone.Store(i%2 == 0)
@@ -253,40 +200,4 @@ func TestProofsTakeTurns(t *testing.T) {
 	for range 50 {
 		<-all
 	}
-}
-
-// A client that has left costs no hash, however it went. One that has only said that
-// it sends no more gets its answers.
-func TestClientsThatHaveLeftCostNothing(t *testing.T) {
-	s, _ := startServer(t, withUsers(t, account.Contents{Users: []*account.User{{Name: "hashed", Password: bcrypted(t, "x")}}}))
-	release := blockHashes(t, s)
-	for i := range 4 {
-		c, _ := dialed(t, s)
-		c.send(login("nobody", "x"))
-		if i%2 == 0 {
-			c.send("PING\r\n")
-		}
-		_ = c.Close()
-	}
-	pipe, _ := dialed(t, s)
-	pipe.send(login("hashed", "x") + "PING\r\n")
-	if err := pipe.Conn.(interface{ CloseWrite() error }).CloseWrite(); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "those that left are gone", nil, func() bool { return s.Stats().Connections == 1 })
-	release()
-	pipe.expect("PING", "PONG")
-	if n := s.Stats().FailedLogins; n != 0 {
-		t.Errorf("%d log-ins failed, want none: nobody waited for an answer", n)
-	}
-}
-
-func TestFailedLoginsAreCounted(t *testing.T) {
-	s, _ := startServer(t, withUsers(t, account.Contents{Users: []*account.User{{Name: "u", Password: "x"}}}))
-	for _, pass := range []string{"x", "y", "z"} {
-		c, _ := dialed(t, s)
-		c.send(login("u", pass) + "PING\r\n")
-		c.line()
-	}
-	eventually(t, "two failures", nil, func() bool { return s.Stats().FailedLogins == 2 })
 }

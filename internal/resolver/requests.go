@@ -1,4 +1,4 @@
-package server
+package resolver
 
 import (
 	"bytes"
@@ -30,24 +30,24 @@ type claimsProblem struct {
 	Description string `json:"description,omitempty"`
 }
 
-// answerClaims answers a request about an account's token and logs the outcome. name
+// answer answers a request about an account's token and logs the outcome. name
 // may be empty.
-func (s *Server) answerClaims(m *delivery.OwnedMessage, name, message string, err error) {
+func (c *Accounts) answer(m *delivery.OwnedMessage, name, message string, err error) {
 	about := message
 	if name != "" {
 		about += " - " + name
 	}
 	if err == nil {
-		s.log.Debugf("%s", about)
-		s.sys.Answer(m, &claimsStatus{Account: name, Code: 200, Message: message}, nil)
+		c.log.Debugf("%s", about)
+		c.sys.Answer(m, &claimsStatus{Account: name, Code: 200, Message: message}, nil)
 		return
 	}
-	s.log.Errorf("%s - %s", about, err)
-	s.sys.Answer(m, nil, &claimsProblem{Account: name, Code: 500, Description: fmt.Sprintf("%s - %v", message, err)})
+	c.log.Errorf("%s - %s", about, err)
+	c.sys.Answer(m, nil, &claimsProblem{Account: name, Code: 500, Description: fmt.Sprintf("%s - %v", message, err)})
 }
 
 // words returns parts of the answers, which differ between full resolvers and caches.
-func (r *folderResolver) words() (updated, failed, invalid, na string) {
+func (r *folderSource) words() (updated, failed, invalid, na string) {
 	if r.cache {
 		return "jwt updated cache", "jwt update cache resulted in error", "jwt update cache validation failed", "n/a"
 	}
@@ -57,106 +57,106 @@ func (r *folderResolver) words() (updated, failed, invalid, na string) {
 var errSubject = errors.New("subject does not match jwt content")
 
 // onUpdateOf receives a token for the account that the subject names.
-func (r *folderResolver) onUpdateOf(m *delivery.OwnedMessage) {
-	s := r.c.srv
+func (r *folderSource) onUpdateOf(m *delivery.OwnedMessage) {
+	c := r.c
 	_, failed, invalid, unknown := r.words()
 	name := subjectAccount(m.Subject)
 	token := string(m.Payload)
-	c, err := operator.DecodeAccount(token)
+	claims, err := operator.DecodeAccount(token)
 	switch {
 	case err != nil && r.cache:
-		s.answerClaims(m, name, failed, err)
+		c.answer(m, name, failed, err)
 	case err != nil:
-		s.answerClaims(m, unknown, failed, err)
-	case !r.cache && operator.CheckPush(c) != nil:
-		s.answerClaims(m, c.Subject, invalid, operator.CheckPush(c))
-	case c.Subject != name:
-		s.answerClaims(m, name, failed, errSubject)
+		c.answer(m, unknown, failed, err)
+	case !r.cache && operator.CheckPush(claims) != nil:
+		c.answer(m, claims.Subject, invalid, operator.CheckPush(claims))
+	case claims.Subject != name:
+		c.answer(m, name, failed, errSubject)
 	default:
-		r.update(m, c, token)
+		r.update(m, claims, token)
 	}
 }
 
 // onUpdate receives a token for the account that the token names.
-func (r *folderResolver) onUpdate(m *delivery.OwnedMessage) {
+func (r *folderSource) onUpdate(m *delivery.OwnedMessage) {
 	_, failed, _, unknown := r.words()
 	token := string(m.Payload)
-	c, err := operator.DecodeAccount(token)
+	claims, err := operator.DecodeAccount(token)
 	if err != nil {
-		r.c.srv.answerClaims(m, unknown, failed, err)
+		r.c.answer(m, unknown, failed, err)
 		return
 	}
-	r.update(m, c, token)
+	r.update(m, claims, token)
 }
 
 // update stores a token. It takes effect at once if the account is in use.
-func (r *folderResolver) update(m *delivery.OwnedMessage, c *jwt.AccountClaims, token string) {
-	s, name := r.c.srv, c.Subject
+func (r *folderSource) update(m *delivery.OwnedMessage, claims *jwt.AccountClaims, token string) {
+	c, name := r.c, claims.Subject
 	updated, failed, invalid, _ := r.words()
-	if err := r.c.trust().CheckIssuer(c); err != nil {
-		s.answerClaims(m, name, failed, err)
+	if err := r.c.trust().CheckIssuer(claims); err != nil {
+		c.answer(m, name, failed, err)
 		return
 	}
-	if r.cache && !r.c.known(name) {
-		s.answerClaims(m, name, "jwt update cache skipped", nil)
+	if r.cache && !r.c.Known(name) {
+		c.answer(m, name, "jwt update cache skipped", nil)
 		return
 	}
-	if err := operator.CheckPush(c); err != nil {
-		s.answerClaims(m, name, invalid, err)
+	if err := operator.CheckPush(claims); err != nil {
+		c.answer(m, name, invalid, err)
 		return
 	}
 	changed, err := r.folder.Save(name, token)
 	if err != nil {
-		s.answerClaims(m, name, failed, err)
+		c.answer(m, name, failed, err)
 		return
 	}
 	if changed {
 		r.changed(name)
-		s.awaitSessions() // a client that has lost a right must not have it after the answer
+		c.host.AwaitSessions() // a client that has lost a right must not have it after the answer
 	}
-	s.answerClaims(m, name, updated, nil)
+	c.answer(m, name, updated, nil)
 }
 
 // onLookup answers another server with a token, or says that there is none.
-func (r *folderResolver) onLookup(m *delivery.OwnedMessage) {
+func (r *folderSource) onLookup(m *delivery.OwnedMessage) {
 	if m.Reply == "" {
 		return
 	}
-	s, name := r.c.srv, subjectAccount(m.Subject)
+	c, name := r.c, subjectAccount(m.Subject)
 	token, err := r.folder.Load(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		s.log.Debugf("DirResolver - Could not find account %q", name)
+		c.log.Debugf("DirResolver - Could not find account %q", name)
 	case err != nil:
-		s.log.Errorf("DirResolver - Error looking up account %q: %v", name, err)
+		c.log.Errorf("DirResolver - Error looking up account %q: %v", name, err)
 		return
 	}
 	r.tell(m, []byte(token))
 }
 
-func (r *folderResolver) tell(m *delivery.OwnedMessage, body []byte) {
-	if err := r.c.srv.hub.Publish(m.Account, &delivery.OwnedMessage{Subject: m.Reply, Payload: body}, nil); err != nil {
-		r.c.srv.log.Errorf("DirResolver - Error answering: %v", err)
+func (r *folderSource) tell(m *delivery.OwnedMessage, body []byte) {
+	if err := r.c.hub.Publish(m.Account, &delivery.OwnedMessage{Subject: m.Reply, Payload: body}, nil); err != nil {
+		r.c.log.Errorf("DirResolver - Error answering: %v", err)
 	}
 }
 
 // onPack sends all tokens to another server, if that has different ones. An empty
 // message ends the list.
-func (r *folderResolver) onPack(m *delivery.OwnedMessage) {
+func (r *folderSource) onPack(m *delivery.OwnedMessage) {
 	if m.Reply == "" {
 		return
 	}
-	s, hash := r.c.srv, r.folder.Hash()
+	c, hash := r.c, r.folder.Hash()
 	if bytes.Equal(m.Payload, hash[:]) {
 		r.tell(m, nil)
-		s.log.Debugf("DirResolver - Pack request matches hash %x", hash)
+		c.log.Debugf("DirResolver - Pack request matches hash %x", hash)
 		return
 	}
 	r.folder.Each(func(key, token string) bool {
 		r.tell(m, []byte(key+"|"+token))
 		return true
 	})
-	s.log.Debugf("DirResolver - Pack request hash %x - finished responding with hash %x", theirHash(m.Payload), hash)
+	c.log.Debugf("DirResolver - Pack request hash %x - finished responding with hash %x", theirHash(m.Payload), hash)
 	r.tell(m, nil)
 }
 
@@ -164,8 +164,8 @@ func (r *folderResolver) onPack(m *delivery.OwnedMessage) {
 func theirHash(b []byte) []byte { return b[:min(len(b), 32)] }
 
 // onMerge receives the tokens of another server.
-func (r *folderResolver) onMerge(m *delivery.OwnedMessage) {
-	log := r.c.srv.log
+func (r *folderSource) onMerge(m *delivery.OwnedMessage) {
+	log := r.c.log
 	if len(m.Payload) == 0 {
 		log.Debugf("DirResolver - Merging finished and resulting in: %x", r.folder.Hash())
 		return
@@ -183,7 +183,7 @@ func (r *folderResolver) onMerge(m *delivery.OwnedMessage) {
 }
 
 // onList answers with the names of all accounts in the folder.
-func (r *folderResolver) onList(m *delivery.OwnedMessage) {
+func (r *folderSource) onList(m *delivery.OwnedMessage) {
 	if m.Reply == "" {
 		return
 	}
@@ -193,8 +193,8 @@ func (r *folderResolver) onList(m *delivery.OwnedMessage) {
 		return true
 	})
 	slices.Sort(names)
-	r.c.srv.log.Debugf("list request responded with %d account ids", len(names))
-	r.c.srv.sys.TellAsker(m.Account, m.Reply, func(i *system.ServerInfo) any {
+	r.c.log.Debugf("list request responded with %d account ids", len(names))
+	r.c.sys.TellAsker(m.Account, m.Reply, func(i *system.ServerInfo) any {
 		return &struct {
 			Data   []string           `json:"data"`
 			Server *system.ServerInfo `json:"server"`
@@ -203,11 +203,11 @@ func (r *folderResolver) onList(m *delivery.OwnedMessage) {
 }
 
 // onDelete deletes accounts if an operator has signed the request.
-func (r *folderResolver) onDelete(m *delivery.OwnedMessage) {
-	s := r.c.srv
+func (r *folderSource) onDelete(m *delivery.OwnedMessage) {
+	c := r.c
 	by, names, err := r.deletion(string(m.Payload))
 	if err != nil {
-		s.answerClaims(m, "", fmt.Sprintf("delete accounts request by %s failed", by), err)
+		c.answer(m, "", fmt.Sprintf("delete accounts request by %s failed", by), err)
 		return
 	}
 	done := 0
@@ -224,29 +224,29 @@ func (r *folderResolver) onDelete(m *delivery.OwnedMessage) {
 		done++
 	}
 	if len(failed) > 0 {
-		s.answerClaims(m, "", fmt.Sprintf("deleted %d accounts, failed for %d", done, len(failed)), errors.New(strings.Join(failed, "\n")))
+		c.answer(m, "", fmt.Sprintf("deleted %d accounts, failed for %d", done, len(failed)), errors.New(strings.Join(failed, "\n")))
 		return
 	}
-	s.answerClaims(m, "", fmt.Sprintf("deleted %d accounts", done), nil)
+	c.answer(m, "", fmt.Sprintf("deleted %d accounts", done), nil)
 }
 
 // deletion parses a request to delete accounts. It returns the operator and the
 // accounts.
-func (r *folderResolver) deletion(token string) (by string, names []string, err error) {
-	c, err := operator.DecodeGeneric(token)
+func (r *folderSource) deletion(token string) (by string, names []string, err error) {
+	claims, err := operator.DecodeGeneric(token)
 	if err != nil {
 		return "", nil, err
 	}
-	by = c.Subject
+	by = claims.Subject
 	switch {
 	case r.folder.Deletes() == claimstore.NoDeletion:
 		return by, nil, errors.New("delete must be enabled in server config")
-	case c.Subject != c.Issuer:
+	case claims.Subject != claims.Issuer:
 		return by, nil, errors.New("not self signed")
-	case !r.c.trust().MayDelete(c.Issuer):
+	case !r.c.trust().MayDelete(claims.Issuer):
 		return by, nil, errors.New("not trusted")
 	}
-	list, ok := c.Data["accounts"].([]any)
+	list, ok := claims.Data["accounts"].([]any)
 	if !ok {
 		return by, nil, errors.New("malformed request")
 	}
@@ -255,7 +255,7 @@ func (r *folderResolver) deletion(token string) (by string, names []string, err 
 		switch {
 		case !ok || !nkeys.IsValidPublicAccountKey(name):
 			return by, nil, errors.New("malformed request")
-		case name == r.c.srv.directory().System():
+		case name == r.c.host.SystemAccount():
 			return by, nil, errors.New("not allowed to delete system account")
 		}
 		names = append(names, name)
@@ -264,43 +264,42 @@ func (r *folderResolver) deletion(token string) (by string, names []string, err 
 }
 
 // listenForUpdates receives tokens for accounts in use if no folder stores them.
-func (c *claims) listenForUpdates() error {
-	s := c.srv
-	sys := s.systemAccount()
+func (c *Accounts) listenForUpdates() error {
+	sys := c.sys.Find()
 	if sys == nil {
 		return nil
 	}
 	for _, subject := range []string{claimsUpdateOf, claimsUpdateOfOld} {
-		if _, err := s.queues.claims.Listen(sys, subject, "", c.onUpdateOf); err != nil {
+		if _, err := c.host.Queues().Updates.Listen(sys, subject, "", c.onUpdateOf); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *claims) onUpdateOf(m *delivery.OwnedMessage) {
-	s, name, token := c.srv, subjectAccount(m.Subject), string(m.Payload)
+func (c *Accounts) onUpdateOf(m *delivery.OwnedMessage) {
+	name, token := subjectAccount(m.Subject), string(m.Payload)
 	if token == "" {
-		s.answerClaims(m, name, "jwt update error", errors.New("request body is empty"))
+		c.answer(m, name, "jwt update error", errors.New("request body is empty"))
 		return
 	}
 	const failed = "jwt update resulted in error"
 	claims, err := operator.DecodeAccount(token)
 	switch {
 	case err != nil:
-		s.answerClaims(m, name, failed, err)
+		c.answer(m, name, failed, err)
 		return
 	case claims.Subject != name:
-		s.answerClaims(m, name, failed, errSubject)
+		c.answer(m, name, failed, errSubject)
 		return
 	}
 	known, err := c.push(name, token)
 	switch {
 	case err != nil:
-		s.answerClaims(m, name, failed, err)
+		c.answer(m, name, failed, err)
 	case !known:
-		s.answerClaims(m, name, "jwt update skipped", nil)
+		c.answer(m, name, "jwt update skipped", nil)
 	default:
-		s.answerClaims(m, name, "jwt updated", nil)
+		c.answer(m, name, "jwt updated", nil)
 	}
 }

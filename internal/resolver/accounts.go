@@ -1,6 +1,7 @@
-package server
+package resolver
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"sync"
@@ -11,30 +12,39 @@ import (
 
 	"peregrine/account"
 	"peregrine/account/operator"
+	"peregrine/delivery"
+	"peregrine/internal/logging"
+	"peregrine/system"
 )
 
-// claims holds the accounts that are defined by tokens (JWTs).
+// Accounts holds the accounts that are defined by tokens (JWTs). It is nil on a server without
+// operators; the methods that allow that say so.
 //
-//	token ─ fetched, pushed ─▶ operator.Account ─ commit ─▶ live account, links ─▶ sessions
+//	token ─ fetched, pushed ─▶ operator.Account ─ commit ─▶ Host.Define ─▶ Host.Changed
 //
 // Goroutines that need an account fetch and check its token themselves. The accounts
 // change under one lock, so sessions see the changes of one account in order.
-type claims struct {
-	srv      *Server
-	resolver atomic.Pointer[resolver] // replaced by a reload
-	fetching chan struct{}            // bounds the accounts that are being fetched
+type Accounts struct {
+	host Host
+	hub  *delivery.Hub
+	sys  *system.Account
+	log  logging.DebugLog
+	quit <-chan struct{}
+
+	tokens   atomic.Pointer[source] // replaced by a reload
+	fetching chan struct{}          // bounds the accounts that are being fetched
 
 	// now holds the valid accounts, *operator.Account by name. Loops read it,
 	// since they must not wait for mu. Expired accounts are not in it.
 	now sync.Map
 
 	mu       sync.Mutex // guards the rest
-	accounts map[string]*claimed
+	accounts map[string]*entry
 	fetches  map[string]*accountFetch
 }
 
-// claimed is an account that has had at least one valid token.
-type claimed struct {
+// entry is an account that has had at least one valid token.
+type entry struct {
 	current *operator.Account
 	updated time.Time
 	expired bool // the token has expired, or the account was deleted
@@ -50,53 +60,37 @@ type accountFetch struct {
 	err  error
 }
 
-var errFetchFirst = errors.New("server: account not loaded")
+// ErrNotLoaded means that an account has to be fetched. It says nothing about the account itself.
+var ErrNotLoaded = errors.New("resolver: account not loaded")
 
-func newClaims(s *Server) *claims {
-	return &claims{
-		srv: s, fetching: make(chan struct{}, fetchesMax),
-		accounts: make(map[string]*claimed), fetches: make(map[string]*accountFetch),
-	}
-}
-
-// fetchesMax bounds the accounts that are fetched at the same time, because
+// FetchesMax bounds the accounts that are fetched at the same time, because
 // clients can name any number of accounts.
-const fetchesMax = 64
+const FetchesMax = 64
 
-// source returns the resolver in use.
-func (c *claims) source() resolver { return *c.resolver.Load() }
+// source returns the source in use.
+func (c *Accounts) source() source { return *c.tokens.Load() }
 
-// replaceResolver replaces the resolver. Neither the old nor the new one may
+// replaceSource replaces the source. Neither the old nor the new one may
 // have a folder.
-func (c *claims) replaceResolver(o ResolverOptions) {
-	_, memory := c.source().(*memoryResolver)
-	if memory && o.Kind == MemoryResolver {
+func (c *Accounts) replaceSource(o Options) {
+	_, memory := c.source().(*memorySource)
+	if memory && o.Kind == Memory {
 		return
 	}
-	r, err := newResolver(c, o)
+	r, err := newSource(c, o)
 	if err != nil { // resolvers without a folder have nothing to open
-		c.srv.log.Errorf("The old account resolver stays in use: %v", err)
+		c.log.Errorf("The old account resolver stays in use: %v", err)
 		return
 	}
-	(*c.resolver.Swap(&r)).close()
+	(*c.tokens.Swap(&r)).close()
 }
 
 // trust returns the operators and signing keys that are trusted now.
-func (c *claims) trust() *operator.Trust { return c.srv.options().Operator.Trust }
+func (c *Accounts) trust() *operator.Trust { return c.host.Mode().Trust }
 
-// underOperators sets o.Activate, so that activation tokens are checked.
-func (s *Server) underOperators(o *Options) {
-	if o.Operator == nil {
-		return
-	}
-	o.Activate = func(exporter string, ex *account.Export, importer string, im *account.Import) bool {
-		return s.claims != nil && s.claims.activates(exporter, ex, importer, im)
-	}
-}
-
-// activates implements account.Activate.
-func (c *claims) activates(exporter string, ex *account.Export, importer string, im *account.Import) bool {
-	from, to := c.snapshot(exporter), c.snapshot(importer)
+// Activates implements account.Activate. c may be nil.
+func (c *Accounts) Activates(exporter string, ex *account.Export, importer string, im *account.Import) bool {
+	from, to := c.Current(exporter), c.Current(importer)
 	if from == nil || to == nil {
 		return false
 	}
@@ -104,43 +98,46 @@ func (c *claims) activates(exporter string, ex *account.Export, importer string,
 	return ok
 }
 
-// loaded returns an account that is already loaded. errFetchFirst means that
-// the account has to be fetched; it says nothing about the account itself.
-func (c *claims) loaded(name string) (*operator.Account, error) {
+// Loaded returns an account without fetching it, or ErrNotLoaded. It must not be called on a loop.
+func (c *Accounts) Loaded(name string) (*operator.Account, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	a := c.accounts[name]
 	switch {
 	case a == nil:
-		return nil, errFetchFirst
+		return nil, ErrNotLoaded
 	case !a.expired:
 		return a.current, nil
 	case time.Since(a.updated) < time.Second:
-		c.srv.log.Debugf("Requested account update for [%s] ignored, too soon", name)
+		c.log.Debugf("Requested account update for [%s] ignored, too soon", name)
 		return nil, operator.ErrExpired
 	}
-	return nil, errFetchFirst
+	return nil, ErrNotLoaded
 }
 
-// lookup returns an account and fetches it if necessary. It may wait.
-func (c *claims) lookup(name string) (*operator.Account, error) {
-	a, err := c.loaded(name)
-	if !errors.Is(err, errFetchFirst) {
+// Lookup returns an account and fetches it if necessary. It may wait.
+func (c *Accounts) Lookup(name string) (*operator.Account, error) {
+	a, err := c.Loaded(name)
+	if !errors.Is(err, ErrNotLoaded) {
 		return a, err
 	}
 	if err := c.fetchOnce(name); err != nil {
-		if c.known(name) {
+		if c.Known(name) {
 			return nil, operator.ErrExpired
 		}
 		return nil, err
 	}
-	if a, err = c.loaded(name); errors.Is(err, errFetchFirst) {
+	if a, err = c.Loaded(name); errors.Is(err, ErrNotLoaded) {
 		return nil, operator.ErrExpired
 	}
 	return a, err
 }
 
-func (c *claims) known(name string) bool {
+// Known reports whether the account has had a valid token. c may be nil. Known must not be called on a loop.
+func (c *Accounts) Known(name string) bool {
+	if c == nil {
+		return false
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.accounts[name] != nil
@@ -148,7 +145,7 @@ func (c *claims) known(name string) bool {
 
 // fetchOnce fetches an account. Goroutines that want the same account at the
 // same time share one fetch.
-func (c *claims) fetchOnce(name string) error {
+func (c *Accounts) fetchOnce(name string) error {
 	c.mu.Lock()
 	f := c.fetches[name]
 	if f != nil {
@@ -174,7 +171,7 @@ func (c *claims) fetchOnce(name string) error {
 }
 
 // fetch asks the resolver for the token of an account.
-func (c *claims) fetch(name string) (string, error) {
+func (c *Accounts) fetch(name string) (string, error) {
 	if !nkeys.IsValidPublicAccountKey(name) {
 		return "", errors.New("will only fetch valid account keys")
 	}
@@ -183,19 +180,19 @@ func (c *claims) fetch(name string) (string, error) {
 	begun := time.Now()
 	token, err := c.source().fetch(name)
 	if d := time.Since(begun); d > time.Second {
-		c.srv.log.Warnf("Account [%s] fetch took %v", name, d)
+		c.log.Warnf("Account [%s] fetch took %v", name, d)
 	} else {
-		c.srv.log.Debugf("Account [%s] fetch took %v", name, d)
+		c.log.Debugf("Account [%s] fetch took %v", name, d)
 	}
 	if err != nil {
-		c.srv.log.Warnf("Account fetch failed: %v", err)
+		c.log.Warnf("Account fetch failed: %v", err)
 	}
 	return token, err
 }
 
 // take makes token the current token of account name. It returns an error if
 // the token is invalid or belongs to another account.
-func (c *claims) take(name, token string) error {
+func (c *Accounts) take(name, token string) error {
 	a, err := c.trust().Account(token, time.Now())
 	if err != nil {
 		return err
@@ -209,7 +206,7 @@ func (c *claims) take(name, token string) error {
 
 // push makes token the current token of an account that is loaded. For any
 // other account it does nothing, and known is false.
-func (c *claims) push(name, token string) (known bool, err error) {
+func (c *Accounts) push(name, token string) (known bool, err error) {
 	c.mu.Lock()
 	a := c.accounts[name]
 	same := a != nil && a.current.Token == token && !a.expired
@@ -218,7 +215,7 @@ func (c *claims) push(name, token string) (known bool, err error) {
 	case a == nil:
 		return false, nil
 	case same:
-		c.srv.log.Debugf("Requested account update for [%s], same claims detected", name)
+		c.log.Debugf("Requested account update for [%s], same claims detected", name)
 		return true, nil
 	}
 	return true, c.take(name, token)
@@ -230,17 +227,17 @@ const exportersMax = 1024
 
 // exporters fetches the accounts that a imports from, the accounts that those
 // import from, and so on. It leaves out accounts that are already loaded.
-func (c *claims) exporters(a *operator.Account) (found []*operator.Account) {
+func (c *Accounts) exporters(a *operator.Account) (found []*operator.Account) {
 	seen := map[string]bool{a.Name: true}
 	for todo := []*operator.Account{a}; len(todo) > 0; todo = todo[1:] {
 		for _, im := range todo[0].Claims.Imports {
-			if im == nil || seen[im.Account] || len(seen) > exportersMax || c.known(im.Account) {
+			if im == nil || seen[im.Account] || len(seen) > exportersMax || c.Known(im.Account) {
 				continue
 			}
 			seen[im.Account] = true
-			other, err := c.judged(im.Account)
+			other, err := c.fetchValid(im.Account)
 			if err != nil {
-				c.srv.log.Errorf("Can't locate account [%s] for import of [%v] %s (err=%v)", im.Account, im.Subject, im.Type, err)
+				c.log.Errorf("Can't locate account [%s] for import of [%v] %s (err=%v)", im.Account, im.Subject, im.Type, err)
 				continue
 			}
 			found, todo = append(found, other), append(todo, other)
@@ -249,9 +246,9 @@ func (c *claims) exporters(a *operator.Account) (found []*operator.Account) {
 	return found
 }
 
-// judged fetches an account and checks its token, without putting the account
+// fetchValid fetches an account and checks its token, without putting the account
 // in use.
-func (c *claims) judged(name string) (*operator.Account, error) {
+func (c *Accounts) fetchValid(name string) (*operator.Account, error) {
 	token, err := c.fetch(name)
 	if err != nil {
 		return nil, err
@@ -265,7 +262,7 @@ func (c *claims) judged(name string) (*operator.Account, error) {
 
 // commit puts accounts in use. It defines new accounts, redefines those whose
 // token has changed, and informs the sessions of the latter.
-func (c *claims) commit(all []*operator.Account) {
+func (c *Accounts) commit(all []*operator.Account) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	type change struct{ from, to *operator.Account }
@@ -276,14 +273,14 @@ func (c *claims) commit(all []*operator.Account) {
 		var old *operator.Account
 		switch {
 		case k == nil:
-			k = new(claimed)
+			k = new(entry)
 			c.accounts[a.Name] = k
 		case k.current.Token == a.Token && !k.expired:
 			continue
 		default:
 			old = k.current
 		}
-		c.srv.log.Debugf("Updating account claims: %s/%s", a.Name, a.Claims.Name)
+		c.log.Debugf("Updating account claims: %s/%s", a.Name, a.Claims.Name)
 		k.current, k.updated, k.expired = a, time.Now(), false
 		c.now.Store(a.Name, a)
 		c.armExpiry(k)
@@ -293,34 +290,35 @@ func (c *claims) commit(all []*operator.Account) {
 	}
 	c.define(definitions...)
 	for _, ch := range changes {
-		c.srv.accountChanged(ch.from, ch.to)
+		if ch.from != nil {
+			c.host.Changed(ch.from, ch.to)
+		}
 	}
 }
 
 // define defines accounts on the server and logs the parts that do not take
 // effect. The caller holds the lock.
-func (c *claims) define(definitions ...*account.Definition) {
+func (c *Accounts) define(definitions ...*account.Definition) {
 	if len(definitions) == 0 {
 		return
 	}
-	defer c.srv.followJetStream(definitions)
-	for _, p := range c.srv.defineAccounts(definitions...) {
+	for _, p := range c.host.Define(definitions) {
 		if !p.NotAllowed() {
-			c.srv.log.Debugf("Error in claims: %v", p)
+			c.log.Debugf("Error in claims: %v", p)
 			continue
 		}
 		kind := "stream"
 		if p.Import.Service {
 			kind = "service"
 		}
-		c.srv.log.Errorf("Error adding %s import %q from account %s to account %s: %v",
+		c.log.Errorf("Error adding %s import %q from account %s to account %s: %v",
 			kind, p.Import.Subject, c.label(p.Import.Account), c.label(p.Account), p.Err)
 	}
 }
 
 // label returns the log's text for an account: its key and the name in its claims.
 // The caller holds the lock.
-func (c *claims) label(name string) string {
+func (c *Accounts) label(name string) string {
 	if k := c.accounts[name]; k != nil && k.current.Claims != nil && k.current.Claims.Name != "" {
 		return name + "/" + k.current.Claims.Name
 	}
@@ -329,7 +327,7 @@ func (c *claims) label(name string) string {
 
 // armExpiry starts the timer for the expiry of an account's token. The caller
 // holds the lock.
-func (c *claims) armExpiry(k *claimed) {
+func (c *Accounts) armExpiry(k *entry) {
 	stop(&k.expiry)
 	if end := k.current.Expires(); !end.IsZero() {
 		a := k.current
@@ -345,25 +343,25 @@ func stop(t **time.Timer) {
 }
 
 // expire ends an account, unless it has got another token than a since.
-func (c *claims) expire(a *operator.Account) {
+func (c *Accounts) expire(a *operator.Account) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if k := c.accounts[a.Name]; k != nil && k.current == a && !k.expired {
 		k.expired = true
 		c.now.Delete(a.Name)
-		c.srv.accountExpired(a.Name)
+		c.host.Expired(a.Name)
 	}
 }
 
 // remove ends an account that was deleted.
-func (c *claims) remove(name string) {
+func (c *Accounts) remove(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := c.accounts[name]
 	if k == nil {
 		return
 	}
-	c.srv.log.Debugf("Disable account %s due to remove", name)
+	c.log.Debugf("Disable account %s due to remove", name)
 	k.expired, k.updated = true, time.Now()
 	c.now.Delete(name)
 	stop(&k.expiry)
@@ -371,12 +369,12 @@ func (c *claims) remove(name string) {
 	none := account.NewDefinition(name)
 	none.Limits = account.Limits{}
 	c.define(none)
-	c.srv.accountExpired(name)
+	c.host.Expired(name)
 }
 
 // armActivations starts the timer for the expiry of the account's first
 // activation token. The caller holds the lock.
-func (c *claims) armActivations(k *claimed) {
+func (c *Accounts) armActivations(k *entry) {
 	stop(&k.activations)
 	end := k.current.ActivationsEnd(time.Now())
 	if end.IsZero() {
@@ -393,19 +391,12 @@ func (c *claims) armActivations(k *claimed) {
 	})
 }
 
-// close stops the timers.
-func (c *claims) close() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, k := range c.accounts {
-		stop(&k.expiry)
-		stop(&k.activations)
+// Current returns the present state of an account, or nil if it is not loaded
+// or its token has expired. Any goroutine may call it, loops too. c may be nil.
+func (c *Accounts) Current(name string) *operator.Account {
+	if c == nil {
+		return nil
 	}
-}
-
-// snapshot returns the present state of an account, or nil if it is not loaded
-// or its token has expired. Any goroutine may call it, loops too.
-func (c *claims) snapshot(name string) *operator.Account {
 	a, ok := c.now.Load(name)
 	if !ok {
 		return nil
@@ -413,8 +404,46 @@ func (c *claims) snapshot(name string) *operator.Account {
 	return a.(*operator.Account)
 }
 
+// Tag returns the name in the account's claims, or the account's own name if
+// they have none. Any goroutine may call it, loops too. c may be nil.
+func (c *Accounts) Tag(name string) string {
+	if a := c.Current(name); a != nil {
+		return cmp.Or(a.Claims.Name, name)
+	}
+	return name
+}
+
+// Status describes an account for monitors.
+type Status struct {
+	Account  *operator.Account // of the last valid token; nil: there never was one
+	Expired  bool              // the token has expired, or the account was deleted
+	Complete bool              // all accounts that it imports from are loaded
+}
+
+// Status returns the status of an account. c may be nil. Status must not be called on a loop.
+func (c *Accounts) Status(name string) Status {
+	st := Status{Complete: true}
+	if c == nil {
+		return st
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k := c.accounts[name]
+	if k == nil {
+		return st
+	}
+	if st.Expired = k.expired; k.current.Token == "" {
+		return st
+	}
+	st.Account = k.current
+	for _, im := range k.current.Claims.Imports {
+		st.Complete = st.Complete && c.accounts[im.Account] != nil
+	}
+	return st
+}
+
 // names returns the names of all loaded accounts.
-func (c *claims) names() []string {
+func (c *Accounts) names() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := make([]string, 0, len(c.accounts))

@@ -1,4 +1,4 @@
-package server
+package login
 
 import (
 	"crypto/tls"
@@ -14,8 +14,6 @@ import (
 
 	"peregrine/account"
 	"peregrine/account/operator"
-	"peregrine/codec"
-	"peregrine/delivery"
 )
 
 // CalloutOptions configure an auth callout: a service that has the last word on
@@ -29,9 +27,16 @@ type CalloutOptions struct {
 	AllowedAccounts []string // accounts whose users the service decides about; none: all accounts
 }
 
+// CalloutRequest is a question to an auth callout service, to be published on operator.CalloutSubject.
+type CalloutRequest struct {
+	Account string // in which the service listens
+	XKey    string // value of the header operator.CalloutXKey; "": no header
+	Body    []byte
+}
+
 // calloutFor returns the service that decides about a client, or nil. asked is
 // false for clients that log in without the service.
-func (s *Server) calloutFor(c *account.Client, v finding) (service *operator.Callout, asked bool) {
+func (s *Service) calloutFor(c *account.Client, v finding) (service *operator.Callout, asked bool) {
 	if u := v.user; u != nil {
 		x := u.Account.External()
 		if x == nil || v.err != nil {
@@ -39,11 +44,11 @@ func (s *Server) calloutFor(c *account.Client, v finding) (service *operator.Cal
 		}
 		service = s.service(u.Account.Name, x.XKey)
 		service.Claims = u.Account
-		service.Lookup = s.claims.lookup
+		service.Lookup = s.accounts.Lookup
 		return service, u.Account.Judges(u.Claims.Subject)
 	}
-	o := s.options().Callout
-	if s.claims != nil || o == nil || !o.delegates(v) {
+	o := s.host.Settings().Callout
+	if s.accounts != nil || o == nil || !o.delegates(v) {
 		return nil, false
 	}
 	name := o.Account
@@ -53,7 +58,7 @@ func (s *Server) calloutFor(c *account.Client, v finding) (service *operator.Cal
 	service = s.service(name, o.XKey)
 	service.Issuer = o.Issuer
 	service.Lookup = func(name string) (*operator.Account, error) {
-		if name == "" || s.accounts.find(name) == nil {
+		if name == "" || !s.host.HasAccount(name) {
 			return nil, operator.ErrMissing
 		}
 		return nil, nil
@@ -74,11 +79,11 @@ func (o *CalloutOptions) delegates(v finding) bool {
 // configuredUser returns the name or key of the configured user that the client
 // logged in as or, if it was refused, claimed to be. It returns "" if there is no
 // such user.
-func (s *Server) configuredUser(c *account.Client, v finding) string {
+func (s *Service) configuredUser(c *account.Client, v finding) string {
 	if v.err == nil && v.id.Configured != nil {
 		return v.id.Configured.ID()
 	}
-	d := s.directory()
+	d := s.host.Settings().Directory
 	k := d.Contents()
 	id := c.Nkey
 	switch {
@@ -99,11 +104,11 @@ func (s *Server) configuredUser(c *account.Client, v finding) string {
 
 // service returns a service with the fields that are the same for every
 // callout.
-func (s *Server) service(name, xkey string) *operator.Callout {
-	info := s.info.Load()
+func (s *Service) service(name, xkey string) *operator.Callout {
+	info := s.host.Describe()
 	return &operator.Callout{
 		Account: name, XKey: xkey, ServerKey: s.pair, CurveKey: s.curve,
-		Server: jwt.ServerID{Name: info.Name, Host: info.Host, ID: s.id, Version: Version, Cluster: info.Cluster, XKey: s.xkey},
+		Server: jwt.ServerID{Name: info.Name, Host: info.Host, ID: info.ID, Version: info.Version, Cluster: info.Cluster, XKey: s.xkey},
 	}
 }
 
@@ -111,7 +116,7 @@ func (s *Server) service(name, xkey string) *operator.Callout {
 var errCalloutEnding = errors.New("Authorization callout not available, eventing shut down") //nolint:staticcheck // a log line
 
 // ending reports whether Shutdown has begun to stop the parts of the server.
-func (s *Server) ending() bool {
+func (s *Service) ending() bool {
 	select {
 	case <-s.quit:
 		return true
@@ -121,8 +126,7 @@ func (s *Server) ending() bool {
 }
 
 // callout asks a service about a client. It does not wait for the answer.
-func (s *Server) callout(service *operator.Callout, c *account.Client, v finding, done func(*account.Identity, error)) {
-	acc := s.accounts.find(service.Account)
+func (s *Service) callout(service *operator.Callout, c *account.Client, v finding, done func(*account.Identity, error)) {
 	switch {
 	case s.ending():
 		s.refuseCallout(service, done, errCalloutEnding)
@@ -130,7 +134,7 @@ func (s *Server) callout(service *operator.Callout, c *account.Client, v finding
 	case service.XKey != "" && s.curve == nil:
 		s.refuseCallout(service, done, fmt.Errorf("auth callout not available for account %q", service.Account))
 		return
-	case acc == nil:
+	case !s.host.HasAccount(service.Account):
 		s.refuseCallout(service, done, fmt.Errorf("No valid account %q for auth callout request: %w", service.Account, operator.ErrMissing)) //nolint:staticcheck // a log line
 		return
 	}
@@ -139,26 +143,22 @@ func (s *Server) callout(service *operator.Callout, c *account.Client, v finding
 		s.refuseCallout(service, done, err)
 		return
 	}
-	timeout := s.options().AuthTimeout
+	timeout := s.host.Settings().CalloutTimeout
 	body, xkey, err := service.Ask(q, time.Now(), timeout)
 	if err != nil {
 		s.refuseCallout(service, done, err)
 		return
-	}
-	m := &delivery.OwnedMessage{Subject: operator.CalloutSubject, Payload: body}
-	if xkey != "" {
-		m.Header = codec.AppendHeaderEnd(codec.AppendHeaderLine(codec.AppendHeaderStart(nil), operator.CalloutXKey, xkey))
 	}
 	w := new(calloutWait)
 	silent := func() {
 		s.log.Debugf("Authorization callout response not received in time on account %q", service.Account)
 		done(nil, &account.Denial{Account: service.Account, Unjudged: true})
 	}
-	cancel, err := s.queues.answers.Ask(acc, m, func(m *delivery.OwnedMessage) {
+	cancel, err := s.host.Ask(CalloutRequest{Account: service.Account, XKey: xkey, Body: body}, func(answer []byte) {
 		if w.over() {
 			// Checking the signature, and perhaps fetching an account, is too
 			// slow for this goroutine.
-			go func() { done(s.calloutAnswer(service, q, m.Payload)) }()
+			go func() { done(s.calloutAnswer(service, q, answer)) }()
 		}
 	}, func() {
 		if w.over() {
@@ -173,7 +173,7 @@ func (s *Server) callout(service *operator.Callout, c *account.Client, v finding
 }
 
 // calloutAnswer checks an answer and returns the identity in it.
-func (s *Server) calloutAnswer(service *operator.Callout, q *operator.Question, body []byte) (*account.Identity, error) {
+func (s *Service) calloutAnswer(service *operator.Callout, q *operator.Question, body []byte) (*account.Identity, error) {
 	id, err := service.Answer(q, body, time.Now())
 	if err != nil {
 		reason := err.Error()
@@ -191,7 +191,7 @@ func (s *Server) calloutAnswer(service *operator.Callout, q *operator.Question, 
 	return id, nil
 }
 
-func (s *Server) refuseCallout(service *operator.Callout, done func(*account.Identity, error), err error) {
+func (s *Service) refuseCallout(service *operator.Callout, done func(*account.Identity, error), err error) {
 	s.log.Warnf("%v", err)
 	done(nil, &account.Denial{Account: service.Account, Reason: err.Error(), Unjudged: true})
 }
@@ -248,7 +248,7 @@ func question(c *account.Client, v finding) (*operator.Question, error) {
 	}
 	q := &operator.Question{
 		Client: c, Proxied: c.ProxyKey != "", UserKey: key, Token: c.JWT,
-		Info: jwt.ClientInformation{Host: c.Peer.Addr().Unmap().String(), ID: c.ID, Name: c.Name, Kind: "Client", Type: clientType(c)},
+		Info: jwt.ClientInformation{Host: c.Peer.Addr().Unmap().String(), ID: c.ID, Name: c.Name, Kind: "Client", Type: clientType(c), MQTT: c.MQTTClientID},
 		TLS:  clientTLS(c.TLS),
 	}
 	q.Info.User, _ = c.Shown()
@@ -297,8 +297,11 @@ func tlsVersionName(v uint16) string {
 
 // clientType is how c's connection is called to services.
 func clientType(c *account.Client) string {
-	if c.Type == account.WebSocket {
-		return doorWebSocket.Type
+	switch c.Type {
+	case account.WebSocket:
+		return "websocket"
+	case account.MQTT, account.MQTTWS:
+		return "mqtt"
 	}
 	return "nats"
 }

@@ -1,7 +1,6 @@
-package server
+package login
 
 import (
-	"runtime"
 	"sync"
 
 	"peregrine/internal/fair"
@@ -12,27 +11,25 @@ import (
 // checks go through turns. Worker goroutines exist only while there is work. A
 // connection has at most one job, so the number of connections bounds the queue.
 type proofs struct {
-	mu      sync.Mutex // guards all fields
+	workers func() int // returns the number of jobs that may run at the same time
+
+	mu      sync.Mutex // guards the rest
 	jobs    fair.Queue[proof]
 	running int
 }
 
 // proof is a job for the login of l.
 type proof struct {
-	l   *admission
+	l   *decision
 	run func()
 }
 
-// proofWorkers returns the number of workers. It leaves half of the CPUs to the
-// loops.
-func proofWorkers() int { return max(1, min(loopsDefault, runtime.GOMAXPROCS(0))/2) }
-
 // do queues a job for the login of l.
-func (p *proofs) do(l *admission, run func()) {
+func (p *proofs) do(l *decision, run func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.jobs.Add(site(l.client.Peer.Addr()), proof{l, run})
-	if p.running < proofWorkers() {
+	p.jobs.Add(fair.Site(l.client.Peer.Addr()), proof{l, run})
+	if p.running < p.workers() {
 		p.running++
 		go p.work()
 	}

@@ -1,24 +1,107 @@
-package server
+package login
 
 import (
 	"encoding/base64"
 	"errors"
-	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nkeys"
 
 	"peregrine/account"
 	"peregrine/account/operator"
+	"peregrine/internal/resolver"
+	"peregrine/loop"
 )
+
+// decision is one login on its way through the server's own rules. One goroutine at a time works on it.
+//
+//	proxy ─▶ decide ─▶ conclude ─▶ done
+//	            │          └─▶ a service is asked          (turns: callouts)
+//	            ├─▶ signatures, tokens                     (proofs)
+//	            ├─▶ a resolver is asked for an account     (turns: lookups)
+//	            └─▶ a password hash                        (turns: hashes)
+type decision struct {
+	service *Service
+	conn    *loop.Conn
+	from    requester
+	client  *account.Client
+	answer  func(*account.Identity, error)
+	gone    atomic.Bool // the connection has ended, so its login needs no decision
+}
+
+// requester is the connection that a decision is for.
+type requester interface {
+	// directory returns the present directory of the connection's listener. Any goroutine.
+	directory() *account.Directory
+	// presence tells whether the peer still waits. PeerDone means that this is not known yet. On the loop.
+	presence() loop.PeerState
+}
+
+// done ends the login.
+func (l *decision) done(id *account.Identity, err error) {
+	if d, ok := errors.AsType[*account.Denial](err); !ok || !d.Unjudged {
+		l.service.failures.note(l.client.Peer.Addr(), l.claimed(), err != nil)
+	}
+	l.answer(id, err)
+}
+
+// claimed returns the key or the user name that the client sent.
+func (l *decision) claimed() string {
+	if c := l.client; c.Nkey != "" {
+		return c.Nkey
+	}
+	return l.client.User
+}
+
+// await runs a slow part of the login when its turn in q has come.
+func (l *decision) await(q *turns, run func()) {
+	all, named := l.service.failures.of(l.client.Peer.Addr(), l.claimed())
+	k := &check{all: all, named: named, gone: &l.gone, run: run}
+	k.there = func() bool { return l.there(func() { q.add(k) }) }
+	q.add(k)
+}
+
+// there reports whether the client is still connected and waits for its login. The
+// login of a client that has left is dropped without further work. If the loop cannot
+// tell yet, there returns false and the loop calls again after probeWait. A worker
+// calls there, which asks the session's loop and waits for its answer.
+func (l *decision) there(again func()) bool {
+	answer := make(chan bool, 1)
+	on := l.conn.Loop()
+	posted := on.Post(func() {
+		state := l.from.presence()
+		if state == loop.PeerDone {
+			on.AfterFunc(new(loop.Timer), probeWait, again)
+		}
+		answer <- state == loop.PeerThere
+	})
+	if !posted {
+		return false
+	}
+	select {
+	case yes := <-answer:
+		return yes
+	case <-l.service.quit:
+		return false
+	}
+}
+
+// authenticator returns the authenticator that replaces the server's own rules, or l itself.
+func (l *decision) authenticator() Authenticator {
+	if a := l.service.host.Settings().Authenticator; a != nil {
+		return a
+	}
+	return l
+}
 
 // Authenticate implements Authenticator for the server's own rules: trusted proxies
 // first, then the directory or the accounts' tokens, then an auth callout. Workers
 // do the slow parts.
-func (l *admission) Authenticate(c *account.Client, answer func(*account.Identity, error)) {
-	s := l.srv
+func (l *decision) Authenticate(c *account.Client, answer func(*account.Identity, error)) {
+	s := l.service
 	l.client, l.answer = c, answer
-	if c.ProxySig == "" || len(s.options().TrustedProxies) == 0 {
+	if c.ProxySig == "" || len(s.host.Settings().TrustedProxies) == 0 {
 		l.decide()
 		return
 	}
@@ -45,12 +128,12 @@ func (l *admission) Authenticate(c *account.Client, answer func(*account.Identit
 
 // proxyKey returns the key of the trusted proxy that signed the client's nonce,
 // or "" if none did.
-func (s *Server) proxyKey(c *account.Client) string {
+func (s *Service) proxyKey(c *account.Client) string {
 	sig, err := base64.RawURLEncoding.DecodeString(c.ProxySig)
 	if err != nil || c.Nonce == "" {
 		return ""
 	}
-	for _, key := range s.options().TrustedProxies {
+	for _, key := range s.host.Settings().TrustedProxies {
 		if pub, err := nkeys.FromPublicKey(key); err == nil && pub.Verify([]byte(c.Nonce), sig) == nil {
 			return key
 		}
@@ -66,13 +149,13 @@ type finding struct {
 }
 
 // decide finds the client's identity by the server's own rules.
-func (l *admission) decide() {
-	s := l.srv
-	if s.claims != nil {
+func (l *decision) decide() {
+	s := l.service
+	if s.accounts != nil {
 		s.proofs.do(l, l.judge)
 		return
 	}
-	r := l.directory().Decide(l.client)
+	r := l.from.directory().Decide(l.client)
 	s.noteDecision(l.client, &r)
 	if r.Proof == nil {
 		l.conclude(finding{id: r.Identity, err: r.Err})
@@ -92,13 +175,25 @@ func (l *admission) decide() {
 	}
 }
 
+// noteDecision logs the notes and the warning of a directory's decision.
+func (s *Service) noteDecision(c *account.Client, r *account.Decision) {
+	if s.host.Settings().Debug {
+		for _, note := range r.Notes {
+			s.log.Debugf("%s - cid:%d - %s", c.Peer, c.ID, note)
+		}
+	}
+	if r.Warning != "" {
+		s.log.Warnf("%s", r.Warning)
+	}
+}
+
 // judge decides by the client's token. If its account has to be fetched first,
 // the fetch waits for its turn, because it may take long.
-func (l *admission) judge() {
-	s, missing := l.srv, ""
+func (l *decision) judge() {
+	s, missing := l.service, ""
 	u, err := l.judgeBy(func(name string) (*operator.Account, error) {
-		a, err := s.claims.loaded(name)
-		if errors.Is(err, errFetchFirst) {
+		a, err := s.accounts.Loaded(name)
+		if errors.Is(err, resolver.ErrNotLoaded) {
 			missing = name
 		}
 		return a, err
@@ -108,14 +203,14 @@ func (l *admission) judge() {
 		return
 	}
 	l.await(&s.lookups, func() {
-		a, err := s.claims.lookup(missing)
+		a, err := s.accounts.Lookup(missing)
 		s.proofs.do(l, func() { l.judged(l.judgeBy(func(string) (*operator.Account, error) { return a, err })) })
 	})
 }
 
-func (l *admission) judgeBy(lookup func(string) (*operator.Account, error)) (*operator.User, error) {
-	s := l.srv
-	mode := s.options().Operator
+func (l *decision) judgeBy(lookup func(string) (*operator.Account, error)) (*operator.User, error) {
+	s := l.service
+	mode := s.host.Settings().Operator
 	j := operator.Judge{
 		Lookup: lookup, Pinned: mode.Pinned, Sentinel: mode.Sentinel,
 		NotPinned: func() { s.notPinned.Add(1) },
@@ -123,7 +218,7 @@ func (l *admission) judgeBy(lookup func(string) (*operator.Account, error)) (*op
 	return j.User(l.client, l.client.ProxyKey != "", time.Now())
 }
 
-func (l *admission) judged(u *operator.User, err error) {
+func (l *decision) judged(u *operator.User, err error) {
 	v := finding{err: err, user: u}
 	if err == nil {
 		v.id = u.Identity
@@ -136,8 +231,8 @@ const calloutsMax = 4096
 
 // conclude asks the auth callout service about the client, if there is one for
 // it. Otherwise v is the final decision.
-func (l *admission) conclude(v finding) {
-	s, c := l.srv, l.client
+func (l *decision) conclude(v finding) {
+	s, c := l.service, l.client
 	if v.id != nil && v.id.ProxyKey != c.ProxyKey {
 		id := *v.id // others may share it
 		id.ProxyKey = c.ProxyKey
@@ -149,7 +244,7 @@ func (l *admission) conclude(v finding) {
 		return
 	}
 	finish := func(id *account.Identity, err error) {
-		if err == nil && s.hearsLogins(id.Account, service) {
+		if err == nil && s.receivesQuestions(id.Account, service) {
 			id = withoutLogins(id, asked)
 		}
 		l.done(s.sharing(id), err)
@@ -171,21 +266,21 @@ func (l *admission) conclude(v finding) {
 // sharing lets id use the same permission object as other clients with equal
 // permissions. It leaves alone permissions that are shared already: those of
 // configured users and the defaults of accounts. id may be nil.
-func (s *Server) sharing(id *account.Identity) *account.Identity {
+func (s *Service) sharing(id *account.Identity) *account.Identity {
 	if id != nil && id.Permissions != nil && id.Configured == nil && (!id.DefaultPermissions || id.Withheld != nil) {
 		id.Permissions = s.permissions.Of(id.Permissions)
 	}
 	return id
 }
 
-// hearsLogins reports whether callout questions are published in the account name:
+// receivesQuestions reports whether callout questions are published in the account name:
 // it is the account of service, or in operator mode has a callout service of its
 // own.
-func (s *Server) hearsLogins(name string, service *operator.Callout) bool {
-	if name == service.Account || s.claims == nil {
+func (s *Service) receivesQuestions(name string, service *operator.Callout) bool {
+	if name == service.Account || s.accounts == nil {
 		return name == service.Account
 	}
-	a := s.claims.snapshot(name)
+	a := s.accounts.Current(name)
 	return a != nil && a.External() != nil
 }
 
@@ -210,35 +305,4 @@ func withoutLogins(id *account.Identity, asked bool) *account.Identity {
 	}
 	next.SetPermissions(id.Permissions)
 	return &next
-}
-
-// stillGood returns an error if the account has changed since the decision
-// about id, such that id is no longer valid. Loops call it.
-func (s *Server) stillGood(id *account.Identity) error {
-	if s.claims == nil {
-		return nil
-	}
-	a := s.claims.snapshot(id.Account)
-	switch {
-	case a == nil:
-		return account.Denied("Account JWT has expired")
-	case id.Key != "" && a.Revoked(id.Key, id.IssuedAt):
-		return account.Denied("User authentication revoked")
-	case id.Bearer && a.Claims.Limits.DisallowBearer:
-		return account.Denied("Account does not allow bearer tokens")
-	}
-	if id.IssuedBy != "" {
-		if _, ok := a.Signer(id.IssuedBy); !ok {
-			return account.Denied("User JWT issuer is not known")
-		}
-	}
-	return nil
-}
-
-// reviewProxy closes a session that came through a proxy which is no longer
-// trusted.
-func (c *session) reviewProxy(trusted []string) {
-	if who := c.Who; who != nil && who.ProxyKey != "" && !slices.Contains(trusted, who.ProxyKey) {
-		c.violation(ProxyNotTrusted)
-	}
 }

@@ -1,4 +1,4 @@
-package server
+package resolver
 
 import (
 	"context"
@@ -14,21 +14,35 @@ import (
 	"peregrine/account/operator"
 )
 
-// newResolver returns the resolver for the options.
-func newResolver(c *claims, o ResolverOptions) (resolver, error) {
-	switch o.Kind {
-	case URLResolver:
-		return newURLResolver(c.srv, o), nil
-	case FullResolver, CacheResolver:
-		return newFolderResolver(c, o)
-	}
-	return &memoryResolver{}, nil
+// source finds the tokens of accounts.
+type source interface {
+	// fetch returns the token of an account. It may wait for a bounded time, and
+	// returns when the server quits.
+	fetch(name string) (string, error)
+	// store keeps a token, unless a newer one is known.
+	store(name, token string) error
+	// start subscribes to messages from other servers.
+	start() error
+	// reload checks whether tokens have changed without a message.
+	reload()
+	close()
 }
 
-// memoryResolver knows the preloaded tokens.
-type memoryResolver struct{ tokens sync.Map }
+// newSource returns the source for the options.
+func newSource(c *Accounts, o Options) (source, error) {
+	switch o.Kind {
+	case URL:
+		return newURLSource(o, c.quit), nil
+	case Full, Cache:
+		return newFolderSource(c, o)
+	}
+	return &memorySource{}, nil
+}
 
-func (m *memoryResolver) fetch(name string) (string, error) {
+// memorySource knows the preloaded tokens.
+type memorySource struct{ tokens sync.Map }
+
+func (m *memorySource) fetch(name string) (string, error) {
 	if token, ok := m.tokens.Load(name); ok {
 		return token.(string), nil
 	}
@@ -36,42 +50,42 @@ func (m *memoryResolver) fetch(name string) (string, error) {
 }
 
 // replace replaces all tokens.
-func (m *memoryResolver) replace(tokens map[string]string) {
+func (m *memorySource) replace(tokens map[string]string) {
 	m.tokens.Clear()
 	for name, token := range tokens {
 		m.tokens.Store(name, token)
 	}
 }
 
-func (m *memoryResolver) store(name, token string) error { m.tokens.Store(name, token); return nil }
-func (m *memoryResolver) start() error                   { return nil }
-func (m *memoryResolver) reload()                        {}
-func (m *memoryResolver) close()                         {}
+func (m *memorySource) store(name, token string) error { m.tokens.Store(name, token); return nil }
+func (m *memorySource) start() error                   { return nil }
+func (m *memorySource) reload()                        {}
+func (m *memorySource) close()                         {}
 
-// urlResolver asks a web server for tokens.
-type urlResolver struct {
-	srv    *Server
+// urlSource asks a web server for tokens.
+type urlSource struct {
+	quit   <-chan struct{}
 	url    string
 	client *http.Client
 }
 
-func newURLResolver(s *Server, o ResolverOptions) *urlResolver {
+func newURLSource(o Options, quit <-chan struct{}) *urlSource {
 	timeout := o.Timeout
 	if timeout <= 0 {
 		timeout = fetchTimeout
 	}
-	return &urlResolver{srv: s, url: o.URL, client: &http.Client{
+	return &urlSource{quit: quit, url: o.URL, client: &http.Client{
 		Timeout:   timeout,
 		Transport: &http.Transport{MaxIdleConns: 10, IdleConnTimeout: 30 * time.Second, TLSClientConfig: o.TLS},
 	}}
 }
 
-func (u *urlResolver) fetch(name string) (string, error) {
+func (u *urlSource) fetch(name string) (string, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() { // cancels the request when the server quits
 		select {
-		case <-u.srv.quit:
+		case <-u.quit:
 			cancel()
 		case <-ctx.Done():
 		}
@@ -120,10 +134,10 @@ func redactURL(text string) string {
 	return u.Redacted()
 }
 
-func (u *urlResolver) store(string, string) error {
+func (u *urlSource) store(string, string) error {
 	return errors.New("store operation not supported for URL Resolver")
 }
 
-func (u *urlResolver) start() error { return nil }
-func (u *urlResolver) reload()      {}
-func (u *urlResolver) close()       { u.client.CloseIdleConnections() }
+func (u *urlSource) start() error { return nil }
+func (u *urlSource) reload()      {}
+func (u *urlSource) close()       { u.client.CloseIdleConnections() }

@@ -1,4 +1,4 @@
-package server
+package resolver
 
 import (
 	"errors"
@@ -21,31 +21,25 @@ const (
 	claimsDelete      = "$SYS.REQ.CLAIMS.DELETE"
 )
 
-// subjectAccount returns the name of the account in a subject.
+// subjectAccount returns the name of the account in a subject that matches claimsUpdateOf,
+// claimsUpdateOfOld or claimsLookup.
 func subjectAccount(subject string) string {
-	at := 3
-	if strings.HasPrefix(subject, "$SYS.ACCOUNT.") {
-		at = 2
-	}
-	parts := strings.Split(subject, ".")
-	if at >= len(parts) {
-		return ""
-	}
-	return parts[at]
+	tokens := strings.Split(subject, ".")
+	return tokens[max(len(tokens)-3, 0)]
 }
 
-// folderResolver keeps tokens in a folder and asks other servers for missing ones. A
+// folderSource keeps tokens in a folder and asks other servers for missing ones. A
 // full resolver keeps all tokens, a cache only those of accounts in use.
-type folderResolver struct {
-	c       *claims
+type folderSource struct {
+	c       *Accounts
 	folder  *claimstore.Store
 	cache   bool
 	timeout time.Duration
 	every   time.Duration // between comparisons with other servers; for a full resolver
 }
 
-func newFolderResolver(c *claims, o ResolverOptions) (*folderResolver, error) {
-	r := &folderResolver{c: c, cache: o.Kind == CacheResolver, timeout: o.Timeout, every: o.Interval}
+func newFolderSource(c *Accounts, o Options) (*folderSource, error) {
+	r := &folderSource{c: c, cache: o.Kind == Cache, timeout: o.Timeout, every: o.Interval}
 	so := claimstore.Options{Dir: o.Dir, Limit: o.Limit, Deletion: o.Deletion}
 	if r.cache {
 		so.Evict, so.TTL, so.Deletion = true, o.TTL, claimstore.Remove
@@ -64,7 +58,7 @@ func newFolderResolver(c *claims, o ResolverOptions) (*folderResolver, error) {
 	return r, err
 }
 
-func (r *folderResolver) store(name, token string) error {
+func (r *folderSource) store(name, token string) error {
 	changed, err := r.folder.SaveIfNewer(name, token)
 	if changed {
 		r.changed(name)
@@ -73,11 +67,11 @@ func (r *folderResolver) store(name, token string) error {
 }
 
 // changed applies a stored token to its account, if that is in use.
-func (r *folderResolver) changed(name string) {
-	if !r.c.known(name) {
+func (r *folderSource) changed(name string) {
+	if !r.c.Known(name) {
 		return
 	}
-	log := r.c.srv.log
+	log := r.c.log
 	token, err := r.folder.Load(name)
 	if err != nil {
 		log.Errorf("DirResolver - Update got error on load: %v", err)
@@ -93,17 +87,17 @@ func (r *folderResolver) changed(name string) {
 }
 
 // fetch looks in the folder first and then asks the other servers.
-func (r *folderResolver) fetch(name string) (string, error) {
+func (r *folderSource) fetch(name string) (string, error) {
 	token, err := r.folder.Load(name)
 	if err == nil && token != "" {
 		return token, nil
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		r.c.srv.log.Errorf("DirResolver - Error reading the token of account %q: %v", name, err)
+		r.c.log.Errorf("DirResolver - Error reading the token of account %q: %v", name, err)
 	}
-	s := r.c.srv
-	sys := s.systemAccount()
-	if sys == nil || !s.hub.Running() {
+	c := r.c
+	sys := c.sys.Find()
+	if sys == nil || !c.hub.Running() {
 		return "", err
 	}
 	if token, err = r.askOthers(sys, name); err != nil {
@@ -118,8 +112,8 @@ func (r *folderResolver) fetch(name string) (string, error) {
 
 // askOthers asks the servers with full resolvers. An empty answer means that a server does not know the account; all
 // of them have to say so.
-func (r *folderResolver) askOthers(sys *liveAccount, name string) (string, error) {
-	s := r.c.srv
+func (r *folderSource) askOthers(sys *delivery.Account, name string) (string, error) {
+	c := r.c
 	got := make(chan string, 1)
 	give := func(token string) {
 		select {
@@ -128,8 +122,8 @@ func (r *folderResolver) askOthers(sys *liveAccount, name string) (string, error
 		}
 	}
 	subject := strings.Replace(claimsLookup, "*", name, 1)
-	silent := s.elsewhere.servers()
-	cancel, err := s.queues.answers.Ask(sys, &delivery.OwnedMessage{Subject: subject}, func(m *delivery.OwnedMessage) {
+	silent := c.host.OtherServers()
+	cancel, err := c.host.Queues().Answers.Ask(sys, &delivery.OwnedMessage{Subject: subject}, func(m *delivery.OwnedMessage) {
 		if silent--; len(m.Payload) > 0 || silent <= 0 {
 			give(string(m.Payload))
 		}
@@ -148,28 +142,28 @@ func (r *folderResolver) askOthers(sys *liveAccount, name string) (string, error
 		return token, nil
 	case <-late.C:
 		return "", errors.New("fetching jwt timed out")
-	case <-s.quit:
+	case <-c.quit:
 		return "", errors.New("fetching jwt failed due to shutdown")
 	}
 }
 
-func (r *folderResolver) start() error {
-	s := r.c.srv
-	if !r.c.trust().HasOperator() {
+func (r *folderSource) start() error {
+	c := r.c
+	if !c.trust().HasOperator() {
 		return errNoOperator
 	}
-	sys := s.systemAccount()
+	sys := c.sys.Find()
 	if sys == nil {
 		return errors.New("no system account")
 	}
-	updates := s.queues.claims
+	updates := c.host.Queues().Updates
 	listen := func(q *delivery.HandlerQueue, subject, group string, handle func(*delivery.OwnedMessage)) error {
 		_, err := q.Listen(sys, subject, group, handle)
 		return err
 	}
 	answer := func(subject, group string, handle func(*delivery.OwnedMessage)) error {
 		// The handler of an update may have to look up an account.
-		_, err := s.queues.lookups.ListenToOthers(sys, subject, group, handle)
+		_, err := c.host.Queues().Lookups.ListenToOthers(sys, subject, group, handle)
 		return err
 	}
 	err := errors.Join(
@@ -180,8 +174,8 @@ func (r *folderResolver) start() error {
 		listen(updates, claimsDelete, "", r.onDelete),
 	)
 	if r.cache {
-		s.log.Noticef("Managing some jwt in exclusive directory %s", r.folder.Dir())
-		s.hub.Go(func() { r.keep(nil, "") })
+		c.log.Noticef("Managing some jwt in exclusive directory %s", r.folder.Dir())
+		c.hub.Go(func() { r.keep(nil, "") })
 		return err
 	}
 	inbox := delivery.NewInbox()
@@ -190,15 +184,15 @@ func (r *folderResolver) start() error {
 		answer(claimsPack, "responder", r.onPack),
 		listen(updates, inbox, "", r.onMerge),
 	)
-	s.log.Noticef("Managing all jwt in exclusive directory %s", r.folder.Dir())
-	s.hub.Go(func() { r.keep(sys, inbox) })
+	c.log.Noticef("Managing all jwt in exclusive directory %s", r.folder.Dir())
+	c.hub.Go(func() { r.keep(sys, inbox) })
 	return err
 }
 
 // keep removes expired tokens. For a full resolver it also compares the tokens with
 // those of other servers.
-func (r *folderResolver) keep(sys *liveAccount, inbox string) {
-	s := r.c.srv
+func (r *folderSource) keep(sys *delivery.Account, inbox string) {
+	c := r.c
 	expire := time.NewTicker(r.folder.Interval())
 	defer expire.Stop()
 	var compare <-chan time.Time
@@ -209,26 +203,26 @@ func (r *folderResolver) keep(sys *liveAccount, inbox string) {
 	}
 	for {
 		select {
-		case <-s.quit:
+		case <-c.quit:
 			return
 		case <-expire.C:
 			r.folder.Expire()
 		case <-compare:
 			hash := r.folder.Hash()
-			s.log.Debugf("DirResolver - Checking store state: %x", hash)
-			_ = s.hub.Publish(sys, &delivery.OwnedMessage{Subject: claimsPack, Reply: inbox, Payload: hash[:]}, nil)
+			c.log.Debugf("DirResolver - Checking store state: %x", hash)
+			_ = c.hub.Publish(sys, &delivery.OwnedMessage{Subject: claimsPack, Reply: inbox, Payload: hash[:]}, nil)
 		}
 	}
 }
 
-func (r *folderResolver) reload() {
+func (r *folderSource) reload() {
 	changed, err := r.folder.Reload()
 	if err != nil {
-		r.c.srv.log.Errorf("DirResolver - Error reading %s: %v", r.folder.Dir(), err)
+		r.c.log.Errorf("DirResolver - Error reading %s: %v", r.folder.Dir(), err)
 	}
 	for _, name := range changed {
 		r.changed(name)
 	}
 }
 
-func (r *folderResolver) close() { _ = r.folder.Close() }
+func (r *folderSource) close() { _ = r.folder.Close() }

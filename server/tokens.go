@@ -7,12 +7,74 @@ import (
 
 	"peregrine/account"
 	"peregrine/account/operator"
+	"peregrine/internal/login"
+	"peregrine/internal/resolver"
 )
 
-// accountChanged applies a new token to the sessions of its account. from is nil
-// for a new account.
-func (s *Server) accountChanged(from, to *operator.Account) {
-	if from == nil || !s.hub.Running() {
+// OperatorMode configures accounts and users that are JWTs signed by operators.
+type OperatorMode = resolver.Mode
+
+// ResolverOptions say where the tokens of accounts are found.
+type ResolverOptions = resolver.Options
+
+// ResolverKind selects a resolver.
+type ResolverKind = resolver.Kind
+
+// MemoryResolver knows the preloaded tokens. URLResolver asks a web server.
+// FullResolver keeps all tokens in a folder, the same ones on all servers.
+// CacheResolver keeps the tokens in use in a folder.
+const (
+	MemoryResolver = resolver.Memory
+	URLResolver    = resolver.URL
+	FullResolver   = resolver.Full
+	CacheResolver  = resolver.Cache
+)
+
+// underOperators sets o.Activate, so that activation tokens are checked.
+func (s *Server) underOperators(o *Options) {
+	if o.Operator == nil {
+		return
+	}
+	o.Activate = func(exporter string, ex *account.Export, importer string, im *account.Import) bool {
+		return s.tokens.Activates(exporter, ex, importer, im)
+	}
+}
+
+// openResolver runs before the server starts.
+func (s *Server) openResolver() error {
+	if s.tokens == nil {
+		return resolver.OpenIdle(s.options().IdleResolver, s.quit)
+	}
+	return s.tokens.Open()
+}
+
+func (s *Server) startResolver() error {
+	if s.tokens == nil {
+		return resolver.StartIdle(s.options().IdleResolver)
+	}
+	return s.tokens.Start()
+}
+
+// resolverHost implements resolver.Host.
+type resolverHost struct{ srv *Server }
+
+func (h resolverHost) Mode() *resolver.Mode  { return h.srv.options().Operator }
+func (h resolverHost) SystemAccount() string { return h.srv.directory().System() }
+func (h resolverHost) OtherServers() int     { return h.srv.elsewhere.servers() }
+
+func (h resolverHost) Queues() resolver.Queues {
+	q := &h.srv.queues
+	return resolver.Queues{Updates: q.claims, Lookups: q.lookups, Answers: q.answers}
+}
+
+func (h resolverHost) Define(definitions []*account.Definition) []*account.Problem {
+	defer h.srv.followJetStream(definitions)
+	return h.srv.defineAccounts(definitions...)
+}
+
+func (h resolverHost) Changed(from, to *operator.Account) {
+	s := h.srv
+	if !s.hub.Running() {
 		return
 	}
 	s.withYoungest(to.Name, to.Definition.Limits.Connections, func(w *worker, over map[uint64]bool) {
@@ -26,16 +88,14 @@ func (s *Server) accountChanged(from, to *operator.Account) {
 	})
 }
 
-// awaitSessions returns when all sessions have followed the account changes made before
-// the call. It must not be called on a loop.
-func (s *Server) awaitSessions() {
+func (h resolverHost) AwaitSessions() {
 	for range 2 { // withYoungest posts to each loop twice: to list sessions, and then to run f
-		s.onLoops(func(*worker) {})
+		h.srv.onLoops(func(*worker) {})
 	}
 }
 
-// accountExpired closes the sessions of an account whose token has expired.
-func (s *Server) accountExpired(name string) {
+func (h resolverHost) Expired(name string) {
+	s := h.srv
 	if !s.hub.Running() {
 		return
 	}
@@ -108,16 +168,13 @@ func (c *session) followAccount(from, to *operator.Account) {
 	if c.stage.closing {
 		return
 	}
-	switch {
-	case who.JWT != "" && who.Bearer && to.Claims.Limits.DisallowBearer:
+	switch login.Revocation(who, from, to) {
+	case login.BearerForbidden:
 		c.debugf("Bearer User JWT not allowed")
 		c.violation(AuthenticationFailure)
-		return
-	case who.Key != "" && to.Revoked(who.Key, who.IssuedAt):
+	case login.UserRevoked:
 		c.closeWith(errAuthRevoked, CredentialsRevoked)
-		return
-	}
-	if who.IssuedBy != "" && !from.SameSigner(to, who.IssuedBy) {
+	case login.SignerChanged:
 		c.close(AuthenticationFailure)
 	}
 }
@@ -125,11 +182,8 @@ func (c *session) followAccount(from, to *operator.Account) {
 // refresh applies the account's new limits, and its default permissions if the
 // session uses those.
 func (c *session) refresh(to *operator.Account) {
-	if who := c.Who; who.DefaultPermissions && who.Permissions != to.Definition.DefaultPermissions {
-		next := *who
-		if next.SetPermissions(to.Definition.DefaultPermissions); next.Permissions != who.Permissions {
-			c.adopt(&next)
-		}
+	if id := login.FollowDefaults(c.Who, to); id != nil {
+		c.adopt(id)
 	}
 	c.applyLimits()
 	if max := c.auth.maxSubs; max >= 0 && int64(len(c.Subs)) >= max {

@@ -1,0 +1,37 @@
+// Package login decides who may connect, for every kind of connection. It knows no wire protocol:
+// the caller parses the credentials, and tells the peer the outcome in its own words.
+//
+// # Words
+//
+// An Applicant is a client that logs in, and an Attempt is its wait for the answer. A decision is
+// the way of one login through the rules: trusted proxies, then the directory (passwords, tokens,
+// nkeys, certificates) or the tokens of operator mode, then an auth callout service. The result is
+// an account.Identity or an *account.Denial. The Host is the server.
+//
+// # Use
+//
+//	a client sends credentials      Service.Begin, then Service.Check
+//	another server does             Service.AuthenticateLink, Service.CheckLinkPassword
+//	the connection closes           Attempt.Abandon
+//	a reload                        Review, Settings.TrustsProxyOf
+//	a new token of the account      FollowDefaults, Revocation
+//
+// The caller counts the connection in its account, and closes it at Identity.Expires.
+//
+// # Ownership
+//
+// An Attempt belongs to the loop of its connection. A decision begins there and moves to workers
+// for its slow parts: proofs for signatures, and turns for hashes, resolvers and services. All
+// loops share the Service.
+//
+// # Invariants
+//
+//	I1  A loop never waits for a hash, a signature, a resolver or a service.
+//	I2  A client gets no answer that was made with an older directory than the present one.
+//	I3  A flood of bad logins delays another client by one check, not by the whole flood.
+//	I4  A peer that has left before its turn costs no hash, look-up or question.
+//
+// # Sources
+//
+// nats-server 2.15.3 for the order of the rules and the log lines; ADR-26 for auth callouts.
+package login

@@ -1,0 +1,52 @@
+package login
+
+import (
+	"io"
+	"net/netip"
+
+	"peregrine/account"
+	"peregrine/loop"
+)
+
+// AuthenticateLink decides about another server that logs in like a client, as a leaf node does.
+// directory returns the present directory of its listener. done may run on any goroutine, and does
+// not run if the server leaves while it waits for its turn.
+func (s *Service) AuthenticateLink(conn *loop.Conn, directory func() *account.Directory, c *account.Client, done func(*account.Identity, error)) {
+	l := &decision{service: s, conn: conn, from: link{conn, directory}}
+	l.authenticator().Authenticate(c, done)
+}
+
+// CheckLinkPassword compares the password of a route or gateway. A hash takes its turn with those
+// of clients. done runs as for AuthenticateLink.
+func (s *Service) CheckLinkPassword(conn *loop.Conn, peer netip.AddrPort, configured, given string, done func(ok bool)) {
+	if s.linkPasswords.Quick(configured, given) {
+		done(s.linkPasswords.Same(configured, given))
+		return
+	}
+	l := &decision{service: s, conn: conn, from: link{conn: conn}, client: &account.Client{Peer: peer}}
+	l.await(&s.hashes, func() {
+		ok := s.linkPasswords.Same(configured, given)
+		s.failures.note(peer.Addr(), l.claimed(), !ok)
+		done(ok)
+	})
+}
+
+// link is the requester for another server.
+type link struct {
+	conn  *loop.Conn
+	users func() *account.Directory // nil if only a password is compared
+}
+
+func (k link) directory() *account.Directory { return k.users() }
+
+// presence ends the link unless the other server still waits. Unlike a client, a server never closes
+// only its sending side.
+func (k link) presence() loop.PeerState {
+	if k.conn.Peer() != loop.PeerThere {
+		k.conn.Abort(io.EOF)
+	}
+	if k.conn.Gone() {
+		return loop.PeerGone
+	}
+	return loop.PeerThere
+}

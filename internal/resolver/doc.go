@@ -1,0 +1,30 @@
+// Package resolver keeps the accounts of operator mode: it finds their tokens (JWTs), checks
+// them, and tells the server when one changes or expires. It knows no connection.
+//
+// # Words
+//
+// A source is the place of the tokens: memory, a web server or a folder. A full source keeps all
+// tokens in its folder and compares them with other servers; a cache keeps those in use. To fetch
+// is to ask the source. To push is to receive a token that nobody asked for. Accounts holds the
+// accounts in use, and the Host is the server that they exist on.
+//
+// # Ownership
+//
+// Any goroutine may use Accounts. A loop may call only Current, Tag and Activates, which take no
+// lock. All other methods may wait for the lock, a disk or another machine. Requests in the system
+// account run on the goroutines of Queues.
+//
+// # Invariants
+//
+//	I1  The Host learns the changes of one account in the order in which they happened.
+//	I2  A token takes effect only if a trusted operator has signed it, whatever its source.
+//	I3  A folder answers a push only after all sessions have followed the new token.
+//
+// # Format
+//
+// Package account/claimstore owns the files in a folder.
+//
+// # Sources
+//
+// nats-server 2.15.3 for the subjects, answers and log lines.
+package resolver

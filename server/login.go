@@ -1,0 +1,86 @@
+package server
+
+import (
+	"runtime"
+
+	"github.com/nats-io/nkeys"
+
+	"peregrine/account"
+	"peregrine/account/operator"
+	"peregrine/codec"
+	"peregrine/delivery"
+	"peregrine/internal/login"
+	"peregrine/internal/resolver"
+	"peregrine/loop"
+)
+
+// Authenticator decides the identity of a client. Options.Authenticator replaces the
+// server's own authenticator, which decides by Options.Directory. It has one method:
+//
+//	Authenticate(c *account.Client, done func(*account.Identity, error))
+//
+// Authenticate calls done once, before it returns or later, and from any goroutine. It is
+// called on an event loop and must not wait. The server reads nothing from the client
+// until done is called, for at most two minutes. Authenticate must not change c.
+//
+// If the error is an *account.Denial, it selects the reason for closing the connection;
+// any other error closes it for bad credentials.
+type Authenticator = login.Authenticator
+
+// CalloutOptions configure an auth callout: a service that has the last word on
+// logins. They are for servers without operators; in operator mode each account
+// names its own service.
+type CalloutOptions = login.CalloutOptions
+
+// login returns the options for package login.
+func (o *Options) login() login.Settings {
+	return login.Settings{
+		Directory: o.Directory, Authenticator: o.Authenticator, Operator: o.Operator, Callout: o.Callout,
+		TrustedProxies: o.TrustedProxies, CalloutTimeout: o.AuthTimeout, Debug: o.Debug,
+		Tags: o.Tags, VerifiesCertificates: o.TLS.verifies(),
+	}
+}
+
+// prepareLogins creates s.tokens and s.logins. key belongs to the server's id.
+func (s *Server) prepareLogins(key nkeys.KeyPair) (err error) {
+	if s.options().Operator != nil {
+		s.tokens = resolver.New(resolver.Config{Host: resolverHost{s}, Hub: s.hub, System: s.sys, Log: s.log, Quit: s.quit})
+	}
+	s.logins, err = login.New(login.Config{Host: loginHost{s}, Accounts: s.tokens, Key: key, Workers: loginWorkers, Log: s.log, Quit: s.quit})
+	return err
+}
+
+// loginWorkers leaves half of the CPUs to the loops.
+func loginWorkers() int { return max(1, min(loopsDefault, runtime.GOMAXPROCS(0))/2) }
+
+// loginHost implements login.Host.
+type loginHost struct{ srv *Server }
+
+func (h loginHost) Settings() login.Settings    { return h.srv.options().login() }
+func (h loginHost) HasAccount(name string) bool { return h.srv.accounts.find(name) != nil }
+
+func (h loginHost) Describe() login.ServerNames {
+	info := h.srv.info.Load()
+	return login.ServerNames{Name: info.Name, Host: info.Host, ID: h.srv.id, Version: Version, Cluster: info.Cluster}
+}
+
+func (h loginHost) Ask(q login.CalloutRequest, answer func([]byte), nobody func()) (cancel func(), err error) {
+	acc := h.srv.accounts.find(q.Account)
+	if acc == nil {
+		return nil, operator.ErrMissing
+	}
+	m := &delivery.OwnedMessage{Subject: operator.CalloutSubject, Payload: q.Body}
+	if q.XKey != "" {
+		m.Header = codec.AppendHeaderEnd(codec.AppendHeaderLine(codec.AppendHeaderStart(nil), operator.CalloutXKey, q.XKey))
+	}
+	return h.srv.queues.answers.Ask(acc, m, func(m *delivery.OwnedMessage) { answer(m.Payload) }, nobody)
+}
+
+// authenticateLeaf decides about a leaf node.
+func (s *Server) authenticateLeaf(link *loop.Conn, c *account.Client, done func(*account.Identity, error)) {
+	if o := s.options(); !o.login().Required(o.LeafNode.directory) {
+		done(account.NewIdentity(o.LeafNode.Account), nil)
+		return
+	}
+	s.logins.AuthenticateLink(link, func() *account.Directory { return s.options().LeafNode.directory }, c, done)
+}
