@@ -34,7 +34,7 @@ var order = []string{
 	"jetstream/engine", "jetstream/store", "jetstream/store/seqset", "jetstream/store/subjecttree", "jetstream/store/timewheel",
 	"jetstream/commitlog", "jetstream/internal/nanos",
 	// Messages: from a publisher to its receivers.
-	"delivery", "account/claimstore", "account/operator", "account",
+	"delivery", "delivery/internal/latency", "delivery/internal/tracing", "account/claimstore", "account/operator", "account",
 	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
 	// Helpers.
 	"internal/fair", "internal/step", "internal/watchdog", "internal/logging", "internal/machine", "internal/base62", "internal/minheap", "internal/nonce", "vfs",
@@ -288,11 +288,19 @@ var edges = map[string]string{
 
 	"vfs → " + unix: "direct I/O, preallocation and syncs of a disk",
 
-	"delivery → account":     "accounts separate messages; exports and imports connect accounts",
-	"delivery → codec":       "encodes the lines for clients",
-	"delivery → loop":        "queues messages for connections",
-	"delivery → sublist":     "finds the subscriptions that match a subject",
-	"delivery → " + compress: "compresses traces if the receiver asks for it",
+	"delivery → account": "accounts separate messages; exports and imports connect accounts",
+	"delivery → codec":   "encodes the lines for clients",
+	"delivery → loop":    "queues messages for connections",
+	"delivery → sublist": "finds the subscriptions that match a subject",
+
+	"delivery → delivery/internal/latency": "measures services",
+	"delivery → delivery/internal/tracing": "records what happens to a message",
+
+	"delivery/internal/latency → codec":                     "reads the headers that ask for a measurement",
+	"delivery/internal/latency → delivery/internal/tracing": "the traceparent header",
+	"delivery/internal/tracing → codec":                     "the header that names the coding",
+	"delivery/internal/tracing → internal/logging":          "the interface of the log",
+	"delivery/internal/tracing → " + compress:               "compresses traces if the receiver asks for it",
 
 	"account/claimstore → account/operator": "reads the issue and expiry times of tokens",
 	"account/claimstore → vfs":              "creates a folder that survives a power cut",

@@ -1,5 +1,7 @@
 package delivery
 
+import "peregrine/delivery/internal/tracing"
+
 // Bridge connects the subscriptions of another server in an account with the stream imports of that account. It
 // subscribes in the exporting accounts, as shadows do for the subscriptions of clients.
 //
@@ -187,16 +189,16 @@ func (s *span) send(d *Dispatcher, t *spanTurn) {
 		return
 	}
 	if trace := w.m.Trace; trace != nil {
-		trace.note(&traceStream{happens("se"), s.b.into.Name, string(h.subject)})
+		trace.record.StreamImport(s.b.into.Name, string(h.subject))
 		if !s.source.im.AllowTrace {
 			h.msg.Trace = nil
-			h.setTraceDest(traceOff)
+			h.setTraceDest(tracing.Off)
 		}
-		here := trace.here
-		trace.here = s.b.into.Name
-		defer func() { trace.here = here }()
+		here := trace.record.Here
+		trace.record.Here = s.b.into.Name
+		defer func() { trace.record.Here = here }()
 	}
-	if h.msg.Trace != nil || w.m.Trace == nil || !w.m.Trace.only {
+	if h.msg.Trace != nil || w.m.Trace == nil || !w.m.Trace.record.Only {
 		for _, sub := range w.subs {
 			s.b.to.Receive(d, &h.msg, sub)
 		}

@@ -43,6 +43,12 @@
 // A message passes through each service at most once, and across at most hopsMax account
 // boundaries.
 //
+// # Traces and latency
+//
+// internal/tracing reads the headers, keeps the record and makes the report of a trace.
+// internal/latency decides about samples and joins their halves. The calls that feed them
+// stay here, in trace*.go and latency*.go: docs/decisions/0011-delivery.md has the reason.
+//
 // # Ownership
 //
 // A Dispatcher belongs to its loop. A message is delivered on the loop of its publisher,
@@ -63,7 +69,7 @@
 //	HandlerQueue   its size: a message is not taken, its publisher learns that there
 //	               are no responders
 //	open requests  repliesMax for each account: the oldest is given up
-//	traces         tracesWaitingMax, traceEventsMax: a trace is lost, and the log says so
+//	traces         the bounds of tracing.Queue: a trace is lost, and the log says so
 //
 // # Sources
 //

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"peregrine/account"
+	"peregrine/delivery/internal/latency"
 	"peregrine/internal/base62"
 	"peregrine/sublist"
 )
@@ -29,9 +30,9 @@ type Exchange struct {
 	replies replyTable // requests that the account's services have not answered
 	waiting waitIndex  // requests from this account that wait for an answer, by reply subject
 
-	returns  returnTable // requests of other clusters
-	measured returnTable // requests that another server measures
-	halves   halves      // measurements of requests that another server has answered
+	returns  returnTable                // requests of other clusters
+	measured returnTable                // requests that another server measures
+	halves   latency.Halves[ClientInfo] // measurements of requests that another server has answered
 }
 
 func newExchange(hub *Hub, acc *Account) *Exchange {

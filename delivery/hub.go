@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"peregrine/account"
+	"peregrine/delivery/internal/tracing"
 	"peregrine/internal/logging"
 	"peregrine/loop"
 	"peregrine/sublist"
@@ -65,7 +66,7 @@ type Hub struct {
 	bytes   atomic.Int64
 
 	handlers sync.WaitGroup // goroutines that end with the server
-	traces   *traceQueue
+	traces   *tracing.Queue
 
 	queuesMu sync.Mutex // guards queues
 	queues   []*HandlerQueue
@@ -113,7 +114,8 @@ func (h *Hub) NewAccount(def *account.Definition) *Account {
 
 // Start is called when all loops run.
 func (h *Hub) Start() {
-	h.traces = newTraceQueue(h)
+	h.traces = tracing.NewQueue(h.log)
+	h.Go(func() { h.traces.Run(h.serverInfo, h.quit) })
 	h.running.Store(true)
 }
 

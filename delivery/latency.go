@@ -7,26 +7,52 @@ import (
 	"github.com/nats-io/nuid"
 
 	"peregrine/account"
+	"peregrine/delivery/internal/latency"
 )
 
-// latencyType is the type of a service's latency event.
-const latencyType = "io.nats.server.metric.v1.service_latency"
+// serviceLatency is the latency event of one request.
+type serviceLatency = latency.Event[ClientInfo]
 
-// serviceLatency is the latency event of one request. It is published in the account of
-// the service. All durations are in nanoseconds.
-type serviceLatency struct {
-	Type        string              `json:"type"`
-	ID          string              `json:"id"`
-	Time        time.Time           `json:"timestamp"`
-	Status      int                 `json:"status"`
-	Description string              `json:"description,omitempty"`
-	Requestor   *ClientInfo         `json:"requestor,omitempty"`
-	Responder   *ClientInfo         `json:"responder,omitempty"`
-	Header      map[string][]string `json:"header,omitempty"`
-	Start       time.Time           `json:"start"`
-	Service     time.Duration       `json:"service"` // from the delivery of the request to the answer, without the responder's round trip
-	System      time.Duration       `json:"system"`  // time spent in the server
-	Total       time.Duration       `json:"total"`   // as the requestor sees it
+// sampling says whether a request is measured. The zero value means no. header is
+// immutable.
+type sampling struct {
+	on      bool
+	header  map[string][]string // the header lines that asked for the measurement
+	asker   *Origin             // nil: the server itself asks
+	asks    *ClientInfo         // the asker at the time of the request
+	started time.Time
+}
+
+// begin records the asker and the time.
+func (s *sampling) begin(asker *Origin, share bool) {
+	s.started = time.Now()
+	if asker != nil {
+		s.asker, s.asks = asker, asker.Info(share)
+	}
+}
+
+// requestor describes the asker with its current round trip time. Any goroutine.
+func (s *sampling) requestor() *ClientInfo {
+	if s.asker == nil {
+		return nil
+	}
+	v := *s.asks
+	v.RTT = time.Duration(s.asker.RTT.Load())
+	return &v
+}
+
+// sampleRequest decides whether to measure m: by chance, or by its headers.
+func sampleRequest(d *Dispatcher, l *account.Latency, m *Message) sampling {
+	// The reference measures one percent more than configured, too.
+	if l.Sampling >= 100 || l.Sampling > 0 && int(d.Random()%100) <= l.Sampling {
+		return sampling{on: true}
+	}
+	header := m.Header()
+	if header == nil {
+		return sampling{}
+	}
+	lines := latency.SampledByHeaders(header)
+	return sampling{on: lines != nil, header: lines}
 }
 
 // reportAnswer publishes the latency of request p, which from answers on the subject request. On from's loop.
@@ -84,7 +110,7 @@ func (x *Exchange) report(export *account.ServiceExport, s *sampling, v *service
 	if v.Requestor != nil {
 		start = start.Add(-v.Requestor.RTT)
 	}
-	v.Type, v.ID, v.Time = latencyType, NewEventID(), time.Now().UTC()
+	v.Type, v.ID, v.Time = latency.EventType, NewEventID(), time.Now().UTC()
 	v.Start, v.Header = start.UTC(), s.header
 	text, err := json.Marshal(v)
 	if err == nil {

@@ -3,10 +3,10 @@ package delivery
 import (
 	"bytes"
 	"encoding/json"
-	"sync"
 	"time"
 
 	"peregrine/account"
+	"peregrine/delivery/internal/latency"
 )
 
 // A request that is measured may be answered on another server. That server knows who answers, and how long it
@@ -19,10 +19,8 @@ import (
 // LatencySubject is where other servers tell their half of a measurement, without the name of the server that asks.
 const LatencySubject = "$SYS.LATENCY.M2."
 
-const (
-	measuredTime = 2 * time.Minute // for an answer; later ones are not measured
-	halfTime     = 2 * time.Second // for the second half of a measurement
-)
+// measuredTime is how long an answer to another server is measured.
+const measuredTime = 2 * time.Minute
 
 // remoteLatency is what the responder's server tells.
 type remoteLatency struct {
@@ -47,7 +45,7 @@ func (d *Dispatcher) tellLatency(acc *Account, from *Origin, subject []byte, sin
 		return
 	}
 	took := time.Duration(d.Loop.Now() - since)
-	v := &serviceLatency{Type: latencyType, Status: 200, Responder: from.Info(true), Start: time.Now().Add(-took).UTC()}
+	v := &serviceLatency{Type: latency.EventType, Status: 200, Responder: from.Info(true), Start: time.Now().Add(-took).UTC()}
 	v.Service = max(took-v.Responder.RTT, 0)
 	text, err := json.Marshal(&remoteLatency{acc.Name, string(subject), v})
 	if err == nil {
@@ -58,73 +56,29 @@ func (d *Dispatcher) tellLatency(acc *Account, from *Origin, subject []byte, sin
 	}
 }
 
-// halves are measurements of an account of which one server has told its half. The other one may come first.
-type halves struct {
-	mu  sync.Mutex
-	all map[string]*half // by reply subject
-}
-
-type half struct {
+// nearHalf is what the requestor's server knows about a measurement.
+type nearHalf struct {
+	x      *Exchange
 	export *account.ServiceExport
 	sample sampling
-	near   *serviceLatency // nil: the answer has not come yet
-	far    *serviceLatency // nil: the responder's server has told nothing yet
-	timer  *time.Timer
+	event  *serviceLatency
 }
 
-// join adds what is known about a measurement. It returns the measurement when both halves are there.
-func (h *halves) join(request string, add func(*half), late func()) *half {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	m := h.all[request]
-	if m == nil {
-		m = new(half)
-		if h.all == nil {
-			h.all = make(map[string]*half)
+// Report implements latency.Near. Without the other half, at least the total is known.
+func (n *nearHalf) Report(far *serviceLatency) {
+	if far != nil {
+		rtt := time.Duration(0)
+		if far.Responder != nil {
+			rtt = far.Responder.RTT
 		}
-		h.all[request] = m
-		m.timer = time.AfterFunc(halfTime, late)
+		n.event.Merge(far, rtt)
 	}
-	add(m)
-	if m.near == nil || m.far == nil {
-		return nil
-	}
-	m.timer.Stop()
-	delete(h.all, request)
-	return m
-}
-
-func (h *halves) take(request string) *half {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	m := h.all[request]
-	delete(h.all, request)
-	return m
+	n.x.report(n.export, &n.sample, n.event)
 }
 
 // reportRemote publishes the latency of a request that another server has answered, when that server has told its half.
 func (x *Exchange) reportRemote(p *pendingReply, request string, v *serviceLatency) {
-	export, sample := p.export, p.sample
-	x.merge(request, func(m *half) { m.export, m.sample, m.near = export, sample, v })
-}
-
-func (x *Exchange) merge(request string, add func(*half)) {
-	m := x.halves.join(request, add, func() {
-		// Without the other half, at least the total is known.
-		if m := x.halves.take(request); m != nil && m.near != nil {
-			x.report(m.export, &m.sample, m.near)
-		}
-	})
-	if m == nil {
-		return
-	}
-	v, far := m.near, m.far
-	rtt := time.Duration(0)
-	if v.Responder = far.Responder; far.Responder != nil {
-		rtt = far.Responder.RTT
-	}
-	v.System, v.Service = max(v.Service-far.Service-rtt, 0), far.Service
-	x.report(m.export, &m.sample, v)
+	x.halves.AddNear(request, &nearHalf{x, p.export, p.sample, v})
 }
 
 // HearLatency takes what another server has told on LatencySubject.
@@ -137,7 +91,7 @@ func (h *Hub) HearLatency(text []byte) {
 		if _, _, reply, ok := CutReturn([]byte(r.Request)); ok {
 			r.Request = string(reply)
 		}
-		ExchangeOf(acc).merge(r.Request, func(m *half) { m.far = r.Latency })
+		ExchangeOf(acc).halves.AddFar(r.Request, r.Latency)
 	}
 }
 

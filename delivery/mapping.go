@@ -29,7 +29,7 @@ func (c *Client) mapped(f *codec.Frame, t *Trace) *codec.Frame {
 		c.Tracef("<<- [MAPPING %s -> %s]", f.Subject, subject)
 	}
 	if t != nil {
-		t.note(&traceMapping{happens("sm"), string(subject)})
+		t.record.Mapping(string(subject))
 	}
 	d.mapFrame = *f
 	d.mapFrame.Subject = subject

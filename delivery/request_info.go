@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"peregrine/codec"
+	"peregrine/delivery/internal/tracing"
 	"peregrine/loop"
 )
 
@@ -112,7 +113,7 @@ func (m *Message) Content() (head, body []byte) {
 			h.head = h.headers
 		}
 		if h.traceDest != "" {
-			h.head = codec.AppendHeaderLast(nil, h.head, traceDestHeader, h.traceDest)
+			h.head = codec.AppendHeaderLast(nil, h.head, tracing.DestHeader, h.traceDest)
 		}
 	}
 	return h.head, body

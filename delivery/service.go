@@ -57,7 +57,7 @@ func (s *serviceImport) Receive(d *Dispatcher, m *Message, _ *Subscription) bool
 	reached := d.cross(h, t.to)
 	if !reached {
 		waits.giveUp(noDelivery)
-	} else if m.Trace != nil && m.Trace.only {
+	} else if m.Trace != nil && m.Trace.record.Only {
 		waits.giveUp(complete) // a trace-only message: no service has received the request
 	}
 	d.leave(h)
@@ -173,7 +173,7 @@ func (d *Dispatcher) cross(h *hop, to *Exchange) bool {
 	}
 	d.attribute(to.Account, before)
 	if t != nil {
-		t.here = h.traced.before
+		t.record.Here = h.traced.before
 	}
 	return reached
 }

@@ -1,5 +1,7 @@
 package delivery
 
+import "peregrine/delivery/internal/tracing"
+
 // deliverAllTraced is deliverAll for a traced message.
 func (d *Dispatcher) deliverAllTraced(m *Message, r *Receivers) (reached bool) {
 	for _, sub := range r.Plain {
@@ -28,23 +30,13 @@ func (d *Dispatcher) deliverTraced(m *Message, sub *Subscription) bool {
 func (d *Dispatcher) deliverNoted(m *Message, sub, shown *Subscription) bool {
 	t, to := m.Trace, sub.Client
 	why := d.obstacle(m, sub)
-	if why == "" && !t.only && !d.deliver(m, sub) {
+	if why == "" && !t.record.Only && !d.deliver(m, sub) {
 		why = traceGone
 		if max := sub.Max.Load(); max > 0 && sub.Delivered.Load() > max {
 			why = traceMaxExceeded
 		}
 	}
-	e := &traceEgress{
-		traceEvent: happens("eg"), Kind: kindClient, CID: to.Conn.ID(),
-		Subscription: shown.Subject, Queue: sub.Queue, Error: why,
-	}
-	if id := to.Ident.Load(); id != nil {
-		e.Name = id.Name
-	}
-	if t.here != t.acc.Name {
-		e.Account = t.here
-	}
-	t.note(e)
+	t.record.Deliver(tracing.Peer{Kind: tracing.KindClient, CID: to.Conn.ID(), Name: to.name()}, shown.Subject, sub.Queue, why)
 	return why == ""
 }
 
@@ -67,15 +59,15 @@ func (d *Dispatcher) obstacle(m *Message, sub *Subscription) string {
 func (s *shadow) receiveTraced(d *Dispatcher, h *hop) bool {
 	m := &h.msg
 	t := m.Trace
-	t.note(&traceStream{happens("se"), s.into.Name, string(h.subject)})
+	t.record.StreamImport(s.into.Name, string(h.subject))
 	if !s.source.im.AllowTrace {
 		m.Trace = nil
-		return t.only || d.deliver(m, s.owner)
+		return t.record.Only || d.deliver(m, s.owner)
 	}
-	here := t.here
-	t.here = s.into.Name
+	here := t.record.Here
+	t.record.Here = s.into.Name
 	reached := d.deliverNoted(m, s.owner, &s.sub)
-	t.here = here
+	t.record.Here = here
 	return reached
 }
 
@@ -91,15 +83,15 @@ type tracedHop struct {
 func (h *hop) crossTraced(d *Dispatcher, to *Exchange) bool {
 	m := &h.msg
 	t := m.Trace
-	t.note(&traceService{happens("si"), to.Account.Name, h.traced.from, string(m.Subject)})
+	t.record.ServiceImport(to.Account.Name, h.traced.from, string(m.Subject))
 	if h.traced.allowed {
-		t.here = to.Account.Name
+		t.record.Here = to.Account.Name
 		h.setTraceDest(to.replies.expectEvents(d, ExchangeOf(t.acc), t.Dest))
 		return true
 	}
 	m.Trace = nil
-	h.setTraceDest(traceOff)
-	return !t.only
+	h.setTraceDest(tracing.Off)
+	return !t.record.Only
 }
 
 // setTraceDest changes the trace destination that receivers see. The headers of a
@@ -109,11 +101,11 @@ func (h *hop) setTraceDest(dest string) {
 		h.traceDest = dest
 		return
 	}
-	h.frame, h.msg.shared = *withHeader(&h.frame, traceDestHeader, dest), nil
+	h.frame, h.msg.shared = *withHeader(&h.frame, tracing.DestHeader, dest), nil
 }
 
 // markTraced prepares h for an account boundary. allowed says whether the trace
 // continues behind it.
 func (h *hop) markTraced(m *Message, allowed bool) {
-	h.traced = tracedHop{from: string(m.Subject), allowed: allowed, before: m.Trace.here}
+	h.traced = tracedHop{from: string(m.Subject), allowed: allowed, before: m.Trace.record.Here}
 }

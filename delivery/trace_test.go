@@ -7,32 +7,8 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
+	"peregrine/delivery/internal/tracing"
 )
-
-// A flood of traces costs no more memory than the queue's bounds.
-func TestTraceQueueIsBounded(t *testing.T) {
-	s := newHouse(t)
-	q := &traceQueue{hub: s.hub, in: make(chan *Trace, 4)}
-	small := &Trace{Dest: "d", events: make([]any, 1)}
-	for range 10 {
-		q.send(small)
-	}
-	if len(q.in) != 4 || q.dropped.Load() != 6 || q.events.Load() != 4 {
-		t.Errorf("%d wait, %d lost, %d events", len(q.in), q.dropped.Load(), q.events.Load())
-	}
-	if !s.log.has("Too many message traces are waiting, 4 lost so far") {
-		t.Error("the log does not say so")
-	}
-	// One that is larger than all may be goes alone.
-	q = &traceQueue{hub: s.hub, in: make(chan *Trace, 4)}
-	large := &Trace{Dest: "d", events: make([]any, traceEventsMax+1)}
-	q.send(large)
-	q.send(large)
-	q.send(small)
-	if len(q.in) != 1 || q.dropped.Load() != 2 || q.events.Load() != traceEventsMax+1 {
-		t.Errorf("%d wait, %d lost, %d events", len(q.in), q.dropped.Load(), q.events.Load())
-	}
-}
 
 // The trace of an answer must not overtake that of its request, which belongs to another account.
 func TestTracesOfAccountsKeepTheirOrder(t *testing.T) {
@@ -49,7 +25,7 @@ func TestTracesOfAccountsKeepTheirOrder(t *testing.T) {
 	c.send("SUB t 1\r\n")
 	c.sync()
 	for n := range traces {
-		s.hub.traces.send(&Trace{acc: s.accounts[fmt.Sprint("A", n%accounts)], Dest: "t", size: n + 1})
+		s.hub.newTrace(tracing.Request{Dest: "t"}, s.accounts[fmt.Sprint("A", n%accounts)], &codec.Frame{Size: n + 1}, tracing.Peer{}).Send()
 	}
 	for n := range traces {
 		c.line() // MSG
@@ -78,12 +54,12 @@ func FuzzTraceHeaders(f *testing.F) {
 		if !AsksForTrace(block) {
 			t.Fatalf("%q asks for a trace, but nobody looks", block)
 		}
-		if _, asked := lines[traceDestHeader]; asked == external {
+		if _, asked := lines[tracing.DestHeader]; asked == external {
 			t.Fatalf("%q has a destination: %v, external: %v", block, asked, external)
 		}
 		// A message that was changed for its receivers does not request a trace.
 		frame := &codec.Frame{Payload: block, HeaderLen: len(block)}
-		if off := withHeader(frame, traceDestHeader, traceOff); codec.HeaderCheck(block) == nil {
+		if off := withHeader(frame, tracing.DestHeader, tracing.Off); codec.HeaderCheck(block) == nil {
 			if again, _ := TraceHeaders(off.Header()); again != nil {
 				t.Fatalf("%q with the trace turned off is %q", block, off.Header())
 			}

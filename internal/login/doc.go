@@ -33,5 +33,5 @@
 //
 // # Sources
 //
-// nats-server 2.15.3 for the order of the rules and the log lines; ADR-26 for auth callouts.
+// nats-server 2.15.3 for the order of the rules and the log lines.
 package login

@@ -1,0 +1,134 @@
+package tracing
+
+import (
+	"bytes"
+	"strconv"
+	"strings"
+)
+
+// Headers that ask for a trace or shape it.
+const (
+	DestHeader     = "Nats-Trace-Dest"
+	OriginHeader   = "Nats-Trace-Origin-Account"
+	HopHeader      = "Nats-Trace-Hop"
+	ParentHeader   = "Traceparent"
+	AcceptEncoding = "Accept-Encoding"
+	onlyHeader     = "Nats-Trace-Only"
+
+	// Off is a destination that turns tracing off.
+	Off = "trace disabled"
+)
+
+// The value of ParentHeader has parentFields fields. The last one has the flag parentSampled.
+const (
+	parentFields  = 4
+	parentSampled = 1
+)
+
+var crlf = []byte("\r\n")
+
+// Asks reports whether a header block may ask for a trace. It only compares the
+// beginnings of lines.
+func Asks(block []byte) bool {
+	for {
+		at := bytes.IndexByte(block, '\n')
+		if at < 0 {
+			return false
+		}
+		block = block[at+1:]
+		if len(block) <= len(ParentHeader) {
+			return false
+		}
+		switch block[0] {
+		case 'N':
+			if bytes.HasPrefix(block, []byte(DestHeader)) {
+				return true
+			}
+		case 't', 'T':
+			if strings.EqualFold(string(block[:len(ParentHeader)]), ParentHeader) {
+				return true
+			}
+		}
+	}
+}
+
+// Headers returns the header lines of a block that asks for a trace, and nil for
+// other blocks. Keys keep their case. external is set if a traceparent header asks: the
+// account's configuration names the destination then.
+func Headers(block []byte) (lines map[string][]string, external bool) {
+	rest, ok := bytes.CutPrefix(block, []byte("NATS/1.0\r\n"))
+	if !ok {
+		return nil, false
+	}
+	lines = make(map[string][]string)
+	asked, sampled := false, false
+	for {
+		key, after, ok := bytes.Cut(rest, []byte(":"))
+		if !ok {
+			break
+		}
+		value, next, ok := bytes.Cut(bytes.TrimLeft(after, " \t"), crlf)
+		if !ok {
+			break
+		}
+		rest = next
+		value = bytes.TrimRight(value, " \t")
+		if len(key) == 0 || len(value) == 0 {
+			continue
+		}
+		k, v := string(key), string(value)
+		switch {
+		case !sampled && strings.EqualFold(k, ParentHeader):
+			sampled = ParentSampled(v)
+		case !asked && k == DestHeader:
+			if v == Off {
+				return nil, false
+			}
+			asked = true
+		}
+		lines[k] = append(lines[k], v)
+	}
+	if !asked && !sampled {
+		return nil, false
+	}
+	return lines, !asked
+}
+
+// ParentSampled checks the flags in "version-trace-parent-flags".
+func ParentSampled(v string) bool {
+	f := strings.Split(v, "-")
+	if len(f) != parentFields || len(f[3]) != 2 {
+		return false
+	}
+	flags, err := strconv.ParseInt(f[3], 16, 8)
+	return err == nil && flags&parentSampled != 0
+}
+
+// Request is what the headers of a message ask for.
+type Request struct {
+	Dest   string // subject of the report; the caller sets it for an external request
+	Only   bool   // no receiver gets the message
+	Origin string // value of OriginHeader, which only servers may set
+	Hop    string // the way of the message to this server, see Record.Cross
+
+	lines map[string][]string
+}
+
+// NewRequest interprets the results of Headers.
+func NewRequest(lines map[string][]string, external bool) Request {
+	r := Request{lines: lines}
+	r.Dest, r.Origin, r.Hop = r.first(DestHeader), r.first(OriginHeader), r.first(HopHeader)
+	switch strings.ToLower(r.first(onlyHeader)) {
+	case "1", "true", "on":
+		r.Only = !external
+	}
+	return r
+}
+
+// first returns the first value of a header, or "".
+func (r *Request) first(key string) string {
+	if all := r.lines[key]; all != nil {
+		return all[0]
+	}
+	return ""
+}

@@ -1,0 +1,70 @@
+package tracing
+
+import (
+	"sync/atomic"
+
+	"peregrine/internal/logging"
+)
+
+// Bounds of the records that wait for publication.
+const (
+	waitingMax = 4 << 10
+	eventsMax  = 1 << 20 // of all waiting records together
+)
+
+// Queue holds records for one goroutine, which encodes and publishes them: a message
+// with many receivers has a long record. When the queue is full, a record is lost
+// and the log says so.
+type Queue struct {
+	log     logging.DebugLog
+	in      chan queued
+	events  atomic.Int64
+	dropped atomic.Int64
+}
+
+type queued struct {
+	record  *Record
+	dest    string
+	publish func(header, report []byte) error
+}
+
+// NewQueue returns an empty queue. Run empties it.
+func NewQueue(log logging.DebugLog) *Queue {
+	return &Queue{log: log, in: make(chan queued, waitingMax)}
+}
+
+// Send takes ownership of r. The goroutine of Run later passes its report to publish. dest is
+// the report's subject, for the log. Any goroutine may call Send, and it never waits.
+func (q *Queue) Send(r *Record, dest string, publish func(header, report []byte) error) {
+	n := int64(len(r.events))
+	if q.events.Add(n) <= eventsMax || n > eventsMax && q.events.Load() == n {
+		select {
+		case q.in <- queued{r, dest, publish}:
+			return
+		default:
+		}
+	}
+	q.events.Add(-n)
+	if lost := q.dropped.Add(1); lost&(lost-1) == 0 { // 1, 2, 4, …: at most one line for each doubling
+		q.log.Warnf("Too many message traces are waiting, %d lost so far, the last to %q", lost, dest)
+	}
+}
+
+// Run publishes the reports in order until quit is closed. server describes the server in each one.
+func (q *Queue) Run(server func() any, quit <-chan struct{}) {
+	for {
+		select {
+		case w := <-q.in:
+			header, report, err := w.record.encode(server())
+			if err == nil {
+				err = w.publish(header, report)
+			}
+			if err != nil {
+				q.log.Debugf("Trace to %q of account %q not published: %v", w.dest, w.record.account, err)
+			}
+			q.events.Add(-int64(len(w.record.events)))
+		case <-quit:
+			return
+		}
+	}
+}
