@@ -161,6 +161,8 @@ var edges = map[string]string{
 	"cluster/internal/route → cluster/internal/wire":     "shared parts of INFO and CONNECT",
 	"cluster/internal/route → codec":                     "the lines between servers",
 	"cluster/internal/route → delivery":                  "interest and messages of other servers",
+	"cluster/internal/route → internal/base62":           "nonces under a seed",
+	"cluster/internal/route → internal/nonce":            "the length of a nonce",
 	"cluster/internal/route → loop":                      "each link runs on a loop",
 
 	"cluster/internal/gateway → cluster/internal/dial": "connects to other servers",
@@ -180,6 +182,7 @@ var edges = map[string]string{
 	"cluster/internal/leaf → codec":                     "the lines between servers",
 	"cluster/internal/leaf → codec/websocket":           "leaf nodes may use WebSocket",
 	"cluster/internal/leaf → delivery":                  "interest and messages of other servers",
+	"cluster/internal/leaf → internal/nonce":            "texts that leaf nodes sign; subjects that reveal loops",
 	"cluster/internal/leaf → loop":                      "each link runs on a loop",
 	"cluster/internal/leaf → sublist":                   "compares subjects of interest",
 	"cluster/internal/leaf → sublist/transform":         "functions in the deny lists of leaf nodes",

@@ -77,7 +77,7 @@ const (
 	Join        = route.Join
 	Connect     = route.Connect
 	Compress    = route.Compress
-	Retell      = route.Retell
+	Retell      = route.ResendInterest
 	Hold        = route.Hold
 	Release     = route.Release
 	URLs        = route.URLs

@@ -12,7 +12,7 @@ import (
 // directory returns the present directory of its listener. done may run on any goroutine, and does
 // not run if the server leaves while it waits for its turn.
 func (s *Service) AuthenticateLink(conn *loop.Conn, directory func() *account.Directory, c *account.Client, done func(*account.Identity, error)) {
-	l := &decision{service: s, conn: conn, from: link{conn, directory}}
+	l := &decision{service: s, conn: conn, from: otherServer{conn, directory}}
 	l.authenticator().Authenticate(c, done)
 }
 
@@ -23,7 +23,7 @@ func (s *Service) CheckLinkPassword(conn *loop.Conn, peer netip.AddrPort, config
 		done(s.linkPasswords.Same(configured, given))
 		return
 	}
-	l := &decision{service: s, conn: conn, from: link{conn: conn}, client: &account.Client{Peer: peer}}
+	l := &decision{service: s, conn: conn, from: otherServer{conn: conn}, client: &account.Client{Peer: peer}}
 	l.await(&s.hashes, func() {
 		ok := s.linkPasswords.Same(configured, given)
 		s.failures.note(peer.Addr(), l.claimed(), !ok)
@@ -31,17 +31,17 @@ func (s *Service) CheckLinkPassword(conn *loop.Conn, peer netip.AddrPort, config
 	})
 }
 
-// link is the requester for another server.
-type link struct {
+// otherServer is the requester for a link.
+type otherServer struct {
 	conn  *loop.Conn
 	users func() *account.Directory // nil if only a password is compared
 }
 
-func (k link) directory() *account.Directory { return k.users() }
+func (k otherServer) directory() *account.Directory { return k.users() }
 
 // presence ends the link unless the other server still waits. Unlike a client, a server never closes
 // only its sending side.
-func (k link) presence() loop.PeerState {
+func (k otherServer) presence() loop.PeerState {
 	if k.conn.Peer() != loop.PeerThere {
 		k.conn.Abort(io.EOF)
 	}

@@ -3,15 +3,14 @@ package nonce
 import (
 	"crypto/rand"
 	"encoding/base64"
-	"io"
 )
 
-// New returns 15 unpredictable characters.
-func New() string { return From(rand.Reader) }
+// Length is the number of characters of a nonce.
+const Length = 15
 
-// From returns 15 characters made of the bytes of random, which must not fail.
-func From(random io.Reader) string {
-	var raw [11]byte
-	_, _ = io.ReadFull(random, raw[:])
+// New returns Length unpredictable characters.
+func New() string {
+	var raw [Length * 6 / 8]byte
+	_, _ = rand.Read(raw[:]) // rand.Read never returns an error
 	return base64.RawURLEncoding.EncodeToString(raw[:])
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Dialer makes the connections of routes, gateways and leaf nodes. A lookup has a time limit of its own, and each address of a
-// name gets the whole dial timeout. The methods wait, so a loop may only call failed and worked.
+// name gets the whole dial timeout. The methods wait, so a loop may only call Failed and Worked.
 type Dialer struct {
 	// LookupHost and connect are the network. Tests replace them before the first attempt.
 	LookupHost func(ctx context.Context, host string) ([]string, error)

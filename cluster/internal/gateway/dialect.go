@@ -56,7 +56,7 @@ type dialAttempt struct {
 	name, address  string
 	at             string // "ip:port" of address
 	user, password string
-	host           string // that the certificate must have
+	host           string // the name that the certificate must have
 }
 
 // Opened implements link.Dialect.
@@ -110,7 +110,7 @@ func (t *dialect) Line(l *link.Link, f *codec.LinkFrame) {
 }
 
 // connect handles the CONNECT line of a server that has dialled. A hash of a password takes long to check, so
-// a goroutine does that.
+// a worker does that.
 func (t *dialect) connect(l *link.Link, arg []byte) {
 	var c wire.Connect
 	if err := json.Unmarshal(arg, &c); err != nil {
@@ -134,7 +134,7 @@ func (t *dialect) connect(l *link.Link, arg []byte) {
 	})
 }
 
-// admit answers the CONNECT of a server. It is ok if its password is right.
+// admit answers the CONNECT of a server. ok is set if the credentials are right.
 func (t *dialect) admit(l *link.Link, c *wire.Connect, ok bool) {
 	switch {
 	case !ok:
@@ -156,7 +156,7 @@ func (t *dialect) handleInboundInfo(l *link.Link, i *Info) {
 	case l.IsReady():
 		t.g.discover(i.Gateway, i.URLs)
 		return
-	case t.g.duplicate(i.Name):
+	case t.g.nameTaken(i.Name):
 		t.refuseName(l, i.Name)
 		return
 	}
@@ -165,7 +165,7 @@ func (t *dialect) handleInboundInfo(l *link.Link, i *Info) {
 	t.joined.Store(&j)
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindGateway, Name: i.Name, Traces: i.Proto >= wire.ProtoTracing}
 	t.modes = make(map[string]string)
-	l.OnAccountSync, l.OnInterest, l.OnMessage = t.frameAccount, t.refuseInterest, l.Registry.TakeReply
+	l.OnAccountSync, l.OnInterest, l.OnMessage = t.announceSync, t.refuseInterest, l.Registry.TakeReply
 	l.Chooses = true
 	t.ready(l)
 	l.Noticef("Inbound gateway connection from %q (%s) registered", j.name, j.id)
@@ -184,8 +184,8 @@ func (t *dialect) ready(l *link.Link) {
 	l.Ready()
 }
 
-// frameAccount tells the other server that the interest of an account follows, or is complete.
-func (t *dialect) frameAccount(l *link.Link, name string, complete bool) {
+// announceSync tells the other server that the interest of an account follows, or is complete.
+func (t *dialect) announceSync(l *link.Link, name string, complete bool) {
 	i, suffix := Info{Gateway: t.g.o().Name, Command: commandBegin, About: []byte(name)}, ""
 	if complete {
 		i.Command, suffix = commandComplete, " complete"
@@ -254,7 +254,7 @@ func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
 		l.Send(codec.AppendErr(nil, fmt.Sprintf("Connection from %q rejected, wanted to connect to %q, this is %q", o.Name, d.name, i.Gateway)))
 		l.Close(link.WrongGateway)
 		return
-	case t.g.duplicate(i.Name):
+	case t.g.nameTaken(i.Name):
 		t.refuseName(l, i.Name)
 		return
 	}
@@ -349,8 +349,8 @@ func (t *dialect) Closed(l *link.Link, why link.Reason) {
 		l.Registry.Dialer.Failed(t.dial.at)
 	}
 	l.Dispatcher.Loop.Cancel(&t.timer)
-	for _, g := range t.optimisticAccounts {
-		g.end()
+	for _, opt := range t.optimisticAccounts {
+		opt.end()
 	}
 	about, to := "", ""
 	if l.Neighbour != nil {

@@ -103,10 +103,10 @@ func TestNoAnswerDuringHandshake(t *testing.T) {
 		t.Fatal("the link is not registered")
 	}
 	cluster := []byte(delivery.NodeHash("B"))
-	if g.toward(cluster) != nil {
+	if g.linkTo(cluster) != nil {
 		t.Error("a link in its handshake carries answers")
 	}
-	if d.joined.Store(&session{name: "B"}); g.toward(cluster) != l {
+	if d.joined.Store(&session{name: "B"}); g.linkTo(cluster) != l {
 		t.Error("a link that is ready carries no answers")
 	}
 }

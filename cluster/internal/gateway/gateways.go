@@ -23,7 +23,7 @@ type Options struct {
 	Host           string
 	Port           int // -1 is any free port
 	Advertise      string
-	User, Password string // that other servers log in with; "": everybody may connect
+	User, Password string // other servers log in with these; "": everybody may connect
 	AuthTimeout    time.Duration
 	TLS            *loop.TLS
 	Known          func(tls.ConnectionState) bool // accepts servers that dial by their certificates; nil accepts all

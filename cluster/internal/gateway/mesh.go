@@ -57,13 +57,13 @@ const startDelay = time.Second
 func (m *Mesh) Start(out []Effect) []Effect {
 	m.neighbours.configure(slices.DeleteFunc(slices.Clone(m.o.Remotes), func(r *Remote) bool { return r.Name == m.o.Name }))
 	for _, name := range slices.Sorted(maps.Keys(m.neighbours)) {
-		out = m.reach(name, startDelay, out)
+		out = m.connect(name, startDelay, out)
 	}
 	return out
 }
 
-// reach dials a cluster after a pause, unless there is a link or an attempt.
-func (m *Mesh) reach(name string, after time.Duration, out []Effect) []Effect {
+// connect dials a cluster after a pause, unless there is a link or an attempt.
+func (m *Mesh) connect(name string, after time.Duration, out []Effect) []Effect {
 	n := m.neighbours[name]
 	if n == nil || n.out != 0 || n.dialling {
 		return out
@@ -81,7 +81,7 @@ func (m *Mesh) Failed(name string, out []Effect) []Effect {
 		delete(m.neighbours, name)
 		return out
 	}
-	return m.reach(name, pause, out)
+	return m.connect(name, pause, out)
 }
 
 // rejects reports whether a cluster may not connect.
@@ -92,7 +92,7 @@ func (m *Mesh) rejects(name string) bool {
 // Discover connects to a cluster that another server has announced.
 func (m *Mesh) Discover(name string, urls []string, out []Effect) []Effect {
 	if name != m.o.Name && m.neighbours.discover(name, urls) {
-		return m.reach(name, 0, out)
+		return m.connect(name, 0, out)
 	}
 	return out
 }
@@ -115,7 +115,7 @@ func (m *Mesh) Inbound(id link.ID, i *Info, out []Effect) []Effect {
 		n.in++
 		m.in[id] = i.Gateway
 	}
-	out = m.reach(i.Gateway, 0, out)
+	out = m.connect(i.Gateway, 0, out)
 	for _, name := range slices.Sorted(maps.Keys(m.neighbours)) {
 		if n := m.neighbours[name]; name != i.Gateway && len(n.urls) > 0 {
 			update := Info{ServerInfo: wire.ServerInfo{ID: m.o.Self.ID}, Gateway: name, URLs: n.urls, Command: CommandGossip}
@@ -197,12 +197,12 @@ func (m *Mesh) Closed(id link.ID, to string, out []Effect) []Effect {
 		return m.Failed(to, out)
 	default:
 		n.out = 0
-		return m.reach(to, n.lost(m.rng), out)
+		return m.connect(to, n.lost(m.rng), out)
 	}
 }
 
-// toward returns the link to a cluster by its name in reply subjects; 0: there is none.
-func (m *Mesh) toward(cluster []byte) link.ID {
+// linkTo returns the link to a cluster by its name in reply subjects; 0: there is none.
+func (m *Mesh) linkTo(cluster []byte) link.ID {
 	for _, n := range m.neighbours {
 		if n.out != 0 && n.hash == string(cluster) {
 			return n.out

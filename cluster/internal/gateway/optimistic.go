@@ -35,11 +35,11 @@ type optimisticAccount struct {
 const unwantedMax = 100_000
 
 // Receive implements delivery.Receiver.
-func (g *optimisticAccount) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription) bool {
-	g.mu.Lock()
-	_, no := g.unwanted[string(m.Subject)]
-	g.mu.Unlock()
-	return !no && g.to.Receive(d, m, sub)
+func (opt *optimisticAccount) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription) bool {
+	opt.mu.Lock()
+	_, no := opt.unwanted[string(m.Subject)]
+	opt.mu.Unlock()
+	return !no && opt.to.Receive(d, m, sub)
 }
 
 // beginOptimisticAll puts all accounts into optimistic mode.
@@ -61,16 +61,16 @@ func (t *dialect) beginOptimistic(l *link.Link, acc *delivery.Account) {
 	if t.optimisticAccounts[acc] != nil || t.modes[acc.Name] == modeInterestOnly {
 		return
 	}
-	g := &optimisticAccount{to: l.Forwarder(acc), acc: acc, unwanted: make(map[string]struct{})}
-	g.sub.Via, g.sub.Subject, g.sub.Remote, g.sub.Distance = g, ">", true, delivery.ViaGateway
-	if err := acc.Interest.Insert(">", "", l.Dispatcher.Index, 0, &g.sub); err != nil {
+	opt := &optimisticAccount{to: l.Forwarder(acc), acc: acc, unwanted: make(map[string]struct{})}
+	opt.sub.Via, opt.sub.Subject, opt.sub.Remote, opt.sub.Distance = opt, ">", true, delivery.ViaGateway
+	if err := acc.Interest.Insert(">", "", l.Dispatcher.Index, 0, &opt.sub); err != nil {
 		panic("cluster: " + err.Error()) // the subject is valid
 	}
-	t.optimisticAccounts[acc] = g
+	t.optimisticAccounts[acc] = opt
 	t.modes[acc.Name] = modeOptimistic
 }
 
-func (g *optimisticAccount) end() { g.acc.Interest.Remove(">", "", &g.sub) }
+func (opt *optimisticAccount) end() { opt.acc.Interest.Remove(">", "", &opt.sub) }
 
 // handleAccount handles A+ and A-.
 func (t *dialect) handleAccount(l *link.Link, f *codec.LinkFrame) {
@@ -78,10 +78,10 @@ func (t *dialect) handleAccount(l *link.Link, f *codec.LinkFrame) {
 	if acc == nil || t.modes[acc.Name] != modeOptimistic {
 		return
 	}
-	if g := t.optimisticAccounts[acc]; g != nil && f.Verb == codec.LinkAccountOff {
-		g.end()
+	if opt := t.optimisticAccounts[acc]; opt != nil && f.Verb == codec.LinkAccountOff {
+		opt.end()
 		delete(t.optimisticAccounts, acc)
-	} else if g == nil && f.Verb == codec.LinkAccountOn {
+	} else if opt == nil && f.Verb == codec.LinkAccountOn {
 		t.beginOptimistic(l, acc)
 	}
 }
@@ -93,29 +93,29 @@ func (t *dialect) handleOptimisticInterest(l *link.Link, f *codec.LinkFrame) boo
 		return false
 	}
 	acc := l.LookupAccount(f.Account)
-	g := t.optimisticAccounts[acc]
-	if g == nil {
+	opt := t.optimisticAccounts[acc]
+	if opt == nil {
 		if f.Verb == codec.LinkSub && acc != nil {
 			t.beginOptimistic(l, acc)
 		}
 		return true
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	opt.mu.Lock()
+	defer opt.mu.Unlock()
 	subject := string(f.Subject)
 	switch {
 	case f.Verb == codec.LinkUnsub:
-		if len(g.unwanted) < unwantedMax {
-			g.unwanted[subject] = struct{}{}
+		if len(opt.unwanted) < unwantedMax {
+			opt.unwanted[subject] = struct{}{}
 		}
 	case strings.ContainsAny(subject, "*>"):
-		for s := range g.unwanted {
+		for s := range opt.unwanted {
 			if sublist.SubsetMatch(s, subject) {
-				delete(g.unwanted, s)
+				delete(opt.unwanted, s)
 			}
 		}
 	default:
-		delete(g.unwanted, subject)
+		delete(opt.unwanted, subject)
 	}
 	return true
 }

@@ -10,8 +10,8 @@ import (
 // A server finds other clusters in its configuration, through inbound links, and through the gossip of
 // other servers.
 
-// duplicate reports whether a server of this cluster has a name.
-func (g *Gateways) duplicate(name string) bool {
+// nameTaken reports whether a server of this cluster has a name.
+func (g *Gateways) nameTaken(name string) bool {
 	if name == "" {
 		return false
 	}
@@ -27,11 +27,11 @@ func (g *Gateways) discover(name string, urls []string) {
 	g.step(nil, func(m *Mesh, out []Effect) []Effect { return m.Discover(name, urls, out) })
 }
 
-// toward returns the link to a cluster by its name in reply subjects, or nil if there is none that is ready.
-func (g *Gateways) toward(cluster []byte) *link.Link {
+// linkTo returns the link to a cluster by its name in reply subjects, or nil if there is none that is ready.
+func (g *Gateways) linkTo(cluster []byte) *link.Link {
 	g.conns.Mu.Lock()
 	defer g.conns.Mu.Unlock()
-	l, t := g.conns.FindLocked(g.mesh.toward(cluster))
+	l, t := g.conns.FindLocked(g.mesh.linkTo(cluster))
 	if l == nil || t.joined.Load() == nil { // its loop is still in the handshake
 		return nil
 	}
@@ -52,7 +52,7 @@ func (g supercluster) MembersChanged(all link.Members) {
 // SendBack implements link.Supercluster.
 func (g supercluster) SendBack(d *delivery.Dispatcher, acc *delivery.Account, m *delivery.Message, subject []byte) bool {
 	cluster, _, _, _ := delivery.CutReturn(subject)
-	l := g.toward(cluster)
+	l := g.linkTo(cluster)
 	if l == nil {
 		return false
 	}
@@ -74,7 +74,7 @@ func (g supercluster) RouteReply(l *link.Link, acc *delivery.Account, f *codec.L
 		}
 	case string(cluster) == g.cluster:
 	case l.Traits.Type == link.TypeLeafNode:
-		if to = g.toward(cluster); to == nil {
+		if to = g.linkTo(cluster); to == nil {
 			return
 		}
 	default:

@@ -24,7 +24,7 @@ type dialAttempt struct {
 	dial.Reached        // the hub, or the proxy on the way
 	jwt          string
 	key          nkeys.KeyPair // nil: none
-	name         string        // that the certificate of the hub must have
+	name         string        // the name that the hub's certificate must have
 }
 
 // dial connects to a hub after a pause, and tries until that succeeds or a reload removes the remote.

@@ -45,13 +45,13 @@ type session struct {
 	leafPeer
 	acc      *delivery.Account
 	rules    *leafRules
-	answers  *delivery.Answers // that the other server may send beyond the rules; nil: none
+	answers  *delivery.Answers // replies that the other server may send beyond the rules; nil: none
 	hub      bool              // this server is the hub
 	isolated bool              // the other server does not get the interest of other leaf nodes
 	headers  bool              // the other server understands headers
 	proto    int               // protocol level of the other server
 	version  string
-	user     string // that the other server has logged in as
+	user     string // the other server has logged in as this user
 	proxyKey string // of the trusted proxy that it came through
 }
 
@@ -102,7 +102,7 @@ func (t *dialect) InterestChanged(l *link.Link, acc *delivery.Account, i link.In
 		t.answers.Store(weight > 0)
 	}
 	link.TableOf(acc).SetBehind(l.Dispatcher, i, link.Behind{Link: l, Cluster: l.Cluster, Weight: weight})
-	if !special(i.Subject) {
+	if !isServerSubject(i.Subject) {
 		t.bridge.Set(l.Dispatcher, i.Subject, i.Queue, weight)
 	}
 }
@@ -190,8 +190,8 @@ func (t *dialect) Envelope(*link.Link, string) delivery.Envelope {
 	return delivery.Envelope{Msg: "LMSG ", HMsg: "HMSG ", Plain: !t.joined.Load().headers}
 }
 
-// take handles a message of the other server that Relay must not get. It is the link's OnMessage.
-func (t *dialect) take(l *link.Link, acc *delivery.Account, f *codec.LinkFrame, sh *loop.Shared) bool {
+// handleMessage handles a message of the other server that Relay must not get. It is the link's OnMessage.
+func (t *dialect) handleMessage(l *link.Link, acc *delivery.Account, f *codec.LinkFrame, sh *loop.Shared) bool {
 	j, subject := t.joined.Load(), f.Subject
 	if _, _, reply, ok := delivery.CutReturn(subject); ok {
 		subject = reply

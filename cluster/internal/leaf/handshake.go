@@ -1,8 +1,6 @@
 package leaf
 
 import (
-	"crypto/rand"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +13,7 @@ import (
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
 	"peregrine/delivery"
+	"peregrine/internal/nonce"
 	"peregrine/loop"
 )
 
@@ -74,7 +73,7 @@ func (t *dialect) Opened(l *link.Link) {
 		return
 	}
 	l.Noticef("Leafnode connection created ")
-	t.handshake.nonce = newNonce()
+	t.handshake.nonce = nonce.New()
 	switch {
 	case t.web, o.TLS == nil || !o.HandshakeFirst:
 		t.greet(l)
@@ -131,7 +130,7 @@ func (t *dialect) Secured(l *link.Link) {
 	case t.dial != nil && t.dial.web() && !t.handshake.upgradeSent:
 		t.requestUpgrade(l)
 	case t.dial != nil && t.handshake.info.ID != "":
-		t.agree(l)
+		t.negotiateCompression(l)
 	}
 }
 
@@ -188,15 +187,15 @@ func (t *dialect) handleHubInfo(l *link.Link, i *Info) {
 			l.OnRest = func(rest []byte) { t.encrypt(l, rest) }
 			return
 		}
-		t.agree(l)
+		t.negotiateCompression(l)
 	default: // compressed
 		s.info.Nonce = i.Nonce
 		t.login(l)
 	}
 }
 
-// agree chooses the compression, and logs in.
-func (t *dialect) agree(l *link.Link) {
+// negotiateCompression chooses the compression, and logs in.
+func (t *dialect) negotiateCompression(l *link.Link) {
 	s, r := &t.handshake, t.dial.remote
 	own := r.Compression
 	if t.dial.web() {
@@ -212,9 +211,9 @@ func (t *dialect) agree(l *link.Link) {
 		t.login(l)
 		return
 	}
-	tell := t.n.info()
-	tell.ClientID, tell.Compression = s.info.ClientID, mode
-	l.Send(tell.line())
+	reply := t.n.info()
+	reply.ClientID, reply.Compression = s.info.ClientID, mode
+	l.Send(reply.line())
 	l.StartCompression(mode, r.Thresholds)
 	t.expect(l, max(r.FirstInfoTimeout, t.n.o().PingInterval), link.StaleConnection, "")
 }
@@ -261,9 +260,9 @@ func (t *dialect) handleLeafInfo(l *link.Link, i *Info) {
 	default:
 		s.compression = mode
 		l.StartCompression(mode, o.Thresholds)
-		tell := t.n.info()
-		tell.ClientID, tell.Nonce, tell.Compression = l.Conn.ID(), s.nonce, mode
-		l.Send(tell.line())
+		reply := t.n.info()
+		reply.ClientID, reply.Nonce, reply.Compression = l.Conn.ID(), s.nonce, mode
+		l.Send(reply.line())
 	}
 }
 
@@ -347,7 +346,7 @@ func (t *dialect) admit(l *link.Link, c *Connect, id *account.Identity, err erro
 		leafPeer: leafPeer{account: acc.Name, name: c.Name, cluster: c.Cluster, remoteAccount: c.RemoteAccount},
 		acc:      acc, hub: !c.Hub, isolated: t.n.o().Isolate || c.Isolate, headers: c.Headers, proto: c.Protocol, version: c.Version, user: id.User, proxyKey: id.ProxyKey,
 		answers: delivery.NewAnswers(id.Permissions),
-		rules:   newLeafRules(denying(subscribe, filled(c.DenyPub, c.RemoteAccount, acc.Name)), publish, t.n.denied(acc), t.n.kept(c.Domain), !c.Hub),
+		rules:   newLeafRules(denying(subscribe, withAccountNames(c.DenyPub, c.RemoteAccount, acc.Name)), publish, t.n.deniedStreamSubjects(acc), t.n.localStreamSubjects(c.Domain), !c.Hub),
 	}, c.Domain, c.JetStream)
 }
 
@@ -364,8 +363,8 @@ func (t *dialect) join(l *link.Link, i *Info) {
 	t.ready(l, &session{
 		leafPeer: leafPeer{account: acc.Name, name: hello.Name, cluster: hello.Cluster, remoteAccount: name, dialled: true},
 		acc:      acc, hub: r.Hub, isolated: r.Isolate || t.n.o().Isolate, headers: hello.Headers && t.n.o().Self.Headers, proto: hello.Proto,
-		rules: newLeafRules(denying(permissionOf(i.Export), filled(r.DenyExports, acc.Name, name)),
-			denying(permissionOf(i.Import), filled(r.DenyImports, acc.Name, name)), t.n.denied(acc), t.n.kept(hello.Domain), r.Hub),
+		rules: newLeafRules(denying(permissionOf(i.Export), withAccountNames(r.DenyExports, acc.Name, name)),
+			denying(permissionOf(i.Import), withAccountNames(r.DenyImports, acc.Name, name)), t.n.deniedStreamSubjects(acc), t.n.localStreamSubjects(hello.Domain), r.Hub),
 	}, hello.Domain, hello.JetStream)
 }
 
@@ -394,7 +393,7 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 	}
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindLeafNode, Name: j.name, Traces: j.proto >= wire.ProtoTracing}
 	l.Cluster, l.Source, l.Who, l.Account = j.cluster, j.source(), t.handshake.identity, j.acc
-	l.OnMessage = t.take
+	l.OnMessage = t.handleMessage
 	maxPayload := t.n.o().MaxPayload(j.acc)
 	l.SetMaxPayload(maxPayload)
 	if t.frames != nil {
@@ -431,11 +430,4 @@ func (t *dialect) Closed(l *link.Link, why link.Reason) {
 	}
 	l.Noticef("Leafnode connection closed: %s%s", why, about)
 	t.n.closed(t, l)
-}
-
-// newNonce returns 15 unpredictable characters.
-func newNonce() string {
-	var raw [11]byte
-	_, _ = rand.Read(raw[:]) // never returns an error
-	return base64.RawURLEncoding.EncodeToString(raw[:])
 }

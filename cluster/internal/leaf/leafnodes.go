@@ -20,6 +20,7 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/codec"
 	"peregrine/delivery"
+	"peregrine/internal/nonce"
 	"peregrine/loop"
 )
 
@@ -88,7 +89,7 @@ type Remote struct {
 	// missing. nil: there are none.
 	Credentials func() (jwt string, key nkeys.KeyPair, err error)
 
-	addresses *addresses // guarded by Nodes.mu
+	addresses *addresses // guarded by Nodes.conns.Mu
 }
 
 // key identifies the remote over reloads.
@@ -275,7 +276,7 @@ func (n *Nodes) info() Info {
 	i := n.o().Self
 	n.conns.Mu.Lock()
 	if i.URLs = slices.Concat(i.URLs, n.others.plain); i.URLs == nil && n.o().NoAdvertise {
-		i.URLs = []string{} // a leaf node of 105f302 takes INFO without this member for the wrong port
+		i.URLs = []string{} // a leaf node of an older Peregrine takes INFO without this member for the wrong port
 	}
 	i.WSConnectURLs = slices.Concat(i.WSConnectURLs, n.others.web)
 	n.conns.Mu.Unlock()
@@ -295,8 +296,8 @@ func (n *Nodes) account(name string) *delivery.Account {
 
 func (n *Nodes) system(acc *delivery.Account) bool { return acc.Name == n.o().System() }
 
-// denied returns the subjects of JetStream that cross no link.
-func (n *Nodes) denied(acc *delivery.Account) []string {
+// deniedStreamSubjects returns the subjects of JetStream that cross no link.
+func (n *Nodes) deniedStreamSubjects(acc *delivery.Account) []string {
 	switch {
 	case n.system(acc):
 		return streamSystemSubjects
@@ -306,8 +307,8 @@ func (n *Nodes) denied(acc *delivery.Account) []string {
 	return streamSubjects
 }
 
-// kept returns the subject of this server's domain. Requests for it do not leave the server.
-func (n *Nodes) kept(domain string) []string {
+// localStreamSubjects returns the subject of this server's domain. Requests for that domain do not leave the server.
+func (n *Nodes) localStreamSubjects(domain string) []string {
 	if own := n.o().Self.Domain; n.o().Self.JetStream && own != "" && own != domain {
 		return []string{"$JS." + own + ".API.>"}
 	}
@@ -329,7 +330,7 @@ func (n *Nodes) loopSubject(acc *delivery.Account) string {
 	defer n.conns.Mu.Unlock()
 	s := n.loops[acc.Name]
 	if s == "" {
-		s = loopPrefix + newNonce() + newNonce()[:7]
+		s = loopPrefix + nonce.New() + nonce.New()[:7]
 		n.loops[acc.Name] = s
 	}
 	return s

@@ -110,7 +110,7 @@ func (r *leafRules) asks(subject string) bool {
 	if subject == streamAPI && r.strict {
 		ask = r.api
 	}
-	if ask == nil || special(subject) {
+	if ask == nil || isServerSubject(subject) {
 		return true
 	}
 	if ask.Allow != nil && !slices.ContainsFunc(ask.Allow, func(s string) bool { return sublist.SubjectsCollide(subject, s) }) {
@@ -122,11 +122,11 @@ func (r *leafRules) asks(subject string) bool {
 // grants reports whether the other server may ask for a subject. Wildcards are granted; the messages are
 // checked one by one.
 func (r *leafRules) grants(subject string) bool {
-	return r.send == nil || special(subject) || strings.ContainsAny(subject, "*>") || r.send.MayPublish([]byte(subject))
+	return r.send == nil || isServerSubject(subject) || strings.ContainsAny(subject, "*>") || r.send.MayPublish([]byte(subject))
 }
 
-// special reports whether a subject belongs to the servers themselves. No permission concerns it.
-func special(subject string) bool {
+// isServerSubject reports whether a subject belongs to the servers themselves. No permission concerns it.
+func isServerSubject(subject string) bool {
 	return strings.HasPrefix(subject, loopPrefix) || strings.HasPrefix(subject, "$GR.") || strings.HasPrefix(subject, "_GR_.")
 }
 
@@ -148,9 +148,9 @@ func ruleOf(p *account.SubjectPermission) *wire.SubjectRule {
 	return &wire.SubjectRule{Allow: p.Allow, Deny: p.Deny}
 }
 
-// filled replaces the functions in the deny lists of a remote, which stand for the names of accounts. own is the
+// withAccountNames replaces the functions in the deny lists of a remote, which stand for the names of accounts. own is the
 // account of the leaf node, and remote is the account of its hub. Subjects with other functions stay as they are.
-func filled(subjects []string, own, remote string) []string {
+func withAccountNames(subjects []string, own, remote string) []string {
 	names := transform.Accounts{Own: own, LeafRemote: remote}
 	out := make([]string, len(subjects))
 	for i, s := range subjects {

@@ -23,7 +23,7 @@ func (t *dialect) renewStreams(l *link.Link) {
 	acc := t.joined.Load().acc
 	t.bridge.Renew(l.Dispatcher, func(set func(subject, queue string, weight int32)) {
 		l.Forwarder(acc).Each(func(i link.Interest) {
-			if !special(i.Subject) {
+			if !isServerSubject(i.Subject) {
 				set(i.Subject, i.Queue, link.TableOf(acc).WeightBehind(l, i))
 			}
 		})
@@ -48,12 +48,12 @@ func (*dialect) ImportsItself(l *link.Link, from *delivery.Account, sub *deliver
 	if sub.Queue != "" {
 		return false
 	}
-	g := link.TableOf(from)
-	for _, other := range g.Audience() {
+	table := link.TableOf(from)
+	for _, other := range table.Audience() {
 		if other == l || other.Traits.Type != link.TypeLeafNode {
 			continue
 		}
-		if other.Neighbour.Name == l.Neighbour.Name && other.Cluster == l.Cluster && g.WeightBehind(other, link.Interest{Subject: sub.Subject}) > 0 {
+		if other.Neighbour.Name == l.Neighbour.Name && other.Cluster == l.Cluster && table.WeightBehind(other, link.Interest{Subject: sub.Subject}) > 0 {
 			return true
 		}
 	}

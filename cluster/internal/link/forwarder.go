@@ -51,7 +51,7 @@ type Forwarder struct {
 type forwarderTurn struct {
 	env     delivery.Envelope
 	origin  delivery.Envelope // for messages of the leaf nodes of the last cluster
-	of      string            // that cluster
+	cluster string            // the cluster of origin
 	waiting []waiting         // messages that are being delivered: the last one within the others
 	end     func()            // sends the last one
 	alone   bool              // only one plain subscription matched the last message
@@ -76,34 +76,34 @@ func (l *Link) Envelope(acc *delivery.Account) delivery.Envelope {
 
 // Forwarder returns the receiver of an account's messages.
 func (l *Link) Forwarder(acc *delivery.Account) *Forwarder {
-	if c := l.recent; c != nil && c.acc == acc {
-		return c
+	if fw := l.recent; fw != nil && fw.acc == acc {
+		return fw
 	}
-	c := l.forwarders[acc]
-	if c == nil {
-		c = &Forwarder{l: l, acc: acc, env: l.Envelope(acc), loops: make([]forwarderTurn, len(l.Registry.rechecks()))}
-		c.interest.subjects, c.interest.subs = make(map[uint64]struct{}), make(map[string]*delivery.Subscription)
-		c.interest.plain = &delivery.Subscription{Via: c, Remote: true, Distance: l.Traits.Distance}
-		c.interest.ageless = l.Traits.Distance != delivery.ViaLeaf || l.Registry.Supercluster() == nil
-		for i := range c.loops {
-			t := &c.loops[i]
-			t.env = c.env
+	fw := l.forwarders[acc]
+	if fw == nil {
+		fw = &Forwarder{l: l, acc: acc, env: l.Envelope(acc), loops: make([]forwarderTurn, len(l.Registry.rechecks()))}
+		fw.interest.subjects, fw.interest.subs = make(map[uint64]struct{}), make(map[string]*delivery.Subscription)
+		fw.interest.plain = &delivery.Subscription{Via: fw, Remote: true, Distance: l.Traits.Distance}
+		fw.interest.untimed = l.Traits.Distance != delivery.ViaLeaf || l.Registry.Supercluster() == nil
+		for i := range fw.loops {
+			t := &fw.loops[i]
+			t.env = fw.env
 			d := l.Registry.Config.Hub.Dispatchers()[i]
-			t.end = func() { c.send(d, t) }
+			t.end = func() { fw.send(d, t) }
 		}
-		c.rules = l.dialect.Forwarding(l, acc.Name)
-		l.forwarders[acc] = c
+		fw.rules = l.dialect.Forwarding(l, acc.Name)
+		l.forwarders[acc] = fw
 	}
-	l.recent = c
-	return c
+	l.recent = fw
+	return fw
 }
 
 // Receive implements delivery.Receiver.
-func (c *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription) bool {
-	t := &c.loops[d.Index]
+func (fw *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription) bool {
+	t := &fw.loops[d.Index]
 	n := len(t.waiting)
 	begins := n == 0 || t.waiting[n-1].m != m
-	if c.l.Conn.Gone() || !c.l.dialect.Passes(c.l, m) || comesFrom(m, sub.SID) || c.rules.DeniedGroups != nil && sub.Queue != "" && !c.rules.DeniedGroups.MayReceive(m.Subject, sub.Queue) {
+	if fw.l.Conn.Gone() || !fw.l.dialect.Passes(fw.l, m) || comesFrom(m, sub.SID) || fw.rules.DeniedGroups != nil && sub.Queue != "" && !fw.rules.DeniedGroups.MayReceive(m.Subject, sub.Queue) {
 		t.skipped = begins
 		return false
 	}
@@ -146,25 +146,25 @@ func comesFrom(m *delivery.Message, cluster string) bool {
 }
 
 // send sends the last waiting message.
-func (c *Forwarder) send(d *delivery.Dispatcher, t *forwarderTurn) {
+func (fw *Forwarder) send(d *delivery.Dispatcher, t *forwarderTurn) {
 	w := &t.waiting[len(t.waiting)-1]
 	t.env.Groups = w.groups
 	t.alone = w.plain == 1 && len(w.groups) == 0 && !t.nested
-	if c.rules.Answers != nil && len(w.m.Reply) > 0 {
-		c.rules.Answers.Note(w.m.Reply, d.Loop.Now())
+	if fw.rules.Answers != nil && len(w.m.Reply) > 0 {
+		fw.rules.Answers.Note(w.m.Reply, d.Loop.Now())
 		t.alone = false
 	}
 	switch {
 	case w.m.Trace != nil:
-		d.ForwardTraced(c.l.Conn, c.acc, w.m, c.rules.ReplyPrefix, c.l.Neighbour, &t.env)
-	case c.rules.ReplyPrefix != nil:
-		d.ForwardAway(c.l.Conn, c.acc, w.m, nil, c.rules.ReplyPrefix, &t.env)
+		d.ForwardTraced(fw.l.Conn, fw.acc, w.m, fw.rules.ReplyPrefix, fw.l.Neighbour, &t.env)
+	case fw.rules.ReplyPrefix != nil:
+		d.ForwardAway(fw.l.Conn, fw.acc, w.m, nil, fw.rules.ReplyPrefix, &t.env)
 	default:
 		env := &t.env
-		if c.rules.LeafPrefix != nil {
-			env = c.envelopeFor(w.m, t)
+		if fw.rules.LeafPrefix != nil {
+			env = fw.envelopeFor(w.m, t)
 		}
-		d.Forward(c.l.Conn, w.m, env)
+		d.Forward(fw.l.Conn, w.m, env)
 	}
 	w.m = nil
 	t.waiting = t.waiting[:len(t.waiting)-1]
@@ -172,40 +172,40 @@ func (c *Forwarder) send(d *delivery.Dispatcher, t *forwarderTurn) {
 
 // envelopeFor returns the envelope of a message. The other server must know which cluster of leaf nodes the message
 // comes from, so that the message does not return there by another way. t keeps the result for the next message.
-func (c *Forwarder) envelopeFor(m *delivery.Message, t *forwarderTurn) *delivery.Envelope {
+func (fw *Forwarder) envelopeFor(m *delivery.Message, t *forwarderTurn) *delivery.Envelope {
 	from := Of(m.From)
 	if from == nil || from.Cluster == "" {
 		return &t.env
 	}
-	if t.of != from.Cluster {
-		prefix := c.rules.LeafPrefix(from.Cluster)
-		t.of, t.origin = from.Cluster, delivery.Envelope{Msg: prefix, HMsg: prefix, Sized: true, Plain: t.env.Plain, Account: t.env.Account, Kind: t.env.Kind}
+	if t.cluster != from.Cluster {
+		prefix := fw.rules.LeafPrefix(from.Cluster)
+		t.cluster, t.origin = from.Cluster, delivery.Envelope{Msg: prefix, HMsg: prefix, Sized: true, Plain: t.env.Plain, Account: t.env.Account, Kind: t.env.Kind}
 	}
 	t.origin.Groups = t.env.Groups
 	return &t.origin
 }
 
 // Admits implements delivery.Passage.
-func (c *Forwarder) Admits(m *delivery.Message, from *delivery.Account, sub *delivery.Subscription) bool {
-	return !c.l.Conn.Gone() && c.l.dialect.Passes(c.l, m) && !c.l.dialect.ImportsItself(c.l, from, sub)
+func (fw *Forwarder) Admits(m *delivery.Message, from *delivery.Account, sub *delivery.Subscription) bool {
+	return !fw.l.Conn.Gone() && fw.l.dialect.Passes(fw.l, m) && !fw.l.dialect.ImportsItself(fw.l, from, sub)
 }
 
 // Repeats implements delivery.RunReceiver. Receive got a message with this control line just
 // before.
-func (c *Forwarder) Repeats(d *delivery.Dispatcher, m *delivery.Message) bool {
-	t := &c.loops[d.Index]
-	return t.skipped || t.alone && m.CanRepeat(&c.env)
+func (fw *Forwarder) Repeats(d *delivery.Dispatcher, m *delivery.Message) bool {
+	t := &fw.loops[d.Index]
+	return t.skipped || t.alone && m.CanRepeat(&fw.env)
 }
 
 // ReceiveRun implements delivery.RunReceiver.
-func (c *Forwarder) ReceiveRun(d *delivery.Dispatcher, r *delivery.Run) {
-	if !c.loops[d.Index].skipped {
-		d.ForwardRun(c.l.Conn, r, &c.env)
+func (fw *Forwarder) ReceiveRun(d *delivery.Dispatcher, r *delivery.Run) {
+	if !fw.loops[d.Index].skipped {
+		d.ForwardRun(fw.l.Conn, r, &fw.env)
 	}
 }
 
 // RoundTrip implements delivery.Distanced.
-func (c *Forwarder) RoundTrip() int64 { return c.l.RTT.Load() }
+func (fw *Forwarder) RoundTrip() int64 { return fw.l.RTT.Load() }
 
 // FromCluster reports whether the present message of l comes from a leaf node of the cluster behind to.
 func (l *Link) FromCluster(to string) bool {

@@ -29,11 +29,11 @@ type tablePart struct {
 var tableSeed = maphash.MakeSeed()
 
 // at returns the stripe for an interest, and the hash for its other methods.
-func (g *InterestTable) at(i Interest) (s *tableStripe, hash uint64) {
-	all := g.stripes.Load()
+func (table *InterestTable) at(i Interest) (s *tableStripe, hash uint64) {
+	all := table.stripes.Load()
 	if all == nil {
-		g.stripes.CompareAndSwap(nil, new([tableStripes]tableStripe))
-		all = g.stripes.Load()
+		table.stripes.CompareAndSwap(nil, new([tableStripes]tableStripe))
+		all = table.stripes.Load()
 	}
 	hash = maphash.String(tableSeed, i.Subject)
 	return &all[hash%tableStripes], hash / tableStripes

@@ -10,11 +10,11 @@ import (
 
 // interestSync is the interest that a link still has to send after it has become ready. Many subscriptions take many turns.
 type interestSync struct {
-	accounts []*delivery.Account // that come next
+	accounts []*delivery.Account // accounts that have not begun
 	table    *InterestTable      // of the present account
-	stripe   int                 // that comes next
-	parts    []*tablePart        // of the last stripe, that come next
-	keys     []Interest          // of the last part, not sent yet
+	stripe   int                 // index of the next stripe
+	parts    []*tablePart        // remaining parts of the present stripe
+	keys     []Interest          // unsent keys of the present part
 	wake     loop.Timer
 }
 
@@ -63,16 +63,16 @@ func (l *Link) continueSync(t *interestSync) {
 		case len(t.accounts) == 0:
 			return
 		default:
-			g := TableOf(t.accounts[0])
+			table := TableOf(t.accounts[0])
 			t.accounts = t.accounts[1:]
-			if !l.dialect.Carries(l, g.acc.Name) || g.has(l) {
+			if !l.dialect.Carries(l, table.acc.Name) || table.has(l) {
 				continue
 			}
 			if l.OnAccountSync != nil {
-				l.OnAccountSync(l, g.acc.Name, false)
+				l.OnAccountSync(l, table.acc.Name, false)
 			}
-			g.add(l)
-			t.table, t.stripe = g, 0
+			table.add(l)
+			t.table, t.stripe = table, 0
 		}
 	}
 }
@@ -115,21 +115,21 @@ func (l *Link) clusters(e *Entry) []string {
 var others = []string{""}
 
 // sendInterest sends the present weights for keys, which all belong to one stripe.
-func (l *Link) sendInterest(g *InterestTable, keys []Interest) {
+func (l *Link) sendInterest(table *InterestTable, keys []Interest) {
 	own := l.Conn.Loop()
 	q := own.Queue(l.Conn, 0)
 	if q == nil {
 		return
 	}
-	s, _ := g.at(keys[0])
+	s, _ := table.at(keys[0])
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, i := range keys {
-		_, hash := g.at(i)
+		_, hash := table.at(i)
 		e := s.get(hash, i) // empty if it has ended meanwhile
 		for _, cluster := range l.clusters(&e) {
 			if weight := l.dialect.Weight(l, cluster, &e); weight > 0 {
-				own.Commit(q, l.dialect.AppendInterest(own.Reserve(q, interestMax(g, i, cluster)), l, g.acc.Name, i, cluster, weight))
+				own.Commit(q, l.dialect.AppendInterest(own.Reserve(q, interestMax(table, i, cluster)), l, table.acc.Name, i, cluster, weight))
 			}
 		}
 	}
@@ -138,8 +138,8 @@ func (l *Link) sendInterest(g *InterestTable, keys []Interest) {
 // ResendInterest sends all interest once more. The other server ignores duplicates.
 func (l *Link) ResendInterest() {
 	for _, acc := range l.Registry.Config.Accounts() {
-		if g := TableOf(acc); l.dialect.Carries(l, acc.Name) && g.has(l) {
-			l.continueSync(&interestSync{table: g})
+		if table := TableOf(acc); l.dialect.Carries(l, acc.Name) && table.has(l) {
+			l.continueSync(&interestSync{table: table})
 		}
 	}
 }
@@ -149,8 +149,8 @@ type LineFunc func(dst []byte, account string, i Interest, cluster string, weigh
 
 // SendFilterChange sends the interest that the filter now allows and the filter before did not, and ends the interest that
 // only before allows. It runs on the link's loop.
-func (l *Link) SendFilterChange(g *InterestTable, before, now func(subject string) bool, line LineFunc) {
-	stripes := g.stripes.Load()
+func (l *Link) SendFilterChange(table *InterestTable, before, now func(subject string) bool, line LineFunc) {
+	stripes := table.stripes.Load()
 	if stripes == nil {
 		return
 	}
@@ -160,7 +160,7 @@ func (l *Link) SendFilterChange(g *InterestTable, before, now func(subject strin
 		s.walk(func(p *tablePart) {
 			for i, e := range p.entries {
 				if had, has := before(i.Subject), now(i.Subject); had != has {
-					l.sendFiltered(g, i, &e, has, line)
+					l.sendFiltered(table, i, &e, has, line)
 				}
 			}
 		})
@@ -169,15 +169,15 @@ func (l *Link) SendFilterChange(g *InterestTable, before, now func(subject strin
 }
 
 // sendFiltered sends an interest that crosses the link from now on. If has is false, it sends the end of the interest.
-func (l *Link) sendFiltered(g *InterestTable, i Interest, e *Entry, has bool, line LineFunc) {
+func (l *Link) sendFiltered(table *InterestTable, i Interest, e *Entry, has bool, line LineFunc) {
 	own := l.Conn.Loop()
 	for _, cluster := range l.clusters(e) {
 		weight := int32(0)
 		if has {
 			weight = l.dialect.Weight(l, cluster, e)
 		}
-		if q := own.Queue(l.Conn, interestMax(g, i, cluster)); q != nil {
-			own.Commit(q, line(own.Reserve(q, interestMax(g, i, cluster)), g.acc.Name, i, cluster, weight))
+		if q := own.Queue(l.Conn, interestMax(table, i, cluster)); q != nil {
+			own.Commit(q, line(own.Reserve(q, interestMax(table, i, cluster)), table.acc.Name, i, cluster, weight))
 		}
 	}
 }

@@ -38,9 +38,9 @@ type Behind struct {
 }
 
 func newInterestTable(links *Registry, acc *delivery.Account) *InterestTable {
-	g := &InterestTable{registry: links, acc: acc}
-	g.audience.Store(new([]*Link))
-	return g
+	table := &InterestTable{registry: links, acc: acc}
+	table.audience.Store(new([]*Link))
+	return table
 }
 
 // TableOf returns the interest table of an account.
@@ -49,18 +49,20 @@ func TableOf(acc *delivery.Account) *InterestTable {
 }
 
 // Joined implements delivery.Ledger.
-func (g *InterestTable) Joined(d *delivery.Dispatcher, subject, queue string) {
-	g.change(d, Interest{subject, queue}, Behind{Weight: 1})
+func (table *InterestTable) Joined(d *delivery.Dispatcher, subject, queue string) {
+	table.change(d, Interest{subject, queue}, Behind{Weight: 1})
 }
 
 // Left implements delivery.Ledger.
-func (g *InterestTable) Left(d *delivery.Dispatcher, subject, queue string, count int32) {
-	g.change(d, Interest{subject, queue}, Behind{Weight: -count})
+func (table *InterestTable) Left(d *delivery.Dispatcher, subject, queue string, count int32) {
+	table.change(d, Interest{subject, queue}, Behind{Weight: -count})
 }
 
 // SetBehind sets the number of subscribers behind a link, and updates the other links. d is the
 // dispatcher of the caller's loop.
-func (g *InterestTable) SetBehind(d *delivery.Dispatcher, i Interest, b Behind) { g.change(d, i, b) }
+func (table *InterestTable) SetBehind(d *delivery.Dispatcher, i Interest, b Behind) {
+	table.change(d, i, b)
+}
 
 // With returns e with the weight of now for now's link. If now has no link, its weight is added to this server's subscribers.
 func (e Entry) With(now Behind) Entry {
@@ -81,69 +83,69 @@ func (e Entry) With(now Behind) Entry {
 	return e
 }
 
-func (g *InterestTable) change(d *delivery.Dispatcher, i Interest, now Behind) {
-	s, hash := g.at(i)
+func (table *InterestTable) change(d *delivery.Dispatcher, i Interest, now Behind) {
+	s, hash := table.at(i)
 	s.mu.Lock()
 	old := s.get(hash, i)
 	old.Plain = i.Queue == ""
 	e := old.With(now)
 	s.set(hash, i, e)
-	links := *g.audience.Load() // a link that joins the audience later finds the change in the interest table
+	links := *table.audience.Load() // a link that joins the audience later finds the change in the interest table
 	s.mu.Unlock()
 	if len(links) > 0 {
-		(&interestUpdate{table: g, i: i, cluster: now.Cluster, old: old, now: e, links: links}).broadcast(d)
+		(&interestUpdate{table: table, i: i, cluster: now.Cluster, old: old, now: e, links: links}).broadcast(d)
 	}
 }
 
 // interestMax bounds the length of a line about i.
-func interestMax(g *InterestTable, i Interest, cluster string) int {
-	return len(g.acc.Name) + len(cluster) + len(i.Subject) + len(i.Queue) + interestExtra
+func interestMax(table *InterestTable, i Interest, cluster string) int {
+	return len(table.acc.Name) + len(cluster) + len(i.Subject) + len(i.Queue) + interestExtra
 }
 
 // interestExtra is room for the verb, the blanks and the weight.
 const interestExtra = 32
 
 // Audience returns the links that carry the account. The caller must not change the slice.
-func (g *InterestTable) Audience() []*Link { return *g.audience.Load() }
+func (table *InterestTable) Audience() []*Link { return *table.audience.Load() }
 
 // has reports whether a link is in the audience.
-func (g *InterestTable) has(l *Link) bool { return slices.Contains(*g.audience.Load(), l) }
+func (table *InterestTable) has(l *Link) bool { return slices.Contains(*table.audience.Load(), l) }
 
 // add adds a link to the audience. It returns false if the link is there already.
-func (g *InterestTable) add(l *Link) bool {
+func (table *InterestTable) add(l *Link) bool {
 	for {
-		old := g.audience.Load()
+		old := table.audience.Load()
 		for _, other := range *old {
 			if other == l {
 				return false
 			}
 		}
 		next := append((*old)[:len(*old):len(*old)], l)
-		if g.audience.CompareAndSwap(old, &next) {
+		if table.audience.CompareAndSwap(old, &next) {
 			return true
 		}
 	}
 }
 
 // remove removes a link from the audience.
-func (g *InterestTable) remove(l *Link) {
+func (table *InterestTable) remove(l *Link) {
 	for {
-		old := g.audience.Load()
+		old := table.audience.Load()
 		next := make([]*Link, 0, len(*old))
 		for _, other := range *old {
 			if other != l {
 				next = append(next, other)
 			}
 		}
-		if len(next) == len(*old) || g.audience.CompareAndSwap(old, &next) {
+		if len(next) == len(*old) || table.audience.CompareAndSwap(old, &next) {
 			return
 		}
 	}
 }
 
 // Wants reports whether a link gets an interest now.
-func (g *InterestTable) Wants(l *Link, i Interest) bool {
-	s, hash := g.at(i)
+func (table *InterestTable) Wants(l *Link, i Interest) bool {
+	s, hash := table.at(i)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.get(hash, i)
@@ -151,8 +153,8 @@ func (g *InterestTable) Wants(l *Link, i Interest) bool {
 }
 
 // WeightBehind returns the number of subscribers behind a link.
-func (g *InterestTable) WeightBehind(l *Link, i Interest) int32 {
-	s, hash := g.at(i)
+func (table *InterestTable) WeightBehind(l *Link, i Interest) int32 {
+	s, hash := table.at(i)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, b := range s.get(hash, i).Behind {

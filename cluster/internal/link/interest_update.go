@@ -11,7 +11,7 @@ type interestUpdate struct {
 	i        Interest
 	cluster  string // see Dialect.Weight
 	old, now Entry
-	links    []*Link // that do not have the update yet; shared
+	links    []*Link // links that do not have the update yet; shared
 }
 
 // updateBatch is the number of links that get an update between two checks of the clock.
@@ -19,13 +19,13 @@ const updateBatch = 64
 
 // broadcast updates the links. d is the dispatcher of the caller's loop, or nil. If no connection has caused the
 // change, no connection can wait for later turns, so all links get the update at once.
-func (n *interestUpdate) broadcast(d *delivery.Dispatcher) {
-	for n.sendBatch(d); len(n.links) > 0; n.sendBatch(d) {
+func (u *interestUpdate) broadcast(d *delivery.Dispatcher) {
+	for u.sendBatch(d); len(u.links) > 0; u.sendBatch(d) {
 		if d == nil || !d.Loop.Overdue() {
 			continue
 		}
 		if cause := d.Current(); cause != nil {
-			rest := *n // only this copy is on the heap
+			rest := *u // only this copy is on the heap
 			cause.Hold()
 			d.Loop.Later(func() { rest.resume(d, cause) })
 			return
@@ -35,32 +35,32 @@ func (n *interestUpdate) broadcast(d *delivery.Dispatcher) {
 
 // resume updates further links in a later turn. It sends the present state of the interest, because the links
 // may have got newer updates meanwhile.
-func (n *interestUpdate) resume(d *delivery.Dispatcher, cause *delivery.Origin) {
-	s, hash := n.table.at(n.i)
+func (u *interestUpdate) resume(d *delivery.Dispatcher, cause *delivery.Origin) {
+	s, hash := u.table.at(u.i)
 	for {
 		s.mu.Lock()
-		n.now = s.get(hash, n.i)
+		u.now = s.get(hash, u.i)
 		s.mu.Unlock()
-		switch n.sendBatch(d); {
-		case len(n.links) == 0:
+		switch u.sendBatch(d); {
+		case len(u.links) == 0:
 			cause.Release()
 			return
 		case d.Loop.Overdue():
-			d.Loop.Later(func() { n.resume(d, cause) })
+			d.Loop.Later(func() { u.resume(d, cause) })
 			return
 		}
 	}
 }
 
 // sendBatch updates the next links.
-func (n *interestUpdate) sendBatch(d *delivery.Dispatcher) {
+func (u *interestUpdate) sendBatch(d *delivery.Dispatcher) {
 	var begins, ends, checks []*Link
-	part := n.links[:min(len(n.links), updateBatch)]
-	n.links = n.links[len(part):]
+	part := u.links[:min(len(u.links), updateBatch)]
+	u.links = u.links[len(part):]
 	for _, l := range part {
-		before, after := l.dialect.Weight(l, n.cluster, &n.old), l.dialect.Weight(l, n.cluster, &n.now)
+		before, after := l.dialect.Weight(l, u.cluster, &u.old), l.dialect.Weight(l, u.cluster, &u.now)
 		switch {
-		case before == after, n.i.Queue == "" && before > 0 && after > 0:
+		case before == after, u.i.Queue == "" && before > 0 && after > 0:
 		case before == 0:
 			begins = append(begins, l)
 		case after == 0:
@@ -70,12 +70,12 @@ func (n *interestUpdate) sendBatch(d *delivery.Dispatcher) {
 		}
 	}
 	if len(begins) > 0 {
-		(&recheck{n.table, n.i, n.cluster, begun}).begin(d, begins)
+		(&recheck{u.table, u.i, u.cluster, begun}).begin(d, begins)
 	}
 	if len(ends) > 0 {
-		(&recheck{n.table, n.i, n.cluster, ended}).send(d, ends...)
+		(&recheck{u.table, u.i, u.cluster, ended}).send(d, ends...)
 	}
 	if len(checks) > 0 {
-		(&recheck{n.table, n.i, n.cluster, changed}).send(d, checks...)
+		(&recheck{u.table, u.i, u.cluster, changed}).send(d, checks...)
 	}
 }

@@ -236,7 +236,7 @@ func (l *Link) Ready() {
 	l.syncAccounts(l.Registry.Config.Accounts())
 }
 
-// StartPing sends a PING soon, and then each interval. most may stay without an answer.
+// StartPing sends a PING soon, and then each interval. The link ends if more than most PINGs have no answer.
 func (l *Link) StartPing(every time.Duration, most int) {
 	l.ping.interval, l.ping.maxOutstanding = every, most
 	l.RTT.CompareAndSwap(0, int64(time.Since(l.Opened))) // until a PING measures the round trip

@@ -46,58 +46,58 @@ const (
 )
 
 // begin queues the line that begins interest for each link, on the caller's loop. d is nil outside of loops.
-func (n *recheck) begin(d *delivery.Dispatcher, links []*Link) {
+func (r *recheck) begin(d *delivery.Dispatcher, links []*Link) {
 	if d == nil {
 		// Messages that the caller publishes take this way, too.
-		home := n.table.registry.Config.Hub.Home(n.table.acc)
-		home.Loop.Post(func() { n.begin(home, links) })
+		home := r.table.registry.Config.Hub.Home(r.table.acc)
+		home.Loop.Post(func() { r.begin(home, links) })
 		return
 	}
 	for _, l := range links {
 		// On the link's own loop, no end can overtake the line.
-		if n.queueLine(d.Loop, l, 1) && (d != l.Dispatcher || n.i.Queue != "") {
-			n.send(d, l)
+		if r.queueLine(d.Loop, l, 1) && (d != l.Dispatcher || r.i.Queue != "") {
+			r.send(d, l)
 		}
 	}
 }
 
 // queueLine queues a line about the interest on the caller's loop. It returns false if the link is closed.
-func (n *recheck) queueLine(on *loop.Loop, l *Link, weight int32) bool {
-	size := interestMax(n.table, n.i, n.cluster)
+func (r *recheck) queueLine(on *loop.Loop, l *Link, weight int32) bool {
+	size := interestMax(r.table, r.i, r.cluster)
 	q := on.Queue(l.Conn, size)
 	if q != nil {
-		on.Commit(q, l.dialect.AppendInterest(on.Reserve(q, size), l, n.table.acc.Name, n.i, n.cluster, weight))
+		on.Commit(q, l.dialect.AppendInterest(on.Reserve(q, size), l, r.table.acc.Name, r.i, r.cluster, weight))
 	}
 	return q != nil
 }
 
 // send makes the loops of links look at the interest table after the output of this turn. d is nil outside of loops.
-func (n *recheck) send(d *delivery.Dispatcher, links ...*Link) {
+func (r *recheck) send(d *delivery.Dispatcher, links ...*Link) {
 	if d == nil {
 		for _, l := range links {
-			l.Conn.Loop().Post(func() { n.run(l) })
+			l.Conn.Loop().Post(func() { r.run(l) })
 		}
 		return
 	}
-	q := n.table.registry.rechecks()[d.Index]
+	q := r.table.registry.rechecks()[d.Index]
 	if q.out == nil {
 		q.out = make([][]linkRecheck, len(q.registry.rechecks()))
 		q.loop.AfterFlush(q.post)
 	}
 	for _, l := range links {
 		list, last := &q.out[l.Dispatcher.Index], &l.lastCheck[d.Index]
-		if *last < len(*list) && (*list)[*last].link == l && n.covers((*list)[*last].recheck) {
-			(*list)[*last].recheck = n
+		if *last < len(*list) && (*list)[*last].link == l && r.covers((*list)[*last].recheck) {
+			(*list)[*last].recheck = r
 			continue
 		}
 		*last = len(*list)
-		*list = append(*list, linkRecheck{l, n})
+		*list = append(*list, linkRecheck{l, r})
 	}
 }
 
-// covers reports whether n makes the link's loop send every line that m would cause.
-func (n *recheck) covers(m *recheck) bool {
-	return n.table == m.table && n.i == m.i && n.cluster == m.cluster && (n.why == m.why || n.why == ended)
+// covers reports whether r makes the link's loop send every line that m would cause.
+func (r *recheck) covers(m *recheck) bool {
+	return r.table == m.table && r.i == m.i && r.cluster == m.cluster && (r.why == m.why || r.why == ended)
 }
 
 // post passes the rechecks of this turn to the loops of their links.
@@ -145,19 +145,19 @@ func runAll(list []linkRecheck) {
 }
 
 // run sends the present state of the interest over a link. It runs on the link's loop.
-func (n *recheck) run(l *Link) {
+func (r *recheck) run(l *Link) {
 	if l.Conn.Gone() {
 		return
 	}
-	s, hash := n.table.at(n.i)
+	s, hash := r.table.at(r.i)
 	// While the lock is held, no other loop can begin this interest. So the line that ends
 	// it comes before a later one that begins it: this loop has the right to write now.
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.get(hash, n.i)
-	weight := l.dialect.Weight(l, n.cluster, &e)
+	e := s.get(hash, r.i)
+	weight := l.dialect.Weight(l, r.cluster, &e)
 	// The end is sent once, by its own recheck. The end may also have overtaken the line that begins the interest.
-	if weight == 0 && n.why != changed || weight > 0 && n.i.Queue != "" && !(n.why == begun && weight == 1) {
-		n.queueLine(l.Conn.Loop(), l, weight)
+	if weight == 0 && r.why != changed || weight > 0 && r.i.Queue != "" && !(r.why == begun && weight == 1) {
+		r.queueLine(l.Conn.Loop(), l, weight)
 	}
 }

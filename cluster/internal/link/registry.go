@@ -63,15 +63,15 @@ func (s *Registry) Set(c Config) {
 
 // NewInterestTable makes the interest table of a new account, for delivery.HubConfig.
 func (s *Registry) NewInterestTable(acc *delivery.Account) delivery.Ledger {
-	g := newInterestTable(s, acc)
+	table := newInterestTable(s, acc)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for l := range s.all {
 		if l.OnAccountSync == nil && l.dialect.Carries(l, acc.Name) {
-			g.add(l)
+			table.add(l)
 		}
 	}
-	return g
+	return table
 }
 
 // AccountAdded is called when the server knows a new account, or an old one again.

@@ -18,8 +18,8 @@ type remoteInterest struct {
 	// not look at numbers. plain receives the messages.
 	subjects map[uint64]struct{}
 	plain    *delivery.Subscription
-	// ageless is set if it does not matter when interest began, see Subscription.Began. Otherwise subjects is empty.
-	ageless bool
+	// untimed is set if it does not matter when interest began, see Subscription.Began. Otherwise subjects is empty.
+	untimed bool
 	// subs has all other interest. Its keys are from appendInterestKey.
 	subs   map[string]*delivery.Subscription
 	latest *delivery.Subscription // the newest one
@@ -72,16 +72,16 @@ func (l *Link) handleInterest(f *codec.LinkFrame) {
 		l.handleUnknownAccount(f)
 		return
 	}
-	c := l.Forwarder(acc)
-	if f.Queue == nil && f.Origin == nil && c.interest.ageless {
-		c.handlePlain(f)
+	fw := l.Forwarder(acc)
+	if f.Queue == nil && f.Origin == nil && fw.interest.untimed {
+		fw.handlePlain(f)
 		return
 	}
 	l.key = appendInterestKey(l.key[:0], f.Subject, f.Queue, f.Origin)
-	sub := c.interest.subs[string(l.key)]
+	sub := fw.interest.subs[string(l.key)]
 	if f.Verb == codec.LinkUnsub {
 		if sub != nil {
-			c.remove(string(l.key), sub)
+			fw.remove(string(l.key), sub)
 		}
 		return
 	}
@@ -92,30 +92,30 @@ func (l *Link) handleInterest(f *codec.LinkFrame) {
 	i, origin := cutInterestKey(key)
 	isNew := sub == nil
 	if isNew {
-		sub = c.subscription(i.Queue, origin)
+		sub = fw.subscription(i.Queue, origin)
 	}
 	if err := acc.Interest.Insert(i.Subject, i.Queue, l.Dispatcher.Index, f.Weight, sub); err != nil {
 		l.Send(codec.AppendErr(nil, "Invalid Subscription"))
 		return
 	}
 	if isNew {
-		c.interest.subs[key] = sub
+		fw.interest.subs[key] = sub
 		l.numSubs.Add(1)
 	}
 	l.dialect.InterestChanged(l, acc, i, origin, max(f.Weight, 1))
 }
 
 // handlePlain handles a line about interest outside of queue groups. The account's subject list knows whether the interest is new.
-func (c *Forwarder) handlePlain(f *codec.LinkFrame) {
-	l, subject := c.l, string(f.Subject)
+func (fw *Forwarder) handlePlain(f *codec.LinkFrame) {
+	l, subject := fw.l, string(f.Subject)
 	if f.Verb == codec.LinkUnsub {
-		c.removePlain(subject)
+		fw.removePlain(subject)
 		return
 	}
-	if !l.dialect.Accepts(l, c.acc, f) {
+	if !l.dialect.Accepts(l, fw.acc, f) {
 		return
 	}
-	key, isNew, err := c.acc.Interest.InsertPlain(subject, l.Dispatcher.Index, c.interest.plain)
+	key, isNew, err := fw.acc.Interest.InsertPlain(subject, l.Dispatcher.Index, fw.interest.plain)
 	switch {
 	case err != nil:
 		l.Send(codec.AppendErr(nil, "Invalid Subscription"))
@@ -123,56 +123,56 @@ func (c *Forwarder) handlePlain(f *codec.LinkFrame) {
 	case !isNew:
 		return
 	case key != 0:
-		c.interest.subjects[key] = struct{}{}
+		fw.interest.subjects[key] = struct{}{}
 	default:
-		c.interest.subs[subject] = c.interest.plain
+		fw.interest.subs[subject] = fw.interest.plain
 	}
 	l.numSubs.Add(1)
-	l.dialect.InterestChanged(l, c.acc, Interest{Subject: subject}, "", 1)
+	l.dialect.InterestChanged(l, fw.acc, Interest{Subject: subject}, "", 1)
 }
 
-func (c *Forwarder) removePlain(subject string) {
-	if !c.acc.Interest.Remove(subject, "", c.interest.plain) {
+func (fw *Forwarder) removePlain(subject string) {
+	if !fw.acc.Interest.Remove(subject, "", fw.interest.plain) {
 		return
 	}
 	if key := sublist.KeyOf(subject); key == 0 {
-		delete(c.interest.subs, subject)
-	} else if !c.hasKey(key) {
-		delete(c.interest.subjects, key)
+		delete(fw.interest.subs, subject)
+	} else if !fw.hasKey(key) {
+		delete(fw.interest.subjects, key)
 	}
-	c.l.numSubs.Add(-1)
-	c.l.dialect.InterestChanged(c.l, c.acc, Interest{Subject: subject}, "", 0)
+	fw.l.numSubs.Add(-1)
+	fw.l.dialect.InterestChanged(fw.l, fw.acc, Interest{Subject: subject}, "", 0)
 }
 
 // hasKey reports whether there is still interest in a subject with that key.
-func (c *Forwarder) hasKey(key uint64) bool {
-	for range c.acc.Interest.WithKey(key, c.interest.plain) {
+func (fw *Forwarder) hasKey(key uint64) bool {
+	for range fw.acc.Interest.WithKey(key, fw.interest.plain) {
 		return true
 	}
 	return false
 }
 
 // subscription returns the receiver of the messages for a new remote interest.
-func (c *Forwarder) subscription(queue, origin string) *delivery.Subscription {
-	distance, began := c.l.Traits.Distance, delivery.Began(c.l.Dispatcher.Loop.Now())
+func (fw *Forwarder) subscription(queue, origin string) *delivery.Subscription {
+	distance, began := fw.l.Traits.Distance, delivery.Began(fw.l.Dispatcher.Loop.Now())
 	if origin != "" {
 		distance = delivery.ViaLeaf
 	}
-	if s := c.interest.latest; s != nil && s.Queue == queue && s.SID == origin && s.Distance == distance && (s.Began == began || distance != delivery.ViaLeaf) {
+	if s := fw.interest.latest; s != nil && s.Queue == queue && s.SID == origin && s.Distance == distance && (s.Began == began || distance != delivery.ViaLeaf) {
 		return s
 	}
 	// SID is free in a subscription that belongs to no client.
-	c.interest.latest = &delivery.Subscription{Via: c, Remote: true, Distance: distance, Began: began, Queue: queue, SID: origin}
-	return c.interest.latest
+	fw.interest.latest = &delivery.Subscription{Via: fw, Remote: true, Distance: distance, Began: began, Queue: queue, SID: origin}
+	return fw.interest.latest
 }
 
 // remove forgets one interest of the other server.
-func (c *Forwarder) remove(key string, sub *delivery.Subscription) {
+func (fw *Forwarder) remove(key string, sub *delivery.Subscription) {
 	i, origin := cutInterestKey(key)
-	c.acc.Interest.Remove(i.Subject, i.Queue, sub)
-	delete(c.interest.subs, key)
-	c.l.numSubs.Add(-1)
-	c.l.dialect.InterestChanged(c.l, c.acc, i, origin, 0)
+	fw.acc.Interest.Remove(i.Subject, i.Queue, sub)
+	delete(fw.interest.subs, key)
+	fw.l.numSubs.Add(-1)
+	fw.l.dialect.InterestChanged(fw.l, fw.acc, i, origin, 0)
 }
 
 // handleUnknownAccount keeps interest in an account that this server does not know yet. With operators, it learns of an
@@ -202,9 +202,9 @@ func (l *Link) accountAdded(acc *delivery.Account) {
 	}
 	l.dialect.AccountAdded(l, acc)
 	l.syncAccounts([]*delivery.Account{acc})
-	told := l.unknownAccounts[acc.Name]
+	pending := l.unknownAccounts[acc.Name]
 	delete(l.unknownAccounts, acc.Name)
-	for key, weight := range told {
+	for key, weight := range pending {
 		i, origin := cutInterestKey(key)
 		f := codec.LinkFrame{Verb: codec.LinkSub, Account: []byte(acc.Name), Weight: weight}
 		f.Subject = []byte(i.Subject)
@@ -222,8 +222,8 @@ func (l *Link) accountAdded(acc *delivery.Account) {
 // many turns: there may be a million subjects, or a thousand other links that get an update for each subject.
 func (l *Link) removeAllInterest() {
 	own := l.Dispatcher.Loop
-	for _, c := range l.forwarders {
-		if !c.removeSome(func(string) bool { return true }, own.Overdue) {
+	for _, fw := range l.forwarders {
+		if !fw.removeSome(func(string) bool { return true }, own.Overdue) {
 			own.Later(l.removeAllInterest)
 			return
 		}
@@ -232,20 +232,20 @@ func (l *Link) removeAllInterest() {
 
 // removeSome forgets interest in the subjects that drop selects. It asks enough after each
 // subject, and returns false if it has stopped because of the answer.
-func (c *Forwarder) removeSome(drop func(subject string) bool, enough func() bool) (done bool) {
-	for key := range c.interest.subjects {
-		for subject := range c.acc.Interest.WithKey(key, c.interest.plain) {
+func (fw *Forwarder) removeSome(drop func(subject string) bool, enough func() bool) (done bool) {
+	for key := range fw.interest.subjects {
+		for subject := range fw.acc.Interest.WithKey(key, fw.interest.plain) {
 			if drop(subject) {
-				c.removePlain(subject)
+				fw.removePlain(subject)
 			}
 		}
 		if enough() {
 			return false
 		}
 	}
-	for key, sub := range c.interest.subs {
+	for key, sub := range fw.interest.subs {
 		if i, _ := cutInterestKey(key); drop(i.Subject) {
-			c.remove(key, sub)
+			fw.remove(key, sub)
 		}
 		if enough() {
 			return false
@@ -255,13 +255,13 @@ func (c *Forwarder) removeSome(drop func(subject string) bool, enough func() boo
 }
 
 // Each calls f for all interest of the other server.
-func (c *Forwarder) Each(f func(i Interest)) {
-	for key := range c.interest.subjects {
-		for subject := range c.acc.Interest.WithKey(key, c.interest.plain) {
+func (fw *Forwarder) Each(f func(i Interest)) {
+	for key := range fw.interest.subjects {
+		for subject := range fw.acc.Interest.WithKey(key, fw.interest.plain) {
 			f(Interest{Subject: subject})
 		}
 	}
-	for key := range c.interest.subs {
+	for key := range fw.interest.subs {
 		i, _ := cutInterestKey(key)
 		f(i)
 	}
@@ -269,16 +269,16 @@ func (c *Forwarder) Each(f func(i Interest)) {
 
 // DropInterest removes the remote interest in the subjects that drop selects. It runs on the link's loop.
 func (l *Link) DropInterest(drop func(subject string) bool) {
-	for _, c := range l.forwarders {
-		c.removeSome(drop, func() bool { return false })
+	for _, fw := range l.forwarders {
+		fw.removeSome(drop, func() bool { return false })
 	}
 }
 
 // EachInterest calls f for all remote interest, including the interest in accounts that this server does not know.
 // It runs on the link's loop.
 func (l *Link) EachInterest(f func(account string, i Interest)) {
-	for acc, c := range l.forwarders {
-		c.Each(func(i Interest) { f(acc.Name, i) })
+	for acc, fw := range l.forwarders {
+		fw.Each(func(i Interest) { f(acc.Name, i) })
 	}
 	for name, keys := range l.unknownAccounts {
 		for key := range keys {

@@ -19,10 +19,10 @@ type replay struct {
 	l          *Link
 	each       func(acc *delivery.Account, i Interest, cluster string)
 	done       func()
-	forwarders []*Forwarder // that come next
-	c          *Forwarder   // of the present account
-	subjects   []uint64     // keys of c.interest.subjects that come next
-	subs       []string     // keys of c.interest.subs that come next
+	forwarders []*Forwarder // forwarders that have not begun
+	fw         *Forwarder   // of the present account
+	subjects   []uint64     // keys of fw.interest.subjects that come next
+	subs       []string     // keys of fw.interest.subs that come next
 }
 
 // resume reports further interest for one turn. It leaves out interest that has ended.
@@ -31,19 +31,19 @@ func (p *replay) resume() {
 	for !l.closing {
 		switch {
 		case len(p.subjects) > 0:
-			for subject := range p.c.acc.Interest.WithKey(p.subjects[0], p.c.interest.plain) {
-				p.each(p.c.acc, Interest{Subject: subject}, "")
+			for subject := range p.fw.acc.Interest.WithKey(p.subjects[0], p.fw.interest.plain) {
+				p.each(p.fw.acc, Interest{Subject: subject}, "")
 			}
 			p.subjects = p.subjects[1:]
 		case len(p.subs) > 0:
-			if key := p.subs[0]; p.c.interest.subs[key] != nil {
+			if key := p.subs[0]; p.fw.interest.subs[key] != nil {
 				i, cluster := cutInterestKey(key)
-				p.each(p.c.acc, i, cluster)
+				p.each(p.fw.acc, i, cluster)
 			}
 			p.subs = p.subs[1:]
 		case len(p.forwarders) > 0:
-			p.c, p.forwarders = p.forwarders[0], p.forwarders[1:]
-			p.subjects, p.subs = slices.Collect(maps.Keys(p.c.interest.subjects)), slices.Collect(maps.Keys(p.c.interest.subs))
+			p.fw, p.forwarders = p.forwarders[0], p.forwarders[1:]
+			p.subjects, p.subs = slices.Collect(maps.Keys(p.fw.interest.subjects)), slices.Collect(maps.Keys(p.fw.interest.subs))
 		default:
 			p.done()
 			return

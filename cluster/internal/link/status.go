@@ -27,7 +27,7 @@ type Status struct {
 	NumSubs              int64
 	Subs                 []RemoteSub // only on request
 	Account              string      // the account that the link belongs to
-	User                 string      // that a leaf node has logged in as
+	User                 string      // the user of a leaf node
 	ProxyKey             string      // of the trusted proxy that a leaf node came through
 	Spoke                bool        // the other server is the hub of this one
 	Isolated             bool        // the other server does not get the interest of other leaf nodes
@@ -58,8 +58,8 @@ type RemoteSub struct {
 
 // OfLeafNode reports whether a subscription belongs to a leaf node of this server.
 func OfLeafNode(sub *delivery.Subscription) bool {
-	c, ok := sub.Via.(*Forwarder)
-	return ok && c.l.Traits.Type == TypeLeafNode && !c.l.Traits.ToHub
+	fw, ok := sub.Via.(*Forwarder)
+	return ok && fw.l.Traits.Type == TypeLeafNode && !fw.l.Traits.ToHub
 }
 
 // Status returns the fields that all kinds of links have.
@@ -77,8 +77,8 @@ func (l *Link) Status() Status {
 func (l *Link) RemoteSubs(life context.Context) []RemoteSub {
 	return Query(l, life, func() []RemoteSub {
 		all := make([]RemoteSub, 0, l.numSubs.Load())
-		for acc, c := range l.forwarders {
-			c.Each(func(i Interest) { all = append(all, RemoteSub{acc.Name, i.Subject, i.Queue}) })
+		for acc, fw := range l.forwarders {
+			fw.Each(func(i Interest) { all = append(all, RemoteSub{acc.Name, i.Subject, i.Queue}) })
 		}
 		return all
 	})

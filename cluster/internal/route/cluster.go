@@ -43,26 +43,26 @@ func (c clusterView) LinkTo(server []byte, account string) *link.Link {
 func (c clusterView) ShareInterest() {
 	c.r.each(func(l *link.Link, t *dialect) {
 		l.ReplayInterest(func(acc *delivery.Account, i link.Interest, cluster string) {
-			t.InterestChanged(l, acc, i, cluster, max(t.weights[groupAt{acc, i, cluster}], 1))
+			t.InterestChanged(l, acc, i, cluster, max(t.weights[remoteGroup{acc, i, cluster}], 1))
 		}, func() { t.weights = nil })
 	})
 }
 
-// groupAt is a queue group of another server. cluster is as in link.Dialect.InterestChanged.
-type groupAt struct {
+// remoteGroup is a queue group of another server. cluster is as in link.Dialect.InterestChanged.
+type remoteGroup struct {
 	acc *delivery.Account
 	link.Interest
 	cluster string
 }
 
-// weigh remembers the number of members of a group; 0 is its end.
-func (t *dialect) weigh(g groupAt, weight int32) {
+// setWeight remembers the number of members of a group; 0 is its end.
+func (t *dialect) setWeight(g remoteGroup, weight int32) {
 	if weight <= 1 {
 		delete(t.weights, g)
 		return
 	}
 	if t.weights == nil {
-		t.weights = make(map[groupAt]int32)
+		t.weights = make(map[remoteGroup]int32)
 	}
 	t.weights[g] = weight
 }

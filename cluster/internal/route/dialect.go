@@ -22,7 +22,7 @@ type dialect struct {
 	timer  loop.Timer // ends a handshake that takes too long; owned by the loop
 	opened bool       // the mesh knows the link; owned by the loop
 	// weights has the queue groups of the other server with more than one member, until the interest tables have them. Owned by the loop.
-	weights map[groupAt]int32
+	weights map[remoteGroup]int32
 	joined  atomic.Pointer[Joined] // nil until the handshake is over
 }
 
@@ -83,7 +83,7 @@ func (t *dialect) InterestChanged(l *link.Link, acc *delivery.Account, i link.In
 		link.TableOf(acc).SetBehind(l.Dispatcher, i, link.Behind{Link: l, Cluster: cluster, Weight: weight})
 	}
 	if i.Queue != "" && (t.weights != nil || !l.Registry.SharesClusterInterest()) {
-		t.weigh(groupAt{acc, i, cluster}, weight)
+		t.setWeight(remoteGroup{acc, i, cluster}, weight)
 	}
 }
 

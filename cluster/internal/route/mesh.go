@@ -14,6 +14,8 @@ import (
 	"peregrine/cluster/internal/dial"
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/wire"
+	"peregrine/internal/base62"
+	"peregrine/internal/nonce"
 )
 
 // Mesh decides which routes a server has. It is a step function: each event appends effects,
@@ -97,7 +99,7 @@ type conn struct {
 	closing    bool
 	mirrored   bool            // the other end is this server
 	compressed bool            // the route is compressed
-	held       *wire.RouteInfo // the route waits for the decision about another one, see settle
+	held       *wire.RouteInfo // the route waits for the decision about another one, see decideHeld
 }
 
 // peer is another server of the cluster.
@@ -134,19 +136,19 @@ func (p *peer) free() int { return slices.Index(p.pool, nil) }
 type Action uint8
 
 const (
-	Send        Action = iota // Bytes to Link
-	Refuse                    // end Link because of Reason, after an -ERR line with Text if that is not empty
-	Join                      // Link carries messages and interest from now on, see Route
-	Connect                   // dial Dial, or the cluster Text, after a pause of After
-	Compress                  // compress Link with the mode Text from here on
-	Retell                    // send all interest over Link again
-	Hold                      // do not read Link
-	Release                   // read Link again
-	URLs                      // the URLs for clients have changed
-	Rename                    // the cluster has the name Text now
-	Neighbour                 // another cluster, Text, has servers at URLs
-	TellCluster               // Bytes to each other server of this cluster
-	LogError                  // Text about Link; 0 is no link
+	Send           Action = iota // Bytes to Link
+	Refuse                       // end Link because of Reason, after an -ERR line with Text if that is not empty
+	Join                         // Link carries messages and interest from now on, see Route
+	Connect                      // dial Dial after a pause of After
+	Compress                     // compress Link with the mode Text from here on
+	ResendInterest               // send all interest over Link again
+	Hold                         // do not read Link
+	Release                      // read Link again
+	URLs                         // the URLs for clients have changed
+	Rename                       // the cluster has the name Text now
+	Neighbour                    // another cluster, Text, has servers at URLs
+	TellCluster                  // never used; package cluster exports the name
+	LogError                     // Text about Link; 0 is no link
 	LogDebug
 	lookUp // find the addresses of "host:port" in Text after a pause of After
 )
@@ -228,7 +230,7 @@ func (m *Mesh) setOptions(o MeshOptions) {
 // Start dials the servers in the configuration.
 func (m *Mesh) Start(out []Effect) []Effect {
 	for _, u := range m.o.Routes {
-		out = m.seek(dialOf(u), out)
+		out = m.dialConfigured(dialOf(u), out)
 	}
 	return out
 }
@@ -271,8 +273,8 @@ func (m *Mesh) configured(address string) bool {
 	return slices.ContainsFunc(m.o.Routes, func(u *url.URL) bool { return u.Host == address })
 }
 
-// again dials once more after a failure or a lost route.
-func (m *Mesh) again(d Dial, failed bool, out []Effect) []Effect {
+// redial dials once more after a failure or a lost route.
+func (m *Mesh) redial(d Dial, failed bool, out []Effect) []Effect {
 	pause := time.Duration(m.rng.Int64N(int64(dial.Jitter)))
 	if d.Explicit || failed {
 		wait := m.retryPause(d.attempt)
@@ -327,7 +329,7 @@ func (m *Mesh) Wanted(d *Dial) bool {
 // Failed handles an attempt that has reached no server at the address of d.
 func (m *Mesh) Failed(d *Dial, out []Effect) []Effect {
 	delete(m.dialling, d.key())
-	return m.again(*d, true, out)
+	return m.redial(*d, true, out)
 }
 
 // Opened begins the handshake on a new connection. d is nil if the other server has dialled.
@@ -349,7 +351,7 @@ func (m *Mesh) Opened(id link.ID, d *Dial, from string, out []Effect) []Effect {
 // info returns the INFO for a route.
 func (m *Mesh) info(r *conn) *wire.RouteInfo {
 	i := m.self
-	i.Nonce = nonce(m.rng)
+	i.Nonce = base62.Random(nonce.Length, m.rng.Uint64) // no route signs it
 	if r.solicited {
 		i.Account, i.GossipMode = r.account, r.dial.gossip
 		if r.account == "" {
@@ -357,16 +359,6 @@ func (m *Mesh) info(r *conn) *wire.RouteInfo {
 		}
 	}
 	return &i
-}
-
-const nonceDigits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
-
-func nonce(rng *rand.Rand) string {
-	b := make([]byte, 15)
-	for i := range b {
-		b[i] = nonceDigits[rng.IntN(len(nonceDigits))]
-	}
-	return string(b)
 }
 
 // Closed handles the end of a connection, whichever server has closed it.
@@ -390,12 +382,12 @@ func (m *Mesh) Closed(id link.ID, out []Effect) []Effect {
 		d.at = ""
 		return m.dial(d, 0, out)
 	}
-	out = m.again(*r.dial, r.peer == nil, out)
+	out = m.redial(*r.dial, r.peer == nil, out)
 	if alone && m.o.PoolSize > 0 { // a server that replaces the other one may have a pool
 		for _, account := range m.o.Accounts {
 			d := *r.dial
 			d.Account = account
-			out = m.again(d, false, out)
+			out = m.redial(d, false, out)
 		}
 	}
 	return out
@@ -412,9 +404,9 @@ func (m *Mesh) unregister(r *conn, out []Effect) []Effect {
 	case r.account == "" && r.slot < len(p.pool) && p.pool[r.slot] == r:
 		p.pool[r.slot] = nil
 	default:
-		return out // another route has taken the place
+		return out // another route has taken the slot
 	}
-	out = m.settle(p, r, out)
+	out = m.decideHeld(p, r, out)
 	if len(p.routes()) == 0 {
 		delete(m.peers, p.info.ID)
 		out = append(out, Effect{Do: URLs})

@@ -39,14 +39,14 @@ func (m *Mesh) Connect(id link.ID, arg []byte, matches *bool, out []Effect) []Ef
 	case m.o.User != "" && !m.o.ByCertificate && (c.User != m.o.User || matches == nil && !account.SamePassword(m.o.Password, c.Password) || matches != nil && !*matches):
 		return m.refuse(r, link.AuthenticationFailure, "Authorization Violation", out)
 	}
-	out, ok := m.agree(r, c.Cluster, c.Dynamic, true, out)
+	out, ok := m.reconcileName(r, c.Cluster, c.Dynamic, true, out)
 	r.connected, r.login = ok, c
 	return out
 }
 
-// agree compares the names of both clusters. If they differ, one server may take over the
+// reconcileName compares the names of both clusters. If they differ, one server may take over the
 // name of the other.
-func (m *Mesh) agree(r *conn, name string, dynamic, connect bool, out []Effect) ([]Effect, bool) {
+func (m *Mesh) reconcileName(r *conn, name string, dynamic, connect bool, out []Effect) ([]Effect, bool) {
 	if name == m.o.Name {
 		return out, true
 	}
@@ -131,7 +131,7 @@ func (m *Mesh) Info(id link.ID, arg []byte, out []Effect) []Effect {
 	}
 	if i.Cluster != "" {
 		var ok bool
-		if out, ok = m.agree(r, i.Cluster, i.Dynamic, false, out); !ok {
+		if out, ok = m.reconcileName(r, i.Cluster, i.Dynamic, false, out); !ok {
 			return out
 		}
 	}
@@ -154,15 +154,15 @@ func (m *Mesh) compress(r *conn, mode string, out []Effect) []Effect {
 	r.compressed = true
 	i := m.info(r)
 	i.Compression, i.PoolIndex = mode, 0
-	tell := Effect{Do: Send, Link: r.id, Bytes: i.Line()}
-	turn := Effect{Do: Compress, Link: r.id, Text: mode}
+	info := Effect{Do: Send, Link: r.id, Bytes: i.Line()}
+	start := Effect{Do: Compress, Link: r.id, Text: mode}
 	if r.solicited {
-		return append(out, tell, turn)
+		return append(out, info, start)
 	}
-	return append(out, turn, tell)
+	return append(out, start, info)
 }
 
-// register gives a route its place among those of the other server.
+// register gives a route its slot among the routes to the other server.
 func (m *Mesh) register(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 	if r.solicited {
 		m.answered(r.dial, i.ID)
@@ -178,7 +178,7 @@ func (m *Mesh) register(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 	if !r.solicited {
 		r.account, r.slot = i.Account, i.PoolIndex
 	}
-	var place **conn
+	var slot **conn
 	var other *conn
 	switch {
 	case r.solicited && i.PoolIndex != 0:
@@ -195,19 +195,19 @@ func (m *Mesh) register(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 		}
 		other = p.pinned[r.account]
 	case !pooling:
-		place = &p.single
+		slot = &p.single
 	case r.solicited:
 		if r.slot = p.free(); r.slot < 0 {
 			return m.duplicate(r, p.pool[0], out)
 		}
-		place = &p.pool[r.slot]
+		slot = &p.pool[r.slot]
 	case r.slot < 0 || r.slot >= len(p.pool):
 		return m.refuse(r, link.ProtocolViolation, fmt.Sprintf("Invalid route pool index: %d - pool size is %d", r.slot, i.PoolSize), out)
 	default:
-		place = &p.pool[r.slot]
+		slot = &p.pool[r.slot]
 	}
-	if place != nil {
-		other = *place
+	if slot != nil {
+		other = *slot
 	}
 	if other != nil {
 		switch {
@@ -221,15 +221,15 @@ func (m *Mesh) register(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 		other.peer = nil
 		out = m.duplicate(other, r, out)
 	}
-	if place != nil {
-		*place = r
+	if slot != nil {
+		*slot = r
 	} else {
 		p.pinned[r.account] = r
 	}
 	return m.join(r, p, i, out)
 }
 
-// duplicate closes a route because another one has its place. That one is dialled again if
+// duplicate closes a route because another route has its slot. The other route is dialled again if
 // the closed one would have been.
 func (m *Mesh) duplicate(r, other *conn, out []Effect) []Effect {
 	if r.dial != nil {
@@ -242,10 +242,10 @@ func (m *Mesh) duplicate(r, other *conn, out []Effect) []Effect {
 	return m.refuse(r, link.DuplicateRoute, "", out)
 }
 
-// settle decides about the routes that have waited for r: both servers have dialled each other
+// decideHeld decides about the routes that have waited for r: both servers have dialled each other
 // at the same time, and each has closed, or confirmed, one connection. Without r, the first
-// waiting route takes its place.
-func (m *Mesh) settle(p *peer, r *conn, out []Effect) []Effect {
+// waiting route takes its slot.
+func (m *Mesh) decideHeld(p *peer, r *conn, out []Effect) []Effect {
 	for _, id := range m.ids() {
 		w := m.links[id]
 		if w.held == nil || w.held.ID != p.info.ID || w.held.Account != r.account || r.account == "" && w.held.PoolIndex != r.slot {
@@ -258,7 +258,7 @@ func (m *Mesh) settle(p *peer, r *conn, out []Effect) []Effect {
 	return out
 }
 
-// join completes a route that has its place.
+// join completes a route that has its slot.
 func (m *Mesh) join(r *conn, p *peer, i *wire.RouteInfo, out []Effect) []Effect {
 	first := m.peers[i.ID] == nil
 	m.peers[i.ID] = p
@@ -293,7 +293,7 @@ func (m *Mesh) Pong(id link.ID, out []Effect) []Effect {
 		return out
 	}
 	r.confirmed = true
-	out = m.settle(r.peer, r, out)
+	out = m.decideHeld(r.peer, r, out)
 	if r.dial != nil && r.account == "" && r.peer.free() >= 0 {
 		out = m.dial(*r.dial, 0, out)
 	}
@@ -338,7 +338,7 @@ func (m *Mesh) gossip(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 func (m *Mesh) handleUpdate(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 	switch {
 	case i.AccountRequest != "":
-		return m.moved(r, i, out)
+		return m.confirmAccountRoute(r, i, out)
 	case i.Gateway != "" && m.o.Gateways:
 		return append(out, Effect{Do: Neighbour, Text: i.Gateway, URLs: i.GatewayURLs})
 	case i.Gateway != "":
@@ -349,7 +349,7 @@ func (m *Mesh) handleUpdate(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 	i.IP = completeIP(i, r.from)
 	if !sameSubjects(r.peer.info.Export, i.Export) { // the other server may accept more interest now
 		for _, route := range r.peer.routes() {
-			out = append(out, Effect{Do: Retell, Link: route.id})
+			out = append(out, Effect{Do: ResendInterest, Link: route.id})
 		}
 	}
 	r.peer.info = *i
@@ -385,8 +385,8 @@ func (m *Mesh) discover(i *wire.RouteInfo, unpooled bool, out []Effect) []Effect
 	return m.dial(d, 0, out)
 }
 
-// moved answers a server that gives an account a route of its own.
-func (m *Mesh) moved(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
+// confirmAccountRoute answers a server that gives an account a route of its own.
+func (m *Mesh) confirmAccountRoute(r *conn, i *wire.RouteInfo, out []Effect) []Effect {
 	if i.Account == "" {
 		return out // the answer to a request of ours
 	}

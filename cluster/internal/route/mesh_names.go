@@ -27,8 +27,8 @@ const (
 	sparePauseMax = 5 * time.Second
 )
 
-// seek dials a route of the configuration.
-func (m *Mesh) seek(d Dial, out []Effect) []Effect {
+// dialConfigured dials a route of the configuration.
+func (m *Mesh) dialConfigured(d Dial, out []Effect) []Effect {
 	if !dial.IsName(d.Address) {
 		return m.solicit(d, 0, out)
 	}
@@ -36,11 +36,11 @@ func (m *Mesh) seek(d Dial, out []Effect) []Effect {
 		m.names[d.Address] = &routeName{failed: make(map[string]bool)}
 	}
 	m.names[d.Address].lost = true // a reload may have removed the route and added it again
-	return m.look(d.Address, 0, out)
+	return m.startLookup(d.Address, 0, out)
 }
 
-// look asks for the addresses of a name after a pause, unless a lookup is under way.
-func (m *Mesh) look(address string, after time.Duration, out []Effect) []Effect {
+// startLookup asks for the addresses of a name after a pause, unless a lookup is under way.
+func (m *Mesh) startLookup(address string, after time.Duration, out []Effect) []Effect {
 	n := m.names[address]
 	if n == nil || n.looking || m.down {
 		return out
@@ -93,7 +93,7 @@ func (m *Mesh) resolved(address string, addresses []string, answered bool, out [
 		pause = min(dial.Backoff(n.misses), sparePauseMax)
 	}
 	n.misses++
-	return m.look(address, pause, out)
+	return m.startLookup(address, pause, out)
 }
 
 // addressesOf returns the values of Dial.at for a route of the configuration.
@@ -167,5 +167,5 @@ func (m *Mesh) refreshName(d *Dial, failed bool, out []Effect) []Effect {
 	case slices.Contains(n.addresses, d.at):
 		n.failed[d.at] = true
 	}
-	return m.look(d.Address, lookupPause, out)
+	return m.startLookup(d.Address, lookupPause, out)
 }

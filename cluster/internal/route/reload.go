@@ -128,7 +128,7 @@ func (m *Mesh) Reload(o MeshOptions, refused map[link.ID]bool, again, update boo
 	}
 	for _, u := range o.Routes {
 		if !slices.ContainsFunc(before, func(old *url.URL) bool { return old.Host == u.Host }) {
-			out = m.seek(dialOf(u), out)
+			out = m.dialConfigured(dialOf(u), out)
 			continue
 		}
 		for _, account := range o.Accounts {

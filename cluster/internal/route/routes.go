@@ -241,7 +241,7 @@ func (r *Routes) apply(l *link.Link, t *dialect, e *Effect) {
 		r.join(l, t, e.Route)
 	case Compress:
 		l.StartCompression(e.Text, r.o().Thresholds)
-	case Retell:
+	case ResendInterest:
 		l.ResendInterest()
 	case Hold:
 		l.Hold()
