@@ -21,7 +21,7 @@ const module = "peregrine"
 // packages after it.
 var order = []string{
 	// The program.
-	"cmd/peregrine", "internal/bench", "internal/storebench", ".", "internal/assembly",
+	"cmd/peregrine", "internal/bench", "internal/storebench", "internal/storeimport", ".", "internal/assembly",
 	// The server: clients, operators, configuration.
 	"server", "internal/login", "internal/resolver", "system", "monitor", "config", "config/grammar", "certs",
 	// Links to other servers.
@@ -30,14 +30,14 @@ var order = []string{
 	// Streams: rules, requests, storage.
 	"jetstream", "jetstream/inspect",
 	"internal/drive",
-	"jetstream/stream", "jetstream/stream/schedule", "jetstream/consumer", "jetstream/origin", "jetstream/backup", "jetstream/api",
+	"jetstream/stream", "jetstream/stream/schedule", "jetstream/consumer", "jetstream/origin", "jetstream/backup", "internal/natsstore", "jetstream/api",
 	"jetstream/engine", "jetstream/store", "jetstream/store/seqset", "jetstream/store/subjecttree", "jetstream/store/timewheel",
 	"jetstream/commitlog", "jetstream/internal/nanos",
 	// Messages: from a publisher to its receivers.
 	"delivery", "delivery/internal/latency", "delivery/internal/tracing", "account/claimstore", "account/operator", "account",
 	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
 	// Helpers.
-	"internal/fair", "internal/step", "internal/watchdog", "internal/logging", "internal/machine", "internal/base62", "internal/minheap", "internal/nonce", "vfs",
+	"internal/fair", "internal/step", "internal/watchdog", "internal/logging", "internal/machine", "internal/storedir", "internal/base62", "internal/minheap", "internal/nonce", "vfs",
 }
 
 // edges lists all imports between packages of this module, and of other modules, each
@@ -73,6 +73,33 @@ var edges = map[string]string{
 	"internal/bench → " + hdrhistogram: "latency distributions",
 	"internal/bench → " + unix:         "epoll and processor affinity of the generator",
 	"internal/bench → vfs":             "measures the disk beside backups",
+
+	"cmd/peregrine → internal/natsstore":    "prints the findings of an import",
+	"cmd/peregrine → internal/storedir":     "finds the data in a store_dir",
+	"cmd/peregrine → internal/storeimport":  "sub-command store import",
+	"jetstream → internal/storedir":         "finds the data in a store_dir",
+	"jetstream/backup → internal/natsstore": "archives of old servers contain their files",
+
+	"internal/storeimport → codec":              "finds rollups",
+	"internal/storeimport → config":             "finds the store_dir of a running nats-server",
+	"internal/storeimport → internal/natsstore": "reads the files of nats-server",
+	"internal/storeimport → internal/storedir":  "the places of the old and the new data",
+	"internal/storeimport → jetstream":          "the keys of the server",
+	"internal/storeimport → jetstream/api":      "checks configurations",
+	"internal/storeimport → jetstream/consumer": "the start of a consumer",
+	"internal/storeimport → jetstream/engine":   "creates streams and consumers",
+	"internal/storeimport → jetstream/store":    "writes the messages",
+	"internal/storeimport → jetstream/stream":   "the limits of a stream",
+	"internal/storeimport → vfs":                "all changes to files",
+	"internal/storeimport → " + xxhash:          "compares what was written with what is read back",
+
+	"internal/natsstore → codec":                  "headers of atomic batches",
+	"internal/natsstore → jetstream/api":          "the name of a batch's folder",
+	"internal/natsstore → jetstream/store":        "messages and positions",
+	"internal/natsstore → jetstream/store/seqset": "deleted messages",
+	"internal/natsstore → " + compress:            "compressed blocks",
+	"internal/natsstore → " + highwayhash:         "the checksums of nats-server",
+	"internal/natsstore → " + xcrypto:             "ChaCha20-Poly1305",
 
 	"internal/storebench → jetstream/commitlog": "measures the log alone",
 	"internal/storebench → jetstream/engine":    "measures the whole storage engine",
@@ -413,6 +440,7 @@ const (
 	compress     = "github.com/klauspost/compress"
 	gnet         = "github.com/panjf2000/gnet/v2"
 	jwt          = "github.com/nats-io/jwt/v2"
+	highwayhash  = "github.com/minio/highwayhash"
 	hdrhistogram = "github.com/HdrHistogram/hdrhistogram-go"
 	nkeys        = "github.com/nats-io/nkeys"
 	nuid         = "github.com/nats-io/nuid"

@@ -3,15 +3,13 @@ package jetstream
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/storedir"
 	"peregrine/internal/watchdog"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -57,24 +55,23 @@ type JetStream struct {
 }
 
 // ErrForeign means that the data directory has files of another server.
-var ErrForeign = errors.New("this folder has the streams of another server, nats-server, whose format Peregrine does not read; nothing was changed. " +
-	"To move them, give Peregrine a store_dir of its own, run both servers, and back up and restore each account (docs/migrating.md)")
+var ErrForeign = storedir.ErrForeign
 
 // ErrKey says that the data directory was encrypted with a key that is not configured.
 var ErrKey = errors.New("wrong encryption key, or none: set encryption_key, and prev_encryption_key if it has just changed; nothing was changed")
 
 // folder is the name of the data folder inside the configured directory, as with
 // nats-server.
-const folder = "jetstream"
+const folder = storedir.Native
 
 // Open opens the data directory and starts the shards. JetStream is off for each
 // account until Enable. Errors: ErrForeign, and the errors of engine.Open.
 func Open(o Options, core Core, log Log) (*JetStream, error) {
-	dir := filepath.Join(o.Dir, folder)
 	if o.Temporary {
 		log.Warnf("Temporary storage directory used, data could be lost on system reboot")
 	}
-	if err := refuseForeign(dir); err != nil {
+	dir, err := locate(o.Dir, log)
+	if err != nil {
 		return nil, fmt.Errorf("JetStream in %s: %w", dir, err)
 	}
 	disk, err := vfs.OpenDisk(dir, vfs.DiskOptions{Logf: log.Noticef})
@@ -121,26 +118,18 @@ func size(n int64) string {
 	return fmt.Sprintf("%.2f %s", f, units[i])
 }
 
-// refuseForeign returns ErrForeign if the directory has files of nats-server.
-func refuseForeign(dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, "catalog.a")); err == nil {
-		return nil
-	}
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+// locate returns the folder with the data in a store_dir. Errors: ErrForeign if it has data of
+// nats-server that were not imported.
+func locate(storeDir string, log Log) (dir string, err error) {
+	contents, err := storedir.Look(storeDir)
 	if err != nil {
-		return err
+		return contents.Data, err
 	}
-	for _, e := range entries {
-		for _, inside := range []string{"streams", "_js_"} { // of an account, of a cluster
-			if _, err := os.Stat(filepath.Join(dir, e.Name(), inside)); err == nil {
-				return ErrForeign
-			}
-		}
+	warning, err := contents.Check()
+	if warning != "" {
+		log.Warnf("%s", warning)
 	}
-	return nil
+	return contents.Data, err
 }
 
 // shardsDefault is computed when the program starts, because the server raises GOMAXPROCS

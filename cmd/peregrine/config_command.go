@@ -17,9 +17,10 @@ Usage: peregrine config check <file>
        peregrine config explain <key>
 
 check    Finds everything that prevents a start with the file: the errors that -t
-         reports, accounts and tokens that cannot work, and parts that this version
-         does not have. A warning is about a valid setting that is probably a
-         mistake. Status 0: a server starts with the file; 1: it does not.
+         reports, accounts and tokens that cannot work, parts that this version does
+         not have, and a store_dir with data of nats-server that is not imported. A
+         warning is about a valid setting that is probably a mistake. Status 0: a
+         server starts with the file; 1: it does not.
 show     Lists the options in effect for a server with the same command line, each
          with the place that sets it; -all adds the defaults.
 explain  Explains a key: its meaning, values and default, and what a reload does
@@ -70,6 +71,7 @@ func configCheck(path string, stdout io.Writer) int {
 	v := config.CheckFile(path, config.Env{})
 	if v.OK() {
 		checkServer(&v)
+		checkStoreDir(&v)
 	}
 	v.Write(stdout)
 	switch {

@@ -13,6 +13,7 @@ import (
 	"peregrine/config"
 	"peregrine/internal/assembly"
 	"peregrine/internal/storebench"
+	"peregrine/internal/storedir"
 	"peregrine/jetstream"
 	"peregrine/jetstream/inspect"
 	"peregrine/jetstream/store"
@@ -24,6 +25,7 @@ Usage: peregrine store check  [options] <directory>
        peregrine store stats  [options] <directory>
        peregrine store dump   [options] <directory>
        peregrine store repair --dry-run [options] <directory>
+       peregrine store import [options] -c <file>
        peregrine store bench  [options] <directory>
 
 Looks at the data directory of a server that is not running, and changes nothing.
@@ -36,6 +38,8 @@ dump     Shows every record of blocks and log, one a line, also those of damaged
          places that are whole.
 repair   With --dry-run: what the next start of a server would put right, file by
          file. It does so by itself; this command never does.
+import   Something else: converts the data of a stopped nats-server. Its options:
+         peregrine store import --help.
 bench    Something else: measures the storage engine on the disk of a directory. Its
          options: peregrine store bench --help.
 
@@ -92,8 +96,11 @@ func storeCommand(args []string, stdout, stderr io.Writer) int {
 	if len(args) > 0 && args[0] == "bench" {
 		return storebench.Main(args[1:], stdout, stderr)
 	}
+	if len(args) > 0 && args[0] == "import" {
+		return storeImport(args[1:], stdout, stderr)
+	}
 	if len(args) == 0 {
-		return misused(stderr, "store", storeUsage, errors.New("say check, stats, dump, repair or bench"), storeFailed)
+		return misused(stderr, "store", storeUsage, errors.New("say check, stats, dump, repair, import or bench"), storeFailed)
 	}
 	err := flag.ErrHelp
 	if !isHelp(args[0]) {
@@ -251,9 +258,10 @@ func (r *storeRun) useConfig(o *inspect.Options) error {
 }
 
 // dataDirectory returns the folder with the engine's files: dir itself or, if dir is the
-// store_dir of a server, its folder jetstream.
+// store_dir of a server, the folder that the server uses.
 func dataDirectory(dir string) string {
-	below := filepath.Join(dir, "jetstream")
+	contents, _ := storedir.Look(dir) // opening the folder reports an error
+	below := contents.Data
 	for _, name := range []string{"catalog.a", "catalog.b"} {
 		if _, err := os.Stat(filepath.Join(dir, name)); !errors.Is(err, fs.ErrNotExist) {
 			return dir

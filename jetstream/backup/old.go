@@ -2,17 +2,17 @@ package backup
 
 import (
 	"archive/tar"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"math"
-	"math/bits"
 	"strings"
 
+	"peregrine/internal/natsstore"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
+	"peregrine/jetstream/store/seqset"
 )
 
 // Version 1 of the format, which servers up to 2.14 write, is a tar archive of such a
@@ -23,18 +23,9 @@ import (
 //	msgs/index.db                     what of them is left
 //	obs/<consumer>/meta.inf meta.sum o.dat
 //
-// A record is length u32 (its highest bit: there is a header) | sequence u64 | time i64 |
-// length of the subject u16 | subject | [length of the header u32 | header] | payload | sum
-// u64. Blocks also contain removed messages: erased records, and records with the sequence
-// of a removed message. So Gone is complete only after the last message.
-
-const (
-	oldHead      = 22
-	oldSum       = 8
-	oldHeader    = 1 << 31 // bit in the length: the record has a header
-	oldErased    = 1 << 63 // bit in the sequence: the record was erased
-	oldTombstone = 1 << 62
-)
+// Package natsstore has their formats. Blocks also contain removed messages: erased records,
+// and records with the sequence of a removed message. So Gone is complete only after the last
+// message.
 
 // old is the state of reading an archive of version 1.
 type old struct {
@@ -108,50 +99,31 @@ func (r *Reader) oldFile(h *tar.Header) error {
 
 // record reads one record of a block. found is false if it is not a message.
 func (r *Reader) record(m *store.Message) (found bool, err error) {
-	var head [oldHead]byte
+	var head [natsstore.HeadBytes]byte
 	if _, err := io.ReadFull(r.in, head[:]); err != nil {
 		return false, broken("a block ends early", err)
 	}
-	size := little.Uint32(head[0:])
-	withHeader := size&oldHeader != 0
-	size &^= oldHeader
-	seq, subject := little.Uint64(head[4:]), int(little.Uint16(head[20:]))
-	rest := int(size) - oldHead
-	if int64(size) > r.old.block || rest < subject+oldSum || withHeader && rest < subject+4+oldSum || size > textMost {
+	h, ok := natsstore.ParseHead(head[:])
+	if !ok || int64(h.Size) > r.old.block || h.Size > textMost {
 		return false, broken("a record contradicts itself", nil)
 	}
-	r.old.block -= int64(size)
-	if err := r.fill(rest); err != nil {
+	r.old.block -= int64(h.Size)
+	if err := r.fill(h.Size - len(head)); err != nil {
 		return false, broken("a block ends early", err)
 	}
-	if seq&oldTombstone != 0 {
-		r.remove(seq &^ (oldTombstone | oldErased))
+	if h.Tombstone && h.Seq > 0 {
+		r.Gone.Add(h.Seq, h.Seq)
+	}
+	if h.Tombstone || h.Erased || h.Seq <= r.last {
 		return false, nil
 	}
-	if seq == 0 || seq&oldErased != 0 || seq <= r.last {
-		return false, nil
+	if r.last = h.Seq; r.old.first == 0 {
+		r.old.first = h.Seq
 	}
-	if r.last = seq; r.old.first == 0 {
-		r.old.first = seq
-	}
-	body := r.buf[subject : rest-oldSum]
-	*m = store.Message{Seq: store.Seq(seq), Time: int64(little.Uint64(head[12:])), Subject: r.buf[:subject:subject], Payload: body}
-	if withHeader {
-		n := little.Uint32(body)
-		if int64(n) > int64(len(body)-4) {
-			return false, broken("a record contradicts itself", nil)
-		}
-		m.Header, m.Payload = body[4:4+n:4+n], body[4+n:]
+	if !h.Message(r.buf, m) {
+		return false, broken("a record contradicts itself", nil)
 	}
 	return true, nil
-}
-
-var little = binary.LittleEndian
-
-func (r *Reader) remove(seq uint64) {
-	if seq > 0 && seq < 1<<62 {
-		r.Gone.Add(seq, seq)
-	}
 }
 
 // endOld changes the state to the state after the removal of Gone.
@@ -165,135 +137,34 @@ func (r *Reader) endOld() error {
 	return io.EOF
 }
 
-// numbers reads numbers from bytes that may be invalid. After the first invalid
-// number, all further ones are 0.
-type numbers struct {
-	b   []byte
-	bad bool
-}
-
-func (n *numbers) next() uint64 {
-	v, size := binary.Uvarint(n.b)
-	if size <= 0 {
-		n.bad, n.b = true, nil
-		return 0
-	}
-	n.b = n.b[size:]
-	return v
-}
-
-func (n *numbers) signed() int64 {
-	v, size := binary.Varint(n.b)
-	if size <= 0 {
-		n.bad, n.b = true, nil
-		return 0
-	}
-	n.b = n.b[size:]
-	return v
-}
-
-func (n *numbers) take(size uint64) []byte {
-	if size > uint64(len(n.b)) {
-		n.bad, n.b = true, nil
-		return nil
-	}
-	b := n.b[:size]
-	n.b = n.b[size:]
-	return b
-}
-
 // index reads the range of the remaining messages, and the sequences that are missing in
 // it.
-//
-// Shape: magic u8 (11) | version u8, 1 to 4 | uvarints: messages, bytes, first; first time
-// varint; last uvarint; last time varint | subjects: count, and for each its length, the
-// subject, its messages, first and, with several messages or from version 4, last block |
-// blocks: count, and for each number, bytes, first, time, last, time, missing ones, from
-// version 2 those with a TTL, from 3 schedules, and if some are missing a set of them.
 func (r *Reader) index(b []byte) bool {
-	if len(b) < 2 || b[0] != 11 || b[1] == 0 || b[1] > 4 {
+	x, ok := natsstore.ParseIndex(b)
+	if !ok {
 		return false
 	}
-	version, n := b[1], numbers{b: b[2:]}
-	r.State.Msgs, r.State.Bytes, r.State.FirstSeq = n.next(), n.next(), n.next()
-	n.signed()
-	r.State.LastSeq = n.next()
-	n.signed()
-	for range min(n.next(), uint64(len(n.b))) {
-		n.take(n.next())
-		total, _ := n.next(), n.next()
-		if total > 1 || version >= 4 {
-			n.next()
-		}
-	}
-	for range min(n.next(), uint64(len(n.b))) {
-		n.next()
-		n.next()
-		n.next()
-		n.signed()
-		n.next()
-		n.signed()
-		missing := n.next()
-		for range min(version-1, 2) {
-			n.next()
-		}
-		if missing > 0 {
-			r.missing(&n)
-		}
-	}
-	return !n.bad && r.State.FirstSeq <= r.State.LastSeq+1 && r.State.LastSeq < math.MaxInt64
-}
-
-// missing reads a set of sequences: magic u8 (22) | version u8 | nodes u32 | size u32, and
-// for each node the sequence of its first bit u64 | words u64: 64 of them in version 1, 32
-// in version 2 | u16.
-func (r *Reader) missing(n *numbers) {
-	head := n.take(10)
-	if n.bad || head[0] != 22 || head[1] == 0 || head[1] > 2 {
-		n.bad = true
-		return
-	}
-	words := 64 / int(head[1])
-	for range little.Uint32(head[2:]) {
-		node := n.take(uint64(8 + 8*words + 2))
-		if n.bad {
-			return
-		}
-		base := little.Uint64(node)
-		for i := range words {
-			for word := little.Uint64(node[8+8*i:]); word != 0; word &= word - 1 {
-				r.remove(base + uint64(64*i+bits.TrailingZeros64(word)))
-			}
-		}
-	}
+	r.State.Msgs, r.State.Bytes, r.State.FirstSeq, r.State.LastSeq = x.Msgs, x.Bytes, x.First, x.Last
+	x.Deleted.Each(1, math.MaxInt64, func(gone seqset.Range) bool {
+		r.Gone.Add(gone.First, gone.Last)
+		return true
+	})
+	return true
 }
 
 // decode parses the state of a consumer.
-//
-// Shape: magic u8 (22) | version u8 | uvarints: ack floor, delivered, each with the consumer's
-// and the stream's sequence; pending: count, base time in seconds as a varint, and for each
-// sequence and delivery above the floor, seconds before the base as a varint; redelivered:
-// count, and for each sequence above the floor and how often.
 func (s *ConsumerState) decode(b []byte) bool {
-	if len(b) < 2 || b[0] != 22 || b[1] != 2 {
+	from, ok := natsstore.ParseConsumerState(b)
+	if !ok {
 		return len(b) == 0 // a consumer without any delivery
 	}
-	n := numbers{b: b[2:]}
-	s.AckFloor = Position{n.next(), n.next()}
-	s.Delivered = Position{n.next(), n.next()}
-	if pending := n.next(); pending > 0 {
-		base := n.signed()
+	position := func(p store.Position) Position { return Position{uint64(p.Delivery), uint64(p.Stream)} }
+	s.Delivered, s.AckFloor, s.Redelivered = position(from.Delivered), position(from.AckFloor), from.Redelivered
+	if len(from.Pending) > 0 {
 		s.Pending = make(map[uint64]Pending)
-		for range min(pending, uint64(len(n.b))) {
-			seq, delivery := n.next()+s.AckFloor.Stream, n.next()+s.AckFloor.Consumer
-			s.Pending[seq] = Pending{delivery, (base - n.signed()) * 1e9}
-		}
 	}
-	if again := n.next(); again > 0 {
-		s.Redelivered = make(map[uint64]uint64)
-		for range min(again, uint64(len(n.b))) {
-			s.Redelivered[n.next()+s.AckFloor.Stream] = n.next()
-		}
+	for _, p := range from.Pending {
+		s.Pending[uint64(p.Stream)] = Pending{uint64(p.Delivery), p.Time}
 	}
-	return !n.bad
+	return true
 }

@@ -1,0 +1,222 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"text/tabwriter"
+	"time"
+	"unicode"
+
+	"peregrine/config"
+	"peregrine/internal/assembly"
+	"peregrine/internal/natsstore"
+	"peregrine/internal/storedir"
+	"peregrine/internal/storeimport"
+	"peregrine/jetstream"
+)
+
+const importUsage = `
+Usage: peregrine store import [options] -c <file>
+       peregrine store import [options] <store_dir>
+
+Converts the streams and consumers of a stopped nats-server 2.10 to 2.15. Peregrine
+then starts with the same configuration. The files of nats-server are only read;
+the result is the folder jetstream.peregrine in the store_dir. An interrupted import
+can be run again, and a finished one does nothing the second time.
+
+Options:
+  -c, --config FILE
+                 configuration of the server: its store_dir and its encryption keys.
+                 A store_dir on the command line replaces that of the file.
+  --dry-run      read and check everything, write nothing
+  --accept-loss  if data is damaged, import the rest
+  --again        import once more, after nats-server has run again. The data of
+                 Peregrine is kept in another folder and no longer used.
+  --no-progress  do not show progress on the standard error
+
+Status: 0 imported, or nothing to do; 2 data is damaged, and nothing was imported;
+3 the import failed or was interrupted; 4 a server uses the folder.
+
+`
+
+// importRun is one run of the command store import.
+type importRun struct {
+	storeimport.Options
+	config, dir string
+	noProgress  bool
+}
+
+// storeImport runs the sub-command store import.
+func storeImport(args []string, stdout, stderr io.Writer) int {
+	r := new(importRun)
+	if err := r.parse(args); errors.Is(err, flag.ErrHelp) {
+		io.WriteString(stdout, importUsage)
+		return storeSound
+	} else if err != nil {
+		return misused(stderr, "store import", importUsage, err, storeFailed)
+	}
+	var err error
+	if r.Server, err = r.serverOptions(); err != nil {
+		fmt.Fprintf(stderr, "%s: %v\n", programName, err)
+		return storeFailed
+	}
+	progress := newProgress(stderr, r.noProgress)
+	r.Progress = func(done, total int64, doing string) { progress.show(done, total, printable(doing)) }
+	r.Found = func(f natsstore.Finding) {
+		progress.end()
+		kind := "note"
+		if f.Loss {
+			kind = "LOST"
+		}
+		fmt.Fprintf(stdout, "%s: %s: %s\n", kind, printable(f.Path), printable(f.Text))
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	begun := time.Now()
+	report, err := storeimport.Run(ctx, r.Options)
+	progress.end()
+	if err == nil {
+		r.print(stdout, report, time.Since(begun))
+		return storeSound
+	}
+	status := storeFailed
+	switch {
+	case errors.Is(err, storeimport.ErrLoss):
+		status, err = storeDamaged, fmt.Errorf("%w, see the lines with LOST. Nothing was imported; --accept-loss imports the rest", err)
+	case errors.Is(err, storeimport.ErrInUse):
+		status = storeHeld
+	case ctx.Err() != nil:
+		err = errors.New("interrupted. Nothing was imported; run the command again")
+	}
+	fmt.Fprintf(stderr, "%s: %s: %v\n", programName, r.Server.Dir, err)
+	return status
+}
+
+func (r *importRun) parse(args []string) error {
+	set := flag.NewFlagSet("store import", flag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	set.StringVar(&r.config, "c", "", "")
+	set.StringVar(&r.config, "config", "", "")
+	set.BoolVar(&r.DryRun, "dry-run", false, "")
+	set.BoolVar(&r.AcceptLoss, "accept-loss", false, "")
+	set.BoolVar(&r.Again, "again", false, "")
+	set.BoolVar(&r.noProgress, "no-progress", false, "")
+	var dirs []string
+	for rest := args; ; rest = rest[1:] { // options may also follow the directory
+		if err := set.Parse(rest); err != nil {
+			return err
+		}
+		if rest = set.Args(); len(rest) == 0 {
+			break
+		}
+		dirs = append(dirs, rest[0])
+	}
+	var err error
+	set.Visit(func(f *flag.Flag) {
+		if (f.Name == "c" || f.Name == "config") && r.config == "" {
+			err = errors.New("the file of --config is empty: is a variable not set?")
+		}
+	})
+	if err == nil && (len(dirs) > 0 || r.config == "") {
+		r.dir, err = only(dirs, "the store_dir")
+	}
+	return err
+}
+
+// serverOptions returns the options of a server with the same configuration and store_dir.
+func (r *importRun) serverOptions() (*jetstream.Options, error) {
+	o := new(jetstream.Options)
+	if r.config != "" {
+		c, _, err := config.Load(r.config, config.Env{})
+		if err == nil {
+			err = c.Complete()
+		}
+		if err != nil {
+			return nil, err
+		}
+		o = cmp.Or(assembly.JetStreamOptions(c), &jetstream.Options{Dir: c.StoreDir}) // -js may turn JetStream on
+	}
+	if r.dir != "" {
+		// nats-server's log names the folder jetstream as its store directory.
+		dir := filepath.Clean(r.dir)
+		if _, err := os.Stat(filepath.Join(dir, storedir.Native)); err != nil && filepath.Base(dir) == storedir.Native {
+			dir = filepath.Dir(dir)
+		}
+		o.Dir = dir
+	}
+	if o.Dir == "" {
+		return nil, fmt.Errorf("%s has neither JetStream nor a store_dir: name the store_dir on the command line", r.config)
+	}
+	return o, nil
+}
+
+func (r *importRun) print(w io.Writer, report *storeimport.Report, took time.Duration) {
+	if report.Nothing != "" {
+		fmt.Fprintf(w, "Nothing to do: %s (%s).\n", report.Nothing, report.Data)
+		return
+	}
+	var all storeimport.Summary
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	if len(report.Streams) > 0 {
+		fmt.Fprintln(table, "ACCOUNT\tSTREAM\tMESSAGES\tSIZE\tLAST SEQUENCE\tCONSUMERS")
+	}
+	for _, s := range report.Streams {
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%d\t%d\n", printable(s.Account), printable(s.Name), s.Msgs, bytesText(int64(s.Bytes)), s.Last, s.Consumers)
+		all.Msgs, all.Bytes, all.Consumers = all.Msgs+s.Msgs, all.Bytes+s.Bytes, all.Consumers+s.Consumers
+	}
+	table.Flush()
+	totals := fmt.Sprintf("streams: %d, consumers: %d, messages: %d (%s)", len(report.Streams), all.Consumers, all.Msgs, bytesText(int64(all.Bytes)))
+	if r.DryRun {
+		fmt.Fprintf(w, "Dry run, nothing was written. To import: %s.\nThe import needs up to %s in %s; %s are free.\n",
+			totals, bytesText(report.Needed), report.Data, bytesText(report.Free))
+	} else {
+		fmt.Fprintf(w, "Imported and verified in %s: %s.\nPeregrine's data is in %s. The files of nats-server are unchanged.\n",
+			took.Round(time.Millisecond), totals, report.Data)
+	}
+	if report.Losses > 0 {
+		fmt.Fprintln(w, "The data in the lines with LOST is left out.")
+	}
+	if report.Previous != "" {
+		fmt.Fprintf(w, "Peregrine's previous data is in %s.\n", report.Previous)
+	}
+	if report.Inside {
+		fmt.Fprintln(w, "That folder lies within the folder of nats-server, which is a link or a disk of its own, or the only writable place. "+
+			"Move it away before you go back to nats-server, whose health check takes it for an account.")
+	}
+	fmt.Fprintln(w, "Streams and consumers in memory have no files, so they are not included.")
+}
+
+// printable quotes a text from a file if it has characters that a terminal would interpret.
+func printable(text string) string {
+	if strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }) {
+		return strconv.Quote(text)
+	}
+	return text
+}
+
+// checkStoreDir adds to v what a start would say about data of nats-server in the store_dir.
+func checkStoreDir(v *config.Verdict) {
+	o := assembly.JetStreamOptions(v.Options)
+	if o == nil || o.Temporary { // the temporary folder depends on the environment of the server
+		return
+	}
+	contents, err := storedir.Look(o.Dir)
+	if err != nil {
+		return // the server may have another user or machine
+	}
+	if warning, err := contents.Check(); err != nil {
+		v.Errors = append(v.Errors, config.Problem{Text: fmt.Sprintf("JetStream in %s: %v", contents.Data, err)})
+	} else if warning != "" {
+		v.Warnings = append(v.Warnings, config.Problem{Text: warning})
+	}
+}

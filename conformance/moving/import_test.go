@@ -1,0 +1,201 @@
+package moving
+
+import (
+	"archive/zip"
+	"bytes"
+	"encoding/json"
+	"flag"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"peregrine/conformance/harness"
+)
+
+var record = flag.String("record", "", "write testdata with this nats-server 2.10")
+
+// move imports the folder of a stopped nats-server and compares Peregrine with want. Then both servers go on
+// from there.
+func (s *site) move(want map[string]string) (output string) {
+	t := s.t
+	before := s.files("jetstream")
+	output = s.peregrine(0, "store import", "Imported and verified")
+	ours := s.start(harness.Peregrine)
+	got := report(t, ours)
+	gotLater := goOn(t, ours)
+	if ours.Stop(); ours.Log.Count(`\[(WRN|ERR)\].*(JetStream|nats-server)`) > 0 {
+		t.Errorf("Peregrine complains:\n%s", ours.Log.Tail(60))
+	}
+	s.peregrine(0, "store check "+s.dir)
+	if s.files("jetstream") != before {
+		t.Error("the files of nats-server have changed")
+	}
+	if s.back != nil {
+		s.back()
+	}
+	theirs := harness.Start(t, harness.Reference, "-c", s.config, "-m", "-1")
+	theirs.Await("Server is ready")
+	same(t, want, got)
+	same(t, goOn(t, theirs), gotLater)
+	if health := harness.Page(t, theirs, "/healthz"); health["status"] != "ok" {
+		t.Errorf("nats-server is not healthy beside the imported data: %v", health)
+	}
+	return output
+}
+
+func TestAfterARegularStop(t *testing.T) {
+	for name, keys := range map[string]string{"plain": "", "chacha": "key: first", "aes": "key: first, cipher: aes"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, keys)
+			old := s.start(harness.Reference)
+			fill(t, old)
+			fillNewer(t, old)
+			// Only the file of positions tells where this source is.
+			connect(t, old, accounts[1]).api("STREAM.PURGE.SOURCED", "")
+			want := report(t, old)
+			// nats-server goes on counting a message that has reached the limit of deliveries as redelivered.
+			delete(want, "APP/SPENT/once/num_redelivered")
+			old.Stop()
+			if out := s.move(want); strings.Contains(out, "note:") {
+				t.Errorf("a sound folder has findings:\n%s", out)
+			}
+			secret := bytes.Contains(s.content("jetstream.peregrine"), []byte(text(57, 57*57%1700)))
+			if secret != (keys == "") {
+				t.Errorf("a payload is in the clear: %v", secret)
+			}
+		})
+	}
+}
+
+func (s *site) content(folder string) (all []byte) {
+	must(s.t, filepath.WalkDir(filepath.Join(s.dir, folder), func(name string, _ fs.DirEntry, err error) error {
+		content, _ := os.ReadFile(name) // a folder has none
+		all = append(all, content...)
+		return err
+	}))
+	return all
+}
+
+var position = regexp.MustCompile(`/(delivered|ack_floor|num_pending|num_ack_pending|num_redelivered)\b`)
+
+// After a kill, the index is missing or old, and limits have removed messages without a trace.
+func TestAfterAKill(t *testing.T) {
+	for name, restart := range map[string]bool{"no index": false, "old index": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, "")
+			old := s.start(harness.Reference)
+			fill(t, old)
+			if restart {
+				old.Stop()
+				old = s.start(harness.Reference)
+				c := connect(t, old, accounts[0])
+				for i := range 40 {
+					c.send("KV.key4", text(i, 20))
+					c.send("PACKED.x", text(i, 900))
+				}
+				c.api("STREAM.MSG.DELETE.ORDERS", `{"seq":50,"no_erase":true}`)
+				c.api("STREAM.PURGE.ORDERS", `{"filter":"ORDERS.3"}`)
+			}
+			want := report(t, old)
+			old.Kill()
+			// nats-server stores messages at once, but the positions of consumers a moment later.
+			maps.DeleteFunc(want, func(at, _ string) bool { return position.MatchString(at) })
+			delete(want, "APP/ORDERS/passing/created") // a restart of nats-server removes it from the file
+			s.move(want)
+		})
+	}
+}
+
+// The operator has changed key and cipher, and nats-server has not run since.
+func TestWithAPreviousKey(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "key: first")
+	old := s.start(harness.Reference)
+	fill(t, old)
+	want := report(t, old)
+	old.Stop()
+	s.configure("")
+	s.peregrine(3, "store import", "the folder is encrypted")
+	s.configure("key: second, cipher: aes")
+	s.peregrine(2, "store import", "LOST: "+s.file("ORDERS"), "neither the encryption key nor the previous key")
+	s.configure("key: second, prev_key: first, cipher: aes")
+	s.back = func() { s.configure("key: first") } // nats-server loses its consumers if both change at once
+	s.move(want)
+}
+
+// A message expires and a schedule fires after the move.
+func TestTimersGoOn(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	old := s.start(harness.Reference)
+	c := connect(t, old, accounts[0])
+	c.stream("TIMED", `,"allow_msg_ttl":true,"allow_msg_schedules":true`)
+	c.consumer("TIMED", "again", `,"ack_wait":1000000000,"filter_subject":"TIMED.work"`)
+	c.send("TIMED.work", "a")
+	c.fetch("TIMED", "again", 1)
+	c.send("TIMED.brief", "b", "Nats-TTL", "2s")
+	c.send("TIMED.plan", "c", "Nats-Schedule", "@at "+time.Now().Add(2*time.Second).UTC().Format(time.RFC3339), "Nats-Schedule-Target", "TIMED.due")
+	old.Stop()
+	s.peregrine(0, "store import")
+	c = connect(t, s.start(harness.Peregrine), accounts[0])
+	harness.Poll(t, "expiry and schedule", func() bool {
+		subjects := c.api("STREAM.INFO.TIMED", `{"subjects_filter":">"}`)["state"].(object)["subjects"].(object)
+		return len(subjects) == 2 && subjects["TIMED.due"] != nil && subjects["TIMED.work"] != nil
+	})
+	harness.Poll(t, "the second delivery", func() bool {
+		msgs := c.fetch("TIMED", "again", 1)
+		return len(msgs) == 1 && strings.HasPrefix(msgs[0].Reply, "$JS.ACK.TIMED.again.2.1.2.")
+	})
+}
+
+func TestSavedFoldersOfVersion210(t *testing.T) {
+	for name, keys := range map[string]string{"stopped": "", "killed-aes": "key: first, cipher: aes"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			saved := filepath.Join("testdata", "2.10-"+name+".zip")
+			if *record != "" {
+				recordFolder(newSite(t, keys), saved, name != "stopped")
+			}
+			archive, err := zip.OpenReader(saved)
+			must(t, err)
+			defer archive.Close()
+			s := newSite(t, keys)
+			must(t, os.CopyFS(s.dir, archive))
+			text, err := fs.ReadFile(archive, "report.json")
+			must(t, err)
+			var want map[string]string
+			must(t, json.Unmarshal(text, &want))
+			// That version reads the clock again for the file of a consumer. goOn compares the stored time.
+			maps.DeleteFunc(want, func(at, _ string) bool { return strings.HasSuffix(at, "/created") && strings.Count(at, "/") == 3 })
+			s.move(want)
+		})
+	}
+}
+
+func recordFolder(s *site, saved string, kill bool) {
+	t := s.t
+	old := harness.Run(t, harness.Reference, *record, "-c", s.config, "-a", "127.0.0.1", "-p", "-1")
+	old.Addr = old.Await(`Listening for client connections on (\S+)`)[1]
+	fill(t, old)
+	text, err := json.Marshal(report(t, old))
+	must(t, err)
+	if kill {
+		time.Sleep(2 * time.Second) // nothing tells when the server has written the positions of its consumers
+		old.Kill()
+	} else {
+		old.Stop()
+	}
+	must(t, os.WriteFile(filepath.Join(s.dir, "report.json"), text, 0o644))
+	var out bytes.Buffer
+	archive := zip.NewWriter(&out)
+	must(t, archive.AddFS(os.DirFS(s.dir)))
+	must(t, archive.Close())
+	must(t, os.WriteFile(saved, out.Bytes(), 0o644))
+}
