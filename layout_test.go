@@ -36,6 +36,8 @@ var order = []string{
 	// Messages: from a publisher to its receivers.
 	"delivery", "delivery/internal/latency", "delivery/internal/tracing", "account/claimstore", "account/operator", "account",
 	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
+	// Replication.
+	"internal/raft", "internal/peers",
 	// Helpers.
 	"internal/fair", "internal/step", "internal/watchdog", "internal/logging", "internal/machine", "internal/storedir", "internal/base62", "internal/minheap", "internal/nonce", "vfs",
 }
@@ -316,6 +318,11 @@ var edges = map[string]string{
 	"jetstream/commitlog → vfs":           "all access to files",
 	"jetstream/commitlog → " + xxhash:     "checksums of records",
 
+	"internal/raft → " + etcdraft:      "consensus",
+	"internal/raft → " + protobuf:      "the library's encoding of changes of members",
+	"internal/raft → internal/minheap": "planned campaigns",
+	"internal/raft → internal/peers":   "sends frames to other servers",
+
 	"vfs → " + unix: "direct I/O, preallocation and syncs of a disk",
 
 	"delivery → account": "accounts separate messages; exports and imports connect accounts",
@@ -420,6 +427,11 @@ var testEdges = map[string]string{
 	"cluster/internal/route → internal/seeds":           "repeatable random tests",
 	"cluster/internal/link → internal/seeds":            "repeatable random tests",
 
+	"internal/raft → " + porcupine:        "checks that histories are linearizable",
+	"internal/raft → internal/seeds":      "repeatable random tests",
+	"internal/raft → jetstream/commitlog": "simulated servers store their records in the real log",
+	"internal/raft → vfs":                 "a disk in memory that loses unsynced writes",
+
 	"delivery → loop/gnet": "an engine for the loops under test",
 
 	"monitor → config":             "compares /varz with the option table",
@@ -438,6 +450,9 @@ var testEdges = map[string]string{
 // Other modules, by their path in go.mod.
 const (
 	compress     = "github.com/klauspost/compress"
+	etcdraft     = "go.etcd.io/raft/v3"
+	porcupine    = "github.com/anishathalye/porcupine"
+	protobuf     = "google.golang.org/protobuf"
 	gnet         = "github.com/panjf2000/gnet/v2"
 	jwt          = "github.com/nats-io/jwt/v2"
 	highwayhash  = "github.com/minio/highwayhash"

@@ -1,0 +1,17 @@
+// Package peers is the seam between replicated JetStream and the connections to the other servers of its cluster.
+// cluster/internal/peer implements Network with sockets, and the simulation implements it in memory.
+//
+// # Words
+//
+//	peer    another server that runs replicated JetStream
+//	lane    one of the connections to a peer; frames of a lane stay in order and never wait for another lane
+//	frame   the unit that a lane carries: part u8 | version u8 | content
+//	part    the receiver of a frame within a server; each part owns its versions and its content
+//
+// # Guarantees
+//
+// The sender of a frame is the server that has logged in on the connection. Between Handler.Connected and
+// Handler.Closed, each lane delivers the accepted frames once and in order. Closed may lose the last frames in both
+// directions, and the two servers learn of it at different times. A silent peer is not closed soon, so a part that
+// waits for an answer needs a time limit.
+package peers

@@ -1,0 +1,89 @@
+package peers
+
+import "errors"
+
+// A ServerID names a server together with its data directory. A directory gets a random id from 1 to
+// ServerIDMax when it is created, and another one when it has lost state. An id is never used again.
+type ServerID uint64
+
+// ServerIDMax leaves room for a generation in the id of a replica.
+const ServerIDMax = 1<<40 - 2
+
+// Valid reports whether the id is within its range.
+func (id ServerID) Valid() bool { return id >= 1 && id <= ServerIDMax }
+
+// A ClusterID is the random number that the founder of a cluster has drawn. 0: the server is in no cluster yet.
+type ClusterID uint64
+
+// A Peer describes a server in the handshake.
+type Peer struct {
+	Server  ServerID
+	Cluster ClusterID
+	Name    string // server_name
+}
+
+// A Lane is one of the connections to a peer.
+type Lane uint8
+
+// The lanes. Their numbers are part of the protocol.
+const (
+	LaneControl   Lane = iota // heartbeats, votes and other small frames; its receivers never return ErrFull
+	LaneEntries               // appends of raft and their answers
+	LaneSnapshots             // the state of replicas
+	LaneRequests              // forwarded requests, their answers, and other large frames
+	Lanes                     // the number of lanes
+)
+
+// A Part is the first byte of a frame.
+type Part uint8
+
+// The parts. Their numbers are part of the protocol. 0 belongs to the connection itself.
+const (
+	PartHeartbeat Part = 1 // raft.Liveness
+	PartRaft      Part = 2 // raft.Unpack
+	PartMeta      Part = 3 // founding, joining, statistics, usage of accounts, lost replicas
+	PartForward   Part = 4 // requests of the API and their answers
+	PartCatchUp   Part = 5 // snapshots
+	Parts              = 6 // exceeds all parts
+)
+
+// FrameBytesMax bounds a frame. A frame has at least its part and its version.
+const FrameBytesMax = 8 << 20
+
+// ErrFull is the answer of a receiver that has no room for a frame, see Handler.Receive.
+var ErrFull = errors.New("peers: the receiver is full")
+
+// A Sender queues frames. Any goroutine may call it.
+type Sender interface {
+	// Send copies a frame to the queue of a lane, and never blocks. It returns false if the peer is not
+	// connected, or if the lane is full. A full lane calls Handler.Room later. An empty lane takes a frame of any
+	// allowed size.
+	Send(to ServerID, lane Lane, frame []byte) bool
+}
+
+// A Network connects a server with its peers. Any goroutine may call its methods, also from within a Handler.
+type Network interface {
+	Sender
+	// Attach starts to make and to accept connections. It is called once.
+	Attach(self Peer, h Handler)
+	// SetCluster changes the cluster of this server from 0 to an id. Peers of another cluster are closed, and the
+	// others get Handler.Connected again. A peer without a cluster can connect to any cluster.
+	SetCluster(id ClusterID)
+	// Disconnect closes the lanes to a peer because of a bad frame, and logs the reason. They are made again later.
+	Disconnect(peer ServerID, reason error)
+}
+
+// A Handler gets the events of a Network. Its methods run on event loops, so they must not block. Calls for
+// different peers and lanes can run at the same time. For one peer, Connected returns before the first Receive, and the
+// last Receive returns before Closed.
+type Handler interface {
+	// Connected reports that all lanes to a peer are open. It is repeated without Closed when the peer gets a cluster.
+	Connected(p Peer)
+	// Receive handles a frame, which is borrowed. After ErrFull, the lane is not read, and the same frame is
+	// offered again some milliseconds later. Any other error closes the lanes to the peer.
+	Receive(from ServerID, lane Lane, frame []byte) error
+	// Room reports that a lane which has refused a frame takes frames again.
+	Room(to ServerID, lane Lane)
+	// Closed reports that the lanes to a peer have ended.
+	Closed(peer ServerID)
+}

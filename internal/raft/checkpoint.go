@@ -1,0 +1,157 @@
+package raft
+
+import (
+	"fmt"
+	"slices"
+
+	etcd "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// A Checkpoint is the raft part of a machine's stored state.
+type Checkpoint struct {
+	// Index is the last entry that the machine's state holds.
+	Index Index
+	// Mark is the newest record that Data replaces. That is the newest record of the replica so far.
+	Mark Mark
+	// Data has term, vote, members and the entries after Index. It is owned by the machine, and has no checksum.
+	Data []byte
+
+	term    Term // of the entry at Index
+	members Members
+}
+
+// BeginCheckpoint starts a checkpoint of the machine's present state, which the machine must capture now. All
+// its changes must have been proposed. Machine.Checkpoint follows when that state is committed, or else
+// Machine.Reload. The machine must store its checkpoints in the order in which it gets them.
+//
+// Errors: ErrBusy during another checkpoint, a reload or a restore, and within Apply and Checkpoint; the reason of a stop.
+func (r *Replica) BeginCheckpoint() (Index, error) {
+	switch {
+	case r.node == nil:
+		return 0, r.err
+	case r.capturing || r.reloading || r.installing || r.applying:
+		return 0, ErrBusy
+	}
+	r.capturing, r.checkpoint = true, r.Tip()
+	r.touch()
+	return r.checkpoint, nil
+}
+
+func (r *Replica) finishCheckpoint() {
+	if r.node != nil && r.capturing && r.checkpoint == r.window.applied {
+		r.capturing, r.applying = false, true
+		r.machine.Checkpoint(r.makeCheckpoint())
+		r.applying = false
+	}
+}
+
+func (r *Replica) makeCheckpoint() Checkpoint {
+	at := r.appliedPosition()
+	return Checkpoint{Index: at.index, Mark: r.mark, Data: r.appendState(nil), term: at.term, members: r.members}
+}
+
+func (r *Replica) requestSnapshots() {
+	for i := 0; r.office != nil && i < len(r.office.followers); i++ {
+		if f := &r.office.followers[i]; f.wantsSnapshot {
+			f.wantsSnapshot = false
+			r.machine.SendSnapshot(f.id)
+		}
+	}
+}
+
+// Offer describes the state of a checkpoint as a snapshot for a member. The machine sends the result together with
+// that state, for Restore. Errors: ErrNotLeader; ErrInvalid if the checkpoint does not have that member.
+func (r *Replica) Offer(c Checkpoint, to ReplicaID) ([]byte, error) {
+	switch {
+	case r.office == nil:
+		return nil, ErrNotLeader
+	case to == r.id || !slices.Contains(c.members.all(), to):
+		return nil, fmt.Errorf("%w: %v is no other member at index %d", ErrInvalid, to, c.Index)
+	}
+	b := body{kind: kindOffer, from: r.id, to: to, term: r.term, index: c.Index, logTerm: c.term, members: c.members}
+	return appendMessage(appendFrameHead(nil, frameMessages, r.shard.options.Identity.Run), r.group, &b), nil
+}
+
+// SnapshotSent ends Machine.SendSnapshot. ok means that the member has got the whole snapshot. If the member still
+// lags, another SendSnapshot follows.
+func (r *Replica) SnapshotSent(to ReplicaID, ok bool) {
+	f := r.office.follower(to)
+	if f == nil {
+		return
+	}
+	f.wantsSnapshot = false
+	status := etcd.SnapshotFailure
+	if ok {
+		status = etcd.SnapshotFinish
+	}
+	r.do(func(n *etcd.RawNode) { n.ReportSnapshot(uint64(to), status) })
+}
+
+// Restore takes a snapshot whose state the machine has received completely, beside its old state. from is the
+// server that the link has authenticated.
+//
+// On success, the machine stores the new state and c.Data in one atomic step, switches to that state, and then calls
+// Restored. Meanwhile the replica takes no part in its group. A checkpoint that has begun is cancelled.
+//
+// After an error the machine keeps its old state. Errors: ErrNotNeeded; ErrAhead, after which the replica reloads;
+// ErrBusy, as for BeginCheckpoint; ErrMalformed; ErrVersion; the reason of a stop.
+func (r *Replica) Restore(from ServerID, offer []byte) (c Checkpoint, err error) {
+	b, err := r.readOffer(from, offer)
+	switch {
+	case err != nil:
+		return c, err
+	case r.node == nil:
+		return c, r.err
+	case b.term < r.term:
+		return c, ErrNotNeeded
+	case r.Ahead():
+		r.Reload()
+		return c, ErrAhead
+	case r.reloading || r.installing || r.leads || r.applying:
+		return c, ErrBusy
+	case !r.step(b.toLibrary()):
+		return c, r.err
+	case !r.installing:
+		return c, ErrNotNeeded
+	}
+	return r.makeCheckpoint(), nil
+}
+
+func (r *Replica) readOffer(from ServerID, offer []byte) (*body, error) {
+	var m Message
+	count := 0
+	if err := Unpack(from, offer, func(found Message) { m, count = found, count+1 }); err != nil {
+		return nil, err
+	}
+	b := &body{}
+	if err := b.decode(m, r.id.Server()); err != nil {
+		return nil, err
+	}
+	switch {
+	case count != 1 || b.kind != kindOffer:
+		return nil, fmt.Errorf("%w: not an offer", ErrMalformed)
+	case m.Group != r.group || b.to != r.id || !r.shard.admits(m):
+		return nil, ErrNotNeeded
+	}
+	return b, nil
+}
+
+// beginInstall replaces the log with a snapshot that the library has accepted.
+func (r *Replica) beginInstall(m *pb.Message) {
+	meta := m.Snapshot.GetMetadata()
+	r.window.reset(position{Index(meta.GetIndex()), Term(meta.GetTerm())})
+	r.members, r.appliable, r.installed = membersOf(meta.GetConfState()), r.window.applied, m.Responses
+	r.installing, r.capturing, r.paused, r.changeDue = true, false, false, true
+	r.serial++ // later records do not continue any older checkpoint
+}
+
+// Restored reports that the checkpoint from Restore is durable, and that the machine has its state. Only now does the
+// leader get an answer.
+func (r *Replica) Restored() {
+	if r.installing && r.node != nil {
+		r.hold(r.installed)
+		r.installing, r.installed = false, nil
+		r.touch()
+	}
+}

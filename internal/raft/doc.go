@@ -1,0 +1,114 @@
+// Package raft runs thousands of raft groups on one goroutine. It knows no stream. Consensus is the work of
+// go.etcd.io/raft/v3; this package adds timers, liveness, storage, changes of members and the wire format. It has no
+// goroutine, clock or I/O, and a run repeats from its seed.
+//
+// # Words
+//
+//	replica     the local member of a group
+//	machine     the state that a replica keeps equal to the others, such as a stream with its consumers
+//	generation  tells a replica from earlier ones of its group on the same server
+//	ahead       the machine holds its own proposals, and they are not known to be committed
+//	reload      rebuilding a machine from its checkpoint and the log, because proposals were overwritten
+//	window      the entries that a replica has in memory; the library reads nothing else
+//	busy        a leader with something to repeat or to wait for; only busy leaders are ticked
+//	up          a peer that hears this server and is heard by it, while neither is stuck
+//
+// # Ownership
+//
+// Each engine shard owns one Shard with its replicas. One other goroutine owns the server's Liveness.
+//
+//	                ┌─ IsHeartbeat ─▶ Liveness ── PeerState ─┐
+//	link ─▶ frame ──┤                                        ▼
+//	                └─ Unpack ─────── Message ────────────▶ Shard ─▶ Machine
+//	                                                  Synced ▲ │ └─▶ Transport
+//	                                                         │ ▼
+//	                                                     commit log
+//
+// A turn of a shard calls SetPeer, Receive, Synced and SetFull for all that has happened, then lets the leading
+// machines work, and then calls Step. Step must also run while the log is full, and at the time that it has returned.
+//
+// # Attaching a machine
+//
+// Creation. Shard.Found creates a replica of a new group, and Shard.Join one of an existing group. The Spec has a Log,
+// which is one owner in the commit log. After a restart, NewRecovery gets the stored Checkpoint.Data, Recovery.Record
+// gets the owner's records, and Shard.Recover opens the replica. A machine in memory keeps its records and its
+// checkpoint in memory, too, and sets Spec.OnlyInStart.
+//
+// Leading. Between Machine.Lead and Machine.Follow, a turn looks like this:
+//
+//	if err := r.MayPropose(); err != nil {
+//		return err // ErrBusy: wait for Machine.Proceed
+//	}
+//	records, output := work()          // changes the state at once
+//	if len(records) > 0 {
+//		if _, err := r.Propose(records); err != nil {
+//			return err // Follow and Reload come next
+//		}
+//	}
+//	hold(output, r.Tip())              // until Machine.Release; dropped by Machine.Follow
+//
+// An answer without an entry also waits for Replica.Confirm if it must be linearizable. A turn that exceeds
+// EntryBytesMax proposes a run of entries. A new leader may cut that run, so a follower applies only complete runs,
+// drops an open run when Entry.Term changes, and begins no checkpoint within a run.
+//
+// Following. Machine.Apply gets each committed entry once, in order. A former leader does not get its own entries again.
+// If they were overwritten, it gets Machine.Reload.
+//
+// Checkpoints. Replica.BeginCheckpoint fixes the index, and the machine captures its state. Machine.Checkpoint follows
+// when that index is committed. The machine stores its state with Checkpoint.Data, and then frees the log. To free the
+// log without a quorum, a machine that is ahead calls Replica.Reload first.
+//
+// Snapshots. The machines move the state themselves:
+//
+//	leader     SendSnapshot ─▶ BeginCheckpoint ─▶ Checkpoint ─▶ Offer ─▶ send state and offer ─▶ SnapshotSent
+//	receiver   keep the state aside ─▶ Restore ─▶ store state and checkpoint at once ─▶ Restored
+//
+// Members. The meta group wants voters, and the leader passes them to Replica.SetVoters in Lead and after each change.
+// A replica's files may go when Status.Settled is true for voters without that replica. Replica.Transfer moves the
+// leadership.
+//
+// # Invariants
+//
+//	I1 A request for a vote, a vote and an answer to an append leave only after the sync of all earlier records
+//	   of their replica. The answer to a snapshot leaves only after Restored.
+//	I2 Release names only entries that the current leadership has committed.
+//	I3 A machine holds the committed entries up to one index, followed by nothing but its own proposals of one term.
+//	I4 A checkpoint is at a committed index, and replaces all records of its replica so far.
+//	I5 A replica that notices lost state never sends a message again, also after a restart.
+//	I6 An idle group causes no tick, allocation, record or frame of its own, and keeps no entry in memory.
+//
+// # Liveness
+//
+// Followers are never ticked. A follower forgets its leader when the leader's server goes down or restarts, and when the
+// leader resigns or asks for votes. It then campaigns after a random delay of up to one heartbeat, if a quorum is up. The
+// delay doubles with each attempt, up to 16 heartbeats. A leader is ticked while a reachable member lags or its quorum
+// is down, and steps down after 10 to 20 ticks without a quorum. The slow exchange repairs lost wake-ups: each shard
+// tells term and commit index of 1,024 replicas a second.
+//
+// # Lost state
+//
+//	wiped disk                      The new directory has another ServerID, and so other replica ids.
+//	directory from a backup         Peers remember its start counter and log position: Liveness.Err.
+//	damaged log                     A gap in the serial numbers, or Recovery.Damage after the last record.
+//	restart of a replica in memory  Spec.OnlyInStart.
+//	anything else                   The leader's commit index is beyond the log: Machine.Stopped.
+//
+// The remedy is always a new generation that joins and replaces the old one. A peer that has never seen the later
+// state of a restored directory cannot refuse it.
+//
+// # Limits and what full means
+//
+//	unapplied entries   MayPropose returns ErrBusy; a follower drops appends, which the leader repeats
+//	the log is full     the same
+//	the windows         the largest ones are cut, and members that lag get snapshots
+//	a lane is full      the frame is lost, and the leader repeats it after a tick
+//	a panic             of the library stops only its replica
+//
+// # Formats
+//
+// wire.go has the frames, and record.go the records and checkpoints. Both have version 1.
+//
+// # Sources
+//
+// The documentation of go.etcd.io/raft/v3 3.7, above all on asynchronous storage writes and ForgetLeader.
+package raft

@@ -1,0 +1,62 @@
+package raft
+
+// exchange does one step of the slow exchange. An idle group sends nothing by itself, so a lost resignation or a
+// replica that has vanished would go unnoticed. Leaders and followers therefore tell each other their term and commit
+// index in turn. A step visits a fixed number of replicas, and calls neither the library nor a machine.
+func (s *Shard) exchange() {
+	if s.now < s.exchangeAt {
+		return
+	}
+	s.exchangeAt = s.now + s.options.Exchange
+	for range min(len(s.list), exchangeReplicas) {
+		if s.exchanged >= len(s.list) {
+			s.exchanged = 0
+		}
+		r := s.list[s.exchanged]
+		s.exchanged++
+		switch {
+		case r.office != nil && !r.busy:
+			for i := range r.office.followers {
+				r.tell(r.office.followers[i].id, kindLeading, r.term)
+			}
+		case r.office == nil && r.leader != 0:
+			r.tell(r.leader, kindFollowing, r.term)
+		}
+	}
+}
+
+// receiveNotice handles the messages that the library does not know. They only wake a leader or end the trust in one,
+// so a late or false notice costs time and never safety.
+func (r *Replica) receiveNotice(b *body) {
+	f := r.office.follower(b.from)
+	switch b.kind {
+	case kindLeading:
+		if b.term != r.term || b.from != r.leader || b.commit > r.commit {
+			r.tell(b.from, kindWake, r.term)
+		} else {
+			r.floor = Index(b.extra)
+			r.window.trim(r.floor)
+		}
+	case kindFollowing:
+		if r.office == nil || b.term > r.term {
+			r.tell(b.from, kindResign, b.term)
+		} else if f != nil && (f.absent || b.term < r.term || b.commit < f.commit && !r.busy) {
+			r.wake(b.from)
+		}
+	case kindResign:
+		if b.from == r.leader && b.term >= r.term {
+			r.forgetLeader(CauseResigned)
+		}
+	case kindWake:
+		if r.wake(b.from); r.founder && r.role != Candidate {
+			r.hastenCampaign() // another founding replica has been created
+		}
+	case kindAbsent:
+		if b.from == r.leader {
+			r.forgetLeader(CauseResigned)
+		} else if f != nil && !f.absent {
+			f.absent = true
+			r.unreachable(b.from)
+		}
+	}
+}

@@ -1,0 +1,258 @@
+package raft
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	etcd "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+)
+
+// held are messages that wait until the log has synced the records up to a mark.
+type held struct {
+	mark     Mark
+	messages []*pb.Message
+}
+
+// startLibrary creates the library's node from the state of the replica.
+func (r *Replica) startLibrary() (err error) {
+	defer catch(&err)
+	o := &r.shard.options
+	r.node, err = etcd.NewRawNode(&etcd.Config{
+		ID:                        uint64(r.id),
+		Storage:                   (*storage)(r),
+		Applied:                   uint64(r.window.applied),
+		Logger:                    quiet{},
+		HeartbeatTick:             1,
+		ElectionTick:              electionTicks,
+		MaxSizePerMsg:             uint64(min(appendBytes, o.GroupBytes)),
+		MaxInflightMsgs:           appendsInFlight,
+		MaxInflightBytes:          uint64(o.GroupBytes),
+		MaxCommittedSizePerReady:  math.MaxUint64, // apply has its own budget
+		AsyncStorageWrites:        true,
+		PreVote:                   true,
+		CheckQuorum:               true,
+		DisableProposalForwarding: true,
+		StepDownOnRemoval:         true,
+		ReadOnlyOption:            etcd.ReadOnlySafe,
+	})
+	return err
+}
+
+// catch turns a panic of the library into an error.
+func catch(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("%w: %v", ErrFailed, p)
+	}
+}
+
+// do calls the library and handles all its results, so the fields of the replica always agree with the library. It
+// never calls the machine. It returns false if the replica has stopped.
+func (r *Replica) do(call func(*etcd.RawNode)) bool {
+	if r.node == nil {
+		return false
+	}
+	ready, err := r.guarded(call)
+	if err != nil {
+		r.stop(err)
+		return false
+	}
+	r.touch()
+	r.observe(&ready)
+	if r.office != nil {
+		r.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
+			if f := r.office.follower(ReplicaID(id)); f != nil {
+				f.match, f.state = Index(p.Match), p.State
+			}
+		})
+		r.shard.markBusy(r)
+	}
+	r.dispatch(ready.Messages)
+	return true
+}
+
+func (r *Replica) guarded(call func(*etcd.RawNode)) (ready etcd.Ready, err error) {
+	defer catch(&err)
+	call(r.node)
+	return r.node.Ready(), nil
+}
+
+// step passes a message to the library. Its only errors are about answers from replicas that are no members.
+func (r *Replica) step(m *pb.Message) bool {
+	return r.do(func(n *etcd.RawNode) { _ = n.Step(m) })
+}
+
+// observe takes over the library's term, vote, commit index and role.
+func (r *Replica) observe(ready *etcd.Ready) {
+	oldTerm := r.term
+	if h := ready.HardState; h != nil {
+		r.commit = Index(h.GetCommit())
+		if term, vote := Term(h.GetTerm()), ReplicaID(h.GetVote()); term != r.term || vote != r.vote {
+			r.term, r.vote, r.takeOver = term, vote, false
+			r.writeVote()
+			r.postponeCampaign()
+		}
+	}
+	if s := ready.SoftState; s != nil {
+		r.role = roles[s.RaftState]
+		r.setLeader(ReplicaID(s.Lead), oldTerm)
+	}
+	if r.office != nil {
+		for _, read := range ready.ReadStates {
+			r.office.confirm(read.RequestCtx)
+		}
+	}
+}
+
+// dispatch stores, holds or sends the messages of the library.
+func (r *Replica) dispatch(messages []*pb.Message) {
+	var votes []*pb.Message
+	for _, m := range messages {
+		switch m.GetType() {
+		case pb.MsgStorageAppend:
+			r.store(m)
+		case pb.MsgStorageApply:
+			r.appliable = Index(m.Entries[len(m.Entries)-1].GetIndex())
+		case pb.MsgSnap:
+			r.office.follower(ReplicaID(m.GetTo())).wantsSnapshot = true
+		case pb.MsgVote:
+			// The library would send this at once. The candidate could then win with the votes of others, send
+			// entries, crash before its term is on disk, and win the same term again with other entries.
+			votes = append(votes, m)
+		default:
+			r.send(m)
+		}
+	}
+	r.hold(votes)
+}
+
+// store writes entries to the window and the log. The answers wait for the sync.
+func (r *Replica) store(m *pb.Message) {
+	if m.Snapshot != nil {
+		r.beginInstall(m)
+		return
+	}
+	for _, e := range m.Entries {
+		r.window.put(e)
+		r.writeEntry(e)
+	}
+	r.hold(m.Responses)
+}
+
+// hold keeps messages back until all records of the replica so far are synced.
+func (r *Replica) hold(messages []*pb.Message) {
+	if len(messages) > 0 {
+		r.held = append(r.held, held{r.mark, messages})
+	}
+}
+
+// deliver passes on the held messages whose records are synced.
+func (r *Replica) deliver() {
+	for len(r.held) > 0 && r.held[0].mark <= r.shard.synced {
+		messages := r.held[0].messages
+		r.held[0] = held{}
+		if r.held = r.held[1:]; len(r.held) == 0 {
+			r.held = nil
+		}
+		for _, m := range messages {
+			if ReplicaID(m.GetTo()) != r.id {
+				r.send(m)
+			} else if !r.step(m) {
+				return
+			}
+		}
+	}
+	if len(r.held) > 0 && !r.waits {
+		r.waits = true
+		r.shard.waiting = append(r.shard.waiting, r)
+	}
+}
+
+// send adds the fields that the library does not know, and queues a message for its server.
+func (r *Replica) send(m *pb.Message) {
+	b := fromLibrary(m)
+	switch b.kind {
+	case 0:
+		return
+	case kindAppendAnswer, kindBeatAnswer:
+		b.commit = r.commit
+	case kindBeat:
+		b.logTerm = r.window.term(b.commit)
+	case kindAppend:
+		b.extra = uint64(r.floor)
+		for len(b.entries) > appendEntriesMax {
+			first := b
+			first.entries, b.entries = b.entries[:appendEntriesMax], b.entries[appendEntriesMax:]
+			r.shard.send(r.group, &first)
+			b.index, b.logTerm = b.index+appendEntriesMax, Term(first.entries[appendEntriesMax-1].GetTerm())
+		}
+	}
+	r.shard.send(r.group, &b)
+}
+
+// storage is the library's view of a replica. It reads only memory.
+type storage Replica
+
+func (s *storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
+	return &pb.HardState{Term: new(uint64(s.term)), Vote: new(uint64(s.vote)), Commit: new(uint64(s.commit))}, s.members.toLibrary(), nil
+}
+
+func (s *storage) FirstIndex() (uint64, error) { return uint64(s.window.base.index) + 1, nil }
+func (s *storage) LastIndex() (uint64, error)  { return uint64(s.window.last()), nil }
+
+func (s *storage) Term(i uint64) (uint64, error) {
+	switch {
+	case Index(i) < s.window.base.index:
+		return 0, etcd.ErrCompacted
+	case Index(i) > s.window.last():
+		return 0, etcd.ErrUnavailable
+	}
+	return uint64(s.window.term(Index(i))), nil
+}
+
+func (s *storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
+	switch {
+	case Index(lo) <= s.window.base.index:
+		return nil, etcd.ErrCompacted
+	case Index(hi-1) > s.window.last():
+		return nil, etcd.ErrUnavailable
+	}
+	entries, size := s.window.between(Index(lo-1), Index(hi-1)), uint64(0)
+	for i, e := range entries {
+		if size += uint64(entryBytes(e)); size > maxSize && i > 0 {
+			entries = entries[:i]
+			break
+		}
+	}
+	return slices.Clone(entries), nil // the window clears its slots
+}
+
+// Snapshot only lets the library ask for a snapshot. The machine sends the real one, which may be newer.
+func (s *storage) Snapshot() (*pb.Snapshot, error) {
+	if s.reloading {
+		return nil, etcd.ErrSnapshotTemporarilyUnavailable
+	}
+	return snapshotOf((*Replica)(s).appliedPosition(), s.members), nil
+}
+
+func snapshotOf(at position, members Members) *pb.Snapshot {
+	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(uint64(at.index)), Term: new(uint64(at.term)), ConfState: members.toLibrary()}}
+}
+
+// quiet drops the library's log lines, which thousands of groups would make useless. Status.Cause replaces them.
+type quiet struct{}
+
+func (quiet) Debug(...any)                   {}
+func (quiet) Debugf(string, ...any)          {}
+func (quiet) Info(...any)                    {}
+func (quiet) Infof(string, ...any)           {}
+func (quiet) Warning(...any)                 {}
+func (quiet) Warningf(string, ...any)        {}
+func (quiet) Error(...any)                   {}
+func (quiet) Errorf(string, ...any)          {}
+func (quiet) Fatal(v ...any)                 { panic(fmt.Sprint(v...)) }
+func (quiet) Fatalf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
+func (quiet) Panic(v ...any)                 { panic(fmt.Sprint(v...)) }
+func (quiet) Panicf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }

@@ -1,0 +1,210 @@
+package raft
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Liveness exchanges one heartbeat with each other server, for all shards and groups. One goroutine owns it. That
+// must not be a shard, because a heartbeat also tells when the shards are stuck.
+//
+// A peer is up if its heartbeats arrive, if they say that it hears this server, and if neither of the two is stuck.
+// So both ends of a link that works in one direction see it as down.
+type Liveness struct {
+	options    LivenessOptions
+	peers      []*contact // by id
+	position   uint64
+	progressAt time.Duration
+	beatAt     time.Duration
+	started    bool
+	stuck      bool
+	err        error
+	frame      []byte
+}
+
+// LivenessOptions configures a Liveness. Times that are 0 get their defaults.
+type LivenessOptions struct {
+	Identity  Identity
+	Transport Transport
+	// Changed gets each change of a peer. It passes the state to Shard.SetPeer of all shards.
+	Changed func(PeerState)
+	// Heartbeat is the time between two heartbeats. The default is 100 ms.
+	Heartbeat time.Duration
+	// Silence is the time without a heartbeat after which a peer is down. The default is 5 heartbeats.
+	Silence time.Duration
+	// Stuck is the time without Progress after which this server gives up all groups. The default is 5 s.
+	Stuck time.Duration
+}
+
+// A PeerState tells whether a run of another server takes part in groups.
+type PeerState struct {
+	Server ServerID
+	Run    uint64
+	Up     bool
+}
+
+// Known is what a server remembers about the data directory of a peer. The caller stores it when a peer's run
+// changes, and at other convenient times. It passes the stored value to Add after a restart.
+type Known struct {
+	Start, Run uint64
+	Position   uint64 // the highest synced position that the peer has reported
+}
+
+// contact is the state of one peer.
+type contact struct {
+	state   PeerState // as last reported
+	known   Known
+	heardAt time.Duration
+	heard   bool   // its heartbeats arrive
+	willing bool   // it hears this run and is not stuck
+	refused uint64 // a run of the peer that has lost state
+	due     bool   // a heartbeat should leave at once
+}
+
+// heartbeat is the content of a frame of type frameHeartbeat. Shape: the fields in this order, as uvarints.
+type heartbeat struct {
+	start    uint64
+	opened   uint64 // Identity.Position
+	position uint64
+	stuck    bool
+	hears    uint64 // the run of the receiver whose heartbeats arrive, or 0
+	refuses  uint64 // a run of the receiver that has lost state, or 0
+}
+
+// NewLiveness returns a Liveness without peers. Errors: ErrInvalid.
+func NewLiveness(o LivenessOptions) (*Liveness, error) {
+	if err := o.Identity.check(o.Transport); err != nil {
+		return nil, err
+	}
+	o.Heartbeat = cmp.Or(o.Heartbeat, defaultHeartbeat)
+	o.Silence, o.Stuck = cmp.Or(o.Silence, 5*o.Heartbeat), cmp.Or(o.Stuck, 5*time.Second)
+	if o.Changed == nil || o.Heartbeat < 0 || o.Silence <= o.Heartbeat || o.Stuck < 0 {
+		return nil, fmt.Errorf("%w: Changed is required, and Silence must exceed Heartbeat", ErrInvalid)
+	}
+	return &Liveness{options: o, position: o.Identity.Position}, nil
+}
+
+// Add starts the exchange with a server, unless it runs already. Heartbeats of other servers are ignored.
+func (l *Liveness) Add(server ServerID, known Known) {
+	if i, found := l.find(server); !found && server.Valid() && server != l.options.Identity.Server {
+		l.peers = slices.Insert(l.peers, i, &contact{state: PeerState{Server: server}, known: known, due: true})
+	}
+}
+
+// Remove ends the exchange with a server that has left the cluster.
+func (l *Liveness) Remove(server ServerID) {
+	l.Closed(server)
+	if i, found := l.find(server); found {
+		l.peers = slices.Delete(l.peers, i, i+1)
+	}
+}
+
+// Known returns what this server remembers about a peer.
+func (l *Liveness) Known(server ServerID) Known {
+	if i, found := l.find(server); found {
+		return l.peers[i].known
+	}
+	return Known{}
+}
+
+// Closed reports that the connection for heartbeats has ended. The peer is down at once.
+func (l *Liveness) Closed(server ServerID) {
+	if i, found := l.find(server); found {
+		l.peers[i].heard = false
+		l.report(l.peers[i])
+	}
+}
+
+// Progress reports that all shards have answered a probe, and that the disk is idle or completes its syncs.
+// position is the synced end of the commit log. It must not exceed the Identity.Position of any later start.
+func (l *Liveness) Progress(now time.Duration, position uint64) {
+	l.progressAt, l.position = now, max(l.position, position)
+}
+
+// Err returns ErrLostState once a peer has proved that the data directory is older than it was before. All peers
+// are down from then on. The caller sets all replicas aside, and goes on with a new ServerID.
+func (l *Liveness) Err() error { return l.err }
+
+// Receive handles a frame for which IsHeartbeat is true. The frame is borrowed. from is the server that the link
+// has authenticated. Step must follow. Errors: ErrMalformed, ErrVersion; the caller should then close the link.
+func (l *Liveness) Receive(now time.Duration, from ServerID, frame []byte) error {
+	run, r, err := openFrame(frame, frameHeartbeat)
+	if err != nil {
+		return err
+	}
+	h := heartbeat{r.counter(), r.number(), r.number(), r.flag(), r.number(), r.number()}
+	if !r.done() || run == 0 || h.start == 0 {
+		return fmt.Errorf("%w: heartbeat", ErrMalformed)
+	}
+	i, found := l.find(from)
+	if !found {
+		return nil
+	}
+	c, own := l.peers[i], l.options.Identity
+	if h.refuses == own.Run && l.err == nil {
+		l.err = fmt.Errorf("%w: server %x has seen a later state of this data directory", ErrLostState, uint64(from))
+	}
+	if run != c.known.Run {
+		// A late heartbeat of an earlier run also ends here. Nobody is left to read that refusal.
+		if h.start <= c.known.Start || h.opened < c.known.Position {
+			c.refused = run
+			return nil
+		}
+		c.known, c.heard = Known{Start: h.start, Run: run}, false
+	}
+	c.known.Position = max(c.known.Position, h.position)
+	c.due = c.due || !c.heard
+	c.heard, c.heardAt, c.willing = true, now, h.hears == own.Run && !h.stuck
+	l.report(c)
+	return nil
+}
+
+// Step sends the heartbeats that are due, and notices silence. now is the time of a monotonic clock. Step returns
+// the time at which it must be called again.
+func (l *Liveness) Step(now time.Duration) (next time.Duration) {
+	if !l.started {
+		l.started, l.progressAt, l.beatAt = true, now, now
+	}
+	l.stuck = now-l.progressAt >= l.options.Stuck
+	all := now >= l.beatAt
+	if all {
+		l.beatAt = now + l.options.Heartbeat
+	}
+	next = l.beatAt
+	for _, c := range l.peers {
+		if silentAt := c.heardAt + l.options.Silence; c.heard && now < silentAt {
+			next = min(next, silentAt)
+		} else {
+			c.heard = false
+		}
+		if l.report(c); all || c.due {
+			l.beat(c)
+		}
+	}
+	return next
+}
+
+func (l *Liveness) beat(c *contact) {
+	own, hears := l.options.Identity, uint64(0)
+	if c.heard {
+		hears = c.known.Run
+	}
+	c.due = false
+	l.frame = appendNumbers(appendFrameHead(l.frame[:0], frameHeartbeat, own.Run),
+		own.Start, own.Position, l.position, bit(l.stuck || l.err != nil), hears, c.refused)
+	l.options.Transport.Send(c.state.Server, LaneControl, l.frame)
+}
+
+func (l *Liveness) report(c *contact) {
+	state := PeerState{c.state.Server, c.known.Run, c.heard && c.willing && !l.stuck && l.err == nil}
+	if state != c.state {
+		c.state = state
+		l.options.Changed(state)
+	}
+}
+
+func (l *Liveness) find(server ServerID) (int, bool) {
+	return slices.BinarySearchFunc(l.peers, server, func(c *contact, id ServerID) int { return cmp.Compare(c.state.Server, id) })
+}

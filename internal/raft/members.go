@@ -1,0 +1,236 @@
+package raft
+
+import (
+	"fmt"
+	"slices"
+
+	etcd "go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/confchange"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+	"google.golang.org/protobuf/proto"
+)
+
+// Members are the replicas of a group. Each list is sorted.
+type Members struct {
+	Voters   []ReplicaID
+	Outgoing []ReplicaID // the former voters during a joint change; decisions then need a majority of both lists
+	Learners []ReplicaID // get entries and do not count for a quorum
+}
+
+// SetVoters makes the leader work towards these voters, and towards no learners:
+//
+//  1. Each new replica becomes a learner. Its server must call Shard.Join.
+//  2. When all learners have caught up, one joint change replaces the voters.
+//  3. A leader that is not among the new voters hands over to one of them.
+//  4. Status.Settled reports the end.
+//
+// A later call replaces the wish. The wish ends with the leadership, so the machine repeats it in Lead. Any
+// leader completes a joint change that has begun. Errors: ErrNotLeader, ErrInvalid.
+func (r *Replica) SetVoters(voters []ReplicaID) error {
+	if err := checkVoters(voters); err != nil {
+		return err
+	}
+	if !r.serving() {
+		return ErrNotLeader
+	}
+	r.office.wanted, r.office.settled = slices.Sorted(slices.Values(voters)), false
+	r.touch()
+	return nil
+}
+
+func checkVoters(voters []ReplicaID) error {
+	if len(voters) == 0 || len(voters) > VotersMax {
+		return fmt.Errorf("%w: %d voters, want 1 to %d", ErrInvalid, len(voters), VotersMax)
+	}
+	for i, id := range voters {
+		if !id.Server().Valid() || slices.ContainsFunc(voters[:i], func(other ReplicaID) bool { return other.Server() == id.Server() }) {
+			return fmt.Errorf("%w: voter %v needs a valid server of its own", ErrInvalid, id)
+		}
+	}
+	return nil
+}
+
+// changeMembers takes the next step of SetVoters.
+func (r *Replica) changeMembers() {
+	o, m := r.office, r.members
+	if !r.serving() || o.wanted == nil && !m.joint() || o.change > r.window.applied || o.successor != 0 {
+		return
+	}
+	unwanted, missing := without(m.Learners, o.wanted), without(o.wanted, m.all())
+	switch {
+	case m.joint() && slices.Contains(m.Voters, r.id):
+		r.proposeChange(&pb.ConfChangeV2{}) // leaves the joint configuration
+	case m.joint():
+		if o.rest == 0 {
+			_ = r.Transfer(0) // without a successor, the next tick tries again
+		}
+	case len(unwanted) > 0:
+		r.proposeChange(&pb.ConfChangeV2{Changes: changes(pb.ConfChangeRemoveNode, unwanted[:1])})
+	case len(missing) > 0:
+		r.proposeChange(&pb.ConfChangeV2{Changes: changes(pb.ConfChangeAddLearnerNode, missing[:1])})
+	case slices.Equal(m.Voters, o.wanted):
+		r.settle()
+	case majority(o.wanted, r.caughtUp) && !slices.ContainsFunc(m.Learners, func(id ReplicaID) bool { return !r.caughtUp(id) }):
+		r.proposeChange(&pb.ConfChangeV2{Transition: pb.ConfChangeTransitionJointExplicit.Enum(),
+			Changes: append(changes(pb.ConfChangeAddNode, m.Learners), changes(pb.ConfChangeRemoveNode, without(m.Voters, o.wanted))...)})
+	}
+}
+
+// caughtUp reports whether a member has everything that was committed at the last tick.
+func (r *Replica) caughtUp(id ReplicaID) bool {
+	f := r.office.follower(id)
+	return f == nil || r.reachable(id) && f.state == tracker.StateReplicate && f.match >= max(r.office.tickCommit, r.office.change)
+}
+
+func (r *Replica) proposeChange(change *pb.ConfChangeV2) {
+	o := r.office
+	if r.do(func(n *etcd.RawNode) { _ = n.ProposeConfChange(change) }) {
+		o.change, o.barrier = r.window.last(), 0
+	}
+}
+
+// settle commits an empty entry. A commit index reaches the disk only together with an entry. Without this one, the
+// voters could restart in the joint configuration and wait for members that have been deleted.
+func (r *Replica) settle() {
+	switch o := r.office; {
+	case o.barrier == 0:
+		if r.do(func(n *etcd.RawNode) { _ = n.Propose(nil) }) {
+			o.barrier = r.window.last()
+		}
+	case r.commit >= o.barrier:
+		o.wanted, o.settled, r.changeDue = nil, true, true
+	}
+}
+
+// applyChange switches to the members of a committed entry.
+func (r *Replica) applyChange(e *pb.Entry) bool {
+	members, change, err := r.members.after(e)
+	if err != nil {
+		r.stop(fmt.Errorf("%w: %w", ErrFailed, err))
+		return false
+	}
+	r.members, r.changeDue = members, true
+	if r.office != nil {
+		r.listFollowers()
+	}
+	return r.do(func(n *etcd.RawNode) { n.ApplyConfChange(change) })
+}
+
+// after returns the members after an entry that changes them, by the library's rules.
+func (m Members) after(e *pb.Entry) (next Members, change *pb.ConfChangeV2, err error) {
+	defer catch(&err)
+	change = &pb.ConfChangeV2{}
+	if err = proto.Unmarshal(e.Data, change); err != nil {
+		return m, nil, fmt.Errorf("change of members in entry %d: %w", e.GetIndex(), err)
+	}
+	c := confchange.Changer{Tracker: tracker.MakeProgressTracker(1, 0)}
+	if c.Tracker.Config, c.Tracker.Progress, err = confchange.Restore(c, m.toLibrary()); err != nil {
+		return m, nil, fmt.Errorf("members before entry %d: %w", e.GetIndex(), err)
+	}
+	if _, joint := change.EnterJoint(); joint {
+		c.Tracker.Config, _, err = c.EnterJoint(change.GetTransition() != pb.ConfChangeTransitionJointExplicit, change.Changes...)
+	} else if change.LeaveJoint() {
+		c.Tracker.Config, _, err = c.LeaveJoint()
+	} else {
+		c.Tracker.Config, _, err = c.Simple(change.Changes...)
+	}
+	state := c.Tracker.ConfState()
+	if next = membersOf(state); err == nil && (!next.valid() || len(state.LearnersNext) > 0 || state.GetAutoLeave()) {
+		err = ErrMalformed // this package proposes no such change
+	}
+	if err != nil {
+		return m, nil, fmt.Errorf("change of members in entry %d: %w", e.GetIndex(), err)
+	}
+	return next, change, nil
+}
+
+func changes(kind pb.ConfChangeType, ids []ReplicaID) (list []*pb.ConfChangeSingle) {
+	for _, id := range ids {
+		list = append(list, &pb.ConfChangeSingle{Type: kind.Enum(), NodeId: new(uint64(id))})
+	}
+	return list
+}
+
+func (m Members) joint() bool { return len(m.Outgoing) > 0 }
+
+func (m Members) votes(id ReplicaID) bool {
+	return slices.Contains(m.Voters, id) || slices.Contains(m.Outgoing, id)
+}
+
+// all returns each member once, sorted.
+func (m Members) all() []ReplicaID {
+	ids := slices.Concat(m.Voters, m.Outgoing, m.Learners)
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// quorum reports whether the members that count could decide together. It only guides timers.
+func (m Members) quorum(counts func(ReplicaID) bool) bool {
+	return majority(m.Voters, counts) && (!m.joint() || majority(m.Outgoing, counts))
+}
+
+func majority(ids []ReplicaID, counts func(ReplicaID) bool) bool {
+	n := 0
+	for _, id := range ids {
+		if counts(id) {
+			n++
+		}
+	}
+	return 2*n > len(ids)
+}
+
+func without(ids, others []ReplicaID) []ReplicaID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id ReplicaID) bool { return slices.Contains(others, id) })
+}
+
+func (m Members) clone() Members {
+	return Members{slices.Clone(m.Voters), slices.Clone(m.Outgoing), slices.Clone(m.Learners)}
+}
+
+// valid reports whether the lists are short and sorted, and whether no learner votes. A replica that joins has no members.
+func (m Members) valid() bool {
+	for _, list := range [][]ReplicaID{m.Voters, m.Outgoing, m.Learners} {
+		for i, id := range list {
+			if i >= membersMax || !id.Server().Valid() || i > 0 && id <= list[i-1] || len(m.Voters) == 0 {
+				return false
+			}
+		}
+	}
+	return !slices.ContainsFunc(m.Learners, m.votes)
+}
+
+func (m Members) toLibrary() *pb.ConfState {
+	return &pb.ConfState{Voters: convert[uint64](m.Voters), VotersOutgoing: convert[uint64](m.Outgoing), Learners: convert[uint64](m.Learners)}
+}
+
+func membersOf(s *pb.ConfState) Members {
+	return Members{convert[ReplicaID](s.GetVoters()), convert[ReplicaID](s.GetVotersOutgoing()), convert[ReplicaID](s.GetLearners())}
+}
+
+func convert[To, From ~uint64](list []From) (result []To) {
+	for _, v := range list {
+		result = append(result, To(v))
+	}
+	return result
+}
+
+// appendMembers appends voters, outgoing voters and learners. Shape of each list, in uvarints: count | ids.
+func appendMembers(dst []byte, m Members) []byte {
+	for _, list := range [][]ReplicaID{m.Voters, m.Outgoing, m.Learners} {
+		dst = appendNumbers(appendNumbers(dst, uint64(len(list))), convert[uint64](list)...)
+	}
+	return dst
+}
+
+func (r *reader) members() (m Members) {
+	for _, list := range []*[]ReplicaID{&m.Voters, &m.Outgoing, &m.Learners} {
+		for range r.upTo(membersMax) {
+			*list = append(*list, r.replica())
+		}
+	}
+	if !m.valid() {
+		r.fail()
+	}
+	return m
+}

@@ -1,0 +1,147 @@
+package raft
+
+import (
+	"slices"
+
+	etcd "go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
+)
+
+// An office is the state of one leadership.
+type office struct {
+	followers []follower // all other members
+
+	serving  bool  // the machine's current leadership belongs to this office
+	released Index // the values of the last Machine.Release
+	reported Round
+
+	asked, confirmed Round
+
+	tickCommit Index // the commit index at the last tick
+	stalled    int   // ticks since the commit index has moved
+
+	successor ReplicaID // the target of a transfer
+	handing   bool      // the library knows the transfer
+	waited    int       // ticks since the transfer began
+	rest      int       // ticks until a joint change tries another transfer
+
+	wanted  []ReplicaID // voters to reach, or nil
+	change  Index       // the last change of members that this office has proposed
+	barrier Index       // an entry that was proposed after the last change was applied, or 0
+	settled bool
+}
+
+// follower is the leader's view of another member.
+type follower struct {
+	id            ReplicaID
+	match         Index             // a copy from the library
+	state         tracker.StateType // a copy from the library
+	commit        Index             // the commit index that it has reported; 0 makes the leader ask
+	absent        bool              // its server does not run it
+	wantsSnapshot bool              // Machine.SendSnapshot is due
+}
+
+func (r *Replica) takeOffice() {
+	r.office = &office{asked: r.round, confirmed: r.round, reported: r.round, tickCommit: r.commit}
+	r.roundOpen = false
+	r.listFollowers()
+}
+
+// listFollowers makes the followers match the members.
+func (r *Replica) listFollowers() {
+	ids := r.members.all()
+	list := make([]follower, 0, len(ids))
+	for _, id := range ids {
+		if f := r.office.follower(id); f != nil {
+			list = append(list, *f)
+		} else if id != r.id {
+			list = append(list, follower{id: id})
+		}
+	}
+	r.office.followers = list
+}
+
+// follower returns a member, or nil. o may be nil.
+func (o *office) follower(id ReplicaID) *follower {
+	if o != nil {
+		for i := range o.followers {
+			if o.followers[i].id == id {
+				return &o.followers[i]
+			}
+		}
+	}
+	return nil
+}
+
+// reachable reports whether messages to a member can be answered.
+func (r *Replica) reachable(id ReplicaID) bool {
+	if f := r.office.follower(id); f != nil && f.absent {
+		return false
+	}
+	return id == r.id || r.shard.peers[id.Server()] != nil
+}
+
+// wake keeps a leader busy until a member has answered.
+func (r *Replica) wake(id ReplicaID) {
+	if f := r.office.follower(id); f != nil {
+		f.commit, f.absent = 0, false
+		r.shard.markBusy(r)
+	}
+}
+
+func (s *Shard) markBusy(r *Replica) {
+	if !r.busy {
+		r.busy = true
+		s.busy = append(s.busy, r)
+	}
+}
+
+// tick ticks the busy leaders together, so that their heartbeats share frames. After a pause it ticks only once.
+func (s *Shard) tick() {
+	if s.now < s.tickAt {
+		return
+	}
+	s.tickAt = s.now + s.options.Heartbeat
+	s.busy = slices.DeleteFunc(s.busy, func(r *Replica) bool {
+		if r.office == nil || r.idle() {
+			r.busy = false
+			return true
+		}
+		s.stats.Ticks++
+		r.tick()
+		return false
+	})
+}
+
+// idle reports whether a leader has nothing to repeat and nothing to wait for.
+func (r *Replica) idle() bool {
+	o, last := r.office, r.window.last()
+	if r.commit < last || o.confirmed < r.round || o.successor != 0 || r.members.joint() || !r.members.quorum(r.reachable) {
+		return false
+	}
+	for i := range o.followers {
+		f := &o.followers[i]
+		if r.reachable(f.id) && f.state != tracker.StateSnapshot && (f.match < last || f.commit < r.commit) {
+			return false
+		}
+	}
+	return true
+}
+
+func (r *Replica) tick() {
+	o := r.office
+	if o.stalled++; r.commit > o.tickCommit || r.commit == r.window.last() {
+		o.stalled = 0
+	}
+	o.tickCommit, o.rest = r.commit, max(o.rest-1, 0)
+	o.asked = o.confirmed // asks again, because a change of members can leave the library's question open
+	if !r.do((*etcd.RawNode).Tick) || r.office == nil {
+		return
+	}
+	r.watchTransfer()
+	// A snapshot waits for the commit of the leader's state, and that commit may wait for the snapshot's receiver.
+	if o.stalled >= electionTicks && r.capturing && r.checkpoint > r.commit &&
+		slices.ContainsFunc(o.followers, func(f follower) bool { return f.state == tracker.StateSnapshot }) {
+		r.Reload()
+	}
+}

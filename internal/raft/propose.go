@@ -1,0 +1,128 @@
+package raft
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	etcd "go.etcd.io/raft/v3"
+)
+
+// MayPropose reports whether the machine may change its state now. The machine asks before each turn, and proposes
+// the changes of the turn before the shard gets another call.
+//
+// Errors: ErrNotLeader; ErrBusy while a limit is reached, the log is full, the members change or the leader hands
+// over. Machine.Proceed or Machine.Follow follows ErrBusy.
+func (r *Replica) MayPropose() error {
+	if !r.serving() {
+		return ErrNotLeader
+	}
+	if r.hasRoom() {
+		return nil
+	}
+	r.refused = true
+	r.touch()
+	return ErrBusy
+}
+
+// serving reports whether the leadership that the machine knows still exists.
+func (r *Replica) serving() bool { return r.office != nil && r.office.serving }
+
+func (r *Replica) hasRoom() bool {
+	// Entries behind an uncommitted change could give the longest log to a member that may not campaign. It would
+	// refuse its vote to all others if the leader failed then.
+	if r.office.successor != 0 || r.office.change > r.window.applied {
+		return false
+	}
+	s, open := r.shard, r.window.own.open
+	return !s.full && open < s.options.GroupBytes && (open == 0 || !s.crowded())
+}
+
+// Propose replicates changes that the machine has made to its state already, and returns the index of their entry.
+// data is borrowed. The limits of MayPropose do not apply, so a large turn can propose several entries.
+//
+// After an error the changes are in no entry, so the replica reloads. Errors: ErrNotLeader; ErrBusy if the
+// leader hands over; ErrInvalid if data is empty or exceeds EntryBytesMax.
+func (r *Replica) Propose(data []byte) (Index, error) {
+	var err error
+	switch {
+	case !r.serving():
+		err = ErrNotLeader
+	case len(data) == 0 || len(data) > EntryBytesMax:
+		err = fmt.Errorf("%w: an entry of %d bytes", ErrInvalid, len(data))
+	case !r.do(func(n *etcd.RawNode) { err = n.Propose(data) }):
+		err = ErrNotLeader
+	case err != nil:
+		err = ErrBusy
+	default:
+		r.tip = position{r.window.last(), r.term}
+		return r.tip.index, nil
+	}
+	r.Reload()
+	return 0, err
+}
+
+// Tip returns the newest entry that the machine's state depends on. Output that has read the state waits until
+// Machine.Release reaches this index.
+func (r *Replica) Tip() Index { return max(r.tip.index, r.window.applied) }
+
+// Confirm asks a quorum whether the replica still leads, without a write to any disk. A linearizable answer that
+// has no entry of its own, such as a read or a refusal, waits until Machine.Release reaches both the returned round
+// and Tip. All calls before the next step share one round. Errors: ErrNotLeader.
+func (r *Replica) Confirm() (Round, error) {
+	if !r.serving() {
+		return 0, ErrNotLeader
+	}
+	if !r.roundOpen {
+		r.round, r.roundOpen = r.round+1, true
+		r.touch()
+	}
+	return r.round, nil
+}
+
+func (r *Replica) askForConfirmation() {
+	r.roundOpen = false
+	if o := r.office; o != nil && o.asked < r.round {
+		o.asked = r.round
+		r.do(func(n *etcd.RawNode) { n.ReadIndex(binary.LittleEndian.AppendUint64(nil, uint64(r.round))) })
+	}
+}
+
+// confirm takes the library's answer to askForConfirmation.
+func (o *office) confirm(context []byte) {
+	o.confirmed = max(o.confirmed, Round(binary.LittleEndian.Uint64(context)))
+}
+
+// promote starts the machine's leadership when it has applied the whole log.
+func (r *Replica) promote() {
+	if o := r.office; o != nil && !r.leads && !r.reloading && r.window.applied == r.window.last() && !r.Ahead() {
+		r.leads, o.serving, o.released = true, true, 0
+		r.machine.Lead(r.term)
+	}
+}
+
+func (r *Replica) demote() {
+	if r.leads && !r.serving() {
+		r.leads, r.refused = false, false
+		r.machine.Follow()
+	}
+}
+
+// release reports commits. A leader's log never changes, so each index names the entry that it has proposed.
+func (r *Replica) release() {
+	if o := r.office; r.serving() && (r.commit > o.released || o.confirmed > o.reported) {
+		o.released, o.reported = r.commit, o.confirmed
+		r.machine.Release(o.released, o.reported)
+	}
+}
+
+func (r *Replica) proceed() {
+	switch s := r.shard; {
+	case !r.refused || !r.serving():
+	case r.hasRoom():
+		r.refused = false
+		r.machine.Proceed()
+	case s.crowded() && !r.blocked:
+		r.blocked = true
+		s.blocked = append(s.blocked, r)
+	}
+}

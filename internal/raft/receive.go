@@ -1,0 +1,133 @@
+package raft
+
+import (
+	"fmt"
+
+	etcd "go.etcd.io/raft/v3"
+)
+
+// Receive handles a message from Unpack. m.Body is borrowed. A message for a group that has no shard goes to any
+// shard, which tells the sender so. Errors: ErrMalformed; the caller should then close the link.
+func (s *Shard) Receive(m Message) error {
+	if !s.admits(m) {
+		s.stats.Dropped++
+		return nil
+	}
+	var b body
+	if err := b.decode(m, s.options.Identity.Server); err != nil {
+		return err
+	}
+	if b.kind == kindOffer {
+		return fmt.Errorf("%w: an offer without its snapshot for group %d", ErrMalformed, m.Group)
+	}
+	switch r := s.replicas[m.Group]; {
+	case r != nil && r.id == b.to && r.node != nil:
+		r.receive(&b)
+	case b.kind == kindAppend || b.kind == kindBeat || b.kind == kindLeading || b.kind == kindFollowing:
+		s.send(m.Group, &body{kind: kindAbsent, from: b.to, to: b.from})
+	}
+	return nil
+}
+
+// admits reports whether a message comes from the run of a server that Liveness has accepted.
+func (s *Shard) admits(m Message) bool {
+	p := s.peers[m.From]
+	return p != nil && p.run == m.Run
+}
+
+func (r *Replica) receive(b *body) {
+	if b.kind > kindOffer {
+		r.receiveNotice(b)
+		return
+	}
+	if !r.accepts(b) {
+		r.shard.stats.Dropped++
+		return
+	}
+	switch b.kind {
+	case kindAppend:
+		r.takeOver = r.takeOver && len(b.entries) == 0
+		r.floor = Index(b.extra)
+	case kindBeat:
+		// The leader sends only a commit index that this replica has confirmed.
+		if own := r.window.term(b.commit); b.commit > r.window.last() || own != 0 && b.logTerm != 0 && own != b.logTerm {
+			r.lose(fmt.Sprintf("its log lacks the committed entry %d, which it has confirmed to %v", b.commit, b.from))
+			return
+		}
+	case kindAppendAnswer, kindBeatAnswer:
+		if f := r.office.follower(b.from); f != nil && b.term == r.term {
+			f.absent, f.commit = false, max(f.commit, b.commit)
+		}
+	case kindPreVote, kindVote:
+		r.askedForVote(b)
+	case kindTakeOver:
+		r.takeOver = r.takeOver || b.term == r.term && b.from == r.leader
+		r.touch()
+		return
+	}
+	term := r.term
+	if r.step(b.toLibrary()) && b.kind == kindVote && b.flag && r.term > term {
+		r.cause = CauseTransfer
+	}
+}
+
+// accepts reports whether the replica has room for a message, and whether the message is possible.
+func (r *Replica) accepts(b *body) bool {
+	switch {
+	case r.installing || len(r.held) >= heldMax:
+		return false
+	case b.kind == kindAppendAnswer && r.office != nil && b.term == r.term:
+		return b.index <= r.window.last()
+	case b.kind != kindAppend:
+		return true
+	}
+	// Entries that wait for their commit never block more entries, because the commit may need these.
+	behind := r.window.applied < r.commit && r.window.own.open >= 2*r.shard.options.GroupBytes
+	if r.shard.full || behind {
+		for _, e := range b.entries {
+			if len(e.Data) > 0 {
+				return false // the leader sends them again after a tick
+			}
+		}
+	}
+	return true
+}
+
+// peerDown handles a server that is unreachable, stuck or restarted.
+func (r *Replica) peerDown(server ServerID, cause Cause) {
+	switch {
+	case r.node == nil:
+	case r.office != nil:
+		for _, f := range r.office.followers {
+			if f.id.Server() == server {
+				r.unreachable(f.id)
+			}
+		}
+	case r.leader.Server() == server:
+		r.forgetLeader(cause)
+	case r.leader == 0:
+		r.touch() // a campaign may be pointless now
+	}
+}
+
+// unreachable makes the leader stop sending entries to a member until the member answers.
+func (r *Replica) unreachable(id ReplicaID) {
+	r.do(func(n *etcd.RawNode) { n.ReportUnreachable(uint64(id)) })
+}
+
+// peerUp handles a server that has become reachable.
+func (r *Replica) peerUp(server ServerID) {
+	if r.node == nil || r.leader != 0 && r.office == nil {
+		return
+	}
+	for _, id := range r.members.all() {
+		switch {
+		case id.Server() != server:
+		case r.office != nil:
+			r.wake(id)
+		default:
+			r.tell(id, kindWake, r.term)
+			r.hastenCampaign()
+		}
+	}
+}

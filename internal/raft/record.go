@@ -1,0 +1,110 @@
+package raft
+
+import (
+	"fmt"
+	"math"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// A record begins with its type and its serial number. The records of a replica are numbered without gaps, so a
+// recovery knows which records a checkpoint replaces, and whether one is missing. All numbers are uvarints.
+//
+//	first   type | serial | state
+//	vote    type | serial | term | vote
+//	entry   type | serial | index | term | change (0 or 1) | index-commit | index-base | data
+//	lost    type | serial
+//
+//	state   version | group | replica | serial | term | vote | commit | index | term at index | members | entries
+//
+// An entry replaces all entries from its index on. base is the beginning of the window. A checkpoint is a state.
+// The data of a change is the library's ConfChangeV2 in protocol buffers. The commit log adds checksums.
+const (
+	recordFirst = 1
+	recordVote  = 2
+	recordEntry = 3
+	recordLost  = 4
+
+	stateVersion = 1
+)
+
+func (r *Replica) beginRecord(recordType uint64) []byte {
+	r.serial++
+	return appendNumbers(r.shard.head[:0], recordType, r.serial)
+}
+
+func (r *Replica) write(head, body []byte) {
+	r.shard.head = head
+	r.shard.stats.Records++
+	r.mark = r.log.Append(head, body)
+}
+
+func (r *Replica) writeFirst() {
+	head := r.beginRecord(recordFirst)
+	r.write(r.appendState(head), nil)
+}
+
+func (r *Replica) writeVote() {
+	r.write(appendNumbers(r.beginRecord(recordVote), uint64(r.term), uint64(r.vote)), nil)
+}
+
+// writeEntry also stores the commit index, which has no record of its own: that would cost a second sync for each
+// proposal. The index stops at the entry, because a crash may lose the next record.
+func (r *Replica) writeEntry(e *pb.Entry) {
+	index := e.GetIndex()
+	r.write(appendNumbers(r.beginRecord(recordEntry), index, e.GetTerm(), bit(isChange(e)),
+		index-min(index, uint64(r.commit)), index-uint64(r.window.base.index)), e.Data)
+}
+
+func (r *Replica) writeLost() { r.write(r.beginRecord(recordLost), nil) }
+
+func (r *Replica) appendState(dst []byte) []byte {
+	at := r.appliedPosition()
+	dst = appendNumbers(dst, stateVersion, uint64(r.group), uint64(r.id), r.serial, uint64(r.term), uint64(r.vote), uint64(r.commit),
+		uint64(at.index), uint64(at.term))
+	return appendEntries(appendMembers(dst, r.members), r.window.between(at.index, r.window.last()))
+}
+
+// readState starts a recovery from a checkpoint or a first record.
+func (rec *Recovery) readState(r *reader) error {
+	if version := r.number(); !r.bad && version != stateVersion {
+		return fmt.Errorf("%w: stored state of version %d", ErrVersion, version)
+	}
+	rec.group, rec.id, rec.serial = GroupID(r.number()), r.replica(), r.counter()
+	rec.term, rec.vote, rec.commit = Term(r.counter()), r.replica(), Index(r.counter())
+	at := position{Index(r.upTo(uint64(rec.commit))), Term(r.upTo(uint64(rec.term)))}
+	rec.members = r.members()
+	rec.window.reset(at)
+	for _, e := range r.entries(at, rec.term, math.MaxInt) {
+		rec.window.put(e)
+	}
+	empty := at.index == 0
+	if !r.done() || rec.id == 0 || rec.term == 0 || rec.commit > rec.window.last() || empty != (at.term == 0) || empty != (len(rec.members.Voters) == 0) {
+		return damaged("its stored state")
+	}
+	rec.begun = true
+	return nil
+}
+
+func (rec *Recovery) readVote(r *reader) error {
+	term, vote := Term(r.counter()), r.replica()
+	if !r.done() || term < rec.term {
+		return damaged("the record of a vote")
+	}
+	rec.term, rec.vote = term, vote
+	return nil
+}
+
+func (rec *Recovery) readEntry(r *reader) error {
+	w := &rec.window
+	index, term, change := Index(r.upTo(uint64(w.last())+1)), Term(r.upTo(uint64(rec.term))), r.flag()
+	commit, base := index-Index(r.upTo(uint64(index))), index-Index(r.upTo(uint64(index)))
+	if r.bad || index <= rec.commit || term < max(w.term(index-1), 1) || len(r.rest) > EntryBytesMax {
+		return damaged("the record of an entry")
+	}
+	w.put(newEntry(index, term, change, r.rest))
+	rec.commit, rec.floor = max(rec.commit, commit), base
+	return nil
+}
+
+func damaged(what string) error { return fmt.Errorf("%w: %s: %w", ErrLostState, what, ErrMalformed) }

@@ -1,0 +1,251 @@
+package raft
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	etcd "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// A Replica is the local member of one group. It belongs to the goroutine of its shard.
+type Replica struct {
+	shard   *Shard
+	group   GroupID
+	id      ReplicaID
+	machine Machine
+	log     Log
+	node    *etcd.RawNode // nil after a stop
+	err     error         // the reason of the stop
+	slot    int           // index in Shard.list
+
+	durable
+	mark Mark   // of the newest record
+	held []held // oldest first
+
+	role      Role
+	cause     Cause
+	leader    ReplicaID
+	office    *office // nil unless role is Leader
+	appliable Index   // the entries up to this one are committed and synced
+	floor     Index   // all members have the entries up to this one
+
+	// The machine.
+	tip        position // its newest proposal; the machine is ahead while this is after window.applied
+	round      Round    // the newest round that it has asked for
+	checkpoint Index    // index of the state that it has captured, if capturing is set
+	installed  []*pb.Message
+	capturing  bool
+	roundOpen  bool // the library has not been asked for round yet
+	leads      bool // it got Lead and no Follow since
+	applying   bool // it is in Apply or Checkpoint
+	paused     bool // Apply has returned false
+	reloading  bool
+	installing bool // it stores a snapshot; installed waits for that
+	refused    bool // MayPropose has returned ErrBusy
+
+	// Calls of the machine that are due.
+	reloadDue, changeDue, stopDue bool
+
+	// Campaigns.
+	campaignAt time.Duration
+	heapSlot   int   // index in Shard.campaigns plus 1, or 0
+	attempts   uint8 // determines the next delay
+	founder    bool  // the replica is the preferred first leader
+	takeOver   bool  // the leader has asked it to campaign
+
+	// The lists of the shard that contain the replica.
+	dirty, postponed, waits, blocked, busy bool
+}
+
+// durable is the state of a replica that survives a restart.
+type durable struct {
+	serial  uint64 // the number of the newest record
+	term    Term
+	vote    ReplicaID
+	commit  Index
+	members Members // as of window.applied
+	window  window
+}
+
+// Found creates a replica of a new group. All founding replicas need the same voters, and machines with equal
+// states. The first voter is the preferred leader.
+//
+// Found and Join are only for an id that has never had durable state. Errors: ErrInvalid, ErrLostState.
+func (s *Shard) Found(spec Spec, voters []ReplicaID) (*Replica, error) {
+	if err := checkVoters(voters); err != nil {
+		return nil, err
+	}
+	if !slices.Contains(voters, spec.Replica) {
+		return nil, fmt.Errorf("%w: replica %v is not among the voters", ErrInvalid, spec.Replica)
+	}
+	// The log begins after index 1. So a replica that joins always gets a snapshot, which has the members and
+	// the state from before the founding.
+	state := durable{term: 1, commit: 1, members: Members{Voters: slices.Sorted(slices.Values(voters))}}
+	state.window = window{base: position{1, 1}, applied: 1}
+	r, err := s.create(spec, state, voters)
+	if err != nil {
+		return nil, err
+	}
+	if r.founder = voters[0] == r.id; !r.founder {
+		r.attempts = 2
+	}
+	return r, nil
+}
+
+// Join creates an empty replica of an existing group. It gets a snapshot when the leader has added it, see
+// Replica.SetVoters. others are the members as far as the caller knows; they are told that the replica is there.
+func (s *Shard) Join(spec Spec, others []ReplicaID) (*Replica, error) {
+	return s.create(spec, durable{term: 1}, others)
+}
+
+func (s *Shard) create(spec Spec, state durable, others []ReplicaID) (*Replica, error) {
+	r, err := s.open(spec, state)
+	if err != nil {
+		return nil, err
+	}
+	r.writeFirst()
+	r.tellAll(others, kindWake, r.term)
+	return r, nil
+}
+
+// Recover opens a replica with the state that a Recovery has read. Errors: those of Recovery.Finish, ErrInvalid.
+func (s *Shard) Recover(spec Spec, rec *Recovery) (*Replica, error) {
+	if err := rec.Finish(); err != nil {
+		return nil, err
+	}
+	if rec.group != spec.Group || rec.id != spec.Replica || rec.reload {
+		return nil, fmt.Errorf("%w: the state belongs to replica %v of group %d, or to a reload", ErrInvalid, rec.id, rec.group)
+	}
+	r, err := s.open(spec, rec.durable)
+	if err != nil {
+		return nil, err
+	}
+	rec.err = fmt.Errorf("%w: the recovery was used already", ErrInvalid)
+	r.tellAll(r.members.all(), kindWake, r.term)
+	return r, nil
+}
+
+func (s *Shard) open(spec Spec, state durable) (*Replica, error) {
+	switch local := s.options.Identity; {
+	case spec.Replica.Server() != local.Server || spec.Machine == nil || spec.Log == nil:
+		return nil, fmt.Errorf("%w: replica %v needs a machine, a log and the local server", ErrInvalid, spec.Replica)
+	case s.replicas[spec.Group] != nil:
+		return nil, fmt.Errorf("%w: group %d has a replica here", ErrInvalid, spec.Group)
+	case spec.OnlyInStart != 0 && spec.OnlyInStart != local.Start:
+		return nil, fmt.Errorf("%w: it was in the memory of start %d, and this is start %d", ErrLostState, spec.OnlyInStart, local.Start)
+	}
+	r := &Replica{shard: s, group: spec.Group, id: spec.Replica, machine: spec.Machine, log: spec.Log, slot: len(s.list),
+		durable: state, appliable: state.window.applied}
+	if err := r.startLibrary(); err != nil {
+		return nil, err
+	}
+	own := r.window.own
+	r.window.own, r.window.total = usage{}, &s.usage
+	r.window.count(own.kept, own.open)
+	s.replicas[r.group], s.list = r, append(s.list, r)
+	r.do(func(*etcd.RawNode) {}) // takes the entries that are committed already
+	return r, nil
+}
+
+// Close removes the replica from its shard and changes nothing that is stored. The machine gets no more calls.
+func (r *Replica) Close() {
+	s := r.shard
+	if s.replicas[r.group] != r {
+		return
+	}
+	r.stop(ErrClosed)
+	r.stopDue, r.leads = false, false
+	last := s.list[len(s.list)-1]
+	s.list[r.slot], last.slot = last, r.slot
+	s.list = slices.Delete(s.list, len(s.list)-1, len(s.list))
+	delete(s.replicas, r.group)
+}
+
+// stop ends the replica's part in its group.
+func (r *Replica) stop(err error) {
+	if r.node == nil {
+		return
+	}
+	if r.office != nil {
+		r.tellAll(r.members.all(), kindResign, r.term)
+	}
+	r.node, r.office, r.held, r.installed = nil, nil, nil, nil
+	r.err, r.stopDue, r.role, r.leader = err, true, Stopped, 0
+	r.window.reset(r.appliedPosition())
+	r.cancelCampaign()
+	r.touch()
+}
+
+// lose stops a replica that has lost state, and records that for later starts.
+func (r *Replica) lose(why string) {
+	r.writeLost()
+	r.stop(fmt.Errorf("%w: %s", ErrLostState, why))
+}
+
+// touch schedules advance.
+func (r *Replica) touch() {
+	if !r.dirty {
+		r.dirty = true
+		r.shard.dirty = append(r.shard.dirty, r)
+	}
+}
+
+// phases are the parts of advance. Each of them may call the machine, which may stop the replica or end its
+// leadership.
+var phases = [...]func(*Replica){
+	(*Replica).deliver, (*Replica).demote, (*Replica).apply, (*Replica).requestReload, (*Replica).promote,
+	(*Replica).release, (*Replica).requestSnapshots, (*Replica).changeMembers, (*Replica).handOver, (*Replica).proceed,
+	(*Replica).askForConfirmation, (*Replica).planCampaign, (*Replica).trim, (*Replica).announce,
+}
+
+// advance does all work of the replica that needs no further event.
+func (r *Replica) advance() {
+	for _, phase := range phases {
+		if r.node == nil {
+			break
+		}
+		phase(r)
+	}
+	if r.stopDue {
+		r.demote()
+	}
+	if r.stopDue { // Follow may have closed the replica
+		r.stopDue = false
+		r.machine.Stopped(r.err)
+	}
+}
+
+func (r *Replica) announce() {
+	if r.changeDue {
+		r.changeDue = false
+		r.machine.Changed()
+	}
+}
+
+// trim frees the entries that all members have.
+func (r *Replica) trim() {
+	if r.office != nil {
+		r.floor = r.commit
+		for i := range r.office.followers {
+			r.floor = min(r.floor, r.office.followers[i].match)
+		}
+	}
+	r.window.trim(r.floor)
+}
+
+func (r *Replica) appliedPosition() position {
+	return position{r.window.applied, r.window.term(r.window.applied)}
+}
+
+// tell sends a message that the library does not know.
+func (r *Replica) tell(to ReplicaID, k kind, term Term) {
+	r.shard.send(r.group, &body{kind: k, from: r.id, to: to, term: term, commit: r.commit, extra: uint64(r.floor)})
+}
+
+func (r *Replica) tellAll(ids []ReplicaID, k kind, term Term) {
+	for _, id := range ids {
+		r.tell(id, k, term) // the local server is no peer
+	}
+}
