@@ -39,7 +39,7 @@ var order = []string{
 	// Replication.
 	"internal/raft", "internal/peers",
 	// Helpers.
-	"internal/fair", "internal/step", "internal/watchdog", "internal/logging", "internal/machine", "internal/storedir", "internal/base62", "internal/minheap", "internal/nonce", "vfs",
+	"internal/fair", "internal/step", "internal/survey", "internal/watchdog", "internal/logging", "internal/machine", "internal/storedir", "internal/base62", "internal/minheap", "internal/nonce", "vfs",
 }
 
 // edges lists all imports between packages of this module, and of other modules, each
@@ -314,9 +314,10 @@ var edges = map[string]string{
 	"jetstream/store → " + xcrypto:                  "ChaCha20-Poly1305",
 	"jetstream/store → " + xxhash:                   "checksums of records",
 
-	"jetstream/commitlog → internal/step": "runs without goroutines in a simulation",
-	"jetstream/commitlog → vfs":           "all access to files",
-	"jetstream/commitlog → " + xxhash:     "checksums of records",
+	"jetstream/commitlog → internal/step":   "runs without goroutines in a simulation",
+	"jetstream/commitlog → vfs":             "all access to files",
+	"jetstream/commitlog → internal/survey": "histograms of the times of the disk",
+	"jetstream/commitlog → " + xxhash:       "checksums of records",
 
 	"internal/raft → " + etcdraft:      "consensus",
 	"internal/raft → " + protobuf:      "the library's encoding of changes of members",

@@ -322,6 +322,7 @@ type Stats struct {
 	TurnTimes   []int64       // numbers of turns by duration, in the classes of TurnBounds
 	Stalls      int64
 	Stalled     time.Duration
+	Busy        time.Duration // elapsed time of all turns; up to half a millisecond is not counted yet
 }
 
 // Stats returns the counters of every loop. Any goroutine may call it.
@@ -332,7 +333,7 @@ func (g *Group) Stats() []Stats {
 		out[i] = Stats{
 			Index: i, CPU: l.cpu, Conns: l.conns.Load(), Turns: turns,
 			LongestTurn: time.Duration(l.watch.longest.Load()), TurnTimes: l.watch.turnTimes(turns),
-			Stalls: l.stalls.Load(), Stalled: time.Duration(l.stallNanos.Load()),
+			Stalls: l.stalls.Load(), Stalled: time.Duration(l.stallNanos.Load()), Busy: time.Duration(l.watch.busy.Load()),
 		}
 	}
 	return out

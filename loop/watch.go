@@ -43,6 +43,7 @@ type watch struct {
 
 	// Written by the loop, read by monitors.
 	longest atomic.Int64
+	busy    atomic.Int64                      // duration of all turns up to the last reading
 	classes [len(TurnBounds) + 1]atomic.Int64 // the first class is not counted, see Stats
 }
 
@@ -79,6 +80,7 @@ func (l *Loop) releaseThread() {
 // read reads the thread's clock.
 func (w *watch) read() {
 	w.tid, w.cpu = threadTime()
+	w.busy.Add(w.since)
 	w.since, w.apart = 0, 0
 }
 

@@ -24,6 +24,8 @@ type Log struct {
 	closing bool
 	doubt   bool // see Doubt
 
+	timing timing
+
 	files *files // belongs to the caller of Prepare
 	lock  io.Closer
 
@@ -119,8 +121,11 @@ func (w *Writer) Append(b *Batch) error {
 	}
 	l.alone.Store(nil)
 	err := l.core.append(w, b)
-	if err == nil && b.bytes > 0 && l.files.staging != nil {
-		l.stage(b.bytes)
+	if err == nil && b.bytes > 0 {
+		l.noteAppend()
+		if l.files.staging != nil {
+			l.stage(b.bytes)
+		}
 	}
 	if err == ErrFull && l.core.prepare.starved {
 		l.files.hurry.Store(true) // also finishes a segment that is being filled
@@ -171,6 +176,9 @@ func (l *Log) Sync() {
 func (l *Log) Step() bool {
 	l.mu.Lock()
 	t, ok := l.core.next()
+	if ok && t.buf != nil {
+		l.noteFlight()
+	}
 	if l.again != nil && l.retry {
 		t, ok, l.again = *l.again, true, nil
 	}
@@ -184,7 +192,7 @@ func (l *Log) Step() bool {
 	if !ok {
 		return told
 	}
-	err := l.transfer(t)
+	err := l.timedTransfer(t)
 	if s := l.files.staging; s != nil && err == nil && t.buf != nil {
 		s.reset(t.slot)
 	}

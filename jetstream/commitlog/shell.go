@@ -31,6 +31,11 @@ func (l *Log) loop(b bell, work func() bool) {
 	}
 }
 
+// clockStart lies before the start of the process, so that monotonic is never 0.
+var clockStart = time.Now().Add(-time.Second)
+
+func monotonic() time.Duration { return time.Since(clockStart) }
+
 // background runs f on a goroutine of its own.
 func background(f func()) { go f() }
 

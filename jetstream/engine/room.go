@@ -152,6 +152,9 @@ func (s *Shard) giveUp() bool {
 	return true
 }
 
+// Space measures the disk of the data directory. It may wait for the file system.
+func (e *Engine) Space() (vfs.Space, error) { return e.fs.Space() }
+
 // look measures the free space, and creates or removes the spare file. It reports whether
 // removing the file has freed space.
 func (e *Engine) look() (freed bool) {

@@ -16,6 +16,7 @@ var turnBounds = [...]time.Duration{
 type TurnTimes struct {
 	Turns   int64
 	Longest time.Duration
+	Busy    time.Duration // sum of all steps
 	Classes [len(turnBounds) + 1]TurnClass
 }
 
@@ -28,6 +29,7 @@ type TurnClass struct {
 // turnWatch collects TurnTimes. The goroutine that runs a step writes it, monitors read it.
 type turnWatch struct {
 	longest atomic.Int64
+	busy    atomic.Int64
 	classes [len(turnBounds) + 1]atomic.Int64
 }
 
@@ -40,11 +42,12 @@ func (w *turnWatch) record(took time.Duration) {
 		class++
 	}
 	w.classes[class].Add(1)
+	w.busy.Add(int64(took))
 }
 
 // TurnTimes returns the times of all steps so far. Any goroutine may call it.
 func (s *Shard) TurnTimes() TurnTimes {
-	t := TurnTimes{Longest: time.Duration(s.turns.longest.Load())}
+	t := TurnTimes{Longest: time.Duration(s.turns.longest.Load()), Busy: time.Duration(s.turns.busy.Load())}
 	for i := range t.Classes {
 		t.Classes[i].Turns = s.turns.classes[i].Load()
 		t.Turns += t.Classes[i].Turns

@@ -1,0 +1,112 @@
+package survey
+
+import "time"
+
+// JetStream is a survey of all streams and consumers. Sizes are in bytes.
+type JetStream struct {
+	Domain string
+	// Cluster and MetaLeader are those of the meta group. They are empty without one.
+	Cluster, MetaLeader string
+
+	Memory, MemoryReserved, MemoryMax    int64
+	Storage, StorageReserved, StorageMax int64
+	APILevel                             int
+	APIRequests, APIErrors               uint64
+
+	Disk     *Disk // nil if the file system does not tell
+	Log      Log
+	Accounts []JetStreamAccount // ordered by ID
+	Streams  []Stream
+}
+
+// Disk describes the file system of the data directory.
+type Disk struct {
+	Size int64 `json:"size"`
+	Free int64 `json:"free"`
+	Full bool  `json:"full"` // JetStream refuses new messages
+}
+
+// Log describes the commit log.
+type Log struct {
+	Size    int64  `json:"size"`    // of the segments with needed records
+	Written uint64 `json:"written"` // bytes since the start
+	// Syncs has the times to write and sync a batch. Commits has the times from the first record
+	// of a batch to its commit, so it includes the wait for the batch before.
+	Syncs   Histogram `json:"syncs"`
+	Commits Histogram `json:"commits"`
+}
+
+// JetStreamAccount has the usage and the limits of an account. A limit of -1 is none.
+type JetStreamAccount struct {
+	ID, Name            string
+	Memory, MemoryMax   int64
+	Storage, StorageMax int64
+}
+
+// Stream is one stream with its consumers.
+type Stream struct {
+	Account, AccountName string
+	Name                 string
+	Subjects             []string // shared with the configuration
+	InMemory             bool
+	// Leader is the server that leads the stream and its consumers. Group is their raft group, or
+	// empty for a stream without replicas.
+	Leader, Group string
+
+	Msgs, Bytes       uint64
+	FirstSeq, LastSeq uint64
+	NumSubjects       int
+	MaxMsgs, MaxBytes int64 // -1: no limit
+
+	Origins   []Origin
+	Consumers []Consumer // without those that serve mirrors and sources
+
+	MsgRate, Growth float32 // derived: new messages and the change of Bytes, per second
+}
+
+// Origin is the stream that a mirror copies, or one source.
+type Origin struct {
+	Mirror       bool
+	Name         string
+	API, Deliver string // prefixes of an external stream
+	Lag          uint64
+	Silent       time.Duration // since the origin was last heard; -1: never
+}
+
+// Consumer is one consumer.
+type Consumer struct {
+	Name, Description                string
+	Delivered, AckFloor              Position
+	LastDelivery, LastAck            int64  // Unix nanoseconds; 0: never
+	Pending                          uint64 // messages that wait for their first delivery
+	AckPending, Redelivered, Waiting int32
+	Push, Paused                     bool
+
+	// Derived.
+	DeliveryRate, LagGrowth float32 // per second
+	// StuckSince is the first survey, in Unix nanoseconds, from which on the consumer has had work
+	// and made no progress. 0: it makes progress or has no work.
+	StuckSince int64
+}
+
+// Position is the place of a consumer.
+type Position struct{ Consumer, Stream uint64 }
+
+// Lag returns the number of messages that the consumer has not finished.
+func (c *Consumer) Lag() uint64 { return c.Pending + uint64(c.AckPending) }
+
+// NumConsumers returns the number of consumers of all streams.
+func (j *JetStream) NumConsumers() (n int) {
+	for i := range j.Streams {
+		n += len(j.Streams[i].Consumers)
+	}
+	return n
+}
+
+// Stored returns the messages and bytes of all streams.
+func (j *JetStream) Stored() (msgs, bytes uint64) {
+	for i := range j.Streams {
+		msgs, bytes = msgs+j.Streams[i].Msgs, bytes+j.Streams[i].Bytes
+	}
+	return msgs, bytes
+}

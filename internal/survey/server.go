@@ -1,0 +1,172 @@
+package survey
+
+import (
+	"net/netip"
+	"time"
+)
+
+// Server has the figures that are available without an answer of a loop or a shard. The
+// dashboard receives it as JSON, with durations in nanoseconds.
+type Server struct {
+	ID          string    `json:"id"`
+	Name        string    `json:"name"`
+	Version     string    `json:"version"`      // of Peregrine
+	NATSVersion string    `json:"nats_version"` // that it is compatible with
+	Engine      string    `json:"engine"`
+	Cluster     string    `json:"cluster"`
+	Gateway     string    `json:"gateway"` // the name of this cluster among gateways
+	Port        int       `json:"port"`
+	Start       time.Time `json:"start"`
+	Now         time.Time `json:"now"`
+	JetStream   bool      `json:"jetstream"`
+
+	CPUTime     time.Duration `json:"cpu_time"` // 0 if the system does not tell
+	Cores       int           `json:"cores"`
+	Memory      int64         `json:"memory"`       // resident bytes
+	MemoryLimit int64         `json:"memory_limit"` // 0: none
+
+	Connections    int64  `json:"connections"`
+	ConnectionsMax int64  `json:"connections_max"` // 0 or less: no limit
+	Subscriptions  uint64 `json:"subscriptions"`
+	Traffic
+	SlowConsumers int64 `json:"slow_consumers"` // since the start, links included
+	FailedLogins  int64 `json:"failed_logins"`
+	Outbound      int64 `json:"outbound"`       // memory of the bytes that wait for clients
+	OutboundLimit int64 `json:"outbound_limit"` // 0: none
+	PendingMax    int64 `json:"pending_max"`    // bytes that may wait for one client
+
+	Loops  []Worker `json:"loops"`
+	Shards []Worker `json:"shards"`
+
+	Health       Health        `json:"-"`
+	Links        []Link        `json:"-"`
+	RouteURLs    int           `json:"-"` // different configured routes; one may lead to this server
+	LostHubs     []string      `json:"-"` // described for people
+	LostGateways []string      `json:"-"` // configured clusters without an outbound link
+	Certificates []Certificate `json:"-"`
+}
+
+// Traffic counts messages, as the server sees them: In is what it has received.
+type Traffic struct {
+	InMsgs   int64 `json:"in_msgs"`
+	InBytes  int64 `json:"in_bytes"`
+	OutMsgs  int64 `json:"out_msgs"`
+	OutBytes int64 `json:"out_bytes"`
+}
+
+// Add adds the counts of u.
+func (t *Traffic) Add(u Traffic) {
+	t.InMsgs, t.InBytes, t.OutMsgs, t.OutBytes = t.InMsgs+u.InMsgs, t.InBytes+u.InBytes, t.OutMsgs+u.OutMsgs, t.OutBytes+u.OutBytes
+}
+
+// Rates are Traffic per second.
+type Rates struct{ InMsgs, InBytes, OutMsgs, OutBytes float32 }
+
+// Worker is an event loop or a shard.
+type Worker struct {
+	ID      int           `json:"id"`
+	Longest time.Duration `json:"longest_turn"`
+	// Turns has the durations of the turns. Its Sum is the time for which the worker was busy.
+	Turns Histogram `json:"turns"`
+
+	// Of loops only.
+	CPU         int           `json:"cpu"` // -1: not pinned
+	Connections int64         `json:"connections"`
+	Stalls      int64         `json:"stalls"` // times that a publisher was not read
+	Stalled     time.Duration `json:"stalled"`
+}
+
+// Health is the result of /healthz.
+type Health struct {
+	// Status, EnabledOnly and ServerOnly are the words in the field status: without parameters,
+	// with js-enabled-only and with js-server-only.
+	Status, EnabledOnly, ServerOnly string
+	Errors                          []string
+}
+
+// Certificate tells when the certificate of a listener expires.
+type Certificate struct {
+	Listener string // "client", "websocket", "cluster", "gateway" or "leafnode"
+	NotAfter time.Time
+}
+
+// LinkKind is the kind of a link to another server.
+type LinkKind string
+
+// These are the kinds of links.
+const (
+	Route      LinkKind = "route"
+	GatewayOut LinkKind = "outbound gateway"
+	GatewayIn  LinkKind = "inbound gateway"
+	LeafNode   LinkKind = "leaf node"
+	Hub        LinkKind = "hub"
+)
+
+// OfLeafNodes reports whether the link is between a leaf node and its hub.
+func (k LinkKind) OfLeafNodes() bool { return k == LeafNode || k == Hub }
+
+// Link is one connection to another server.
+type Link struct {
+	Kind       LinkKind
+	ID         uint64
+	Remote     string // name of the server; of a gateway: name of the cluster
+	Account    string // "": several
+	IP         string
+	Port       int
+	Configured bool
+	// Start, LastActivity and Pending are zero for leaf nodes and hubs.
+	Start, LastActivity time.Time
+	Pending             int64
+	RTT                 time.Duration
+	Subscriptions       int64
+	Traffic
+}
+
+// Account has the counters of an account.
+type Account struct {
+	ID, Name                     string // Name is the name in the account's claims, or ID
+	Connections, LeafNodes       int64
+	Subscriptions, SlowConsumers int64
+	Traffic
+}
+
+// AccountDetail has the state and the limits of an account.
+type AccountDetail struct {
+	System, Expired, Complete, JetStream bool
+	// The limits are those of the account's claims. They are zero without claims.
+	Subs, Data, Payload, Imports, Exports, Conns, LeafNodes int64
+	Wildcards                                               bool
+}
+
+// Conn is one connection of a client or a leaf node, open or closed.
+type Conn struct {
+	ID                  uint64
+	Peer                netip.AddrPort
+	Kind, Type          string // as in /connz
+	Name, Lang, Version string
+	User                string
+	Account, AccountTag string
+	TLS                 *TLS // nil without TLS
+	Reason              string
+	// Opened, LastActivity and Closed are Unix nanoseconds. Closed is 0 for an open connection.
+	Opened, LastActivity, Closed int64
+	RTT                          time.Duration
+	Pending, Stalls              int64
+	Loop, Subscriptions          int32
+	Traffic
+
+	Rates Rates // derived
+}
+
+// TLS names the protocol of a connection.
+type TLS struct{ Version, CipherSuite string }
+
+// Receiver is something that a message with a certain subject would reach.
+type Receiver struct {
+	Kind    string // "client", "stream", "mapping", "service of account", "importing account", or a LinkKind
+	Account string
+	Name    string // of the client, stream, server or account; of a mapping: its destination
+	Subject string // the pattern that matches
+	Queue   string
+	Conn    uint64 // id of the connection; 0: none
+}

@@ -1,0 +1,59 @@
+package commitlog
+
+import (
+	"time"
+
+	"peregrine/internal/survey"
+)
+
+// timing measures how long the disk takes. It reads the clock three times for a batch, and never
+// for a single record. Times are those of Log.clock.
+type timing struct {
+	// With Log.mu: the times of the first records of the collecting batch and of the batch in
+	// flight. 0: there is no such record, or the log has a sync interval.
+	open, flight time.Duration
+
+	syncs, commits survey.Recorder
+}
+
+// clock returns the monotonic time, or 0 in a simulation.
+func (l *Log) clock() time.Duration {
+	if l.core.options.Scheduler != nil {
+		return 0
+	}
+	return monotonic()
+}
+
+// noteAppend notes that the collecting batch has a record. The caller holds the lock.
+func (l *Log) noteAppend() {
+	if l.timing.open == 0 && l.core.options.SyncInterval == 0 {
+		l.timing.open = l.clock()
+	}
+}
+
+// noteFlight notes that the collecting batch goes to the disk. The caller holds the lock.
+func (l *Log) noteFlight() { l.timing.open, l.timing.flight = 0, l.timing.open }
+
+// timedTransfer is transfer, and records the times of a sync that succeeds.
+func (l *Log) timedTransfer(t transfer) error {
+	if !t.sync {
+		return l.transfer(t)
+	}
+	begun := l.clock()
+	err := l.transfer(t)
+	if err != nil || begun == 0 {
+		return err
+	}
+	now := l.clock()
+	l.timing.syncs.Record(now - begun)
+	if first := l.timing.flight; first != 0 && t.buf != nil { // only the caller of Step changes flight
+		l.timing.commits.Record(now - first)
+	}
+	return nil
+}
+
+// Survey returns the figures of the log for monitoring. Any goroutine may call it.
+func (l *Log) Survey() survey.Log {
+	s := l.Stats()
+	return survey.Log{Size: s.LiveBytes, Written: s.Bytes, Syncs: l.timing.syncs.Histogram(), Commits: l.timing.commits.Histogram()}
+}
