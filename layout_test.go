@@ -37,7 +37,7 @@ var order = []string{
 	"delivery", "delivery/internal/latency", "delivery/internal/tracing", "account/claimstore", "account/operator", "account",
 	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
 	// Replication.
-	"internal/raft", "internal/peers",
+	"jetstream/internal/fabric", "internal/raft", "internal/peers",
 	// Helpers.
 	"internal/fair", "internal/step", "internal/survey", "internal/watchdog", "internal/logging", "internal/machine", "internal/storedir", "internal/base62", "internal/minheap", "internal/nonce", "vfs",
 }
@@ -318,6 +318,9 @@ var edges = map[string]string{
 	"jetstream/commitlog → vfs":             "all access to files",
 	"jetstream/commitlog → internal/survey": "histograms of the times of the disk",
 	"jetstream/commitlog → " + xxhash:       "checksums of records",
+
+	"jetstream/internal/fabric → internal/peers": "the connections to other servers",
+	"jetstream/internal/fabric → internal/raft":  "heartbeats, and the groups of each shard",
 
 	"internal/raft → " + etcdraft:      "consensus",
 	"internal/raft → " + protobuf:      "the library's encoding of changes of members",

@@ -37,6 +37,7 @@ func (r *Replica) write(head, body []byte) {
 	r.shard.head = head
 	r.shard.stats.Records++
 	r.mark = r.log.Append(head, body)
+	r.shard.written = max(r.shard.written, r.mark)
 }
 
 func (r *Replica) writeFirst() {

@@ -22,11 +22,12 @@ type Shard struct {
 	peers    map[ServerID]*peer
 	unsent   []*peer // peers with a frame that has begun
 
-	synced Mark
-	full   bool
-	usage  usage
-	budget int    // bytes that this step may still apply
-	head   []byte // scratch for records
+	written Mark
+	synced  Mark
+	full    bool
+	usage   usage
+	budget  int    // bytes that this step may still apply
+	head    []byte // scratch for records
 
 	// An idle replica is in none of these lists.
 	dirty     []*Replica // have work for the next step
@@ -104,6 +105,9 @@ func (s *Shard) Synced(m Mark) {
 		return true
 	})
 }
+
+// Marks returns the marks of the newest record and of the newest synced record.
+func (s *Shard) Marks() (written, synced Mark) { return s.written, s.synced }
 
 // SetFull reports whether the log is full. Then leaders may not propose, and followers accept no data. Step must
 // still be called, because commits allow the checkpoints that free the log.

@@ -1,0 +1,18 @@
+// Package fabric connects the parts of a server with the same parts of its peers. It passes frames of raft to the
+// shards of their groups, exchanges the heartbeats, and passes all other frames to the part that they name.
+//
+//	                           ┌─ heartbeats ─▶ raft.Liveness ─ peer is up or down ─┐
+//	peers.Network ─▶ Fabric ───┼─ messages of raft ─────────────────────────────────┴─▶ Shard ─▶ raft.Shard
+//	                           └─ other parts ─▶ the peers.Handler of that part
+//
+// # Ownership
+//
+// Any goroutine may call a Fabric. It has no goroutine of its own: frames arrive on the loops of their connections,
+// and heartbeats leave from a timer. Its locks are held for a copy or for one step of raft.Liveness. A Shard belongs to
+// the engine's shard with the same index.
+//
+// # Limits and what full means
+//
+//	inbox of a shard   16 MiB: the lane of entries is not read; at twice that size, other messages of raft are dropped
+//	a shard or its disk makes no progress for 5 s   the server counts as down for its peers, and they for it
+package fabric

@@ -1,0 +1,242 @@
+package fabric
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+)
+
+// Options configure a Fabric. The functions must not block.
+type Options struct {
+	Network  peers.Network
+	Identity raft.Identity
+	Name     string          // of this server
+	Cluster  peers.ClusterID // 0 until SetCluster
+	Shards   int
+	// Raft has the sizes and times of all shards. The fabric sets its identity and transport.
+	Raft raft.Options
+
+	// Clock is a monotonic clock.
+	Clock func() time.Duration
+	// After runs f on another goroutine when d has passed, unless stop is called before.
+	After func(d time.Duration, f func()) (stop func())
+	// Ring makes a shard run a turn soon, even if the log is full.
+	Ring func(shard int)
+	// Synced returns the end of the synced records in the commit log.
+	Synced func() uint64
+
+	// Known is the stored result of Fabric.Known. It may be nil.
+	Known map[peers.ServerID]raft.Known
+	// Remember is called when a peer has started again. The caller should store Fabric.Known soon, on another goroutine.
+	Remember func()
+	// Outdated is called once if a peer proves that the data directory is older than it was, see raft.Liveness.Err.
+	Outdated func(err error)
+}
+
+// A Fabric is the peers.Handler of a server.
+type Fabric struct {
+	options  Options
+	shards   []*Shard
+	parts    [peers.Parts]peers.Handler // fixed at Start
+	watchers []func(raft.PeerState)     // fixed at Start
+	cluster  atomic.Uint64
+	contacts atomic.Pointer[map[peers.ServerID]*contact] // replaced under mu
+
+	mu        sync.Mutex // guards the rest
+	liveness  *raft.Liveness
+	known     map[peers.ServerID]raft.Known
+	stopTimer func()
+	running   bool
+	outdated  bool
+}
+
+// contact is a server that has been connected in this run.
+type contact struct {
+	peer          atomic.Pointer[peers.Peer]
+	connected, up atomic.Bool
+	heardAt       atomic.Int64 // on Options.Clock
+}
+
+// PeerStatus describes a server that has been connected in this run.
+type PeerStatus struct {
+	peers.Peer
+	Connected bool
+	Up        bool          // it takes part in groups
+	Silent    time.Duration // since its last heartbeat, or since it has connected
+}
+
+// New returns a fabric that is not connected yet. Errors: raft.ErrInvalid.
+func New(o Options) (*Fabric, error) {
+	f := &Fabric{options: o, known: map[peers.ServerID]raft.Known{}}
+	maps.Copy(f.known, o.Known)
+	f.cluster.Store(uint64(o.Cluster))
+	f.contacts.Store(&map[peers.ServerID]*contact{})
+	o.Raft.Identity, o.Raft.Transport = o.Identity, o.Network
+	for i := range o.Shards {
+		o.Raft.Seed = o.Identity.Run + uint64(i)
+		shard, err := raft.NewShard(o.Raft)
+		if err != nil {
+			return nil, err
+		}
+		f.shards = append(f.shards, &Shard{Raft: shard, fabric: f, index: i})
+	}
+	var err error
+	f.liveness, err = raft.NewLiveness(raft.LivenessOptions{Identity: o.Identity, Transport: o.Network, Heartbeat: o.Raft.Heartbeat, Changed: f.changed})
+	return f, err
+}
+
+// Handle gives the frames of a part to h, together with all events about connections. These frames also come from
+// peers without a cluster. Handle must be called before Start.
+func (f *Fabric) Handle(part peers.Part, h peers.Handler) { f.parts[part] = h }
+
+// Watch calls changed when a peer goes up or down. changed must not block, and may call only Peer, Peers and Send.
+// Watch must be called before Start.
+func (f *Fabric) Watch(changed func(raft.PeerState)) { f.watchers = append(f.watchers, changed) }
+
+// Start attaches the fabric to the network.
+func (f *Fabric) Start() {
+	for _, s := range f.shards {
+		s.progressAt.Store(int64(f.options.Clock()))
+	}
+	f.mu.Lock()
+	f.running = true
+	f.mu.Unlock()
+	f.beat()
+	f.options.Network.Attach(f.Self(), f)
+}
+
+// Stop ends the heartbeats. The owner of the network closes the connections.
+func (f *Fabric) Stop() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.running {
+		f.running = false
+		f.stopTimer()
+	}
+}
+
+// Self describes this server.
+func (f *Fabric) Self() peers.Peer {
+	return peers.Peer{Server: f.options.Identity.Server, Cluster: peers.ClusterID(f.cluster.Load()), Name: f.options.Name}
+}
+
+// Identity returns the identity of this run.
+func (f *Fabric) Identity() raft.Identity { return f.options.Identity }
+
+// SetCluster reports the cluster that this server has durably joined. Raft runs only with peers of that cluster.
+func (f *Fabric) SetCluster(id peers.ClusterID) {
+	if f.cluster.CompareAndSwap(0, uint64(id)) {
+		f.options.Network.SetCluster(id)
+	}
+}
+
+// Send implements peers.Sender.
+func (f *Fabric) Send(to peers.ServerID, lane peers.Lane, frame []byte) bool {
+	return f.options.Network.Send(to, lane, frame)
+}
+
+// Disconnect closes the lanes to a peer that has sent a bad frame.
+func (f *Fabric) Disconnect(peer peers.ServerID, reason error) {
+	f.options.Network.Disconnect(peer, reason)
+}
+
+// Shard returns the part of the fabric that belongs to a shard.
+func (f *Fabric) Shard(index int) *Shard { return f.shards[index] }
+
+// ShardOf returns the index of the shard that runs a group.
+func (f *Fabric) ShardOf(group raft.GroupID) int { return int(uint64(group) % uint64(len(f.shards))) }
+
+// Peer describes a server. ok is false if that server has not been connected in this run.
+func (f *Fabric) Peer(id peers.ServerID) (status PeerStatus, ok bool) {
+	c := f.contact(id)
+	if c == nil {
+		return status, false
+	}
+	return PeerStatus{*c.peer.Load(), c.connected.Load(), c.up.Load(), max(f.options.Clock()-time.Duration(c.heardAt.Load()), 0)}, true
+}
+
+// Peers describes all servers that have been connected in this run, by id.
+func (f *Fabric) Peers() (all []PeerStatus) {
+	for id := range *f.contacts.Load() {
+		status, _ := f.Peer(id)
+		all = append(all, status)
+	}
+	slices.SortFunc(all, func(a, b PeerStatus) int { return cmp.Compare(a.Server, b.Server) })
+	return all
+}
+
+// Known returns what this server has to remember about the data directories of its peers.
+func (f *Fabric) Known() map[peers.ServerID]raft.Known {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return maps.Clone(f.known)
+}
+
+func (f *Fabric) contact(id peers.ServerID) *contact { return (*f.contacts.Load())[id] }
+
+// Connected implements peers.Handler.
+func (f *Fabric) Connected(p peers.Peer) {
+	f.mu.Lock()
+	c := f.contact(p.Server)
+	if c == nil {
+		c = &contact{}
+		c.peer.Store(&p)
+		contacts := maps.Clone(*f.contacts.Load())
+		contacts[p.Server] = c
+		f.contacts.Store(&contacts)
+	}
+	c.peer.Store(&p)
+	c.heardAt.Store(int64(f.options.Clock()))
+	c.connected.Store(true)
+	f.liveness.Add(p.Server, f.known[p.Server])
+	f.step()
+	f.mu.Unlock()
+	f.eachPart(func(h peers.Handler) { h.Connected(p) })
+}
+
+// Closed implements peers.Handler.
+func (f *Fabric) Closed(peer peers.ServerID) {
+	f.mu.Lock()
+	if c := f.contact(peer); c != nil {
+		c.connected.Store(false)
+	}
+	f.liveness.Remove(peer)
+	f.mu.Unlock()
+	f.eachPart(func(h peers.Handler) { h.Closed(peer) })
+}
+
+// Room implements peers.Handler.
+func (f *Fabric) Room(to peers.ServerID, lane peers.Lane) {
+	f.eachPart(func(h peers.Handler) { h.Room(to, lane) })
+}
+
+func (f *Fabric) eachPart(call func(peers.Handler)) {
+	for _, h := range f.parts {
+		if h != nil {
+			call(h)
+		}
+	}
+}
+
+// Receive implements peers.Handler.
+func (f *Fabric) Receive(from peers.ServerID, lane peers.Lane, frame []byte) error {
+	if len(frame) < 2 {
+		return fmt.Errorf("frame of %d bytes", len(frame))
+	}
+	switch part := peers.Part(frame[0]); {
+	case part == peers.PartRaft:
+		return f.receiveMessages(from, lane, frame) // shards ignore peers that are not up
+	case part == peers.PartHeartbeat:
+		return f.receiveHeartbeat(from, frame)
+	case part < peers.Parts && f.parts[part] != nil:
+		return f.parts[part].Receive(from, lane, frame)
+	}
+	return fmt.Errorf("frame for the unknown part %d", frame[0])
+}

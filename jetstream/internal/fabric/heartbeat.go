@@ -1,0 +1,74 @@
+package fabric
+
+import (
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+)
+
+// beat runs on the timer.
+func (f *Fabric) beat() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.running {
+		f.stopTimer = f.options.After(f.step(), f.beat)
+	}
+}
+
+// step steps the liveness, and returns the time until its next step. The caller holds the lock.
+func (f *Fabric) step() time.Duration {
+	if !f.running {
+		return 0
+	}
+	now := f.options.Clock()
+	progressAt := now
+	for _, s := range f.shards {
+		progressAt = min(progressAt, time.Duration(s.progressAt.Load()))
+	}
+	f.liveness.Progress(progressAt, f.options.Synced())
+	return f.liveness.Step(now) - now
+}
+
+func (f *Fabric) receiveHeartbeat(from peers.ServerID, frame []byte) error {
+	c, own := f.contact(from), peers.ClusterID(f.cluster.Load())
+	if c == nil {
+		return nil
+	}
+	now := f.options.Clock()
+	c.heardAt.Store(int64(now))
+	if own == 0 || c.peer.Load().Cluster != own {
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.running {
+		return nil
+	}
+	if err := f.liveness.Receive(now, from, frame); err != nil {
+		return err
+	}
+	f.step()
+	old, known := f.known[from], f.liveness.Known(from)
+	if f.known[from] = known; known.Run != old.Run {
+		f.options.Remember()
+	}
+	if err := f.liveness.Err(); err != nil && !f.outdated {
+		f.outdated = true
+		f.options.Outdated(err)
+	}
+	return nil
+}
+
+// changed passes a report of the liveness on. The caller holds the lock, so all shards see the same order.
+func (f *Fabric) changed(state raft.PeerState) {
+	if c := f.contact(state.Server); c != nil {
+		c.up.Store(state.Up)
+	}
+	for _, s := range f.shards {
+		s.post(item{state: state}, nil)
+	}
+	for _, watch := range f.watchers {
+		watch(state)
+	}
+}
