@@ -70,6 +70,9 @@ func run(args []string, stdout, stderr io.Writer) int {
 				if command, ok := commands[rest[1]]; ok {
 					return command([]string{"--help"}, stdout, stderr)
 				}
+				if rest[1] == "man" {
+					return printManual(stdout)
+				}
 			}
 			return printUsage(stdout)
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"peregrine/config"
+	"peregrine/internal/assembly"
 )
 
 // expect runs the program with args and compares what a user sees. out and err
@@ -28,7 +29,7 @@ func expect(t *testing.T, args string, status int, out, err string) {
 	check("stderr", stderr.String(), err)
 }
 
-const versionLine = "nats-server: v2.15.3 (peregrine 0.1.0-dev"
+var versionLine = "nats-server: v2.15.3 (peregrine " + assembly.Version() + ")\n"
 
 // I2, I3: words, help, version and syntax errors, as nats-server has them.
 func TestHelpAndVersion(t *testing.T) {

@@ -25,8 +25,7 @@ var first = strings.Fields("a p n P m ms c t test_reload sl l T logtime_utc s r 
 
 // printUsage prints the help text, which is generated from the option table.
 func printUsage(w io.Writer) int {
-	ordered := slices.Clone(options)
-	slices.SortStableFunc(ordered, func(a, b option) int { return cmp.Compare(rank(a), rank(b)) })
+	ordered := orderedOptions()
 	var b strings.Builder
 	b.WriteString("\nUsage: peregrine [options]\n       peregrine " + strings.Join(commandNames(), " | ") + " ...\n")
 	var refused []string
@@ -52,6 +51,13 @@ func printUsage(w io.Writer) int {
 	return 0
 }
 
+// orderedOptions returns the options in the order of the help text.
+func orderedOptions() []option {
+	ordered := slices.Clone(options)
+	slices.SortStableFunc(ordered, func(a, b option) int { return cmp.Compare(rank(a), rank(b)) })
+	return ordered
+}
+
 // rank returns the position of an option in first, or len(first) if it is not
 // there.
 func rank(o option) int {
@@ -61,12 +67,17 @@ func rank(o option) int {
 	return len(first)
 }
 
-func writeOption(b *strings.Builder, o option) {
-	names := make([]string, len(o.Names))
-	for i, name := range o.Names {
-		names[i] = spelling(name)
+// spellings returns the names of an option with their dashes, separated by commas.
+func spellings(names []string) string {
+	all := make([]string, len(names))
+	for i, name := range names {
+		all[i] = spelling(name)
 	}
-	left := strings.Join(names, ", ")
+	return strings.Join(all, ", ")
+}
+
+func writeOption(b *strings.Builder, o option) {
+	left := spellings(o.Names)
 	if !strings.HasPrefix(left, "--") {
 		left = "    " + left
 	} else {

@@ -2,9 +2,9 @@ package assembly
 
 import "runtime/debug"
 
-// ownVersion is Peregrine's version. Binaries built from a repository add the
-// revision.
-const ownVersion = "0.1.0-dev"
+// ownVersion is Peregrine's version, and the only place that names it: the packages and
+// the manual page ask the program. Binaries built from a repository add the revision.
+const ownVersion = "0.1.0"
 
 // revisionLength is the number of digits of a revision that nats-server shows.
 const revisionLength = 7
