@@ -32,6 +32,8 @@ comma := ,
 ROUNDS ?= 10
 BASE ?=
 KILLS ?= 100
+ARCHES ?= amd64 arm64
+FORMATS ?= deb rpm tar
 
 .PHONY: help
 help: ## show this list
@@ -45,6 +47,31 @@ run: build ## build, then serve on 127.0.0.1:4222 (ARGS="-DV -m 8222" adds optio
 build: ## build bin/peregrine
 	@mkdir -p $(BIN)
 	$(BUILD) -o $(PEREGRINE) ./cmd/peregrine
+
+# packaging/install gets PREFIX, DESTDIR and SYSCONFDIR in its environment.
+# sudo often hides Go. Then the program of an earlier `make build` is installed.
+.PHONY: install
+install: $(if $(shell command -v $(GO)),build) ## install the program, its unit, configuration and manual (PREFIX=/usr/local DESTDIR=)
+	packaging/install $(PEREGRINE)
+
+.PHONY: uninstall
+uninstall: ## remove what install has put there, except for the configuration
+	packaging/install --remove
+
+.PHONY: package
+package: build ## build packages for Linux, with checksums, in bin/packages (ARCHES="amd64 arm64" FORMATS="deb rpm tar")
+	@rm -rf $(BIN)/stage $(BIN)/packages
+	@for arch in $(ARCHES); do \
+		stage=$(BIN)/stage/$$arch; mkdir -p $$stage; \
+		echo "building for linux/$$arch"; \
+		GOOS=linux GOARCH=$$arch $(BUILD) -o $$stage/peregrine ./cmd/peregrine; \
+		for prefix in /usr /usr/local; do \
+			DESTDIR=$$stage/$$(basename $$prefix) PREFIX=$$prefix SYSCONFDIR=/etc packaging/install $$stage/peregrine $(PEREGRINE) >/dev/null; \
+		done; \
+	done
+	$(GO) -C tools build -buildvcs=false -tags nfpm -o "$(abspath $(BIN))/stage/package" ./package
+	$(BIN)/stage/package -program $(PEREGRINE) -release "$(RELEASE)" -formats "$(FORMATS)" -out $(BIN)/packages $(ARCHES:%=$(BIN)/stage/%)
+	@rm -rf $(BIN)/stage
 
 .PHONY: test
 test: browser format vet lint ## formatting, vet, staticcheck and all tests of all modules
@@ -85,6 +112,11 @@ macos: ## go vet of the root module as on macOS
 lint: ## staticcheck in all modules
 	@for module in . $(MODULES) tools; do echo "staticcheck ./...  (in $$module)"; ( cd $$module && $(STATICCHECK) ./... ); done
 
+# One file of tools/package imports nfpm. Analysing that library takes longer than the rest of tools/.
+.PHONY: lint-nfpm
+lint-nfpm: ## vet and staticcheck of tools/package with nfpm
+	cd tools && $(GO) vet -tags nfpm ./package && $(STATICCHECK) -tags nfpm ./package
+
 .PHONY: race
 race: ## tests of the root module with the race detector
 	CGO_ENABLED=1 $(GO) test -race -timeout 60m ./...
@@ -114,7 +146,7 @@ sweep: ## damage every byte of the storage engine's files and cut them at every 
 		./jetstream/store ./jetstream/engine ./jetstream/commitlog ./jetstream/inspect -whole
 
 .PHONY: check
-check: test race invariants ## what review runs
+check: test lint-nfpm race invariants ## what review runs
 
 .PHONY: reference
 reference: ## build bin/nats-server, the version that the tests compare with

@@ -1,0 +1,28 @@
+# Values that make the NATS Helm chart run Peregrine's image (make image). Push the image to your
+# registry, and name it below. docs/installing.md has the commands.
+
+container:
+  image:
+    repository: registry.example.com/peregrine
+    tag: latest
+  merge:
+    # The chart stops a server with the program nats-server, which the image does not have.
+    lifecycle:
+      preStop:
+        exec:
+          command: [/peregrine, --signal, ldm=/var/run/nats/nats.pid]
+
+# The image runs as user 10001, which must be able to write to the volume of the streams.
+podTemplate:
+  merge:
+    spec:
+      securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+
+# Choose one of JetStream and a cluster: Peregrine does not start with both.
+config:
+  jetstream:
+    enabled: true
+  cluster:
+    enabled: false

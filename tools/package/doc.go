@@ -1,0 +1,14 @@
+// Command package writes Peregrine's packages and their checksums. "make package" runs it in the root of the repository.
+//
+//	package -program bin/peregrine -formats "deb rpm tar" -out bin/packages STAGE...
+//
+// A stage is a folder with the name of an architecture. The script packaging/install has filled two folders in it:
+//
+//	usr     an installation with PREFIX=/usr, for deb and rpm
+//	local   an installation with PREFIX=/usr/local, for tar
+//
+// The version is the one that the program prints. The release number is the time of the program's commit, so a package
+// of a later commit is an update even if the version is the same.
+//
+// The formats deb and rpm need the build tag nfpm. Without the tag, vet and staticcheck need not analyse that library.
+package main

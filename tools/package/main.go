@@ -1,0 +1,123 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"debug/buildinfo"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// release identifies the content of all packages of one run.
+type release struct {
+	version string
+	number  string
+	time    time.Time // of all files
+}
+
+// A packager writes the package of a stage to w, and returns the name for its file.
+type packager func(w io.Writer, r release, stage string) (name string, err error)
+
+var packagers = map[string]packager{"tar": writeTar}
+
+func main() {
+	program := flag.String("program", "", "a Peregrine that runs on this machine")
+	number := flag.String("release", "", "the release number (default: the time of the program's commit, else 1)")
+	formats := flag.String("formats", "deb rpm tar", "formats, separated by blanks")
+	out := flag.String("out", "", "the folder for the packages")
+	flag.Parse()
+	r, err := readRelease(*program, *number)
+	if err == nil {
+		err = writeAll(*out, r, strings.Fields(*formats), flag.Args())
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "package:", err)
+		os.Exit(1)
+	}
+}
+
+var (
+	versionText   = regexp.MustCompile(`\(peregrine (\d+\.\d+\.\d+)[+)]`)
+	releaseNumber = regexp.MustCompile(`^\d[0-9A-Za-z.]*$`)
+)
+
+// readRelease asks program for its version. An empty number stands for the default.
+func readRelease(program, number string) (release, error) {
+	line, err := exec.Command(program, "--version").Output()
+	if err != nil {
+		return release{}, fmt.Errorf("%s --version: %w", program, err)
+	}
+	match := versionText.FindSubmatch(line)
+	if match == nil {
+		return release{}, fmt.Errorf("%s prints no version of the form 1.2.3: %q", program, line)
+	}
+	build, err := buildinfo.ReadFile(program)
+	if err != nil {
+		return release{}, err
+	}
+	r := release{version: string(match[1]), number: cmp.Or(number, "1"), time: time.Now()}
+	for _, setting := range build.Settings {
+		if commit, err := time.Parse(time.RFC3339, setting.Value); setting.Key == "vcs.time" && err == nil {
+			r.time, r.number = commit, cmp.Or(number, commit.UTC().Format("20060102150405"))
+		}
+	}
+	if !releaseNumber.MatchString(r.number) {
+		return release{}, fmt.Errorf("the release number %q must begin with a digit, and have only digits, letters and dots", r.number)
+	}
+	return r, nil
+}
+
+// writeAll writes a package of each format for each stage, and then the file SHA256SUMS.
+func writeAll(out string, r release, formats, stages []string) error {
+	if len(formats) == 0 || len(stages) == 0 {
+		return errors.New("name at least one format and one architecture")
+	}
+	for _, format := range formats {
+		if packagers[format] == nil {
+			return fmt.Errorf("unknown format %q: choose from deb, rpm and tar", format)
+		}
+	}
+	if err := os.MkdirAll(out, 0o755); err != nil {
+		return err
+	}
+	var sums []byte
+	for _, stage := range stages {
+		for _, format := range formats {
+			var content bytes.Buffer
+			name, err := packagers[format](&content, r, stage)
+			if err == nil {
+				err = os.WriteFile(filepath.Join(out, name), content.Bytes(), 0o644)
+			}
+			if err != nil {
+				return fmt.Errorf("%s of %s: %w", format, stage, err)
+			}
+			fmt.Println(filepath.Join(out, name))
+			sums = fmt.Appendf(sums, "%x  %s\n", sha256.Sum256(content.Bytes()), name)
+		}
+	}
+	return os.WriteFile(filepath.Join(out, "SHA256SUMS"), sums, 0o644)
+}
+
+// walk calls visit for everything below root, in the order of the names. name is relative to root.
+func walk(root string, visit func(name string, info fs.FileInfo) error) error {
+	return fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || name == "." {
+			return err
+		}
+		info, err := entry.Info()
+		if err != nil {
+			return err
+		}
+		return visit(name, info)
+	})
+}
