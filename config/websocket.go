@@ -103,7 +103,7 @@ var webSocketBlock = block[WebSocket]{entries: []entry[WebSocket]{
 			r.errorf(k.Value, "error parsing handshake timeout: unsupported type %s", k.Kind)
 		}
 	}, func(w *WebSocket) any { return w.HandshakeTimeout },
-		fixedWS(Spec{Use: "HandshakeTimeout", Unset: "no limit", Range: "whole seconds or a duration", Doc: "Time for the handshakes of TLS and WebSocket."})),
+		fixedWS(Spec{Use: "HandshakeTimeout", Unset: "1 minute", Range: "whole seconds or a duration", Doc: "Time for the handshakes of TLS and WebSocket."})),
 	boolean("compression", func(w *WebSocket) *bool { return &w.Compression },
 		fixedWS(Spec{Aliases: []string{"compress"}, Doc: "Offer compression."})),
 	simpleAuth(func(w *WebSocket) **SimpleAuth { return &w.Authorization }, PartWebSocket, "Websocket"),

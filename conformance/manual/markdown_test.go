@@ -31,12 +31,12 @@ func TestParse(t *testing.T) {
 
 func TestPortsAreReplaced(t *testing.T) {
 	p := &Page{t: t, ports: map[int]int{}}
-	const text = `port: 4222, http: 8222, listen: "127.0.0.1:6222" -p 5222 ws://host:8080 --count 1000 max_payload: 4096`
+	const text = `port: 4222, http: 8222, listen: "127.0.0.1:6222" -p 5222 ws://host:8080 --count 1000 max_payload: 4096 rsa:2048`
 	p.findPorts(text)
 	if len(p.ports) != 5 {
 		t.Errorf("ports: %v", p.ports)
 	}
-	want := fmt.Sprintf(`port: %d, http: %d, listen: "127.0.0.1:%d" -p %d ws://host:%d --count 1000 max_payload: 4096`,
+	want := fmt.Sprintf(`port: %d, http: %d, listen: "127.0.0.1:%d" -p %d ws://host:%d --count 1000 max_payload: 4096 rsa:2048`,
 		p.Port(4222), p.Port(8222), p.Port(6222), p.Port(5222), p.Port(8080))
 	if got := p.adapt(text); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)

@@ -5,6 +5,7 @@ import (
 	"net"
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -55,7 +56,9 @@ func (p *Page) Port(fixed int) int {
 func (p *Page) findPorts(text string) {
 	for _, match := range namedPort.FindAllStringSubmatch(text, -1) {
 		fixed, _ := strconv.Atoi(match[1])
-		p.Port(fixed)
+		if !strings.Contains(text, "rsa:"+match[1]) { // the size of a key for openssl
+			p.Port(fixed)
+		}
 	}
 }
 

@@ -1,7 +1,9 @@
 package manual
 
 import (
-	"strings"
+	"os"
+	"regexp"
+	"runtime"
 	"syscall"
 	"testing"
 )
@@ -19,14 +21,32 @@ func TestReadme(t *testing.T) {
 	first.Signal(syscall.SIGTERM)
 	first.Exit()
 
-	second := p.Launch("bin/peregrine -js -sd data")
-	if got := p.RunThrough("nats consumer next"); !strings.Contains(got, "two coffees") {
-		t.Errorf("the consumer gets:\n%s", got)
+	if runtime.GOOS == "linux" {
+		p.Replace("--pin-cpus 0", "--pin-cpus "+usableCPU(t))
+		pinned := p.Start("--pin-cpus")
+		p.Shell("nats pub hello.world pinned")
+		pinned.Stop()
+	} else {
+		p.Skip("--pin-cpus", "only Linux pins threads")
 	}
+
+	second := p.Start("-js -sd data")
+	p.RunThrough("nats consumer next")
 	second.Stop()
 
 	p.Write("nats.conf", "port: 4222\n")
 	p.Run("config check")
 	p.Start("-c nats.conf")
 	p.RunRest()
+}
+
+// usableCPU returns the first CPU that this process may use. In a container it need not be CPU 0.
+func usableCPU(t *testing.T) string {
+	t.Helper()
+	status, err := os.ReadFile("/proc/self/status")
+	match := regexp.MustCompile(`Cpus_allowed_list:\s*(\d+)`).FindSubmatch(status)
+	if match == nil {
+		t.Fatalf("/proc/self/status names no CPU (%v)", err)
+	}
+	return string(match[1])
 }
