@@ -23,6 +23,7 @@ func (s *Server) onLeafNode(x *cluster.Status, o *delivery.Origin, why cluster.R
 	info := s.leafNodeInfo(x, o)
 	sys := s.systemAccount()
 	if why == "" {
+		s.checkLeafLogin(acc.Name, o.Who)
 		if j := s.jetStream.Load(); j != nil {
 			j.js.Linked(acc.Name)
 		}

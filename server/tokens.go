@@ -7,6 +7,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/account/operator"
+	"peregrine/cluster"
 	"peregrine/internal/login"
 	"peregrine/internal/resolver"
 )
@@ -77,6 +78,7 @@ func (h resolverHost) Changed(from, to *operator.Account) {
 	if !s.hub.Running() {
 		return
 	}
+	s.endLeafLogins(to.Name, func(id *account.Identity) (Reason, string) { return revocation(login.Revocation(id, from, to)) })
 	s.withYoungest(to.Name, to.Definition.Limits.Connections, func(w *worker, over map[uint64]bool) {
 		w.eachOf(to.Name, func(c *session) {
 			if over[c.Conn.ID()] {
@@ -99,11 +101,54 @@ func (h resolverHost) Expired(name string) {
 	if !s.hub.Running() {
 		return
 	}
+	s.endLeafLogins(name, func(*account.Identity) (Reason, string) { return AuthenticationExpired, errAccountExpired })
 	for _, w := range s.workers {
 		w.Loop.Post(func() {
 			w.eachOf(name, func(c *session) { c.closeWith(errAccountExpired, AuthenticationExpired) })
 		})
 	}
+}
+
+// endLeafLogins closes the leaf nodes of an account for which judge returns a reason other than 0.
+// The leaf node gets the text in an -ERR line, unless the text is empty.
+func (s *Server) endLeafLogins(name string, judge func(*account.Identity) (_ Reason, text string)) {
+	n := s.leafNodes.Load()
+	if n == nil {
+		return
+	}
+	n.EndLogins(name, func(id *account.Identity) (cluster.Reason, string) {
+		if r, text := judge(id); r != 0 {
+			return cluster.Reason(r.String()), text
+		}
+		return "", ""
+	})
+}
+
+// revocation returns how a leaf node is closed for a cause. The reason is 0 if the link stays.
+func revocation(cause login.Cause) (_ Reason, text string) {
+	switch cause {
+	case login.BearerForbidden:
+		return AuthenticationFailure, errAuthorization
+	case login.UserRevoked:
+		return CredentialsRevoked, errAuthRevoked
+	case login.SignerChanged:
+		return AuthenticationFailure, ""
+	}
+	return 0, ""
+}
+
+// checkLeafLogin closes a leaf node that has just become ready, if the token of its account has changed
+// against it since the decision. resolverHost sees only the links that are ready. who is nil for a hub.
+func (s *Server) checkLeafLogin(name string, who *account.Identity) {
+	if who == nil || s.logins.Check(who) == nil {
+		return
+	}
+	s.endLeafLogins(name, func(id *account.Identity) (Reason, string) {
+		if id == who {
+			return AuthenticationFailure, errAuthorization
+		}
+		return 0, ""
+	})
 }
 
 // eachOf calls f for the open sessions in an account. f may close them.

@@ -3,7 +3,7 @@
 // # Files
 //
 //	leafnodes.go, dial.go        listens for leaf nodes, and dials hubs
-//	peers.go, limit.go           decides which links may exist, and keeps the addresses of hubs
+//	peers.go, limit.go           decides which links may exist and stay, and keeps the addresses of hubs
 //	handshake.go, websocket.go   TLS, WebSocket, compression and login
 //	dialect.go, rules.go         interest, messages and permissions on one link
 //	streams.go                   stream imports of the link's account

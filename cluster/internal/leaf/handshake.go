@@ -29,7 +29,7 @@ import (
 //	interest                           ──▶
 //	                                   ◀──   interest
 type handshake struct {
-	timer       loop.Timer // ends a handshake that takes too long
+	timer       loop.Timer // ends a handshake that takes too long, and later a login that expires
 	nonce       string
 	info        Info   // the first line of the hub
 	greeted     bool   // this hub has sent its first line
@@ -346,7 +346,8 @@ func (t *dialect) admit(l *link.Link, c *Connect, id *account.Identity, err erro
 		leafPeer: leafPeer{account: acc.Name, name: c.Name, cluster: c.Cluster, remoteAccount: c.RemoteAccount},
 		acc:      acc, hub: !c.Hub, isolated: t.n.o().Isolate || c.Isolate, headers: c.Headers, proto: c.Protocol, version: c.Version, user: id.User, proxyKey: id.ProxyKey,
 		answers: delivery.NewAnswers(id.Permissions),
-		rules:   newLeafRules(denying(subscribe, withAccountNames(c.DenyPub, c.RemoteAccount, acc.Name)), publish, t.n.deniedStreamSubjects(acc), t.n.localStreamSubjects(c.Domain), !c.Hub),
+		rules: newLeafRules(denying(subscribe, withAccountNames(c.DenyPub, c.RemoteAccount, acc.Name)), publish,
+			t.n.deniedStreamSubjects(acc), t.n.localStreamSubjects(c.Domain), !c.Hub),
 	}, c.Domain, c.JetStream)
 }
 
@@ -408,6 +409,7 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 			"Give each server a domain of its own", j.name, domain)
 	}
 	l.StartPing(t.n.o().PingInterval, t.n.o().MaxPingsOut)
+	t.armExpiry(l)
 	l.Ready()
 	t.importStreams(l)
 	t.sendExtras(l)

@@ -103,7 +103,8 @@ func (fw *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *d
 	t := &fw.loops[d.Index]
 	n := len(t.waiting)
 	begins := n == 0 || t.waiting[n-1].m != m
-	if fw.l.Conn.Gone() || !fw.l.dialect.Passes(fw.l, m) || comesFrom(m, sub.SID) || fw.rules.DeniedGroups != nil && sub.Queue != "" && !fw.rules.DeniedGroups.MayReceive(m.Subject, sub.Queue) {
+	if fw.l.Conn.Gone() || !fw.l.dialect.Passes(fw.l, m) || comesFrom(m, sub.SID) ||
+		fw.rules.DeniedGroups != nil && sub.Queue != "" && !fw.rules.DeniedGroups.MayReceive(m.Subject, sub.Queue) {
 		t.skipped = begins
 		return false
 	}
