@@ -4,7 +4,7 @@
 // the same streams, messages and consumers. Then clients do the same work with Peregrine and with a
 // nats-server that has restarted on the original folder, and have to see the same.
 //
-// testdata has folders of nats-server 2.10 with that server's report. To write them again:
+// internal/natsstore/testdata has folders of nats-server 2.10 with that server's report. To write them again:
 //
 //	go test ./moving -run Saved -record PATH-OF-NATS-SERVER-2.10
 package moving

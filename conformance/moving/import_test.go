@@ -159,7 +159,7 @@ func TestSavedFoldersOfVersion210(t *testing.T) {
 	for name, keys := range map[string]string{"stopped": "", "killed-aes": "key: first, cipher: aes"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			saved := filepath.Join("testdata", "2.10-"+name+".zip")
+			saved := "../../internal/natsstore/testdata/2.10-" + name + ".zip"
 			if *record != "" {
 				recordFolder(newSite(t, keys), saved, name != "stopped")
 			}

@@ -130,13 +130,13 @@ func (c *content) scan(last bool) {
 			at += size
 			continue
 		}
-		next := len(c.data)
-		if len(c.flaws) < flawsMax && !(last && c.cut(at)) {
+		next, cut := len(c.data), c.cut(at)
+		if len(c.flaws) < flawsMax && !(last && cut) {
 			next = c.resume(at, &budget)
 		}
 		c.flaws = append(c.flaws, flaw{
 			at: at, text: fmt.Sprintf("%d bytes at offset %d are no valid record", next-at, at),
-			tail: next == len(c.data) && len(c.flaws) < flawsMax && budget > 0,
+			tail: next == len(c.data) && (cut || c.zeroed(at)),
 		})
 		at = next
 	}
@@ -160,6 +160,12 @@ func (c *content) cut(at int) bool {
 		}
 	}
 	return true
+}
+
+// zeroed reports whether data has only zeros from some place within the record at an offset. A power cut can
+// leave a file with its new length and without its new content.
+func (c *content) zeroed(at int) bool {
+	return len(bytes.TrimRight(c.data[at:], "\x00")) <= max(c.plausible(at)-sumBytes, HeadBytes)
 }
 
 // resume returns the offset of the first intact record after a flaw, or the end of data. budget
