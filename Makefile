@@ -1,8 +1,9 @@
 # The index of what can be done here. `make help` prints it.
 #
 # Needs Go (go.mod says which), for `race` a C compiler, and for the tests of nats.js
-# Node.js with npm, and Chromium. Downloads go through Go's module mechanism and npm;
-# nothing else is fetched, except that root on Debian gets Chromium by itself.
+# Node.js with npm, and Chromium; for those of the manual curl and jq. Downloads
+# go through Go's module mechanism and npm; nothing else is fetched, except that root
+# on Debian gets Chromium by itself.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
