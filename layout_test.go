@@ -25,7 +25,7 @@ var order = []string{
 	// The server: clients, operators, configuration.
 	"server", "internal/login", "internal/resolver", "system", "monitor", "config", "config/grammar", "certs",
 	// Links to other servers.
-	"cluster", "cluster/internal/route", "cluster/internal/gateway", "cluster/internal/leaf",
+	"cluster", "cluster/internal/route", "cluster/internal/gateway", "cluster/internal/leaf", "cluster/internal/peer",
 	"cluster/internal/link", "cluster/internal/dial", "cluster/internal/compress", "cluster/internal/wire",
 	// Streams: rules, requests, storage.
 	"jetstream", "jetstream/inspect",
@@ -37,7 +37,7 @@ var order = []string{
 	"delivery", "delivery/internal/latency", "delivery/internal/tracing", "account/claimstore", "account/operator", "account",
 	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
 	// Replication.
-	"jetstream/internal/fabric", "internal/raft", "internal/peers",
+	"jetstream/internal/fabric", "internal/raft", "internal/peers", "internal/preview",
 	// Helpers.
 	"internal/fair", "internal/step", "internal/survey", "internal/watchdog", "internal/logging", "internal/machine", "internal/storedir", "internal/base62", "internal/minheap", "internal/nonce", "vfs",
 }
@@ -224,6 +224,20 @@ var edges = map[string]string{
 	"cluster/internal/link → delivery":                  "interest and messages of other servers",
 	"cluster/internal/link → loop":                      "each link runs on a loop",
 	"cluster/internal/link → sublist":                   "compares subjects of interest",
+
+	"cluster → cluster/internal/peer":               "the connections of replicated JetStream",
+	"cluster → internal/peers":                      "the interface of these connections",
+	"cluster/internal/link → internal/peers":        "counts the servers of a cluster for its founding",
+	"cluster/internal/route → internal/peers":       "counts the servers of a cluster for its founding",
+	"cluster/internal/peer → cluster/internal/dial": "connects to other servers",
+	"cluster/internal/peer → cluster/internal/link": "finds other servers through their routes",
+	"cluster/internal/peer → cluster/internal/wire": "the CONNECT of routes",
+	"cluster/internal/peer → codec":                 "the lines of the handshake",
+	"cluster/internal/peer → internal/peers":        "implements peers.Network",
+	"cluster/internal/peer → loop":                  "each lane runs on a loop",
+	"server → internal/peers":                       "gives JetStream its connections to other servers",
+	"server → internal/preview":                     "JetStream in a cluster needs a build tag",
+	"config → internal/preview":                     "JetStream in a cluster needs a build tag",
 
 	"cluster/internal/dial → loop": "passes TLS connections of proxies to a loop",
 
@@ -437,6 +451,12 @@ var testEdges = map[string]string{
 	"internal/raft → internal/seeds":      "repeatable random tests",
 	"internal/raft → jetstream/commitlog": "simulated servers store their records in the real log",
 	"internal/raft → vfs":                 "a disk in memory that loses unsynced writes",
+
+	"cluster/internal/peer → account":                "checks passwords",
+	"cluster/internal/peer → cluster/internal/route": "lanes use the port and the logins of routes",
+	"cluster/internal/peer → delivery":               "routes need a hub",
+	"cluster/internal/peer → loop/gnet":              "an engine for the loops under test",
+	"cluster/internal/peer → " + xcrypto:             "creates password hashes",
 
 	"delivery → loop/gnet": "an engine for the loops under test",
 

@@ -9,6 +9,7 @@
 // # Packages
 //
 //	route, gateway, leaf   one kind of link each: options, listener, handshake, dialect
+//	peer                   the connections of replicated JetStream, beside the routes
 //	link                   the core: a connection, interest in both directions, forwarding of messages
 //	dial                   lookups of names, attempts to connect, HTTP proxies
 //	compress               S2 compression of a link

@@ -6,8 +6,10 @@ import (
 	"peregrine/cluster/internal/gateway"
 	"peregrine/cluster/internal/leaf"
 	"peregrine/cluster/internal/link"
+	"peregrine/cluster/internal/peer"
 	"peregrine/cluster/internal/route"
 	"peregrine/delivery"
+	"peregrine/internal/peers"
 	"peregrine/loop"
 )
 
@@ -38,6 +40,13 @@ func (s *Links) ListenGateways(o GatewayOptions, group *loop.Group) (*Gateways, 
 // ListenLeafNodes opens the port for leaf nodes, if the options have one. LeafNodes.Start serves the port.
 func (s *Links) ListenLeafNodes(o LeafOptions, group *loop.Group) (*LeafNodes, error) {
 	return leaf.Listen(s.registry, o, group)
+}
+
+// Peers returns the connections of replicated JetStream, and a function that closes them. It is only for package
+// server, which calls it at most once, before Listen.
+func (s *Links) Peers(group *loop.Group) (c *peers.Cluster, stop func()) {
+	n := peer.New(s.registry, group)
+	return &peers.Cluster{Network: n, Census: n.Census}, n.Close
 }
 
 // NewLedger makes the interest table of a new account, for delivery.HubConfig.

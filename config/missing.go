@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"peregrine/internal/preview"
 )
 
 // Missing returns a line for each part that the configuration needs and this version does
@@ -48,7 +50,7 @@ func (o *Options) Missing() []string {
 // clustersStreams reports whether JetStream in a cluster is the only missing part
 // that o needs.
 func (o *Options) clustersStreams() bool {
-	linked := o.Cluster != nil && o.Cluster.Port != 0 && !PartCluster.Missing() ||
+	linked := o.Cluster != nil && o.Cluster.Port != 0 && !PartCluster.Missing() && !preview.Replication.Load() ||
 		o.Gateway != nil && o.Gateway.Port != 0 && !PartGateway.Missing()
 	return linked && jetStreamOf(o).Enabled && !PartJetStream.Missing() && PartStreamCluster.Missing()
 }

@@ -12,6 +12,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery"
+	"peregrine/internal/peers"
 	"peregrine/jetstream"
 	"peregrine/sublist"
 )
@@ -27,6 +28,9 @@ type jetStream struct {
 	spare  sync.Pool
 	places sync.Map // jetstream.Place by account name
 	order  streamOrder
+
+	cluster    *peers.Cluster // nil: a single server
+	closeLanes func()
 
 	mu    sync.Mutex         // guards held, and changes of rooms
 	rooms atomic.Uint64      // number of calls of Room
@@ -55,8 +59,12 @@ func (s *Server) startJetStream() error {
 	settings := *o.JetStream
 	settings.ServerName, settings.ClusterName, settings.ServerID = o.ServerName, o.ClusterName, s.id
 	settings.Version, settings.MaxPayload, settings.MaxPending = Version, int(o.MaxPayload), int(o.MaxPending)
+	if err := j.joinCluster(); err != nil {
+		return err
+	}
 	js, err := jetstream.Open(settings, j, s.log)
 	if err != nil {
+		j.closeLanes()
 		return fmt.Errorf("Can't start JetStream: %w", err) //nolint:staticcheck // the text is the reference's
 	}
 	j.js = js
@@ -97,6 +105,7 @@ func (s *Server) stopJetStream() {
 		return
 	}
 	s.log.Noticef("Initiating JetStream Shutdown...")
+	j.closeLanes()
 	if err := j.js.Close(); err != nil {
 		s.log.Errorf("JetStream: %v", err)
 	}

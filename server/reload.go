@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -126,6 +127,9 @@ func fixed(old, o *Options) error {
 		if f.old != f.new {
 			return fmt.Errorf("config reload not supported for %s: old=%v, new=%v", f.name, f.old, f.new)
 		}
+	}
+	if old.replicates() != o.replicates() {
+		return errors.New("config reload not supported for turning JetStream on or off in a cluster: restart the server")
 	}
 	if o.ServerName != "" && o.ServerName != old.ServerName {
 		return fmt.Errorf("config reload not supported for ServerName: old=%v, new=%v", old.ServerName, o.ServerName)

@@ -87,3 +87,30 @@ type Handler interface {
 	// Closed reports that the lanes to a peer have ended.
 	Closed(peer ServerID)
 }
+
+// A Provider supplies the network of a server. If the Core that is passed to jetstream.Open implements it and returns a
+// network, JetStream runs in a cluster.
+type Provider interface {
+	// Cluster returns nil for a single server.
+	Cluster() *Cluster
+}
+
+// Cluster describes the cluster of a server as far as its configuration knows it.
+type Cluster struct {
+	Network Network
+	// Tags returns the server_tags, which a reload can change. Any goroutine may call it.
+	Tags func() []string
+	// Census counts the servers as they are now. Any goroutine may call it, but not from within a Handler.
+	Census func() Census
+}
+
+// A Census counts the servers of a cluster, for its founding. Each number is 0 until the port for routes is open.
+type Census struct {
+	// Configured counts this server and the different routes of the configuration that do not lead to it. It is too
+	// high by one until the server has dialled its own address.
+	Configured int
+	// Routed counts this server and the servers to which it has a route.
+	Routed int
+	// WithoutJetStream counts the routed servers that run no JetStream.
+	WithoutJetStream int
+}

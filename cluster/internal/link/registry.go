@@ -41,6 +41,7 @@ type Registry struct {
 	watchers []MemberWatcher
 
 	routes   atomic.Pointer[Cluster]      // nil: none
+	lanes    atomic.Pointer[Lanes]        // nil: none
 	gateways atomic.Pointer[Supercluster] // nil: none
 
 	shareClusterInterest atomic.Bool         // routes add their remote interest to the interest tables; leaf nodes and gateways need that

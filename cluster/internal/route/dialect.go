@@ -21,6 +21,7 @@ type dialect struct {
 	dial   *Dial      // nil: the other server has dialled
 	timer  loop.Timer // ends a handshake that takes too long; owned by the loop
 	opened bool       // the mesh knows the link; owned by the loop
+	spoke  bool       // the other server has sent the CONNECT of a route; owned by the loop
 	// weights has the queue groups of the other server with more than one member, until the interest tables have them. Owned by the loop.
 	weights map[remoteGroup]int32
 	joined  atomic.Pointer[Joined] // nil until the handshake is over
@@ -46,7 +47,13 @@ func (t *dialect) Line(l *link.Link, f *codec.LinkFrame) {
 func (t *dialect) connect(l *link.Link, arg []byte) {
 	want := t.r.password()
 	var c wire.Connect
-	if !account.IsBcrypt(want) || json.Unmarshal(arg, &c) != nil {
+	err := json.Unmarshal(arg, &c)
+	if lanes := t.r.registry.Lanes(); lanes != nil && err == nil && c.Lang == wire.LaneLang && t.dial == nil && !t.spoke {
+		t.connectLane(l, lanes, &c, arg)
+		return
+	}
+	t.spoke = true
+	if !account.IsBcrypt(want) || err != nil {
 		t.r.step(l, func(m *Mesh, out []Effect) []Effect { return m.Connect(l.ID(), arg, nil, out) })
 		return
 	}

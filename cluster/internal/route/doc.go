@@ -7,6 +7,7 @@
 //	routes.go, reload.go   listens, dials and applies the effects of the mesh
 //	dialect.go             interest and messages on one route
 //	cluster.go             link.Cluster, for the other kinds of links
+//	lanes.go               logins and addresses for the connections of replicated JetStream
 //	sim*_test.go           servers with routes, gateways and leaf nodes in virtual time
 //
 // # Ownership

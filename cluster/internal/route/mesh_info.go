@@ -129,6 +129,9 @@ func (m *Mesh) Info(id link.ID, arg []byte, out []Effect) []Effect {
 		out = append(out, Effect{Do: LogError, Link: id, Text: fmt.Sprintf("Remote server has a duplicate name: %q", i.Name)})
 		return m.refuse(r, link.DuplicateServerName, "", out)
 	}
+	if text := m.foreignStreams(&i); text != "" {
+		return m.refuse(r, link.ProtocolViolation, text, out)
+	}
 	if i.Cluster != "" {
 		var ok bool
 		if out, ok = m.reconcileName(r, i.Cluster, i.Dynamic, false, out); !ok {

@@ -35,6 +35,7 @@ func (r *Routes) Reload(o Options) {
 	again := old.PoolSize != o.PoolSize || !slices.Equal(old.Accounts, o.Accounts) || (old.TLS == nil) != (o.TLS == nil) ||
 		old.Compression != o.Compression && !(compress.IsLevel(old.Compression) && compress.IsLevel(o.Compression))
 	o.Host, o.Port, o.Self.Port = old.Host, old.Port, old.Self.Port
+	r.announceLanes(&o)
 	rules := !sameRule(old.Import, o.Import) || !sameRule(old.Export, o.Export)
 	if rules { // before the other servers get the new rules and send their interest again
 		r.setRules(o.Import, o.Export)
@@ -43,6 +44,7 @@ func (r *Routes) Reload(o Options) {
 		r.set(o)
 		return m.Reload(o.MeshOptions, refused, again, rules, out)
 	})
+	r.recheckLanes(old, &o)
 	r.registry.WarnInsecure(old.TLS, o.TLS, "routes")
 	r.each(func(l *link.Link, t *dialect) {
 		l.Conn.SetLimits(r.limits.Load())

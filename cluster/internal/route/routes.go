@@ -95,9 +95,13 @@ func Listen(s *link.Registry, o Options, group *loop.Group) (*Routes, error) {
 	r.imports.Store(newRule(o.Import))
 	r.exports.Store(newRule(o.Export))
 	o.Self.Port = ln.Addr().Port
+	r.announceLanes(&o)
 	r.set(o)
 	r.mesh = NewMesh(o.MeshOptions, uint64(time.Now().UnixNano()))
 	s.SetCluster(clusterView{r})
+	if lanes := s.Lanes(); lanes != nil {
+		lanes.UseRoutes(clusterView{r})
+	}
 	return r, nil
 }
 
@@ -166,9 +170,7 @@ func (r *Routes) startHandshake(l *link.Link, t *dialect) {
 func (r *Routes) secure(l *link.Link, d *Dial) {
 	side := r.o().TLS
 	if d != nil {
-		side = &loop.TLS{Config: side.Config.Clone(), Client: true, Timeout: side.Timeout, Verify: side.Verify}
-		host, _, _ := net.SplitHostPort(d.Address)
-		side.Config.ServerName = r.serverName(host)
+		side = r.clientTLS(d)
 	}
 	l.Conn.StartTLS(side, l.Peer.Addr(), nil)
 }
@@ -276,6 +278,9 @@ func (r *Routes) join(l *link.Link, t *dialect, j *Joined) {
 	l.Debugf("Registering remote route %q%s", j.Peer.ID, suffix)
 	l.Ready()
 	l.Debugf("Sent local subscriptions to route")
+	if lanes := r.registry.Lanes(); lanes != nil {
+		lanes.RoutesChanged()
+	}
 }
 
 // closed logs the end of a route, and tells the mesh.

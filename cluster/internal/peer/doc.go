@@ -1,0 +1,39 @@
+// Package peer carries the frames of replicated JetStream between the servers of a cluster. It implements peers.Network.
+//
+// Routes cannot carry these frames: a full stream stops the reading of a route, and the answers that would make room
+// would wait behind its messages. So each pair of servers has four more connections, one for each lane. They use the
+// cluster port, the loops for links, and the TLS and logins of routes.
+//
+// # Words
+//
+//	process   one run of a server; its id is the server_id in INFO
+//	session   the four lanes between two processes; they are reported together, and they end together
+//
+// # Handshake
+//
+// A server with lanes announces them in the INFO of its routes. A server that has dialled a route also dials the
+// lanes, with the same login. If both servers do that at once, the session of the lower process id stays.
+//
+//	dialler                                      cluster port
+//	(TLS)                                   ◀─▶  (TLS)
+//	                                        ◀──  INFO {…}
+//	CONNECT {login, lang, "lane": hello}    ──▶  package route checks the login
+//	                                        ◀──  LANE {hello}, or -ERR '…'
+//	length u32, little-endian | frame       ◀─▶  …
+//
+// Frames of part 0 belong to this package: a sign of life, and the cluster that a server has joined.
+//
+// # Ownership
+//
+// A lane belongs to its loop, apart from its queue, which has a lock. Network.mu guards the sessions. It is held
+// for reading during Handler.Receive and for writing during Connected and Closed, which gives these calls their order.
+// The methods that a handler may call do not take it. Each attempt to connect has a goroutine.
+//
+// # Limits and what full means
+//
+//	a frame                 peers.FrameBytesMax: the session ends before the frame gets memory
+//	the queue of a lane     4 to 32 MiB: Send returns false, and Handler.Room follows
+//	the receiver            the lane is not read
+//	a silent lane           the session ends after 10 s
+//	no route to the server  the session ends after 6 s, so a reload that removes a server also removes its lanes
+package peer

@@ -1,0 +1,283 @@
+package peer
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/loop"
+)
+
+// lane is one connection of a session. It implements loop.SecureHandler.
+type lane struct {
+	network *Network
+	conn    *loop.Conn
+	session *session // nil if the connection was refused
+	number  peers.Lane
+	flusher func() // flush, without an allocation for each post
+
+	mu      sync.Mutex // guards the next four
+	queue   []byte     // frames with their lengths
+	queued  int        // bytes that the connection has not got yet
+	posted  bool       // flush will run
+	refused bool       // Handler.Room is due
+
+	// Owned by the loop.
+	connect  []byte // the CONNECT that follows the TLS handshake
+	greeted  bool   // frames follow
+	spare    []byte
+	held     []byte // a frame that the handler has refused
+	silent   int    // ticks since the last bytes have arrived
+	unrouted int    // ticks without a route to the server
+	unready  int    // ticks before the session was complete
+	wrote    bool   // since the last tick
+	ticker   loop.Timer
+	retry    loop.Timer // offers held again
+	drain    loop.Timer // looks whether the lane has room again
+}
+
+const (
+	lengthBytes = 4
+	frameMin    = 2
+
+	// Frames of this package: part 0, then one of these kinds. Unknown kinds are ignored.
+	partOwn    = 0
+	ownAlive   = 0
+	ownCluster = 1 // followed by the id as u64
+
+	silentTicks   = 5
+	unroutedTicks = 3
+	pollTime      = 2 * time.Millisecond
+	spareBytes    = 1 << 20
+)
+
+// queueBytes bounds the bytes that wait for the socket of each lane.
+var queueBytes = [peers.Lanes]int{peers.LaneControl: 4 << 20, peers.LaneEntries: 32 << 20, peers.LaneSnapshots: 4 << 20, peers.LaneRequests: 16 << 20}
+
+// laneLimits has no write deadline. A receiver may pause a lane for long, and its signs of life show that it is there.
+var laneLimits = &loop.Limits{NeverStalled: true}
+
+func (n *Network) newLane(c *loop.Conn) *lane {
+	l := &lane{network: n, conn: c}
+	l.flusher = l.flush
+	c.SetLimits(laneLimits)
+	return l
+}
+
+// attach adds the lane to a session. The caller holds the network's lock.
+func (l *lane) attach(s *session, number peers.Lane) {
+	l.session, l.number, s.lanes[number] = s, number, l
+	l.conn.Loop().AfterFunc(&l.ticker, l.network.timing.tick, l.tick)
+}
+
+func clusterFrame(id uint64) []byte {
+	return binary.LittleEndian.AppendUint64([]byte{partOwn, ownCluster}, id)
+}
+
+// send queues a frame. Any goroutine may call it.
+func (l *lane) send(frame []byte, limited bool) bool {
+	l.mu.Lock()
+	waiting := l.queued + int(l.conn.Pending())
+	full := limited && waiting > 0 && waiting+len(frame) > queueBytes[l.number]
+	if full {
+		l.refused = true
+	} else {
+		l.queue = append(binary.LittleEndian.AppendUint32(l.queue, uint32(len(frame))), frame...)
+		l.queued += lengthBytes + len(frame)
+	}
+	post := !l.posted
+	l.posted = true
+	l.mu.Unlock()
+	if post {
+		l.conn.Loop().Post(l.flusher)
+	}
+	return !full
+}
+
+// flush moves the queue to the connection.
+func (l *lane) flush() {
+	l.mu.Lock()
+	frames := l.queue
+	l.queue, l.posted = l.spare, false
+	l.mu.Unlock()
+	l.write(frames)
+	if l.spare = frames[:0]; cap(frames) > spareBytes && len(frames) < cap(frames)/16 {
+		l.spare = nil
+	}
+	l.mu.Lock()
+	l.queued -= len(frames)
+	refused := l.refused
+	l.mu.Unlock()
+	if refused && !l.drain.Armed() && !l.conn.Gone() {
+		l.conn.Loop().AfterFunc(&l.drain, pollTime, l.watchRoom)
+	}
+}
+
+func (l *lane) write(b []byte) {
+	if len(b) == 0 {
+		return
+	}
+	if q := l.conn.Loop().Queue(l.conn, len(b)); q != nil {
+		l.conn.Loop().Append(q, b)
+		l.wrote = true
+	}
+}
+
+// watchRoom tells the handler when half of a full lane is free.
+func (l *lane) watchRoom() {
+	l.mu.Lock()
+	room := l.queued+int(l.conn.Pending()) <= queueBytes[l.number]/2
+	l.refused = !room
+	l.mu.Unlock()
+	if !room {
+		l.conn.Loop().AfterFunc(&l.drain, pollTime, l.watchRoom)
+		return
+	}
+	n, s := l.network, l.session
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	if s.err == nil {
+		n.handler.Room(s.peer.Server, l.number)
+	}
+}
+
+// Secured implements loop.SecureHandler.
+func (l *lane) Secured(c *loop.Conn, err error) {
+	if err != nil {
+		c.Close(fmt.Errorf("TLS handshake: %w", err))
+		return
+	}
+	l.write(l.connect)
+	l.connect = nil
+}
+
+// Data implements loop.Handler.
+func (l *lane) Data(c *loop.Conn, b []byte, _ *loop.Shared) (consumed, need int) {
+	if l.session == nil {
+		return len(b), 0
+	}
+	l.silent = 0
+	consumed, err := l.greeting(b)
+	for err == nil && l.greeted && l.held == nil && consumed < len(b) {
+		var frame []byte
+		if frame, need, err = nextFrame(b[consumed:]); frame == nil {
+			break
+		}
+		consumed += lengthBytes + len(frame)
+		if err = l.deliver(frame); err == peers.ErrFull {
+			err, l.held = nil, bytes.Clone(frame) // the loop keeps no large frame for later
+			c.PauseReading(true)
+			c.Loop().AfterFunc(&l.retry, pollTime, l.deliverHeld)
+		}
+		if c.Loop().Spent() {
+			break
+		}
+	}
+	if err != nil {
+		c.Abort(err)
+		return len(b), 0
+	}
+	return consumed, need
+}
+
+// nextFrame returns the first frame of b. If that frame is incomplete, need is its size together with its length, or 0.
+func nextFrame(b []byte) (frame []byte, need int, err error) {
+	if len(b) < lengthBytes {
+		return nil, 0, nil
+	}
+	size := binary.LittleEndian.Uint32(b)
+	if size < frameMin || size > peers.FrameBytesMax {
+		return nil, 0, fmt.Errorf("frame of %d bytes, allowed are %d to %d", size, frameMin, peers.FrameBytesMax)
+	}
+	if need = lengthBytes + int(size); need > len(b) {
+		return nil, need, nil
+	}
+	return b[lengthBytes:need], 0, nil
+}
+
+func (l *lane) deliver(frame []byte) error {
+	n, s := l.network, l.session
+	if frame[0] == partOwn {
+		if frame[1] == ownCluster && len(frame) == 10 {
+			return n.heardCluster(s, peers.ClusterID(binary.LittleEndian.Uint64(frame[2:])))
+		}
+		return nil
+	}
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	switch {
+	case s.err != nil:
+		return s.err
+	case !s.complete:
+		return peers.ErrFull // the answer on another lane is still on its way
+	}
+	err := n.handler.Receive(s.peer.Server, l.number, frame)
+	if errors.Is(err, peers.ErrFull) {
+		return peers.ErrFull
+	}
+	return err
+}
+
+func (l *lane) deliverHeld() {
+	switch err := l.deliver(l.held); err {
+	case peers.ErrFull:
+		l.conn.Loop().AfterFunc(&l.retry, pollTime, l.deliverHeld)
+	case nil:
+		l.held = nil
+		l.conn.PauseReading(false)
+	default:
+		l.conn.Abort(err)
+	}
+}
+
+// tick sends a sign of life, and ends a session that is dead. It counts ticks instead of time, so a pause of this
+// process ends nothing.
+func (l *lane) tick() {
+	n, s := l.network, l.session
+	n.mu.RLock()
+	complete, routed := s.complete, true
+	if l.number == peers.LaneControl {
+		_, routed = n.target(s.process)
+	}
+	n.mu.RUnlock()
+	if l.unrouted++; routed {
+		l.unrouted = 0
+	}
+	if l.held == nil {
+		l.silent++
+	}
+	if !complete {
+		l.unready++
+	}
+	switch {
+	case l.unready > silentTicks:
+		l.conn.Abort(errors.New("the handshake takes too long"))
+	case l.silent > silentTicks:
+		l.conn.Abort(errors.New("the server is silent"))
+	case l.unrouted > unroutedTicks:
+		l.conn.Abort(errors.New("there is no route to the server"))
+	default:
+		if l.greeted && !l.wrote {
+			l.write([]byte{frameMin, 0, 0, 0, partOwn, ownAlive})
+		}
+		l.wrote = false
+		l.conn.Loop().AfterFunc(&l.ticker, n.timing.tick, l.tick)
+	}
+}
+
+// Closed implements loop.Handler.
+func (l *lane) Closed(c *loop.Conn, err error) {
+	c.Loop().Cancel(&l.ticker)
+	c.Loop().Cancel(&l.retry)
+	c.Loop().Cancel(&l.drain)
+	if err == nil {
+		err = errors.New("connection closed")
+	}
+	if s := l.session; s != nil {
+		l.network.soon(func() { l.network.end(s, err) }) // a write under the lock may have closed the connection
+	}
+}

@@ -1,0 +1,137 @@
+package route
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+
+	"peregrine/account"
+	"peregrine/cluster/internal/link"
+	"peregrine/cluster/internal/wire"
+	"peregrine/internal/peers"
+	"peregrine/loop"
+)
+
+// announceLanes adds the protocol of replicated JetStream to the INFO of a server that has lanes.
+func (r *Routes) announceLanes(o *Options) {
+	if r.registry.Lanes() != nil {
+		o.Self.JetStream, o.Self.PeerProtocol = true, wire.PeerProtocol
+	}
+}
+
+// foreignStreams returns why a server cannot be in one cluster with this one, or "". Two kinds of JetStream
+// would both store each message and answer each request.
+func (m *Mesh) foreignStreams(i *wire.RouteInfo) string {
+	if m.self.PeerProtocol == 0 || !i.JetStream || i.PeerProtocol != 0 {
+		return ""
+	}
+	return fmt.Sprintf("Rejecting route, server %q runs the JetStream of nats-server, which cannot share a cluster with that of Peregrine: "+
+		"turn JetStream off on that server, or give each kind a cluster and a domain of its own and connect them as leaf nodes", i.Name)
+}
+
+// connectLane checks the login of a connection that asks for a lane, and hands the connection over.
+func (t *dialect) connectLane(l *link.Link, lanes link.Lanes, c *wire.Connect, arg []byte) {
+	r := t.r
+	o := r.o()
+	done := func(matches bool) {
+		_, cluster := clusterView{r}.Process()
+		switch {
+		case o.User != r.o().User || o.Password != r.o().Password || o.asksForLogin() && (c.User != o.User || !matches):
+			l.Refuse(link.AuthenticationFailure, "Authorization Violation")
+		case c.Cluster != cluster:
+			l.Refuse(link.ClusterNameConflict, fmt.Sprintf("Rejecting connection, cluster name %q does not match %q", c.Cluster, cluster))
+		default:
+			l.Debugf("Connection is a lane of JetStream")
+			l.Detach()
+			l.Dispatcher.Loop.Cancel(&t.timer)
+			r.conns.Remove(l)
+			r.step(nil, func(m *Mesh, out []Effect) []Effect { return m.Closed(l.ID(), out) })
+			lanes.Accept(l.Conn, l.Peer, c, arg)
+		}
+	}
+	if o.asksForLogin() && account.IsBcrypt(o.Password) {
+		arg = slices.Clone(arg)
+		l.CheckPassword(o.Password, c.Password, done)
+		return
+	}
+	done(!o.asksForLogin() || account.SamePassword(o.Password, c.Password))
+}
+
+func (o *Options) asksForLogin() bool { return o.User != "" && !o.ByCertificate }
+
+// recheckLanes closes the lanes whose login a reload has made invalid. Lanes also end soon after the last route to
+// their server, which covers all other changes.
+func (r *Routes) recheckLanes(old, o *Options) {
+	if lanes := r.registry.Lanes(); lanes != nil && o.asksForLogin() && (!old.asksForLogin() || old.User != o.User || old.Password != o.Password) {
+		lanes.CheckLogins(func(c *wire.Connect) bool { return c.User == o.User && account.SamePassword(o.Password, c.Password) })
+	}
+}
+
+// Process implements link.LaneRoutes.
+func (c clusterView) Process() (id, cluster string) {
+	c.r.conns.Mu.Lock()
+	defer c.r.conns.Mu.Unlock()
+	return c.r.mesh.self.ID, c.r.mesh.o.Name
+}
+
+// LaneTargets implements link.LaneRoutes.
+func (c clusterView) LaneTargets() (all []link.LaneTarget) {
+	r := c.r
+	r.conns.Mu.Lock()
+	defer r.conns.Mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(r.mesh.peers)) {
+		p := r.mesh.peers[id]
+		if p.info.PeerProtocol == 0 {
+			continue
+		}
+		target := link.LaneTarget{Process: id}
+		for _, route := range p.routes() {
+			if l, _ := r.conns.FindLocked(route.id); l != nil && route.solicited && route.dial != nil {
+				d := *route.dial
+				r.mesh.setLogin(&d)
+				target.User, target.Password, target.TLS = d.User, d.Password, r.clientTLS(&d)
+				// Behind a load balancer, only the address that the server announces is sure to reach it again.
+				target.Addresses = []string{l.Peer.String()}
+				if own := addressOf(p.info.IP); own != "" {
+					target.Addresses = append(target.Addresses, own)
+				}
+				break
+			}
+		}
+		all = append(all, target)
+	}
+	return all
+}
+
+// Census implements link.LaneRoutes.
+func (c clusterView) Census() peers.Census {
+	c.r.conns.Mu.Lock()
+	defer c.r.conns.Mu.Unlock()
+	m := c.r.mesh
+	others := map[string]bool{}
+	for _, u := range m.o.Routes {
+		if !m.itself[u.Host] && !slices.ContainsFunc(m.addressesOf(u.Host), func(at string) bool { return m.itself[at] }) {
+			others[u.Host] = true
+		}
+	}
+	census := peers.Census{Configured: 1 + len(others), Routed: 1 + len(m.peers)}
+	for _, p := range m.peers {
+		if p.info.PeerProtocol == 0 {
+			census.WithoutJetStream++
+		}
+	}
+	return census
+}
+
+// clientTLS returns the settings for a connection that this server dials, or nil without TLS.
+func (r *Routes) clientTLS(d *Dial) *loop.TLS {
+	own := r.o().TLS
+	if own == nil {
+		return nil
+	}
+	side := &loop.TLS{Config: own.Config.Clone(), Client: true, Timeout: own.Timeout, Verify: own.Verify}
+	host, _, _ := net.SplitHostPort(d.Address)
+	side.Config.ServerName = r.serverName(host)
+	return side
+}

@@ -1,0 +1,5 @@
+//go:build replication
+
+package preview
+
+func init() { Replication.Store(true) }
