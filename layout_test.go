@@ -30,6 +30,7 @@ var order = []string{
 	// Streams: rules, requests, storage.
 	"jetstream", "jetstream/inspect",
 	"internal/drive",
+	"jetstream/internal/assignment",
 	"jetstream/stream", "jetstream/stream/schedule", "jetstream/consumer", "jetstream/origin", "jetstream/backup", "internal/natsstore", "jetstream/api",
 	"jetstream/engine", "jetstream/store", "jetstream/store/seqset", "jetstream/store/subjecttree", "jetstream/store/timewheel",
 	"jetstream/commitlog", "jetstream/internal/nanos",
@@ -332,6 +333,10 @@ var edges = map[string]string{
 	"jetstream/commitlog → vfs":             "all access to files",
 	"jetstream/commitlog → internal/survey": "histograms of the times of the disk",
 	"jetstream/commitlog → " + xxhash:       "checksums of records",
+
+	"jetstream/internal/assignment → internal/peers": "ids of servers",
+	"jetstream/internal/assignment → internal/raft":  "ids of groups and replicas",
+	"jetstream/internal/assignment → jetstream/api":  "configurations of streams",
 
 	"jetstream/internal/fabric → internal/peers": "the connections to other servers",
 	"jetstream/internal/fabric → internal/raft":  "heartbeats, and the groups of each shard",

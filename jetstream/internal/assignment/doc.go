@@ -1,0 +1,36 @@
+// Package assignment describes the state of the meta group: which servers and streams a cluster has, and where each
+// stream belongs. It has the records of that state, its view in memory, and the seams between the controller and the
+// host.
+//
+// # Words
+//
+//	assignment   the wanted configuration and members of one stream
+//	tombstone    the order to delete the data of one stream; it stays until all members have confirmed that
+//	revision     counts the batches of the meta state, or the configurations of one stream
+//	current      the view has had everything that a meta leader had committed at some time in this run
+//
+// # Ownership
+//
+// Records are immutable and shared. The controller writes the View, and any goroutine may read it.
+//
+//	meta leader's controller ─ Group.Propose ─▶ raft ─ GroupEvents.Committed ─▶ each controller ─┬─▶ View
+//	                         ◀──────────── leads, refused, deleted, lost ─────────────────────┘  └─▶ Host
+//
+// # Invariants
+//
+//	I1 The view holds only committed records.
+//	I2 The id of a stream or group is never used again.
+//	I3 Only a committed tombstone with the id of a stream deletes its data.
+//
+// # Format
+//
+// The state is a set of keys with values. A value is a version byte, which is 1, followed by JSON.
+//
+//	head            Head
+//	server.<id>     Server
+//	stream.<id>     Stream
+//	deleted.<id>    Tombstone
+//
+// Ids in keys are hexadecimal. A reader ignores unknown keys and unknown members of a value. A later program raises
+// the version of a value if its new members must be understood. Such a stream is offline here, and keeps its name.
+package assignment

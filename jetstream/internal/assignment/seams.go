@@ -1,0 +1,90 @@
+package assignment
+
+import (
+	"peregrine/internal/raft"
+	"peregrine/jetstream/api"
+)
+
+// The controller calls all methods of Group, Host and Replica, and none of them may block. The host calls all methods of
+// GroupEvents and ReplicaEvents, and all callbacks, on the controller and in the order of their causes.
+
+// A Change puts or deletes one key of the meta state. The key is a valid subject.
+type Change struct {
+	Key   string
+	Value []byte // shared; nil deletes the key
+}
+
+// Group is the local replica of the meta group.
+type Group interface {
+	// Open starts the replica self. If self has stored state, Open recovers it. Otherwise it founds the group if self is
+	// among founders, and joins the group if not. others are the members as far as the caller knows them. Stored state of
+	// another replica id is set aside. After GroupEvents.Lost, Open is called again with a new id.
+	Open(self raft.ReplicaID, founders, others []raft.ReplicaID, events GroupEvents)
+	// Propose appends a batch, which is committed whole or not at all. It is dropped if the leadership of that term has
+	// ended. Otherwise it must not be dropped, so it waits while the group is busy; the caller bounds its batches in flight.
+	Propose(term raft.Term, batch []Change)
+	// SetMembers makes the leader work towards these members. It has no effect on a follower.
+	SetMembers(voters, learners []raft.ReplicaID)
+	// Transfer is raft.Replica.Transfer.
+	Transfer(to raft.ReplicaID, done func(error))
+}
+
+// GroupEvents gets the events of the local replica of the meta group.
+type GroupEvents interface {
+	// Loaded gives the whole committed content, after Open and after each snapshot. It may be repeated after a reload.
+	Loaded(all []Change)
+	// Committed gives each later batch once and in order, also the batches of the local leader. Batches may be joined.
+	Committed(batch []Change)
+	// Changed reports another leader or other members, and each start and end of the local leadership. leading is true
+	// between raft.Machine.Lead and raft.Machine.Follow. All earlier batches are reported before a leadership starts.
+	Changed(status raft.Status, leading bool)
+	// Lost reports that the replica has lost state, and has stopped.
+	Lost(err error)
+}
+
+// Stored describes a stream that has data on this server.
+type Stored struct {
+	ID            ID
+	Account, Name string
+}
+
+// Host runs the local replicas of streams, with and without a group.
+type Host interface {
+	// Stored lists the streams that the data directory had when it was opened, without the meta group.
+	Stored() []Stored
+	// Open starts the local member of a. It uses the stored data with the id of a, and otherwise creates the stream,
+	// with a.Created as its time. The account of a is in the directory and has JetStream.
+	Open(a *Stream, events ReplicaEvents) Replica
+	// Delete deletes the data of a stream, and ends its Replica if one is open. done runs when the deletion is durable,
+	// or soon if there is no such data.
+	Delete(id ID, done func())
+}
+
+// Replica is the local member of a stream.
+type Replica interface {
+	// Assign gives a later assignment with the same id. A leader passes the members to raft, and turns a configuration
+	// with a higher revision than the stream's own into an entry. A replica that starts to lead does the same with
+	// the last assignment that it has got.
+	Assign(a *Stream)
+	// Describe returns the info for the answer to a create or update, or nil if the replica does not lead.
+	Describe(done func(*api.StreamInfo))
+	// Close stops serving the stream and keeps its data. Host.Open may follow at once.
+	Close()
+}
+
+// ReplicaEvents gets the events of the local member of a stream.
+type ReplicaEvents interface {
+	// Leads reports that the replica leads, and that its configuration with this revision is committed. The replica has
+	// subscribed to its subjects. The call is repeated for each later revision. term is 0 without a group.
+	Leads(term raft.Term, revision uint64)
+	// Follows reports the end of a leadership.
+	Follows()
+	// Refused reports that the leader cannot apply a revision, for example because a consumer exceeds new limits. The
+	// stream keeps the configuration kept, and the meta group returns to it with a further revision.
+	Refused(revision uint64, kept *api.StreamConfig, err *api.Error)
+	// Failed reports that the stream could not be created or opened on this server. Its data stays.
+	Failed(err *api.Error)
+	// Lost reports that the replica with this id has lost state. The meta group replaces it by a new generation on the
+	// same server, and Replica.Assign brings the new id.
+	Lost(replica raft.ReplicaID, err error)
+}

@@ -1,0 +1,254 @@
+package assignment
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+)
+
+// View is the committed meta state, together with what this server has heard about leaders and servers. Any goroutine
+// may read it. Only the controller calls Apply and the methods that begin with Set.
+type View struct {
+	self peers.ServerID
+
+	mu         sync.RWMutex // guards the rest
+	head       Head
+	servers    map[peers.ServerID]*Server
+	streams    map[ID]*Stream
+	names      map[string]map[string]*Stream // by account and name
+	tombstones map[ID]*Tombstone
+	leaders    map[ID]leadership
+	up         map[peers.ServerID]bool
+	meta       MetaStatus
+}
+
+// leadership is the newest claim that a server leads a group.
+type leadership struct {
+	server peers.ServerID // 0: the leadership has ended
+	group  raft.GroupID
+	term   raft.Term
+}
+
+// MetaStatus describes the meta group as this server sees it.
+type MetaStatus struct {
+	Leader  peers.ServerID // 0: none is known; this server only while it serves as the leader
+	Since   int64          // the last change of Leader, or the start, in Unix nanoseconds
+	Current bool           // see the package's words
+	Members raft.Members
+}
+
+// NewView returns the empty view of a server.
+func NewView(self peers.ServerID) *View {
+	return &View{self: self, servers: map[peers.ServerID]*Server{}, streams: map[ID]*Stream{}, names: map[string]map[string]*Stream{},
+		tombstones: map[ID]*Tombstone{}, leaders: map[ID]leadership{}, up: map[peers.ServerID]bool{self: true}}
+}
+
+// Self returns the id of this server.
+func (v *View) Self() peers.ServerID { return v.self }
+
+// Head returns the head of the state.
+func (v *View) Head() Head {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.head
+}
+
+// Meta describes the meta group.
+func (v *View) Meta() MetaStatus {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.meta
+}
+
+// Stream returns the assignment of a stream, or nil. It does not allocate.
+func (v *View) Stream(account string, name []byte) *Stream {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.names[account][string(name)]
+}
+
+// ByID returns the assignment with an id, or nil.
+func (v *View) ByID(id ID) *Stream {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.streams[id]
+}
+
+// Streams returns the assignments of an account, ordered by name.
+func (v *View) Streams(account string) []*Stream {
+	return sorted(v, func() map[string]*Stream { return v.names[account] }, (*Stream).Name)
+}
+
+// All returns all assignments, ordered by id.
+func (v *View) All() []*Stream {
+	return sorted(v, func() map[ID]*Stream { return v.streams }, func(s *Stream) ID { return s.ID })
+}
+
+// Tombstone returns the tombstone of a stream, or nil.
+func (v *View) Tombstone(id ID) *Tombstone {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.tombstones[id]
+}
+
+// Tombstones returns all tombstones, ordered by id.
+func (v *View) Tombstones() []*Tombstone {
+	return sorted(v, func() map[ID]*Tombstone { return v.tombstones }, func(t *Tombstone) ID { return t.ID })
+}
+
+// Server returns a member of the meta group, or nil.
+func (v *View) Server(id peers.ServerID) *Server {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.servers[id]
+}
+
+// Servers returns the members of the meta group, ordered by name.
+func (v *View) Servers() []*Server {
+	return sorted(v, func() map[peers.ServerID]*Server { return v.servers }, func(s *Server) string { return s.Name })
+}
+
+// sorted copies the values of a map under the lock, and sorts them without it.
+func sorted[K comparable, R any, O cmp.Ordered](v *View, of func() map[K]*R, order func(*R) O) []*R {
+	v.mu.RLock()
+	list := slices.AppendSeq(make([]*R, 0, len(of())), maps.Values(of()))
+	v.mu.RUnlock()
+	slices.SortFunc(list, func(a, b *R) int { return cmp.Compare(order(a), order(b)) })
+	return list
+}
+
+// Up reports whether a server takes part in groups. This server is always up.
+func (v *View) Up(id peers.ServerID) bool {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.up[id]
+}
+
+// Offline reports whether all members of a stream are down.
+func (v *View) Offline(s *Stream) bool {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return !slices.ContainsFunc(s.Members, func(m Member) bool { return v.up[m.Replica.Server()] })
+}
+
+// Leader returns the server that leads a stream, or 0 if none is known or that server is down. The result is a hint: the
+// leadership may have moved a moment ago. Each leader tells all servers about itself, also without a meta leader.
+func (v *View) Leader(id ID) peers.ServerID {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	if server := v.leaders[id].server; v.up[server] {
+		return server
+	}
+	return 0
+}
+
+// SetMeta replaces the description of the meta group.
+func (v *View) SetMeta(m MetaStatus) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.meta = m
+}
+
+// SetUp records whether a peer takes part in groups.
+func (v *View) SetUp(id peers.ServerID, up bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.up[id] = up
+}
+
+// SetLeader records that a server leads a stream, unless a later leadership is known. The assignment may still be missing.
+func (v *View) SetLeader(id ID, server peers.ServerID, group raft.GroupID, term raft.Term) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	deleted := v.streams[id] == nil && id <= v.head.LastID
+	if old := v.leaders[id]; !deleted && cmp.Or(cmp.Compare(group, old.group), cmp.Compare(term, old.term)) >= 0 {
+		v.leaders[id] = leadership{server, group, term}
+	}
+}
+
+// SetFollower records that a server does not lead a stream.
+func (v *View) SetFollower(id ID, server peers.ServerID) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.resign(id, server)
+}
+
+// SetIdle records that a server leads no stream.
+func (v *View) SetIdle(server peers.ServerID) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for id := range v.leaders {
+		v.resign(id, server)
+	}
+}
+
+func (v *View) resign(id ID, server peers.ServerID) {
+	if l := v.leaders[id]; l.server == server {
+		l.server = 0
+		v.leaders[id] = l
+	}
+}
+
+// Complete turns the whole content of the state into a change of the view: it adds a deletion for each record that the
+// content lacks.
+func (v *View) Complete(content *Delta) {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	addDeletions(content.Servers, v.servers)
+	addDeletions(content.Streams, v.streams)
+	addDeletions(content.Tombstones, v.tombstones)
+	content.Head = cmp.Or(content.Head, &Head{})
+}
+
+func addDeletions[K comparable, R any](content, old map[K]*R) {
+	for id := range old {
+		if content[id] == nil {
+			content[id] = nil
+		}
+	}
+}
+
+// Apply applies committed changes. Readers see all of them at once.
+func (v *View) Apply(d Delta) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if d.Head != nil {
+		v.head = *d.Head
+	}
+	for id, s := range d.Streams { // first, because another stream may take over a name
+		if old := v.streams[id]; old != nil {
+			if delete(v.names[old.Account], old.Name()); len(v.names[old.Account]) == 0 {
+				delete(v.names, old.Account)
+			}
+		}
+		if s == nil {
+			delete(v.leaders, id)
+		}
+	}
+	for _, s := range d.Streams {
+		if s == nil {
+			continue
+		}
+		if v.names[s.Account] == nil {
+			v.names[s.Account] = map[string]*Stream{}
+		}
+		v.names[s.Account][s.Name()] = s
+	}
+	merge(v.streams, d.Streams)
+	merge(v.servers, d.Servers)
+	merge(v.tombstones, d.Tombstones)
+}
+
+func merge[K comparable, R any](into, changes map[K]*R) {
+	for id, record := range changes {
+		if record == nil {
+			delete(into, id)
+		} else {
+			into[id] = record
+		}
+	}
+}
