@@ -94,7 +94,6 @@ var edges = map[string]string{
 	"internal/storeimport → jetstream/store":    "writes the messages",
 	"internal/storeimport → jetstream/stream":   "the limits of a stream",
 	"internal/storeimport → vfs":                "all changes to files",
-	"internal/storeimport → " + xxhash:          "compares what was written with what is read back",
 
 	"internal/natsstore → codec":                  "headers of atomic batches",
 	"internal/natsstore → jetstream/api":          "the name of a batch's folder",

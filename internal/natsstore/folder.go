@@ -155,7 +155,10 @@ func (f *Folder) read(name string, limit int64, buf []byte) ([]byte, error) {
 		return nil, cause(err)
 	}
 	defer file.Close()
-	buf = slices.Grow(buf[:0], int(info.Size()))[:info.Size()]
+	if size := info.Size(); int64(cap(buf)) < size {
+		buf = make([]byte, size, size+size/64) // the blocks of a stream have almost the same size
+	}
+	buf = buf[:info.Size()]
 	if _, err = io.ReadFull(file, buf); err != nil {
 		return nil, cause(err)
 	}

@@ -50,29 +50,30 @@ func (s *Stream) Read(visit func(*store.Message) error, progress func(bytes int6
 	return r.completeBatch()
 }
 
-// loadAll returns the contents of blocks in order. A goroutine loads the next block meanwhile.
+// blocksAhead is the number of blocks that are loaded while the caller works on one.
+const blocksAhead = 2
+
+// loadAll returns the contents of blocks in order. Goroutines load the next blocks meanwhile.
 func (s *Stream) loadAll(blocks []block) iter.Seq2[block, *content] {
 	return func(yield func(block, *content) bool) {
-		loaded, stop := make(chan *content), make(chan struct{})
-		go func() {
-			defer close(loaded)
-			for i, b := range blocks {
-				c := takeContent()
-				s.load(b, i == len(blocks)-1, c)
-				select {
-				case loaded <- c:
-				case <-stop:
-					return
-				}
-			}
-		}()
+		var ahead []chan *content
 		defer func() {
-			close(stop)
-			for range loaded {
+			for _, loaded := range ahead {
+				(<-loaded).release()
 			}
 		}()
-		for _, b := range blocks {
-			c := <-loaded
+		for i, b := range blocks {
+			for next := i + len(ahead); next < len(blocks) && len(ahead) <= blocksAhead; next++ {
+				loaded := make(chan *content, 1)
+				ahead = append(ahead, loaded)
+				go func() {
+					c := takeContent()
+					s.load(blocks[next], next == len(blocks)-1, c)
+					loaded <- c
+				}()
+			}
+			c := <-ahead[0]
+			ahead = ahead[1:]
 			more := yield(b, c)
 			if c.release(); !more {
 				return

@@ -187,8 +187,24 @@ func TestLostWriteIsNoticed(t *testing.T) {
 	written.add(&m)
 	m.Payload = []byte("another")
 	must(t, msgs.AppendAt(&m))
-	if err := verify(msgs, &written, 1, func(int64) error { return nil }); !errors.Is(err, errVerify) {
+	if err := verify(msgs, written, 1, func(int64) error { return nil }); !errors.Is(err, errVerify) {
 		t.Errorf("another payload gives %v", err)
+	}
+}
+
+func TestVerifyWithSeveralReaders(t *testing.T) {
+	msgs := store.NewMemory(store.Options{})
+	var written digest
+	for m := (store.Message{Subject: []byte("s"), Payload: make([]byte, 20<<10)}); written.bytes < 2*readerBytes+1; written.add(&m) {
+		m.Seq += 1 + m.Seq%3
+		must(t, msgs.AppendAt(&m))
+	}
+	var done int64
+	if must(t, verify(msgs, written, 1000, func(n int64) error { done += n; return nil })); done != 1000 {
+		t.Errorf("the progress ends at %d of 1000", done)
+	}
+	if err := verify(msgs, written, 1000, func(int64) error { return context.Canceled }); !errors.Is(err, context.Canceled) {
+		t.Errorf("an interruption gives %v", err)
 	}
 }
 

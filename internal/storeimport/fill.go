@@ -3,12 +3,9 @@ package storeimport
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"syscall"
-
-	"github.com/cespare/xxhash/v2"
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
@@ -97,7 +94,7 @@ func (c *conversion) fill(ctx context.Context, target vfs.FS, p *plan) error {
 		return err
 	}
 	return c.change(target, p, func(w *writer) error {
-		if err := verify(w.msgs, &written, p.DiskBytes, c.progress(ctx, "verifying", p)); err != nil {
+		if err := verify(w.msgs, written, p.DiskBytes, c.progress(ctx, "verifying", p)); err != nil {
 			return err
 		}
 		err := applyLimits(w.msgs, p.limits(), rollups)
@@ -233,60 +230,4 @@ func (w *writer) wait() error {
 		return syscall.ENOSPC
 	}
 	return w.msgs.Stopped()
-}
-
-// digest is a checksum of a series of messages.
-type digest struct {
-	msgs, bytes uint64
-	sum         uint64
-	buf         []byte
-}
-
-func (d *digest) add(m *store.Message) {
-	b := d.buf[:0]
-	for _, n := range [...]uint64{d.sum, uint64(m.Seq), uint64(m.Time), uint64(m.TTL)<<32 | uint64(len(m.Subject)), xxhash.Sum64(m.Payload)} {
-		b = binary.LittleEndian.AppendUint64(b, n)
-	}
-	d.buf = append(append(b, m.Subject...), m.Header...)
-	d.msgs, d.bytes, d.sum = d.msgs+1, d.bytes+uint64(size(m)), xxhash.Sum64(d.buf)
-}
-
-// verify reads all messages and compares them with the written ones. It reports total bytes to progress.
-func verify(msgs *store.Messages, written *digest, total int64, progress func(int64) error) error {
-	var (
-		found    digest
-		reader   store.Reader
-		m        store.Message
-		reported int64
-		shed     uint64
-	)
-	views := make([]store.View, 0, min(written.msgs+1, 512))
-	for next := store.Seq(0); ; {
-		var err error
-		if views, next, err = msgs.Views(store.Filter{}, next, views[:0]); err != nil {
-			return err
-		}
-		for i := range views {
-			if err := reader.Load(&views[i], &m); err != nil {
-				return err
-			}
-			found.add(&m)
-		}
-		if len(views) > 0 && found.bytes-shed < 8*writeBytes {
-			continue
-		}
-		shed = found.bytes
-		msgs.Trim(0) // it frees the columns that were not used since the last call
-		done := int64(float64(total) * float64(found.bytes+1) / float64(written.bytes+1))
-		if err := progress(done - reported); err != nil {
-			return err
-		}
-		if reported = done; len(views) == 0 {
-			break
-		}
-	}
-	if found.msgs != written.msgs || found.sum != written.sum {
-		return errVerify
-	}
-	return nil
 }
