@@ -158,18 +158,29 @@ func TestStoreDirOnTheCommandLine(t *testing.T) {
 	}
 }
 
+// fillWith has nats-server store messages of one size in the stream LARGE.
+func (s *site) fillWith(msgs, size int) {
+	old := s.start(harness.Reference)
+	c, payload := connect(s.t, old, accounts[0]), text(1, size)
+	c.stream("LARGE", "")
+	window := min(2000, 4<<20/size)
+	for i := 1; i <= msgs; i++ {
+		if i%window == 0 || i == msgs {
+			c.send("LARGE.x", payload)
+		} else {
+			must(s.t, c.Publish("LARGE.x", []byte(payload)))
+		}
+	}
+	c.await("LARGE", int64(msgs))
+	old.Stop()
+}
+
 // TestInterruptions stops an import with each signal while it writes messages.
 func TestInterruptions(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "")
-	old := s.start(harness.Reference)
-	c := connect(t, old, accounts[0])
-	c.stream("LARGE", "")
 	const msgs = 160
-	for i := range msgs {
-		c.send("LARGE.x", text(i, 200<<10))
-	}
-	old.Stop()
+	s.fillWith(msgs, 200<<10)
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
 		cmd := exec.Command(harness.Binary(t, harness.Peregrine), "store", "import", "-c", s.config)
 		must(t, cmd.Start())
