@@ -3,7 +3,6 @@ package raft
 import (
 	"fmt"
 
-	etcd "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
@@ -28,8 +27,21 @@ func (r *Replica) apply() {
 		r.window.advance()
 	}
 	if r.node != nil && !r.installing && r.window.applied > from {
-		r.step(&pb.Message{Type: pb.MsgStorageApplyResp.Enum(), From: new(etcd.LocalApplyThread), Entries: r.window.between(from, r.window.applied)})
+		if err := r.reportApplied(from); err != nil {
+			r.stop(err)
+		}
 	}
+}
+
+// reportApplied tells the library about the entries after from. The library has no results then, and keeps nothing of
+// the message.
+func (r *Replica) reportApplied(from Index) (err error) {
+	defer catch(&err)
+	m := r.shard.applied
+	m.Entries = r.window.between(from, r.window.applied)
+	_ = r.node.Step(m)
+	m.Entries = nil
+	return nil
 }
 
 func (r *Replica) mayApply() bool {

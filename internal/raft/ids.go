@@ -34,9 +34,10 @@ const (
 	GenerationMax = 1<<generationBits - 1
 	EntryBytesMax = 4 << 20
 	VotersMax     = 7
+	LearnersMax   = 248
 
 	generationBits = 24
-	membersMax     = 2 * VotersMax // of each list in Members
+	membersMax     = VotersMax + LearnersMax // of each list in Members
 )
 
 // Callers test for these errors with errors.Is.

@@ -79,9 +79,13 @@ func (r *Replica) guarded(call func(*etcd.RawNode)) (ready etcd.Ready, err error
 	return r.node.Ready(), nil
 }
 
-// step passes a message to the library. Its only errors are about answers from replicas that are no members.
-func (r *Replica) step(m *pb.Message) bool {
-	return r.do(func(n *etcd.RawNode) { _ = n.Step(m) })
+// step passes messages to the library. Its only errors are about answers from replicas that are no members.
+func (r *Replica) step(messages ...*pb.Message) bool {
+	return r.do(func(n *etcd.RawNode) {
+		for _, m := range messages {
+			_ = n.Step(m)
+		}
+	})
 }
 
 // observe takes over the library's term, vote, commit index and role.
@@ -138,6 +142,9 @@ func (r *Replica) store(m *pb.Message) {
 		r.window.put(e)
 		r.writeEntry(e)
 	}
+	if r.shard.unanswered {
+		m.Responses = slices.DeleteFunc(m.Responses, func(m *pb.Message) bool { return m.GetType() == pb.MsgAppResp && !m.GetReject() })
+	}
 	r.hold(m.Responses)
 }
 
@@ -156,12 +163,16 @@ func (r *Replica) deliver() {
 		if r.held = r.held[1:]; len(r.held) == 0 {
 			r.held = nil
 		}
+		own := messages[:0]
 		for _, m := range messages {
-			if ReplicaID(m.GetTo()) != r.id {
+			if ReplicaID(m.GetTo()) == r.id {
+				own = append(own, m)
+			} else {
 				r.send(m)
-			} else if !r.step(m) {
-				return
 			}
+		}
+		if len(own) > 0 {
+			r.step(own...)
 		}
 	}
 	if len(r.held) > 0 && !r.waits {
@@ -181,6 +192,10 @@ func (r *Replica) send(m *pb.Message) {
 	case kindBeat:
 		b.logTerm = r.window.term(b.commit)
 	case kindAppend:
+		// The answer to a commit index would be a third of all frames when one client writes at a time. The next
+		// tick asks for it if no entry follows, and the append after the answer to that tick repairs losses.
+		f := r.office.follower(b.to)
+		b.flag = len(b.entries) == 0 && !r.shard.repairing && f != nil && f.state == tracker.StateReplicate
 		b.extra = uint64(r.floor)
 		for len(b.entries) > appendEntriesMax {
 			first := b

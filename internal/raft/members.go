@@ -27,14 +27,22 @@ type Members struct {
 //
 // A later call replaces the wish. The wish ends with the leadership, so the machine repeats it in Lead. Any
 // leader completes a joint change that has begun. Errors: ErrNotLeader, ErrInvalid.
-func (r *Replica) SetVoters(voters []ReplicaID) error {
+func (r *Replica) SetVoters(voters []ReplicaID) error { return r.SetMembers(voters, nil) }
+
+// SetMembers is like SetVoters, but also adds and keeps learners. Nothing waits until these learners have caught up. A
+// voter that becomes a learner is removed and then added again, so it must keep its state.
+func (r *Replica) SetMembers(voters, learners []ReplicaID) error {
 	if err := checkVoters(voters); err != nil {
 		return err
+	}
+	wanted := Members{Voters: slices.Sorted(slices.Values(voters)), Learners: slices.Sorted(slices.Values(learners))}
+	if len(learners) > LearnersMax || !wanted.valid() {
+		return fmt.Errorf("%w: learners %v", ErrInvalid, learners)
 	}
 	if !r.serving() {
 		return ErrNotLeader
 	}
-	r.office.wanted, r.office.settled = slices.Sorted(slices.Values(voters)), false
+	r.office.wanted, r.office.settled = &wanted, false
 	r.touch()
 	return nil
 }
@@ -57,23 +65,30 @@ func (r *Replica) changeMembers() {
 	if !r.serving() || o.wanted == nil && !m.joint() || o.change > r.window.applied || o.successor != 0 {
 		return
 	}
-	unwanted, missing := without(m.Learners, o.wanted), without(o.wanted, m.all())
 	switch {
-	case m.joint() && slices.Contains(m.Voters, r.id):
+	case !m.joint():
+		r.approach(m, *o.wanted)
+	case slices.Contains(m.Voters, r.id):
 		r.proposeChange(&pb.ConfChangeV2{}) // leaves the joint configuration
-	case m.joint():
-		if o.rest == 0 {
-			_ = r.Transfer(0) // without a successor, the next tick tries again
-		}
+	case o.rest == 0:
+		_ = r.Transfer(0) // without a successor, the next tick tries again
+	}
+}
+
+// approach takes the next step from members that are not joint.
+func (r *Replica) approach(m, wanted Members) {
+	all := wanted.all()
+	unwanted, missing, promoted := without(m.Learners, all), without(all, m.all()), without(wanted.Voters, m.Voters)
+	switch {
 	case len(unwanted) > 0:
 		r.proposeChange(&pb.ConfChangeV2{Changes: changes(pb.ConfChangeRemoveNode, unwanted[:1])})
 	case len(missing) > 0:
 		r.proposeChange(&pb.ConfChangeV2{Changes: changes(pb.ConfChangeAddLearnerNode, missing[:1])})
-	case slices.Equal(m.Voters, o.wanted):
+	case slices.Equal(m.Voters, wanted.Voters):
 		r.settle()
-	case majority(o.wanted, r.caughtUp) && !slices.ContainsFunc(m.Learners, func(id ReplicaID) bool { return !r.caughtUp(id) }):
+	case majority(wanted.Voters, r.caughtUp) && !slices.ContainsFunc(promoted, func(id ReplicaID) bool { return !r.caughtUp(id) }):
 		r.proposeChange(&pb.ConfChangeV2{Transition: pb.ConfChangeTransitionJointExplicit.Enum(),
-			Changes: append(changes(pb.ConfChangeAddNode, m.Learners), changes(pb.ConfChangeRemoveNode, without(m.Voters, o.wanted))...)})
+			Changes: append(changes(pb.ConfChangeAddNode, promoted), changes(pb.ConfChangeRemoveNode, without(m.Voters, wanted.Voters))...)})
 	}
 }
 

@@ -25,9 +25,9 @@ type office struct {
 	waited    int       // ticks since the transfer began
 	rest      int       // ticks until a joint change tries another transfer
 
-	wanted  []ReplicaID // voters to reach, or nil
-	change  Index       // the last change of members that this office has proposed
-	barrier Index       // an entry that was proposed after the last change was applied, or 0
+	wanted  *Members // or nil
+	change  Index    // the last change of members that this office has proposed
+	barrier Index    // an entry that was proposed after the last change was applied, or 0
 	settled bool
 }
 

@@ -65,10 +65,12 @@ func (r *Replica) receive(b *body) {
 		r.touch()
 		return
 	}
-	term := r.term
+	s, term := r.shard, r.term
+	s.repairing, s.unanswered = b.kind == kindBeatAnswer, b.kind == kindAppend && b.flag && b.term == term
 	if r.step(b.toLibrary()) && b.kind == kindVote && b.flag && r.term > term {
 		r.cause = CauseTransfer
 	}
+	s.repairing, s.unanswered = false, false
 }
 
 // accepts reports whether the replica has room for a message, and whether the message is possible.

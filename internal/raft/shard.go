@@ -5,6 +5,9 @@ import (
 	"slices"
 	"time"
 
+	etcd "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"peregrine/internal/minheap"
 )
 
@@ -26,8 +29,13 @@ type Shard struct {
 	synced  Mark
 	full    bool
 	usage   usage
-	budget  int    // bytes that this step may still apply
-	head    []byte // scratch for records
+	budget  int         // bytes that this step may still apply
+	applied *pb.Message // scratch for reportApplied
+	head    []byte      // scratch for records
+
+	// The message that the library handles now.
+	repairing  bool // the answer to a tick
+	unanswered bool // an append that needs no answer
 
 	// An idle replica is in none of these lists.
 	dirty     []*Replica // have work for the next step
@@ -77,6 +85,7 @@ func NewShard(o Options) (*Shard, error) {
 		return nil, err
 	}
 	return &Shard{options: o.withDefaults(), random: rand.New(rand.NewPCG(o.Seed, uint64(o.Identity.Server))),
+		applied:  &pb.Message{Type: pb.MsgStorageApplyResp.Enum(), From: new(etcd.LocalApplyThread)},
 		replicas: map[GroupID]*Replica{}, peers: map[ServerID]*peer{}}, nil
 }
 

@@ -345,11 +345,11 @@ func TestSimulationFindsTraps(t *testing.T) {
 		}
 		t.Errorf("%s: not found", name)
 	}
-	f("an index is taken for a commit", trapIndexAsCommit, 4)
+	f("an index is taken for a commit", trapIndexAsCommit, 5)
 	f("overwritten changes stay", trapNoReload, 0)
 	f("a checkpoint holds uncommitted changes", trapLateCapture, 1)
-	f("an answer leaves before its sync", trapEarlyAnswer, 2)
+	f("an answer leaves before its sync", trapEarlyAnswer, 4)
 	f("a replica that lost state votes", trapOldID, 0)
 	f("the log is freed too early", trapFreeTooMuch, 0)
-	f("a snapshot is confirmed before it is durable", trapEarlyRestored, 57)
+	f("a snapshot is confirmed before it is durable", trapEarlyRestored, 84)
 }

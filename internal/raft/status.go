@@ -62,7 +62,7 @@ type Status struct {
 
 	// Only leaders have the following fields.
 
-	// Settled means that the voters are those of the last SetVoters, and that a majority of them has stored
+	// Settled means that the members are those of the last SetVoters or SetMembers, and that a majority of them has stored
 	// this fact. Only then may the files of former members be deleted.
 	Settled   bool
 	Followers []FollowerStatus

@@ -48,7 +48,7 @@ func (r *Replica) handOver() {
 	if o == nil || o.successor == 0 || o.handing || o.released < r.window.last() || o.reported < r.round {
 		return
 	}
-	if f := o.follower(o.successor); f != nil && f.commit >= r.commit {
+	if f := o.follower(o.successor); f != nil && f.match == r.window.last() {
 		o.handing = true
 		r.do(func(n *etcd.RawNode) { n.TransferLeader(uint64(o.successor)) })
 	}

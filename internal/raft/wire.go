@@ -37,7 +37,7 @@ const (
 type kind uint8
 
 const (
-	kindAppend       kind = 1  // extra: the floor
+	kindAppend       kind = 1  // flag: it only tells the commit index, and needs no answer; extra: the floor
 	kindAppendAnswer kind = 2  // flag: rejected; extra: the hint; commit: the sender's
 	kindPreVote      kind = 3  //
 	kindPreVoted     kind = 4  // flag: rejected
