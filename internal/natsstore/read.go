@@ -20,6 +20,7 @@ type reading struct {
 	visit func(*store.Message) error
 
 	seen    uint64     // sequence of the last intact message, deleted or not
+	oldest  uint64     // sequence of the first one; seqMax without one
 	missing seqset.Set // messages that the index lists and no block has
 	damages []damage
 	closed  int    // number of damages whose field before is set
@@ -36,7 +37,7 @@ type damage struct {
 // Read calls visit for each message, in order. The message is borrowed. Read calls progress after each
 // block, with the size of its file. It may raise Last and LastTime. Errors: those of the two functions.
 func (s *Stream) Read(visit func(*store.Message) error, progress func(bytes int64) error) error {
-	r := &reading{Stream: s, visit: visit}
+	r := &reading{Stream: s, visit: visit, oldest: seqMax}
 	for b, c := range s.loadAll(s.blocks) {
 		if err := r.block(b, c); err != nil {
 			return err
@@ -106,6 +107,7 @@ func (r *reading) block(b block, c *content) error {
 			r.damages[r.closed].before = seq
 		}
 		r.pass(seq)
+		r.oldest = min(r.oldest, seq)
 		if r.seen = seq; r.gone.Contains(seq) {
 			continue
 		}
@@ -161,9 +163,15 @@ func (r *reading) report() {
 		r.missing.Remove(e.First, e.Last)
 		return true
 	})
-	if r.missing.Len() > 0 {
-		f.note(r.Dir, "no block has these messages of the index: %s. After a crash, that is normal for messages that were removed shortly before; "+
-			"after a regular stop, a file is missing", ranges(&r.missing, 1, seqMax))
+	if r.missing.Len() == 0 {
+		return
+	}
+	// Only the age of messages removes a whole block without any write.
+	ages := string(r.Config["allow_msg_ttl"]) == "true" || r.Config["max_age"] != nil && string(r.Config["max_age"]) != "0" && r.missing.CountIn(r.oldest, seqMax) == 0
+	if list := ranges(&r.missing, 1, seqMax); r.newer || ages {
+		f.note(r.Dir, "no block has these messages of the index: %s. That is normal if nats-server removed them shortly before a crash", list)
+	} else {
+		f.loss(r.Dir, "a block is missing or too short: lost messages: %s", list)
 	}
 }
 

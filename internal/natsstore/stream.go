@@ -35,6 +35,7 @@ type Stream struct {
 	blocks []block    // ascending
 	gone   seqset.Set // deleted messages
 	open   uint64     // blocks from this number on may have records that the index does not know
+	newer  bool       // a block has such a record
 }
 
 // A Consumer is the folder of one consumer.
@@ -185,6 +186,7 @@ func (s *Stream) readNewBlocks(progress func(bytes int64) error) error {
 		s.load(b, i == len(s.blocks)-1, c) // Read reports the damage
 		for _, at := range c.records {
 			h, _ := ParseHead(c.data[at:])
+			s.newer = s.newer || b.number > s.open || h.Seq > s.Indexed || h.Tombstone && !s.gone.Contains(h.Seq)
 			if h.Seq > s.Last || h.Seq == s.Last && s.LastTime == 0 {
 				s.Last, s.LastTime = h.Seq, h.Time
 			}

@@ -211,12 +211,30 @@ func TestDamageIsNamed(t *testing.T) {
 	pipe[orders+"msgs/2.blk"] = &fstest.MapFile{Mode: fs.ModeNamedPipe}
 	expect(t, pipe, "[1 2 3]", true, "not a regular file")
 	expect(t, fstest.MapFS{"APP/streams": {Mode: fs.ModeSymlink, Data: []byte("unmounted")}}, "[]", true, "the link cannot be followed")
+}
 
-	files := saved(t, "stopped", orders)
-	delete(files, orders+"msgs/2.blk")
-	if o := readFolder(t, files); !strings.Contains(o.findings, "no block has these messages of the index") {
-		t.Errorf("a missing block gives: %s", o.findings)
+func TestMissingBlock(t *testing.T) {
+	// without removes a block, and says whether that is a loss. change may be nil.
+	without := func(block string, lost bool, change func(fstest.MapFS)) {
+		t.Helper()
+		files := saved(t, "stopped", orders)
+		if delete(files, orders+"msgs/"+block); change != nil {
+			change(files)
+		}
+		if o := readFolder(t, files); o.lost != lost || !strings.Contains(o.findings, " messages") {
+			t.Errorf("without %s: lost %v, findings: %s", block, o.lost, o.findings)
+		}
 	}
+	ageing := func(files fstest.MapFS) {
+		meta := files[orders+"meta.inf"]
+		meta.Data = bytes.Replace(meta.Data, []byte(`"max_age":0`), []byte(`"max_age":5000000000`), 1)
+		files[orders+"meta.sum"].Data = fmt.Appendf(nil, "%x", checksum("ORDERS", meta.Data))
+	}
+	without("1.blk", true, nil)
+	without("4.blk", true, nil)
+	without("1.blk", false, ageing)
+	without("2.blk", true, ageing)
+	without("1.blk", false, func(files fstest.MapFS) { files[orders+"msgs/5.blk"] = &fstest.MapFile{Data: records("ORDERS-5", 121)} })
 }
 
 // TestNoDamageIsSilent changes one byte in a real folder. The messages that are read must be the original ones, and
