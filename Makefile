@@ -44,6 +44,12 @@ help: ## show this list
 run: build ## build, then serve on 127.0.0.1:4222 (ARGS="-DV -m 8222" adds options)
 	exec $(PEREGRINE) -a $(ADDR) -p $(PORT) $(ARGS)
 
+.PHONY: cluster
+cluster: ## preview: three servers with replicated JetStream on 127.0.0.1:4222 to 4224, with their data in bin/cluster
+	@mkdir -p $(BIN)
+	$(BUILD) -tags replication -o $(BIN)/peregrine-replication ./cmd/peregrine
+	exec tools/cluster $(BIN)/peregrine-replication $(BIN)/cluster
+
 .PHONY: build
 build: ## build bin/peregrine
 	@mkdir -p $(BIN)

@@ -31,6 +31,7 @@ type jetStream struct {
 
 	cluster    *peers.Cluster // nil: a single server
 	closeLanes func()
+	loading    sync.Map // the names of the accounts that loadAccount looks for
 
 	mu    sync.Mutex         // guards held, and changes of rooms
 	rooms atomic.Uint64      // number of calls of Room

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"time"
 
 	"peregrine/internal/peers"
 	"peregrine/internal/preview"
@@ -26,7 +27,33 @@ func (j *jetStream) joinCluster() error {
 	}
 	j.cluster, j.closeLanes = s.links.Peers(s.group)
 	j.cluster.Tags = func() []string { return s.options().Tags }
+	if s.tokens != nil {
+		j.cluster.LoadAccount = j.loadAccount
+	}
 	return nil
+}
+
+// loadAccount asks the resolver for an account, unless such a question is open.
+func (j *jetStream) loadAccount(name string) {
+	if _, open := j.loading.LoadOrStore(name, true); open {
+		return
+	}
+	go func() {
+		defer j.loading.Delete(name)
+		if _, err := j.srv.tokens.Lookup(name); err != nil {
+			j.srv.log.Warnf("JetStream account %q could not be resolved, its streams are not served: %v", name, err)
+		}
+	}()
+}
+
+// drainPatience bounds the wait of a server in lame duck mode for its leaders to leave.
+const drainPatience = 2 * time.Second
+
+// drainJetStream hands the leadership of all replicated streams to other servers.
+func (s *Server) drainJetStream() {
+	if j := s.jetStream.Load(); j != nil && j.cluster != nil && j.cluster.Drain != nil {
+		j.cluster.Drain(drainPatience)
+	}
 }
 
 // Cluster implements peers.Provider.

@@ -1,6 +1,9 @@
 package peers
 
-import "errors"
+import (
+	"errors"
+	"time"
+)
 
 // A ServerID names a server together with its data directory. A directory gets a random id from 1 to
 // ServerIDMax when it is created, and another one when it has lost state. An id is never used again.
@@ -102,6 +105,13 @@ type Cluster struct {
 	Tags func() []string
 	// Census counts the servers as they are now. Any goroutine may call it, but not from within a Handler.
 	Census func() Census
+	// LoadAccount makes the server look for an account that it does not know yet, and enable its JetStream. It does
+	// not block. It is nil if the server knows all its accounts.
+	LoadAccount func(name string)
+
+	// Drain is set by jetstream.Open. It moves all leaders away from this server, and keeps new ones away. It returns
+	// when the leaders have gone, or after patience.
+	Drain func(patience time.Duration)
 }
 
 // A Census counts the servers of a cluster, for its founding. Each number is 0 until the port for routes is open.

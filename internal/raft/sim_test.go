@@ -96,7 +96,7 @@ func (s *simulation) load() {
 			m.request(pick(random, opRead, opWrite, opWrite, opSwap), pick(random, 0, 0, 300))
 		}
 	}
-	if m := pick(random, s.servers...).registers[g.id]; m != nil && random.IntN(6) == 0 {
+	if m := pick(random, s.servers...).registers[g.id]; m != nil && random.IntN(6) == 0 && m.storeAt <= s.now {
 		m.later(0, pick(random, m.beginCheckpoint, m.beginCheckpoint, m.freeLog))
 	}
 }

@@ -314,6 +314,7 @@ func (s *server) outdated() {
 func (s *server) wipe() {
 	old := s.disk
 	s.disk = s.newDisk()
+	s.disk.server = s
 	if s.trap == trapOldID {
 		s.disk.id, s.disk.starts, s.disk.last, s.disk.synced = old.id, old.starts, old.last, old.last
 		return

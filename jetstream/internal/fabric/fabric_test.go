@@ -1,0 +1,270 @@
+package fabric
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+)
+
+const ms = time.Millisecond
+
+// A pair is two servers in virtual time. A frame takes a millisecond.
+type pair struct {
+	t     *testing.T
+	now   time.Duration
+	nodes [2]*node
+}
+
+// A node is the network, the disk and the machines of a fabric.
+type node struct {
+	*pair
+	raft.Machine // only the methods below are called
+	*Fabric
+	id    peers.ServerID
+	inbox []func()
+	timer func()
+	dueAt time.Duration
+
+	stuck    [2]bool // by shard: it gets no turn
+	stalled  bool    // the disk completes no sync
+	mark     raft.Mark
+	position uint64
+	events   []string
+	applied  []string
+}
+
+// network is the node as a peers.Network.
+type network struct{ *node }
+
+func (n network) Attach(peers.Peer, peers.Handler) {}
+
+func (n network) SetCluster(peers.ClusterID) { n.other().Connected(n.Self()) }
+
+func (n network) Disconnect(_ peers.ServerID, reason error) { n.note("disconnect: %v", reason) }
+
+func (n network) Send(_ peers.ServerID, lane peers.Lane, frame []byte) bool {
+	to, frame := n.other(), bytes.Clone(frame)
+	to.inbox = append(to.inbox, func() {
+		if err := to.Receive(n.id, lane, frame); err != nil {
+			n.t.Error(err)
+		}
+	})
+	return true
+}
+
+func (n *node) other() *node { return n.nodes[2-n.id] }
+
+func (n *node) note(format string, args ...any) {
+	n.events = append(n.events, fmt.Sprintf(format, args...))
+}
+
+func (n *node) Append(_, _ []byte) raft.Mark { n.mark++; return n.mark }
+func (n *node) Apply(e raft.Entry) bool      { n.applied = append(n.applied, string(e.Data)); return true }
+func (n *node) Lead(raft.Term)               {}
+func (n *node) Follow()                      {}
+func (n *node) Changed()                     {}
+
+func (n *node) Release(raft.Index, raft.Round) {}
+
+func (p *pair) start(id peers.ServerID, start uint64, cluster peers.ClusterID, parts ...peers.Handler) *node {
+	n := &node{pair: p, id: id}
+	p.nodes[id-1] = n
+	var err error
+	n.Fabric, err = New(Options{Network: network{n}, Identity: raft.Identity{Server: id, Start: start, Run: uint64(p.now) + 1},
+		Name: fmt.Sprint("n", id), Cluster: cluster, Shards: 2, Clock: func() time.Duration { return p.now }, Ring: func(int) {},
+		After: func(d time.Duration, f func()) func() {
+			n.timer, n.dueAt = f, p.now+d
+			return func() { n.timer = nil }
+		},
+		Synced: func() uint64 { return n.position }, Remember: func() { n.note("remember") }, Outdated: func(error) { n.note("outdated") }})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	n.Watch(func(s raft.PeerState) {
+		if s.Up {
+			n.note("up")
+		}
+	})
+	for _, h := range parts {
+		n.Handle(peers.PartMeta, h)
+	}
+	if n.Start(); n.other() != nil {
+		n.Connected(n.other().Self())
+		n.other().Connected(n.Self())
+	}
+	return n
+}
+
+func connected(t *testing.T) (p *pair, a, b *node) {
+	p = &pair{t: t}
+	a, b = p.start(1, 1, 7), p.start(2, 1, 7)
+	p.run(10 * ms)
+	return p, a, b
+}
+
+func (p *pair) run(d time.Duration) {
+	for end := p.now + d; p.now < end; p.now += ms {
+		for _, n := range p.nodes {
+			inbox := n.inbox
+			n.inbox = nil
+			for _, deliver := range inbox {
+				deliver()
+			}
+			if n.timer != nil && n.dueAt <= p.now {
+				n.timer()
+			}
+			for i, s := range n.shards {
+				if !n.stalled {
+					s.Raft.Synced(n.mark)
+				}
+				if !n.stuck[i] {
+					s.Receive()
+					s.Step()
+				}
+			}
+		}
+	}
+}
+
+func (p *pair) wantUp(want bool) {
+	p.t.Helper()
+	for _, n := range p.nodes {
+		if s, _ := n.Peer(n.other().id); s.Up != want || !s.Connected || s.Name != n.other().Self().Name {
+			p.t.Errorf("at %v server %d sees %+v", p.now, n.id, s)
+		}
+	}
+}
+
+// found creates a group that server 1 leads.
+func (p *pair) found(group raft.GroupID) *raft.Replica {
+	for _, n := range p.nodes {
+		spec := raft.Spec{Group: group, Replica: raft.NewReplicaID(n.id, 0), Machine: n, Log: n}
+		if _, err := n.Shard(n.ShardOf(group)).Raft.Found(spec, []raft.ReplicaID{raft.NewReplicaID(1, 0), raft.NewReplicaID(2, 0)}); err != nil {
+			p.t.Fatal(err)
+		}
+	}
+	p.run(50 * ms)
+	return p.nodes[0].Shard(p.nodes[0].ShardOf(group)).Raft.Replica(group)
+}
+
+func TestMessagesReachTheShardOfTheirGroup(t *testing.T) {
+	p, _, b := connected(t)
+	for _, group := range []raft.GroupID{4, 5} {
+		if _, err := p.found(group).Propose(fmt.Append(nil, "entry ", group)); err != nil {
+			t.Fatal(err)
+		}
+		p.run(20 * ms)
+	}
+	if !slices.Equal(b.applied, []string{"entry 4", "entry 5"}) {
+		t.Errorf("applied %q", b.applied)
+	}
+}
+
+func TestRaftNeedsACommonCluster(t *testing.T) {
+	p := &pair{t: t}
+	a, b := p.start(1, 1, 0), p.start(2, 1, 0)
+	for _, n := range []*node{a, b} {
+		p.run(time.Second)
+		p.wantUp(false)
+		n.SetCluster(7)
+	}
+	p.run(300 * ms)
+	p.wantUp(true)
+	a.Closed(2)
+	if all := a.Peers(); len(all) != 1 || all[0].Up || all[0].Connected {
+		t.Errorf("%+v", all)
+	}
+}
+
+func TestStuckServerIsDown(t *testing.T) {
+	for _, set := range []func(n *node, stuck bool){func(n *node, v bool) { n.stuck[1] = v }, func(n *node, v bool) { n.stalled = v }} {
+		p, a, _ := connected(t)
+		r := p.found(2)
+		set(a, true)
+		if _, err := r.Propose([]byte("x")); err != nil {
+			t.Fatal(err)
+		}
+		p.run(4 * time.Second)
+		p.wantUp(true)
+		p.run(2 * time.Second)
+		p.wantUp(false)
+		set(a, false)
+		p.run(300 * ms)
+		p.wantUp(true)
+	}
+}
+
+func TestOutdatedDirectory(t *testing.T) {
+	f := func(start, positionBefore uint64, want ...string) {
+		t.Helper()
+		p, a, b := connected(t)
+		b.position = positionBefore
+		p.run(200 * ms)
+		a.Closed(2) // it remembers the peer all the same
+		a.inbox = nil
+		b = p.start(2, start, 7)
+		if p.run(time.Second); !slices.Equal(b.events, want) {
+			t.Errorf("events %q, want %q", b.events, want)
+		}
+	}
+	f(2, 0, "remember", "up")
+	f(1, 0, "remember", "outdated")
+	f(2, 100, "remember", "outdated")
+}
+
+func TestFullInbox(t *testing.T) {
+	p, a, b := connected(t)
+	message := slices.Concat([]byte{byte(peers.PartRaft), raft.WireVersion, 1, 0, 0, 0, 0, 0, 0, 0}, []byte{1, 0, 16, 0, 3}, make([]byte, 1<<20))
+	taken := 0
+	for ; a.Receive(2, peers.LaneEntries, message) == nil && taken < 100; taken++ {
+	}
+	for range 100 {
+		if err := a.Receive(2, peers.LaneControl, message); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if size := a.shards[1].size.Load(); taken != 16 || size > 2*inboxBytes+1<<20 {
+		t.Errorf("%d frames taken, %d bytes", taken, size)
+	}
+	a.events, b.events = nil, nil
+	if p.run(ms); len(a.events) != 32 || a.Receive(2, peers.LaneEntries, message) != nil { // the messages are malformed
+		t.Errorf("events %q", a.events)
+	}
+}
+
+// part records the calls of a peers.Handler.
+type part struct{ calls []string }
+
+func (h *part) Connected(p peers.Peer)          { h.calls = append(h.calls, "connected "+p.Name) }
+func (h *part) Room(peers.ServerID, peers.Lane) { h.calls = append(h.calls, "room") }
+func (h *part) Closed(peers.ServerID)           { h.calls = append(h.calls, "closed") }
+
+func (h *part) Receive(_ peers.ServerID, _ peers.Lane, frame []byte) error {
+	h.calls = append(h.calls, string(frame[2:]))
+	return peers.ErrFull
+}
+
+func TestOtherParts(t *testing.T) {
+	p, h := &pair{t: t}, &part{}
+	a := p.start(1, 1, 0, h)
+	p.start(2, 1, 0)
+	if err := a.Receive(2, peers.LaneRequests, []byte{byte(peers.PartMeta), 1, 'x'}); !errors.Is(err, peers.ErrFull) {
+		t.Error(err)
+	}
+	for _, frame := range [][]byte{nil, {byte(peers.PartMeta)}, {byte(peers.PartForward), 1}, {200, 1}, {byte(peers.PartRaft), 1}} {
+		if a.Receive(2, peers.LaneControl, frame) == nil {
+			t.Errorf("frame %v is accepted", frame)
+		}
+	}
+	a.Room(2, peers.LaneRequests)
+	a.Closed(2)
+	if a.Stop(); !slices.Equal(h.calls, []string{"connected n2", "x", "room", "closed"}) || a.timer != nil {
+		t.Errorf("calls %q", h.calls)
+	}
+}
