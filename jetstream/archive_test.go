@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/transfer"
 	"peregrine/vfs"
 )
 
@@ -134,7 +135,7 @@ func TestLargeArchiveRefused(t *testing.T) {
 	if err := c.call("STREAM.RESTORE.S", &api.StreamRestoreRequest{Config: api.StreamConfig{Name: "S"}}, &r); err != nil {
 		t.Fatal(err)
 	}
-	if m := c.ask(r.DeliverSubject, strings.Repeat("x", sentOn+1<<20)); !strings.Contains(m.Payload, `"err_code":10062`) {
+	if m := c.ask(r.DeliverSubject, strings.Repeat("x", transfer.DiscardedMax+1<<20)); !strings.Contains(m.Payload, `"err_code":10062`) {
 		t.Errorf("answer %+v", m)
 	}
 }

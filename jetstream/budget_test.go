@@ -10,6 +10,7 @@ import (
 
 	"peregrine/internal/seeds"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
 	"peregrine/vfs"
 )
 
@@ -17,6 +18,7 @@ import (
 // the reads of block files.
 type coldCore struct {
 	*testCore
+	disk         vfs.FS
 	reads, bytes atomic.Int64
 	hook         atomic.Pointer[func(vfs.Call)] // sees each opening of a block file
 }
@@ -29,7 +31,7 @@ func newColdCore(t *testing.T, cfg api.StreamConfig, n, size int, subject func(s
 	c := &coldCore{testCore: newTestCore(t, 1)}
 	c.options = &Options{Shards: 1, MaxPayload: 1 << 20, MaxPending: 64 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30, MemoryLimit: 1 << 30}
 	c.limits = Unlimited()
-	disk := vfs.NewFaulty(withoutSyncs(t), func(call vfs.Call) vfs.Fault {
+	c.disk = vfs.NewFaulty(withoutSyncs(t), func(call vfs.Call) vfs.Fault {
 		if !strings.HasSuffix(call.Name, ".blk") {
 			return vfs.Fault{}
 		}
@@ -42,7 +44,7 @@ func newColdCore(t *testing.T, cfg api.StreamConfig, n, size int, subject func(s
 		}
 		return vfs.Fault{}
 	})
-	c.start(disk)
+	c.start(c.disk)
 	cfg.Name, cfg.Subjects, cfg.AllowDirect = "S", []string{"s.*"}, true
 	c.create(cfg)
 	for seq := 1; seq < n; seq++ {
@@ -50,7 +52,7 @@ func newColdCore(t *testing.T, cfg api.StreamConfig, n, size int, subject func(s
 	}
 	c.ask(fmt.Sprint("s.", subject(n)), valueOf(n, size))
 	c.stop()
-	c.start(disk)
+	c.start(c.disk)
 	t.Cleanup(c.stop)
 	return c
 }
@@ -90,18 +92,11 @@ func (c *coldCore) pull(name string, size int, seqs []int) {
 	}
 }
 
-// onShard runs f on the shard of S.
-func (c *coldCore) onShard(f func(a *streamAsset)) {
-	s, done := c.js.Load().account("A").find([]byte("S")), make(chan struct{})
-	s.do(func() { f(s.asset); close(done) })
-	<-done
-}
-
 // await waits until done, which runs on the shard of S, returns true.
-func (c *coldCore) await(what string, done func(a *streamAsset) bool) {
+func (c *coldCore) await(what string, done func(*engine.StreamAsset) bool) {
 	c.t.Helper()
 	for ok, end := false, time.Now().Add(patience); !ok; time.Sleep(5 * time.Millisecond) {
-		if c.onShard(func(a *streamAsset) { ok = done(a) }); !ok && time.Now().After(end) {
+		if c.withAsset("S", func(a *engine.StreamAsset) { ok = done(a) }); !ok && time.Now().After(end) {
 			c.t.Fatalf("%s does not happen", what)
 		}
 	}
@@ -171,7 +166,7 @@ func TestCacheFollowsGets(t *testing.T) {
 	smaller := *c.options
 	smaller.MemoryLimit = 128 << 20
 	c.js.Load().Reload(&smaller)
-	c.await("shrinking", func(a *streamAsset) bool { return a.core.Messages().Footprint().Popular < 12<<20 })
+	c.await("shrinking", func(a *engine.StreamAsset) bool { return a.Messages.Footprint().Popular < 12<<20 })
 	round()
 }
 
@@ -196,9 +191,9 @@ func TestConsumersShareMemory(t *testing.T) {
 	for i := 0; i < consumers; i += 2 {
 		c.call(fmt.Sprint("CONSUMER.DELETE.S.C", i), nil, nil)
 	}
-	c.await("cooling", func(a *streamAsset) bool {
-		all := &a.shard.fetches
-		return all.users.Len() == 0 && all.bytes == 0 && a.shard.js.budget.readers.Load() == 0
+	c.await("cooling", func(a *engine.StreamAsset) bool {
+		held := c.stream("S").Shard().Resources()
+		return held.Fetching == 0 && held.FetchBytes == 0 && c.js.Load().budget.Readers() == 0
 	})
 }
 
@@ -236,8 +231,8 @@ func TestReadOfMovedMessage(t *testing.T) {
 	if err := c.call("STREAM.MSG.DELETE.S", map[string]any{"seq": n / 2}, nil); err != nil { // erases, which rewrites the block
 		t.Fatal(err)
 	}
-	c.await("the removal of the file", func(a *streamAsset) bool {
-		_, err := a.shard.js.disk.Stat(old)
+	c.await("the removal of the file", func(a *engine.StreamAsset) bool {
+		_, err := c.disk.Stat(old)
 		return err != nil
 	})
 	close(goOn)

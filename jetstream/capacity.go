@@ -1,35 +1,46 @@
 package jetstream
 
 import (
+	"cmp"
+
 	"peregrine/internal/machine"
-	"peregrine/jetstream/api"
 	"peregrine/jetstream/commitlog"
+	"peregrine/jetstream/internal/directory"
 	"peregrine/vfs"
 )
 
-// capacity holds the limits for all accounts together, and for single requests.
-type capacity struct {
-	limits              api.ServerLimits
-	maxMemory, maxStore int64
-}
-
 // Reload applies new limits of the server. Negative sizes leave a limit unchanged.
 func (js *JetStream) Reload(o *Options) {
-	c := *js.capacity.Load()
-	c.limits = o.Limits
+	c := *js.directory.Capacity()
+	c.Limits = o.Limits
 	if o.MaxMemory >= 0 {
-		c.maxMemory = o.MaxMemory
+		c.MaxMemory = o.MaxMemory
 	}
 	if o.MaxStorage >= 0 {
-		c.maxStore = o.MaxStorage
+		c.MaxStorage = o.MaxStorage
 	}
-	js.capacity.Store(&c)
-	js.budget.resize(heapOf(o.MemoryLimit))
-	js.engine.SetRoom(js.options.room(c.maxStore))
+	js.directory.SetCapacity(c)
+	js.budget.Resize(heapOf(o.MemoryLimit))
+	js.engine.SetRoom(js.options.room(c.MaxStorage))
 }
 
-// complete sets the defaults for the limits of queues.
+// MemoryLeft returns the memory in bytes that the streams in memory leave to the rest of the
+// server. Any goroutine may call it.
+func (js *JetStream) MemoryLeft() int64 { return js.budget.Free() }
+
+// unknownMemory stands for the usable memory if the system does not tell it.
+const unknownMemory = 1 << 30
+
+// heapOf returns the memory for the Go runtime. configured is Options.MemoryLimit.
+func heapOf(configured int64) int64 {
+	return machine.Heap(cmp.Or(machine.UsableMemory(configured), unknownMemory))
+}
+
+// complete sets the defaults for the number of shards and the limits of queues.
 func (o *Options) complete() {
+	if o.Shards == 0 {
+		o.Shards = shardsDefault
+	}
 	if o.RequestsMax <= 0 {
 		o.RequestsMax = 10_000
 	}
@@ -64,14 +75,14 @@ func (o *Options) choose(disk vfs.FS) {
 	}
 }
 
-// holds adds the bytes that are already stored to a limit that was derived from the free
-// space. Otherwise each restart would lower the limit.
-func (js *JetStream) holds(bytes uint64) {
+// setCapacity applies the limits of the server at the start. It adds the bytes that are already stored to
+// a limit that was derived from the free space. Otherwise each restart would lower the limit.
+func (js *JetStream) setCapacity(bytes uint64) {
 	if js.options.measured {
 		js.options.MaxStorage += int64(bytes / 4 * 3)
 	}
 	o := &js.options
-	js.capacity.Store(&capacity{o.Limits, o.MaxMemory, o.MaxStorage})
+	js.directory.SetCapacity(directory.Capacity{Limits: o.Limits, MaxMemory: o.MaxMemory, MaxStorage: o.MaxStorage, MemoryGuessed: o.guessed})
 	js.engine.SetRoom(o.room(o.MaxStorage))
 }
 
@@ -92,12 +103,12 @@ func (o *Options) room(limit int64) int64 {
 // 2 MiB outside the heap.
 func (o *Options) workers() int { return int(min(max(o.heap/(24<<20), 2), 16)) }
 
-// bufferedBytes returns the size of the messages that may wait for a shard.
-func (js *JetStream) bufferedBytes() int64 {
+// requestBytes returns the size of the requests that may wait for the controller.
+func (js *JetStream) requestBytes() int64 {
 	if n := js.options.BufferedBytes; n > 0 {
 		return n
 	}
-	return js.budget.inbox()
+	return js.budget.Inbox()
 }
 
 // spare returns the disk space that is reserved for deletions and acknowledgements, in

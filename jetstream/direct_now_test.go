@@ -16,13 +16,12 @@ func TestGetsOnLoops(t *testing.T) {
 	for n := range 20 {
 		c.ask(fmt.Sprintf("s.%d", n), fmt.Sprint("value ", n), "Some: header")
 	}
-	acc := c.js.Load().account("A")
-	s := acc.find([]byte("S"))
+	s := c.stream("S")
 	in := c.inbox("me")
 	onLoop := func(subject, payload string) bool {
 		taken := make(chan bool)
 		c.loops[0] <- func() {
-			taken <- s.getNow(&Incoming{Subject: []byte(subject), Reply: []byte("me"), Payload: []byte(payload)})
+			taken <- s.GetNow(&Incoming{Subject: []byte(subject), Reply: []byte("me"), Payload: []byte(payload)})
 		}
 		return <-taken
 	}

@@ -1,38 +1,44 @@
-// Package jetstream serves streams and consumers. It implements the JetStream API, and
-// runs the streams on the shards of the storage engine.
-//
-// # Words
-//
-// A place is an account of the messaging core. A call is a request to the API. A segment
-// holds the messages that one turn of a shard sends; it leaves when all changes that it
-// reports are on disk. The controller is the goroutine that manages the list of streams.
+// Package jetstream serves streams and consumers. It opens the data directory, connects the parts of
+// JetStream, and provides their goroutines, their clock and their random source (runtime.go).
 //
 // # Ownership
 //
-// Streams and consumers (packages stream and consumer) belong to shards, and each shard
-// is one goroutine. Loops find streams by name in their Account, which the controller
-// updates, and send batches to the shards. Shards send segments to the loops. Neither
-// side waits for the other. A loop may hold a sleeping shard for work that uses only memory:
-// a direct get (direct_now.go), and with a sync interval a few messages (publish_now.go).
+// The parts lie below internal/. The folder of a file says which goroutine runs it:
 //
-//	loop ─ Receiver.Take ─▶ batch ─ EndTurn ─▶ shard: stream, consumers ─▶ store ─▶ log
-//	  │                                          │                                  │
-//	  │ requests about which streams there are   ▼                                  │
-//	  └──────────────▶ controller ◀────────── segment ◀──────────── durable ◀───────┘
-//	                                             └─▶ Core.Send ─▶ loop ─▶ clients
+//	front     the loops: take a message and find who answers it
+//	meta      the controller: which streams exist, and on which shard
+//	host      a shard: its turns, and the order of each stream's work
+//	leader    a shard: the rules of a stream at work, its consumers and sources
+//	replica   a shard: the stored state of a stream, and its journal
+//	output    a shard: messages that wait until their changes are safe
+//	timers    a shard: its timers
+//	transfer  jobs beside all of these: snapshots and restores
+//	reads     the readers: messages from disk
+//
+// Any goroutine may use the other packages. port has the messaging core and the runtime, directory the
+// handles of accounts and streams, endpoint the table of the API, call one request, health the errors
+// of streams, and budget the memory.
+//
+//	loop: front ─ batch ─▶ shard: host ─▶ leader ─▶ journal ─▶ commit log
+//	        │                 ▲              │                     │
+//	        ▼                 │ commands     ▼                     │
+//	 controller: meta ────────┘        output queue ◀──── safe ────┘
+//	                                         └─▶ loop ─▶ clients
+//
+// No side waits for another one. A loop may hold a sleeping shard for work that uses only memory.
 //
 // # Invariants
 //
-//	I1 What tells of a change leaves after the change is durable.
-//	I2 Messages of one publisher reach a stream in the order sent, answers return in
-//	   that order, and so do the deliveries of one consumer.
-//	I3 Streams of one account do not overlap: the controller alone creates and updates
-//	   them.
-//	I4 Everything that waits is bounded: publishers stop being read while a shard has too
-//	   much, consumers and gets stop while a loop has. Clients that flood it with requests or
-//	   acknowledgements stop being read, too.
-//	I5 No request keeps a shard from its other streams. A long one pauses, and later work of
-//	   its stream waits in order, see pause.go.
+//	I1 A message that reports a change leaves after the change is safe.
+//	I2 Messages of one publisher reach a stream in the order sent, their answers return in that
+//	   order, and so do the deliveries of one consumer.
+//	I3 Streams of one account do not overlap: the controller alone creates and updates them.
+//	I4 Everything that waits is bounded. Clients are not read while a shard or the controller has too
+//	   much, and consumers and gets wait while a loop has too much.
+//	I5 No request keeps a shard from its other streams. A long one pauses, and later work of its
+//	   stream waits in order.
+//	I6 No package below internal/ starts a goroutine, reads a clock or draws a random number, and no
+//	   order of a map shows in its results. So one goroutine can run a whole server, see package drive.
 //
 // # Sources
 //

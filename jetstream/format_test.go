@@ -18,6 +18,9 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
@@ -260,18 +263,18 @@ func describe(t *testing.T, disk vfs.FS, cipher store.Cipher) string {
 	if got := c.ask("i", "again", "Nats-Msg-Id: id7").Payload; !strings.Contains(got, `"duplicate": true`) {
 		t.Errorf("a message id was forgotten: %s", got)
 	}
-	streams := c.js.Load().account("A").every()
-	slices.SortFunc(streams, func(a, b *Stream) int { return strings.Compare(a.name, b.name) })
-	text := ""
+	js, text := c.js.Load(), ""
+	streams := ask(js, func(answer func([]*host.Stream)) { answer(js.controller.Streams("A")) })
 	for _, s := range streams {
-		done := make(chan string)
-		s.shard.do(func() { done <- s.asset.describe(t) })
-		text += <-done + "\n"
+		text += ask(js, func(answer func([]string)) {
+			host.Gather([]*host.Stream{s}, func(l *leader.Stream) string { return describeStream(t, l, c.asset(s)) }, answer)
+		})[0] + "\n"
 	}
 	return text
 }
 
-func (a *streamAsset) describe(t *testing.T) string {
+func describeStream(t *testing.T, l *leader.Stream, asset *engine.StreamAsset) string {
+	r := leader.ReportQuery{Consumers: true, Hidden: true, Config: true}.Report(l)
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	text := func(v any) string {
@@ -281,17 +284,17 @@ func (a *streamAsset) describe(t *testing.T) string {
 		}
 		return string(out)
 	}
-	state, err := a.core.Messages().State()
+	state, err := asset.Messages.State()
 	if err != nil {
 		t.Error(err)
 	}
-	line("stream %s, made %v\n%s\n%+v", a.handle.name, a.created, text(a.core.Config()), state)
+	line("stream %s, made %v\n%s\n%+v", r.Name, r.Created, text(r.Config), state)
 	for seq := state.First; seq <= state.Last; seq++ {
 		var m store.Message
-		if err := a.core.Messages().Load(seq, &m); errors.Is(err, store.ErrNotFound) {
+		if err := asset.Messages.Load(seq, &m); errors.Is(err, store.ErrNotFound) {
 			continue
 		} else if err != nil {
-			t.Errorf("%s %d: %v", a.handle.name, seq, err)
+			t.Errorf("%s %d: %v", r.Name, seq, err)
 		}
 		payload := fmt.Sprintf("%q", m.Payload)
 		if len(payload) > 100 {
@@ -299,12 +302,16 @@ func (a *streamAsset) describe(t *testing.T) string {
 		}
 		line("%d %v %s ttl %d %q %s", seq, time.Unix(0, m.Time).UTC(), m.Subject, m.TTL, m.Header, payload)
 	}
-	if a.core.Config().AllowMsgSchedules {
-		line("next schedule at %v", time.Unix(0, a.core.NextTick()).UTC())
+	if r.Config.AllowMsgSchedules {
+		line("next schedule at %v", time.Unix(0, l.NextTick()).UTC())
 	}
-	for _, c := range a.byName() {
-		s := c.engine.State
-		line("consumer %s, made %v\n%s\ndelivered %+v, floor %+v, %d to come", c.handle.name, c.created, text(c.config), s.Delivered(), s.AckFloor(), c.core.Info(a.shard.now).Rest)
+	states := map[string]*store.ConsumerState{}
+	asset.Consumers(func(c *engine.ConsumerAsset) { states[Title(c.Meta(), asset.Meta())] = c.State })
+	consumers := append(r.Consumers, r.Hidden...)
+	slices.SortFunc(consumers, func(a, b *api.ConsumerInfo) int { return strings.Compare(a.Name, b.Name) })
+	for _, c := range consumers {
+		s := states["A > "+r.Name+" > "+c.Name]
+		line("consumer %s, made %v\n%s\ndelivered %+v, floor %+v, %d to come", c.Name, c.Created, text(c.Config), s.Delivered(), s.AckFloor(), c.NumPending)
 		for _, p := range s.AllPending(nil) {
 			line("pending %+v", p)
 		}

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/meta"
 	"peregrine/sublist"
 	"peregrine/vfs"
 )
@@ -25,6 +28,7 @@ type testCore struct {
 
 	options *Options // nil: those of most tests
 	limits  *AccountLimits
+	commit  meta.Commit
 	events  atomic.Int64 // advisories that JetStream has sent
 	mute    atomic.Bool  // requests of JetStream itself are lost
 }
@@ -52,7 +56,7 @@ type testWatcher struct {
 type testMessage struct{ To, Subject, Reply, Header, Payload string }
 
 func newTestCore(t *testing.T, loops int) *testCore {
-	c := &testCore{t: t, place: &testPlace{listeners: map[int]testListener{}, watchers: map[int]*testWatcher{}}, room: make(chan struct{}, 1)}
+	c := &testCore{t: t, commit: meta.CommitLocally, place: &testPlace{listeners: map[int]testListener{}, watchers: map[int]*testWatcher{}}, room: make(chan struct{}, 1)}
 	for range loops {
 		turns := make(chan func(), 1<<16)
 		c.loops = append(c.loops, turns)
@@ -217,7 +221,7 @@ func (c *testCore) start(disk vfs.FS) {
 	if c.options == nil {
 		c.options, c.limits = &Options{Shards: 2, Strict: true, ServerName: "server", MaxPayload: 1 << 20, MaxPending: 64 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30}, Unlimited()
 	}
-	js, err := open(*c.options, c, testLog{c.t}, disk)
+	js, err := open(*c.options, c, testLog{c.t}, disk, c.commit)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -248,6 +252,33 @@ func newTestOn(t *testing.T, disk vfs.FS) *testCore {
 		c.done.Wait()
 	})
 	return c
+}
+
+const apiPrefix = meta.APIPrefix
+
+// stream returns a served stream.
+func (c *testCore) stream(name string) *host.Stream {
+	return host.Of(c.js.Load().directory.Account("A").Stream([]byte(name)))
+}
+
+// asset returns the store of a stream. Only its shard may call asset and use the result.
+func (c *testCore) asset(s *host.Stream) (found *engine.StreamAsset) {
+	c.js.Load().engine.Shards()[s.Shard().Index()].Streams(func(asset *engine.StreamAsset) {
+		if Title(asset.Meta(), nil) == "A > "+s.Handle().Name {
+			found = asset
+		}
+	})
+	return found
+}
+
+// withAsset runs f on the shard of a stream, and returns when its changes are safe.
+func (c *testCore) withAsset(name string, f func(*engine.StreamAsset)) {
+	s, done := c.stream(name), make(chan struct{})
+	s.Shard().Do(func() {
+		f(c.asset(s))
+		s.Shard().AfterSafe(func() { close(done) })
+	})
+	<-done
 }
 
 // patience bounds every wait of a test.

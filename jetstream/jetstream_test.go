@@ -91,7 +91,7 @@ func TestPublishersWait(t *testing.T) {
 	defer c.stop()
 	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	busy, free := make(chan bool), make(chan bool)
-	c.js.Load().account("A").find([]byte("S")).shard.do(func() {
+	c.stream("S").Shard().Do(func() {
 		close(busy)
 		<-free
 	})

@@ -1,6 +1,8 @@
 package jetstream
 
 import (
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/store"
 )
 
@@ -8,13 +10,13 @@ import (
 // its entry in the catalog. of is the entry of a consumer's stream, and nil for a stream.
 func Title(meta, of []byte) string {
 	if of == nil {
-		m, _, err := readStreamMeta(meta)
+		m, _, err := replica.ReadStream(meta)
 		if err != nil {
 			return ""
 		}
 		return m.Account + " > " + m.Config.Name
 	}
-	m, _, err := readConsumerMeta(meta)
+	m, _, err := replica.ReadConsumer(meta)
 	switch {
 	case err != nil:
 		return ""
@@ -29,13 +31,25 @@ func (o *Options) CatalogKeys() []store.Key { return o.derive("catalog", "") }
 
 // KeysOf returns the keys of a stream or consumer. meta is what the catalog has of it.
 func (o *Options) KeysOf(meta []byte) []store.Key {
-	if m, _, err := readStreamMeta(meta); err == nil && m.Account != "" {
+	if m, _, err := replica.ReadStream(meta); err == nil && m.Account != "" {
 		return o.derive(m.Account, m.Config.Name)
 	}
-	if m, _, err := readConsumerMeta(meta); err == nil {
+	if m, _, err := replica.ReadConsumer(meta); err == nil {
 		return o.derive("consumer", m.Config.Name)
 	}
 	return nil
+}
+
+// consumerKeys is the function for engine.Options.Consumer.
+func (o *Options) consumerKeys(_, _ engine.ID, meta []byte) []store.Key {
+	if o.Key == "" && o.PreviousKey == "" {
+		return nil
+	}
+	entry, _, err := replica.ReadConsumer(meta)
+	if err != nil {
+		return nil
+	}
+	return o.derive("consumer", entry.Config.Name)
 }
 
 // derive returns the keys that open a file: the current one first.

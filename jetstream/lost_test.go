@@ -7,6 +7,7 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/replica"
 	"peregrine/vfs"
 )
 
@@ -42,15 +43,17 @@ func (c *testCore) holds(when string, want uint64) {
 // has then.
 func (c *testCore) spoil(disk *vfs.Mem, entry bool) string {
 	c.t.Helper()
-	s, found := c.js.Load().account("A").find([]byte("S")), make(chan engine.ID, 1)
-	s.shard.do(func() {
-		asset := s.asset.consumers["LOST"].engine
-		if entry {
-			s.shard.engine.UpdateConsumer(asset, []byte{metaVersion, '?'})
-		}
-		s.shard.after(func() { found <- asset.ID() })
+	var id string
+	c.withAsset("S", func(s *engine.StreamAsset) {
+		s.Consumers(func(asset *engine.ConsumerAsset) {
+			if Title(asset.Meta(), s.Meta()) != "A > S > LOST" {
+				return
+			}
+			if id = replica.UnknownName(asset.ID()); entry {
+				s.Shard().UpdateConsumer(asset, []byte{replica.EntryVersion, '?'})
+			}
+		})
 	})
-	id := fmt.Sprintf("%016x", uint64(<-found))
 	c.stop()
 	defer c.start(disk)
 	if entry {

@@ -14,9 +14,7 @@ import (
 // have written it.
 func (c *testCore) rewrite(consumers bool, old, new string) {
 	c.t.Helper()
-	s := c.js.Load().account("A").find([]byte("S"))
-	done := make(chan bool)
-	s.shard.do(func() {
+	c.withAsset("S", func(s *engine.StreamAsset) {
 		change := func(meta []byte) []byte {
 			if !bytes.Contains(meta, []byte(old)) {
 				c.t.Errorf("no %s in %s", old, meta)
@@ -24,13 +22,11 @@ func (c *testCore) rewrite(consumers bool, old, new string) {
 			return bytes.Replace(meta, []byte(old), []byte(new), 1)
 		}
 		if consumers {
-			s.asset.engine.Consumers(func(m *engine.ConsumerAsset) { s.shard.engine.UpdateConsumer(m, change(m.Meta())) })
+			s.Consumers(func(m *engine.ConsumerAsset) { s.Shard().UpdateConsumer(m, change(m.Meta())) })
 		} else {
-			s.shard.engine.UpdateStream(s.asset.engine, change(s.asset.engine.Meta()))
+			s.Shard().UpdateStream(s, change(s.Meta()))
 		}
-		s.shard.after(func() { close(done) })
 	})
-	<-done
 }
 
 // restart stops JetStream and starts it with what is on the disk.
@@ -214,7 +210,7 @@ func TestAccountWithoutStreams(t *testing.T) {
 			t.Errorf("%s is answered: %+v", subject, m)
 		}
 	}
-	c.eventually("no bytes count for nobody", func() bool { return c.js.Load().storage.Load() == 0 })
+	c.eventually("no bytes count for nobody", func() bool { return c.js.Load().Totals().Storage == 0 })
 	enable(c.limits)
 	var info api.ConsumerInfoResponse
 	if err := c.call("CONSUMER.INFO.S.C", nil, &info); err != nil || info.NumAckPending != 1 || info.Delivered.Stream != 3 {

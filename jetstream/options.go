@@ -22,7 +22,8 @@ type Options struct {
 	// of the machine, the container and the Go runtime apply too.
 	MemoryLimit int64
 	Domain      string
-	// ScopedAcks and ScopedReplies put the domain and the account into subjects, see scope.go.
+	// ScopedAcks and ScopedReplies put the domain and the account into the subjects of
+	// acknowledgements, and of the answers to mirrors and sources.
 	ScopedAcks, ScopedReplies bool
 	// SyncInterval is the time between syncs of the log; 0 syncs before each
 	// answer.
@@ -65,14 +66,6 @@ type BatchLimits struct {
 	PerStream, Total int // batches open at the same time
 	MaxMsgs          int
 	Timeout          time.Duration
-}
-
-// Log receives log lines. Its methods must not wait.
-type Log interface {
-	Noticef(format string, args ...any)
-	Warnf(format string, args ...any)
-	Errorf(format string, args ...any)
-	Debugf(format string, args ...any)
 }
 
 // cipherNames has the names for log lines and monitoring.

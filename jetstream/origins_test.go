@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
 	"peregrine/vfs"
 )
 
@@ -110,15 +111,15 @@ func TestSources(t *testing.T) {
 	c.stop()
 }
 
-// losePlaces removes what a stream has written down of its sources.
-func (c *testCore) losePlaces(name string) {
-	s, done := c.js.Load().account("A").find([]byte(name)), make(chan bool)
-	s.shard.do(func() {
-		for index, place := range s.asset.places {
-			s.asset.origins[index].end(false)
-			s.shard.engine.DeleteConsumer(place)
-		}
-		s.shard.after(func() { close(done) })
+// losePositions removes what a stream has written down of its sources. The account has no JetStream
+// afterwards, so that the sources write nothing more.
+func (c *testCore) losePositions(name string) {
+	s, done := c.stream(name), make(chan bool)
+	c.enable(nil)
+	s.Do(func() {
+		asset := c.asset(s)
+		asset.Consumers(func(position *engine.ConsumerAsset) { asset.Shard().DeleteConsumer(position) })
+		s.Shard().AfterSafe(func() { close(done) })
 	})
 	<-done
 }
@@ -140,7 +141,7 @@ func TestSourcesCrash(t *testing.T) {
 			}
 			c.until("S", func(i *api.StreamInfo) bool { return i.State.LastSeq > uint64(sent)*uint64(random.IntN(100))/100 })
 			if random.IntN(2) == 0 {
-				c.losePlaces("S")
+				c.losePositions("S")
 			}
 			crashed := disk.Crash(random, vfs.CrashOptions{Survive: 0.5})
 			_ = c.js.Load().Close() // its disk is gone

@@ -14,6 +14,8 @@ import (
 
 	"peregrine/internal/seeds"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
@@ -23,7 +25,7 @@ const bigSubjects = 40_000
 
 // turnSteps is the most work of one stream that a step of its shard may contain: its periods, and
 // the columns of one block.
-const turnSteps = (streamPeriods+1)<<15 + 6*2*bigSubjects
+const turnSteps = (host.StreamPeriods+1)<<15 + 6*2*bigSubjects
 
 // bigTest has a large stream BIG and a small stream OTHER on one shard.
 type bigTest struct {
@@ -48,13 +50,13 @@ func newBigTest(t *testing.T, cfg api.StreamConfig) *bigTest {
 	return c
 }
 
-func (c *bigTest) big() *Stream { return c.js.Load().account("A").find([]byte("BIG")) }
+func (c *bigTest) big() *host.Stream { return c.stream("BIG") }
 
 // fill publishes one message for each subject.
 func (c *bigTest) fill() { c.fillWith(nil) }
 
 func (c *bigTest) fillWith(payload []byte) {
-	s := c.big()
+	s := c.js.Load().front.Stream(c.big())
 	c.loops[0] <- func() {
 		for n := range bigSubjects {
 			s.Take(&Incoming{Subject: fmt.Appendf(nil, "S.r%d.d%d.t%d", n%10, n, n/10%100), Payload: payload})
@@ -88,19 +90,21 @@ func (c *bigTest) longestTurn(f func()) (all, most uint64) {
 	s, begun, done := c.big(), make(chan bool), make(chan bool)
 	var stop atomic.Bool
 	var first, last uint64
-	var look func()
-	look = func() {
-		now := s.asset.core.Messages().Steps()
+	var asset *engine.StreamAsset
+	var look func(*engine.Shard)
+	look = func(shard *engine.Shard) { // runs once in each step
+		now := asset.Messages.Steps()
 		if most, last = max(most, now-last), now; stop.Load() {
 			close(done)
 			return
 		}
-		s.shard.soon(look)
+		shard.Do(look)
 	}
-	s.do(func() {
-		first = s.asset.core.Messages().Steps()
+	s.Do(func() {
+		asset = c.asset(s)
+		first = asset.Messages.Steps()
 		last = first
-		s.shard.soon(look)
+		asset.Shard().Do(look)
 		close(begun)
 	})
 	<-begun
@@ -281,7 +285,7 @@ func TestTooManyDeletedDetails(t *testing.T) {
 	s := c.big()
 	for _, last := range []store.Seq{20_001, 1 << 40} {
 		skipped := make(chan error)
-		s.do(func() { skipped <- s.asset.core.Advance(last, s.shard.now, &s.shard.effects) }) // as a mirror does
+		s.Do(func() { skipped <- c.asset(s).Messages.Skip(last, time.Now().UnixNano()) }) // as a mirror does
 		if err := <-skipped; err != nil {
 			t.Fatal(err)
 		}
@@ -320,7 +324,7 @@ func TestCostOfConsumersAtTheEnd(t *testing.T) {
 // hold pauses BIG until release is called.
 func (c *bigTest) hold() (release func()) {
 	s, paused, free := c.big(), make(chan bool), make(chan bool)
-	s.do(func() { s.asset.aside(func() { close(paused); <-free }) })
+	s.Do(func() { s.Offload(func() { close(paused); <-free }) })
 	<-paused
 	release = sync.OnceFunc(func() { close(free) })
 	c.t.Cleanup(release)
@@ -355,16 +359,17 @@ func TestAckInABacklog(t *testing.T) {
 	c.publish(0, apiPrefix+"CONSUMER.MSG.NEXT.BIG.c", "second", "1")
 	c.ask("OTHER", "")
 	release := c.hold()
-	others := slices.Repeat([]testMessage{{To: "S.more"}}, 4*backlogItems) // several turns without a pause
+	others := slices.Repeat([]testMessage{{To: "S.more"}}, 4*host.BacklogItems) // several turns without a pause
 	c.together(append(others, testMessage{To: first.Reply})...)
 	c.ask("OTHER", "")
 	inTime := time.Since(begun) < wait
 	s, passed := c.big(), make(chan bool)
-	s.shard.soon(func() { // the deadline passes while the stream catches up
+	c.js.Load().engine.Shards()[0].Do(func(*engine.Shard) {
 		release()
-		s.asset.resume()
-		time.Sleep(wait)
-		close(passed)
+		s.Shard().Do(func() { // the pause has ended, and the deadline passes before the stream catches up
+			time.Sleep(wait)
+			close(passed)
+		})
 	})
 	<-passed
 	if m := second.next(); inTime && m.Subject == first.Subject {
@@ -381,7 +386,7 @@ func TestSourcePlaceBeforeAPause(t *testing.T) {
 	}
 	release := c.hold()
 	c.ask("OTHER", "")
-	for c.big().backlog.Load() == 0 { // until the copy waits
+	for c.big().Backlog() == 0 { // until the copy waits
 		c.ask(apiPrefix+"STREAM.INFO.OTHER", "")
 	}
 	in := c.inbox("answer")
@@ -419,9 +424,9 @@ func TestFarewellBesideAPause(t *testing.T) {
 // The clients of a paused stream stop being read when its backlog is full. Other clients go on.
 func TestBacklogIsBounded(t *testing.T) {
 	c := newBigTest(t, api.StreamConfig{})
-	s, other := c.big(), c.js.Load().account("A").find([]byte("OTHER"))
+	s, other := c.js.Load().front.Stream(c.big()), c.js.Load().front.Stream(c.stream("OTHER"))
 	release := c.hold()
-	take := func(s *Stream, subject string) Verdict {
+	take := func(s Receiver, subject string) Verdict {
 		verdict := make(chan Verdict)
 		c.loops[0] <- func() {
 			v := s.Take(&Incoming{Subject: []byte(subject), Payload: make([]byte, 1<<19)})
@@ -432,11 +437,11 @@ func TestBacklogIsBounded(t *testing.T) {
 		return <-verdict
 	}
 	sent := uint64(1)
-	for ; take(s, "S.a") != TakenFull && sent < 2*backlogMax>>19; sent++ {
+	for ; take(s, "S.a") != TakenFull && sent < 2*host.BacklogMax>>19; sent++ {
 	}
 	verdict := take(other, "OTHER")
 	release()
-	if sent != backlogMax>>19+1 || verdict != Taken {
+	if sent != host.BacklogMax>>19+1 || verdict != Taken {
 		t.Fatalf("full after %d messages; verdict %v for another stream", sent, verdict)
 	}
 	<-c.room

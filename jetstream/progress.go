@@ -18,17 +18,17 @@ func (js *JetStream) Watched() []*watchdog.Part { return js.watched }
 func (js *JetStream) watch() {
 	js.watched = []*watchdog.Part{{
 		Name: "JetStream controller", Patience: watchdog.Patience,
-		Probe: func(answer func(bool)) { js.controller.do(func() { answer(true) }) },
+		Probe: func(answer func(bool)) { js.controller.Do(func() { answer(true) }) },
 	}}
-	for _, s := range js.shards {
+	for _, s := range js.engine.Shards() {
 		var durable engine.Mark // at the last probe; owned by the shard
 		js.watched = append(js.watched, &watchdog.Part{
-			Name: fmt.Sprintf("JetStream shard %d", s.index), Patience: watchdog.Patience,
-			Probe: func(answer func(bool)) { s.engine.Do(func(*engine.Shard) { answer(true) }) },
+			Name: fmt.Sprintf("JetStream shard %d", s.Index()), Patience: watchdog.Patience,
+			Probe: func(answer func(bool)) { s.Do(func(*engine.Shard) { answer(true) }) },
 		}, &watchdog.Part{
-			Name: fmt.Sprintf("Writing to disk for JetStream shard %d", s.index), Patience: diskPatience,
+			Name: fmt.Sprintf("Writing to disk for JetStream shard %d", s.Index()), Patience: diskPatience,
 			Probe: func(answer func(bool)) {
-				s.engine.Do(func(e *engine.Shard) {
+				s.Do(func(e *engine.Shard) {
 					// A failed disk has its own report, with the reason.
 					progress := e.Durable() != durable || e.Durable() == e.Mark() || e.Err() != nil
 					durable = e.Durable()
@@ -42,14 +42,9 @@ func (js *JetStream) watch() {
 // Queues returns the numbers of waiting requests and batches, by the name of their queue.
 // Any goroutine may call it.
 func (js *JetStream) Queues() map[string]int {
-	c := js.controller
-	c.mu.Lock()
-	queues := map[string]int{"JetStream API queue": len(c.calls) + c.deferred}
-	c.mu.Unlock()
+	queues := map[string]int{"JetStream API queue": js.controller.Waiting()}
 	for _, s := range js.shards {
-		s.inbox.mu.Lock()
-		queues[fmt.Sprintf("JetStream shard %d", s.index)] = len(s.inbox.batches) + len(s.inbox.calls)
-		s.inbox.mu.Unlock()
+		queues[fmt.Sprintf("JetStream shard %d", s.Index())] = s.Waiting()
 	}
 	return queues
 }

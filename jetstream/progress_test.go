@@ -14,6 +14,7 @@ import (
 type noLog struct{}
 
 func (noLog) Noticef(string, ...any) {}
+func (noLog) Warnf(string, ...any) {}
 func (noLog) Errorf(string, ...any)  {}
 
 // awaitStuck makes rounds until a part whose name begins with name is stuck, and after release until none is.
@@ -38,12 +39,12 @@ func TestStuckShardShows(t *testing.T) {
 	begun, end := make(chan struct{}), make(chan struct{})
 	release := sync.OnceFunc(func() { close(end) })
 	defer release()
-	js.shards[0].do(func() {
+	js.shards[0].Do(func() {
 		close(begun)
 		<-end
 	})
 	<-begun
-	js.shards[0].do(func() {})
+	js.shards[0].Do(func() {})
 	if n := js.Queues()["JetStream shard 0"]; n == 0 {
 		t.Errorf("queues: %v", js.Queues())
 	}

@@ -30,18 +30,7 @@ func (c *testCore) publishOnLoop(m testMessage) bool {
 	c.loops[0] <- func() {
 		m.Subject = m.To
 		c.deliver(0, &m)
-		all := true
-		for i, b := range js.feeders[0].batches {
-			if b != nil {
-				if js.shards[i].publishNow(b); len(b.items) == 0 {
-					js.feeders[0].batches[i] = nil
-				} else {
-					all = false
-				}
-			}
-		}
-		js.EndTurn(0)
-		stored <- all
+		stored <- js.front.EndTurn(0) == 0
 	}
 	return <-stored
 }

@@ -1,13 +1,15 @@
 package jetstream
 
 import (
-	"cmp"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/leader"
 )
 
 // Stats are the usage of JetStream and the number of its API requests, for the server
@@ -61,70 +63,50 @@ type StreamReport struct {
 	Sources   []*api.StreamSourceInfo `json:"sources,omitempty"`
 }
 
-// enabled returns the accounts with JetStream, ordered by name.
-func (js *JetStream) enabled() []*Account {
-	js.mu.RLock()
-	defer js.mu.RUnlock()
-	all := make([]*Account, 0, len(js.accounts))
-	for _, a := range js.accounts {
-		if a.limits.Load() != nil {
-			all = append(all, a)
-		}
+// Stored returns the accounts that have streams on disk and no JetStream, in order.
+func (js *JetStream) Stored() []string {
+	return ask(js, func(answer func([]string)) { answer(js.controller.StoredAccounts()) })
+}
+
+// Names returns the accounts that were enabled once, in order.
+func (js *JetStream) Names() []string {
+	names := []string{}
+	for _, a := range js.directory.Accounts() {
+		names = append(names, a.Name)
 	}
-	slices.SortFunc(all, func(a, b *Account) int { return cmp.Compare(a.name, b.name) })
-	return all
+	return names
 }
 
 // Totals returns the figures of the whole server. It waits for each shard, so it must
 // not be called on a loop or a shard.
 func (js *JetStream) Totals() Totals {
-	var t Totals
-	type held struct {
-		consumers   int
-		msgs, bytes uint64
-	}
-	done := make(chan struct{})
-	js.controller.do(func() {
-		accounts := js.enabled()
-		t.Stats = Stats{
-			Memory: uint64(js.memory.Load()), Storage: uint64(js.storage.Load()),
-			ReservedMemory: uint64(js.reservedMemory), ReservedStorage: uint64(js.reservedStorage), Accounts: len(accounts),
-			API: api.APIStats{Level: api.APILevel, Total: js.calls.Load(), Errors: js.errors.Load()},
-		}
-		var streams []*Stream
+	return ask(js, func(answer func(Totals)) {
+		accounts := js.directory.Enabled()
+		t := Totals{Stats: Stats{Accounts: len(accounts), API: js.directory.Calls()}}
+		t.API.Level = api.APILevel
+		t.Memory, t.Storage = js.directory.Usage()
+		t.ReservedMemory, t.ReservedStorage = js.controller.Reserved()
+		var streams []*host.Stream
 		for _, a := range accounts {
-			streams = append(streams, a.all()...)
+			streams = append(streams, js.controller.Streams(a.Name)...)
 		}
-		gather(js, streams, func(a *streamAsset) held {
-			msgs, bytes := a.core.Messages().Held()
-			return held{a.handle.count(), msgs, bytes}
-		}, func(all []held) {
-			t.Streams = len(all)
-			for _, h := range all {
-				t.Consumers, t.Messages, t.Bytes = t.Consumers+h.consumers, t.Messages+h.msgs, t.Bytes+h.bytes
+		host.Gather(streams, (*leader.Stream).Size, func(sizes []leader.Size) {
+			t.Streams = len(sizes)
+			for _, s := range sizes {
+				t.Consumers, t.Messages, t.Bytes = t.Consumers+s.Consumers, t.Messages+s.Messages, t.Bytes+s.Bytes
 			}
-			close(done)
+			answer(t)
 		})
 	})
-	js.wait(done)
-	return t
-}
-
-// wait returns when done is closed or JetStream has ended.
-func (js *JetStream) wait(done <-chan struct{}) {
-	select {
-	case <-done:
-	case <-js.controller.done:
-	}
 }
 
 // Report describes accounts with their streams and consumers. Like Totals, it waits
 // for the shards.
 func (js *JetStream) Report(q ReportQuery) []AccountReport {
-	accounts := js.enabled()
+	accounts := js.directory.Enabled()
 	switch {
 	case q.Account != "":
-		accounts = slices.DeleteFunc(accounts, func(a *Account) bool { return a.name != q.Account })
+		accounts = slices.DeleteFunc(accounts, func(a *directory.Account) bool { return a.Name != q.Account })
 	case q.Accounts:
 		from := min(max(q.Offset, 0), len(accounts))
 		accounts = accounts[from:]
@@ -136,71 +118,43 @@ func (js *JetStream) Report(q ReportQuery) []AccountReport {
 	}
 	reports := make([]AccountReport, len(accounts))
 	for i, a := range accounts {
-		limits := a.limits.Load() // those of tiers are not shown
-		reports[i] = AccountReport{Name: a.name, ID: a.name, Stats: Stats{
-			Memory: uint64(a.memory.Load()), Storage: uint64(a.storage.Load()),
-			ReservedMemory: uint64(limits.MaxMemory), ReservedStorage: uint64(limits.MaxStorage),
-			API: api.APIStats{Total: a.calls.Load(), Errors: a.errors.Load()},
-		}}
+		r := &reports[i]
+		r.Name, r.ID, r.API = a.Name, a.Name, a.Calls()
+		r.Memory, r.Storage = a.Usage()
+		if limits := a.Limits(); limits != nil { // the limits of tiers are not shown
+			r.ReservedMemory, r.ReservedStorage = uint64(limits.MaxMemory), uint64(limits.MaxStorage)
+		}
 		if q.Streams {
-			reports[i].Streams = js.streamReports(a, q)
+			r.Streams = js.streamReports(a.Name, leader.ReportQuery{Consumers: q.Consumers, Hidden: q.Hidden, Config: q.Config})
 		}
 	}
 	return reports
 }
 
-func (js *JetStream) streamReports(a *Account, q ReportQuery) (reports []StreamReport) {
-	done := make(chan struct{})
-	js.controller.do(func() {
-		gather(js, a.matching(""), func(s *streamAsset) StreamReport { return s.report(q) }, func(all []StreamReport) {
-			reports = slices.DeleteFunc(all, func(r StreamReport) bool { return r.Name == "" })
-			close(done)
-		})
-	})
-	js.wait(done)
+func (js *JetStream) streamReports(account string, q leader.ReportQuery) []StreamReport {
+	all := ask(js, func(answer func([]leader.Report)) { host.Gather(js.controller.Streams(account), q.Report, answer) })
+	reports := make([]StreamReport, 0, len(all))
+	for _, r := range all {
+		if r.Name != "" { // else the stream was deleted meanwhile
+			reports = append(reports, StreamReport(r))
+		}
+	}
 	return reports
-}
-
-func (a *streamAsset) report(q ReportQuery) StreamReport {
-	info, err := a.info(asked)
-	if err != nil {
-		return StreamReport{Name: a.handle.name, Created: a.created}
-	}
-	r := StreamReport{Name: a.handle.name, Created: a.created, Cluster: info.Cluster, State: info.State, Mirror: info.Mirror, Sources: info.Sources}
-	if q.Config {
-		r.Config = a.core.Config()
-	}
-	for _, c := range a.byName() {
-		if !q.Consumers && !q.Hidden {
-			break
-		}
-		one := c.info(asked)
-		if one.Config = nil; q.Config {
-			one.Config = c.config
-		}
-		switch {
-		case c.handle.hidden && q.Hidden:
-			r.Hidden = append(r.Hidden, one)
-		case !c.handle.hidden && q.Consumers:
-			r.Consumers = append(r.Consumers, one)
-		}
-	}
-	return r
 }
 
 // Options returns the options in force. Values that the operator has left to the
 // server are filled in, and changes by reloads are included.
 func (js *JetStream) Options() Options {
-	o, c := js.options, js.capacity.Load()
-	o.Limits, o.MaxMemory, o.MaxStorage = c.limits, c.maxMemory, c.maxStore
+	o, c := js.options, js.directory.Capacity()
+	o.Limits, o.MaxMemory, o.MaxStorage = c.Limits, c.MaxMemory, c.MaxStorage
 	return o
 }
 
 // Turns returns how long the turns of each shard have taken. It does not wait for the shards.
 func (js *JetStream) Turns() []engine.TurnTimes {
 	all := make([]engine.TurnTimes, len(js.shards))
-	for i, s := range js.shards {
-		all[i] = s.engine.TurnTimes()
+	for i, s := range js.engine.Shards() {
+		all[i] = s.TurnTimes()
 	}
 	return all
 }

@@ -12,13 +12,9 @@ func TestPurgeAnswersWhenStreamsAreGone(t *testing.T) {
 	c := newTest(t)
 	c.create(api.StreamConfig{Name: "S"})
 	js, in := c.js.Load(), c.inbox("answers")
-	accounts, goOn := make(chan *Account), make(chan struct{})
-	js.controller.do(func() {
-		a := js.account("A")
-		a.find([]byte("S")).shard.do(func() { <-goOn })
-		accounts <- a
-	})
-	system := operatorReceiver{<-accounts}
+	goOn := make(chan struct{})
+	c.stream("S").Shard().Do(func() { <-goOn })
+	system := js.front.SystemAPI(js.directory.Account("A"))
 	c.loops[0] <- func() {
 		system.Take(&Incoming{Subject: []byte(apiPrefix + "ACCOUNT.PURGE.A"), Reply: []byte(in.subject)})
 	}

@@ -9,68 +9,14 @@ import (
 	"peregrine/jetstream/api"
 )
 
-// testTicker counts its ticks.
-type testTicker struct {
-	timer
-	ticks int
-	do    func() (more bool)
-}
-
-func (o *testTicker) tick() bool    { o.ticks++; return o.do() }
-func (o *testTicker) title() string { return "test" }
-
-// Owners that keep asking for the past cost little, and other timers fire on time.
-func TestTimersWithoutProgress(t *testing.T) {
-	s := &shard{js: &JetStream{log: testLog{t}}, now: 1e18}
-	var stuck, ping, pong, healthy testTicker
-	stuck.do = func() bool { s.arm(1, &stuck); return false }
-	ping.do = func() bool { s.arm(math.MinInt64, &pong); return false }
-	pong.do = func() bool { s.arm(0, &ping); return false }
-	healthy.do = func() bool { s.arm(s.now+int64(time.Second), &healthy); return false }
-	s.arm(0, &ping)
-	s.arm(0, &healthy)
-	const turns = 10_000
-	for range turns {
-		s.arm(1, &stuck) // as after any other event of the owner
-		if s.fire() {
-			t.Fatal("the shard is asked for another turn")
-		}
-		s.now += int64(time.Millisecond)
-	}
-	if stuck.ticks > 20 || ping.ticks > turns || healthy.ticks != 10 || len(s.timers) > 4 {
-		t.Errorf("ticks: stuck %d, ping %d, healthy %d; %d timers", stuck.ticks, ping.ticks, healthy.ticks, len(s.timers))
-	}
-}
-
-// Long work goes on without a pause, but in turns.
-func TestTimersWithProgress(t *testing.T) {
-	s := &shard{now: 1e18}
-	var busy testTicker
-	busy.do = func() bool {
-		if busy.ticks < 1000 {
-			s.arm(0, &busy)
-		}
-		return busy.ticks < 1000
-	}
-	s.arm(0, &busy)
-	turns := 1
-	for ; s.fire(); turns++ {
-		s.now++
-	}
-	if busy.ticks != 1000 || turns != 1000/(turnRepeats+1)+1 {
-		t.Errorf("%d ticks in %d turns", busy.ticks, turns)
-	}
-}
-
 // armed returns the number of timers on all shards, and fails if one of them makes no progress.
 func (c *testCore) armed() (n int) {
 	for _, s := range c.js.Load().shards {
 		done := make(chan bool)
-		s.do(func() {
-			for _, t := range s.timers {
-				if n++; t.idle > 1 {
-					c.t.Errorf("%s makes no progress", t.owner.title())
-				}
+		s.Do(func() {
+			held := s.Resources()
+			if n += held.Timers; len(held.Stalled) > 0 {
+				c.t.Errorf("no progress: %q", held.Stalled)
 			}
 			close(done)
 		})
@@ -161,22 +107,6 @@ func (c *testCore) enable(limits *AccountLimits) {
 	if err := <-ready; err != nil {
 		c.t.Fatal(err)
 	}
-}
-
-// Only a threshold that a push consumer sets has no grace.
-func TestInactiveThreshold(t *testing.T) {
-	f := func(cfg api.ConsumerConfig, want time.Duration) {
-		t.Helper()
-		if got := inactive(&cfg); got != want {
-			t.Errorf("%v, want %v", got, want)
-		}
-	}
-	const short, grace, usual = 50 * time.Millisecond, 500 * time.Millisecond, api.DefaultInactiveThreshold
-	f(api.ConsumerConfig{DeliverSubject: "d", InactiveThreshold: short}, short)
-	f(api.ConsumerConfig{DeliverSubject: "d", Durable: "d", InactiveThreshold: usual}, usual)
-	f(api.ConsumerConfig{DeliverSubject: "d", InactiveThreshold: usual}, usual+grace)
-	f(api.ConsumerConfig{InactiveThreshold: short}, short+grace)
-	f(api.ConsumerConfig{InactiveThreshold: math.MaxInt64}, math.MaxInt64)
 }
 
 // Dates that nanoseconds cannot hold still lie in the past or in the future.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/host"
 	"peregrine/vfs"
 )
 
@@ -29,7 +30,7 @@ func TestRequestersWait(t *testing.T) {
 			js, busy, free := c.js.Load(), make(chan bool), make(chan bool)
 			release := sync.OnceFunc(func() { close(free) })
 			defer release()
-			for _, do := range []func(func()){js.shards[0].do, js.controller.do} {
+			for _, do := range []func(func()){js.shards[0].Do, js.controller.Do} {
 				do(func() { busy <- true; <-free })
 				<-busy
 			}
@@ -50,29 +51,46 @@ func TestRequestersWait(t *testing.T) {
 	}
 }
 
+// verdict passes a request to JetStream, and returns the verdict for its client.
+func (c *testCore) verdict(subject, payload string) Verdict {
+	taken := make(chan Verdict)
+	c.loops[0] <- func() {
+		v := c.place.matching(subject)[0].receiver.Take(&Incoming{Subject: []byte(subject), Reply: []byte("r"), Payload: []byte(payload)})
+		c.js.Load().EndTurn(0)
+		taken <- v
+	}
+	return <-taken
+}
+
 // Gets wait while the disk is busy with others. Publishers go on meanwhile, and each get has its answer in the end.
 func TestGetsWait(t *testing.T) {
-	c := newTest(t)
-	c.create(api.StreamConfig{Name: "S", AllowDirect: true})
-	const messages = 3 * directPart
-	payload := func(i int) string { return fmt.Sprintf("%*d", turnBytes/directPart, i) } // a turn for each part
-	for i := range messages {
-		c.ask("S", payload(i))
+	const messages, size = 3 * host.DirectPart, host.GetsReadingMax / host.DirectPart // one part fills the limit
+	c := newColdCore(t, api.StreamConfig{}, messages, size, ownSubject)
+	reading, goOn := make(chan bool), make(chan bool)
+	hook := func(call vfs.Call) {
+		if strings.Contains(call.Site(), "picker.go") {
+			select {
+			case reading <- true:
+				<-goOn
+			case <-goOn:
+			}
+		}
 	}
-	s, set := c.js.Load().account("A").find([]byte("S")).shard, make(chan bool)
-	s.do(func() { s.gets.reading += getsReadingMax; close(set) })
-	<-set
+	c.hook.Store(&hook)
+	release := sync.OnceFunc(func() { close(goOn) })
+	defer release()
 	all, one := c.inbox("all"), c.inbox("one")
 	c.publish(0, "$JS.API.DIRECT.GET.S", "all", fmt.Sprintf(`{"seq":1,"batch":%d,"max_bytes":100000000}`, messages))
-	c.publish(0, "$JS.API.STREAM.MSG.GET.S", "one", `{"seq":2`+strings.Repeat(" ", getsWaitingMax)+"}")
-	c.ask("S", "meanwhile")
-	if s.getVerdict() != TakenFull || s.verdict() != Taken {
-		t.Errorf("verdicts: %v for gets, %v for publishers", s.getVerdict(), s.verdict())
+	<-reading
+	c.publish(0, "$JS.API.STREAM.MSG.GET.S", "one", `{"seq":2`+strings.Repeat(" ", host.GetsWaitingMax)+"}")
+	c.ask("s.0", "meanwhile")
+	if get, publish := c.verdict("$JS.API.DIRECT.GET.S", `{"seq":1}`), c.verdict("s.0", ""); get != TakenFull || publish != Taken {
+		t.Errorf("verdicts: %v for gets, %v for publishers", get, publish)
 	}
-	s.do(func() { s.gets.reading -= getsReadingMax })
-	for i := range messages {
-		if got := all.next().Payload; got != payload(i) {
-			t.Fatalf("message %d is %q", i, strings.TrimSpace(got))
+	release()
+	for seq := 1; seq <= messages; seq++ {
+		if got := all.next().Payload; got != valueOf(seq, size) {
+			t.Fatalf("message %d is %q", seq, strings.TrimSpace(got))
 		}
 	}
 	if got := one.next().Payload; !strings.Contains(got, `"seq":2,`) {
@@ -90,18 +108,16 @@ func TestDeferredRequestsWait(t *testing.T) {
 	defer c.stop()
 	c.create(api.StreamConfig{Name: "S"})
 	js, busy, free := c.js.Load(), make(chan bool), make(chan bool)
-	js.shards[0].do(func() { close(busy); <-free })
+	js.shards[0].Do(func() { close(busy); <-free })
 	<-busy
 	answers := c.inbox("answers")
 	for i := range 2 * limit {
 		c.publish(0, "$JS.API.STREAM.UPDATE.S", "answers", fmt.Sprintf(`{"name":"S","description":"number %d"}`, i))
 		c.ask("$JS.API.STREAM.NAMES", "") // the controller has seen the update
 	}
-	js.controller.mu.Lock()
-	if !js.controller.full {
+	if c.verdict("$JS.API.STREAM.NAMES", "") != TakenFull {
 		t.Error("clients need not wait")
 	}
-	js.controller.mu.Unlock()
 	close(free)
 	for i := range 2 * limit {
 		if got := answers.next().Payload; !strings.Contains(got, fmt.Sprint("number ", i)) {
@@ -113,7 +129,7 @@ func TestDeferredRequestsWait(t *testing.T) {
 
 // Messages that arrive while the disk syncs are stored after it, in order, whichever shard has their stream.
 func TestPublishDuringSync(t *testing.T) {
-	for _, subjects := range []string{"A", "AAA", "AB", "BA", "ABAB", strings.Repeat("A", 2*wakeItems)} {
+	for _, subjects := range []string{"A", "AAA", "AB", "BA", "ABAB", strings.Repeat("A", 2*host.WakeItems)} {
 		var slow atomic.Bool
 		syncing, synced := make(chan bool), make(chan bool)
 		c := newTestCore(t, 1)

@@ -104,6 +104,9 @@ func (a *asset) Meta() []byte { return a.meta }
 // Shard returns the shard that owns the asset.
 func (a *asset) Shard() *Shard { return a.shard }
 
+// Mark returns a mark that covers all records of the asset.
+func (a *asset) Mark() Mark { return min(a.marked, a.shard.mark) } // a replay sets marked without a record
+
 // AppendDirect implements store.DirectLog.
 func (a *asset) AppendDirect(kind uint8, head []byte, d *store.Direct, n int) {
 	a.Append(kind, head, nil)

@@ -1,0 +1,53 @@
+package jetstream
+
+import (
+	"fmt"
+
+	"peregrine/jetstream/internal/health"
+)
+
+// Trouble is a health error of JetStream, or the report that something does not exist.
+type Trouble struct {
+	Missing                   bool   // nothing has that name
+	Account, Stream, Consumer string // empty for an error of the server
+	Text                      string
+}
+
+// Troubles returns the reasons why JetStream is not healthy. Names narrow the question to an account,
+// stream or consumer.
+func (js *JetStream) Troubles(account, stream, consumer string) (list []Trouble) {
+	if failure := js.health.Failure(); failure != "" {
+		return []Trouble{{Text: failure}}
+	}
+	for _, e := range js.health.Errors(health.Name{Account: account, Stream: stream, Consumer: consumer}) {
+		list = append(list, Trouble{Account: e.Account, Stream: e.Stream, Consumer: e.Consumer, Text: e.Text})
+	}
+	if js.engine.DiskFull() {
+		list = append(list, Trouble{Text: "JetStream refuses new messages: the disk is almost full"})
+	}
+	if len(list) > 0 || account == "" {
+		return list
+	}
+	if text := js.missing(account, stream, consumer); text != "" {
+		return []Trouble{{Missing: true, Account: account, Stream: stream, Consumer: consumer, Text: text}}
+	}
+	return nil
+}
+
+// missing says which of the names does not exist, or returns "".
+func (js *JetStream) missing(account, stream, consumer string) string {
+	a := js.directory.Account(account)
+	if a == nil || !a.Enabled() {
+		return fmt.Sprintf("JetStream account %q not found", account)
+	}
+	if stream == "" {
+		return ""
+	}
+	switch s := a.Stream([]byte(stream)); {
+	case s == nil && !ask(js, func(answer func(bool)) { answer(js.controller.Offline(account, stream)) }):
+		return fmt.Sprintf("JetStream stream %q not found on account %q", stream, account)
+	case s != nil && consumer != "" && s.Consumer([]byte(consumer)) == nil:
+		return fmt.Sprintf("JetStream consumer %q not found for stream %q on account %q", consumer, stream, account)
+	}
+	return ""
+}

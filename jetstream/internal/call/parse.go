@@ -1,0 +1,59 @@
+package call
+
+import "peregrine/jetstream/api"
+
+// This file has the functions for Kind.Parse.
+
+// Decode parses the body into v. An empty body leaves v unchanged.
+func (c *Call) Decode(v any) *api.Error { return api.Decode(c.Body, v, c.env.Strict) }
+
+// NoBody refuses a request with a body.
+func NoBody(c *Call) (any, *api.Error) {
+	if !api.IsEmpty(c.Body) {
+		return nil, api.ErrNotEmptyRequest.Err()
+	}
+	return nil, nil
+}
+
+// AnyBody refuses a request without a body. The handler parses the body.
+func AnyBody(c *Call) (any, *api.Error) {
+	if api.IsEmpty(c.Body) {
+		return nil, api.ErrBadRequest.Err()
+	}
+	return nil, nil
+}
+
+// Optional parses the body into a *T. It ignores a body that is not JSON.
+func Optional[T any](c *Call) (any, *api.Error) {
+	r := new(T)
+	if !api.IsJSON(c.Body) {
+		return r, nil
+	}
+	return r, c.Decode(r)
+}
+
+// Required parses the body into a *T. An empty body is an error.
+func Required[T any](c *Call) (any, *api.Error) {
+	if _, err := AnyBody(c); err != nil {
+		return nil, err
+	}
+	r := new(T)
+	return r, c.Decode(r)
+}
+
+// Validated is like parse, but also refuses a request whose method Valid returns false.
+func Validated(parse func(*Call) (any, *api.Error)) func(*Call) (any, *api.Error) {
+	return func(c *Call) (any, *api.Error) {
+		r, err := parse(c)
+		if err == nil && !r.(interface{ Valid() bool }).Valid() {
+			err = api.ErrBadRequest.Err()
+		}
+		return r, err
+	}
+}
+
+// StreamConfig parses the body into an *api.StreamConfigRequest.
+func StreamConfig(c *Call) (any, *api.Error) { return api.DecodeStreamConfig(c.Body, c.env.Strict) }
+
+// Unpin parses the body into an api.ConsumerUnpinRequest.
+func Unpin(c *Call) (any, *api.Error) { return api.DecodeUnpin(c.Body) }

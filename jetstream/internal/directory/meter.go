@@ -1,0 +1,72 @@
+package directory
+
+import "peregrine/jetstream/api"
+
+// Meter counts the size of one stream toward its account and the server. Unlike the rest of this
+// package, a Meter belongs to the shard of its stream.
+type Meter struct {
+	stream   *Stream
+	used     uint64 // reported bytes
+	resident int64  // part of the memory budget
+}
+
+// NewMeter returns the meter of an empty stream.
+func NewMeter(s *Stream) Meter { return Meter{stream: s} }
+
+// Used returns the size of the last Set.
+func (m *Meter) Used() uint64 { return m.used }
+
+// Set records the size of the stream in reported bytes. resident is the memory that the stream really
+// takes; it counts only for a stream in memory.
+func (m *Meter) Set(bytes uint64, resident int64) {
+	a, n := m.stream.Account, int64(bytes-m.used)
+	m.used = bytes
+	if m.stream.Config().Storage != api.StorageMemory {
+		a.storage.Add(n)
+		a.directory.storage.Add(n)
+		return
+	}
+	a.memory.Add(n)
+	a.directory.memory.Add(n)
+	if resident != m.resident {
+		a.directory.budget.Hold(resident - m.resident)
+		m.resident = resident
+	}
+}
+
+// Admit returns an error if a message of that many bytes does not fit: the server holds more than
+// its limit, or the account would hold more than its own.
+func (m *Meter) Admit(bytes uint64) *api.Error {
+	a, cfg := m.stream.Account, m.stream.Config()
+	d, most := a.directory, a.directory.Capacity()
+	limits, ok := a.Limits().forOneReplica()
+	used, total, limit, server := a.storage.Load(), d.storage.Load(), limits.MaxStorage, most.MaxStorage
+	if cfg.Storage == api.StorageMemory {
+		// Small messages need much more memory than is reported for them. Limits of the operator and
+		// sizes that were reserved for a stream have precedence over this check.
+		if most.MemoryGuessed && cfg.MaxBytes <= 0 && d.budget.Exhausted() {
+			return api.ErrInsufficientResources.Err()
+		}
+		used, total, limit, server = a.memory.Load(), d.memory.Load(), limits.MaxMemory, most.MaxMemory
+	}
+	switch {
+	case server >= 0 && total > server:
+		return api.ErrInsufficientResources.Err()
+	case !ok || limit >= 0 && used+int64(min(bytes, 1<<62)) > limit:
+		return api.ErrAccountResourcesExceeded.Err()
+	}
+	return nil
+}
+
+// forOneReplica returns the limits for streams with one replica. It returns false if l is nil, or has
+// tiers but none for one replica.
+func (l *Limits) forOneReplica() (api.AccountLimits, bool) {
+	switch {
+	case l == nil:
+		return api.AccountLimits{}, false
+	case len(l.Tiers) == 0:
+		return l.AccountLimits, true
+	}
+	tier, ok := l.Tiers["R1"]
+	return tier, ok
+}

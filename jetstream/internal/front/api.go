@@ -1,0 +1,85 @@
+package front
+
+import (
+	"bytes"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/endpoint"
+	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/meta"
+	"peregrine/jetstream/internal/port"
+)
+
+// pullPrefix begins the subject of a pull request, after the prefix of the API.
+const pullPrefix = "CONSUMER.MSG.NEXT."
+
+// apiReceiver receives the messages below $JS.API: calls, pull requests and direct gets.
+type apiReceiver struct {
+	front   *Front
+	account *directory.Account
+}
+
+// Take implements port.Receiver. It takes a request for an unknown endpoint, but gives no answer.
+func (r apiReceiver) Take(in *port.Incoming) port.Verdict {
+	f, a, rest := r.front, r.account, in.Subject[len(meta.APIPrefix):]
+	pull, direct := bytes.HasPrefix(rest, []byte(pullPrefix)), bytes.HasPrefix(rest, []byte(host.DirectPrefix))
+	if !a.Enabled() && (a.Place.Imports(meta.APIPrefix+"INFO") || a.Place.Imports(string(in.Subject))) {
+		return port.Passed // the account imports the API of another account, or a part of it
+	}
+	if in.Trace != nil && !pull && !direct {
+		in.Trace.Asks()
+	}
+	switch {
+	case in.Trial:
+		return port.Taken
+	case pull:
+		return f.takePull(a, in, rest[len(pullPrefix):])
+	case direct:
+		return f.takeDirect(a, in, rest[len(host.DirectPrefix):])
+	}
+	e, args := endpoint.Accounts.Find(string(rest))
+	if e == nil {
+		return port.Taken
+	}
+	c := call.New(f.env, &e.Kind, a, in, args)
+	if !a.Enabled() {
+		c.Fail(api.ErrNotEnabledForAccount.Err())
+		return port.Taken
+	}
+	return f.route(c, &e.By)
+}
+
+// systemReceiver receives the calls of the system account.
+type systemReceiver struct {
+	front   *Front
+	account *directory.Account
+}
+
+// Take implements port.Receiver.
+func (r systemReceiver) Take(in *port.Incoming) port.Verdict {
+	if in.Trial {
+		return port.Taken
+	}
+	e, args := endpoint.System.Find(string(in.Subject[len(meta.APIPrefix):]))
+	if e == nil {
+		e = endpoint.SystemDefault
+	}
+	return r.front.route(call.New(r.front.env, &e.Kind, r.account, in, args), &e.By)
+}
+
+// route passes a call to the part that answers it.
+func (f *Front) route(c *call.Call, by *endpoint.Answerer) port.Verdict {
+	switch by.Role {
+	case endpoint.ThisServer:
+		by.Local(c)
+		return port.Taken
+	case endpoint.StreamLeader:
+		if s := c.Account.Stream([]byte(c.Args[0])); s != nil {
+			st := host.Of(s)
+			return f.batch(c.Loop, st).AddCall(st, c, by.Leader)
+		}
+	}
+	return f.controller.Take(c, &by.Meta)
+}

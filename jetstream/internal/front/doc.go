@@ -1,0 +1,16 @@
+// Package front takes the messages for JetStream on the loops of their publishers. It finds out who
+// answers a message, and passes the message on.
+//
+// # Ownership
+//
+// Everything here runs on a loop, and never waits. Each loop owns its own batches. The package reads
+// the directory and the table of endpoints, and changes neither.
+//
+//	Take ─▶ batch for the stream's shard ─ EndTurn ─▶ package host
+//	  └───▶ request about the list of streams ──────▶ package meta
+//
+// # Invariants
+//
+//	I1 The messages of one loop for one shard stay in order.
+//	I2 A message that no stream or consumer can take is passed, so its client gets "no responders".
+package front

@@ -1,0 +1,202 @@
+package host
+
+import (
+	"encoding/binary"
+	"sync"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/port"
+)
+
+// Batch holds the messages that one turn of a loop sends to a shard. The loop owns the batch until
+// Post or Submit. The methods that add a message copy it, and return the verdict for its client.
+type Batch struct {
+	shard *Shard
+	items []item
+	buf   []byte
+	bytes int
+	kept  bool // a paused task uses the items, so the memory is not reused
+}
+
+type itemKind uint8
+
+const (
+	itemPublish itemKind = iota // a message for a stream's subject
+	itemAck                     // an acknowledgement; its subject is that of appendAcked
+	itemFlow                    // an answer to a flow control request
+	itemPull                    // a pull request
+	itemDirect                  // a direct get
+	itemCall                    // an API request
+	itemSource                  // a message from the origin of a mirror or source
+)
+
+// item is one message for a shard.
+type item struct {
+	kind     itemKind
+	trial    bool // the message is only checked, not stored
+	loop     int32
+	stream   *Stream
+	consumer *directory.Consumer // for itemAck, itemFlow and itemPull
+	request  *request            // for itemCall
+	source   *leader.Source      // for itemSource
+	traced   func(port.Traced)   // for itemPublish; nil if nobody asked
+
+	data                   []byte // subject, reply, header and payload, one after the other
+	subject, reply, header uint32 // their lengths
+}
+
+// request is a call with the function that answers it.
+type request struct {
+	call    *call.Call
+	handler leader.Handler
+}
+
+const (
+	itemBytes = 128       // size of an item without its data, for limits
+	bufBytes  = 64 << 10  // least size of the memory for data
+	bufMax    = 256 << 10 // size of the memory that a released batch keeps
+)
+
+var batches = sync.Pool{New: func() any { return new(Batch) }}
+
+// NewBatch returns an empty batch for the shard. Any goroutine may call it.
+func (s *Shard) NewBatch() *Batch {
+	b := batches.Get().(*Batch)
+	b.shard = s
+	return b
+}
+
+// Len returns the number of messages in the batch.
+func (b *Batch) Len() int { return len(b.items) }
+
+// AddPublish adds a message for a subject of the stream.
+func (b *Batch) AddPublish(st *Stream, in *port.Incoming) port.Verdict {
+	i := b.add(itemPublish, st, in)
+	if in.Trace != nil {
+		i.traced = in.Trace.Stores(st.handle.Name)
+	}
+	return st.verdict(writerShare)
+}
+
+// AddCopy adds a message that the origin of a mirror or source has delivered.
+func (b *Batch) AddCopy(st *Stream, src *leader.Source, in *port.Incoming) port.Verdict {
+	b.add(itemSource, st, in).source = src
+	return st.verdict(writerShare)
+}
+
+// AddPull adds a pull request.
+func (b *Batch) AddPull(st *Stream, c *directory.Consumer, in *port.Incoming) port.Verdict {
+	b.add(itemPull, st, in).consumer = c
+	return st.verdict(readerShare)
+}
+
+// AddFlowControl adds the answer to a flow control request.
+func (b *Batch) AddFlowControl(st *Stream, c *directory.Consumer, in *port.Incoming) port.Verdict {
+	b.add(itemFlow, st, in).consumer = c
+	return st.verdict(readerShare)
+}
+
+// AddAck adds an acknowledgement whose subject the caller has parsed into ack.
+func (b *Batch) AddAck(st *Stream, c *directory.Consumer, ack *api.Ack, in *port.Incoming) port.Verdict {
+	var numbers [ackedBytes]byte
+	b.addAs(itemAck, st, appendAcked(numbers[:0], ack), in).consumer = c
+	return st.verdict(readerShare)
+}
+
+// AddDirectGet adds a direct get.
+func (b *Batch) AddDirectGet(st *Stream, in *port.Incoming) port.Verdict {
+	b.add(itemDirect, st, in)
+	return st.getVerdict()
+}
+
+// AddCall adds a request to the API, which h answers. The shard owns c from now on.
+func (b *Batch) AddCall(st *Stream, c *call.Call, h leader.Handler) port.Verdict {
+	b.add(itemCall, st, &port.Incoming{Loop: c.Loop}).request = &request{c, h}
+	if b.bytes += c.Size(); c.Kind.Get {
+		return st.getVerdict()
+	}
+	return st.verdict(writerShare)
+}
+
+func (b *Batch) add(kind itemKind, st *Stream, in *port.Incoming) *item {
+	return b.addAs(kind, st, in.Subject, in)
+}
+
+// addAs copies a message into the batch, with subject instead of its own.
+func (b *Batch) addAs(kind itemKind, st *Stream, subject []byte, in *port.Incoming) *item {
+	n := len(subject) + len(in.Reply) + len(in.Header) + len(in.Payload)
+	if cap(b.buf)-len(b.buf) < n {
+		b.buf = make([]byte, 0, max(n, bufBytes)) // earlier items keep their memory
+	}
+	from := len(b.buf)
+	b.buf = append(append(append(append(b.buf, subject...), in.Reply...), in.Header...), in.Payload...)
+	b.items = append(b.items, item{})
+	i := &b.items[len(b.items)-1] // filled in place: copying a struct that was just written stalls the processor
+	i.kind, i.trial, i.loop, i.stream, i.data = kind, in.Trial, int32(in.Loop), st, b.buf[from:len(b.buf):len(b.buf)]
+	i.subject, i.reply, i.header = uint32(len(subject)), uint32(len(in.Reply)), uint32(len(in.Header))
+	b.bytes += n + itemBytes
+	return i
+}
+
+// onlyForLog reports whether all items are messages for streams in files.
+func (b *Batch) onlyForLog() bool {
+	for i := range b.items {
+		if it := &b.items[i]; it.kind != itemPublish || it.stream.inMemory {
+			return false
+		}
+	}
+	return true
+}
+
+// release frees the batch's memory for reuse.
+func (b *Batch) release() {
+	if b.kept {
+		return
+	}
+	clear(b.items)
+	b.shard, b.items, b.bytes, b.buf = nil, b.items[:0], 0, b.buf[:0]
+	if cap(b.buf) > bufMax {
+		b.buf = nil
+	}
+	batches.Put(b)
+}
+
+// parts returns the parts of data.
+func (i *item) parts() (subject, reply, header, payload []byte) {
+	a, b, c := i.subject, i.subject+i.reply, i.subject+i.reply+i.header
+	return i.data[:a:a], i.data[a:b:b], i.data[b:c:c], i.data[c:]
+}
+
+// size returns the memory of the item, for limits.
+func (i *item) size() int64 {
+	if i.request != nil {
+		return itemBytes + int64(i.request.call.Size())
+	}
+	return itemBytes + int64(len(i.data))
+}
+
+// isGet reports whether the item is a request for stored messages.
+func (i *item) isGet() bool {
+	return i.kind == itemDirect || i.kind == itemCall && i.request.call.Kind.Get
+}
+
+const ackedBytes = 24
+
+// appendAcked appends the numbers of an ack subject, so that the shard need not parse the subject again.
+//
+// Shape, little-endian: stream sequence u64 | consumer sequence u64 | deliveries u64.
+func appendAcked(dst []byte, a *api.Ack) []byte {
+	for _, n := range [...]uint64{a.StreamSeq, a.ConsumerSeq, a.Deliveries} {
+		dst = binary.LittleEndian.AppendUint64(dst, n)
+	}
+	return dst
+}
+
+// readAcked decodes the result of appendAcked.
+func readAcked(b []byte) leader.Acked {
+	le := binary.LittleEndian
+	return leader.Acked{StreamSeq: le.Uint64(b), ConsumerSeq: le.Uint64(b[8:]), Deliveries: le.Uint64(b[16:])}
+}

@@ -1,0 +1,174 @@
+package host
+
+import (
+	"bytes"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/store"
+	"peregrine/jetstream/stream"
+)
+
+// DirectPrefix begins the subject of a direct get, after the prefix of the API.
+const DirectPrefix = "DIRECT.GET."
+
+// DirectPart is the number of messages of a direct get that are looked up at a time.
+const DirectPart = 64
+
+// directGet is a direct get in progress. The shard looks up a few messages at a time, and other
+// goroutines read them from disk, so a large request delays no other one.
+type directGet struct {
+	stream *Stream
+	get    *stream.Get
+	to     []byte
+	loop   int
+	found  []stream.Found
+}
+
+// serveDirect starts a direct get.
+func (st *Stream) serveDirect(i *item) {
+	subject, reply, header, body := i.parts()
+	d := &directGet{stream: st, to: bytes.Clone(reply), loop: int(i.loop)}
+	if call.LevelTooHigh(header) {
+		d.send([]byte(api.StatusRequiredAPILevel), nil)
+		return
+	}
+	r, status := parseDirect(subject, body)
+	if status == "" {
+		d.get, status = st.leader.Finder().Direct(r, st.shard.config.Env.MaxPending)
+	}
+	if status != "" {
+		d.send([]byte(status), nil)
+		return
+	}
+	d.next()
+}
+
+// directKey returns the key in the subject of a direct get, if there is one.
+func directKey(subject []byte) (key []byte, ok bool) {
+	_, rest, _ := bytes.Cut(subject, []byte(DirectPrefix))
+	_, key, ok = bytes.Cut(rest, []byte{'.'})
+	return key, ok
+}
+
+// parseDirect parses a direct get. The key may be in the subject, everything else is in the body.
+// If the request is invalid, parseDirect returns the status for the answer.
+func parseDirect(subject, body []byte) (*api.MsgGetRequest, string) {
+	key, named := directKey(subject)
+	r := new(api.MsgGetRequest)
+	if len(body) == 0 && !named {
+		return nil, api.StatusEmptyRequest
+	}
+	if len(body) > 0 && api.Decode(body, r, false) != nil {
+		return nil, api.StatusMalformedRequest
+	}
+	if !named {
+		return r, ""
+	}
+	if r.Seq != 0 || r.LastFor != "" || r.NextFor != "" || r.Batch != 0 || r.MaxBytes != 0 || r.StartTime != nil || len(r.MultiLast) > 0 || r.UpToSeq != 0 || r.UpToTime != nil {
+		return nil, api.StatusBadRequest
+	}
+	return &api.MsgGetRequest{NoHeaders: r.NoHeaders, LastFor: string(key)}, ""
+}
+
+// next sends the next messages.
+func (d *directGet) next() {
+	for {
+		if d.found == nil {
+			d.found = make([]stream.Found, 0, DirectPart)
+		}
+		found, more := d.stream.leader.Finder().Next(d.get, d.found[:0])
+		for i := range found {
+			if !found[i].View.Hot() {
+				d.read(found, more)
+				return
+			}
+		}
+		sent := false
+		for i := range found {
+			var m store.Message
+			if found[i].View.Load(&m) == nil {
+				d.sendMessage(&found[i], &m)
+				sent = true
+			}
+		}
+		if !more {
+			d.finish(sent)
+			return
+		}
+		if !d.stream.shard.mayGet() {
+			d.later()
+			return
+		}
+	}
+}
+
+// later leaves the next messages until other gets have had their turn.
+func (d *directGet) later() {
+	g := &d.stream.shard.gets
+	g.begun = append(g.begun, func() { d.stream.perform(task{do: d.next}) })
+}
+
+// read reads messages from disk, sends them, and continues with next.
+func (d *directGet) read(found []stream.Found, more bool) {
+	views := make([]store.View, len(found))
+	for i := range found {
+		views[i] = found[i].View
+	}
+	d.stream.ReadForGet(views, func(msgs []store.Message) {
+		sent := false
+		for i := range msgs {
+			if msgs[i].Seq != 0 {
+				d.sendMessage(&found[i], &msgs[i])
+				sent = true
+			}
+		}
+		if more {
+			d.later()
+			return
+		}
+		d.finish(sent)
+	})
+}
+
+func (d *directGet) sendMessage(f *stream.Found, m *store.Message) {
+	if d.get.NoHeader {
+		d.send(nil, m.Payload)
+		return
+	}
+	scratch, origin := &d.stream.shard.scratch, d.stream.origin(m)
+	header := scratch.Take()
+	if d.get.Batch {
+		header = api.AppendDirectBatch(header, m.Header, &origin, f.Pending, uint64(f.Before))
+	} else {
+		header = api.AppendDirect(header, m.Header, &origin)
+	}
+	d.send(header, m.Payload)
+	scratch.Return(header)
+}
+
+// origin describes a stored message for the header of a direct get. Any goroutine may call it.
+func (st *Stream) origin(m *store.Message) api.Origin {
+	return api.Origin{Stream: st.handle.Name, Subject: m.Subject, Seq: uint64(m.Seq), Time: m.Time}
+}
+
+// finish sends the message that ends a batch. A single message that could not be sent was removed
+// meanwhile.
+func (d *directGet) finish(sent bool) {
+	switch {
+	case d.get.Batch:
+		scratch := &d.stream.shard.scratch
+		header := api.AppendDirectEnd(scratch.Take(), d.get.Pending, uint64(d.get.Last), uint64(d.get.UpTo))
+		d.send(header, nil)
+		scratch.Return(header)
+	case !sent:
+		d.send([]byte(api.StatusMessageNotFound), nil)
+	}
+}
+
+// send adds one message of the answer to the stream's output.
+func (d *directGet) send(header, payload []byte) {
+	st := d.stream
+	st.out.AddAfter(st.journal.ReadMark(), d.loop, &port.Outgoing{Place: st.handle.Account.Place, To: d.to, Header: header, Payload: payload})
+}

@@ -1,0 +1,29 @@
+// Package host runs the streams of one shard of the engine. It takes their work from loops and from
+// the controller, divides it into turns, and gives each stream its journal, its output queue and its
+// leader. It also answers direct gets.
+//
+// # Words
+//
+//	item     one message of a client for a stream
+//	batch    the items of one turn of a loop for one shard
+//	task     a unit of work of one stream; it runs on a coroutine and can pause
+//	backlog  the tasks that wait for the end of a pause
+//
+// # Ownership
+//
+// The shard's goroutine runs this package and owns its state. Three files have the ways in:
+//
+//	inbox.go, batch.go   loops fill batches and post them; any goroutine posts functions
+//	commands.go          the controller creates, changes and deletes streams; restore.go fills them
+//	on_loop.go           a loop holds a sleeping shard, and does a little work in its place
+//
+//	inbox ─▶ Turn: backlogs, functions, items, gets, timers, deliveries ─▶ journals, output queues
+//
+// # Invariants
+//
+//	I1 The items of one loop reach a stream in the order in which the loop has taken them.
+//	I2 Everything that waits is bounded. Clients are not read while the inbox, the waiting gets or
+//	   the backlog of their stream is full. Consumers and gets wait while the loops have too much.
+//	I3 No request keeps a shard from its other streams. A long task pauses, and later work of
+//	   its stream waits in order, see pause.go.
+package host

@@ -1,0 +1,120 @@
+package host
+
+import (
+	"bytes"
+	"sync/atomic"
+
+	"peregrine/jetstream/internal/reads"
+	"peregrine/jetstream/store"
+)
+
+// gets are requests for stored messages: direct gets and STREAM.MSG.GET. A request of a few
+// bytes may cost megabytes, so a shard works only on a few at a time. The others wait here,
+// where they do not delay publishers.
+//
+//	inbox ─▶ waiting ─▶ a part is sent, or read and sent ─▶ done
+//	                        ▲            │
+//	                        └── begun ◀──┘
+type gets struct {
+	// Owned by the shard.
+	waiting []item   // oldest first; they own their memory
+	begun   []func() // each sends the next part of an answer
+	reading int      // bytes that reads from disk need now
+
+	bytes atomic.Int64 // of waiting; loops read it
+}
+
+const (
+	GetsWaitingMax = 1 << 20   // bytes of waiting requests at which their clients are not read
+	GetsReadingMax = 8 << 20   // bytes of running reads at which no other read begins
+	getsBegunMax   = 32        // incomplete answers at which no other answer begins
+	readBytes      = 8 << 10   // memory of a read beside its messages
+	chunkBytes     = 128 << 10 // more memory of a read that keeps a whole chunk
+)
+
+// get answers i, which is borrowed, or lets it wait.
+func (s *Shard) get(i *item) {
+	g := &s.gets
+	if len(g.waiting)+len(g.begun) == 0 && s.mayGet() {
+		i.stream.serve(i)
+		return
+	}
+	own := *i
+	own.data = bytes.Clone(i.data)
+	g.waiting = append(g.waiting, own)
+	g.bytes.Add(own.size())
+}
+
+// serveGets takes incomplete answers and waiting requests in turn. more means that the next turn can go on.
+func (s *Shard) serveGets() (more bool) {
+	g := &s.gets
+	for n := 0; n < TurnItems && len(g.waiting)+len(g.begun) > 0 && (n == 0 && s.roomForGets() || s.mayGet()); n++ {
+		if len(g.begun) > 0 {
+			next := g.begun[0]
+			g.begun[0], g.begun = nil, g.begun[1:]
+			next()
+		}
+		if len(g.waiting) > 0 && len(g.begun) < getsBegunMax {
+			i := &g.waiting[0]
+			g.waiting = g.waiting[1:]
+			if left := g.bytes.Add(-i.size()); left <= GetsWaitingMax/2 && left+i.size() > GetsWaitingMax/2 {
+				s.config.Env.Core.Room()
+			}
+			i.stream.serveWaitingGet(*i)
+			*i = item{}
+		}
+	}
+	return len(g.waiting)+len(g.begun) > 0 && s.roomForGets()
+}
+
+// serveWaitingGet answers a get that has waited for other gets. i owns its memory.
+func (st *Stream) serveWaitingGet(i item) {
+	if st.Paused() {
+		st.postpone(task{items: []item{i}}) // so the limits of gets apply again afterwards
+		return
+	}
+	st.perform(task{do: func() { st.serve(&i) }})
+}
+
+// mayGet reports whether this turn may send more answers to gets.
+func (s *Shard) mayGet() bool { return s.output.TurnBytes() < TurnBytes && s.roomForGets() }
+
+// roomForGets reports whether the reads and the undelivered output of the shard are within their
+// limits. The shard is woken when either shrinks.
+func (s *Shard) roomForGets() bool {
+	return s.output.Room() >= 0 && int64(s.gets.reading) < min(s.config.Budget.Output(), GetsReadingMax)
+}
+
+// ReadForGet implements leader.Host.
+//
+// A single message is read alone. Its whole chunk is read and stays in memory if the chunk is popular,
+// or cannot be read in parts. Many messages are read in order, and are not asked for again.
+func (st *Stream) ReadForGet(views []store.View, done func([]store.Message)) {
+	messages := st.asset.Messages
+	if len(views) == 1 {
+		var m [1]store.Message
+		if messages.Attach(&views[0]); messages.Peek(views[0].Seq(), &m[0]) {
+			done(m[:])
+			return
+		}
+	}
+	g, size := &st.shard.gets, reads.Size(views)+readBytes
+	var reader *store.Reader
+	popular := len(views) == 1 && messages.Missed(&views[0])
+	if popular || len(views) == 1 && !views[0].Separate() {
+		reader, size = new(store.Reader), size+chunkBytes
+	}
+	g.reading += size
+	st.Read(reads.Job{Reader: reader, Views: views, Done: func(msgs []store.Message) {
+		g.reading -= size
+		switch {
+		case reader == nil || !st.led():
+		case popular:
+			st.asset.Keep(&views[0], reader.Chunk())
+		default:
+			messages.Warm(&views[0], reader.Chunk())
+			st.asset.Measure()
+		}
+		done(msgs)
+	}})
+}

@@ -1,0 +1,126 @@
+package host
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"peregrine/jetstream/internal/port"
+)
+
+// Any goroutine may call the exported methods in this file.
+
+// inbox holds the work that other goroutines send to a shard.
+type inbox struct {
+	mu      sync.Mutex // guards batches and funcs
+	batches []*Batch
+	funcs   []func()
+
+	bytes, msgs atomic.Int64 // of batches that are not handled yet
+	full        atomic.Bool
+}
+
+// Publishers wake the shard at once if its inbox has so many messages or bytes, because the disk
+// would otherwise wait while the shard handles them.
+const (
+	WakeItems = 32
+	wakeBytes = 32 << 10
+)
+
+// Post sends a batch to its shard, which owns the batch from now on.
+func (b *Batch) Post() {
+	s := b.shard
+	bytes, msgs := s.inbox.bytes.Add(int64(b.bytes)), s.inbox.msgs.Add(int64(len(b.items)))
+	patient := msgs < WakeItems && bytes < wakeBytes && b.onlyForLog()
+	s.inbox.mu.Lock()
+	s.inbox.batches = append(s.inbox.batches, b)
+	s.inbox.mu.Unlock()
+	if patient {
+		s.engine.RingForLog()
+	} else {
+		s.engine.Ring()
+	}
+}
+
+// post runs f on the shard in its next turn. Streams may be paused then.
+func (s *Shard) post(f func()) {
+	s.inbox.mu.Lock()
+	s.inbox.funcs = append(s.inbox.funcs, f)
+	s.inbox.mu.Unlock()
+	s.engine.Ring()
+}
+
+// Do runs f on the shard in its next turn, when no stream is paused. So f may use all streams, but
+// it makes them wait for a long request, and overtakes their backlogs. Stream.Do is for work on one
+// stream.
+func (s *Shard) Do(f func()) {
+	s.post(func() {
+		s.endPauses()
+		f()
+	})
+}
+
+// Do runs f as a task of the stream, after the stream's earlier work. f may use only this stream.
+func (st *Stream) Do(f func()) { st.shard.post(func() { st.submit(task{do: f}) }) }
+
+// Waiting returns the number of batches and functions in the inbox.
+func (s *Shard) Waiting() int {
+	s.inbox.mu.Lock()
+	defer s.inbox.mu.Unlock()
+	return len(s.inbox.batches) + len(s.inbox.funcs)
+}
+
+// Backlog returns the size of the work that waits for the end of a pause, in bytes.
+func (st *Stream) Backlog() int64 { return st.backlog.Load() }
+
+// verdict returns TakenFull if the stream's backlog is full, or if the inbox has its limit times
+// 2^share.
+func (st *Stream) verdict(share uint) port.Verdict {
+	s := st.shard
+	if s.inbox.bytes.Load()>>share >= s.inboxBytes() || s.inbox.msgs.Load()>>share >= s.config.BufferedMsgs {
+		s.inbox.full.Store(true)
+		return port.TakenFull
+	}
+	if st.Backlog() >= BacklogMax {
+		return port.TakenFull
+	}
+	return port.Taken
+}
+
+// Acknowledgements, pull requests and gets may fill the inbox further than other items, so that
+// consumers go on while publishers wait.
+const writerShare, readerShare = 0, 1
+
+// getVerdict is the verdict for a get.
+func (st *Stream) getVerdict() port.Verdict {
+	if st.shard.gets.bytes.Load() >= GetsWaitingMax {
+		return port.TakenFull
+	}
+	return st.verdict(readerShare)
+}
+
+// inboxBytes returns the size of the messages that may wait for the shard.
+func (s *Shard) inboxBytes() int64 {
+	if n := s.config.BufferedBytes; n > 0 {
+		return n
+	}
+	return s.config.Budget.Inbox()
+}
+
+// collect moves the batches of the inbox to s.work, and returns its functions.
+func (s *Shard) collect() (funcs []func()) {
+	s.inbox.mu.Lock()
+	defer s.inbox.mu.Unlock()
+	s.work = append(s.work, s.inbox.batches...)
+	clear(s.inbox.batches)
+	funcs, s.inbox.batches, s.inbox.funcs = s.inbox.funcs, s.inbox.batches[:0], nil
+	return funcs
+}
+
+// handled frees a batch, and lets clients go on when the inbox is half empty.
+func (s *Shard) handled(b *Batch) {
+	bytes, msgs := s.inbox.bytes.Add(-int64(b.bytes)), s.inbox.msgs.Add(-int64(len(b.items)))
+	b.release()
+	if bytes <= s.inboxBytes()/2 && msgs <= s.config.BufferedMsgs/2 && s.inbox.full.CompareAndSwap(true, false) {
+		s.config.Env.Core.Room()
+	}
+}

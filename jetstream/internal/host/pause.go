@@ -1,0 +1,368 @@
+package host
+
+import (
+	"bytes"
+	"iter"
+	"slices"
+	"sync/atomic"
+
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/stream"
+)
+
+// One request can cost a walk of millions of subjects. So that other streams of the shard do not
+// wait for it, all work of a stream runs as a task on a coroutine. The store counts its steps,
+// and suspends the coroutine when the stream has had its part of a turn. The stream is then paused:
+// nothing else touches it, so the request sees and leaves the same state as without a pause.
+//
+//	task ─▶ stream paused? ─ yes ─▶ backlog ─▶ in order, in a turn after the pause
+//	            │ no
+//	            ▼
+//	        coroutine ─▶ part used up: paused ─▶ Proceed: one more part in each step ─▶ done
+//
+// Only one of the shard and its coroutines runs at any time, so they need no lock.
+type pauses struct {
+	current *coroutine // runs now; nil if the shard itself does
+	idle    *coroutine // has no task; may be nil
+	busy    []*Stream  // paused or with a backlog; the first one proceeds next
+	hurried bool       // tasks run to their end
+	step    uint64     // number of this step of the engine
+	spent   int        // periods of all streams in this step, see store.Messages.Pace
+}
+
+// pauseState is a stream's part of pauses.
+type pauseState struct {
+	suspended *coroutine // has the paused task; nil if the stream is not paused
+	backlog   []task
+	listed    bool   // in pauses.busy
+	step      uint64 // the step that spent is about
+	spent     int
+}
+
+// A task is a unit of work of one stream. Exactly one of items, work and do is set.
+type task struct {
+	items []item
+	work  leader.Work
+	do    func()
+	due   int64 // in a backlog: the time that work sees, see RunLast; 0: the present
+	bytes int64 // in a backlog: its part of Stream.backlog
+}
+
+const (
+	// A stream pauses after StreamPeriods in one step, about a millisecond. When all streams
+	// together have had shardPeriods, they pause after sharedPeriods.
+	StreamPeriods, shardPeriods, sharedPeriods = 4, 8, 2
+	// BacklogItems is the number of items from backlogs that one turn handles. It is more than
+	// TurnItems, so that a backlog shrinks while publishers go on.
+	BacklogItems = 2 * TurnItems
+	// BacklogMax is the size of a stream's backlog in bytes at which its clients are not read.
+	BacklogMax = 8 << 20
+)
+
+// coroutine runs one task after the other.
+type coroutine struct {
+	next      func() (struct{}, bool)
+	stop      func()
+	yield     func(struct{}) bool
+	stream    *Stream // nil when the task is done
+	task      task
+	more      bool           // result of the task
+	effects   stream.Effects // of the task, while it is suspended
+	offloaded *offloaded     // the task cannot go on before this has ended; may be nil
+}
+
+var _ engine.Pauser = (*Shard)(nil)
+
+func newCoroutine() *coroutine {
+	c := new(coroutine)
+	c.next, c.stop = iter.Pull(func(yield func(struct{}) bool) {
+		for c.yield = yield; ; {
+			c.more = c.stream.execute(&c.task)
+			c.stream, c.task = nil, task{}
+			if !yield(struct{}{}) {
+				return
+			}
+		}
+	})
+	return c
+}
+
+// execute does a task. more is the result of its work.
+func (st *Stream) execute(t *task) (more bool) {
+	if t.do != nil {
+		t.do()
+	}
+	for k := range t.items {
+		if i := &t.items[k]; i.isGet() {
+			st.shard.get(i)
+		} else {
+			st.serve(i)
+		}
+	}
+	return t.work.Run()
+}
+
+// Paused implements leader.Host.
+func (st *Stream) Paused() bool { return st.pause.suspended != nil }
+
+// behind reports whether a new request has to wait for earlier work of the stream.
+func (st *Stream) behind() bool { return st.Paused() || len(st.pause.backlog) > 0 }
+
+// Run implements leader.Host.
+func (st *Stream) Run(w leader.Work) (more bool) { return st.perform(task{work: w}) }
+
+// RunLast implements leader.Host. Work that has to wait still sees the present time.
+func (st *Stream) RunLast(w leader.Work) (more bool) {
+	if st.behind() {
+		st.postpone(task{work: w, due: st.shard.leaders.Now()})
+		return false
+	}
+	return st.Run(w)
+}
+
+// submit does a task after all earlier requests of the stream. It returns true if the task has begun
+// and is paused; then the task still uses its items. Otherwise they are borrowed.
+func (st *Stream) submit(t task) (paused bool) {
+	if st.behind() {
+		st.postpone(t)
+		return false
+	}
+	st.perform(t)
+	return st.Paused()
+}
+
+// perform begins a task, or postpones it if the stream is paused. more is the task's result if it is
+// done, and false otherwise.
+func (st *Stream) perform(t task) (more bool) {
+	p := &st.shard.pauses
+	if st.Paused() {
+		st.postpone(t)
+		return false
+	}
+	if p.current != nil {
+		return st.execute(&t)
+	}
+	c := p.idle
+	if p.idle = nil; c == nil {
+		c = newCoroutine()
+	}
+	c.stream, c.task = st, t
+	return st.proceed(c)
+}
+
+// proceed runs the stream's coroutine until its task is done or paused.
+func (st *Stream) proceed(c *coroutine) (more bool) {
+	p := &st.shard.pauses
+	p.current, st.pause.suspended = c, nil
+	c.next()
+	p.current = nil
+	if c.stream != nil {
+		st.shard.leaders.SwapEffects(&c.effects)
+		st.pause.suspended = c
+		st.enlist()
+		return false
+	}
+	if more = c.more; p.idle != nil {
+		p.idle.stop()
+	}
+	p.idle = c
+	return more
+}
+
+// resume is proceed for a paused stream. It waits for the end of offloaded work.
+func (st *Stream) resume() {
+	c := st.pause.suspended
+	if o := c.offloaded; o != nil {
+		if o.run(); c.blocked() {
+			st.shard.config.Env.Wait(o.done)
+		}
+		c.offloaded = nil
+	}
+	st.shard.leaders.SwapEffects(&c.effects)
+	st.proceed(c)
+}
+
+// pace is the stream's function for store.Messages.Pace.
+func (st *Stream) pace(periods int) {
+	p, own := &st.shard.pauses, &st.pause
+	if p.current == nil || p.current.stream != st || p.hurried {
+		return
+	}
+	if own.step != p.step {
+		own.step, own.spent = p.step, 0
+	}
+	own.spent += periods
+	p.spent += periods
+	if own.spent >= StreamPeriods || own.spent >= sharedPeriods && p.spent >= shardPeriods {
+		p.current.yield(struct{}{})
+	}
+}
+
+// Offload implements leader.Host. It is for long work that cannot pause. f may use what belongs to
+// this stream alone.
+func (st *Stream) Offload(f func()) {
+	s, c := st.shard, st.shard.pauses.current
+	if c == nil || c.stream != st || s.pauses.hurried {
+		f()
+		return
+	}
+	o := &offloaded{f: f, done: make(chan struct{})}
+	s.config.Env.Go(func() {
+		o.run()
+		s.engine.Ring()
+	})
+	c.offloaded = o
+	c.yield(struct{}{})
+}
+
+// offloaded is a function for another goroutine. A shard that cannot wait runs the function itself,
+// unless it has begun.
+type offloaded struct {
+	f     func()
+	begun atomic.Bool
+	done  chan struct{}
+}
+
+func (o *offloaded) run() {
+	if !o.begun.Swap(true) {
+		o.f()
+		close(o.done)
+	}
+}
+
+// blocked reports whether the coroutine waits for offloaded work.
+func (c *coroutine) blocked() bool {
+	if c.offloaded == nil {
+		return false
+	}
+	select {
+	case <-c.offloaded.done:
+		return false
+	default:
+		return true
+	}
+}
+
+func (st *Stream) enlist() {
+	if p := &st.shard.pauses; !st.pause.listed {
+		st.pause.listed, p.busy = true, append(p.busy, st)
+	}
+}
+
+// postpone adds a task to the backlog. It copies the items.
+func (st *Stream) postpone(t task) {
+	t.items, t.bytes = slices.Clone(t.items), itemBytes
+	for k := range t.items {
+		i := &t.items[k]
+		i.data = bytes.Clone(i.data)
+		t.bytes += i.size()
+	}
+	st.backlog.Add(t.bytes)
+	st.pause.backlog = append(st.pause.backlog, t)
+	st.enlist()
+}
+
+// catchUp begins the first task of the backlog, and returns its cost in items.
+func (st *Stream) catchUp() int {
+	s, own := st.shard, &st.pause
+	t := own.backlog[0]
+	own.backlog[0], own.backlog = task{}, own.backlog[1:]
+	if left := st.backlog.Add(-t.bytes); left <= BacklogMax/2 && left+t.bytes > BacklogMax/2 {
+		s.config.Env.Core.Room()
+	}
+	switch {
+	case t.work.Cancel():
+	case t.due != 0:
+		now := s.leaders.Now()
+		s.leaders.SetNow(t.due)
+		st.perform(t)
+		s.leaders.SetNow(now)
+	default:
+		st.perform(t)
+	}
+	return max(len(t.items), int(t.bytes/(TurnBytes/TurnItems)), t.work.Cost(), 1)
+}
+
+// serveBacklogs does tasks that have waited for the end of a pause. more means that some are left.
+func (s *Shard) serveBacklogs() (more bool) {
+	p := &s.pauses
+	if len(p.busy) == 0 {
+		return false
+	}
+	share := max(BacklogItems/len(p.busy), 1)
+	for _, st := range p.busy {
+		for n := 0; n < share && !st.Paused() && !st.expiring() && len(st.pause.backlog) > 0; {
+			n += st.catchUp()
+		}
+		more = more || !st.Paused() && len(st.pause.backlog) > 0
+	}
+	p.prune()
+	return more
+}
+
+// expiring reports whether overdue messages are being removed. A backlog waits for that, because
+// long requests would leave too little time for it.
+func (st *Stream) expiring() bool { return st.led() && st.asset.Expiring(st.shard.leaders.Now()) }
+
+// prune removes the streams from busy that have caught up.
+func (p *pauses) prune() {
+	p.busy = slices.DeleteFunc(p.busy, func(st *Stream) bool {
+		if !st.behind() {
+			st.pause = pauseState{}
+		}
+		return !st.pause.listed
+	})
+}
+
+// Proceed implements engine.Pauser. The backlog of a stream waits for the next turn, so the engine
+// gets to its own work between two long tasks.
+func (s *Shard) Proceed(now int64, closing bool) (more bool) {
+	p := &s.pauses
+	if len(p.busy) > 0 {
+		p.hurried = closing
+		s.leaders.BeginTurn(now)
+		more = s.resumeSome()
+		s.endTurn()
+		s.config.Env.Yield() // goroutines that this turn has woken may wait for this processor
+	}
+	if closing && p.idle != nil {
+		p.idle.stop()
+		p.idle = nil
+	}
+	p.step, p.spent = p.step+1, 0
+	return more
+}
+
+// resumeSome lets paused streams go on, in turn. more means that another step has work.
+func (s *Shard) resumeSome() (more bool) {
+	p, served := &s.pauses, 0
+	for k, st := range p.busy {
+		c := st.pause.suspended
+		if c == nil || c.blocked() && !p.hurried {
+			continue
+		}
+		more = true
+		if p.hurried || st.pause.step != p.step && (served == 0 || p.spent < shardPeriods) {
+			st.resume()
+			served = k + 1
+		}
+	}
+	slices.Reverse(p.busy[:served]) // three reversals move the served streams to the end
+	slices.Reverse(p.busy[served:])
+	slices.Reverse(p.busy)
+	return more
+}
+
+// endPauses does the tasks that are paused, however long that takes. Backlogs stay.
+func (s *Shard) endPauses() {
+	p := &s.pauses
+	p.hurried = true
+	for _, st := range p.busy {
+		if st.Paused() {
+			st.resume()
+			s.engine.Ring() // for its backlog
+		}
+	}
+	p.hurried = false
+}

@@ -1,0 +1,119 @@
+package host
+
+import (
+	"encoding/json"
+	"time"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/backup"
+	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/store"
+)
+
+// Restore fills a new stream from an archive. It implements transfer.Target. Any goroutine may call
+// its methods; they post work to the shard.
+type Restore struct {
+	stream *Stream
+	entry  *replica.StreamEntry // owned by the shard until the restore has ended
+}
+
+// NewRestore returns the target for the restore of a stream that has no store yet.
+func (st *Stream) NewRestore() *Restore { return &Restore{stream: st} }
+
+// Create implements transfer.Target.
+func (r *Restore) Create(done func(error)) {
+	r.stream.Do(func() {
+		r.entry = r.stream.newEntry()
+		r.entry.Restoring = true
+		r.stream.createStore(r.entry, done)
+	})
+}
+
+// Created returns the time of the stream's creation. The restore must have succeeded.
+func (r *Restore) Created() time.Time { return r.entry.Created }
+
+// NoRoom returns the error for an archive that exceeds a limit of the account or the server.
+func (r *Restore) NoRoom() *api.Error {
+	if r.stream.inMemory {
+		return api.ErrMemoryResourcesExceeded.Err()
+	}
+	return api.ErrStorageResourcesExceeded.Err()
+}
+
+// AddMessages implements transfer.Target.
+func (r *Restore) AddMessages(msgs []store.Message, done func(error)) {
+	r.stream.Do(func() { done(r.addMessages(msgs)) })
+}
+
+func (r *Restore) addMessages(msgs []store.Message) error {
+	st := r.stream
+	if err := st.journal.RestoreMessages(&r.entry.Config, msgs, st.shard.leaders.Now()); err != nil {
+		return err
+	}
+	_, bytes := st.asset.Messages.Held()
+	st.meter.Set(bytes, int64(bytes))
+	if st.journal.Admit() != nil || st.meter.Admit(0) != nil {
+		return r.NoRoom()
+	}
+	return nil
+}
+
+// AddConsumers implements transfer.Target.
+func (r *Restore) AddConsumers(list []*backup.Consumer, done func(error)) {
+	r.stream.Do(func() {
+		for _, c := range list {
+			if err := r.stream.journal.RestoreConsumer(c, r.entry.Created); err != nil {
+				done(err)
+				return
+			}
+		}
+		done(nil)
+	})
+}
+
+// Complete implements transfer.Target.
+func (r *Restore) Complete(archive *backup.Reader, done func(error)) {
+	st := r.stream
+	st.Do(func() {
+		st.asset.Messages.Pace(st.pace) // the limits may have to look at every subject
+		if err := st.journal.CompleteRestore(r.entry, archive); err != nil {
+			done(err)
+			return
+		}
+		st.meter.Set(0, 0) // the leader measures the stream from now on
+		st.recover(r.entry, nil, true, func(err error) { st.out.Then(func() { done(err) }) })
+	})
+}
+
+// Drop implements transfer.Target.
+func (r *Restore) Drop(done func(error)) {
+	r.stream.Do(func() {
+		r.stream.delete()
+		done(nil)
+	})
+}
+
+// Answer sends the outcome of the restore to the subject reply, which may be empty. With a refusal it
+// deletes the stream first.
+func (r *Restore) Answer(reply []byte, refusal *api.Error) {
+	st, env := r.stream, r.stream.shard.config.Env
+	st.Do(func() {
+		answer := &api.StreamCreateResponse{Response: api.Response{Type: call.ResponsePrefix + "stream_create_response", Error: refusal}}
+		if refusal != nil {
+			st.delete()
+		} else if st.led() {
+			answer.StreamInfo, answer.Error = st.leader.RestoredInfo()
+		}
+		if len(reply) == 0 {
+			return
+		}
+		body, err := json.Marshal(answer)
+		if err != nil {
+			env.Log.Errorf("JetStream response to a restored stream: %v", err)
+			return
+		}
+		st.out.Add(0, &port.Outgoing{Place: st.handle.Account.Place, To: reply, Payload: body})
+	})
+}

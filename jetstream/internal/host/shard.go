@@ -1,0 +1,189 @@
+package host
+
+import (
+	"maps"
+	"slices"
+
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/output"
+	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/reads"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/origin"
+	"peregrine/jetstream/store"
+	"peregrine/jetstream/stream"
+)
+
+// Config has the parts of a server that all shards use. It is immutable.
+type Config struct {
+	leader.Shared
+	Engine *engine.Engine
+	// Controller runs f on the controller. Any goroutine may call it, like the next functions.
+	Controller func(f func())
+	// Read runs a job on another goroutine.
+	Read func(reads.Job)
+	// Keys returns the keys of a stream's files.
+	Keys func(account, stream string) []store.Key
+	// SourceReceiver returns a receiver that passes the messages for a source to its stream.
+	SourceReceiver func(*Stream, *leader.Source) port.Receiver
+	// BufferedBytes and BufferedMsgs bound the inbox. Without BufferedBytes, the budget decides.
+	BufferedBytes, BufferedMsgs int64
+}
+
+// Shard is the application on one shard of the engine.
+type Shard struct {
+	config *Config
+	engine *engine.Shard
+	inbox  inbox
+
+	// Owned by the shard.
+	output  *output.Set
+	queue   output.Queue // for work that belongs to no served stream
+	leaders *leader.Set
+	streams map[engine.ID]*Stream // with a leader
+	work    []*Batch              // from the inbox
+	next    int                   // index of the next item in work[0]
+	gets    gets
+	pauses  pauses
+	scratch output.Scratch
+}
+
+// These limit the items of one turn. The log writes their records while the next turn works.
+const (
+	TurnItems = 256
+	TurnBytes = 1 << 20
+)
+
+// New returns the application for a shard of the engine.
+func New(config *Config, e *engine.Shard) *Shard {
+	s := &Shard{config: config, engine: e, streams: map[engine.ID]*Stream{}}
+	s.output = output.NewSet(config.Env.Core, config.Budget, replica.Log{Shard: e}, e.Ring)
+	s.queue = s.output.Queue(s.output.Local())
+	s.leaders = leader.NewSet(config.Shared, s.output)
+	return s
+}
+
+// Index returns the shard's number, from 0. Any goroutine may call it.
+func (s *Shard) Index() int { return s.engine.Index() }
+
+// Resources returns the resources of the shard's leaders.
+func (s *Shard) Resources() leader.Resources { return s.leaders.Resources() }
+
+// AfterSafe runs f when all changes so far in the shard's log are safe.
+func (s *Shard) AfterSafe(f func()) { s.queue.Then(f) }
+
+// Turn implements engine.App.
+func (s *Shard) Turn(now int64) (more bool) {
+	s.leaders.BeginTurn(now)
+	funcs := s.collect()
+	more = s.serveBacklogs()
+	for _, f := range funcs {
+		f()
+	}
+	more = s.serveItems() || more
+	more = s.serveGets() || more
+	more = s.leaders.FireTimers() || more
+	more = s.leaders.Deliver() || more
+	s.endTurn()
+	return more
+}
+
+// endTurn stores and sends the results of a turn.
+func (s *Shard) endTurn() {
+	s.leaders.EndTurn()
+	s.output.Seal()
+	s.scheduleWake()
+}
+
+// scheduleWake makes the engine call Turn when the next timer is due.
+func (s *Shard) scheduleWake() {
+	if at, ok := s.leaders.NextWake(); ok {
+		s.engine.Wake(at)
+	}
+}
+
+// serveItems handles messages from loops. Neighbours for one stream are one task. more means that
+// some are left.
+func (s *Shard) serveItems() (more bool) {
+	items, bytes := 0, 0
+	for len(s.work) > 0 && items < TurnItems && bytes < TurnBytes {
+		b := s.work[0]
+		from, st := s.next, b.items[s.next].stream
+		for ; s.next < len(b.items) && items < TurnItems && bytes < TurnBytes && b.items[s.next].stream == st; s.next++ {
+			items, bytes = items+1, bytes+int(b.items[s.next].size())
+		}
+		if st.submit(task{items: b.items[from:s.next]}) {
+			b.kept = true
+		}
+		if s.next < len(b.items) {
+			continue
+		}
+		s.next = 0
+		s.work[0] = nil
+		s.work = s.work[1:]
+		s.handled(b)
+	}
+	return len(s.work) > 0
+}
+
+// serve passes an item to the leader of its stream.
+func (st *Stream) serve(i *item) {
+	subject, reply, header, payload := i.parts()
+	switch {
+	case i.kind == itemCall:
+		st.serveCall(i.request)
+	case i.kind == itemSource:
+		i.source.Receive(&origin.Message{Subject: subject, Reply: reply, Header: header, Payload: payload})
+	case !st.led():
+		st.answerAbsent(i)
+	case i.kind == itemPublish:
+		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial}
+		st.leader.Publish(&m, int(i.loop), i.traced)
+	case i.kind == itemDirect:
+		st.serveDirect(i)
+	default:
+		switch c := leader.ConsumerOf(i.consumer); {
+		case c == nil:
+			st.answerAbsent(i)
+		case i.kind == itemAck:
+			c.Ack(readAcked(subject), string(reply), int(i.loop), payload)
+		case i.kind == itemPull:
+			c.Pull(string(reply), int(i.loop), header, payload)
+		default:
+			c.FlowControl(string(subject), header)
+		}
+	}
+}
+
+// Durable implements engine.App.
+func (s *Shard) Durable(engine.Mark) { s.output.Release() }
+
+// Failed implements engine.App.
+func (s *Shard) Failed(st *engine.StreamAsset, c *engine.ConsumerAsset, err error) {
+	switch {
+	case c != nil:
+		s.config.Health.Stopped(c.ID(), err)
+	case st != nil:
+		s.config.Health.Stopped(st.ID(), err)
+	default:
+		s.output.Local().Fail()
+		s.config.Health.Fail(err)
+	}
+}
+
+// Expired implements engine.App. It runs no task, so that markers are logged with the removals.
+func (s *Shard) Expired(asset *engine.StreamAsset, now int64) {
+	if st := s.streams[asset.ID()]; st != nil {
+		s.leaders.SetNow(now)
+		st.leader.Expired()
+	}
+}
+
+// ledStreams returns the streams with a leader, ordered by id.
+func (s *Shard) ledStreams() (list []*Stream) {
+	for _, id := range slices.Sorted(maps.Keys(s.streams)) {
+		list = append(list, s.streams[id])
+	}
+	return list
+}

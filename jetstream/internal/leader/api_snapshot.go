@@ -1,0 +1,83 @@
+package leader
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/backup"
+	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/store"
+)
+
+// SnapshotStream answers STREAM.SNAPSHOT, and starts the job that sends the archive.
+func SnapshotStream(s *Stream, c *call.Call) {
+	r := new(api.StreamSnapshotRequest)
+	invalid := c.Decode(r)
+	if invalid == nil {
+		invalid = r.Check()
+	}
+	if invalid != nil {
+		c.Fail(invalid)
+		return
+	}
+	state, err := s.rules.State()
+	if err != nil {
+		c.Fail(api.ErrStreamSnapshot.WithError(err))
+		return
+	}
+	var consumers []*backup.Consumer
+	if !r.NoConsumers {
+		consumers = s.archiveConsumers(state.LastSeq)
+	}
+	job := s.set.shared.Jobs.NewSnapshot(c, r, snapshotSource{s}, state, consumers)
+	c.Answer(&api.StreamSnapshotResponse{Response: c.Response(), Config: s.rules.Config(), State: &state})
+	s.out.Then(job.Start) // the archive follows the answer
+}
+
+// archiveConsumers returns the consumers for an archive whose last sequence is last, ordered by name.
+func (s *Stream) archiveConsumers(last uint64) []*backup.Consumer {
+	list := s.archivedLost()
+	for _, c := range s.listed() {
+		cfg := *c.config
+		cfg.Name = c.handle.Name
+		list = append(list, &backup.Consumer{Config: &cfg, State: replica.ArchiveConsumer(c.asset.State, last)})
+	}
+	slices.SortFunc(list, func(a, b *backup.Consumer) int { return strings.Compare(a.Config.Name, b.Config.Name) })
+	return list
+}
+
+// snapshotSource implements transfer.Source. Any goroutine may call its methods.
+type snapshotSource struct{ s *Stream }
+
+// errDeleted ends a snapshot because its stream was deleted.
+var errDeleted = errors.New("stream deleted")
+
+// Views implements transfer.Source.
+func (src snapshotSource) Views(from store.Seq, done func([]store.View, store.Seq, error)) {
+	src.s.host.Do(func() {
+		if src.s.gone {
+			done(nil, 0, errDeleted)
+			return
+		}
+		views, next, err := src.s.rules.Messages().Views(store.Filter{}, from, make([]store.View, 0, 1024))
+		if lost := (*store.LostError)(nil); errors.As(err, &lost) {
+			err = fmt.Errorf("messages %d to %d are damaged", lost.First, lost.Last)
+		}
+		done(views, next, err)
+	})
+}
+
+// View implements transfer.Source.
+func (src snapshotSource) View(seq store.Seq, done func(store.View, error)) {
+	src.s.host.Do(func() {
+		if src.s.gone {
+			done(store.View{}, errDeleted)
+			return
+		}
+		done(src.s.rules.Messages().View(seq))
+	})
+}

@@ -1,0 +1,312 @@
+package leader
+
+import (
+	"strconv"
+	"time"
+
+	"peregrine/codec"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/consumer"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/health"
+	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/timers"
+	"peregrine/jetstream/store"
+	"peregrine/jetstream/stream"
+)
+
+// Consumer is a consumer of a stream that this server leads. It implements consumer.Port, which
+// executes the decisions of its rules, and stream.Consumer, which tells it of the stream's changes.
+type Consumer struct {
+	set     *Set
+	stream  *Stream
+	handle  *directory.Consumer
+	asset   *engine.ConsumerAsset
+	rules   *consumer.Consumer
+	member  *stream.Member
+	config  *api.ConsumerConfig
+	created time.Time
+	timer   timers.Timer
+
+	gone     bool
+	inactive bool // the consumer was unused for too long and must be deleted
+	ready    bool // in Set.ready, or in the backlog of its stream
+	warm     bool // in Set.warm
+	dirty    bool // in Set.dirty
+
+	settled  []store.Seq // messages to report to the stream after the consumer's operation
+	interest interestCache
+	fetch    *fetch // reads messages from disk; nil if there was nothing to read lately
+	unwatch  func()
+}
+
+// interestCache is the last result of Listening. Many messages of a turn go to the same subject.
+type interestCache struct {
+	turn      uint64
+	subject   string
+	listening bool
+}
+
+var _ consumer.Port = (*Consumer)(nil)
+
+// ConsumerOf returns the consumer behind a handle, or nil if the consumer has ended.
+func ConsumerOf(handle *directory.Consumer) *Consumer {
+	if c := handle.State.(*Consumer); !c.gone {
+		return c
+	}
+	return nil
+}
+
+// Pull handles a pull request from a client on loop. header and body are borrowed.
+func (c *Consumer) Pull(reply string, loop int, header, body []byte) {
+	if !c.config.IsPush() && call.LevelTooHigh(header) {
+		c.Tell(&consumer.Status{To: reply, Tag: loop, Code: 412, Text: "Required Api Level"})
+	} else {
+		c.rules.Pull(parsePull(reply, loop, body), c.set.now)
+	}
+	c.afterEvent()
+}
+
+// parsePull parses a pull request. body is borrowed.
+func parsePull(to string, loop int, body []byte) *consumer.Request {
+	r, err := api.ParsePull(body)
+	q := &consumer.Request{
+		To: to, Tag: loop, Batch: r.Batch, MaxBytes: r.MaxBytes, Expires: r.Expires, NoWait: r.NoWait, Heartbeat: r.Heartbeat,
+		Plain: !r.Options, Group: string(r.Group), Pin: string(r.ID), MinPending: r.MinPending, MinAckPending: r.MinAckPending,
+		Priority: r.Priority,
+	}
+	if err != nil {
+		q.Bad = err.Error()
+	}
+	return q
+}
+
+var ackKinds = [...]consumer.AckKind{
+	api.VerbUnknown: consumer.Unclear, api.VerbAck: consumer.Acked, api.VerbNak: consumer.Naked,
+	api.VerbProgress: consumer.Working, api.VerbNext: consumer.AckedNext, api.VerbTerm: consumer.Termed,
+}
+
+// Acked has the numbers in the subject of an acknowledgement.
+type Acked struct{ StreamSeq, ConsumerSeq, Deliveries uint64 }
+
+// Ack handles an acknowledgement from a client on loop. body is borrowed.
+func (c *Consumer) Ack(a Acked, reply string, loop int, body []byte) {
+	said := api.ParseReply(body)
+	ack := consumer.Ack{
+		Kind: ackKinds[said.Verb], Seq: store.Seq(a.StreamSeq), Delivery: store.DeliverySeq(a.ConsumerSeq), Deliveries: uint32(a.Deliveries),
+		Delay: int64(said.Delay), To: reply, Tag: loop,
+	}
+	switch said.Verb {
+	case api.VerbNext:
+		ack.Next = parsePull(reply, loop, said.Rest)
+	case api.VerbTerm:
+		ack.Reason = string(said.Rest)
+	}
+	c.rules.Ack(&ack, c.set.now)
+	c.afterEvent()
+}
+
+// FlowControl handles the answer to a flow control request. Its header may have the sequence up to
+// which the client has processed messages.
+func (c *Consumer) FlowControl(subject string, header []byte) {
+	processed, _ := strconv.ParseUint(string(codec.HeaderGet(header, "Nats-Last-Stream")), 10, 64)
+	c.rules.FlowControl(subject, processed, c.set.now)
+	c.afterEvent()
+}
+
+// wake lets the consumer deliver in this turn or the next one.
+func (c *Consumer) wake() {
+	if !c.ready {
+		c.ready = true
+		c.set.ready = append(c.set.ready, c)
+	}
+}
+
+// markDirty has the consumer's state stored at the end of the turn.
+func (c *Consumer) markDirty() {
+	if !c.dirty {
+		c.dirty = true
+		c.set.dirty = append(c.set.dirty, c)
+	}
+}
+
+// afterEvent follows an event that may have changed the consumer and allowed deliveries.
+func (c *Consumer) afterEvent() {
+	c.markDirty()
+	c.wake()
+	c.afterChange()
+}
+
+// afterChange reports settled messages to the stream, and arms the consumer's timer.
+func (c *Consumer) afterChange() {
+	s := c.stream
+	if len(c.settled) > 0 {
+		defer s.afterChange(0)
+	}
+	for len(c.settled) > 0 {
+		settled := c.settled
+		c.settled = nil
+		// The consumer's state is stored during a pause. A crash then would leave acknowledged
+		// messages in a work queue.
+		s.rules.Messages().Unpaused(func() {
+			for _, seq := range settled {
+				_ = s.rules.Settled(c.member, seq, c.set.now, &c.set.effects) // the engine reports a stream that has stopped
+			}
+		})
+		s.measure()
+		if c.settled == nil {
+			c.settled = settled[:0]
+			break
+		}
+	}
+	if at := c.rules.NextTick(c.set.now); at != 0 {
+		c.set.timers.Arm(&c.timer, at, c.set.now)
+	}
+}
+
+// run delivers at most budget messages. more means that the consumer has others.
+func (c *Consumer) run(budget int) (more bool) {
+	c.ready = false
+	if c.gone {
+		return false
+	}
+	c.set.warmUp(c)
+	if more = c.rules.Run(c.set.now, budget); more {
+		c.wake()
+	}
+	c.afterChange()
+	return more
+}
+
+// Fire implements timers.Owner.
+func (c *Consumer) Fire() (more bool) { return c.stream.fireLast(c) }
+
+// Title implements timers.Owner.
+func (c *Consumer) Title() string {
+	s := c.stream.handle
+	return health.Name{Account: s.Account.Name, Stream: s.Name, Consumer: c.handle.Name}.Title()
+}
+
+func (c *Consumer) ended() bool { return c.gone }
+
+func (c *Consumer) tick() (more bool) {
+	c.rules.Tick(c.set.now)
+	if c.inactive {
+		c.delete()
+		c.stream.afterChange(0) // the stream may have removed messages that only this consumer needed
+		return false
+	}
+	c.afterEvent()
+	return false
+}
+
+// Stored implements stream.Consumer.
+func (c *Consumer) Stored(seq store.Seq, now int64) {
+	c.rules.Stored(seq, now)
+	c.wake()
+}
+
+// Removed implements stream.Consumer.
+func (c *Consumer) Removed(seq store.Seq, now int64) {
+	c.rules.Removed(seq, now)
+	c.markDirty()
+	c.wake()
+}
+
+// Purged implements stream.Consumer.
+func (c *Consumer) Purged(now int64) {
+	c.rules.Purged(now)
+	c.markDirty()
+	c.wake()
+}
+
+// Passed implements stream.Consumer.
+func (c *Consumer) Passed(below store.Seq, now int64) {
+	c.rules.Passed(below, now)
+	c.markDirty()
+}
+
+// Oldest implements stream.Consumer.
+func (c *Consumer) Oldest() store.Seq { return c.rules.Oldest() }
+
+// Needs implements stream.Consumer.
+func (c *Consumer) Needs(seq store.Seq) bool { return c.rules.Needs(seq) }
+
+// Deliver implements consumer.Port.
+func (c *Consumer) Deliver(d *consumer.Delivery) {
+	c.markDirty()
+	s, m := c.stream, d.Message
+	buf := append(c.set.scratch.Take(), d.To...)
+	out := port.Outgoing{Place: s.handle.Account.Place, To: buf, Subject: m.Subject, Reply: d.Ack, Header: m.Header, Payload: m.Payload}
+	if d.HeadersOnly {
+		from := len(buf)
+		buf = api.AppendMsgSize(buf, out.Header, len(m.Payload))
+		out.Header, out.Payload = buf[from:], nil
+	}
+	if d.Pinned {
+		from := len(buf)
+		buf = api.AppendPinID(buf, out.Header, d.Pin)
+		out.Header = buf[from:]
+	}
+	s.out.AddAfter(s.journal.DeliveryMark(), d.Tag, &out)
+	c.set.scratch.Return(buf)
+}
+
+// Tell implements consumer.Port. A status confirms no change, so it waits like a delivery.
+func (c *Consumer) Tell(t *consumer.Status) {
+	s := c.stream
+	buf := appendStatus(c.set.scratch.Take(), t)
+	to, reply := len(buf), len(buf)+len(t.To)
+	buf = append(append(buf, t.To...), t.Reply...)
+	out := port.Outgoing{Place: s.handle.Account.Place, To: buf[to:reply], Header: buf[:to]}
+	if t.Reply != "" {
+		out.Reply = buf[reply:]
+	}
+	s.out.AddAfter(s.journal.DeliveryMark(), t.Tag, &out)
+	c.set.scratch.Return(buf)
+}
+
+// appendStatus appends the header block of a status message.
+func appendStatus(dst []byte, t *consumer.Status) []byte {
+	if t.Placed {
+		return api.AppendHeartbeat(dst, uint64(t.Last.Delivery), uint64(t.Last.Stream), []byte(t.Stalled))
+	}
+	dst = codec.AppendHeaderStatus(dst, t.Code, t.Text)
+	if t.Ended {
+		dst = codec.AppendHeaderLine(dst, "Nats-Pending-Messages", strconv.Itoa(t.RestMessages))
+		dst = codec.AppendHeaderLine(dst, "Nats-Pending-Bytes", strconv.Itoa(t.RestSize))
+	}
+	return codec.AppendHeaderEnd(dst)
+}
+
+// Confirm implements consumer.Port. If the consumer has stopped, it has not stored the
+// acknowledgement, so the client receives no confirmation.
+func (c *Consumer) Confirm(to string, loop int) {
+	if c.asset.State.Stopped() != nil {
+		return
+	}
+	c.markDirty()
+	subject := append(c.set.scratch.Take(), to...)
+	c.stream.out.Answer(loop, c.stream.handle.Account.Place, subject, nil)
+	c.set.scratch.Return(subject)
+}
+
+// Settled implements consumer.Port.
+func (c *Consumer) Settled(seq store.Seq) {
+	if c.stream.handle.Config().Retention != api.RetentionLimits {
+		c.settled = append(c.settled, seq)
+	}
+}
+
+// Listening implements consumer.Port.
+func (c *Consumer) Listening(subject string) bool {
+	if turn := c.set.turn; c.interest.turn != turn || c.interest.subject != subject {
+		c.interest = interestCache{turn, subject, c.stream.handle.Account.Place.Listening(subject)}
+	}
+	return c.interest.listening
+}
+
+// NewID implements consumer.Port.
+func (c *Consumer) NewID() string { return c.stream.env.NewID() }

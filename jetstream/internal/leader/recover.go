@@ -1,0 +1,90 @@
+package leader
+
+import (
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/reads"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/store"
+)
+
+// Recover starts the consumers and sources of a stream that has data. fromArchive means that the data
+// comes from a backup. done runs on the shard when the stream can accept messages.
+func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, done func(error)) {
+	for i := range consumers {
+		s.recoverConsumer(&consumers[i])
+	}
+	if !fromArchive || len(s.consumers) > 0 { // a backup may leave the consumers out
+		s.rules.Recheck()
+	}
+	s.learn(func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		s.scanPositions(func(err error) {
+			if err == nil {
+				err = s.StartSources()
+			}
+			done(err)
+		})
+	})
+}
+
+func (s *Stream) recoverConsumer(c *replica.StoredConsumer) {
+	err := c.Err
+	switch {
+	case c.Asset == nil: // the health registry has this error already
+		s.addLost(c)
+		return
+	case err != nil:
+	case c.Entry.Source != nil:
+		s.keepPosition(c.Entry.Source.Index, c.Asset)
+	default:
+		_, err = s.startConsumer(c.Asset, c.Entry, &c.Entry.Config, false)
+	}
+	if err != nil {
+		s.set.shared.Health.Lost(c.ID, err)
+		s.addLost(c)
+	}
+}
+
+// ConsumerConfigs returns the configurations of the stream's consumers, ordered by name.
+func (s *Stream) ConsumerConfigs() (list []*api.ConsumerConfig) {
+	for _, c := range s.byName() {
+		list = append(list, c.config)
+	}
+	return list
+}
+
+// learn reads stored messages for the stream's tables of message ids and schedules, a part at a time.
+// It calls done when the stream can accept messages, and then reads the rest.
+func (s *Stream) learn(done func(error)) {
+	if !s.rules.Learning() {
+		done(nil)
+		done = func(err error) {
+			if err != nil {
+				s.env.Log.Errorf("JetStream stream %q has not read all of its schedules: %v", s.handle.Name, err)
+			}
+		}
+	}
+	views, err := s.rules.Unlearnt(make([]store.View, 0, 1024))
+	if err != nil || len(views) == 0 {
+		done(err)
+		return
+	}
+	s.host.Read(reads.Job{Views: views, Done: func(msgs []store.Message) {
+		if s.gone {
+			return
+		}
+		for i := range msgs {
+			if msgs[i].Seq == 0 {
+				continue
+			}
+			if err := s.rules.Learn(&msgs[i]); err != nil {
+				done(err)
+				return
+			}
+		}
+		s.learn(done)
+	}})
+}

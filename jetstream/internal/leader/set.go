@@ -1,0 +1,159 @@
+package leader
+
+import (
+	"slices"
+
+	"peregrine/jetstream/internal/output"
+	"peregrine/jetstream/internal/timers"
+	"peregrine/jetstream/stream"
+)
+
+// Set is the state that the leaders of one shard share.
+type Set struct {
+	shared Shared
+	output *output.Set
+
+	now     int64  // Unix nanoseconds
+	turn    uint64 // number of this turn
+	timers  timers.Heap
+	effects stream.Effects
+	scratch output.Scratch
+
+	ready   []*Consumer // may have messages to deliver
+	dirty   []*Consumer // have changes to store
+	moved   []*Source   // have a position to store
+	warm    []*Consumer // may hold memory for deliveries
+	coolAt  int64       // time of the next look at warm
+	fetches fetches
+}
+
+const (
+	turnDeliveries     = 1024 // messages that a turn delivers, if few consumers are ready
+	consumerDeliveries = 256  // messages that a consumer may deliver in any turn
+)
+
+// NewSet returns the set of a shard with that output.
+func NewSet(shared Shared, out *output.Set) *Set {
+	return &Set{shared: shared, output: out, now: shared.Env.Now(), timers: timers.NewHeap(shared.Env.Log)}
+}
+
+// BeginTurn starts a turn of the shard at that time.
+func (s *Set) BeginTurn(now int64) {
+	s.now = now
+	s.turn++
+}
+
+// Now returns the time that leaders see, in Unix nanoseconds.
+func (s *Set) Now() int64 { return s.now }
+
+// SetNow changes the time for work outside a turn, or for work that has waited.
+func (s *Set) SetNow(now int64) { s.now = now }
+
+// SwapEffects exchanges the effects of the running operation. A task takes its effects along
+// when it pauses, and brings them back when it goes on.
+func (s *Set) SwapEffects(other *stream.Effects) { s.effects, *other = *other, s.effects }
+
+// FireTimers runs the timers that are due. more means that some have work for the next turn.
+func (s *Set) FireTimers() (more bool) { return s.timers.Fire(s.now) }
+
+// NextWake returns the time at which the leaders need a turn. ok is false if they need none.
+func (s *Set) NextWake() (at int64, ok bool) {
+	at, ok = s.timers.Next()
+	if len(s.warm) > 0 && (!ok || s.coolAt < at) {
+		return s.coolAt, true
+	}
+	return at, ok
+}
+
+// HasReady reports whether a consumer waits for Deliver.
+func (s *Set) HasReady() bool { return len(s.ready) > 0 }
+
+// Deliver runs the consumers that are ready. more means that some have more to deliver.
+func (s *Set) Deliver() (more bool) {
+	if len(s.ready) == 0 {
+		return false
+	}
+	room := s.output.Room()
+	if room < 0 {
+		return false
+	}
+	ready := s.ready
+	s.ready = nil
+	budget := max(consumerDeliveries, turnDeliveries/len(ready))
+	for i, c := range ready {
+		if i > 0 && s.output.TurnBytes() > room {
+			s.ready = append(ready[i:], s.ready...) // the others come first in the next turn
+			return true
+		}
+		more = c.stream.host.Run(Work{consumer: c, budget: budget}) || more
+	}
+	if s.ready == nil {
+		s.ready = ready[:0]
+	}
+	return more
+}
+
+// EndTurn stores the changes of the turn, and frees memory of idle consumers.
+func (s *Set) EndTurn() {
+	s.CommitConsumers()
+	s.savePositions()
+	s.limitFetches()
+	s.cool()
+}
+
+// CommitConsumers stores the changes of consumers. It uses only memory.
+func (s *Set) CommitConsumers() {
+	for _, c := range s.dirty {
+		if c.dirty = false; !c.gone {
+			_ = c.rules.Commit() // the engine reports a consumer that has stopped
+		}
+	}
+	clear(s.dirty)
+	s.dirty = s.dirty[:0]
+}
+
+// coolAfter is the time in nanoseconds after which an unused consumer gives memory back.
+const coolAfter = int64(2e9)
+
+// warmUp records that a consumer may hold memory for deliveries.
+func (s *Set) warmUp(c *Consumer) {
+	if !c.warm {
+		if len(s.warm) == 0 {
+			s.coolAt = s.now + coolAfter
+		}
+		c.warm = true
+		s.warm = append(s.warm, c)
+	}
+}
+
+// cool takes memory from consumers that nobody has used for a while.
+func (s *Set) cool() {
+	if len(s.warm) == 0 || s.now < s.coolAt {
+		return
+	}
+	s.coolAt = s.now + coolAfter
+	s.warm = slices.DeleteFunc(s.warm, func(c *Consumer) bool {
+		if c.stream.host.Paused() || !c.gone && (c.rules.LastUsed() > s.now-coolAfter || !c.rules.Cool()) {
+			return false
+		}
+		c.dropFetch()
+		c.settled, c.warm = nil, false
+		return true
+	})
+	if len(s.warm) == 0 {
+		s.warm, s.ready = nil, slices.Clip(s.ready)
+	}
+}
+
+// Resources are what the leaders of a shard hold beside their streams and consumers.
+type Resources struct {
+	Timers     int
+	Stalled    []string // owners of timers that make no progress
+	Fetching   int      // consumers with memory for reads from disk
+	FetchBytes int64    // that memory, without readers that read ahead
+}
+
+// Resources returns the present resources.
+func (s *Set) Resources() Resources {
+	return Resources{Timers: s.timers.Len(), Stalled: s.timers.Stalled(), Fetching: s.fetches.users.Len(), FetchBytes: s.fetches.bytes}
+}

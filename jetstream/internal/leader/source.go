@@ -1,0 +1,350 @@
+package leader
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/internal/timers"
+	"peregrine/jetstream/origin"
+	"peregrine/jetstream/store"
+	"peregrine/jetstream/stream"
+)
+
+// Source copies messages from one origin into its stream, as a source or as the mirror. It implements
+// origin.Port, which executes the decisions of its link.
+type Source struct {
+	stream *Stream
+	config *api.StreamSource
+	mirror bool
+	link   *origin.Link
+	timer  timers.Timer
+	gone   bool
+	moved  bool // in Set.moved
+	direct bool // the stream answers direct gets for the origin
+
+	// position stores how far a source has copied; the engine takes it for a consumer. A mirror has
+	// none, because its last message is its position.
+	position *engine.ConsumerAsset
+	reached  store.Position // after the last complete copy, because the stream may be paused in the next one
+	identity string         // of the origin, as the entry of position has it
+
+	answers, messages subscription
+}
+
+// subscription is the function that ends a subscription, or nil.
+type subscription func()
+
+func (s *subscription) end() {
+	if *s != nil {
+		(*s)()
+		*s = nil
+	}
+}
+
+// inOrder returns sources ordered by their index names.
+func inOrder(sources map[string]*Source) (list []*Source) {
+	for _, index := range slices.Sorted(maps.Keys(sources)) {
+		list = append(list, sources[index])
+	}
+	return list
+}
+
+// StartSources starts the configured mirror and sources, and ends those that are no longer
+// configured. It keeps the positions of former sources, so a source that is configured again
+// continues from there.
+func (s *Stream) StartSources() error {
+	cfg := s.rules.Config()
+	wanted, mirror := cfg.Sources, cfg.Mirror != nil
+	if mirror {
+		wanted = []*api.StreamSource{cfg.Mirror}
+	}
+	uses := map[string]int{}
+	for _, w := range wanted {
+		uses[w.Name]++
+	}
+	old := s.sources
+	if s.sources = nil; len(wanted) > 0 {
+		s.sources = make(map[string]*Source, len(wanted))
+	}
+	for _, w := range wanted {
+		index := origin.IndexName(w)
+		src := old[index]
+		if src != nil && src.mirror == mirror {
+			delete(old, index)
+		} else {
+			src = &Source{stream: s, config: w, mirror: mirror}
+			if err := src.start(index, uses[w.Name] > 1); err != nil {
+				return err
+			}
+		}
+		s.sources[index] = src
+		src.afterChange()
+	}
+	for _, src := range inOrder(old) {
+		src.end()
+	}
+	return nil
+}
+
+// keepPosition records the consumer of the engine that stores the position of a source.
+func (s *Stream) keepPosition(index string, position *engine.ConsumerAsset) {
+	if s.positions == nil {
+		s.positions = make(map[string]*engine.ConsumerAsset)
+	}
+	s.positions[index] = position
+}
+
+// Linked reports a new link to another server, which may have the stream's origins.
+func (s *Stream) Linked() {
+	for _, src := range inOrder(s.sources) {
+		if !src.gone {
+			src.link.Linked(s.set.now)
+			src.afterChange()
+		}
+	}
+}
+
+// start creates the link, which continues after the messages that were copied before. shared means
+// that the stream has another source with the same origin.
+func (src *Source) start(index string, shared bool) (err error) {
+	s := src.stream
+	src.timer = timers.New(src)
+	options := origin.Options{
+		Source: src.config, Mirror: src.mirror, Stream: s.handle.Name, Account: s.handle.Account.Name, Domain: s.env.Domain,
+		Shared: shared, Port: src, Random: s.env.Random,
+	}
+	if !src.mirror {
+		if err := src.openPosition(index); err != nil {
+			return err
+		}
+		options.Seq, options.Identity = uint64(src.position.State.Delivered().Stream), src.identity
+		if p := s.scanned[index]; p.Seq > options.Seq {
+			options.Seq, options.Identity = p.Seq, p.Identity
+		}
+		delete(s.scanned, index)
+	}
+	if src.link, err = origin.New(options, s.set.now); err != nil {
+		return err
+	}
+	if src.config.External == nil {
+		s.handle.Account.AddFollower(src.config.Name, src)
+	}
+	return nil
+}
+
+// openPosition finds the stored position of the source, or creates it.
+func (src *Source) openPosition(index string) (err error) {
+	s := src.stream
+	if src.position = s.positions[index]; src.position != nil {
+		if e, _, err := replica.ReadConsumer(src.position.Meta()); err == nil && e.Source != nil {
+			src.identity = e.Source.Identity
+		}
+		return nil
+	}
+	if src.position, err = s.journal.DefineConsumer(&replica.ConsumerEntry{Source: &replica.SourceEntry{Index: index}}); err == nil {
+		s.keepPosition(index, src.position)
+	}
+	return err
+}
+
+// end stops copying, and has the origin delete its consumer.
+func (src *Source) end() {
+	s := src.stream
+	src.gone = true
+	s.set.timers.Disarm(&src.timer)
+	s.handle.Account.RemoveFollower(src.config.Name, src)
+	src.link.Close(true)
+	src.answers.end()
+	if src.direct {
+		src.direct = false
+		s.handle.Account.SetMirror(src.config.Name, s.handle, false)
+	}
+}
+
+// afterChange arms the timer, and has the position stored at the end of the turn.
+func (src *Source) afterChange() {
+	s := src.stream
+	s.set.timers.Arm(&src.timer, src.link.NextTick(), s.set.now)
+	_, last := s.rules.Messages().Bounds()
+	src.reached = store.Position{Delivery: store.DeliverySeq(last), Stream: store.Seq(src.link.Seq())}
+	if src.position != nil && !src.moved && (src.position.State.Delivered().Stream != src.reached.Stream || src.identity != src.link.Identity()) {
+		src.moved = true
+		s.set.moved = append(s.set.moved, src)
+	}
+	if answers := src.mirror && s.rules.Config().MirrorDirect && (src.direct || src.link.Caught()); answers != src.direct {
+		src.direct = answers
+		s.handle.Account.SetMirror(src.config.Name, s.handle, answers)
+	}
+}
+
+// savePositions stores the positions of sources, after the messages that they have copied. The field
+// Delivery holds the stream's last message at that time. If a crash loses this record, the headers
+// of later messages show the position.
+func (s *Set) savePositions() {
+	for _, src := range s.moved {
+		if src.moved = false; src.gone || src.stream.gone {
+			continue
+		}
+		src.position.State.Stand(src.reached, store.Position{})
+		_ = src.position.State.Commit() // the engine reports a consumer that has stopped
+		if src.identity != src.link.Identity() {
+			src.identity = src.link.Identity()
+			entry := replica.SourceEntry{Index: origin.IndexName(src.config), Identity: src.identity}
+			src.stream.journal.RedefineConsumer(src.position, &replica.ConsumerEntry{Source: &entry})
+		}
+	}
+	clear(s.moved)
+	s.moved = s.moved[:0]
+}
+
+// Fire implements timers.Owner.
+func (src *Source) Fire() (more bool) { return src.stream.fireLast(src) }
+
+// Title implements timers.Owner.
+func (src *Source) Title() string { return "origin '" + src.config.Name + "' of " + src.stream.Title() }
+
+func (src *Source) ended() bool { return src.gone }
+
+func (src *Source) tick() (more bool) {
+	src.link.Tick(src.stream.set.now)
+	src.afterChange()
+	return false
+}
+
+// post passes an event to the link on the shard, unless the source has ended by then. Any goroutine
+// may call post.
+func (src *Source) post(event func(now int64)) {
+	src.stream.host.Do(func() {
+		if !src.gone {
+			event(src.stream.set.now)
+			src.afterChange()
+		}
+	})
+}
+
+// OriginCreated implements directory.Follower.
+func (src *Source) OriginCreated() { src.post(src.link.Retry) }
+
+// Receive handles a message that the origin's consumer has delivered. m is borrowed.
+func (src *Source) Receive(m *origin.Message) {
+	if !src.gone {
+		src.link.Received(m, src.stream.set.now)
+		src.afterChange()
+	}
+}
+
+// Ask implements origin.Port.
+func (src *Source) Ask(number int, subject string, header, body []byte) {
+	s, place := src.stream, src.stream.handle.Account.Place
+	out := port.Outgoing{Place: place, To: []byte(subject), Header: header, Payload: body, Asks: true}
+	src.answers.end()
+	if number > 0 {
+		inbox := src.replyPrefix(body) + s.env.NewID()[:8]
+		unsubscribe, err := place.Join(inbox, answerReceiver{src, number})
+		if err != nil {
+			s.env.Log.Errorf("JetStream stream %q cannot ask for %q: %v", s.handle.Name, src.config.Name, err)
+			return // the link will ask again
+		}
+		src.answers, out.Reply = unsubscribe, []byte(inbox)
+	}
+	s.out.Add(0, &out)
+}
+
+// replyPrefix returns the beginning of the reply subject for a request. With js_api_reply_v2, the
+// subject names the domain and stream of the origin, this account, and the consumer of the request.
+// The permissions of a leaf node can then name one consumer.
+func (src *Source) replyPrefix(request []byte) string {
+	const prefix = "$JSC.R."
+	if !src.stream.env.ScopedReplies {
+		return prefix
+	}
+	var create struct{ Config struct{ Name string } }
+	if c := src.config.Consumer; c != nil {
+		create.Config.Name = c.Name
+	} else {
+		_ = json.Unmarshal(request, &create) // the link has made the request
+	}
+	domain := ""
+	if e := src.config.External; e != nil {
+		_, rest, _ := strings.Cut(e.APIPrefix, ".")
+		domain, _, _ = strings.Cut(rest, ".")
+	}
+	account := api.Hash(src.stream.handle.Account.Name)
+	return prefix + strings.Join([]string{cmp.Or(domain, "_"), account, src.config.Name, cmp.Or(create.Config.Name, "_"), ""}, ".")
+}
+
+// answerReceiver receives the answer to one request of a link.
+type answerReceiver struct {
+	source *Source
+	number int
+}
+
+// Take implements port.Receiver. It runs on a loop.
+func (r answerReceiver) Take(in *port.Incoming) port.Verdict {
+	header, body := bytes.Clone(in.Header), bytes.Clone(in.Payload)
+	r.source.post(func(now int64) { r.source.link.Answered(r.number, header, body, now) })
+	return port.Taken
+}
+
+// Listen implements origin.Port.
+func (src *Source) Listen(subject string) {
+	src.messages.end()
+	if subject == "" {
+		return
+	}
+	s := src.stream
+	unsubscribe, err := s.handle.Account.Place.Join(subject, s.host.Receiver(src))
+	if err != nil {
+		s.env.Log.Errorf("JetStream stream %q cannot listen for %q: %v", s.handle.Name, src.config.Name, err)
+		return // the link will notice the silence and ask again
+	}
+	src.messages = unsubscribe
+}
+
+// Send implements origin.Port.
+func (src *Source) Send(subject string, header []byte) {
+	s := src.stream
+	s.out.Add(0, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(subject), Header: header, Asks: true})
+}
+
+// Copy implements origin.Port.
+func (src *Source) Copy(c *origin.Copy) origin.Result {
+	s := src.stream
+	defer s.afterChange(0)
+	if src.mirror {
+		m := store.Message{Seq: store.Seq(c.Seq), Time: c.Time, Subject: c.Subject, Header: c.Header, Payload: c.Payload}
+		if s.rules.Copy(&m, &s.set.effects) != nil {
+			return origin.Refused
+		}
+		return origin.Stored
+	}
+	m := stream.Message{Subject: c.Subject, Header: c.Header, Payload: c.Payload, Sourced: true}
+	ack, _ := s.rules.Publish(&m, s.set.now, &s.set.effects)
+	switch {
+	case ack.Error != nil:
+		return origin.Refused
+	case ack.Duplicate:
+		return origin.Known
+	}
+	return origin.Stored
+}
+
+// Advance implements origin.Port.
+func (src *Source) Advance(seq uint64) {
+	s := src.stream
+	_ = s.rules.Advance(store.Seq(seq), s.set.now, &s.set.effects) // the engine reports a stream that has stopped
+}
+
+// State implements origin.Port.
+func (src *Source) State() api.StreamState {
+	st, _ := src.stream.rules.State()
+	return st
+}

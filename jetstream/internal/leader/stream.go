@@ -1,0 +1,251 @@
+package leader
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/consumer"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/health"
+	"peregrine/jetstream/internal/output"
+	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/internal/timers"
+	"peregrine/jetstream/origin"
+	"peregrine/jetstream/stream"
+)
+
+// Stream is a stream that this server leads.
+type Stream struct {
+	set     *Set
+	env     *port.Env
+	handle  *directory.Stream
+	host    Host
+	journal Journal
+	out     *output.Queue
+	meter   *directory.Meter
+
+	rules   *stream.Stream
+	created time.Time
+	gone    bool
+	timer   timers.Timer
+	ackHead string // beginning of the stream's acknowledgements; empty until the first one
+	quiet   int64  // refused messages are not logged before this time
+
+	consumers map[string]*Consumer
+	lost      []*lostConsumer
+	common    *consumer.Config // settings of the newest consumer
+	visible   []*Consumer      // see listed; nil after a change
+
+	sources   map[string]*Source               // by index name, like the next two
+	positions map[string]*engine.ConsumerAsset // stored positions of sources
+	scanned   map[string]origin.Position       // later positions from the headers of messages
+}
+
+// Options are the parts of a stream that exist without a leader.
+type Options struct {
+	Handle  *directory.Stream
+	Entry   *replica.StreamEntry
+	Host    Host
+	Journal Journal
+	Output  *output.Queue
+	Meter   *directory.Meter // at zero
+}
+
+// Lead begins to lead a stream. The caller goes on with StartSources for a new stream, and with
+// Recover for a stream that has data.
+func (s *Set) Lead(o Options) (*Stream, error) {
+	st := &Stream{
+		set: s, env: s.shared.Env, handle: o.Handle, host: o.Host, journal: o.Journal, out: o.Output, meter: o.Meter,
+		created: o.Entry.Created, consumers: map[string]*Consumer{},
+	}
+	st.timer = timers.New(st)
+	var err error
+	st.rules, err = stream.New(stream.Options{
+		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
+		Batches: s.shared.Batches, MaxPayload: st.env.MaxPayload,
+	}, s.now)
+	if err != nil {
+		return nil, err
+	}
+	st.afterChange(0)
+	return st, nil
+}
+
+// Gone reports whether the stream was deleted or has resigned.
+func (s *Stream) Gone() bool { return s.gone }
+
+// NextTick returns the time at which the stream has work of its own, such as a schedule.
+func (s *Stream) NextTick() int64 { return s.rules.NextTick() }
+
+// Finder looks up the messages of direct gets.
+type Finder interface {
+	Direct(r *api.MsgGetRequest, maxBytes int) (g *stream.Get, status string)
+	Next(g *stream.Get, out []stream.Found) (_ []stream.Found, more bool)
+}
+
+// Finder returns the stream's Finder.
+func (s *Stream) Finder() Finder { return s.rules }
+
+// admit returns an error if the stream may not store a message of that size.
+func (s *Stream) admit(bytes uint64) *api.Error {
+	if err := s.journal.Admit(); err != nil {
+		return err
+	}
+	return s.meter.Admit(bytes)
+}
+
+// afterChange updates everything outside the rules that depends on their last operation. Republished
+// messages go through loop.
+func (s *Stream) afterChange(loop int) {
+	s.sendEffects(loop)
+	if !s.gone {
+		s.measure()
+		s.set.timers.Arm(&s.timer, s.rules.NextTick(), s.set.now)
+	}
+}
+
+// sendEffects publishes the messages that result from an operation of the rules.
+func (s *Stream) sendEffects(loop int) {
+	e := &s.set.effects
+	if len(e.Publishes)+len(e.Abandoned)+len(e.Suppressed) == 0 {
+		return
+	}
+	for _, p := range e.Publishes {
+		s.out.Add(loop, &port.Outgoing{Place: s.handle.Account.Place, To: p.Subject, Header: p.Header, Payload: p.Payload})
+	}
+	for _, b := range e.Abandoned {
+		s.adviseAbandoned(b)
+	}
+	if len(e.Suppressed) > 0 {
+		s.env.Log.Warnf("Stream '%s > %s' suppressing republish with invalid subject %q", s.handle.Account.Name, s.handle.Name, e.Suppressed)
+	}
+	e.Reset()
+}
+
+// measure updates the usage of the account.
+func (s *Stream) measure() {
+	msgs := s.rules.Messages()
+	_, bytes := msgs.Held()
+	if bytes == s.meter.Used() {
+		return
+	}
+	var resident int64
+	if bytes > 0 && s.inMemory() {
+		resident = msgs.Resident()
+	}
+	s.meter.Set(bytes, resident)
+}
+
+func (s *Stream) inMemory() bool { return s.handle.Config().Storage == api.StorageMemory }
+
+// Expired reports that the engine has removed messages because of their age. The stream may have to
+// add markers for them.
+func (s *Stream) Expired() {
+	s.rules.Expired(s.set.now, &s.set.effects)
+	s.afterChange(0)
+}
+
+// Fire implements timers.Owner.
+func (s *Stream) Fire() (more bool) { return s.host.Run(Work{ticker: s}) }
+
+// Title implements timers.Owner.
+func (s *Stream) Title() string {
+	return health.Name{Account: s.handle.Account.Name, Stream: s.handle.Name}.Title()
+}
+
+func (s *Stream) ended() bool { return s.gone }
+
+func (s *Stream) tick() (more bool) {
+	more, err := s.rules.Tick(s.set.now, &s.set.effects)
+	s.afterChange(0)
+	if more = more && err == nil; more {
+		s.set.timers.Arm(&s.timer, s.set.now, s.set.now)
+	}
+	return more
+}
+
+// Configure applies and stores a configuration that has passed the rules. done runs on the shard,
+// after the messages of new sources were looked up.
+func (s *Stream) Configure(cfg *api.StreamConfig, done func(error)) {
+	err := s.rules.Configure(cfg, s.set.now, &s.set.effects)
+	s.afterChange(0)
+	if err != nil {
+		done(err)
+		return
+	}
+	s.scanNewPositions(func(err error) {
+		if err == nil {
+			err = s.StartSources()
+		}
+		if err == nil {
+			s.handle.SetConfig(cfg)
+			s.journal.Configure(&replica.StreamEntry{Account: s.handle.Account.Name, Created: s.created, Config: *cfg})
+			s.afterChange(0)
+		}
+		done(err)
+	})
+}
+
+// EndPulls answers all waiting pull requests, because the server stops.
+func (s *Stream) EndPulls() {
+	for _, c := range s.byName() {
+		c.rules.Close(409, textShutdown, true)
+	}
+}
+
+// These are the texts of the status that ends waiting pull requests.
+const (
+	textShutdown = "Server Shutdown"
+	textDeleted  = "Consumer Deleted"
+)
+
+// Resign ends the leadership. The stream and its consumers stay as they are.
+func (s *Stream) Resign() {
+	if s.gone {
+		return
+	}
+	for _, c := range s.byName() {
+		_ = c.rules.Commit() // the engine reports a consumer that has stopped
+		c.end(textShutdown)
+	}
+	s.end()
+}
+
+// Delete ends the leadership of a stream that the caller deletes.
+func (s *Stream) Delete() {
+	for _, c := range s.byName() {
+		c.adviseAction(api.EventConsumerDeleted, api.ActionDeleted)
+		c.end(textDeleted)
+	}
+	s.end()
+}
+
+func (s *Stream) end() {
+	for _, src := range inOrder(s.sources) {
+		src.end()
+	}
+	s.gone = true
+	s.set.timers.Disarm(&s.timer)
+	s.meter.Set(0, 0)
+}
+
+// byName returns the stream's consumers, ordered by name.
+func (s *Stream) byName() []*Consumer {
+	list := slices.Collect(maps.Values(s.consumers))
+	slices.SortFunc(list, func(a, b *Consumer) int { return cmp.Compare(a.handle.Name, b.handle.Name) })
+	return list
+}
+
+// listed returns the consumers that clients can see, ordered by name. The caller must not change the
+// list, which is kept for the next page.
+func (s *Stream) listed() []*Consumer {
+	if s.visible == nil {
+		s.visible = slices.DeleteFunc(s.byName(), func(c *Consumer) bool { return c.handle.Hidden })
+	}
+	return s.visible
+}

@@ -1,0 +1,163 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/backup"
+	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/transfer"
+)
+
+// RestoreStream answers STREAM.RESTORE. The stream is served only when it is complete.
+func RestoreStream(a *Account, r *Request) {
+	if s := a.changing[r.Args[0]]; s != nil && s.restore != nil {
+		s.restore.Abandon() // a client that begins again has given up what it sent before
+		s.deferRequest(r)
+		return
+	}
+	cfg, err := a.rules().RestoreStream(r.Args[0], r.Request.(*api.StreamRestoreRequest))
+	if err != nil {
+		r.Fail(err)
+	} else if !a.deferIfChanging(r, r.Args[0]) {
+		a.restore(r, cfg)
+	}
+}
+
+// restore starts the restore of a stream with a complete configuration, and tells the client the
+// subject for the archive.
+func (a *Account) restore(r *Request, cfg *api.StreamConfig) {
+	refusal := a.checkRestored(*cfg)
+	if refusal != nil {
+		cfg = &api.StreamConfig{Name: cfg.Name} // the stream takes no subjects and no room until the client has the refusal
+	}
+	s := a.newStream(a.m.place(), cfg)
+	admission := &restoration{request: r, stream: s, target: s.host.NewRestore(), begun: a.m.env.Time()}
+	s.restore = a.m.config.Jobs.NewRestore(r.Call, cfg, admission.target, admission)
+	s.beginChange()
+	a.reserve(cfg, time.Time{}, "")
+	start := func(err *api.Error) {
+		var subject string
+		if err == nil {
+			subject, err = s.restore.Listen()
+		}
+		if err != nil {
+			r.Fail(s.admit(err))
+			s.endChange()
+			return
+		}
+		a.m.env.Log.Noticef("Starting restore for stream '%s > %s'", a.shared.Name, s.name)
+		r.AdviseTransfer(api.EventRestoreCreate, api.TypeRestoreCreate, func(*api.TransferEvent) {})
+		r.Answer(&api.StreamRestoreResponse{Response: r.Response(), DeliverSubject: subject})
+		s.restore.Start(refusal)
+	}
+	if refusal != nil {
+		start(nil) // nothing will be stored, so there is nothing to commit
+		return
+	}
+	s.commit(OpRestore, cfg, start)
+}
+
+// checkRestored returns the reason why the account cannot have a restored stream, or nil.
+func (a *Account) checkRestored(cfg api.StreamConfig) error {
+	switch _, _, err := a.rules().AddStream(&cfg, false); {
+	case err == nil:
+		return nil
+	case err.Code == api.ErrStreamCreate:
+		return errors.New("error adding stream: " + err.Description) // the general code says nothing more
+	default:
+		return fmt.Errorf("error adding stream: %w", err)
+	}
+}
+
+// restoration implements transfer.Admission. Any goroutine may call its exported methods; they queue
+// work for the controller.
+type restoration struct {
+	request *Request
+	stream  *stream
+	target  *host.Restore
+	begun   time.Time
+}
+
+// check runs f on the controller, unless the account has lost JetStream.
+func (r *restoration) check(done func(error), f func(*api.Rules) error) {
+	a := r.stream.account
+	a.m.Do(func() {
+		if !a.shared.Enabled() {
+			done(api.ErrNotEnabledForAccount.Err())
+			return
+		}
+		done(f(a.rules()))
+	})
+}
+
+// CheckSize implements transfer.Admission.
+func (r *restoration) CheckSize(bytes uint64, done func(error)) {
+	r.check(done, func(rules *api.Rules) error {
+		larger := api.StreamConfigRequest{StreamConfig: *r.stream.config()}
+		larger.MaxBytes = int64(min(bytes, math.MaxInt64))
+		if _, err := rules.UpdateStream(r.stream.name, &larger); err != nil && err.Code == r.target.NoRoom().Code {
+			return err
+		}
+		return nil
+	})
+}
+
+// CheckConsumers implements transfer.Admission.
+func (r *restoration) CheckConsumers(list []*backup.Consumer, strict bool, done func(error)) {
+	r.check(done, func(rules *api.Rules) error {
+		cfg := r.stream.config()
+		consumers := r.stream.account.configs.ConsumerSet(cfg.Name)
+		for _, c := range list {
+			if !api.ValidName(c.Config.Name) || consumers.Consumer(c.Config.Name) != nil {
+				return api.ErrConsumerBadDurableName.Err()
+			}
+			err := rules.CheckConsumer(cfg, c.Config, false)
+			if err == nil && strict {
+				target := api.Target{Stream: cfg.Name, Consumer: c.Config.Name}
+				_, err = rules.CreateConsumer(target, &api.CreateConsumerRequest{Stream: cfg.Name, Config: *c.Config}, "")
+			}
+			if err != nil {
+				return fmt.Errorf("failed to add consumer %q: %w", c.Config.Name, err)
+			}
+			consumers.Put(c.Config, "")
+		}
+		return nil
+	})
+}
+
+// Finish implements transfer.Admission.
+func (r *restoration) Finish(result transfer.Result) {
+	r.stream.account.m.Do(func() { r.finish(result) })
+}
+
+// finish starts serving the stream, or removes it after an error. It sends the advisory on the
+// controller, so a client that receives the advisory can create another stream with this name.
+func (r *restoration) finish(result transfer.Result) {
+	s, m := r.stream, r.stream.account.m
+	end := m.env.Time()
+	r.request.AdviseTransfer(api.EventRestoreComplete, api.TypeRestoreComplete, func(e *api.TransferEvent) {
+		e.Start, e.End, e.Bytes = &r.begun, &end, &result.Bytes
+	})
+	var refusal *api.Error
+	if result.Err != nil {
+		refusal = api.ErrStreamRestore.WithError(result.Err)
+	} else {
+		s.created = r.target.Created()
+	}
+	account, size, took := s.account.shared.Name, port.FormatSize(result.Bytes), end.Sub(r.begun)
+	if refusal = s.admit(refusal); refusal != nil {
+		m.placed[s.host.Shard().Index()]--
+		m.env.Log.Warnf("Restore failed for %s for stream '%s > %s' in %v", size, account, s.name, took)
+	} else {
+		s.advise(api.ActionCreated)
+		m.env.Log.Noticef("Completed restore of %s for stream '%s > %s' in %v", size, account, s.name, took.Round(time.Millisecond))
+	}
+	s.restore = nil
+	s.endChange()
+	r.target.Answer(result.Reply, refusal)
+}

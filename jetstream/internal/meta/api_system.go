@@ -1,0 +1,58 @@
+package meta
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"peregrine/jetstream/api"
+)
+
+// PurgeAccount answers ACCOUNT.PURGE of the system account. It deletes all streams of an account, also
+// of one that is gone. The answer leaves when the streams count for no limit any more.
+func PurgeAccount(m *Controller, r *Request) {
+	if len(r.Args) == 0 { // the subject names no account
+		return
+	}
+	name := r.Args[0]
+	if strings.ContainsAny(name, `\/`) {
+		r.Fail(api.ErrStreamGeneral.With("account name can not contain path separators"))
+		return
+	}
+	a, stored := m.accounts[name], slices.Clone(m.stored[name])
+	streams := len(stored)
+	if a != nil {
+		streams += len(a.streams) + len(a.offline)
+	}
+	m.env.Log.Noticef("Purge request for account %s (streams: %d, hasAccount: %t)", name, streams, a != nil)
+
+	left := 1 // deletions under way, and this function
+	var first *api.Error
+	done := func(err *api.Error) {
+		first = cmp.Or(first, err)
+		if left--; left == 0 && first != nil {
+			r.Fail(first)
+		} else if left == 0 {
+			r.Answer(&api.AccountPurgeResponse{Response: r.Response(), Initiated: true})
+		}
+	}
+	if a != nil {
+		for _, s := range byName(a.streams) {
+			if a.changing[s.name] == nil {
+				left++
+				s.delete(done)
+			}
+		}
+		for _, s := range byName(a.offline) {
+			if a.changing[s.Entry.Config.Name] == nil {
+				left++
+				a.deleteOffline(s, done)
+			}
+		}
+	}
+	for _, s := range stored {
+		left++
+		m.deleteStored(s, func(*api.Error) {}, done)
+	}
+	done(nil)
+}

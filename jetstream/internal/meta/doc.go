@@ -1,0 +1,27 @@
+// Package meta decides which streams exist, and on which shard. It answers the requests that create,
+// change, delete and list streams, and turns JetStream on and off for accounts.
+//
+// # Words
+//
+//	controller  the goroutine that runs this package, one step after the other
+//	served      a stream that has a leader and takes messages
+//	stored      a stream with data whose account has no JetStream
+//	offline     a stream that cannot be served; it keeps its name, its subjects and its data
+//	changing    a stream that is being created, changed or deleted; requests about it wait
+//
+// # Ownership
+//
+// The controller owns all state here. The root package calls Controller.Step. Other goroutines use
+// only the methods that say "any goroutine", which queue work. The controller touches no stream
+// itself: it gives commands to package host, and their callbacks return to the controller.
+//
+//	request ─▶ check the rules ─▶ reserve name and room ─▶ Commit ─▶ command to the shard ─▶ answer
+//	                                        ▲────── refused ─┘
+//
+// # Invariants
+//
+//	I1 Streams of one account do not overlap. The controller alone creates and updates them, and the
+//	   rules see every change that is under way.
+//	I2 No shard hears of a change before Commit has confirmed it.
+//	I3 The requests that wait are bounded. Their clients are not read at the limit.
+package meta

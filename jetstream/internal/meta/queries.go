@@ -1,0 +1,42 @@
+package meta
+
+import (
+	"maps"
+	"slices"
+
+	"peregrine/jetstream/internal/host"
+)
+
+// The methods in this file run on the controller. Other goroutines call them through Do.
+
+// Streams returns the served streams of an account, ordered by name.
+func (m *Controller) Streams(account string) []*host.Stream {
+	if a := m.accounts[account]; a != nil {
+		return a.matching("")
+	}
+	return nil
+}
+
+// Offline reports whether a stream is offline.
+func (m *Controller) Offline(account, stream string) bool {
+	a := m.accounts[account]
+	return a != nil && a.offline[stream] != nil
+}
+
+// StoredAccounts returns the accounts that have streams on disk and no JetStream, in order.
+func (m *Controller) StoredAccounts() []string { return slices.Sorted(maps.Keys(m.stored)) }
+
+// Reserved returns the sizes that the streams of all accounts may reach, in reported bytes.
+func (m *Controller) Reserved() (memory, storage uint64) {
+	return uint64(m.reserved.memory), uint64(m.reserved.storage)
+}
+
+// Linked tells the mirrors and sources of an account that the server has a new link to another server,
+// which may have their origins.
+func (m *Controller) Linked(account string) {
+	for _, s := range m.Streams(account) {
+		if cfg := s.Handle().Config(); cfg.Mirror != nil || len(cfg.Sources) > 0 {
+			s.Linked()
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package output
+
+import "slices"
+
+// A Mark is a position in a Log.
+type Mark uint64
+
+// Log is the part of a journal that output waits for.
+type Log interface {
+	// Mark returns the mark of the newest record.
+	Mark() Mark
+	// Safe returns the mark up to which all records survive a crash.
+	Safe() Mark
+}
+
+// Lane holds the batches that wait for one log, oldest first.
+type Lane struct {
+	set    *Set
+	log    Log
+	open   *batch // collects the output of this turn; may be nil
+	held   []*batch
+	bytes  int64  // size of held
+	opened uint64 // number of the newest batch
+	left   uint64 // all batches up to this number were sent or dropped
+	active bool   // the lane is in Set.active
+
+	failed bool
+	sealed Mark // if failed: the log's mark at the end of the last turn
+}
+
+// NewLane returns a lane for the output that waits for log.
+func (s *Set) NewLane(log Log) *Lane { return &Lane{set: s, log: log} }
+
+// Held returns the size of the output of earlier turns that waits in the lane.
+func (l *Lane) Held() int64 { return l.bytes }
+
+// Fail reports that no further record of the log becomes safe.
+func (l *Lane) Fail() {
+	l.failed, l.sealed = true, l.log.Mark()
+	l.activate()
+	l.held = slices.DeleteFunc(l.held, func(b *batch) bool {
+		if b.need <= l.log.Safe() {
+			return false
+		}
+		l.bytes -= b.bytes
+		return true
+	})
+}
+
+func (l *Lane) openBatch() *batch {
+	if l.open == nil {
+		l.opened++
+		l.open = l.set.newBatch()
+		l.open.number = l.opened
+		l.activate()
+	}
+	return l.open
+}
+
+func (l *Lane) activate() {
+	if !l.active {
+		l.active, l.set.active = true, append(l.set.active, l)
+	}
+}
+
+// seal ends the batch of this turn.
+func (l *Lane) seal() {
+	b, mark, before := l.open, l.log.Mark(), l.sealed
+	l.open, l.sealed = nil, mark
+	switch {
+	case b == nil, l.failed && b.wholeTurn && mark != before:
+		return
+	case l.failed:
+		b.need = 0
+	case b.wholeTurn:
+		b.need = mark
+	}
+	l.held = append(l.held, b)
+	l.bytes += b.bytes
+}
+
+// release sends batches in order, up to the first one whose mark is not safe.
+func (l *Lane) release() {
+	n, safe := 0, l.log.Safe()
+	for ; n < len(l.held) && l.held[n].need <= safe; n++ {
+		l.bytes -= l.held[n].bytes
+		l.set.send(l.held[n])
+	}
+	l.held = slices.Delete(l.held, 0, n)
+	switch {
+	case len(l.held) > 0:
+		l.left = l.held[0].number - 1
+	case l.open != nil:
+		l.left = l.open.number - 1
+	default:
+		l.left = l.opened
+	}
+}
+
+// empty reports whether the lane holds no output.
+func (l *Lane) empty() bool { return l.open == nil && len(l.held) == 0 }

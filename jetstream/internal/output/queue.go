@@ -1,0 +1,57 @@
+package output
+
+import "peregrine/jetstream/internal/port"
+
+// Queue is the output of one stream. All methods copy their messages.
+type Queue struct {
+	set  *Set
+	lane *Lane  // nil if the stream has no log
+	last uint64 // number of the newest batch of the lane with output of this queue
+}
+
+// Queue returns an empty queue whose output waits in lane. With a nil lane, output leaves at the
+// end of the turn.
+func (s *Set) Queue(lane *Lane) Queue { return Queue{set: s, lane: lane} }
+
+// Add adds a message for a loop. The message waits for all changes up to the end of this turn.
+func (q *Queue) Add(loop int, m *port.Outgoing) { q.set.add(q.batch(), loop, m) }
+
+// Answer is a cheaper Add for a message that has only a subject and a payload.
+func (q *Queue) Answer(loop int, in port.Place, to, payload []byte) {
+	q.set.open(q.batch(), loop, len(payload)).Answer(in, to, payload)
+}
+
+// Then runs f on the shard at the moment when a message of Add would leave.
+func (q *Queue) Then(f func()) {
+	b := q.batch()
+	b.calls = append(b.calls, f)
+}
+
+// AddAfter is the exception to Add: the message waits only for mark, and for the earlier output of
+// the queue. The caller must know that the message reveals no later change.
+func (q *Queue) AddAfter(mark Mark, loop int, m *port.Outgoing) {
+	l := q.lane
+	if l == nil || q.last <= l.left && mark <= l.log.Safe() {
+		q.set.add(q.set.readyBatch(), loop, m)
+		return
+	}
+	b := l.openBatch()
+	b.need, q.last = max(b.need, mark), b.number
+	q.set.add(b, loop, m)
+}
+
+// Idle reports whether the queue holds no output, and all records of its log are safe.
+func (q *Queue) Idle() bool {
+	l := q.lane
+	return q.set.ready == nil && (l == nil || q.last <= l.left && l.log.Mark() == l.log.Safe())
+}
+
+// batch returns the batch for output that waits for the whole turn.
+func (q *Queue) batch() *batch {
+	if q.lane == nil {
+		return q.set.readyBatch()
+	}
+	b := q.lane.openBatch()
+	b.wholeTurn, q.last = true, b.number
+	return b
+}

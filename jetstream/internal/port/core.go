@@ -1,0 +1,110 @@
+package port
+
+// Core is the part of the messaging core that JetStream uses. Its methods never
+// wait, and any goroutine may call them.
+type Core interface {
+	// Loops returns the number of event loops.
+	Loops() int
+	// Batch returns an empty batch of messages.
+	Batch() Batch
+	// Room lets publishers continue that Take has asked to wait.
+	Room()
+}
+
+// Batch holds messages that one loop delivers together. One goroutine fills and sends it.
+type Batch interface {
+	// Add copies a message into the batch.
+	Add(m Outgoing)
+	// Answer is a cheaper Add for a message that has only a subject and a payload.
+	Answer(in Place, to, payload []byte)
+	// Send has one loop deliver the messages, in their order. done is called when the
+	// loop has delivered them. The batch must not be used again.
+	Send(loop int, done func())
+}
+
+// Outgoing is a message that JetStream publishes.
+type Outgoing struct {
+	Place   Place
+	To      []byte // subscribers to this subject receive the message
+	Subject []byte // the subject in the message; nil: To
+	Reply   []byte
+	Header  []byte // a complete header block; nil: none
+	Payload []byte
+	Asks    bool // the message may be a request to JetStream of another account
+}
+
+// Place is an account of the messaging core. Any goroutine may call its
+// methods.
+type Place interface {
+	// Name returns the name of the account.
+	Name() string
+	// Listening reports whether a message to subject would reach a subscriber.
+	Listening(subject string) bool
+	// Imports reports whether the account imports a service under subject.
+	Imports(subject string) bool
+	// Join passes messages to r whose subjects match pattern. leave ends that. Other servers
+	// hear of the interest before they get any batch that is sent later.
+	Join(pattern string, r Receiver) (leave func(), err error)
+	// Watch calls changed when the first subscription to exactly subject begins, and when
+	// the last one ends. It counts members of the queue group, or plain subscriptions if
+	// group is empty. The first call reports the present state and happens before Watch
+	// returns; later calls happen on any goroutine. stop ends the watch.
+	Watch(subject, group string, changed func(listening bool)) (stop func())
+}
+
+// Receiver takes messages on the loops of their publishers.
+type Receiver interface {
+	Take(in *Incoming) Verdict
+}
+
+// Incoming is a message for a Receiver. All fields are borrowed, and Take may change them.
+type Incoming struct {
+	Loop    int
+	Subject []byte
+	Reply   []byte // empty: none
+	Header  []byte // a complete block; empty: none
+	Payload []byte
+	// Trial asks only whether the message would be taken. It must not be
+	// stored.
+	Trial bool
+	// Trace is set if the publisher asked for a trace.
+	Trace Tracer
+	// Client published the message; nil for the server itself.
+	Client Client
+}
+
+// Verdict is the result of Take.
+type Verdict uint8
+
+const (
+	// Passed means that no stream or service took the message. The publisher may
+	// receive a "no responders" error.
+	Passed Verdict = iota
+	Taken
+	// TakenFull means that the message was taken, but its publisher must not be
+	// read until Core.Room.
+	TakenFull
+)
+
+// Client is the publisher of a message.
+type Client interface {
+	// Describe returns a description as JSON.
+	Describe() []byte
+}
+
+// Tracer records what becomes of a message whose publisher asked for a trace. It is called on
+// the publisher's loop.
+type Tracer interface {
+	// Asks notes that the message is a request to the API.
+	Asks()
+	// Stores notes that a stream decides about the message. The function returned is called once
+	// with the decision, on any goroutine.
+	Stores(stream string) func(Traced)
+}
+
+// Traced is the decision of a stream about a traced message.
+type Traced struct {
+	Subject string // of the stored message; empty if the stream refuses the message
+	Nobody  bool   // no consumer wants the message, so it is not kept
+	Error   string
+}

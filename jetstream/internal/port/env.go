@@ -1,0 +1,113 @@
+package port
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"peregrine/internal/base62"
+	"peregrine/internal/logging"
+	"peregrine/jetstream/api"
+)
+
+// Runtime provides time, randomness and concurrency. A simulation replaces all three.
+type Runtime interface {
+	// Now returns the time in Unix nanoseconds.
+	Now() int64
+	// Random returns 64 random bits.
+	Random() uint64
+	// Go runs f beside the caller. f may wait for the disk, but not for other work.
+	Go(f func())
+	// After runs f like Go when d has passed, unless stop is called before.
+	After(d time.Duration, f func()) (stop func())
+	// Wait returns when done is closed.
+	Wait(done <-chan struct{})
+	// Yield lets other goroutines use the caller's processor.
+	Yield()
+	// Split calls f for ranges that cover 0 to n, possibly at the same time. It returns when all
+	// calls have returned.
+	Split(n int, f func(from, to int))
+}
+
+// Settings are the options of the operator that do not change while the server runs.
+type Settings struct {
+	Domain, ServerName, ClusterName string
+	Version                         string // of the API, for answers
+	Strict                          bool   // requests with unknown fields are refused
+	// ScopedAcks and ScopedReplies put the domain and the account into subjects.
+	ScopedAcks, ScopedReplies bool
+	MaxPayload, MaxPending    int // bytes
+}
+
+// Env is the environment that all parts of one server share. It is immutable.
+type Env struct {
+	Settings
+	Runtime
+	Core Core
+	Log  logging.DebugLog
+}
+
+// Time returns the present time in UTC.
+func (e *Env) Time() time.Time { return time.Unix(0, e.Now()).UTC() }
+
+// RandomBelow returns a random number below n.
+func (e *Env) RandomBelow(n uint32) uint32 { return uint32((e.Random() >> 32) * uint64(n) >> 32) }
+
+// NewID returns a unique identifier of 22 random characters.
+func (e *Env) NewID() string { return base62.Random(base62.IDLength, e.Random) }
+
+// LoopOf assigns each subject to one loop. All messages for a subject go through that loop, so
+// they stay in order.
+func (e *Env) LoopOf(subject string) int {
+	h := uint32(2166136261)
+	for i := range len(subject) {
+		h = (h ^ uint32(subject[i])) * 16777619
+	}
+	return int(h % uint32(e.Core.Loops()))
+}
+
+// Send has a loop deliver one message at once. Code on a shard uses an output queue instead.
+func (e *Env) Send(loop int, m *Outgoing) {
+	b := e.Core.Batch()
+	b.Add(*m)
+	b.Send(loop, func() {})
+}
+
+// Event returns the common fields of an advisory.
+func (e *Env) Event(kind string) api.Event {
+	return api.Event{Type: kind, ID: e.NewID(), Time: e.Time()}
+}
+
+// Advisory returns the message for an advisory, or nil if the subject has no subscribers. It calls
+// content only if there are subscribers.
+func (e *Env) Advisory(place Place, subject string, content func() any) *Outgoing {
+	if !place.Listening(subject) {
+		return nil
+	}
+	body, err := json.Marshal(content())
+	if err != nil {
+		e.Log.Errorf("JetStream advisory on %q: %v", subject, err)
+		return nil
+	}
+	return &Outgoing{Place: place, To: []byte(subject), Payload: body}
+}
+
+// Advise sends an advisory at once, see Advisory and Send.
+func (e *Env) Advise(place Place, subject string, content func() any) {
+	if m := e.Advisory(place, subject, content); m != nil {
+		e.Send(0, m)
+	}
+}
+
+// FormatSize formats a number of bytes for log lines.
+func FormatSize(n int64) string {
+	if n < 1024 {
+		return fmt.Sprintf("%d B", n)
+	}
+	units := [...]string{"B", "KB", "MB", "GB", "TB", "PB", "EB"}
+	f, i := float64(n), 0
+	for ; f >= 1024 && i < len(units)-1; i++ {
+		f /= 1024
+	}
+	return fmt.Sprintf("%.2f %s", f, units[i])
+}

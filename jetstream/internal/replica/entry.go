@@ -1,0 +1,135 @@
+package replica
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/consumer"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/store"
+	"peregrine/jetstream/stream"
+)
+
+// EntryVersion is the first byte of an entry.
+const EntryVersion = 1
+
+// StreamEntry is the entry of a stream.
+type StreamEntry struct {
+	Account string           `json:"account"`
+	Created time.Time        `json:"created"`
+	Config  api.StreamConfig `json:"config"`
+	// Restoring marks a stream that is being restored from an archive. An incomplete
+	// stream is useless, so the next start deletes it.
+	Restoring bool `json:"restoring,omitempty"`
+}
+
+// ConsumerEntry is the entry of a consumer, or of the position of a source.
+type ConsumerEntry struct {
+	Created time.Time          `json:"created"`
+	Config  api.ConsumerConfig `json:"config"`
+	Start   consumer.Start     `json:"start"`
+	Source  *SourceEntry       `json:"source,omitempty"` // nil for a consumer
+}
+
+// SourceEntry identifies the source whose position a consumer of the engine stores.
+type SourceEntry struct {
+	Index    string `json:"index"` // see origin.IndexName
+	Identity string `json:"identity,omitempty"`
+}
+
+// Options returns the engine's options for the stream.
+func (e *StreamEntry) Options(keys []store.Key) engine.StreamOptions {
+	cfg := &e.Config
+	o := engine.StreamOptions{
+		Memory: cfg.Storage == api.StorageMemory, Compress: cfg.Compression == api.CompressionS2,
+		Options: store.Options{Limits: stream.Limits(cfg), FirstSeq: store.Seq(max(cfg.FirstSeq, 1))},
+		Keys:    keys,
+	}
+	if o.Memory {
+		o.Options.Accounting = store.MemorySizes
+	}
+	return o
+}
+
+func encode(entry any) []byte {
+	b, err := json.Marshal(entry)
+	if err != nil {
+		panic("replica: a configuration is no JSON: " + err.Error())
+	}
+	return append([]byte{EntryVersion}, b...)
+}
+
+// ReadStream decodes the entry of a stream. unsupported is the reason why this version cannot serve
+// the stream, or empty. With such a reason, e has the members that this version understands.
+func ReadStream(b []byte) (e *StreamEntry, unsupported string, err error) {
+	e = new(StreamEntry)
+	if readKnown(b, e) {
+		unsupported = api.Unsupported(e.Config.Metadata)
+	} else {
+		*e = StreamEntry{}
+		unsupported, err = readUnknown(b, e, &e.Config)
+	}
+	e.Config.Metadata = api.SharedMetadata(e.Config.Metadata)
+	return e, unsupported, err
+}
+
+// ReadConsumer is ReadStream for a consumer.
+func ReadConsumer(b []byte) (e *ConsumerEntry, unsupported string, err error) {
+	e = new(ConsumerEntry)
+	if readKnown(b, e) {
+		unsupported = api.Unsupported(e.Config.Metadata)
+	} else {
+		*e = ConsumerEntry{}
+		unsupported, err = readUnknown(b, e, &e.Config)
+	}
+	e.Config.Metadata = api.SharedMetadata(e.Config.Metadata)
+	return e, unsupported, err
+}
+
+// readKnown decodes an entry of this version that has no unknown members. That is the usual case,
+// and a start reads many entries. If readKnown returns false, readUnknown finds the reason.
+func readKnown(b []byte, entry any) bool {
+	return len(b) > 0 && b[0] == EntryVersion && api.Decode(b[1:], entry, true) == nil
+}
+
+// readUnknown decodes the configuration of an entry into config, and its other members into entry.
+func readUnknown[C api.StreamConfig | api.ConsumerConfig](b []byte, entry any, config *C) (unsupported string, err error) {
+	if len(b) == 0 {
+		return "", errors.New("nothing tells what it is")
+	}
+	var members map[string]json.RawMessage
+	if err = json.Unmarshal(b[1:], &members); err != nil {
+		return "", err
+	}
+	text := members["config"]
+	delete(members, "config")
+	rest, err := json.Marshal(members)
+	if err != nil {
+		return "", err
+	}
+	if unknown := api.Decode(rest, entry, true); unknown != nil {
+		unsupported = "unsupported - " + unknown.Error()
+		if err := api.Decode(rest, entry, false); err != nil {
+			return "", err
+		}
+	}
+	c, reason, err := api.ReadStored[C](text)
+	if err != nil {
+		return "", err
+	}
+	*config = *c
+	switch {
+	case reason != "":
+		unsupported = reason
+	case b[0] != EntryVersion:
+		unsupported = fmt.Sprintf("unsupported - asset version: %d, current version: %d", b[0], EntryVersion)
+	}
+	return unsupported, nil
+}
+
+// UnknownName is the name of a consumer whose entry cannot be read. The log names the consumer's
+// files in the same way.
+func UnknownName(id engine.ID) string { return fmt.Sprintf("%016x", uint64(id)) }

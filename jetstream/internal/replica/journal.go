@@ -1,0 +1,110 @@
+package replica
+
+import (
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/output"
+	"peregrine/jetstream/store"
+	"peregrine/jetstream/stream"
+)
+
+// Log is the commit log as one shard sees it. It implements output.Log.
+type Log struct{ Shard *engine.Shard }
+
+// Mark implements output.Log.
+func (l Log) Mark() output.Mark { return output.Mark(l.Shard.Mark()) }
+
+// Safe implements output.Log.
+func (l Log) Safe() output.Mark { return output.Mark(l.Shard.Durable()) }
+
+// Journal is the journal of a stream without other replicas. The records of a stream in files go to
+// the commit log of its shard. A stream in memory has no log. Journal implements leader.Journal,
+// which describes the methods.
+type Journal struct {
+	engine *engine.Engine
+	asset  *engine.StreamAsset
+	lane   *output.Lane // nil for a stream in memory
+
+	lastSeq  store.Seq   // at the last call of DeliveryMark
+	lastMark output.Mark // covers the record of lastSeq
+}
+
+// NewJournal returns the journal of a stream of the engine. lane holds the output that waits for the
+// log of the stream's shard.
+func NewJournal(e *engine.Engine, asset *engine.StreamAsset, cfg *api.StreamConfig, lane *output.Lane) *Journal {
+	if cfg.Storage == api.StorageMemory {
+		lane = nil
+	}
+	return &Journal{engine: e, asset: asset, lane: lane}
+}
+
+// Create creates a stream on a shard. done runs on the shard, perhaps before Create returns.
+func Create(shard *engine.Shard, entry *StreamEntry, keys []store.Key, done func(*engine.StreamAsset, error)) {
+	o := entry.Options(keys)
+	if entry.Restoring { // an archive may contain messages that are removed again at its end
+		o.Options.Limits = store.Limits{IgnoreTTL: true}
+	}
+	shard.CreateStream(encode(entry), o, done)
+}
+
+// UpgradeLimits corrects the limits of a store that an earlier version has written.
+func (j *Journal) UpgradeLimits(cfg *api.StreamConfig) error {
+	limits := stream.Limits(cfg)
+	if m := j.Messages(); m.Stopped() == nil && m.Limits().IgnoreTTL != limits.IgnoreTTL {
+		return m.SetLimits(limits)
+	}
+	return nil
+}
+
+// Messages implements leader.Journal.
+func (j *Journal) Messages() *store.Messages { return j.asset.Messages }
+
+// Configure implements leader.Journal.
+func (j *Journal) Configure(entry *StreamEntry) { j.asset.Shard().UpdateStream(j.asset, encode(entry)) }
+
+// DefineConsumer implements leader.Journal.
+func (j *Journal) DefineConsumer(entry *ConsumerEntry) (*engine.ConsumerAsset, error) {
+	if entry.Config.MemoryStorage {
+		return j.asset.Shard().CreateMemoryConsumer(j.asset, encode(entry))
+	}
+	return j.asset.Shard().CreateConsumer(j.asset, encode(entry))
+}
+
+// RedefineConsumer implements leader.Journal.
+func (j *Journal) RedefineConsumer(c *engine.ConsumerAsset, entry *ConsumerEntry) {
+	j.asset.Shard().UpdateConsumer(c, encode(entry))
+}
+
+// DeleteConsumer implements leader.Journal.
+func (j *Journal) DeleteConsumer(id engine.ID) {
+	if c := j.asset.Shard().Consumer(id); c != nil {
+		j.asset.Shard().DeleteConsumer(c)
+	} else {
+		j.asset.Shard().Forget(id) // the engine could not open the consumer
+	}
+}
+
+// Admit implements leader.Journal.
+func (j *Journal) Admit() *api.Error {
+	if j.lane != nil && j.engine.DiskFull() {
+		return api.ErrInsufficientResources.Err()
+	}
+	return nil
+}
+
+// Lane implements leader.Journal.
+func (j *Journal) Lane() *output.Lane { return j.lane }
+
+// ReadMark implements leader.Journal. A get shows only the store of messages, so the records of
+// consumers and of other streams do not matter.
+func (j *Journal) ReadMark() output.Mark { return output.Mark(j.asset.Mark()) }
+
+// DeliveryMark implements leader.Journal. A delivery waits for the newest message, and for nothing
+// after that message. If a crash loses the record of a delivery or of a removal, a message is
+// delivered again, which at-least-once delivery allows. So a pull costs no sync.
+func (j *Journal) DeliveryMark() output.Mark {
+	if _, last := j.asset.Messages.Bounds(); last != j.lastSeq {
+		j.lastSeq, j.lastMark = last, j.ReadMark()
+	}
+	return j.lastMark
+}

@@ -1,0 +1,116 @@
+package jetstream
+
+import (
+	"runtime"
+
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/budget"
+	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/front"
+	"peregrine/jetstream/internal/health"
+	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/meta"
+	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/internal/transfer"
+	"peregrine/jetstream/stream"
+	"peregrine/vfs"
+)
+
+// shardsDefault is computed when the program starts, because the server raises GOMAXPROCS
+// above the number of cores later.
+var shardsDefault = runtime.GOMAXPROCS(0)
+
+// open opens the engine on a disk, connects all parts, and starts them.
+func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetStream, error) {
+	o.complete()
+	js := &JetStream{options: o, run: runnerFor(core), closed: make(chan struct{})}
+	js.env = &port.Env{Settings: o.settings(), Runtime: js.run, Core: core, Log: log}
+	js.budget = budget.New(o.heap, o.Shards, js.wakeShards)
+	js.directory = directory.New(o.Domain, js.budget)
+	js.jobs = transfer.NewJobs(js.env)
+
+	opening := &replica.Opening{Keys: js.options.derive}
+	e, report, err := js.run.OpenEngine(disk, engine.Options{
+		Shards: o.Shards, Workers: o.workers(), Memory: js.budget.Free, Log: o.log(),
+		RoomBytes: new(o.room(o.MaxStorage)), SpareBytes: o.spare(), Keys: o.CatalogKeys(),
+		Stream: opening.Options, Consumer: js.options.consumerKeys, Logf: log.Warnf,
+		Damaged: func(d engine.Damage) { js.health.Damaged(d) }, // only running shards call it
+	})
+	if err != nil {
+		return nil, err
+	}
+	js.engine, js.health = e, health.New(e, report, log)
+	stored, bytes := js.findStored(opening)
+	js.setCapacity(bytes)
+
+	js.controller = meta.New(meta.Config{
+		Env: js.env, Directory: js.directory, Health: js.health, Jobs: js.jobs, Commit: commit, DiskFull: e.DiskFull,
+		Wake: func() { js.stepper.wake() }, RequestsMax: o.RequestsMax, BytesMax: js.requestBytes(),
+	})
+	js.stepper = js.run.newStepper(js.controller.Step)
+	js.front = front.New(js.env, js.controller, o.Shards)
+	js.startShards()
+	js.controller.Attach(js.shards, js.front, append(stored, replica.Broken(e, report.Broken)...))
+	js.watch()
+	return js, nil
+}
+
+// findStored describes the streams that the engine has opened. bytes is their reported size.
+func (js *JetStream) findStored(opening *replica.Opening) (list []*replica.Stored, bytes uint64) {
+	for _, shard := range js.engine.Shards() {
+		shard.Streams(func(asset *engine.StreamAsset) {
+			_, held := asset.Messages.Held()
+			bytes += held
+			if stored, err := opening.Stream(asset, js.env); err != nil {
+				js.env.Log.Errorf("JetStream stream %016x cannot be served: %v", uint64(asset.ID()), err)
+			} else {
+				list = append(list, stored)
+			}
+		})
+	}
+	return list, bytes
+}
+
+// startShards starts the readers and the engine, with a host on each shard.
+func (js *JetStream) startShards() {
+	o := &js.options
+	config := &host.Config{
+		Shared: leader.Shared{Env: js.env, Budget: js.budget, Health: js.health, Jobs: js.jobs, Meta: js.controller, Batches: o.batchLimits()},
+		Engine: js.engine, Controller: js.controller.Do, Keys: o.derive, SourceReceiver: js.front.Source,
+		BufferedBytes: o.BufferedBytes, BufferedMsgs: o.BufferedMsgs,
+	}
+	config.Read, js.stopReaders = js.run.newReaders(min(2*o.Shards, o.ReadersMax))
+	js.run.StartEngine(js.engine, func(e *engine.Shard) engine.App {
+		s := host.New(config, e)
+		js.shards = append(js.shards, s)
+		return s
+	})
+}
+
+func (js *JetStream) wakeShards() {
+	for _, s := range js.engine.Shards() {
+		s.Ring()
+	}
+}
+
+func (o *Options) settings() port.Settings {
+	return port.Settings{
+		Domain: o.Domain, ServerName: o.ServerName, ClusterName: o.ClusterName, Version: o.Version, Strict: o.Strict,
+		ScopedAcks: o.ScopedAcks, ScopedReplies: o.ScopedReplies, MaxPayload: o.MaxPayload, MaxPending: o.MaxPending,
+	}
+}
+
+// batchLimits returns the limits on the atomic and fast batches of all streams.
+func (o *Options) batchLimits() stream.BatchLimits {
+	l := stream.BatchLimits{
+		MaxMsgs: o.Batches.MaxMsgs, Timeout: o.Batches.Timeout, PerStream: o.Batches.PerStream,
+		AtomicSlots: &stream.Slots{Most: 1000}, FastSlots: &stream.Slots{Most: 50_000},
+		Memory: &stream.Slots{Most: max(o.MaxMemory/8, min(64<<20, o.heap/4))},
+	}
+	if n := int64(o.Batches.Total); n > 0 {
+		l.AtomicSlots.Most, l.FastSlots.Most = n, n
+	}
+	return l
+}
