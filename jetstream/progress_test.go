@@ -14,7 +14,7 @@ import (
 type noLog struct{}
 
 func (noLog) Noticef(string, ...any) {}
-func (noLog) Warnf(string, ...any) {}
+func (noLog) Warnf(string, ...any)   {}
 func (noLog) Errorf(string, ...any)  {}
 
 // awaitStuck makes rounds until a part whose name begins with name is stuck, and after release until none is.
