@@ -117,8 +117,8 @@ func TestFailingStream(t *testing.T) {
 	c.create(api.StreamConfig{Name: "T", Subjects: []string{"t"}})
 	part := ".blk"
 	disk.fails.Store(&part)
-	big := strings.Repeat("x", 1<<19)
-	c.eventually("messages are refused", func() bool { return strings.Contains(c.ask("s", big[:200<<10]).Payload, `"err_code":10077`) })
+	big := strings.Repeat("x", 28<<10) // larger messages may go to their block with the log, which then fails too
+	c.eventually("messages are refused", func() bool { return strings.Contains(c.ask("s", big).Payload, `"err_code":10077`) })
 	if found := c.js.Load().Troubles("A", "S", ""); len(found) != 1 || !strings.HasPrefix(found[0].Text, "JetStream stream 'A > S' write error: ") {
 		t.Errorf("troubles %+v", found)
 	}
