@@ -31,7 +31,8 @@ var order = []string{
 	"jetstream", "jetstream/inspect",
 	"internal/drive",
 	"jetstream/internal/front", "jetstream/internal/endpoint", "jetstream/internal/meta", "jetstream/internal/host",
-	"jetstream/internal/leader", "jetstream/internal/transfer", "jetstream/internal/call", "jetstream/internal/assignment",
+	"jetstream/internal/leader", "jetstream/internal/transfer", "jetstream/internal/call",
+	"jetstream/internal/founding", "jetstream/internal/placement", "jetstream/internal/assignment",
 	"jetstream/internal/directory", "jetstream/internal/health", "jetstream/internal/replica", "jetstream/internal/reads",
 	"jetstream/internal/output", "jetstream/internal/timers", "jetstream/internal/budget", "jetstream/internal/port",
 	"jetstream/stream", "jetstream/stream/schedule", "jetstream/consumer", "jetstream/origin", "jetstream/backup", "internal/natsstore", "jetstream/api",
@@ -457,6 +458,13 @@ var edges = map[string]string{
 	"jetstream/internal/assignment → internal/raft":  "ids of groups and replicas",
 	"jetstream/internal/assignment → jetstream/api":  "configurations of streams",
 
+	"jetstream/internal/founding → internal/peers":                 "ids of servers and clusters",
+	"jetstream/internal/founding → internal/raft":                  "ids of replicas, and what is known about peers",
+	"jetstream/internal/founding → vfs":                            "the identity file",
+	"jetstream/internal/placement → internal/peers":                "ids of servers",
+	"jetstream/internal/placement → jetstream/api":                 "the wishes of a stream, and errors",
+	"jetstream/internal/placement → jetstream/internal/assignment": "resources of servers, and their streams",
+
 	"jetstream/internal/fabric → internal/peers": "the connections to other servers",
 	"jetstream/internal/fabric → internal/raft":  "heartbeats, and the groups of each shard",
 
@@ -544,6 +552,8 @@ var testEdges = map[string]string{
 	"cmd/peregrine → jetstream/engine": "creates directories for the tests of the sub-command store",
 
 	"account/claimstore → " + jwt: "creates the tokens to store",
+
+	"jetstream/internal/placement → internal/raft": "ids of founders",
 
 	"account/claimstore → internal/seeds":   "repeatable random tests",
 	"account → internal/seeds":              "repeatable random tests",

@@ -106,6 +106,8 @@ type Server struct {
 	Name    string         `json:"name"`
 	// Joined is the revision of the meta state that has added the server. The oldest servers vote.
 	Joined uint64 `json:"joined"`
+	// Former has the ids that a server of this name had before its directory was replaced, while they may still vote.
+	Former []peers.ServerID `json:"former,omitempty"`
 	// Resources are stored so that a stream can be placed on a server that is down.
 	Resources
 }
@@ -115,7 +117,7 @@ type Resources struct {
 	Tags        []string `json:"tags,omitempty"`
 	MaxMemory   int64    `json:"max_memory"`              // bytes
 	MaxStorage  int64    `json:"max_storage"`             // bytes
-	MaxHAAssets int      `json:"max_ha_assets,omitempty"` // groups, the meta group included; 0: no limit
+	MaxHAAssets int      `json:"max_ha_assets,omitempty"` // groups of streams; 0: no limit
 }
 
 // Equal reports whether all settings are the same.

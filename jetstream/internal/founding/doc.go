@@ -1,0 +1,38 @@
+// Package founding gives a data directory its identity, and brings a server into exactly one cluster. Founder is a
+// step function without a clock, a goroutine or I/O.
+//
+// # Words
+//
+//	statement   what a server says about its cluster; it is sent to each new peer, and again after each change
+//	attempt     a server's try to found a cluster, named by the id that the cluster would get
+//	promise     a server's durable word to take part in one attempt and in no other
+//	founders    the first voters of the meta group
+//
+// # Protocol
+//
+// A server without a cluster joins the cluster of the first peer that has one. If no peer has one:
+//
+//  1. A server is ready when it hears all expected servers, or has heard a majority of them for two seconds.
+//  2. The ready server with the lowest id starts an attempt.
+//  3. Each server that has no promise and no attempt stores a promise, and then states it.
+//  4. With the promises of a majority, its own included, the server stores the cluster and its founders.
+//  5. The others join that cluster. Those among the founders found the meta group; the rest join it.
+//
+// An attempt ends after a time limit, and with the run of its server. A promise ends when its founder states that the
+// attempt is over, or returns with another data directory.
+//
+// The expected servers are those of the configured routes, or all routed servers if they are more, without those that
+// run no JetStream. At least two are expected.
+//
+// # Invariants
+//
+//	I1 A server states only what it has stored.
+//	I2 The cluster of a data directory never changes.
+//	I3 Two attempts that succeed have no server in common.
+//
+// # Format
+//
+// The files identity.a and identity.b have the same content. The valid one with the higher serial number counts.
+//
+//	"PGID" | version u16 = 1 | CRC-32C u32 of the JSON | Identity as JSON      (little-endian)
+package founding

@@ -1,0 +1,200 @@
+package founding
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+)
+
+// A Statement is what a server says about its cluster.
+type Statement struct {
+	Name     string           `json:"name"`
+	Cluster  peers.ClusterID  `json:"cluster,omitempty"`
+	Founders []peers.ServerID `json:"founders,omitempty"`
+
+	// The rest is set only without a cluster.
+	Ready    bool            `json:"ready,omitempty"`    // the server could start an attempt
+	Attempt  peers.ClusterID `json:"attempt,omitempty"`  // its own open attempt
+	Promised peers.ClusterID `json:"promised,omitempty"` // the attempt of its promise
+}
+
+// Valid reports whether a peer may make the statement.
+func (s *Statement) Valid() bool {
+	return s.Name != "" && (s.Cluster == 0 || validFounders(s.Founders))
+}
+
+// Options connect a Founder with its server. The functions run on the owner of the Founder.
+type Options struct {
+	Identity Identity
+	Name     string
+	Random   func() uint64
+	Census   func() peers.Census
+	// Store runs File.Update elsewhere, and then done on the owner.
+	Store func(change func(*Identity), done func(Identity, error))
+	// Changed reports that all peers need Founder.Statement again.
+	Changed func()
+	// Joined reports that the server has a cluster now. It is not called for the cluster in Identity.
+	Joined func(Identity)
+	Logf   func(format string, args ...any)
+}
+
+// A Founder finds the cluster of a server. One goroutine owns it.
+type Founder struct {
+	options Options
+	id      Identity
+	heard   map[peers.ServerID]Statement // of connected peers
+	now     time.Duration
+
+	ready      bool
+	majority   bool // the server hears a majority since majorityAt
+	majorityAt time.Duration
+	attempt    peers.ClusterID
+	attemptAt  time.Duration
+	loggedAt   time.Duration
+
+	change  func(*Identity) // must be stored before anything else happens
+	storing bool
+	retryAt time.Duration
+}
+
+const (
+	patience    = 2 * time.Second // for servers beyond the majority, which would otherwise have to copy the meta state
+	attemptTime = time.Second     // for all promises; a majority of them may take three times as long
+	logInterval = 10 * time.Second
+)
+
+// NewFounder returns the founder of a server.
+func NewFounder(o Options, now time.Duration) *Founder {
+	return &Founder{options: o, id: o.Identity, heard: map[peers.ServerID]Statement{}, now: now, loggedAt: now + patience - logInterval}
+}
+
+// Statement returns what the server says to its peers.
+func (f *Founder) Statement() Statement {
+	if f.id.Cluster != 0 {
+		return Statement{Name: f.options.Name, Cluster: f.id.Cluster, Founders: f.id.Founders}
+	}
+	return Statement{Name: f.options.Name, Ready: f.ready, Attempt: f.attempt, Promised: f.id.Promise.Attempt}
+}
+
+// Hear takes a valid statement of a peer. Statements of one peer must come in order. Step must follow.
+func (f *Founder) Hear(from peers.ServerID, s Statement) { f.heard[from] = s }
+
+// Closed reports that the connection to a peer has ended.
+func (f *Founder) Closed(peer peers.ServerID) { delete(f.heard, peer) }
+
+// Step does what is due. Until the server has a cluster, Step must run several times a second. now is the time of a
+// monotonic clock.
+func (f *Founder) Step(now time.Duration) {
+	f.now = now
+	if f.id.Cluster != 0 {
+		return
+	}
+	if f.change == nil {
+		before := f.Statement()
+		f.decide(slices.Sorted(maps.Keys(f.heard)))
+		if before.Ready != f.ready || before.Attempt != f.attempt {
+			f.options.Changed()
+		}
+	}
+	if f.change != nil && !f.storing && now >= f.retryAt {
+		f.storing = true
+		f.options.Store(f.change, f.stored)
+	}
+}
+
+// stored ends a write. A failed write may be durable, so the same change is repeated until it succeeds.
+func (f *Founder) stored(id Identity, err error) {
+	if f.storing = false; err != nil {
+		f.options.Logf("JetStream cannot join a cluster: %v", err)
+		f.retryAt = f.now + time.Second
+		return
+	}
+	f.id, f.change = id, nil
+	f.options.Changed()
+	if id.Cluster != 0 {
+		f.options.Joined(id)
+	}
+	f.Step(f.now)
+}
+
+func (f *Founder) decide(others []peers.ServerID) {
+	for _, peer := range others {
+		if s := f.heard[peer]; s.Cluster != 0 {
+			f.join(s.Cluster, s.Founders)
+			return
+		}
+	}
+	quorum := f.count(len(others) + 1)
+	if f.id.Promise.Attempt != 0 {
+		f.reviewPromise(others)
+		return
+	}
+	for _, peer := range others {
+		if s := f.heard[peer]; s.Attempt != 0 && (f.attempt == 0 || peer < f.id.Server) {
+			f.attempt = 0
+			f.change = func(id *Identity) { id.Promise = Promise{s.Attempt, peer, s.Name} }
+			return
+		}
+	}
+	lowerIsReady := func(peer peers.ServerID) bool { return peer < f.id.Server && f.heard[peer].Ready }
+	switch {
+	case f.attempt != 0:
+		f.reviewAttempt(others, quorum)
+	case f.ready && !slices.ContainsFunc(others, lowerIsReady):
+		f.attempt, f.attemptAt = peers.ClusterID(f.options.Random()|1), f.now
+	}
+}
+
+// count decides whether the server is ready, and returns the size of a majority. present includes this server.
+func (f *Founder) count(present int) (quorum int) {
+	c := f.options.Census()
+	expected := max(2, present, max(c.Configured, c.Routed)-c.WithoutJetStream)
+	quorum = expected/2 + 1
+	majority := present >= quorum && c.Routed > 0
+	if majority && !f.majority {
+		f.majorityAt = f.now
+	}
+	f.majority = majority
+	f.ready = majority && f.id.Promise.Attempt == 0 && (present == expected || f.now-f.majorityAt >= patience)
+	if f.now-f.loggedAt >= logInterval {
+		f.loggedAt = f.now
+		if p := f.id.Promise; p.Attempt != 0 {
+			f.options.Logf("JetStream waits for server %q, which has begun to found the cluster", p.Name)
+		} else if !majority {
+			f.options.Logf("JetStream waits for other servers: %d of %d are connected, and a new cluster needs %d", present, expected, quorum)
+		}
+	}
+	return quorum
+}
+
+// reviewPromise ends a promise whose attempt cannot succeed any more.
+func (f *Founder) reviewPromise(others []peers.ServerID) {
+	p := f.id.Promise
+	for _, peer := range others {
+		if s := f.heard[peer]; peer == p.Founder && s.Attempt != p.Attempt || peer != p.Founder && s.Name == p.Name {
+			f.change = func(id *Identity) { id.Promise = Promise{} }
+		}
+	}
+}
+
+func (f *Founder) reviewAttempt(others []peers.ServerID, quorum int) {
+	founders := []peers.ServerID{f.id.Server}
+	for _, peer := range others {
+		if f.heard[peer].Promised == f.attempt {
+			founders = append(founders, peer)
+		}
+	}
+	switch age := f.now - f.attemptAt; {
+	case len(founders) >= quorum && (len(founders) > len(others) || age >= attemptTime):
+		f.join(f.attempt, founders[:min(len(founders), raft.VotersMax)])
+	case age >= 3*attemptTime:
+		f.attempt = 0
+	}
+}
+
+func (f *Founder) join(cluster peers.ClusterID, founders []peers.ServerID) {
+	f.change = func(id *Identity) { id.Cluster, id.Founders, id.Promise = cluster, founders, Promise{} }
+}

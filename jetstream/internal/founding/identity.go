@@ -1,0 +1,187 @@
+package founding
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"maps"
+	"slices"
+	"sync"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+	"peregrine/vfs"
+)
+
+// Identity tells a data directory from all others, and names its cluster.
+type Identity struct {
+	Serial uint64         `json:"serial"` // counts the writes
+	Server peers.ServerID `json:"server"`
+	Start  uint64         `json:"start"` // see raft.Identity
+
+	Cluster  peers.ClusterID  `json:"cluster,omitempty"`
+	Founders []peers.ServerID `json:"founders,omitempty"` // the founder first
+	Promise  Promise          `json:"promise,omitzero"`
+	// Generation is the generation of this server's replica of the meta group.
+	Generation uint32 `json:"generation,omitempty"`
+
+	Known map[peers.ServerID]raft.Known `json:"known,omitempty"`
+}
+
+// A Promise binds a server to an attempt. The zero value is no promise.
+type Promise struct {
+	Attempt peers.ClusterID `json:"attempt"`
+	Founder peers.ServerID  `json:"founder"`
+	Name    string          `json:"name"` // of the founder
+}
+
+// Replica returns the id of this server's replica of the meta group.
+func (id *Identity) Replica() raft.ReplicaID { return raft.NewReplicaID(id.Server, id.Generation) }
+
+// FoundingReplicas returns the first voters of the meta group.
+func (id *Identity) FoundingReplicas() (list []raft.ReplicaID) {
+	for _, server := range id.Founders {
+		list = append(list, raft.NewReplicaID(server, 0))
+	}
+	return list
+}
+
+// Callers test for these errors with errors.Is.
+var (
+	// ErrDamaged means that neither copy of the identity can be read.
+	ErrDamaged = errors.New("the files identity.a and identity.b are damaged. Give this server an empty store_dir: " +
+		"it then copies its replicas from the other servers")
+	// ErrVersion means that a later program has written the identity.
+	ErrVersion = errors.New("the file identity.a is from a later version of Peregrine")
+	// ErrMember means that the directory of a member of a cluster was opened by a single server.
+	ErrMember = errors.New("this folder belongs to a member of a JetStream cluster, and a single server cannot use it. " +
+		"Start the server with its cluster block, or give it another store_dir; nothing was changed")
+	// ErrSingle means that a directory with the streams of a single server was opened in a cluster.
+	ErrSingle = errors.New("this folder has the streams of a single server, which cannot join a JetStream cluster in this version. " +
+		"Give the member another store_dir, and move the streams by backup and restore; nothing was changed")
+)
+
+const (
+	magic       = "PGID"
+	fileVersion = 1
+	headBytes   = len(magic) + 2 + 4
+	fileMax     = 1 << 20
+)
+
+var (
+	fileNames  = [2]string{"identity.a", "identity.b"}
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+)
+
+// Read returns the identity of a data directory, or the zero value if it has none. It changes nothing.
+// Errors: ErrDamaged, ErrVersion, and those of the disk.
+func Read(disk vfs.FS) (best Identity, err error) {
+	var failure error
+	for _, name := range fileNames {
+		b, err := vfs.ReadFile(disk, name, fileMax)
+		var id Identity
+		if err == nil {
+			id, err = decode(b)
+		}
+		switch {
+		case errors.Is(err, ErrVersion):
+			return Identity{}, err
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			failure = err
+		case id.Serial > best.Serial:
+			best = id
+		}
+	}
+	if best.Serial == 0 {
+		return best, failure
+	}
+	return best, nil
+}
+
+func decode(b []byte) (id Identity, err error) {
+	if len(b) < headBytes || string(b[:len(magic)]) != magic || binary.LittleEndian.Uint32(b[6:]) != crc32.Checksum(b[headBytes:], castagnoli) {
+		return id, ErrDamaged
+	}
+	if binary.LittleEndian.Uint16(b[4:]) > fileVersion {
+		return id, ErrVersion
+	}
+	if json.Unmarshal(b[headBytes:], &id) != nil || id.Serial == 0 || id.Replica() == 0 || id.Cluster != 0 && !validFounders(id.Founders) {
+		return Identity{}, ErrDamaged
+	}
+	return id, nil
+}
+
+func validFounders(list []peers.ServerID) bool {
+	for i, id := range list {
+		if i >= raft.VotersMax || !id.Valid() || slices.Contains(list[:i], id) {
+			return false
+		}
+	}
+	return len(list) > 0
+}
+
+func encode(id *Identity) []byte {
+	text, err := json.Marshal(id)
+	if err != nil {
+		panic("founding: an identity is no JSON: " + err.Error())
+	}
+	b := binary.LittleEndian.AppendUint16([]byte(magic), fileVersion)
+	return append(binary.LittleEndian.AppendUint32(b, crc32.Checksum(text, castagnoli)), text...)
+}
+
+// File is the stored identity. Any goroutine may use it, but its methods wait for the disk.
+type File struct {
+	disk vfs.FS
+
+	mu sync.Mutex // guards id and the files
+	id Identity
+}
+
+// Open counts a start of the directory, and returns when that is durable. The caller holds the lock of the directory.
+// fresh says that the directory had no catalog. An identity that it still has belongs to lost state then, and is
+// replaced. Errors: those of Read.
+func Open(disk vfs.FS, fresh bool, random func() uint64) (*File, error) {
+	id, err := Read(disk)
+	if err != nil {
+		return nil, err
+	}
+	f := &File{disk: disk, id: id}
+	_, err = f.Update(func(id *Identity) {
+		if fresh || id.Server == 0 {
+			id.Renew(random)
+		}
+		id.Start++
+	})
+	return f, err
+}
+
+// Renew gives the directory a new server id, because it has lost state. It stays in its cluster.
+func (id *Identity) Renew(random func() uint64) {
+	id.Server, id.Generation = peers.ServerID(1+random()%peers.ServerIDMax), 0
+}
+
+// Identity returns the last identity that is known to be durable. The caller must not change its content.
+func (f *File) Identity() Identity {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.id
+}
+
+// Update stores a changed identity and returns it. After an error, a crash may leave the old or the new one.
+func (f *File) Update(change func(*Identity)) (Identity, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.id.Serial++
+	id := f.id
+	id.Founders, id.Known = slices.Clone(id.Founders), maps.Clone(id.Known)
+	change(&id)
+	if err := vfs.WriteTwice(f.disk, fileNames, encode(&id), false); err != nil {
+		return f.id, fmt.Errorf("store the identity of the server: %w", err)
+	}
+	f.id = id
+	return id, nil
+}
