@@ -38,6 +38,7 @@ type JetStream struct {
 	shards     []*host.Shard
 	jobs       *transfer.Jobs
 	watched    []*watchdog.Part
+	member *member // nil for a single server
 
 	stepper     stepper // runs the controller
 	stopReaders func()
@@ -182,6 +183,7 @@ func (js *JetStream) Farewell(patience time.Duration) {
 
 // Close stops taking requests, writes checkpoints and closes the files.
 func (js *JetStream) Close() error {
+	js.member.close()
 	js.jobs.Close()
 	js.controller.Stop()
 	js.stepper.stop()

@@ -18,6 +18,8 @@ type runner interface {
 	port.Runtime
 	OpenEngine(disk vfs.FS, o engine.Options) (*engine.Engine, *engine.Report, error)
 	StartEngine(e *engine.Engine, app func(*engine.Shard) engine.App)
+	// monotonic returns the time of a clock that never jumps.
+	monotonic() time.Duration
 	// waitEither is Wait that also returns when closed is closed.
 	waitEither(done, closed <-chan struct{})
 	// newStepper returns a stepper that calls step. The first call follows the first wake.

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"errors"
 	"runtime"
 
 	"peregrine/jetstream/engine"
@@ -31,6 +32,11 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 	js.directory = directory.New(o.Domain, js.budget)
 	js.jobs = transfer.NewJobs(js.env)
 
+	cluster := clusterOf(core)
+	known, err := checkMembership(disk, cluster)
+	if err != nil {
+		return nil, err
+	}
 	opening := &replica.Opening{Keys: js.options.derive}
 	e, report, err := js.run.OpenEngine(disk, engine.Options{
 		Shards: o.Shards, Workers: o.workers(), Memory: js.budget.Free, Log: o.log(),
@@ -42,6 +48,11 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 		return nil, err
 	}
 	js.engine, js.health = e, health.New(e, report, log)
+	if cluster != nil {
+		if js.member, err = js.newMember(cluster, disk, report, known); err != nil {
+			return nil, errors.Join(err, e.Close())
+		}
+	}
 	stored, bytes := js.findStored(opening)
 	js.setCapacity(bytes)
 
@@ -54,6 +65,9 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 	js.startShards()
 	js.controller.Attach(js.shards, js.front, append(stored, replica.Broken(e, report.Broken)...))
 	js.watch()
+	if js.member != nil {
+		js.member.fabric.Start()
+	}
 	return js, nil
 }
 

@@ -1,0 +1,127 @@
+package jetstream
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/fabric"
+	"peregrine/jetstream/internal/founding"
+	"peregrine/vfs"
+)
+
+// member is the part of a server that exists only in a cluster.
+type member struct {
+	*peers.Cluster
+	js       *JetStream
+	identity *founding.File
+	fabric   *fabric.Fabric
+
+	mu     sync.Mutex // guards closed; held while the identity is written
+	closed bool
+}
+
+// clusterOf returns nil for a single server.
+func clusterOf(core Core) *peers.Cluster {
+	if p, ok := core.(peers.Provider); ok {
+		return p.Cluster()
+	}
+	return nil
+}
+
+// checkMembership refuses the directory of a member for a single server. It changes nothing, and returns whether the
+// directory has an identity.
+func checkMembership(disk vfs.FS, cluster *peers.Cluster) (known bool, err error) {
+	id, err := founding.Read(disk)
+	if err == nil && id.Server != 0 && cluster == nil {
+		err = founding.ErrMember
+	}
+	return id.Server != 0, err
+}
+
+// newMember counts this start in the identity of the directory, and prepares the fabric. The engine is open and has not
+// started. known tells whether the directory had an identity.
+func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engine.Report, known bool) (*member, error) {
+	if !known && report.Streams+len(report.Broken) > 0 {
+		return nil, founding.ErrSingle
+	}
+	file, err := founding.Open(disk, report.Fresh, js.run.Random)
+	if err != nil {
+		return nil, err
+	}
+	m := &member{Cluster: cluster, js: js, identity: file}
+	id, log, shards := file.Identity(), js.engine.Log(), js.engine.Shards()
+	m.fabric, err = fabric.New(fabric.Options{
+		Network: cluster.Network, Name: js.options.ServerName, Cluster: id.Cluster, Shards: len(shards), Known: id.Known,
+		Identity: raft.Identity{Server: id.Server, Start: id.Start, Run: js.run.Random() | 1, Position: uint64(log.Synced())},
+		Raft:     js.options.raft(),
+		Clock:    js.run.monotonic, After: js.run.After,
+		Ring:     func(shard int) { shards[shard].Ring() },
+		Synced:   func() uint64 { return uint64(log.Synced()) },
+		Remember: func() { js.run.Go(m.rememberPeers) },
+		Outdated: func(err error) { js.run.Go(func() { m.outdated(err) }) },
+	})
+	return m, err
+}
+
+// raft returns the budgets of each shard. The windows and the unapplied entries may each take a sixteenth of the heap.
+func (o *Options) raft() raft.Options {
+	share := max(o.heap/16/int64(o.Shards), 1<<20)
+	return raft.Options{WindowBytes: int(min(share, 32<<20)), ShardBytes: int(min(share, 64<<20))}
+}
+
+// update stores a change of the identity, unless JetStream is closed.
+func (m *member) update(change func(*founding.Identity)) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed {
+		return nil
+	}
+	_, err := m.identity.Update(change)
+	return err
+}
+
+// rememberPeers stores how far the data directories of the peers have come, so that an older copy of one is refused.
+func (m *member) rememberPeers() {
+	if err := m.update(func(id *founding.Identity) { id.Known = m.fabric.Known() }); err != nil {
+		m.js.env.Log.Warnf("JetStream cannot %v", err)
+	}
+}
+
+// outdated handles a data directory that is older than a peer remembers. The fabric has left all groups. With another
+// server id, no later start can use the old replicas.
+func (m *member) outdated(reason error) {
+	advice := "restart this server, which then copies its replicas from the other servers"
+	if err := m.update(func(id *founding.Identity) { id.Renew(m.js.run.Random) }); err != nil {
+		advice = fmt.Sprintf("give this server an empty store_dir (cannot %v)", err)
+	}
+	m.js.health.Fail(fmt.Errorf("the data directory is outdated, perhaps it comes from a backup (%w); %s", reason, advice))
+}
+
+// close ends the heartbeats. The identity does not change afterwards. m may be nil.
+func (m *member) close() {
+	if m == nil {
+		return
+	}
+	m.fabric.Stop()
+	m.rememberPeers()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.closed = true
+}
+
+// started is the origin of the monotonic clock.
+var started = time.Now()
+
+func (native) monotonic() time.Duration { return time.Since(started) }
+
+// monotonic uses the driver's method Monotonic if it has one, because the driver may let Now jump.
+func (d driven) monotonic() time.Duration {
+	if clock, ok := d.Driver.(interface{ Monotonic() time.Duration }); ok {
+		return clock.Monotonic()
+	}
+	return time.Duration(d.Now())
+}
