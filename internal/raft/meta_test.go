@@ -21,6 +21,7 @@ type group struct {
 	stable   bool               // the wanted voters have settled
 
 	leaders    map[Term]ReplicaID
+	promises   map[ReplicaID]promise
 	ledger     map[int]uint64 // the value at each place that anybody has seen committed
 	operations []*operation
 	latest     uint64 // the value in the newest answer
@@ -29,7 +30,7 @@ type group struct {
 // found plans a group on some servers, which create their replicas.
 func (w *world) found(inMemory bool, servers ...*server) *group {
 	g := &group{world: w, id: GroupID(len(w.groups) + 1), inMemory: inMemory, issuedIn: map[ReplicaID]uint64{}, retired: map[ReplicaID]bool{},
-		leaders: map[Term]ReplicaID{}, ledger: map[int]uint64{}}
+		leaders: map[Term]ReplicaID{}, promises: map[ReplicaID]promise{}, ledger: map[int]uint64{}}
 	w.groups = append(w.groups, g)
 	g.place(servers...)
 	g.founders = slices.Clone(g.wanted)
@@ -147,7 +148,9 @@ func (s *server) recover(g *group, st *stored) {
 		m.delete()
 		return
 	}
-	m.verify()
+	if m.verify(); err == nil && !s.disk.restored {
+		m.keeps(g.promises[st.id], &m.replica.durable)
+	}
 	m.opened(err)
 }
 

@@ -32,6 +32,8 @@ type register struct {
 	memory  []record // the log of a register in memory
 
 	leading   bool
+	safe      Index // the arguments of the last Release
+	confirmed Round
 	answers   []*operation // held, oldest first
 	queued    []*operation // wait for Proceed
 	captured  []uint64
@@ -100,6 +102,7 @@ func (m *register) serve(op *operation) {
 	}
 	m.must(err)
 	m.answers = append(m.answers, op)
+	m.Release(m.safe, m.confirmed)
 }
 
 func (m *register) Apply(e Entry) bool {
@@ -137,6 +140,7 @@ func (m *register) verify() {
 }
 
 func (m *register) Release(committed Index, confirmed Round) {
+	m.safe, m.confirmed = committed, confirmed
 	for len(m.answers) > 0 && m.answers[0].index <= committed && m.answers[0].round <= confirmed {
 		m.group.answer(m, m.answers[0])
 		m.answers = m.answers[1:]

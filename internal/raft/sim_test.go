@@ -91,7 +91,13 @@ func (s *simulation) load() {
 	random := s.loadRandom
 	s.after(between(random, 0, 25*ms), s.load)
 	g := s.groups[random.IntN(1+random.IntN(len(s.groups)))]
-	if leaders := g.leading(); len(leaders) > 0 {
+	// A second leader is a stale one. If it also got writes, its reads would wait for these, and could never be wrong.
+	if leaders := g.leading(); len(leaders) > 0 && g.id%2 == 0 && !s.connected(leaders[0]) {
+		leaders[0].request(opRead, 0)
+		if len(leaders) > 1 {
+			leaders[1].request(opWrite, 0)
+		}
+	} else if len(leaders) > 0 {
 		for m, n := pick(random, leaders...), pick(random, 1, 1, 1, 4); n > 0; n-- {
 			m.request(pick(random, opRead, opWrite, opWrite, opSwap), pick(random, 0, 0, 300))
 		}
@@ -99,6 +105,11 @@ func (s *simulation) load() {
 	if m := pick(random, s.servers...).registers[g.id]; m != nil && random.IntN(6) == 0 && m.storeAt <= s.now {
 		m.later(0, pick(random, m.beginCheckpoint, m.beginCheckpoint, m.freeLog))
 	}
+}
+
+// connected reports whether no link from a register's server is cut.
+func (s *simulation) connected(m *register) bool {
+	return !slices.ContainsFunc(s.servers, func(other *server) bool { return s.cut[[2]int{m.slot, other.slot}] })
 }
 
 // fault starts one fault, which ends by itself. Faults overlap.
@@ -262,6 +273,11 @@ func (s *simulation) finish() {
 	if !s.await(convergeTime, func() bool { return lagging() < 0 && s.quiet() }) {
 		s.violate("%w: not equal and idle within %v\n%s", errStuck, convergeTime, s.groups[max(lagging(), 0)].describe())
 		return
+	}
+	for _, a := range s.servers {
+		if a.disk.restored {
+			s.violate("%v runs with a directory from a backup", a)
+		}
 	}
 	for _, g := range s.groups {
 		g.check()

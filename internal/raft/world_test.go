@@ -218,12 +218,13 @@ func (s *server) shard(g GroupID) *Shard { return s.shards[int(g)%len(s.shards)]
 func (s *server) Send(id ServerID, lane Lane, frame []byte) bool {
 	s.digest = crc64.Update(s.digest+uint64(s.now), digestTable, frame)
 	to, from := s.serverOf(id), s.disk.id
-	if s.filter != nil && to != nil && !IsHeartbeat(frame) {
+	if to != nil && !IsHeartbeat(frame) {
 		pass := true
 		s.must(Unpack(from, frame, func(m Message) {
 			var b body
 			s.must(b.decode(m, id))
-			pass = s.filter(s, to, &b) && pass
+			s.watch(m.Group, &b)
+			pass = (s.filter == nil || s.filter(s, to, &b)) && pass
 		}))
 		if !pass {
 			return false
