@@ -38,7 +38,7 @@ type JetStream struct {
 	shards     []*host.Shard
 	jobs       *transfer.Jobs
 	watched    []*watchdog.Part
-	member *member // nil for a single server
+	member     *member // nil for a single server
 
 	stepper     stepper // runs the controller
 	stopReaders func()
