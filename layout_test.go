@@ -435,6 +435,8 @@ var edges = map[string]string{
 	"jetstream/api → sublist/transform": "checks the subject transforms in configurations",
 
 	"jetstream/engine → jetstream/commitlog":    "makes the changes of all streams durable",
+	"jetstream/engine → internal/raft":          "replicates the streams of groups",
+	"jetstream/engine → " + compress:            "compresses the consumers in the checkpoint of a group",
 	"jetstream/engine → internal/step":          "runs without goroutines in a simulation",
 	"jetstream/engine → jetstream/store":        "the storage of streams and consumers",
 	"jetstream/engine → jetstream/store/seqset": "ranges of lost messages",

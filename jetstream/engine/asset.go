@@ -32,6 +32,7 @@ type StreamAsset struct {
 	leaving   int  // deleted consumers whose files still exist
 	space     streamSpace
 	direct    directChoice
+	group     *Group   // nil for a stream without replicas
 	unfiled   *unfiled // nil if its folder is durable
 }
 
@@ -44,6 +45,7 @@ type ConsumerAsset struct {
 	State *store.ConsumerState
 
 	stream *StreamAsset
+	key    uint64 // names the consumer within its group; 0 without a group
 }
 
 // asset is the common part of streams and consumers. They write log records, and
@@ -104,7 +106,7 @@ func (a *asset) Meta() []byte { return a.meta }
 // Shard returns the shard that owns the asset.
 func (a *asset) Shard() *Shard { return a.shard }
 
-// Mark returns a mark that covers all records of the asset.
+// Mark returns a mark that covers all records of the asset. A replicated stream has Group.Mark instead.
 func (a *asset) Mark() Mark { return min(a.marked, a.shard.mark) } // a replay sets marked without a record
 
 // AppendDirect implements store.DirectLog.
@@ -195,6 +197,9 @@ func (c *ConsumerAsset) Stream() *StreamAsset { return c.stream }
 func (st *StreamAsset) commit() {}
 
 func (st *StreamAsset) begin() {
+	if st.group != nil {
+		st.group.proposeAll()
+	}
 	if st.shard.closing {
 		st.Messages.LastCheckpoint()
 	} else {

@@ -21,7 +21,8 @@ const (
 	firstID      = ID(16) // the engine itself uses smaller owner numbers
 
 	magicCatalog   = 0x54434750 // "PGCT"
-	catalogVersion = 1          // version of the whole directory; every change of a format raises it
+	catalogVersion = 2          // version of the whole directory; every change of a format raises it
+	catalogAlone   = 1          // version of a directory that has never had a group
 	catalogHead    = 32
 	catalogMax     = 1 << 30
 	metaMax        = 16 << 20
@@ -46,6 +47,8 @@ type catalog struct {
 	next     ID     // smallest number that was never used
 	identity uint64 // identity of the log to which positions refer
 
+	version    uint16 // of the next files
+	raised     bool   // the files have catalogVersion
 	generation uint64 // of the files
 	position   commitlog.Position
 	proven     bool   // this process has written the files, so they are on disk
@@ -58,10 +61,30 @@ type entry struct {
 	id     ID
 	stream ID // stream of a consumer; 0 for a stream
 	doomed bool
-	meta   []byte // immutable
+	meta   []byte     // immutable
+	group  *GroupSpec // nil for a stream without replicas; immutable
+	lost   bool       // the replica has lost state
 }
 
-func newCatalog() *catalog { return &catalog{entries: map[ID]*entry{}, next: firstID} }
+func newCatalog() *catalog {
+	return &catalog{entries: map[ID]*entry{}, next: firstID, version: catalogAlone}
+}
+
+// raise makes the next files have catalogVersion. It returns false if that is known already.
+func (c *catalog) raise() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	was := c.version
+	c.version, c.dirty = catalogVersion, c.dirty || !c.raised
+	return was != catalogVersion
+}
+
+// clustered reports whether the files have the version that allows groups.
+func (c *catalog) clustered() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.raised
+}
 
 // newID returns a new number. After a restart with the same number of shards, the
 // same shard will own it.
@@ -92,6 +115,9 @@ func (c *catalog) len() int {
 func (c *catalog) put(e *entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if old := c.entries[e.id]; old != nil && old.lost && e.group != nil && e.group.Replica == old.group.Replica {
+		e.lost = true // a replay may bring an older entry
+	}
 	c.entries[e.id] = e
 	c.next = max(c.next, e.id+1)
 	c.dirty = true
@@ -144,6 +170,7 @@ func (c *catalog) touch() {
 
 // snapshot holds new content for the catalog's files.
 type snapshot struct {
+	version    uint16
 	generation uint64
 	proven     bool // see writeCatalog
 	position   commitlog.Position
@@ -158,7 +185,7 @@ func (c *catalog) snapshot(position commitlog.Position, shards int, keys *keyrin
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.dirty = false
-	k := &snapshot{generation: c.generation + 1, proven: c.proven, position: position, marks: make([]Mark, shards)}
+	k := &snapshot{version: c.version, generation: c.generation + 1, proven: c.proven, position: position, marks: make([]Mark, shards)}
 	copy(k.marks, c.marks)
 	k.content, k.err = c.encode(k.generation, position, keys)
 	return k
@@ -169,6 +196,7 @@ func (c *catalog) saved(k *snapshot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.generation, c.position, c.proven = k.generation, k.position, true
+	c.raised = k.version == catalogVersion
 }
 
 // written returns the generation of the files.
@@ -209,17 +237,33 @@ func (c *catalog) sorted() []*entry {
 // entryHead is what most entries need in a file beside their meta.
 const entryHead = 16
 
-// appendEntry encodes an entry: uvarints id, stream, doomed and length of meta,
-// then meta.
+// These are the flags of an entry.
+const (
+	entryDoomed = 1 << iota
+	entryGroup
+	entryLost
+)
+
+// appendEntry encodes an entry: uvarints id, stream, flags and length of meta,
+// then meta, then the group if there is one (appendSpec).
 func appendEntry(dst []byte, e *entry) []byte {
-	doomed := uint64(0)
+	flags := uint64(0)
 	if e.doomed {
-		doomed = 1
+		flags |= entryDoomed
 	}
-	for _, v := range []uint64{uint64(e.id), uint64(e.stream), doomed, uint64(len(e.meta))} {
+	if e.group != nil {
+		flags |= entryGroup
+	}
+	if e.lost {
+		flags |= entryLost
+	}
+	for _, v := range []uint64{uint64(e.id), uint64(e.stream), flags, uint64(len(e.meta))} {
 		dst = binary.AppendUvarint(dst, v)
 	}
-	return append(dst, e.meta...)
+	if dst = append(dst, e.meta...); e.group != nil {
+		dst = appendSpec(dst, e.group)
+	}
+	return dst
 }
 
 // entryOf decodes the entry at the beginning of b and returns the rest. It
@@ -233,10 +277,19 @@ func entryOf(b []byte) (*entry, []byte) {
 		}
 		b = b[n:]
 	}
-	if v[2] > 1 || v[3] > metaMax || v[3] > uint64(len(b)) || ID(v[0]) < firstID || v[0] >= 1<<63 {
+	group := v[2]&entryGroup != 0
+	if v[2] >= 2*entryLost || !group && v[2] > entryDoomed || group && v[1] != 0 || v[3] > metaMax || v[3] > uint64(len(b)) || ID(v[0]) < firstID || v[0] >= 1<<63 {
 		return nil, nil
 	}
-	return &entry{id: ID(v[0]), stream: ID(v[1]), doomed: v[2] == 1, meta: slices.Clone(b[:v[3]])}, b[v[3]:]
+	e := &entry{id: ID(v[0]), stream: ID(v[1]), doomed: v[2]&entryDoomed != 0, lost: v[2]&entryLost != 0, meta: slices.Clone(b[:v[3]])}
+	f := fields{rest: b[v[3]:]}
+	if group {
+		e.group = f.spec()
+	}
+	if f.bad {
+		return nil, nil
+	}
+	return e, f.rest
 }
 
 // replay applies a log record. ok is false if the record is invalid. fresh is
@@ -284,7 +337,7 @@ func (c *catalog) encode(generation uint64, position commitlog.Position, keys *k
 	}
 	out := make([]byte, catalogHead, size) // at once: a catalog can have many megabytes
 	little.PutUint32(out, magicCatalog)
-	little.PutUint16(out[4:], catalogVersion)
+	little.PutUint16(out[4:], c.version)
 	little.PutUint64(out[8:], generation)
 	body := little.AppendUint64(out, c.identity)
 	body = little.AppendUint64(body, uint64(position))
@@ -306,11 +359,12 @@ func (c *catalog) decode(b []byte, keys *keyring) error {
 	if end < catalogHead || little.Uint32(b) != magicCatalog || xxhash.Sum64(b[:end]) != little.Uint64(b[end:]) {
 		return ErrCorrupt
 	}
-	if v := little.Uint16(b[4:]); v > catalogVersion {
-		return fmt.Errorf("%w: format %d, this one knows %d", ErrVersion, v, catalogVersion)
-	} else if v != catalogVersion {
+	if c.version = little.Uint16(b[4:]); c.version > catalogVersion {
+		return fmt.Errorf("%w: format %d, this one knows %d", ErrVersion, c.version, catalogVersion)
+	} else if c.version < catalogAlone {
 		return ErrCorrupt
 	}
+	c.raised = c.version == catalogVersion
 	c.generation = little.Uint64(b[8:])
 	body, err := keys.openCatalog(b[:catalogHead], b[catalogHead:end])
 	if err != nil {

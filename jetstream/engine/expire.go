@@ -35,6 +35,9 @@ const (
 // schedule finds the next expiry time of a changed stream. That may require
 // reading the first message from disk, so it is done only if necessary.
 func (s *Shard) schedule(st *StreamAsset, now int64) {
+	if !st.expires() {
+		return
+	}
 	if st.paused() {
 		s.postponeExpiry(st, now)
 		return
@@ -56,6 +59,8 @@ func (s *Shard) schedule(st *StreamAsset, now int64) {
 func (s *Shard) reschedule(st *StreamAsset, now int64) {
 	at, some, err := st.Messages.NextExpiry()
 	switch {
+	case !st.expires():
+		at = 0
 	case err != nil:
 		at = now + 60e9 // the message is damaged, which its readers will notice
 	case !some:
@@ -75,6 +80,12 @@ func (s *Shard) expire(now int64) (more bool) {
 		st := s.timers[0].StreamAsset
 		if st.paused() {
 			s.postponeExpiry(st, now)
+			continue
+		}
+		if g := st.group; g != nil && g.MayWrite() != nil {
+			if s.timers.set(st, 0); st.expires() {
+				s.timers.set(st, now+expiryRetry)
+			}
 			continue
 		}
 		before, _ := st.Messages.Held()

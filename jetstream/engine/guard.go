@@ -154,6 +154,9 @@ func (g *guard) visit(e *Engine, n int) {
 		}
 		w.stamps, w.seen, w.rest = stamps, true, (stamps[0].Size+stamps[1].Size)/guardBytes
 		s := e.shards[uint64(id)%uint64(len(e.shards))]
+		if x := e.catalog.find(id); x != nil && x.group != nil {
+			s = e.shardOfGroup(x.group.Group)
+		}
 		changed[s] = append(changed[s], id)
 	}
 	for s, ids := range changed {
@@ -186,6 +189,7 @@ func (g *guard) list(e *Engine) {
 // streamCensus is the census of a stream and its consumers.
 type streamCensus struct {
 	stream    *StreamAsset
+	messages  *store.Messages // a group may replace them meanwhile
 	own       *store.Census
 	consumers map[ID]*store.Census
 	err       error // of making a missing folder
@@ -221,7 +225,7 @@ func (s *Shard) census(ids ...ID) {
 }
 
 func censusOf(st *StreamAsset) *streamCensus {
-	n := &streamCensus{stream: st, own: st.Messages.Census(), consumers: map[ID]*store.Census{}}
+	n := &streamCensus{stream: st, messages: st.Messages, own: st.Messages.Census(), consumers: map[ID]*store.Census{}}
 	for id, c := range st.consumers {
 		if census := c.State.Census(); census != nil {
 			n.consumers[id] = census
@@ -248,7 +252,7 @@ func (n *streamCensus) run(e *Engine) {
 // counted handles the result of a census.
 func (s *Shard) counted(n *streamCensus) {
 	st, own, consumers := n.stream, n.own, n.consumers
-	if st.removed || s.failed != nil {
+	if st.removed || s.failed != nil || st.Messages != n.messages {
 		return
 	}
 	if st.paused() {
@@ -304,6 +308,7 @@ func (e *Engine) rescueCatalog() error {
 	c := newCatalog()
 	e.catalog.mu.Lock()
 	c.identity, c.next, c.position, c.generation = e.catalog.identity, e.catalog.next, e.catalog.position, e.catalog.generation
+	c.version = e.catalog.version
 	e.catalog.mu.Unlock()
 	for _, x := range e.catalog.all() {
 		if x.stream == 0 && !e.missing(path.Join(streamDir(x.id), messagesDir)) || c.find(x.stream) != nil {

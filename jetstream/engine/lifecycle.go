@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"path"
 
+	"peregrine/internal/raft"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 )
@@ -89,7 +90,7 @@ func (s *Shard) note(kind commitlog.Kind, body []byte) {
 // CreateConsumer creates a consumer of a stream. The consumer survives a restart
 // once the mark is durable. The consumer of a memory stream is in memory too.
 func (s *Shard) CreateConsumer(st *StreamAsset, meta []byte) (*ConsumerAsset, error) {
-	if st.owner == nil {
+	if st.owner == nil || st.group != nil {
 		return s.CreateMemoryConsumer(st, meta)
 	}
 	if s.failed != nil {
@@ -103,8 +104,11 @@ func (s *Shard) CreateConsumer(st *StreamAsset, meta []byte) (*ConsumerAsset, er
 }
 
 // CreateMemoryConsumer creates a consumer that writes nothing to disk and ends with
-// the process, whatever the storage of its stream is.
+// the process, whatever the storage of its stream is. A group stores all its consumers alike.
 func (s *Shard) CreateMemoryConsumer(st *StreamAsset, meta []byte) (*ConsumerAsset, error) {
+	if st.group != nil {
+		return st.group.createConsumer(meta)
+	}
 	if s.failed != nil {
 		return nil, s.failed
 	}
@@ -125,7 +129,9 @@ func (s *Shard) newConsumer(st *StreamAsset, meta []byte) *ConsumerAsset {
 // UpdateStream changes a stream's meta.
 func (s *Shard) UpdateStream(st *StreamAsset, meta []byte) {
 	st.meta = meta
-	if st.owner != nil {
+	if st.group != nil {
+		st.group.updateStream()
+	} else if st.owner != nil {
 		s.put(&entry{id: st.id, meta: meta})
 	}
 }
@@ -133,15 +139,22 @@ func (s *Shard) UpdateStream(st *StreamAsset, meta []byte) {
 // UpdateConsumer changes a consumer's meta.
 func (s *Shard) UpdateConsumer(c *ConsumerAsset, meta []byte) {
 	c.meta = meta
-	if c.owner != nil {
+	if g := c.stream.group; g != nil {
+		g.updateConsumer(c)
+	} else if c.owner != nil {
 		s.put(&entry{id: c.id, stream: c.stream.id, meta: meta})
 	}
 }
 
 // DeleteStream deletes a stream with its consumers. It disappears at once from
 // this process. The deletion survives a crash once the mark is durable; then
-// the files are removed.
+// the files are removed. Of a group, it deletes the local replica, whose application
+// gets no more calls.
 func (s *Shard) DeleteStream(st *StreamAsset) {
+	if g := st.group; g != nil && g.err == nil {
+		g.leads = false
+		g.close(raft.ErrClosed)
+	}
 	for c := range byID(st.consumers) {
 		s.deleteConsumer(c, func() error { return nil }) // the files are deleted together with the folder
 	}
@@ -169,6 +182,10 @@ func (s *Shard) Forget(id ID) {
 
 // DeleteConsumer deletes a consumer.
 func (s *Shard) DeleteConsumer(c *ConsumerAsset) {
+	if g := c.stream.group; g != nil {
+		g.deleteConsumer(c)
+		return
+	}
 	s.deleteConsumer(c, func() error { return s.engine.removeConsumer(c.id, c.stream.id) })
 }
 

@@ -113,7 +113,8 @@ func (p *opening) run() error {
 	if err := p.spill(); err != nil {
 		return err
 	}
-	if err := p.renewCatalog(); err != nil {
+	p.report.Clustered = e.catalog.raised
+	if err := p.renewCatalog(p.finishGroups()); err != nil {
 		return err
 	}
 	if err := p.tidy(); err != nil {
@@ -163,14 +164,14 @@ func (p *opening) checkLog() error {
 }
 
 // renewCatalog writes the catalog's files if they are new or if the key has
-// changed.
-func (p *opening) renewCatalog() error {
+// changed, and if it is forced to.
+func (p *opening) renewCatalog(forced bool) error {
 	e := p.e
 	fresh, err := e.ring.fill()
 	if err != nil {
 		return err
 	}
-	if p.found && !fresh && !e.ring.stale {
+	if p.found && !fresh && !forced && !e.ring.stale {
 		return nil
 	}
 	if err := p.makeFolders(); err != nil {
@@ -232,6 +233,10 @@ func (p *opening) each(list []*entry, open func(*entry)) {
 // openStream opens a stream of the catalog. logged is the position of its entry if only the log
 // has the entry, else 0.
 func (p *opening) openStream(x *entry, logged commitlog.Position) {
+	if x.group != nil {
+		p.openGroup(x, logged)
+		return
+	}
 	e := p.e
 	s := e.shards[uint64(x.id)%uint64(len(e.shards))]
 	o := e.options.Stream(x.id, x.meta)
@@ -502,6 +507,9 @@ func (p *opening) claim() error {
 	}
 	for _, s := range e.shards {
 		for _, st := range s.list {
+			if st.group != nil {
+				continue
+			}
 			if err := st.Messages.Recovered(); err != nil {
 				return fmt.Errorf("engine: recover %d: %w", st.id, err)
 			}
@@ -517,6 +525,7 @@ func (p *opening) claim() error {
 		e.catalogOwner.Need(e.catalog.position)
 	}
 	e.catalog.used(p.largest)
+	p.claimGroups()
 	p.dropUnknown(first)
 	if e.log.Forgetting() {
 		e.erased.Store(true)

@@ -160,6 +160,8 @@ type Report struct {
 	Log *commitlog.Report
 	// Fresh means that there was no catalog, so the directory is new.
 	Fresh bool
+	// Clustered means that the directory has had groups, and so has format version 2.
+	Clustered bool
 	// Streams and Consumers are the numbers of opened streams and consumers.
 	Streams, Consumers int
 	// Replayed is the number of log records that were applied.

@@ -43,11 +43,14 @@ func (p *opening) record(r commitlog.Record) error {
 		l = p.window.list(a)
 	}
 	a := l.asset
-	if a.stream != nil && erases(uint8(kind)) {
+	if a.stream != nil && (erases(uint8(kind)) || kind == kindRaftErase) {
 		p.e.erased.Store(true) // perhaps not all files were overwritten
 	}
 	if r.Position < a.position || r.Position <= a.tail {
 		return nil
+	}
+	if g := a.groupOf(); g != nil {
+		g.journal.positions = append(g.journal.positions, r.Position)
 	}
 	if p.window.add(l, r.Position, kind, data); p.window.bytes >= windowBytes {
 		p.replayLater()
@@ -57,7 +60,9 @@ func (p *opening) record(r commitlog.Record) error {
 
 // replay replays one record.
 func (a *asset) replay(kind commitlog.Kind, data []byte) (err error) {
-	if a.stream != nil {
+	if g := a.groupOf(); g != nil {
+		g.replay(kind, data)
+	} else if a.stream != nil {
 		err = a.stream.Messages.Replay(uint8(kind), data)
 	} else {
 		err = a.shard.consumers[a.id].State.Replay(uint8(kind), data)
@@ -169,7 +174,11 @@ func (p *opening) damage(d commitlog.Damage) error {
 
 // logDamaged records that a range of the replayed log is missing.
 func (st *StreamAsset) logDamaged() {
-	st.Messages.LogDamaged()
-	st.lacks = true
+	if st.group != nil {
+		st.group.logDamaged()
+	} else {
+		st.Messages.LogDamaged()
+		st.lacks = true
+	}
 	st.marked = 1 // the checkpoint does not include this change
 }

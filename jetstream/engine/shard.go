@@ -100,6 +100,7 @@ type Shard struct {
 	starved       []*asset // assets whose jobs wait for disk space
 	disk          diskWatch
 	memory        shardMemory
+	groups        groups
 	closing       bool
 	idle          bool // closed, and all work is done
 }
@@ -219,6 +220,10 @@ func (s *Shard) Step(now int64) (more bool) {
 		s.closing = true
 		s.wantAll()
 	}
+	replicates := s.groups.Raft != nil
+	if replicates {
+		s.receive(now)
+	}
 	if !s.closing && (s.failed != nil || !s.Full()) {
 		if s.app != nil {
 			more = s.app.Turn(now)
@@ -226,6 +231,9 @@ func (s *Shard) Step(now int64) (more bool) {
 		more = s.failed == nil && s.expire(now) || more
 	}
 	proceeds := s.proceed(now)
+	if replicates {
+		s.replicate(now)
+	}
 	s.flush()
 	s.settle(now)
 	s.balance(now)
@@ -238,7 +246,7 @@ func (s *Shard) Step(now int64) (more bool) {
 	s.trim(now)
 	s.scrub(now)
 	s.idle = s.closing && s.finished()
-	return proceeds || more && (s.failed != nil || !s.Full())
+	return proceeds || replicates && s.groupsDue() || more && (s.failed != nil || !s.Full())
 }
 
 // collect handles the messages in the inbox.
@@ -322,13 +330,13 @@ func (s *Shard) confirm() {
 // interval.
 const flightsMax = 4096
 
-// hasten ends a sync interval early if a checkpoint, the catalog, the removal
+// hasten ends a sync interval early if a group, a checkpoint, the catalog, the removal
 // of files or a stop waits for the disk.
 func (s *Shard) hasten() {
 	if s.engine.options.Log.SyncInterval <= 0 || s.failed != nil || s.synced == s.handed {
 		return
 	}
-	if len(s.waiting) > 0 || len(s.removals) > 0 || s.closing || len(s.flights) > flightsMax || s.engine.snapshotWaits.Load() {
+	if s.groups.marked > s.synced || len(s.waiting) > 0 || len(s.removals) > 0 || s.closing || len(s.flights) > flightsMax || s.engine.snapshotWaits.Load() {
 		s.engine.log.Sync()
 	}
 }
@@ -365,6 +373,9 @@ func (s *Shard) flush() {
 		}
 		s.relief = s.relief || b.Urgent
 		s.end = b.End()
+		if len(s.groups.unplaced) > 0 {
+			s.groups.place(b, s.handed)
+		}
 		s.handed += Mark(b.Len())
 		s.wrote(b.Bytes())
 		s.fly(flight{s.end, s.handed})
@@ -378,7 +389,7 @@ func (s *Shard) flush() {
 // blocked reports whether a checkpoint, or the catalog, waits until the log has
 // taken records.
 func (s *Shard) blocked() bool {
-	if s.engine.snapshotWaits.Load() && s.noted > s.handed {
+	if s.engine.snapshotWaits.Load() && s.noted > s.handed || s.groups.blocked(s.handed) {
 		return true
 	}
 	for _, list := range [][]*asset{s.waiting, s.due} {
@@ -423,7 +434,9 @@ func (s *Shard) fail(err error) {
 	}
 	s.failed = err
 	for _, st := range s.list {
-		st.stop(err)
+		if st.stop(err); st.group != nil {
+			st.group.Stop(err)
+		}
 	}
 	for _, c := range s.consumers {
 		c.stop(err)
@@ -435,6 +448,12 @@ func (s *Shard) fail(err error) {
 
 // assetFailed reports a stream or consumer that has stopped.
 func (s *Shard) assetFailed(a *asset, err error) {
+	if g := a.groupOf(); g != nil {
+		if !g.reloading {
+			g.Stop(failure(err))
+		}
+		return
+	}
 	if s.failed != nil || s.app == nil {
 		return
 	}

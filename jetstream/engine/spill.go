@@ -156,6 +156,9 @@ func (p *opening) applyTail(a *asset, t tailItem, opener *recordOpener) error {
 			return err
 		}
 	}
+	if g := a.groupOf(); g != nil {
+		g.journal.hold(data, nil)
+	}
 	err := a.replay(kind, data)
 	if err == nil {
 		p.report.Replayed++

@@ -50,11 +50,15 @@ func (s *Shard) start(a *asset) {
 		s.postpone(a.stream, func() { s.due = append(s.due, a) })
 		return
 	}
-	if s.awaitsFolder(a) {
+	g := a.groupOf()
+	if g != nil && g.reloading && g.err == nil || s.awaitsFolder(a) {
 		return
 	}
 	if a.store.stopped() != nil {
 		s.spillStopped(a)
+		return
+	}
+	if g != nil && !g.mayWork() {
 		return
 	}
 	if a.store.full() {
@@ -207,7 +211,12 @@ func (s *Shard) saveCatalog(now int64) {
 			s.fail(k.err)
 			return
 		}
-		c.saved(k)
+		raised := c.clustered()
+		if c.saved(k); raised != c.clustered() {
+			for _, other := range e.shards {
+				other.bell.ring() // see CreateGroup
+			}
+		}
 		e.catalogOwner.Need(k.position)
 		if oldest := e.catalogOwner.Oldest(); oldest != 0 && oldest < s.catalogBefore {
 			s.saveAt = 0
@@ -278,5 +287,8 @@ func (s *Shard) trim(now int64) {
 		st := s.list[s.trimmed]
 		s.trimmed++
 		st.age(st.Messages.Read())
+		if st.group != nil {
+			st.group.age(now)
+		}
 	}
 }

@@ -154,7 +154,7 @@ func (s *Messages) load(b *block, slot int, m *Message) error {
 		return err
 	}
 	if err := recordOf(raw, m, s.identity); err != nil || m.Seq != b.first+Seq(slot) {
-		return fmt.Errorf("store: load %d: block %d at %d: %w", b.first+Seq(slot), b.id, b.ix.offset[slot], ErrCorrupt)
+		return s.unreadable(fmt.Errorf("store: load %d: block %d at %d: %w", b.first+Seq(slot), b.id, b.ix.offset[slot], ErrCorrupt))
 	}
 	return nil
 }
@@ -179,13 +179,13 @@ func (s *Messages) raw(b *block, slot int) ([]byte, error) {
 			var m Message
 			record := sparedRecords(err, b.file, c.place, from-c.start, to-c.start)
 			if recordOf(record, &m, s.identity) != nil {
-				return nil, err
+				return nil, s.unreadable(err)
 			}
 			return record, nil
 		}
 	}
 	if int(to-c.start) > len(records) || to-from < recordMin {
-		return nil, fmt.Errorf("store: load %d: block %d at %d: %w", b.first+Seq(slot), b.id, from, ErrCorrupt)
+		return nil, s.unreadable(fmt.Errorf("store: load %d: block %d at %d: %w", b.first+Seq(slot), b.id, from, ErrCorrupt))
 	}
 	return records[from-c.start : to-c.start : to-c.start], nil
 }
@@ -206,7 +206,7 @@ func (s *Messages) place(b *block, m *Message, size int) []byte {
 	at := len(c.mem)
 	c.mem = grow(c.mem, size, s.options.ChunkBytes)[:at+size]
 	if s.encoded != nil {
-		copy(c.mem[at:], s.encoded)
+		s.copyRecord(c.mem[at:])
 	} else {
 		putRecord(c.mem[at:], m, s.identity)
 	}

@@ -97,13 +97,13 @@ func (b *block) filled() (end int64) {
 // stateJob returns the job that makes a checkpoint durable.
 func (s *Messages) stateJob(c *checkpoint) *Job {
 	generation := s.generation + 1
-	key := s.key
+	key, attach := s.key, s.attachment()
 	list, proven := append([]garbage{}, s.garbage[:c.garbage]...), s.proven
 	return &Job{
 		retry: func() {}, // nothing to do: s.next still has the checkpoint
 		run: func(j *Job) error {
 			d := disk{files: j.files, key: key, codec: j.codec}
-			content, err := d.encodeState(append(c.state.append(nil), c.head...), generation)
+			content, err := d.encodeState(attach(append(c.state.append(nil), c.head...)), generation)
 			if err != nil {
 				return err
 			}

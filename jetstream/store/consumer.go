@@ -205,14 +205,16 @@ func (c *ConsumerState) apply(ch *ConsumerChange) {
 
 // Replay applies a record of the log. Errors: ErrCorrupt.
 func (c *ConsumerState) Replay(kind uint8, payload []byte) error {
-	var ch ConsumerChange
+	e := spareEdits.Get().(*consumerEdits)
+	defer e.release()
+	ch := &e.change
 	if kind != logConsumer && kind != logConsumerAnew || !ch.decode(payload) {
 		return ErrCorrupt
 	}
 	if kind == logConsumerAnew {
 		c.pending = pendingSet{}
 	}
-	c.apply(&ch)
+	c.apply(ch)
 	return nil
 }
 

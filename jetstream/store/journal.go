@@ -106,7 +106,7 @@ func (s *Messages) replayMessages(b []byte) error {
 			return ErrCorrupt
 		}
 		var m Message
-		if err := recordOf(b[:n], &m, s.identity); err != nil {
+		if err := recordOf(b[:n], &m, s.identity^s.rebind); err != nil {
 			return err
 		}
 		if m.Seq <= s.last {

@@ -34,6 +34,7 @@ type Messages struct {
 	removing *seqset.Set // messages that the current change has removed, for the log
 	stopped  error
 	encoded  []byte // record of the message that is being replayed; nil: it must be encoded
+	rebind   uint64 // turns the sum of that record into one of this stream
 	scratch  scratch
 	meter
 
@@ -274,7 +275,7 @@ func (s *Messages) columns(b *block) error {
 		return nil
 	}
 	s.spend(stepsColumn * uint64(b.slots))
-	return s.loadColumns(b)
+	return s.unreadable(s.loadColumns(b))
 }
 
 // nameOf returns the subject of a slot. The block's columns must be loaded.

@@ -26,6 +26,9 @@ type Report struct {
 	// Quarantined lists files that the state does not mention. Open moved them to
 	// the folder quarantine.
 	Quarantined []string
+	// Attachment is the part of the checkpoint that belongs to the owner of a stream
+	// with replicas; otherwise nil.
+	Attachment []byte
 }
 
 // quarantineDir is the folder for files that the state does not mention.
@@ -56,7 +59,7 @@ func Open(o Options, f Files) (*Messages, *Report, error) {
 	if err := s.setKeys(); err != nil {
 		return nil, nil, err
 	}
-	r.Position = s.position
+	r.Position, r.Attachment, s.attached = s.position, s.attached, nil
 	if err := s.tidyFolder(r); err != nil {
 		return nil, nil, err
 	}

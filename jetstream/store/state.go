@@ -209,7 +209,7 @@ func (s *Messages) decodeState(b []byte) error {
 	for range r.count(16) {
 		s.decodeBlock(r)
 	}
-	if r.bad || len(r.b) > 0 || s.first > s.last+1 {
+	if s.takeAttachment(r); r.bad || len(r.b) > 0 || s.first > s.last+1 {
 		return ErrCorrupt
 	}
 	return s.checkBlocks()

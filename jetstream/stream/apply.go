@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"
 )
@@ -104,6 +105,9 @@ func (s *Stream) remember(op *Op, seq store.Seq) {
 	s.lastID = append(s.lastID[:0], op.ID...)
 	if len(op.ID) > 0 {
 		s.ids.add(op.ID, seq, op.Time)
+		if k := s.options.IDs; k != nil {
+			k.KeepID(op.ID, seq, op.Time, nanos.Add(op.Time, s.ids.window))
+		}
 	}
 }
 

@@ -56,8 +56,26 @@ func (s *Stream) startLearning(now int64) error {
 	} else {
 		from = last
 	}
+	if k := s.options.IDs; k != nil && !s.config.AllowMsgSchedules {
+		if last = min(last, k.KeptFrom()-1); from > last {
+			return nil
+		}
+	}
 	s.learning = learning{stage: learnWindow, next: from, last: last, window: from, now: now}
 	return nil
+}
+
+// recallIDs adds the ids of Options.IDs, after the older ones were learnt from messages.
+func (s *Stream) recallIDs() {
+	if s.options.IDs == nil {
+		return
+	}
+	_, last := s.messages.Bounds()
+	s.options.IDs.KeptIDs(func(id []byte, seq store.Seq, at int64) {
+		if s.ids.add(id, seq, at); seq == last {
+			s.lastID = append(s.lastID[:0], id...)
+		}
+	})
 }
 
 // Learning reports whether message ids are still missing. Until then the stream must not
@@ -99,6 +117,9 @@ func (s *Stream) Unlearnt(out []store.View) ([]store.View, error) {
 // learning.
 func (s *Stream) nextStage() {
 	l := &s.learning
+	if l.stage == learnWindow {
+		s.recallIDs()
+	}
 	if l.stage == learnWindow && s.config.AllowMsgSchedules {
 		first, _ := s.messages.Bounds()
 		l.stage, l.next, l.last = learnRest, first, l.window-1
@@ -120,8 +141,10 @@ func (s *Stream) Learn(m *store.Message) error {
 	var h api.Headers
 	h.Parse(m.Header)
 	if id := h.Value(m.Header, api.HeaderMsgID); id != nil && l.stage == learnWindow {
-		s.ids.add(id, m.Seq, m.Time)
-		if m.Seq == l.last {
+		if k := s.options.IDs; k == nil || m.Seq < k.KeptFrom() {
+			s.ids.add(id, m.Seq, m.Time)
+		}
+		if _, last := s.messages.Bounds(); m.Seq == last {
 			s.lastID = append(s.lastID[:0], id...)
 		}
 	}

@@ -21,6 +21,19 @@ type Options struct {
 	// MaxPayload bounds the messages that the stream itself creates, in bytes; 0 is no
 	// limit.
 	MaxPayload int
+	// IDs is set for a stream with replicas.
+	IDs IDKeeper
+}
+
+// An IDKeeper keeps the ids of the duplicate window on all replicas, so that a new leader knows them
+// without reading messages, also for messages that are gone.
+type IDKeeper interface {
+	// KeepID keeps the id of a message that was stored at a time, at least until another time.
+	KeepID(id []byte, seq store.Seq, at, until int64)
+	// KeptFrom returns the sequence from which on the ids of all messages are kept.
+	KeptFrom() store.Seq
+	// KeptIDs calls visit for the kept ids, oldest first. id is borrowed.
+	KeptIDs(visit func(id []byte, seq store.Seq, at int64))
 }
 
 // A Stream is one stream. It belongs to one goroutine.
@@ -69,7 +82,11 @@ func New(o Options, now int64) (*Stream, error) {
 		return nil, err
 	}
 	s.messages.OnRemoved(s.removed)
-	return s, s.startLearning(now)
+	err := s.startLearning(now)
+	if !s.Learning() {
+		s.recallIDs()
+	}
+	return s, err
 }
 
 // adopt sets the fields that depend only on the configuration.

@@ -1,0 +1,358 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/commitlog"
+	"peregrine/jetstream/store"
+)
+
+// A Group is the local replica of a stream that has replicas on several servers, together with the
+// stream's consumers. It belongs to its shard's goroutine. Groups serve the server itself: their
+// methods use internal types, so other programs cannot create one.
+//
+// The leader changes the stream and its consumers with the same calls as without a group. The group
+// captures the log records of these changes, and proposes those of one step as one raft entry.
+// Followers replay the entry after its commit.
+//
+//	leader     stores ─▶ records ─▶ entry ─▶ raft ─▶ commit log, peers ──commit──▶ Safe
+//	follower                                 raft ─▶ commit log ─────────commit──▶ replay ─▶ stores
+//
+// A group is one owner in the commit log, and its only records there are those of raft. Its
+// checkpoint is the state file of its messages, with everything else as an attachment.
+//
+// # Invariants
+//
+//	G1 Safe covers only records whose entry the present leadership has committed.
+//	G2 Every change of the content is in an entry, or the group reloads.
+//	G3 A checkpoint holds messages, consumers and raft state of one committed index.
+//	G4 The log keeps every record that the last durable checkpoint does not replace.
+//	G5 Local damage is never proposed. The replica stops with raft.ErrLostState, and the catalog
+//	   remembers that.
+type Group struct {
+	stream  *StreamAsset
+	spec    GroupSpec
+	options StreamOptions
+	first   []byte // the stream's meta until the first checkpoint
+	app     GroupApp
+	raft    *raft.Replica // nil until the group has started
+	content *groupContent
+	journal journal
+	err     error
+
+	recovery *raft.Recovery // from the opening until the start
+
+	leadership
+	checkpoints
+
+	reloading bool       // the content is invalid, and will be replaced
+	reloadDue bool       // raft has named the index, and no worker has begun
+	reloadTo  raft.Index // that index
+	suspended bool       // a snapshot changes the content, so entries and checkpoints wait
+	stalled   bool       // raft waits for Resume
+	stopDue   bool       // the application has not heard of err yet
+	dirty     bool       // in the shard's list
+}
+
+// A GroupSpec describes the local replica of a group.
+type GroupSpec struct {
+	Group   raft.GroupID
+	Replica raft.ReplicaID
+	// Voters are the founders of the group, the preferred leader first. With Join, they are the
+	// members as far as the caller knows.
+	Voters []raft.ReplicaID
+	// Join means that the group exists already. The replica stays empty until it gets a snapshot.
+	Join bool
+	// OnlyInStart is for streams in memory, see raft.Spec.
+	OnlyInStart uint64
+}
+
+// A GroupApp serves the stream of a group. The shard calls it outside of App.Turn, also while the
+// log is full. A method that leaves work for a turn must call Shard.Ring.
+type GroupApp interface {
+	// Lead starts a leadership. The stores hold all committed changes and nothing else.
+	Lead(term raft.Term)
+	// Release reports that Group.Safe has reached safe, and raft.Replica.Confirm the given round.
+	Release(safe Mark, confirmed raft.Round)
+	// Proceed reports that MayWrite succeeds again after it has returned raft.ErrBusy.
+	Proceed()
+	// Follow ends a leadership. The application must drop all output that is not safe. A change of a
+	// store from now on causes a reload.
+	Follow()
+	// Applied reports a committed change on a follower. A former leader gets an empty change when all
+	// its own changes have turned out to be committed.
+	Applied(Change)
+	// Replaced reports that a reload or a snapshot has replaced the content. The StreamAsset is the
+	// same, but its Messages and all its consumers are new objects.
+	Replaced()
+	// SendSnapshot and Changed are those of raft.Machine.
+	SendSnapshot(to raft.ReplicaID)
+	Changed()
+	// Stopped is the last call, see Group.Err. The files stay until Shard.DeleteStream.
+	Stopped(err error)
+}
+
+// A Change describes an entry that a follower has applied.
+type Change struct {
+	Meta      bool     // the stream has another meta
+	Consumers bool     // a consumer was created, updated or deleted
+	Told      [][]byte // see Group.Tell; borrowed
+}
+
+// unserved is the application of a group that has none yet.
+type unserved struct{}
+
+func (unserved) Lead(raft.Term)              {}
+func (unserved) Release(Mark, raft.Round)    {}
+func (unserved) Proceed()                    {}
+func (unserved) Follow()                     {}
+func (unserved) Applied(Change)              {}
+func (unserved) Replaced()                   {}
+func (unserved) SendSnapshot(raft.ReplicaID) {}
+func (unserved) Changed()                    {}
+func (unserved) Stopped(error)               {}
+
+// CreateGroup creates the local replica of a group, with an empty stream. All founders need the same
+// meta, limits and first sequence. done runs on the shard's goroutine, perhaps before CreateGroup
+// returns. The first group in files raises the version of the directory, which takes a sync.
+//
+// The shard must have the index of the group's id modulo the number of shards, and Replicate must
+// have been called. Errors: raft.ErrInvalid, raft.ErrLostState, ErrClosing, and that of Shard.Err.
+func (s *Shard) CreateGroup(spec GroupSpec, meta []byte, o StreamOptions, done func(*Group, error)) {
+	switch e := s.engine; {
+	case s.failed != nil:
+		done(nil, s.failed)
+	case s.closing:
+		done(nil, ErrClosing)
+	case s.groups.Raft == nil || e.shardOfGroup(spec.Group) != s || len(spec.Voters) > votersMax:
+		done(nil, fmt.Errorf("%w: group %d with %d voters on shard %d", raft.ErrInvalid, spec.Group, len(spec.Voters), s.index))
+	case !o.Memory && !e.catalog.clustered():
+		s.groups.unraised = append(s.groups.unraised, func() { s.CreateGroup(spec, meta, o, done) })
+		e.raiseVersion()
+	default:
+		done(s.createGroup(spec, meta, o))
+	}
+}
+
+func (s *Shard) createGroup(spec GroupSpec, meta []byte, o StreamOptions) (*Group, error) {
+	if s.groups.Raft.Replica(spec.Group) != nil {
+		return nil, fmt.Errorf("%w: group %d has a replica here", raft.ErrInvalid, spec.Group)
+	}
+	g := s.newGroup(s.newID(), spec, meta, o)
+	st := g.stream
+	c, err := g.newContent()
+	if err != nil {
+		return nil, err
+	}
+	g.install(c)
+	s.join(st)
+	if !o.Memory {
+		st.own()
+		s.lacksFolder(st, &unfiled{entry: s.mark + 1, created: s.mark + 1, position: s.engine.log.Synced()})
+		s.put(&entry{id: st.id, meta: meta, group: &g.spec})
+	}
+	if err := g.found(); err != nil {
+		s.DeleteStream(st)
+		return nil, err
+	}
+	return g, nil
+}
+
+// newGroup returns a group without content.
+func (s *Shard) newGroup(id ID, spec GroupSpec, meta []byte, o StreamOptions) *Group {
+	o.DirectBytes = -1 // an entry has to carry its messages
+	g := &Group{stream: s.newStream(id, meta, o), spec: spec, options: o, first: meta, app: unserved{}}
+	g.stream.group = g
+	return g
+}
+
+func (e *Engine) shardOfGroup(id raft.GroupID) *Shard {
+	return e.shards[uint64(id)%uint64(len(e.shards))]
+}
+
+func (g *Group) raftSpec() raft.Spec {
+	return raft.Spec{Group: g.spec.Group, Replica: g.spec.Replica, Machine: (*groupMachine)(g), Log: (*groupLog)(g), OnlyInStart: g.spec.OnlyInStart}
+}
+
+// found starts a replica that has never had durable raft state.
+func (g *Group) found() (err error) {
+	s := g.stream.shard
+	if g.spec.Join {
+		g.raft, err = s.groups.Raft.Join(g.raftSpec(), g.spec.Voters)
+	} else {
+		g.raft, err = s.groups.Raft.Found(g.raftSpec(), g.spec.Voters)
+	}
+	s.bell.ring()
+	return err
+}
+
+// Group returns the group of a replicated stream, or nil.
+func (st *StreamAsset) Group() *Group { return st.group }
+
+// groupOf returns the group of an asset that is a replicated stream, or nil.
+func (a *asset) groupOf() *Group {
+	if a.stream == nil {
+		return nil
+	}
+	return a.stream.group
+}
+
+// Stream returns the group's stream.
+func (g *Group) Stream() *StreamAsset { return g.stream }
+
+// Spec returns the description from the creation. It is immutable.
+func (g *Group) Spec() GroupSpec { return g.spec }
+
+// Raft returns the raft replica, or nil if the group has never started. Only the group may propose,
+// reload, begin checkpoints and close the replica.
+func (g *Group) Raft() *raft.Replica { return g.raft }
+
+// Err returns the reason why the replica takes no part in its group, or nil. After
+// raft.ErrLostState a new generation has to replace the replica. After other errors the next opening
+// tries again.
+func (g *Group) Err() error { return g.err }
+
+// Leads reports whether the group is between GroupApp.Lead and GroupApp.Follow.
+func (g *Group) Leads() bool { return g.leads }
+
+// Readable reports whether a follower may answer reads that tolerate a lag.
+func (g *Group) Readable() bool {
+	return g.err == nil && g.raft != nil && !g.reloading && !g.suspended && len(g.open) == 0 && g.raft.Current()
+}
+
+// SetApp sets the application. If the group leads already, SetApp calls Lead.
+func (g *Group) SetApp(app GroupApp) {
+	g.app = app
+	if g.leads && g.err == nil {
+		app.Lead(g.term)
+	}
+}
+
+// Damaged reports that a Reader could not read a message which the store has. The application calls
+// it before anything else draws a conclusion from that failure. Reads on the shard report themselves.
+func (g *Group) Damaged(err error) { g.unreadable(err, errors.Is(err, store.ErrCorrupt)) }
+
+// unreadable keeps a failed read from becoming a decision of the group (G5).
+func (g *Group) unreadable(err error, damaged bool) {
+	switch {
+	case damaged:
+		g.Stop(lostState(err))
+	case g.leads:
+		g.stream.shard.engine.options.Logf("engine: group %d reloads after a failed read: %v", g.spec.Group, err)
+		g.reload()
+	}
+}
+
+func lostState(cause error) error { return fmt.Errorf("%w: %w", raft.ErrLostState, cause) }
+
+// failure returns the error with which a group stops whose store has returned err.
+func failure(err error) error {
+	for _, damage := range []error{store.ErrCorrupt, store.ErrNotFound, store.ErrSequence, ErrCorrupt, commitlog.ErrCorrupt, commitlog.ErrDamaged} {
+		if errors.Is(err, damage) && !errors.Is(err, raft.ErrLostState) {
+			return lostState(err)
+		}
+	}
+	return err
+}
+
+// Stop ends the replica's part in its group until the next opening, or for good with
+// raft.ErrLostState. Changes that are not proposed yet never become safe. GroupApp.Stopped follows.
+func (g *Group) Stop(err error) {
+	if g.err != nil {
+		return
+	}
+	st, s := g.stream, g.stream.shard
+	g.close(err)
+	g.stopDue = true
+	g.touch()
+	s.engine.options.Logf("engine: replica %v of group %d has stopped: %v", g.spec.Replica, g.spec.Group, err)
+	if st.owner == nil {
+		return
+	}
+	if errors.Is(err, raft.ErrLostState) {
+		x := *s.engine.catalog.find(st.id)
+		x.lost = true
+		s.put(&x)
+	}
+	s.enqueue(&st.asset) // the log may wait for it
+}
+
+// close ends all work of the group.
+func (g *Group) close(err error) {
+	g.err, g.recovery, g.reloadDue = err, nil, false
+	g.discard(err)
+	g.journal = journal{}
+	if g.raft != nil {
+		g.raft.Close()
+	}
+}
+
+// discard makes the content read-only, and gives up its changes that are not proposed.
+func (g *Group) discard(reason error) {
+	g.content.live = false
+	g.content.messages.Stop(reason)
+	g.mark++ // later output has seen these changes
+	g.dropOpen()
+	g.cancelCheckpoint()
+	g.stream.shard.timers.set(g.stream, 0)
+}
+
+// groupMachine is a group as the raft.Machine of its replica.
+type groupMachine Group
+
+func (m *groupMachine) Apply(e raft.Entry) (done bool) {
+	g := (*Group)(m)
+	st, c := g.stream, g.content
+	switch {
+	case g.reloading:
+		return false
+	case st.paused() || g.suspended:
+		g.stalled = true
+		g.touch()
+		return false
+	case len(g.open) > 0:
+		g.reload()
+		return false
+	}
+	if c.apply(e); c.err != nil {
+		g.Stop(failure(c.err))
+		return false
+	}
+	st.wrote(c.applied.bytes, c.applied.retimed)
+	st.space.known = false
+	if c.applied.erases {
+		g.noteErasure()
+	}
+	g.app.Applied(c.applied.Change)
+	clear(c.applied.Told)
+	return true
+}
+
+func (m *groupMachine) Proceed()                       { m.app.Proceed() }
+func (m *groupMachine) SendSnapshot(to raft.ReplicaID) { m.app.SendSnapshot(to) }
+func (m *groupMachine) Changed()                       { m.app.Changed() }
+func (m *groupMachine) Stopped(err error)              { (*Group)(m).Stop(err) }
+
+// wrote counts records of a group's stream, as asset.Append does without a group.
+func (st *StreamAsset) wrote(bytes int, retimed bool) {
+	if !st.touched {
+		st.touched = true
+		st.shard.touched = append(st.shard.touched, &st.asset)
+	}
+	st.retimed = st.retimed || retimed
+	st.bytes += bytes
+	st.unmeasured += bytes
+	st.space.logged += bytes
+}
+
+// noteErasure makes the log overwrite the group's records so far, see erasures.
+func (g *Group) noteErasure() {
+	if s := g.stream.shard; g.stream.owner != nil {
+		s.erased = s.mark
+	} else {
+		g.wanted = true // the records in memory have the message, too
+		g.touch()
+	}
+}

@@ -1,0 +1,361 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/store"
+)
+
+// groupContent is all that the replicas of a group keep equal. A worker may build one that is not live.
+// It is the store.Log of its messages.
+type groupContent struct {
+	group *Group
+	live  bool // it is the valid content of its group
+
+	messages  *store.Messages
+	meta      []byte
+	consumers []*ConsumerAsset // ordered by key
+	nextKey   uint64
+	values    map[string][]byte
+	ids       keptIDs
+	run       run
+
+	applied appliedEntry
+	err     error // of the first entry that could not be applied
+}
+
+// appliedEntry describes the last entry that was applied.
+type appliedEntry struct {
+	Change
+	index   raft.Index
+	bytes   int  // of the records of messages
+	retimed bool // some of these are not new messages
+	erases  bool
+}
+
+// emptyContent returns a content without messages, and the options for opening these.
+func (g *Group) emptyContent() (*groupContent, StreamOptions) {
+	c, o := &groupContent{group: g, meta: g.first, nextKey: 1}, g.options
+	o.Options.Log = c
+	return c, o
+}
+
+// newContent returns the content of a group before its first entry. Any goroutine may call it.
+func (g *Group) newContent() (c *groupContent, err error) {
+	c, o := g.emptyContent()
+	if o.Memory {
+		c.messages = store.NewMemory(o.Options)
+	} else {
+		c.messages, err = g.stream.shard.engine.newMessages(g.stream.id, &o)
+	}
+	return c, err
+}
+
+// install makes c the content of the group. The store before it must have no job.
+func (g *Group) install(c *groupContent) {
+	st, s := g.stream, g.stream.shard
+	if old := g.content; old != nil && old != c {
+		old.live = false
+		for _, gone := range old.consumers {
+			s.unlist(gone)
+		}
+		if old.messages != c.messages {
+			old.messages.Close()
+		}
+	}
+	g.content, c.live = c, true
+	st.Messages, st.meta = c.messages, c.meta
+	st.Messages.LimitBlocks(s.engine.blockMax())
+	for _, consumer := range c.consumers {
+		s.enlist(consumer)
+	}
+}
+
+// enlist gives the consumer of a group its local number.
+func (s *Shard) enlist(c *ConsumerAsset) {
+	c.id = s.newID()
+	c.stream.consumers[c.id] = c
+	s.consumers[c.id] = c
+}
+
+func (s *Shard) unlist(c *ConsumerAsset) {
+	delete(c.stream.consumers, c.id)
+	delete(s.consumers, c.id)
+	c.removed = true
+	c.close()
+}
+
+// consumerLog is the consumer of a group as the store.Log of its state, which has no files.
+type consumerLog ConsumerAsset
+
+func (l *consumerLog) Append(kind uint8, head, body []byte) {
+	if !l.removed {
+		l.stream.group.content.capture(l.key, kind, head, body)
+	}
+}
+
+func (*consumerLog) End() uint64       { return 0 }
+func (*consumerLog) Committed() uint64 { return 0 }
+func (*consumerLog) Need(uint64)       {}
+
+func (c *groupContent) find(key uint64) (int, bool) {
+	return slices.BinarySearchFunc(c.consumers, key, func(x *ConsumerAsset, key uint64) int { return cmp.Compare(x.key, key) })
+}
+
+// addConsumer adds a consumer whose key is larger than all keys so far.
+func (c *groupContent) addConsumer(key uint64, meta []byte) *ConsumerAsset {
+	st := c.group.stream
+	x := &ConsumerAsset{stream: st, key: key}
+	x.asset = asset{meta: meta, shard: st.shard, store: x}
+	x.State = store.NewMemoryConsumer((*consumerLog)(x))
+	c.consumers, c.nextKey = append(c.consumers, x), key+1
+	if c.live {
+		st.shard.enlist(x)
+	}
+	return x
+}
+
+func (c *groupContent) removeConsumer(i int) {
+	if x := c.consumers[i]; x.id != 0 {
+		x.shard.unlist(x)
+	}
+	c.consumers = slices.Delete(c.consumers, i, i+1)
+}
+
+// createConsumer is Shard.CreateConsumer for a group.
+func (g *Group) createConsumer(meta []byte) (*ConsumerAsset, error) {
+	c := g.content
+	if !c.live {
+		return nil, cmp.Or(g.err, raft.ErrNotLeader)
+	}
+	c.capture(c.nextKey, recordMeta, nil, meta)
+	return c.addConsumer(c.nextKey, meta), nil
+}
+
+func (g *Group) updateConsumer(x *ConsumerAsset) {
+	if !x.removed {
+		g.content.capture(x.key, recordMeta, nil, x.meta)
+	}
+}
+
+func (g *Group) deleteConsumer(x *ConsumerAsset) {
+	c := g.content
+	if i, found := c.find(x.key); found && c.consumers[i] == x {
+		c.capture(x.key, recordDelete, nil, nil)
+		c.removeConsumer(i)
+	}
+}
+
+func (g *Group) updateStream() {
+	g.content.meta = g.stream.meta
+	g.content.capture(0, recordMeta, nil, g.stream.meta)
+}
+
+// SetValue stores a small value on all replicas, for state that belongs to no message and to no
+// consumer. nil deletes the value. value is borrowed. Only the leader may call SetValue.
+func (g *Group) SetValue(name string, value []byte) {
+	c := g.content
+	if _, known := c.values[name]; known || value != nil {
+		c.capture(0, recordValue, valueHead(name, value), value)
+		c.setValue(name, value)
+	}
+}
+
+func valueHead(name string, value []byte) []byte {
+	head := append(appendNumbers(nil, uint64(len(name))), name...)
+	if value != nil {
+		head = append(head, 1)
+	}
+	return head
+}
+
+func (c *groupContent) setValue(name string, value []byte) {
+	if value == nil {
+		delete(c.values, name)
+		return
+	}
+	if c.values == nil {
+		c.values = map[string][]byte{}
+	}
+	c.values[name] = bytes.Clone(value)
+}
+
+// Value returns a value of SetValue, which is immutable, or nil.
+func (g *Group) Value(name string) []byte { return g.content.values[name] }
+
+// Values calls visit for each value of SetValue, ordered by name.
+func (g *Group) Values(visit func(name string, value []byte)) {
+	for _, name := range slices.Sorted(maps.Keys(g.content.values)) {
+		visit(name, g.content.values[name])
+	}
+}
+
+// Tell adds bytes to the changes of this step that only the applications of followers get, in
+// Change.Told. A replica that restarts, reloads or gets a snapshot may miss them. data is borrowed.
+func (g *Group) Tell(data []byte) { g.content.capture(0, recordTold, nil, data) }
+
+// apply replays a committed entry. After an error, see groupContent.err, it does nothing.
+func (c *groupContent) apply(e raft.Entry) {
+	if c.err != nil {
+		return
+	}
+	c.applied = appliedEntry{Change: Change{Told: c.applied.Told[:0]}, index: e.Index}
+	series, err := c.run.add(e)
+	if series != nil {
+		err = c.replaySeries(series)
+	}
+	if err != nil {
+		c.err = fmt.Errorf("engine: entry %d of group %d: %w", e.Index, c.group.spec.Group, err)
+	}
+}
+
+func (c *groupContent) replaySeries(series []byte) error {
+	if len(series) < 8 {
+		return errEntry
+	}
+	last, err := c.replay(little.Uint64(series), series[8:])
+	if err == nil && last != recordFigures {
+		return errEntry
+	}
+	return err
+}
+
+// replay applies records, which are borrowed, and returns the kind of the last one. identity is that
+// of the store that has logged them.
+func (c *groupContent) replay(identity uint64, records []byte) (last uint8, err error) {
+	for f := (fields{rest: records}); len(f.rest) > 0 && err == nil; {
+		owner, kind, data := f.record()
+		switch last = kind; {
+		case f.bad:
+			err = errEntry
+		case owner != 0:
+			err = c.replayConsumer(owner, kind, data)
+		case kind >= recordMeta:
+			err = c.replayOwn(kind, data)
+		default:
+			a := &c.applied
+			a.bytes, a.retimed, a.erases = a.bytes+len(data), a.retimed || kind != store.LogMessage, a.erases || erases(kind)
+			err = c.messages.ReplayFrom(identity, kind, data)
+		}
+	}
+	return last, err
+}
+
+func (c *groupContent) replayConsumer(key uint64, kind uint8, data []byte) error {
+	i, found := c.find(key)
+	switch {
+	case !found && (kind != recordMeta || key < c.nextKey || key >= 1<<63):
+		return errEntry
+	case !found:
+		c.addConsumer(key, bytes.Clone(data))
+	case kind == recordMeta:
+		c.consumers[i].meta = bytes.Clone(data)
+	case kind == recordDelete:
+		c.removeConsumer(i)
+	default:
+		return c.consumers[i].State.Replay(kind, data)
+	}
+	c.applied.Consumers = true
+	return nil
+}
+
+// replayOwn replays a record that belongs to no store.
+func (c *groupContent) replayOwn(kind uint8, data []byte) error {
+	f := fields{rest: data}
+	switch kind {
+	case recordMeta:
+		if c.meta, c.applied.Meta = bytes.Clone(data), true; c.live {
+			c.group.stream.meta = c.meta
+		}
+	case recordFigures:
+		theirs := figures{f.number(), f.number(), f.number(), f.number()}
+		if ours := figuresOf(c.messages); f.done() && ours != theirs {
+			return fmt.Errorf("the leader has %v, this replica has %v: %w", theirs, ours, ErrCorrupt)
+		}
+	case recordValue:
+		if name := string(f.bytes()); len(f.rest) == 0 {
+			c.setValue(name, nil)
+		} else {
+			c.setValue(name, f.rest[1:])
+		}
+	case recordTold:
+		c.applied.Told = append(c.applied.Told, data)
+	case recordID, recordIDsFrom, recordIDChunk:
+		c.ids.replay(kind, &f)
+	case recordNextKey:
+		c.nextKey = max(c.nextKey, f.number())
+	case recordRun:
+		c.run = run{index: raft.Index(f.number()), term: raft.Term(f.number())}
+		c.run.series = bytes.Clone(f.rest)
+	default:
+		return fmt.Errorf("%w: a record of kind %d", ErrVersion, kind)
+	}
+	if f.bad {
+		return errEntry
+	}
+	return nil
+}
+
+// frozenContent is a content without its messages at one moment. It shares the parts that never
+// change, so that a job can do most of the encoding.
+type frozenContent struct {
+	meta   []byte
+	keys   []uint64
+	metas  [][]byte // by consumer, like keys
+	rest   []byte   // records
+	chunks []idChunk
+}
+
+func (c *groupContent) freeze() *frozenContent {
+	f := &frozenContent{meta: c.meta, keys: make([]uint64, len(c.consumers)), metas: make([][]byte, len(c.consumers))}
+	var state []byte
+	for i, x := range c.consumers {
+		var kind uint8
+		kind, state = x.State.AppendRecord(state[:0])
+		f.keys[i], f.metas[i], f.rest = x.key, x.meta, appendRecord(f.rest, x.key, kind, nil, state)
+	}
+	f.rest = appendRecord(f.rest, 0, recordNextKey, appendNumbers(nil, c.nextKey), nil)
+	for _, name := range slices.Sorted(maps.Keys(c.values)) {
+		f.rest = appendRecord(f.rest, 0, recordValue, valueHead(name, c.values[name]), c.values[name])
+	}
+	if r := c.run; r.index != 0 {
+		f.rest = appendRecord(f.rest, 0, recordRun, appendNumbers(nil, uint64(r.index), uint64(r.term)), r.series)
+	}
+	var from store.Seq
+	from, f.chunks = c.ids.newest()
+	f.rest = appendRecord(f.rest, 0, recordIDsFrom, appendNumbers(nil, uint64(from)), nil)
+	f.rest = endEntry(f.rest, c.messages)
+	return f
+}
+
+// size returns a little more than the length of the records.
+func (f *frozenContent) size() int {
+	const head = 32
+	n := head + len(f.meta) + len(f.rest)
+	for _, meta := range f.metas {
+		n += head + len(meta)
+	}
+	for _, chunk := range f.chunks {
+		n += head + len(chunk.ids)
+	}
+	return n
+}
+
+// records returns the records that make an empty content equal to the frozen one, given the same
+// messages. Any goroutine may call it.
+func (f *frozenContent) records() []byte {
+	out := appendRecord(make([]byte, 0, f.size()), 0, recordMeta, nil, f.meta)
+	for i, key := range f.keys {
+		out = appendRecord(out, key, recordMeta, nil, f.metas[i])
+	}
+	out = append(out, f.rest...)
+	for _, chunk := range f.chunks {
+		out = chunk.appendRecord(out)
+	}
+	return out
+}

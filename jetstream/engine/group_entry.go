@@ -1,0 +1,179 @@
+package engine
+
+import (
+	"encoding/binary"
+	"fmt"
+	"iter"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/store"
+)
+
+// The changes of one step are a series of records. It travels as one raft entry, or is cut into a run
+// of entries, which followers apply together. Numbers are uvarints unless they have a size.
+//
+//	entry    entryVersion u8 | flags u8 | the series, or the next part of it
+//	series   identity of the leader's store u64 | records | a record of kind recordFigures
+//	record   key of a consumer, or 0 | kind u8 | length | data
+//
+// Kinds below recordMeta are those of package store. A checkpoint describes everything except the
+// messages with the same records.
+const (
+	entryVersion = 0xe1 // no change of members begins with this byte
+	pieceHead    = 2
+
+	entryMore      = 1 // the next entry continues the series
+	entryContinues = 2
+	entryErases    = 4 // the series has an erasure
+
+	entryBytes = 2 << 20 // of a series in one entry
+	runMax     = 1 << 30
+)
+
+const (
+	recordMeta    = 96 + iota // the meta of the stream; with a key, that of a new or changed consumer
+	recordDelete              // of a consumer; no data
+	recordFigures             // first and last sequence, messages and bytes after the series
+	recordValue               // length of the name | name | 1 and the value, or nothing for a deletion
+	recordTold                // see Group.Tell
+	recordID                  // see keptIDs
+	recordIDsFrom             // a sequence; ids of earlier messages are not kept
+	recordIDChunk             // only in checkpoints, like the next two
+	recordNextKey             // the key of the next consumer
+	recordRun                 // index | term | the beginning of a series
+)
+
+// errEntry is the error for an entry or a checkpoint that does not have its format.
+var errEntry = fmt.Errorf("a record of a group is not valid: %w", ErrCorrupt)
+
+// run is a series of which only the first entries are committed.
+type run struct {
+	index  raft.Index // of the last of them
+	term   raft.Term
+	series []byte
+}
+
+func beginEntry(dst []byte, identity uint64) []byte {
+	return little.AppendUint64(append(dst, entryVersion, 0), identity)
+}
+
+func appendRecord(dst []byte, owner uint64, kind uint8, head, body []byte) []byte {
+	dst = append(binary.AppendUvarint(dst, owner), kind)
+	dst = binary.AppendUvarint(dst, uint64(len(head)+len(body)))
+	return append(append(dst, head...), body...)
+}
+
+func appendNumbers(dst []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}
+
+// figures are what replicas compare after each series.
+type figures [4]uint64
+
+func figuresOf(m *store.Messages) figures {
+	first, last := m.Bounds()
+	msgs, bytes := m.Held()
+	return figures{uint64(first), uint64(last), msgs, bytes}
+}
+
+func (f figures) String() string {
+	return fmt.Sprintf("sequences %d to %d, %d messages, %d bytes", f[0], f[1], f[2], f[3])
+}
+
+func endEntry(entry []byte, m *store.Messages) []byte {
+	var b [len(figures{}) * binary.MaxVarintLen64]byte
+	f := figuresOf(m)
+	return appendRecord(entry, 0, recordFigures, appendNumbers(b[:0], f[:]...), nil)
+}
+
+// entriesOf cuts a complete entry of any size into a run. Each piece overwrites the end of the one before.
+func entriesOf(entry []byte, erases bool) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for flags := byte(0); len(entry) > pieceHead; flags = entryContinues {
+			n := min(len(entry), pieceHead+entryBytes)
+			if n < len(entry) {
+				flags |= entryMore
+			}
+			if erases {
+				flags |= entryErases
+			}
+			if entry[0], entry[1] = entryVersion, flags; !yield(entry[:n]) {
+				return
+			}
+			entry = entry[n-pieceHead:]
+		}
+	}
+}
+
+// erasing reports whether the data of a raft entry belong to a series with an erasure.
+func erasing(data []byte) bool {
+	return len(data) >= pieceHead && data[0] == entryVersion && data[1]&entryErases != 0
+}
+
+// add takes a committed entry. It returns the series if the entry completes one. A run that a new
+// leader has cut is dropped.
+func (r *run) add(e raft.Entry) (series []byte, err error) {
+	if len(e.Data) < pieceHead || e.Data[0] != entryVersion || e.Data[1] >= 2*entryErases {
+		return nil, fmt.Errorf("%w: the format of the entry is unknown", ErrVersion)
+	}
+	flags, series := e.Data[1], e.Data[pieceHead:]
+	switch {
+	case flags&entryContinues == 0:
+		*r = run{}
+	case r.index == 0 || r.index+1 != e.Index || r.term != e.Term || len(r.series) > runMax:
+		return nil, errEntry
+	}
+	if flags&(entryMore|entryContinues) == 0 {
+		return series, nil
+	}
+	series = append(r.series, series...)
+	if flags&entryMore != 0 {
+		*r = run{e.Index, e.Term, series}
+		return nil, nil
+	}
+	*r = run{}
+	return series, nil
+}
+
+// fields reads untrusted bytes. After the first error all results are empty.
+type fields struct {
+	rest []byte
+	bad  bool
+}
+
+func (f *fields) number() uint64 {
+	v, n := binary.Uvarint(f.rest)
+	if n <= 0 {
+		*f = fields{bad: true}
+		return 0
+	}
+	f.rest = f.rest[n:]
+	return v
+}
+
+func (f *fields) take(n uint64) []byte {
+	if n > uint64(len(f.rest)) {
+		*f = fields{bad: true}
+		return nil
+	}
+	b := f.rest[:n:n]
+	f.rest = f.rest[n:]
+	return b
+}
+
+// bytes reads a length and so many bytes.
+func (f *fields) bytes() []byte { return f.take(f.number()) }
+
+func (f *fields) record() (owner uint64, kind uint8, data []byte) {
+	owner = f.number()
+	if b := f.take(1); b != nil {
+		kind = b[0]
+	}
+	return owner, kind, f.bytes()
+}
+
+// done reports whether exactly all bytes were read.
+func (f *fields) done() bool { return !f.bad && len(f.rest) == 0 }

@@ -1,0 +1,125 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+
+	"peregrine/jetstream/store"
+)
+
+// keptIDs are the message ids of the duplicate window on every replica. A new leader needs them at
+// once, also those of messages that are gone. Only a leader looks ids up, so they are a plain list.
+//
+//	recordID        end of the id's window | id
+//	recordIDChunk   until | last | ids
+//	id              sequence | time | length | bytes
+type keptIDs struct {
+	from   store.Seq // earlier messages may have ids that are not in chunks
+	chunks []idChunk // oldest first
+}
+
+type idChunk struct {
+	until int64     // all its ids have expired at this time
+	last  store.Seq // of its newest id
+	ids   []byte    // only grows
+}
+
+const (
+	idChunkBytes = 64 << 10
+	// idsSaved bounds the ids in a checkpoint. A new leader reads older ones from their messages.
+	idsSaved = 4 << 20
+)
+
+// KeepID stores the id of a message on all replicas, at least until the given time. id is borrowed.
+// Only the leader may call KeepID.
+func (g *Group) KeepID(id []byte, seq store.Seq, at, until int64) {
+	c, s := g.content, g.stream.shard
+	record := appendNumbers(s.groups.scratch[:0], uint64(until), uint64(seq), uint64(at), uint64(len(id)))
+	record = append(record, id...)
+	s.groups.scratch = record
+	c.capture(0, recordID, nil, record)
+	c.ids.replay(recordID, &fields{rest: record})
+}
+
+// ForgetIDs reports that messages were stored without KeepID, such as those of an archive. Only the
+// leader may call it.
+func (g *Group) ForgetIDs() {
+	c := g.content
+	_, last := c.messages.Bounds()
+	record := appendNumbers(nil, uint64(last+1))
+	c.capture(0, recordIDsFrom, nil, record)
+	c.ids.replay(recordIDsFrom, &fields{rest: record})
+}
+
+// KeptFrom returns the sequence from which on KeptIDs has the ids of all messages.
+func (g *Group) KeptFrom() store.Seq { return max(g.content.ids.from, 1) }
+
+// KeptIDs calls visit for the ids of KeepID, oldest first. Some may have expired. id is borrowed.
+func (g *Group) KeptIDs(visit func(id []byte, seq store.Seq, at int64)) {
+	for _, chunk := range g.content.ids.chunks {
+		for f := (fields{rest: chunk.ids}); len(f.rest) > 0; {
+			if seq, at, id := f.id(); !f.bad {
+				visit(id, seq, at)
+			}
+		}
+	}
+}
+
+func (f *fields) id() (seq store.Seq, at int64, id []byte) {
+	return store.Seq(f.number()), int64(f.number()), f.bytes()
+}
+
+func (k *keptIDs) replay(kind uint8, f *fields) {
+	switch kind {
+	case recordIDsFrom:
+		*k = keptIDs{from: store.Seq(f.number())}
+	case recordIDChunk:
+		chunk := idChunk{until: int64(f.number()), last: store.Seq(f.number())}
+		chunk.ids = bytes.Clone(f.rest)
+		k.chunks = append(k.chunks, chunk)
+	case recordID:
+		until := int64(f.number())
+		encoded := f.rest
+		if seq, at, _ := f.id(); f.done() {
+			k.add(encoded, seq, at, until)
+		}
+	}
+}
+
+func (k *keptIDs) add(encoded []byte, seq store.Seq, at, until int64) {
+	if n := len(k.chunks); n == 0 {
+		k.chunks = append(k.chunks, idChunk{})
+	} else if len(k.chunks[n-1].ids)+len(encoded) > idChunkBytes {
+		k.expire(at)
+		k.chunks = append(k.chunks, idChunk{ids: make([]byte, 0, idChunkBytes)})
+	}
+	chunk := &k.chunks[len(k.chunks)-1]
+	chunk.until, chunk.last, chunk.ids = max(chunk.until, until), seq, append(chunk.ids, encoded...)
+}
+
+// expire drops the chunks whose ids have all expired.
+func (k *keptIDs) expire(now int64) {
+	n := 0
+	for ; n < len(k.chunks) && k.chunks[n].until < now; n++ {
+		k.from = max(k.from, k.chunks[n].last+1)
+	}
+	if k.chunks = slices.Delete(k.chunks, 0, n); len(k.chunks) == 0 {
+		k.chunks = nil
+	}
+}
+
+// newest returns the chunks for a checkpoint, and the sequence from which on they are complete.
+func (k *keptIDs) newest() (from store.Seq, chunks []idChunk) {
+	n := len(k.chunks)
+	for size := 0; n > 0 && size < idsSaved; n-- {
+		size += len(k.chunks[n-1].ids)
+	}
+	if from = k.from; n > 0 {
+		from = max(from, k.chunks[n-1].last+1)
+	}
+	return from, slices.Clone(k.chunks[n:])
+}
+
+func (c idChunk) appendRecord(dst []byte) []byte {
+	return appendRecord(dst, 0, recordIDChunk, appendNumbers(nil, uint64(c.until), uint64(c.last)), c.ids)
+}

@@ -1,0 +1,179 @@
+package engine
+
+import (
+	"errors"
+	"slices"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/store"
+)
+
+// leadership is the part of a group that turns changes into entries.
+type leadership struct {
+	leads    bool
+	term     raft.Term
+	open     []byte // the entry that collects records; nil: there are none
+	erases   bool   // open has an erasure
+	deferred bool   // a step has ended in the middle of a call of the store, with open records
+	ahead    bool   // a former leader waits for the fate of its entries
+	mark     Mark   // number of captured records
+	safe     Mark
+	flights  []proposal // not committed, oldest first
+}
+
+// proposal is the last entry of the records up to a mark.
+type proposal struct {
+	index raft.Index
+	mark  Mark
+}
+
+// expiryRetry is the time after which a leader that may not write tries again to remove expired messages.
+const expiryRetry = int64(20e6)
+
+// Mark returns the number of the group's changes on this server. Output that has seen the stream or a
+// consumer may leave when Safe has reached the Mark of that moment within the same leadership.
+func (g *Group) Mark() Mark { return g.mark }
+
+// Safe returns the mark up to which a majority has the changes on disk.
+func (g *Group) Safe() Mark { return g.safe }
+
+// MayWrite reports whether the application may begin work that changes the stream or a consumer. It
+// must not be called in the middle of such work. Errors: raft.ErrNotLeader; raft.ErrBusy, after
+// which GroupApp.Proceed or GroupApp.Follow is called.
+func (g *Group) MayWrite() error {
+	if g.deferred { // a series of long calls must not keep the records back
+		g.propose()
+	}
+	if !g.leads || !g.content.live {
+		return raft.ErrNotLeader
+	}
+	return g.raft.MayPropose()
+}
+
+// expires reports whether the engine removes the expired messages of a stream.
+func (st *StreamAsset) expires() bool {
+	g := st.group
+	return g == nil || g.leads && g.content.live
+}
+
+// capture adds a record to the open entry. owner is the key of a consumer, or 0.
+func (c *groupContent) capture(owner uint64, kind uint8, head, body []byte) {
+	g := c.group
+	if g.mark++; !c.live {
+		return
+	}
+	if g.open == nil {
+		g.open = beginEntry(g.stream.shard.groups.buffer(), c.messages.Identity())
+		g.touch()
+	}
+	g.open = appendRecord(g.open, owner, kind, head, body)
+}
+
+// Append implements store.Log for the group's messages.
+func (c *groupContent) Append(kind uint8, head, body []byte) {
+	g := c.group
+	if kind == store.LogLost && c.live {
+		g.Stop(lostState(errors.New("messages in its files are damaged")))
+	}
+	if c.capture(0, kind, head, body); c.live {
+		g.erases = g.erases || erases(kind)
+		g.stream.wrote(len(head)+len(body), kind != store.LogMessage)
+	}
+}
+
+// Unreadable is called by the store, see Group.Damaged.
+func (c *groupContent) Unreadable(err error, damaged bool) {
+	if c.live {
+		c.group.unreadable(err, damaged)
+	}
+}
+
+// propose turns the captured records into entries, unless a call of the store is under way (G2).
+func (g *Group) propose() {
+	if g.open == nil {
+		return
+	}
+	if g.deferred = g.stream.paused(); g.deferred {
+		g.touch()
+		return
+	}
+	if !g.leads {
+		g.reload()
+		return
+	}
+	if err := g.content.messages.Stopped(); err != nil { // its change may be incomplete
+		g.Stop(failure(err))
+		return
+	}
+	var index raft.Index
+	for piece := range entriesOf(endEntry(g.open, g.content.messages), g.erases) {
+		var err error
+		if index, err = g.raft.Propose(piece); err != nil {
+			g.reload()
+			return
+		}
+	}
+	if g.erases {
+		g.noteErasure()
+	}
+	g.flights = append(g.flights, proposal{index, g.mark})
+	g.dropOpen()
+}
+
+func (g *Group) dropOpen() {
+	g.stream.shard.groups.recycle(g.open)
+	g.open, g.erases, g.deferred = nil, false, false
+}
+
+// commitConsumers captures the changes of consumers that the application has not logged yet.
+func (g *Group) commitConsumers() {
+	for _, c := range g.content.consumers {
+		c.commit()
+	}
+}
+
+func (m *groupMachine) Lead(term raft.Term) {
+	g := (*Group)(m)
+	st, s := g.stream, g.stream.shard
+	if g.reloading || s.closing {
+		return
+	}
+	if g.open != nil || g.suspended { // the content is not the committed one
+		g.reload()
+		return
+	}
+	g.leads, g.ahead, g.term, g.safe = true, false, term, g.mark
+	g.content.run = run{} // its leader has not completed it
+	st.wrote(0, true)     // starts the expiry
+	g.app.Lead(term)
+}
+
+func (m *groupMachine) Release(committed raft.Index, confirmed raft.Round) {
+	g := (*Group)(m)
+	if !g.leads {
+		return
+	}
+	n := 0
+	for ; n < len(g.flights) && g.flights[n].index <= committed; n++ {
+		g.safe = g.flights[n].mark
+	}
+	g.flights = slices.Delete(g.flights, 0, n)
+	g.app.Release(g.safe, confirmed)
+}
+
+func (m *groupMachine) Follow() { (*Group)(m).follow() }
+
+func (g *Group) follow() {
+	if !g.leads {
+		return
+	}
+	g.leads, g.flights = false, nil
+	g.stream.shard.timers.set(g.stream, 0)
+	g.app.Follow()
+	if g.commitConsumers(); g.open != nil {
+		g.reload()
+	}
+	if g.ahead = g.content.live && g.raft.Ahead(); g.ahead {
+		g.touch()
+	}
+}

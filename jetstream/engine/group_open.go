@@ -1,0 +1,183 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/commitlog"
+	"peregrine/jetstream/store"
+	"peregrine/vfs"
+)
+
+// votersMax bounds GroupSpec.Voters.
+const votersMax = 1 << 10
+
+// appendSpec encodes the group of a catalog entry: uvarints group, replica, join, count and voters.
+func appendSpec(dst []byte, spec *GroupSpec) []byte {
+	join := uint64(0)
+	if spec.Join {
+		join = 1
+	}
+	dst = appendNumbers(dst, uint64(spec.Group), uint64(spec.Replica), join, uint64(len(spec.Voters)))
+	for _, id := range spec.Voters {
+		dst = appendNumbers(dst, uint64(id))
+	}
+	return dst
+}
+
+// spec is the inverse of appendSpec.
+func (f *fields) spec() *GroupSpec {
+	spec := &GroupSpec{Group: raft.GroupID(f.number()), Replica: raft.ReplicaID(f.number()), Join: f.number() != 0}
+	n := f.number()
+	if n > votersMax {
+		*f = fields{bad: true}
+		return nil
+	}
+	for range n {
+		spec.Voters = append(spec.Voters, raft.ReplicaID(f.number()))
+	}
+	return spec
+}
+
+// openGroup is openStream for a group. A group that cannot be opened is part of its shard all the same,
+// with an error and perhaps without messages, so that the application can report and replace it.
+func (p *opening) openGroup(x *entry, logged commitlog.Position) {
+	e := p.e
+	s := e.shardOfGroup(x.group.Group)
+	g := s.newGroup(x.id, *x.group, x.meta, e.options.Stream(x.id, x.meta))
+	st := g.stream
+	var c *groupContent
+	var raftState []byte
+	var report *store.Report
+	var err error
+	there := logged == 0 || !e.missing(e.files(x.id, &g.options).Dir)
+	if there {
+		c, report, raftState, err = g.openContent()
+	} else {
+		c, err = g.newContent()
+		report = &store.Report{Position: uint64(logged)}
+	}
+	_, noTail := e.fs.Stat(tailFile(x.id, 0))
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if errors.Is(err, vfs.ErrCrashed) {
+		p.broken(x.id, err)
+		return
+	}
+	if c.messages == nil {
+		c.messages = store.NewMemory(store.Options{})
+	} else if logged != 0 {
+		s.lacksFolder(st, &unfiled{entry: 1, created: 1, position: logged, visible: there})
+	}
+	if report != nil {
+		st.position = commitlog.Position(report.Position)
+		if len(report.Damage)+len(report.Lost)+len(report.Quarantined) > 0 {
+			p.report.Stores[x.id] = report
+		}
+	}
+	g.content, st.Messages, c.err = c, c.messages, err
+	g.recovery = raft.NewRecovery(raftState, c.apply)
+	s.join(st)
+	p.report.Streams++
+	if !errors.Is(noTail, fs.ErrNotExist) {
+		p.replayGroupTail(g)
+	}
+}
+
+// replayGroupTail is replayTail for a group. The caller holds p.mu.
+func (p *opening) replayGroupTail(g *Group) {
+	st := g.stream
+	name := tailFile(st.id, 0)
+	r, err := openTail(p.e.fs, name, p.e.catalog.identity, st.id)
+	if r != nil {
+		defer r.f.Close()
+		opener := recordOpener{ring: p.e.ring}
+		err = r.each(func(t tailItem) error { return p.applyTail(&st.asset, t, &opener) })
+		st.tailName = name
+	}
+	if errors.Is(err, vfs.ErrCrashed) {
+		p.broken(st.id, err)
+	}
+	if g.content.err == nil {
+		g.content.err = err
+	}
+}
+
+// replay takes a record of the commit log or of a tail.
+func (g *Group) replay(kind commitlog.Kind, data []byte) {
+	switch c := g.content; {
+	case c.err != nil:
+	case kind != kindRaft && kind != kindRaftErase:
+		c.err = fmt.Errorf("%w: a log record of kind %d", ErrVersion, kind)
+	default:
+		g.recovery.Record(data)
+	}
+}
+
+// logDamaged reports a damaged range of the log that the checkpoint may not cover.
+func (g *Group) logDamaged() {
+	if c := g.content; c.err != nil { // its records were not followed, so nothing can prove them complete
+		c.err = lostState(fmt.Errorf("the log is damaged, and: %w", c.err))
+	}
+	g.recovery.Damage()
+}
+
+// finishGroups ends the replay of all groups, and marks those in the catalog that have lost state. It
+// reports whether there are new ones. The catalog's files must have them before the log forgets its
+// damage (G5).
+func (p *opening) finishGroups() (lost bool) {
+	for _, s := range p.e.shards {
+		for _, st := range s.list {
+			g := st.group
+			if g == nil {
+				continue
+			}
+			x, err := *p.e.catalog.find(st.id), g.recovered()
+			if x.lost && !errors.Is(err, raft.ErrLostState) {
+				err = lostState(errors.New("an earlier run has noticed that"))
+			}
+			if g.content.err = err; errors.Is(err, raft.ErrLostState) && !x.lost {
+				x.lost, lost = true, true
+				p.e.catalog.put(&x)
+			}
+		}
+	}
+	return lost
+}
+
+// recovered applies the last committed entries, and returns the reason why the replica cannot start.
+func (g *Group) recovered() error {
+	c := g.content
+	if c.err != nil && !errors.Is(failure(c.err), raft.ErrLostState) {
+		return c.err
+	}
+	err := g.recovery.Finish()
+	switch {
+	case c.err != nil:
+		return failure(c.err)
+	case errors.Is(err, raft.ErrNoState):
+		return nil
+	}
+	return err
+}
+
+// claimGroups makes the replayed contents valid. The numbers of all stored assets are known by now.
+func (p *opening) claimGroups() {
+	for _, s := range p.e.shards {
+		for _, st := range s.list {
+			g := st.group
+			if g == nil {
+				continue
+			}
+			g.install(g.content)
+			if err := g.content.err; err != nil {
+				st.noting = false
+				g.close(err)
+				p.e.options.Logf("engine: replica %v of group %d is not started: %v", g.spec.Replica, g.spec.Group, err)
+			}
+		}
+	}
+}

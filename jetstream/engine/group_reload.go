@@ -1,0 +1,208 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/commitlog"
+	"peregrine/jetstream/store"
+)
+
+// These are the kinds of a group's records in the commit log. Package raft defines their content.
+const (
+	kindRaft      = commitlog.Kind(64)
+	kindRaftErase = commitlog.Kind(65) // an entry with an erasure
+)
+
+// journal finds the records of a group since its checkpoint, oldest first. A reload reads only these,
+// and not the records of all other groups.
+type journal struct {
+	held      []heldRecord // of a stream in memory, or from a tail
+	heldBytes int
+	positions []commitlog.Position
+}
+
+type heldRecord struct{ head, body []byte }
+
+func (j *journal) hold(head, body []byte) {
+	const overhead = 64
+	j.held = append(j.held, heldRecord{slices.Clone(head), body})
+	j.heldBytes += overhead + len(head) + len(body)
+}
+
+// dropBefore forgets the records that a checkpoint at a position replaces.
+func (j *journal) dropBefore(position commitlog.Position) {
+	n, _ := slices.BinarySearch(j.positions, position)
+	*j = journal{positions: append([]commitlog.Position(nil), j.positions[n:]...)}
+}
+
+// read passes the records before a position to rec. Any goroutine may call it on a copy of the journal.
+func (j journal) read(e *Engine, before commitlog.Position, rec *raft.Recovery) error {
+	var whole []byte
+	for _, r := range j.held {
+		whole = append(append(whole[:0], r.head...), r.body...)
+		rec.Record(whole)
+	}
+	reader, opener := e.log.NewReader(), recordOpener{ring: e.ring}
+	n, _ := slices.BinarySearch(j.positions, before)
+	for _, p := range j.positions[:n] {
+		r, _, err := reader.Read(p)
+		if err == nil && r.Kind&kindSealed != 0 {
+			r.Data, err = opener.open(r.Owner, r.Kind&^kindSealed, r.Data)
+		}
+		if err != nil {
+			return err
+		}
+		rec.Record(r.Data)
+	}
+	return nil
+}
+
+// groupLog is a group as the raft.Log of its replica.
+type groupLog Group
+
+func (l *groupLog) Append(head, body []byte) raft.Mark {
+	g := (*Group)(l)
+	st, s := g.stream, g.stream.shard
+	if st.owner == nil {
+		if g.journal.hold(head, body); !g.wanted && g.journal.heldBytes > g.heldMax() {
+			g.wantCheckpoint()
+		}
+		return 0
+	}
+	kind := kindRaft
+	if erasing(body) {
+		kind = kindRaftErase
+	}
+	s.add(st.owner, kind, head, body)
+	st.marked, s.groups.marked = s.mark, s.mark
+	if s.failed == nil {
+		s.groups.unplaced = append(s.groups.unplaced, unplaced{g, s.mark})
+	}
+	return raft.Mark(s.mark)
+}
+
+// errReloading stops the store of a content that is being replaced.
+var errReloading = errors.New("engine: the replica gives up changes that are not committed")
+
+// reload gives up the content. Raft ends a leadership, and then names the index to return to.
+func (g *Group) reload() {
+	if g.err != nil {
+		return
+	}
+	g.reloading, g.suspended, g.stalled, g.ahead = true, false, false, false
+	g.discard(errReloading)
+	if g.raft == nil {
+		g.Stop(errReloading)
+		return
+	}
+	g.raft.Reload()
+	g.stream.shard.bell.ring()
+}
+
+func (m *groupMachine) Reload(upTo raft.Index) {
+	g := (*Group)(m)
+	g.reload()
+	g.reloadDue, g.reloadTo = true, upTo
+	g.touch()
+}
+
+// startReload gives the reload to a worker, as soon as the old store is left alone.
+func (g *Group) startReload() {
+	st, s := g.stream, g.stream.shard
+	if st.busy || st.paused() {
+		g.touch()
+		return
+	}
+	g.reloadDue, st.busy = false, true
+	job := &reloadJob{group: g, journal: g.journal, synced: s.engine.log.Synced(), upTo: g.reloadTo, last: g.last,
+		filed: st.owner != nil && (st.unfiled == nil || st.unfiled.visible)}
+	s.submit(job.run, job.finish)
+}
+
+// reloadJob builds the content of a group from its checkpoint and its records.
+type reloadJob struct {
+	group   *Group
+	journal journal
+	synced  commitlog.Position
+	upTo    raft.Index
+	last    *groupCheckpoint // of a stream in memory
+	filed   bool             // the stream has a folder
+
+	content  *groupContent
+	recovery *raft.Recovery
+	err      error
+}
+
+func (j *reloadJob) run() {
+	var raftState []byte
+	switch g := j.group; {
+	case j.filed:
+		j.content, _, raftState, j.err = g.openContent()
+	case j.last != nil:
+		c, o := g.emptyContent()
+		c.messages = j.last.thaw(o.Options)
+		j.content, raftState = c, j.last.raft.Data
+		_, j.err = c.replay(0, j.last.content.records())
+	default:
+		j.content, j.err = g.newContent()
+	}
+	if j.err == nil {
+		j.recovery = raft.NewReload(raftState, j.upTo, j.content.apply)
+		j.err = j.journal.read(j.group.stream.shard.engine, j.synced, j.recovery)
+	}
+	if j.err == nil {
+		_ = j.recovery.Finish() // Reloaded reports its error
+		j.err = j.content.err
+	}
+}
+
+func (j *reloadJob) finish() {
+	g, st := j.group, j.group.stream
+	st.busy = false
+	st.shard.enqueue(&st.asset)
+	if g.err == nil && j.err == nil {
+		j.err = g.raft.Reloaded(j.recovery)
+	}
+	if j.err != nil {
+		g.Stop(failure(fmt.Errorf("reload: %w", j.err)))
+	}
+	if g.err != nil {
+		if j.content != nil && j.content.messages != nil {
+			j.content.messages.Close()
+		}
+		return
+	}
+	g.reloading = false
+	g.install(j.content)
+	st.want = st.want || st.owner != nil && st.owner.Oldest() != 0 && st.owner.Oldest() < st.before
+	st.space.known = false
+	st.shard.wipeStream(st)
+	st.Measure()
+	g.app.Replaced()
+}
+
+// openContent opens the checkpoint of a group in files. After an error, the content has its messages
+// only if these could be opened. Any goroutine may call it.
+func (g *Group) openContent() (c *groupContent, report *store.Report, raftState []byte, err error) {
+	c, o := g.emptyContent()
+	files := g.stream.shard.engine.files(g.stream.id, &o)
+	if there, err := store.Exists(files); err != nil {
+		return c, nil, nil, err
+	} else if !there {
+		return c, nil, nil, fmt.Errorf("engine: nothing in %s: %w", files.Dir, ErrCorrupt)
+	}
+	messages, report, err := store.Open(o.Options, files)
+	if err != nil {
+		return c, nil, nil, err
+	}
+	c.messages = messages
+	attachment := report.Attachment
+	if report.Attachment = nil; len(report.Lost) > 0 {
+		return c, report, nil, fmt.Errorf("engine: messages in %s are damaged: %w", files.Dir, ErrCorrupt)
+	}
+	raftState, err = c.restore(attachment)
+	return c, report, raftState, err
+}

@@ -1,0 +1,258 @@
+package engine
+
+import (
+	"errors"
+	"time"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/commitlog"
+)
+
+// Replication connects a shard with the raft shard of its groups.
+type Replication struct {
+	Raft *raft.Shard
+	// Receive passes the messages and the states of peers that have arrived to Raft. Each step calls
+	// it, also while the log is full. New messages need only Shard.Ring.
+	Receive func()
+	// Step steps Raft with a monotonic clock, and returns the time until the next call is due. The default
+	// uses the time of the shard's step.
+	Step func() (wait time.Duration)
+}
+
+// groups is the part of a shard that runs its groups. No raft message is received between a change and
+// its proposal, except during a pause of the store:
+//
+//	propose ─▶ Synced, Receive ─▶ raft step ─▶ Turn, expiry ─▶ propose ─▶ raft step ─▶ flush
+type groups struct {
+	Replication
+	dirty, spare []*Group   // groups with work for the next advance
+	unplaced     []unplaced // records that the log has not taken, oldest first
+	marked       Mark       // of the newest record of a group
+	unraised     []func()   // creations that wait for the version of the directory
+	buffers      [][]byte   // for entries
+	scratch      []byte
+}
+
+type unplaced struct {
+	group *Group
+	mark  Mark
+}
+
+// These bound the unused buffers for entries.
+const (
+	buffersMax       = 256
+	smallBufferBytes = 16 << 10
+)
+
+// Replicate makes the shard run groups, and starts those that the opening has found. It is called once,
+// on the shard's goroutine or before that starts.
+func (s *Shard) Replicate(r Replication) {
+	s.groups.Replication = r
+	for _, st := range s.list {
+		if g := st.group; g != nil && g.err == nil {
+			g.start()
+		}
+	}
+	s.bell.ring()
+}
+
+// start starts a group that the opening has found.
+func (g *Group) start() {
+	st, s := g.stream, g.stream.shard
+	var err error
+	if g.raft, err = s.groups.Raft.Recover(g.raftSpec(), g.recovery); errors.Is(err, raft.ErrNoState) {
+		err = g.found()
+	}
+	if g.recovery = nil; err != nil {
+		g.Stop(err)
+	} else if st.want || st.stale() {
+		s.enqueue(&st.asset)
+	}
+}
+
+// touch schedules a call of advance.
+func (g *Group) touch() {
+	s := g.stream.shard
+	if !g.dirty {
+		g.dirty = true
+		s.groups.dirty = append(s.groups.dirty, g)
+	}
+}
+
+// advance does the work of a group that has to wait for a safe moment. A group that waits for something
+// stays in the list, and the event that ends the wait causes a step.
+func (g *Group) advance(now int64) {
+	st := g.stream
+	if st.removed {
+		return
+	}
+	g.propose()
+	if g.stopDue {
+		g.stopDue = false
+		if g.follow(); !st.removed {
+			g.app.Stopped(g.err)
+		}
+	}
+	if g.err != nil {
+		return
+	}
+	if g.reloadDue && !st.shard.closing {
+		g.startReload()
+	}
+	if g.stalled && !st.paused() && !g.suspended {
+		g.stalled = false
+		g.raft.Resume()
+	}
+	if g.ahead && !g.raft.Ahead() && !g.raft.Status().Reloading {
+		g.ahead, g.content.applied = false, appliedEntry{}
+		g.app.Applied(Change{})
+	}
+	if st.owner == nil && g.content.live {
+		g.checkpointInMemory()
+	}
+	if g.capturing {
+		g.watchCheckpoint(now)
+	}
+	if g.stalled || g.ahead || g.capturing || g.wanted {
+		g.touch()
+	}
+}
+
+func (s *Shard) advanceGroups(now int64) {
+	r := &s.groups
+	list := r.dirty
+	r.dirty, r.spare = r.spare, nil
+	for _, g := range list {
+		g.dirty = false
+		g.advance(now)
+	}
+	clear(list)
+	r.spare = list[:0]
+}
+
+// receive passes the events since the last step to raft.
+func (s *Shard) receive(now int64) {
+	r := &s.groups
+	if len(r.unraised) > 0 && (s.engine.catalog.clustered() || s.failed != nil || s.closing) {
+		waiting := r.unraised
+		r.unraised = nil
+		for _, create := range waiting {
+			create()
+		}
+	}
+	s.advanceGroups(now)
+	r.Raft.Synced(raft.Mark(s.synced))
+	r.Raft.SetFull(s.Full())
+	if r.Receive != nil && !s.closing {
+		r.Receive()
+	}
+	s.stepRaft(now)
+}
+
+// replicate proposes the changes of this step, and sends them.
+func (s *Shard) replicate(now int64) {
+	s.advanceGroups(now)
+	wait := s.stepRaft(now)
+	if wait <= 0 {
+		s.bell.ring()
+	} else if !s.closing {
+		s.Wake(now + int64(wait))
+	}
+}
+
+// stepRaft returns the time until raft has work of its own.
+func (s *Shard) stepRaft(now int64) time.Duration {
+	if s.groups.Step != nil {
+		return s.groups.Step()
+	}
+	return s.groups.Raft.Step(time.Duration(now)) - time.Duration(now)
+}
+
+// groupsDue reports whether the end of a step has left work for the groups that no event announces.
+func (s *Shard) groupsDue() bool {
+	r := &s.groups
+	if len(r.unplaced) > 0 && !s.refused && !s.relief && s.failed == nil {
+		return true
+	}
+	for _, g := range r.dirty {
+		if g.due() {
+			return true
+		}
+	}
+	return false
+}
+
+// due reports whether advance, or the raft step after it, would do something now.
+func (g *Group) due() bool {
+	switch st := g.stream; {
+	case st.removed:
+		return false
+	case g.stopDue:
+		return true
+	case g.err != nil || st.paused():
+		return false
+	case g.reloading:
+		return g.reloadDue && !st.busy && !st.shard.closing
+	}
+	return g.open != nil || g.ahead && !g.raft.Ahead() || !g.suspended && (g.stalled || g.wanted && !g.capturing)
+}
+
+// place records the positions of the groups' records in a batch that the log has just taken. handed is
+// the mark before that batch.
+func (r *groups) place(b *commitlog.Batch, handed Mark) {
+	n := 0
+	for ; n < len(r.unplaced) && r.unplaced[n].mark <= handed+Mark(b.Len()); n++ {
+		if u := r.unplaced[n]; u.group.err == nil {
+			u.group.journal.positions = append(u.group.journal.positions, b.Position(int(u.mark-handed-1)))
+		}
+	}
+	rest := copy(r.unplaced, r.unplaced[n:])
+	clear(r.unplaced[rest:])
+	r.unplaced = r.unplaced[:rest]
+}
+
+// blocked reports whether the checkpoint of a group waits for records that the log has not taken.
+func (r *groups) blocked(handed Mark) bool {
+	for _, g := range r.dirty {
+		if g.capturing && g.stream.marked > handed {
+			return true
+		}
+	}
+	return false
+}
+
+// buffer returns memory for an entry, so that an idle group has none.
+func (r *groups) buffer() []byte {
+	n := len(r.buffers)
+	if n == 0 {
+		return make([]byte, 0, 512)
+	}
+	b := r.buffers[n-1]
+	r.buffers[n-1], r.buffers = nil, r.buffers[:n-1]
+	return b
+}
+
+func (r *groups) recycle(b []byte) {
+	const large = 4 // number of buffers that may be large
+	if n := len(r.buffers); b != nil && n < buffersMax && cap(b) <= 2*entryBytes && (n < large || cap(b) <= smallBufferBytes) {
+		r.buffers = append(r.buffers, b[:0])
+	}
+}
+
+// age frees memory of a group when trim visits its stream.
+func (g *Group) age(now int64) {
+	g.content.ids.expire(now)
+	if len(g.flights) == 0 {
+		g.flights = nil
+	}
+	if g.stream.owner == nil && g.journal.heldBytes > 0 && g.content.live {
+		g.wantCheckpoint()
+	}
+}
+
+// raiseVersion makes the first shard write the catalog's files with the version that allows groups.
+func (e *Engine) raiseVersion() {
+	if e.catalog.raise() {
+		e.shards[0].Do(func(first *Shard) { first.saveAt = 0 })
+	}
+}

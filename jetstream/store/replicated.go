@@ -1,0 +1,95 @@
+package store
+
+import (
+	"errors"
+	"math"
+)
+
+// LogLost is the kind of the log record for messages that were found damaged. Such a record, like
+// a reference, is true only for the files of one store.
+const LogLost = logLost
+
+// groupLog is the Log of a stream that has replicas.
+type groupLog interface {
+	// Attachment is called when the state of a checkpoint is about to be written. A job calls the
+	// result and stores its bytes in the same file, see Report.Attachment.
+	Attachment() func() []byte
+	// Unreadable reports that an existing message or its index cannot be read. damaged means that
+	// the failure will not pass.
+	Unreadable(err error, damaged bool)
+}
+
+// magicAttachment separates the blocks of a state from its attachment.
+const magicAttachment = 0x52474750 // "PGGR"
+
+// attachment returns a function that appends the attachment to a state, if the stream has one.
+func (s *Messages) attachment() func(state []byte) []byte {
+	log, ok := s.options.Log.(groupLog)
+	if !ok {
+		return func(state []byte) []byte { return state }
+	}
+	content := log.Attachment()
+	return func(state []byte) []byte { return append(little.AppendUint32(state, magicAttachment), content()...) }
+}
+
+// takeAttachment reads the rest of a state.
+func (s *Messages) takeAttachment(r *reader) {
+	if len(r.b) > 4 && little.Uint32(r.b) == magicAttachment {
+		s.attached, r.b = r.b[4:], nil
+	}
+}
+
+// unreadable tells the log of a stream with replicas about a failed read, and returns err.
+func (s *Messages) unreadable(err error) error {
+	if log, ok := s.options.Log.(groupLog); ok && err != nil && !errors.Is(err, ErrNotFound) {
+		log.Unreadable(err, isBroken(err))
+	}
+	return err
+}
+
+// Identity returns the number that the sums of the stream's records depend on.
+func (s *Messages) Identity() uint64 { return s.identity }
+
+// ReplayFrom is Replay for a record that a store with another identity has logged. It may be
+// called at any time between other calls, and never pauses. Errors: those of Replay, ErrStopped.
+func (s *Messages) ReplayFrom(identity uint64, kind uint8, payload []byte) error {
+	switch {
+	case s.stopped != nil:
+		return s.stopped
+	case kind == logLost || kind == logReference:
+		return ErrCorrupt
+	}
+	pace, offload := s.pace, s.offload
+	s.pace, s.offload, s.rebind = nil, nil, identity^s.identity
+	err := s.Replay(kind, payload)
+	s.pace, s.offload, s.rebind = pace, offload, 0
+	return err
+}
+
+// copyRecord copies the record that is being replayed, and binds its sum to this stream.
+func (s *Messages) copyRecord(dst []byte) {
+	copy(dst, s.encoded)
+	if s.rebind != 0 {
+		sum := dst[len(s.encoded)-recordSum:]
+		little.PutUint64(sum, little.Uint64(sum)^s.rebind)
+	}
+}
+
+// AppendRecord appends a log record with the whole state to dst. Replay of that record gives any
+// consumer the same state.
+func (c *ConsumerState) AppendRecord(dst []byte) (kind uint8, record []byte) {
+	e := spareEdits.Get().(*consumerEdits)
+	ch := &e.change
+	ch.Delivered, ch.AckFloor, ch.Pending = c.delivered, c.floor, c.AllPending(ch.Pending)
+	dst = appendChange(dst, ch)
+	e.release()
+	return logConsumerAnew, dst
+}
+
+// release returns edits to the pool whose change has served as scratch memory.
+func (e *consumerEdits) release() {
+	if ch := &e.change; cap(ch.Pending)+cap(ch.Settled) <= math.MaxUint16 {
+		ch.Pending, ch.Settled = ch.Pending[:0], ch.Settled[:0]
+		spareEdits.Put(e)
+	}
+}
