@@ -23,6 +23,10 @@ type Account struct {
 	directory *Directory
 	limits    atomic.Pointer[Limits] // nil: the account has no JetStream
 
+	// replicated has the part of the counters' sizes that belongs to streams with 2 to 5 replicas.
+	replicated [api.MaxReplicas - 1]struct{ memory, storage atomic.Int64 }
+	remote     atomic.Pointer[Usage] // nil without a cluster
+
 	// invalid is the number of invalid requests in the second invalidAt.
 	invalid, invalidAt atomic.Int64
 

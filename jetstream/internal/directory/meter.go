@@ -21,7 +21,11 @@ func (m *Meter) Used() uint64 { return m.used }
 func (m *Meter) Set(bytes uint64, resident int64) {
 	a, n := m.stream.Account, int64(bytes-m.used)
 	m.used = bytes
-	if m.stream.Config().Storage != api.StorageMemory {
+	cfg := m.stream.Config()
+	if cfg.Replicas > 1 {
+		a.addReplicated(cfg, n)
+	}
+	if cfg.Storage != api.StorageMemory {
 		a.storage.Add(n)
 		a.directory.storage.Add(n)
 		return
@@ -39,7 +43,8 @@ func (m *Meter) Set(bytes uint64, resident int64) {
 func (m *Meter) Admit(bytes uint64) *api.Error {
 	a, cfg := m.stream.Account, m.stream.Config()
 	d, most := a.directory, a.directory.Capacity()
-	limits, ok := a.Limits().forOneReplica()
+	all := a.Limits()
+	limits, ok := all.forReplicas(cfg.Replicas)
 	used, total, limit, server := a.storage.Load(), d.storage.Load(), limits.MaxStorage, most.MaxStorage
 	if cfg.Storage == api.StorageMemory {
 		// Small messages need much more memory than is reported for them. Limits of the operator and
@@ -49,24 +54,28 @@ func (m *Meter) Admit(bytes uint64) *api.Error {
 		}
 		used, total, limit, server = a.memory.Load(), d.memory.Load(), limits.MaxMemory, most.MaxMemory
 	}
+	size := int64(min(bytes, 1<<58))
+	if remote := a.remote.Load(); remote != nil && limit >= 0 && ok {
+		used, size, limit = a.inCluster(remote, cfg, len(all.Tiers) > 0, size, limit)
+	}
 	switch {
 	case server >= 0 && total > server:
 		return api.ErrInsufficientResources.Err()
-	case !ok || limit >= 0 && used+int64(min(bytes, 1<<62)) > limit:
+	case !ok || limit >= 0 && used+size > limit:
 		return api.ErrAccountResourcesExceeded.Err()
 	}
 	return nil
 }
 
-// forOneReplica returns the limits for streams with one replica. It returns false if l is nil, or has
-// tiers but none for one replica.
-func (l *Limits) forOneReplica() (api.AccountLimits, bool) {
+// forReplicas returns the limits for streams with so many replicas. It returns false if l is nil, or has
+// tiers but none for that number.
+func (l *Limits) forReplicas(replicas int) (api.AccountLimits, bool) {
 	switch {
 	case l == nil:
 		return api.AccountLimits{}, false
 	case len(l.Tiers) == 0:
 		return l.AccountLimits, true
 	}
-	tier, ok := l.Tiers["R1"]
+	tier, ok := l.Tiers[TierNames[TierOf(replicas)]]
 	return tier, ok
 }

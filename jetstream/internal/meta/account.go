@@ -29,6 +29,8 @@ type Account struct {
 	offline  map[string]*replica.Stored // cannot be served
 	configs  api.StreamSet              // of all three, for the rules
 	reserved reservation
+	// consumers counts the consumers of the streams that this server leads, by tier. It is nil after a change.
+	consumers *[api.MaxReplicas]int
 
 	recovering     []func(error) // callers of Enable that wait for recoverAll; nil if it is not running
 	unsubscribeAPI func()        // nil if the API is not subscribed
@@ -62,6 +64,7 @@ func (m *Controller) Enable(place port.Place, limits *directory.Limits, ready fu
 			a = m.newAccount(place)
 			m.accounts[a.shared.Name] = a
 			m.config.Directory.Add(a.shared)
+			a.adoptAssignments()
 		}
 		if err := m.checkLimits(a, limits); err != nil { // the account keeps what it had
 			ready(errors.Join(err, a.subscribeAPI()))
@@ -69,6 +72,9 @@ func (m *Controller) Enable(place port.Place, limits *directory.Limits, ready fu
 		}
 		had := a.shared.Enabled()
 		a.shared.SetLimits(limits)
+		if m.node != nil && had != (limits != nil) {
+			m.node.AccountChanged(a.shared.Name)
+		}
 		switch {
 		case a.recovering != nil:
 			a.recovering = append(a.recovering, ready)
@@ -121,7 +127,7 @@ func (m *Controller) Unsubscribe() {
 // accounts.
 func (m *Controller) checkLimits(a *Account, limits *directory.Limits) error {
 	sum := promised(limits)
-	if sum == (reservation{}) {
+	if sum == (reservation{}) || m.node != nil { // in a cluster, other servers share the load
 		return nil
 	}
 	for _, other := range m.accounts {
@@ -172,6 +178,10 @@ func (a *Account) rules() *api.Rules {
 	}
 	r.Server.MaxMemory, r.Server.MaxStorage = most.MaxMemory, most.MaxStorage
 	r.Server.ReservedMemory, r.Server.ReservedStorage = m.reserved.memory, m.reserved.storage
+	if m.node != nil { // placement checks the servers that are to hold the stream
+		r.Server.Clustered = true
+		r.Server.MaxMemory, r.Server.MaxStorage, r.Server.ReservedMemory, r.Server.ReservedStorage = math.MaxInt64, math.MaxInt64, 0, 0
+	}
 	return r
 }
 
@@ -185,7 +195,7 @@ func (a *Account) subscribeAPI() (err error) {
 
 // subscribeAll begins to take messages for the account's API and its streams.
 func (a *Account) subscribeAll() error {
-	if err := a.subscribeAPI(); err != nil || !a.shared.Enabled() {
+	if err := a.subscribeAPI(); err != nil || !a.shared.Enabled() || a.m.node != nil { // in a cluster, leaders subscribe
 		return err
 	}
 	if err := a.subscribe("$JS.ACK.>", a.m.receivers.Acks(a.shared)); err != nil {

@@ -7,6 +7,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"
 )
 
@@ -29,20 +30,43 @@ func CreateConsumer(a *Account, r *Request) {
 	if !ok || a.deferIfChanging(r, target.Stream) {
 		return
 	}
+	s := a.led(target.Stream)
+	if s == nil && a.m.node != nil && a.configs.Stream(target.Stream) != nil {
+		a.refuseNotLed(r, target.Stream)
+		return
+	}
 	d, err := a.rules().CreateConsumer(target, &request, string(codec.HeaderGet(r.Header, leader.IdentityHeader)))
 	if err != nil {
 		r.Fail(err)
 		return
 	}
-	s := a.streams[target.Stream]
 	if s == nil {
 		r.Fail(api.ErrStreamNotFound.Err())
 		return
 	}
-	consumers := a.configs.ConsumerSet(s.name)
+	consumers := a.changeConsumers(target.Stream)
 	old := consumers.Consumer(d.Name)
 	consumers.Put(d.Config, "")
-	s.host.Answer(r.Call, leader.PutConsumer(d, old))
+	s.Answer(r.Call, leader.PutConsumer(d, old))
+}
+
+// led returns a stream that this server leads, or nil.
+func (a *Account) led(name string) *host.Stream {
+	if node := a.m.node; node != nil {
+		assigned, handle := node.View().Stream(a.shared.Name, []byte(name)), a.shared.Stream([]byte(name))
+		if assigned != nil && handle != nil && node.Leads(assigned.ID) {
+			return host.Of(handle)
+		}
+	} else if s := a.streams[name]; s != nil {
+		return s.host
+	}
+	return nil
+}
+
+// changeConsumers returns the consumers of an existing stream, for a change.
+func (a *Account) changeConsumers(stream string) *api.ConsumerSet {
+	a.consumers = nil
+	return a.configs.ConsumerSet(stream)
 }
 
 // ConsumerChanged implements leader.Meta.
@@ -51,9 +75,9 @@ func (m *Controller) ConsumerChanged(s *directory.Stream, name string, cfg *api.
 		switch a := m.serving(s); {
 		case a == nil:
 		case cfg == nil:
-			a.configs.ConsumerSet(s.Name).Remove(name)
+			a.changeConsumers(s.Name).Remove(name)
 		default:
-			a.configs.ConsumerSet(s.Name).Put(cfg, "")
+			a.changeConsumers(s.Name).Put(cfg, "")
 		}
 	})
 }
@@ -62,7 +86,7 @@ func (m *Controller) ConsumerChanged(s *directory.Stream, name string, cfg *api.
 func (m *Controller) ConsumerDeleted(s *directory.Stream, cfg *api.ConsumerConfig) {
 	m.Do(func() {
 		if a := m.serving(s); a != nil {
-			consumers := a.configs.ConsumerSet(s.Name)
+			consumers := a.changeConsumers(s.Name)
 			if have := consumers.Consumer(cfg.Name); have != nil && have.Equal(cfg) {
 				consumers.Remove(cfg.Name)
 			}
@@ -72,8 +96,9 @@ func (m *Controller) ConsumerDeleted(s *directory.Stream, cfg *api.ConsumerConfi
 
 // serving returns the account of a stream, or nil if the stream is no longer served.
 func (m *Controller) serving(s *directory.Stream) *Account {
-	if s.Account.Stream([]byte(s.Name)) != s {
+	a := m.accounts[s.Account.Name]
+	if s.Account.Stream([]byte(s.Name)) != s || a.configs.Stream(s.Name) == nil {
 		return nil
 	}
-	return m.accounts[s.Account.Name]
+	return a
 }

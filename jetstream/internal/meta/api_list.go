@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/sublist"
@@ -11,48 +12,84 @@ import (
 
 // AccountInfo answers INFO.
 func AccountInfo(a *Account, r *Request) {
-	limits := a.shared.Limits()
-	all := api.Tier{
-		ReservedMemory: uint64(a.reserved.memory), ReservedStorage: uint64(a.reserved.storage),
-		Streams: len(a.streams), Limits: limits.AccountLimits,
+	a.whenCurrent(r, func() { r.Answer(&api.AccountInfoResponse{Response: r.Response(), AccountInfo: a.info()}) })
+}
+
+func (a *Account) info() *api.AccountInfo {
+	limits, usage := a.shared.Limits(), a.usage()
+	info := &api.AccountInfo{Domain: a.m.env.Domain, API: api.APIStats{Level: api.APILevel, Total: usage.Calls, Errors: usage.Errors}}
+	var tiers [api.MaxReplicas]api.Tier
+	for i, used := range usage.Tiers {
+		_, memory := a.configs.Reserved(api.StorageMemory, i+1, "")
+		streams, storage := a.configs.Reserved(api.StorageFile, i+1, "")
+		if i == 0 && a.m.node == nil { // offline streams and unfinished restores do not count
+			streams = len(a.streams)
+		}
+		t := api.Tier{Memory: uint64(used.Memory), Storage: uint64(used.Storage), Streams: streams, Consumers: used.Consumers,
+			ReservedMemory: uint64(memory), ReservedStorage: uint64(storage)}
+		tiers[i] = t
+		info.Memory, info.Storage, info.Streams, info.Consumers = info.Memory+t.Memory, info.Storage+t.Storage, info.Streams+t.Streams, info.Consumers+t.Consumers
 	}
-	all.Memory, all.Storage = a.shared.Usage()
-	for _, s := range a.streams {
-		all.Consumers += s.host.Handle().CountConsumers()
+	info.ReservedMemory, info.ReservedStorage = uint64(a.reserved.memory), uint64(a.reserved.storage)
+	if len(limits.Tiers) == 0 {
+		info.Limits = limits.AccountLimits
+		return info
 	}
-	info := &api.AccountInfo{Tier: all, Domain: a.m.env.Domain, API: a.shared.Calls()}
-	info.API.Level = api.APILevel
-	if len(limits.Tiers) > 0 {
-		info.Limits = api.AccountLimits{}
-		info.Tiers = make(map[string]api.Tier, len(limits.Tiers))
-	}
+	info.Tiers = make(map[string]api.Tier, len(limits.Tiers))
 	for name, l := range limits.Tiers {
 		var tier api.Tier
-		if name == "R1" {
-			tier = all
+		if i := slices.Index(directory.TierNames[:], name); i >= 0 {
+			tier = tiers[i]
 		}
 		tier.Limits = l
 		info.Tiers[name] = tier
 	}
-	r.Answer(&api.AccountInfoResponse{Response: r.Response(), AccountInfo: info})
+	return info
+}
+
+// usage returns the usage of the account on all servers.
+func (a *Account) usage() directory.Usage {
+	if node := a.m.node; node != nil {
+		u := node.RemoteUsage(a.shared.Name)
+		u.Add(a.localUsage())
+		return u
+	}
+	u := a.shared.LocalUsage()
+	for _, s := range a.streams {
+		u.Tiers[0].Consumers += s.host.Handle().CountConsumers()
+	}
+	return u
 }
 
 // StreamNames answers STREAM.NAMES.
 func StreamNames(a *Account, r *Request) {
-	request := r.Request.(*api.StreamNamesRequest)
-	names := a.offlineMatching(request.Subject)
+	a.whenCurrent(r, func() {
+		request := r.Request.(*api.StreamNamesRequest)
+		names := a.names(request.Subject)
+		from, to, paged := api.Page(request.Offset, len(names), api.NamesLimit)
+		answer := &api.StreamNamesResponse{Response: r.Response(), Paged: paged}
+		if from < to {
+			answer.Streams = names[from:to]
+		}
+		r.Answer(answer)
+	})
+}
+
+// names returns the names of the streams that match a filter, in order.
+func (a *Account) names(filter string) []string {
+	names := a.offlineMatching(filter)
 	for name, s := range a.streams {
-		if matches(s.config(), request.Subject) {
+		if matches(s.config(), filter) {
 			names = append(names, name)
 		}
 	}
-	slices.Sort(names)
-	from, to, paged := api.Page(request.Offset, len(names), api.NamesLimit)
-	answer := &api.StreamNamesResponse{Response: r.Response(), Paged: paged}
-	if from < to {
-		answer.Streams = names[from:to]
+	for _, s := range a.assignments() {
+		if matches(s.Config, filter) {
+			names = append(names, s.Name())
+		}
 	}
-	r.Answer(answer)
+	slices.Sort(names)
+	return names
 }
 
 // ListStreams answers STREAM.LIST.
@@ -81,6 +118,11 @@ func (a *Account) matching(filter string) (list []*host.Stream) {
 	for _, s := range byName(a.streams) {
 		if matches(s.config(), filter) {
 			list = append(list, s.host)
+		}
+	}
+	for _, s := range a.assignments() {
+		if handle := a.shared.Stream([]byte(s.Name())); handle != nil && matches(s.Config, filter) {
+			list = append(list, host.Of(handle))
 		}
 	}
 	return list

@@ -15,6 +15,10 @@ import (
 
 // RestoreStream answers STREAM.RESTORE. The stream is served only when it is complete.
 func RestoreStream(a *Account, r *Request) {
+	if a.m.node != nil {
+		r.Fail(api.ErrClusterUnSupportFeature.Err())
+		return
+	}
 	if s := a.changing[r.Args[0]]; s != nil && s.restore != nil {
 		s.restore.Abandon() // a client that begins again has given up what it sent before
 		s.deferRequest(r)

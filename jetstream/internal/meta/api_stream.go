@@ -9,26 +9,63 @@ import (
 
 // CreateStream answers STREAM.CREATE.
 func CreateStream(a *Account, r *Request) {
-	if a.deferIfChanging(r, r.Args[0]) {
+	if !a.mayChange(r) {
 		return
 	}
 	cfg, exists, err := a.rules().CreateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))
 	switch {
 	case err != nil:
 		r.Fail(err)
-	case exists && a.offline[cfg.Name] != nil:
-		refuseOffline(r, a.offline[cfg.Name])
 	case exists:
-		a.streams[cfg.Name].host.Answer(r.Call, leader.StreamCreated)
-	case cfg.Storage != api.StorageMemory && a.m.config.DiskFull():
-		r.Fail(api.ErrStorageResourcesExceeded.Err())
+		a.m.executor.confirm(a, r, cfg.Name)
 	default:
-		a.create(r, cfg)
+		a.m.executor.create(a, r, cfg)
 	}
 }
 
-// create creates a stream with a complete configuration.
-func (a *Account) create(r *Request, cfg *api.StreamConfig) {
+// An executor carries out changes that have passed the rules, and answers their requests. It reserves name and room
+// before it returns, and marks the stream as changing until the answer.
+type executor interface {
+	create(a *Account, r *Request, cfg *api.StreamConfig)
+	// confirm answers the repeated creation of a stream.
+	confirm(a *Account, r *Request, name string)
+	update(a *Account, r *Request, cfg *api.StreamConfig)
+	delete(a *Account, r *Request, name string)
+}
+
+// mayChange reports whether a request to change a stream can be decided now. If not, it is answered or deferred.
+func (a *Account) mayChange(r *Request) bool {
+	return a.m.decides(r) && !a.deferIfChanging(r, r.Args[0])
+}
+
+// alone is the executor of a server without a cluster.
+type alone struct{}
+
+func (alone) confirm(a *Account, r *Request, name string) {
+	if stored := a.offline[name]; stored != nil {
+		refuseOffline(r, stored)
+	} else {
+		a.streams[name].host.Answer(r.Call, leader.StreamCreated)
+	}
+}
+
+func (alone) update(a *Account, r *Request, cfg *api.StreamConfig) {
+	a.streams[cfg.Name].update(r, cfg)
+}
+
+func (alone) delete(a *Account, r *Request, name string) {
+	if s := a.streams[name]; s != nil {
+		s.delete(r.finish)
+	} else {
+		r.Fail(api.ErrStreamNotFound.Err())
+	}
+}
+
+func (alone) create(a *Account, r *Request, cfg *api.StreamConfig) {
+	if cfg.Storage != api.StorageMemory && a.m.config.DiskFull() {
+		r.Fail(api.ErrStorageResourcesExceeded.Err())
+		return
+	}
 	s := a.newStream(a.m.place(), cfg)
 	s.beginChange()
 	a.reserve(cfg, time.Time{}, "")
@@ -58,7 +95,7 @@ func (a *Account) create(r *Request, cfg *api.StreamConfig) {
 
 // UpdateStream answers STREAM.UPDATE.
 func UpdateStream(a *Account, r *Request) {
-	if a.deferIfChanging(r, r.Args[0]) {
+	if !a.mayChange(r) {
 		return
 	}
 	cfg, err := a.rules().UpdateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))
@@ -66,7 +103,7 @@ func UpdateStream(a *Account, r *Request) {
 		r.Fail(err)
 		return
 	}
-	a.streams[cfg.Name].update(r, cfg)
+	a.m.executor.update(a, r, cfg)
 }
 
 // update applies a configuration that has passed the rules.
@@ -102,15 +139,9 @@ func (s *stream) update(r *Request, cfg *api.StreamConfig) {
 
 // DeleteStream answers STREAM.DELETE.
 func DeleteStream(a *Account, r *Request) {
-	if a.deferIfChanging(r, r.Args[0]) {
-		return
+	if a.mayChange(r) {
+		a.m.executor.delete(a, r, r.Args[0])
 	}
-	s := a.streams[r.Args[0]]
-	if s == nil {
-		r.Fail(api.ErrStreamNotFound.Err())
-		return
-	}
-	s.delete(r.finish)
 }
 
 // finish answers with an error, or with success if err is nil.

@@ -6,12 +6,13 @@ import (
 	"strings"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
 )
 
 // PurgeAccount answers ACCOUNT.PURGE of the system account. It deletes all streams of an account, also
 // of one that is gone. The answer leaves when the streams count for no limit any more.
 func PurgeAccount(m *Controller, r *Request) {
-	if len(r.Args) == 0 { // the subject names no account
+	if len(r.Args) == 0 || !m.decides(r) { // without an argument, the subject names no account
 		return
 	}
 	name := r.Args[0]
@@ -20,7 +21,11 @@ func PurgeAccount(m *Controller, r *Request) {
 		return
 	}
 	a, stored := m.accounts[name], slices.Clone(m.stored[name])
-	streams := len(stored)
+	var assigned []*assignment.Stream
+	if m.node != nil {
+		assigned = m.node.View().Streams(name)
+	}
+	streams := len(stored) + len(assigned)
 	if a != nil {
 		streams += len(a.streams) + len(a.offline)
 	}
@@ -49,6 +54,15 @@ func PurgeAccount(m *Controller, r *Request) {
 				a.deleteOffline(s, done)
 			}
 		}
+	}
+	for _, s := range assigned {
+		left++
+		m.node.Delete(s.ID, func(err *api.Error) {
+			if err != nil && err.Code == api.ErrStreamNotFound { // a client has deleted it at the same time
+				err = nil
+			}
+			done(err)
+		})
 	}
 	for _, s := range stored {
 		left++

@@ -8,6 +8,7 @@ import (
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/health"
 	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/metagroup"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/transfer"
@@ -52,6 +53,8 @@ type Controller struct {
 	system    *Account                     // serves operators; may be nil
 	stored    map[string][]*replica.Stored // by account
 	reserved  reservation                  // by all accounts
+	executor  executor
+	node      *metagroup.Node // nil without a cluster
 }
 
 // queue holds the work of the controller.
@@ -84,7 +87,7 @@ type Request struct {
 
 // New returns a controller. The caller must call Attach before the first Step.
 func New(config Config) *Controller {
-	return &Controller{config: config, env: config.Env, accounts: map[string]*Account{}, stored: map[string][]*replica.Stored{}}
+	return &Controller{config: config, env: config.Env, accounts: map[string]*Account{}, stored: map[string][]*replica.Stored{}, executor: alone{}}
 }
 
 // Attach gives the controller the shards, the receivers for loops, and the streams of earlier runs.
@@ -194,6 +197,8 @@ func (m *Controller) serve(r *Request) {
 		h.Account(a, r)
 	case offline != nil:
 		refuseOffline(r, offline)
+	case m.node != nil:
+		a.refuseNotLed(r, r.Args[0])
 	default:
 		r.NotFound(api.ErrStreamNotFound)
 	}

@@ -26,9 +26,18 @@ func (m *Controller) Offline(account, stream string) bool {
 // StoredAccounts returns the accounts that have streams on disk and no JetStream, in order.
 func (m *Controller) StoredAccounts() []string { return slices.Sorted(maps.Keys(m.stored)) }
 
-// Reserved returns the sizes that the streams of all accounts may reach, in reported bytes.
+// Reserved returns the sizes that the streams of all accounts may reach on this server, in reported bytes.
 func (m *Controller) Reserved() (memory, storage uint64) {
-	return uint64(m.reserved.memory), uint64(m.reserved.storage)
+	r := m.reserved
+	if m.node != nil {
+		r = reservation{}
+		for _, s := range m.node.View().All() {
+			if _, here := s.On(m.node.View().Self()); here {
+				r.add(s.Config, 1)
+			}
+		}
+	}
+	return uint64(r.memory), uint64(r.storage)
 }
 
 // Linked tells the mirrors and sources of an account that the server has a new link to another server,

@@ -1,0 +1,82 @@
+package directory
+
+import (
+	"math"
+
+	"peregrine/jetstream/api"
+)
+
+// Usage is the part of an account's usage that one or more servers have. Its JSON travels between the servers of a cluster.
+type Usage struct {
+	Tiers  [api.MaxReplicas]Tier `json:"tiers"`           // see TierOf
+	Calls  uint64                `json:"calls,omitempty"` // answered requests
+	Errors uint64                `json:"errors,omitempty"`
+}
+
+// Tier is the usage of the streams with one number of replicas. Each replica counts its reported bytes, and the leader
+// counts the consumers.
+type Tier struct {
+	Memory    int64 `json:"memory,omitempty"`
+	Storage   int64 `json:"storage,omitempty"`
+	Consumers int   `json:"consumers,omitempty"`
+}
+
+// TierNames are the keys of Limits.Tiers, by the index of the tier.
+var TierNames = [api.MaxReplicas]string{"R1", "R2", "R3", "R4", "R5"}
+
+// TierOf returns the index of the tier for a number of replicas.
+func TierOf(replicas int) int { return min(max(replicas, 1), api.MaxReplicas) - 1 }
+
+// Add adds another part.
+func (u *Usage) Add(other Usage) {
+	u.Calls, u.Errors = u.Calls+other.Calls, u.Errors+other.Errors
+	for i, t := range other.Tiers {
+		own := &u.Tiers[i]
+		own.Memory, own.Storage, own.Consumers = own.Memory+t.Memory, own.Storage+t.Storage, own.Consumers+t.Consumers
+	}
+}
+
+// LocalUsage returns the usage of the account on this server, without its consumers.
+func (a *Account) LocalUsage() Usage {
+	u := Usage{Calls: a.calls.Load(), Errors: a.errors.Load()}
+	rest := Tier{Memory: a.memory.Load(), Storage: a.storage.Load()}
+	for i := range a.replicated {
+		t := Tier{Memory: a.replicated[i].memory.Load(), Storage: a.replicated[i].storage.Load()}
+		u.Tiers[i+1], rest.Memory, rest.Storage = t, max(rest.Memory-t.Memory, 0), max(rest.Storage-t.Storage, 0)
+	}
+	u.Tiers[0] = rest
+	return u
+}
+
+// SetRemoteUsage replaces the usage on all other servers of the cluster. From the first call on, the limits of the
+// account apply to the whole cluster.
+func (a *Account) SetRemoteUsage(u Usage) { a.remote.Store(&u) }
+
+func (a *Account) addReplicated(cfg *api.StreamConfig, bytes int64) {
+	if tier := &a.replicated[TierOf(cfg.Replicas)-1]; cfg.Storage == api.StorageMemory {
+		tier.memory.Add(bytes)
+	} else {
+		tier.storage.Add(bytes)
+	}
+}
+
+// inCluster returns the bytes that count against a limit on all servers, and the size of a message on all replicas. The
+// limit of a tier is for one replica, so inCluster multiplies it, too.
+func (a *Account) inCluster(remote *Usage, cfg *api.StreamConfig, tiered bool, size, limit int64) (used, allSizes, allLimits int64) {
+	all, own := a.LocalUsage(), TierOf(cfg.Replicas)
+	all.Add(*remote)
+	for i, t := range all.Tiers {
+		switch {
+		case tiered && i != own:
+		case cfg.Storage == api.StorageMemory:
+			used += t.Memory
+		default:
+			used += t.Storage
+		}
+	}
+	replicas := int64(own + 1)
+	if tiered {
+		limit = min(limit, math.MaxInt64/replicas) * replicas
+	}
+	return used, size * replicas, limit
+}

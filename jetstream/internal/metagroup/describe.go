@@ -1,0 +1,117 @@
+package metagroup
+
+import (
+	"slices"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
+)
+
+// The answer to a create or update has the info of the stream, which only its leader knows. The meta leader asks all
+// members, because the stream may have no leader yet. The first answer counts.
+
+// asked holds the open questions of this server.
+type asked struct {
+	open map[uint64]*question // by number
+	last uint64
+}
+
+type question struct {
+	ask
+	members  []peers.ServerID
+	deadline time.Duration
+	done     func(*answer)
+}
+
+// asker is a question that waits at a member.
+type asker struct {
+	ask
+	from     peers.ServerID
+	deadline time.Duration
+}
+
+// Describe returns the info of a stream from its leader, when that has applied the configuration of s.
+func (n *Node) Describe(s *assignment.Stream, done func(*api.StreamInfo, *api.Error)) {
+	if n.view.Offline(s) {
+		done(nil, api.ErrStreamOffline.Err())
+		return
+	}
+	n.ask(s, func(a *answer) { done(a.Info, a.Error) })
+}
+
+func (n *Node) ask(s *assignment.Stream, done func(*answer)) {
+	if n.asked.last++; n.asked.last == 1 { // an answer to an earlier run must match no question
+		n.asked.last = n.env.Random() >> 12
+	}
+	q := &question{ask{n.asked.last, s.ID, s.Revision}, s.Servers(), n.config.Clock() + answerTime, done}
+	n.asked.open[q.Number] = q
+	for _, server := range q.members {
+		n.send(server, &message{Ask: &q.ask})
+	}
+}
+
+func (n *Node) repeatQuestions(to peers.ServerID) {
+	for _, number := range sortedKeys(n.asked.open) {
+		if q := n.asked.open[number]; slices.Contains(q.members, to) {
+			n.send(to, &message{Ask: &q.ask})
+		}
+	}
+}
+
+func (n *Node) hearAnswer(a *answer) {
+	if q := n.asked.open[a.Number]; q != nil {
+		delete(n.asked.open, a.Number)
+		q.done(a)
+	}
+}
+
+func (n *Node) expireQuestions(now time.Duration) {
+	for _, number := range sortedKeys(n.asked.open) {
+		if q := n.asked.open[number]; q != nil && q.deadline <= now {
+			n.hearAnswer(&answer{Number: number, Error: api.ErrClusterNotAvail.Err()})
+		}
+	}
+	for id, list := range n.local.askers {
+		n.keepAskers(id, slices.DeleteFunc(list, func(a asker) bool { return a.deadline <= now }))
+	}
+}
+
+func (n *Node) keepAskers(id assignment.ID, list []asker) {
+	if n.local.askers[id] = list; len(list) == 0 {
+		delete(n.local.askers, id)
+	}
+}
+
+func (n *Node) hearAsk(from peers.ServerID, a ask) {
+	n.local.askers[a.ID] = append(n.local.askers[a.ID], asker{a, from, n.config.Clock() + answerTime})
+	if l := n.local.streams[a.ID]; l != nil {
+		l.answerAskers()
+	}
+}
+
+// answerAskers answers the questions that the replica can answer now.
+func (l *localStream) answerAskers() {
+	n := l.node
+	var waiting []asker
+	for _, a := range n.local.askers[l.id] {
+		switch {
+		case l.refusal != nil && l.refused == a.Revision:
+			n.send(a.from, &message{Answer: &answer{Number: a.Number, Error: l.refusal}})
+		case l.failure != nil && l.assigned.Group == 0:
+			n.send(a.from, &message{Answer: &answer{Number: a.Number, Error: l.failure, Empty: !l.hasData}})
+		case l.leads && l.revision >= a.Revision:
+			l.replica.Describe(func(info *api.StreamInfo) {
+				if info == nil { // the replica may lead again later
+					n.local.askers[l.id] = append(n.local.askers[l.id], a)
+					return
+				}
+				n.send(a.from, &message{Answer: &answer{Number: a.Number, Info: info}})
+			})
+		default:
+			waiting = append(waiting, a)
+		}
+	}
+	n.keepAskers(l.id, waiting)
+}

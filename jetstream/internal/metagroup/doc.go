@@ -1,0 +1,34 @@
+// Package metagroup is one server's part in the meta group. It finds the cluster, keeps the view of the committed state,
+// and makes the local replicas match that state. On the meta leader it turns decisions into proposals. The rules
+// for these decisions are in package meta.
+//
+// # Words
+//
+//	member   a connected server of the same cluster
+//	facts    the settings and the state of a server that it tells all members
+//	office   the state of a meta leader; it counts the proposals in flight
+//	report   what a replica tells the meta leader: it is deleted, has lost state, or has refused a configuration
+//	sync     waiting until the view has all that the meta leader had proposed
+//
+// # Ownership
+//
+// The controller owns a Node. Methods that say "any goroutine" only queue work for it. A Node has no goroutine, and
+// takes time and randomness from its Config.
+//
+//	meta leader   Create ─▶ place ─▶ propose ─▶ commit ─▶ ask all members ───────────────▶ one answer
+//	each member                                 commit ─▶ Host.Open ─▶ leads ─▶ Describe ─┘
+//
+// # Invariants
+//
+//	I1 A server opens, changes and deletes replicas only because of committed state.
+//	I2 It opens none before its view is current. After a start, the stored state may be older than the replicas.
+//	I3 Only a tombstone deletes data. Data without an assignment is kept, not served, and reported.
+//	I4 Each callback runs exactly once, unless the server stops.
+//	I5 The cost of a change does not grow with the number of streams. A new leader or member costs one pass over them.
+//
+// # Messages
+//
+// A frame is peers.PartMeta | version 1 | a message as JSON, on the control lane. Unknown members are ignored. A new
+// connection begins with a greeting that has the whole state of the sender, and changes follow. If the lane is full, the
+// next tick greets again. Reports are repeated for each new meta leader until the committed state shows their result.
+package metagroup

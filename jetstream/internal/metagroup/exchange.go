@@ -1,0 +1,277 @@
+package metagroup
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/founding"
+)
+
+// peer is what a server has told this one. Facts and usage stay when the connection ends.
+type peer struct {
+	connected bool
+	member    bool // it is connected, and in this server's cluster
+	missed    bool // a frame for it was refused, so it needs a new greeting
+	statement founding.Statement
+	facts     facts // Replica is 0 until the first ones
+	usage     map[string]Usage
+}
+
+// Connected implements peers.Handler.
+func (n *Node) Connected(p peers.Peer) {
+	n.do(func() {
+		if n.peers[p.Server] == nil {
+			n.peers[p.Server] = &peer{usage: map[string]Usage{}}
+		}
+		if known := n.peers[p.Server]; !known.connected {
+			known.connected, known.statement = true, founding.Statement{Name: p.Name}
+			n.greet(p.Server)
+		}
+	})
+}
+
+// Closed implements peers.Handler.
+func (n *Node) Closed(id peers.ServerID) {
+	n.do(func() {
+		if p := n.peers[id]; p != nil {
+			p.connected, p.member, p.missed, p.facts.Leads = false, false, false, 0
+			n.founder.Closed(id)
+			n.view.SetIdle(id)
+			n.serversChanged()
+		}
+	})
+}
+
+// Room implements peers.Handler. The next tick greets the peer again.
+func (n *Node) Room(peers.ServerID, peers.Lane) {}
+
+// Receive implements peers.Handler.
+func (n *Node) Receive(from peers.ServerID, _ peers.Lane, frame []byte) error {
+	const overhead = 128 // of a queued function
+	size := int64(len(frame) + overhead)
+	if n.backlog.Add(size) > backlogMax {
+		n.backlog.Add(-size)
+		return errors.New("too many messages wait for the meta group")
+	}
+	frame = bytes.Clone(frame)
+	n.do(func() {
+		n.backlog.Add(-size)
+		if m, err := readFrame(from, frame); err != nil {
+			n.config.Network.Disconnect(from, err)
+		} else {
+			n.handle(from, m)
+		}
+	})
+	return nil
+}
+
+// PeerChanged is the function for Fabric.Watch. Any goroutine may call it.
+func (n *Node) PeerChanged(state raft.PeerState) {
+	n.do(func() {
+		n.view.SetUp(state.Server, state.Up)
+		n.serversChanged()
+	})
+}
+
+func (n *Node) handle(from peers.ServerID, m *message) {
+	p := n.peers[from]
+	if p == nil || !p.connected {
+		return
+	}
+	if m.Statement != nil {
+		p.statement = *m.Statement
+		n.founder.Hear(from, p.statement)
+		n.founder.Step(n.config.Clock())
+		n.admit(from)
+	}
+	if !p.member {
+		return
+	}
+	n.hearState(from, p, m)
+	if o := n.office; o != nil {
+		for _, r := range m.Reports {
+			o.hear(from, r)
+		}
+		if m.Sync != 0 {
+			n.send(from, &message{Synced: &synced{m.Sync, o.head.Revision}})
+		}
+	}
+	if m.Synced != nil {
+		n.hearSynced(*m.Synced)
+	}
+	if m.Ask != nil {
+		n.hearAsk(from, *m.Ask)
+	}
+	if m.Answer != nil {
+		n.hearAnswer(m.Answer)
+	}
+}
+
+// admit begins the exchange with a peer that is in the same cluster.
+func (n *Node) admit(id peers.ServerID) {
+	if p := n.peers[id]; p.connected && !p.member && p.statement.Cluster != 0 && p.statement.Cluster == n.identity.Cluster {
+		p.member = true
+		n.greet(id)
+	}
+}
+
+func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
+	if m.Greeting {
+		n.view.SetIdle(from)
+		n.forgetUsage(p)
+		for _, other := range n.peers { // a wiped server has lost its data
+			if other != p && !other.connected && other.statement.Name == p.statement.Name {
+				n.forgetUsage(other)
+			}
+		}
+	}
+	for _, account := range sortedKeys(m.Usage) {
+		p.usage[account] = m.Usage[account]
+		n.owner.UsageChanged(account)
+	}
+	for _, l := range m.Leads {
+		n.view.SetLeader(l.ID, from, l.Group, l.Term)
+	}
+	if m.Follows != 0 {
+		n.view.SetFollower(m.Follows, from)
+	}
+	switch {
+	case m.Facts != nil:
+		p.facts = *m.Facts
+		n.serversChanged()
+	case m.Greeting || len(m.Leads) > 0 || m.Follows != 0:
+		n.notify()
+	}
+	if m.Greeting && from == n.view.Meta().Leader { // its answer to a sync may be lost
+		n.requestSync()
+	}
+	if m.Greeting {
+		n.repeatQuestions(from)
+	}
+}
+
+func (n *Node) forgetUsage(p *peer) {
+	accounts := sortedKeys(p.usage)
+	clear(p.usage)
+	for _, account := range accounts {
+		n.owner.UsageChanged(account)
+	}
+}
+
+// RemoteUsage returns the last known usage of an account on all other servers.
+func (n *Node) RemoteUsage(account string) (sum Usage) {
+	for id, p := range n.peers {
+		if id != n.self {
+			sum.Add(p.usage[account])
+		}
+	}
+	return sum
+}
+
+// send sends a message to a member, which may be this server.
+func (n *Node) send(to peers.ServerID, m *message) {
+	if to == n.self {
+		n.do(func() { n.handle(to, m) })
+	} else if p := n.peers[to]; p != nil && p.member {
+		n.transmit(m, to)
+	}
+}
+
+// broadcast sends a message to all other members.
+func (n *Node) broadcast(m *message) {
+	n.transmit(m, slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool { return id == n.self || !n.peers[id].member })...)
+}
+
+func (n *Node) transmit(m *message, to ...peers.ServerID) {
+	if len(to) == 0 {
+		return
+	}
+	frame, err := m.frame()
+	if err != nil || len(frame) > peers.FrameBytesMax {
+		n.env.Log.Errorf("JetStream cannot send a message of %d bytes to the meta group: %v", len(frame), err)
+		return
+	}
+	for _, id := range to {
+		p := n.peers[id]
+		p.missed = p.missed || !n.config.Network.Send(id, peers.LaneControl, frame)
+	}
+}
+
+func (n *Node) greetAll() {
+	for _, id := range sortedKeys(n.peers) {
+		if id != n.self && n.peers[id].connected {
+			n.greet(id)
+		}
+	}
+}
+
+// greet sends a peer the whole state of this server, and repeats all that the peer has not answered.
+func (n *Node) greet(id peers.ServerID) {
+	p, own := n.peers[id], n.peers[n.self]
+	p.missed = false
+	m := &message{Statement: new(n.founder.Statement())}
+	if !p.member {
+		n.transmit(m, id)
+		return
+	}
+	m.Greeting, m.Facts = true, new(n.ownFacts())
+	n.transmit(m, id)
+	for leads := range slices.Chunk(n.leaderships(), itemsMax) {
+		n.transmit(&message{Leads: leads}, id)
+	}
+	n.sendUsage(sortedKeys(own.usage), func(m *message) { n.transmit(m, id) })
+	n.repeatQuestions(id)
+	if id == n.view.Meta().Leader {
+		n.addressLeader()
+	}
+}
+
+func (n *Node) ownFacts() facts {
+	c := n.owner.Capacity()
+	f := facts{Replica: n.identity.Replica(), Start: n.identity.Start, Draining: n.draining, Memory: c.Memory, Storage: c.Storage,
+		Resources: assignment.Resources{Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory, MaxStorage: c.MaxStorage, MaxHAAssets: n.config.MaxHAAssets}}
+	if n.office != nil {
+		f.Leads = n.office.term
+	}
+	return f
+}
+
+// shareFacts tells all members the facts of this server, if they have changed.
+func (n *Node) shareFacts() {
+	own, f := n.peers[n.self], n.ownFacts()
+	if old := own.facts; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining &&
+		old.Memory == f.Memory && old.Storage == f.Storage && old.Equal(f.Resources) {
+		return
+	}
+	own.facts, own.statement.Name = f, n.env.ServerName
+	n.broadcast(&message{Facts: &f})
+	n.serversChanged()
+}
+
+// shareUsage tells all members the usage of the accounts in which it has changed.
+func (n *Node) shareUsage() {
+	var changed []string
+	own := n.peers[n.self]
+	n.owner.LocalUsage(func(account string, u Usage) {
+		if own.usage[account] != u {
+			own.usage[account] = u
+			changed = append(changed, account)
+		}
+	})
+	slices.Sort(changed)
+	n.sendUsage(changed, n.broadcast)
+}
+
+func (n *Node) sendUsage(accounts []string, send func(*message)) {
+	for chunk := range slices.Chunk(accounts, itemsMax) {
+		m := &message{Usage: make(map[string]Usage, len(chunk))}
+		for _, account := range chunk {
+			m.Usage[account] = n.peers[n.self].usage[account]
+		}
+		send(m)
+	}
+}

@@ -1,0 +1,326 @@
+package metagroup
+
+import (
+	"slices"
+	"time"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
+)
+
+// localStreams holds the streams that have a member or data on this server.
+type localStreams struct {
+	streams map[assignment.ID]*localStream
+	askers  map[assignment.ID][]asker
+	// deleting counts the deletions under way. A new stream of the same name waits for them.
+	deleting map[streamName]int
+	loading  map[string]time.Duration // when an account without JetStream is looked for again
+	retries  []retry                  // oldest first
+}
+
+type streamName struct{ account, name string }
+
+type retry struct {
+	id assignment.ID
+	at time.Duration
+}
+
+// retryTime is the time until a stream that could not be created is tried again.
+const retryTime = 5 * time.Second
+
+// localStream is the local member of a stream, or its data.
+type localStream struct {
+	node *Node
+	id   assignment.ID
+	streamName
+	hasData           bool // it was stored at the start, or has led
+	unassigned        bool // it was reported as data without an assignment
+	deleting, deleted bool
+
+	// The rest is set while the replica is open.
+	replica  assignment.Replica
+	opening  *replicaEvents
+	assigned *assignment.Stream
+	leads    bool
+	term     raft.Term
+	revision uint64 // of the configuration with which it leads
+	failure  *api.Error
+	lost     raft.ReplicaID
+	refused  uint64 // a revision
+	refusal  *api.Error
+	kept     *api.StreamConfig
+}
+
+func (s *localStreams) init() {
+	s.streams, s.askers = map[assignment.ID]*localStream{}, map[assignment.ID][]asker{}
+	s.deleting, s.loading = map[streamName]int{}, map[string]time.Duration{}
+}
+
+func (n *Node) findStored() {
+	for _, s := range n.config.Host.Stored() {
+		n.local.streams[s.ID] = &localStream{node: n, id: s.ID, streamName: streamName{s.Account, s.Name}, hasData: true}
+	}
+}
+
+// Leads reports whether this server leads a stream, and has told its consumers to the controller.
+func (n *Node) Leads(id assignment.ID) bool {
+	l := n.local.streams[id]
+	return l != nil && l.leads
+}
+
+// Failure returns the reason why the local member of a stream is not served, or nil.
+func (n *Node) Failure(id assignment.ID) *api.Error {
+	if l := n.local.streams[id]; l != nil {
+		return l.failure
+	}
+	return nil
+}
+
+// Unassigned lists the data on this server that belongs to no member of a stream.
+func (n *Node) Unassigned() (list []assignment.Stored) {
+	for _, id := range sortedKeys(n.local.streams) {
+		if l := n.local.streams[id]; l.unassigned {
+			list = append(list, assignment.Stored{ID: id, Account: l.account, Name: l.name})
+		}
+	}
+	return list
+}
+
+// AccountChanged opens or closes the replicas of an account, after it has got or lost JetStream.
+func (n *Node) AccountChanged(account string) {
+	delete(n.local.loading, account)
+	for _, s := range n.view.Streams(account) {
+		n.match(s.ID)
+	}
+}
+
+// matchAll runs when the view has become current. Deletions come first, because they may free names.
+func (n *Node) matchAll() {
+	for _, t := range n.view.Tombstones() {
+		n.match(t.ID)
+	}
+	for _, id := range sortedKeys(n.local.streams) {
+		n.match(id)
+	}
+	for _, s := range n.view.All() {
+		n.match(s.ID)
+	}
+}
+
+// match makes the local state of one stream agree with the view.
+func (n *Node) match(id assignment.ID) {
+	if !n.current {
+		return
+	}
+	s, tombstone, l := n.view.ByID(id), n.view.Tombstone(id), n.local.streams[id]
+	member := s != nil && slices.Contains(s.Servers(), n.self)
+	if l == nil && (member || tombstone != nil && slices.Contains(tombstone.Servers, n.self)) {
+		l = &localStream{node: n, id: id}
+		if n.local.streams[id] = l; member {
+			l.streamName = streamName{s.Account, s.Name()}
+		}
+	}
+	switch {
+	case l == nil || l.deleting:
+	case l.deleted && tombstone == nil:
+		delete(n.local.streams, id)
+	case l.deleted:
+	case tombstone != nil:
+		l.delete()
+	case !member:
+		l.keepUnassigned()
+	case s.Unsupported != "":
+		l.close()
+		n.env.Log.Warnf("JetStream stream '%s > %s' is offline: %s", s.Account, s.Name(), s.Unsupported)
+	case !n.owner.Enabled(s.Account):
+		l.close()
+		n.loadAccount(s.Account)
+	case l.replica == nil:
+		l.open(s)
+	case l.assigned != s:
+		l.assigned = s
+		l.replica.Assign(s)
+	}
+}
+
+func (n *Node) loadAccount(name string) {
+	if _, begun := n.local.loading[name]; !begun && n.config.LoadAccount != nil {
+		n.local.loading[name] = n.config.Clock() + retryTime
+		n.config.LoadAccount(name)
+	}
+}
+
+// retryFailed tries again to load accounts, and to create the streams that had no room on the disk.
+func (n *Node) retryFailed(now time.Duration) {
+	for _, name := range sortedKeys(n.local.loading) {
+		if n.local.loading[name] <= now {
+			n.AccountChanged(name)
+		}
+	}
+	for len(n.local.retries) > 0 && n.local.retries[0].at <= now {
+		l := n.local.streams[n.local.retries[0].id]
+		if n.local.retries = n.local.retries[1:]; l != nil && l.failure != nil {
+			l.close()
+			n.match(l.id)
+		}
+	}
+}
+
+func (l *localStream) open(s *assignment.Stream) {
+	if l.unassigned = false; l.node.local.deleting[l.streamName] == 0 {
+		l.assigned, l.opening = s, &replicaEvents{l}
+		l.replica = l.node.config.Host.Open(s, l.opening)
+	}
+}
+
+func (l *localStream) close() {
+	if l.replica != nil {
+		l.replica.Close()
+		l.hasData = l.hasData || l.failure == nil
+		l.detach()
+	}
+}
+
+// detach forgets the open replica, and ignores its further events.
+func (l *localStream) detach() {
+	l.follow()
+	*l = localStream{node: l.node, id: l.id, streamName: l.streamName, hasData: l.hasData}
+}
+
+func (l *localStream) keepUnassigned() {
+	if l.close(); !l.hasData {
+		delete(l.node.local.streams, l.id)
+	} else if !l.unassigned {
+		l.unassigned = true
+		l.node.env.Log.Warnf("JetStream has data of stream '%s > %s' (id %d) that the cluster does not assign to this server. It is kept, and not served",
+			l.account, l.name, l.id)
+	}
+}
+
+func (l *localStream) delete() {
+	n := l.node
+	l.detach()
+	l.deleting = true
+	n.local.deleting[l.streamName]++
+	n.config.Host.Delete(l.id, func() {
+		l.deleting, l.deleted = false, true
+		l.sendReport()
+		n.match(l.id)
+		if n.local.deleting[l.streamName]--; n.local.deleting[l.streamName] > 0 {
+			return
+		}
+		delete(n.local.deleting, l.streamName)
+		if next := n.view.Stream(l.account, []byte(l.name)); next != nil {
+			n.match(next.ID)
+		}
+	})
+}
+
+func (l *localStream) follow() {
+	if n := l.node; l.leads {
+		l.leads = false
+		n.view.SetFollower(l.id, n.self)
+		n.broadcast(&message{Follows: l.id})
+		n.owner.Followed(l.assigned)
+		n.notify()
+	}
+}
+
+func (l *localStream) leadership() leadership { return leadership{l.id, l.assigned.Group, l.term} }
+
+func (n *Node) leaderships() (all []leadership) {
+	for _, id := range sortedKeys(n.local.streams) {
+		if l := n.local.streams[id]; l.leads {
+			all = append(all, l.leadership())
+		}
+	}
+	return all
+}
+
+// report returns what the meta leader has yet to act on. ok is false if there is nothing.
+func (l *localStream) report() (r report, ok bool) {
+	r = report{ID: l.id, Deleted: l.deleted}
+	if s := l.assigned; s != nil {
+		if slices.Contains(s.Voters(), l.lost) {
+			r.Lost = l.lost
+		}
+		if l.refusal != nil && l.refused == s.Revision {
+			r.Refused, r.Kept = l.refused, l.kept
+		}
+	}
+	return r, r != report{ID: l.id}
+}
+
+func (l *localStream) sendReport() {
+	if r, ok := l.report(); ok {
+		l.node.send(l.node.view.Meta().Leader, &message{Reports: []report{r}})
+	}
+}
+
+func (n *Node) repeatReports() {
+	var all []report
+	for _, id := range sortedKeys(n.local.streams) {
+		if r, ok := n.local.streams[id].report(); ok && r.Kept != nil { // it may be large
+			n.local.streams[id].sendReport()
+		} else if ok {
+			all = append(all, r)
+		}
+	}
+	for reports := range slices.Chunk(all, itemsMax) {
+		n.send(n.view.Meta().Leader, &message{Reports: reports})
+	}
+}
+
+// replicaEvents implements assignment.ReplicaEvents for one opening of a stream.
+type replicaEvents struct{ *localStream }
+
+func (e *replicaEvents) Leads(term raft.Term, revision uint64) {
+	if e.opening != e {
+		return
+	}
+	n, elected := e.node, !e.leads || e.term != term
+	e.leads, e.term, e.revision, e.hasData, e.failure = true, term, revision, true, nil
+	if elected {
+		n.view.SetLeader(e.id, n.self, e.assigned.Group, term)
+		n.broadcast(&message{Leads: []leadership{e.leadership()}})
+		n.notify()
+	}
+	e.answerAskers()
+}
+
+func (e *replicaEvents) Follows() {
+	if e.opening == e {
+		e.follow()
+	}
+}
+
+func (e *replicaEvents) Refused(revision uint64, kept *api.StreamConfig, err *api.Error) {
+	if e.opening == e {
+		e.refused, e.kept, e.refusal = revision, kept, err
+		e.sendReport()
+		e.answerAskers()
+	}
+}
+
+func (e *replicaEvents) Failed(err *api.Error) {
+	if e.opening != e {
+		return
+	}
+	n := e.node
+	n.env.Log.Errorf("JetStream stream '%s > %s' is offline on this server: %s", e.account, e.name, err.Description)
+	e.follow()
+	if e.failure = err; !e.hasData {
+		n.local.retries = append(n.local.retries, retry{e.id, n.config.Clock() + retryTime})
+	}
+	e.answerAskers()
+}
+
+func (e *replicaEvents) Lost(replica raft.ReplicaID, err error) {
+	if e.opening == e {
+		e.node.env.Log.Noticef("JetStream replaces the replica %v of stream '%s > %s': %v", replica, e.account, e.name, err)
+		e.follow()
+		e.lost = replica
+		e.sendReport()
+	}
+}

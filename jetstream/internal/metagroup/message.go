@@ -1,0 +1,113 @@
+package metagroup
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/founding"
+)
+
+const (
+	frameVersion = 1
+	// itemsMax bounds the leaderships, accounts or reports in one frame, so that heartbeats wait only briefly.
+	itemsMax = 256
+	// backlogMax bounds the bytes of the frames that wait for the controller. At the limit, the sender is disconnected.
+	backlogMax = 64 << 20
+)
+
+// message is the content of a frame. Everything but Statement is only for members.
+type message struct {
+	Statement *founding.Statement `json:"statement,omitempty"`
+	// Greeting says that all leaderships and all usage of the sender follow.
+	Greeting bool             `json:"greeting,omitempty"`
+	Facts    *facts           `json:"facts,omitempty"`
+	Usage    map[string]Usage `json:"usage,omitempty"`
+	Leads    []leadership     `json:"leads,omitempty"`
+	Follows  assignment.ID    `json:"follows,omitempty"`
+
+	Reports []report `json:"reports,omitempty"` // for the meta leader
+	Sync    uint64   `json:"sync,omitempty"`    // for the meta leader: the number of a round
+	Synced  *synced  `json:"synced,omitempty"`
+	Ask     *ask     `json:"ask,omitempty"` // for the members of a stream
+	Answer  *answer  `json:"answer,omitempty"`
+}
+
+// facts describe the sender.
+type facts struct {
+	Replica  raft.ReplicaID `json:"replica"` // in the meta group
+	Start    uint64         `json:"start"`
+	Leads    raft.Term      `json:"leads,omitempty"` // the term in which it is the meta leader
+	Draining bool           `json:"draining,omitempty"`
+	Memory   int64          `json:"memory,omitempty"`  // used bytes
+	Storage  int64          `json:"storage,omitempty"` // used bytes
+	assignment.Resources
+}
+
+// Capacity has the limits and the usage of a server, in reported bytes.
+type Capacity struct{ MaxMemory, MaxStorage, Memory, Storage int64 }
+
+// Usage is the part of an account's usage that one or more servers have.
+type Usage = directory.Usage
+
+type leadership struct {
+	ID    assignment.ID `json:"id"`
+	Group raft.GroupID  `json:"group,omitempty"`
+	Term  raft.Term     `json:"term,omitempty"`
+}
+
+// report is about the sender's member of one stream.
+type report struct {
+	ID      assignment.ID  `json:"id"`
+	Deleted bool           `json:"deleted,omitempty"`
+	Lost    raft.ReplicaID `json:"lost,omitempty"`
+	// Refused is a revision that the stream's leader cannot apply. It keeps the configuration Kept.
+	Refused uint64            `json:"refused,omitempty"`
+	Kept    *api.StreamConfig `json:"kept,omitempty"`
+}
+
+type synced struct {
+	Round    uint64 `json:"round"`
+	Revision uint64 `json:"revision"`
+}
+
+// ask asks for the info of a stream, as soon as the receiver leads it with that revision.
+type ask struct {
+	Number   uint64        `json:"number"`
+	ID       assignment.ID `json:"id"`
+	Revision uint64        `json:"revision"`
+}
+
+// answer has either Info or Error.
+type answer struct {
+	Number uint64          `json:"number"`
+	Info   *api.StreamInfo `json:"info,omitempty"`
+	Error  *api.Error      `json:"error,omitempty"`
+	// Empty says that the stream could not be created, so it has no data anywhere.
+	Empty bool `json:"empty,omitempty"`
+}
+
+func (m *message) frame() ([]byte, error) {
+	text, err := json.Marshal(m)
+	return append([]byte{byte(peers.PartMeta), frameVersion}, text...), err
+}
+
+func readFrame(from peers.ServerID, frame []byte) (*message, error) {
+	if len(frame) < 2 || frame[1] != frameVersion {
+		return nil, errors.New("a message of the meta group has an unknown version")
+	}
+	m := new(message)
+	if err := json.Unmarshal(frame[2:], m); err != nil {
+		return nil, fmt.Errorf("message of the meta group: %w", err)
+	}
+	if m.Statement != nil && !m.Statement.Valid() || m.Facts != nil && m.Facts.Replica.Server() != from ||
+		m.Answer != nil && (m.Answer.Info == nil) == (m.Answer.Error == nil) || max(len(m.Usage), len(m.Leads), len(m.Reports)) > itemsMax {
+		return nil, errors.New("a message of the meta group is invalid")
+	}
+	return m, nil
+}

@@ -1,0 +1,343 @@
+package metagroup
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/founding"
+	"peregrine/jetstream/internal/port"
+)
+
+// Network is the part of the fabric that a Node uses.
+type Network interface {
+	peers.Sender
+	SetCluster(id peers.ClusterID)
+	Disconnect(peer peers.ServerID, reason error)
+}
+
+// Config has the parts of a server that a Node uses.
+type Config struct {
+	Env *port.Env
+	// Clock is a monotonic clock.
+	Clock func() time.Duration
+	// Do runs f on the controller, in the order of the calls. Any goroutine may call it.
+	Do      func(f func())
+	Network Network
+	Cluster *peers.Cluster // for tags and the census
+	File    *founding.File
+	Group   assignment.Group
+	Host    assignment.Host
+	// LoadAccount makes the server look for an account that has streams here and no JetStream yet. It must not
+	// block, and may be nil.
+	LoadAccount func(name string)
+
+	UniqueTag   string
+	MaxHAAssets int
+}
+
+// Owner is the controller. All calls run on it.
+type Owner interface {
+	// Enabled reports whether an account has JetStream on this server.
+	Enabled(account string) bool
+	// Capacity returns the limits and the usage of this server, in reported bytes.
+	Capacity() Capacity
+	// LocalUsage calls visit for each account.
+	LocalUsage(visit func(account string, u Usage))
+	// UsageChanged reports another result of Node.RemoteUsage.
+	UsageChanged(account string)
+	// StreamChanged reports that the committed assignment under a name has changed.
+	StreamChanged(account, name string)
+	// Followed reports that this server has stopped leading a stream.
+	Followed(s *assignment.Stream)
+	// Elected reports that this server has become the meta leader.
+	Elected()
+}
+
+// Node is one server's part in the meta group.
+type Node struct {
+	config   Config
+	env      *port.Env
+	self     peers.ServerID
+	view     *assignment.View
+	backlog  atomic.Int64 // bytes of the frames that wait for the controller
+	stopped  atomic.Bool
+	watchers []func() // fixed at Start
+
+	// Owned by the controller.
+	owner    Owner
+	identity founding.Identity
+	founder  *founding.Founder
+	members  raft.Members // of the meta group
+	current  bool
+	office   *office // nil unless this server is the meta leader
+	draining bool
+	renewing bool // the replica of the meta group has lost state, and has no durable successor yet
+	storing  bool // that successor is being stored
+
+	peers map[peers.ServerID]*peer // the servers that have connected in this run, and this one
+	syncs syncs
+	asked asked
+	local localStreams
+}
+
+const (
+	tickInterval = 250 * time.Millisecond
+	// answerTime bounds the wait for a commit, and the wait for the leader of a stream.
+	answerTime = 10 * time.Second
+)
+
+// New returns a node that does nothing until Start.
+func New(config Config) *Node {
+	id := config.File.Identity()
+	n := &Node{config: config, env: config.Env, self: id.Server, view: assignment.NewView(id.Server), identity: id,
+		peers: map[peers.ServerID]*peer{}, asked: asked{open: map[uint64]*question{}}}
+	n.view.SetMeta(assignment.MetaStatus{Since: n.env.Now()})
+	n.local.init()
+	n.founder = founding.NewFounder(founding.Options{
+		Identity: id, Name: n.env.ServerName, Random: n.env.Random, Census: config.Cluster.Census,
+		Store: n.store, Changed: n.greetAll, Joined: n.joined, Logf: n.env.Log.Warnf,
+	}, config.Clock())
+	return n
+}
+
+// View returns the committed state. Any goroutine may call it.
+func (n *Node) View() *assignment.View { return n.view }
+
+// Notify has f called on the controller after changes of the view. It must be called before Start.
+func (n *Node) Notify(f func()) { n.watchers = append(n.watchers, f) }
+
+// SetOwner names the controller. It must be called before Start, and before the first frame can arrive.
+func (n *Node) SetOwner(owner Owner) {
+	n.owner = owner
+	n.peers[n.self] = &peer{connected: true, member: true, usage: map[string]Usage{}}
+}
+
+// Start opens the meta group, or begins to look for a cluster. Any goroutine may call it.
+func (n *Node) Start() {
+	n.do(func() {
+		n.findStored()
+		if n.identity.Cluster != 0 {
+			n.openGroup()
+		}
+		n.sync(nil)
+		n.tick()
+	})
+}
+
+// Stop ends all work. Any goroutine may call it.
+func (n *Node) Stop() { n.stopped.Store(true) }
+
+// Drain makes this server give up the meta leadership, and keeps new streams away from it. Any goroutine may call it.
+func (n *Node) Drain() {
+	n.do(func() {
+		n.draining = true
+		n.shareFacts()
+	})
+}
+
+func (n *Node) do(f func()) {
+	n.config.Do(func() {
+		if !n.stopped.Load() {
+			f()
+		}
+	})
+}
+
+func (n *Node) tick() {
+	now := n.config.Clock()
+	n.founder.Step(now)
+	n.renewReplica()
+	n.shareFacts()
+	n.shareUsage()
+	for _, id := range sortedKeys(n.peers) {
+		if n.peers[id].missed {
+			n.greet(id)
+		}
+	}
+	n.expireSyncs(now)
+	n.expireQuestions(now)
+	n.retryFailed(now)
+	if n.office != nil {
+		n.office.tick(now)
+	}
+	n.env.After(tickInterval, func() { n.do(n.tick) })
+}
+
+// store changes the identity file beside the controller.
+func (n *Node) store(change func(*founding.Identity), done func(founding.Identity, error)) {
+	n.env.Go(func() {
+		id, err := n.config.File.Update(change)
+		n.do(func() { done(id, err) })
+	})
+}
+
+// joined runs when the cluster of this server is durable.
+func (n *Node) joined(id founding.Identity) {
+	n.identity = id
+	if id.Founders[0] == n.self {
+		n.env.Log.Noticef("JetStream has founded cluster %016x with %d servers", uint64(id.Cluster), len(id.Founders))
+	} else {
+		n.env.Log.Noticef("JetStream has joined cluster %016x", uint64(id.Cluster))
+	}
+	n.config.Network.SetCluster(id.Cluster)
+	n.shareFacts()
+	for _, peer := range sortedKeys(n.peers) {
+		n.admit(peer)
+	}
+	n.openGroup()
+}
+
+func (n *Node) openGroup() {
+	others := n.identity.FoundingReplicas()
+	for _, id := range sortedKeys(n.peers) {
+		if r := n.peers[id].facts.Replica; r != 0 && id != n.self && !slices.Contains(others, r) {
+			others = append(others, r)
+		}
+	}
+	n.config.Group.Open(n.identity.Replica(), n.identity.FoundingReplicas(), others, groupEvents{n})
+}
+
+// renewReplica gives the replica of the meta group a new generation, after it has lost state.
+func (n *Node) renewReplica() {
+	if !n.renewing || n.storing {
+		return
+	}
+	n.storing = true
+	next := n.identity.Generation + 1
+	n.store(func(id *founding.Identity) { id.Generation = next }, func(id founding.Identity, err error) {
+		if n.storing = false; err != nil {
+			n.env.Log.Errorf("JetStream cannot join the meta group again: %v", err)
+			return
+		}
+		n.identity, n.renewing = id, false
+		n.openGroup()
+		n.shareFacts()
+	})
+}
+
+// groupEvents implements assignment.GroupEvents.
+type groupEvents struct{ *Node }
+
+func (n groupEvents) Loaded(all []assignment.Change) {
+	d := n.decode(all)
+	n.view.Complete(&d)
+	n.apply(d)
+}
+
+func (n groupEvents) Committed(batch []assignment.Change) { n.apply(n.decode(batch)) }
+
+func (n groupEvents) Changed(status raft.Status, leading bool) {
+	n.members = status.Members
+	if o := n.office; o != nil && (!leading || o.term != status.Term) {
+		n.office = nil
+		n.env.Log.Noticef("JetStream cluster: this server is no longer the metadata leader: %v", status.Cause)
+		n.shareFacts()
+		o.close()
+	}
+	if leading && n.office == nil {
+		n.office = newOffice(n.Node, status.Term)
+		n.shareFacts()
+		n.owner.Elected()
+	}
+	n.serversChanged()
+}
+
+func (n groupEvents) Lost(err error) {
+	n.env.Log.Warnf("JetStream copies the meta state from the other servers: %v", err)
+	n.Changed(raft.Status{Cause: raft.CauseResigned}, false)
+	n.renewing = true
+	n.renewReplica()
+}
+
+func (n *Node) decode(changes []assignment.Change) assignment.Delta {
+	d, err := assignment.Decode(changes)
+	if err != nil {
+		n.env.Log.Errorf("JetStream ignores a part of the meta state: %v", err)
+	}
+	return d
+}
+
+// apply acts on committed changes. A replica that has joined again may report older state than the view has.
+func (n *Node) apply(d assignment.Delta) {
+	if d.Head == nil || d.Head.Revision <= n.view.Head().Revision {
+		return
+	}
+	ids := sortedKeys(d.Streams)
+	var touched []*assignment.Stream
+	for _, id := range ids {
+		if s := n.view.ByID(id); s != nil {
+			touched = append(touched, s)
+		} else if s = d.Streams[id]; s != nil {
+			touched = append(touched, s)
+		}
+	}
+	n.view.Apply(d)
+	for _, id := range append(sortedKeys(d.Tombstones), ids...) {
+		n.match(id)
+	}
+	for _, s := range touched {
+		n.owner.StreamChanged(s.Account, s.Name())
+	}
+	if n.office != nil {
+		n.office.committed(d.Head.Revision)
+	}
+	n.finishSyncs()
+	n.notify()
+}
+
+// serversChanged runs after a change of facts, of the servers that are up, or of the members of the meta group.
+func (n *Node) serversChanged() {
+	var leader peers.ServerID
+	var term raft.Term
+	for id, p := range n.peers {
+		if p.member && n.view.Up(id) && p.facts.Leads > term {
+			leader, term = id, p.facts.Leads
+		}
+	}
+	meta := n.view.Meta()
+	elected := leader != meta.Leader
+	if elected {
+		meta.Leader, meta.Since = leader, n.env.Now()
+		n.logLeader(leader)
+	}
+	meta.Members, meta.Current = n.members, n.current
+	n.view.SetMeta(meta)
+	if n.office != nil {
+		n.office.reviewServers()
+	}
+	if elected || term != n.syncs.term {
+		n.syncs.term = term
+		n.addressLeader()
+	}
+	n.notify()
+}
+
+// addressLeader repeats everything that the meta leader has not dealt with.
+func (n *Node) addressLeader() {
+	n.requestSync()
+	n.repeatReports()
+}
+
+func (n *Node) logLeader(leader peers.ServerID) {
+	switch leader {
+	case 0:
+		n.env.Log.Noticef("JetStream cluster no metadata leader")
+	case n.self:
+		n.env.Log.Noticef("Self is new JetStream cluster metadata leader")
+	default:
+		n.env.Log.Noticef("JetStream cluster new metadata leader: %s/%s", n.peers[leader].statement.Name, n.env.ClusterName)
+	}
+}
+
+func (n *Node) notify() {
+	for _, f := range n.watchers {
+		f()
+	}
+}
+
+func sortedKeys[K ~uint64 | ~string, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }

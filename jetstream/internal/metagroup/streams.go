@@ -1,0 +1,220 @@
+package metagroup
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
+)
+
+// The methods of Node in this file are for the meta leader. The controller has checked their arguments against the rules,
+// and allows one change of a stream at a time. done may run before they return. Errors: api.ErrClusterNotLeader if
+// nothing was done, and api.ErrClusterNotAvail if the change may still happen.
+
+// Leading reports whether this server decides for the cluster.
+func (n *Node) Leading() bool { return n.office != nil }
+
+// Decided returns the assignment under a name, or nil. On the meta leader it includes the updates in flight.
+func (n *Node) Decided(account, name string) *assignment.Stream {
+	s := n.view.Stream(account, []byte(name))
+	if s != nil && n.office != nil {
+		return cmp.Or(n.office.stream(s.ID), s)
+	}
+	return s
+}
+
+// Create places a new stream, and returns its info when it has a leader. cfg must not change any more.
+func (n *Node) Create(account string, cfg *api.StreamConfig, done func(*api.StreamInfo, *api.Error)) {
+	o := n.office
+	if o == nil {
+		done(nil, api.ErrClusterNotLeader.Err())
+		return
+	}
+	s, err := o.newStream(account, cfg)
+	if err != nil {
+		done(nil, err)
+		return
+	}
+	o.putAndAsk(s, func(a *answer) {
+		if a.Empty {
+			n.Delete(s.ID, func(*api.Error) { done(nil, a.Error) })
+		} else {
+			done(a.Info, a.Error)
+		}
+	})
+}
+
+func (o *office) newStream(account string, cfg *api.StreamConfig) (*assignment.Stream, *api.Error) {
+	servers, err := o.cluster(sortedKeys(o.servers)).Place(cfg)
+	if err != nil {
+		return nil, err
+	}
+	o.head.LastID++
+	s := &assignment.Stream{ID: o.head.LastID, Account: account, Created: o.node.env.Time(), Config: cfg, Revision: 1}
+	if len(servers) > 1 {
+		s.Group = s.ID
+	}
+	for _, server := range servers {
+		s.Members = append(s.Members, o.newMember(s, server))
+	}
+	if s.Group != 0 {
+		s.Founders = s.Voters()
+	}
+	return s, nil
+}
+
+func (o *office) putAndAsk(s *assignment.Stream, done func(*answer)) {
+	o.put(s, func(err *api.Error) {
+		if err != nil {
+			done(&answer{Error: err})
+		} else {
+			o.node.ask(s, done)
+		}
+	})
+}
+
+// Update changes the configuration of a stream, and returns its info when its leader has applied that.
+func (n *Node) Update(id assignment.ID, cfg *api.StreamConfig, done func(*api.StreamInfo, *api.Error)) {
+	s, err := n.planned(id)
+	if err == nil {
+		err = n.office.checkUpdate(s, cfg)
+	}
+	if err != nil {
+		done(nil, err)
+		return
+	}
+	s = s.Clone()
+	s.Config, s.Revision = cfg, s.Revision+1
+	n.office.putAndAsk(s, func(a *answer) {
+		if a.Error == nil || a.Error.Code == api.ErrClusterNotAvail {
+			done(a.Info, a.Error)
+			return
+		}
+		n.sync(func(bool) { done(nil, a.Error) }) // the next request is checked against the configuration that the stream has kept
+	})
+}
+
+func (n *Node) planned(id assignment.ID) (*assignment.Stream, *api.Error) {
+	if n.office == nil {
+		return nil, api.ErrClusterNotLeader.Err()
+	}
+	if s := n.office.stream(id); s != nil {
+		return s, nil
+	}
+	return nil, api.ErrStreamNotFound.Err()
+}
+
+// checkUpdate refuses a configuration that does not fit the servers of the stream.
+func (o *office) checkUpdate(s *assignment.Stream, cfg *api.StreamConfig) *api.Error {
+	switch {
+	case s.Unsupported != "":
+		return api.ErrStreamOfflineReason.With(s.Unsupported)
+	case o.node.view.Offline(s):
+		return api.ErrStreamOffline.Err()
+	case cfg.Replicas != s.Config.Replicas:
+		return notSupported("changing the number of replicas")
+	}
+	growth := max(cfg.MaxBytes, 0) - max(s.Config.MaxBytes, 0)
+	moves := !(&api.StreamConfig{Placement: cfg.Placement}).Equal(&api.StreamConfig{Placement: s.Config.Placement})
+	c := o.cluster(s.Servers())
+	for i := range c.Servers {
+		switch server := &c.Servers[i]; {
+		case moves && !c.Matches(server, cfg.Placement):
+			return notSupported("moving a stream to other servers")
+		case growth > server.Unreserved(cfg.Storage) && cfg.Storage == api.StorageMemory:
+			return api.ErrMemoryResourcesExceeded.Err()
+		case growth > server.Unreserved(cfg.Storage):
+			return api.ErrStorageResourcesExceeded.Err()
+		}
+	}
+	return nil
+}
+
+func notSupported(subject string) *api.Error {
+	err := *api.ErrClusterUnSupportFeature.Err()
+	err.Description = subject + " is " + err.Description
+	return &err
+}
+
+// deletion collects the confirmations of a tombstone.
+type deletion struct {
+	tombstone *assignment.Tombstone
+	left      []peers.ServerID // have not confirmed
+	deadline  time.Duration    // of done
+	done      func(*api.Error) // set from the commit until the answer
+}
+
+// deletionTime bounds the wait for members that are up and do not confirm a deletion.
+const deletionTime = 2 * time.Second
+
+func newDeletion(t *assignment.Tombstone) *deletion {
+	return &deletion{tombstone: t, left: slices.Clone(t.Servers)}
+}
+
+func (d *deletion) finish() {
+	if done := d.done; done != nil {
+		d.done = nil
+		done(nil)
+	}
+}
+
+// Delete deletes a stream. done runs when the members that are up have deleted their data. The others do that when they
+// return.
+func (n *Node) Delete(id assignment.ID, done func(*api.Error)) {
+	s, err := n.planned(id)
+	if err != nil {
+		done(err)
+		return
+	}
+	o, d := n.office, newDeletion(&assignment.Tombstone{ID: id, Servers: s.Servers()})
+	o.deletions[id] = d
+	b := batch{changes: []assignment.Change{d.tombstone.Put()}}
+	o.plan(&b, id, nil, s.Delete())
+	o.propose(b, func(err *api.Error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		d.done, d.deadline = done, n.config.Clock()+deletionTime
+		o.waiting = append(o.waiting, d)
+		o.confirm(d, 0)
+	})
+}
+
+// confirm notes that a server has no data of the stream any more. The last confirmation removes the tombstone.
+func (o *office) confirm(d *deletion, server peers.ServerID) {
+	d.left = slices.DeleteFunc(d.left, func(id peers.ServerID) bool { return id == server || o.servers[id] == nil })
+	if len(d.left) == 0 && o.deletions[d.tombstone.ID] == d {
+		delete(o.deletions, d.tombstone.ID)
+		o.propose(batch{changes: []assignment.Change{d.tombstone.Delete()}}, nil)
+	}
+	if !slices.ContainsFunc(d.left, o.node.view.Up) {
+		d.finish()
+	}
+}
+
+// Refound replaces a group that has lost its quorum by a new one. The member on the server survivor founds it alone, and
+// the others join. Nothing happens unless group is the stream's present group.
+func (n *Node) Refound(id assignment.ID, group raft.GroupID, survivor peers.ServerID, done func(*api.Error)) {
+	s, err := n.planned(id)
+	if err == nil && (s.Group != group || group == 0 || s.Unsupported != "" || !slices.Contains(s.Servers(), survivor)) {
+		err = api.ErrStreamNotFound.Err()
+	}
+	if err != nil {
+		done(err)
+		return
+	}
+	o := n.office
+	o.head.LastID++
+	s = s.Clone()
+	s.Group, s.Generation = o.head.LastID, s.Generation+1
+	for i, m := range s.Members {
+		s.Members[i] = o.newMember(s, m.Replica.Server())
+	}
+	s.Founders = []raft.ReplicaID{raft.NewReplicaID(survivor, s.Generation)}
+	o.put(s, done)
+}

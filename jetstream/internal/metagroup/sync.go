@@ -1,0 +1,93 @@
+package metagroup
+
+import (
+	"time"
+
+	"peregrine/internal/raft"
+)
+
+// syncs holds the callers of Sync. One round at a time asks the meta leader for its newest revision, and then waits for
+// that revision. Callers that come during a round wait for the next one.
+type syncs struct {
+	term     raft.Term // of the meta leader that was addressed last
+	round    uint64
+	running  bool
+	answered bool
+	revision uint64 // the answer
+	served   []syncCaller
+	next     []syncCaller
+}
+
+type syncCaller struct {
+	done     func(ok bool)
+	deadline time.Duration
+}
+
+// syncTime is shorter than the usual time limit of clients.
+const syncTime = 4 * time.Second
+
+// Sync calls done on the controller when the view has all changes that the meta leader had proposed before the call. ok is
+// false if there is no meta leader, or if it gives no answer in time. Any goroutine may call Sync.
+func (n *Node) Sync(done func(ok bool)) { n.do(func() { n.sync(done) }) }
+
+// sync is Sync on the controller. done may be nil.
+func (n *Node) sync(done func(ok bool)) {
+	s, meta := &n.syncs, n.view.Meta()
+	switch {
+	case done == nil:
+	case meta.Leader == 0 && n.env.Now()-meta.Since > int64(answerTime):
+		done(false)
+		return
+	default:
+		s.next = append(s.next, syncCaller{done, n.config.Clock() + syncTime})
+	}
+	if !s.running {
+		s.running = true
+		n.requestSync()
+	}
+}
+
+// requestSync starts the running round again. Proposals of an earlier leader may be lost, so its answer is void.
+func (n *Node) requestSync() {
+	s := &n.syncs
+	if s.running {
+		s.served, s.next = append(s.served, s.next...), nil
+		s.round, s.answered = s.round+1, false
+		n.send(n.view.Meta().Leader, &message{Sync: s.round})
+	}
+}
+
+func (n *Node) hearSynced(answer synced) {
+	if s := &n.syncs; s.running && answer.Round == s.round {
+		s.answered, s.revision = true, answer.Revision
+		n.finishSyncs()
+	}
+}
+
+func (n *Node) finishSyncs() {
+	s := &n.syncs
+	if !s.running || !s.answered || n.view.Head().Revision < s.revision {
+		return
+	}
+	served := s.served
+	s.served, s.running = nil, len(s.next) > 0
+	n.requestSync()
+	if !n.current {
+		n.current = true
+		n.matchAll()
+		n.serversChanged()
+	}
+	for _, c := range served {
+		c.done(true)
+	}
+}
+
+func (n *Node) expireSyncs(now time.Duration) {
+	for _, list := range []*[]syncCaller{&n.syncs.served, &n.syncs.next} {
+		for len(*list) > 0 && (*list)[0].deadline <= now {
+			c := (*list)[0]
+			*list = (*list)[1:]
+			c.done(false)
+		}
+	}
+}
