@@ -225,11 +225,16 @@ func (p *place) Imports(subject string) bool {
 
 // Join implements jetstream.Place.
 func (p *place) Join(pattern string, r jetstream.Receiver) (func(), error) {
+	return p.JoinQueue(pattern, "", r)
+}
+
+// JoinQueue is like Join, but r is a member of a queue group unless queue is empty.
+func (p *place) JoinQueue(pattern, queue string, r jetstream.Receiver) (func(), error) {
 	join, asked := delivery.Follow, serves(pattern)
 	if asked {
 		join = delivery.Listen
 	}
-	l, err := join(p.acc, pattern, "", &streamReceiver{p.j, r, asked})
+	l, err := join(p.acc, pattern, queue, &streamReceiver{p.j, r, asked})
 	if err != nil {
 		return nil, err
 	}
