@@ -1,0 +1,60 @@
+package mqtt
+
+// The flags of a CONNECT.
+const (
+	flagReserved   = 1 << 0
+	flagClean      = 1 << 1
+	flagWill       = 1 << 2
+	flagWillQoS    = 3 << 3
+	flagWillRetain = 1 << 5
+	flagPassword   = 1 << 6
+	flagUser       = 1 << 7
+)
+
+var (
+	errName      = &Error{MalformedPacket, "protocol name is not MQTT; versions before 3.1.1 are not supported"}
+	errLevel     = &Error{UnsupportedVersion, "unacceptable protocol version"}
+	errReserved  = &Error{MalformedPacket, "the reserved flag of CONNECT is set"}
+	errWillFlags = &Error{MalformedPacket, "CONNECT has a will QoS or will retain flag without a will"}
+	errPassword  = &Error{MalformedPacket, "CONNECT has a password without a user name"}
+	errClientID  = &Error{ClientIDNotValid, "client id is not valid UTF-8, or contains U+0000"}
+	errUser      = &Error{BadUserNameOrPassword, "user name is not valid UTF-8, or contains U+0000"}
+)
+
+func (ps *Parser) connect(r *reader, p *Packet) {
+	l := &p.Login
+	*l = Login{}
+	if string(r.binary()) != "MQTT" {
+		r.fail(errName)
+	}
+	level := Version(r.uint8())
+	if level != V311 && level != V5 {
+		r.fail(errLevel)
+		return
+	}
+	ps.Version = level
+	flags := r.uint8()
+	l.CleanStart, l.WillQoS, l.WillRetain = flags&flagClean != 0, flags&flagWillQoS>>3, flags&flagWillRetain != 0
+	switch {
+	case flags&flagReserved != 0:
+		r.fail(errReserved)
+	case flags&flagWill == 0 && flags&(flagWillQoS|flagWillRetain) != 0:
+		r.fail(errWillFlags)
+	case l.WillQoS == 3:
+		r.fail(errQoS)
+	case level == V311 && flags&(flagUser|flagPassword) == flagPassword:
+		r.fail(errPassword)
+	}
+	l.KeepAlive = r.uint16()
+	p.Properties = ps.properties(r, inConnect)
+	l.ClientID = r.textOr(errClientID)
+	if flags&flagWill != 0 {
+		l.WillProperties, l.WillTopic, l.WillPayload = ps.properties(r, inWill), r.text(), r.binary()
+	}
+	if flags&flagUser != 0 {
+		l.User = r.textOr(errUser)
+	}
+	if flags&flagPassword != 0 {
+		l.Password = r.binary()
+	}
+}
