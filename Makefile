@@ -1,9 +1,9 @@
 # The index of what can be done here. `make help` prints it.
 #
 # Needs Go (go.mod says which), for `race` a C compiler, and for the tests of nats.js
-# Node.js with npm, and Chromium; for those of the manual curl and jq. Downloads
-# go through Go's module mechanism and npm; nothing else is fetched, except that root
-# on Debian gets Chromium by itself.
+# Node.js with npm, and Chromium; for those of the manual curl and jq; for those of MQTT
+# mosquitto and its clients. Downloads go through Go's module mechanism and npm; nothing
+# else is fetched, except that root on Debian gets Chromium and mosquitto by itself.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -81,7 +81,7 @@ package: build ## build packages for Linux, with checksums, in bin/packages (ARC
 	@rm -rf $(BIN)/stage
 
 .PHONY: test
-test: browser format vet lint ## formatting, vet, staticcheck and all tests of all modules
+test: browser mosquitto format vet lint ## formatting, vet, staticcheck and all tests of all modules
 	$(GO) test ./...
 	GO=$(GO) conformance/run -timeout 20m
 	cd benchmarks && $(GO) test -count=1 ./...
@@ -94,6 +94,19 @@ browser: ## install Debian's Chromium if there is none and this user may (CHROMI
 		echo "apt-get install chromium"; \
 		apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends chromium >/dev/null \
 			|| echo "Chromium cannot be installed"; \
+	fi
+
+# Without them, the tests that need them fail and name what to install. Debian's package would start and enable a
+# broker on port 1883, so only its libraries are installed, and the program is taken from the package file.
+.PHONY: mosquitto
+mosquitto: ## install Debian's mosquitto and its clients, without a service, if they are missing and this user may
+	@if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null && ! { command -v mosquitto_pub && command -v mosquitto /usr/sbin/mosquitto; } >/dev/null; then \
+		echo "apt-get install mosquitto-clients; apt-get download mosquitto"; \
+		dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
+		{ apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends mosquitto-clients \
+			$$(apt-cache depends -i mosquitto | awk '$$1 == "Depends:" && $$2 ~ /^lib/ { print $$2 }') >/dev/null \
+			&& { command -v mosquitto /usr/sbin/mosquitto >/dev/null || { cd "$$dir" && apt-get download -qq mosquitto 2>/dev/null \
+			&& dpkg-deb -x mosquitto_*.deb . && install usr/sbin/mosquitto /usr/local/bin/; }; }; } || echo "mosquitto cannot be installed"; \
 	fi
 
 .PHONY: format

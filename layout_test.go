@@ -24,6 +24,8 @@ var order = []string{
 	"cmd/peregrine", "internal/bench", "internal/storebench", "internal/storeimport", ".", "internal/assembly",
 	// The server: clients, operators, configuration.
 	"server", "internal/login", "internal/resolver", "system", "monitor", "config", "config/grammar", "certs",
+	// MQTT.
+	"internal/mqtt", "internal/mqtt/broker", "internal/mqtt/message", "internal/mqtt/topic",
 	// Links to other servers.
 	"cluster", "cluster/internal/route", "cluster/internal/gateway", "cluster/internal/leaf", "cluster/internal/peer",
 	"cluster/internal/link", "cluster/internal/dial", "cluster/internal/compress", "cluster/internal/wire",
@@ -40,7 +42,7 @@ var order = []string{
 	"jetstream/commitlog", "jetstream/internal/nanos",
 	// Messages: from a publisher to its receivers.
 	"delivery", "delivery/internal/latency", "delivery/internal/tracing", "account/claimstore", "account/operator", "account",
-	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
+	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/mqtt", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
 	// Replication.
 	"jetstream/internal/fabric", "internal/raft", "internal/peers", "internal/preview",
 	// Helpers.
@@ -106,6 +108,33 @@ var edges = map[string]string{
 	"internal/natsstore → " + compress:            "compressed blocks",
 	"internal/natsstore → " + highwayhash:         "the checksums of nats-server",
 	"internal/natsstore → " + xcrypto:             "ChaCha20-Poly1305",
+
+	"server → internal/mqtt":                       "speaks MQTT with the clients of its listener",
+	"server → internal/mqtt/broker":                "the settings of sessions",
+	"server → codec/mqtt":                          "reason codes for closed connections",
+	"internal/mqtt → codec":                        "a PUBLISH becomes a frame with headers",
+	"internal/mqtt → codec/mqtt":                   "parses and encodes packets",
+	"internal/mqtt → delivery":                     "publishes and subscribes in accounts",
+	"internal/mqtt → internal/logging":             "logs dropped messages",
+	"internal/mqtt → internal/mqtt/broker":         "runs the sessions of each account",
+	"internal/mqtt → internal/mqtt/message":        "properties and headers",
+	"internal/mqtt → internal/mqtt/topic":          "topics and subjects",
+	"internal/mqtt → loop":                         "timers and output queues",
+	"internal/mqtt → sublist":                      "counts the tokens of a filter",
+	"internal/mqtt/broker → account":               "permissions for queued messages",
+	"internal/mqtt/broker → codec":                 "headers of requests to JetStream",
+	"internal/mqtt/broker → codec/mqtt":            "encodes acknowledgements",
+	"internal/mqtt/broker → internal/base62":       "ids of streams, keys of sessions",
+	"internal/mqtt/broker → internal/logging":      "logs failures of JetStream",
+	"internal/mqtt/broker → internal/minheap":      "timers of sessions",
+	"internal/mqtt/broker → internal/mqtt/message": "encodes messages for clients",
+	"internal/mqtt/broker → internal/mqtt/topic":   "the subjects of filters",
+	"internal/mqtt/broker → jetstream/api":         "requests and errors of the API",
+	"internal/mqtt/broker → sublist":               "finds the filters that match a message",
+	"internal/mqtt/message → codec":                "header blocks",
+	"internal/mqtt/message → codec/mqtt":           "properties",
+	"internal/mqtt/message → internal/mqtt/topic":  "topics of subjects",
+	"internal/mqtt/topic → codec/mqtt":             "checks strings",
 
 	"internal/storebench → jetstream/commitlog": "measures the log alone",
 	"internal/storebench → jetstream/engine":    "measures the whole storage engine",

@@ -137,7 +137,7 @@ func TestRefused(t *testing.T) {
 		"ConfigFile and Config are both set": {ConfigFile: "a", Config: "port: 1"},
 		"no such file":                       {ConfigFile: filepath.Join(t.TempDir(), "none")},
 		"Options.Config:2:":                  {Config: "port: -1\nfoo: 1"},
-		"does not have yet":                  {Config: "mqtt { port: -1 }", StoreDir: t.TempDir()},
+		"does not have yet":                  {Config: "jetstream { tpm { keys_file: k, encryption_password: p } }"},
 		"config has no values or is empty":   {Config: "{"},
 		"is string, not int64":               {Config: "port:"},
 		"address already in use":             {Config: "host: 127.0.0.1, port: " + port},

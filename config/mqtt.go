@@ -49,12 +49,12 @@ var mqttBlock = block[MQTT]{entries: []entry[MQTT]{
 	text("no_auth_user", func(m *MQTT) *string { return &m.NoAuthUser },
 		fixedMQTT(Spec{Unset: "the top-level `no_auth_user`", Range: "a user or nkey that exists", Doc: "User for clients of this listener without credentials."})),
 	duration("ack_wait", "ack_wait", func(m *MQTT) *time.Duration { return &m.AckWait },
-		liveMQTT(Spec{Aliases: []string{"ackwait"}, Default: `"30s"`, Log: "MQTT ack_wait = %v", Doc: "Time after which a message without an acknowledgement is sent again."})),
+		liveMQTT(Spec{Aliases: []string{"ackwait"}, Default: `"30s"`, Log: "MQTT ack_wait = %v", Doc: "Time after which a client of MQTT 3.1.1 gets a message again that it has not acknowledged."})),
 	duration("js_api_timeout", "js_api_timeout", func(m *MQTT) *time.Duration { return &m.JSAPITimeout },
 		fixedMQTT(Spec{Aliases: []string{"api_timeout"}, Default: `"5s"`, Doc: "Time limit for answers of JetStream."})),
 	then(integer("max_ack_pending", func(m *MQTT) *uint16 { return &m.MaxAckPending },
 		liveMQTT(Spec{Aliases: []string{"max_pending", "max_inflight"}, Default: "1024", Range: "0 (the default) to 65535", Log: "MQTT max_ack_pending = %v",
-			Doc: "Messages of a subscription that wait for an acknowledgement."})),
+			Doc: "Messages of a session that wait for an acknowledgement."})),
 		func(r *reader, k key, m *MQTT) {
 			if k.Int < 0 || k.Int > math.MaxUint16 {
 				m.MaxAckPending = 0
@@ -64,14 +64,14 @@ var mqttBlock = block[MQTT]{entries: []entry[MQTT]{
 	text("js_domain", func(m *MQTT) *string { return &m.JSDomain },
 		fixedMQTT(Spec{Unset: "none", Range: "a JetStream domain", Doc: "JetStream domain of the streams for MQTT."})),
 	integer("stream_replicas", func(m *MQTT) *int { return &m.StreamReplicas },
-		liveMQTT(Spec{Unset: "up to 3, by the size of the cluster", Range: "1 to 5", Log: "MQTT stream_replicas = %v", Doc: "Replicas of the streams of MQTT."})),
+		liveMQTT(Spec{Unset: "1", Range: "1 to 5", Log: "MQTT stream_replicas = %v", Doc: "Replicas of the streams of MQTT."})),
 	custom("consumer_replicas", kindInt, func(r *reader, k key, _ *MQTT) {
 		r.misuse(k.Value, k.name, "consumer replicas setting ignored in this server version")
 	}, nil, Spec{Unset: "those of the stream", Range: "anything, with a warning", Reload: Live, Ignored: "consumers have the replicas of their stream", Doc: "Replicas of consumers."}),
 	boolean("consumer_memory_storage", func(m *MQTT) *bool { return &m.ConsumerMemoryStorage },
-		liveMQTT(Spec{Log: "MQTT consumer_memory_storage = %v", Doc: "Keep consumers in memory."})),
+		liveMQTT(Spec{Log: "MQTT consumer_memory_storage = %v", Ignored: "sessions use no consumers", Doc: "Keep consumers in memory."})),
 	duration("consumer_inactive_threshold", "consumer_inactive_threshold", func(m *MQTT) *time.Duration { return &m.ConsumerInactiveThreshold },
-		liveMQTT(Spec{Aliases: []string{"consumer_auto_cleanup"}, Unset: "never", Log: "MQTT consumer_inactive_threshold = %v", Doc: "Time after which unused consumers are removed."})),
+		liveMQTT(Spec{Aliases: []string{"consumer_auto_cleanup"}, Unset: "never", Log: "MQTT consumer_inactive_threshold = %v", Doc: "Time without a connection after which a kept session of MQTT 3.1.1 ends."})),
 	boolean("reject_qos2_publish", func(m *MQTT) *bool { return &m.RejectQoS2Publish },
 		fixedMQTT(Spec{Doc: "Close clients that publish with quality of service 2."})),
 	boolean("downgrade_qos2_subscribe", func(m *MQTT) *bool { return &m.DowngradeQoS2Subscribe },

@@ -174,4 +174,6 @@ type Peregrine struct {
 	ProxyAddresses []netip.Prefix
 	// CalloutHeaders are the headers of WebSocket requests that auth callout services get.
 	CalloutHeaders []string
+	// MQTTWillOnTakeover publishes the will of a client of MQTT 3.1.1 whose session another connection takes.
+	MQTTWillOnTakeover bool
 }

@@ -20,8 +20,7 @@ const (
 // their options is refused. Without its line here, a part's options and flags are
 // accepted.
 var missing = map[Part]bool{
-	PartMQTT: true,
-	PartTPM:  true,
+	PartTPM: true,
 
 	PartStreamCluster: true,
 }

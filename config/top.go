@@ -313,6 +313,9 @@ var peregrineBlock = block[Peregrine]{entries: []entry[Peregrine]{
 	texts("callout_headers", "callout headers", func(p *Peregrine) *[]string { return &p.CalloutHeaders },
 		Spec{Unset: "none", Range: "names of headers, such as `Cookie`", Reload: Live, Log: "callout_headers = %v",
 			Use: "CalloutHeaders", Doc: "Headers of the requests of WebSocket clients that are part of the requests to auth callout services."}),
+	boolean("mqtt_will_on_takeover", func(p *Peregrine) *bool { return &p.MQTTWillOnTakeover },
+		Spec{Default: "false", Reload: Live, Part: PartMQTT, Log: "mqtt_will_on_takeover = %v",
+			Doc: "Publish the will of a client of MQTT 3.1.1 when another connection takes its client id, as the standard asks. nats-server does not. For MQTT 5 the standard always applies."}),
 }}
 
 func readProxyAddresses(r *reader, k key, p *Peregrine) {

@@ -35,6 +35,7 @@
 //	cluster, gateways, leafnodes
 //	           links between servers, in every pair of seats
 //	websocket  frames, logins and browsers
+//	mqtt       both versions of MQTT, beside nats-server and mosquitto
 //	embedding  a server within another module's program
 //	manual     runs the commands of the README and of pages in docs/ as they are written
 //	load       order, slow receivers, many connections, leaks

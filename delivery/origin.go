@@ -65,6 +65,7 @@ func (o *Origin) ClientType() string { return o.door().Type }
 // logs and in monitoring.
 type Ident struct {
 	Name, Lang, Version, User string
+	MQTTClient                string // the client id of an MQTT client
 	Label                     string // suffix of the log prefix
 }
 
@@ -148,6 +149,7 @@ type ClientInfo struct {
 	Tags       []string      `json:"tags,omitempty"`
 	Kind       string        `json:"kind,omitempty"`
 	ClientType string        `json:"client_type,omitempty"`
+	MQTTClient string        `json:"client_id,omitempty"`
 }
 
 // Info describes the origin to others: only its account and round trip time, or
@@ -162,7 +164,7 @@ func (o *Origin) Info(detailed bool) *ClientInfo {
 	opened := o.Opened
 	v.Start, v.Host, v.ID = &opened, o.Peer.Addr().String(), o.Conn.ID()
 	if id := o.Ident.Load(); id != nil {
-		v.Name, v.Lang, v.Version, v.User = id.Name, id.Lang, id.Version, id.User
+		v.Name, v.Lang, v.Version, v.User, v.MQTTClient = id.Name, id.Lang, id.Version, id.User, id.MQTTClient
 	}
 	if who := o.Who; who != nil {
 		v.JWT, v.IssuerKey, v.NameTag, v.Tags = who.ShownJWT(), o.Issuer(), who.NameTag, who.Tags

@@ -77,10 +77,11 @@ func newSubscription(c *Client, f *codec.Frame) *Subscription {
 // Subscribe adds a subscription to the account's interest, unless its sid is in use. If
 // the subject is invalid, Subscribe returns false and changes nothing.
 func (c *Client) Subscribe(f *codec.Frame) bool {
-	if c.Subs[string(f.SID)] != nil {
-		return true
-	}
-	sub := newSubscription(c, f)
+	return c.Subs[string(f.SID)] != nil || c.add(newSubscription(c, f))
+}
+
+// add adds a subscription with a new sid. It returns false if the subject is invalid.
+func (c *Client) add(sub *Subscription) bool {
 	sub.Began = Began(c.Dispatcher.Loop.Now())
 	if c.perms.rules != nil {
 		sub.guard.Store(c.perms.guardOf(sub.Subject, sub.Queue))

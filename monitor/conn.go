@@ -10,7 +10,8 @@ import (
 type Conn struct {
 	ID                uint64
 	Kind              string // "": a client
-	Type              string // "nats" or "websocket"
+	Type              string // "nats", "websocket" or "mqtt"
+	MQTTClient        string // the client id of an MQTT client
 	Peer              netip.AddrPort
 	Loop              int // index of its event loop
 	Opened            time.Time

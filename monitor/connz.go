@@ -50,6 +50,7 @@ type connInfo struct {
 	Account       string     `json:"account,omitempty"`
 	Subs          []string   `json:"subscriptions_list,omitempty"`
 	SubsDetail    []subInfo  `json:"subscriptions_list_detail,omitempty"`
+	MQTTClient    string     `json:"mqtt_client,omitempty"`
 	JWT           string     `json:"jwt,omitempty"`
 	IssuerKey     string     `json:"issuer_key,omitempty"`
 	NameTag       string     `json:"name_tag,omitempty"`
@@ -197,7 +198,7 @@ func (r *connzRequest) excludes(c Conn) bool {
 	return r.CID != 0 && c.ID != r.CID ||
 		r.User != "" && c.User != r.User ||
 		r.Account != "" && cmp.Or(c.Account, globalAccount) != r.Account ||
-		r.MQTTClient != "" ||
+		r.MQTTClient != "" && c.MQTTClient != r.MQTTClient ||
 		r.FilterSubject != "" && c.Closed.IsZero() && !slices.ContainsFunc(c.Subs, func(s Sub) bool { return collide(r.FilterSubject, s.Subject) })
 }
 
@@ -217,7 +218,7 @@ func newConnInfo(c *Conn, now time.Time) connInfo {
 func (r *connzRequest) entry(c *Conn, now time.Time) connInfo {
 	e := newConnInfo(c, now)
 	if e.Kind = c.Kind; e.Kind == "" {
-		e.Kind, e.Type = "Client", cmp.Or(c.Type, "nats")
+		e.Kind, e.Type, e.MQTTClient = "Client", cmp.Or(c.Type, "nats"), c.MQTTClient
 	}
 	if t := c.TLS; t != nil {
 		e.TLSVersion, e.TLSCipher, e.TLSFirst = t.Version, t.CipherSuite, t.First

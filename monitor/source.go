@@ -68,6 +68,7 @@ type Identity struct {
 	Features     map[string]bool // all known feature flags
 	TLS          TLS
 	WebSocket    WebSocket
+	MQTT         MQTT
 	Cluster      Cluster
 	LeafNodes    LeafNodes
 	Gateways     Gateways
@@ -86,6 +87,22 @@ type Identity struct {
 	Tags []string
 	// Deprecated: Use Options.
 	Metadata map[string]string
+}
+
+// MQTT describes the listener for MQTT clients; the zero value is none.
+type MQTT struct {
+	Host            string        `json:"host,omitempty"`
+	Port            int           `json:"port,omitempty"`
+	NoAuthUser      string        `json:"no_auth_user,omitempty"`
+	AuthTimeout     float64       `json:"auth_timeout,omitempty"` // seconds
+	TLSMap          bool          `json:"tls_map,omitempty"`
+	TLSTimeout      float64       `json:"tls_timeout,omitempty"` // seconds
+	TLSPinnedCerts  []string      `json:"tls_pinned_certs,omitempty"`
+	Domain          string        `json:"js_domain,omitempty"`
+	AckWait         time.Duration `json:"ack_wait,omitempty"`
+	MaxAckPending   int           `json:"max_ack_pending,omitempty"`
+	OCSPPeerVerify  bool          `json:"tls_ocsp_peer_verify,omitempty"`
+	TLSCertNotAfter time.Time     `json:"tls_cert_not_after,omitzero"`
 }
 
 // WebSocket describes the listener for WebSocket clients; the zero value is none.

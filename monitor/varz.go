@@ -86,7 +86,7 @@ type varz struct {
 	Cluster   Cluster       `json:"cluster"`
 	Gateway   Gateways      `json:"gateway"`
 	Leaf      LeafNodes     `json:"leaf"`
-	MQTT      block         `json:"mqtt"`
+	MQTT      MQTT          `json:"mqtt"`
 	Websocket WebSocket     `json:"websocket"`
 	JetStream jetStreamVarz `json:"jetstream"`
 
@@ -180,7 +180,7 @@ func (m *Monitor) varz(now time.Time) *varz {
 		Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), MemLimit: memoryLimit(),
 		Requests: m.requestCounts(), ConfigLoadTime: id.ConfigLoaded.UTC(),
 		ConfigDigest: id.ConfigDigest, FeatureFlags: id.Features,
-		Websocket: id.WebSocket, Cluster: id.Cluster, Leaf: id.LeafNodes, Gateway: id.Gateways,
+		MQTT: id.MQTT, Websocket: id.WebSocket, Cluster: id.Cluster, Leaf: id.LeafNodes, Gateway: id.Gateways,
 		Proxies:   trustedProxies(id.TrustedProxies),
 		Peregrine: m.own(id),
 	}

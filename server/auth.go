@@ -56,8 +56,11 @@ func (c *session) startAwaiting() {
 // authTimeLimit returns the time that the client has to send its credentials.
 func (c *session) authTimeLimit() time.Duration {
 	o := c.w.srv.options()
-	if c.overWeb() {
+	switch {
+	case c.overWeb():
 		return cmp.Or(o.WebSocket.AuthTimeout, o.AuthTimeout)
+	case c.overMQTT():
+		return o.MQTT.connectTimeout(o, c.authRequired())
 	}
 	return o.AuthTimeout
 }
@@ -67,8 +70,11 @@ func (c *session) overWeb() bool { return c.kind == account.WebSocket }
 
 // directoryOf returns the directory in o that decides about c.
 func (c *session) directoryOf(o *Options) *account.Directory {
-	if c.overWeb() {
+	switch {
+	case c.overWeb():
 		return o.WebSocket.directory
+	case c.overMQTT():
+		return o.MQTT.directory
 	}
 	return o.Directory
 }
@@ -125,6 +131,7 @@ func (c *session) client() *account.Client {
 		ID: c.Conn.ID(), Type: c.kind, Peer: c.Peer, TLS: c.tlsState(), Nonce: c.auth.nonce,
 		Credentials: o.credentials(),
 		Name:        o.Name, Lang: o.Lang, Version: o.Version, Protocol: o.Protocol, Headers: c.request.shown(),
+		MQTTClientID: c.mqttClientID(),
 	}
 }
 

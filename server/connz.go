@@ -74,7 +74,7 @@ func (c *session) describe() ConnInfo {
 		ID: c.Conn.ID(), Type: c.ClientType(), Peer: c.Peer, Loop: c.w.Index, Opened: c.Opened,
 		RTT: time.Duration(c.RTT.Load()), Pending: c.Conn.Pending(),
 		InMsgs: c.InMsgs.Load(), InBytes: c.InBytes.Load(), OutMsgs: out, OutBytes: outBytes,
-		NumSubs: len(c.Subs), Account: c.Account.Name, Stalls: c.Conn.Stalls(),
+		NumSubs: len(c.Subs), Account: c.Account.Name, Stalls: c.Conn.Stalls(), MQTTClient: c.mqttClientID(),
 	}
 	info.TLS, info.AccountTag = c.describeTLS(), c.w.srv.tokens.Tag(c.Account.Name)
 	info.LastActivity = c.Opened
@@ -183,6 +183,7 @@ type Stats struct {
 	SlowConsumers    int64
 	StaleConnections int64
 	FailedLogins     int64
+	MQTTSessions     int    // that this server owns, with or without a connection
 	ActiveAccounts   int    // accounts with connections
 	NotPinned        int64  // users whose account is not pinned
 	Inserts, Removes uint64 // subscriptions since the start
@@ -227,7 +228,7 @@ func (s *Server) Stats() Stats {
 		NotPinned:    s.logins.NotPinned(),
 		Totals:       s.hub.Totals(),
 	}
-	st.Clients = s.ofClients(st.Totals)
+	st.Clients, st.MQTTSessions = s.ofClients(st.Totals), s.mqtt.sessions()
 	st.SlowLinks, st.StaleLinks = linkCounts(s.links.Slow), linkCounts(s.links.Stale)
 	for _, a := range s.accounts.all() {
 		if a.Connections() > 0 {

@@ -136,6 +136,9 @@ type Options struct {
 	// WebSocket describes the listener for WebSocket clients; nil is none.
 	WebSocket *WebSocketOptions
 
+	// MQTT describes the listener for MQTT clients; nil is none.
+	MQTT *MQTTOptions
+
 	// JetStream configures the storage of streams; nil turns JetStream off.
 	JetStream *jetstream.Options
 
@@ -208,6 +211,13 @@ func (o *Options) complete() error {
 	if o.WebSocket != nil {
 		own := *o.WebSocket
 		o.WebSocket = &own
+		if err := own.complete(o); err != nil {
+			return err
+		}
+	}
+	if o.MQTT != nil {
+		own := *o.MQTT
+		o.MQTT = &own
 		if err := own.complete(o); err != nil {
 			return err
 		}

@@ -23,7 +23,12 @@ const (
 
 func sinceOpen(c *session) time.Duration { return time.Since(c.Opened) }
 
-func (c *session) startPing() { c.armPing(c.pingInterval()) }
+// startPing does nothing for an MQTT client, which sends pings itself.
+func (c *session) startPing() {
+	if c.mqtt == nil {
+		c.armPing(c.pingInterval())
+	}
+}
 
 func (c *session) pingInterval() time.Duration {
 	o := c.w.srv.options()

@@ -225,7 +225,7 @@ func (c *session) begin() {
 	if c.preface.first {
 		c.firstInfo()
 	}
-	if c.authRequired() {
+	if c.authRequired() || c.mqtt != nil {
 		c.startAwaiting()
 	}
 	c.startPing()

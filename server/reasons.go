@@ -38,6 +38,7 @@ const (
 	ServerShutdown
 	NoRespondersRequiresHeaders
 	Kicked
+	duplicateClientID
 )
 
 var reasonTexts = [...]string{
@@ -65,6 +66,7 @@ var reasonTexts = [...]string{
 	MaxControlLineExceeded:        "Maximum Control Line Exceeded",
 	ServerShutdown:                "Server Shutdown",
 	Kicked:                        "Kicked",
+	duplicateClientID:             "Duplicate Client ID",
 	NoRespondersRequiresHeaders:   "No Responders Requires Headers",
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"peregrine/account"
 	"peregrine/config"
 	"peregrine/internal/resolver"
 )
@@ -79,7 +80,8 @@ func (s *Server) Reload(o Options) error {
 			return err
 		}
 	}
-	s.recheckPinned(old.TLS, o.TLS)
+	s.recheckPinned(account.Standard, old.TLS, o.TLS)
+	s.reloadMQTT(old, &o)
 	s.evict(o.MaxConn)
 	s.evictFrom()
 	return s.reloadJetStream()
@@ -130,6 +132,9 @@ func fixed(old, o *Options) error {
 	}
 	if old.replicates() != o.replicates() {
 		return errors.New("config reload not supported for turning JetStream on or off in a cluster: restart the server")
+	}
+	if err := checkMQTTReload(old.MQTT, o.MQTT); err != nil {
+		return err
 	}
 	if o.ServerName != "" && o.ServerName != old.ServerName {
 		return fmt.Errorf("config reload not supported for ServerName: old=%v, new=%v", old.ServerName, o.ServerName)

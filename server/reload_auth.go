@@ -17,6 +17,7 @@ func (c *session) reviewIdentity(before, after *Options) {
 	c.applyLimits()
 	switch {
 	case c.stage.closing || c.auth.held(): // a held session is authenticated again when its answer comes
+	case !c.stage.connected && c.mqtt != nil: // its first packet is a CONNECT in any case
 	case !c.stage.connected && !c.auth.awaiting && c.authRequired():
 		// The client has not logged in yet, and now it has to. It loses the
 		// subscriptions that it made without a login.

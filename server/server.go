@@ -49,6 +49,7 @@ type Server struct {
 	tls           atomic.Pointer[listenerTLS] // for new connections; nil: TLS is off
 	linkTLS       atomic.Pointer[linkSides]   // for new links
 	webSocket     webSocketListener
+	mqtt          mqttListener
 	handshakes    rateLimit
 	peerCache     peerCache
 	info          atomic.Pointer[Info] // the part of INFO that is the same for all clients

@@ -11,6 +11,7 @@ import (
 	"peregrine/codec"
 	"peregrine/codec/websocket"
 	"peregrine/delivery"
+	"peregrine/internal/mqtt"
 	"peregrine/loop"
 )
 
@@ -30,7 +31,8 @@ type session struct {
 	stage   stage
 	late    bool // the client has passed its last write deadline
 	pinging pinging
-	request *request // of a WebSocket client; nil: nothing in it counts for the login
+	request *request   // of a WebSocket client; nil: nothing in it counts for the login
+	mqtt    *mqtt.Conn // nil: the client speaks NATS
 	prev    *session
 	next    *session
 }
@@ -208,6 +210,9 @@ func (c *session) close(r Reason) {
 		return
 	}
 	c.stage.closing = true
+	if c.mqtt != nil {
+		c.mqtt.Closing(mqttCode(r), r.String())
+	}
 	c.Conn.Close(r)
 }
 
@@ -287,11 +292,15 @@ func (c *session) subInfos(max int) []SubInfo {
 	return out
 }
 
-// send queues protocol bytes for the client.
-func (c *session) send(b []byte) { c.Send(b) }
+// send queues bytes of the NATS protocol for the client. An MQTT client gets none of them.
+func (c *session) send(b []byte) {
+	if c.mqtt == nil {
+		c.Send(b)
+	}
+}
 
 func (c *session) sendErr(text string) {
-	if c.w.Trace {
+	if c.w.Trace && c.mqtt == nil {
 		c.tracef("->> [-ERR %s]", text)
 	}
 	c.send(codec.AppendErr(nil, text))

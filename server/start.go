@@ -49,8 +49,8 @@ func (s *Server) Start() error {
 // never joins a cluster.
 func (s *Server) startParts() error {
 	for _, step := range []func() error{
-		s.chooseClientPort, s.startResolver, s.startJetStream, s.startWebSocket, s.startGateways, s.startLeafNodes, s.startCluster,
-		s.openClientPort, s.serveWebSocket, s.serveLinks, s.serveClients,
+		s.chooseClientPort, s.startResolver, s.startJetStream, s.startWebSocket, s.startMQTT, s.startGateways, s.startLeafNodes, s.startCluster,
+		s.openClientPort, s.serveWebSocket, s.serveLinks, s.serveMQTT, s.serveClients,
 	} {
 		if err := step(); err != nil {
 			return err

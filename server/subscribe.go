@@ -59,6 +59,10 @@ func (c *session) unsubscribe(f *codec.Frame) {
 // reviewSubs ends the subscriptions that new permissions do not allow, and tells the
 // client.
 func (c *session) reviewSubs() {
+	if c.mqtt != nil {
+		c.reviewFilters()
+		return
+	}
 	for _, sub := range c.ReviewSubs() {
 		text, where := quoted("Permissions Violation for Subscription to ", []byte(sub.Subject)), ""
 		if sub.Queue != "" {

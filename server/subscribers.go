@@ -9,6 +9,7 @@ import (
 	"peregrine/cluster"
 	"peregrine/codec"
 	"peregrine/delivery"
+	"peregrine/internal/mqtt"
 	"peregrine/sublist"
 )
 
@@ -125,7 +126,7 @@ func (s *Server) subscribers(acc *liveAccount, subject, queue string, grouped bo
 		return int32(min(n, math.MaxInt32))
 	}
 	counts := func(sub *delivery.Subscription) bool {
-		return (sub.Client != nil || cluster.OfLeafNode(sub)) && (!grouped || sub.Queue == queue)
+		return (sub.Client != nil || mqtt.OfClient(sub) || cluster.OfLeafNode(sub)) && (!grouped || sub.Queue == queue)
 	}
 	var r sublist.Result[delivery.Subscription]
 	acc.Interest.Match([]byte(subject), &r)

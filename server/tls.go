@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/account"
 	"peregrine/certs"
 	"peregrine/loop"
 	"peregrine/monitor"
@@ -62,10 +63,17 @@ func (s *Server) setTLS(o *Options, running bool) error {
 			return err
 		}
 	}
+	devices, err := s.prepareTLS(o, o.MQTT.tls(), "MQTT")
+	if err != nil {
+		next.close()
+		web.close()
+		return err
+	}
 	links, err := s.prepareLinks(o)
 	if err != nil {
 		next.close()
 		web.close()
+		devices.close()
 		return err
 	}
 	old := s.linkTLS.Swap(links)
@@ -73,7 +81,7 @@ func (s *Server) setTLS(o *Options, running bool) error {
 	if running {
 		links.run()
 	}
-	for at, c := range map[*atomic.Pointer[listenerTLS]]*listenerTLS{&s.tls: next, &s.webSocket.tls: web} {
+	for at, c := range map[*atomic.Pointer[listenerTLS]]*listenerTLS{&s.tls: next, &s.webSocket.tls: web, &s.mqtt.tls: devices} {
 		if old := at.Swap(c); old != nil {
 			go old.close()
 		}
@@ -143,6 +151,7 @@ func (s *Server) staple(o *Options, t *TLSOptions, kind string, config *tls.Conf
 func (s *Server) closeTLS() {
 	s.tls.Load().close()
 	s.webSocket.tls.Load().close()
+	s.mqtt.tls.Load().close()
 	s.linkTLS.Load().close()
 	s.peerCache.close()
 }
@@ -288,7 +297,7 @@ func (c *session) Secured(_ *loop.Conn, err error) {
 	state, _ := c.Conn.TLSState()
 	if err == nil {
 		o := c.preface.tls.o
-		if now := c.w.srv.options().TLS; now != nil { // a reload may have changed the pinned keys since the handshake began
+		if now := c.tlsOf(c.w.srv.options()); now != nil { // a reload may have changed the pinned keys since the handshake began
 			o = now
 		}
 		var note string
@@ -378,8 +387,8 @@ func peerCert(cert *x509.Certificate) PeerCert {
 	return PeerCert{Subject: cert.Subject.String(), KeySum: certs.KeySum(cert), CertSum: hex.EncodeToString(sum[:])}
 }
 
-// recheckPinned closes connections whose keys are no longer pinned.
-func (s *Server) recheckPinned(old, new *TLSOptions) {
+// recheckPinned closes connections of one kind whose keys are no longer pinned.
+func (s *Server) recheckPinned(kind account.ConnectionTypes, old, new *TLSOptions) {
 	if old == nil || new == nil || slices.Equal(old.Pinned, new.Pinned) {
 		return
 	}
@@ -387,7 +396,7 @@ func (s *Server) recheckPinned(old, new *TLSOptions) {
 		w.Loop.Post(func() {
 			w.each(func(c *session) {
 				state, ok := c.Conn.TLSState()
-				if !ok || c.stage.closing || c.overWeb() {
+				if !ok || c.stage.closing || c.kind != kind {
 					return
 				}
 				if note, err := new.CheckPinned(state.PeerCertificates); err != nil {
@@ -429,6 +438,7 @@ func (t *TLSOptions) rateLimit() int64 {
 func (s *Server) startTLS() {
 	s.tls.Load().run()
 	s.webSocket.tls.Load().run()
+	s.mqtt.tls.Load().run()
 	s.linkTLS.Load().run()
 	t := s.options().TLS
 	if t == nil {

@@ -193,7 +193,7 @@ func (u *webUpgrade) accept(p *websocket.Peer) {
 	if n := s.leafNodes.Load(); p.Kind == websocket.Leaf && n != nil && n.AdoptWeb(u.conn, u.peer, p) {
 		return
 	}
-	if p.Kind != websocket.NATS {
+	if p.Kind == websocket.Leaf {
 		s.log.Errorf("%s - Not configured to accept leaf node connections", u.peer)
 		u.conn.Close(io.EOF)
 		return
@@ -203,6 +203,12 @@ func (u *webUpgrade) accept(p *websocket.Peer) {
 	full := s.options().MaxConn < 0 || n > int64(s.options().MaxConn)
 	frames := newWebFrames(p, s.options().MaxPayload)
 	u.conn.StartFraming(frames)
+	if p.Kind == websocket.MQTT {
+		c := u.w.openMQTT(u.conn, u.peer, p, full)
+		frames.client = c.session
+		u.conn.SetHandler(c)
+		return
+	}
 	frames.client = u.w.openWeb(u.conn, u.peer, p, full)
 	u.conn.SetHandler(frames.client)
 }

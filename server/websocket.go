@@ -106,6 +106,7 @@ func (s *Server) startWebSocket() error {
 	}
 	l := &s.webSocket
 	l.terms, l.port = o.terms(), ln.Addr().Port
+	l.terms.MQTT = s.options().MQTT != nil
 	s.mu.Lock()
 	l.listener = ln
 	s.mu.Unlock()

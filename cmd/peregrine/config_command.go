@@ -116,6 +116,9 @@ func checkPorts(o *config.Options) error {
 	if w := o.WebSocket; w != nil {
 		all = append(all, listener{"WebSocket", w.Host, w.Port})
 	}
+	if m := o.MQTT; m != nil {
+		all = append(all, listener{"MQTT", m.Host, m.Port})
+	}
 	everywhere := []string{"", "0.0.0.0", "::"}
 	for i, a := range all {
 		for _, b := range all[:i] {

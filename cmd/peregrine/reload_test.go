@@ -174,7 +174,7 @@ func TestMissingParts(t *testing.T) {
 		expect(t, "-t -c "+path, 0, "", " is valid (sha256:")
 	}
 	const yet = ", which this version does not have yet\n"
-	refused("mqtt { port: -1 }\nserver_name: s\njetstream: enabled\n", "mqtt (", ":1:0) needs MQTT"+yet)
+	refused("jetstream { tpm { keys_file: k, encryption_password: p } }\n", "jetstream.tpm (", ":1:12) needs keys in a trusted platform module"+yet)
 }
 
 func TestConfigCommand(t *testing.T) {

@@ -208,10 +208,10 @@ func TestReloadFiles(t *testing.T) {
 // TestMissingPart is refused with the name of the part and the place.
 func TestMissingPart(t *testing.T) {
 	t.Parallel()
-	path := configFile(t, "port: -1, server_name: s\ngateway { name: g, port: -1 }\nmqtt { port: -1 }\n")
+	path := configFile(t, "port: -1, server_name: s\n\njetstream { tpm { keys_file: k, encryption_password: p } }\n")
 	code, stdout, stderr := finish(harness.Launch(t, harness.Peregrine, "-c", path))
-	if code != 1 || len(stdout) > 0 || len(stderr) == 0 || !strings.HasPrefix(stderr[0], "nats-server: mqtt (") ||
-		!strings.Contains(stderr[0], "server.conf:3:1) needs MQTT") {
+	if code != 1 || len(stdout) > 0 || len(stderr) == 0 || !strings.HasPrefix(stderr[0], "nats-server: jetstream.tpm (") ||
+		!strings.Contains(stderr[0], "server.conf:3:13) needs keys in a trusted platform module") {
 		t.Errorf("exit code %d, %q, %q", code, stdout, stderr)
 	}
 }

@@ -49,6 +49,9 @@ func ServerOptions(o *config.Options) (server.Options, error) {
 	if options.WebSocket, err = webSocketOptions(o); err != nil {
 		return server.Options{}, err
 	}
+	if options.MQTT, err = mqttOptions(o); err != nil {
+		return server.Options{}, err
+	}
 	return options, setTLS(&options, o)
 }
 

@@ -44,6 +44,7 @@ func (s Source) Identity() monitor.Identity {
 	id.TrustedProxies = o.TrustedProxies
 	id.TLS = monitorTLS(s.Server.TLSStats())
 	id.WebSocket, id.Cluster = s.webSocket(config.Options), s.Server.ClusterInfo()
+	id.MQTT = s.mqtt(config.Options)
 	id.LeafNodes, id.Gateways = s.Server.LeafNodesInfo(), s.Server.GatewaysInfo()
 	if c := config.Options.Cluster; c != nil {
 		// nats-server shows the limits of the cluster for all kinds of links.

@@ -1,0 +1,192 @@
+package broker
+
+import (
+	"time"
+
+	"peregrine/codec/mqtt"
+	"peregrine/internal/logging"
+	"peregrine/internal/minheap"
+	"peregrine/internal/mqtt/message"
+	"peregrine/sublist"
+)
+
+// Host connects a Broker with its account. No method may call the Broker.
+type Host interface {
+	logging.NoticeLog
+	// Publish publishes m, which is borrowed, after all earlier messages and subscriptions. If request is not 0 and
+	// m has no receiver, the host calls Broker.Unreached.
+	Publish(m *message.Message, request uint64)
+	// Listen passes the messages on subject to Broker.Receive until stop is called.
+	Listen(subject string) (stop func())
+	// Watch picks the target with that subject and group for messages of QoS 1 and 2, until stop is called.
+	// Without a group, it leaves out the messages of this server's MQTT clients.
+	Watch(subject, group string) (stop func())
+	// Interested reports whether a message on subject would have a receiver.
+	Interested(subject []byte) bool
+	// Finished reports that the broker needs j no more.
+	Finished(j *Job)
+	// Random returns 64 random bits.
+	Random() uint64
+}
+
+// Settings may change between two steps.
+type Settings struct {
+	Account    string
+	ServerName string // "" if the name changes with each start
+	Origin     string // the hash of the server's name, for retained messages
+	APIPrefix  string // "$JS.API." or "$JS.<domain>.API."
+	Linked     bool   // the server may have links to other servers
+	Replicas   int    // 0: not configured
+	// StoredMax bounds a stored message with its header, in bytes. 0: no limit.
+	StoredMax      int
+	Timeout        time.Duration // for answers of JetStream
+	AckWait        time.Duration
+	MaxAckPending  int
+	Inactive       time.Duration // after which a kept session of version 3.1.1 ends; 0: never
+	WillOnTakeover bool          // for version 3.1.1
+}
+
+// Time is the time of a step.
+type Time struct {
+	Nanos      int64 // of a monotonic clock; above 0
+	UnixMillis int64
+}
+
+// Broker has the sessions of one account on one server.
+type Broker struct {
+	host     Host
+	settings *Settings
+	now      Time
+	boot     string // identifies this broker in subjects and records
+
+	requests  requests
+	streams   streams
+	directory directory
+	retention retention
+
+	sessions map[string]*session // by key
+	timers   minheap.Heap[*session]
+	touched  []*session // may be able to send
+	starved  []*session // wait for their turn to read from a stream
+	links    int        // between Connect and Gone
+
+	targets   map[Pick]*target
+	index     *sublist.List[target] // the targets without a group
+	matched   sublist.Result[target]
+	elsewhere int // filters in index whose sessions have another owner
+	fan       fanOut
+
+	writing  int // bytes of writes without an answer
+	fetches  int // direct gets without their last answer
+	inMemory int // bytes of the messages in the queues of sessions that are not stored
+	leaving  bool
+	warnedAt int64
+
+	encoder                  message.Encoder
+	subject, header, payload []byte // memory for one outgoing message
+	packet                   []byte
+	outgoing                 message.Message
+}
+
+// New returns a broker without sessions. It opens its streams at the first Connect, or in Recover.
+func New(host Host, settings *Settings) *Broker {
+	b := &Broker{
+		host: host, settings: settings, sessions: make(map[string]*session), targets: make(map[Pick]*target),
+		index: sublist.New[target](sublist.Options{Shards: 1}),
+	}
+	b.boot = b.newID()
+	b.encoder.Clock = func() int64 { return b.now.UnixMillis }
+	return b
+}
+
+// Begin starts a step.
+func (b *Broker) Begin(now Time, settings *Settings) { b.now, b.settings = now, settings }
+
+// End finishes a step: it handles the timers that are due and sends what has become possible. It returns the
+// time of the next step that has to run without an event, or 0 if there is none.
+func (b *Broker) End() (next int64) {
+	b.expireRequests()
+	for n := 0; n < stepSessions && len(b.timers) > 0 && b.timers[0].due <= b.now.Nanos; n++ {
+		s := b.timers.Pop()
+		s.due = 0
+		b.wake(s)
+	}
+	b.tickStreams()
+	b.feedStarved()
+	for i := 0; i < len(b.touched); i++ {
+		s := b.touched[i]
+		b.touched[i], s.touched = nil, false
+		b.pump(s)
+	}
+	b.touched = b.touched[:0]
+	if len(b.timers) > 0 {
+		next = b.timers[0].due
+	}
+	return earlier(earlier(next, b.requests.deadline()), b.streams.checkAt)
+}
+
+// stepSessions bounds the timers of one step.
+const stepSessions = 512
+
+// earlier returns the earlier of two times, where 0 is never.
+func earlier(a, b int64) int64 {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
+}
+
+// touch lets s send at the end of the step, so that many acknowledgements cause one read.
+func (b *Broker) touch(s *session) {
+	if !s.touched {
+		s.touched = true
+		b.touched = append(b.touched, s)
+	}
+}
+
+// Leave prepares the end of the server: wills are not delayed any more, and all progress is written.
+func (b *Broker) Leave() {
+	b.leaving = true
+	for _, s := range b.sortedSessions() {
+		b.releaseWill(s)
+		b.settle(s)
+	}
+}
+
+// Idle reports whether the broker has no link and waits for no answer.
+func (b *Broker) Idle() bool {
+	return b.links == 0 && b.requests.deadline() == 0 && b.fan.job == nil
+}
+
+// Sessions returns the number of sessions that this server owns, with or without a connection.
+func (b *Broker) Sessions() int { return len(b.sessions) - b.directory.foreign }
+
+// KeptMark returns the value of the header Nmqtt-Kept for the messages that Publish gets, or "" if they need none. With the
+// mark, another server does not store a message a second time for its sessions.
+func (b *Broker) KeptMark() string {
+	if b.elsewhere == 0 {
+		return ""
+	}
+	return b.streams.messages.id
+}
+
+// retryDelay is the time after which a failed write is repeated.
+const retryDelay = time.Second
+
+// complain logs a failure of JetStream, at most once a second.
+func (b *Broker) complain(what string, err error) {
+	if b.warnedAt == 0 || b.now.Nanos-b.warnedAt >= int64(time.Second) {
+		b.warnedAt = b.now.Nanos
+		b.host.Errorf("MQTT in account %q: unable to %s: %v", b.settings.Account, what, err)
+	}
+}
+
+// send sends a packet without a message. packet is b.packet with the bytes appended.
+func (b *Broker) send(l *Link, packet []byte) {
+	b.packet = packet[:0]
+	l.Peer.Send(packet)
+}
+
+func (b *Broker) sendAck(l *Link, t mqtt.Type, id uint16, code mqtt.Code) {
+	b.send(l, mqtt.AppendAck(b.packet, l.Version, t, id, code))
+}

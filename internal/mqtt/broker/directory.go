@@ -1,0 +1,186 @@
+package broker
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"peregrine/codec/mqtt"
+	"peregrine/internal/mqtt/message"
+	"peregrine/jetstream/api"
+)
+
+// directory follows the stream of sessions. Every server knows the filters of all stored sessions, so the
+// server of a publisher stores their entries (I1), and a CONNECT needs no read.
+type directory struct {
+	synced  uint64 // all records up to this sequence have been applied
+	syncing bool
+	again   bool // something has happened since the read began
+	waiting []func(error)
+	foreign int // sessions with another owner
+
+	announcements string // the subject
+	stops         []func()
+}
+
+// announcement tells other servers about a client without a stored session.
+type announcement struct {
+	ID     string `json:"id"`
+	Writer string `json:"writer"`
+	At     int64  `json:"at"` // Unix milliseconds
+}
+
+// follow subscribes to the news of the present stream of sessions.
+func (b *Broker) follow() {
+	d, st := &b.directory, &b.streams.sessions
+	for _, stop := range d.stops {
+		stop()
+	}
+	d.synced, d.announcements = 0, "$MQTT."+st.id+".connect"
+	d.stops = []func(){b.host.Listen(st.republished + "*"), b.host.Listen(d.announcements)}
+}
+
+// news takes a republished record.
+func (b *Broker) news(m *message.Message) {
+	switch seq, _, _ := origin(m.Header); {
+	case seq <= b.directory.synced:
+	case seq == b.directory.synced+1 && b.streams.ready:
+		b.apply(seq, m.Payload)
+	default:
+		b.sync(nil)
+	}
+}
+
+// sync reads the records that this server has not seen. done may be nil.
+func (b *Broker) sync(done func(error)) {
+	d := &b.directory
+	if done != nil {
+		d.waiting = append(d.waiting, done)
+	}
+	if d.again = d.syncing; d.syncing {
+		return
+	}
+	d.syncing = true
+	st := b.streams.sessions
+	each := func(seq uint64, m *message.Message) {
+		if seq > d.synced && st.id == b.streams.sessions.id {
+			b.apply(seq, m.Payload)
+		}
+	}
+	b.fetch(st.name, api.MsgGetRequest{Seq: d.synced + 1, Batch: stepSessions}, each, func(pending uint64, err error) {
+		if d.syncing = false; err == nil && (pending > 0 || d.again) {
+			b.sync(nil)
+			return
+		}
+		waiting := d.waiting
+		d.waiting = nil
+		for _, done := range waiting {
+			done(err)
+		}
+	})
+}
+
+// apply takes the next record of the stream.
+func (b *Broker) apply(seq uint64, body []byte) {
+	b.directory.synced = seq
+	if b.wrote(body) {
+		return
+	}
+	var rec record
+	if err := json.Unmarshal(body, &rec); err != nil || rec.ID == "" {
+		b.host.Warnf("MQTT in account %q: record %d of stream %s is damaged and is ignored", b.settings.Account, seq, b.streams.sessions.name)
+		return
+	}
+	s := b.session(rec.ID)
+	defer b.advance(s)
+	if seq <= s.saving.seq {
+		return
+	}
+	if s.saving.seq = seq; rec.Ended && !s.stored {
+		return
+	}
+	b.surrender(s)
+	if !rec.Change {
+		b.dropFilters(s)
+	}
+	if s.exists, s.stored = !rec.Ended, !rec.Ended; rec.Ended {
+		return
+	}
+	s.expiry, s.left, s.crashed = rec.Expiry, rec.Left, rec.Left == 0
+	// A record that is read at the start belongs to an earlier run of this server, if it has the same name.
+	own := !b.settings.Linked || !b.streams.ready && rec.Server == b.settings.ServerName
+	if b.setForeign(s, !own); own && s.left == 0 {
+		s.left = b.now.UnixMillis
+	}
+	for _, text := range rec.Dropped {
+		b.dropFilter(s, text)
+	}
+	for _, sub := range rec.Filters {
+		b.setFilter(s, sub)
+	}
+	b.scheduleExpiry(s)
+}
+
+// wrote reports whether this broker has written a record. A quote within a client id is escaped, so the id cannot match.
+func (b *Broker) wrote(body []byte) bool {
+	_, rest, _ := bytes.Cut(body, []byte(`","writer":"`))
+	_, ok := cutPrefix(rest, b.boot)
+	return ok
+}
+
+// surrender gives up all that this server knows about the progress of a session, because another server has changed the session.
+func (b *Broker) surrender(s *session) {
+	switch l := s.link; {
+	case l == nil:
+	case l.accepted || s.next != nil:
+		l.takenOver = true
+		b.close(l, mqtt.SessionTakenOver, "another connection has the same client id")
+		b.detach(s)
+	default: // the CONNECT begins again
+		b.detach(s)
+		s.next, l.session = l, s
+	}
+	s.will, s.erasing = nil, false
+	b.forgetProgress(s)
+}
+
+// announce tells other servers that the client of s is connected here.
+func (b *Broker) announce(s *session) {
+	if b.settings.Linked {
+		b.publish([]byte(b.directory.announcements), nil, nil, encoded(&announcement{s.id, b.boot, b.now.UnixMillis}), 0)
+	}
+}
+
+// announced closes the older connection of a client that has connected to another server.
+func (b *Broker) announced(body []byte) {
+	var a announcement
+	if b.wrote(body) || json.Unmarshal(body, &a) != nil {
+		return
+	}
+	if s := b.sessions[keyOf(a.ID)]; s != nil && s.link != nil && s.link.since <= a.At {
+		s.link.takenOver = true
+		b.close(s.link, mqtt.SessionTakenOver, "another connection has the same client id")
+	}
+}
+
+// forgetAll drops all sessions, because their streams have gone.
+func (b *Broker) forgetAll() {
+	for _, s := range b.sortedSessions() {
+		if l := s.link; l != nil {
+			b.close(l, mqtt.ServerUnavailable, "the stream of the session was deleted")
+			b.detach(s)
+		}
+		b.refuseNext(s, mqtt.ServerUnavailable, "the stream of the session was deleted")
+		b.releaseWill(s)
+		b.dropFilters(s)
+		b.forgetProgress(s)
+		s.exists, s.stored, s.erasing = false, false, false
+		b.remove(s)
+	}
+}
+
+func (b *Broker) sortedSessions() []*session {
+	return slices.SortedFunc(maps.Values(b.sessions), func(s, t *session) int { return cmp.Compare(s.key, t.key) })
+}

@@ -1,0 +1,57 @@
+// Package broker keeps the MQTT sessions of one account: their filters, their messages of QoS 1 and 2,
+// retained messages and the timing of wills. Messages of QoS 0 do not pass through it.
+//
+// A Broker is a step function. It has no clock, goroutine or socket. It reaches JetStream only with messages to the
+// public API, so the streams may be on another server.
+//
+// # Words
+//
+// A link is a connection that has sent CONNECT. A session is stored if it has a record in JetStream: it is
+// kept after its connection ends, or its queue has outgrown the memory. The owner of a session is the server that
+// the client has connected to last. An entry is a message in the queue of one session. The window holds the
+// deliveries that the client has not finished. A job is a packet or a message whose work may wait for the disk.
+// A target is the set of filters with one subject and queue group. A push is an entry that the stream republishes.
+//
+// # Path of a message
+//
+//	Publish ─▶ targets ─▶ session in memory ──────────────────────────▶ window ─▶ Peer.SendMessage
+//	                  └─▶ stored session ─▶ stream ─┬─▶ push ─────────▶ window
+//	                                                ├─▶ direct get ───▶ window     if the session is behind
+//	                                                └─▶ PubAck ─▶ PUBACK or PUBREC
+//
+// # Ownership
+//
+// One goroutine calls all methods. A step is Begin, any number of other calls, and End.
+//
+// # Invariants
+//
+//	I1  A PUBACK or PUBREC leaves after the entries of all stored sessions are on disk.
+//	I2  The answers to the packets of a link leave in the order of those packets.
+//	I3  The entries of a QoS 2 message and its packet id are stored in one atomic batch.
+//	I4  The packet id of a stored entry follows from its sequence, so it is the same after a crash.
+//	I5  A PUBREL leaves after the PUBREC is on disk, and its id is used again after the PUBCOMP is on disk.
+//	I6  A session's window takes stored entries in the order of the stream, without a gap.
+//
+// # Format
+//
+// This is layout 1. The metadata of both streams names the layout and the id, which is random, so the streams of
+// two JetStream domains never store each other's messages. <key> is 22 digits of the SHA-256 of the client id.
+//
+//	$MQTT_sess    $MQTT.<id>.sess.<key>        records of a session: JSON, see record.go
+//	              $MQTT.<id>.news.<key>        republished records; every server follows them
+//	              $MQTT.<id>.connect           not stored: a client has connected without a stored session
+//	$MQTT_msgs    $MQTT.<id>.msgs.<key>.q      entries, see entry.go
+//	              $MQTT.<id>.msgs.<key>.in     ids of QoS 2 messages without a PUBREL, see idset.go
+//	              $MQTT.<id>.msgs.<key>.out    the window, see progress.go
+//	              $MQTT.<id>.push.<key>        republished entries; the server with the connection listens
+//	$MQTT_rmsgs   $MQTT.rmsgs.<subject>        retained messages, in the layout of nats-server
+//
+// If nats-server has made $MQTT_sess or $MQTT_msgs, they stay untouched, and the names are $MQTT_peregrine_sess
+// and $MQTT_peregrine_msgs.
+//
+// # Failure
+//
+// A write that fails or times out is never acknowledged to a client. The state in memory of an owned session is the truth,
+// and its writes are repeated until they succeed. After a crash, a client may get messages of QoS 1 again that it has
+// acknowledged during the last settleDelay.
+package broker

@@ -1,0 +1,237 @@
+package broker
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"peregrine/codec/mqtt"
+	"peregrine/internal/mqtt/topic"
+)
+
+// Subscription is a topic filter with its options. It is part of the stored records.
+type Subscription struct {
+	Filter            string `json:"filter"`
+	ID                uint32 `json:"id,omitempty"` // the subscription identifier
+	QoS               uint8  `json:"qos"`
+	NoLocal           bool   `json:"no_local,omitempty"`
+	RetainAsPublished bool   `json:"retain_as_published,omitempty"`
+}
+
+// Limits of one session. They keep its record below the default of max_payload.
+const (
+	FiltersMax     = 10_000
+	FilterBytesMax = 900 << 10
+)
+
+// Cost returns the bytes that a subscription counts towards FilterBytesMax: an upper bound of its size in a record.
+func (s *Subscription) Cost() int {
+	n := len(`{"filter":"","qos":0},`) + len(s.Filter)
+	if s.ID != 0 || s.NoLocal || s.RetainAsPublished {
+		n += len(`,"id":268435455,"no_local":true,"retain_as_published":true`)
+	}
+	for _, r := range s.Filter {
+		if r < ' ' || r == '"' || r == '\\' || r == '\u2028' || r == '\u2029' {
+			n += len(`u0000`)
+		}
+	}
+	return n
+}
+
+// filter is a subscription of a session.
+type filter struct {
+	Subscription
+	session *session // nil after the filter was dropped
+	places  [2]place // in the targets of its subjects; none for QoS 0
+}
+
+type place struct {
+	target *target
+	index  int
+}
+
+// Pick names a target.
+type Pick struct{ Subject, Group string }
+
+// target has the filters of QoS 1 and 2 with one subject and group.
+type target struct {
+	Pick
+	members []*filter
+	owned   int // members whose sessions this server owns
+	turn    int // of a group: the member that is tried first
+	stop    func()
+}
+
+var errGone = errors.New("the session has ended or has moved to another server")
+
+// Change is a subscription that a client has been granted.
+type Change struct {
+	Subscription
+	SendRetained bool
+}
+
+// Subscribe adds or replaces filters. The SUBACK of j leaves when the record is on disk, and retained messages follow it.
+func (b *Broker) Subscribe(j *Job, changes []Change) {
+	b.begin(j)
+	defer b.finish(j, nil)
+	s := j.Link.session
+	if s == nil {
+		return
+	}
+	var changed []string
+	for _, c := range changes {
+		if old := s.filters[c.Filter]; old == nil || old.Subscription != c.Subscription {
+			b.setFilter(s, c.Subscription)
+			changed = append(changed, c.Filter)
+		}
+		if c.SendRetained {
+			b.addScans(s, c.Filter, j)
+		}
+	}
+	b.saveFilters(s, changed, j)
+}
+
+// Unsubscribe drops filters. The UNSUBACK of j leaves when the record is on disk.
+func (b *Broker) Unsubscribe(j *Job, filters []string) {
+	b.begin(j)
+	if s := j.Link.session; s != nil {
+		for _, text := range filters {
+			b.dropFilter(s, text)
+		}
+		b.saveFilters(s, filters, j)
+	}
+	b.finish(j, nil)
+}
+
+// saveFilters writes changed filters. j waits for that, unless it is nil.
+func (b *Broker) saveFilters(s *session, changed []string, j *Job) {
+	if !s.stored || len(changed) == 0 && !s.saving.dirty {
+		return
+	}
+	s.saving.changed = append(s.saving.changed, changed...)
+	if j == nil {
+		b.save(s, nil)
+		return
+	}
+	j.waits++
+	b.save(s, func(err error) { b.finish(j, err) })
+}
+
+func (b *Broker) setFilter(s *session, sub Subscription) {
+	parsed, ok := topic.ParseFilter(sub.Filter)
+	if !ok || sub.QoS > 2 || sub.ID >= 1<<28 || !mqtt.ValidText([]byte(sub.Filter)) {
+		return // only a damaged record has such a filter
+	}
+	f := s.filters[sub.Filter]
+	if f == nil {
+		if f = (&filter{session: s}); s.filters == nil {
+			s.filters = make(map[string]*filter)
+		}
+		s.filters[sub.Filter] = f
+	}
+	if f.Subscription = sub; sub.QoS == 0 {
+		b.leaveTargets(f)
+	} else if f.places[0].target == nil {
+		for i, subject := range parsed.Subjects() {
+			b.join(f, i, Pick{subject, parsed.Group})
+		}
+	}
+}
+
+func (b *Broker) dropFilter(s *session, text string) {
+	if f := s.filters[text]; f != nil {
+		b.leaveTargets(f)
+		f.session = nil
+		delete(s.filters, text)
+	}
+}
+
+func (b *Broker) dropFilters(s *session) {
+	for _, sub := range s.subscriptions() {
+		b.dropFilter(s, sub.Filter)
+	}
+	s.filters = nil
+}
+
+// subscriptions returns the filters in the order of their texts.
+func (s *session) subscriptions() []Subscription {
+	all := make([]Subscription, 0, len(s.filters))
+	for _, f := range s.filters {
+		all = append(all, f.Subscription)
+	}
+	slices.SortFunc(all, func(a, b Subscription) int { return cmp.Compare(a.Filter, b.Filter) })
+	return all
+}
+
+// join adds f to the target of its subject number i.
+func (b *Broker) join(f *filter, i int, pick Pick) {
+	t := b.targets[pick]
+	if t == nil {
+		t = &target{Pick: pick}
+		if b.targets[pick] = t; pick.Group == "" {
+			_ = b.index.Insert(pick.Subject, "", 0, 1, t) // ParseFilter returns only valid subjects
+		}
+	}
+	f.places[i] = place{t, len(t.members)}
+	t.members = append(t.members, f)
+	b.count(t, f.session.foreign, 1)
+}
+
+func (b *Broker) leaveTargets(f *filter) {
+	for _, p := range f.places {
+		t := p.target
+		if t == nil {
+			continue
+		}
+		end := len(t.members) - 1
+		moved := t.members[end]
+		t.members[p.index], t.members[end], t.members = moved, nil, t.members[:end]
+		for i := range moved.places {
+			if moved.places[i].target == t {
+				moved.places[i].index = p.index
+			}
+		}
+		if b.count(t, f.session.foreign, -1); end > 0 {
+			continue
+		}
+		if delete(b.targets, t.Pick); t.Group == "" {
+			b.index.Remove(t.Subject, "", t)
+		}
+	}
+	f.places = [2]place{}
+}
+
+// count notes that a target has gained or lost a member. Only the owner of a session has interest in its subjects, so
+// a message of a NATS client or of another broker is stored once.
+func (b *Broker) count(t *target, foreign bool, n int) {
+	if foreign {
+		b.elsewhere += n
+		return
+	}
+	switch t.owned += n; {
+	case t.owned == 0:
+		t.stop()
+		t.stop = nil
+	case t.stop == nil:
+		t.stop = b.host.Watch(t.Subject, t.Group)
+	}
+}
+
+func (b *Broker) setForeign(s *session, foreign bool) {
+	if s.foreign == foreign {
+		return
+	}
+	for _, sub := range s.subscriptions() {
+		for _, p := range s.filters[sub.Filter].places {
+			if p.target != nil {
+				b.count(p.target, foreign, 1)
+				b.count(p.target, !foreign, -1)
+			}
+		}
+	}
+	if s.foreign = foreign; foreign {
+		b.directory.foreign++
+	} else {
+		b.directory.foreign--
+	}
+}

@@ -1,0 +1,98 @@
+package broker
+
+import (
+	"errors"
+
+	"peregrine/codec/mqtt"
+	"peregrine/internal/mqtt/message"
+	"peregrine/jetstream/api"
+)
+
+// Job is a packet of a client, or a message from elsewhere. The broker owns it until Host.Finished.
+type Job struct {
+	// Link has sent the packet. It is nil for a message that is not from an MQTT client of this server and account.
+	Link *Link
+	// Answer is the packet that the client gets when the job is done; 0: none. The next three fields are its content.
+	Answer mqtt.Type
+	Code   mqtt.Code
+	ID     uint16
+	Codes  []mqtt.Code
+
+	Message message.Message // owned and immutable
+	QoS     uint8
+	// Picks are the queue groups that have chosen a session for the message. Without a Link, they are all of its targets.
+	Picks []Pick
+	// Cost is for the host.
+	Cost int
+
+	begun    bool
+	answered bool
+	waits    int // writes and other work that the answer waits for
+	holders  int // entries in memory that refer to Message
+	err      error
+}
+
+// begin reserves the place of the job's answer (I2). The caller must call finish.
+func (b *Broker) begin(j *Job) {
+	if j.begun {
+		return
+	}
+	j.begun = true
+	if j.waits++; j.Answer != 0 {
+		j.Link.jobs = append(j.Link.jobs, j)
+	}
+}
+
+// Answer sends the answer of j after those of the link's earlier packets.
+func (b *Broker) Answer(j *Job) {
+	b.begin(j)
+	b.finish(j, nil)
+}
+
+// finish ends one thing that j waits for, and sends the answers that have become due.
+func (b *Broker) finish(j *Job, err error) {
+	if j.err == nil {
+		j.err = err
+	}
+	if j.waits--; j.waits > 0 {
+		return
+	}
+	if j.Answer == 0 {
+		b.host.Finished(j)
+		return
+	}
+	l, n := j.Link, 0
+	for ; n < len(l.jobs) && l.jobs[n].waits == 0; n++ {
+		b.answer(l, l.jobs[n])
+		b.host.Finished(l.jobs[n])
+		l.jobs[n] = nil
+	}
+	if l.jobs = l.jobs[n:]; len(l.jobs) == 0 {
+		l.jobs = nil
+	}
+}
+
+func (b *Broker) answer(l *Link, j *Job) {
+	j.answered = true
+	if j.err != nil {
+		// After any other error, the client has to send the packet again on a new connection.
+		_, refused := errors.AsType[*api.Error](j.err)
+		if j.Code = mqtt.QuotaExceeded; l.Version != mqtt.V5 || j.Answer != mqtt.PubAck || !refused && j.err != errTooLarge {
+			b.close(l, mqtt.UnspecifiedError, "JetStream has not stored a message or a change of the session")
+		}
+	}
+	if l.closed {
+		return
+	}
+	switch j.Answer {
+	case mqtt.PingResp:
+		b.send(l, mqtt.AppendPingResp(b.packet))
+	case mqtt.SubAck, mqtt.UnsubAck:
+		b.send(l, mqtt.AppendSubAck(b.packet, l.Version, j.Answer, j.ID, j.Codes))
+		if s := l.session; s != nil {
+			b.touch(s)
+		}
+	default:
+		b.sendAck(l, j.Answer, j.ID, j.Code)
+	}
+}

@@ -1,0 +1,211 @@
+package broker
+
+import (
+	"math"
+	"time"
+
+	"peregrine/account"
+	"peregrine/codec/mqtt"
+)
+
+// Peer is the connection of a link. No method may call the Broker.
+type Peer interface {
+	// Send queues a packet, which is borrowed.
+	Send(packet []byte)
+	// SendMessage queues a PUBLISH. Both parts are borrowed.
+	SendMessage(head, payload []byte)
+	// Backlog returns the bytes that wait for the socket.
+	Backlog() int
+	// Accept lets the connection send its CONNACK. The connection calls Broker.Ready next.
+	Accept(r Resumed)
+	// Close closes the connection, which calls Broker.Gone later.
+	Close(code mqtt.Code, reason string)
+	// PublishWill publishes the will of the closed connection.
+	PublishWill()
+}
+
+// Resumed is the state with which a connection begins. The connection owns it.
+type Resumed struct {
+	Present       bool
+	Subscriptions []Subscription
+	Received      IDSet // QoS 2 messages without a PUBREL
+}
+
+// Forever is the expiry interval of a session that does not expire.
+const Forever = math.MaxUint32
+
+// Link is a connection that has sent CONNECT. The caller sets the exported fields before Connect; the broker owns the link then.
+type Link struct {
+	Peer       Peer
+	ClientID   string
+	User       string         // for retained messages
+	Rules      *account.Rules // nil: no restrictions
+	Version    mqtt.Version
+	CleanStart bool
+	ReceiveMax uint16 // 0: no limit
+	PacketMax  uint32 // 0: no limit
+	Expiry     uint32 // of the session, in seconds
+
+	session   *session // nil before admit, and after the link has lost its session
+	jobs      []*Job   // in the order of their answers (I2)
+	since     int64    // Unix milliseconds of the CONNECT
+	tookOver  int64    // when it has displaced another connection; 0: it has not
+	accepted  bool
+	resumes   bool // the session has existed before
+	ready     bool
+	closed    bool // nothing is sent any more
+	takenOver bool
+}
+
+// Farewell describes the end of a connection.
+type Farewell struct {
+	Will      bool   // the will is due
+	WillDelay uint32 // seconds
+	Expiry    uint32 // of the session; a DISCONNECT may change it
+}
+
+// flapTime is the time after a takeover in which another one is refused. Two clients with one id would otherwise displace each
+// other as fast as they can connect. The refused connection is held for the same time.
+const flapTime = time.Second
+
+// Connect starts a link. The broker answers with Peer.Accept or Peer.Close.
+func (b *Broker) Connect(l *Link) {
+	b.links++
+	l.since = b.now.UnixMillis
+	if b.streams.ready {
+		b.admit(l)
+		return
+	}
+	b.streams.early = append(b.streams.early, l)
+	b.open()
+}
+
+// admit makes l the next connection of its session.
+func (b *Broker) admit(l *Link) {
+	if l.closed {
+		return
+	}
+	s := b.session(l.ClientID)
+	if old := s.link; old != nil && !old.closed {
+		if old.tookOver != 0 && b.now.Nanos-old.tookOver < int64(flapTime) {
+			b.close(l, mqtt.ConnectionRateExceeded, "the client id was taken over less than a second ago")
+			return
+		}
+		old.takenOver, l.tookOver = true, b.now.Nanos
+		b.close(old, mqtt.SessionTakenOver, "another connection has the same client id")
+	}
+	b.refuseNext(s, mqtt.SessionTakenOver, "another connection has the same client id")
+	s.next, l.session = l, s
+	b.advance(s)
+}
+
+func (b *Broker) close(l *Link, code mqtt.Code, reason string) {
+	if !l.closed {
+		l.closed = true
+		l.Peer.Close(code, reason)
+	}
+}
+
+// refuseNext closes the connection that waits for the session.
+func (b *Broker) refuseNext(s *session, code mqtt.Code, reason string) {
+	if l := s.next; l != nil {
+		s.next, l.session = nil, nil
+		b.close(l, code, reason)
+	}
+}
+
+// Ready reports that the connection has sent its CONNACK. denied names the filters of the session that its user may not have.
+func (b *Broker) Ready(l *Link, denied []string) {
+	s := l.session
+	if s == nil || s.link != l {
+		return
+	}
+	l.ready = true
+	b.Review(l, l.Rules, denied)
+	b.listen(s)
+	b.resume(s)
+}
+
+// Review gives a link new permissions. denied names the filters that these do not allow.
+func (b *Broker) Review(l *Link, rules *account.Rules, denied []string) {
+	l.Rules = rules
+	s := l.session
+	if s == nil || len(denied) == 0 {
+		return
+	}
+	for _, text := range denied {
+		b.dropFilter(s, text)
+	}
+	b.saveFilters(s, denied, nil)
+}
+
+// Gone reports that the connection of a link parses no more packets. It is the last call for the link, except for its will.
+func (b *Broker) Gone(l *Link, f Farewell) {
+	b.links--
+	l.closed = true
+	s := l.session
+	if f.Will = f.Will && (!l.takenOver || l.Version == mqtt.V5 || b.settings.WillOnTakeover); s == nil || s.link != l {
+		if s != nil {
+			s.next, l.session = nil, nil
+			b.advance(s)
+		}
+		if f.Will && (f.WillDelay == 0 || f.Expiry == 0 || !l.takenOver) {
+			l.Peer.PublishWill()
+		}
+		return
+	}
+	b.detach(s)
+	s.left = b.now.UnixMillis
+	if l.ready {
+		s.expiry = b.expiryOf(l, f.Expiry)
+	}
+	if f.Will {
+		s.will, s.willAt = l, b.now.Nanos+int64(f.WillDelay)*int64(time.Second)
+		if b.wakeAt(s, s.willAt); f.WillDelay == 0 || b.leaving {
+			b.releaseWill(s)
+		}
+	}
+	if s.expiry == 0 {
+		b.end(s)
+	} else {
+		b.save(s, nil)
+		b.settle(s)
+		b.scheduleExpiry(s)
+	}
+	b.advance(s)
+}
+
+// expiryOf returns the expiry interval of a session whose client has asked for seconds.
+func (b *Broker) expiryOf(l *Link, seconds uint32) uint32 {
+	if d := b.settings.Inactive; l.Version == mqtt.V311 && seconds != 0 && d > 0 {
+		return uint32(min((d+time.Second-1)/time.Second, Forever))
+	}
+	return seconds
+}
+
+// detach separates a session from its connection.
+func (b *Broker) detach(s *session) {
+	s.link.session, s.link, s.scans = nil, nil, nil
+	if s.stopPushes != nil {
+		s.stopPushes()
+		s.stopPushes = nil
+	}
+}
+
+// listen subscribes to the pushes of a stored session.
+func (b *Broker) listen(s *session) {
+	if s.stored && s.stopPushes == nil && s.link != nil && s.link.ready {
+		s.stopPushes = b.host.Listen(b.streams.messages.republished + s.key)
+		if b.settings.Linked {
+			s.pollAt = b.now.Nanos + int64(pollInterval)
+			b.wakeAt(s, s.pollAt)
+		}
+	}
+}
+
+func (b *Broker) releaseWill(s *session) {
+	if l := s.will; l != nil {
+		s.will = nil
+		l.Peer.PublishWill()
+	}
+}

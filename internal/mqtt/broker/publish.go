@@ -1,0 +1,281 @@
+package broker
+
+import (
+	"strconv"
+
+	"peregrine/codec"
+	"peregrine/codec/mqtt"
+	"peregrine/internal/mqtt/message"
+	"peregrine/internal/mqtt/topic"
+)
+
+const (
+	// writingMax bounds the bytes of writes without an answer. Above it, the broker takes no messages.
+	writingMax = 16 << 20
+	// A message goes to its sessions in parts of partEntries entries or partBytes bytes. A part fits into an atomic batch.
+	partEntries = 900
+	partBytes   = 8 << 20
+)
+
+// fanOut is a message on its way to the sessions that want it.
+type fanOut struct {
+	job     *Job // nil: none
+	filters []*filter
+	next    int
+	// sender is the publisher's session if the packet id has to be stored with the entries (I3).
+	sender  *session
+	batches uint64 // for their ids
+}
+
+// Publish passes a message of QoS 1 or 2 to the sessions that want it. The caller must call Proceed until it
+// returns true, before it calls any method but Receive and Unreached.
+func (b *Broker) Publish(j *Job) {
+	b.begin(j)
+	fan := &b.fan
+	fan.job = j
+	if l := j.Link; l != nil {
+		b.index.Match(j.Message.Subject, &b.matched)
+		for _, t := range b.matched.Plain {
+			b.addMembers(t, j)
+		}
+		b.copyForNATSServers(j)
+		if s := l.session; s != nil && j.Answer == mqtt.PubRec {
+			if s.flight.received.Add(j.ID); s.stored {
+				fan.sender = s
+			}
+		}
+	}
+	for _, pick := range j.Picks {
+		if t := b.targets[pick]; t != nil && pick.Group != "" {
+			b.addOneMember(t, j)
+		} else if t != nil {
+			b.addMembers(t, j)
+		}
+	}
+}
+
+// copyForNATSServers publishes the copy from which a nats-server with MQTT serves its subscriptions of QoS 1 and 2.
+func (b *Broker) copyForNATSServers(j *Job) {
+	if !b.settings.Linked {
+		return
+	}
+	b.subject = append(append(b.subject[:0], "$MQTT.msgs."...), j.Message.Subject...)
+	if b.host.Interested(b.subject) {
+		b.publish(b.subject, nil, j.Message.Header, j.Message.Payload, 0)
+	}
+}
+
+func (b *Broker) addMembers(t *target, j *Job) {
+	if topic.Hides(t.Subject, j.Message.Subject) {
+		return
+	}
+	elsewhere := j.Link == nil
+	kept := elsewhere && message.KeptIn(j.Message.Header, b.streams.messages.id)
+	for _, f := range t.members {
+		s := f.session
+		if elsewhere && (s.foreign || kept && s.stored) || !elsewhere && f.NoLocal && s.id == j.Link.ClientID {
+			continue
+		}
+		b.fan.filters = append(b.fan.filters, f)
+	}
+}
+
+// addOneMember chooses among the sessions of a shared subscription in turn. It prefers a session that can take
+// the message now, and then one with a connection.
+func (b *Broker) addOneMember(t *target, j *Job) {
+	best, bestRank := 0, 0
+	for n := 0; n < len(t.members) && bestRank < 3; n++ {
+		i := (t.turn + n) % len(t.members)
+		s, rank := t.members[i].session, 1
+		switch l := s.link; {
+		case s.foreign, l != nil && l.Rules != nil && !l.Rules.MayReceive(j.Message.Subject, t.Group):
+			continue
+		case s.online() && s.flight.open+len(s.flight.memory) < b.windowOf(l):
+			rank = 3
+		case s.online():
+			rank = 2
+		}
+		if rank > bestRank {
+			best, bestRank = i, rank
+		}
+	}
+	if bestRank > 0 {
+		t.turn = best + 1
+		b.fan.filters = append(b.fan.filters, t.members[best])
+	}
+}
+
+// Proceed continues the message of the last Publish by one part. It reports whether the broker takes the next event.
+func (b *Broker) Proceed() bool {
+	if b.fan.job != nil && !b.Full() {
+		b.sendPart()
+	}
+	return b.fan.job == nil && !b.Full()
+}
+
+// Full reports whether the broker has to wait for answers of JetStream before it writes more.
+func (b *Broker) Full() bool { return b.writing >= writingMax }
+
+func (b *Broker) sendPart() {
+	fan := &b.fan
+	j := fan.job
+	retain := message.Retain(j.Message.Header)
+	end := min(len(fan.filters), fan.next+partEntries, fan.next+1+partBytes/(j.Message.Size()+1))
+	last := end == len(fan.filters)
+	var batch atomicBatch
+	sender := fan.sender
+	if !last || sender != nil && sender.flight == nil {
+		sender = nil
+	} else if sender != nil {
+		fan.batches++
+		batch.id = b.boot + strconv.FormatUint(fan.batches, 36)
+	}
+	for _, f := range fan.filters[fan.next:end] {
+		if f.session != nil && f.QoS > 0 {
+			e := entry{job: j, filter: f.Filter, subscriptionID: f.ID, qos: min(j.QoS, f.QoS), retain: retain && f.RetainAsPublished}
+			b.enqueue(f.session, &e, &batch)
+		}
+	}
+	if fan.next = end; !last {
+		return
+	}
+	if sender != nil {
+		b.writeReceived(sender, j, &batch)
+	}
+	clear(fan.filters)
+	*fan = fanOut{filters: fan.filters[:0], batches: fan.batches}
+	b.finish(j, nil)
+}
+
+// atomicBatch numbers the writes of one atomic batch. Without an id, each write stands alone.
+type atomicBatch struct {
+	id    string
+	count int
+	bytes int
+}
+
+// appendLines appends the header lines of the next write.
+func (a *atomicBatch) appendLines(header []byte) []byte {
+	a.count++
+	header = codec.AppendHeaderLine(header, "Nats-Batch-Id", a.id)
+	return codec.AppendHeaderLine(header, "Nats-Batch-Sequence", strconv.Itoa(a.count))
+}
+
+// A session that is not stored keeps its queue in memory, up to these numbers of bytes for the session and for the account.
+// The session is stored when it would exceed one.
+const (
+	sessionMemoryMax = 4 << 20
+	accountMemoryMax = 32 << 20
+)
+
+// enqueue adds e to the queue of s.
+func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
+	j := e.job
+	if !s.stored {
+		f := s.flight
+		if f.memoryBytes < sessionMemoryMax && b.inMemory < accountMemoryMax {
+			b.hold(f, j)
+			f.memory = append(f.memory, *e)
+			b.touch(s)
+			return
+		}
+		s.stored = true
+		b.save(s, nil)
+		b.listen(s)
+	}
+	b.payload = e.appendTo(b.payload[:0], &j.Message)
+	if !b.fits(len(b.payload)) {
+		b.complain("store a message", errTooLarge)
+		j.err = errTooLarge
+		return
+	}
+	b.subject = append(append(append(b.subject[:0], b.streams.messages.stored...), s.key...), queueToken...)
+	header := b.entryHeader(e, batch)
+	if batch.id != "" {
+		batch.bytes += len(b.payload)
+		b.publish(b.subject, nil, header, b.payload, 0)
+		return
+	}
+	j.waits++
+	b.ask(b.subject, header, b.payload, request{job: j})
+}
+
+// entryHeader returns the header block of a write, or nil.
+func (b *Broker) entryHeader(e *entry, batch *atomicBatch) []byte {
+	// An entry of QoS 2 stays after its expiry, because a delivery that has begun must be completed.
+	expires := message.Expires(e.job.Message.Header)
+	ttl := expires != 0 && e.qos == 1
+	if !ttl && batch.id == "" {
+		return nil
+	}
+	header := codec.AppendHeaderStart(b.header[:0])
+	if ttl {
+		header = b.appendTTL(header, expires)
+	}
+	if batch.id != "" {
+		header = batch.appendLines(header)
+	}
+	b.header = codec.AppendHeaderEnd(header)
+	return b.header
+}
+
+func (b *Broker) appendTTL(header []byte, expires int64) []byte {
+	seconds := min(max((expires-b.now.UnixMillis)/1000, 0)+1, Forever)
+	return codec.AppendHeaderLine(header, "Nats-TTL", strconv.FormatInt(seconds, 10))
+}
+
+// entriesStored takes the answer to the write of an entry.
+func (b *Broker) entriesStored(j *Job, m *message.Message, err error) {
+	seq, err := storedAt(m, err)
+	if err != nil {
+		b.complain("store a message", err)
+	}
+	b.noteDurable(seq)
+	b.finish(j, err)
+}
+
+func (b *Broker) noteDurable(seq uint64) {
+	b.streams.messages.durable = max(b.streams.messages.durable, seq)
+}
+
+// Release handles a PUBREL. The PUBCOMP of j leaves when the id is free on disk.
+func (b *Broker) Release(j *Job) {
+	b.begin(j)
+	if s := j.Link.session; s != nil && s.flight.received.Remove(j.ID) && s.stored {
+		b.writeReceived(s, j, new(atomicBatch))
+	}
+	b.finish(j, nil)
+}
+
+// writeReceived stores the ids of the QoS 2 messages without a PUBREL. The write commits batch. j waits for it, unless it is nil.
+func (b *Broker) writeReceived(s *session, j *Job, batch *atomicBatch) {
+	f := s.flight
+	header := codec.AppendHeaderLine(codec.AppendHeaderStart(b.header[:0]), "Nats-Rollup", "sub")
+	if batch.count > 0 {
+		header = codec.AppendHeaderLine(batch.appendLines(header), "Nats-Batch-Commit", "1")
+	}
+	if j != nil {
+		j.waits++
+	}
+	s.writes++
+	f.receivedDirty = false
+	b.header, b.payload = codec.AppendHeaderEnd(header), f.received.appendTo(b.payload[:0])
+	b.ask([]byte(b.subjectOf(s, receivedToken)), b.header, b.payload, request{size: batch.bytes, handle: func(m *message.Message, err error) bool {
+		seq, err := storedAt(m, err)
+		b.noteDurable(seq)
+		if s.writes--; err != nil {
+			b.complain("store a message of QoS 2", err)
+			f.receivedDirty = true
+			b.wakeIn(s, retryDelay)
+		}
+		if j != nil {
+			// The client sends a failed message again, and later writes must not make that look like a duplicate.
+			if j.Answer == mqtt.PubRec && (err != nil || j.err != nil) && f.received.Remove(j.ID) && s.flight == f {
+				b.writeReceived(s, nil, new(atomicBatch))
+			}
+			b.finish(j, err)
+		}
+		b.advance(s)
+		return true
+	}})
+}

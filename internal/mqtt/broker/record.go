@@ -1,0 +1,170 @@
+package broker
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"peregrine/codec"
+	"peregrine/codec/mqtt"
+	"peregrine/jetstream/api"
+)
+
+// record is one message about a session. A whole record replaces all earlier ones. A change adds and drops filters, so
+// that a session with thousands of filters is not written again for each one.
+type record struct {
+	ID      string         `json:"id"`
+	Writer  string         `json:"writer"`           // see Broker.boot
+	Server  string         `json:"server,omitempty"` // name of the owner
+	Expiry  uint32         `json:"expiry"`           // seconds, or Forever
+	Left    int64          `json:"left,omitempty"`   // Unix milliseconds of the disconnect; 0: connected
+	Filters []Subscription `json:"filters,omitempty"`
+	Change  bool           `json:"change,omitempty"`
+	Dropped []string       `json:"dropped,omitempty"` // of a change
+	Ended   bool           `json:"ended,omitempty"`   // the session does not exist any more
+}
+
+// saving is the state of a session's records. At most one write is under way; later changes wait and share the next one.
+type saving struct {
+	seq     uint64 // of the last record in the stream
+	writing bool
+	dirty   bool
+	// credit is the number of bytes that changes may still take. Each whole record earns its own size.
+	credit  int
+	changed []string // filters
+	waiting []func(error)
+}
+
+// wholeMax is the size in bytes up to which a record is always written whole.
+const wholeMax = 1 << 10
+
+// endedTTL is how long the record of an ended session stays, so that a server that was cut off still finds it.
+const endedTTL = "1h"
+
+// save writes the record of a stored session. done may be nil.
+func (b *Broker) save(s *session, done func(error)) {
+	r := &s.saving
+	if r.dirty = true; done != nil {
+		r.waiting = append(r.waiting, done)
+	}
+	b.writeRecord(s)
+}
+
+func (b *Broker) writeRecord(s *session) {
+	r := &s.saving
+	if r.writing || !r.dirty {
+		return
+	}
+	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Expected-Last-Subject-Sequence", strconv.FormatUint(r.seq, 10))
+	rec := b.recordOf(s)
+	body := encoded(rec)
+	if rec.Change {
+		r.credit -= len(body)
+	} else {
+		header, r.credit = codec.AppendHeaderLine(header, "Nats-Rollup", "sub"), len(body)-wholeMax
+	}
+	waiting, epoch := r.waiting, s.epoch
+	r.writing, r.dirty, r.waiting, r.changed = true, false, nil, nil
+	finish := func(err error) {
+		r.writing = false
+		for _, done := range waiting {
+			done(err)
+		}
+		if err == nil || s.epoch != epoch {
+			b.writeRecord(s)
+		} else {
+			b.saveFailed(s, err)
+		}
+		b.advance(s)
+	}
+	b.write([]byte(b.streams.sessions.stored+s.key), codec.AppendHeaderEnd(header), body, func(seq uint64, err error) {
+		last, conflict := conflictAt(err)
+		if r.seq = max(r.seq, seq); !conflict || s.epoch != epoch {
+			finish(err)
+			return
+		}
+		// Either another server has taken the session, or the last record is not the one that this server knows.
+		b.sync(func(syncErr error) {
+			if syncErr != nil || s.epoch != epoch {
+				finish(err)
+				return
+			}
+			r.seq, r.writing, r.dirty, r.credit, r.waiting = last, false, true, 0, append(waiting, r.waiting...)
+			b.writeRecord(s)
+		})
+	})
+}
+
+// saveFailed repeats a write later.
+func (b *Broker) saveFailed(s *session, err error) {
+	b.complain("store a session", err)
+	r := &s.saving
+	waiting := r.waiting
+	r.dirty, r.credit, r.waiting = true, 0, nil
+	for _, done := range waiting {
+		done(err)
+	}
+	b.wakeIn(s, retryDelay)
+}
+
+// conflictAt reports whether a write has expected the wrong last record, and returns the sequence of the right one.
+func conflictAt(err error) (last uint64, ok bool) {
+	e, ok := errors.AsType[*api.Error](err)
+	if !ok || e.Code != api.ErrStreamWrongLastSequence {
+		return 0, false
+	}
+	_, digits, _ := strings.Cut(e.Description, ": ")
+	last, err = strconv.ParseUint(digits, 10, 64)
+	return last, err == nil
+}
+
+func (b *Broker) recordOf(s *session) *record {
+	rec := &record{ID: s.id, Writer: b.boot, Server: b.settings.ServerName, Expiry: s.expiry, Left: s.left}
+	texts := s.saving.changed
+	if rec.Change = s.saving.credit > 0 && len(texts) < len(s.filters)/2; !rec.Change {
+		texts = slices.Collect(maps.Keys(s.filters))
+	}
+	slices.Sort(texts)
+	for _, text := range slices.Compact(texts) {
+		if f := s.filters[text]; f != nil {
+			rec.Filters = append(rec.Filters, f.Subscription)
+		} else {
+			rec.Dropped = append(rec.Dropped, text)
+		}
+	}
+	return rec
+}
+
+// erase removes the messages and the record of a session that has ended. The messages go first: after a crash, the record
+// still leads to them.
+func (b *Broker) erase(s *session) {
+	s.busy = true
+	done := func(err error) {
+		s.busy = false
+		if err != nil {
+			b.complain("remove a session", err)
+			b.refuseNext(s, mqtt.ServerUnavailable, "the previous session cannot be removed")
+			b.wakeIn(s, retryDelay)
+			return
+		}
+		s.erasing = false
+		b.advance(s)
+	}
+	epoch, all := s.epoch, b.subjectOf(s, ".*")
+	b.purge(all, 0, func(err error) {
+		if err != nil || s.epoch != epoch {
+			done(err)
+			return
+		}
+		header := []byte("NATS/1.0\r\nNats-Rollup: sub\r\nNats-TTL: " + endedTTL + "\r\n\r\n")
+		b.write([]byte(b.streams.sessions.stored+s.key), header, encoded(&record{ID: s.id, Writer: b.boot, Ended: true}), func(seq uint64, err error) {
+			if s.saving.seq = max(s.saving.seq, seq); err != nil || !b.settings.Linked || s.epoch != epoch {
+				done(err)
+				return
+			}
+			b.purge(all, 0, done) // other servers have stored entries until they saw the record
+		})
+	})
+}

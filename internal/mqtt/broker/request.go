@@ -1,0 +1,282 @@
+package broker
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"peregrine/codec"
+	"peregrine/internal/mqtt/message"
+	"peregrine/jetstream/api"
+)
+
+var (
+	errTimeout      = errors.New("JetStream has not answered within js_api_timeout")
+	errNoResponders = errors.New("JetStream or the stream is not available")
+	errAnswer       = errors.New("JetStream has sent an answer that cannot be read")
+	errTooLarge     = errors.New("the message is too large for the link to JetStream")
+)
+
+// request is a message to JetStream that waits for its answer.
+type request struct {
+	deadline int64 // 0: finished
+	size     int   // counts in Broker.writing
+	job      *Job  // waits for this write of entries; handle is nil then
+	// handle takes an answer, which is borrowed, or an error. It returns false if more answers follow.
+	handle func(m *message.Message, err error) (done bool)
+}
+
+// requests holds the open requests in the order of their ids, which is also the order of their deadlines.
+type requests struct {
+	open  []request
+	first uint64 // id of open[0]
+	inbox string // precedes the id in reply subjects
+	reply []byte
+}
+
+func (r *requests) deadline() int64 {
+	if len(r.open) == 0 {
+		return 0
+	}
+	return r.open[0].deadline
+}
+
+// next returns the id that the next request gets.
+func (r *requests) next() uint64 { return r.first + uint64(len(r.open)) }
+
+// ask publishes a request. Its parts are borrowed.
+func (b *Broker) ask(subject, header, payload []byte, q request) {
+	r := &b.requests
+	if r.inbox == "" {
+		r.inbox, r.first = "$MQTT.JSA."+b.boot+".", 1
+		b.host.Listen(r.inbox + "*")
+	}
+	id := r.next()
+	q.deadline, q.size = b.now.Nanos+int64(b.settings.Timeout), q.size+len(payload)+requestCost
+	b.writing += q.size
+	r.open = append(r.open, q)
+	r.reply = strconv.AppendUint(append(r.reply[:0], r.inbox...), id, 36)
+	b.publish(subject, r.reply, header, payload, id)
+}
+
+// requestCost is the memory of a request without its payload, in bytes.
+const requestCost = 256
+
+func (b *Broker) publish(subject, reply, header, payload []byte, request uint64) {
+	b.outgoing = message.Message{Subject: subject, Reply: reply, Header: header, Payload: payload}
+	b.host.Publish(&b.outgoing, request)
+}
+
+// fits reports whether a message of size bytes can reach the streams.
+func (b *Broker) fits(size int) bool {
+	return b.settings.StoredMax == 0 || size <= b.settings.StoredMax
+}
+
+// Receive takes a message on a subject of Host.Listen. m is borrowed.
+func (b *Broker) Receive(m *message.Message) {
+	if token, ok := cutPrefix(m.Subject, b.requests.inbox); ok {
+		if id, err := strconv.ParseUint(string(token), 36, 64); err == nil {
+			b.answered(id, m, nil)
+		}
+	} else if key, ok := cutPrefix(m.Subject, b.streams.messages.republished); ok {
+		b.pushed(key, m)
+	} else if _, ok := cutPrefix(m.Subject, b.streams.sessions.republished); ok {
+		b.news(m)
+	} else if string(m.Subject) == b.directory.announcements {
+		b.announced(m.Payload)
+	}
+}
+
+func cutPrefix(subject []byte, prefix string) ([]byte, bool) {
+	if prefix == "" || len(subject) < len(prefix) || string(subject[:len(prefix)]) != prefix {
+		return nil, false
+	}
+	return subject[len(prefix):], true
+}
+
+// Unreached reports that a request had no receiver.
+func (b *Broker) Unreached(request uint64) {
+	b.suspectStreams()
+	b.answered(request, nil, errNoResponders)
+}
+
+func (b *Broker) expireRequests() {
+	for r := &b.requests; len(r.open) > 0 && r.open[0].deadline <= b.now.Nanos; {
+		b.suspectStreams()
+		b.answered(r.first, nil, errTimeout)
+	}
+}
+
+func (b *Broker) answered(id uint64, m *message.Message, err error) {
+	r := &b.requests
+	if id < r.first || id >= r.next() || r.open[id-r.first].deadline == 0 {
+		return
+	}
+	q := r.open[id-r.first]
+	if q.handle == nil {
+		b.entriesStored(q.job, m, err)
+	} else if !q.handle(m, err) && err == nil {
+		return
+	}
+	b.writing -= q.size
+	r.open[id-r.first] = request{}
+	for len(r.open) > 0 && r.open[0].deadline == 0 {
+		r.open, r.first = r.open[1:], r.first+1
+	}
+}
+
+// write stores a message, and calls done with its sequence.
+func (b *Broker) write(subject, header, payload []byte, done func(seq uint64, err error)) {
+	b.ask(subject, header, payload, request{handle: func(m *message.Message, err error) bool {
+		done(storedAt(m, err))
+		return true
+	}})
+}
+
+// storedAt reads the answer to a write.
+func storedAt(m *message.Message, err error) (uint64, error) {
+	if err != nil {
+		return 0, err
+	}
+	if _, digits, ok := bytes.Cut(m.Payload, []byte(`"seq":`)); ok && bytes.HasPrefix(m.Payload, []byte(`{"stream":`)) {
+		if seq := leadingNumber(digits); seq > 0 {
+			return seq, nil
+		}
+	}
+	if err := apiError(m.Payload); err != nil {
+		return 0, err
+	}
+	return 0, errAnswer
+}
+
+// leadingNumber returns the decimal number at the start of b, or 0.
+func leadingNumber(b []byte) (n uint64) {
+	for i := 0; i < min(len(b), 19) && '0' <= b[i] && b[i] <= '9'; i++ {
+		n = n*10 + uint64(b[i]-'0')
+	}
+	return n
+}
+
+func headerNumber(header []byte, key string) uint64 {
+	return leadingNumber(codec.HeaderGet(header, key))
+}
+
+func apiError(body []byte) error {
+	var r api.Response
+	switch {
+	case json.Unmarshal(body, &r) != nil:
+		return errAnswer
+	case r.Error != nil:
+		return r.Error
+	}
+	return nil
+}
+
+// call sends a request to an endpoint of the API. body is nil, or is encoded as JSON. The answer is borrowed.
+func (b *Broker) call(endpoint string, body any, done func(answer []byte, err error)) {
+	b.ask([]byte(b.settings.APIPrefix+endpoint), nil, encoded(body), request{handle: func(m *message.Message, err error) bool {
+		if err != nil {
+			done(nil, err)
+		} else {
+			done(m.Payload, apiError(m.Payload))
+		}
+		return true
+	}})
+}
+
+// encoded returns the JSON text of one of this package's own values, which cannot fail.
+func encoded(body any) []byte {
+	if body == nil {
+		return nil
+	}
+	var text bytes.Buffer
+	e := json.NewEncoder(&text)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(body); err != nil {
+		panic(fmt.Sprintf("mqtt: encoding %T: %v", body, err))
+	}
+	return bytes.TrimSuffix(text.Bytes(), []byte{'\n'})
+}
+
+// Limits of direct gets. The answers that are on their way take at most fetchesMax × fetchBytes, and one message each.
+const (
+	fetchBytes = 512 << 10
+	fetchesMax = 64
+)
+
+// fetch reads messages from a stream. each gets them in order, with their stored subjects; they are borrowed.
+// done gets the number of matching messages behind them.
+func (b *Broker) fetch(stream string, r api.MsgGetRequest, each func(seq uint64, m *message.Message), done func(pending uint64, err error)) {
+	b.fetches++
+	r.MaxBytes = fetchBytes
+	previous := uint64(0)
+	b.ask([]byte(b.settings.APIPrefix+"DIRECT.GET."+stream), nil, encoded(&r), request{handle: func(m *message.Message, err error) bool {
+		pending := uint64(0)
+		if err == nil {
+			status, text := codec.HeaderStatus(m.Header)
+			switch string(status) {
+			case "":
+				// Messages may be lost when a link to another server breaks (I6).
+				seq, before, subject := origin(m.Header)
+				if seq > previous && (before == previous || previous == 0 && before < max(r.Seq, 1) || r.MultiLast != nil) {
+					previous, m.Subject = seq, subject
+					each(seq, m)
+					return false
+				}
+				err = errAnswer
+			case "204":
+				if pending = headerNumber(m.Header, "Nats-Num-Pending"); headerNumber(m.Header, "Nats-Last-Sequence") != previous {
+					pending++
+				}
+			case "404":
+			default:
+				err = fmt.Errorf("direct get: %s %s", status, text)
+			}
+		}
+		b.fetches--
+		done(pending, err)
+		return true
+	}})
+}
+
+// origin reads the lines that JetStream adds to a stored message. before is the sequence of the previous message.
+// The last line of each name counts, because the stored header may contain the same names.
+func origin(header []byte) (seq, before uint64, subject []byte) {
+	for lines := codec.Headers(header); ; {
+		key, value, ok := lines.Next()
+		if !ok {
+			return seq, before, subject
+		}
+		switch string(key) {
+		case "Nats-Sequence":
+			seq = leadingNumber(value)
+		case "Nats-Last-Sequence":
+			before = leadingNumber(value)
+		case "Nats-Subject":
+			subject = value
+		}
+	}
+}
+
+// mayFetch reports whether s may start a direct get now. Otherwise s is touched when its turn has come.
+func (b *Broker) mayFetch(s *session) bool {
+	if b.fetches < fetchesMax && !b.Full() {
+		return true
+	}
+	if !s.starved {
+		s.starved = true
+		b.starved = append(b.starved, s)
+	}
+	return false
+}
+
+func (b *Broker) feedStarved() {
+	for len(b.starved) > 0 && b.fetches < fetchesMax && !b.Full() {
+		s := b.starved[0]
+		b.starved[0], b.starved = nil, b.starved[1:]
+		s.starved = false
+		b.pump(s)
+	}
+}

@@ -1,0 +1,248 @@
+package broker
+
+import (
+	"time"
+
+	"peregrine/account"
+	"peregrine/codec/mqtt"
+	"peregrine/internal/mqtt/message"
+	"peregrine/internal/mqtt/topic"
+	"peregrine/jetstream/api"
+	"peregrine/sublist"
+)
+
+// A session sends nothing while backlogMax bytes wait for its socket. It looks again after backlogDelay.
+const (
+	backlogMax   = 1 << 20
+	backlogDelay = 20 * time.Millisecond
+)
+
+// pump sends and reads as much as the window of s allows.
+func (b *Broker) pump(s *session) {
+	f := s.flight
+	if f == nil {
+		return
+	}
+	if f.trim(); s.online() {
+		b.continueScan(s)
+		b.sendMemory(s)
+		f.trim()
+		b.readQueue(s)
+	}
+	switch {
+	case f.urgent, f.unpurged >= purgeEntries:
+		b.settle(s)
+	case f.unpurged > 0, f.windowDirty, f.byID != nil && len(f.window) == 0:
+		b.wakeIn(s, settleDelay)
+	}
+}
+
+// room returns the number of deliveries that s may send now. fresh is false for repetitions, which are in the window already.
+func (b *Broker) room(s *session, fresh bool) int {
+	f, limit := s.flight, b.windowOf(s.link)
+	n := limit - f.open
+	if fresh {
+		n = min(n, limit+windowSlack-len(f.window), 0xffff-len(f.byID))
+	}
+	if n <= 0 || b.congested(s) {
+		return 0
+	}
+	return n
+}
+
+func (b *Broker) congested(s *session) bool {
+	if s.link.Peer.Backlog() < backlogMax {
+		return false
+	}
+	b.wakeIn(s, backlogDelay)
+	return true
+}
+
+// sendMemory sends the entries in memory, repetitions first.
+func (b *Broker) sendMemory(s *session) {
+	f := s.flight
+	for i := 0; f.repeats > 0 && i < len(f.window) && f.window[i].seq == 0; i++ {
+		if d := &f.window[i]; d.repeat {
+			if b.room(s, false) == 0 {
+				return
+			}
+			b.repeat(s, d, d.entry, &d.entry.job.Message, d.entry.filter)
+		}
+	}
+	for len(f.memory) > 0 && b.room(s, true) > 0 {
+		e := f.memory[0]
+		f.memory[0], f.memory = entry{}, f.memory[1:]
+		for f.lastID++; f.lastID == 0 || f.find(f.lastID) != nil; {
+			f.lastID++
+		}
+		if b.deliver(s, s.filters[e.filter], &e, &e.job.Message, f.lastID, false) {
+			f.add(delivery{entry: &e, at: b.now.Nanos, id: f.lastID, qos: e.qos, phase: sent})
+		} else {
+			b.letGo(f, e.job)
+		}
+	}
+	if len(f.memory) == 0 {
+		f.memory = nil
+	}
+}
+
+// deliver sends the first PUBLISH of an entry. It returns false if the entry is dropped instead. by is the filter
+// of the entry, or nil if the client has unsubscribed.
+func (b *Broker) deliver(s *session, by *filter, e *entry, m *message.Message, id uint16, dup bool) bool {
+	return by != nil && b.transmit(s, by.Filter, e, m, id, dup)
+}
+
+// repeat sends the PUBLISH of a delivery again, also after an UNSUBSCRIBE.
+func (b *Broker) repeat(s *session, d *delivery, e *entry, m *message.Message, filter string) {
+	if !b.transmit(s, filter, e, m, d.id, true) {
+		b.finishDelivery(s, d)
+		return
+	}
+	d.repeat, d.at = false, b.now.Nanos
+	s.flight.repeats--
+}
+
+// transmit sends a PUBLISH, unless the client may not or cannot get it.
+func (b *Broker) transmit(s *session, filter string, e *entry, m *message.Message, id uint16, dup bool) bool {
+	l := s.link
+	if l.Rules != nil && !permits(l.Rules, filter, m.Subject) {
+		return false
+	}
+	head := b.encoder.Head(m, &message.Delivery{
+		Version: l.Version, QoS: e.qos, Dup: dup, Retain: e.retain, ID: id, SubscriptionID: e.subscriptionID, PacketMax: l.PacketMax,
+	})
+	if head == nil {
+		return false
+	}
+	l.Peer.SendMessage(head, m.Payload)
+	if e.qos > 0 {
+		if s.flight.open++; l.Version == mqtt.V311 {
+			b.wakeIn(s, b.settings.AckWait)
+		}
+	}
+	return true
+}
+
+// permits reports whether a user may get a message through a filter. An entry may be older than the
+// permissions, and its session may have had another user.
+func permits(rules *account.Rules, filter string, subject []byte) bool {
+	f, ok := topic.ParseFilter(filter)
+	if !ok {
+		return false
+	}
+	for _, pattern := range f.Subjects() {
+		if sublist.SubsetMatch(subject, pattern) {
+			return rules.MaySubscribe(pattern, f.Group) && rules.MayReceive(subject, f.Group)
+		}
+	}
+	return false
+}
+
+// pushed takes a republished entry. It is the next one if the entry before it has been read (I6).
+func (b *Broker) pushed(key []byte, m *message.Message) {
+	seq, before, _ := origin(m.Header)
+	b.noteDurable(seq)
+	s := b.sessions[string(key)]
+	if s == nil || !s.online() || !s.stored {
+		return
+	}
+	f := s.flight
+	f.pushed = max(f.pushed, seq)
+	if seq > f.read {
+		f.behind = before > f.read || !b.offer(s, seq, m.Payload) || f.pushed > seq
+	}
+	b.touch(s)
+}
+
+// reading is a direct get of entries.
+type reading struct {
+	pushed  uint64 // flight.pushed at its start
+	refused bool   // an entry had to wait, so the later ones are ignored
+}
+
+// readQueue starts a direct get if the session is behind and has room.
+func (b *Broker) readQueue(s *session) {
+	f := s.flight
+	if !f.behind || f.stuck || f.reading != nil || len(f.memory) > 0 {
+		return
+	}
+	room := b.room(s, f.repeats == 0)
+	if room == 0 || !b.mayFetch(s) {
+		return
+	}
+	r := &reading{pushed: f.pushed}
+	f.reading = r
+	current := func() bool { return s.flight == f && f.reading == r && s.online() }
+	request := api.MsgGetRequest{Seq: f.read + 1, NextFor: b.subjectOf(s, queueToken), Batch: min(room, readEntries)}
+	b.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
+		r.refused = r.refused || !current() || !b.offer(s, seq, m.Payload)
+	}, func(pending uint64, err error) {
+		if !current() {
+			return
+		}
+		f.reading = nil
+		switch {
+		case err != nil:
+			b.complain("read the messages of a session", err)
+			f.stuck = true
+			b.wakeIn(s, retryDelay)
+		case !r.refused && pending == 0:
+			b.dropMissing(s, f.top+1)
+			f.behind = f.pushed > max(r.pushed, f.read)
+		}
+		b.touch(s)
+	})
+}
+
+// readEntries bounds the entries of one direct get.
+const readEntries = 1024
+
+// offer passes the next stored entry to the window. It returns false if the entry has to wait. payload is borrowed.
+func (b *Broker) offer(s *session, seq uint64, payload []byte) bool {
+	f := s.flight
+	if seq <= f.read {
+		return true
+	}
+	var e storedEntry
+	valid := e.parse(payload)
+	if !valid {
+		b.complain("read a message of a session", errAnswer)
+	}
+	if seq <= f.top {
+		if d := f.find(idOf(seq)); valid && d != nil && d.seq == seq && d.repeat {
+			if f.stuck = b.room(s, false) == 0; f.stuck {
+				return false
+			}
+			b.repeat(s, d, &e.entry, &e.message, string(e.filterText))
+		}
+		f.read = seq
+		return true
+	}
+	b.dropMissing(s, seq)
+	if e.qos == 2 && seq > b.streams.messages.durable {
+		// A direct get also finds entries that a crash would remove. The answer to a later write proves that this one stays.
+		f.stuck, f.urgent = true, true
+		return false
+	}
+	id := idOf(seq)
+	if f.stuck = len(f.memory) > 0 || b.room(s, true) == 0 || f.find(id) != nil; f.stuck {
+		return false
+	}
+	d := delivery{seq: seq, at: b.now.Nanos, id: id, qos: e.qos}
+	if valid && b.deliver(s, s.filters[string(e.filterText)], &e.entry, &e.message, id, seq <= f.doubted) {
+		d.phase = sent
+	}
+	f.add(d)
+	f.read, f.top = seq, seq
+	return true
+}
+
+// dropMissing ends the deliveries below seq that still wait for their repetition: the stream has removed their entries.
+func (b *Broker) dropMissing(s *session, seq uint64) {
+	f := s.flight
+	for i := 0; f.repeats > 0 && i < len(f.window); i++ {
+		if d := &f.window[i]; d.repeat && d.seq != 0 && d.seq < seq {
+			b.finishDelivery(s, d)
+		}
+	}
+}

@@ -1,0 +1,267 @@
+package broker
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"peregrine/codec/mqtt"
+	"peregrine/internal/base62"
+	"peregrine/jetstream/api"
+)
+
+// The metadata of the streams of sessions and messages.
+const (
+	layoutKey     = "peregrine.mqtt.layout"
+	idKey         = "peregrine.mqtt.id"
+	layoutVersion = "1"
+	idLength      = 8
+)
+
+const (
+	retainedStream = "$MQTT_rmsgs"
+	retainedPrefix = "$MQTT.rmsgs."
+)
+
+// stream is the stream of sessions or of messages.
+type stream struct {
+	name, id    string
+	stored      string // prefix of its subjects
+	republished string // prefix of the subjects to which it republishes
+	durable     uint64 // a sequence up to which all messages are on disk
+}
+
+// streams is the state of the broker's streams.
+type streams struct {
+	sessions, messages stream
+	retainedTTL        bool // the stream of retained messages accepts Nats-TTL
+
+	ready   bool    // all records have been read
+	opening bool    // the streams are being looked up
+	early   []*Link // wait for ready
+	checkAt int64   // when the streams are looked up again; 0: never
+}
+
+// streamKind describes the stream of sessions or of messages.
+type streamKind struct {
+	token       string // in its name and its subjects
+	tail        string // the wildcards after the token
+	source      string // the part of these that is republished
+	republished string
+}
+
+var (
+	sessionsKind = streamKind{"sess", "*", "*", "news"}
+	messagesKind = streamKind{"msgs", "*.*", "*.q", "push"}
+)
+
+// streamInfo is the part of the answer to STREAM.INFO that the broker reads.
+type streamInfo struct {
+	Config struct {
+		Name        string            `json:"name"`
+		Replicas    int               `json:"num_replicas"`
+		AllowDirect bool              `json:"allow_direct"`
+		AllowTTL    bool              `json:"allow_msg_ttl"`
+		Metadata    map[string]string `json:"metadata"`
+	} `json:"config"`
+	State struct {
+		LastSeq uint64 `json:"last_seq"`
+	} `json:"state"`
+	text []byte // the whole answer; borrowed
+}
+
+var errNoStreams = errors.New("the account has no MQTT streams")
+
+func (b *Broker) newID() string { return base62.Random(idLength, b.host.Random) }
+
+// Recover reads the sessions of earlier runs, if the account has any. They get the messages of other servers
+// and of NATS clients from then on, and they expire.
+func (b *Broker) Recover() { b.open() }
+
+// open looks the streams up, and reads all records unless they are known. It creates streams only for clients.
+func (b *Broker) open() {
+	st := &b.streams
+	if st.opening {
+		return
+	}
+	st.opening, st.checkAt = true, 0
+	b.openStream(&sessionsKind, func(sessions stream) {
+		b.openStream(&messagesKind, func(messages stream) {
+			b.openRetained(func() { b.adopt(sessions, messages) })
+		})
+	})
+}
+
+// adopt begins to use the streams that open has found.
+func (b *Broker) adopt(sessions, messages stream) {
+	st := &b.streams
+	if sessions.id != st.sessions.id || messages.id != st.messages.id {
+		if st.sessions.id != "" {
+			b.host.Warnf("MQTT in account %q: a stream of the sessions was deleted; all clients have to connect again", b.settings.Account)
+		}
+		b.forgetAll()
+		st.sessions, st.messages, st.ready = sessions, messages, false
+		b.follow()
+	}
+	b.sync(b.opened)
+}
+
+// opened ends open.
+func (b *Broker) opened(err error) {
+	st := &b.streams
+	early := st.early
+	st.opening, st.early, st.ready = false, nil, st.ready || err == nil
+	switch {
+	case err == errNoStreams && len(early) > 0: // the clients have come during Recover
+		st.early = early
+		b.open()
+		return
+	case err != nil && err != errNoStreams && (st.ready || len(early) > 0):
+		b.complain("open the streams", err)
+	}
+	for _, l := range early {
+		if st.ready {
+			b.admit(l)
+		} else {
+			b.close(l, mqtt.ServerUnavailable, "JetStream is not available for the account")
+		}
+	}
+}
+
+// suspectStreams schedules a look at the streams after a request has had no answer: an operator may have deleted one.
+func (b *Broker) suspectStreams() {
+	if st := &b.streams; st.ready && !st.opening && st.checkAt == 0 && b.links > 0 {
+		st.checkAt = b.now.Nanos + int64(retryDelay)
+	}
+}
+
+func (b *Broker) tickStreams() {
+	if st := &b.streams; st.checkAt != 0 && st.checkAt <= b.now.Nanos {
+		st.checkAt = 0
+		b.open()
+	}
+}
+
+// openStream finds or creates a stream and calls then. After an error it calls opened instead.
+func (b *Broker) openStream(kind *streamKind, then func(stream)) {
+	usual, other := "$MQTT_"+kind.token, "$MQTT_peregrine_"+kind.token
+	use := func(info *streamInfo) {
+		meta := info.Config.Metadata
+		if _, ok := base62.Parse([]byte(meta[idKey])); meta[layoutKey] != layoutVersion || !ok || len(meta[idKey]) != idLength {
+			b.opened(fmt.Errorf("stream %s has layout %q, but this version knows only layout %s", info.Config.Name, meta[layoutKey], layoutVersion))
+			return
+		}
+		prefix := "$MQTT." + meta[idKey] + "."
+		then(stream{info.Config.Name, meta[idKey], prefix + kind.token + ".", prefix + kind.republished + ".", info.State.LastSeq})
+	}
+	b.lookUp(other, use, func() {
+		b.lookUp(usual, func(info *streamInfo) {
+			if info.Config.Metadata[layoutKey] != "" {
+				use(info)
+				return
+			}
+			if b.links > 0 {
+				b.host.Warnf("MQTT in account %q: stream %s belongs to nats-server and is left as it is; this server uses %s",
+					b.settings.Account, usual, other)
+			}
+			b.create(b.configOf(kind, other), use)
+		}, func() { b.create(b.configOf(kind, usual), use) })
+	})
+}
+
+func (b *Broker) configOf(kind *streamKind, name string) *api.StreamConfig {
+	id := b.newID()
+	prefix := "$MQTT." + id + "."
+	c := b.config(name, prefix+kind.token+"."+kind.tail)
+	c.Republish = &api.Republish{Source: prefix + kind.token + "." + kind.source, Destination: prefix + kind.republished + ".{{wildcard(1)}}"}
+	c.AllowRollup, c.AllowAtomic = true, kind == &messagesKind
+	c.Metadata = map[string]string{layoutKey: layoutVersion, idKey: id}
+	return c
+}
+
+func (b *Broker) config(name, subject string) *api.StreamConfig {
+	return &api.StreamConfig{
+		Name: name, Subjects: []string{subject}, Storage: api.StorageFile, Replicas: max(b.settings.Replicas, 1),
+		AllowDirect: true, AllowMsgTTL: true,
+	}
+}
+
+// openRetained finds or creates the stream of retained messages. A stream of nats-server gets direct gets turned on.
+func (b *Broker) openRetained(then func()) {
+	use := func(info *streamInfo) {
+		b.streams.retainedTTL = info.Config.AllowTTL
+		if info.Config.AllowDirect {
+			then()
+			return
+		}
+		var whole struct{ Config map[string]json.RawMessage }
+		_ = json.Unmarshal(info.text, &whole) // manage has read the same text
+		whole.Config["allow_direct"] = json.RawMessage("true")
+		b.manage("UPDATE."+retainedStream, whole.Config, func(*streamInfo) { then() }, 0, nil)
+	}
+	b.lookUp(retainedStream, use, func() {
+		c := b.config(retainedStream, retainedPrefix+">")
+		c.MaxMsgsPerSubject = 1
+		b.create(c, use)
+	})
+}
+
+func (b *Broker) lookUp(name string, found func(*streamInfo), missing func()) {
+	b.manage("INFO."+name, nil, func(info *streamInfo) {
+		if want := b.settings.Replicas; want > 0 && want != info.Config.Replicas && !b.streams.ready {
+			b.host.Warnf("MQTT stream %q replicas mismatch: current is %d but configuration is %d for '%s > %s'",
+				name, info.Config.Replicas, want, b.settings.Account, name)
+		}
+		found(info)
+	}, api.ErrStreamNotFound, missing)
+}
+
+func (b *Broker) create(c *api.StreamConfig, then func(*streamInfo)) {
+	if b.links == 0 {
+		b.opened(errNoStreams)
+		return
+	}
+	b.manage("CREATE."+c.Name, c, then, api.ErrStreamNameExist, func() { // another server was faster
+		b.manage("INFO."+c.Name, nil, then, 0, nil)
+	})
+}
+
+// manage calls an endpoint that answers with the description of a stream. The error expected calls otherwise.
+func (b *Broker) manage(endpoint string, body any, then func(*streamInfo), expected api.Code, otherwise func()) {
+	b.call("STREAM."+endpoint, body, func(answer []byte, err error) {
+		info := &streamInfo{text: answer}
+		if err == nil && (json.Unmarshal(answer, info) != nil || info.Config.Name == "") {
+			err = errAnswer
+		}
+		switch {
+		case err == nil:
+			then(info)
+		case otherwise != nil && errors.Is(err, expected):
+			otherwise()
+		default:
+			b.opened(fmt.Errorf("STREAM.%s: %w", endpoint, err))
+		}
+	})
+}
+
+// purge removes the messages on subject from the stream of messages: those below a sequence, or all if below is 0.
+func (b *Broker) purge(subject string, below uint64, done func(error)) {
+	b.call("STREAM.PURGE."+b.streams.messages.name, &api.StreamPurgeRequest{Subject: subject, Sequence: below},
+		func(_ []byte, err error) { done(err) })
+}
+
+// The last tokens of a session's subjects in the stream of messages.
+const (
+	queueToken    = ".q"
+	receivedToken = ".in"
+	windowToken   = ".out"
+)
+
+func (b *Broker) subjectOf(s *session, token string) string {
+	return b.streams.messages.stored + s.key + token
+}
+
+// pollInterval is the time between two reads of a connected session's queue, on a server with links. A push that a broken link
+// has lost is found by the next push, or by this read.
+const pollInterval = 30 * time.Second

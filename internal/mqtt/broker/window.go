@@ -1,0 +1,262 @@
+package broker
+
+import (
+	"time"
+
+	"peregrine/codec/mqtt"
+)
+
+// phase is the progress of a delivery. Windows are stored with these numbers.
+//
+//	QoS 1   sent ─ PUBACK ─▶ finished
+//	QoS 2   sent ─ PUBREC ─▶ received ─ on disk ─▶ released ─ PUBCOMP ─▶ completed ─ on disk ─▶ finished
+type phase uint8
+
+const (
+	finished phase = iota
+	sent
+	received
+	released
+	completed
+)
+
+// delivery is a message in a window. The window keeps no message of the stream; it reads the message again to repeat it.
+type delivery struct {
+	seq     uint64 // 0: the entry is in memory
+	entry   *entry // if it is in memory, until the client has it
+	at      int64  // when its last packet was sent
+	version uint32 // the write of the window that a received or completed delivery waits for
+	id      uint16
+	qos     uint8
+	phase   phase
+	repeat  bool // the PUBLISH has to be sent again
+}
+
+// flight is the progress of a session in both directions.
+type flight struct {
+	window  []delivery     // in the order of their first PUBLISH; the first one is not finished
+	base    int            // the number of deliveries that have left the window
+	byID    map[uint16]int // the index of each unfinished delivery, plus base
+	open    int            // deliveries that count towards the client's limit
+	repeats int            // deliveries with repeat set
+	lastID  uint16         // of an entry in memory
+
+	memory      []entry // wait for the window; they are older than all stored entries
+	memoryBytes int     // of memory and window
+
+	// The stored entries: floor ≤ top, and read ≤ top.
+	purged  uint64   // the entries up to here are removed
+	floor   uint64   // the entries up to here are finished
+	top     uint64   // the entries up to here have entered the window
+	read    uint64   // the next read begins after this sequence
+	pushed  uint64   // the last push
+	doubted uint64   // the entries up to here may have been sent before a crash
+	behind  bool     // the stream may have entries after read
+	stuck   bool     // the next entry has to wait for an acknowledgement, a write or the socket
+	reading *reading // nil: no read is under way
+
+	version     uint32 // of the last write of the window
+	writing     bool
+	urgent      bool // a delivery waits for the next write
+	windowDirty bool // the window has changed since the last write
+	parked      bool // the window was written after the disconnect
+	purging     bool
+	purgeAt     int64 // a write of the window causes no purge before this time
+	unpurged    int   // entries between purged and floor
+
+	received      IDSet
+	receivedDirty bool
+}
+
+func (s *session) online() bool { return s.link != nil && s.link.ready && !s.link.closed }
+
+// windowOf returns the number of deliveries that may be unfinished.
+func (b *Broker) windowOf(l *Link) int {
+	if l.ReceiveMax > 0 {
+		return min(int(l.ReceiveMax), b.settings.MaxAckPending)
+	}
+	return b.settings.MaxAckPending
+}
+
+// windowSlack is the number of finished deliveries that may wait behind an unfinished one, beyond the client's limit.
+const windowSlack = 4096
+
+// idOf returns the packet id of a stored entry (I4).
+func idOf(seq uint64) uint16 { return uint16((seq-1)%0xffff) + 1 }
+
+// find returns the unfinished delivery with that packet id, or nil.
+func (f *flight) find(id uint16) *delivery {
+	if i, ok := f.byID[id]; ok {
+		return &f.window[i-f.base]
+	}
+	return nil
+}
+
+func (f *flight) add(d delivery) {
+	if d.phase != finished {
+		if f.byID == nil {
+			f.byID = make(map[uint16]int)
+		}
+		f.byID[d.id] = f.base + len(f.window)
+	}
+	f.window = append(f.window, d)
+}
+
+// Acknowledge handles a PUBACK, PUBREC or PUBCOMP.
+func (b *Broker) Acknowledge(l *Link, t mqtt.Type, id uint16, code mqtt.Code) {
+	s := l.session
+	if s == nil {
+		return
+	}
+	f := s.flight
+	switch d := f.find(id); {
+	case t == mqtt.PubAck && d != nil && d.qos == 1:
+		b.finishDelivery(s, d)
+	case t == mqtt.PubComp && d != nil && d.phase == released:
+		f.open--
+		b.record(s, d, completed)
+	case t != mqtt.PubRec:
+	case d == nil || d.qos != 2 || d.phase == completed:
+		if code < mqtt.UnspecifiedError {
+			b.sendAck(l, mqtt.PubRel, id, mqtt.PacketIDNotFound)
+		}
+	case d.phase == sent && code >= mqtt.UnspecifiedError:
+		b.finishDelivery(s, d)
+	case d.phase == sent:
+		if d.repeat {
+			d.repeat, f.repeats, f.open = false, f.repeats-1, f.open+1
+		}
+		b.dropEntry(f, d)
+		b.record(s, d, received)
+	case d.phase == released:
+		b.sendAck(l, mqtt.PubRel, id, mqtt.Success)
+	}
+	f.stuck = false
+	b.touch(s)
+}
+
+// record moves a delivery of QoS 2 to a phase that has to be on disk before the next one (I5).
+func (b *Broker) record(s *session, d *delivery, p phase) {
+	f := s.flight
+	if d.phase = p; d.seq == 0 {
+		b.recorded(s, d)
+		return
+	}
+	d.version, f.urgent = f.version+1, true
+}
+
+func (b *Broker) recorded(s *session, d *delivery) {
+	if d.phase == completed {
+		b.finishDelivery(s, d)
+		return
+	}
+	if d.phase, d.at = released, b.now.Nanos; s.online() {
+		b.sendAck(s.link, mqtt.PubRel, d.id, mqtt.Success)
+	}
+}
+
+// finishDelivery ends a delivery. The caller touches or trims the session.
+func (b *Broker) finishDelivery(s *session, d *delivery) {
+	f := s.flight
+	switch {
+	case d.repeat:
+		f.repeats--
+	case d.phase != completed:
+		f.open--
+	}
+	b.dropEntry(f, d)
+	delete(f.byID, d.id)
+	d.phase, d.repeat = finished, false
+	f.windowDirty = f.windowDirty || d.seq != 0
+}
+
+func (b *Broker) dropEntry(f *flight, d *delivery) {
+	if d.entry != nil {
+		b.letGo(f, d.entry.job)
+		d.entry = nil
+	}
+}
+
+// trim removes the finished deliveries from the front of the window.
+func (f *flight) trim() {
+	n := 0
+	for ; n < len(f.window) && f.window[n].phase == finished; n++ {
+		if seq := f.window[n].seq; seq != 0 {
+			f.floor, f.unpurged = seq, f.unpurged+1
+		}
+	}
+	if f.window, f.base = f.window[n:], f.base+n; len(f.window) == 0 {
+		f.window = nil
+	}
+}
+
+func (b *Broker) dropFlight(f *flight) {
+	for i := range f.window {
+		b.dropEntry(f, &f.window[i])
+	}
+	for i := range f.memory {
+		b.letGo(f, f.memory[i].job)
+	}
+}
+
+// resume repeats the last packet of each unfinished delivery on a new connection, and looks for new entries.
+func (b *Broker) resume(s *session) {
+	f := s.flight
+	b.repeatUntil(s, b.now.Nanos)
+	f.reading, f.stuck, f.parked = nil, false, false
+	f.behind = f.behind || s.link.resumes || b.settings.Linked && s.stored
+	b.touch(s)
+}
+
+// repeatUntil repeats the packets that were sent up to that time. It returns the time of the oldest other packet, or 0.
+func (b *Broker) repeatUntil(s *session, until int64) (oldest int64) {
+	f := s.flight
+	for i := range f.window {
+		switch d := &f.window[i]; {
+		case d.phase != sent && d.phase != released, d.repeat:
+		case d.at > until:
+			oldest = earlier(oldest, d.at)
+		case d.phase == released:
+			d.at, oldest = b.now.Nanos, earlier(oldest, b.now.Nanos)
+			b.sendAck(s.link, mqtt.PubRel, d.id, mqtt.Success)
+		default:
+			d.repeat, f.repeats, f.open = true, f.repeats+1, f.open-1
+			if d.seq != 0 {
+				f.read, f.behind, f.reading = min(f.read, d.seq-1), true, nil
+			}
+		}
+	}
+	return oldest
+}
+
+// settleDelay is the time for which the progress of a session is collected before it is written.
+const settleDelay = 250 * time.Millisecond
+
+// tickFlight does the timed work of a window.
+func (b *Broker) tickFlight(s *session) {
+	f := s.flight
+	if b.settle(s); len(f.window) == 0 {
+		f.byID = nil
+	}
+	if !s.online() {
+		return
+	}
+	// Version 5 allows a repetition only on a new connection. A client with a backlog may not have seen the packet yet.
+	if wait := int64(b.settings.AckWait); s.link.Version == mqtt.V311 && f.open > 0 {
+		oldest := b.now.Nanos
+		if s.link.Peer.Backlog() == 0 {
+			oldest = b.repeatUntil(s, b.now.Nanos-wait)
+		}
+		if oldest != 0 {
+			b.wakeAt(s, oldest+wait)
+		}
+	}
+	if s.stopPushes != nil && s.pollAt != 0 {
+		if s.pollAt <= b.now.Nanos {
+			s.pollAt, f.behind = b.now.Nanos+int64(pollInterval), true
+		}
+		b.wakeAt(s, s.pollAt)
+	}
+	f.stuck = false
+	b.touch(s)
+}

@@ -1,0 +1,195 @@
+package mqtt
+
+import (
+	"strings"
+	"sync/atomic"
+
+	"peregrine/codec/mqtt"
+	"peregrine/delivery"
+	"peregrine/internal/mqtt/broker"
+	"peregrine/internal/mqtt/message"
+	"peregrine/internal/mqtt/topic"
+	"peregrine/sublist"
+)
+
+// filter receives the messages of a topic filter. It sends those whose QoS ends up as 0; the broker sends the others.
+// The filter's text is the sid of its subscription.
+type filter struct {
+	conn    *Conn
+	options atomic.Pointer[broker.Subscription] // replaced by the connection's loop
+}
+
+// parentSuffix follows the text of "a/#" in the sid of its second subscription, the one to "a". No filter contains a tab.
+const parentSuffix = "\tparent"
+
+// OfClient reports whether a subscription belongs to an MQTT client.
+func OfClient(sub *delivery.Subscription) bool {
+	_, ok := sub.Via.(*filter)
+	return ok
+}
+
+// Receive implements delivery.Receiver.
+func (f *filter) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription) bool {
+	c, o := f.conn, f.options.Load()
+	if !wanted(m, sub) || o.NoLocal && m.From == &c.client.Origin || !c.client.Admits(d, m, sub) {
+		return false
+	}
+	if o.QoS > 0 {
+		if qos := qosOf(m); qos > 0 {
+			return sub.Queue == "" || c.home.pick(d, m, sub, qos)
+		}
+	}
+	header, payload := m.Content()
+	head := c.service.scratch[d.Index].encoder.Head(
+		&message.Message{Subject: m.Subject, Reply: m.Reply, Header: header, Payload: payload},
+		&message.Delivery{
+			Version: c.version, SubscriptionID: o.ID, PacketMax: c.packetMax,
+			Retain: (o.RetainAsPublished || certificate(m.Subject)) && message.Retain(header),
+		})
+	return head != nil && d.QueueEncoded(c.client.Conn, head, payload, m.Buffer())
+}
+
+func (c *Conn) filterOf(text string) *filter {
+	if sub := c.client.Subs[text]; sub != nil && !strings.HasSuffix(text, parentSuffix) {
+		return sub.Via.(*filter)
+	}
+	return nil
+}
+
+func (c *Conn) onSubscribe(p *mqtt.Packet) {
+	id, _ := p.Properties.Get(mqtt.SubscriptionID)
+	for all := p.Filters; ; {
+		f, ok := all.Next()
+		if !ok {
+			break
+		}
+		if f.NoLocal && shared(string(f.Text)) {
+			c.violation(mqtt.ProtocolError, "a shared subscription cannot have No Local")
+			return
+		}
+	}
+	j := &broker.Job{Link: &c.link, Answer: mqtt.SubAck, ID: p.ID, Cost: jobCost}
+	var changes []broker.Change
+	for f, ok := p.Filters.Next(); ok; f, ok = p.Filters.Next() {
+		sub := broker.Subscription{Filter: string(f.Text), ID: id.Number, QoS: f.QoS, NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished}
+		if c.limits.DowngradeQoS2 {
+			sub.QoS = min(sub.QoS, 1)
+		}
+		existed := c.filterOf(sub.Filter) != nil
+		code := c.subscribe(sub)
+		if j.Codes, j.Cost = append(j.Codes, code), j.Cost+1; code < mqtt.UnspecifiedError {
+			retained := !shared(sub.Filter) && (f.RetainHandling == 0 || f.RetainHandling == 1 && !existed)
+			changes, j.Cost = append(changes, broker.Change{Subscription: sub, SendRetained: retained}), j.Cost+sub.Cost()
+		}
+	}
+	c.post(event{call: func(b *broker.Broker) { b.Subscribe(j, changes) }}, j.Cost)
+	// The broker has to know of a higher QoS first. Otherwise a message could be left to it before it wants the message.
+	for _, change := range changes {
+		if f := c.filterOf(change.Filter); f != nil && *f.options.Load() != change.Subscription {
+			sub := change.Subscription
+			c.filterBytes += sub.Cost() - f.options.Swap(&sub).Cost()
+		}
+	}
+}
+
+func shared(filter string) bool { return strings.HasPrefix(filter, "$share/") }
+
+// qosPermission is a subject that nats-server needs for subscriptions of QoS 1 and 2. Operators deny it to allow only QoS 0.
+var qosPermission = []byte("$MQTT.sub.x")
+
+// subscribe adds a filter, and returns its code for the SUBACK. Of a filter that exists, it only lowers the QoS to 0.
+func (c *Conn) subscribe(sub broker.Subscription) mqtt.Code {
+	parsed, ok := topic.ParseFilter(sub.Filter)
+	if !ok {
+		return mqtt.TopicFilterInvalid
+	}
+	rules := c.client.Rules()
+	allowed := func(subject string) bool { return rules == nil || rules.MaySubscribe(subject, parsed.Group) }
+	if !allowed(parsed.Subject) || parsed.Group == "_sys_" || sub.QoS > 0 && rules != nil && !rules.MayReceive(qosPermission, "") ||
+		c.limits.Tokens > 0 && sublist.NumTokens(parsed.Subject) > c.limits.Tokens {
+		c.client.Errorf("Subscription Violation - Subject %q", parsed.Subject)
+		return mqtt.NotAuthorized
+	}
+	if f := c.filterOf(sub.Filter); f != nil {
+		more := sub.Cost() - f.options.Load().Cost()
+		if c.filterBytes+more > broker.FilterBytesMax {
+			return mqtt.QuotaExceeded
+		}
+		if sub.QoS == 0 {
+			f.options.Store(&sub)
+			c.filterBytes += more
+		}
+		return mqtt.Code(sub.QoS)
+	}
+	subjects := parsed.Subjects()
+	if len(subjects) == 2 && !allowed(subjects[1]) {
+		subjects = subjects[:1]
+	}
+	if limit := c.limits.Subscriptions; limit >= 0 && int64(len(c.client.Subs)+len(subjects)) > limit ||
+		c.filters == broker.FiltersMax || c.filterBytes+sub.Cost() > broker.FilterBytesMax {
+		c.complainOfQuota()
+		return mqtt.QuotaExceeded
+	}
+	f := &filter{conn: c}
+	f.options.Store(&sub)
+	if c.client.SubscribeVia(subjects[0], parsed.Group, sub.Filter, f) == nil {
+		return mqtt.TopicFilterInvalid
+	}
+	if len(subjects) == 2 {
+		c.client.SubscribeVia(subjects[1], parsed.Group, sub.Filter+parentSuffix, f)
+	}
+	c.filters, c.filterBytes = c.filters+1, c.filterBytes+sub.Cost()
+	return mqtt.Code(sub.QoS)
+}
+
+// complainOfQuota logs the first filter of a connection that exceeds a limit.
+func (c *Conn) complainOfQuota() {
+	if !c.overQuota {
+		c.overQuota = true
+		c.client.Errorf("maximum subscriptions exceeded")
+	}
+}
+
+// unsubscribe drops a filter, and reports whether it existed.
+func (c *Conn) unsubscribe(text string) bool {
+	f := c.filterOf(text)
+	if f == nil {
+		return false
+	}
+	c.filters, c.filterBytes = c.filters-1, c.filterBytes-f.options.Load().Cost()
+	c.client.DropSub(c.client.Subs[text])
+	if parent := c.client.Subs[text+parentSuffix]; parent != nil {
+		c.client.DropSub(parent)
+	}
+	return true
+}
+
+func (c *Conn) onUnsubscribe(p *mqtt.Packet) {
+	j := &broker.Job{Link: &c.link, Answer: mqtt.UnsubAck, ID: p.ID, Cost: jobCost}
+	var dropped []string
+	for f, ok := p.Filters.Next(); ok; f, ok = p.Filters.Next() {
+		code := mqtt.NoSubscriptionExisted
+		if text := string(f.Text); c.unsubscribe(text) {
+			code, dropped, j.Cost = mqtt.Success, append(dropped, text), j.Cost+len(text)
+		}
+		j.Codes, j.Cost = append(j.Codes, code), j.Cost+1
+	}
+	c.post(event{call: func(b *broker.Broker) { b.Unsubscribe(j, dropped) }}, j.Cost)
+}
+
+// Review applies the client's new permissions. It returns the filters that the client has lost.
+func (c *Conn) Review() (lost []string) {
+	if c.stage < awaitingSession || c.closing {
+		return nil
+	}
+	for _, sub := range c.client.ReviewSubs() {
+		if c.unsubscribe(sub.SID) {
+			lost = append(lost, sub.SID)
+		} else {
+			c.client.DropSub(sub)
+		}
+	}
+	rules := c.client.Rules()
+	c.home.run(func(b *broker.Broker) { b.Review(&c.link, rules, lost) })
+	return lost
+}
