@@ -47,7 +47,7 @@ func (d *Directory) Decide(c *Client) Decision {
 			return d.decideNkey(c, cred.Nkey, &cred)
 		}
 	}
-	if d.certificates != nil && c.Type&(Standard|WebSocket|LeafNode) != 0 {
+	if d.certificates != nil && c.Type&(Standard|WebSocket|LeafNode|MQTT|MQTTWS) != 0 {
 		return d.decideCertificate(c, &cred)
 	}
 	if len(d.users) > 0 {

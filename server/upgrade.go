@@ -205,7 +205,7 @@ func (u *webUpgrade) accept(p *websocket.Peer) {
 	u.conn.StartFraming(frames)
 	if p.Kind == websocket.MQTT {
 		c := u.w.openMQTT(u.conn, u.peer, p, full)
-		frames.client = c.session
+		frames.client, frames.BinaryOnly = c.session, true
 		u.conn.SetHandler(c)
 		return
 	}

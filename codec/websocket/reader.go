@@ -27,6 +27,8 @@ type Reader struct {
 	// Client is set on the side that has dialled: its own frames have masks, unless Unmasked is set for
 	// both sides, and those of the server never do.
 	Client bool
+	// BinaryOnly makes a text message a violation, as MQTT asks.
+	BinaryOnly bool
 
 	inside  bool // in the payload of frame
 	open    bool // a message has begun and its last fragment is to come
@@ -249,6 +251,9 @@ func (r *Reader) check(first, second byte) error {
 	case opText, opBinary:
 		if r.open {
 			return violation("new message started before final frame for previous message was received")
+		}
+		if op == opText && r.BinaryOnly {
+			return violation("text frame received, but only binary frames are allowed")
 		}
 	case opContinuation:
 		if !r.open || packed {

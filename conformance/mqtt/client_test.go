@@ -72,7 +72,12 @@ func frame(first byte, parts ...[]byte) []byte {
 	return append(binary.AppendUvarint([]byte{first}, uint64(len(body))), body...)
 }
 
-func (c *client) own(s string) string { return strings.ReplaceAll(s, "~", c.prefix) }
+func (c *client) own(s string) string {
+	if c.prefix == "" {
+		return s
+	}
+	return strings.ReplaceAll(s, "~", c.prefix)
+}
 
 func (c *client) shown(s string) string {
 	if c.prefix == "" {
@@ -214,6 +219,13 @@ func (c *client) read() packet {
 		return packet{text: harness.Ending(err)}
 	}
 	return c.decode(first, body)
+}
+
+// body reads the rest of a packet after its first byte.
+func (c *client) body() []byte {
+	body := make([]byte, must(binary.ReadUvarint(c.in)))
+	must(io.ReadFull(c.in, body))
+	return body
 }
 
 var names = [16]string{2: "CONNACK", 3: "PUBLISH", 4: "PUBACK", 5: "PUBREC", 6: "PUBREL", 7: "PUBCOMP", 9: "SUBACK", 11: "UNSUBACK", 13: "PINGRESP", 14: "DISCONNECT"}

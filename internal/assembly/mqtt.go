@@ -31,7 +31,7 @@ func (s Source) mqtt(o *config.Options) (v monitor.MQTT) {
 	}
 	v = monitor.MQTT{Host: m.Host, NoAuthUser: m.NoAuthUser, Domain: m.JSDomain}
 	if addr := s.Server.MQTTAddr(); addr != nil {
-		v.Port = addr.Port
+		v.Port, v.TLSTimeout = addr.Port, server.DefaultTLSTimeout.Seconds()
 	}
 	if o.Given("mqtt.ack_wait") {
 		v.AckWait = m.AckWait

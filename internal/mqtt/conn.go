@@ -69,7 +69,7 @@ type Conn struct {
 	parsing     bool // Data is running
 	assignedID  bool
 	wantsInbox  bool
-	overQuota   bool   // the log has a line about a refused filter
+	complained  bool   // the log has a line about a refused filter of the last packet
 	expiry      uint32 // of the session, in seconds
 	keepAlive   time.Duration
 	lastPacket  int64 // loop time

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -70,6 +71,7 @@ func (c *Conn) onSubscribe(p *mqtt.Packet) {
 	}
 	j := &broker.Job{Link: &c.link, Answer: mqtt.SubAck, ID: p.ID, Cost: jobCost}
 	var changes []broker.Change
+	c.complained = false
 	for f, ok := p.Filters.Next(); ok; f, ok = p.Filters.Next() {
 		sub := broker.Subscription{Filter: string(f.Text), ID: id.Number, QoS: f.QoS, NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished}
 		if c.limits.DowngradeQoS2 {
@@ -103,11 +105,9 @@ func (c *Conn) subscribe(sub broker.Subscription) mqtt.Code {
 	if !ok {
 		return mqtt.TopicFilterInvalid
 	}
-	rules := c.client.Rules()
-	allowed := func(subject string) bool { return rules == nil || rules.MaySubscribe(subject, parsed.Group) }
-	if !allowed(parsed.Subject) || parsed.Group == "_sys_" || sub.QoS > 0 && rules != nil && !rules.MayReceive(qosPermission, "") ||
-		c.limits.Tokens > 0 && sublist.NumTokens(parsed.Subject) > c.limits.Tokens {
-		c.client.Errorf("Subscription Violation - Subject %q", parsed.Subject)
+	subjects := parsed.Subjects()
+	if !c.allows(subjects, parsed.Group, sub.QoS) {
+		c.complain("Subscription Violation - Subject %q", parsed.Subject)
 		return mqtt.NotAuthorized
 	}
 	if f := c.filterOf(sub.Filter); f != nil {
@@ -121,13 +121,9 @@ func (c *Conn) subscribe(sub broker.Subscription) mqtt.Code {
 		}
 		return mqtt.Code(sub.QoS)
 	}
-	subjects := parsed.Subjects()
-	if len(subjects) == 2 && !allowed(subjects[1]) {
-		subjects = subjects[:1]
-	}
 	if limit := c.limits.Subscriptions; limit >= 0 && int64(len(c.client.Subs)+len(subjects)) > limit ||
 		c.filters == broker.FiltersMax || c.filterBytes+sub.Cost() > broker.FilterBytesMax {
-		c.complainOfQuota()
+		c.complain("maximum subscriptions exceeded")
 		return mqtt.QuotaExceeded
 	}
 	f := &filter{conn: c}
@@ -142,11 +138,21 @@ func (c *Conn) subscribe(sub broker.Subscription) mqtt.Code {
 	return mqtt.Code(sub.QoS)
 }
 
-// complainOfQuota logs the first filter of a connection that exceeds a limit.
-func (c *Conn) complainOfQuota() {
-	if !c.overQuota {
-		c.overQuota = true
-		c.client.Errorf("maximum subscriptions exceeded")
+// allows reports whether the client may have a filter. As in nats-server, "a/#" needs the permissions for "a.>" and for "a".
+func (c *Conn) allows(subjects []string, group string, qos uint8) bool {
+	if group == "_sys_" || c.limits.Tokens > 0 && sublist.NumTokens(subjects[0]) > c.limits.Tokens {
+		return false
+	}
+	rules := c.client.Rules()
+	return rules == nil || (qos == 0 || rules.MayReceive(qosPermission, "")) &&
+		!slices.ContainsFunc(subjects, func(subject string) bool { return !rules.MaySubscribe(subject, group) })
+}
+
+// complain logs the first refused filter of a packet. One packet may have a hundred thousand.
+func (c *Conn) complain(format string, args ...any) {
+	if !c.complained {
+		c.complained = true
+		c.client.Errorf(format, args...)
 	}
 }
 
@@ -183,10 +189,8 @@ func (c *Conn) Review() (lost []string) {
 		return nil
 	}
 	for _, sub := range c.client.ReviewSubs() {
-		if c.unsubscribe(sub.SID) {
-			lost = append(lost, sub.SID)
-		} else {
-			c.client.DropSub(sub)
+		if text := strings.TrimSuffix(sub.SID, parentSuffix); c.unsubscribe(text) {
+			lost = append(lost, text)
 		}
 	}
 	rules := c.client.Rules()

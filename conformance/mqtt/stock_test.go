@@ -1,0 +1,150 @@
+package mqtt
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/eclipse/paho.golang/paho"
+	paho3 "github.com/eclipse/paho.mqtt.golang"
+	"github.com/nats-io/nats.go"
+
+	"peregrine/conformance/harness"
+)
+
+func within[T any](t *testing.T, c <-chan T) (v T) {
+	t.Helper()
+	select {
+	case v = <-c:
+	case <-time.After(patience):
+		t.Fatal("no message arrives")
+	}
+	return v
+}
+
+func done(t *testing.T, token paho3.Token) {
+	t.Helper()
+	if !token.WaitTimeout(harness.Patience) || token.Error() != nil {
+		t.Fatalf("paho: %v", token.Error())
+	}
+}
+
+func TestPaho(t *testing.T) {
+	t.Parallel()
+	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+		s := start(t, seat, "", webBlock)
+		for i, url := range []string{"tcp://" + s.mqtt, s.webURL()} {
+			got, topic := make(chan string, 10), fmt.Sprint("t", i)
+			connect := func(id string) paho3.Client {
+				c := paho3.NewClient(paho3.NewClientOptions().AddBroker(url).SetClientID(fmt.Sprint(id, i)).SetCleanSession(false).SetProtocolVersion(4).
+					SetDefaultPublishHandler(func(_ paho3.Client, m paho3.Message) {
+						got <- fmt.Sprint(m.Topic(), m.Qos(), m.Retained(), " ", string(m.Payload()))
+					}))
+				done(t, c.Connect())
+				t.Cleanup(func() { c.Disconnect(0) })
+				return c
+			}
+			expect := func(want ...any) {
+				t.Helper()
+				if m := within(t, got); m != fmt.Sprint(want...) {
+					t.Fatalf("got %q, want %q", m, fmt.Sprint(want...))
+				}
+			}
+			p := connect("p")
+			done(t, p.Publish(topic+"/r", 1, true, "old"))
+			s.on(t, 4).clean("").sub(topic+"/r", 0).read() // nats-server stores a retained message after its PUBACK
+			done(t, connect("c").Subscribe(topic+"/#", 2, nil))
+			expect(topic+"/r", 1, true, " old")
+			for qos := range byte(3) {
+				done(t, p.Publish(topic, qos, false, "m"))
+				expect(topic, qos, false, " m")
+			}
+		}
+	})
+}
+
+func TestPaho5(t *testing.T) {
+	t.Parallel()
+	for name, s := range map[string]*server{"peregrine": start(t, harness.Peregrine, "", ""), "mosquitto": startMosquitto(t)} {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+			defer cancel()
+			got, hour := make(chan *paho.Publish, 10), uint32(3600)
+			connect := func(id string, present bool) *paho.Client {
+				c := paho.NewClient(paho.ClientConfig{Conn: must(net.Dial("tcp", s.mqtt)), PacketTimeout: harness.Patience,
+					OnPublishReceived: []func(paho.PublishReceived) (bool, error){func(r paho.PublishReceived) (bool, error) {
+						got <- r.Packet
+						return true, nil
+					}}})
+				ack := must(c.Connect(ctx, &paho.Connect{ClientID: id, KeepAlive: 600, Properties: &paho.ConnectProperties{SessionExpiryInterval: &hour}}))
+				if t.Cleanup(func() { _ = c.Disconnect(&paho.Disconnect{}) }); ack.SessionPresent != present {
+					t.Fatalf("session present: %v", ack.SessionPresent)
+				}
+				return c
+			}
+			c, id := connect("c", false), 42
+			must(c.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: "$share/g/a b/+", QoS: 2}}, Properties: &paho.SubscribeProperties{SubscriptionIdentifier: &id}}))
+			_ = c.Disconnect(&paho.Disconnect{})
+			sent := paho.PublishProperties{
+				ResponseTopic: "answer", CorrelationData: []byte{0, 1}, ContentType: "text/plain", User: paho.UserProperties{{Key: "b", Value: "1"}, {Key: "a", Value: "2"}},
+			}
+			p := connect("p", false)
+			for _, qos := range []byte{1, 2, 0} {
+				must(p.Publish(ctx, &paho.Publish{Topic: "a b/c", QoS: qos, Payload: []byte("m"), Properties: &sent}))
+				if qos == 1 {
+					connect("c", true)
+				}
+				m := within(t, got)
+				if ps := m.Properties; m.Topic != "a b/c" || m.QoS != qos || ps.SubscriptionIdentifier == nil || *ps.SubscriptionIdentifier != id ||
+					ps.ResponseTopic != sent.ResponseTopic || ps.ContentType != sent.ContentType || !slices.Equal(ps.CorrelationData, sent.CorrelationData) || !slices.Equal(ps.User, sent.User) {
+					t.Fatalf("got %v", m)
+				}
+			}
+		})
+	}
+}
+
+// TestMosquittoClients lets mosquitto_pub and mosquitto_sub of both versions talk to each other and to a NATS client.
+func TestMosquittoClients(t *testing.T) {
+	t.Parallel()
+	s := start(t, harness.Peregrine, "", "")
+	host, port, _ := net.SplitHostPort(s.mqtt)
+	command := func(name, version string, args ...string) string {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+		defer cancel()
+		out, err := exec.CommandContext(ctx, program(t, name, "mosquitto-clients"), append([]string{"-h", host, "-p", port, "-V", version}, args...)...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s %v: %v\n%s", name, args, err, out)
+		}
+		return strings.TrimSpace(string(out))
+	}
+	nc := harness.Connect(t, s.Server)
+	seen := harness.Subscribe(t, nc, "home.>", "")
+	harness.Flush(t, nc)
+	versions := []string{"mqttv311", "mqttv5"}
+	for _, version := range versions {
+		command("mosquitto_sub", version, "-c", "-i", version, "-q", "2", "-t", "home/#", "-E")
+	}
+	for i, version := range versions {
+		command("mosquitto_pub", version, "-q", fmt.Sprint(i+1), "-t", "home/a b", "-m", version)
+		if m := next(t, seen); m.Subject != "home.a/20b" || string(m.Data) != version {
+			t.Fatalf("got %+v", m)
+		}
+	}
+	for _, version := range versions {
+		if got := command("mosquitto_sub", version, "-c", "-i", version, "-q", "2", "-t", "home/#", "-C", "2", "-F", "%t %q %p"); got != "home/a b 1 mqttv311\nhome/a b 2 mqttv5" {
+			t.Errorf("%s: got %q", version, got)
+		}
+	}
+	must(nc.Subscribe("greet", func(m *nats.Msg) { _ = m.Respond(append([]byte("hello "), m.Data...)) }))
+	harness.Flush(t, nc)
+	if got := command("mosquitto_rr", "mqttv5", "-t", "greet", "-e", "answer", "-m", "device"); got != "hello device" {
+		t.Errorf("the service answers %q", got)
+	}
+}
