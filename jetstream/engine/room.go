@@ -101,6 +101,9 @@ func (s *Shard) watch(now int64) {
 	s.askFolders()
 	s.reclaim(now)
 	w, room := &s.disk, &s.engine.room
+	if s.DiskFull() { // a shard that was at rest has planned its next tick much later
+		w.at, s.trimAt = min(w.at, now+trimEvery), min(s.trimAt, now+trimEvery)
+	}
 	if now < w.at && !s.closing && (s.index != 0 || room.left.Load() > 0) || w.running || s.failed != nil {
 		return
 	}
@@ -247,6 +250,7 @@ func (e *Engine) noRoom(err error) {
 	e.room.short.Store(true)
 	if !e.room.crowded.Swap(true) {
 		e.options.Logf("Disk is full, new messages are refused: %v", err)
+		e.lookSoon()
 	}
 }
 

@@ -132,6 +132,37 @@ func TestFullDiskTakesAcks(t *testing.T) {
 	}
 }
 
+// A shard at rest measures the disk only every ten seconds. If the first write after the rest finds
+// no room, it must not refuse messages for that long after the disk has room again.
+func TestFullDiskEndsTheRest(t *testing.T) {
+	w := newSim(1)
+	w.options.Shards, w.options.ScrubRate = 1, -1
+	_, err := w.open(newSmallDisk(vfs.NewMem()))
+	must(t, err)
+	s := w.e.shards[0]
+	s.app = quiet{}
+	run := func(now int64) {
+		for s.Step(now); w.e.turn(); {
+			s.Step(now)
+		}
+	}
+	now := int64(1e18)
+	run(now)
+	s.disk.at, s.trimAt = now+restEvery, now+restEvery
+	if len(s.bell) > 0 {
+		<-s.bell
+	}
+	w.e.noRoom(syscall.ENOSPC)
+	if len(s.bell) == 0 {
+		t.Error("the shard sleeps on")
+	}
+	for begun := now; s.DiskFull(); now += int64(s.sleep(now)) {
+		if run(now); now-begun > 3*trimEvery {
+			t.Fatal("the disk counts as full three seconds after it had room")
+		}
+	}
+}
+
 // When something else has filled the disk, the spare file makes room for the checkpoint that
 // a deletion needs. It is made again when there is room.
 func TestSpareFile(t *testing.T) {
