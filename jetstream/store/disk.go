@@ -32,7 +32,8 @@ type Files struct {
 	// CacheBytes is the size of the written data that stay in memory. The
 	// default is 4 MiB.
 	CacheBytes int
-	// Foreground makes a Reader read in advance on its caller's goroutine. It is for simulations.
+	// Foreground makes a Reader read in advance on its caller's goroutine, and a Picker forget
+	// its chunk in Done. It is for simulations, whose reads must repeat.
 	Foreground bool
 	// Logf, if set, receives messages for operators.
 	Logf func(format string, args ...any)

@@ -43,7 +43,9 @@ func (p *Picker) Done() {
 	if cap(p.buf) > pickBytes {
 		p.buf = nil
 	}
-	if r := &p.chunks; r.piece != nil && max(len(r.piece.buf), cap(r.plain)) > pickBytes {
+	r := &p.chunks
+	simulated := r.block != nil && r.block.files.Foreground // a pool must not decide whether a chunk is read again
+	if simulated || r.piece != nil && max(len(r.piece.buf), cap(r.plain)) > pickBytes {
 		p.chunks = Reader{}
 	}
 }
