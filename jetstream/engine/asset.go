@@ -149,12 +149,24 @@ func (a *asset) End() uint64 {
 		panic("engine: checkpoint before the log has the records")
 	}
 	a.begun = a.marked
-	return uint64(a.shard.end)
+	return uint64(max(a.shard.end, a.floor()))
+}
+
+// floor returns the position that a checkpoint has while the log has no record, and so no end. An
+// earlier position would let the next opening replay a tail that the checkpoint includes.
+func (a *asset) floor() commitlog.Position {
+	switch {
+	case a.shard.end != 0:
+		return 0
+	case a.tail != 0:
+		return max(a.position, a.tail+1)
+	}
+	return a.position
 }
 
 // Committed implements store.Log. Data on which a checkpoint relies must be on
 // disk, so it returns the synced position, even if the log commits earlier.
-func (a *asset) Committed() uint64 { return uint64(a.shard.engine.log.Synced()) }
+func (a *asset) Committed() uint64 { return uint64(max(a.shard.engine.log.Synced(), a.floor())) }
 
 // Need implements store.Log. It is called after a checkpoint.
 func (a *asset) Need(position uint64) {

@@ -409,3 +409,32 @@ func TestKeyComesBack(t *testing.T) {
 	must(t, err)
 	must(t, intact(w.e.shards[0], id, 40))
 }
+
+// With a sync interval, a power cut can leave a log without any record, and so without an end. It can
+// also bring back a tail that was removed. A checkpoint must then not go back before that tail.
+func TestCheckpointBesideAnEmptyLog(t *testing.T) {
+	w := newSim(1)
+	w.options.Shards = 1
+	_, err := w.open(vfs.NewMem())
+	must(t, err)
+	s := w.e.shards[0]
+	var st *StreamAsset
+	s.CreateStream([]byte("s"), w.stream, func(made *StreamAsset, err error) { must(t, err); st = made })
+	must(t, w.settle())
+	fill(t, w, st, 3)
+	checkpoint := func() commitlog.Position {
+		st.want = true
+		s.enqueue(&st.asset)
+		must(t, w.settle())
+		return st.position
+	}
+	before := checkpoint()
+	s.end = 0
+	if after := checkpoint(); before == 0 || after != before {
+		t.Errorf("the checkpoint has moved from %v to %v", before, after)
+	}
+	st.tail, st.tailName = before+100, tailFile(st.id, 0)
+	if after := checkpoint(); after <= before+100 || st.tail != 0 {
+		t.Errorf("the checkpoint at %v does not include the tail up to %v", after, before+100)
+	}
+}
