@@ -83,7 +83,15 @@ func (r *Restore) Complete(archive *backup.Reader, done func(error)) {
 			return
 		}
 		st.meter.Set(0, 0) // the leader measures the stream from now on
-		st.recover(r.entry, nil, true, func(err error) { st.out.Then(func() { done(err) }) })
+		log, mark := st.shard.engine, st.shard.engine.Mark()
+		st.recover(r.entry, nil, true, func(err error) {
+			st.out.Then(func() {
+				if err == nil && log.Durable() < mark { // after a failure of the log, output waits only for its own turn
+					err = log.Err()
+				}
+				done(err)
+			})
+		})
 	})
 }
 
