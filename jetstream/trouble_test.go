@@ -135,6 +135,47 @@ func TestFailingStream(t *testing.T) {
 	c.eventually("nothing is wrong", func() bool { return c.trouble() == "" })
 }
 
+// A work queue whose store has stopped cannot remove a message. Its consumer must not settle one.
+func TestFailingWorkQueueKeepsItsMessagesPending(t *testing.T) {
+	c, mem := newTestCore(t, 1), vfs.NewMem()
+	disk := newTestDisk(mem)
+	c.start(disk)
+	defer func() { c.stop() }()
+	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}, Retention: api.RetentionWorkQueue})
+	c.consumer("S", "C", api.ConsumerConfig{AckPolicy: api.AckExplicit})
+	c.stored("s", "first")
+	delivery := c.ask("$JS.API.CONSUMER.MSG.NEXT.S.C", "")
+	disk.fails.Store(new(".blk"))
+	c.eventually("the stream stops", func() bool {
+		return strings.Contains(c.ask("s", strings.Repeat("x", 20<<10)).Payload, `"err_code":10077`)
+	})
+	c.publish(0, delivery.Reply, "", "+ACK")
+	var info api.ConsumerInfoResponse
+	c.succeeds(c.call("CONSUMER.INFO.S.C", nil, &info))
+	if info.NumAckPending != 1 {
+		t.Errorf("%d messages are pending, but the stream cannot remove the acknowledged one", info.NumAckPending)
+	}
+}
+
+// An update stores the position of a consumer. If its state cannot be stored, a restart would skip the
+// pending messages below that position.
+func TestFailingConsumerRefusesUpdates(t *testing.T) {
+	c := newTestCore(t, 1)
+	disk := newTestDisk(vfs.NewMem())
+	c.start(disk)
+	defer c.stop()
+	c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}})
+	c.consumer("S", "C", api.ConsumerConfig{AckPolicy: api.AckExplicit, MaxAckPending: -1})
+	disk.fails.Store(new("consumers/"))
+	c.eventually("the consumer stops", func() bool { // the log asks for a checkpoint when it has grown
+		c.stored("s", strings.Repeat("x", 20<<10))
+		c.read("S", "C", "")
+		return c.trouble() != ""
+	})
+	update := &api.CreateConsumerRequest{Stream: "S", Config: api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit, Description: "new"}}
+	c.refuses("CONSUMER.CREATE.S.C", update, api.ErrStreamStoreFailed, "input/output error")
+}
+
 // When the log fails, what waits for it is never told to be stored. Requests are refused with
 // a reason, messages can still be read.
 func TestFailingLog(t *testing.T) {

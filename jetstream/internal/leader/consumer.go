@@ -93,6 +93,9 @@ type Acked struct{ StreamSeq, ConsumerSeq, Deliveries uint64 }
 
 // Ack handles an acknowledgement from a client on loop. body is borrowed.
 func (c *Consumer) Ack(a Acked, reply string, loop int, body []byte) {
+	if c.cannotSettle() {
+		return
+	}
 	said := api.ParseReply(body)
 	ack := consumer.Ack{
 		Kind: ackKinds[said.Verb], Seq: store.Seq(a.StreamSeq), Delivery: store.DeliverySeq(a.ConsumerSeq), Deliveries: uint32(a.Deliveries),
@@ -112,8 +115,17 @@ func (c *Consumer) Ack(a Acked, reply string, loop int, body []byte) {
 // which the client has processed messages.
 func (c *Consumer) FlowControl(subject string, header []byte) {
 	processed, _ := strconv.ParseUint(string(codec.HeaderGet(header, "Nats-Last-Stream")), 10, 64)
+	if c.cannotSettle() {
+		processed = 0
+	}
 	c.rules.FlowControl(subject, processed, c.set.now)
 	c.afterEvent()
+}
+
+// cannotSettle reports whether the stream is a work queue whose store has stopped. An acknowledged
+// message would stay in it for good, so the consumer takes no acknowledgement until a restart.
+func (c *Consumer) cannotSettle() bool {
+	return c.stream.rules.Messages().Stopped() != nil && c.stream.handle.Config().Retention == api.RetentionWorkQueue
 }
 
 // wake lets the consumer deliver in this turn or the next one.

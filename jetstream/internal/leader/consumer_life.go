@@ -118,6 +118,11 @@ func (c *Consumer) update(cfg *api.ConsumerConfig) *api.Error {
 	if err := s.checkLost(cfg); err != nil {
 		return err
 	}
+	// The new entry has the consumer's position. Without the pending messages below that position, a
+	// restart would skip them.
+	if err := c.rules.Commit(); err != nil {
+		return api.ErrStreamStoreFailed.WithError(err)
+	}
 	if err := s.rules.Refilter(c.member, filtersOf(cfg)); err != nil {
 		return api.ErrConsumerCreate.WithError(err)
 	}
