@@ -205,7 +205,12 @@ kill: ## kill the server KILLS times (100) under load, break its disk, and compa
 	cd conformance && KILLS=$(KILLS) $(GO) test -count=1 -v ./durability -run 'TestKill|TestFaultsInTurn' -timeout 2h
 
 .PHONY: sim
-sim: build reference ## ask both servers about streams at random, for MINUTES (10), from SEED (1) on
+sim: ## simulate servers with faults for MINUTES (10), from SEED (1) on, at most SEQUENCES runs (TRACE=file traces SEED alone)
+	$(GO) test -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestSeeds' ./internal/sim \
+		-seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(TRACE),-trace "$(abspath $(TRACE))")
+
+.PHONY: compare-api
+compare-api: build reference ## ask both servers about streams at random, for MINUTES (10), from SEED (1) on, at most SEQUENCES times
 	cd conformance && SEED=$(or $(SEED),1) MINUTES=$(or $(MINUTES),10) SEQUENCES=$(or $(SEQUENCES),1000000000) \
 		PEREGRINE_BIN=$(CURDIR)/$(PEREGRINE) REFERENCE_BIN=$(CURDIR)/$(REFERENCE) \
 		$(GO) test -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestRandom' ./jetstream

@@ -22,6 +22,8 @@ const module = "peregrine"
 var order = []string{
 	// The program.
 	"cmd/peregrine", "internal/bench", "internal/storebench", "internal/storeimport", ".", "internal/assembly",
+	// The simulation of whole servers.
+	"internal/sim", "internal/sim/load", "internal/sim/node", "internal/sim/virtual",
 	// The server: clients, operators, configuration.
 	"server", "internal/login", "internal/resolver", "system", "monitor", "config", "config/grammar", "certs",
 	// MQTT.
@@ -135,6 +137,28 @@ var edges = map[string]string{
 	"internal/mqtt/message → codec/mqtt":           "properties",
 	"internal/mqtt/message → internal/mqtt/topic":  "topics of subjects",
 	"internal/mqtt/topic → codec/mqtt":             "checks strings",
+
+	"internal/sim → internal/sim/load":         "the clients of a run",
+	"internal/sim → internal/sim/node":         "the machines of a run",
+	"internal/sim → internal/sim/virtual":      "time and randomness",
+	"internal/sim/load → codec":                "headers of messages",
+	"internal/sim/load → internal/sim/node":    "connections",
+	"internal/sim/load → internal/sim/virtual": "clients are tasks",
+	"internal/sim/load → jetstream/api":        "requests and answers",
+	"internal/sim/load → " + porcupine:         "checks that histories are linearizable",
+	"internal/sim/node → internal/drive":       "drives JetStream",
+	"internal/sim/node → internal/peers":       "the connections between servers",
+	"internal/sim/node → internal/sim/virtual": "time and randomness",
+	"internal/sim/node → internal/step":        "loops are actors",
+	"internal/sim/node → jetstream":            "the server under test",
+	"internal/sim/node → jetstream/commitlog":  "follows the syncs of an interval",
+	"internal/sim/node → jetstream/engine":     "runs it on the scheduler, with small sizes",
+	"internal/sim/node → jetstream/store":      "ciphers",
+	"internal/sim/node → sublist":              "matches subjects",
+	"internal/sim/node → vfs":                  "the disk that crashes",
+	"internal/sim/virtual → internal/minheap":  "the queue of events",
+	"internal/sim/virtual → internal/step":     "runs actors",
+	"internal/sim/virtual → " + xxhash:         "the digest of a run",
 
 	"internal/storebench → jetstream/commitlog": "measures the log alone",
 	"internal/storebench → jetstream/engine":    "measures the whole storage engine",
@@ -639,6 +663,11 @@ var testEdges = map[string]string{
 	"cluster/internal/peer → delivery":               "routes need a hub",
 	"cluster/internal/peer → loop/gnet":              "an engine for the loops under test",
 	"cluster/internal/peer → " + xcrypto:             "creates password hashes",
+
+	"internal/sim → codec":            "planted faults change headers",
+	"internal/sim → internal/seeds":   "the flag -seed",
+	"internal/sim → jetstream/engine": "planted faults in the engine",
+	"internal/sim → vfs":              "planted faults in the disk",
 
 	"delivery → loop/gnet": "an engine for the loops under test",
 

@@ -1,0 +1,30 @@
+// Package sim runs JetStream with simulated clients, disks and faults in virtual time. One seed
+// determines a run: its settings, its load, its faults and the order of all steps. The same seed
+// gives the same output and the same files, byte for byte.
+//
+//	sim       the course of a run, the faults, the watchdog
+//	load      clients, and the checks of what they see
+//	node      one machine: disk, process, loops, connections
+//	virtual   time, tasks, actors, random streams
+//
+// # A run
+//
+//	load and faults ─▶ heal ─▶ drain ─▶ verify ─▶ rest ─▶ power cut ─▶ verify ─▶ stop
+//
+// The run fails at the first broken promise; virtual.Check lists them.
+//
+// # Ownership
+//
+// A run has one thread of control. Clients, and actors that wait for the disk, are coroutines of
+// it. Only the watchdog, which finds a step that never ends, has a real clock.
+//
+// # Several servers
+//
+// With Options.Servers, the nodes are connected by lanes for raft and by routes. The faults then
+// include partitions, broken links and a wiped disk, and the checks compare the replicas.
+//
+// # Limits
+//
+// Steps are atomic, so a run shows no data race. The messaging core is a model without sockets,
+// parser, slow consumers and accounts. The disk loses unsynced data but damages none.
+package sim

@@ -1,0 +1,19 @@
+// Package load has the simulated clients, and the checks of what they see. The clients use only
+// messages, as real ones do, so the checks hold for any number of servers.
+//
+// # Workloads
+//
+//	feed     publishers, consumers, gets, a mirror, a source and backups of one stream. All
+//	         run at the same time, and the checks compare their histories
+//	bucket   compare-and-set and gets of several clients on a few keys
+//	model    one client that changes a stream in every way, and compares it with a model
+//
+// # Words
+//
+//	burst      a time at which all clients send at once. The pauses let timers of the server fire
+//	promise    an answer that states that something is stored. It holds while Servers.Kept says so
+//	in doubt   a request without an answer. It may have taken effect or not
+//	session    the work of a client on one connection
+//
+// Each message has a number that is unique in its stream, and a content that follows from it.
+package load

@@ -1,0 +1,133 @@
+package load
+
+import (
+	"fmt"
+	"time"
+
+	"peregrine/internal/sim/node"
+	"peregrine/internal/sim/virtual"
+)
+
+// Servers are the servers of a run, as clients and checks see them.
+type Servers interface {
+	// Dial waits until a server is up, and connects to it. index selects the server, or is AnyServer.
+	// The result is nil if none comes up.
+	Dial(index int, fragile bool) *node.Conn
+	// Kept reports whether an answer about a stream, sent at a time, still has to be honoured.
+	Kept(at int64, of Storage) bool
+	// Failing reports whether a server could show data at a time that it had failed to store.
+	Failing(at int64) bool
+	// Troubled reports whether there was a reason at a time to refuse a request, or not to answer it.
+	Troubled(at int64) bool
+}
+
+// AnyServer lets Servers.Dial choose.
+const AnyServer = -1
+
+// Storage says how a stream is stored.
+type Storage struct {
+	Memory   bool
+	Replicas int
+}
+
+// A Plan has what the clients must know about a run.
+type Plan struct {
+	Servers int
+	Wipes   bool          // a disk may be replaced, so all streams need three replicas
+	Skew    time.Duration // largest error of a clock
+}
+
+// A Load is all clients of a run.
+type Load struct {
+	s         *virtual.Scheduler
+	servers   Servers
+	plan      Plan
+	streams   []*asset // all that were ever asked for
+	bursts    []int64  // times, ascending
+	filler    []byte   // source of payloads
+	workloads []workload
+	sending   int  // number of clients that have not finished their bursts
+	calm      bool // the faults are over, and consumers acknowledge everything
+}
+
+// A workload has its own streams and clients.
+type workload interface {
+	// start starts the clients.
+	start()
+	// drain waits until the server has done all work that the clients have caused.
+	drain()
+	// verify compares the final state with the promises.
+	verify()
+}
+
+// Start draws workloads, and starts their clients.
+func Start(s *virtual.Scheduler, servers Servers, plan Plan) *Load {
+	l, r := &Load{s: s, servers: servers, plan: plan, filler: make([]byte, 2*payloadMax)}, s.Random("load")
+	r.Read(l.filler[:4<<10])
+	for i := 4 << 10; i < len(l.filler); i += 4 << 10 {
+		copy(l.filler[i:], l.filler[:4<<10]) // long payloads can be compressed
+	}
+	at := s.Now()
+	if l.clustered() {
+		at += int64(time.Second) // for the founding
+	}
+	for range r.Between(8, 24) {
+		at += int64(r.Duration(20*time.Millisecond, 5*time.Second))
+		l.bursts = append(l.bursts, at)
+	}
+	for i := range r.Between(1, 3) {
+		l.workloads = append(l.workloads, newFeed(l, fmt.Sprintf("FEED%d", i)))
+	}
+	for i := range r.Between(1, 2) {
+		l.workloads = append(l.workloads, newModel(l, fmt.Sprintf("MODEL%d", i)))
+	}
+	l.workloads = append(l.workloads, newBucket(l, "BUCKET"))
+	for _, w := range l.workloads {
+		w.start()
+	}
+	return l
+}
+
+func (l *Load) clustered() bool { return l.plan.Servers > 1 }
+
+// Bursts returns the times at which the clients send, in Unix nanoseconds.
+func (l *Load) Bursts() []int64 { return l.bursts }
+
+// Drain waits until the clients are done and the server has no work left. The faults must be over.
+// Only a task may call it.
+func (l *Load) Drain() {
+	l.calm = true
+	if !l.s.Wait(2*virtual.Patience, func() bool { return l.sending == 0 }) {
+		l.s.Abort(virtual.Stalled, "%d clients do not finish", l.sending)
+	}
+	for _, w := range l.workloads {
+		w.drain()
+	}
+}
+
+// Verify reads all streams and consumers, and compares them with the promises. It may be called
+// again after a restart. Only a task may call it.
+func (l *Load) Verify() {
+	for _, w := range l.workloads {
+		w.verify()
+	}
+	if l.clustered() {
+		l.compareReplicas()
+	}
+}
+
+// sender starts a client that runs sessions until one returns nil. Drain waits for it.
+func (l *Load) sender(name string, fragile bool, session func(*client) error) {
+	l.sending++
+	l.s.Spawn(name, func() {
+		c := l.newClient(name, fragile)
+		c.run(func() error { return session(c) })
+		l.sending--
+	})
+}
+
+// direct runs sessions on the calling task until one returns nil.
+func (l *Load) direct(name string, session func(*client) error) {
+	c := l.newClient(name, false)
+	c.run(func() error { return session(c) })
+}

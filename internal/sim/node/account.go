@@ -1,0 +1,107 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+
+	"peregrine/jetstream"
+	"peregrine/sublist"
+)
+
+// account has the subscriptions of the only account. It implements jetstream.Place. Changes
+// replace the lists, so a receiver may change them during a delivery.
+type account struct {
+	subscriptions []*subscription
+	watches       []*watch
+	routes        *routes
+}
+
+// subscription belongs to JetStream, to a client or to another server.
+type subscription struct {
+	pattern  string
+	receiver jetstream.Receiver
+	conn     *Conn
+	queue    string // group; "": none
+	route    *end
+	theirs   *subscription // with route: the subscription on the other server
+}
+
+type watch struct {
+	subject   string
+	listening bool
+	changed   func(bool)
+}
+
+// Name implements jetstream.Place.
+func (a *account) Name() string { return "A" }
+
+// Imports implements jetstream.Place.
+func (a *account) Imports(string) bool { return false }
+
+// Listening implements jetstream.Place.
+func (a *account) Listening(subject string) bool {
+	return slices.ContainsFunc(a.subscriptions, func(s *subscription) bool { return s.matches(subject) })
+}
+
+func (s *subscription) matches(subject string) bool {
+	return s.pattern[0] == subject[0] && sublist.SubsetMatch(subject, s.pattern) // no pattern begins with a wildcard
+}
+
+// Join implements jetstream.Place.
+func (a *account) Join(pattern string, r jetstream.Receiver) (func(), error) {
+	return a.JoinQueue(pattern, "", r)
+}
+
+// JoinQueue is Join for a member of a queue group.
+func (a *account) JoinQueue(pattern, queue string, r jetstream.Receiver) (func(), error) {
+	if !sublist.IsValidSubject(pattern) {
+		return nil, fmt.Errorf("invalid subject %q", pattern)
+	}
+	s := &subscription{pattern: pattern, queue: queue, receiver: r}
+	a.add(s)
+	return func() { a.remove(func(o *subscription) bool { return o == s }) }, nil
+}
+
+// Watch implements jetstream.Place. No simulated client joins a queue group.
+func (a *account) Watch(subject, group string, changed func(bool)) func() {
+	if group != "" {
+		changed(false)
+		return func() {}
+	}
+	w := &watch{subject, a.has(subject), changed}
+	a.watches = append(slices.Clip(a.watches), w)
+	changed(w.listening)
+	return func() { a.watches = slices.DeleteFunc(slices.Clone(a.watches), func(o *watch) bool { return o == w }) }
+}
+
+func (a *account) has(pattern string) bool {
+	return slices.ContainsFunc(a.subscriptions, func(s *subscription) bool { return s.pattern == pattern })
+}
+
+func (a *account) add(s *subscription) {
+	a.subscriptions = append(slices.Clip(a.subscriptions), s)
+	if s.route == nil {
+		a.routes.announce(s, false)
+	}
+	a.notify()
+}
+
+func (a *account) remove(which func(*subscription) bool) {
+	a.subscriptions = slices.DeleteFunc(slices.Clone(a.subscriptions), func(s *subscription) bool {
+		if which(s) && s.route == nil {
+			a.routes.announce(s, true)
+		}
+		return which(s)
+	})
+	a.notify()
+}
+
+// notify calls the watches whose subject has gained or lost its interest.
+func (a *account) notify() {
+	for _, w := range a.watches {
+		if now := a.has(w.subject); now != w.listening {
+			w.listening = now
+			w.changed(now)
+		}
+	}
+}

@@ -1,0 +1,63 @@
+package node
+
+import "slices"
+
+// routes carry interest and messages between the processes of a cluster.
+type routes struct {
+	core *core
+	ends []*end // open ones
+}
+
+// routed is the content of a packet on a route: a message, or the begin or end of a subscription.
+type routed struct {
+	message *Message
+	queues  []string // the queue groups for which the receiver has been chosen
+
+	subscription *subscription // of the sender
+	gone         bool
+}
+
+// announce tells all other servers that a local subscription has begun or ended.
+func (r *routes) announce(s *subscription, gone bool) {
+	for _, e := range r.ends {
+		e.send(0, packet{routed: routed{subscription: s, gone: gone}})
+	}
+}
+
+func (r *routes) accepts(other endpoint) bool {
+	return r.core.process.serving && other.(*routes).core.process.serving
+}
+
+func (r *routes) opened(e *end) {
+	r.ends = append(r.ends, e)
+	for _, s := range r.core.account.subscriptions {
+		if s.route == nil {
+			e.send(0, packet{routed: routed{subscription: s}})
+		}
+	}
+}
+
+func (r *routes) received(e *end, _ int, p *packet) bool {
+	c, theirs := r.core, p.subscription
+	switch {
+	case c.heldRoutes[e]:
+		return false
+	case p.gone:
+		c.account.remove(func(s *subscription) bool { return s.route == e && s.theirs == theirs })
+	case theirs != nil:
+		c.account.add(&subscription{pattern: theirs.pattern, queue: theirs.queue, route: e, theirs: theirs})
+	default:
+		l := c.loops[e.other.process.node.index%len(c.loops)]
+		if c.deliver(l, p.message, source{route: e, queues: p.queues}) {
+			l.unfinished, l.ready = true, true
+		}
+	}
+	return true
+}
+
+func (r *routes) drained(*end, int) {}
+
+func (r *routes) closed(e *end) {
+	r.ends = slices.DeleteFunc(r.ends, func(o *end) bool { return o == e })
+	r.core.account.remove(func(s *subscription) bool { return s.route == e })
+}

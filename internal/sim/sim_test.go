@@ -1,0 +1,160 @@
+package sim
+
+import (
+	"bufio"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"peregrine/internal/seeds"
+)
+
+var (
+	runs     = flag.Uint64("runs", 0, "number of seeds from -seed on; 0: the fixed set, or -seed alone")
+	duration = flag.Duration("for", 0, "time after which no further seed begins; 0: no limit")
+	servers  = flag.Int("servers", 1, "size of the cluster; 1: one server without a cluster")
+	trace    = flag.String("trace", "", "file for the trace of -seed, which then runs alone")
+)
+
+// fixedSeeds is the number of seeds that run by default.
+const fixedSeeds = 250
+
+func TestMain(m *testing.M) {
+	// Runs make much garbage and keep little. The ballast is never touched; it only makes collections rare.
+	ballast := make([]byte, 64<<20)
+	status := m.Run()
+	runtime.KeepAlive(ballast)
+	os.Exit(status)
+}
+
+// check runs a seed, and reports its failure with the command that repeats it.
+func check(t *testing.T, o Options) Result {
+	r := Run(o)
+	if r.Failure != nil {
+		t.Errorf("seed %d: %v\nsettings: %+v\nrepeat it with: make sim SEED=%d TRACE=trace.txt", o.Seed, r.Failure, r.Settings, o.Seed)
+	}
+	return r
+}
+
+func TestSeeds(t *testing.T) {
+	first, n := seeds.Of(t, 1), *runs
+	fixed := n == 0 && flag.Lookup("seed").Value.String() == "0"
+	switch {
+	case *trace != "":
+		traceSeed(t, first)
+		return
+	case fixed:
+		n = fixedSeeds
+	case n == 0:
+		n = 1
+	}
+	counts := runSeeds(t, first, n)
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		t.Logf("%9d %s", counts[name], name)
+	}
+	for _, name := range covered {
+		if fixed && !t.Failed() && counts[name] == 0 {
+			t.Errorf("no run has any %q", name)
+		}
+	}
+}
+
+// covered lists what the fixed seeds must do at least once, so that no part of the simulation
+// stops working unnoticed.
+var covered = []string{
+	"power cut", "kill", "stop", "full disk", "write without space", "refusal of a full disk", "I/O error", "slow disk", "slow processors",
+	"power cut in write", "power cut in writesync", "power cut in syncdata", "power cut in syncdir", "power cut in rename",
+	"power cut in remove", "power cut in open", "kill in write", "torn log", "replayed record", "broken connection", "held publisher",
+	"acknowledged message", "audited message", "duplicate", "atomic batch", "fast batch", "message with a TTL", "get",
+	"pull delivery", "push delivery", "redelivery", "confirmed acknowledgement", "pause", "clock jump", "linearized operation", "compare-and-set", "refused compare-and-set",
+	"mirrored message", "sourced message", "snapshot", "restore", "publish", "rollup", "batch under limits", "refusal of a full stream",
+	"purge", "message deletion", "stream creation", "stream update", "stream deletion", "consumer creation", "consumer update", "consumer deletion",
+}
+
+// failuresMax is the number of failures after which no further seed begins.
+const failuresMax = 5
+
+// runSeeds runs n seeds on all processors, and returns the sums of their counts.
+func runSeeds(t *testing.T, first, n uint64) map[string]int {
+	var (
+		mu       sync.Mutex // guards all variables below
+		taken    uint64
+		failures int
+		virtual  time.Duration
+		counts   = map[string]int{}
+	)
+	begun := time.Now()
+	take := func() (seed uint64, ok bool) {
+		mu.Lock()
+		defer mu.Unlock()
+		if taken == n || failures >= failuresMax || *duration > 0 && taken > 0 && time.Since(begun) > *duration {
+			return 0, false
+		}
+		if taken++; taken%1000 == 0 {
+			t.Logf("seed %d after %v", first+taken-1, time.Since(begun).Round(time.Second))
+		}
+		return first + taken - 1, true
+	}
+	var workers sync.WaitGroup
+	for range runtime.GOMAXPROCS(0) {
+		workers.Go(func() {
+			for seed, ok := take(); ok; seed, ok = take() {
+				r := check(t, Options{Seed: seed, Servers: *servers})
+				mu.Lock()
+				for name, count := range r.Counts {
+					counts[name] += count
+				}
+				if virtual += r.Elapsed; r.Failure != nil {
+					failures++
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	workers.Wait()
+	t.Logf("seeds %d to %d: %d failed, %v of virtual time", first, first+taken-1, failures, virtual.Round(time.Second))
+	return counts
+}
+
+func traceSeed(t *testing.T, seed uint64) {
+	f, err := os.Create(*trace)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := bufio.NewWriter(f)
+	r := check(t, Options{Seed: seed, Servers: *servers, Trace: w})
+	if err := w.Flush(); err != nil {
+		t.Error(err)
+	}
+	if err := f.Close(); err != nil {
+		t.Error(err)
+	}
+	t.Logf("digest %016x, settings %+v", r.Digest, r.Settings)
+}
+
+// TestKeptSeeds runs the seeds that have found a fault.
+func TestKeptSeeds(t *testing.T) {
+	text, err := os.ReadFile("testdata/seeds.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Fields(line)
+		if len(fields) == 0 || strings.HasPrefix(line, "#") {
+			continue
+		}
+		seed, err := strconv.ParseUint(fields[0], 10, 64)
+		if err != nil {
+			t.Fatalf("testdata/seeds.txt: %v", err)
+		}
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { check(t, Options{Seed: seed}) })
+	}
+}
