@@ -54,6 +54,13 @@ func (s *Stream) Read(visit func(*store.Message) error, progress func(bytes int6
 // blocksAhead is the number of blocks that are loaded while the caller works on one.
 const blocksAhead = 2
 
+// Reread is Read without findings, and without an effect on s. It may run beside Read.
+func (s *Stream) Reread(visit func(*store.Message) error, progress func(bytes int64) error) error {
+	folder := Folder{FS: s.folder.FS, Secrets: s.folder.Secrets, Found: func(Finding) {}}
+	quiet := Stream{Account: s.Account, Name: s.Name, Dir: s.Dir, Meta: s.Meta, folder: &folder, blocks: s.blocks, gone: s.gone}
+	return quiet.Read(visit, progress)
+}
+
 // loadAll returns the contents of blocks in order. Goroutines load the next blocks meanwhile.
 func (s *Stream) loadAll(blocks []block) iter.Seq2[block, *content] {
 	return func(yield func(block, *content) bool) {

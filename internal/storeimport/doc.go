@@ -3,6 +3,7 @@
 // # Steps
 //
 //	plan     read configurations, indexes and consumers; check the free space     plan.go
+//	         convert MQTT sessions to two further streams                           mqtt.go
 //	create   the engine makes empty streams, and consumers with their positions   catalog.go
 //	fill     for each stream: write the messages, read them back, apply limits    fill.go, verify.go
 //	check    the engine opens the result as a start would                         catalog.go

@@ -18,8 +18,8 @@ import (
 const writeBytes = 4 << 20
 
 // read calls visit for the messages of a stream that Peregrine can store, and sets their TTL.
-func (c *conversion) read(p *plan, visit func(*store.Message) error, progress func(int64) error) error {
-	return p.Read(func(m *store.Message) error {
+func (c *conversion) read(ctx context.Context, p *plan, verb string, visit func(*store.Message) error) error {
+	checked := func(m *store.Message) error {
 		if len(m.Subject) == 0 || len(m.Header) > store.HeaderBytesMax || size(m) > store.RecordBytesMax-recordOverhead {
 			c.loss(p.Dir, "message %d cannot be stored: its subject has %d bytes, its header %d and its payload %d",
 				m.Seq, len(m.Subject), len(m.Header), len(m.Payload))
@@ -29,7 +29,11 @@ func (c *conversion) read(p *plan, visit func(*store.Message) error, progress fu
 			m.TTL = storedTTL(m.Header)
 		}
 		return visit(m)
-	}, progress)
+	}
+	if p.produce != nil {
+		return p.produce(ctx, checked)
+	}
+	return p.Read(checked, c.progress(ctx, verb, p))
 }
 
 // recordOverhead is the size of a record of package store without subject, header and payload.
@@ -52,10 +56,10 @@ func (c *conversion) rehearse(ctx context.Context) error {
 	c.begin(1)
 	return c.each(ctx, c.plans, func(ctx context.Context, p *plan) error {
 		sizes := store.NewMemory(store.Options{})
-		err := c.read(p, func(m *store.Message) error {
+		err := c.read(ctx, p, "reading", func(m *store.Message) error {
 			p.result.Msgs, p.result.Bytes = p.result.Msgs+1, p.result.Bytes+sizes.SizeOf(m)
 			return nil
-		}, c.progress(ctx, "reading", p))
+		})
 		p.result.Last = store.Seq(p.Last)
 		return err
 	})
@@ -74,11 +78,11 @@ func (c *conversion) fill(ctx context.Context, target vfs.FS, p *plan) error {
 	var written digest
 	rollups := map[string]store.Seq{}
 	err := c.change(target, p, func(w *writer) error {
-		err := c.read(p, func(m *store.Message) error {
+		err := c.read(ctx, p, "writing", func(m *store.Message) error {
 			written.add(m)
 			p.noteRollup(m, rollups)
 			return w.append(m)
-		}, c.progress(ctx, "writing", p))
+		})
 		if err != nil {
 			return err
 		}

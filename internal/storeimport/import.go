@@ -50,7 +50,7 @@ type Report struct {
 	Inside bool
 	// Needed is an upper estimate of the disk space for the import, and Free the free space before it, in bytes.
 	Needed, Free int64
-	Streams      []Summary // sorted by account and name
+	Streams      []Summary // sorted by account and name, then those that the import has made
 	Losses       int       // findings of lost data
 }
 

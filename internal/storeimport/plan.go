@@ -25,6 +25,8 @@ type plan struct {
 	offline   bool // this version keeps the stream and does not serve it
 	entry     []byte
 	consumers []*consumerPlan
+	// produce, if set, makes the messages of a stream that nats-server does not have.
+	produce func(context.Context, func(*store.Message) error) error
 
 	id     engine.ID
 	result store.State
@@ -73,7 +75,10 @@ func (c *conversion) plan(ctx context.Context) error {
 		return err
 	})
 	c.plans = slices.DeleteFunc(c.plans, func(p *plan) bool { return !p.opened })
-	return err
+	if err != nil {
+		return err
+	}
+	return c.planMQTT(ctx)
 }
 
 func (c *conversion) note(dir, format string, args ...any) {

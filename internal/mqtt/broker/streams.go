@@ -171,7 +171,10 @@ func (b *Broker) openStream(kind *streamKind, then func(stream)) {
 }
 
 func (b *Broker) configOf(kind *streamKind, name string) *api.StreamConfig {
-	id := b.newID()
+	return b.configWith(kind, name, b.newID())
+}
+
+func (b *Broker) configWith(kind *streamKind, name, id string) *api.StreamConfig {
 	prefix := "$MQTT." + id + "."
 	c := b.config(name, prefix+kind.token+"."+kind.tail)
 	c.Republish = &api.Republish{Source: prefix + kind.token + "." + kind.source, Destination: prefix + kind.republished + ".{{wildcard(1)}}"}
