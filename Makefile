@@ -220,6 +220,19 @@ soak: ## the long variants of the load tests, and ten times the usual streams an
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./load -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./durability -run 'TestManyAssets|TestTooMuch|TestCycles' -timeout 1h
 
+.PHONY: prometheus
+prometheus: ## let Prometheus scrape servers, and promtool check metrics and alert rules (needs Debian's prometheus)
+	cd conformance && $(GO) test -count=1 -v -tags prometheus ./monitoring -run 'TestProm'
+
+.PHONY: monitoring-cost
+monitoring-cost: ## CPU time of scrapes and a dashboard with 9,000 connections, 1,000 streams and 10,000 consumers
+	cd conformance && SOAK=1 $(GO) test -count=1 -v ./monitoring -run TestCost
+
+.PHONY: screenshots
+screenshots: browser ## pictures of every page of the dashboard, in bin/screenshots
+	@mkdir -p $(BIN)/screenshots
+	cd conformance && SCREENSHOTS="$(abspath $(BIN))/screenshots" $(GO) test -count=1 ./monitoring -run TestScreenshots
+
 .PHONY: image
 image: ## build a container image named peregrine (needs docker, or DOCKER=podman)
 	$(DOCKER) build -f packaging/Dockerfile -t peregrine .

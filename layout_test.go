@@ -25,7 +25,9 @@ var order = []string{
 	// The simulation of whole servers.
 	"internal/sim", "internal/sim/load", "internal/sim/node", "internal/sim/virtual",
 	// The server: clients, operators, configuration.
-	"server", "internal/login", "internal/resolver", "system", "monitor", "config", "config/grammar", "certs",
+	"server", "internal/login", "internal/resolver", "system", "monitor",
+	"monitor/internal/metrics", "monitor/internal/dashboard", "monitor/internal/sample", "monitor/internal/gzipped",
+	"config", "config/grammar", "certs",
 	// MQTT.
 	"internal/mqtt", "internal/mqtt/broker", "internal/mqtt/message", "internal/mqtt/topic",
 	// Links to other servers.
@@ -313,6 +315,28 @@ var edges = map[string]string{
 	"system → sublist":  "checks account names, which are used in subjects",
 
 	"monitor → internal/machine": "shows the memory limit",
+
+	"monitor → internal/survey":                   "converts the figures of the source",
+	"monitor → monitor/internal/dashboard":        "serves /dashboard/",
+	"monitor → monitor/internal/metrics":          "serves /metrics",
+	"monitor → monitor/internal/sample":           "both share their surveys",
+	"monitor → " + jwt:                            "the limits in the claims of accounts",
+	"server → internal/survey":                    "adds the names of accounts to a survey of streams",
+	"jetstream/internal/leader → internal/survey": "describes a stream for a survey",
+	"jetstream → internal/survey":                 "a survey of streams and consumers",
+
+	"monitor/internal/metrics → internal/survey":            "the figures",
+	"monitor/internal/metrics → monitor/internal/gzipped":   "compresses the page",
+	"monitor/internal/metrics → monitor/internal/sample":    "takes the surveys",
+	"monitor/internal/metrics → " + prometheus:              "the formats of Prometheus, and metrics about the process",
+	"monitor/internal/metrics → " + prometheusModel:         "the types of metrics",
+	"monitor/internal/dashboard → internal/survey":          "the figures",
+	"monitor/internal/dashboard → monitor/internal/gzipped": "compresses answers",
+	"monitor/internal/dashboard → monitor/internal/sample":  "takes the surveys",
+	"monitor/internal/dashboard → sublist":                  "finds the streams that store a subject",
+	"monitor/internal/dashboard → " + nkeys:                 "recognises servers that are named by their id",
+	"monitor/internal/sample → internal/survey":             "the figures",
+	"monitor/internal/gzipped → " + compress:                "fast gzip",
 
 	"config → config/grammar":    "options are read from the parsed tree",
 	"config → " + nkeys:          "checks the public keys of users, accounts and operators",
@@ -704,6 +728,9 @@ const (
 	xcrypto      = "golang.org/x/crypto"
 	xterm        = "golang.org/x/term"
 	xxhash       = "github.com/cespare/xxhash/v2"
+
+	prometheus      = "github.com/prometheus/client_golang"
+	prometheusModel = "github.com/prometheus/client_model"
 )
 
 // pure lists packages without I/O, and the standard packages that they must not import.

@@ -176,4 +176,10 @@ type Peregrine struct {
 	CalloutHeaders []string
 	// MQTTWillOnTakeover publishes the will of a client of MQTT 3.1.1 whose session another connection takes.
 	MQTTWillOnTakeover bool
+
+	NoDashboard        bool
+	NoMetrics          bool
+	MetricsLimit       int
+	MetricsPrefix      string
+	MetricsConnections bool
 }

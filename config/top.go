@@ -316,6 +316,16 @@ var peregrineBlock = block[Peregrine]{entries: []entry[Peregrine]{
 	boolean("mqtt_will_on_takeover", func(p *Peregrine) *bool { return &p.MQTTWillOnTakeover },
 		Spec{Default: "false", Reload: Live, Part: PartMQTT, Log: "mqtt_will_on_takeover = %v",
 			Doc: "Publish the will of a client of MQTT 3.1.1 when another connection takes its client id, as the standard asks. nats-server does not. For MQTT 5 the standard always applies."}),
+	boolean("no_dashboard", func(p *Peregrine) *bool { return &p.NoDashboard },
+		Spec{Default: "false", Doc: "Turns off `/dashboard/` on the monitoring port."}),
+	boolean("no_metrics", func(p *Peregrine) *bool { return &p.NoMetrics },
+		Spec{Default: "false", Doc: "Turns off `/metrics` on the monitoring port."}),
+	bounded(integer("metrics_limit", func(p *Peregrine) *int { return &p.MetricsLimit },
+		Spec{Default: "200", Range: "1 to 100000",
+			Doc: "Number of streams that have series in `/metrics`. The same limit applies to consumers, origins, accounts, leaf nodes and connections."}), 1, 100_000),
+	metricsPrefixOption,
+	boolean("metrics_connections", func(p *Peregrine) *bool { return &p.MetricsConnections },
+		Spec{Default: "false", Doc: "Adds series for single connections to `/metrics`, like `-connz_detailed` of prometheus-nats-exporter."}),
 }}
 
 func readProxyAddresses(r *reader, k key, p *Peregrine) {

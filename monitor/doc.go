@@ -1,5 +1,7 @@
 // Package monitor describes a running server in the JSON that tools for nats-server
 // read. It answers over HTTP, and for requests in the server's system account.
+// The same port has the metrics for Prometheus and the dashboard; both lie in internal/
+// and see the source through surveyor.
 //
 // # Words
 //

@@ -71,11 +71,19 @@ func (r *healthzRequest) health(m *Monitor) *health {
 		return body
 	}
 	m.log.Warnf("Healthcheck failed: %q", errs[0].Error)
-	body.Status, body.Error = "error", errs[0].Error
-	if code != http.StatusInternalServerError && code != http.StatusBadRequest {
-		body.Status = "unavailable"
-	}
+	body.Status, body.Error = healthStatus(code), errs[0].Error
 	return body
+}
+
+// healthStatus returns the field status for an HTTP status.
+func healthStatus(code int) string {
+	switch code {
+	case http.StatusOK:
+		return "ok"
+	case http.StatusInternalServerError, http.StatusBadRequest:
+		return "error"
+	}
+	return "unavailable"
 }
 
 // serveHealthz reports the result in the HTTP status. The service in the system

@@ -37,6 +37,14 @@ type Options struct {
 	// BasePath is the beginning of all paths.
 	BasePath string
 	TLS      *tls.Config // nil: without TLS
+
+	NoDashboard bool `option:"peregrine.no_dashboard"` // turns /dashboard/ off
+	NoMetrics   bool `option:"peregrine.no_metrics"`   // turns /metrics off
+	// MetricsLimit is the number of streams, of consumers and so on that have series; 0: the default.
+	MetricsLimit int `option:"peregrine.metrics_limit"`
+	// MetricsPrefix replaces the first word of the names of prometheus-nats-exporter, unless it is empty.
+	MetricsPrefix      string `option:"peregrine.metrics_prefix"`
+	MetricsConnections bool   `option:"peregrine.metrics_connections"` // adds series for single connections
 }
 
 // Monitor answers questions about one source. With Listen it also serves the
@@ -83,8 +91,11 @@ func (m *Monitor) Listen(o Options) error {
 		l = tls.NewListener(l, o.TLS)
 	}
 	m.options, m.listener = o, l
-	m.server = newHTTPServer(m.handler(), m.log)
+	m.server = newHTTPServer(m.withObservers(m.handler()), m.log)
 	m.log.Noticef("Starting %s monitor on %s", scheme, net.JoinHostPort(o.Host, strconv.Itoa(port)))
+	if !o.NoDashboard {
+		m.log.Noticef("Dashboard at %s", m.dashboardURL(scheme, port))
+	}
 	go m.serve()
 	return nil
 }

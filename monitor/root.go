@@ -24,7 +24,9 @@ small { color: #667; }
 <body>
 <h1>{{.Name}}</h1>
 <p><small>Peregrine {{.OwnVersion}}, speaking NATS {{.Version}}</small></p>
-<a href="./{{.Base}}varz">General</a>
+{{if not .Options.NoDashboard}}<a href="./{{.Base}}dashboard/">Dashboard</a>
+{{end}}{{if not .Options.NoMetrics}}<a href="./{{.Base}}metrics">Metrics for Prometheus</a>
+{{end}}<a href="./{{.Base}}varz">General</a>
 <a href="./{{.Base}}connz">Connections</a>
 <a href="./{{.Base}}connz?state=closed">Closed connections</a>
 <a href="./{{.Base}}accountz">Accounts</a>
@@ -46,8 +48,9 @@ func (m *Monitor) serveRoot(w http.ResponseWriter, _ *http.Request) error {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	page := struct {
 		Identity
-		Base string // prefix of the links on this page: "" or "…/"
-	}{m.source.Identity(), ""}
+		Options Options
+		Base    string // prefix of the links on this page: "" or "…/"
+	}{m.source.Identity(), m.options, ""}
 	if base := m.basePath(); base != "/" {
 		page.Base = path.Base(base) + "/"
 	}

@@ -178,6 +178,7 @@ type Figures struct {
 	Chunks         int64   // outbound chunks in use
 	SharedPayloads int64   // payloads that several loops are writing
 	FailedLogins   int64   // refused logins
+	MQTTSessions   int     // that this server owns, with or without a connection
 	Shards         []Shard // of JetStream, by number
 }
 
@@ -187,6 +188,7 @@ type Shard struct {
 	Turns       int64         `json:"turns"`
 	LongestTurn time.Duration `json:"longest_turn"` // nanoseconds
 	TurnTimes   []TurnClass   `json:"turn_times"`
+	Busy        time.Duration `json:"-"` // sum of all turns
 }
 
 // Loop is one event loop.
@@ -199,6 +201,7 @@ type Loop struct {
 	TurnTimes   []TurnClass   `json:"turn_times"`
 	Stalls      int64         `json:"stalls"`       // of producers
 	StalledTime time.Duration `json:"stalled_time"` // nanoseconds, all stalls
+	Busy        time.Duration `json:"-"`            // elapsed time of all turns
 }
 
 // TurnClass counts the turns of a loop that took less CPU time than Below, and at

@@ -164,6 +164,13 @@ func (*varzRequest) read(*params) {}
 func (*varzRequest) answer(m *Monitor) (any, error) { return m.varz(time.Now()), nil }
 
 func (m *Monitor) varz(now time.Time) *varz {
+	v := m.varzWithoutJetStream(now)
+	v.JetStream = m.jetStream(true)
+	return v
+}
+
+// varzWithoutJetStream returns the part of /varz that waits for no shard.
+func (m *Monitor) varzWithoutJetStream(now time.Time) *varz {
 	id, totals, process := m.source.Identity(), m.source.Totals(), m.process.sample(now)
 	v := &varz{
 		ServerID: id.ID, Name: id.Name, Version: id.Version, Proto: id.Proto,
@@ -195,7 +202,6 @@ func (m *Monitor) varz(now time.Time) *varz {
 	v.setTotals(totals)
 	routes, servers := m.routeStats()
 	v.Routes, v.Remotes, v.Leafs = len(routes), servers, len(m.source.LeafNodes(false))
-	v.JetStream = m.jetStream(true)
 	return v
 }
 

@@ -26,7 +26,7 @@ func (s *Server) Shards() (shards []monitor.Shard) {
 		return nil
 	}
 	for id, t := range j.js.Turns() {
-		shard := monitor.Shard{ID: id, Turns: t.Turns, LongestTurn: t.Longest}
+		shard := monitor.Shard{ID: id, Turns: t.Turns, LongestTurn: t.Longest, Busy: t.Busy}
 		for _, class := range t.Classes {
 			shard.TurnTimes = append(shard.TurnTimes, monitor.TurnClass(class))
 		}

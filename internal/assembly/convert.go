@@ -101,8 +101,10 @@ func LogOptions(o *config.Options) logging.Options {
 // MonitorOptions converts a configuration into the options of the monitor.
 // secure is the TLS configuration for HTTPS pages.
 func MonitorOptions(o *config.Options, secure *tls.Config) monitor.Options {
+	options := monitor.Options{Host: o.HTTPHost, Port: o.HTTPPort, BasePath: o.HTTPBasePath}
 	if o.HTTPSPort != 0 {
-		return monitor.Options{Host: o.HTTPHost, Port: o.HTTPSPort, BasePath: o.HTTPBasePath, TLS: secure}
+		options.Port, options.TLS = o.HTTPSPort, secure
 	}
-	return monitor.Options{Host: o.HTTPHost, Port: o.HTTPPort, BasePath: o.HTTPBasePath}
+	o.Fill(&options)
+	return options
 }

@@ -2,6 +2,7 @@ package assembly
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -106,12 +107,12 @@ func (s Source) Figures() monitor.Figures {
 	st := s.Server.Stats()
 	f := monitor.Figures{
 		OutboundBytes: st.Outbound, OutboundLimit: st.OutboundLimit, Chunks: st.Chunks, SharedPayloads: st.Shared,
-		FailedLogins: st.FailedLogins, Loops: make([]monitor.Loop, len(st.Loops)), Shards: s.Server.Shards(),
+		FailedLogins: st.FailedLogins, MQTTSessions: st.MQTTSessions, Loops: make([]monitor.Loop, len(st.Loops)), Shards: s.Server.Shards(),
 	}
 	for i, l := range st.Loops {
 		f.Loops[i] = monitor.Loop{
 			ID: l.Index, CPU: l.CPU, Connections: l.Conns, Turns: l.Turns, LongestTurn: l.LongestTurn, TurnTimes: turnClasses(l.TurnTimes),
-			Stalls: l.Stalls, StalledTime: l.Stalled,
+			Stalls: l.Stalls, StalledTime: l.Stalled, Busy: l.Busy,
 		}
 	}
 	return f
@@ -130,22 +131,15 @@ func turnClasses(turns []int64) []monitor.TurnClass {
 }
 
 func (s Source) Conns(q monitor.Query) (conns []monitor.Conn) {
-	add := func(c monitor.Conn) {
-		if (q.CID == 0 || q.CID == c.ID) && (q.Account == "" || q.Account == c.Account) {
-			conns = append(conns, c)
-		}
-	}
 	if q.State != monitor.Closed {
-		for _, c := range s.Server.OpenConnections(server.ConnQuery{CID: q.CID, Account: q.Account, Subs: q.Subscriptions}) {
-			add(c)
-		}
+		conns = s.Server.OpenConnections(server.ConnQuery{CID: q.CID, Account: q.Account, Subs: q.Subscriptions})
 	}
 	if q.State != monitor.Open {
-		for _, c := range s.Server.ClosedConnections() {
-			add(c)
-		}
+		conns = append(conns, s.Server.ClosedConnections()...)
 	}
-	return conns
+	return slices.DeleteFunc(conns, func(c monitor.Conn) bool {
+		return q.CID != 0 && q.CID != c.ID || q.Account != "" && q.Account != c.Account
+	})
 }
 
 func (s Source) Accounts() []string { return s.Server.AccountNames() }

@@ -20,8 +20,7 @@ type Server struct {
 	Now         time.Time `json:"now"`
 	JetStream   bool      `json:"jetstream"`
 
-	CPUTime     time.Duration `json:"cpu_time"` // 0 if the system does not tell
-	Cores       int           `json:"cores"`
+	CPUTime     time.Duration `json:"cpu_time"`     // 0 if the system does not tell
 	Memory      int64         `json:"memory"`       // resident bytes
 	MemoryLimit int64         `json:"memory_limit"` // 0: none
 
@@ -34,6 +33,9 @@ type Server struct {
 	Outbound      int64 `json:"outbound"`       // memory of the bytes that wait for clients
 	OutboundLimit int64 `json:"outbound_limit"` // 0: none
 	PendingMax    int64 `json:"pending_max"`    // bytes that may wait for one client
+
+	MQTT         bool `json:"mqtt"`          // the server has a listener for MQTT
+	MQTTSessions int  `json:"mqtt_sessions"` // with or without a connection
 
 	Loops  []Worker `json:"loops"`
 	Shards []Worker `json:"shards"`
@@ -86,7 +88,7 @@ type Health struct {
 
 // Certificate tells when the certificate of a listener expires.
 type Certificate struct {
-	Listener string // "client", "websocket", "cluster", "gateway" or "leafnode"
+	Listener string // "client", "websocket", "mqtt", "cluster", "gateway" or "leafnode"
 	NotAfter time.Time
 }
 

@@ -1,0 +1,19 @@
+package config
+
+import "regexp"
+
+// metricsPrefix matches what Prometheus accepts at the beginning of a name.
+var metricsPrefix = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]*$`)
+
+var metricsPrefixOption = func() entry[Peregrine] {
+	e := text("metrics_prefix", func(p *Peregrine) *string { return &p.MetricsPrefix },
+		Spec{Unset: "`gnatsd` and `jetstream`", Range: "letters, digits and `_`, with no digit first",
+			Doc: "First word of the metrics that prometheus-nats-exporter has, like its `-prefix`. The Helm chart of NATS uses `nats`."})
+	read := e.read
+	e.read = func(r *reader, k key, p *Peregrine) {
+		if read(r, k, p); p.MetricsPrefix != "" && !metricsPrefix.MatchString(p.MetricsPrefix) {
+			r.errorf(k.Value, "metrics_prefix may have only letters, digits and _, with no digit first, not %q", p.MetricsPrefix)
+		}
+	}
+	return e
+}()

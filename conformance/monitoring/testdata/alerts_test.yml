@@ -1,0 +1,22 @@
+# For promtool test rules: the alerts whose expressions are more than a threshold.
+rule_files: [../../../packaging/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'peregrine_cluster_peers{instance="a"}', values: 2x5 1x20}
+      - {series: 'peregrine_cluster_peers{instance="b"}', values: 2x5 1 2x20}
+      - {series: 'peregrine_disk_size_bytes{instance="a"}', values: 1000x30}
+      - {series: 'peregrine_disk_free_bytes{instance="a"}', values: 390-5x30}
+      - {series: 'peregrine_disk_size_bytes{instance="b"}', values: 1000x30}
+      - {series: 'peregrine_disk_free_bytes{instance="b"}', values: 200x30}
+      - {series: 'jetstream_consumer_num_pending{instance="a"}', values: 20000+100x30}
+      - {series: 'jetstream_consumer_num_pending{instance="b"}', values: 20000-100x30}
+      - {series: 'gnatsd_varz_connections{instance="b"}', values: 5x30}
+      - {series: 'gnatsd_varz_max_connections{instance="b"}', values: 0x30}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PeregrineLostPeer", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineDiskFilling", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineConsumerFallingBehind", instance="a"}', value: 1}

@@ -1,0 +1,66 @@
+package leader
+
+import (
+	"peregrine/internal/survey"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/origin"
+	"peregrine/jetstream/store"
+)
+
+// surveyCost is the cost of one consumer in a survey, for store.Messages.Spend.
+const surveyCost = 3
+
+// Survey describes the stream for the metrics and the dashboard. Unlike a Report, it reads nothing
+// from disk and allocates nothing for a single consumer. It may pause. The consumers are in no order,
+// because sorting cannot pause.
+func (s *Stream) Survey() survey.Stream {
+	cfg, messages := s.rules.Config(), s.rules.Messages()
+	out := survey.Stream{
+		Account: s.handle.Account.Name, Name: s.handle.Name, Subjects: cfg.Subjects, InMemory: cfg.Storage == api.StorageMemory,
+		Leader: s.env.ServerName, MaxMsgs: cfg.MaxMsgs, MaxBytes: cfg.MaxBytes,
+		Consumers: make([]survey.Consumer, 0, len(s.consumers)),
+	}
+	out.Msgs, out.Bytes = messages.Held()
+	out.NumSubjects, _ = messages.NumSubjects(store.Filter{})
+	if first, last := messages.Bounds(); last > 0 {
+		out.FirstSeq, out.LastSeq = uint64(first), uint64(last)
+	}
+	if cfg.Mirror != nil {
+		out.Origins = s.appendOrigin(out.Origins, cfg.Mirror, true)
+	}
+	for _, source := range cfg.Sources {
+		out.Origins = s.appendOrigin(out.Origins, source, false)
+	}
+	for _, c := range s.consumers {
+		if messages.Spend(surveyCost); !c.handle.Hidden {
+			out.Consumers = append(out.Consumers, c.survey())
+		}
+	}
+	return out
+}
+
+func (s *Stream) appendOrigin(list []survey.Origin, cfg *api.StreamSource, mirror bool) []survey.Origin {
+	src := s.sources[origin.IndexName(cfg)]
+	if src == nil {
+		return list
+	}
+	info := src.link.Info(s.set.now)
+	o := survey.Origin{Mirror: mirror, Name: info.Name, Lag: info.Lag, Silent: info.Active}
+	if info.External != nil {
+		o.API, o.Deliver = info.External.APIPrefix, info.External.DeliverPrefix
+	}
+	return append(list, o)
+}
+
+func (c *Consumer) survey() survey.Consumer {
+	st := c.rules.Info(c.set.now)
+	return survey.Consumer{
+		Name: c.handle.Name, Description: c.config.Description, Push: c.config.IsPush(), Paused: st.PausedUntil != 0,
+		Delivered: surveyPosition(st.Delivered), LastDelivery: st.LastDelivery, AckFloor: surveyPosition(st.AckFloor), LastAck: st.LastAck,
+		Pending: st.Rest, AckPending: int32(st.AckPending), Redelivered: int32(st.Redelivered), Waiting: int32(st.Waiting),
+	}
+}
+
+func surveyPosition(p store.Position) survey.Position {
+	return survey.Position{Consumer: uint64(p.Delivery), Stream: uint64(p.Stream)}
+}

@@ -1,0 +1,71 @@
+package jetstream
+
+import (
+	"cmp"
+	"slices"
+
+	"peregrine/internal/survey"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/leader"
+)
+
+// surveyPiece is the number of streams and consumers that a survey visits in one turn of the
+// shards. A stream with more consumers is a piece of its own, and pauses.
+const surveyPiece = 512
+
+// Survey returns all streams and consumers for the metrics and the dashboard. The names of accounts
+// are left to the caller. Like Totals, it waits for the shards.
+func (js *JetStream) Survey() *survey.JetStream {
+	o, calls, accounts := js.Options(), js.directory.Calls(), js.directory.Enabled()
+	memory, storage := js.directory.Usage()
+	s := &survey.JetStream{
+		Domain: o.Domain, Memory: int64(memory), MemoryMax: o.MaxMemory, Storage: int64(storage), StorageMax: o.MaxStorage,
+		APILevel: api.APILevel, APIRequests: calls.Total, APIErrors: calls.Errors, Log: js.engine.Log().Survey(),
+	}
+	if space, err := js.engine.Space(); err == nil {
+		s.Disk = &survey.Disk{Size: space.Total, Free: space.Free, Full: js.engine.DiskFull()}
+	}
+	for _, a := range accounts {
+		memory, storage := a.Usage()
+		if limits := a.Limits(); limits != nil {
+			s.Accounts = append(s.Accounts, survey.JetStreamAccount{
+				ID: a.Name, Memory: int64(memory), MemoryMax: limits.MaxMemory, Storage: int64(storage), StorageMax: limits.MaxStorage,
+			})
+		}
+	}
+	type listing struct {
+		streams         []*host.Stream
+		memory, storage uint64 // reserved
+	}
+	l := ask(js, func(answer func(listing)) {
+		var l listing
+		l.memory, l.storage = js.controller.Reserved()
+		for _, a := range s.Accounts {
+			l.streams = append(l.streams, js.controller.Streams(a.ID)...)
+		}
+		answer(l)
+	})
+	s.MemoryReserved, s.StorageReserved, s.Streams = int64(l.memory), int64(l.storage), js.surveyStreams(l.streams)
+	return s
+}
+
+// surveyStreams asks for one piece after the other, so that the shards do other work in between.
+func (js *JetStream) surveyStreams(left []*host.Stream) []survey.Stream {
+	all := make([]survey.Stream, 0, len(left))
+	for len(left) > 0 {
+		n := 0
+		for room := surveyPiece; room > 0 && n < len(left); n++ {
+			room -= 1 + left[n].Handle().CountConsumers()
+		}
+		piece := left[:n]
+		left = left[n:]
+		for _, s := range ask(js, func(answer func([]survey.Stream)) { host.Gather(piece, (*leader.Stream).Survey, answer) }) {
+			if s.Name != "" { // else the stream was deleted meanwhile
+				slices.SortFunc(s.Consumers, func(a, b survey.Consumer) int { return cmp.Compare(a.Name, b.Name) })
+				all = append(all, s)
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,82 @@
+package dashboard
+
+import (
+	"context"
+	"time"
+
+	"peregrine/internal/survey"
+	"peregrine/monitor/internal/sample"
+)
+
+// status is the body of api/status.
+type status struct {
+	Server    *survey.Server `json:"server"`
+	JetStream *jetStream     `json:"jetstream"` // nil if JetStream is off or has not answered yet
+	Peers     []peer         `json:"peers"`
+	Links     int            `json:"links"`
+	Findings  []finding      `json:"findings"` // the critical ones first
+}
+
+// jetStream has the sums of a survey of JetStream.
+type jetStream struct {
+	At         time.Time    `json:"at"`
+	Streams    int          `json:"streams"`
+	Consumers  int          `json:"consumers"`
+	Msgs       uint64       `json:"msgs"`
+	Lag        uint64       `json:"lag"`
+	Stalled    int          `json:"stalled"`
+	Memory     int64        `json:"memory"`
+	MemoryMax  int64        `json:"memory_max"`
+	Storage    int64        `json:"storage"`
+	StorageMax int64        `json:"storage_max"`
+	Disk       *survey.Disk `json:"disk"`
+	Log        survey.Log   `json:"log"`
+
+	worst   consumerRow    // the stalled consumer with the largest lag
+	largest *survey.Stream // of those in files; nil if there is none
+	silent  *survey.Stream // a stream whose origin does not answer; nil if there is none
+}
+
+// originSilence is the time after which an origin counts as lost. It sends a heartbeat every second.
+const originSilence = 30 * time.Second
+
+func sumUp(r sample.Result[*survey.JetStream]) *jetStream {
+	js := r.Value
+	if js == nil {
+		return nil
+	}
+	sum := &jetStream{
+		At: r.At, Streams: len(js.Streams), Memory: js.Memory, MemoryMax: js.MemoryMax, Storage: js.Storage, StorageMax: js.StorageMax,
+		Disk: js.Disk, Log: js.Log,
+	}
+	for i := range js.Streams {
+		s := &js.Streams[i]
+		sum.Consumers, sum.Msgs = sum.Consumers+len(s.Consumers), sum.Msgs+s.Msgs
+		if !s.InMemory && (sum.largest == nil || s.Bytes > sum.largest.Bytes) {
+			sum.largest = s
+		}
+		for _, o := range s.Origins {
+			if o.Silent >= originSilence {
+				sum.silent = s
+			}
+		}
+		for k := range s.Consumers {
+			c := &s.Consumers[k]
+			sum.Lag += c.Lag()
+			if d := sample.Stalled(c, r.At); d > 0 {
+				if sum.Stalled++; sum.Stalled == 1 || c.Lag() > sum.worst.Lag() {
+					sum.worst = consumerRow{c, s, d}
+				}
+			}
+		}
+	}
+	return sum
+}
+
+func (h *handler) status(ctx context.Context) *status {
+	open, js := h.sampler.Open(ctx, surveyAge), h.sampler.Streams(ctx, surveyAge)
+	server := h.sampler.Server()
+	c := &checkup{server: server, conns: open.Value, jetStream: sumUp(js), loopsOverdue: open.Overdue, shardsOverdue: js.Overdue}
+	c.changes = h.observer.observe(server)
+	return &status{Server: server, JetStream: c.jetStream, Peers: c.peers, Links: len(server.Links), Findings: c.run()}
+}

@@ -1,0 +1,74 @@
+// Asks the server. The types follow status.go and table.go; durations are nanoseconds.
+
+/** @typedef {{bounds: number[] | null, counts: number[] | null, sum: number}} Histogram */
+/** @typedef {{in_msgs: number, in_bytes: number, out_msgs: number, out_bytes: number}} Traffic */
+
+/**
+ * @typedef {object} Worker An event loop or a shard.
+ * @property {number} id
+ * @property {number} longest_turn
+ * @property {Histogram} turns Its sum is the time for which the worker was busy.
+ * @property {number} cpu The CPU that it is pinned to, or -1.
+ * @property {number} connections
+ * @property {number} stalls
+ */
+
+/**
+ * @typedef {Traffic & {
+ *   id: string, name: string, version: string, nats_version: string, engine: string, cluster: string, port: number,
+ *   start: string, now: string, jetstream: boolean, cpu_time: number, memory: number, memory_limit: number,
+ *   connections: number, connections_max: number, subscriptions: number, slow_consumers: number,
+ *   outbound: number, outbound_limit: number, mqtt: boolean, mqtt_sessions: number, loops: Worker[], shards: Worker[]
+ * }} Server
+ */
+
+/**
+ * @typedef {object} JetStream
+ * @property {string} at The time of the survey.
+ * @property {number} streams
+ * @property {number} consumers
+ * @property {number} msgs
+ * @property {number} lag
+ * @property {number} stalled
+ * @property {number} memory
+ * @property {number} memory_max
+ * @property {number} storage
+ * @property {number} storage_max
+ * @property {{size: number, free: number, full: boolean} | null} disk
+ * @property {{size: number, written: number, syncs: Histogram, commits: Histogram}} log
+ */
+
+/** @typedef {Traffic & {name: string, routes: number, rtt: number, pending: number, seen: string}} Peer */
+/** @typedef {{critical: boolean, title: string, advice: string, link: string}} Finding */
+/** @typedef {{server: Server, jetstream: JetStream | null, peers: Peer[], links: number, findings: Finding[]}} Status */
+
+/** @typedef {Record<string, any>} Row Texts and numbers by the keys of the columns in tables.go. */
+/** @typedef {{total: number, matched: number, offset: number, rows: Row[]}} Rows */
+
+/** The time in milliseconds after which a request has failed. The server waits for its parts for less. */
+const patience = 6000;
+
+/** The server has understood a request and refuses it. The message is for the user. */
+export class Refusal extends Error {}
+
+/** @param {string} path */
+async function get(path) {
+  const response = await fetch(path, { signal: AbortSignal.timeout(patience) });
+  if (response.status === 400) throw new Refusal((await response.text()).trim());
+  if (!response.ok) throw new Error(`HTTP status ${response.status}`);
+  return response.json();
+}
+
+/** @returns {Promise<Status>} */
+export function getStatus() {
+  return get('api/status');
+}
+
+/**
+ * @param {string} table
+ * @param {URLSearchParams} parameters
+ * @returns {Promise<Rows>}
+ */
+export function getRows(table, parameters) {
+  return get(`api/table/${table}?${parameters}`);
+}

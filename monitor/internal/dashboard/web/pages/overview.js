@@ -1,0 +1,71 @@
+// Answers: is the server healthy, and if not, why?
+
+import { chart } from '../chart.js';
+import { h, render, svg } from '../dom.js';
+import { byteRate, bytes, compact, count, none, percent, plural, rate } from '../format.js';
+import { link } from '../route.js';
+import { last, rates } from '../samples.js';
+import { topList } from '../table.js';
+import { tile } from '../widgets.js';
+import { slowReceivers, topSenders } from './connections.js';
+import { mostBehind } from './consumers.js';
+import { largestStreams } from './streams.js';
+
+/** @import { Finding, Status } from '../api.js' */
+/** @import { Page } from '../main.js' */
+
+const icons = { good: 'm6.5 10.2 2.5 2.5 4.5-5', warning: 'M10 6v4.5M10 13.6v.1', critical: 'm7.3 7.3 5.4 5.4m0-5.4-5.4 5.4' };
+
+/**
+ * @param {keyof typeof icons} tone
+ * @param {Omit<Finding, 'critical'>} finding
+ */
+function verdict(tone, finding) {
+  return h('li', { class: tone },
+    svg('svg', { viewBox: '0 0 20 20', role: 'img', 'aria-label': tone }, svg('circle', { cx: 10, cy: 10, r: 8 }), svg('path', { d: icons[tone] })),
+    h('div', {}, h('strong', {}, finding.title), h('p', {}, finding.advice)),
+    finding.link.startsWith('#/') && h('a', { href: finding.link }, 'Details'));
+}
+
+/** @param {Status} status */
+function verdicts({ findings }) {
+  if (findings.length > 0) return findings.map((finding) => verdict(finding.critical ? 'critical' : 'warning', finding));
+  return [verdict('good', { title: 'Everything is in order', advice: 'The health check passes, no link is lost, nobody is stalled, and no limit is near.', link: '' })];
+}
+
+/** @param {Status} status */
+function tiles({ server, jetstream }) {
+  const cpu = server.cpu_time > 0 ? last(rates((s) => s.cpu_time / 1e9)) : undefined;
+  const received = last(rates((s) => s.in_msgs));
+  return [
+    tile('Connections', count(server.connections), server.mqtt ? plural(server.mqtt_sessions, 'MQTT session') : plural(server.subscriptions, 'subscription'), link('connections')),
+    tile('Messages in', received === undefined ? none : rate(received), `${compact(server.in_msgs)} since the start`, link('connections')),
+    tile('Slow consumers', count(server.slow_consumers), 'since the start', link('closed', { q: 'slow' })),
+    tile('Streams', jetstream ? count(jetstream.streams) : none, jetstream ? plural(jetstream.consumers, 'consumer') : !server.jetstream && 'JetStream is off', link('streams')),
+    tile('CPU', cpu === undefined ? none : percent(cpu), 'of one core', link('loops')),
+    tile('Memory', bytes(server.memory), server.memory_limit > 0 ? `limit ${bytes(server.memory_limit)}` : 'resident'),
+  ];
+}
+
+/**
+ * @param {Status} first
+ * @returns {Page}
+ */
+export function overview(first) {
+  const [findings, figures] = [h('ul', { class: 'findings' }), h('div', { class: 'tiles' })];
+  const charts = [
+    chart('Messages', { format: rate, least: 10 }, () => [{ name: 'In', points: rates((s) => s.in_msgs) }, { name: 'Out', points: rates((s) => s.out_msgs) }]),
+    chart('Data', { format: byteRate, least: 1024, binary: true }, () => [{ name: 'In', points: rates((s) => s.in_bytes) }, { name: 'Out', points: rates((s) => s.out_bytes) }]),
+  ];
+  const lists = [topList('Top senders', topSenders), topList('Slow receivers', slowReceivers)];
+  if (first.server.jetstream) lists.push(topList('Consumers with the most lag', mostBehind), topList('Largest streams', largestStreams));
+  return {
+    elements: [findings, figures, h('div', { class: 'pair' }, ...[...charts, ...lists].map((part) => part.element))],
+    update(status) {
+      render(findings, ...verdicts(status));
+      render(figures, ...tiles(status));
+      for (const c of charts) c.update();
+    },
+    refresh: () => Promise.all(lists.map((list) => list.refresh())),
+  };
+}

@@ -1,0 +1,84 @@
+// Answers: is the disk filling, and by which stream?
+
+import { chart } from '../chart.js';
+import { minor, number, text } from '../columns.js';
+import { h, render } from '../dom.js';
+import { age, byteRate, bytes, count, duration, none, rate, signed } from '../format.js';
+import { link } from '../route.js';
+import { means, surveyed } from '../samples.js';
+import { fullTable } from '../table.js';
+import { card, empty, gauge, jetStreamOff, meter, name, twoLines } from '../widgets.js';
+import { natsCommand } from './connections.js';
+
+/** @import { JetStream, Status } from '../api.js' */
+/** @import { Page } from '../main.js' */
+/** @import { Table } from '../table.js' */
+
+const stream = text('name', 'Stream', (row) =>
+  twoLines(name(row.name, link('consumers', { 'is.stream': row.name, 'is.account': row.account })), row.account, row.subjects, row.origins && `copies ${row.origins}`));
+const size = number('bytes', 'Size', bytes);
+const growth = number('growth', 'Growth', signed(byteRate), 'Change of the size per second');
+const noStreams = () => empty('There are no streams', 'A stream stores the messages of its subjects. Create one:', natsCommand("stream add ORDERS --subjects 'orders.>' --defaults"));
+
+/** @type {Table} */
+export const largestStreams = {
+  source: 'streams', sort: '-bytes', columns: [stream, size, minor(growth)],
+  empty: () => empty('No messages are stored', 'Streams appear here when they have messages.'),
+};
+
+/** The time in milliseconds over which growth is measured for a forecast. */
+const forecastSpan = 10_000;
+
+/**
+ * Says when the streams will reach their limit or fill the disk.
+ * @param {JetStream} js
+ */
+function forecast(js) {
+  const sizes = surveyed((survey) => survey.storage);
+  const span = (sizes.at(-1)?.time ?? 0) - sizes[0].time;
+  if (js.disk?.full) return 'The disk is full. New messages are refused.';
+  if (span < forecastSpan) return 'Measuring the growth…';
+  const grown = js.storage - sizes[0].value;
+  if (grown <= 0) return `Streams have not grown in the last ${age(span)}.`;
+  const room = Math.min(js.storage_max - js.storage, js.disk?.free ?? Infinity);
+  const left = (room / grown) * span;
+  return `Streams grow by ${byteRate((1000 * grown) / span)}. At that rate there is room for ${left > 365 * 864e5 ? 'more than a year' : age(left)}.`;
+}
+
+/** @param {JetStream} js */
+function space(js) {
+  return [
+    js.disk && meter('Disk', js.disk.size - js.disk.free, js.disk.size, bytes),
+    meter('Streams in files', js.storage, js.storage_max, bytes),
+    meter('Streams in memory', js.memory, js.memory_max, bytes),
+    h('p', { class: 'note' }, forecast(js)),
+  ];
+}
+
+/**
+ * @param {Status} first
+ * @returns {Page}
+ */
+export function streams(first) {
+  if (!first.server.jetstream) return { elements: [h('section', { class: 'card' }, jetStreamOff())] };
+  const meters = h('div', { class: 'meters' });
+  const syncs = chart('Mean latency of the disk', { format: duration, least: 1e6 }, () => [
+    { name: 'Sync', points: means((js) => js.log.syncs) }, { name: 'Commit', points: means((js) => js.log.commits) },
+  ]);
+  const table = fullTable('streams', {
+    source: 'streams', sort: '-bytes', empty: noStreams,
+    columns: [
+      stream, minor(text('storage', 'Storage', (row) => row.storage)), size, growth, minor(number('msgs', 'Messages', count)), minor(number('rate', 'New', rate, 'New messages per second')),
+      minor({ ...number('used', 'Of its limit', count, 'Use of max_bytes or max_msgs'), cell: (row) => (row.used < 0 ? h('span', { class: 'faint' }, none) : gauge(row.used, false)) }),
+      minor(number('origin_lag', 'To copy', count, 'Messages of mirrored or sourced streams that are not copied yet')), minor(number('consumers', 'Consumers', count)),
+    ],
+  });
+  return {
+    elements: [h('div', { class: 'pair' }, card('Space', null, meters), syncs.element), table.element],
+    update({ jetstream }) {
+      if (jetstream) render(meters, ...space(jetstream));
+      syncs.update();
+    },
+    refresh: table.refresh,
+  };
+}

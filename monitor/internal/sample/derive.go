@@ -1,0 +1,114 @@
+package sample
+
+import (
+	"cmp"
+	"time"
+
+	"peregrine/internal/survey"
+)
+
+const (
+	// rateSpan is the shortest time over which a rate is measured.
+	rateSpan = time.Second
+	// stalledAfter is the time without progress from which a consumer counts as stalled.
+	stalledAfter = 5 * time.Second
+)
+
+// baselines keeps two earlier surveys, so that one of them is at least rateSpan old however
+// often surveys are taken.
+type baselines[T any] struct {
+	older, newer     T
+	olderAt, newerAt time.Time
+}
+
+// next notes a new survey and returns its baseline. at is zero if there is none yet.
+func (b *baselines[T]) next(value T, now time.Time) (baseline T, at time.Time) {
+	if b.newerAt.IsZero() || now.Sub(b.newerAt) >= rateSpan {
+		b.older, b.olderAt, b.newer, b.newerAt = b.newer, b.newerAt, value, now
+	}
+	return b.older, b.olderAt
+}
+
+// deriveConns fills the rates of conns. A connection that the baseline lacks is measured from
+// the moment at which it was opened.
+func deriveConns(conns, before []survey.Conn, at, now time.Time) {
+	if at.IsZero() {
+		return
+	}
+	index := make(map[uint64]int32, len(before))
+	for i := range before {
+		index[before[i].ID] = int32(i)
+	}
+	for i := range conns {
+		c := &conns[i]
+		was, span := survey.Traffic{}, max(time.Duration(now.UnixNano()-c.Opened), rateSpan)
+		if k, known := index[c.ID]; known {
+			was, span = before[k].Traffic, now.Sub(at)
+		}
+		c.Rates = survey.Rates{
+			InMsgs: rate(c.InMsgs-was.InMsgs, span), InBytes: rate(c.InBytes-was.InBytes, span),
+			OutMsgs: rate(c.OutMsgs-was.OutMsgs, span), OutBytes: rate(c.OutBytes-was.OutBytes, span),
+		}
+	}
+}
+
+func rate(change int64, span time.Duration) float32 { return float32(float64(change) / span.Seconds()) }
+
+// deriveStreams fills the derived fields of streams and consumers. It relies on their order.
+func deriveStreams(js, before *survey.JetStream, at, now time.Time) {
+	var old []survey.Stream
+	if before != nil {
+		old = before.Streams
+	}
+	span := now.Sub(at)
+	for i := range js.Streams {
+		s := &js.Streams[i]
+		for len(old) > 0 && cmp.Or(cmp.Compare(old[0].Account, s.Account), cmp.Compare(old[0].Name, s.Name)) < 0 {
+			old = old[1:]
+		}
+		var consumers []survey.Consumer
+		// A smaller sequence shows a new stream with the same name.
+		if len(old) > 0 && old[0].Account == s.Account && old[0].Name == s.Name && old[0].LastSeq <= s.LastSeq {
+			s.MsgRate, s.Growth = rate(int64(s.LastSeq-old[0].LastSeq), span), rate(int64(s.Bytes-old[0].Bytes), span)
+			consumers = old[0].Consumers
+		}
+		deriveConsumers(s.Consumers, consumers, span, now.UnixNano())
+	}
+}
+
+func deriveConsumers(consumers, old []survey.Consumer, span time.Duration, now int64) {
+	for i := range consumers {
+		c := &consumers[i]
+		for len(old) > 0 && old[0].Name < c.Name {
+			old = old[1:]
+		}
+		// A message that is delivered once and awaits its acknowledgement may just take long.
+		if !c.Paused && (c.Pending > 0 || c.AckPending > 0 && c.Redelivered > 0) {
+			c.StuckSince = now
+		}
+		if len(old) == 0 || old[0].Name != c.Name || old[0].Delivered.Consumer > c.Delivered.Consumer {
+			continue
+		}
+		was := &old[0]
+		c.DeliveryRate, c.LagGrowth = rate(int64(c.Delivered.Consumer-was.Delivered.Consumer), span), rate(int64(c.Lag()-was.Lag()), span)
+		if c.StuckSince != 0 && was.StuckSince != 0 && !progressed(c, was) {
+			c.StuckSince = was.StuckSince
+		}
+	}
+}
+
+// progressed reports whether a consumer has finished a message. Deliveries count only if they
+// need no acknowledgement.
+func progressed(c, was *survey.Consumer) bool {
+	return c.LastAck != was.LastAck || c.AckFloor.Consumer != was.AckFloor.Consumer ||
+		c.AckPending == 0 && c.Delivered.Consumer != was.Delivered.Consumer
+}
+
+// Stalled returns for how long a consumer in the survey of the given time has had work and made
+// no progress. It returns 0 if that is too short to matter.
+func Stalled(c *survey.Consumer, at time.Time) time.Duration {
+	if d := time.Duration(at.UnixNano() - c.StuckSince); c.StuckSince != 0 && d >= stalledAfter {
+		return d
+	}
+	return 0
+}

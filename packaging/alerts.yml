@@ -1,0 +1,121 @@
+# Alert rules for Prometheus. Name this file in rule_files, and call the scrape job "peregrine".
+# With metrics_prefix, replace gnatsd_ and jetstream_ by that prefix.
+groups:
+  - name: peregrine
+    rules:
+      - alert: PeregrineDown
+        expr: up{job="peregrine"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          description: "Check that the server runs and that Prometheus reaches its monitoring port."
+      - alert: PeregrineUnhealthy
+        expr: peregrine_healthy == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The health check of {{ $labels.instance }} fails"
+          description: "Open /dashboard/ or /healthz on the monitoring port; both name the reason."
+      - alert: PeregrineLostPeer
+        expr: peregrine_cluster_peers < max_over_time(peregrine_cluster_peers[1h])
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has routes to fewer servers than within the last hour"
+          description: "Find the missing server on the dashboard's page Cluster, and check that it runs and is reachable."
+      - alert: PeregrineLostLink
+        expr: peregrine_lost_gateways + peregrine_lost_hubs > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A gateway or leaf node remote of {{ $labels.instance }} is not connected"
+          description: "Read the connection error in the log, and check the other side and the credentials."
+      - alert: PeregrineSlowConsumers
+        expr: increase(peregrine_slow_consumers_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has had slow consumers"
+          description: "Find the client among the closed connections, and make it faster or spread its work over a queue group."
+      - alert: PeregrinePublishersSlowed
+        expr: sum without (loop) (rate(peregrine_loop_stalled_seconds_total[5m])) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} slows publishers down"
+          description: "Sort the dashboard's connections by waiting bytes to find the receiver that cannot keep up."
+      - alert: PeregrineOutboundMemory
+        expr: peregrine_outbound_bytes / peregrine_outbound_limit_bytes > 0.75
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Waiting messages on {{ $labels.instance }} use {{ $value | humanizePercentage }} of outbound_limit"
+          description: "Find the clients with the most waiting bytes before the server closes them, or raise the limit."
+      - alert: PeregrineConnectionLimit
+        expr: gnatsd_varz_connections / (gnatsd_varz_max_connections > 0) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of max_connections"
+          description: "Raise max_connections, or find the application that opens too many connections."
+      - alert: PeregrineLoopBusy
+        expr: rate(peregrine_loop_busy_seconds_total[5m]) > 0.9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Event loop {{ $labels.loop }} of {{ $labels.instance }} is always busy"
+          description: "Spread the traffic over more connections if other loops are idle, and add CPUs otherwise."
+      - alert: PeregrineShardBusy
+        expr: rate(peregrine_shard_busy_seconds_total[5m]) > 0.9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} is always busy"
+          description: "Spread the traffic over more streams, because one stream runs on one shard."
+      - alert: PeregrineDiskFilling
+        expr: peregrine_disk_free_bytes / peregrine_disk_size_bytes < 0.1 or (predict_linear(peregrine_disk_free_bytes[1h], 4 * 3600) < 0 and peregrine_disk_free_bytes / peregrine_disk_size_bytes < 0.4)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is nearly full, or will be within four hours"
+          description: "Enlarge the disk, or lower the limits of the stream that grows most on the dashboard's page Streams."
+      - alert: PeregrineStorageLimit
+        expr: peregrine_storage_used_bytes / peregrine_storage_limit_bytes > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Streams on {{ $labels.instance }} use {{ $value | humanizePercentage }} of max_file_store"
+          description: "Raise max_file_store or lower the limits of streams before publishes are refused."
+      - alert: PeregrineSlowDisk
+        expr: histogram_quantile(0.99, rate(peregrine_log_sync_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Syncs on {{ $labels.instance }} take {{ $value | humanizeDuration }}"
+          description: "Look for other users of the disk and for throttling by its provider, because every acknowledgement waits for a sync."
+      - alert: PeregrineConsumerStalled
+        expr: peregrine_consumer_stalled_seconds > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} makes no progress"
+          description: "Check that its application runs and acknowledges messages, or delete the consumer if nobody needs it."
+      - alert: PeregrineConsumerFallingBehind
+        expr: jetstream_consumer_num_pending > 10000 and deriv(jetstream_consumer_num_pending[10m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} is falling behind"
+          description: "Add workers to the consumer, or raise its max_ack_pending if it is at that limit."
+      - alert: PeregrineCertificateExpires
+        expr: peregrine_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate for {{ $labels.listener }} connections of {{ $labels.instance }} expires within two weeks"
+          description: "Replace the certificate and reload the configuration."
+      - alert: PeregrineMetricsLeftOut
+        expr: peregrine_metrics_left_out > 0
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $value }} {{ $labels.kind }} of {{ $labels.instance }} have no series"
+          description: "Raise metrics_limit if you need series for all of them."
