@@ -50,10 +50,12 @@ type Group struct {
 	reloading bool       // the content is invalid, and will be replaced
 	reloadDue bool       // raft has named the index, and no worker has begun
 	reloadTo  raft.Index // that index
-	suspended bool       // a snapshot changes the content, so entries and checkpoints wait
-	stalled   bool       // raft waits for Resume
-	stopDue   bool       // the application has not heard of err yet
-	dirty     bool       // in the shard's list
+	intake    *Intake
+	long      *longReplay
+	replayed  bool // long has applied the entry that raft offers next
+	stalled   bool // raft waits for Resume
+	stopDue   bool // the application has not heard of err yet
+	dirty     bool // in the shard's list
 }
 
 // A GroupSpec describes the local replica of a group.
@@ -85,7 +87,7 @@ type GroupApp interface {
 	// its own changes have turned out to be committed.
 	Applied(Change)
 	// Replaced reports that a reload or a snapshot has replaced the content. The StreamAsset is the
-	// same, but its Messages and all its consumers are new objects.
+	// same, but all its consumers are new objects, and perhaps its Messages.
 	Replaced()
 	// SendSnapshot and Changed are those of raft.Machine.
 	SendSnapshot(to raft.ReplicaID)
@@ -219,7 +221,7 @@ func (g *Group) Leads() bool { return g.leads }
 
 // Readable reports whether a follower may answer reads that tolerate a lag.
 func (g *Group) Readable() bool {
-	return g.err == nil && g.raft != nil && !g.reloading && !g.suspended && len(g.open) == 0 && g.raft.Current()
+	return g.err == nil && g.raft != nil && !g.reloading && !g.suspended() && len(g.open) == 0 && g.raft.Current()
 }
 
 // SetApp sets the application. If the group leads already, SetApp calls Lead.
@@ -291,12 +293,16 @@ func (g *Group) close(err error) {
 
 // discard makes the content read-only, and gives up its changes that are not proposed.
 func (g *Group) discard(reason error) {
-	g.content.live = false
+	g.endLong()
+	g.content.live, g.replayed = false, false
 	g.content.messages.Stop(reason)
 	g.mark++ // later output has seen these changes
 	g.dropOpen()
-	g.cancelCheckpoint()
+	g.cancelCheckpoint(reason)
 	g.stream.shard.timers.set(g.stream, 0)
+	if in := g.intake; in != nil && (g.suspended() || g.err != nil) {
+		in.end(reason)
+	}
 }
 
 // groupMachine is a group as the raft.Machine of its replica.
@@ -308,7 +314,7 @@ func (m *groupMachine) Apply(e raft.Entry) (done bool) {
 	switch {
 	case g.reloading:
 		return false
-	case st.paused() || g.suspended:
+	case !g.replayed && st.paused() || g.suspended() || g.long != nil:
 		g.stalled = true
 		g.touch()
 		return false
@@ -316,9 +322,24 @@ func (m *groupMachine) Apply(e raft.Entry) (done bool) {
 		g.reload()
 		return false
 	}
-	if c.apply(e); c.err != nil {
+	switch {
+	case g.replayed:
+		g.replayed = false
+	case hasFlag(e.Data, entryLong):
+		g.beginLong(func(pace func(int)) { c.applyPaced(e, pace) }, func() {
+			g.replayed = true
+			g.raft.Resume()
+		})
+		return false
+	default:
+		c.apply(e)
+	}
+	if c.err != nil {
 		g.Stop(failure(c.err))
 		return false
+	}
+	if st.want {
+		st.shard.enqueue(&st.asset)
 	}
 	st.wrote(c.applied.bytes, c.applied.retimed)
 	st.space.known = false

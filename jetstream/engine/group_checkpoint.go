@@ -17,10 +17,10 @@ import (
 //	End: capture ─▶ write blocks ─▶ raft has committed the index ─▶ state with Attachment ─▶ Need
 //	                                 └─ or the group reloads, and the store is dropped
 type checkpoints struct {
-	next      *groupCheckpoint         // has begun and is not durable; nil: none
-	capturing bool                     // raft has not committed the index of next
-	fullSince int64                    // time since which next waits while the log is full; 0: not
-	waiters   []func(*groupCheckpoint) // wait for a checkpoint that has not begun
+	captured  *groupCheckpoint // waits until raft has committed its index; nil: none
+	next      *groupCheckpoint // has begun and is not durable; nil: none
+	fullSince int64            // time since which captured waits while the log is full; 0: not
+	snapshots []*Snapshot      // wait for a capture
 
 	// Only for a stream in memory.
 	wanted bool
@@ -29,10 +29,10 @@ type checkpoints struct {
 
 // groupCheckpoint is a group at one index.
 type groupCheckpoint struct {
-	raft    raft.Checkpoint
-	content *frozenContent
-	thaw    func(store.Options) *store.Messages // only for a stream in memory
-	waiters []func(*groupCheckpoint)
+	raft      raft.Checkpoint
+	content   *frozenContent
+	thaw      func(store.Options) *store.Messages // only for a stream in memory
+	snapshots []*Snapshot                         // if there are some, it is not stored
 }
 
 const (
@@ -79,23 +79,12 @@ func (c *groupContent) restore(attachment []byte) (raftState []byte, err error) 
 	}
 	raftState, records, err := readAttachment(attachment)
 	if err == nil {
-		_, err = c.replay(0, records)
+		_, err = c.replay(store.Origin{}, records)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("engine: checkpoint of group %d: %w", c.group.spec.Group, err)
 	}
 	return raftState, nil
-}
-
-// afterCheckpoint requests a checkpoint that begins from now on. f gets it when it is durable, or nil
-// if the group reloads or stops first.
-func (g *Group) afterCheckpoint(f func(*groupCheckpoint)) {
-	if !g.content.live {
-		f(nil)
-		return
-	}
-	g.waiters = append(g.waiters, f)
-	g.wantCheckpoint()
 }
 
 func (g *Group) wantCheckpoint() {
@@ -112,32 +101,43 @@ func (g *Group) wantCheckpoint() {
 // mayWork reports whether the store of a group may get a job or begin a checkpoint. Each event that
 // changes the answer puts the stream into the shard's queue again.
 func (g *Group) mayWork() bool {
-	st := g.stream
+	st, s := g.stream, g.stream.shard
 	switch {
 	case g.raft == nil:
-		if oldest := st.owner.Oldest(); oldest != 0 && oldest < st.before {
-			g.Stop(fmt.Errorf("the log is needed, and shard %d replicates nothing", st.shard.index))
+		if st.keepsLog() {
+			g.Stop(fmt.Errorf("the log is needed, and shard %d replicates nothing", s.index))
 		}
 		return false
-	case g.capturing || g.suspended && g.next == nil:
+	case g.installing():
+		return true
+	case g.suspended(): // its jobs only write blocks
+		if j := st.job(); j != nil {
+			st.busy = true
+			s.submit(j.Run, func() { s.done(&st.asset, j) })
+		}
+		return false
+	case g.captured != nil || g.replayed:
 		return false
 	}
-	return !st.shard.closing || g.next != nil || !g.raft.Ahead()
+	return !s.closing || g.next != nil || !g.raft.Ahead()
 }
 
-// beginCheckpoint captures everything except the messages. The caller has proposed all changes.
-func (g *Group) beginCheckpoint() {
-	g.capturing = true // after an error, until the reload
+// mayCapture reports whether the content is that of one index, and raft is free for a capture.
+func (g *Group) mayCapture() bool {
+	return g.content.live && g.captured == nil && !g.suspended() && !g.replayed && g.long == nil && !g.stream.paused()
+}
+
+// capture takes everything except the messages, and asks raft for the commit of that state. The caller
+// has proposed all changes. After an error the group reloads, and the result is nil.
+func (g *Group) capture() *groupCheckpoint {
 	if _, err := g.raft.BeginCheckpoint(); err != nil {
 		g.reload()
-		return
+		return nil
 	}
-	if g.next != nil { // the disk had no room for it
-		g.waiters = append(g.next.waiters, g.waiters...)
-	}
-	g.next, g.waiters = &groupCheckpoint{content: g.content.freeze(), waiters: g.waiters}, nil
+	g.captured = &groupCheckpoint{content: g.content.freeze()}
 	g.touch()
 	g.stream.shard.bell.ring() // raft has work
+	return g.captured
 }
 
 // proposeAll prepares a checkpoint.
@@ -148,40 +148,30 @@ func (g *Group) proposeAll() {
 	g.propose()
 }
 
-func (g *Group) cancelCheckpoint() {
-	waiters := g.waiters
-	if g.next != nil {
-		waiters = append(g.next.waiters, waiters...)
+func (g *Group) cancelCheckpoint(reason error) {
+	snapshots := g.snapshots
+	if g.captured != nil {
+		snapshots = append(snapshots, g.captured.snapshots...)
 	}
-	g.next, g.capturing, g.fullSince, g.waiters = nil, false, 0, nil
-	for _, f := range waiters {
-		f(nil)
+	g.captured, g.next, g.fullSince, g.snapshots = nil, nil, 0, nil
+	for _, sn := range snapshots {
+		sn.fail(reason)
 	}
 }
 
 func (m *groupMachine) Checkpoint(c raft.Checkpoint) {
 	g := (*Group)(m)
-	st := g.stream
-	if g.next == nil {
+	st, k := g.stream, g.captured
+	if k == nil {
 		return
 	}
-	g.next.raft, g.capturing, g.fullSince = c, false, 0
-	if st.owner != nil {
-		st.shard.enqueue(&st.asset)
-		return
+	k.raft, g.captured, g.fullSince = c, nil, 0
+	st.shard.enqueue(&st.asset)
+	if k.thaw != nil {
+		g.last, g.journal = k, journal{}
 	}
-	g.last, g.journal = g.next, journal{}
-	g.endCheckpoint()
-}
-
-func (g *Group) endCheckpoint() {
-	k := g.next
-	g.next = nil
-	for _, f := range k.waiters {
-		f(k)
-	}
-	if k.waiters = nil; len(g.waiters) > 0 {
-		g.wantCheckpoint()
+	for _, sn := range k.snapshots {
+		sn.offer(k)
 	}
 }
 
@@ -190,8 +180,8 @@ func (g *Group) endCheckpoint() {
 func (c *groupContent) End() uint64 {
 	g, st := c.group, c.group.stream
 	st.begun = st.marked
-	if c.live {
-		g.beginCheckpoint()
+	if c.live && !g.installing() {
+		g.next = g.capture()
 	}
 	return uint64(st.shard.end)
 }
@@ -217,22 +207,19 @@ func (c *groupContent) Need(position uint64) {
 		s.put(&x)
 		s.bell.ring()
 	}
-	g.endCheckpoint()
+	if g.next = nil; g.installing() {
+		g.intake.installed()
+	}
 }
 
-// checkpointInMemory begins the checkpoint of a stream in memory, if one is due. The records in memory
-// stay a small part of the stream, and at least as large as the cost of a checkpoint.
+// checkpointInMemory begins the checkpoint of a stream in memory.
 func (g *Group) checkpointInMemory() {
-	st := g.stream
-	if !g.wanted || g.capturing || g.suspended || st.paused() {
-		return
-	}
 	if g.proposeAll(); !g.content.live {
 		return
 	}
 	g.wanted = false
-	if g.beginCheckpoint(); g.next != nil {
-		g.next.thaw = st.Messages.Freeze()
+	if k := g.capture(); k != nil {
+		k.thaw = g.stream.Messages.Freeze()
 	}
 }
 

@@ -24,6 +24,7 @@ type groupContent struct {
 	values    map[string][]byte
 	ids       keptIDs
 	run       run
+	erasures  uint64 // number of erased messages so far
 
 	applied appliedEntry
 	err     error // of the first entry that could not be applied
@@ -200,34 +201,35 @@ func (g *Group) Values(visit func(name string, value []byte)) {
 func (g *Group) Tell(data []byte) { g.content.capture(0, recordTold, nil, data) }
 
 // apply replays a committed entry. After an error, see groupContent.err, it does nothing.
-func (c *groupContent) apply(e raft.Entry) {
+func (c *groupContent) apply(e raft.Entry) { c.applyPaced(e, nil) }
+
+func (c *groupContent) applyPaced(e raft.Entry, pace func(int)) {
 	if c.err != nil {
 		return
 	}
 	c.applied = appliedEntry{Change: Change{Told: c.applied.Told[:0]}, index: e.Index}
 	series, err := c.run.add(e)
 	if series != nil {
-		err = c.replaySeries(series)
+		err = c.replaySeries(series, pace)
 	}
 	if err != nil {
 		c.err = fmt.Errorf("engine: entry %d of group %d: %w", e.Index, c.group.spec.Group, err)
 	}
 }
 
-func (c *groupContent) replaySeries(series []byte) error {
+func (c *groupContent) replaySeries(series []byte, pace func(int)) error {
 	if len(series) < 8 {
 		return errEntry
 	}
-	last, err := c.replay(little.Uint64(series), series[8:])
+	last, err := c.replay(store.Origin{Identity: little.Uint64(series), Pace: pace}, series[8:])
 	if err == nil && last != recordFigures {
 		return errEntry
 	}
 	return err
 }
 
-// replay applies records, which are borrowed, and returns the kind of the last one. identity is that
-// of the store that has logged them.
-func (c *groupContent) replay(identity uint64, records []byte) (last uint8, err error) {
+// replay applies records, which are borrowed, and returns the kind of the last one.
+func (c *groupContent) replay(from store.Origin, records []byte) (last uint8, err error) {
 	for f := (fields{rest: records}); len(f.rest) > 0 && err == nil; {
 		owner, kind, data := f.record()
 		switch last = kind; {
@@ -240,7 +242,10 @@ func (c *groupContent) replay(identity uint64, records []byte) (last uint8, err 
 		default:
 			a := &c.applied
 			a.bytes, a.retimed, a.erases = a.bytes+len(data), a.retimed || kind != store.LogMessage, a.erases || erases(kind)
-			err = c.messages.ReplayFrom(identity, kind, data)
+			if erases(kind) {
+				c.erasures++
+			}
+			err = c.messages.ReplayFrom(from, kind, data)
 		}
 	}
 	return last, err
@@ -288,7 +293,7 @@ func (c *groupContent) replayOwn(kind uint8, data []byte) error {
 	case recordID, recordIDsFrom, recordIDChunk:
 		c.ids.replay(kind, &f)
 	case recordNextKey:
-		c.nextKey = max(c.nextKey, f.number())
+		c.nextKey, c.erasures = max(c.nextKey, f.number()), f.number()
 	case recordRun:
 		c.run = run{index: raft.Index(f.number()), term: raft.Term(f.number())}
 		c.run.series = bytes.Clone(f.rest)
@@ -304,22 +309,23 @@ func (c *groupContent) replayOwn(kind uint8, data []byte) error {
 // frozenContent is a content without its messages at one moment. It shares the parts that never
 // change, so that a job can do most of the encoding.
 type frozenContent struct {
-	meta   []byte
-	keys   []uint64
-	metas  [][]byte // by consumer, like keys
-	rest   []byte   // records
-	chunks []idChunk
+	meta     []byte
+	keys     []uint64
+	metas    [][]byte // by consumer, like keys
+	rest     []byte   // records
+	chunks   []idChunk
+	erasures uint64
 }
 
 func (c *groupContent) freeze() *frozenContent {
-	f := &frozenContent{meta: c.meta, keys: make([]uint64, len(c.consumers)), metas: make([][]byte, len(c.consumers))}
+	f := &frozenContent{meta: c.meta, erasures: c.erasures, keys: make([]uint64, len(c.consumers)), metas: make([][]byte, len(c.consumers))}
 	var state []byte
 	for i, x := range c.consumers {
 		var kind uint8
 		kind, state = x.State.AppendRecord(state[:0])
 		f.keys[i], f.metas[i], f.rest = x.key, x.meta, appendRecord(f.rest, x.key, kind, nil, state)
 	}
-	f.rest = appendRecord(f.rest, 0, recordNextKey, appendNumbers(nil, c.nextKey), nil)
+	f.rest = appendRecord(f.rest, 0, recordNextKey, appendNumbers(nil, c.nextKey, c.erasures), nil)
 	for _, name := range slices.Sorted(maps.Keys(c.values)) {
 		f.rest = appendRecord(f.rest, 0, recordValue, valueHead(name, c.values[name]), c.values[name])
 	}

@@ -25,6 +25,7 @@ const (
 	entryMore      = 1 // the next entry continues the series
 	entryContinues = 2
 	entryErases    = 4 // the series has an erasure
+	entryLong      = 8 // the series has cost the leader much work, see longReplay
 
 	entryBytes = 2 << 20 // of a series in one entry
 	runMax     = 1 << 30
@@ -39,7 +40,7 @@ const (
 	recordID                  // see keptIDs
 	recordIDsFrom             // a sequence; ids of earlier messages are not kept
 	recordIDChunk             // only in checkpoints, like the next two
-	recordNextKey             // the key of the next consumer
+	recordNextKey             // the key of the next consumer | the number of erasures so far
 	recordRun                 // index | term | the beginning of a series
 )
 
@@ -89,18 +90,16 @@ func endEntry(entry []byte, m *store.Messages) []byte {
 	return appendRecord(entry, 0, recordFigures, appendNumbers(b[:0], f[:]...), nil)
 }
 
-// entriesOf cuts a complete entry of any size into a run. Each piece overwrites the end of the one before.
-func entriesOf(entry []byte, erases bool) iter.Seq[[]byte] {
+// entriesOf cuts a complete entry of any size into a run, whose entries all get the flags in common. Each
+// piece overwrites the end of the one before.
+func entriesOf(entry []byte, common byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for flags := byte(0); len(entry) > pieceHead; flags = entryContinues {
 			n := min(len(entry), pieceHead+entryBytes)
 			if n < len(entry) {
 				flags |= entryMore
 			}
-			if erases {
-				flags |= entryErases
-			}
-			if entry[0], entry[1] = entryVersion, flags; !yield(entry[:n]) {
+			if entry[0], entry[1] = entryVersion, flags|common; !yield(entry[:n]) {
 				return
 			}
 			entry = entry[n-pieceHead:]
@@ -108,15 +107,15 @@ func entriesOf(entry []byte, erases bool) iter.Seq[[]byte] {
 	}
 }
 
-// erasing reports whether the data of a raft entry belong to a series with an erasure.
-func erasing(data []byte) bool {
-	return len(data) >= pieceHead && data[0] == entryVersion && data[1]&entryErases != 0
+// hasFlag reports whether the data of a raft entry belong to a series, and have a flag.
+func hasFlag(data []byte, flag byte) bool {
+	return len(data) >= pieceHead && data[0] == entryVersion && data[1]&flag != 0
 }
 
 // add takes a committed entry. It returns the series if the entry completes one. A run that a new
 // leader has cut is dropped.
 func (r *run) add(e raft.Entry) (series []byte, err error) {
-	if len(e.Data) < pieceHead || e.Data[0] != entryVersion || e.Data[1] >= 2*entryErases {
+	if len(e.Data) < pieceHead || e.Data[0] != entryVersion || e.Data[1] >= 2*entryLong {
 		return nil, fmt.Errorf("%w: the format of the entry is unknown", ErrVersion)
 	}
 	flags, series := e.Data[1], e.Data[pieceHead:]

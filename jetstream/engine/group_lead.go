@@ -13,7 +13,8 @@ type leadership struct {
 	leads    bool
 	term     raft.Term
 	open     []byte // the entry that collects records; nil: there are none
-	erases   bool   // open has an erasure
+	flags    byte   // of open
+	steps    uint64 // of the store at the last proposal
 	deferred bool   // a step has ended in the middle of a call of the store, with open records
 	ahead    bool   // a former leader waits for the fate of its entries
 	mark     Mark   // number of captured records
@@ -76,7 +77,10 @@ func (c *groupContent) Append(kind uint8, head, body []byte) {
 		g.Stop(lostState(errors.New("messages in its files are damaged")))
 	}
 	if c.capture(0, kind, head, body); c.live {
-		g.erases = g.erases || erases(kind)
+		if erases(kind) {
+			g.flags |= entryErases
+			c.erasures++
+		}
 		g.stream.wrote(len(head)+len(body), kind != store.LogMessage)
 	}
 }
@@ -105,15 +109,20 @@ func (g *Group) propose() {
 		g.Stop(failure(err))
 		return
 	}
+	steps := g.content.messages.Steps()
+	if steps-g.steps > longSteps {
+		g.flags |= entryLong
+	}
+	g.steps = steps
 	var index raft.Index
-	for piece := range entriesOf(endEntry(g.open, g.content.messages), g.erases) {
+	for piece := range entriesOf(endEntry(g.open, g.content.messages), g.flags) {
 		var err error
 		if index, err = g.raft.Propose(piece); err != nil {
 			g.reload()
 			return
 		}
 	}
-	if g.erases {
+	if g.flags&entryErases != 0 {
 		g.noteErasure()
 	}
 	g.flights = append(g.flights, proposal{index, g.mark})
@@ -122,7 +131,7 @@ func (g *Group) propose() {
 
 func (g *Group) dropOpen() {
 	g.stream.shard.groups.recycle(g.open)
-	g.open, g.erases, g.deferred = nil, false, false
+	g.open, g.flags, g.deferred = nil, 0, false
 }
 
 // commitConsumers captures the changes of consumers that the application has not logged yet.
@@ -138,7 +147,7 @@ func (m *groupMachine) Lead(term raft.Term) {
 	if g.reloading || s.closing {
 		return
 	}
-	if g.open != nil || g.suspended { // the content is not the committed one
+	if g.open != nil || g.suspended() { // the content is not the committed one
 		g.reload()
 		return
 	}

@@ -73,7 +73,7 @@ func (l *groupLog) Append(head, body []byte) raft.Mark {
 		return 0
 	}
 	kind := kindRaft
-	if erasing(body) {
+	if hasFlag(body, entryErases) {
 		kind = kindRaftErase
 	}
 	s.add(st.owner, kind, head, body)
@@ -92,7 +92,7 @@ func (g *Group) reload() {
 	if g.err != nil {
 		return
 	}
-	g.reloading, g.suspended, g.stalled, g.ahead = true, false, false, false
+	g.reloading, g.stalled, g.ahead = true, false, false
 	g.discard(errReloading)
 	if g.raft == nil {
 		g.Stop(errReloading)
@@ -145,7 +145,7 @@ func (j *reloadJob) run() {
 		c, o := g.emptyContent()
 		c.messages = j.last.thaw(o.Options)
 		j.content, raftState = c, j.last.raft.Data
-		_, j.err = c.replay(0, j.last.content.records())
+		_, j.err = c.replay(store.Origin{}, j.last.content.records())
 	default:
 		j.content, j.err = g.newContent()
 	}
@@ -177,7 +177,7 @@ func (j *reloadJob) finish() {
 	}
 	g.reloading = false
 	g.install(j.content)
-	st.want = st.want || st.owner != nil && st.owner.Oldest() != 0 && st.owner.Oldest() < st.before
+	st.want = st.want || st.keepsLog()
 	st.space.known = false
 	st.shard.wipeStream(st)
 	st.Measure()

@@ -86,6 +86,9 @@ func (g *Group) advance(now int64) {
 	if st.removed {
 		return
 	}
+	if g.long != nil {
+		g.continueLong()
+	}
 	g.propose()
 	if g.stopDue {
 		g.stopDue = false
@@ -99,7 +102,7 @@ func (g *Group) advance(now int64) {
 	if g.reloadDue && !st.shard.closing {
 		g.startReload()
 	}
-	if g.stalled && !st.paused() && !g.suspended {
+	if g.stalled && !st.paused() && !g.suspended() {
 		g.stalled = false
 		g.raft.Resume()
 	}
@@ -107,13 +110,19 @@ func (g *Group) advance(now int64) {
 		g.ahead, g.content.applied = false, appliedEntry{}
 		g.app.Applied(Change{})
 	}
-	if st.owner == nil && g.content.live {
+	if len(g.snapshots) > 0 && g.mayCapture() {
+		g.pinSnapshots()
+	}
+	if g.wanted && g.mayCapture() {
 		g.checkpointInMemory()
 	}
-	if g.capturing {
+	if g.captured != nil {
 		g.watchCheckpoint(now)
 	}
-	if g.stalled || g.ahead || g.capturing || g.wanted {
+	if g.intake != nil {
+		g.intake.advance()
+	}
+	if g.stalled || g.ahead || g.captured != nil || g.wanted || len(g.snapshots) > 0 || g.intake != nil {
 		g.touch()
 	}
 }
@@ -189,12 +198,15 @@ func (g *Group) due() bool {
 		return false
 	case g.stopDue:
 		return true
+	case g.long != nil:
+		return true
 	case g.err != nil || st.paused():
 		return false
 	case g.reloading:
 		return g.reloadDue && !st.busy && !st.shard.closing
 	}
-	return g.open != nil || g.ahead && !g.raft.Ahead() || !g.suspended && (g.stalled || g.wanted && !g.capturing)
+	return g.open != nil || g.ahead && !g.raft.Ahead() || g.stalled && !g.suspended() ||
+		(g.wanted || len(g.snapshots) > 0) && g.mayCapture() || g.intake != nil && g.intake.due()
 }
 
 // place records the positions of the groups' records in a batch that the log has just taken. handed is
@@ -214,7 +226,7 @@ func (r *groups) place(b *commitlog.Batch, handed Mark) {
 // blocked reports whether the checkpoint of a group waits for records that the log has not taken.
 func (r *groups) blocked(handed Mark) bool {
 	for _, g := range r.dirty {
-		if g.capturing && g.stream.marked > handed {
+		if g.captured != nil && g.stream.marked > handed {
 			return true
 		}
 	}

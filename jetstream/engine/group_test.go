@@ -8,18 +8,25 @@ import (
 	"peregrine/jetstream/store"
 )
 
+// encrypted also sets a sync interval, which groups must not wait for.
+func encrypted(c *cluster) {
+	c.options.Keys = []store.Key{store.DeriveKey(store.ChaCha, "secret", "engine", "")}
+	c.stream.Keys, c.stream.Compress, c.options.Log.SyncInterval = c.options.Keys, true, time.Hour
+}
+
 // storages runs a test for groups in files, in encrypted files and in memory.
 func storages(t *testing.T, test func(t *testing.T, c *cluster)) {
+	storagesWith(t, func(*cluster) {}, test)
+}
+
+func storagesWith(t *testing.T, also func(*cluster), test func(t *testing.T, c *cluster)) {
 	for name, change := range map[string]func(*cluster){
-		"files": nil,
-		"encrypted": func(c *cluster) {
-			c.options.Keys = []store.Key{store.DeriveKey(store.ChaCha, "secret", "engine", "")}
-			c.stream.Keys, c.stream.Compress, c.options.Log.SyncInterval = c.options.Keys, true, time.Hour
-		},
-		"memory": func(c *cluster) { c.stream.Memory = true },
+		"files":     func(*cluster) {},
+		"encrypted": encrypted,
+		"memory":    func(c *cluster) { c.stream.Memory = true },
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 1, change)
+			c := newCluster(t, 1, func(c *cluster) { change(c); also(c) })
 			c.create(1)
 			test(t, c)
 		})

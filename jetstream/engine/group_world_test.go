@@ -21,14 +21,20 @@ import (
 // cluster is several engines with one shard each on disks in memory. A shard runs only when it is
 // due, so a missing wake-up stalls a test.
 type cluster struct {
-	t       testing.TB
-	r       *rand.Rand
-	now     int64
-	nodes   []*node
-	options Options
-	stream  StreamOptions
-	history map[raft.GroupID]*history // nil: nothing is compared
-	hook    func(*node) vfs.Hook
+	t           testing.TB
+	r           *rand.Rand
+	now         int64
+	nodes       []*node
+	options     Options
+	stream      StreamOptions
+	history     map[raft.GroupID]*history // nil: nothing is compared
+	hook        func(*node) vfs.Hook
+	windowBytes int
+
+	transfers  []*transfer
+	pieceBytes int
+	slow       bool // transfers stand still
+	moved      int  // bytes of snapshots
 }
 
 // node is one server. It is the App of its shard and the transport of its raft shard.
@@ -50,12 +56,13 @@ type node struct {
 
 // member is the application of one replica.
 type member struct {
-	n        *node
-	g        *Group
-	held     []heldAnswer
-	told     []string
-	replaced int
-	stopped  error
+	n         *node
+	g         *Group
+	held      []heldAnswer
+	told      []string
+	replaced  int
+	snapshots int
+	stopped   error
 }
 
 // heldAnswer stands for the acknowledgement of the changes up to a mark.
@@ -73,7 +80,7 @@ type history struct {
 }
 
 func newCluster(t testing.TB, seed uint64, change func(*cluster)) *cluster {
-	c := &cluster{t: t, r: rand.New(rand.NewPCG(seed, 28)), now: 1e18, history: map[raft.GroupID]*history{}}
+	c := &cluster{t: t, r: rand.New(rand.NewPCG(seed, 28)), now: 1e18, pieceBytes: 3000, history: map[raft.GroupID]*history{}}
 	c.options = Options{Workers: 2, ScrubRate: -1, Random: seeds.Bytes{R: rand.New(rand.NewPCG(seed, 29))}}
 	c.options.Log = commitlog.Options{SettleAfter: -1, QueueBytes: 16 << 10, SegmentBytesMin: 32 << 10, SegmentBytesMax: 64 << 10,
 		PressureBytes: 128 << 10, LiveBytesMax: 512 << 10}
@@ -103,7 +110,7 @@ func (n *node) open() {
 	e, report, err := Open(fsys, o)
 	must(c.t, err)
 	n.start++
-	r, err := raft.NewShard(raft.Options{Identity: raft.Identity{Server: n.id, Start: n.start, Run: n.start}, Transport: n, Seed: c.r.Uint64()})
+	r, err := raft.NewShard(raft.Options{Identity: raft.Identity{Server: n.id, Start: n.start, Run: n.start}, Transport: n, WindowBytes: c.windowBytes, Seed: c.r.Uint64()})
 	must(c.t, err)
 	n.e, n.s, n.report, n.inbox, n.work, n.replicas = e, e.shards[0], report, nil, nil, map[raft.GroupID]*member{}
 	n.s.app, n.actor = n, n.s.actor()
@@ -204,6 +211,10 @@ func (n *node) Expired(st *StreamAsset, _ int64) {
 
 // step does one piece of work of a random node. It returns false if nothing is due.
 func (c *cluster) step() bool {
+	c.transfers = slices.DeleteFunc(c.transfers, func(x *transfer) bool { return x.ended })
+	if slices.ContainsFunc(c.transfers, (*transfer).step) {
+		return true
+	}
 	first, diskFirst := c.r.IntN(len(c.nodes)), c.r.IntN(2) == 0
 	for i := range c.nodes {
 		n := c.nodes[(first+i)%len(c.nodes)]
@@ -532,6 +543,3 @@ func (c *cluster) changeConsumers(g *Group) {
 		x.State.Stand(store.Position{Delivery: x.State.Delivered().Delivery + 1, Stream: seq}, store.Position{})
 	}
 }
-
-// SendSnapshot does nothing: no replica of these tests may lag that far.
-func (m *member) SendSnapshot(to raft.ReplicaID) {}

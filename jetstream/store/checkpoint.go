@@ -30,6 +30,9 @@ func (s *Messages) checkpointJob() *Job {
 		s.closeChunk(b)
 	}
 	c := &checkpoint{garbage: len(s.garbage), freed: s.garbageBytes}
+	if s.pins > 0 {
+		c.garbage, c.freed = 0, 0
+	}
 	if s.options.Log != nil {
 		c.position = s.options.Log.End()
 	}
@@ -128,7 +131,7 @@ func (s *Messages) stateJob(c *checkpoint) *Job {
 // Stale reports that the files should be written again although the stream has
 // not changed, because they have an old key or damage was found. It returns false
 // after one or more checkpoints, and after the jobs of Work between them.
-func (s *Messages) Stale() bool { return s.disk != nil && s.stopped == nil && s.stale }
+func (s *Messages) Stale() bool { return s.disk != nil && s.stopped == nil && s.stale && s.pins == 0 }
 
 // unsound reports whether there are still files to rewrite or to remove.
 func (s *Messages) unsound() bool {

@@ -93,6 +93,7 @@ type disk struct {
 	saved      Seq             // blocks that begin before it have nothing to write or sync
 	pending    []pendingChunk
 	initial    []byte // the state of a stream from New, without identity and position
+	pins       int    // garbage stays while there are some, see Pin
 	attached   []byte // see Report.Attachment; only during Open
 	roomy      int64  // bytes that may be written directly before the free space is checked
 

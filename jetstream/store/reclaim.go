@@ -23,7 +23,7 @@ func (s *Messages) Usage() (u Usage) {
 	if s.disk == nil {
 		return u
 	}
-	u.Garbage = s.garbageBytes
+	u.Garbage = s.Garbage()
 	for _, b := range s.blocks {
 		size, dead := s.spaceOf(b)
 		u.Live += size - dead
@@ -34,7 +34,7 @@ func (s *Messages) Usage() (u Usage) {
 
 // Garbage returns Usage.Garbage at a constant cost.
 func (s *Messages) Garbage() int64 {
-	if s.disk == nil {
+	if s.disk == nil || s.pins > 0 {
 		return 0
 	}
 	return s.garbageBytes

@@ -50,20 +50,43 @@ func (s *Messages) unreadable(err error) error {
 // Identity returns the number that the sums of the stream's records depend on.
 func (s *Messages) Identity() uint64 { return s.identity }
 
-// ReplayFrom is Replay for a record that a store with another identity has logged. It may be
-// called at any time between other calls, and never pauses. Errors: those of Replay, ErrStopped.
-func (s *Messages) ReplayFrom(identity uint64, kind uint8, payload []byte) error {
+// An Origin describes the store of another replica, for a replay of its records.
+type Origin struct {
+	Identity uint64
+	// Pace takes the place of the function of Messages.Pace during the replay. With nil, the replay
+	// does not pause.
+	Pace func(periods int)
+}
+
+// ReplayFrom is Replay for a record that another replica has logged. It may be called at any time
+// between other calls. Errors: those of Replay, ErrStopped.
+func (s *Messages) ReplayFrom(from Origin, kind uint8, payload []byte) error {
 	switch {
 	case s.stopped != nil:
 		return s.stopped
 	case kind == logLost || kind == logReference:
 		return ErrCorrupt
 	}
-	pace, offload := s.pace, s.offload
-	s.pace, s.offload, s.rebind = nil, nil, identity^s.identity
-	err := s.Replay(kind, payload)
-	s.pace, s.offload, s.rebind = pace, offload, 0
-	return err
+	defer s.restore(s.replayFor(from))
+	return s.Replay(kind, payload)
+}
+
+// hooks are the functions of a stream's owner that a replay must not call.
+type hooks struct {
+	log     Log
+	pace    func(periods int)
+	offload func(work func())
+}
+
+// replayFor prepares a replay, which restore ends.
+func (s *Messages) replayFor(from Origin) hooks {
+	h := hooks{s.options.Log, s.pace, s.offload}
+	s.options.Log, s.pace, s.offload, s.rebind = nil, from.Pace, nil, from.Identity^s.identity
+	return h
+}
+
+func (s *Messages) restore(h hooks) {
+	s.options.Log, s.pace, s.offload, s.rebind = h.log, h.pace, h.offload, 0
 }
 
 // copyRecord copies the record that is being replayed, and binds its sum to this stream.

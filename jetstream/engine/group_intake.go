@@ -1,0 +1,277 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/store"
+)
+
+// An Intake receives a Snapshot. It belongs to the group's shard.
+//
+// The intake changes the group's store in place and logs nothing. The last checkpoint and the files
+// that it names stay as they are, so a crash or a reload returns to the old state. One new checkpoint
+// then switches to the snapshot, and only after that does the leader get an answer.
+//
+//	reload if ahead ─▶ checkpoint ─▶ ready ─▶ Write … ─▶ raft takes the offer ─▶ checkpoint ─▶ done
+//	                   frees the log          └─ error or Abort: reload
+type Intake struct {
+	group *Group
+	from  raft.ServerID
+	ready func(after store.Seq)
+	done  func(error)
+	stage intakeStage
+
+	waiting []byte // from Write
+	fresh   bool   // waiting has bytes that replay has not seen
+	input   []byte // is being replayed
+	changed bool   // the store no longer has the old state
+
+	identity uint64
+	erased   bool
+	offer    []byte
+	content  *groupContent
+	complete bool
+	err      error
+}
+
+type intakeStage uint8
+
+const (
+	intakeNew        intakeStage = iota
+	intakeFreeing                // a checkpoint frees the group's records, which would keep the log from shrinking
+	intakeReceiving              // entries and checkpoints wait
+	intakeInstalling             // raft has taken the snapshot, and its checkpoint is being written
+	intakeEnded
+)
+
+// intakeBytes is the size of the messages in memory at which an intake waits for the disk.
+const intakeBytes = 8 << 20
+
+var errIntakeLog = errors.New("engine: the log needs a checkpoint of the group")
+
+// TakeSnapshot prepares the replica for a snapshot from a server, and aborts an earlier intake. ready gets
+// the sequence for Group.OpenSnapshot. done runs once, perhaps without ready: with nil when the snapshot is
+// durable and GroupApp.Replaced was called, else the replica keeps or reloads its old state. Neither runs
+// before TakeSnapshot has returned, unless the intake is refused at once. Errors: raft.ErrNotNeeded,
+// raft.ErrBusy, those of raft.Replica.Restore and of Err, ErrCorrupt for bytes that do not fit.
+func (g *Group) TakeSnapshot(from raft.ServerID, ready func(after store.Seq), done func(error)) *Intake {
+	if g.intake != nil {
+		g.intake.Abort()
+	}
+	in := &Intake{group: g, from: from, ready: ready, done: done}
+	if g.err != nil || g.raft == nil || g.intake != nil {
+		in.stage = intakeEnded
+		done(cmp.Or(g.err, raft.ErrBusy))
+		return in
+	}
+	g.intake = in
+	in.wake()
+	return in
+}
+
+func (in *Intake) wake() {
+	in.group.touch()
+	in.group.stream.shard.bell.ring()
+}
+
+// Write takes the next bytes of the snapshot, which are borrowed.
+func (in *Intake) Write(piece []byte) {
+	if in.stage == intakeReceiving {
+		in.waiting, in.fresh = append(in.waiting, piece...), true
+		in.wake()
+	}
+}
+
+// Room reports whether the intake has dealt with all bytes so far, and the disk keeps up. The shard runs
+// a step after the answer has changed.
+func (in *Intake) Room() bool {
+	g := in.group
+	return in.stage == intakeReceiving && !in.fresh && g.long == nil && g.stream.Messages.Footprint().Recent < intakeBytes+g.stream.cache
+}
+
+// Abort ends the intake with an error, unless all bytes were taken already.
+func (in *Intake) Abort() {
+	if in.stage < intakeInstalling {
+		in.fail(errSnapshotEnded)
+	}
+}
+
+// fail ends the intake, and returns to the old state.
+func (in *Intake) fail(err error) {
+	g := in.group
+	if g.intake = nil; in.stage == intakeReceiving {
+		g.endLong()
+	}
+	if in.changed {
+		g.reload()
+	}
+	in.end(err)
+}
+
+func (in *Intake) end(err error) {
+	g := in.group
+	g.intake, in.stage, in.waiting, in.input, in.content = nil, intakeEnded, nil, nil, nil
+	g.stream.shard.enqueue(&g.stream.asset)
+	in.wake()
+	in.done(err)
+}
+
+// suspended reports whether a snapshot changes the content, so that entries and checkpoints wait.
+func (g *Group) suspended() bool { return g.intake != nil && g.intake.stage >= intakeReceiving }
+
+// installing reports whether the next checkpoint is that of a snapshot.
+func (g *Group) installing() bool { return g.intake != nil && g.intake.stage == intakeInstalling }
+
+// due reports whether advance has work.
+func (in *Intake) due() bool {
+	g, st := in.group, in.group.stream
+	switch {
+	case g.reloading || g.long != nil || st.paused():
+		return false
+	case in.stage == intakeFreeing:
+		return !st.want && g.next == nil && g.captured == nil && !st.Messages.Pending()
+	case in.stage == intakeReceiving:
+		return in.fresh || in.complete && !st.busy || in.err != nil || st.shard.closing || st.keepsLog()
+	}
+	return in.stage == intakeNew
+}
+
+// keepsLog reports whether the log has asked for records that the asset still needs.
+func (a *asset) keepsLog() bool {
+	if a.owner == nil || a.before == 0 {
+		return false
+	}
+	oldest := a.owner.Oldest()
+	return oldest != 0 && oldest < a.before
+}
+
+func (in *Intake) advance() {
+	g, st := in.group, in.group.stream
+	switch {
+	case !in.due():
+	case g.leads || st.shard.closing:
+		in.fail(raft.ErrNotNeeded)
+	case in.stage < intakeReceiving && g.raft.Ahead():
+		g.reload()
+	case in.stage == intakeNew:
+		if in.stage = intakeFreeing; st.owner != nil && (st.marked > st.saved || st.owner.Oldest() != 0) {
+			g.wantCheckpoint()
+		}
+	case in.stage == intakeFreeing:
+		in.stage = intakeReceiving
+		_, last := st.Messages.Bounds()
+		in.ready(last)
+	case in.err != nil:
+		in.fail(in.err)
+	case in.complete:
+		in.install()
+	case st.keepsLog():
+		in.fail(errIntakeLog)
+	default:
+		if len(in.input) == 0 {
+			in.input, in.waiting = in.waiting, in.input
+		} else {
+			in.input = append(in.input, in.waiting...)
+		}
+		in.waiting, in.fresh = in.waiting[:0], false
+		g.beginLong(in.replay, st.shard.bell.ring)
+	}
+}
+
+// replay applies the complete records in input.
+func (in *Intake) replay(pace func(int)) {
+	rest := in.input
+	for len(rest) > 0 && in.err == nil {
+		f := fields{rest: rest}
+		_, kind, data := f.record()
+		if f.bad {
+			if len(rest) > runMax || len(rest) > 2*binary.MaxVarintLen64 && rest[0] != 0 {
+				in.err = errEntry
+			}
+			break
+		}
+		rest, in.err = f.rest, in.take(kind, data, pace)
+	}
+	if len(rest) < len(in.input) {
+		in.input = slices.Delete(in.input, 0, len(in.input)-len(rest))
+	}
+}
+
+func (in *Intake) take(kind uint8, data []byte, pace func(int)) error {
+	g, st := in.group, in.group.stream
+	switch {
+	case in.complete || (in.offer == nil) != (kind == recordOffer) || (in.content != nil) != (kind == recordEnd):
+		return errEntry
+	case kind == recordOffer:
+		f := fields{rest: data}
+		identity, index, erasures := f.number(), raft.Index(f.number()), f.number()
+		if len(f.rest) == 0 {
+			return errEntry
+		}
+		if index <= g.raft.Tip() {
+			return raft.ErrNotNeeded
+		}
+		in.identity, in.erased, in.offer = identity, erasures != g.content.erasures, bytes.Clone(f.rest)
+	case kind == recordContent:
+		in.content = &groupContent{group: g, messages: st.Messages, nextKey: 1}
+		if last, err := in.content.replay(store.Origin{}, data); err != nil || last != recordFigures && last != recordIDChunk {
+			return cmp.Or(err, errEntry)
+		}
+	case kind == recordEnd:
+		in.complete = true
+	default:
+		in.changed = true
+		if err := st.Messages.CatchUp(store.Origin{Identity: in.identity, Pace: pace}, kind, data, in.erased); err != nil {
+			return fmt.Errorf("engine: snapshot of group %d: %w", g.spec.Group, err)
+		}
+		st.wrote(len(data), kind != store.LogMessage)
+	}
+	return nil
+}
+
+// install passes a complete snapshot to raft, and begins its checkpoint.
+func (in *Intake) install() {
+	g, st := in.group, in.group.stream
+	state, err := g.raft.Restore(in.from, in.offer)
+	if err != nil {
+		in.fail(err)
+		return
+	}
+	g.content.adopt(in.content)
+	in.stage, in.content, g.stalled = intakeInstalling, nil, false
+	g.next = &groupCheckpoint{raft: state, content: g.content.freeze()}
+	if st.owner != nil {
+		g.wantCheckpoint()
+		return
+	}
+	g.next.thaw = st.Messages.Freeze()
+	g.last, g.next, g.journal = g.next, nil, journal{}
+	in.installed()
+}
+
+// installed ends an intake whose checkpoint is durable.
+func (in *Intake) installed() {
+	g, st := in.group, in.group.stream
+	g.raft.Restored()
+	if st.space.known = false; in.erased {
+		g.noteErasure()
+	}
+	g.intake = nil
+	g.app.Replaced()
+	in.end(nil)
+}
+
+// adopt replaces everything except the messages by the parts of a content that is not live.
+func (c *groupContent) adopt(from *groupContent) {
+	for _, gone := range c.consumers {
+		gone.shard.unlist(gone)
+	}
+	*c = *from
+	c.group.install(c)
+}

@@ -1,0 +1,162 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"slices"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/store"
+)
+
+// A Snapshot is a group at one committed index, as a stream of bytes for a replica that lags. It belongs
+// to the group's shard. Files that it reads stay on disk until Close.
+//
+// The bytes are records, see entryVersion:
+//
+//	recordOffer | records of store.Pin | recordContent | recordEnd
+type Snapshot struct {
+	group   *Group
+	to      raft.ReplicaID
+	after   store.Seq
+	ready   func(*Snapshot, error) // nil once it was called
+	source  *groupContent
+	pin     *store.Pin
+	reading bool
+	closed  bool
+
+	// Owned by a worker while reading is set.
+	content *frozenContent // nil when out has the last record
+	out     []byte
+	sent    int // bytes of out that Next has returned
+	record  []byte
+}
+
+const (
+	recordOffer   = 128 + iota // identity of the store | index | number of erasures | offer of raft
+	recordContent              // the records of frozenContent
+	recordEnd
+)
+
+// errSnapshotEnded is the error of a snapshot whose group has changed its content, or that was closed.
+var errSnapshotEnded = errors.New("engine: the snapshot has ended")
+
+// OpenSnapshot begins a snapshot for a member whose last sequence is after, see TakeSnapshot. ready runs
+// when the present state is committed, or with an error. The caller reports the outcome to
+// raft.Replica.SnapshotSent. Errors: those of raft.Replica.Offer and of Err; any other if the group
+// reloads.
+func (g *Group) OpenSnapshot(to raft.ReplicaID, after store.Seq, ready func(*Snapshot, error)) {
+	if !g.content.live || g.raft == nil || g.intake != nil {
+		ready(nil, cmp.Or(g.err, raft.ErrNotLeader))
+		return
+	}
+	g.snapshots = append(g.snapshots, &Snapshot{group: g, to: to, after: after, ready: ready})
+	g.touch()
+	g.stream.shard.bell.ring()
+}
+
+// pinSnapshots captures the group for the snapshots that wait. It writes no checkpoint.
+func (g *Group) pinSnapshots() {
+	if g.proposeAll(); !g.content.live {
+		return
+	}
+	k := g.capture()
+	if k == nil {
+		return
+	}
+	k.snapshots, g.snapshots = g.snapshots, nil
+	for _, sn := range k.snapshots {
+		sn.source, sn.content, sn.pin = g.content, k.content, g.content.messages.Pin(sn.after)
+	}
+}
+
+// offer makes a snapshot ready whose state is committed.
+func (sn *Snapshot) offer(k *groupCheckpoint) {
+	offer, err := sn.group.raft.Offer(k.raft, sn.to)
+	if err != nil {
+		sn.fail(err)
+		return
+	}
+	sn.out = appendRecord(nil, 0, recordOffer, appendNumbers(nil, sn.source.messages.Identity(), uint64(k.raft.Index), k.content.erasures), offer)
+	ready := sn.ready
+	sn.ready = nil
+	ready(sn, nil)
+}
+
+// fail ends a snapshot that is not ready yet.
+func (sn *Snapshot) fail(err error) {
+	sn.Close()
+	sn.ready(nil, err)
+}
+
+// Next reads at most size bytes on a worker. done gets them on the shard; they are borrowed until the next
+// call, which must wait for done. With the last bytes, err is io.EOF. done does not run after Close.
+func (sn *Snapshot) Next(size int, done func(piece []byte, err error)) {
+	var err error
+	sn.reading = true
+	sn.group.stream.shard.submit(func() {
+		if sn.pin != nil {
+			err = sn.fill(size)
+		}
+	}, func() {
+		sn.reading = false
+		switch {
+		case sn.closed:
+			sn.release()
+		case !sn.source.live:
+			done(nil, errSnapshotEnded)
+		case err != nil:
+			if errors.Is(err, store.ErrCorrupt) {
+				sn.group.Damaged(err)
+			}
+			done(nil, err)
+		default:
+			piece := sn.out[sn.sent:min(sn.sent+size, len(sn.out))]
+			if sn.sent += len(piece); sn.content == nil && sn.sent == len(sn.out) {
+				err = io.EOF
+			}
+			done(piece, err)
+		}
+	})
+}
+
+// fill reads until size bytes wait, or all.
+func (sn *Snapshot) fill(size int) error {
+	if len(sn.out)-sn.sent >= size {
+		return nil
+	}
+	sn.out, sn.sent = slices.Delete(sn.out, 0, sn.sent), 0
+	for sn.content != nil && len(sn.out) < size {
+		kind, record, err := sn.pin.Next(sn.record[:0])
+		switch sn.record = record; {
+		case err == io.EOF:
+			sn.out = appendRecord(appendRecord(sn.out, 0, recordContent, nil, sn.content.records()), 0, recordEnd, nil, nil)
+			sn.content = nil
+		case err != nil:
+			return err
+		case len(record) > 0:
+			sn.out = appendRecord(sn.out, 0, kind, nil, record)
+		}
+	}
+	return nil
+}
+
+// Close ends a snapshot at any time.
+func (sn *Snapshot) Close() {
+	if sn.closed = true; !sn.reading {
+		sn.release()
+	}
+}
+
+func (sn *Snapshot) release() {
+	if sn.pin == nil {
+		return
+	}
+	sn.pin.Release()
+	sn.pin = nil
+	st := sn.group.stream
+	st.space.known, st.want = false, st.want || st.Messages.Garbage() > 0
+	st.shard.enqueue(&st.asset)
+	st.shard.bell.ring()
+}

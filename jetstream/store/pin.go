@@ -1,0 +1,261 @@
+package store
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"slices"
+
+	"peregrine/jetstream/store/seqset"
+	"peregrine/vfs"
+)
+
+// These are the kinds of a Pin's records beside logMessage. They are in no log.
+const (
+	pinBegin   = 16 + iota // uvarints: the receiver's last sequence; first and last sequence
+	pinMissing             // pairs of uvarints: first, last; at most up to the receiver's last sequence
+	pinEnd                 // uvarints: last sequence, its time, started; limits
+)
+
+// A Pin reads a stream as it was at one moment, for a replica that has an earlier state of the same
+// stream. A stored message never changes and a removed one never returns, so the replica needs only the
+// removals among its own messages, and the messages after them. The stream keeps its files until Release.
+type Pin struct {
+	stream      *Messages
+	after       Seq
+	first, last Seq
+	deleted     seqset.Set
+	begin, end  []byte // nil once Next has returned them
+	missingFrom Seq
+	blocks      []pinnedBlock
+	files       Files
+	format      func() (*format, error)
+
+	codec *format
+	file  vfs.File // of blocks[0]
+}
+
+type pinnedBlock struct {
+	id, generation uint32
+	chunks         []pinnedChunk
+}
+
+type pinnedChunk struct {
+	mem   []byte // only if the chunk is not written
+	place place
+	size  uint32
+}
+
+// Pin returns the present state for a replica whose last sequence is after. Its cost grows with the
+// number of chunks to send. The stream must not write messages directly.
+func (s *Messages) Pin(after Seq) *Pin {
+	p := &Pin{stream: s, after: after, first: s.first, last: s.last, deleted: s.deleted.Clone(), missingFrom: s.first}
+	for _, n := range []Seq{after, s.first, s.last} {
+		p.begin = binary.AppendUvarint(p.begin, uint64(n))
+	}
+	for _, n := range []uint64{uint64(s.last), uint64(s.lastTime), boolean(s.started)} {
+		p.end = binary.AppendUvarint(p.end, n)
+	}
+	p.end = appendLimits(p.end, &s.options.Limits)
+	for _, b := range s.blocks[max(s.blockOf(after+1), 0):] {
+		if b.live > 0 && b.next() > after+1 {
+			p.blocks = append(p.blocks, b.pinned(max(after+1, s.first)))
+		}
+	}
+	if s.disk != nil {
+		p.files, p.format = s.files, (&disk{files: s.files, bind: s.bind, key: s.key}).newFormat
+		s.pins++
+	}
+	return p
+}
+
+// pinned returns the chunks of a block, without those that are known to end before a sequence.
+func (b *block) pinned(from Seq) pinnedBlock {
+	p, offset := pinnedBlock{id: b.id, generation: b.generation}, uint32(0)
+	if b.ix != nil && from > b.first && from < b.next() {
+		offset = b.ix.offset[from-b.first]
+	}
+	for _, c := range b.chunks {
+		switch {
+		case c.start+c.size <= offset:
+		case c.place.written():
+			p.chunks = append(p.chunks, pinnedChunk{place: c.place, size: c.size})
+		default:
+			p.chunks = append(p.chunks, pinnedChunk{mem: slices.Clip(c.mem), size: c.size})
+		}
+	}
+	return p
+}
+
+// Release ends a pin. The stream's owner calls it once, while no call of Next is running.
+func (p *Pin) Release() {
+	p.closeFile()
+	if p.stream.disk != nil {
+		p.stream.pins--
+	}
+}
+
+func (p *Pin) closeFile() {
+	if p.file != nil {
+		p.file.Close() // it was only read
+		p.file = nil
+	}
+}
+
+// Next appends the next record for CatchUp to dst. Any goroutine may call it; it may read the disk. The
+// record is empty if a chunk had nothing to send. Errors: io.EOF after the last record, ErrCorrupt, and
+// those of the file system.
+func (p *Pin) Next(dst []byte) (kind uint8, record []byte, err error) {
+	switch {
+	case p.begin != nil:
+		dst, p.begin = append(dst, p.begin...), nil
+		return pinBegin, dst, nil
+	case p.missingFrom <= p.after:
+		return pinMissing, p.appendMissing(dst), nil
+	case len(p.blocks) > 0:
+		if dst, err = p.appendChunk(dst); err != nil && isBroken(err) {
+			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
+		}
+		return logMessage, dst, err
+	case p.end != nil:
+		dst, p.end = append(dst, p.end...), nil
+		return pinEnd, dst, nil
+	}
+	return 0, dst, io.EOF
+}
+
+func (p *Pin) appendMissing(dst []byte) []byte {
+	const most = 32 << 10
+	from, end := p.missingFrom, len(dst)+most
+	p.missingFrom = p.after + 1
+	p.deleted.Each(uint64(from), uint64(p.after), func(r seqset.Range) bool {
+		if len(dst) >= end {
+			p.missingFrom = Seq(r.First)
+			return false
+		}
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, max(r.First, uint64(from))), min(r.Last, uint64(p.after)))
+		return true
+	})
+	return dst
+}
+
+// appendChunk appends the records of the next chunk that the receiver needs.
+func (p *Pin) appendChunk(dst []byte) ([]byte, error) {
+	b := &p.blocks[0]
+	if len(b.chunks) == 0 {
+		p.closeFile()
+		p.blocks = p.blocks[1:]
+		return dst, nil
+	}
+	records, err := p.read(b, b.chunks[0])
+	if err != nil {
+		return dst, err
+	}
+	b.chunks[0], b.chunks = pinnedChunk{}, b.chunks[1:]
+	for len(records) > 0 {
+		n := recordLen(records)
+		if n == 0 {
+			return dst, fmt.Errorf("store: a record in block %d of %s: %w", b.id, p.files.Dir, ErrCorrupt)
+		}
+		if seq := Seq(little.Uint64(records[16:])); seq > p.after && seq >= p.first && seq <= p.last && !p.deleted.Contains(uint64(seq)) {
+			dst = append(dst, records[:n]...)
+		}
+		records = records[n:]
+	}
+	return dst, nil
+}
+
+func (p *Pin) read(b *pinnedBlock, c pinnedChunk) (records []byte, err error) {
+	if !c.place.written() {
+		return c.mem, nil
+	}
+	if p.codec == nil {
+		if p.codec, err = p.format(); err != nil {
+			return nil, err
+		}
+	}
+	if p.file == nil {
+		if p.file, err = p.files.FS.Open((&disk{files: p.files}).path(blockName(b.id, b.generation)), 0); err != nil {
+			return nil, fmt.Errorf("store: open block %d: %w", b.id, err)
+		}
+	}
+	records, err = readPlace(nil, p.file, p.codec, kindRecords, address{b.id, b.generation, c.place.off}, c.place)
+	if err == nil && len(records) < int(c.size) {
+		err = fmt.Errorf("store: block %d at %d: short chunk: %w", b.id, c.place.off, ErrCorrupt)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return records[:c.size], nil
+}
+
+// CatchUp applies the next record of a Pin, as ReplayFrom does. After the first record and before the
+// last one the stream has no limits, and its state is that of no replica. erased means that removed
+// messages may have been erased, so the next Wipe overwrites them. Errors: ErrCorrupt if the record
+// does not fit, and those of ReplayFrom.
+func (s *Messages) CatchUp(from Origin, kind uint8, record []byte, erased bool) error {
+	if kind == logMessage {
+		return s.ReplayFrom(from, kind, record)
+	}
+	if s.stopped != nil {
+		return s.stopped
+	}
+	defer s.restore(s.replayFor(from))
+	r := &reader{b: record}
+	seq := func() Seq { return Seq(r.number(uint64(firstStale) - 1)) }
+	switch kind {
+	case pinBegin:
+		after, first, last := seq(), seq(), seq()
+		if r.bad || after != s.last || last < s.last || first > last+1 {
+			return ErrCorrupt
+		}
+		if s.options.Limits = (Limits{}); first <= s.first {
+			return nil
+		}
+		s.taint(s.first, first-1, erased)
+		_, err := s.compact(first)
+		return err
+	case pinMissing:
+		for len(r.b) > 0 {
+			first, last := seq(), seq()
+			s.taint(first, last, erased)
+			if err := s.removeRange(first, last); err != nil {
+				return err
+			}
+		}
+	case pinEnd:
+		last, lastTime, started := seq(), int64(r.number(1<<64-1)), r.flag()
+		limits, ok := limitsOf(r.b)
+		if !ok || last < s.last {
+			return ErrCorrupt
+		}
+		s.pass(last)
+		s.options.Limits, s.lastTime, s.started, s.ageFrom = limits, lastTime, started, s.first
+	default:
+		return ErrCorrupt
+	}
+	if r.bad {
+		return ErrCorrupt
+	}
+	return nil
+}
+
+// removeRange removes the existing messages between two sequences, without a record.
+func (s *Messages) removeRange(first, last Seq) error {
+	for seq := first; s.msgs > 0; seq++ {
+		if seq = Seq(s.deleted.NextAbsent(uint64(max(seq, s.first)))); seq > min(last, s.last) {
+			break
+		}
+		if err := s.removeQuiet(seq); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// taint makes the next Wipe rewrite the blocks with a range of sequences, if erased is set.
+func (s *Messages) taint(first, last Seq, erased bool) {
+	for i := max(s.blockOf(first), 0); erased && i < len(s.blocks) && s.blocks[i].first <= last; i++ {
+		s.eraseLater(s.blocks[i])
+	}
+}
