@@ -248,6 +248,18 @@ func (s *Stream) dropBatch(b *atomicBatch, reason string, out *Effects, err *api
 	return err
 }
 
+// Close frees the slots of the open batches, which end without an answer, and leaves the store to
+// others. The stream must not be used afterwards.
+func (s *Stream) Close() {
+	var unused Effects
+	for len(s.batches.atomic) > 0 {
+		_ = s.dropBatch(s.batches.atomic[0], "", &unused, nil)
+	}
+	s.options.Batches.FastSlots.give(int64(len(s.batches.fast)))
+	s.batches = batches{}
+	s.messages.OnRemoved(nil)
+}
+
 // commit stores all messages of a batch or none. It first decides each message, taking the
 // messages before it into account, and then applies all operations. Messages that the batch
 // replaces are removed only after its last message is stored. So if a crash leaves a part of

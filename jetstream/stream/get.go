@@ -9,6 +9,10 @@ import (
 	"peregrine/jetstream/store"
 )
 
+// ReadOnly returns a stream of which only Find, Direct and Next may be called. It changes nothing in
+// messages, so a replica that does not lead can answer gets with it.
+func ReadOnly(messages *store.Messages) *Stream { return &Stream{messages: messages} }
+
 // Find returns the message for a request to STREAM.MSG.GET.
 func (s *Stream) Find(r *api.MsgGetRequest) (store.View, *api.Error) {
 	if r.Batch > 0 || r.MaxBytes > 0 || conflicting(r) || r.LastFor == "" && r.NextFor == "" && r.Seq == 0 && r.StartTime == nil {

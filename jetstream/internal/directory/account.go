@@ -58,6 +58,9 @@ type Follower interface {
 // JetStream.
 func (a *Account) Limits() *Limits { return a.limits.Load() }
 
+// Capacity returns the limits of the account's server.
+func (a *Account) Capacity() *Capacity { return a.directory.Capacity() }
+
 // Enabled reports whether the account has JetStream.
 func (a *Account) Enabled() bool { return a.limits.Load() != nil }
 
@@ -87,6 +90,15 @@ func (a *Account) RemoveStream(name string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.streams, name)
+}
+
+// RemoveHandle is RemoveStream, unless another stream has taken the name.
+func (a *Account) RemoveHandle(s *Stream) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.streams[s.Name] == s {
+		delete(a.streams, s.Name)
+	}
 }
 
 // Mirror returns a stream that answers direct gets for a stream on another server, or nil.

@@ -67,7 +67,11 @@ func (f *Front) takeDirect(a *directory.Account, in *port.Incoming, rest []byte)
 			return port.Passed
 		}
 	}
-	st := host.Of(s)
+	return f.takeGet(host.Of(s), in)
+}
+
+// takeGet takes a direct get that st answers.
+func (f *Front) takeGet(st *host.Stream, in *port.Incoming) port.Verdict {
 	if len(in.Reply) == 0 || f.loops[in.Loop].byShard[st.Shard().Index()] == nil && st.GetNow(in) {
 		return port.Taken
 	}

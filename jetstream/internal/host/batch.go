@@ -30,6 +30,7 @@ const (
 	itemPull                    // a pull request
 	itemDirect                  // a direct get
 	itemCall                    // an API request
+	itemAbsent                  // a message for a consumer that does not exist
 	itemSource                  // a message from the origin of a mirror or source
 )
 
@@ -106,6 +107,12 @@ func (b *Batch) AddAck(st *Stream, c *directory.Consumer, ack *api.Ack, in *port
 	return st.verdict(readerShare)
 }
 
+// AddAbsent adds a message for a consumer that does not exist. Its client gets "no responders".
+func (b *Batch) AddAbsent(st *Stream, in *port.Incoming) port.Verdict {
+	b.add(itemAbsent, st, &port.Incoming{Loop: in.Loop, Reply: in.Reply})
+	return st.verdict(readerShare)
+}
+
 // AddDirectGet adds a direct get.
 func (b *Batch) AddDirectGet(st *Stream, in *port.Incoming) port.Verdict {
 	b.add(itemDirect, st, in)
@@ -141,10 +148,10 @@ func (b *Batch) addAs(kind itemKind, st *Stream, subject []byte, in *port.Incomi
 	return i
 }
 
-// onlyForLog reports whether all items are messages for streams in files.
+// onlyForLog reports whether all items are messages for streams in files without other replicas.
 func (b *Batch) onlyForLog() bool {
 	for i := range b.items {
-		if it := &b.items[i]; it.kind != itemPublish || it.stream.inMemory {
+		if it := &b.items[i]; it.kind != itemPublish || it.stream.inMemory || it.stream.grouped {
 			return false
 		}
 	}

@@ -81,7 +81,7 @@ func (st *Stream) Recover(stored *replica.Stored, done func(Recovered, error)) {
 // Configure applies a configuration that has passed the rules.
 func (st *Stream) Configure(cfg *api.StreamConfig, done func(error)) {
 	st.Do(func() {
-		st.leader.Configure(cfg, func(err error) {
+		st.leader.Configure(cfg, 0, func(err error) {
 			if err != nil {
 				st.shard.config.Controller(func() { done(err) })
 				return
@@ -109,7 +109,7 @@ func (st *Stream) Suspend(entry *replica.StreamEntry) *replica.Stored {
 // Answer passes a prepared call to the leader. The shard owns the call from now on.
 func (st *Stream) Answer(c *call.Call, h leader.Handler) {
 	st.Do(func() {
-		if c.AnswerThrough(&st.out); st.led() {
+		if c.AnswerThrough(st.out); st.Leads() {
 			st.leader.Serve(c, h)
 		} else {
 			c.Fail(api.ErrStreamNotFound.Err())
@@ -160,7 +160,9 @@ func (s *Shard) DeleteStoredConsumer(stored *replica.Stored, name string, done f
 func (s *Shard) EndPulls(done func()) {
 	s.post(func() {
 		for _, st := range s.ledStreams() {
-			st.perform(task{do: st.leader.EndPulls})
+			if l := st.leader; !st.grouped { // the next leader of a group takes its requests
+				st.perform(task{do: l.EndPulls})
+			}
 		}
 		s.AfterSafe(done)
 	})
@@ -190,7 +192,7 @@ func Gather[T any](streams []*Stream, ask func(*leader.Stream) T, done func([]T)
 					continue
 				}
 				st.submit(task{do: func() {
-					if st.led() {
+					if st.Leads() {
 						results[i] = ask(st.leader)
 					}
 					if left.Add(-1) == 0 {

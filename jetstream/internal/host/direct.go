@@ -5,6 +5,7 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
@@ -20,6 +21,7 @@ const DirectPart = 64
 // goroutines read them from disk, so a large request delays no other one.
 type directGet struct {
 	stream *Stream
+	out    *output.Queue // of the stream's role when the get began
 	get    *stream.Get
 	to     []byte
 	loop   int
@@ -29,14 +31,14 @@ type directGet struct {
 // serveDirect starts a direct get.
 func (st *Stream) serveDirect(i *item) {
 	subject, reply, header, body := i.parts()
-	d := &directGet{stream: st, to: bytes.Clone(reply), loop: int(i.loop)}
+	d := &directGet{stream: st, out: st.out, to: bytes.Clone(reply), loop: int(i.loop)}
 	if call.LevelTooHigh(header) {
 		d.send([]byte(api.StatusRequiredAPILevel), nil)
 		return
 	}
 	r, status := parseDirect(subject, body)
 	if status == "" {
-		d.get, status = st.leader.Finder().Direct(r, st.shard.config.Env.MaxPending)
+		d.get, status = st.finder.Direct(r, st.shard.config.Env.MaxPending)
 	}
 	if status != "" {
 		d.send([]byte(status), nil)
@@ -74,11 +76,11 @@ func parseDirect(subject, body []byte) (*api.MsgGetRequest, string) {
 
 // next sends the next messages.
 func (d *directGet) next() {
-	for {
+	for d.out == d.stream.out {
 		if d.found == nil {
 			d.found = make([]stream.Found, 0, DirectPart)
 		}
-		found, more := d.stream.leader.Finder().Next(d.get, d.found[:0])
+		found, more := d.stream.finder.Next(d.get, d.found[:0])
 		for i := range found {
 			if !found[i].View.Hot() {
 				d.read(found, more)
@@ -170,5 +172,9 @@ func (d *directGet) finish(sent bool) {
 // send adds one message of the answer to the stream's output.
 func (d *directGet) send(header, payload []byte) {
 	st := d.stream
-	st.out.AddAfter(st.journal.ReadMark(), d.loop, &port.Outgoing{Place: st.handle.Account.Place, To: d.to, Header: header, Payload: payload})
+	mark := st.journal.ReadMark()
+	if st.grouped {
+		mark = st.member.readMark()
+	}
+	d.out.AddAfter(mark, d.loop, &port.Outgoing{Place: st.handle.Account.Place, To: d.to, Header: header, Payload: payload})
 }

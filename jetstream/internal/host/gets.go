@@ -69,7 +69,7 @@ func (s *Shard) serveGets() (more bool) {
 
 // serveWaitingGet answers a get that has waited for other gets. i owns its memory.
 func (st *Stream) serveWaitingGet(i item) {
-	if st.Paused() {
+	if !st.mayBegin() {
 		st.postpone(task{items: []item{i}}) // so the limits of gets apply again afterwards
 		return
 	}
@@ -105,10 +105,11 @@ func (st *Stream) ReadForGet(views []store.View, done func([]store.Message)) {
 		reader, size = new(store.Reader), size+chunkBytes
 	}
 	g.reading += size
+	role := st.out
 	st.Read(reads.Job{Reader: reader, Views: views, Done: func(msgs []store.Message) {
 		g.reading -= size
 		switch {
-		case reader == nil || !st.led():
+		case reader == nil || st.out != role || !st.stores():
 		case popular:
 			st.asset.Keep(&views[0], reader.Chunk())
 		default:

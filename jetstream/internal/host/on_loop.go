@@ -63,7 +63,7 @@ func (s *Shard) publishNow(b *Batch) {
 
 // light reports whether a loop may store the message of an item.
 func (i *item) light() bool {
-	if !i.stream.led() || i.trial || i.traced != nil {
+	if !i.stream.Leads() || i.trial || i.traced != nil {
 		return false
 	}
 	subject, reply, header, payload := i.parts()
@@ -82,7 +82,7 @@ func (st *Stream) GetNow(in *port.Incoming) bool {
 		return false
 	}
 	defer s.engine.Release()
-	if !st.led() || !s.atRest() || !st.out.Idle() || !s.roomForGets() {
+	if !st.readable() || !s.atRest() || !st.out.Idle() || !s.roomForGets() {
 		return false
 	}
 	if key != nil {

@@ -132,11 +132,18 @@ func (st *Stream) submit(t task) (paused bool) {
 	return st.Paused()
 }
 
-// perform begins a task, or postpones it if the stream is paused. more is the task's result if it is
+// mayBegin reports whether a task of the stream may begin now.
+func (st *Stream) mayBegin() bool { return !st.Paused() && (!st.grouped || st.member.admit()) }
+
+// perform begins a task, or postpones it if the stream is paused or its group is busy.
+// more is the task's result if it is
 // done, and false otherwise.
 func (st *Stream) perform(t task) (more bool) {
 	p := &st.shard.pauses
-	if st.Paused() {
+	if p.current != nil && p.current.stream == st {
+		return st.execute(&t)
+	}
+	if !st.mayBegin() {
 		st.postpone(t)
 		return false
 	}
@@ -268,9 +275,7 @@ func (st *Stream) catchUp() int {
 	s, own := st.shard, &st.pause
 	t := own.backlog[0]
 	own.backlog[0], own.backlog = task{}, own.backlog[1:]
-	if left := st.backlog.Add(-t.bytes); left <= BacklogMax/2 && left+t.bytes > BacklogMax/2 {
-		s.config.Env.Core.Room()
-	}
+	st.shrinkBacklog(t.bytes)
 	switch {
 	case t.work.Cancel():
 	case t.due != 0:
@@ -284,6 +289,13 @@ func (st *Stream) catchUp() int {
 	return max(len(t.items), int(t.bytes/(TurnBytes/TurnItems)), t.work.Cost(), 1)
 }
 
+// shrinkBacklog counts a task that has left the backlog, and lets clients go on when that is half empty.
+func (st *Stream) shrinkBacklog(bytes int64) {
+	if left := st.backlog.Add(-bytes); left <= BacklogMax/2 && left+bytes > BacklogMax/2 {
+		st.shard.config.Env.Core.Room()
+	}
+}
+
 // serveBacklogs does tasks that have waited for the end of a pause. more means that some are left.
 func (s *Shard) serveBacklogs() (more bool) {
 	p := &s.pauses
@@ -292,10 +304,10 @@ func (s *Shard) serveBacklogs() (more bool) {
 	}
 	share := max(BacklogItems/len(p.busy), 1)
 	for _, st := range p.busy {
-		for n := 0; n < share && !st.Paused() && !st.expiring() && len(st.pause.backlog) > 0; {
+		for n := 0; n < share && len(st.pause.backlog) > 0 && st.mayBegin() && !st.expiring(); {
 			n += st.catchUp()
 		}
-		more = more || !st.Paused() && len(st.pause.backlog) > 0
+		more = more || len(st.pause.backlog) > 0 && st.mayBegin()
 	}
 	p.prune()
 	return more
@@ -319,7 +331,7 @@ func (p *pauses) prune() {
 // gets to its own work between two long tasks.
 func (s *Shard) Proceed(now int64, closing bool) (more bool) {
 	p := &s.pauses
-	if len(p.busy) > 0 {
+	if slices.ContainsFunc(p.busy, (*Stream).Paused) {
 		p.hurried = closing
 		s.leaders.BeginTurn(now)
 		more = s.resumeSome()
@@ -356,13 +368,18 @@ func (s *Shard) resumeSome() (more bool) {
 
 // endPauses does the tasks that are paused, however long that takes. Backlogs stay.
 func (s *Shard) endPauses() {
-	p := &s.pauses
-	p.hurried = true
-	for _, st := range p.busy {
-		if st.Paused() {
-			st.resume()
-			s.engine.Ring() // for its backlog
-		}
+	for _, st := range s.pauses.busy {
+		st.endPause()
 	}
-	p.hurried = false
+}
+
+// endPause is endPauses for one stream. No task may be running.
+func (st *Stream) endPause() {
+	if p := &st.shard.pauses; st.Paused() {
+		was := p.hurried
+		p.hurried = true
+		st.resume()
+		p.hurried = was
+		st.shard.engine.Ring() // for its backlog
+	}
 }

@@ -1,12 +1,15 @@
 package host
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"time"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/store"
@@ -17,17 +20,50 @@ import (
 type Restore struct {
 	stream *Stream
 	entry  *replica.StreamEntry // owned by the shard until the restore has ended
+	role   *output.Queue        // in a cluster: the stream's queue when the restore began
 }
 
 // NewRestore returns the target for the restore of a stream that has no store yet.
 func (st *Stream) NewRestore() *Restore { return &Restore{stream: st} }
 
-// Create implements transfer.Target.
+// errDemoted ends the restore of a stream whose leadership has moved.
+var errDemoted = errors.New("the leader of the stream has changed")
+
+// step runs f as a task of the stream. In a cluster, done gets errDemoted instead if the leadership ends
+// before f has called it.
+func (r *Restore) step(done func(error), f func(done func(error))) {
+	st := r.stream
+	st.Do(func() {
+		m := st.member
+		switch {
+		case m == nil:
+			f(done)
+		case !m.receiving || cmp.Or(r.role, st.out) != st.out:
+			done(errDemoted)
+		default:
+			r.role = st.out
+			inTime := m.untilEnd(func() { done(errDemoted) })
+			f(func(err error) {
+				if inTime() {
+					done(err)
+				}
+			})
+		}
+	})
+}
+
+// Create implements transfer.Target. In a cluster, the member has created the store.
 func (r *Restore) Create(done func(error)) {
-	r.stream.Do(func() {
-		r.entry = r.stream.newEntry()
+	st := r.stream
+	r.step(done, func(done func(error)) {
+		if st.member != nil {
+			r.entry = st.member.entry(st.member.revision)
+			done(nil)
+			return
+		}
+		r.entry = st.newEntry()
 		r.entry.Restoring = true
-		r.stream.createStore(r.entry, done)
+		st.createStore(r.entry, done)
 	})
 }
 
@@ -44,7 +80,7 @@ func (r *Restore) NoRoom() *api.Error {
 
 // AddMessages implements transfer.Target.
 func (r *Restore) AddMessages(msgs []store.Message, done func(error)) {
-	r.stream.Do(func() { done(r.addMessages(msgs)) })
+	r.step(done, func(done func(error)) { done(r.addMessages(msgs)) })
 }
 
 func (r *Restore) addMessages(msgs []store.Message) error {
@@ -62,7 +98,7 @@ func (r *Restore) addMessages(msgs []store.Message) error {
 
 // AddConsumers implements transfer.Target.
 func (r *Restore) AddConsumers(list []*backup.Consumer, done func(error)) {
-	r.stream.Do(func() {
+	r.step(done, func(done func(error)) {
 		for _, c := range list {
 			if err := r.stream.journal.RestoreConsumer(c, r.entry.Created); err != nil {
 				done(err)
@@ -76,7 +112,7 @@ func (r *Restore) AddConsumers(list []*backup.Consumer, done func(error)) {
 // Complete implements transfer.Target.
 func (r *Restore) Complete(archive *backup.Reader, done func(error)) {
 	st := r.stream
-	st.Do(func() {
+	r.step(done, func(done func(error)) {
 		st.asset.Messages.Pace(st.pace) // the limits may have to look at every subject
 		if err := st.journal.CompleteRestore(r.entry, archive); err != nil {
 			done(err)
@@ -84,9 +120,9 @@ func (r *Restore) Complete(archive *backup.Reader, done func(error)) {
 		}
 		st.meter.Set(0, 0) // the leader measures the stream from now on
 		log, mark := st.shard.engine, st.shard.engine.Mark()
-		st.recover(r.entry, nil, true, func(err error) {
+		r.recover(func(err error) {
 			st.out.Then(func() {
-				if err == nil && log.Durable() < mark { // after a failure of the log, output waits only for its own turn
+				if err == nil && !st.grouped && log.Durable() < mark { // after a failure of the log, output waits only for its own turn
 					err = log.Err()
 				}
 				done(err)
@@ -95,16 +131,31 @@ func (r *Restore) Complete(archive *backup.Reader, done func(error)) {
 	})
 }
 
-// Drop implements transfer.Target.
+// recover starts the leader of the complete stream.
+func (r *Restore) recover(done func(error)) {
+	st, m := r.stream, r.stream.member
+	if m == nil {
+		st.recover(r.entry, nil, true, done)
+		return
+	}
+	if m.receiving = false; m.group != nil {
+		m.group.ForgetIDs() // the group has not seen the ids of the archive's messages
+	}
+	m.recover(r.entry, true, done)
+}
+
+// Drop implements transfer.Target. In a cluster, only a tombstone deletes the stream.
 func (r *Restore) Drop(done func(error)) {
 	r.stream.Do(func() {
-		r.stream.delete()
+		if r.stream.member == nil {
+			r.stream.delete()
+		}
 		done(nil)
 	})
 }
 
 // Answer sends the outcome of the restore to the subject reply, which may be empty. With a refusal it
-// deletes the stream first.
+// deletes the stream first. It is for a server without a cluster.
 func (r *Restore) Answer(reply []byte, refusal *api.Error) {
 	st, env := r.stream, r.stream.shard.config.Env
 	st.Do(func() {

@@ -5,11 +5,13 @@ import (
 	"slices"
 
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/origin"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
@@ -47,6 +49,10 @@ type Shard struct {
 	gets    gets
 	pauses  pauses
 	scratch output.Scratch
+
+	// In a cluster.
+	data   map[assignment.ID]*streamData
+	timers timers.Heap // of members
 }
 
 // These limit the items of one turn. The log writes their records while the next turn works.
@@ -57,7 +63,7 @@ const (
 
 // New returns the application for a shard of the engine.
 func New(config *Config, e *engine.Shard) *Shard {
-	s := &Shard{config: config, engine: e, streams: map[engine.ID]*Stream{}}
+	s := &Shard{config: config, engine: e, streams: map[engine.ID]*Stream{}, data: map[assignment.ID]*streamData{}, timers: timers.NewHeap(config.Env.Log)}
 	s.output = output.NewSet(config.Env.Core, config.Budget, replica.Log{Shard: e}, e.Ring)
 	s.queue = s.output.Queue(s.output.Local())
 	s.leaders = leader.NewSet(config.Shared, s.output)
@@ -77,7 +83,8 @@ func (s *Shard) AfterSafe(f func()) { s.queue.Then(f) }
 func (s *Shard) Turn(now int64) (more bool) {
 	s.leaders.BeginTurn(now)
 	funcs := s.collect()
-	more = s.serveBacklogs()
+	more = s.timers.Fire(now)
+	more = s.serveBacklogs() || more
 	for _, f := range funcs {
 		f()
 	}
@@ -99,6 +106,9 @@ func (s *Shard) endTurn() {
 // scheduleWake makes the engine call Turn when the next timer is due.
 func (s *Shard) scheduleWake() {
 	if at, ok := s.leaders.NextWake(); ok {
+		s.engine.Wake(at)
+	}
+	if at, ok := s.timers.Next(); ok {
 		s.engine.Wake(at)
 	}
 }
@@ -135,13 +145,13 @@ func (st *Stream) serve(i *item) {
 		st.serveCall(i.request)
 	case i.kind == itemSource:
 		i.source.Receive(&origin.Message{Subject: subject, Reply: reply, Header: header, Payload: payload})
-	case !st.led():
+	case i.kind == itemDirect && st.readable():
+		st.serveDirect(i)
+	case !st.Leads() || i.kind == itemAbsent:
 		st.answerAbsent(i)
 	case i.kind == itemPublish:
 		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial}
 		st.leader.Publish(&m, int(i.loop), i.traced)
-	case i.kind == itemDirect:
-		st.serveDirect(i)
 	default:
 		switch c := leader.ConsumerOf(i.consumer); {
 		case c == nil:
@@ -157,7 +167,7 @@ func (st *Stream) serve(i *item) {
 }
 
 // Durable implements engine.App.
-func (s *Shard) Durable(engine.Mark) { s.output.Release() }
+func (s *Shard) Durable(engine.Mark) { s.output.Local().Release() }
 
 // Failed implements engine.App.
 func (s *Shard) Failed(st *engine.StreamAsset, c *engine.ConsumerAsset, err error) {
@@ -177,6 +187,9 @@ func (s *Shard) Expired(asset *engine.StreamAsset, now int64) {
 	if st := s.streams[asset.ID()]; st != nil {
 		s.leaders.SetNow(now)
 		st.leader.Expired()
+		if st.grouped { // the next turn may not be allowed to write
+			s.leaders.CommitConsumers()
+		}
 	}
 }
 

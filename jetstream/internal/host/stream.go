@@ -20,21 +20,25 @@ type Stream struct {
 	shard    *Shard
 	handle   *directory.Stream
 	inMemory bool
+	grouped  bool         // the stream has replicas on other servers
+	leads    atomic.Bool  // the leader takes requests; the shard writes it
 	backlog  atomic.Int64 // bytes of pause.backlog; the shard writes it, loops read it
 
 	// Owned by the shard.
 	asset   *engine.StreamAsset // nil until the stream has a store, then fixed
 	journal *replica.Journal
+	member  *member // nil on a server without a cluster
 	deleted bool
 	leader  *leader.Stream // nil until the stream is served
-	out     output.Queue
+	finder  leader.Finder  // nil while the stream answers no gets
+	out     *output.Queue  // each change of role has a new one
 	meter   directory.Meter
 	pause   pauseState
 }
 
 // NewStream returns a stream that has neither a store nor a leader yet. Any goroutine may call it.
 func (s *Shard) NewStream(account *directory.Account, cfg *api.StreamConfig) *Stream {
-	st := &Stream{shard: s, inMemory: cfg.Storage == api.StorageMemory, out: s.output.Queue(s.output.Local())}
+	st := &Stream{shard: s, inMemory: cfg.Storage == api.StorageMemory, out: new(s.output.Queue(s.output.Local()))}
 	st.handle = &directory.Stream{Account: account, Name: cfg.Name, Host: st}
 	st.handle.SetConfig(cfg)
 	st.meter = directory.NewMeter(st.handle)
@@ -50,7 +54,14 @@ func (st *Stream) Handle() *directory.Stream { return st.handle }
 // Shard returns the stream's shard. Any goroutine may call it.
 func (st *Stream) Shard() *Shard { return st.shard }
 
-// led reports whether the stream is served.
+// Leads reports whether this server serves the stream as its leader. Any goroutine may call it.
+func (st *Stream) Leads() bool { return st.leads.Load() }
+
+// readable reports whether the stream answers direct gets.
+func (st *Stream) readable() bool { return st.Leads() || st.member != nil && st.member.readable() }
+
+// led reports whether the stream has a leader on this server. In a cluster, that leader may still be
+// recovering.
 func (st *Stream) led() bool { return st.leader != nil && !st.leader.Gone() }
 
 // attach gives the stream its store. From now on its output waits for its journal.
@@ -58,21 +69,28 @@ func (st *Stream) attach(asset *engine.StreamAsset) {
 	s := st.shard
 	st.asset = asset
 	st.journal = replica.NewJournal(s.config.Engine, asset, st.handle.Config(), s.output.Local())
-	st.out = s.output.Queue(st.journal.Lane())
+	st.out = new(s.output.Queue(st.journal.Lane()))
 }
 
 // lead starts the leader of an attached stream.
 func (st *Stream) lead(entry *replica.StreamEntry) (err error) {
-	st.leader, err = st.shard.leaders.Lead(leader.Options{
-		Handle: st.handle, Entry: entry, Host: st, Journal: st.journal, Output: &st.out, Meter: &st.meter,
-	})
-	if err != nil {
+	o := leader.Options{Handle: st.handle, Entry: entry, Host: st, Journal: st.journal, Output: st.out, Meter: &st.meter}
+	if st.member != nil {
+		st.member.complete(&o)
+	}
+	if st.leader, err = st.shard.leaders.Lead(o); err != nil {
 		return err
 	}
-	st.shard.streams[st.asset.ID()] = st
+	st.shard.streams[st.asset.ID()], st.finder = st, st.leader.Finder()
+	st.leads.Store(st.member == nil)
+	st.allowPauses()
+	return nil
+}
+
+// allowPauses lets long calls of the store pause.
+func (st *Stream) allowPauses() {
 	st.asset.Messages.Pace(st.pace)
 	st.asset.Messages.Offload(st.Offload)
-	return nil
 }
 
 // recover serves an attached stream that has data, see leader.Stream.Recover. consumers may be nil.
@@ -108,6 +126,7 @@ func (st *Stream) resign() {
 
 // unlist removes the stream from its shard's map, unless a successor serves the same store.
 func (st *Stream) unlist() {
+	st.leads.Store(false)
 	if id := st.asset.ID(); st.shard.streams[id] == st {
 		delete(st.shard.streams, id)
 	}
@@ -124,21 +143,27 @@ func (st *Stream) delete() {
 		st.unlist()
 	}
 	st.meter.Set(0, 0)
-	health := st.shard.config.Health
-	for _, id := range health.LostConsumers(st.asset.ID()) {
-		health.Clear(id)
-	}
-	health.Clear(st.asset.ID())
+	st.shard.clearHealth(st.asset.ID())
 	st.shard.engine.DeleteStream(st.asset)
+}
+
+// clearHealth removes the errors of a stream and its consumers before their deletion.
+func (s *Shard) clearHealth(stream engine.ID) {
+	for _, id := range s.config.Health.LostConsumers(stream) {
+		s.config.Health.Clear(id)
+	}
+	s.config.Health.Clear(stream)
 }
 
 // serveCall answers a request to the API that has come from a loop.
 func (st *Stream) serveCall(r *request) {
-	r.call.AnswerThrough(&st.out)
+	r.call.AnswerThrough(st.out)
 	switch {
 	case !r.call.Prepare(st.shard.config.Health):
-	case st.led():
+	case st.Leads():
 		st.leader.Serve(r.call, r.handler)
+	case st.member != nil:
+		r.call.Fail(api.ErrClusterNotAvail.Err())
 	default:
 		r.call.NotFound(api.ErrStreamNotFound)
 	}
@@ -163,26 +188,40 @@ func (st *Stream) Receiver(src *leader.Source) port.Receiver {
 // Read implements leader.Host. A compaction may move a message before it is read; Read then reads
 // the message in its new place.
 func (st *Stream) Read(j reads.Job) {
-	views, done := j.Views, j.Done
+	views, done, role := j.Views, j.Done, st.out
+	if st.grouped {
+		j.Failure = new(error)
+	}
+	failure := j.Failure
 	j.Done = func(msgs []store.Message) {
 		st.Do(func() {
 			st.asset.Measure() // finding the messages may have loaded columns
-			st.readMoved(views, msgs, done)
+			if st.out == role && st.stores() {
+				st.readMoved(views, msgs, failure, done)
+			} else {
+				done(msgs)
+			}
 		})
 	}
 	st.shard.config.Read(j)
 }
 
+// stores reports whether the stream still uses its store.
+func (st *Stream) stores() bool { return st.led() || st.member != nil && st.member.follows() }
+
 // readMoved reads those of msgs again that are missing because they have moved, and then calls done.
-func (st *Stream) readMoved(views []store.View, msgs []store.Message, done func([]store.Message)) {
+// A group first hears of messages that cannot be read at all; failure has the reason.
+func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *error, done func([]store.Message)) {
 	var moved []store.View
 	var at []int
 	for i := range msgs {
-		if msgs[i].Seq != 0 || !st.led() {
+		if msgs[i].Seq != 0 {
 			continue
 		}
 		if v, err := st.asset.Messages.View(views[i].Seq()); err == nil && v.Moved(&views[i]) {
 			moved, at = append(moved, v), append(at, i)
+		} else if err == nil && st.grouped {
+			st.asset.Group().Damaged(*failure)
 		}
 	}
 	if len(moved) == 0 {

@@ -25,9 +25,14 @@ func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
 	return func(s *Stream, c *call.Call) {
 		consumer, err := s.putConsumer(d.Name, d.Config)
 		if err != nil {
-			s.set.shared.Meta.ConsumerChanged(s.handle, d.Name, old)
+			s.consumerChanged(d.Name, old)
 			c.Fail(err)
 			return
+		}
+		if s.cluster != nil {
+			if s.consumerChanged(d.Name, d.Config); old == nil {
+				consumer.adviseLeader(typeConsumerElected, eventConsumerElected)
+			}
 		}
 		if d.Config.Sourcing {
 			c.SetAnswerHeader(s.identityHeader())

@@ -63,8 +63,18 @@ type Host interface {
 	Receiver(s *Source) port.Receiver
 }
 
-// Meta is the controller, which checks new consumers against the existing ones. Any goroutine may
-// call its methods.
+// Cluster is the place of a stream in its cluster.
+type Cluster interface {
+	// Info describes the replicas.
+	Info() *api.ClusterInfo
+	// StepDown chooses the next leader. handOver begins the change. p may be nil.
+	StepDown(p *api.Placement) (handOver func(), err *api.Error)
+	// AnswerFor reports the origin whose direct gets the stream answers as a mirror, or "".
+	AnswerFor(origin string)
+}
+
+// Meta is the controller, which counts consumers. Without a cluster it also checks new consumers against
+// the existing ones. Any goroutine may call its methods.
 type Meta interface {
 	// ConsumerChanged reports the configuration that a consumer has now. nil means that there is no
 	// such consumer.

@@ -166,7 +166,7 @@ func (c *Consumer) pause(until *time.Time) {
 	}
 	c.rules.Pause(at, c.set.now)
 	c.saveEntry()
-	c.set.shared.Meta.ConsumerChanged(c.stream.handle, cfg.Name, &cfg)
+	c.stream.consumerChanged(cfg.Name, &cfg)
 	if !same {
 		c.advisePause()
 	}
@@ -177,7 +177,7 @@ func (c *Consumer) delete() {
 	s := c.stream
 	c.adviseAction(api.EventConsumerDeleted, api.ActionDeleted)
 	c.end(textDeleted)
-	c.set.shared.Meta.ConsumerDeleted(s.handle, c.config)
+	s.consumerDeleted(c.config)
 	delete(s.consumers, c.handle.Name)
 	s.visible = nil
 	s.handle.RemoveConsumer(c.handle.Name)
@@ -188,7 +188,7 @@ func (c *Consumer) delete() {
 
 // end answers all waiting requests with text, and stops everything that the consumer has started.
 func (c *Consumer) end(text string) {
-	c.rules.Close(409, text, text != textDeleted)
+	c.rules.Close(409, text, text == textShutdown)
 	c.gone = true
 	c.dropFetch()
 	c.set.timers.Disarm(&c.timer)

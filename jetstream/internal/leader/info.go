@@ -29,7 +29,9 @@ func (s *Stream) info(form infoForm) (*api.StreamInfo, *api.Error) {
 	if form != formList {
 		i.Config.Metadata = api.Shown(i.Config.Metadata, s.env.Version)
 	}
-	if form == formFull {
+	if s.cluster != nil {
+		i.Cluster = s.cluster.Info()
+	} else if form == formFull {
 		i.Cluster = &api.ClusterInfo{Name: s.env.ClusterName, Leader: s.env.ServerName}
 	}
 	if cfg := i.Config.Mirror; cfg != nil {
@@ -48,6 +50,13 @@ func (s *Stream) info(form infoForm) (*api.StreamInfo, *api.Error) {
 // ListEntry describes the stream for a list of streams. It returns nil if the store has failed.
 func (s *Stream) ListEntry() *api.StreamInfo {
 	info, _ := s.info(formList)
+	return info
+}
+
+// ChangedInfo describes the stream for the answer to its creation or update. It returns nil if the store
+// has failed.
+func (s *Stream) ChangedInfo() *api.StreamInfo {
+	info, _ := s.info(formChange)
 	return info
 }
 
@@ -74,6 +83,9 @@ func (c *Consumer) info(form infoForm) *api.ConsumerInfo {
 		config := *c.config
 		config.Metadata = api.Shown(config.Metadata, c.stream.env.Version)
 		i.Config = &config
+	}
+	if cluster := c.stream.cluster; cluster != nil {
+		i.Cluster = cluster.Info()
 	}
 	if st.PausedUntil != 0 {
 		i.Paused, i.PauseRemaining = true, time.Duration(st.PausedUntil-now)

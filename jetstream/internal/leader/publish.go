@@ -17,7 +17,7 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 	if traced != nil {
 		m.Decision = new(stream.Decision)
 	}
-	ack, answer := s.rules.Publish(m, s.set.now, &s.set.effects)
+	ack, answer := s.rules.Publish(m, s.messageTime(), &s.set.effects)
 	if traced != nil {
 		decision := describeDecision(m, &ack)
 		s.out.Then(func() { traced(decision) })

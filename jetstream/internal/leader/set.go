@@ -43,6 +43,9 @@ func (s *Set) BeginTurn(now int64) {
 	s.turn++
 }
 
+// Turn returns the number of the present turn.
+func (s *Set) Turn() uint64 { return s.turn }
+
 // Now returns the time that leaders see, in Unix nanoseconds.
 func (s *Set) Now() int64 { return s.now }
 

@@ -164,8 +164,20 @@ func (src *Source) end() {
 	src.link.Close(true)
 	src.answers.end()
 	if src.direct {
-		src.direct = false
-		s.handle.Account.SetMirror(src.config.Name, s.handle, false)
+		src.setDirect(false)
+	}
+}
+
+// setDirect begins or ends answering direct gets for the origin.
+func (src *Source) setDirect(answers bool) {
+	s := src.stream
+	switch src.direct = answers; {
+	case s.cluster == nil:
+		s.handle.Account.SetMirror(src.config.Name, s.handle, answers)
+	case answers:
+		s.cluster.AnswerFor(src.config.Name)
+	default:
+		s.cluster.AnswerFor("")
 	}
 }
 
@@ -180,8 +192,7 @@ func (src *Source) afterChange() {
 		s.set.moved = append(s.set.moved, src)
 	}
 	if answers := src.mirror && s.rules.Config().MirrorDirect && (src.direct || src.link.Caught()); answers != src.direct {
-		src.direct = answers
-		s.handle.Account.SetMirror(src.config.Name, s.handle, answers)
+		src.setDirect(answers)
 	}
 }
 
@@ -327,7 +338,7 @@ func (src *Source) Copy(c *origin.Copy) origin.Result {
 		return origin.Stored
 	}
 	m := stream.Message{Subject: c.Subject, Header: c.Header, Payload: c.Payload, Sourced: true}
-	ack, _ := s.rules.Publish(&m, s.set.now, &s.set.effects)
+	ack, _ := s.rules.Publish(&m, s.messageTime(), &s.set.effects)
 	switch {
 	case ack.Error != nil:
 		return origin.Refused

@@ -28,9 +28,12 @@ type Stream struct {
 	journal Journal
 	out     *output.Queue
 	meter   *directory.Meter
+	cluster Cluster // nil on a server without a cluster
 
 	rules   *stream.Stream
 	created time.Time
+	id      uint64 // of the assignment
+	floor   int64  // messages get no earlier time than this
 	gone    bool
 	timer   timers.Timer
 	ackHead string // beginning of the stream's acknowledgements; empty until the first one
@@ -39,6 +42,7 @@ type Stream struct {
 	consumers map[string]*Consumer
 	lost      []*lostConsumer
 	common    *consumer.Config // settings of the newest consumer
+	configs   *api.StreamSet   // in a cluster: for the rules; nil until they are needed
 	visible   []*Consumer      // see listed; nil after a change
 
 	sources   map[string]*Source               // by index name, like the next two
@@ -53,7 +57,9 @@ type Options struct {
 	Host    Host
 	Journal Journal
 	Output  *output.Queue
-	Meter   *directory.Meter // at zero
+	Meter   *directory.Meter
+	Cluster Cluster         // nil on a server without a cluster
+	IDs     stream.IDKeeper // nil for a stream without other replicas
 }
 
 // Lead begins to lead a stream. The caller goes on with StartSources for a new stream, and with
@@ -61,20 +67,28 @@ type Options struct {
 func (s *Set) Lead(o Options) (*Stream, error) {
 	st := &Stream{
 		set: s, env: s.shared.Env, handle: o.Handle, host: o.Host, journal: o.Journal, out: o.Output, meter: o.Meter,
-		created: o.Entry.Created, consumers: map[string]*Consumer{},
+		cluster: o.Cluster, created: o.Entry.Created, id: o.Entry.ID, consumers: map[string]*Consumer{},
 	}
 	st.timer = timers.New(st)
 	var err error
 	st.rules, err = stream.New(stream.Options{
 		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
-		Batches: s.shared.Batches, MaxPayload: st.env.MaxPayload,
+		Batches: s.shared.Batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs,
 	}, s.now)
 	if err != nil {
 		return nil, err
 	}
+	if o.IDs != nil { // the clock of the last leader may be ahead of this server's
+		if state, err := st.rules.Messages().State(); err == nil {
+			st.floor = state.LastTime
+		}
+	}
 	st.afterChange(0)
 	return st, nil
 }
+
+// messageTime returns the time for operations that may store messages.
+func (s *Stream) messageTime() int64 { return max(s.set.now, s.floor) }
 
 // Gone reports whether the stream was deleted or has resigned.
 func (s *Stream) Gone() bool { return s.gone }
@@ -146,7 +160,7 @@ func (s *Stream) inMemory() bool { return s.handle.Config().Storage == api.Stora
 // Expired reports that the engine has removed messages because of their age. The stream may have to
 // add markers for them.
 func (s *Stream) Expired() {
-	s.rules.Expired(s.set.now, &s.set.effects)
+	s.rules.Expired(s.messageTime(), &s.set.effects)
 	s.afterChange(0)
 }
 
@@ -161,7 +175,7 @@ func (s *Stream) Title() string {
 func (s *Stream) ended() bool { return s.gone }
 
 func (s *Stream) tick() (more bool) {
-	more, err := s.rules.Tick(s.set.now, &s.set.effects)
+	more, err := s.rules.Tick(s.messageTime(), &s.set.effects)
 	s.afterChange(0)
 	if more = more && err == nil; more {
 		s.set.timers.Arm(&s.timer, s.set.now, s.set.now)
@@ -169,9 +183,13 @@ func (s *Stream) tick() (more bool) {
 	return more
 }
 
-// Configure applies and stores a configuration that has passed the rules. done runs on the shard,
-// after the messages of new sources were looked up.
-func (s *Stream) Configure(cfg *api.StreamConfig, done func(error)) {
+// Configure applies and stores a configuration that has passed the rules. revision is that of its
+// assignment, or 0. done runs on the shard, after the messages of new sources were looked up.
+func (s *Stream) Configure(cfg *api.StreamConfig, revision uint64, done func(error)) {
+	if err := s.checkConsumerLimits(cfg); err != nil {
+		done(err)
+		return
+	}
 	err := s.rules.Configure(cfg, s.set.now, &s.set.effects)
 	s.afterChange(0)
 	if err != nil {
@@ -184,7 +202,10 @@ func (s *Stream) Configure(cfg *api.StreamConfig, done func(error)) {
 		}
 		if err == nil {
 			s.handle.SetConfig(cfg)
-			s.journal.Configure(&replica.StreamEntry{Account: s.handle.Account.Name, Created: s.created, Config: *cfg})
+			s.journal.Configure(&replica.StreamEntry{Account: s.handle.Account.Name, Created: s.created, Config: *cfg, ID: s.id, Revision: revision})
+			if s.configs != nil {
+				s.configs.Put(cfg, s.created, "")
+			}
 			s.afterChange(0)
 		}
 		done(err)
@@ -201,6 +222,7 @@ func (s *Stream) EndPulls() {
 // These are the texts of the status that ends waiting pull requests.
 const (
 	textShutdown = "Server Shutdown"
+	textDemoted  = "Leadership Change"
 	textDeleted  = "Consumer Deleted"
 )
 
@@ -216,6 +238,22 @@ func (s *Stream) Resign() {
 	s.end()
 }
 
+// Demote ends a leadership that another server may have taken over. It changes no store. The caller has
+// closed the stream's output; waiting pull requests get their answer through farewell.
+func (s *Stream) Demote(farewell *output.Queue) {
+	if s.gone {
+		return
+	}
+	closed := s.out
+	s.out = farewell
+	for _, c := range s.byName() {
+		c.end(textDemoted)
+		s.handle.RemoveConsumer(c.handle.Name)
+	}
+	s.out = closed
+	s.end()
+}
+
 // Delete ends the leadership of a stream that the caller deletes.
 func (s *Stream) Delete() {
 	for _, c := range s.byName() {
@@ -225,11 +263,18 @@ func (s *Stream) Delete() {
 	s.end()
 }
 
+// DeleteThrough is Delete for a stream whose own queue is closed.
+func (s *Stream) DeleteThrough(farewell *output.Queue) {
+	s.out = farewell
+	s.Delete()
+}
+
 func (s *Stream) end() {
 	for _, src := range inOrder(s.sources) {
 		src.end()
 	}
 	s.gone = true
+	s.rules.Close()
 	s.set.timers.Disarm(&s.timer)
 	s.meter.Set(0, 0)
 }

@@ -27,6 +27,7 @@
 //	I2 A message of AddAfter leaves after its mark is safe.
 //	I3 The messages of one queue leave for one loop in the order in which they were added.
 //	I4 No queue waits for a log other than its own.
+//	I5 After Lane.Close, no message of that lane leaves.
 //
 // # Failure
 //

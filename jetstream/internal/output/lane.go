@@ -13,23 +13,47 @@ type Log interface {
 	Safe() Mark
 }
 
+// WholeTurn is the mark for Queue.AddAfter that stands for the newest mark at the end of the turn.
+const WholeTurn = ^Mark(0)
+
+// A Round counts the confirmations of a SharedLog.
+type Round uint64
+
+// SharedLog is a Log that another server may take over without notice. An answer of Queue.Add then could
+// report an outdated state, so it also waits until the servers have confirmed the writer of the log.
+type SharedLog interface {
+	Log
+	// Confirm starts a confirmation. It returns 0 if the records of this turn prove as much.
+	Confirm() Round
+	// Confirmed returns the newest round that has ended.
+	Confirmed() Round
+}
+
 // Lane holds the batches that wait for one log, oldest first.
 type Lane struct {
 	set    *Set
 	log    Log
-	open   *batch // collects the output of this turn; may be nil
+	shared SharedLog // log, if it is one
+	open   *batch    // collects the output of this turn; may be nil
 	held   []*batch
 	bytes  int64  // size of held
 	opened uint64 // number of the newest batch
 	left   uint64 // all batches up to this number were sent or dropped
 	active bool   // the lane is in Set.active
 
+	closed bool
 	failed bool
 	sealed Mark // if failed: the log's mark at the end of the last turn
 }
 
 // NewLane returns a lane for the output that waits for log.
-func (s *Set) NewLane(log Log) *Lane { return &Lane{set: s, log: log} }
+func (s *Set) NewLane(log Log) *Lane {
+	shared, _ := log.(SharedLog)
+	return &Lane{set: s, log: log, shared: shared}
+}
+
+// Close drops the held output and all later output of the lane's queues, with their functions.
+func (l *Lane) Close() { l.closed, l.open, l.held, l.bytes = true, nil, nil, 0 }
 
 // Held returns the size of the output of earlier turns that waits in the lane.
 func (l *Lane) Held() int64 { return l.bytes }
@@ -68,21 +92,24 @@ func (l *Lane) seal() {
 	b, mark, before := l.open, l.log.Mark(), l.sealed
 	l.open, l.sealed = nil, mark
 	switch {
-	case b == nil, l.failed && b.wholeTurn && mark != before:
+	case b == nil, l.closed, l.failed && b.wholeTurn && mark != before:
 		return
 	case l.failed:
 		b.need = 0
 	case b.wholeTurn:
-		b.need = mark
+		if b.need = mark; b.answers && l.shared != nil {
+			b.round = l.shared.Confirm()
+		}
 	}
 	l.held = append(l.held, b)
 	l.bytes += b.bytes
 }
 
-// release sends batches in order, up to the first one whose mark is not safe.
-func (l *Lane) release() {
+// Release sends batches in order, up to the first one that still has to wait. The owner of the log calls
+// it when the log has advanced.
+func (l *Lane) Release() {
 	n, safe := 0, l.log.Safe()
-	for ; n < len(l.held) && l.held[n].need <= safe; n++ {
+	for ; n < len(l.held) && l.held[n].need <= safe && l.confirmed(l.held[n].round); n++ {
 		l.bytes -= l.held[n].bytes
 		l.set.send(l.held[n])
 	}
@@ -96,6 +123,8 @@ func (l *Lane) release() {
 		l.left = l.opened
 	}
 }
+
+func (l *Lane) confirmed(r Round) bool { return r == 0 || r <= l.shared.Confirmed() }
 
 // empty reports whether the lane holds no output.
 func (l *Lane) empty() bool { return l.open == nil && len(l.held) == 0 }

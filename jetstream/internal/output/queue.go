@@ -31,19 +31,23 @@ func (q *Queue) Then(f func()) {
 // the queue. The caller must know that the message reveals no later change.
 func (q *Queue) AddAfter(mark Mark, loop int, m *port.Outgoing) {
 	l := q.lane
-	if l == nil || q.last <= l.left && mark <= l.log.Safe() {
+	if l == nil || q.last <= l.left && mark <= l.log.Safe() && !l.closed {
 		q.set.add(q.set.readyBatch(), loop, m)
 		return
 	}
 	b := l.openBatch()
-	b.need, q.last = max(b.need, mark), b.number
+	if q.last = b.number; mark == WholeTurn {
+		b.wholeTurn = true
+	} else {
+		b.need = max(b.need, mark)
+	}
 	q.set.add(b, loop, m)
 }
 
 // Idle reports whether the queue holds no output, and all records of its log are safe.
 func (q *Queue) Idle() bool {
 	l := q.lane
-	return q.set.ready == nil && (l == nil || q.last <= l.left && l.log.Mark() == l.log.Safe())
+	return q.set.ready == nil && (l == nil || q.last <= l.left && l.log.Mark() == l.log.Safe() && !l.closed)
 }
 
 // batch returns the batch for output that waits for the whole turn.
@@ -52,6 +56,6 @@ func (q *Queue) batch() *batch {
 		return q.set.readyBatch()
 	}
 	b := q.lane.openBatch()
-	b.wholeTurn, q.last = true, b.number
+	b.wholeTurn, b.answers, q.last = true, true, b.number
 	return b
 }

@@ -16,7 +16,7 @@ type Set struct {
 
 	// Owned by the shard.
 	local     *Lane
-	active    []*Lane // lanes that hold output or have failed
+	active    []*Lane // lanes that have output of this turn, or have failed
 	ready     *batch  // output of this turn that waits for nothing; may be nil
 	spare     []*batch
 	turnBytes int64
@@ -29,6 +29,8 @@ type batch struct {
 	number    uint64 // in its lane, from 1
 	need      Mark   // the batch leaves when this mark is safe
 	wholeTurn bool   // Seal raises need to the newest mark
+	answers   bool   // it has output of Add, Answer or Then
+	round     Round  // the batch also waits for this round; 0: none
 	bytes     int64
 	loops     []loopBatch
 	calls     []func() // run after the messages were sent
@@ -79,17 +81,10 @@ func (s *Set) Seal() {
 	}
 	for _, l := range s.active {
 		l.seal()
-	}
-	s.Release()
-}
-
-// Release sends the batches whose marks have become safe.
-func (s *Set) Release() {
-	for _, l := range s.active {
-		l.release()
+		l.Release()
 	}
 	s.active = slices.DeleteFunc(s.active, func(l *Lane) bool {
-		l.active = l.failed || !l.empty()
+		l.active = l.failed || l.open != nil
 		return !l.active
 	})
 }

@@ -52,6 +52,13 @@ type Place interface {
 	Watch(subject, group string, changed func(listening bool)) (stop func())
 }
 
+// QueuePlace is the Place of a server in a cluster.
+type QueuePlace interface {
+	Place
+	// JoinQueue is Join for a member of a queue group. One member in the cluster gets each message.
+	JoinQueue(pattern, queue string, r Receiver) (leave func(), err error)
+}
+
 // Receiver takes messages on the loops of their publishers.
 type Receiver interface {
 	Take(in *Incoming) Verdict

@@ -1,6 +1,7 @@
 package reads
 
 import (
+	"errors"
 	"sync"
 
 	"peregrine/jetstream/store"
@@ -16,6 +17,8 @@ type Job struct {
 	// Done receives one message for each view. A message that could not be read has no sequence.
 	// Done is not called if the server stops first.
 	Done func([]store.Message)
+	// Failure, if set, receives the gravest error of a message before Done is called.
+	Failure *error
 }
 
 // Run reads the messages and calls Done.
@@ -50,6 +53,9 @@ func (j *Job) load() []store.Message {
 		switch lent, err := j.loadOne(picker, i, &out[i]); {
 		case err != nil:
 			out[i] = store.Message{}
+			if j.Failure != nil && (*j.Failure == nil || errors.Is(err, store.ErrCorrupt)) {
+				*j.Failure = err
+			}
 		case !lent:
 			buf = Copy(buf, &out[i])
 		}

@@ -24,6 +24,11 @@ type StreamEntry struct {
 	// Restoring marks a stream that is being restored from an archive. An incomplete
 	// stream is useless, so the next start deletes it.
 	Restoring bool `json:"restoring,omitempty"`
+
+	// ID and Revision are those of the stream's assignment in a cluster, and 0 otherwise. The entry of
+	// a group has the revision 0 until a leader has written the configuration.
+	ID       uint64 `json:"id,omitempty"`
+	Revision uint64 `json:"revision,omitempty"`
 }
 
 // ConsumerEntry is the entry of a consumer, or of the position of a source.
@@ -48,11 +53,17 @@ func (e *StreamEntry) Options(keys []store.Key) engine.StreamOptions {
 		Options: store.Options{Limits: stream.Limits(cfg), FirstSeq: store.Seq(max(cfg.FirstSeq, 1))},
 		Keys:    keys,
 	}
+	if e.Restoring { // an archive may contain messages that are removed again at its end
+		o.Options.Limits = store.Limits{IgnoreTTL: true}
+	}
 	if o.Memory {
 		o.Options.Accounting = store.MemorySizes
 	}
 	return o
 }
+
+// Encode returns the bytes for the catalog.
+func (e *StreamEntry) Encode() []byte { return encode(e) }
 
 func encode(entry any) []byte {
 	b, err := json.Marshal(entry)

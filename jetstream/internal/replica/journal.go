@@ -40,11 +40,7 @@ func NewJournal(e *engine.Engine, asset *engine.StreamAsset, cfg *api.StreamConf
 
 // Create creates a stream on a shard. done runs on the shard, perhaps before Create returns.
 func Create(shard *engine.Shard, entry *StreamEntry, keys []store.Key, done func(*engine.StreamAsset, error)) {
-	o := entry.Options(keys)
-	if entry.Restoring { // an archive may contain messages that are removed again at its end
-		o.Options.Limits = store.Limits{IgnoreTTL: true}
-	}
-	shard.CreateStream(encode(entry), o, done)
+	shard.CreateStream(encode(entry), entry.Options(keys), done)
 }
 
 // UpgradeLimits corrects the limits of a store that an earlier version has written.

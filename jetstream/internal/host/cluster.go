@@ -1,0 +1,254 @@
+package host
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/fabric"
+	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/internal/transfer"
+)
+
+// The controller calls the methods in this file. They post work to the shards, where member.go takes over.
+
+// ClusterConfig has the parts of a server that its members use.
+type ClusterConfig struct {
+	Shards    []*Shard
+	Directory *directory.Directory
+	View      *assignment.View
+	Receivers Receivers
+	// Peer describes another server. Any goroutine may call it.
+	Peer func(peers.ServerID) (fabric.PeerStatus, bool)
+	// SendSnapshot is raft.Machine.SendSnapshot for all groups. It runs on the shard of the group.
+	SendSnapshot func(g *engine.Group, to raft.ReplicaID)
+}
+
+// Receivers take the messages of the subjects that a member subscribes to.
+type Receivers interface {
+	Stream(*Stream) port.Receiver
+	// MemberConsumers takes pull requests, acknowledgements and answers to flow control.
+	MemberConsumers(*Stream) port.Receiver
+	MemberGets(*Stream) port.Receiver
+}
+
+// Cluster runs the local members of the streams of a cluster. It implements assignment.Host.
+type Cluster struct {
+	config ClusterConfig
+	stored []assignment.Stored
+
+	// Owned by the controller.
+	shards   map[assignment.ID]*Shard // of the streams with data
+	replicas map[assignment.ID]*Replica
+
+	leaders  atomic.Int64 // groups that this server leads
+	draining atomic.Bool
+	drained  atomic.Pointer[func()]
+}
+
+// NewCluster returns the host for the members on these shards. stored has the streams of earlier runs
+// whose entries have an id.
+func NewCluster(config ClusterConfig, stored []*replica.Stored) *Cluster {
+	c := &Cluster{config: config, shards: map[assignment.ID]*Shard{}, replicas: map[assignment.ID]*Replica{}}
+	for _, found := range stored {
+		id, s := assignment.ID(found.Entry.ID), config.Shards[found.Shard]
+		if c.shards[id] != nil {
+			s.config.Env.Log.Errorf("JetStream has two replicas of stream '%s > %s': the files of %016x are not used", found.Entry.Account, found.Entry.Config.Name, uint64(found.ID))
+			continue
+		}
+		c.shards[id] = s
+		s.post(func() { s.data[id] = &streamData{asset: found.Asset, stored: found} })
+		if id != assignment.MetaGroup {
+			c.stored = append(c.stored, assignment.Stored{ID: id, Account: found.Entry.Account, Name: found.Entry.Config.Name})
+		}
+	}
+	return c
+}
+
+// Stored implements assignment.Host.
+func (c *Cluster) Stored() []assignment.Stored { return c.stored }
+
+// shardOf returns the shard of a group. New streams without a group are spread in the same way.
+func (c *Cluster) shardOf(id raft.GroupID) *Shard {
+	return c.config.Shards[uint64(id)%uint64(len(c.config.Shards))]
+}
+
+// Replica is the controller's handle of a member. It implements assignment.Replica.
+type Replica struct {
+	cluster *Cluster
+	wanted  *assignment.Stream
+	events  assignment.ReplicaEvents
+	member  *member // nil after Close
+}
+
+// Open implements assignment.Host.
+func (c *Cluster) Open(a *assignment.Stream, events assignment.ReplicaEvents) assignment.Replica {
+	r := &Replica{cluster: c, wanted: a, events: events}
+	c.replicas[a.ID] = r
+	r.open()
+	return r
+}
+
+func (r *Replica) open() {
+	c, a := r.cluster, r.wanted
+	s := c.shards[a.ID]
+	if home := c.shardOf(cmp.Or(a.Group, a.ID)); s == nil || a.Group != 0 && s != home {
+		if s != nil { // the group was founded anew
+			s.post(func() { s.withData(a.ID, (*streamData).delete) })
+		}
+		s, c.shards[a.ID] = home, home
+	}
+	m := newMember(r, s)
+	r.member = m
+	m.stream.handle.Account.AddStream(m.stream.handle)
+	s.post(func() { s.withData(a.ID, m.open) })
+}
+
+// Assign implements assignment.Replica.
+func (r *Replica) Assign(a *assignment.Stream) {
+	self := r.cluster.config.View.Self()
+	old, m := r.wanted, r.member
+	was, _ := old.On(self)
+	is, stays := a.On(self)
+	switch r.wanted = a; {
+	case m == nil:
+	case stays && (is.Replica != was.Replica || a.Group != old.Group):
+		r.stop()
+		r.open()
+	default:
+		m.shard.post(func() { m.assign(a) })
+	}
+}
+
+// Describe implements assignment.Replica.
+func (r *Replica) Describe(done func(*api.StreamInfo)) {
+	if m := r.member; m == nil {
+		r.cluster.config.Shards[0].config.Controller(func() { done(nil) })
+	} else {
+		m.stream.Do(func() { m.describe(done) })
+	}
+}
+
+// Restore returns the target for the archive of a stream whose assignment is restoring, or nil after Close.
+// All steps of the restore fail unless the member leads from the first to the last.
+func (r *Replica) Restore() transfer.Target {
+	if r.member == nil {
+		return nil
+	}
+	return r.member.stream.NewRestore()
+}
+
+// Close implements assignment.Replica.
+func (r *Replica) Close() {
+	if r.member != nil {
+		r.stop()
+		delete(r.cluster.replicas, r.wanted.ID)
+	}
+}
+
+// stop ends the member, and keeps its data.
+func (r *Replica) stop() {
+	m := r.detach()
+	m.shard.post(m.close)
+}
+
+// detach takes the member out of the directory. Its events no longer reach the controller.
+func (r *Replica) detach() *member {
+	m := r.member
+	r.member = nil
+	m.stream.handle.Account.RemoveHandle(m.stream.handle)
+	return m
+}
+
+// Delete implements assignment.Host.
+func (c *Cluster) Delete(id assignment.ID, done func()) {
+	var m *member
+	if r := c.replicas[id]; r != nil {
+		m = r.detach()
+	}
+	s := cmp.Or(c.shards[id], c.shardOf(id))
+	delete(c.replicas, id)
+	delete(c.shards, id)
+	s.post(func() {
+		s.withData(id, func(d *streamData) {
+			if m != nil {
+				m.end(true)
+			}
+			d.delete()
+			delete(s.data, id)
+			s.AfterSafe(func() { s.config.Controller(done) })
+		})
+	})
+}
+
+// Drain moves all leaders of groups to other servers, and does the same with later ones. done is called
+// once, on any goroutine, when this server leads no group. Any goroutine may call Drain.
+func (c *Cluster) Drain(done func()) {
+	c.draining.Store(true)
+	c.drained.Store(&done)
+	for _, s := range c.config.Shards {
+		s.post(func() {
+			for _, id := range slices.Sorted(maps.Keys(s.data)) {
+				if g := s.data[id].office; g != nil {
+					g.drain()
+				}
+			}
+		})
+	}
+	c.countLeaders(0)
+}
+
+func (c *Cluster) countLeaders(by int64) {
+	if c.leaders.Add(by) == 0 {
+		if done := c.drained.Swap(nil); done != nil {
+			(*done)()
+		}
+	}
+}
+
+// MemberStatus describes the local member of a stream, for monitoring and health checks.
+type MemberStatus struct {
+	ID            assignment.ID
+	Account, Name string
+	Leads         bool
+	// Current is true for a leader, and for a follower that has a leader and all that is known to be committed.
+	Current bool
+	Err     error       // reason why the member has stopped or could not be opened
+	Raft    raft.Status // zero for a stream without a group
+	Cluster *api.ClusterInfo
+
+	Messages, Bytes   uint64
+	FirstSeq, LastSeq uint64
+}
+
+// Survey describes all open members, ordered by id. done runs on the controller.
+func (c *Cluster) Survey(done func([]MemberStatus)) {
+	ids := slices.Sorted(maps.Keys(c.replicas))
+	all, left := make([]MemberStatus, len(ids)), len(c.config.Shards)
+	members := make([]*member, len(ids))
+	for i, id := range ids {
+		members[i] = c.replicas[id].member
+	}
+	for _, s := range c.config.Shards {
+		s.post(func() {
+			for i, m := range members {
+				if m.shard == s {
+					all[i] = m.status()
+				}
+			}
+			s.config.Controller(func() {
+				if left--; left == 0 {
+					done(all)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,310 @@
+package host
+
+import (
+	"errors"
+	"slices"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/internal/timers"
+	"peregrine/jetstream/store"
+)
+
+// member makes one stream of a shard match its assignment. A stream without a group is always led.
+//
+//	open ─▶ follower ─ Lead ─▶ recovering ─▶ leader: configure, subscribe, report
+//	           ▲                                │
+//	           └──────────── Follow ────────────┘
+type member struct {
+	office
+	stream  *Stream
+	replica *Replica // only the controller may look into it
+	self    assignment.Member
+
+	wanted *assignment.Stream
+	data   *streamData
+	err    error // reason why the member cannot serve
+	closed bool
+
+	// These describe the present leadership.
+	revision    uint64 // of the stream's configuration
+	refused     uint64 // the last revision that could not be applied
+	reported    uint64 // the last revision that the controller was told
+	configuring bool
+	since       int64     // start of the leadership, in Unix nanoseconds
+	receiving   bool      // the stream waits for an archive, so it has no leader yet
+	cancels     []*func() // see untilEnd
+	mirrored    string    // see AnswerFor
+	groupState
+
+	subscriptions map[subscription]func()
+}
+
+func newMember(r *Replica, s *Shard) *member {
+	c, a := r.cluster, r.wanted
+	m := &member{office: office{cluster: c, shard: s}, replica: r, wanted: a}
+	m.self, _ = a.On(c.config.View.Self())
+	m.timer = timers.New(memberTimer{m})
+	m.stream = s.NewStream(c.config.Directory.Account(a.Account), a.Config)
+	m.stream.member, m.stream.grouped = m, a.Group != 0
+	m.stream.out = new(s.output.Queue(nil)) // refusals need not wait while the stream has no store
+	return m
+}
+
+// report calls f on the controller, unless the member was closed by then.
+func (m *member) report(f func(assignment.ReplicaEvents)) {
+	m.shard.config.Controller(func() {
+		if m.replica.member == m {
+			f(m.replica.events)
+		}
+	})
+}
+
+// entry returns the entry for a new store.
+func (m *member) entry(revision uint64) *replica.StreamEntry {
+	a := m.wanted
+	return &replica.StreamEntry{Account: a.Account, Created: a.Created, Config: *a.Config, ID: uint64(a.ID), Revision: revision, Restoring: a.Restoring}
+}
+
+// open begins to serve the data, or creates it.
+func (m *member) open(d *streamData) {
+	st, a := m.stream, m.wanted
+	switch m.data = d; {
+	case m.closed:
+	case d.stored != nil && d.stored.Offline != "":
+		m.fail(errors.New(d.stored.Offline), api.ErrStreamOfflineReason.With(d.stored.Offline))
+	case a.Group != 0:
+		spec := groupSpec(a.Group, m.self.Replica, a.Founders, a.Voters())
+		spec.OnlyInStart = m.self.Start
+		// Founders may know different revisions, so the first leader writes configuration and limits.
+		d.openGroup(spec, m.entry(0), store.Limits{}, m.groupOpened)
+	case d.asset != nil:
+		d.stored = nil
+		st.attach(d.asset)
+		st.submit(task{do: m.promote})
+	default:
+		st.createStore(m.entry(a.Revision), func(err error) {
+			if err != nil {
+				m.failCreation(err)
+				return
+			}
+			d.asset = st.asset
+			st.submit(task{do: m.promote})
+		})
+	}
+}
+
+func (m *member) failCreation(err error) {
+	m.fail(err, api.ErrStreamCreate.With("error creating store for stream: "+err.Error()))
+}
+
+// fail reports that the member cannot serve its stream.
+func (m *member) fail(cause error, answer *api.Error) {
+	m.err = cause
+	if id := m.self.Replica; errors.Is(cause, raft.ErrLostState) {
+		m.report(func(e assignment.ReplicaEvents) { e.Lost(id, cause) })
+		return
+	}
+	m.shard.config.Env.Log.Errorf("JetStream %s cannot be served here: %v", m.title(), cause)
+	m.report(func(e assignment.ReplicaEvents) { e.Failed(answer) })
+}
+
+// complete adds the member's parts to the options of its leader.
+func (m *member) complete(o *leader.Options) {
+	if o.Cluster = m; m.group != nil {
+		o.Journal, o.IDs = &groupJournal{m.stream.journal, m.group, m.lane}, m.group
+	}
+}
+
+// promote starts the leader, as a task of the stream.
+func (m *member) promote() {
+	st := m.stream
+	if m.closed {
+		return
+	}
+	entry, err := m.leaderEntry()
+	if err != nil {
+		m.abdicate(err)
+		return
+	}
+	st.handle.SetConfig(&entry.Config)
+	m.revision, m.refused, m.reported, m.configuring = entry.Revision, 0, 0, false
+	if m.receiving = entry.Restoring; m.receiving {
+		m.reportLeads()
+		return
+	}
+	m.recover(entry, false, func(error) {})
+}
+
+// recover starts the leader of a stream with complete data. done is not called if the leadership ends first.
+func (m *member) recover(entry *replica.StreamEntry, fromArchive bool, done func(error)) {
+	st, role := m.stream, m.stream.out
+	st.recover(entry, nil, fromArchive, func(err error) {
+		switch {
+		case st.out != role || m.closed:
+			return
+		case err != nil:
+			m.abdicate(err)
+		default:
+			m.since = m.shard.leaders.Now()
+			st.leads.Store(true)
+			st.leader.AnnounceConsumers()
+			if m.configure(); m.group != nil {
+				st.leader.AdviseElected()
+			}
+		}
+		done(err)
+	})
+}
+
+// leaderEntry returns the stream's entry. The first leader of a group writes it.
+func (m *member) leaderEntry() (*replica.StreamEntry, error) {
+	entry, unsupported, err := replica.ReadStream(m.stream.asset.Meta())
+	switch {
+	case err != nil:
+		return nil, err
+	case unsupported != "":
+		return nil, errors.New(unsupported)
+	case entry.Revision > 0:
+		return entry, nil
+	}
+	entry = m.entry(m.wanted.Revision)
+	m.stream.journal.Configure(entry)
+	return entry, m.stream.asset.Messages.SetLimits(entry.Options(nil).Options.Limits)
+}
+
+// abdicate gives up a stream whose leader cannot start.
+func (m *member) abdicate(err error) {
+	if m.group != nil {
+		m.group.Stop(err) // another replica takes over, and Stopped reports the error
+		return
+	}
+	m.stream.resign()
+	m.shard.config.Health.Lost(m.stream.asset.ID(), err)
+	m.fail(err, api.ErrStreamOfflineReason.With("could not be recovered: "+err.Error()))
+}
+
+// assign takes a later assignment.
+func (m *member) assign(a *assignment.Stream) {
+	m.wanted = a
+	m.setVoters()
+	m.resubscribe()
+	m.stream.submit(task{do: m.configure})
+}
+
+// configure makes a leader apply the wanted configuration, subscribe, and report both. It runs as a task.
+func (m *member) configure() {
+	st, a, role := m.stream, m.wanted, m.stream.out
+	if !st.Leads() || m.configuring {
+		return
+	}
+	if a.Revision <= max(m.revision, m.refused) {
+		m.resubscribe()
+		m.reportLeads()
+		return
+	}
+	m.configuring = true
+	st.leader.Configure(a.Config, a.Revision, func(err error) {
+		if st.out != role {
+			return
+		}
+		if m.configuring = false; err == nil {
+			m.revision = a.Revision
+		} else {
+			m.refused = a.Revision
+			kept, refusal := st.handle.Config(), api.ErrStreamUpdate.WithError(err)
+			st.out.Then(func() { m.report(func(e assignment.ReplicaEvents) { e.Refused(a.Revision, kept, refusal) }) })
+		}
+		m.configure()
+	})
+}
+
+// reportLeads tells the controller the leadership and its revision, when that revision is committed.
+func (m *member) reportLeads() {
+	if term, revision := m.term, m.revision; revision > m.reported {
+		m.reported = revision
+		m.stream.out.Then(func() { m.report(func(e assignment.ReplicaEvents) { e.Leads(term, revision) }) })
+	}
+}
+
+// describe is Replica.Describe on the shard.
+func (m *member) describe(done func(*api.StreamInfo)) {
+	st := m.stream
+	answer := func(info *api.StreamInfo) { m.shard.config.Controller(func() { done(info) }) }
+	if !st.Leads() {
+		answer(nil)
+		return
+	}
+	info, inTime := st.leader.ChangedInfo(), m.untilEnd(func() { answer(nil) })
+	st.out.Then(func() {
+		if inTime() {
+			answer(info)
+		}
+	})
+}
+
+// untilEnd is for work whose caller needs an answer in any case. cancel runs at the end of the leadership,
+// unless inTime was called before. After cancel, inTime returns false.
+func (m *member) untilEnd(cancel func()) (inTime func() bool) {
+	m.cancels = append(m.cancels, &cancel)
+	return func() bool {
+		i := slices.Index(m.cancels, &cancel)
+		if i >= 0 {
+			m.cancels = slices.Delete(m.cancels, i, i+1)
+		}
+		return i >= 0
+	}
+}
+
+// endLeadership ends the subscriptions of a leader that has gone, and answers those who wait for it.
+func (m *member) endLeadership() {
+	m.stream.leads.Store(false)
+	cancels := m.cancels
+	m.cancels, m.receiving = nil, false
+	for _, cancel := range cancels {
+		(*cancel)()
+	}
+	m.resubscribe()
+}
+
+// close stops serving the stream, and keeps its data.
+func (m *member) close() { m.end(false) }
+
+// end stops serving the stream. deleted means that the caller deletes its data.
+func (m *member) end(deleted bool) {
+	st := m.stream
+	st.endPause()
+	m.closed, m.current = true, false
+	m.shard.timers.Disarm(&m.timer)
+	if m.group != nil {
+		m.leaveGroup(deleted)
+	} else if st.led() && deleted {
+		st.leader.Delete()
+		st.unlist()
+	} else {
+		st.resign()
+	}
+	st.meter.Set(0, 0)
+	m.endLeadership()
+}
+
+// status describes the member for Survey.
+func (m *member) status() MemberStatus {
+	st := m.stream
+	s := MemberStatus{ID: m.wanted.ID, Account: m.wanted.Account, Name: st.handle.Name, Leads: st.Leads(), Err: m.err, Cluster: m.Info()}
+	if s.Current = s.Leads; m.group != nil && m.group.Raft() != nil {
+		s.Raft, s.Current = m.group.Raft().Status(), s.Leads || m.group.Readable()
+	}
+	if st.asset != nil {
+		first, last := st.asset.Messages.Bounds()
+		s.FirstSeq, s.LastSeq = uint64(first), uint64(last)
+		s.Messages, s.Bytes = st.asset.Messages.Held()
+	}
+	return s
+}
+
+var _ engine.GroupApp = (*member)(nil)

@@ -1,0 +1,141 @@
+package host
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+	"peregrine/jetstream/api"
+)
+
+// serverName returns the name of a server, or "" if this server has never heard it.
+func (c *Cluster) serverName(id peers.ServerID) string {
+	if s := c.config.View.Server(id); s != nil {
+		return s.Name
+	}
+	p, _ := c.config.Peer(id)
+	return p.Name
+}
+
+// Info implements leader.Cluster. A follower knows neither the lag of the others nor whether they are current.
+func (m *member) Info() *api.ClusterInfo {
+	env, c := m.shard.config.Env, m.cluster
+	info := &api.ClusterInfo{Name: env.ClusterName}
+	if m.wanted.Group == 0 {
+		info.Leader = env.ServerName
+		return info
+	}
+	var status raft.Status
+	if m.group != nil && m.group.Raft() != nil {
+		status = m.group.Raft().Status()
+	}
+	info.RaftGroup, info.SystemAccount = m.groupName(), true
+	if status.Leader != 0 {
+		info.Leader = c.serverName(status.Leader.Server())
+	}
+	if m.stream.Leads() && status.Leader == m.self.Replica {
+		info.Leader, info.LeaderSince = env.ServerName, new(time.Unix(0, m.since).UTC())
+	}
+	for _, member := range m.wanted.Members {
+		if member.Replica != status.Leader {
+			info.Replicas = append(info.Replicas, m.peerInfo(member.Replica, &status))
+		}
+	}
+	slices.SortFunc(info.Replicas, func(a, b *api.PeerInfo) int { return cmp.Compare(a.Name, b.Name) })
+	return info
+}
+
+// groupName returns a name in the form of nats-server, such as S-R3F-a1b2c3d4.
+func (m *member) groupName() string {
+	storage := 'F'
+	if m.stream.inMemory {
+		storage = 'M'
+	}
+	return fmt.Sprintf("S-R%d%c-%s", len(m.wanted.Members), storage, api.Hash(strconv.FormatUint(uint64(m.wanted.Group), 10)))
+}
+
+// currentLag is the number of committed entries that a current follower may lack. A majority does not wait
+// for the slowest replica, so under load that replica is always a little behind.
+const currentLag = 64
+
+func (m *member) peerInfo(id raft.ReplicaID, status *raft.Status) *api.PeerInfo {
+	name := m.cluster.serverName(id.Server())
+	info := &api.PeerInfo{Name: name, Peer: api.Hash(name)}
+	if name == "" {
+		info.Peer = api.Hash(id.String())
+		info.Name = fmt.Sprintf("Server name unknown at this time (peerID: %s)", info.Peer)
+	}
+	if id == m.self.Replica {
+		info.Current = m.group != nil && m.group.Readable()
+		return info
+	}
+	peer, _ := m.cluster.config.Peer(id.Server())
+	info.Offline, info.Active = !peer.Up, peer.Silent
+	info.Pending = status.Replica != 0 && len(status.Members.Voters) > 0 && !slices.Contains(status.Members.Voters, id)
+	for _, f := range status.Followers {
+		if f.Replica == id {
+			info.Lag = uint64(status.Commit - min(f.Match, status.Commit))
+			info.Current = f.Reachable && !f.Snapshot && !info.Pending && f.Match > 0 && info.Lag <= currentLag
+		}
+	}
+	return info
+}
+
+// StepDown implements leader.Cluster.
+func (m *member) StepDown(p *api.Placement) (handOver func(), _ *api.Error) {
+	if m.group == nil {
+		return func() {}, nil
+	}
+	next, err := m.successor(cmp.Or(p, &api.Placement{}))
+	if err != nil {
+		return nil, err
+	}
+	return func() {
+		if err := m.group.Raft().Transfer(next); err != nil {
+			m.shard.config.Env.Log.Debugf("JetStream %s does not step down: %v", m.title(), err)
+		}
+	}, nil
+}
+
+// successor returns the reachable voter that fits p and has the most entries.
+func (m *member) successor(p *api.Placement) (raft.ReplicaID, *api.Error) {
+	env, status := m.shard.config.Env, m.group.Raft().Status()
+	if p.Preferred == env.ServerName {
+		return 0, api.ErrClusterNoPeers.With(fmt.Sprintf("preferred server %q is already leader", p.Preferred))
+	}
+	var best raft.FollowerStatus
+	known := p.Preferred == ""
+	for _, f := range status.Followers {
+		server := m.cluster.config.View.Server(f.Replica.Server())
+		if server == nil || p.Preferred != "" && p.Preferred != server.Name {
+			continue
+		}
+		known = true
+		fits := p.Preferred != "" || (p.Cluster == "" || p.Cluster == env.ClusterName) && hasTags(server.Tags, p.Tags)
+		if fits && f.Reachable && slices.Contains(status.Members.Voters, f.Replica) && (best.Replica == 0 || f.Match > best.Match) {
+			best = f
+		}
+	}
+	switch {
+	case !known:
+		return 0, api.ErrClusterNoPeers.With(fmt.Sprintf("preferred server %q not known", p.Preferred))
+	case best.Replica == 0:
+		return 0, api.ErrClusterNoPeers.With("no replacement peer connected")
+	}
+	return best.Replica, nil
+}
+
+// hasTags reports whether a server has all wanted tags. Letter case does not matter.
+func hasTags(tags, wanted []string) bool {
+	for _, want := range wanted {
+		if !slices.ContainsFunc(tags, func(tag string) bool { return strings.EqualFold(tag, want) }) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,83 @@
+package host
+
+import (
+	"fmt"
+	"time"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/timers"
+)
+
+// office is the part that streams and the meta group share: whether this server leads a group, and the
+// hand-over in lame duck mode.
+type office struct {
+	cluster *Cluster
+	shard   *Shard
+	group   *engine.Group // nil until the group is open
+	term    raft.Term     // of the present leadership; 0: the replica does not lead
+	retry   timers.Timer
+}
+
+// drainRetry is the time between two attempts to hand a leadership over in lame duck mode.
+const drainRetry = 100 * time.Millisecond
+
+// begin records the start of a leadership.
+func (o *office) begin(term raft.Term) {
+	o.term, o.retry = term, timers.New(o)
+	o.cluster.countLeaders(1)
+	if o.cluster.draining.Load() {
+		o.shard.armIn(&o.retry, drainRetry)
+	}
+}
+
+// leave records the end of a leadership. It returns false if there was none.
+func (o *office) leave() bool {
+	if o.term == 0 {
+		return false
+	}
+	o.term = 0
+	o.shard.timers.Disarm(&o.retry)
+	o.cluster.countLeaders(-1)
+	return true
+}
+
+// drain hands the leadership over, and tries again until it has ended.
+func (o *office) drain() {
+	if o.term != 0 {
+		_ = o.group.Raft().Transfer(0) // no other voter may be reachable at the moment
+		o.shard.armIn(&o.retry, drainRetry)
+	}
+}
+
+// Fire implements timers.Owner.
+func (o *office) Fire() (more bool) {
+	o.drain()
+	return false
+}
+
+// Title implements timers.Owner.
+func (o *office) Title() string { return fmt.Sprintf("group %d", o.group.Spec().Group) }
+
+// SendSnapshot implements engine.GroupApp.
+func (o *office) SendSnapshot(to raft.ReplicaID) { o.cluster.config.SendSnapshot(o.group, to) }
+
+// armIn makes a timer of a member fire after d. The caller need not be in a turn.
+func (s *Shard) armIn(t *timers.Timer, d time.Duration) {
+	now := s.config.Env.Now()
+	s.timers.Arm(t, now+int64(d), now)
+	s.engine.Ring()
+}
+
+// unserved is the application of a group whose member was closed. The group goes on replicating. Its
+// account has lost JetStream on all servers or soon will, so a leadership is not passed on.
+type unserved struct{ office }
+
+func (u *unserved) Lead(raft.Term)                  {}
+func (u *unserved) Release(engine.Mark, raft.Round) {}
+func (u *unserved) Proceed()                        {}
+func (u *unserved) Follow()                         {}
+func (u *unserved) Applied(engine.Change)           {}
+func (u *unserved) Replaced()                       {}
+func (u *unserved) Changed()                        {}
+func (u *unserved) Stopped(error)                   {}

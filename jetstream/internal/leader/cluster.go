@@ -1,0 +1,179 @@
+package leader
+
+import (
+	"errors"
+	"strings"
+
+	"peregrine/codec"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/call"
+)
+
+// In a cluster the meta group knows no consumers. The leader of their stream checks them itself.
+
+// consumerConfigs returns the stream and its consumers for the rules.
+func (s *Stream) consumerConfigs() *api.StreamSet {
+	if s.configs == nil {
+		s.configs = new(api.StreamSet)
+		s.configs.Put(s.handle.Config(), s.created, "")
+		for _, cfg := range s.ConsumerConfigs() {
+			s.configs.ConsumerSet(s.handle.Name).Put(cfg, "")
+		}
+	}
+	return s.configs
+}
+
+// consumerChanged tells the rules and the controller the configuration of a consumer. nil means that there is
+// no such consumer.
+func (s *Stream) consumerChanged(name string, cfg *api.ConsumerConfig) {
+	s.set.shared.Meta.ConsumerChanged(s.handle, name, cfg)
+	switch {
+	case s.configs == nil:
+	case cfg == nil:
+		s.configs.ConsumerSet(s.handle.Name).Remove(name)
+	default:
+		s.configs.ConsumerSet(s.handle.Name).Put(cfg, "")
+	}
+}
+
+// consumerDeleted tells the rules and the controller the end of a consumer.
+func (s *Stream) consumerDeleted(cfg *api.ConsumerConfig) {
+	if s.set.shared.Meta.ConsumerDeleted(s.handle, cfg); s.configs != nil {
+		s.configs.ConsumerSet(s.handle.Name).Remove(cfg.Name)
+	}
+}
+
+// AnnounceConsumers tells the controller all consumers, which it counts for the account.
+func (s *Stream) AnnounceConsumers() {
+	for _, cfg := range s.ConsumerConfigs() {
+		s.set.shared.Meta.ConsumerChanged(s.handle, cfg.Name, cfg)
+	}
+}
+
+// checkConsumerLimits refuses new limits for consumers if one of them exceeds these.
+func (s *Stream) checkConsumerLimits(cfg *api.StreamConfig) error {
+	if s.cluster == nil || cfg.ConsumerLimits == s.handle.Config().ConsumerLimits {
+		return nil
+	}
+	if names := s.consumerConfigs().Consumers(s.handle.Name).Above(cfg.ConsumerLimits); len(names) > 0 {
+		return errors.New("change to limits violates consumers: " + strings.Join(names, ", "))
+	}
+	return nil
+}
+
+// CreateConsumer answers CONSUMER.CREATE and CONSUMER.DURABLE.CREATE in a cluster.
+func CreateConsumer(s *Stream, c *call.Call) {
+	var request api.CreateConsumerRequest
+	account, limits := s.handle.Account, s.handle.Account.Limits()
+	err := c.Decode(&request)
+	switch {
+	case err != nil:
+	case call.LevelTooHigh(c.Header):
+		err = api.ErrRequiredApiLevel.Err()
+	case limits == nil:
+		err = api.ErrNotEnabledForAccount.Err()
+	}
+	if err != nil {
+		c.Fail(err)
+		return
+	}
+	_, rest, _ := strings.Cut(c.Subject, "CONSUMER.")
+	target, ok := api.ParseConsumerTarget(rest)
+	if !ok {
+		return
+	}
+	rules := api.Rules{
+		Server: account.Capacity().Limits, Account: limits.Tiers, Streams: s.consumerConfigs(),
+		HasInterest: account.Place.Listening, NewName: func() string { return api.Hash(s.env.NewID()) },
+	}
+	if len(rules.Account) == 0 {
+		rules.Account = map[string]api.AccountLimits{"": limits.AccountLimits}
+	}
+	// Mirrors and sources get the same consumers as on a single server, so that messages of a work
+	// queue wait for their copy.
+	rules.Server.Clustered = !request.Config.Direct || !request.Config.Sourcing
+	d, err := rules.CreateConsumer(target, &request, string(codec.HeaderGet(c.Header, IdentityHeader)))
+	if err != nil {
+		c.Fail(err)
+		return
+	}
+	old := s.configs.ConsumerSet(s.handle.Name).Consumer(d.Name)
+	PutConsumer(d, old)(s, c)
+}
+
+// StepDown answers STREAM.LEADER.STEPDOWN and CONSUMER.LEADER.STEPDOWN in a cluster. A stream and its
+// consumers have one leader, so both requests move all of them.
+func StepDown(s *Stream, c *call.Call) {
+	if len(c.Args) > 1 && s.consumers[c.Args[1]] == nil {
+		c.NotFound(api.ErrConsumerNotFound)
+		return
+	}
+	var r api.StepDownRequest
+	var handOver func()
+	err := c.Decode(&r)
+	if err == nil {
+		handOver, err = s.cluster.StepDown(r.Placement)
+	}
+	if err != nil {
+		c.Fail(err)
+		return
+	}
+	c.Succeed()
+	handOver() // the old leader sends its held output first
+}
+
+// These are the subjects and types of the advisories about leaders.
+const (
+	eventStreamElected      = "$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED."
+	eventStreamQuorumLost   = "$JS.EVENT.ADVISORY.STREAM.QUORUM_LOST."
+	eventConsumerElected    = "$JS.EVENT.ADVISORY.CONSUMER.LEADER_ELECTED."
+	eventConsumerQuorumLost = "$JS.EVENT.ADVISORY.CONSUMER.QUORUM_LOST."
+
+	typeStreamElected      = "io.nats.jetstream.advisory.v1.stream_leader_elected"
+	typeStreamQuorumLost   = "io.nats.jetstream.advisory.v1.stream_quorum_lost"
+	typeConsumerElected    = "io.nats.jetstream.advisory.v1.consumer_leader_elected"
+	typeConsumerQuorumLost = "io.nats.jetstream.advisory.v1.consumer_quorum_lost"
+)
+
+// leaderEvent is the advisory about a new leader, or about the loss of a quorum.
+type leaderEvent struct {
+	api.Event
+	Account  string          `json:"account,omitempty"`
+	Stream   string          `json:"stream"`
+	Consumer string          `json:"consumer,omitempty"`
+	Leader   string          `json:"leader,omitempty"`
+	Replicas []*api.PeerInfo `json:"replicas"`
+	Domain   string          `json:"domain,omitempty"`
+}
+
+func (s *Stream) leaderEvent(kind, consumer string) *leaderEvent {
+	info := s.cluster.Info()
+	return &leaderEvent{
+		Event: s.env.Event(kind), Account: s.handle.Account.Name, Stream: s.handle.Name, Consumer: consumer,
+		Leader: info.Leader, Replicas: info.Replicas, Domain: s.env.Domain,
+	}
+}
+
+func (c *Consumer) adviseLeader(kind, event string) {
+	if !c.handle.Hidden {
+		c.advise(event, func() any { return c.stream.leaderEvent(kind, c.handle.Name) })
+	}
+}
+
+// AdviseElected publishes the advisories about the new leader of the stream and its consumers.
+func (s *Stream) AdviseElected() {
+	s.advise(eventStreamElected+s.handle.Name, func() any { return s.leaderEvent(typeStreamElected, "") })
+	for _, c := range s.listed() {
+		c.adviseLeader(typeConsumerElected, eventConsumerElected)
+	}
+}
+
+// AdviseQuorumLost publishes the advisories about the loss of the quorum. They report no change of a
+// store, and the stream's queue is closed, so they leave at once.
+func (s *Stream) AdviseQuorumLost() {
+	place, name := s.handle.Account.Place, s.handle.Name
+	s.env.Advise(place, eventStreamQuorumLost+name, func() any { return s.leaderEvent(typeStreamQuorumLost, "") })
+	for _, c := range s.listed() {
+		s.env.Advise(place, eventConsumerQuorumLost+name+"."+c.handle.Name, func() any { return s.leaderEvent(typeConsumerQuorumLost, c.handle.Name) })
+	}
+}
