@@ -154,6 +154,8 @@ var edges = map[string]string{
 	"internal/sim/load → " + porcupine:         "checks that histories are linearizable",
 	"internal/sim/node → internal/drive":       "drives JetStream",
 	"internal/sim/node → internal/peers":       "the connections between servers",
+	"internal/sim/node → internal/raft":        "compares replicas at the same index",
+	"internal/sim/node → " + xxhash:            "hashes of configurations",
 	"internal/sim/node → internal/sim/virtual": "time and randomness",
 	"internal/sim/node → internal/step":        "loops are actors",
 	"internal/sim/node → jetstream":            "the server under test",

@@ -70,10 +70,14 @@ func jumpClock(w *world, r virtual.Random, n *node.Node) {
 	n.SetClock(time.Duration(r.Int64N(int64(2*w.plan.Skew))) - w.plan.Skew)
 }
 
-// wipeDisk replaces one disk in a run. A second one could take the last copies of a message.
-func wipeDisk(w *world, _ virtual.Random, n *node.Node) {
-	if !w.wiped {
-		w.wiped = true
+// loseState wipes or damages one disk in a run. A second one could take the last copies of a message.
+func loseState(w *world, r virtual.Random, n *node.Node) {
+	switch {
+	case w.stateLost:
+	case r.Percent(50):
+		w.stateLost = n.Damage()
+	default:
+		w.stateLost = true
 		n.Wipe()
 	}
 }
@@ -114,7 +118,7 @@ func (w *world) drawFaults(r virtual.Random) []fault {
 		enabled = append(enabled, jumpClock, jumpClock)
 	}
 	if w.plan.Wipes {
-		enabled = append(enabled, wipeDisk, wipeDisk)
+		enabled = append(enabled, loseState, loseState)
 	}
 	return enabled
 }

@@ -20,7 +20,7 @@ type world struct {
 	dials   virtual.Random
 
 	steppedDown []int64 // times of requests to step down
-	wiped       bool
+	stateLost   bool    // see loseState
 
 	// A replicated stream in memory outlives one end of a process, but perhaps not a second one
 	// before the cluster has recovered.

@@ -33,7 +33,7 @@ type Storage struct {
 // A Plan has what the clients must know about a run.
 type Plan struct {
 	Servers int
-	Wipes   bool          // a disk may be replaced, so all streams need three replicas
+	Wipes   bool          // a disk may be replaced or damaged, so all streams need three replicas
 	Skew    time.Duration // largest error of a clock
 }
 

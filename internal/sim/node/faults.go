@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"peregrine/internal/sim/virtual"
 	"peregrine/vfs"
 )
 
@@ -133,7 +134,33 @@ func (n *Node) Wipe() {
 	n.End(PowerCut)
 	n.record("wipe")
 	n.s.Count("wiped disk")
-	n.disk.mem = vfs.NewMem()
+	n.disk.mem, n.damaged = vfs.NewMem(), true
+}
+
+// scrubTime is the time within which a running server reads all its files.
+const scrubTime = 20 * time.Second
+
+// Damage overwrites bytes of a random block file. It reports whether there is one.
+func (n *Node) Damage() bool {
+	var blocks []string
+	n.disk.walk(".", func(name string, size int64) {
+		if strings.HasSuffix(name, ".blk") && size > 0 {
+			blocks = append(blocks, name)
+		}
+	})
+	if len(blocks) == 0 {
+		return false
+	}
+	name := virtual.Pick(n.disk.random, blocks...)
+	n.record("damage in " + name)
+	n.s.Count("damaged block")
+	n.damaged = true
+	n.disturb(scrubTime)
+	return n.disk.mem.Corrupt(name, func(b []byte) []byte {
+		from := int(vfs.AlignDown(n.disk.random.Int64N(int64(len(b)))))
+		n.disk.random.Read(b[min(from+64, len(b)):min(from+256, len(b))])
+		return b
+	}) == nil
 }
 
 func (n *Node) record(fault string) { n.s.Record("fault", n.name+" "+fault) }

@@ -18,6 +18,7 @@ type Network struct {
 	cuts      map[direction]int // number of partitions that cut a direction
 	slowUntil int64
 	dialing   map[pair]bool
+	shadows   shadows
 }
 
 type direction struct{ from, to *Node }
@@ -83,7 +84,7 @@ type packet struct {
 
 // NewNetwork returns a network without nodes.
 func NewNetwork(s *virtual.Scheduler) *Network {
-	return &Network{s: s, random: s.Random("links"), cuts: map[direction]int{}, dialing: map[pair]bool{}}
+	return &Network{s: s, random: s.Random("links"), cuts: map[direction]int{}, dialing: map[pair]bool{}, shadows: shadows{}}
 }
 
 func (n *Network) passes(from, to *Node) bool { return n.cuts[direction{from, to}] == 0 }

@@ -26,6 +26,7 @@ type Node struct {
 	pausedUntil int64
 	skew        time.Duration
 	slowUntil   int64 // end of a time in which actors wait long for a processor
+	damaged     bool  // its disk was wiped or damaged
 	shutDown    bool  // no further process starts
 
 	ended       int64   // time at which the last process ended

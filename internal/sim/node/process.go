@@ -23,6 +23,8 @@ type process struct {
 	endpoints [linkKinds]endpoint
 	engine    *engine.Engine // nil until it is open
 
+	compared map[*engine.Group]groupIndex // where each replica was last compared
+
 	serving  bool
 	stopping bool
 	dead     bool // killed or without power
@@ -39,7 +41,7 @@ var (
 )
 
 func newProcess(n *Node) *process {
-	p := &process{node: n, actors: n.s.NewProcess(n.name, n.delay)}
+	p := &process{node: n, actors: n.s.NewProcess(n.name, n.delay), compared: map[*engine.Group]groupIndex{}}
 	p.actors.SetSkew(n.skew)
 	p.core, p.lanes = newCore(p), &lanes{process: p}
 	p.endpoints = [...]endpoint{peerLink: p.lanes, routeLink: p.account.routes}
@@ -113,7 +115,7 @@ func (p *process) disconnect() {
 // unexpected fails the run, unless a fault explains the error.
 func (p *process) unexpected(format string, args ...any) {
 	p.log("error", format, args)
-	if n := p.node; !p.dead && !n.Troubled(n.s.Now()) {
+	if n := p.node; !p.dead && !n.damaged && !n.Troubled(n.s.Now()) {
 		n.s.Fail(virtual.Refused, n.name+": "+format, args...)
 	}
 }
@@ -180,6 +182,9 @@ func (p *process) Wait(done <-chan struct{}) {
 func (p *process) OpenEngine(disk vfs.FS, o engine.Options) (*engine.Engine, *engine.Report, error) {
 	n := p.node
 	o.Scheduler, o.Random = p.actors, n.server
+	if n.settings.Servers > 1 {
+		o.Scheduler = watchedScheduler{p.actors, p.compareReplicas}
+	}
 	n.settings.shrink(&o)
 	if n.plants.Engine != nil {
 		n.plants.Engine(&o)
@@ -194,7 +199,7 @@ func (p *process) OpenEngine(disk vfs.FS, o engine.Options) (*engine.Engine, *en
 	if report.Log.Torn {
 		n.s.Count("torn log")
 	}
-	if len(report.Log.Damages)+len(report.Lacking) > 0 {
+	if len(report.Log.Damages)+len(report.Lacking) > 0 && !n.damaged {
 		n.s.Fail(virtual.Lost, "the log is damaged: %+v", report.Log.Damages)
 	}
 	return e, report, nil
