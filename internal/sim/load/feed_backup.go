@@ -14,6 +14,7 @@ type backups struct {
 	feed    *feed
 	current *archive // of the last restore that was begun; nil: none
 	exists  int64    // time of an answer that showed the restored stream; 0 after a request to delete it
+	cleared int64    // time of the last answer that showed no restored stream
 	deleted int64    // time of the answer to its deletion; 0 after a request to restore it
 }
 
@@ -105,9 +106,10 @@ func (b *backups) remove(c *client) error {
 	at, err := c.call("STREAM.DELETE."+b.name(), nil, nil)
 	switch {
 	case is(err, api.ErrStreamNotFound):
+		b.cleared = c.last.Sent
 		return nil
 	case err == nil:
-		b.deleted = at
+		b.cleared, b.deleted = at, at
 	}
 	return err
 }
@@ -155,7 +157,7 @@ func (b *backups) verify(c *client) error {
 		return err
 	}
 	a := b.current
-	if !f.servers.Kept(a.at, f.storage) {
+	if !f.servers.Kept(a.at, f.storage) || !f.servers.Kept(b.cleared, f.storage) {
 		f.audit(c, f.name, all, func(*message) bool { return false }) // a power cut may have brought back an earlier restore
 		return nil
 	}

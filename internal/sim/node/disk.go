@@ -22,6 +22,9 @@ type disk struct {
 	ending Ending
 	failAt Trigger
 	failed func()
+	// shutDown means that the sync of a directory has failed. A file system with a journal then needs
+	// to be mounted again, so the end of the process is a power cut.
+	shutDown bool
 }
 
 func newDisk(n *Node) *disk {
@@ -62,7 +65,7 @@ func (d *disk) replace(powerCut bool) {
 	}
 	options := vfs.CrashOptions{Survive: virtual.Pick(d.random, 0, 0, 0.2, 0.5, 0.9, 1), Sector: virtual.Pick(d.random, 512, 4096)}
 	if left := old.Crash(d.random.Rand, options); powerCut {
-		d.mem = left
+		d.mem, d.shutDown = left, false
 		d.recordContent()
 	}
 }
@@ -90,6 +93,7 @@ func (d *disk) decide(mem *vfs.Mem, c vfs.Call) vfs.Fault {
 		n.record("I/O error")
 		n.s.Count("I/O error")
 		d.failed()
+		d.shutDown = d.shutDown || c.Op == vfs.OpSyncDir
 		return vfs.Fault{Err: syscall.EIO, Short: d.random.Int64N(c.Len+1) * int64(writes(c))}
 	case d.foreign > 0 && d.growth(c) > d.free():
 		n.record("no space")

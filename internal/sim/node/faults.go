@@ -37,6 +37,9 @@ func (t *Trigger) fires(c vfs.Call) bool {
 // End ends the process now. A power cut also hits the disk of a machine without a process.
 func (n *Node) End(how Ending) {
 	p := n.process
+	if n.disk.shutDown {
+		how = PowerCut
+	}
 	n.record(string(how))
 	n.s.Count(string(how))
 	if how == Stop {

@@ -86,7 +86,11 @@ func (p *process) main() {
 // exit releases what the process holds, as the operating system does.
 func (p *process) exit() {
 	p.actors.End()
-	if !p.dead {
+	switch {
+	case p.dead:
+	case p.node.disk.shutDown:
+		p.node.End(PowerCut)
+	default:
 		p.followSyncs()
 		p.die(closeNotice)
 		p.node.disk.replace(false)
