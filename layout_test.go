@@ -568,10 +568,12 @@ var edges = map[string]string{
 	"jetstream/internal/placement → jetstream/api":                 "the wishes of a stream, and errors",
 	"jetstream/internal/placement → jetstream/internal/assignment": "resources of servers, and their streams",
 
-	"jetstream → internal/peers":              "the connections to the other servers of a cluster",
-	"jetstream → internal/raft":               "the identity and the budgets of raft",
-	"jetstream → jetstream/internal/fabric":   "connects the parts with those of other servers",
-	"jetstream → jetstream/internal/founding": "the identity of a member's data directory",
+	"jetstream → internal/peers":                "the connections to the other servers of a cluster",
+	"jetstream → internal/raft":                 "the identity and the budgets of raft",
+	"jetstream → jetstream/internal/assignment": "the host and the meta group share one view",
+	"jetstream → jetstream/internal/metagroup":  "this server's part in the meta group",
+	"jetstream → jetstream/internal/fabric":     "connects the parts with those of other servers",
+	"jetstream → jetstream/internal/founding":   "the identity of a member's data directory",
 
 	"jetstream/internal/fabric → internal/peers": "the connections to other servers",
 	"jetstream/internal/fabric → internal/raft":  "heartbeats, and the groups of each shard",

@@ -8,8 +8,12 @@ import (
 	"peregrine/internal/peers"
 	"peregrine/internal/raft"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/fabric"
 	"peregrine/jetstream/internal/founding"
+	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/metagroup"
+	"peregrine/jetstream/internal/replica"
 	"peregrine/vfs"
 )
 
@@ -19,6 +23,8 @@ type member struct {
 	js       *JetStream
 	identity *founding.File
 	fabric   *fabric.Fabric
+	host     *host.Cluster
+	node     *metagroup.Node
 
 	mu     sync.Mutex // guards closed; held while the identity is written
 	closed bool
@@ -33,17 +39,17 @@ func clusterOf(core Core) *peers.Cluster {
 }
 
 // checkMembership refuses the directory of a member for a single server. It changes nothing, and returns whether the
-// directory has an identity.
+// directory belongs to a cluster.
 func checkMembership(disk vfs.FS, cluster *peers.Cluster) (known bool, err error) {
 	id, err := founding.Read(disk)
-	if err == nil && id.Server != 0 && cluster == nil {
+	if err == nil && id.Cluster != 0 && cluster == nil {
 		err = founding.ErrMember
 	}
-	return id.Server != 0, err
+	return id.Cluster != 0, err
 }
 
 // newMember counts this start in the identity of the directory, and prepares the fabric. The engine is open and has not
-// started. known tells whether the directory had an identity.
+// started. known tells whether the directory belongs to a cluster.
 func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engine.Report, known bool) (*member, error) {
 	if !known && report.Streams+len(report.Broken) > 0 {
 		return nil, founding.ErrSingle
@@ -65,6 +71,38 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 		Outdated: func(err error) { js.run.Go(func() { m.outdated(err) }) },
 	})
 	return m, err
+}
+
+// start connects the parts of a member, and lets it talk to its peers. The shards run. stored has the streams of earlier runs.
+func (m *member) start(stored []*replica.Stored) {
+	js := m.js
+	view := assignment.NewView(m.fabric.Identity().Server)
+	m.host = host.NewCluster(host.ClusterConfig{
+		Shards: js.shards, Directory: js.directory, View: view, Receivers: js.front, Peer: m.fabric.Peer,
+		SendSnapshot: func(g *engine.Group, to raft.ReplicaID) { g.Raft().SnapshotSent(to, false) },
+	}, stored)
+	m.node = metagroup.New(metagroup.Config{
+		Env: js.env, Clock: js.run.monotonic, Do: js.controller.Do, Network: m.fabric, Cluster: m.Cluster, File: m.identity, View: view,
+		Group: m.host.MetaGroup(), Host: m.host, LoadAccount: m.LoadAccount, UniqueTag: js.options.UniqueTag, MaxHAAssets: js.options.MaxHAAssets,
+	})
+	js.controller.Attach(js.shards, js.front, nil)
+	js.controller.Join(m.node)
+	m.fabric.Handle(peers.PartMeta, m.node)
+	m.fabric.Watch(m.node.PeerChanged)
+	m.Drain = m.drain
+	m.fabric.Start()
+	m.node.Start()
+}
+
+// drain implements peers.Cluster.Drain.
+func (m *member) drain(patience time.Duration) {
+	done := make(chan struct{})
+	finish := sync.OnceFunc(func() { close(done) })
+	m.node.Drain()
+	m.host.Drain(finish)
+	stop := m.js.run.After(patience, finish)
+	defer stop()
+	m.js.run.Wait(done)
 }
 
 // raft returns the budgets of each shard. The windows and the unapplied entries may each take a sixteenth of the heap.
@@ -106,6 +144,7 @@ func (m *member) close() {
 	if m == nil {
 		return
 	}
+	m.node.Stop()
 	m.fabric.Stop()
 	m.rememberPeers()
 	m.mu.Lock()

@@ -63,11 +63,12 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 	js.stepper = js.run.newStepper(js.controller.Step)
 	js.front = front.New(js.env, js.controller, o.Shards)
 	js.startShards()
-	js.controller.Attach(js.shards, js.front, append(stored, replica.Broken(e, report.Broken)...))
-	js.watch()
-	if js.member != nil {
-		js.member.fabric.Start()
+	if stored = append(stored, replica.Broken(e, report.Broken)...); js.member != nil {
+		js.member.start(stored)
+	} else {
+		js.controller.Attach(js.shards, js.front, stored)
 	}
+	js.watch()
 	return js, nil
 }
 
@@ -97,6 +98,10 @@ func (js *JetStream) startShards() {
 	}
 	config.Read, js.stopReaders = js.run.newReaders(min(2*o.Shards, o.ReadersMax))
 	js.run.StartEngine(js.engine, func(e *engine.Shard) engine.App {
+		if js.member != nil {
+			f := js.member.fabric.Shard(e.Index())
+			e.Replicate(engine.Replication{Raft: f.Raft, Receive: f.Receive, Step: f.Step})
+		}
 		s := host.New(config, e)
 		js.shards = append(js.shards, s)
 		return s

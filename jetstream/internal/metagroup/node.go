@@ -1,6 +1,7 @@
 package metagroup
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -30,6 +31,7 @@ type Config struct {
 	Network Network
 	Cluster *peers.Cluster // for tags and the census
 	File    *founding.File
+	View    *assignment.View // nil: a new one
 	Group   assignment.Group
 	Host    assignment.Host
 	// LoadAccount makes the server look for an account that has streams here and no JetStream yet. It must not
@@ -94,7 +96,7 @@ const (
 // New returns a node that does nothing until Start.
 func New(config Config) *Node {
 	id := config.File.Identity()
-	n := &Node{config: config, env: config.Env, self: id.Server, view: assignment.NewView(id.Server), identity: id,
+	n := &Node{config: config, env: config.Env, self: id.Server, view: cmp.Or(config.View, assignment.NewView(id.Server)), identity: id,
 		peers: map[peers.ServerID]*peer{}, asked: asked{open: map[uint64]*question{}}}
 	n.view.SetMeta(assignment.MetaStatus{Since: n.env.Now()})
 	n.local.init()
