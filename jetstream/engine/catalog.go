@@ -61,9 +61,9 @@ type entry struct {
 	id     ID
 	stream ID // stream of a consumer; 0 for a stream
 	doomed bool
-	meta   []byte     // immutable
-	group  *GroupSpec // nil for a stream without replicas; immutable
-	lost   bool       // the replica has lost state
+	meta   []byte      // immutable
+	group  *groupEntry // nil for a stream without replicas; immutable
+	lost   bool        // the replica has lost state
 }
 
 func newCatalog() *catalog {
@@ -245,7 +245,7 @@ const (
 )
 
 // appendEntry encodes an entry: uvarints id, stream, flags and length of meta,
-// then meta, then the group if there is one (appendSpec).
+// then meta, then the group if there is one (groupEntry.append).
 func appendEntry(dst []byte, e *entry) []byte {
 	flags := uint64(0)
 	if e.doomed {
@@ -261,7 +261,7 @@ func appendEntry(dst []byte, e *entry) []byte {
 		dst = binary.AppendUvarint(dst, v)
 	}
 	if dst = append(dst, e.meta...); e.group != nil {
-		dst = appendSpec(dst, e.group)
+		dst = e.group.append(dst)
 	}
 	return dst
 }
@@ -284,7 +284,7 @@ func entryOf(b []byte) (*entry, []byte) {
 	e := &entry{id: ID(v[0]), stream: ID(v[1]), doomed: v[2]&entryDoomed != 0, lost: v[2]&entryLost != 0, meta: slices.Clone(b[:v[3]])}
 	f := fields{rest: b[v[3]:]}
 	if group {
-		e.group = f.spec()
+		e.group = f.groupEntry()
 	}
 	if f.bad {
 		return nil, nil

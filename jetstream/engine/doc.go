@@ -14,6 +14,7 @@
 //	            the application understands
 //	sweep       compaction and checkpoint that return a stream's disk space, see reclaimer
 //	doomed      deleted, but with files that are still there
+//	group       the local replica of a replicated stream with its consumers, see Group
 //	tail        a file with log records of an asset that could not be opened
 //
 // # Ownership
@@ -65,7 +66,10 @@
 // operator's key, log records with a secret in the catalog, and each store with a key of
 // its own. The version in the catalog is that of the whole directory: every change of a
 // format below it raises the version, and an older engine then refuses the directory
-// (ErrVersion) instead of taking it for damaged.
+// (ErrVersion) instead of taking it for damaged. A directory has version 1 until its first
+// group is created, and version 2 from then on. Version 2 adds the groups of catalog entries
+// (groupEntry), their log records (entryVersion) and the attachments of their states
+// (groupCheckpoint). The consumers of a group have no files.
 //
 // # Failure
 //
@@ -76,6 +80,8 @@
 //	another program
 //	a store fails              That stream or consumer stops, the others go on.
 //	a stream cannot be opened  It is reported and left as it is, with its consumers.
+//	a group cannot be opened,  It stops, see Group.Err. Damage of its messages, or of
+//	or its store fails         log records that it needs, is lost state.
 //	both catalogs are bad, or  Open fails.
 //	the log is another one
 //

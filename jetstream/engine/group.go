@@ -92,7 +92,7 @@ type GroupApp interface {
 	// SendSnapshot and Changed are those of raft.Machine.
 	SendSnapshot(to raft.ReplicaID)
 	Changed()
-	// Stopped is the last call, see Group.Err. The files stay until Shard.DeleteStream.
+	// Stopped is the last call, see Group.Err. The files stay until Shard.DeleteGroup.
 	Stopped(err error)
 }
 
@@ -118,7 +118,7 @@ func (unserved) Stopped(error)               {}
 
 // CreateGroup creates the local replica of a group, with an empty stream. All founders need the same
 // meta, limits and first sequence. done runs on the shard's goroutine, perhaps before CreateGroup
-// returns. The first group in files raises the version of the directory, which takes a sync.
+// returns. The first group raises the version of the directory, which takes a sync.
 //
 // The shard must have the index of the group's id modulo the number of shards, and Replicate must
 // have been called. Errors: raft.ErrInvalid, raft.ErrLostState, ErrClosing, and that of Shard.Err.
@@ -130,7 +130,7 @@ func (s *Shard) CreateGroup(spec GroupSpec, meta []byte, o StreamOptions, done f
 		done(nil, ErrClosing)
 	case s.groups.Raft == nil || e.shardOfGroup(spec.Group) != s || len(spec.Voters) > votersMax:
 		done(nil, fmt.Errorf("%w: group %d with %d voters on shard %d", raft.ErrInvalid, spec.Group, len(spec.Voters), s.index))
-	case !o.Memory && !e.catalog.clustered():
+	case !e.catalog.clustered():
 		s.groups.unraised = append(s.groups.unraised, func() { s.CreateGroup(spec, meta, o, done) })
 		e.raiseVersion()
 	default:
@@ -153,8 +153,8 @@ func (s *Shard) createGroup(spec GroupSpec, meta []byte, o StreamOptions) (*Grou
 	if !o.Memory {
 		st.own()
 		s.lacksFolder(st, &unfiled{entry: s.mark + 1, created: s.mark + 1, position: s.engine.log.Synced()})
-		s.put(&entry{id: st.id, meta: meta, group: &g.spec})
 	}
+	s.put(&entry{id: st.id, meta: meta, group: &groupEntry{spec, o.Memory, o.Options.Limits, o.Options.FirstSeq}})
 	if err := g.found(); err != nil {
 		s.DeleteStream(st)
 		return nil, err
@@ -215,6 +215,9 @@ func (g *Group) Raft() *raft.Replica { return g.raft }
 // raft.ErrLostState a new generation has to replace the replica. After other errors the next opening
 // tries again.
 func (g *Group) Err() error { return g.err }
+
+// InMemory reports whether the stream has no files.
+func (g *Group) InMemory() bool { return g.options.Memory }
 
 // Leads reports whether the group is between GroupApp.Lead and GroupApp.Follow.
 func (g *Group) Leads() bool { return g.leads }

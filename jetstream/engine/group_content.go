@@ -79,7 +79,10 @@ func (g *Group) install(c *groupContent) {
 
 // enlist gives the consumer of a group its local number.
 func (s *Shard) enlist(c *ConsumerAsset) {
-	c.id = s.newID()
+	if c.id == 0 {
+		c.id = s.newID()
+		s.saveConsumer(c)
+	}
 	c.stream.consumers[c.id] = c
 	s.consumers[c.id] = c
 }
@@ -87,7 +90,9 @@ func (s *Shard) enlist(c *ConsumerAsset) {
 func (s *Shard) unlist(c *ConsumerAsset) {
 	delete(c.stream.consumers, c.id)
 	delete(s.consumers, c.id)
-	c.removed = true
+	if c.removed = true; c.stream.group.options.Memory {
+		s.unsave(c.id)
+	}
 	c.close()
 }
 
@@ -141,6 +146,7 @@ func (g *Group) createConsumer(meta []byte) (*ConsumerAsset, error) {
 func (g *Group) updateConsumer(x *ConsumerAsset) {
 	if !x.removed {
 		g.content.capture(x.key, recordMeta, nil, x.meta)
+		x.shard.saveConsumer(x)
 	}
 }
 
@@ -259,7 +265,9 @@ func (c *groupContent) replayConsumer(key uint64, kind uint8, data []byte) error
 	case !found:
 		c.addConsumer(key, bytes.Clone(data))
 	case kind == recordMeta:
-		c.consumers[i].meta = bytes.Clone(data)
+		x := c.consumers[i]
+		x.meta = bytes.Clone(data)
+		x.shard.saveConsumer(x)
 	case kind == recordDelete:
 		c.removeConsumer(i)
 	default:

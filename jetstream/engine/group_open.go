@@ -11,51 +11,27 @@ import (
 	"peregrine/vfs"
 )
 
-// votersMax bounds GroupSpec.Voters.
-const votersMax = 1 << 10
-
-// appendSpec encodes the group of a catalog entry: uvarints group, replica, join, count and voters.
-func appendSpec(dst []byte, spec *GroupSpec) []byte {
-	join := uint64(0)
-	if spec.Join {
-		join = 1
-	}
-	dst = appendNumbers(dst, uint64(spec.Group), uint64(spec.Replica), join, uint64(len(spec.Voters)))
-	for _, id := range spec.Voters {
-		dst = appendNumbers(dst, uint64(id))
-	}
-	return dst
-}
-
-// spec is the inverse of appendSpec.
-func (f *fields) spec() *GroupSpec {
-	spec := &GroupSpec{Group: raft.GroupID(f.number()), Replica: raft.ReplicaID(f.number()), Join: f.number() != 0}
-	n := f.number()
-	if n > votersMax {
-		*f = fields{bad: true}
-		return nil
-	}
-	for range n {
-		spec.Voters = append(spec.Voters, raft.ReplicaID(f.number()))
-	}
-	return spec
-}
-
 // openGroup is openStream for a group. A group that cannot be opened is part of its shard all the same,
 // with an error and perhaps without messages, so that the application can report and replace it.
 func (p *opening) openGroup(x *entry, logged commitlog.Position) {
 	e := p.e
 	s := e.shardOfGroup(x.group.Group)
-	g := s.newGroup(x.id, *x.group, x.meta, e.options.Stream(x.id, x.meta))
+	o := e.options.Stream(x.id, x.meta)
+	o.Memory, o.Options.Limits, o.Options.FirstSeq = x.group.memory, x.group.limits, x.group.firstSeq
+	g := s.newGroup(x.id, x.group.GroupSpec, x.meta, o)
 	st := g.stream
 	var c *groupContent
 	var raftState []byte
 	var report *store.Report
 	var err error
 	there := logged == 0 || !e.missing(e.files(x.id, &g.options).Dir)
-	if there {
+	switch {
+	case o.Memory:
+		c, _ = g.emptyContent()
+		err = lostState(errors.New("it was in the memory of an earlier run"))
+	case there:
 		c, report, raftState, err = g.openContent()
-	} else {
+	default:
 		c, err = g.newContent()
 		report = &store.Report{Position: uint64(logged)}
 	}
@@ -166,6 +142,15 @@ func (g *Group) recovered() error {
 
 // claimGroups makes the replayed contents valid. The numbers of all stored assets are known by now.
 func (p *opening) claimGroups() {
+	if !p.report.Clustered {
+		return
+	}
+	for _, x := range p.e.catalog.all() {
+		if a := p.e.find(x.stream); a != nil && a.groupOf() != nil { // it was in memory
+			c := a.groupOf().content
+			c.addConsumer(c.nextKey, x.meta).id = x.id
+		}
+	}
 	for _, s := range p.e.shards {
 		for _, st := range s.list {
 			g := st.group
@@ -173,6 +158,7 @@ func (p *opening) claimGroups() {
 				continue
 			}
 			g.install(g.content)
+			p.report.Consumers += len(g.content.consumers)
 			if err := g.content.err; err != nil {
 				st.noting = false
 				g.close(err)

@@ -261,10 +261,3 @@ func (g *Group) age(now int64) {
 		g.wantCheckpoint()
 	}
 }
-
-// raiseVersion makes the first shard write the catalog's files with the version that allows groups.
-func (e *Engine) raiseVersion() {
-	if e.catalog.raise() {
-		e.shards[0].Do(func(first *Shard) { first.saveAt = 0 })
-	}
-}

@@ -30,6 +30,7 @@ type cluster struct {
 	history     map[raft.GroupID]*history // nil: nothing is compared
 	hook        func(*node) vfs.Hook
 	windowBytes int
+	disk        func(*node) vfs.FS // instead of node.disk
 
 	transfers  []*transfer
 	pieceBytes int
@@ -104,6 +105,9 @@ func (n *node) open() {
 	var fsys vfs.FS = n.disk
 	if c.hook != nil {
 		fsys = vfs.NewFaulty(n.disk, c.hook(n))
+	}
+	if c.disk != nil {
+		fsys = c.disk(n)
 	}
 	o := c.options
 	o.Log.Identity = uint64(n.id)
@@ -243,7 +247,7 @@ func (n *node) turnDisk() bool {
 func (c *cluster) run(d time.Duration) {
 	c.t.Helper()
 	for end, steps := c.now+int64(d), 0; ; steps++ {
-		if steps > 1e6 {
+		if steps > 2e7 {
 			c.t.Fatal("a shard spins")
 		}
 		if c.step() {

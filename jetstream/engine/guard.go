@@ -201,7 +201,7 @@ func (s *Shard) census(ids ...ID) {
 	var counts []*streamCensus
 	for _, id := range ids {
 		switch st := s.streams[id]; {
-		case st == nil || st.unfiled != nil || st.stopped() != nil || s.closing:
+		case st == nil || st.owner == nil || st.unfiled != nil || st.stopped() != nil || s.closing:
 		case st.paused():
 			s.postpone(st, func() { s.census(id) })
 		default:

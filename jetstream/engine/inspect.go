@@ -110,6 +110,8 @@ func (in *Inspection) Describe(r commitlog.Record) string {
 			return fmt.Sprintf("catalog: %016x of %016x, meta %d bytes", uint64(e.id), uint64(e.stream), len(e.meta))
 		}
 		return "catalog: not valid"
+	case r.Owner != catalogOwner && (kind == kindRaft || kind == kindRaftErase):
+		return fmt.Sprintf("raft: vote or entry, %d bytes", len(data))
 	case r.Owner == catalogOwner:
 		return fmt.Sprintf("catalog: change %d, %x", kind, data[:min(len(data), 16)])
 	}

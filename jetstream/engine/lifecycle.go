@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"path"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 )
@@ -151,13 +150,19 @@ func (s *Shard) UpdateConsumer(c *ConsumerAsset, meta []byte) {
 // the files are removed. Of a group, it deletes the local replica, whose application
 // gets no more calls.
 func (s *Shard) DeleteStream(st *StreamAsset) {
-	if g := st.group; g != nil && g.err == nil {
-		g.leads = false
-		g.close(raft.ErrClosed)
+	if st.group != nil {
+		s.DeleteGroup(st.group, false)
+		return
 	}
 	for c := range byID(st.consumers) {
 		s.deleteConsumer(c, func() error { return nil }) // the files are deleted together with the folder
 	}
+	s.leave(st)
+	s.remove(&st.asset, nil, func() error { return s.engine.removeStream(st.id) })
+}
+
+// leave undoes join.
+func (s *Shard) leave(st *StreamAsset) {
 	s.count(st, store.Footprint{})
 	delete(s.streams, st.id)
 	last := len(s.list) - 1
@@ -166,7 +171,6 @@ func (s *Shard) DeleteStream(st *StreamAsset) {
 	s.list[last] = nil
 	s.list = s.list[:last]
 	s.timers.set(st, 0)
-	s.remove(&st.asset, nil, func() error { return s.engine.removeStream(st.id) })
 }
 
 // Forget deletes a stream that could not be opened, with its consumers, for good once the

@@ -297,6 +297,9 @@ func (p *opening) consumerFiles(stream ID) (map[string]bool, error) {
 // openConsumer opens a consumer of the catalog.
 func (p *opening) openConsumer(x *entry) {
 	e := p.e
+	if parent := e.catalog.find(x.stream); parent != nil && parent.group != nil {
+		return // see claimGroups
+	}
 	p.mu.Lock()
 	st := e.shards[uint64(x.stream)%uint64(len(e.shards))].streams[x.stream]
 	names := p.files[x.stream]
@@ -447,38 +450,46 @@ func idOfName(name string) (ID, bool) {
 	return ID(id), true
 }
 
-// quarantine moves a file or folder to quarantine. It keeps its relative path.
+// quarantine moves a file or folder that the catalog does not know, and reports that.
 func (p *opening) quarantine(dir, name string) error {
-	fsys := p.e.fs
+	to, err := p.e.quarantine(dir, name)
+	if to != "" {
+		p.e.options.Logf("engine: the catalog does not know %s: moved to %s", path.Join(dir, name), to)
+		p.report.Quarantined = append(p.report.Quarantined, to)
+	}
+	return err
+}
+
+// quarantine moves a file or folder to quarantine, and returns its new name. It keeps its relative path.
+func (e *Engine) quarantine(dir, name string) (to string, err error) {
+	fsys := e.fs
 	target := quarantineDir
 	if dir != streamsDir {
 		target = path.Join(quarantineDir, dir)
 	}
 	if err := fsys.MkdirAll(target); err != nil {
-		return err
+		return "", err
 	}
-	to := path.Join(target, name)
+	to = path.Join(target, name)
 	for i := 1; ; i++ {
 		if _, err := fsys.Stat(to); errors.Is(err, fs.ErrNotExist) {
 			break
 		} else if err != nil {
-			return err
+			return "", err
 		}
 		to = path.Join(target, fmt.Sprintf("%s.%d", name, i))
 	}
-	p.e.options.Logf("engine: the catalog does not know %s: moved to %s", path.Join(dir, name), to)
-	p.report.Quarantined = append(p.report.Quarantined, to)
 	// The folders are synced first, because the target must be durable before
 	// the move.
 	for d := target; d != "."; d = path.Dir(d) {
 		if err := fsys.SyncDir(path.Dir(d)); err != nil {
-			return err
+			return to, err
 		}
 	}
 	if err := fsys.Rename(path.Join(dir, name), to); err != nil {
-		return err
+		return to, err
 	}
-	return fsys.SyncDir(target) // a renaming is atomic
+	return to, fsys.SyncDir(target) // a renaming is atomic
 }
 
 // claim registers all assets as owners in the log, and releases the records

@@ -106,6 +106,9 @@ func (l *look) opened(o *Opening, e *engine.Engine, report *engine.Report) {
 		s.Streams(func(st *engine.StreamAsset) {
 			state, _ := st.Messages.State() // unreadable messages are in the findings already
 			o.Messages += state.Msgs
+			if g := st.Group(); g != nil {
+				l.replica(o, g)
+			}
 			st.Messages.CheckReferences(func(seq store.Seq, file string, off int64, err error) {
 				f := finding(store.Damage, file, off, fmt.Sprintf("the log refers to it: %v", err))
 				f.Lost = seqset.Range{First: uint64(seq), Last: uint64(seq)}
@@ -134,6 +137,21 @@ func (l *look) opened(o *Opening, e *engine.Engine, report *engine.Report) {
 	}
 	for _, name := range report.Quarantined {
 		l.report.add(finding(store.Repairable, name, -1, "the catalog does not know this folder: it will be moved here"))
+	}
+}
+
+// replica reports the replica of a replicated stream that a server would not start.
+func (l *look) replica(o *Opening, g *engine.Group) {
+	o.Replicas++
+	name := l.named(g.Stream().ID())
+	switch err := g.Err(); {
+	case err == nil:
+	case g.InMemory():
+		l.report.add(finding(store.Note, ".", -1, name+" was in memory: the server will copy it from another replica"))
+	case errors.Is(err, store.ErrKey):
+		l.report.add(finding(store.Note, ".", -1, fmt.Sprintf("%s cannot be opened: %v", name, err)))
+	default:
+		l.report.add(finding(store.Damage, ".", -1, fmt.Sprintf("the replica of %s cannot take part in its group: %v", name, err)))
 	}
 }
 

@@ -116,6 +116,7 @@ type Opening struct {
 	Error     string   `json:"error,omitempty"` // reason why the engine cannot open it
 	Streams   int      `json:"streams"`
 	Consumers int      `json:"consumers"`
+	Replicas  int      `json:"replicas,omitempty"` // of the streams, those that have a group
 	Messages  uint64   `json:"messages"`
 	Replayed  int      `json:"log_records_replayed"`
 	Changes   []Change `json:"changes"`

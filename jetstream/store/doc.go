@@ -97,6 +97,13 @@
 // takes over another operator key, and a stream in the clear is rewritten when it gets its
 // first key.
 //
+// # Replicas
+//
+// A follower applies the records of its leader with ReplayFrom. A replica that lags gets the
+// records of a Pin, see CatchUp. The state of a replicated stream ends with an attachment, so
+// that one write stores messages and consumers of the same moment. Freeze is the checkpoint of
+// a stream in memory.
+//
 // # Failure
 //
 //	a write or sync fails      The stream stops: changes answer ErrStopped, reads go
