@@ -663,7 +663,9 @@ var testEdges = map[string]string{
 
 	"account/claimstore → " + jwt: "creates the tokens to store",
 
-	"jetstream/internal/placement → internal/raft": "ids of founders",
+	"jetstream/internal/placement → internal/raft":  "ids of founders",
+	"jetstream/internal/metagroup → internal/seeds": "repeatable random tests",
+	"jetstream/internal/metagroup → vfs":            "disks for identity files",
 
 	"account/claimstore → internal/seeds":   "repeatable random tests",
 	"account → internal/seeds":              "repeatable random tests",

@@ -40,7 +40,7 @@ type Stream struct {
 	// Generation is the highest generation that a member has had.
 	Generation uint32 `json:"generation,omitempty"`
 
-	// Restoring marks a stream whose first member still receives an archive.
+	// Restoring marks a stream whose leader still receives an archive. It serves nothing and is in no list.
 	Restoring bool `json:"restoring,omitempty"`
 
 	// Unsupported is the reason why this program cannot serve the stream, or empty. Config then has the options

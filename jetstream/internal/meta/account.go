@@ -7,9 +7,11 @@ import (
 	"slices"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/internal/transfer"
 )
 
 // APIPrefix begins the subjects of the API.
@@ -29,6 +31,7 @@ type Account struct {
 	offline  map[string]*replica.Stored // cannot be served
 	configs  api.StreamSet              // of all three, for the rules
 	reserved reservation
+	restores map[assignment.ID]*transfer.Restore // that this member of a cluster receives; may be nil
 	// consumers counts the consumers of the streams that this server leads, by tier. It is nil after a change.
 	consumers *[api.MaxReplicas]int
 

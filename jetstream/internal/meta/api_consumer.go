@@ -54,7 +54,7 @@ func CreateConsumer(a *Account, r *Request) {
 func (a *Account) led(name string) *host.Stream {
 	if node := a.m.node; node != nil {
 		assigned, handle := node.View().Stream(a.shared.Name, []byte(name)), a.shared.Stream([]byte(name))
-		if assigned != nil && handle != nil && node.Leads(assigned.ID) {
+		if assigned != nil && !assigned.Restoring && handle != nil && node.Leads(assigned.ID) {
 			return host.Of(handle)
 		}
 	} else if s := a.streams[name]; s != nil {

@@ -84,7 +84,7 @@ func (a *Account) names(filter string) []string {
 		}
 	}
 	for _, s := range a.assignments() {
-		if matches(s.Config, filter) {
+		if matches(s.Config, filter) && !s.Restoring {
 			names = append(names, s.Name())
 		}
 	}

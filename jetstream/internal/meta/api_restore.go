@@ -8,6 +8,7 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
+	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/transfer"
@@ -16,7 +17,7 @@ import (
 // RestoreStream answers STREAM.RESTORE. The stream is served only when it is complete.
 func RestoreStream(a *Account, r *Request) {
 	if a.m.node != nil {
-		r.Fail(api.ErrClusterUnSupportFeature.Err())
+		clustered{a.m}.restore(a, r)
 		return
 	}
 	if s := a.changing[r.Args[0]]; s != nil && s.restore != nil {
@@ -40,8 +41,10 @@ func (a *Account) restore(r *Request, cfg *api.StreamConfig) {
 		cfg = &api.StreamConfig{Name: cfg.Name} // the stream takes no subjects and no room until the client has the refusal
 	}
 	s := a.newStream(a.m.place(), cfg)
-	admission := &restoration{request: r, stream: s, target: s.host.NewRestore(), begun: a.m.env.Time()}
-	s.restore = a.m.config.Jobs.NewRestore(r.Call, cfg, admission.target, admission)
+	target := s.host.NewRestore()
+	admission := &restoration{call: r.Call, account: a, config: cfg, begun: a.m.env.Time()}
+	admission.end = func(result transfer.Result) { s.finishRestore(admission, target, result) }
+	s.restore = a.m.config.Jobs.NewRestore(r.Call, cfg, target, admission)
 	s.beginChange()
 	a.reserve(cfg, time.Time{}, "")
 	start := func(err *api.Error) {
@@ -54,8 +57,7 @@ func (a *Account) restore(r *Request, cfg *api.StreamConfig) {
 			s.endChange()
 			return
 		}
-		a.m.env.Log.Noticef("Starting restore for stream '%s > %s'", a.shared.Name, s.name)
-		r.AdviseTransfer(api.EventRestoreCreate, api.TypeRestoreCreate, func(*api.TransferEvent) {})
+		admission.reportStart()
 		r.Answer(&api.StreamRestoreResponse{Response: r.Response(), DeliverSubject: subject})
 		s.restore.Start(refusal)
 	}
@@ -81,30 +83,35 @@ func (a *Account) checkRestored(cfg api.StreamConfig) error {
 // restoration implements transfer.Admission. Any goroutine may call its exported methods; they queue
 // work for the controller.
 type restoration struct {
-	request *Request
-	stream  *stream
-	target  *host.Restore
+	call    *call.Call
+	account *Account
+	config  *api.StreamConfig
 	begun   time.Time
+	end     func(transfer.Result) // runs on the controller
 }
 
 // check runs f on the controller, unless the account has lost JetStream.
 func (r *restoration) check(done func(error), f func(*api.Rules) error) {
-	a := r.stream.account
+	a := r.account
 	a.m.Do(func() {
-		if !a.shared.Enabled() {
+		switch {
+		case !a.shared.Enabled():
 			done(api.ErrNotEnabledForAccount.Err())
-			return
+		case a.configs.Stream(r.config.Name) == nil: // the meta group has deleted it
+			done(api.ErrStreamNotFound.Err())
+		default:
+			done(f(a.rules()))
 		}
-		done(f(a.rules()))
 	})
 }
 
 // CheckSize implements transfer.Admission.
 func (r *restoration) CheckSize(bytes uint64, done func(error)) {
 	r.check(done, func(rules *api.Rules) error {
-		larger := api.StreamConfigRequest{StreamConfig: *r.stream.config()}
+		larger := api.StreamConfigRequest{StreamConfig: *r.config}
 		larger.MaxBytes = int64(min(bytes, math.MaxInt64))
-		if _, err := rules.UpdateStream(r.stream.name, &larger); err != nil && err.Code == r.target.NoRoom().Code {
+		if _, err := rules.UpdateStream(r.config.Name, &larger); err != nil &&
+			(err.Code == api.ErrMemoryResourcesExceeded || err.Code == api.ErrStorageResourcesExceeded) {
 			return err
 		}
 		return nil
@@ -114,8 +121,8 @@ func (r *restoration) CheckSize(bytes uint64, done func(error)) {
 // CheckConsumers implements transfer.Admission.
 func (r *restoration) CheckConsumers(list []*backup.Consumer, strict bool, done func(error)) {
 	r.check(done, func(rules *api.Rules) error {
-		cfg := r.stream.config()
-		consumers := r.stream.account.configs.ConsumerSet(cfg.Name)
+		cfg := r.config
+		consumers := r.account.changeConsumers(cfg.Name)
 		for _, c := range list {
 			if !api.ValidName(c.Config.Name) || consumers.Consumer(c.Config.Name) != nil {
 				return api.ErrConsumerBadDurableName.Err()
@@ -135,33 +142,43 @@ func (r *restoration) CheckConsumers(list []*backup.Consumer, strict bool, done 
 }
 
 // Finish implements transfer.Admission.
-func (r *restoration) Finish(result transfer.Result) {
-	r.stream.account.m.Do(func() { r.finish(result) })
+func (r *restoration) Finish(result transfer.Result) { r.account.m.Do(func() { r.end(result) }) }
+
+func (r *restoration) reportStart() {
+	r.account.m.env.Log.Noticef("Starting restore for stream '%s > %s'", r.account.shared.Name, r.config.Name)
+	r.call.AdviseTransfer(api.EventRestoreCreate, api.TypeRestoreCreate, func(*api.TransferEvent) {})
 }
 
-// finish starts serving the stream, or removes it after an error. It sends the advisory on the
-// controller, so a client that receives the advisory can create another stream with this name.
-func (r *restoration) finish(result transfer.Result) {
-	s, m := r.stream, r.stream.account.m
-	end := m.env.Time()
-	r.request.AdviseTransfer(api.EventRestoreComplete, api.TypeRestoreComplete, func(e *api.TransferEvent) {
-		e.Start, e.End, e.Bytes = &r.begun, &end, &result.Bytes
+// reportEnd sends the advisories about the end of the restore, and logs it. It runs on the controller, so a client
+// that receives an advisory can create another stream with this name.
+func (r *restoration) reportEnd(bytes int64, refusal *api.Error) {
+	a, name := r.account, r.config.Name
+	end := a.m.env.Time()
+	r.call.AdviseTransfer(api.EventRestoreComplete, api.TypeRestoreComplete, func(e *api.TransferEvent) {
+		e.Start, e.End, e.Bytes = &r.begun, &end, &bytes
 	})
+	size, took := port.FormatSize(bytes), end.Sub(r.begun)
+	if refusal != nil {
+		a.m.env.Log.Warnf("Restore failed for %s for stream '%s > %s' in %v", size, a.shared.Name, name, took)
+		return
+	}
+	a.advise(name, api.ActionCreated)
+	a.m.env.Log.Noticef("Completed restore of %s for stream '%s > %s' in %v", size, a.shared.Name, name, took.Round(time.Millisecond))
+}
+
+// finishRestore starts serving the stream, or removes it after an error.
+func (s *stream) finishRestore(r *restoration, target *host.Restore, result transfer.Result) {
 	var refusal *api.Error
 	if result.Err != nil {
 		refusal = api.ErrStreamRestore.WithError(result.Err)
 	} else {
-		s.created = r.target.Created()
+		s.created = target.Created()
 	}
-	account, size, took := s.account.shared.Name, port.FormatSize(result.Bytes), end.Sub(r.begun)
 	if refusal = s.admit(refusal); refusal != nil {
-		m.placed[s.host.Shard().Index()]--
-		m.env.Log.Warnf("Restore failed for %s for stream '%s > %s' in %v", size, account, s.name, took)
-	} else {
-		s.advise(api.ActionCreated)
-		m.env.Log.Noticef("Completed restore of %s for stream '%s > %s' in %v", size, account, s.name, took.Round(time.Millisecond))
+		s.account.m.placed[s.host.Shard().Index()]--
 	}
+	r.reportEnd(result.Bytes, refusal)
 	s.restore = nil
 	s.endChange()
-	r.target.Answer(result.Reply, refusal)
+	target.Answer(result.Reply, refusal)
 }

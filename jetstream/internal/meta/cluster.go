@@ -46,6 +46,8 @@ func (c clustered) confirm(a *Account, r *Request, name string) {
 	switch assigned := c.node.Decided(a.shared.Name, name); {
 	case assigned == nil:
 		r.Fail(api.ErrStreamNotFound.Err())
+	case assigned.Restoring:
+		r.Fail(api.ErrStreamNameExistRestoreFailed.Err())
 	case assigned.Unsupported != "":
 		r.Fail(api.ErrStreamOfflineReason.With(assigned.Unsupported))
 	default:
@@ -172,7 +174,7 @@ func (a *Account) whenCurrent(r *Request, answer func()) {
 // refuseNotLed answers a request for the leader of a stream that this server does not lead.
 func (a *Account) refuseNotLed(r *Request, name string) {
 	switch s := a.m.node.View().Stream(a.shared.Name, []byte(name)); {
-	case s == nil:
+	case s == nil || s.Restoring:
 		r.NotFound(api.ErrStreamNotFound)
 	case s.Unsupported != "":
 		r.Fail(api.ErrStreamOfflineReason.With(s.Unsupported))
@@ -238,7 +240,11 @@ func (c clustered) StreamChanged(account, name string) {
 
 // Followed implements metagroup.Owner.
 func (c clustered) Followed(s *assignment.Stream) {
-	if a := c.accounts[s.Account]; a != nil && a.configs.Stream(s.Name()) != nil {
+	a := c.accounts[s.Account]
+	if restore := a.restores[s.ID]; restore != nil {
+		restore.Abandon()
+	}
+	if a.configs.Stream(s.Name()) != nil {
 		*a.changeConsumers(s.Name()) = api.ConsumerSet{}
 	}
 }

@@ -171,9 +171,11 @@ var streamEvents = map[string]string{
 }
 
 // advise publishes an advisory about a change of the stream that is safe.
-func (s *stream) advise(action string) {
-	env := s.account.m.env
-	env.Advise(s.account.shared.Place, streamEvents[action]+s.name, func() any {
-		return &api.AssetEvent{Event: env.Event(api.TypeStreamAction), Stream: s.name, Action: action, Domain: env.Domain}
+func (s *stream) advise(action string) { s.account.advise(s.name, action) }
+
+func (a *Account) advise(stream, action string) {
+	env := a.m.env
+	env.Advise(a.shared.Place, streamEvents[action]+stream, func() any {
+		return &api.AssetEvent{Event: env.Event(api.TypeStreamAction), Stream: stream, Action: action, Domain: env.Domain}
 	})
 }

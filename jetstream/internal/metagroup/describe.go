@@ -38,14 +38,14 @@ func (n *Node) Describe(s *assignment.Stream, done func(*api.StreamInfo, *api.Er
 		done(nil, api.ErrStreamOffline.Err())
 		return
 	}
-	n.ask(s, func(a *answer) { done(a.Info, a.Error) })
+	n.ask(s, nil, func(a *answer) { done(a.Info, a.Error) })
 }
 
-func (n *Node) ask(s *assignment.Stream, done func(*answer)) {
+func (n *Node) ask(s *assignment.Stream, restore *restoreRequest, done func(*answer)) {
 	if n.asked.last++; n.asked.last == 1 { // an answer to an earlier run must match no question
 		n.asked.last = n.env.Random() >> 12
 	}
-	q := &question{ask{n.asked.last, s.ID, s.Revision}, s.Servers(), n.config.Clock() + answerTime, done}
+	q := &question{ask{n.asked.last, s.ID, s.Revision, restore}, s.Servers(), n.config.Clock() + answerTime, done}
 	n.asked.open[q.Number] = q
 	for _, server := range q.members {
 		n.send(server, &message{Ask: &q.ask})
@@ -61,7 +61,7 @@ func (n *Node) repeatQuestions(to peers.ServerID) {
 }
 
 func (n *Node) hearAnswer(a *answer) {
-	if q := n.asked.open[a.Number]; q != nil {
+	if q := n.asked.open[a.Number]; q != nil && (a.Error != nil || a.Info != nil && q.Restore == nil || a.Subject != "" && q.Restore != nil) {
 		delete(n.asked.open, a.Number)
 		q.done(a)
 	}
@@ -101,7 +101,9 @@ func (l *localStream) answerAskers() {
 			n.send(a.from, &message{Answer: &answer{Number: a.Number, Error: l.refusal}})
 		case l.failure != nil && l.assigned.Group == 0:
 			n.send(a.from, &message{Answer: &answer{Number: a.Number, Error: l.failure, Empty: !l.hasData}})
-		case l.leads && l.revision >= a.Revision:
+		case l.leads && a.Restore != nil:
+			l.beginRestore(a)
+		case l.leads && !l.assigned.Restoring && l.revision >= a.Revision:
 			l.replica.Describe(func(info *api.StreamInfo) {
 				if info == nil { // the replica may lead again later
 					n.local.askers[l.id] = append(n.local.askers[l.id], a)

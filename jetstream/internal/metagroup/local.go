@@ -16,7 +16,8 @@ type localStreams struct {
 	// deleting counts the deletions under way. A new stream of the same name waits for them.
 	deleting map[streamName]int
 	loading  map[string]time.Duration // when an account without JetStream is looked for again
-	retries  []retry                  // oldest first
+	retries  []retry                  // streams to create again, oldest first
+	restores []retry                  // streams that may wait for an archive in vain, oldest first
 }
 
 type streamName struct{ account, name string }
@@ -50,6 +51,7 @@ type localStream struct {
 	refused  uint64 // a revision
 	refusal  *api.Error
 	kept     *api.StreamConfig
+	restore  restoreState
 }
 
 func (s *localStreams) init() {
@@ -140,7 +142,10 @@ func (n *Node) match(id assignment.ID) {
 		l.open(s)
 	case l.assigned != s:
 		l.assigned = s
-		l.replica.Assign(s)
+		if l.replica.Assign(s); !s.Restoring {
+			l.finishRestore(s)
+			l.answerAskers()
+		}
 	}
 }
 
@@ -158,11 +163,20 @@ func (n *Node) retryFailed(now time.Duration) {
 			n.AccountChanged(name)
 		}
 	}
-	for len(n.local.retries) > 0 && n.local.retries[0].at <= now {
-		l := n.local.streams[n.local.retries[0].id]
-		if n.local.retries = n.local.retries[1:]; l != nil && l.failure != nil {
+	n.eachDue(&n.local.restores, now, (*localStream).checkRestore)
+	n.eachDue(&n.local.retries, now, func(l *localStream) {
+		if l.failure != nil && !l.assigned.Restoring {
 			l.close()
 			n.match(l.id)
+		}
+	})
+}
+
+func (n *Node) eachDue(queue *[]retry, now time.Duration, f func(*localStream)) {
+	for len(*queue) > 0 && (*queue)[0].at <= now {
+		l := n.local.streams[(*queue)[0].id]
+		if *queue = (*queue)[1:]; l != nil {
+			f(l)
 		}
 	}
 }
@@ -185,6 +199,7 @@ func (l *localStream) close() {
 // detach forgets the open replica, and ignores its further events.
 func (l *localStream) detach() {
 	l.follow()
+	l.finishRestore(nil)
 	*l = localStream{node: l.node, id: l.id, streamName: l.streamName, hasData: l.hasData}
 }
 
@@ -245,6 +260,7 @@ func (l *localStream) report() (r report, ok bool) {
 		if slices.Contains(s.Voters(), l.lost) {
 			r.Lost = l.lost
 		}
+		r.Restored, r.Abandoned = l.restore.complete, l.restore.abandoned
 		if l.refusal != nil && l.refused == s.Revision {
 			r.Refused, r.Kept = l.refused, l.kept
 		}
@@ -282,6 +298,7 @@ func (e *replicaEvents) Leads(term raft.Term, revision uint64) {
 	n, elected := e.node, !e.leads || e.term != term
 	e.leads, e.term, e.revision, e.hasData, e.failure = true, term, revision, true, nil
 	if elected {
+		e.watchRestore()
 		n.view.SetLeader(e.id, n.self, e.assigned.Group, term)
 		n.broadcast(&message{Leads: []leadership{e.leadership()}})
 		n.notify()
@@ -310,6 +327,7 @@ func (e *replicaEvents) Failed(err *api.Error) {
 	n := e.node
 	n.env.Log.Errorf("JetStream stream '%s > %s' is offline on this server: %s", e.account, e.name, err.Description)
 	e.follow()
+	e.watchRestore()
 	if e.failure = err; !e.hasData {
 		n.local.retries = append(n.local.retries, retry{e.id, n.config.Clock() + retryTime})
 	}

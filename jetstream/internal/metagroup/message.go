@@ -66,6 +66,9 @@ type report struct {
 	ID      assignment.ID  `json:"id"`
 	Deleted bool           `json:"deleted,omitempty"`
 	Lost    raft.ReplicaID `json:"lost,omitempty"`
+	// Restored and Abandoned end a restore.
+	Restored  bool `json:"restored,omitempty"`
+	Abandoned bool `json:"abandoned,omitempty"`
 	// Refused is a revision that the stream's leader cannot apply. It keeps the configuration Kept.
 	Refused uint64            `json:"refused,omitempty"`
 	Kept    *api.StreamConfig `json:"kept,omitempty"`
@@ -81,13 +84,20 @@ type ask struct {
 	Number   uint64        `json:"number"`
 	ID       assignment.ID `json:"id"`
 	Revision uint64        `json:"revision"`
+	// Restore asks for the subject of an archive instead.
+	Restore *restoreRequest `json:"restore,omitempty"`
 }
 
-// answer has either Info or Error.
+type restoreRequest struct {
+	Client json.RawMessage `json:"client,omitempty"`
+}
+
+// answer has Info, Subject or Error.
 type answer struct {
-	Number uint64          `json:"number"`
-	Info   *api.StreamInfo `json:"info,omitempty"`
-	Error  *api.Error      `json:"error,omitempty"`
+	Number  uint64          `json:"number"`
+	Info    *api.StreamInfo `json:"info,omitempty"`
+	Subject string          `json:"subject,omitempty"`
+	Error   *api.Error      `json:"error,omitempty"`
 	// Empty says that the stream could not be created, so it has no data anywhere.
 	Empty bool `json:"empty,omitempty"`
 }
@@ -106,7 +116,7 @@ func readFrame(from peers.ServerID, frame []byte) (*message, error) {
 		return nil, fmt.Errorf("message of the meta group: %w", err)
 	}
 	if m.Statement != nil && !m.Statement.Valid() || m.Facts != nil && m.Facts.Replica.Server() != from ||
-		m.Answer != nil && (m.Answer.Info == nil) == (m.Answer.Error == nil) || max(len(m.Usage), len(m.Leads), len(m.Reports)) > itemsMax {
+		max(len(m.Usage), len(m.Leads), len(m.Reports)) > itemsMax {
 		return nil, errors.New("a message of the meta group is invalid")
 	}
 	return m, nil

@@ -2,6 +2,7 @@ package metagroup
 
 import (
 	"cmp"
+	"encoding/json"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 
 	"peregrine/internal/peers"
 	"peregrine/internal/raft"
+	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/founding"
 	"peregrine/jetstream/internal/port"
@@ -56,6 +58,9 @@ type Owner interface {
 	StreamChanged(account, name string)
 	// Followed reports that this server has stopped leading a stream.
 	Followed(s *assignment.Stream)
+	// BeginRestore starts to receive the archive of a stream that this server leads, and returns the subject for it. After a
+	// success, the owner must call Node.EndRestore.
+	BeginRestore(s *assignment.Stream, replica assignment.Replica, client json.RawMessage) (subject string, err *api.Error)
 	// Elected reports that this server has become the meta leader.
 	Elected()
 }

@@ -182,6 +182,15 @@ func (o *office) hear(from peers.ServerID, r report) {
 		s = o.withMember(s, from, from)
 		o.put(s, nil)
 	}
+	if member && s.Restoring && r.Abandoned {
+		o.node.Delete(s.ID, func(*api.Error) {})
+		return
+	}
+	if member && s.Restoring && r.Restored {
+		s = s.Clone()
+		s.Restoring = false
+		o.put(s, nil)
+	}
 	if member && r.Refused == s.Revision && r.Kept != nil && r.Kept.Name == s.Name() {
 		s = s.Clone()
 		s.Config, s.Revision = r.Kept, s.Revision+1

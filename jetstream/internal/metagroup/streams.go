@@ -29,17 +29,12 @@ func (n *Node) Decided(account, name string) *assignment.Stream {
 
 // Create places a new stream, and returns its info when it has a leader. cfg must not change any more.
 func (n *Node) Create(account string, cfg *api.StreamConfig, done func(*api.StreamInfo, *api.Error)) {
-	o := n.office
-	if o == nil {
-		done(nil, api.ErrClusterNotLeader.Err())
-		return
-	}
-	s, err := o.newStream(account, cfg)
+	s, err := n.newStream(account, cfg)
 	if err != nil {
 		done(nil, err)
 		return
 	}
-	o.putAndAsk(s, func(a *answer) {
+	n.office.putAndAsk(s, nil, func(a *answer) {
 		if a.Empty {
 			n.Delete(s.ID, func(*api.Error) { done(nil, a.Error) })
 		} else {
@@ -48,13 +43,17 @@ func (n *Node) Create(account string, cfg *api.StreamConfig, done func(*api.Stre
 	})
 }
 
-func (o *office) newStream(account string, cfg *api.StreamConfig) (*assignment.Stream, *api.Error) {
+func (n *Node) newStream(account string, cfg *api.StreamConfig) (*assignment.Stream, *api.Error) {
+	o := n.office
+	if o == nil {
+		return nil, api.ErrClusterNotLeader.Err()
+	}
 	servers, err := o.cluster(sortedKeys(o.servers)).Place(cfg)
 	if err != nil {
 		return nil, err
 	}
 	o.head.LastID++
-	s := &assignment.Stream{ID: o.head.LastID, Account: account, Created: o.node.env.Time(), Config: cfg, Revision: 1}
+	s := &assignment.Stream{ID: o.head.LastID, Account: account, Created: n.env.Time(), Config: cfg, Revision: 1}
 	if len(servers) > 1 {
 		s.Group = s.ID
 	}
@@ -67,12 +66,12 @@ func (o *office) newStream(account string, cfg *api.StreamConfig) (*assignment.S
 	return s, nil
 }
 
-func (o *office) putAndAsk(s *assignment.Stream, done func(*answer)) {
+func (o *office) putAndAsk(s *assignment.Stream, restore *restoreRequest, done func(*answer)) {
 	o.put(s, func(err *api.Error) {
 		if err != nil {
 			done(&answer{Error: err})
 		} else {
-			o.node.ask(s, done)
+			o.node.ask(s, restore, done)
 		}
 	})
 }
@@ -89,7 +88,7 @@ func (n *Node) Update(id assignment.ID, cfg *api.StreamConfig, done func(*api.St
 	}
 	s = s.Clone()
 	s.Config, s.Revision = cfg, s.Revision+1
-	n.office.putAndAsk(s, func(a *answer) {
+	n.office.putAndAsk(s, nil, func(a *answer) {
 		if a.Error == nil || a.Error.Code == api.ErrClusterNotAvail {
 			done(a.Info, a.Error)
 			return
@@ -113,6 +112,8 @@ func (o *office) checkUpdate(s *assignment.Stream, cfg *api.StreamConfig) *api.E
 	switch {
 	case s.Unsupported != "":
 		return api.ErrStreamOfflineReason.With(s.Unsupported)
+	case s.Restoring:
+		return api.ErrStreamNameExistRestoreFailed.Err()
 	case o.node.view.Offline(s):
 		return api.ErrStreamOffline.Err()
 	case cfg.Replicas != s.Config.Replicas:
