@@ -101,3 +101,6 @@ func (r *Replica) Ahead() bool { return r.tip.index > r.window.applied }
 func (r *Replica) Current() bool {
 	return r.role == Follower && r.leader != 0 && r.commit > 0 && r.window.applied == r.commit && !r.Ahead() && !r.reloading && !r.installing
 }
+
+// Machine returns the machine of the replica's Spec.
+func (r *Replica) Machine() Machine { return r.machine }

@@ -261,3 +261,15 @@ func (g *Group) age(now int64) {
 		g.wantCheckpoint()
 	}
 }
+
+// Group returns the local replica of a group, or nil if none has started or if it is closed.
+func (s *Shard) Group(id raft.GroupID) *Group {
+	if s.groups.Raft == nil {
+		return nil
+	}
+	if r := s.groups.Raft.Replica(id); r != nil {
+		m, _ := r.Machine().(*groupMachine)
+		return (*Group)(m)
+	}
+	return nil
+}

@@ -1,0 +1,38 @@
+// Package catchup moves snapshots from leaders to replicas that the window of entries no longer reaches. The engine
+// reads and installs the bytes of a snapshot. This package decides when they travel, and how fast.
+//
+//	leader                                   receiver
+//	Send ───────────── ask ────────────────▶ waits for a slot, then engine.Group.TakeSnapshot
+//	OpenSnapshot ◀──── ready (last sequence) ┘
+//	Next ───────────── piece … ────────────▶ Write
+//	     ◀──────────── taken … ───────────── when the store and the disk have kept up
+//	SnapshotSent ◀──── done ──────────────── when the snapshot is durable
+//
+// The leader may send cancel at any time, and the receiver may send refuse.
+//
+// # Ownership
+//
+// A transfer belongs to the shard of its group on both servers. Loops only add frames and events to the inbox of that
+// shard. Transfers go on while the commit log is full.
+//
+// # Invariants
+//
+//	I1 Raft hears of a success only after the receiver has made the snapshot durable.
+//	I2 Each Send ends with SnapshotSent, unless a later Send for the same member replaces it.
+//	I3 An intake gets the bytes of one snapshot, in order and without a gap.
+//	I4 A leader of an older term neither begins nor ends an intake.
+//
+// # Limits and what full means
+//
+//	intakes of a shard        2 large and 32 small ones: further leaders wait in order; the meta group never waits
+//	bytes that are not taken  2 MiB of one transfer, and a shard's share of max_outstanding_catchup: no more is read
+//	the lane                  frames wait until it has room
+//	inbox of a shard          16 MiB: the lane is not read
+//	a minute without news     the transfer fails
+//
+// Raft hears of a failure after a pause that doubles from 100 ms to 12.8 s, and then asks for another snapshot.
+//
+// # Format
+//
+// See message. All frames use the lane for snapshots.
+package catchup
