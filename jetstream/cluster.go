@@ -9,6 +9,7 @@ import (
 	"peregrine/internal/raft"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/catchup"
 	"peregrine/jetstream/internal/fabric"
 	"peregrine/jetstream/internal/founding"
 	"peregrine/jetstream/internal/host"
@@ -23,6 +24,7 @@ type member struct {
 	js       *JetStream
 	identity *founding.File
 	fabric   *fabric.Fabric
+	mover    *catchup.Mover
 	host     *host.Cluster
 	node     *metagroup.Node
 
@@ -70,7 +72,11 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 		Remember: func() { js.run.Go(m.rememberPeers) },
 		Outdated: func(err error) { js.run.Go(func() { m.outdated(err) }) },
 	})
-	return m, err
+	if err != nil {
+		return nil, err
+	}
+	m.mover = catchup.New(catchup.Options{Fabric: m.fabric, Shards: shards, Clock: js.run.monotonic, Log: js.env.Log, OutstandingBytes: js.options.CatchUpBytes})
+	return m, nil
 }
 
 // start connects the parts of a member, and lets it talk to its peers. The shards run. stored has the streams of earlier runs.
@@ -79,7 +85,7 @@ func (m *member) start(stored []*replica.Stored) {
 	view := assignment.NewView(m.fabric.Identity().Server)
 	m.host = host.NewCluster(host.ClusterConfig{
 		Shards: js.shards, Directory: js.directory, View: view, Receivers: js.front, Peer: m.fabric.Peer,
-		SendSnapshot: func(g *engine.Group, to raft.ReplicaID) { g.Raft().SnapshotSent(to, false) },
+		SendSnapshot: m.mover.Send,
 	}, stored)
 	m.node = metagroup.New(metagroup.Config{
 		Env: js.env, Clock: js.run.monotonic, Do: js.controller.Do, Network: m.fabric, Cluster: m.Cluster, File: m.identity, View: view,

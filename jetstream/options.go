@@ -44,6 +44,8 @@ type Options struct {
 	// UniqueTag and MaxHAAssets are for clusters: this server only shows them.
 	UniqueTag   string
 	MaxHAAssets int
+	// CatchUpBytes bounds the bytes on their way to replicas that lag. The default is 64 MiB.
+	CatchUpBytes int64
 
 	// Cipher and Key encrypt new data. PreviousKey decrypts data that was written with
 	// an older key.

@@ -100,7 +100,7 @@ func (js *JetStream) startShards() {
 	js.run.StartEngine(js.engine, func(e *engine.Shard) engine.App {
 		if js.member != nil {
 			f := js.member.fabric.Shard(e.Index())
-			e.Replicate(engine.Replication{Raft: f.Raft, Receive: f.Receive, Step: f.Step})
+			e.Replicate(js.member.mover.Attach(e.Index(), engine.Replication{Raft: f.Raft, Receive: f.Receive, Step: f.Step}))
 		}
 		s := host.New(config, e)
 		js.shards = append(js.shards, s)

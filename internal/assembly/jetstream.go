@@ -24,7 +24,7 @@ func JetStreamOptions(o *config.Options) *jetstream.Options {
 		Batches: jetstream.BatchLimits{
 			PerStream: batches.MaxInflightPerStream, Total: batches.MaxInflightTotal, MaxMsgs: batches.MaxMsgs, Timeout: batches.Timeout,
 		},
-		UniqueTag: j.UniqueTag, MaxHAAssets: j.Limits.MaxHAAssets, MemoryLimit: o.Peregrine.MemoryLimit,
+		CatchUpBytes: j.MaxCatchup, UniqueTag: j.UniqueTag, MaxHAAssets: j.Limits.MaxHAAssets, MemoryLimit: o.Peregrine.MemoryLimit,
 	}
 	if !j.SyncAlways {
 		options.SyncInterval = j.SyncInterval
