@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"peregrine/codec"
+	"peregrine/internal/peers"
 	"peregrine/loop"
 	"peregrine/sublist"
 )
@@ -93,11 +94,19 @@ func (d *Dispatcher) deliverAll(m *Message, r *Receivers) (reached bool) {
 
 // deliverGroup offers the message to the members of a queue group, beginning with a
 // random one, until one takes it. Members outside of this cluster come last, and those in
-// other clusters after those behind leaf nodes.
+// other clusters after those behind leaf nodes. The server's own member of peers.RequestQueue
+// is the only one to get a message of that group.
 func (d *Dispatcher) deliverGroup(m *Message, g *sublist.Group[Subscription]) bool {
 	n := len(g.Members)
 	if n == 0 {
 		return false
+	}
+	if g.Name == peers.RequestQueue {
+		for _, sub := range g.Members {
+			if sub.Client == nil && !sub.Remote {
+				return d.offer(m, sub)
+			}
+		}
 	}
 	at := g.Pick(d.Random())
 	if g.Members[at].Distance > Near {

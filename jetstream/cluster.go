@@ -9,8 +9,10 @@ import (
 	"peregrine/internal/raft"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/catchup"
 	"peregrine/jetstream/internal/fabric"
+	"peregrine/jetstream/internal/forward"
 	"peregrine/jetstream/internal/founding"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/metagroup"
@@ -27,6 +29,8 @@ type member struct {
 	mover    *catchup.Mover
 	host     *host.Cluster
 	node     *metagroup.Node
+	router   *forward.Router
+	routing  stepper // runs the router
 
 	mu     sync.Mutex // guards closed; held while the identity is written
 	closed bool
@@ -95,9 +99,23 @@ func (m *member) start(stored []*replica.Stored) {
 	js.controller.Join(m.node)
 	m.fabric.Handle(peers.PartMeta, m.node)
 	m.fabric.Watch(m.node.PeerChanged)
+	m.startRouter(view)
 	m.Drain = m.drain
 	m.fabric.Start()
 	m.node.Start()
+}
+
+// startRouter connects the part that forwards requests to their leaders.
+func (m *member) startRouter(view *assignment.View) {
+	js := m.js
+	m.router = js.front.Join(forward.Config{
+		Env: js.env, Clock: js.run.monotonic, Network: m.fabric, View: view, Sync: m.node.Sync,
+		Prepare: func(c *call.Call) bool { return c.Prepare(js.health) },
+		Wake:    func() { m.routing.wake() }, RequestsMax: js.options.RequestsMax, BytesMax: js.requestBytes(),
+	}, js.directory, m.LoadAccount)
+	m.routing = js.run.newStepper(m.router.Step)
+	m.node.Notify(m.router.Notify)
+	m.fabric.Handle(peers.PartForward, m.router)
 }
 
 // drain implements peers.Cluster.Drain.
@@ -151,6 +169,8 @@ func (m *member) close() {
 		return
 	}
 	m.node.Stop()
+	m.router.Stop()
+	m.routing.stop()
 	m.fabric.Stop()
 	m.rememberPeers()
 	m.mu.Lock()

@@ -50,6 +50,10 @@ const (
 	Parts              = 6 // exceeds all parts
 )
 
+// RequestQueue is the queue group in which the servers of a cluster take requests to the JetStream API. A server that
+// is a member keeps the requests of its own clients, because only that server can describe the client.
+const RequestQueue = "_js_api_"
+
 // FrameBytesMax bounds a frame. A frame has at least its part and its version.
 const FrameBytesMax = 8 << 20
 

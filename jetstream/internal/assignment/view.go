@@ -252,3 +252,10 @@ func merge[K comparable, R any](into, changes map[K]*R) {
 		}
 	}
 }
+
+// Term returns the term of the newest leadership of a stream that this server has heard of.
+func (v *View) Term(id ID) raft.Term {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.leaders[id].term
+}

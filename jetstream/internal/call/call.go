@@ -24,6 +24,7 @@ type Kind struct {
 	// up. nil leaves the body to the handler.
 	Parse func(*Call) (any, *api.Error)
 
+	Reads    bool // the request has no effect, so a cluster may repeat it after a change of leader
 	Changes  bool // the request changes stored data, so it is refused when nothing can be stored
 	Get      bool // the answer has stored messages, so the limits for gets apply
 	AnyLevel bool // Prepare does not check the API level that the request requires
@@ -48,6 +49,8 @@ type Call struct {
 	client       json.RawMessage // describes the client for advisories
 	answerHeader []byte
 	queue        *output.Queue // nil: answers leave at once
+	relay        func(Result)  // set in the leader's copy of a forwarded request
+	failed       bool
 }
 
 // ResponsePrefix is the beginning of the type of every response.
@@ -136,6 +139,11 @@ func (c *Call) AnswerLarge(response any, offload func(func())) {
 
 // Fail answers with an error.
 func (c *Call) Fail(err *api.Error) {
+	if c.relay != nil && err.Code == api.ErrClusterNotLeader {
+		c.relay(Result{Outcome: NotLeader})
+		return
+	}
+	c.failed = true
 	c.Account.CountCall(true)
 	if err.Code == api.ErrInvalidJSON {
 		c.logInvalid(err)
@@ -151,20 +159,27 @@ func (c *Call) Fail(err *api.Error) {
 func (c *Call) NotFound(code api.Code) {
 	if !c.Kind.Mute {
 		c.Fail(code.Err())
+	} else if c.relay != nil {
+		c.passBack(Result{Outcome: Muted})
 	}
 }
 
 func (c *Call) encodeAndSend(response any) {
-	if len(c.reply) > 0 {
+	if len(c.reply) > 0 || c.relay != nil {
 		c.sendBody(json.Marshal(response))
 	}
 }
 
 // sendBody sends an encoded response, or logs the error of its encoding.
 func (c *Call) sendBody(body []byte, err error) {
-	if err != nil {
+	switch {
+	case err != nil:
 		c.env.Log.Errorf("JetStream response on %q: %v", c.Subject, err)
-	} else if len(c.reply) > 0 {
+	case c.relay != nil && c.failed:
+		c.passBack(Result{Failed, c.answerHeader, body})
+	case c.relay != nil:
+		c.passBack(Result{Succeeded, c.answerHeader, body})
+	case len(c.reply) > 0:
 		c.send(c.Loop, &port.Outgoing{Place: c.Account.Place, To: c.reply, Header: c.answerHeader, Payload: body})
 	}
 }

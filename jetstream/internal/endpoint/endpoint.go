@@ -33,6 +33,10 @@ const (
 	// StreamLeader answers on the shard of the stream that the first argument names. The controller
 	// answers for a stream that is not served.
 	StreamLeader
+	// AnyController answers on the controller of the server that has taken the request.
+	AnyController
+	// AllLeaders answer STREAM.LIST in a cluster, each for its own streams.
+	AllLeaders
 )
 
 // Answerer is a role with its handlers.
@@ -47,6 +51,10 @@ func thisServer(h func(*call.Call)) Answerer { return Answerer{Role: ThisServer,
 
 func metaLeader(h func(*meta.Account, *meta.Request)) Answerer {
 	return Answerer{Role: MetaLeader, Meta: meta.Handlers{Account: h}}
+}
+
+func anyController(h func(*meta.Account, *meta.Request)) Answerer {
+	return Answerer{Role: AnyController, Meta: meta.Handlers{Account: h}}
 }
 
 func metaLeaderForOperators(h func(*meta.Controller, *meta.Request)) Answerer {

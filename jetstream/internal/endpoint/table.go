@@ -9,7 +9,7 @@ import (
 
 // Accounts is the API of an account with JetStream.
 var Accounts = newTable([]Endpoint{
-	{Name: "INFO", By: metaLeader(meta.AccountInfo), Kind: call.Kind{
+	{Name: "INFO", By: anyController(meta.AccountInfo), Kind: call.Kind{
 		Response: "account_info_response", Empty: accountInfo,
 	}},
 
@@ -29,7 +29,7 @@ var Accounts = newTable([]Endpoint{
 		Changes: true, Parse: call.Required[api.StreamRestoreRequest],
 		Response: "stream_restore_response", Empty: func(r api.Response) any { return &api.StreamRestoreResponse{Response: r} },
 	}},
-	{Name: "STREAM.NAMES", By: metaLeader(meta.StreamNames), Kind: call.Kind{
+	{Name: "STREAM.NAMES", By: anyController(meta.StreamNames), Kind: call.Kind{
 		Parse:    call.Optional[api.StreamNamesRequest],
 		Response: "stream_names_response", Empty: func(r api.Response) any { return &api.StreamNamesResponse{Response: r} },
 	}},
@@ -38,7 +38,7 @@ var Accounts = newTable([]Endpoint{
 		Response: "stream_list_response", Empty: func(r api.Response) any { return &api.StreamListResponse{Response: r, Streams: []*api.StreamInfo{}} },
 	}},
 	{Name: "STREAM.INFO", Args: 1, By: streamLeader(leader.StreamInfo), Kind: call.Kind{
-		Parse:    call.Optional[api.StreamInfoRequest],
+		Reads: true, Parse: call.Optional[api.StreamInfoRequest],
 		Response: "stream_info_response", Empty: func(r api.Response) any { return &api.StreamInfoResponse{Response: r} },
 	}},
 	{Name: "STREAM.PURGE", Args: 1, By: streamLeader(leader.PurgeStream), Kind: call.Kind{
@@ -54,7 +54,7 @@ var Accounts = newTable([]Endpoint{
 		Response: "stream_msg_delete_response", Empty: success,
 	}},
 	{Name: "STREAM.MSG.GET", Args: 1, By: streamLeader(leader.GetMessage), Kind: call.Kind{
-		Get: true, Quiet: true, Parse: call.Validated(call.Required[api.MsgGetRequest]),
+		Reads: true, Get: true, Quiet: true, Parse: call.Validated(call.Required[api.MsgGetRequest]),
 		Response: "stream_msg_get_response", Empty: func(r api.Response) any { return &api.MsgGetResponse{Response: r} },
 	}},
 
@@ -71,17 +71,17 @@ var Accounts = newTable([]Endpoint{
 		Response: "consumer_delete_response", Empty: success,
 	}},
 	{Name: "CONSUMER.NAMES", Args: 1, By: streamLeader(leader.ConsumerNames).orOffline(meta.OfflineConsumerNames), Kind: call.Kind{
-		Parse:    call.Optional[api.ConsumersRequest],
+		Reads: true, Parse: call.Optional[api.ConsumersRequest],
 		Response: "consumer_names_response", Empty: func(r api.Response) any { return &api.ConsumerNamesResponse{Response: r, Consumers: []string{}} },
 	}},
 	{Name: "CONSUMER.LIST", Args: 1, By: streamLeader(leader.ListConsumers).orOffline(meta.ListOfflineConsumers), Kind: call.Kind{
-		Parse:    call.Optional[api.ConsumersRequest],
+		Reads: true, Parse: call.Optional[api.ConsumersRequest],
 		Response: "consumer_list_response", Empty: func(r api.Response) any {
 			return &api.ConsumerListResponse{Response: r, Consumers: []*api.ConsumerInfo{}}
 		},
 	}},
 	{Name: "CONSUMER.INFO", Args: 2, By: streamLeader(leader.ConsumerInfo), Kind: call.Kind{
-		Parse:    call.NoBody,
+		Reads: true, Parse: call.NoBody,
 		Response: "consumer_info_response", Empty: consumerInfo,
 	}},
 	{Name: "CONSUMER.PAUSE", Args: 2, By: streamLeader(leader.PauseConsumer), Kind: call.Kind{

@@ -3,6 +3,7 @@ package front
 import (
 	"bytes"
 
+	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/directory"
@@ -39,7 +40,7 @@ func (r apiReceiver) Take(in *port.Incoming) port.Verdict {
 	case direct:
 		return f.takeDirect(a, in, rest[len(host.DirectPrefix):])
 	}
-	e, args := endpoint.Accounts.Find(string(rest))
+	e, args := f.endpoints.Find(string(rest))
 	if e == nil {
 		return port.Taken
 	}
@@ -50,6 +51,10 @@ func (r apiReceiver) Take(in *port.Incoming) port.Verdict {
 	}
 	return f.route(c, &e.By)
 }
+
+// importHeader marks a request of another account. A nats-server without JetStream sends each request of its clients
+// to the system account with this header, and also within the client's account, where it is answered.
+const importHeader = "Nats-Request-Info"
 
 // systemReceiver receives the calls of the system account.
 type systemReceiver struct {
@@ -62,20 +67,25 @@ func (r systemReceiver) Take(in *port.Incoming) port.Verdict {
 	if in.Trial {
 		return port.Taken
 	}
-	e, args := endpoint.System.Find(string(in.Subject[len(meta.APIPrefix):]))
+	e, args := r.front.systemEndpoints.Find(string(in.Subject[len(meta.APIPrefix):]))
 	if e == nil {
 		e = endpoint.SystemDefault
+	}
+	if r.front.router != nil && e.By.Role == endpoint.ThisServer && codec.HeaderGet(in.Header, importHeader) != nil {
+		return port.Taken
 	}
 	return r.front.route(call.New(r.front.env, &e.Kind, r.account, in, args), &e.By)
 }
 
 // route passes a call to the part that answers it.
 func (f *Front) route(c *call.Call, by *endpoint.Answerer) port.Verdict {
-	switch by.Role {
-	case endpoint.ThisServer:
+	switch {
+	case by.Role == endpoint.ThisServer:
 		by.Local(c)
 		return port.Taken
-	case endpoint.StreamLeader:
+	case f.router != nil && by.Role != endpoint.AnyController:
+		return f.router.Take(c, by.Role)
+	case by.Role == endpoint.StreamLeader:
 		if s := c.Account.Stream([]byte(c.Args[0])); s != nil {
 			st := host.Of(s)
 			return f.batch(c.Loop, st).AddCall(st, c, by.Leader)

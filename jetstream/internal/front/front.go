@@ -1,7 +1,11 @@
 package front
 
 import (
+	"sync/atomic"
+
 	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/endpoint"
+	"peregrine/jetstream/internal/forward"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/meta"
@@ -13,6 +17,11 @@ type Front struct {
 	env        *port.Env
 	controller *meta.Controller
 	loops      []loopBatches
+
+	endpoints, systemEndpoints endpoint.Table
+
+	router *forward.Router                   // nil without a cluster
+	system atomic.Pointer[directory.Account] // set only in a cluster
 }
 
 // loopBatches collects the messages of one turn of a loop. That loop owns it.
@@ -29,6 +38,7 @@ const batchItems = 128
 // New returns the front of a server with so many shards.
 func New(env *port.Env, controller *meta.Controller, shards int) *Front {
 	f := &Front{env: env, controller: controller, loops: make([]loopBatches, env.Core.Loops())}
+	f.endpoints, f.systemEndpoints = endpoint.Accounts, endpoint.System
 	for i := range f.loops {
 		f.loops[i].byShard = make([]*host.Batch, shards)
 	}
@@ -68,10 +78,24 @@ func (f *Front) EndTurn(loop int) (posted int) {
 	return posted
 }
 
-// API implements meta.Receivers.
-func (f *Front) API(a *directory.Account) port.Receiver { return apiReceiver{f, a} }
+// SubscribeAPI implements meta.Receivers.
+func (f *Front) SubscribeAPI(a *directory.Account) (unsubscribe func(), err error) {
+	if f.router != nil {
+		return joinRequestQueue(a, endpoint.Cluster.Subjects(), apiReceiver{f, a})
+	}
+	return a.Place.Join(meta.APIPrefix+">", apiReceiver{f, a})
+}
 
-// SystemAPI implements meta.Receivers.
+// SubscribeSystemAPI implements meta.Receivers.
+func (f *Front) SubscribeSystemAPI(a *directory.Account) (unsubscribe func(), err error) {
+	if f.router != nil {
+		f.system.Store(a)
+		return joinRequestQueue(a, []string{meta.APIPrefix + ">"}, f.SystemAPI(a))
+	}
+	return a.Place.Join(meta.APIPrefix+">", f.SystemAPI(a))
+}
+
+// SystemAPI returns the receiver for the requests of the system account.
 func (f *Front) SystemAPI(a *directory.Account) port.Receiver { return systemReceiver{f, a} }
 
 // Acks implements meta.Receivers.

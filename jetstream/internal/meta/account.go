@@ -107,7 +107,7 @@ func (m *Controller) Administer(place port.Place, ready func(error)) {
 		}
 		a := m.newAccount(place)
 		var err error
-		if a.unsubscribeAPI, err = place.Join(APIPrefix+">", m.receivers.SystemAPI(a.shared)); err == nil {
+		if a.unsubscribeAPI, err = m.receivers.SubscribeSystemAPI(a.shared); err == nil {
 			m.system = a
 		}
 		ready(err)
@@ -191,7 +191,7 @@ func (a *Account) rules() *api.Rules {
 // subscribeAPI begins to take requests to the account's API. Without JetStream, they get an error.
 func (a *Account) subscribeAPI() (err error) {
 	if a.unsubscribeAPI == nil {
-		a.unsubscribeAPI, err = a.shared.Place.Join(APIPrefix+">", a.m.receivers.API(a.shared))
+		a.unsubscribeAPI, err = a.m.receivers.SubscribeAPI(a.shared)
 	}
 	return err
 }

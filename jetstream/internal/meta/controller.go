@@ -32,8 +32,9 @@ type Config struct {
 
 // Receivers take the messages of the subjects that the controller subscribes to.
 type Receivers interface {
-	API(*directory.Account) port.Receiver
-	SystemAPI(*directory.Account) port.Receiver
+	// SubscribeAPI and SubscribeSystemAPI begin to take the requests of an account.
+	SubscribeAPI(*directory.Account) (unsubscribe func(), err error)
+	SubscribeSystemAPI(*directory.Account) (unsubscribe func(), err error)
 	Acks(*directory.Account) port.Receiver
 	FlowControl(*directory.Account) port.Receiver
 	Stream(*host.Stream) port.Receiver

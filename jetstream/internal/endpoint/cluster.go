@@ -1,0 +1,79 @@
+package endpoint
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/meta"
+)
+
+// Cluster is Accounts for a member of a cluster.
+var Cluster = Accounts.answeredBy(map[string]Answerer{
+	"STREAM.LIST": {Role: AllLeaders},
+
+	"CONSUMER.CREATE":         createConsumer,
+	"CONSUMER.DURABLE.CREATE": createConsumer,
+
+	"STREAM.LEADER.STEPDOWN":   streamLeader(leader.StepDown),
+	"CONSUMER.LEADER.STEPDOWN": streamLeader(leader.StepDown),
+
+	"STREAM.PEER.REMOVE":     unsupported,
+	"STREAM.PEER.EVACUATE":   unsupported,
+	"STREAM.CANCEL_MOVE":     unsupported,
+	"CONSUMER.PEER.REMOVE":   unsupported,
+	"CONSUMER.PEER.EVACUATE": unsupported,
+})
+
+// createConsumer leaves the errors for an unknown stream to the controller, so that they come in the usual order.
+var createConsumer = Answerer{Role: StreamLeader, Leader: leader.CreateConsumer, Meta: meta.Handlers{Account: meta.CreateConsumer}}
+
+// unsupported answers the requests that move replicas or remove servers.
+var unsupported = refuses(api.ErrClusterUnSupportFeature)
+
+// ClusterSystem is System for a member of a cluster.
+var ClusterSystem = newTable([]Endpoint{
+	*System["INFO"],
+	{Name: "ACCOUNT.PURGE", Args: 1, By: System["ACCOUNT.PURGE"].By, Kind: System["ACCOUNT.PURGE"].Kind},
+	{Name: "META.LEADER.STEPDOWN", By: metaLeaderForOperators(meta.StepDown), Kind: call.Kind{
+		System: true, Parse: call.Optional[api.StepDownRequest],
+		Response: "meta_leader_stepdown_response", Empty: success,
+	}},
+
+	notSupported("ACCOUNT.STREAM", "stream_update_response"),
+	notSupported("META.RESCUE", "meta_rescue_response"),
+	notSupported("SERVER.REMOVE", "meta_server_remove_response"),
+	notSupported("SERVER.EVACUATE", "meta_server_evacuate_response"),
+})
+
+func notSupported(name, response string) Endpoint {
+	return Endpoint{Name: name, More: true, By: unsupported, Kind: call.Kind{Response: response, Empty: success}}
+}
+
+// answeredBy returns a copy of the table in which some endpoints have other answerers.
+func (t Table) answeredBy(by map[string]Answerer) Table {
+	changed := maps.Clone(t)
+	for name, answerer := range by {
+		e := *t[name]
+		e.By, changed[name] = answerer, &e
+	}
+	return changed
+}
+
+// Subjects returns patterns that cover all endpoints of the table. They cover neither pull requests nor direct gets.
+func (t Table) Subjects() []string {
+	list := []string{meta.APIPrefix + "*"}
+	for name := range t {
+		switch tokens := strings.Split(name, "."); {
+		case tokens[0] == "CONSUMER":
+			list = append(list, meta.APIPrefix+"CONSUMER."+tokens[1]+".>")
+		case len(tokens) > 1:
+			list = append(list, meta.APIPrefix+tokens[0]+".>")
+		}
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}

@@ -1,0 +1,46 @@
+// Package forward brings a request to the API from the server of its client to the leader that decides it, and brings
+// the answer back. Only the server of the client publishes an answer.
+//
+// # Words
+//
+//	origin   the server that has taken the request from its client
+//	line     the pending requests of one origin for one stream, for the meta leader, or for the lists of one account
+//	window   the requests of a line that are sent, and whose answers have not reached the client's connection
+//
+// # Ownership
+//
+// A Router is a step function with a mailbox. Any goroutine may call its exported methods, except for Step.
+//
+//	origin   Take ─▶ line ─▶ window ─▶ frame ──┐          ┌─▶ wait for view and interest ─▶ client
+//	leader                 Local.Serve ◀───────┘─▶ frame ─┘
+//
+// A request for a leader on the origin takes the same way, without the frames.
+//
+// # Invariants
+//
+//	I1 Each request gets exactly one answer, unless its endpoint is mute or the origin stops.
+//	I2 A request with an effect is sent again only after the answer that nothing was done.
+//	I3 "Not found" and "offline" are said only when the view has all that the meta leader had decided.
+//	I4 The answer to a change of the streams leaves when the origin knows the change and the stream's subscriptions.
+//	   So the next request or message of the client finds the stream. This wait lasts at most settleTime.
+//	I5 The requests of a line are sent in order. No line waits for another one.
+//
+// # Failure
+//
+//	no leader for leaderTime                     10008
+//	all members of the stream are down           10118, or 10119 for a request about a consumer
+//	the leadership ends before the answer        a request without an effect is sent again, others get 10008
+//	a leader gives no part of a list             the list names its streams as missing
+//	too many pending requests                    their clients are not read
+//	too many answers for a peer that is slow     the origin treats these like the end of a leadership
+//
+// # Format
+//
+// Frames travel on peers.LaneRequests. A message is cut into pieces, which follow each other without a gap.
+//
+//	frame     peers.PartForward | version 1 | size of the message u32 | offset of the piece u32 | piece
+//	message   kind u8 | outcome u8 | id u64 | revision u64 | account | subject | client | header | body
+//
+// Numbers are little-endian. Each of the last five fields begins with its size as u32. Further bytes are ignored, and so
+// are messages of an unknown kind.
+package forward

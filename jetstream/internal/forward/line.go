@@ -1,0 +1,300 @@
+package forward
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/endpoint"
+)
+
+// window bounds the memory of the answers to one line. It is large enough to share syncs among many requests.
+const window = 64
+
+// listWindow is smaller, because each list has hundreds of infos.
+const listWindow = 4
+
+type lineKey struct {
+	role            endpoint.Role
+	account, stream string // both are empty for the meta leader
+}
+
+// line holds the pending requests for one leader.
+type line struct {
+	router  *Router
+	key     lineKey
+	waiting []*request // by number
+	sent    []*request
+	leaving int // answers on their way to the client
+	last    uint64
+}
+
+// request is a call on its origin.
+//
+//	waiting ─▶ sent ─▶ leaving
+//	   ▲─────────┘
+type request struct {
+	*call.Call
+	line    *line
+	number  uint64        // gives the order within the line
+	arrived time.Duration // like all times here, on Config.Clock
+
+	sync     syncState
+	stalled  time.Duration // since then it has found no leader; 0: it has not looked for one
+	retryAt  time.Duration
+	attempt  *attempt
+	term     uint64        // of the leader at the time of the attempt
+	absent   bool          // the attempt asks this server for the reason why the stream is not served
+	orphaned time.Duration // since then the server of the attempt is not the leader; 0: it is
+	list     *list
+}
+
+// syncState says whether the view has all that the meta leader had decided when the request arrived.
+type syncState uint8
+
+const (
+	syncUnknown syncState = iota
+	syncRunning
+	syncDone
+	syncFailed
+)
+
+func (r *Router) enter(c *call.Call, role endpoint.Role) {
+	key := lineKey{role: role}
+	switch role {
+	case endpoint.StreamLeader:
+		key.account, key.stream = c.Account.Name, c.Args[0]
+	case endpoint.AllLeaders:
+		if key.account = c.Account.Name; !r.config.Prepare(c) {
+			r.release(c)
+			return
+		}
+	}
+	l := r.lines[key]
+	if l == nil {
+		l = &line{router: r, key: key}
+		r.lines[key], r.ordered = l, append(r.ordered, l)
+	}
+	l.last++
+	l.waiting = append(l.waiting, &request{Call: c, line: l, number: l.last, arrived: r.now})
+	l.advance()
+}
+
+// advance sends or refuses waiting requests, until one has to wait. It ends a line without requests.
+func (l *line) advance() {
+	room := window
+	if l.key.role == endpoint.AllLeaders {
+		room = listWindow
+	}
+	for len(l.waiting) > 0 {
+		q := l.waiting[0]
+		if l.router.now-q.arrived >= answerTime {
+			q.refuse(api.ErrClusterNotAvail)
+		} else if len(l.sent)+l.leaving >= room || !q.start() {
+			break
+		}
+		l.waiting[0], l.waiting = nil, l.waiting[1:]
+	}
+	if len(l.waiting)+len(l.sent)+l.leaving == 0 && l.router.lines[l.key] == l {
+		delete(l.router.lines, l.key)
+	}
+}
+
+// start sends or refuses the request. It returns false if the request has to wait.
+func (q *request) start() bool {
+	l, r := q.line, q.line.router
+	if r.now < q.retryAt {
+		return false
+	}
+	server := l.leader()
+	switch {
+	case q.stalled != 0 && r.now-q.stalled >= leaderTime && (server == 0 || q.retryAt != 0):
+		q.refuse(api.ErrClusterNotAvail)
+	case server != 0:
+		q.send(server, false)
+	case l.key.role == endpoint.MetaLeader:
+		if meta := r.view.Meta(); meta.Leader != 0 || r.config.Env.Now()-meta.Since < int64(leaderlessTime) {
+			l.stall()
+			return false
+		}
+		q.refuse(api.ErrClusterNotAvail)
+	default:
+		return q.startWithoutLeader()
+	}
+	return true
+}
+
+// leaderlessTime is the time without a meta leader after which requests do not wait for one, as in nats-server.
+const leaderlessTime = 10 * time.Second
+
+// leader returns the server for the requests of the line, or 0 if none is known or reachable.
+func (l *line) leader() peers.ServerID {
+	var server peers.ServerID
+	switch view := l.router.view; l.key.role {
+	case endpoint.MetaLeader:
+		server = view.Meta().Leader
+	case endpoint.StreamLeader:
+		switch s := view.Stream(l.key.account, []byte(l.key.stream)); {
+		case s == nil || s.Restoring || s.Unsupported != "":
+		case s.Group != 0:
+			server = view.Leader(s.ID)
+		case !view.Offline(s): // the only member also knows why it does not serve the stream
+			server = s.Members[0].Replica.Server()
+		}
+	}
+	if !l.router.reaches(server) {
+		return 0
+	}
+	return server
+}
+
+// startWithoutLeader is start for a list, and for a stream that has no leader or may not exist.
+func (q *request) startWithoutLeader() bool {
+	l, r := q.line, q.line.router
+	l.stall()
+	if q.sync == syncUnknown {
+		l.startSync()
+	}
+	s := r.view.Stream(l.key.account, []byte(l.key.stream))
+	absent := s == nil || s.Restoring || s.Unsupported != ""
+	switch {
+	case q.sync == syncRunning:
+		return false
+	case !absent && !r.view.Offline(s): // an election needs no meta leader
+		return false
+	case q.sync == syncFailed:
+		q.refuse(api.ErrClusterNotAvail)
+	case l.key.role == endpoint.AllLeaders:
+		q.startList()
+	case absent:
+		q.send(r.view.Self(), true)
+	case r.now-q.stalled < offlineTime:
+		return false
+	case len(q.Args) > 1 && !strings.Contains(q.Subject, ".CREATE."):
+		q.refuse(api.ErrConsumerOffline)
+	default:
+		q.refuse(api.ErrStreamOffline)
+	}
+	return true
+}
+
+// stall notes that the waiting requests find no leader. New requests are at the end of the line.
+func (l *line) stall() {
+	now := max(l.router.now, 1)
+	l.waiting[0].stalled = cmp.Or(l.waiting[0].stalled, now)
+	for i := len(l.waiting) - 1; i > 0 && l.waiting[i].stalled == 0; i-- {
+		l.waiting[i].stalled = now
+	}
+}
+
+// startSync starts one sync for the waiting requests that have had none.
+func (l *line) startSync() {
+	var served []*request
+	for _, q := range l.waiting {
+		if q.sync == syncUnknown {
+			q.sync, served = syncRunning, append(served, q)
+		}
+	}
+	l.router.config.Sync(func(ok bool) {
+		l.router.post(func() {
+			for _, q := range served {
+				if q.sync = syncDone; !ok {
+					q.sync = syncFailed
+				}
+			}
+			l.advance()
+		})
+	})
+}
+
+// refuse ends a request that is neither waiting nor sent any more.
+func (q *request) refuse(code api.Code) {
+	q.Fail(code.Err())
+	q.line.router.release(q.Call)
+}
+
+func (q *request) send(server peers.ServerID, absent bool) {
+	m := &message{kind: kindRequest, account: q.Account.Name, Forwarded: q.Forward()}
+	if m.Absent = absent; q.Kind.System {
+		m.kind = kindSystemRequest
+	}
+	q.line.sent, q.absent, q.orphaned, q.term = append(q.line.sent, q), absent, 0, q.line.term()
+	q.attempt = q.line.router.ask(server, m, func(answer *message) {
+		q.hear(answer)
+		q.line.advance()
+	})
+}
+
+// hear handles the end of an attempt.
+func (q *request) hear(answer *message) {
+	l, r := q.line, q.line.router
+	l.removeSent(q)
+	switch o := answer.outcome; {
+	case o == call.Succeeded || o == call.Failed:
+		l.leaving++
+		r.leave(q, answer)
+	case o == call.Muted:
+		r.release(q.Call)
+	case o == call.NotLeader || q.Kind.Reads:
+		q.stalled, q.retryAt = cmp.Or(q.stalled, max(r.now, 1)), r.now+pollInterval
+		if q.sync != syncRunning {
+			q.sync = syncUnknown
+		}
+		at, _ := slices.BinarySearchFunc(l.waiting, q.number, func(w *request, n uint64) int { return cmp.Compare(w.number, n) })
+		l.waiting = slices.Insert(l.waiting, at, q)
+	default:
+		q.refuse(api.ErrClusterNotAvail)
+	}
+}
+
+func (l *line) removeSent(q *request) {
+	i := slices.Index(l.sent, q)
+	l.sent = slices.Delete(l.sent, i, i+1)
+}
+
+// deliver passes an answer to the client. The request keeps its place in the window until the loop has the answer.
+func (q *request) deliver(result call.Result) {
+	l, r := q.line, q.line.router
+	q.Deliver(result, func() {
+		r.post(func() {
+			l.leaving--
+			r.release(q.Call)
+			l.advance()
+		})
+	})
+}
+
+// checkSent gives up the attempts whose answers will not come.
+func (l *line) checkSent() {
+	r, leader, term := l.router, l.leader(), l.term()
+	for i := len(l.sent) - 1; i >= 0; i-- {
+		q := l.sent[i]
+		if q.list != nil {
+			q.continueList()
+			continue
+		}
+		if q.absent || q.attempt.server == leader && q.term == term {
+			q.orphaned = 0
+		} else if q.orphaned == 0 {
+			q.orphaned = max(r.now, 1)
+		}
+		if !r.open(q.attempt.link) || q.orphaned != 0 && r.now-q.orphaned >= formerTime || r.now-q.arrived >= answerTime {
+			r.forget(q.attempt)
+			q.hear(&message{outcome: call.Lost})
+		}
+	}
+}
+
+// term returns the term of the stream's leader. A server that is elected again has dropped the answers of its earlier
+// term. The meta leader answers all its requests, so its term does not matter.
+func (l *line) term() uint64 {
+	view := l.router.view
+	if s := view.Stream(l.key.account, []byte(l.key.stream)); s != nil {
+		return uint64(view.Term(s.ID))
+	}
+	return 0
+}
