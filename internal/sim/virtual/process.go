@@ -1,6 +1,7 @@
 package virtual
 
 import (
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -92,7 +93,7 @@ func (p *Process) Add(spec step.Actor) {
 // Wait implements step.Scheduler. Only a task may call it.
 func (p *Process) Wait(done func() bool) {
 	if !p.s.Wait(Patience, done) {
-		p.s.Abort(Stalled, "%s has waited for %v for its own actors", p.name, Patience)
+		p.s.Abort(Stalled, "%s has waited for %v for its own actors\n%s", p.name, Patience, debug.Stack())
 	}
 }
 
