@@ -33,6 +33,7 @@ type Engine struct {
 	tasks         *queue
 	join          func() // waits for the end of shards and workers; nil before Start
 	closing       atomic.Bool
+	failures      atomic.Bool // a shard or an asset has stopped, so the log may never become smaller
 }
 
 // Shards returns the engine's shards, by index.

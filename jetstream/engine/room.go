@@ -140,12 +140,15 @@ func (s *Shard) watch(now int64) {
 	})
 }
 
-// giveUp ends the wait of a closing shard for a log without space. The shard's last records
+// giveUp ends the wait of a closing shard for a log without space, or for a full log whose
+// oldest records belong to something that has stopped. The shard's last records
 // were never durable, and were never acknowledged. giveUp reports whether it has ended the
 // wait.
 func (s *Shard) giveUp() bool {
 	s.engine.log.Lift(s.DiskFull())
-	if s.engine.log.Retry(s.engine.tight()); !s.DiskFull() || !s.refused && s.synced == s.mark {
+	s.engine.log.Retry(s.engine.tight())
+	pinned := (s.refused || s.relief) && s.engine.failures.Load()
+	if !pinned && (!s.DiskFull() || !s.refused && s.synced == s.mark) {
 		return false
 	}
 	if s.disk.patient++; s.disk.patient < erasePolled {

@@ -163,6 +163,26 @@ func TestFullDiskEndsTheRest(t *testing.T) {
 	}
 }
 
+// A shard that has failed writes no checkpoint, so a full log stays full. The other shards must not
+// wait for room in it when the engine closes.
+func TestCloseBesideAFailedShardAndAFullLog(t *testing.T) {
+	w := newSim(1)
+	w.options.Shards = 2
+	_, err := w.open(vfs.NewMem())
+	must(t, err)
+	s := w.e.shards[1]
+	s.app, w.e.shards[0].app = nil, nil
+	s.CreateStream([]byte("s"), w.stream, func(_ *StreamAsset, err error) { must(t, err) })
+	w.e.shards[0].fail(syscall.EIO)
+	w.e.closing.Store(true)
+	s.closing, s.refused = true, true
+	for steps := 0; s.failed == nil; steps++ {
+		if s.watch(w.now); steps > 2*erasePolled {
+			t.Fatal("the shard goes on waiting for the log")
+		}
+	}
+}
+
 // When something else has filled the disk, the spare file makes room for the checkpoint that
 // a deletion needs. It is made again when there is room.
 func TestSpareFile(t *testing.T) {

@@ -433,6 +433,7 @@ func (s *Shard) fail(err error) {
 		return
 	}
 	s.failed = err
+	s.engine.failures.Store(true)
 	for _, st := range s.list {
 		if st.stop(err); st.group != nil {
 			st.group.Stop(err)
@@ -448,6 +449,7 @@ func (s *Shard) fail(err error) {
 
 // assetFailed reports a stream or consumer that has stopped.
 func (s *Shard) assetFailed(a *asset, err error) {
+	s.engine.failures.Store(true)
 	if g := a.groupOf(); g != nil {
 		if !g.reloading {
 			g.Stop(failure(err))
