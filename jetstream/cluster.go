@@ -69,7 +69,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 	m.fabric, err = fabric.New(fabric.Options{
 		Network: cluster.Network, Name: js.options.ServerName, Cluster: id.Cluster, Shards: len(shards), Known: id.Known,
 		Identity: raft.Identity{Server: id.Server, Start: id.Start, Run: js.run.Random() | 1, Position: uint64(log.Synced())},
-		Raft:     js.options.raft(),
+		Raft:     js.raftOptions(),
 		Clock:    js.run.monotonic, After: js.run.After,
 		Ring:     func(shard int) { shards[shard].Ring() },
 		Synced:   func() uint64 { return uint64(log.Synced()) },
@@ -127,6 +127,17 @@ func (m *member) drain(patience time.Duration) {
 	stop := m.js.run.After(patience, finish)
 	defer stop()
 	m.js.run.Wait(done)
+}
+
+// raftOptions lets a driver shrink the budgets, so that a small load reaches them.
+func (js *JetStream) raftOptions() raft.Options {
+	o := js.options.raft()
+	if d, ok := js.run.(driven); ok {
+		if adjuster, ok := d.Driver.(interface{ AdjustRaft(*raft.Options) }); ok {
+			adjuster.AdjustRaft(&o)
+		}
+	}
+	return o
 }
 
 // raft returns the budgets of each shard. The windows and the unapplied entries may each take a sixteenth of the heap.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"peregrine/internal/peers"
+	"peregrine/internal/raft"
 	"peregrine/internal/sim/virtual"
 )
 
@@ -23,7 +24,15 @@ type lanes struct {
 var _ peers.Network = (*lanes)(nil)
 
 // Cluster implements peers.Provider.
-func (p *process) Cluster() *peers.Cluster {
+func (p *process) Cluster() *peers.Cluster { return p.cluster }
+
+// AdjustRaft applies the sizes of the settings.
+func (p *process) AdjustRaft(o *raft.Options) {
+	o.WindowBytes, o.GroupBytes = p.node.settings.Window, p.node.settings.Uncommitted
+}
+
+// newCluster returns nil for a single server.
+func (p *process) newCluster() *peers.Cluster {
 	servers := p.node.settings.Servers
 	if servers == 1 {
 		return nil

@@ -20,6 +20,7 @@ type process struct {
 	actors    *virtual.Process
 	fs        vfs.FS
 	lanes     *lanes
+	cluster   *peers.Cluster // nil for a single server
 	endpoints [linkKinds]endpoint
 	engine    *engine.Engine // nil until it is open
 
@@ -45,6 +46,7 @@ func newProcess(n *Node) *process {
 	p.actors.SetSkew(n.skew)
 	p.core, p.lanes = newCore(p), &lanes{process: p}
 	p.endpoints = [...]endpoint{peerLink: p.lanes, routeLink: p.account.routes}
+	p.cluster = p.newCluster()
 	p.fs = n.disk.mount(p)
 	return p
 }
@@ -75,6 +77,9 @@ func (p *process) main() {
 	}
 	if !p.dead {
 		n.down.begin(n.s.Now())
+		if p.cluster != nil && n.cpu.Percent(50) { // lame duck mode
+			p.cluster.Drain(2 * time.Second)
+		}
 		js.Farewell(time.Second)
 	}
 	p.disconnect()

@@ -14,6 +14,7 @@ import (
 // so that a few thousand messages fill segments, blocks, caches and queues.
 type Settings struct {
 	Servers                int // in the cluster; 1: no cluster
+	Window, Uncommitted    int // entries that a shard keeps for followers; that a group may have unapplied
 	LaneBytes              int // that wait for a peer
 	SyncInterval           time.Duration
 	Loops, Shards, Workers int
@@ -43,6 +44,8 @@ func Draw(r virtual.Random, servers int) Settings {
 		Direct:       virtual.Pick(r, 4<<10, 0, 0),
 		Memory:       virtual.Pick[int64](r, 2<<20, 64<<20),
 		LaneBytes:    virtual.Pick(r, 32<<10, 1<<20, 8<<20),
+		Window:       virtual.Pick(r, 8<<10, 128<<10, 1<<20),
+		Uncommitted:  virtual.Pick(r, 16<<10, 4<<20),
 	}
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"strings"
@@ -68,15 +69,19 @@ func (p *process) compareReplicas(shard int) {
 
 // checkStop fails the run if a replica in files has lost state without a wiped or damaged disk.
 func (p *process) checkStop(g *engine.Group) {
-	if n := p.node; errors.Is(g.Err(), raft.ErrLostState) && g.Spec().OnlyInStart == 0 && !n.damaged {
+	if n := p.node; errors.Is(g.Err(), raft.ErrLostState) && !inMemory(g) && !n.damaged {
 		n.s.Fail(virtual.Diverged, "%s, group %d: %v", n.name, g.Spec().Group, g.Err())
 	}
+}
+
+func inMemory(g *engine.Group) bool {
+	return bytes.Contains(g.Stream().Meta(), []byte(`"storage":"memory"`))
 }
 
 func (p *process) compareReplica(g *engine.Group) {
 	n, status := p.node, g.Raft().Status()
 	at := groupIndex{group: status.Group, term: status.Term, index: status.Applied}
-	if g.Spec().OnlyInStart != 0 { // its term and index begin again when all replicas are lost
+	if inMemory(g) { // its term and index begin again when all replicas are lost
 		at.founder = status.Leader
 	}
 	if p.compared[g] == at {
@@ -99,8 +104,8 @@ func (p *process) compareReplica(g *engine.Group) {
 func describe(st *engine.StreamAsset) string {
 	var b strings.Builder
 	first, last := st.Messages.Bounds()
-	msgs, bytes := st.Messages.Held()
-	fmt.Fprintf(&b, "configuration %x, sequences %d to %d, %d messages, %d bytes", xxhash.Sum64(st.Meta()), first, last, msgs, bytes)
+	msgs, size := st.Messages.Held()
+	fmt.Fprintf(&b, "configuration %x, sequences %d to %d, %d messages, %d bytes", xxhash.Sum64(st.Meta()), first, last, msgs, size)
 	st.Consumers(func(c *engine.ConsumerAsset) {
 		pending := uint64(0)
 		for _, m := range c.State.AllPending(nil) {
