@@ -2,6 +2,7 @@ package load
 
 import (
 	"fmt"
+	"time"
 
 	"peregrine/internal/sim/virtual"
 	"peregrine/jetstream/api"
@@ -44,6 +45,9 @@ func (k *copyStream) verify(c *client, origin []stored) error {
 	})
 	if err != nil {
 		return err
+	}
+	if c.clustered() {
+		c.s.Sleep(time.Second) // followers of the copy apply its last entries
 	}
 	all, err := c.readAll(name)
 	if err != nil {

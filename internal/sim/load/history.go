@@ -137,7 +137,7 @@ func (h *history) audit(c *client, stream string, all []stored, want func(*messa
 	}
 	for _, m := range h.messages {
 		if !found[m.number] && want(m) {
-			c.fail(virtual.Lost, "%v is missing", m)
+			c.fail(virtual.Lost, "%v is missing from %s, answered by n%d", m, c.sent, c.last.From+1)
 		}
 		if m.batch != nil && c.current(true) && found[m.number] != found[m.batch[0].number] {
 			c.fail(virtual.Lost, "only one of %v and %v of an atomic batch is there", m.batch[0], m)

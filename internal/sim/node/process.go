@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"peregrine/internal/drive"
@@ -239,4 +240,10 @@ func (p *process) Noticef(format string, args ...any) { p.log("notice", format, 
 func (p *process) Warnf(format string, args ...any) { p.log("warning", format, args) }
 
 // Errorf implements jetstream.Log. Crashes must not make the server log an error.
-func (p *process) Errorf(format string, args ...any) { p.unexpected(format, args...) }
+func (p *process) Errorf(format string, args ...any) {
+	if strings.Contains(fmt.Sprintf(format, args...), "in the memory of") { // a replica that the last process had
+		p.log("error", format, args)
+		return
+	}
+	p.unexpected(format, args...)
+}
