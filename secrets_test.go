@@ -22,10 +22,10 @@ var comparesSecrets = map[string]string{
 	"account.Directory.SameLogins": "two states of the configuration",
 	"account.proven.matches":       "MACs, in constant time",
 	"account.proven.note":          "the key of an entry is a hash of the configuration",
-	"server.sameForAll":            "two states of the configuration",
-	"server.session.reviewUser":    "two states of the configuration",
-	"server.claims.push":           "two tokens of an account, which are public",
-	"server.claims.commit":         "two tokens of an account, which are public",
+	"login.sameForAll":             "two states of the configuration",
+	"login.reviewUser":             "two states of the configuration",
+	"resolver.Accounts.push":       "two tokens of an account, which are public",
+	"resolver.Accounts.commit":     "two tokens of an account, which are public",
 }
 
 // Whether a secret that somebody sent is the right one is found out by one
@@ -34,7 +34,7 @@ var comparesSecrets = map[string]string{
 func TestSecretsAreComparedInOnePlace(t *testing.T) {
 	set := token.NewFileSet()
 	packages := make(map[string][]*ast.FuncDecl) // by folder and name
-	for _, folder := range []string{"account", "server", "monitor", "cmd"} {
+	for _, folder := range []string{"account", "server", "monitor", "cmd", "internal/login", "internal/resolver", "internal/mqtt"} {
 		err := filepath.WalkDir(folder, func(name string, entry fs.DirEntry, err error) error {
 			if err != nil || entry.IsDir() || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
 				return err
