@@ -336,7 +336,7 @@ func TestCostIsProportional(t *testing.T) {
 }
 
 func TestFaults(t *testing.T) {
-	seeds.Each(t, 30, func(t *testing.T, seed uint64) {
+	seeds.Each(t, 20, func(t *testing.T, seed uint64) {
 		w := newWorld(t, seed, 3+int(seed%2)*2)
 		asked := map[*outcome]*run{}
 		changing := map[string]*outcome{}

@@ -26,16 +26,17 @@ type world struct {
 	timers  []timer
 	servers []*server
 
-	log      [][]assignment.Change // committed
-	proposed [][]assignment.Change
-	buried   map[assignment.ID]bool // has had a committed tombstone
-	stalled  bool                   // nothing is committed
-	leader   *run
-	term     raft.Term
-	members  raft.Members
-	leaders  map[assignment.ID]*replica
-	elect    bool // a replica has opened or closed
-	frames   int
+	log       [][]assignment.Change // committed
+	proposed  [][]assignment.Change
+	buried    map[assignment.ID]bool // has had a committed tombstone
+	stalled   bool                   // nothing is committed
+	leader    *run
+	term      raft.Term
+	members   raft.Members
+	leaders   map[assignment.ID]*replica
+	elect     bool      // a replica has opened or closed
+	elections raft.Term // of all streams
+	frames    int
 }
 
 type timer struct {
@@ -251,8 +252,8 @@ func (w *world) electStreamLeaders() {
 	for _, id := range sortedKeys(open) {
 		if p := open[id][0]; !slices.Contains(open[id], w.leaders[id]) && 2*len(open[id]) > len(p.assigned.Members) {
 			w.leaders[id] = p
-			w.term++
-			p.term = w.term
+			w.elections++
+			p.term = w.elections
 			p.configure()
 		}
 	}
@@ -317,16 +318,15 @@ func (g group) Open(self raft.ReplicaID, founders, _ []raft.ReplicaID, events as
 }
 
 func (g group) Propose(term raft.Term, batch []assignment.Change) {
-	if g.leader == g.run && term == g.node.office.term && g.node.office.head.Revision == uint64(len(g.log)+len(g.proposed)+1) {
+	if g.leader == g.run && term == g.term {
 		g.proposed = append(g.proposed, batch)
 	}
 }
 
 func (g group) SetMembers(voters, learners []raft.ReplicaID) {
-	if g.leader == g.run {
+	if g.leader == g.run && g.node.office.term == g.term {
 		g.members = raft.Members{Voters: voters, Learners: learners}
-		status := raft.Status{Term: g.node.office.term, Members: g.members}
-		g.do(func() { g.group.Changed(status, g.leader == g.run && g.node.office != nil) })
+		g.changed()
 	}
 }
 
