@@ -1,7 +1,9 @@
 package jetstream
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"sync"
 	"time"
 
@@ -31,9 +33,6 @@ type member struct {
 	node     *metagroup.Node
 	router   *forward.Router
 	routing  stepper // runs the router
-
-	mu     sync.Mutex // guards closed; held while the identity is written
-	closed bool
 }
 
 // clusterOf returns nil for a single server.
@@ -148,13 +147,10 @@ func (o *Options) raft() raft.Options {
 
 // update stores a change of the identity, unless JetStream is closed.
 func (m *member) update(change func(*founding.Identity)) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.closed {
-		return nil
+	if _, err := m.identity.Update(change); !errors.Is(err, fs.ErrClosed) {
+		return err
 	}
-	_, err := m.identity.Update(change)
-	return err
+	return nil
 }
 
 // rememberPeers stores how far the data directories of the peers have come, so that an older copy of one is refused.
@@ -184,9 +180,7 @@ func (m *member) close() {
 	m.routing.stop()
 	m.fabric.Stop()
 	m.rememberPeers()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.closed = true
+	m.identity.Close()
 }
 
 // started is the origin of the monotonic clock.

@@ -25,6 +25,8 @@ type trio struct {
 	ports   [3]int
 	dirs    [3]string
 	servers [3]*peregrine.Server
+	// settings are added to the block jetstream of each server, and extra to the top of its configuration.
+	settings, extra [3]string
 
 	mu  sync.Mutex // guards log
 	log strings.Builder
@@ -53,11 +55,11 @@ func newTrio(t *testing.T) *trio {
 }
 
 func (c *trio) config(i int) string {
-	return fmt.Sprintf(`server_name: n%d
+	return c.extra[i] + "\n" + fmt.Sprintf(`server_name: n%d
 		listen: 127.0.0.1:-1
-		jetstream { store_dir: %q, max_file_store: 256MB, max_memory_store: 64MB }
+		jetstream { store_dir: %q, max_file_store: 256MB, max_memory_store: 64MB, %s }
 		cluster { name: C, listen: 127.0.0.1:%d, routes: [nats://127.0.0.1:%d, nats://127.0.0.1:%d, nats://127.0.0.1:%d] }`,
-		i, c.dirs[i], c.ports[i], c.ports[0], c.ports[1], c.ports[2])
+		i, c.dirs[i], c.settings[i], c.ports[i], c.ports[0], c.ports[1], c.ports[2])
 }
 
 // prefixed writes the log of one server.
@@ -266,7 +268,11 @@ func TestDirectoriesOfMembersAndSingleServersDiffer(t *testing.T) {
 		c.stop(0)
 	}
 	alone()
+	before := fingerprint(t, c.dirs[0])
 	refused(peregrine.Options{Config: c.config(0)}, "has the streams of a single server")
+	if after := fingerprint(t, c.dirs[0]); after != before {
+		t.Errorf("the refusal has changed the directory from\n%s\nto\n%s", before, after)
+	}
 	alone()
 
 	refused(peregrine.Options{Config: strings.Replace(c.config(1), "routes: [", "}\n#", 1)}, "requires configured routes")

@@ -137,8 +137,9 @@ func encode(id *Identity) []byte {
 type File struct {
 	disk vfs.FS
 
-	mu sync.Mutex // guards id and the files
-	id Identity
+	mu     sync.Mutex // guards the rest, and the files
+	id     Identity
+	closed bool
 }
 
 // Open counts a start of the directory, and returns when that is durable. The caller holds the lock of the directory.
@@ -171,10 +172,20 @@ func (f *File) Identity() Identity {
 	return f.id
 }
 
+// Close waits for a running Update. Later ones return fs.ErrClosed, because another process may own the directory then.
+func (f *File) Close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.closed = true
+}
+
 // Update stores a changed identity and returns it. After an error, a crash may leave the old or the new one.
 func (f *File) Update(change func(*Identity)) (Identity, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.closed {
+		return f.id, fs.ErrClosed
+	}
 	f.id.Serial++
 	id := f.id
 	id.Founders, id.Known = slices.Clone(id.Founders), maps.Clone(id.Known)

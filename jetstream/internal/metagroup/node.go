@@ -94,7 +94,7 @@ type Node struct {
 
 const (
 	tickInterval = 250 * time.Millisecond
-	// answerTime bounds the wait for a commit, and the wait for the leader of a stream.
+	// answerTime bounds the wait for the leader of a stream. A wait for a commit ends with the meta leadership.
 	answerTime = 10 * time.Second
 )
 
@@ -143,7 +143,9 @@ func (n *Node) Stop() { n.stopped.Store(true) }
 func (n *Node) Drain() {
 	n.do(func() {
 		n.draining = true
-		n.shareFacts()
+		if n.shareFacts(); n.office != nil {
+			n.office.handOver()
+		}
 	})
 }
 

@@ -37,7 +37,6 @@ type plannedStream struct {
 type proposal struct {
 	revision uint64
 	streams  []assignment.ID
-	deadline time.Duration
 	done     func(*api.Error) // may be nil
 }
 
@@ -114,7 +113,7 @@ func (o *office) put(s *assignment.Stream, done func(*api.Error)) {
 func (o *office) propose(b batch, done func(*api.Error)) {
 	n := o.node
 	o.head.Revision++
-	o.proposals = append(o.proposals, proposal{o.head.Revision, b.streams, n.config.Clock() + answerTime, done})
+	o.proposals = append(o.proposals, proposal{o.head.Revision, b.streams, done})
 	n.config.Group.Propose(o.term, append(b.changes, o.head.Put()))
 }
 
@@ -133,26 +132,22 @@ func (o *office) committed(revision uint64) {
 	}
 }
 
-// stuck reports whether the oldest proposal has waited so long that no further request should be taken.
-func (o *office) stuck(now time.Duration) bool {
-	return len(o.proposals) > 0 && o.proposals[0].deadline <= now
-}
-
 func (o *office) tick(now time.Duration) {
-	n := o.node
 	for len(o.waiting) > 0 && (o.waiting[0].done == nil || o.waiting[0].deadline <= now) {
 		d := o.waiting[0]
 		o.waiting = o.waiting[1:]
 		d.finish()
 	}
-	if (n.draining || o.stuck(now)) && !o.handingOver {
+	if o.node.draining {
+		o.handOver()
+	}
+}
+
+// handOver passes the leadership to a voter that is not in lame duck mode, if there is one.
+func (o *office) handOver() {
+	if successor, _ := o.voterCluster().Successor(o.node.self, nil); successor != 0 && !o.handingOver {
 		o.handingOver = true
-		successor, _ := o.voterCluster().Successor(n.self, nil)
-		if successor != 0 {
-			n.config.Group.Transfer(o.voterOn(successor), func(error) { o.handingOver = false })
-		} else {
-			o.handingOver = false
-		}
+		o.node.config.Group.Transfer(o.voterOn(successor), func(error) { o.handingOver = false })
 	}
 }
 
