@@ -3,10 +3,12 @@ package jetstream
 import (
 	"errors"
 	"runtime"
+	"time"
 
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/budget"
 	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/founding"
 	"peregrine/jetstream/internal/front"
 	"peregrine/jetstream/internal/health"
 	"peregrine/jetstream/internal/host"
@@ -47,6 +49,9 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 	if err != nil {
 		return nil, err
 	}
+	if report.Clustered && cluster == nil { // its identity was removed
+		return nil, errors.Join(founding.ErrMember, e.Close())
+	}
 	js.engine, js.health = e, health.New(e, report, log)
 	if cluster != nil {
 		if js.member, err = js.newMember(cluster, disk, report, known); err != nil {
@@ -62,7 +67,7 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 	})
 	js.stepper = js.run.newStepper(js.controller.Step)
 	js.front = front.New(js.env, js.controller, o.Shards)
-	js.startShards()
+	js.startShards(report)
 	if stored = append(stored, replica.Broken(e, report.Broken)...); js.member != nil {
 		js.member.start(stored)
 	} else {
@@ -89,12 +94,15 @@ func (js *JetStream) findStored(opening *replica.Opening) (list []*replica.Store
 }
 
 // startShards starts the readers and the engine, with a host on each shard.
-func (js *JetStream) startShards() {
+func (js *JetStream) startShards(report *engine.Report) {
 	o := &js.options
 	config := &host.Config{
 		Shared: leader.Shared{Env: js.env, Budget: js.budget, Health: js.health, Jobs: js.jobs, Meta: js.controller, Batches: o.batchLimits()},
 		Engine: js.engine, Controller: js.controller.Do, Keys: o.derive, SourceReceiver: js.front.Source,
 		BufferedBytes: o.BufferedBytes, BufferedMsgs: o.BufferedMsgs,
+	}
+	if report.Clustered && len(report.Log.Damages) > 0 {
+		config.LogDamaged = time.Unix(0, js.env.Now())
 	}
 	config.Read, js.stopReaders = js.run.newReaders(min(2*o.Shards, o.ReadersMax))
 	js.run.StartEngine(js.engine, func(e *engine.Shard) engine.App {

@@ -222,10 +222,14 @@ func (g *Group) InMemory() bool { return g.options.Memory }
 // Leads reports whether the group is between GroupApp.Lead and GroupApp.Follow.
 func (g *Group) Leads() bool { return g.leads }
 
-// Readable reports whether a follower may answer reads that tolerate a lag.
-func (g *Group) Readable() bool {
-	return g.err == nil && g.raft != nil && !g.reloading && !g.suspended() && len(g.open) == 0 && g.raft.Current()
+// Committed reports whether the stores hold exactly the state after some committed entry. They do not while
+// the replica is ahead, reloads, receives a snapshot or replays a long entry.
+func (g *Group) Committed() bool {
+	return g.content.live && g.raft != nil && !g.suspended() && g.long == nil && g.open == nil && !g.raft.Ahead()
 }
+
+// Readable reports whether a follower is Committed, and has all entries that its leader has named.
+func (g *Group) Readable() bool { return g.Committed() && g.raft.Current() }
 
 // SetApp sets the application. If the group leads already, SetApp calls Lead.
 func (g *Group) SetApp(app GroupApp) {
@@ -332,6 +336,7 @@ func (m *groupMachine) Apply(e raft.Entry) (done bool) {
 		g.beginLong(func(pace func(int)) { c.applyPaced(e, pace) }, func() {
 			g.replayed = true
 			g.raft.Resume()
+			st.shard.bell.ring() // work of the application may have waited for the store
 		})
 		return false
 	default:

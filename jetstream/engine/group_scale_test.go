@@ -1,20 +1,24 @@
+//go:build unix
+
 package engine
 
 import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"peregrine/internal/raft"
 	"peregrine/internal/seeds"
+	"peregrine/internal/step"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
 
-// The tests in this file measure groups on a real disk, see docs/decisions. They have their full size only
+// The tests in this file measure groups, see docs/decisions. They have their full size only
 // with -whole. One goroutine does all work of the shard, the log and the workers.
 
 func scaled(n int) int {
@@ -24,18 +28,13 @@ func scaled(n int) int {
 	return n / 500
 }
 
-// alone returns a node with default options on a real disk.
-func alone(t *testing.T) (*cluster, *node) {
-	dir := t.TempDir()
+// alone returns a node with default options.
+func alone(t *testing.T, disk vfs.FS) (*cluster, *node) {
 	c := newCluster(t, 1, func(c *cluster) {
 		c.options.Log, c.options.Workers, c.stream, c.history = commitlog.Options{SettleAfter: -1}, 16, StreamOptions{}, nil
 	})
 	c.nodes = c.nodes[:1]
-	c.disk = func(*node) vfs.FS {
-		disk, err := vfs.OpenDisk(filepath.Join(dir, "data"), vfs.DiskOptions{})
-		must(t, err)
-		return disk
-	}
+	c.disk = func(*node) vfs.FS { return disk }
 	n := c.nodes[0]
 	n.open()
 	t.Cleanup(n.close)
@@ -62,16 +61,24 @@ func addConsumers(t *testing.T, n int) func(*Group) {
 	}
 }
 
+func processorTime(t *testing.T) time.Duration {
+	var u syscall.Rusage
+	must(t, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
 func timed(t *testing.T, what string, f func()) {
 	t.Helper()
-	begun := time.Now()
+	begun, used := time.Now(), processorTime(t)
 	f()
-	t.Logf("%s: %v", what, time.Since(begun).Round(100*time.Microsecond))
+	t.Logf("%s: %v of processor time, %v elapsed", what, (processorTime(t) - used).Round(100*time.Microsecond), time.Since(begun).Round(time.Millisecond))
 }
 
 func TestScaleOfOneGroup(t *testing.T) {
 	const turn = 1000
-	c, n := alone(t)
+	disk, err := vfs.OpenDisk(filepath.Join(t.TempDir(), "data"), vfs.DiskOptions{})
+	must(t, err)
+	c, n := alone(t, disk)
 	n.createAlone(1)
 	m := c.commit(1, addConsumers(t, scaled(10_000)))
 	message := store.Message{Payload: make([]byte, 128)}
@@ -119,8 +126,7 @@ func TestScaleOfOneGroup(t *testing.T) {
 
 func TestScaleOfManyGroups(t *testing.T) {
 	groups := scaled(10_000)
-	c, n := alone(t)
-	before := heap()
+	c, n := alone(t, vfs.NewMem())
 	timed(t, fmt.Sprintf("creating %d groups with 10 consumers and a message each", groups), func() {
 		for id := range raft.GroupID(groups) {
 			n.createAlone(id + 1)
@@ -134,14 +140,17 @@ func TestScaleOfManyGroups(t *testing.T) {
 		}
 		c.run(time.Minute)
 	})
-	t.Logf("heap for each group with its consumers: %d bytes", (heap()-before)/uint64(groups))
 	records := n.s.mark
 	timed(t, "100 idle seconds", func() { c.run(100 * time.Second) })
 	if n.s.mark != records || len(n.s.groups.dirty) > 0 {
 		t.Errorf("idle groups have written %d records, and %d have work", n.s.mark-records, len(n.s.groups.dirty))
 	}
 	timed(t, "closing", n.close)
+	n.s, n.replicas, n.actor = nil, nil, step.Actor{}
+	before := heap()
 	timed(t, "opening", n.open)
+	c.run(time.Minute)
+	t.Logf("heap for each group with its consumers: %d bytes", (heap()-before)/uint64(groups))
 	if n.report.Streams != groups || n.report.Consumers != 10*groups {
 		t.Fatalf("%d streams and %d consumers are open", n.report.Streams, n.report.Consumers)
 	}

@@ -1,6 +1,8 @@
 package host
 
 import (
+	"fmt"
+
 	"peregrine/internal/raft"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
@@ -15,6 +17,7 @@ type streamData struct {
 	stored *replica.Stored     // as the start has found it; nil after the first use
 	office *office             // of the open member of a group; may be nil
 
+	doubted  bool // see openGroup
 	creating bool
 	waiting  []func(*streamData) // for the end of the creation
 }
@@ -56,6 +59,12 @@ func (d *streamData) openGroup(spec engine.GroupSpec, entry *replica.StreamEntry
 			done(g, nil)
 			return
 		}
+	}
+	// The only records of a new replica are in the log, so damage can leave no trace of one that has voted.
+	if at := d.shard.config.LogDamaged; !at.IsZero() && entry.Created.Before(at) && d.asset == nil && !d.doubted {
+		d.doubted = true
+		done(nil, fmt.Errorf("%w: it may have been in a damaged range of the log", raft.ErrLostState))
+		return
 	}
 	d.delete()
 	o := entry.Options(d.shard.config.Keys(entry.Account, entry.Config.Name))

@@ -267,22 +267,15 @@ func (m *member) follows() bool { return m.group != nil && m.log == nil && m.err
 // readable reports whether a follower answers a direct get now. A follower that has caught up once goes on
 // answering while it has no leader, but never from changes that are not committed.
 func (m *member) readable() bool {
-	if !m.current || m.group.Err() != nil {
-		return false
-	}
-	if m.group.Readable() {
-		return true
-	}
-	s := m.group.Raft().Status()
-	return !s.Ahead && !s.Reloading && !s.Installing
+	return m.current && m.group.Committed()
 }
 
 // admit reports whether a task may begin. A leader must be allowed to propose, and its held output must be
 // within its limit.
 func (m *member) admit() bool {
 	l := m.log
-	if l == nil {
-		return true
+	if l == nil { // the engine pauses the store of a follower during a long replay
+		return m.group == nil || !m.group.Stream().Messages.Paused()
 	}
 	if m.group.MayWrite() != nil || m.lane.Held() > m.shard.config.Budget.Output()/2 {
 		if m.busyAt == 0 {

@@ -3,6 +3,7 @@ package host
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
@@ -31,6 +32,8 @@ type Config struct {
 	SourceReceiver func(*Stream, *leader.Source) port.Receiver
 	// BufferedBytes and BufferedMsgs bound the inbox. Without BufferedBytes, the budget decides.
 	BufferedBytes, BufferedMsgs int64
+	// LogDamaged is the time of the start, if that has found damage in the log of a cluster's member.
+	LogDamaged time.Time
 }
 
 // Shard is the application on one shard of the engine.
