@@ -190,7 +190,10 @@ func (r *Replica) send(m *pb.Message) {
 	case kindAppendAnswer, kindBeatAnswer:
 		b.commit = r.commit
 	case kindBeat:
-		b.logTerm = r.window.term(b.commit)
+		b.logTerm, b.index = r.window.term(b.commit), r.commit
+		if f := r.office.follower(b.to); f != nil && f.state == tracker.StateReplicate {
+			b.index = r.office.olderCommit // the beat can overtake newer entries
+		}
 	case kindAppend:
 		// The answer to a commit index would be a third of all frames when one client writes at a time. The next
 		// tick asks for it if no entry follows, and the append after the answer to that tick repairs losses.

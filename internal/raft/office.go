@@ -17,8 +17,9 @@ type office struct {
 
 	asked, confirmed Round
 
-	tickCommit Index // the commit index at the last tick
-	stalled    int   // ticks since the commit index has moved
+	tickCommit  Index // the commit index at the last tick
+	olderCommit Index // the same at the tick before
+	stalled     int   // ticks since the commit index has moved
 
 	successor ReplicaID // the target of a transfer
 	handing   bool      // the library knows the transfer
@@ -133,7 +134,7 @@ func (r *Replica) tick() {
 	if o.stalled++; r.commit > o.tickCommit || r.commit == r.window.last() {
 		o.stalled = 0
 	}
-	o.tickCommit, o.rest = r.commit, max(o.rest-1, 0)
+	o.olderCommit, o.tickCommit, o.rest = o.tickCommit, r.commit, max(o.rest-1, 0)
 	o.asked = o.confirmed // asks again, because a change of members can leave the library's question open
 	if !r.do((*etcd.RawNode).Tick) || r.office == nil {
 		return

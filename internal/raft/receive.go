@@ -40,6 +40,12 @@ func (r *Replica) receive(b *body) {
 		r.receiveNotice(b)
 		return
 	}
+	switch b.kind {
+	case kindAppend:
+		r.raiseGoal(b.commit)
+	case kindBeat:
+		r.raiseGoal(b.index)
+	}
 	if !r.accepts(b) {
 		r.shard.stats.Dropped++
 		return
@@ -71,6 +77,14 @@ func (r *Replica) receive(b *body) {
 		r.cause = CauseTransfer
 	}
 	s.repairing, s.unanswered = false, false
+}
+
+// raiseGoal notes a commit index of the leader, also if the replica cannot take the entries.
+func (r *Replica) raiseGoal(commit Index) {
+	if commit > r.goal {
+		r.goal = commit
+		r.touch()
+	}
 }
 
 // accepts reports whether the replica has room for a message, and whether the message is possible.

@@ -29,6 +29,7 @@ type Replica struct {
 	leader    ReplicaID
 	office    *office // nil unless role is Leader
 	appliable Index   // the entries up to this one are committed and synced
+	goal      Index   // a leader has committed the entries up to this one; they may not have arrived
 	floor     Index   // all members have the entries up to this one
 
 	// The machine.

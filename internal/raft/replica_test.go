@@ -296,6 +296,24 @@ func TestLargestAndSmallestEntries(t *testing.T) {
 	}
 }
 
+func TestFollowerThatWaitsForEntriesIsNotCurrent(t *testing.T) {
+	for _, lost := range []kind{kindAppend, kindAppendAnswer} {
+		w := led(t, 1, Options{})
+		w.servers[2].crash(true)
+		w.at(0, 1).request(opWrite, 0)
+		w.run(300 * ms)
+		w.filter = func(_, _ *server, b *body) bool { return b.kind != lost && len(b.entries) == 0 }
+		w.servers[2].start()
+		r := w.at(2, 1).replica
+		if w.await(3*time.Second, r.Current) || r.Leader() == 0 {
+			t.Error(w.groups[0].describe())
+		}
+		if w.filter = nil; !w.await(time.Second, r.Current) || len(w.at(2, 1).values) != 1 {
+			t.Error(w.groups[0].describe())
+		}
+	}
+}
+
 func TestLearnersStay(t *testing.T) {
 	w := newWorld(1, 5, settings{manual: true})
 	w.run(10 * ms)

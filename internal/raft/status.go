@@ -99,7 +99,7 @@ func (r *Replica) Ahead() bool { return r.tip.index > r.window.applied }
 // Current reports whether a follower may answer reads that tolerate a lag: it has a leader, and its machine holds
 // all entries that it knows to be committed, and nothing else.
 func (r *Replica) Current() bool {
-	return r.role == Follower && r.leader != 0 && r.commit > 0 && r.window.applied == r.commit && !r.Ahead() && !r.reloading && !r.installing
+	return r.role == Follower && r.leader != 0 && r.commit > 0 && r.window.applied >= max(r.commit, r.goal) && !r.Ahead() && !r.reloading && !r.installing
 }
 
 // Machine returns the machine of the replica's Spec.

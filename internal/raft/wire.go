@@ -43,7 +43,7 @@ const (
 	kindPreVoted     kind = 4  // flag: rejected
 	kindVote         kind = 5  // flag: the leader has asked for this campaign
 	kindVoted        kind = 6  // flag: rejected
-	kindBeat         kind = 7  // logTerm: the term at commit, or 0; extra: the library's count of reads
+	kindBeat         kind = 7  // index: the receiver lags if it lacks this entry; logTerm: the term at commit, or 0; extra: the library's count of reads
 	kindBeatAnswer   kind = 8  // commit: the sender's; extra: as in the beat
 	kindTakeOver     kind = 9  // the last step of a transfer
 	kindOffer        kind = 10 // describes a snapshot; only Replica.Restore accepts it
