@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -71,9 +72,10 @@ const (
 
 // batches holds the open batches.
 type batches struct {
-	atomic []*atomicBatch
-	fast   map[string]*fastBatch
-	due    int64 // lower bound of all deadlines; 0: no batches
+	atomic  []*atomicBatch
+	fast    map[string]*fastBatch
+	unsaved []*fastBatch // see SaveBatches
+	due     int64        // lower bound of all deadlines; 0: no batches
 }
 
 // expect records the deadline of a new batch.
@@ -453,8 +455,8 @@ func (s *Stream) expireBatches(now int64, out *Effects) {
 			s.batches.expect(b.deadline)
 		}
 	}
-	for _, b := range s.batches.fast { // in any order, because there are no advisories about these
-		if now >= b.deadline {
+	for _, id := range slices.Sorted(maps.Keys(s.batches.fast)) {
+		if b := s.batches.fast[id]; now >= b.deadline {
 			s.dropFast(b)
 		} else {
 			s.batches.expect(b.deadline)

@@ -97,6 +97,7 @@ type fastBatch struct {
 	last     uint64 // sequence of the last message within the batch
 	seq      uint64 // stream sequence of the last stored message
 	deadline int64
+	unsaved  bool // in batches.unsaved
 }
 
 // publishFast handles a message of fast ingest. It returns the last answer of a batch;
@@ -118,6 +119,7 @@ func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, A
 	}
 	b.deadline = nanos.Add(now, s.options.Batches.Timeout)
 	s.batches.expect(b.deadline)
+	s.noteFast(b)
 	msg := *m
 	if s.header.Has(api.HeaderRequiredAPILevel) {
 		if api.LevelTooHigh(s.header.Value(m.Header, api.HeaderRequiredAPILevel)) {
@@ -211,6 +213,7 @@ func (s *Stream) fastBatch(r *fastReply) (*fastBatch, *api.Error) {
 
 func (s *Stream) dropFast(b *fastBatch) {
 	delete(s.batches.fast, b.id)
+	s.noteFast(b)
 	s.options.Batches.FastSlots.give(1)
 }
 

@@ -82,6 +82,7 @@ func New(o Options, now int64) (*Stream, error) {
 		return nil, err
 	}
 	s.messages.OnRemoved(s.removed)
+	s.recallBatches(now)
 	err := s.startLearning(now)
 	if !s.Learning() {
 		s.recallIDs()

@@ -116,7 +116,7 @@ func (m *member) fail(cause error, answer *api.Error) {
 // complete adds the member's parts to the options of its leader.
 func (m *member) complete(o *leader.Options) {
 	if o.Cluster = m; m.group != nil {
-		o.Journal, o.IDs = &groupJournal{m.stream.journal, m.group, m.lane}, m.group
+		o.Journal, o.IDs = &groupJournal{Journal: m.stream.journal, group: m.group, lane: m.lane}, m.group
 	}
 }
 

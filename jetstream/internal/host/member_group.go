@@ -14,6 +14,7 @@ import (
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/timers"
+	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
 )
 
@@ -71,13 +72,25 @@ type groupJournal struct {
 	*replica.Journal
 	group *engine.Group
 	lane  *output.Lane
+
+	lastSeq  store.Seq   // at the last call of DeliveryMark
+	lastMark output.Mark // covers the record of lastSeq
 }
 
 func (j *groupJournal) Lane() *output.Lane    { return j.lane }
 func (j *groupJournal) ReadMark() output.Mark { return output.Mark(j.group.Mark()) }
 
-// DeliveryMark makes a delivery wait for its own record, so that the next leader knows its count.
-func (j *groupJournal) DeliveryMark() output.Mark { return output.WholeTurn }
+// DeliveryMark makes a delivery wait for its own record, so that the next leader knows its count. A lazy
+// delivery waits only for the newest message. After a change of the leader its consumer may step back.
+func (j *groupJournal) DeliveryMark(lazy bool) output.Mark {
+	if !lazy {
+		return output.WholeTurn
+	}
+	if _, last := j.Messages().Bounds(); last != j.lastSeq {
+		j.lastSeq, j.lastMark = last, j.ReadMark()
+	}
+	return j.lastMark
+}
 
 // readMark returns the mark for the answer to a direct get.
 func (m *member) readMark() output.Mark {
@@ -267,15 +280,28 @@ func (m *member) follows() bool { return m.group != nil && m.log == nil && m.err
 // readable reports whether a follower answers a direct get now. A follower that has caught up once goes on
 // answering while it has no leader, but never from changes that are not committed.
 func (m *member) readable() bool {
-	return m.current && m.group.Committed()
+	if m.current && !m.group.Committed() && !m.replaying() { // a snapshot has begun
+		m.current = false
+		m.shard.armIn(&m.timer, 0)
+	}
+	return m.current && !m.replaying()
+}
+
+// replaying reports whether the engine has paused the store of a follower in the middle of a long entry.
+func (m *member) replaying() bool {
+	return m.follows() && m.stream.asset.Messages.Paused() && !m.stream.Paused()
 }
 
 // admit reports whether a task may begin. A leader must be allowed to propose, and its held output must be
-// within its limit.
+// within its limit. A follower waits for the end of a long entry.
 func (m *member) admit() bool {
 	l := m.log
-	if l == nil { // the engine pauses the store of a follower during a long replay
-		return m.group == nil || !m.group.Stream().Messages.Paused()
+	if l == nil {
+		replaying := m.replaying()
+		if replaying {
+			m.shard.timers.Arm(&m.timer, m.shard.leaders.Now()+int64(time.Millisecond), m.shard.leaders.Now())
+		}
+		return !replaying
 	}
 	if m.group.MayWrite() != nil || m.lane.Held() > m.shard.config.Budget.Output()/2 {
 		if m.busyAt == 0 {
@@ -302,9 +328,8 @@ func (m memberTimer) Fire() (more bool) {
 	now := m.shard.leaders.Now()
 	switch {
 	case m.follows() && !m.current:
-		if m.current = m.group.Readable(); m.current {
-			m.resubscribe()
-		}
+		m.current = m.group.Readable()
+		m.resubscribe()
 		m.Changed()
 	case m.busyAt != 0 && now >= m.busyAt+int64(busyPatience):
 		m.refuseBacklog()

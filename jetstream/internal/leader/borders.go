@@ -39,7 +39,9 @@ type Journal interface {
 	// ReadMark returns the mark that must be safe before the answer to a direct get leaves.
 	ReadMark() output.Mark
 	// DeliveryMark returns the mark that must be safe before a delivery of a consumer leaves.
-	DeliveryMark() output.Mark
+	// lazy means that the record of the delivery may be lost in any case: the consumer takes no
+	// acknowledgements, and the stream keeps the message.
+	DeliveryMark(lazy bool) output.Mark
 }
 
 // Host runs the work of one stream on its shard.

@@ -11,6 +11,7 @@ import (
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/health"
+	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/store"
@@ -262,8 +263,13 @@ func (c *Consumer) Deliver(d *consumer.Delivery) {
 		buf = api.AppendPinID(buf, out.Header, d.Pin)
 		out.Header = buf[from:]
 	}
-	s.out.AddAfter(s.journal.DeliveryMark(), d.Tag, &out)
+	s.out.AddAfter(c.deliveryMark(), d.Tag, &out)
 	c.set.scratch.Return(buf)
+}
+
+func (c *Consumer) deliveryMark() output.Mark {
+	s := c.stream
+	return s.journal.DeliveryMark(!c.handle.Acks && s.rules.Config().Retention == api.RetentionLimits)
 }
 
 // Tell implements consumer.Port. A status confirms no change, so it waits like a delivery.
@@ -276,7 +282,7 @@ func (c *Consumer) Tell(t *consumer.Status) {
 	if t.Reply != "" {
 		out.Reply = buf[reply:]
 	}
-	s.out.AddAfter(s.journal.DeliveryMark(), t.Tag, &out)
+	s.out.AddAfter(c.deliveryMark(), t.Tag, &out)
 	c.set.scratch.Return(buf)
 }
 

@@ -37,6 +37,9 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 	s.afterChange(loop)
 }
 
+// EndPublishes follows a run of calls of Publish, within the same task.
+func (s *Stream) EndPublishes() { s.rules.SaveBatches() }
+
 func (s *Stream) appendAck(dst []byte, ack *api.PubAck) []byte {
 	if ack.Error != nil {
 		ack.Stream, ack.Domain = s.handle.Name, s.env.Domain

@@ -176,6 +176,7 @@ func (s *Stream) ended() bool { return s.gone }
 
 func (s *Stream) tick() (more bool) {
 	more, err := s.rules.Tick(s.messageTime(), &s.set.effects)
+	s.rules.SaveBatches()
 	s.afterChange(0)
 	if more = more && err == nil; more {
 		s.set.timers.Arm(&s.timer, s.set.now, s.set.now)

@@ -98,7 +98,7 @@ func (j *Journal) ReadMark() output.Mark { return output.Mark(j.asset.Mark()) }
 // DeliveryMark implements leader.Journal. A delivery waits for the newest message, and for nothing
 // after that message. If a crash loses the record of a delivery or of a removal, a message is
 // delivered again, which at-least-once delivery allows. So a pull costs no sync.
-func (j *Journal) DeliveryMark() output.Mark {
+func (j *Journal) DeliveryMark(bool) output.Mark {
 	if _, last := j.asset.Messages.Bounds(); last != j.lastSeq {
 		j.lastSeq, j.lastMark = last, j.ReadMark()
 	}
