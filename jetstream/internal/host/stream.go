@@ -163,7 +163,7 @@ func (st *Stream) serveCall(r *request) {
 	case st.Leads():
 		st.leader.Serve(r.call, r.handler)
 	case st.member != nil:
-		r.call.Fail(api.ErrClusterNotAvail.Err())
+		r.call.Fail(api.ErrClusterNotLeader.Err()) // nothing was done, so the request may be tried elsewhere
 	default:
 		r.call.NotFound(api.ErrStreamNotFound)
 	}
