@@ -111,6 +111,8 @@ func (st *Stream) Answer(c *call.Call, h leader.Handler) {
 	st.Do(func() {
 		if c.AnswerThrough(st.out); st.Leads() {
 			st.leader.Serve(c, h)
+		} else if st.member != nil {
+			c.Fail(api.ErrClusterNotLeader.Err())
 		} else {
 			c.Fail(api.ErrStreamNotFound.Err())
 		}

@@ -70,6 +70,14 @@ func (m *member) entry(revision uint64) *replica.StreamEntry {
 	return &replica.StreamEntry{Account: a.Account, Created: a.Created, Config: *a.Config, ID: uint64(a.ID), Revision: revision, Restoring: a.Restoring}
 }
 
+// foundingEntry returns the entry for a new replica of a group. Founders may know different revisions, but need
+// equal states. So the entry has only what the local store needs, and the first leader writes the rest.
+func (m *member) foundingEntry() *replica.StreamEntry {
+	a := m.wanted
+	cfg := api.StreamConfig{Name: a.Config.Name, Storage: a.Config.Storage, Compression: a.Config.Compression}
+	return &replica.StreamEntry{Account: a.Account, Created: a.Created, Config: cfg, ID: uint64(a.ID)}
+}
+
 // open begins to serve the data, or creates it.
 func (m *member) open(d *streamData) {
 	st, a := m.stream, m.wanted
@@ -80,8 +88,7 @@ func (m *member) open(d *streamData) {
 	case a.Group != 0:
 		spec := groupSpec(a.Group, m.self.Replica, a.Founders, a.Voters())
 		spec.OnlyInStart = m.self.Start
-		// Founders may know different revisions, so the first leader writes configuration and limits.
-		d.openGroup(spec, m.entry(0), store.Limits{}, m.groupOpened)
+		d.openGroup(spec, m.foundingEntry(), store.Limits{}, m.groupOpened)
 	case d.asset != nil:
 		d.stored = nil
 		st.attach(d.asset)
@@ -174,7 +181,11 @@ func (m *member) leaderEntry() (*replica.StreamEntry, error) {
 	}
 	entry = m.entry(m.wanted.Revision)
 	m.stream.journal.Configure(entry)
-	return entry, m.stream.asset.Messages.SetLimits(entry.Options(nil).Options.Limits)
+	messages, o := m.stream.asset.Messages, entry.Options(nil).Options
+	if err = messages.SetLimits(o.Limits); err == nil && o.FirstSeq > 1 {
+		_, err = messages.Compact(o.FirstSeq)
+	}
+	return entry, err
 }
 
 // abdicate gives up a stream whose leader cannot start.

@@ -214,7 +214,7 @@ func (m *member) becomeFollower() {
 
 // readEntry takes the configuration of a follower from its store.
 func (m *member) readEntry() {
-	if entry, _, err := replica.ReadStream(m.stream.asset.Meta()); err == nil {
+	if entry, _, err := replica.ReadStream(m.stream.asset.Meta()); err == nil && entry.Revision > 0 {
 		m.stream.handle.SetConfig(&entry.Config)
 	}
 	m.resubscribe()
