@@ -162,6 +162,9 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 	if b.URL != nil {
 		return runScenario(ctx, s, b.URL, o)
 	}
+	if s.Group == groupMQTT {
+		return b.onceMQTT(ctx, s, c, o)
+	}
 	if s.Loops > 0 {
 		c = c.withLoops(s.Loops)
 	}

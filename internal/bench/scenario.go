@@ -43,8 +43,11 @@ var Metrics = []Metric{
 	{Name: "refused", Title: "refused", Unit: "messages", Lower: true, Difference: true},
 	{Name: "limit_pct", Title: "peak memory against the limit", Unit: "%", Lower: true},
 	{Name: "time_s", Title: "time", Unit: "s", Lower: true},
+	{Name: mosquittoPrefix + "time_s", Title: "· against mosquitto", Unit: "s", Lower: true},
 	{Name: "cpu_ms", Title: "server CPU", Short: "CPU", Unit: "ms", Lower: true},
 	{Name: "msgs_per_s", Title: "messages", Unit: "msg/s"},
+	{Name: mosquittoPrefix + "msgs_per_s", Title: "· against mosquitto", Unit: "msg/s"},
+	{Name: ofFaster, Title: "messages against the faster of nats-server and mosquitto", Short: "against the faster", Unit: "msg/s"},
 	{Name: "mb_per_s", Title: "payload and frames", Unit: "MB/s"},
 	{Name: "conns_per_s", Title: "connections", Unit: "conn/s"},
 	{Name: "cpu_us_per_msg", Title: "server CPU per message", Short: "CPU per message", Unit: "µs", Lower: true},
@@ -60,6 +63,7 @@ var Metrics = []Metric{
 	{Name: "loss_pct", Title: "steady traffic lost to the neighbour", Unit: "%", Lower: true, Difference: true},
 	{Name: "churn_per_s", Title: "neighbour's requests", Unit: "req/s", Neutral: true},
 	{Name: "kib_per_conn", Title: "resident memory per connection", Short: "memory per connection", Unit: "KiB", Lower: true},
+	{Name: mosquittoPrefix + "kib_per_conn", Title: "· against mosquitto", Unit: "KiB", Lower: true},
 	{Name: "kib_per_asset", Title: "resident memory of each", Short: "memory of each", Unit: "KiB", Lower: true},
 	{Name: "made_per_s", Title: "streams or consumers made", Unit: "1/s"},
 	{Name: "start_s", Title: "start until all messages are served", Short: "time to start", Unit: "s", Lower: true},
@@ -117,7 +121,7 @@ type Scenario struct {
 }
 
 // FindScenarios returns the scenarios of a comma-separated list. "quick" is the
-// short set, "real" the scenarios of real work, "full" all that can run today. The
+// short set, "real" the scenarios of real work, "mqtt" those of MQTT, "full" all that can run today. The
 // error for an unknown name lists the known ones.
 func FindScenarios(list string) ([]*Scenario, error) {
 	switch list {
@@ -125,6 +129,8 @@ func FindScenarios(list string) ([]*Scenario, error) {
 		return selectScenarios(func(s *Scenario) bool { return s.Quick }), nil
 	case "real":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupReal }), nil
+	case "mqtt":
+		return selectScenarios(func(s *Scenario) bool { return s.Group == groupMQTT }), nil
 	case "full", "all":
 		return selectScenarios(func(s *Scenario) bool { return s.Later == "" }), nil
 	}

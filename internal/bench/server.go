@@ -26,6 +26,7 @@ type Target struct {
 	Dir    string                                                       // folder for the files of a run, on the disk of the server's streams; "": none
 	data   string                                                       // the server's store_dir; "": none
 	web    string                                                       // host:port for WebSocket; "": clients do not speak it
+	mqtt   string                                                       // host:port for MQTT; "": there is none
 	far    *Target                                                      // the other server of the cluster; nil: none
 	join   func(ctx context.Context, extra ...string) (*process, error) // starts that server; nil: it is there
 	leafs  string                                                       // host:port for leaf nodes; "": there is none
@@ -95,7 +96,11 @@ func (c Command) startOnce(ctx context.Context, extra []string) (*process, error
 	if err != nil {
 		return nil, err
 	}
-	args := slices.Concat(c.Lead, []string{"-a", "127.0.0.1", "-p", strconv.Itoa(port)}, c.Args, extra)
+	return c.launch(ctx, slices.Concat(c.Lead, []string{"-a", "127.0.0.1", "-p", strconv.Itoa(port)}, c.Args, extra), port)
+}
+
+// launch runs c with exactly these arguments, and returns when it accepts connections on the loopback port.
+func (c Command) launch(ctx context.Context, args []string, port int) (*process, error) {
 	cmd := exec.Command(c.Path, args...)
 	cmd.Env = append(os.Environ(), c.Env...)
 	tail := &tailBuffer{}
