@@ -90,6 +90,7 @@ func (s *Service) Reload(exists func(*delivery.Account) bool) {
 	for acc, h := range s.homes {
 		if exists(acc) {
 			h.settings.Store(s.Settings(acc))
+			h.ring()
 		} else {
 			h.retired.Store(true)
 			delete(s.homes, acc)

@@ -100,7 +100,12 @@ func New(host Host, settings *Settings) *Broker {
 }
 
 // Begin starts a step.
-func (b *Broker) Begin(now Time, settings *Settings) { b.now, b.settings = now, settings }
+func (b *Broker) Begin(now Time, settings *Settings) {
+	if settings.Linked && !b.settings.Linked && b.streams.ready { // a reload has added the first link
+		b.streams.checkAt = now.Nanos
+	}
+	b.now, b.settings = now, settings
+}
 
 // End finishes a step: it handles the timers that are due and sends what has become possible. It returns the
 // time of the next step that has to run without an event, or 0 if there is none.

@@ -19,6 +19,8 @@
 //	                                                ├─▶ direct get ───▶ window     if the session is behind
 //	                                                └─▶ PubAck ─▶ PUBACK or PUBREC
 //
+// Only servers with links use pushes. Any other server passes an entry to the window when its PubAck has come.
+//
 // # Ownership
 //
 // One goroutine calls all methods. A step is Begin, any number of other calls, and End.

@@ -192,14 +192,12 @@ func (b *Broker) detach(s *session) {
 	}
 }
 
-// listen subscribes to the pushes of a stored session.
+// listen subscribes to the pushes of a stored session, if other servers may write to its queue.
 func (b *Broker) listen(s *session) {
-	if s.stored && s.stopPushes == nil && s.link != nil && s.link.ready {
+	if b.streams.messages.pushes && b.settings.Linked && s.stored && s.stopPushes == nil && s.link != nil && s.link.ready {
 		s.stopPushes = b.host.Listen(b.streams.messages.republished + s.key)
-		if b.settings.Linked {
-			s.pollAt = b.now.Nanos + int64(pollInterval)
-			b.wakeAt(s, s.pollAt)
-		}
+		s.pollAt = b.now.Nanos + int64(pollInterval)
+		b.wakeAt(s, s.pollAt)
 	}
 }
 

@@ -149,9 +149,16 @@ func (b *Broker) sendPart() {
 
 // atomicBatch numbers the writes of one atomic batch. Without an id, each write stands alone.
 type atomicBatch struct {
-	id    string
-	count int
-	bytes int
+	id      string
+	count   int
+	bytes   int
+	entries []written
+}
+
+// written is an entry on its way to the stream.
+type written struct {
+	session *session
+	entry
 }
 
 // appendLines appends the header lines of the next write.
@@ -192,12 +199,12 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 	b.subject = append(append(append(b.subject[:0], b.streams.messages.stored...), s.key...), queueToken...)
 	header := b.entryHeader(e, batch)
 	if batch.id != "" {
-		batch.bytes += len(b.payload)
+		batch.bytes, batch.entries = batch.bytes+len(b.payload), append(batch.entries, written{s, *e})
 		b.publish(b.subject, nil, header, b.payload, 0)
 		return
 	}
 	j.waits++
-	b.ask(b.subject, header, b.payload, request{job: j})
+	b.ask(b.subject, header, b.payload, request{written: written{s, *e}})
 }
 
 // entryHeader returns the header block of a write, or nil.
@@ -224,14 +231,14 @@ func (b *Broker) appendTTL(header []byte, expires int64) []byte {
 	return codec.AppendHeaderLine(header, "Nats-TTL", strconv.FormatInt(seconds, 10))
 }
 
-// entriesStored takes the answer to the write of an entry.
-func (b *Broker) entriesStored(j *Job, m *message.Message, err error) {
-	seq, err := storedAt(m, err)
+// entryStored takes the answer to the write of an entry.
+func (b *Broker) entryStored(w *written, seq uint64, err error) {
 	if err != nil {
 		b.complain("store a message", err)
+	} else {
+		b.handOver(w, seq)
 	}
-	b.noteDurable(seq)
-	b.finish(j, err)
+	b.finish(w.job, err)
 }
 
 func (b *Broker) noteDurable(seq uint64) {
@@ -259,10 +266,14 @@ func (b *Broker) writeReceived(s *session, j *Job, batch *atomicBatch) {
 	}
 	s.writes++
 	f.receivedDirty = false
+	entries := batch.entries
 	b.header, b.payload = codec.AppendHeaderEnd(header), f.received.appendTo(b.payload[:0])
 	b.ask([]byte(b.subjectOf(s, receivedToken)), b.header, b.payload, request{size: batch.bytes, handle: func(m *message.Message, err error) bool {
 		seq, err := storedAt(m, err)
 		b.noteDurable(seq)
+		for i := 0; err == nil && i < len(entries); i++ { // the messages of a batch have consecutive sequences
+			b.handOver(&entries[i], seq-uint64(len(entries)-i))
+		}
 		if s.writes--; err != nil {
 			b.complain("store a message of QoS 2", err)
 			f.receivedDirty = true

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strconv"
 
 	"peregrine/codec"
 	"peregrine/internal/mqtt/message"
@@ -21,9 +20,10 @@ var (
 
 // request is a message to JetStream that waits for its answer.
 type request struct {
-	deadline int64 // 0: finished
-	size     int   // counts in Broker.writing
-	job      *Job  // waits for this write of entries; handle is nil then
+	deadline int64   // 0: finished
+	size     int     // counts in Broker.writing
+	written  written // the entry of a write; handle is nil then
+	slot     int     // of such a write, see requests.slots
 	// handle takes an answer, which is borrowed, or an error. It returns false if more answers follow.
 	handle func(m *message.Message, err error) (done bool)
 }
@@ -31,16 +31,56 @@ type request struct {
 // requests holds the open requests in the order of their ids, which is also the order of their deadlines.
 type requests struct {
 	open  []request
+	head  int    // the requests before this index are finished
 	first uint64 // id of open[0]
 	inbox string // precedes the id in reply subjects
 	reply []byte
+
+	// Writes of entries use a few reply subjects again and again, because the server caches the receivers of a subject.
+	// A slot is free after its answer. After an error, the answer of the stream may still come, so the slot gets another name first.
+	slots []slot
+	free  []int
+}
+
+// slot is a reply subject for writes of entries.
+type slot struct {
+	request uint64 // 0: free
+	round   uint64 // part of the subject
+}
+
+// slotMark begins the last token of a slot's subject. The number that follows is round × slotsMax + index.
+const (
+	slotMark = '-'
+	slotsMax = 1 << 20 // more than writingMax allows
+)
+
+// takeSlot returns the index of a free slot for a request.
+func (r *requests) takeSlot(request uint64) int {
+	if len(r.free) == 0 {
+		r.free, r.slots = append(r.free, len(r.slots)), append(r.slots, slot{})
+	}
+	i := r.free[len(r.free)-1]
+	r.free, r.slots[i].request = r.free[:len(r.free)-1], request
+	return i
+}
+
+// requestOf returns the id of the request with that last token in its reply subject, or 0.
+func (r *requests) requestOf(token []byte) uint64 {
+	if len(token) == 0 || token[0] != slotMark {
+		return leadingNumber(token)
+	}
+	n := leadingNumber(token[1:])
+	if i := int(n % slotsMax); i < len(r.slots) && r.slots[i].round == n/slotsMax {
+		return r.slots[i].request
+	}
+	return 0
 }
 
 func (r *requests) deadline() int64 {
-	if len(r.open) == 0 {
+	if r.head == len(r.open) {
 		return 0
 	}
-	return r.open[0].deadline
+	return r.open[r.head].deadline
 }
 
 // next returns the id that the next request gets.
@@ -56,10 +96,18 @@ func (b *Broker) ask(subject, header, payload []byte, q request) {
 	id := r.next()
 	q.deadline, q.size = b.now.Nanos+int64(b.settings.Timeout), q.size+len(payload)+requestCost
 	b.writing += q.size
+	if r.reply = append(r.reply[:0], r.inbox...); q.handle == nil {
+		q.slot = r.takeSlot(id)
+		r.reply = codec.AppendUint(append(r.reply, slotMark), r.slots[q.slot].round*slotsMax+uint64(q.slot))
+	} else {
+		r.reply = codec.AppendUint(r.reply, id)
+	}
 	r.open = append(r.open, q)
-	r.reply = strconv.AppendUint(append(r.reply[:0], r.inbox...), id, 36)
 	b.publish(subject, r.reply, header, payload, id)
 }
+
+// requestsKept bounds the requests for which an idle broker keeps memory.
+const requestsKept = 4096
 
 // requestCost is the memory of a request without its payload, in bytes.
 const requestCost = 256
@@ -77,9 +125,7 @@ func (b *Broker) fits(size int) bool {
 // Receive takes a message on a subject of Host.Listen. m is borrowed.
 func (b *Broker) Receive(m *message.Message) {
 	if token, ok := cutPrefix(m.Subject, b.requests.inbox); ok {
-		if id, err := strconv.ParseUint(string(token), 36, 64); err == nil {
-			b.answered(id, m, nil)
-		}
+		b.answered(b.requests.requestOf(token), m, nil)
 	} else if key, ok := cutPrefix(m.Subject, b.streams.messages.republished); ok {
 		b.pushed(key, m)
 	} else if _, ok := cutPrefix(m.Subject, b.streams.sessions.republished); ok {
@@ -103,9 +149,9 @@ func (b *Broker) Unreached(request uint64) {
 }
 
 func (b *Broker) expireRequests() {
-	for r := &b.requests; len(r.open) > 0 && r.open[0].deadline <= b.now.Nanos; {
+	for r := &b.requests; r.deadline() != 0 && r.deadline() <= b.now.Nanos; {
 		b.suspectStreams()
-		b.answered(r.first, nil, errTimeout)
+		b.answered(r.first+uint64(r.head), nil, errTimeout)
 	}
 }
 
@@ -116,14 +162,26 @@ func (b *Broker) answered(id uint64, m *message.Message, err error) {
 	}
 	q := r.open[id-r.first]
 	if q.handle == nil {
-		b.entriesStored(q.job, m, err)
+		seq, err := storedAt(m, err)
+		if r.slots[q.slot].request, r.free = 0, append(r.free, q.slot); err != nil {
+			r.slots[q.slot].round++
+		}
+		b.entryStored(&q.written, seq, err)
 	} else if !q.handle(m, err) && err == nil {
 		return
 	}
 	b.writing -= q.size
 	r.open[id-r.first] = request{}
-	for len(r.open) > 0 && r.open[0].deadline == 0 {
-		r.open, r.first = r.open[1:], r.first+1
+	for r.head < len(r.open) && r.open[r.head].deadline == 0 {
+		r.head++
+	}
+	if r.head > len(r.open)/2 {
+		n := copy(r.open, r.open[r.head:])
+		clear(r.open[n:])
+		r.open, r.first, r.head = r.open[:n], r.first+uint64(r.head), 0
+	}
+	if len(r.open) == 0 && cap(r.open) > requestsKept {
+		r.open = nil
 	}
 }
 

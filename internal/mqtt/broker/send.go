@@ -66,7 +66,7 @@ func (b *Broker) sendMemory(s *session) {
 			if b.room(s, false) == 0 {
 				return
 			}
-			b.repeat(s, d, d.entry, &d.entry.job.Message, d.entry.filter)
+			b.repeat(s, d, d.entry, &d.entry.job.Message)
 		}
 	}
 	for len(f.memory) > 0 && b.room(s, true) > 0 {
@@ -93,8 +93,8 @@ func (b *Broker) deliver(s *session, by *filter, e *entry, m *message.Message, i
 }
 
 // repeat sends the PUBLISH of a delivery again, also after an UNSUBSCRIBE.
-func (b *Broker) repeat(s *session, d *delivery, e *entry, m *message.Message, filter string) {
-	if !b.transmit(s, filter, e, m, d.id, true) {
+func (b *Broker) repeat(s *session, d *delivery, e *entry, m *message.Message) {
+	if !b.transmit(s, e.filter, e, m, d.id, true) {
 		b.finishDelivery(s, d)
 		return
 	}
@@ -138,18 +138,36 @@ func permits(rules *account.Rules, filter string, subject []byte) bool {
 	return false
 }
 
-// pushed takes a republished entry. It is the next one if the entry before it has been read (I6).
+// pushed takes a republished entry.
 func (b *Broker) pushed(key []byte, m *message.Message) {
 	seq, before, _ := origin(m.Header)
 	b.noteDurable(seq)
-	s := b.sessions[string(key)]
-	if s == nil || !s.online() || !s.stored {
+	if s := b.sessions[string(key)]; s != nil && s.online() && s.stored {
+		b.arrived(s, seq, before, func() bool { return b.offerStored(s, seq, m.Payload) })
+	}
+}
+
+// handOver takes an entry that the stream has confirmed. A server without links is the only writer, so it needs no push: it
+// has the message, and it knows the entry before this one.
+func (b *Broker) handOver(w *written, seq uint64) {
+	b.noteDurable(seq)
+	s := w.session
+	if s.stopPushes != nil || !s.online() || !s.stored {
 		return
 	}
+	before := s.flight.pushed
+	if before == 0 && s.flight.behind {
+		before = seq // unknown
+	}
+	b.arrived(s, seq, before, func() bool { return b.offer(s, seq, s.filters[w.filter], &w.entry, &w.job.Message) })
+}
+
+// arrived offers a new entry to the window if the entry before it has been read (I6). Otherwise the session is behind.
+func (b *Broker) arrived(s *session, seq, before uint64, offer func() bool) {
 	f := s.flight
 	f.pushed = max(f.pushed, seq)
 	if seq > f.read {
-		f.behind = before > f.read || !b.offer(s, seq, m.Payload) || f.pushed > seq
+		f.behind = before > f.read || !offer() || f.pushed > seq
 	}
 	b.touch(s)
 }
@@ -175,7 +193,7 @@ func (b *Broker) readQueue(s *session) {
 	current := func() bool { return s.flight == f && f.reading == r && s.online() }
 	request := api.MsgGetRequest{Seq: f.read + 1, NextFor: b.subjectOf(s, queueToken), Batch: min(room, readEntries)}
 	b.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
-		r.refused = r.refused || !current() || !b.offer(s, seq, m.Payload)
+		r.refused = r.refused || !current() || !b.offerStored(s, seq, m.Payload)
 	}, func(pending uint64, err error) {
 		if !current() {
 			return
@@ -197,23 +215,32 @@ func (b *Broker) readQueue(s *session) {
 // readEntries bounds the entries of one direct get.
 const readEntries = 1024
 
-// offer passes the next stored entry to the window. It returns false if the entry has to wait. payload is borrowed.
-func (b *Broker) offer(s *session, seq uint64, payload []byte) bool {
+// offerStored is offer for the stored form of an entry, which is borrowed. A damaged entry is dropped.
+func (b *Broker) offerStored(s *session, seq uint64, payload []byte) bool {
+	var e storedEntry
+	if !e.parse(payload) {
+		b.complain("read a message of a session", errAnswer)
+		e = storedEntry{}
+	}
+	by := s.filters[string(e.filterText)]
+	if seq <= s.flight.top {
+		e.filter = string(e.filterText)
+	}
+	return b.offer(s, seq, by, &e.entry, &e.message)
+}
+
+// offer passes the next stored entry to the window. It returns false if the entry has to wait. by is as for deliver.
+func (b *Broker) offer(s *session, seq uint64, by *filter, e *entry, m *message.Message) bool {
 	f := s.flight
 	if seq <= f.read {
 		return true
 	}
-	var e storedEntry
-	valid := e.parse(payload)
-	if !valid {
-		b.complain("read a message of a session", errAnswer)
-	}
 	if seq <= f.top {
-		if d := f.find(idOf(seq)); valid && d != nil && d.seq == seq && d.repeat {
+		if d := f.find(idOf(seq)); d != nil && d.seq == seq && d.repeat {
 			if f.stuck = b.room(s, false) == 0; f.stuck {
 				return false
 			}
-			b.repeat(s, d, &e.entry, &e.message, string(e.filterText))
+			b.repeat(s, d, e, m)
 		}
 		f.read = seq
 		return true
@@ -229,7 +256,7 @@ func (b *Broker) offer(s *session, seq uint64, payload []byte) bool {
 		return false
 	}
 	d := delivery{seq: seq, at: b.now.Nanos, id: id, qos: e.qos}
-	if valid && b.deliver(s, s.filters[string(e.filterText)], &e.entry, &e.message, id, seq <= f.doubted) {
+	if b.deliver(s, by, e, m, id, seq <= f.doubted) {
 		d.phase = sent
 	}
 	f.add(d)

@@ -29,6 +29,7 @@ type stream struct {
 	name, id    string
 	stored      string // prefix of its subjects
 	republished string // prefix of the subjects to which it republishes
+	pushes      bool   // it republishes
 	durable     uint64 // a sequence up to which all messages are on disk
 }
 
@@ -62,6 +63,7 @@ type streamInfo struct {
 		Name        string            `json:"name"`
 		Replicas    int               `json:"num_replicas"`
 		AllowDirect bool              `json:"allow_direct"`
+		Republish   *api.Republish    `json:"republish"`
 		AllowTTL    bool              `json:"allow_msg_ttl"`
 		Metadata    map[string]string `json:"metadata"`
 	} `json:"config"`
@@ -103,6 +105,15 @@ func (b *Broker) adopt(sessions, messages stream) {
 		b.forgetAll()
 		st.sessions, st.messages, st.ready = sessions, messages, false
 		b.follow()
+	}
+	if st.messages.pushes = messages.pushes; b.settings.Linked {
+		for _, s := range b.sortedSessions() {
+			if s.online() && s.stored { // pushes may have been lost, or have just been turned on
+				b.listen(s)
+				s.flight.behind = true
+				b.touch(s)
+			}
+		}
 	}
 	b.sync(b.opened)
 }
@@ -153,7 +164,13 @@ func (b *Broker) openStream(kind *streamKind, then func(stream)) {
 			return
 		}
 		prefix := "$MQTT." + meta[idKey] + "."
-		then(stream{info.Config.Name, meta[idKey], prefix + kind.token + ".", prefix + kind.republished + ".", info.State.LastSeq})
+		st := stream{info.Config.Name, meta[idKey], prefix + kind.token + ".", prefix + kind.republished + ".", true, info.State.LastSeq}
+		if info.Config.Republish == nil && b.settings.Linked {
+			b.update(info, "republish", kind.republish(st.id), func() { then(st) })
+			return
+		}
+		st.pushes = info.Config.Republish != nil
+		then(st)
 	}
 	b.lookUp(other, use, func() {
 		b.lookUp(usual, func(info *streamInfo) {
@@ -177,10 +194,26 @@ func (b *Broker) configOf(kind *streamKind, name string) *api.StreamConfig {
 func (b *Broker) configWith(kind *streamKind, name, id string) *api.StreamConfig {
 	prefix := "$MQTT." + id + "."
 	c := b.config(name, prefix+kind.token+"."+kind.tail)
-	c.Republish = &api.Republish{Source: prefix + kind.token + "." + kind.source, Destination: prefix + kind.republished + ".{{wildcard(1)}}"}
+	if b.settings.Linked {
+		c.Republish = kind.republish(id)
+	}
 	c.AllowRollup, c.AllowAtomic = true, kind == &messagesKind
 	c.Metadata = map[string]string{layoutKey: layoutVersion, idKey: id}
 	return c
+}
+
+// republish returns the setting with which other servers learn of new messages. A stream gets it from the first server with links.
+func (kind *streamKind) republish(id string) *api.Republish {
+	prefix := "$MQTT." + id + "."
+	return &api.Republish{Source: prefix + kind.token + "." + kind.source, Destination: prefix + kind.republished + ".{{wildcard(1)}}"}
+}
+
+// update changes one setting of a stream, and keeps all others.
+func (b *Broker) update(info *streamInfo, key string, value any, then func()) {
+	var whole struct{ Config map[string]json.RawMessage }
+	_ = json.Unmarshal(info.text, &whole) // manage has read the same text
+	whole.Config[key] = encoded(value)
+	b.manage("UPDATE."+info.Config.Name, whole.Config, func(*streamInfo) { then() }, 0, nil)
 }
 
 func (b *Broker) config(name, subject string) *api.StreamConfig {
@@ -198,10 +231,7 @@ func (b *Broker) openRetained(then func()) {
 			then()
 			return
 		}
-		var whole struct{ Config map[string]json.RawMessage }
-		_ = json.Unmarshal(info.text, &whole) // manage has read the same text
-		whole.Config["allow_direct"] = json.RawMessage("true")
-		b.manage("UPDATE."+retainedStream, whole.Config, func(*streamInfo) { then() }, 0, nil)
+		b.update(info, "allow_direct", true, then)
 	}
 	b.lookUp(retainedStream, use, func() {
 		c := b.config(retainedStream, retainedPrefix+">")

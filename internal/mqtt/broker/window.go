@@ -49,7 +49,7 @@ type flight struct {
 	floor   uint64   // the entries up to here are finished
 	top     uint64   // the entries up to here have entered the window
 	read    uint64   // the next read begins after this sequence
-	pushed  uint64   // the last push
+	pushed  uint64   // the last entry that has arrived on this connection
 	doubted uint64   // the entries up to here may have been sent before a crash
 	behind  bool     // the stream may have entries after read
 	stuck   bool     // the next entry has to wait for an acknowledgement, a write or the socket
@@ -203,7 +203,7 @@ func (b *Broker) dropFlight(f *flight) {
 func (b *Broker) resume(s *session) {
 	f := s.flight
 	b.repeatUntil(s, b.now.Nanos)
-	f.reading, f.stuck, f.parked = nil, false, false
+	f.reading, f.stuck, f.parked, f.pushed = nil, false, false, 0
 	f.behind = f.behind || s.link.resumes || b.settings.Linked && s.stored
 	b.touch(s)
 }
@@ -251,7 +251,7 @@ func (b *Broker) tickFlight(s *session) {
 			b.wakeAt(s, oldest+wait)
 		}
 	}
-	if s.stopPushes != nil && s.pollAt != 0 {
+	if s.stopPushes != nil {
 		if s.pollAt <= b.now.Nanos {
 			s.pollAt, f.behind = b.now.Nanos+int64(pollInterval), true
 		}
