@@ -62,13 +62,13 @@ func TestEveryScenario(t *testing.T) {
 	}
 	// These need a minute or more of a quiet machine. nats-server does not finish all of them on a slow one.
 	for _, name := range []string{
-		"stalled", "js-idle-streams", "js-idle-consumers", "js-idle-expiring", "js-idle-scheduled", "js-mirror", "js-backup", "js-backup-restore", "js-restart",
+		"stalled", "js-idle-streams", "js-idle-consumers", "js-idle-expiring", "js-idle-scheduled", "js-mirror", "js-backup", "js-backup-restore", "js-restart", "mqtt-idle",
 	} {
 		skipped[name] = "takes too long; make bench-full runs it"
 	}
 	// Each of these takes seconds, and combines parts that other scenarios cover.
 	if os.Getenv("SOAK") == "" {
-		for _, name := range []string{"neighbour-tls", "neighbour-ws", "js-async-always", "ws-idle5k"} {
+		for _, name := range []string{"neighbour-tls", "neighbour-ws", "js-async-always", "ws-idle5k", "mqtt-qos0"} {
 			skipped[name] = "SOAK=1 runs it"
 		}
 	}

@@ -149,8 +149,9 @@ func (s *Server) mqttSettings(a *liveAccount) *broker.Settings {
 	o := s.options()
 	m := o.MQTT
 	b := &broker.Settings{
-		Account: a.Name, Origin: api.Hash(o.ServerName), APIPrefix: api.Prefix + ".", Linked: o.linked(), Replicas: m.StreamReplicas,
-		Timeout: m.APITimeout, AckWait: m.AckWait, MaxAckPending: m.MaxAckPending, Inactive: m.InactiveThreshold, WillOnTakeover: m.WillOnTakeover,
+		Account: a.Name, Origin: api.Hash(o.ServerName), APIPrefix: api.Prefix + ".", Linked: o.linked(), Local: s.streamsIn(a),
+		Replicas: m.StreamReplicas,
+		Timeout:  m.APITimeout, AckWait: m.AckWait, MaxAckPending: m.MaxAckPending, Inactive: m.InactiveThreshold, WillOnTakeover: m.WillOnTakeover,
 	}
 	if o.ServerName != s.id {
 		b.ServerName = o.ServerName

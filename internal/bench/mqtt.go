@@ -17,7 +17,7 @@ var mqttScenarios = []*Scenario{
 	{Name: "mqtt-qos1", Title: "MQTT, QoS 1 to a kept session, 128 B", Main: ofFaster, Group: groupMQTT, Sync: syncDefaults, AtLeast: 2 * time.Second,
 		Doc: "One publisher with up to 1,000 unacknowledged messages, and one subscriber that acknowledges each. mosquitto stores nothing.", run: mqttFlood{1}.run},
 	{Name: "mqtt-idle", Title: "MQTT, 9,000 kept sessions", Main: "kib_per_conn", Group: groupMQTT, Sync: syncDefaults, takes: 15 * time.Second,
-		Doc: "Clients connect, 64 at a time, subscribe to one filter with QoS 1, and stay silent.", run: mqttIdle{9000}.run},
+		Doc: "Clients connect, 64 at a time, subscribe to one filter with QoS 1, and stay silent for 3 s.", run: mqttIdle{9000}.run},
 }
 
 // mqttFlood measures messages from one publisher to one subscriber.
@@ -136,6 +136,9 @@ func countAcks(c *mqttClient, acknowledged *flow) error {
 // mqttIdle measures the time in which clients with kept sessions connect and subscribe, and their memory afterwards.
 type mqttIdle struct{ clients int }
 
+// mqttCalm is the time for which the clients are idle before their memory is measured.
+const mqttCalm = 3 * time.Second
+
 // mqttDialers is the number of clients that connect at the same time.
 const mqttDialers = 64
 
@@ -155,6 +158,9 @@ func (m mqttIdle) run(r *run) error {
 	}
 	seen, err := r.across(func() error { return r.devices(n) })
 	if err != nil {
+		return err
+	}
+	if err := r.pause(r.shortened(mqttCalm)); err != nil {
 		return err
 	}
 	after, err := r.settledMemory()

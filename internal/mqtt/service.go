@@ -27,9 +27,10 @@ type Service struct {
 	Config
 	scratch []*scratch // by loop
 
-	mu      sync.Mutex // guards homes and leaving
+	mu      sync.Mutex // guards the rest
 	homes   map[*delivery.Account]*home
 	leaving bool
+	storm   storm
 }
 
 // scratch is the memory that the connections of one loop share.
@@ -71,6 +72,7 @@ func (s *Service) home(acc *delivery.Account) *home {
 		}
 	}
 	h.settings.Store(s.Settings(acc))
+	s.storm.note()
 	return h
 }
 
@@ -113,6 +115,7 @@ func (s *Service) Leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.leaving = true
+	s.storm.stop()
 	for _, h := range s.homes {
 		h.run((*broker.Broker).Leave)
 	}

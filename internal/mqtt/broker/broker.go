@@ -36,6 +36,7 @@ type Settings struct {
 	Origin     string // the hash of the server's name, for retained messages
 	APIPrefix  string // "$JS.API." or "$JS.<domain>.API."
 	Linked     bool   // the server may have links to other servers
+	Local      bool   // the account has JetStream on this server
 	Replicas   int    // 0: not configured
 	// StoredMax bounds a stored message with its header, in bytes. 0: no limit.
 	StoredMax      int
@@ -71,9 +72,9 @@ type Broker struct {
 	links    int        // between Connect and Gone
 
 	targets   map[Pick]*target
-	index     *sublist.List[target] // the targets without a group
+	index     *sublist.List[target] // the targets with a wildcard and without a group
 	matched   sublist.Result[target]
-	elsewhere int // filters in index whose sessions have another owner
+	elsewhere int // places in targets of filters whose sessions have another owner
 	fan       fanOut
 
 	writing  int // bytes of writes without an answer

@@ -7,6 +7,7 @@ import (
 
 	"peregrine/codec/mqtt"
 	"peregrine/internal/mqtt/topic"
+	"peregrine/sublist"
 )
 
 // Subscription is a topic filter with its options. It is part of the stored records.
@@ -52,6 +53,9 @@ type place struct {
 
 // Pick names a target.
 type Pick struct{ Subject, Group string }
+
+// indexed reports whether the target is in Broker.index. A literal subject is found in Broker.targets.
+func (p Pick) indexed() bool { return p.Group == "" && sublist.HasWildcard(p.Subject) }
 
 // target has the filters of QoS 1 and 2 with one subject and group.
 type target struct {
@@ -168,7 +172,7 @@ func (b *Broker) join(f *filter, i int, pick Pick) {
 	t := b.targets[pick]
 	if t == nil {
 		t = &target{Pick: pick}
-		if b.targets[pick] = t; pick.Group == "" {
+		if b.targets[pick] = t; pick.indexed() {
 			_ = b.index.Insert(pick.Subject, "", 0, 1, t) // ParseFilter returns only valid subjects
 		}
 	}
@@ -194,7 +198,7 @@ func (b *Broker) leaveTargets(f *filter) {
 		if b.count(t, f.session.foreign, -1); end > 0 {
 			continue
 		}
-		if delete(b.targets, t.Pick); t.Group == "" {
+		if delete(b.targets, t.Pick); t.indexed() {
 			b.index.Remove(t.Subject, "", t)
 		}
 	}

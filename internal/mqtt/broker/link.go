@@ -76,6 +76,9 @@ func (b *Broker) Connect(l *Link) {
 		b.admit(l)
 		return
 	}
+	if len(b.streams.early) == 0 {
+		b.streams.earlyAt = b.now.Nanos
+	}
 	b.streams.early = append(b.streams.early, l)
 	b.open()
 }

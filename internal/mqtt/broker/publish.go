@@ -34,6 +34,9 @@ func (b *Broker) Publish(j *Job) {
 	fan := &b.fan
 	fan.job = j
 	if l := j.Link; l != nil {
+		if t := b.targets[Pick{Subject: string(j.Message.Subject)}]; t != nil && !t.indexed() {
+			b.addMembers(t, j)
+		}
 		b.index.Match(j.Message.Subject, &b.matched)
 		for _, t := range b.matched.Plain {
 			b.addMembers(t, j)
@@ -268,8 +271,7 @@ func (b *Broker) writeReceived(s *session, j *Job, batch *atomicBatch) {
 	f.receivedDirty = false
 	entries := batch.entries
 	b.header, b.payload = codec.AppendHeaderEnd(header), f.received.appendTo(b.payload[:0])
-	b.ask([]byte(b.subjectOf(s, receivedToken)), b.header, b.payload, request{size: batch.bytes, handle: func(m *message.Message, err error) bool {
-		seq, err := storedAt(m, err)
+	b.ask([]byte(b.subjectOf(s, receivedToken)), b.header, b.payload, request{size: batch.bytes, stored: func(seq uint64, err error) {
 		b.noteDurable(seq)
 		for i := 0; err == nil && i < len(entries); i++ { // the messages of a batch have consecutive sequences
 			b.handOver(&entries[i], seq-uint64(len(entries)-i))
@@ -287,6 +289,5 @@ func (b *Broker) writeReceived(s *session, j *Job, batch *atomicBatch) {
 			b.finish(j, err)
 		}
 		b.advance(s)
-		return true
 	}})
 }

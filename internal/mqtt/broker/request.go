@@ -12,69 +12,50 @@ import (
 )
 
 var (
+	errMore         = errors.New("more answers follow")
 	errTimeout      = errors.New("JetStream has not answered within js_api_timeout")
 	errNoResponders = errors.New("JetStream or the stream is not available")
 	errAnswer       = errors.New("JetStream has sent an answer that cannot be read")
 	errTooLarge     = errors.New("the message is too large for the link to JetStream")
 )
 
-// request is a message to JetStream that waits for its answer.
+// request is a message to JetStream that waits for its answer. It has either a written entry, or one of the two functions.
 type request struct {
-	deadline int64   // 0: finished
-	size     int     // counts in Broker.writing
-	written  written // the entry of a write; handle is nil then
-	slot     int     // of such a write, see requests.slots
-	// handle takes an answer, which is borrowed, or an error. It returns false if more answers follow.
-	handle func(m *message.Message, err error) (done bool)
+	deadline int64 // 0: finished
+	size     int   // counts in Broker.writing
+	slot     int
+	// shared means that the streams of other domains may answer, too.
+	shared bool
+
+	written written
+	// stored takes the sequence of a write.
+	stored func(seq uint64, err error)
+	// handle takes any other answer, which is borrowed, or an error. It returns errMore if more answers follow.
+	handle func(m *message.Message, err error) error
 }
 
 // requests holds the open requests in the order of their ids, which is also the order of their deadlines.
+//
+// Requests use a few reply subjects again and again, because the server caches the receivers of each subject. A slot is free
+// after its last answer. If another answer may still come, for example after a timeout, the slot gets a new subject first.
 type requests struct {
 	open  []request
 	head  int    // the requests before this index are finished
 	first uint64 // id of open[0]
-	inbox string // precedes the id in reply subjects
-	reply []byte
-
-	// Writes of entries use a few reply subjects again and again, because the server caches the receivers of a subject.
-	// A slot is free after its answer. After an error, the answer of the stream may still come, so the slot gets another name first.
 	slots []slot
 	free  []int
+	inbox string // precedes round × slotsMax + index of a slot in its subject
+	reply []byte
 }
 
-// slot is a reply subject for writes of entries.
+// slot is a reply subject.
 type slot struct {
 	request uint64 // 0: free
-	round   uint64 // part of the subject
+	round   uint64
 }
 
-// slotMark begins the last token of a slot's subject. The number that follows is round × slotsMax + index.
-const (
-	slotMark = '-'
-	slotsMax = 1 << 20 // more than writingMax allows
-)
-
-// takeSlot returns the index of a free slot for a request.
-func (r *requests) takeSlot(request uint64) int {
-	if len(r.free) == 0 {
-		r.free, r.slots = append(r.free, len(r.slots)), append(r.slots, slot{})
-	}
-	i := r.free[len(r.free)-1]
-	r.free, r.slots[i].request = r.free[:len(r.free)-1], request
-	return i
-}
-
-// requestOf returns the id of the request with that last token in its reply subject, or 0.
-func (r *requests) requestOf(token []byte) uint64 {
-	if len(token) == 0 || token[0] != slotMark {
-		return leadingNumber(token)
-	}
-	n := leadingNumber(token[1:])
-	if i := int(n % slotsMax); i < len(r.slots) && r.slots[i].round == n/slotsMax {
-		return r.slots[i].request
-	}
-	return 0
-}
+// slotsMax is more than the requests that writingMax and the connections of a server can cause.
+const slotsMax = 1 << 24
 
 func (r *requests) deadline() int64 {
 	if r.head == len(r.open) {
@@ -86,6 +67,46 @@ func (r *requests) deadline() int64 {
 // next returns the id that the next request gets.
 func (r *requests) next() uint64 { return r.first + uint64(len(r.open)) }
 
+// add gives q a slot, and returns its reply subject. The subject is valid until the next call.
+func (r *requests) add(q *request) []byte {
+	if len(r.free) == 0 {
+		r.free, r.slots = append(r.free, len(r.slots)), append(r.slots, slot{})
+	}
+	q.slot, r.free = r.free[len(r.free)-1], r.free[:len(r.free)-1]
+	r.slots[q.slot].request = r.next()
+	r.open = append(r.open, *q)
+	r.reply = codec.AppendUint(append(r.reply[:0], r.inbox...), r.slots[q.slot].round*slotsMax+uint64(q.slot))
+	return r.reply
+}
+
+// find returns the id of the request with that last token in its reply subject, or 0.
+func (r *requests) find(token []byte) uint64 {
+	n := leadingNumber(token)
+	if i := int(n % slotsMax); i < len(r.slots) && r.slots[i].round == n/slotsMax {
+		return r.slots[i].request
+	}
+	return 0
+}
+
+// remove finishes a request. more means that further answers may come.
+func (r *requests) remove(id uint64, more bool) {
+	q := &r.open[id-r.first]
+	if r.slots[q.slot].request, r.free = 0, append(r.free, q.slot); more {
+		r.slots[q.slot].round++
+	}
+	for *q = (request{}); r.head < len(r.open) && r.open[r.head].deadline == 0; {
+		r.head++
+	}
+	if r.head > len(r.open)/2 {
+		n := copy(r.open, r.open[r.head:])
+		clear(r.open[n:])
+		r.open, r.first, r.head = r.open[:n], r.first+uint64(r.head), 0
+	}
+	if len(r.open) == 0 && cap(r.open) > requestsKept {
+		r.open = nil
+	}
+}
+
 // ask publishes a request. Its parts are borrowed.
 func (b *Broker) ask(subject, header, payload []byte, q request) {
 	r := &b.requests
@@ -96,14 +117,7 @@ func (b *Broker) ask(subject, header, payload []byte, q request) {
 	id := r.next()
 	q.deadline, q.size = b.now.Nanos+int64(b.settings.Timeout), q.size+len(payload)+requestCost
 	b.writing += q.size
-	if r.reply = append(r.reply[:0], r.inbox...); q.handle == nil {
-		q.slot = r.takeSlot(id)
-		r.reply = codec.AppendUint(append(r.reply, slotMark), r.slots[q.slot].round*slotsMax+uint64(q.slot))
-	} else {
-		r.reply = codec.AppendUint(r.reply, id)
-	}
-	r.open = append(r.open, q)
-	b.publish(subject, r.reply, header, payload, id)
+	b.publish(subject, r.add(&q), header, payload, id)
 }
 
 // requestsKept bounds the requests for which an idle broker keeps memory.
@@ -125,7 +139,7 @@ func (b *Broker) fits(size int) bool {
 // Receive takes a message on a subject of Host.Listen. m is borrowed.
 func (b *Broker) Receive(m *message.Message) {
 	if token, ok := cutPrefix(m.Subject, b.requests.inbox); ok {
-		b.answered(b.requests.requestOf(token), m, nil)
+		b.answered(b.requests.find(token), m, nil)
 	} else if key, ok := cutPrefix(m.Subject, b.streams.messages.republished); ok {
 		b.pushed(key, m)
 	} else if _, ok := cutPrefix(m.Subject, b.streams.sessions.republished); ok {
@@ -161,36 +175,27 @@ func (b *Broker) answered(id uint64, m *message.Message, err error) {
 		return
 	}
 	q := r.open[id-r.first]
-	if q.handle == nil {
-		seq, err := storedAt(m, err)
-		if r.slots[q.slot].request, r.free = 0, append(r.free, q.slot); err != nil {
-			r.slots[q.slot].round++
+	if q.handle != nil {
+		if err = q.handle(m, err); err == errMore {
+			return
 		}
-		b.entryStored(&q.written, seq, err)
-	} else if !q.handle(m, err) && err == nil {
+	} else if q.shared && err == nil && domainOf(m.Payload) != b.streams.domain {
 		return
+	} else {
+		var seq uint64
+		if seq, err = storedAt(m, err); q.stored != nil {
+			q.stored(seq, err)
+		} else {
+			b.entryStored(&q.written, seq, err)
+		}
 	}
 	b.writing -= q.size
-	r.open[id-r.first] = request{}
-	for r.head < len(r.open) && r.open[r.head].deadline == 0 {
-		r.head++
-	}
-	if r.head > len(r.open)/2 {
-		n := copy(r.open, r.open[r.head:])
-		clear(r.open[n:])
-		r.open, r.first, r.head = r.open[:n], r.first+uint64(r.head), 0
-	}
-	if len(r.open) == 0 && cap(r.open) > requestsKept {
-		r.open = nil
-	}
+	r.remove(id, err != nil || q.shared)
 }
 
 // write stores a message, and calls done with its sequence.
 func (b *Broker) write(subject, header, payload []byte, done func(seq uint64, err error)) {
-	b.ask(subject, header, payload, request{handle: func(m *message.Message, err error) bool {
-		done(storedAt(m, err))
-		return true
-	}})
+	b.ask(subject, header, payload, request{stored: done})
 }
 
 // storedAt reads the answer to a write.
@@ -207,6 +212,13 @@ func storedAt(m *message.Message, err error) (uint64, error) {
 		return 0, err
 	}
 	return 0, errAnswer
+}
+
+// domainOf returns the domain that has sent an answer.
+func domainOf(answer []byte) string {
+	var a struct{ Domain string }
+	_ = json.Unmarshal(answer, &a) // an answer that cannot be read has no domain
+	return a.Domain
 }
 
 // leadingNumber returns the decimal number at the start of b, or 0.
@@ -234,13 +246,13 @@ func apiError(body []byte) error {
 
 // call sends a request to an endpoint of the API. body is nil, or is encoded as JSON. The answer is borrowed.
 func (b *Broker) call(endpoint string, body any, done func(answer []byte, err error)) {
-	b.ask([]byte(b.settings.APIPrefix+endpoint), nil, encoded(body), request{handle: func(m *message.Message, err error) bool {
-		if err != nil {
-			done(nil, err)
-		} else {
-			done(m.Payload, apiError(m.Payload))
+	b.ask([]byte(b.settings.APIPrefix+endpoint), nil, encoded(body), request{handle: func(m *message.Message, err error) error {
+		var answer []byte
+		if err == nil {
+			answer, err = m.Payload, apiError(m.Payload)
 		}
-		return true
+		done(answer, err)
+		return err
 	}})
 }
 
@@ -270,7 +282,7 @@ func (b *Broker) fetch(stream string, r api.MsgGetRequest, each func(seq uint64,
 	b.fetches++
 	r.MaxBytes = fetchBytes
 	previous := uint64(0)
-	b.ask([]byte(b.settings.APIPrefix+"DIRECT.GET."+stream), nil, encoded(&r), request{handle: func(m *message.Message, err error) bool {
+	b.ask([]byte(b.settings.APIPrefix+"DIRECT.GET."+stream), nil, encoded(&r), request{handle: func(m *message.Message, err error) error {
 		pending := uint64(0)
 		if err == nil {
 			status, text := codec.HeaderStatus(m.Header)
@@ -281,7 +293,7 @@ func (b *Broker) fetch(stream string, r api.MsgGetRequest, each func(seq uint64,
 				if seq > previous && (before == previous || previous == 0 && before < max(r.Seq, 1) || r.MultiLast != nil) {
 					previous, m.Subject = seq, subject
 					each(seq, m)
-					return false
+					return errMore
 				}
 				err = errAnswer
 			case "204":
@@ -295,7 +307,7 @@ func (b *Broker) fetch(stream string, r api.MsgGetRequest, each func(seq uint64,
 		}
 		b.fetches--
 		done(pending, err)
-		return true
+		return err
 	}})
 }
 

@@ -48,14 +48,25 @@ func (b *Broker) Retain(j *Job) {
 	}
 	j.waits++
 	b.subject = append(append(b.subject[:0], retainedPrefix...), m.Subject...)
-	b.write(b.subject, header, m.Payload, func(seq uint64, err error) {
+	b.ask(b.subject, header, m.Payload, request{shared: b.settings.Linked, stored: func(_ uint64, err error) {
 		if err != nil {
 			b.complain("store a retained message", err)
 		} else if len(m.Payload) == 0 {
-			b.deleteRetained(seq)
+			b.deleteMarker(m.Subject)
 		}
 		b.finish(j, err)
-	})
+	}})
+}
+
+// deleteMarker removes the empty message that has cleared a topic. It reads the sequence, because two linked servers without
+// domains both acknowledge the message.
+func (b *Broker) deleteMarker(subject []byte) {
+	request := api.MsgGetRequest{Seq: 1, NextFor: retainedPrefix + string(subject), Batch: 1}
+	b.fetch(retainedStream, request, func(seq uint64, m *message.Message) {
+		if len(m.Payload) == 0 {
+			b.deleteRetained(seq)
+		}
+	}, func(uint64, error) {})
 }
 
 // deleteRetained removes a message that no subscriber would get. A failure leaves it for the next attempt.

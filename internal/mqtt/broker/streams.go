@@ -36,11 +36,13 @@ type stream struct {
 // streams is the state of the broker's streams.
 type streams struct {
 	sessions, messages stream
-	retainedTTL        bool // the stream of retained messages accepts Nats-TTL
+	domain             string // of the streams, if the server has links
+	retainedTTL        bool   // the stream of retained messages accepts Nats-TTL
 
 	ready   bool    // all records have been read
 	opening bool    // the streams are being looked up
 	early   []*Link // wait for ready
+	earlyAt int64   // when the first of them has come
 	checkAt int64   // when the streams are looked up again; 0: never
 }
 
@@ -90,8 +92,24 @@ func (b *Broker) open() {
 	st.opening, st.checkAt = true, 0
 	b.openStream(&sessionsKind, func(sessions stream) {
 		b.openStream(&messagesKind, func(messages stream) {
-			b.openRetained(func() { b.adopt(sessions, messages) })
+			b.openRetained(func() { b.learnDomain(func() { b.adopt(sessions, messages) }) })
 		})
+	})
+}
+
+// learnDomain asks for the domain of the streams. A retained message crosses links, and each domain acknowledges it.
+func (b *Broker) learnDomain(then func()) {
+	if !b.settings.Linked {
+		then()
+		return
+	}
+	b.call("INFO", nil, func(answer []byte, err error) {
+		if err != nil {
+			b.opened(fmt.Errorf("INFO: %w", err))
+			return
+		}
+		b.streams.domain = domainOf(answer)
+		then()
 	})
 }
 
@@ -128,6 +146,9 @@ func (b *Broker) opened(err error) {
 		st.early = early
 		b.open()
 		return
+	case len(early) > 0 && b.comingUp(err) && b.now.Nanos-st.earlyAt < int64(b.settings.Timeout):
+		st.early, st.checkAt = early, b.now.Nanos+int64(openDelay)
+		return
 	case err != nil && err != errNoStreams && (st.ready || len(early) > 0):
 		b.complain("open the streams", err)
 	}
@@ -138,6 +159,16 @@ func (b *Broker) opened(err error) {
 			b.close(l, mqtt.ServerUnavailable, "JetStream is not available for the account")
 		}
 	}
+}
+
+// openDelay is the time between two attempts to reach a JetStream that is coming up.
+const openDelay = 50 * time.Millisecond
+
+// comingUp reports whether an error may end soon. A link may be connecting, and an account with a token gets its JetStream
+// only after its first login.
+func (b *Broker) comingUp(err error) bool {
+	return (b.settings.Local || b.settings.Linked) &&
+		(errors.Is(err, errNoResponders) || errors.Is(err, api.ErrNotEnabledForAccount) || errors.Is(err, api.ErrClusterNotAvail))
 }
 
 // suspectStreams schedules a look at the streams after a request has had no answer: an operator may have deleted one.
