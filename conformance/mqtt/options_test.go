@@ -26,8 +26,10 @@ func TestAckWait(t *testing.T) {
 				return
 			}
 			repeated, release := "PUBLISH "+name+" q2 dup: m", fmt.Sprint("PUBREL ", id)
-			if c.expect(repeated).id != id || c.expect(repeated).id != id {
-				t.Fatal("a repetition has another id")
+			for range 2 {
+				if c.expect(repeated).id != id {
+					t.Fatal("a repetition has another id")
+				}
 			}
 			c.send(pubRec(id))
 			for got := c.read().text; got != release; got = c.read().text {

@@ -48,6 +48,8 @@
 //	              $MQTT.<id>.push.<key>        republished entries; the server with the connection listens
 //	$MQTT_rmsgs   $MQTT.rmsgs.<subject>        retained messages, in the layout of nats-server
 //
+// The streams republish only after a server with links has opened them.
+//
 // If nats-server has made $MQTT_sess or $MQTT_msgs, they stay untouched, and the names are $MQTT_peregrine_sess
 // and $MQTT_peregrine_msgs.
 //
