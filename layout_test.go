@@ -143,6 +143,7 @@ var edges = map[string]string{
 	"internal/mqtt/message → codec/mqtt":           "properties",
 	"internal/mqtt/message → internal/mqtt/topic":  "topics of subjects",
 	"internal/mqtt/topic → codec/mqtt":             "checks strings",
+	"internal/mqtt/topic → sublist":                "its tests compare the matching of subjects with that of topics",
 
 	"internal/sim → internal/sim/load":         "the clients of a run",
 	"internal/sim → internal/sim/node":         "the machines of a run",
