@@ -143,7 +143,6 @@ var edges = map[string]string{
 	"internal/mqtt/message → codec/mqtt":           "properties",
 	"internal/mqtt/message → internal/mqtt/topic":  "topics of subjects",
 	"internal/mqtt/topic → codec/mqtt":             "checks strings",
-	"internal/mqtt/topic → sublist":                "its tests compare the matching of subjects with that of topics",
 
 	"internal/sim → internal/sim/load":         "the clients of a run",
 	"internal/sim → internal/sim/node":         "the machines of a run",
@@ -686,6 +685,7 @@ var edges = map[string]string{
 
 // testEdges lists imports that only the tests of a package may have.
 var testEdges = map[string]string{
+	"internal/mqtt/topic → sublist":    "compares the matching of subjects with that of topics",
 	"cmd/peregrine → jetstream/engine": "creates directories for the tests of the sub-command store",
 
 	"account/claimstore → " + jwt: "creates the tokens to store",
