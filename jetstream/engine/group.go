@@ -233,6 +233,14 @@ func (g *Group) Readable() bool { return g.Committed() && g.raft.Current() }
 
 // SetApp sets the application. If the group leads already, SetApp calls Lead.
 func (g *Group) SetApp(app GroupApp) {
+	if g.app == (unserved{}) && g.raft != nil {
+		for _, f := range g.raft.Status().Followers {
+			if f.Snapshot { // nobody has heard the request, so raft has to repeat it
+				g.raft.SnapshotSent(f.Replica, false)
+				g.stream.shard.bell.ring()
+			}
+		}
+	}
 	g.app = app
 	if g.leads && g.err == nil {
 		app.Lead(g.term)
