@@ -80,7 +80,7 @@ var covered = []string{
 }
 
 // failuresMax is the number of failures after which no further seed begins.
-const failuresMax = 5
+const failuresMax = 10
 
 // runSeeds runs n seeds on all processors, and returns the sums of their counts.
 func runSeeds(t *testing.T, first, n uint64) map[string]int {

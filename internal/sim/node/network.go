@@ -84,7 +84,9 @@ type packet struct {
 
 // NewNetwork returns a network without nodes.
 func NewNetwork(s *virtual.Scheduler) *Network {
-	return &Network{s: s, random: s.Random("links"), cuts: map[direction]int{}, dialing: map[pair]bool{}, shadows: shadows{}}
+	n := &Network{s: s, random: s.Random("links"), cuts: map[direction]int{}, dialing: map[pair]bool{}, shadows: shadows{}}
+	s.Explain = n.recordGroups
+	return n
 }
 
 func (n *Network) passes(from, to *Node) bool { return n.cuts[direction{from, to}] == 0 }

@@ -28,6 +28,10 @@ type Settings struct {
 
 // Draw returns random settings.
 func Draw(r virtual.Random, servers int) Settings {
+	logSizes := []int64{3, 8, 64}
+	if servers > 1 {
+		logSizes = []int64{3, 16, 64, 64, 64} // a full log counts as a fault of a cluster
+	}
 	return Settings{
 		Servers:      servers,
 		SyncInterval: virtual.Pick(r, 0, 0, 0, 20*time.Millisecond, 2*time.Second),
@@ -37,7 +41,7 @@ func Draw(r virtual.Random, servers int) Settings {
 		Cipher:       virtual.Pick(r, store.NoCipher, store.NoCipher, store.NoCipher, store.AES, store.ChaCha),
 		BufferedMsgs: virtual.Pick[int64](r, 8, 64, 100_000),
 		Segment:      virtual.Pick[int64](r, 32<<10, 64<<10, 256<<10),
-		LogSegments:  virtual.Pick[int64](r, 3, 8, 64),
+		LogSegments:  virtual.Pick(r, logSizes...),
 		Block:        virtual.Pick(r, 8<<10, 64<<10, 0),
 		Chunk:        virtual.Pick(r, 2<<10, 16<<10, 0),
 		Cache:        virtual.Pick(r, 1, 32<<10, 0),

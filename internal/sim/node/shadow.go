@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -55,6 +56,10 @@ func (p *process) compareReplicas(shard int) {
 	if p.dead || p.engine == nil {
 		return
 	}
+	if n := p.node; p.engine.Log().Full() && !n.disturbed.contain(n.s.Now()+int64(RecoveryTime)) {
+		n.s.Count("full log") // followers refuse entries then, and leaders give up changes after a while
+		n.disturb(time.Second)
+	}
 	p.engine.Shards()[shard].Streams(func(st *engine.StreamAsset) {
 		g := st.Group()
 		switch {
@@ -100,12 +105,33 @@ func (p *process) compareReplica(g *engine.Group) {
 	}
 }
 
+// recordGroups records the state of all replicas.
+func (n *Network) recordGroups() {
+	for _, node := range n.nodes {
+		if node.process == nil || node.process.engine == nil {
+			continue
+		}
+		for _, shard := range node.process.engine.Shards() {
+			shard.Streams(func(st *engine.StreamAsset) {
+				if g := st.Group(); g != nil && g.Raft() != nil {
+					_, name, _ := strings.Cut(string(st.Meta()), `"name":`)
+					name, _, _ = strings.Cut(name, ",")
+					n.s.Record(node.name+" replica", fmt.Sprintf("%s %+v, log full %t", name, g.Raft().Status(), shard.Full()))
+				}
+			})
+		}
+	}
+}
+
 // describe returns the state of a stream without the content of its messages. It reads no file.
 func describe(st *engine.StreamAsset) string {
 	var b strings.Builder
 	first, last := st.Messages.Bounds()
 	msgs, size := st.Messages.Held()
-	fmt.Fprintf(&b, "configuration %x, sequences %d to %d, %d messages, %d bytes", xxhash.Sum64(st.Meta()), first, last, msgs, size)
+	if bytes.Contains(st.Meta(), []byte(`"revision"`)) { // founders may differ until the first leader has written it
+		fmt.Fprintf(&b, "configuration %x, ", xxhash.Sum64(st.Meta()))
+	}
+	fmt.Fprintf(&b, "sequences %d to %d, %d messages, %d bytes", first, last, msgs, size)
 	st.Consumers(func(c *engine.ConsumerAsset) {
 		pending := uint64(0)
 		for _, m := range c.State.AllPending(nil) {

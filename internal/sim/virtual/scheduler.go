@@ -23,6 +23,8 @@ type Scheduler struct {
 	Trace io.Writer
 	// Counts has the number of times that something has happened, by its name.
 	Counts map[string]int
+	// Explain, if set, is called at a failure of a run with a trace. It records the state of the servers.
+	Explain func()
 	// Progress is for a watchdog on another goroutine.
 	Progress Progress
 
@@ -87,6 +89,9 @@ func (s *Scheduler) Run(main func()) *Failure {
 			s.advance()
 		}
 	})
+	if s.failure != nil && s.Trace != nil && s.Explain != nil {
+		s.guarded(s.Explain)
+	}
 	for _, t := range slices.Clone(s.tasks) {
 		t.stop()
 	}
