@@ -26,14 +26,13 @@ type Account struct {
 	m      *Controller
 	shared *directory.Account
 
-	streams  map[string]*stream         // served
-	changing map[string]*stream         // being created, changed or deleted
-	offline  map[string]*replica.Stored // cannot be served
-	configs  api.StreamSet              // of all three, for the rules
-	reserved reservation
-	restores map[assignment.ID]*transfer.Restore // that this member of a cluster receives; may be nil
-	// consumers counts the consumers of the streams that this server leads, by tier. It is nil after a change.
-	consumers *[api.MaxReplicas]int
+	streams   map[string]*stream         // served
+	changing  map[string]*stream         // being created, changed or deleted
+	offline   map[string]*replica.Stored // cannot be served
+	configs   api.StreamSet              // of all three, for the rules
+	reserved  reservation
+	restores  map[assignment.ID]*transfer.Restore // that this member of a cluster receives; may be nil
+	consumers consumerCount                       // only in a cluster
 
 	recovering     []func(error) // callers of Enable that wait for recoverAll; nil if it is not running
 	unsubscribeAPI func()        // nil if the API is not subscribed

@@ -65,7 +65,9 @@ func (a *Account) led(name string) *host.Stream {
 
 // changeConsumers returns the consumers of an existing stream, for a change.
 func (a *Account) changeConsumers(stream string) *api.ConsumerSet {
-	a.consumers = nil
+	if a.m.node != nil {
+		a.consumers.change(stream)
+	}
 	return a.configs.ConsumerSet(stream)
 }
 

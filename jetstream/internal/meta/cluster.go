@@ -130,7 +130,7 @@ func (a *Account) adopt(name string) {
 		a.reserve(s.Config, s.Created, s.Unsupported)
 	case old != nil:
 		a.release(old)
-		a.consumers = nil
+		a.consumers.change(name)
 	}
 }
 
@@ -183,21 +183,6 @@ func (a *Account) refuseNotLed(r *Request, name string) {
 	default:
 		r.Fail(api.ErrClusterNotLeader.Err())
 	}
-}
-
-// localUsage returns the part of the account's usage that this server has.
-func (a *Account) localUsage() directory.Usage {
-	if a.consumers == nil {
-		a.consumers = new([api.MaxReplicas]int)
-		for _, name := range a.configs.Names() {
-			a.consumers[directory.TierOf(a.configs.Stream(name).Replicas)] += a.configs.ConsumerSet(name).Count()
-		}
-	}
-	u := a.shared.LocalUsage()
-	for i, n := range a.consumers {
-		u.Tiers[i].Consumers = n
-	}
-	return u
 }
 
 // Enabled implements metagroup.Owner.

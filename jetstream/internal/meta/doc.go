@@ -15,13 +15,16 @@
 // only the methods that say "any goroutine", which queue work. The controller touches no stream
 // itself: it gives commands to package host, and their callbacks return to the controller.
 //
-//	request ─▶ check the rules ─▶ reserve name and room ─▶ Commit ─▶ command to the shard ─▶ answer
-//	                                        ▲────── refused ─┘
+//	request ─▶ check the rules ─▶ reserve name and room ─▶ executor ─▶ answer
+//	                                        ▲─────── refused ─┘
+//
+// The executor of a single server calls Commit and then gives a command to the shard. In a cluster, only the meta leader
+// decides, and its executor proposes to the meta group; see cluster.go and package metagroup.
 //
 // # Invariants
 //
 //	I1 Streams of one account do not overlap. The controller alone creates and updates them, and the
 //	   rules see every change that is under way.
-//	I2 No shard hears of a change before Commit has confirmed it.
+//	I2 No shard hears of a change before it is committed.
 //	I3 The requests that wait are bounded. Their clients are not read at the limit.
 package meta
