@@ -85,6 +85,9 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 		Import: infoRule(c.Import), Export: infoRule(c.Export),
 	}
 	info.Host = c.Host
+	if o.replicates() {
+		info.Domain = o.domain()
+	}
 	r := cluster.RouteOptions{
 		MeshOptions: cluster.MeshOptions{
 			Self: info, Name: o.ClusterName, Dynamic: c.Name == "", User: c.User, Password: c.Password, Routes: c.Routes, PoolSize: c.PoolSize,

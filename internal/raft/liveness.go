@@ -168,6 +168,12 @@ func (l *Liveness) Step(now time.Duration) (next time.Duration) {
 		l.started, l.progressAt, l.beatAt = true, now, now
 	}
 	l.stuck = now-l.progressAt >= l.options.Stuck
+	if late := now - l.beatAt; late > l.options.Heartbeat {
+		// This process did not run, and heartbeats may wait in its sockets. A pause of a whole machine then causes no election.
+		for _, c := range l.peers {
+			c.heardAt = min(c.heardAt+late, now)
+		}
+	}
 	all := now >= l.beatAt
 	if all {
 		l.beatAt = now + l.options.Heartbeat

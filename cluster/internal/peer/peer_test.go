@@ -259,6 +259,7 @@ func TestRouteToAnotherJetStreamIsRefused(t *testing.T) {
 	c := start(t, setup{noLanes: true, change: other})
 	d := start(t, server(2, to("", c)))
 	c.awaitLog("runs the JetStream of nats-server")
+	start(t, server(3, to("", a), func(o *route.Options) { o.Self.Domain = "other" })).awaitLog("need the same domain")
 	if a.network.Census().Routed+d.network.Census().Routed != 2 {
 		t.Error("a route stays")
 	}

@@ -23,8 +23,12 @@ func (r *Routes) announceLanes(o *Options) {
 // foreignStreams returns why a server cannot be in one cluster with this one, or "". Two kinds of JetStream
 // would both store each message and answer each request.
 func (m *Mesh) foreignStreams(i *wire.RouteInfo) string {
-	if m.self.PeerProtocol == 0 || !i.JetStream || i.PeerProtocol != 0 {
+	switch {
+	case m.self.PeerProtocol == 0 || !i.JetStream || i.PeerProtocol != 0 && i.Domain == m.self.Domain:
 		return ""
+	case i.PeerProtocol != 0:
+		return fmt.Sprintf("Rejecting route, server %q has the JetStream domain %q and server %q has %q: the servers of a cluster need the same domain",
+			i.Name, i.Domain, m.self.Name, m.self.Domain)
 	}
 	return fmt.Sprintf("Rejecting route, server %q runs the JetStream of nats-server, which cannot share a cluster with that of Peregrine: "+
 		"turn JetStream off on that server, or give each kind a cluster and a domain of its own and connect them as leaf nodes", i.Name)
