@@ -327,6 +327,11 @@ type frozenContent struct {
 
 func (c *groupContent) freeze() *frozenContent {
 	f := &frozenContent{meta: c.meta, erasures: c.erasures, keys: make([]uint64, len(c.consumers)), metas: make([][]byte, len(c.consumers))}
+	size := 0
+	for _, x := range c.consumers {
+		size += 24 + 20*x.State.NumPending() // about the size of its record
+	}
+	f.rest = make([]byte, 0, size+128)
 	var state []byte
 	for i, x := range c.consumers {
 		var kind uint8

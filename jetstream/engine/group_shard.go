@@ -254,6 +254,11 @@ func (r *groups) recycle(b []byte) {
 // age frees memory of a group when trim visits its stream.
 func (g *Group) age(now int64) {
 	g.content.ids.expire(now)
+	if !g.leads && g.long == nil {
+		for _, c := range g.content.consumers {
+			c.State.Shrink()
+		}
+	}
 	if len(g.flights) == 0 {
 		g.flights = nil
 	}

@@ -286,3 +286,28 @@ func (c *cluster) anyEvent(groups int) {
 		}
 	}
 }
+
+func TestBrokenSnapshotLeavesTheOldState(t *testing.T) {
+	storagesWith(t, forgetful, func(t *testing.T, c *cluster) {
+		c.commit(1, c.publish(10, 100))
+		old, m := c.agree(1), c.follower(1)
+		m.n.isolate(true)
+		c.commit(1, func(g *Group) { must(t, g.Stream().Messages.Remove(2)); c.publish(50, 1000)(g) })
+		c.slow = true
+		m.n.isolate(false)
+		c.until("a snapshot", func() bool { return len(c.transfers) > 0 && c.transfers[0].snapshot != nil })
+		for c.slow, c.moved = false, 0; c.moved < 25_000; {
+			c.step()
+		}
+		if m.g.Committed() || dumpGroup(t, m.g) == old {
+			t.Fatal("half of a snapshot counts as committed state, or has changed nothing")
+		}
+		m.n.isolate(true)
+		c.until("a reload", func() bool { return m.replaced > 0 })
+		if got := dumpGroup(t, m.g); got != old || !m.g.Committed() {
+			t.Fatal(difference(old, got))
+		}
+		m.n.isolate(false)
+		c.agree(1)
+	})
+}

@@ -453,3 +453,24 @@ func FuzzGroupEntry(f *testing.F) {
 		}
 	})
 }
+
+// G1: news from raft release nothing that a majority does not have on disk.
+func TestGroupWaitsForTheDisksOfAMajority(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	c.create(1)
+	m := c.commit(1, c.publish(1, 10))
+	for _, n := range c.nodes {
+		n.frozen = n != m.n
+	}
+	safe := m.g.Safe()
+	m.write(func(g *Group) {
+		c.publish(1, 10)(g)
+		_, err := g.Raft().Confirm()
+		must(t, err)
+	})
+	if c.run(300 * time.Millisecond); m.confirmed == 0 || m.g.Safe() != safe {
+		t.Fatalf("round %d is confirmed; safe %d after %d", m.confirmed, m.g.Safe(), safe)
+	}
+	c.nodes[int(m.n.id)%3].frozen = false
+	c.until("the commit", func() bool { return m.g.Safe() == m.g.Mark() })
+}

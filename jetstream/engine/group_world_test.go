@@ -63,6 +63,7 @@ type member struct {
 	told      []string
 	replaced  int
 	snapshots int
+	confirmed raft.Round
 	stopped   error
 }
 
@@ -413,7 +414,8 @@ func (m *member) Lead(raft.Term) {
 	m.verify("its promotion")
 }
 
-func (m *member) Release(safe Mark, _ raft.Round) {
+func (m *member) Release(safe Mark, confirmed raft.Round) {
+	m.confirmed = confirmed
 	for ; len(m.held) > 0 && m.held[0].mark <= safe; m.held = m.held[1:] {
 		m.choose(m.held[0].index, m.held[0].dump)
 		m.history().acked = max(m.history().acked, m.held[0].index)

@@ -96,7 +96,7 @@ func (s *Shard) start(a *asset) {
 		j = a.store.job()
 	}
 	if j == nil {
-		if going {
+		if going && (g == nil || g.content.live) { // else the group reloads
 			s.wait(a)
 		}
 		return

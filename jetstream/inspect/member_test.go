@@ -1,0 +1,40 @@
+package inspect
+
+import (
+	"archive/zip"
+	"bytes"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	"peregrine/jetstream/store"
+	"peregrine/vfs"
+)
+
+// The directory of a cluster's member has two replicas in files and one in memory.
+func TestMember(t *testing.T) {
+	archive, err := zip.OpenReader("../engine/testdata/v2.zip")
+	must(t, err)
+	defer archive.Close()
+	disk, segment, at := vfs.NewMem(), "", 0
+	for _, f := range archive.File {
+		data, err := fs.ReadFile(archive, f.Name)
+		must(t, err)
+		must(t, disk.MkdirAll(path.Dir(f.Name)))
+		must(t, vfs.WriteFile(disk, f.Name, data))
+		if i := bytes.Index(data, []byte("id-")); i >= 0 && strings.HasPrefix(f.Name, "log/") {
+			segment, at = f.Name, i
+		}
+	}
+	r := check(t, disk, Options{})
+	if o := r.Opened; r.Severity() > store.Note || o.Replicas != 3 || o.Consumers < 3 || o.Messages < 6 {
+		t.Fatalf("%+v, findings %+v", o, r.Findings)
+	}
+	must(t, disk.FlipBit(segment, int64(at)*8))
+	r = check(t, disk, Options{})
+	if !slices.ContainsFunc(r.Findings, func(f Finding) bool { return strings.Contains(f.Text, "cannot take part in its group") }) {
+		t.Fatalf("after damage of the log: %+v", r.Findings)
+	}
+}
