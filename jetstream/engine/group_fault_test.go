@@ -11,6 +11,7 @@ import (
 
 	"peregrine/internal/raft"
 	"peregrine/internal/seeds"
+	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
@@ -263,4 +264,46 @@ func TestGroupWithoutQuorumFreesTheLog(t *testing.T) {
 	}
 	n.isolate(false)
 	c.agree(1)
+}
+
+// Each server leads a group and follows two, and all logs are full. No leader has to give up its changes.
+func TestFullLogsDoNotBlockEachOther(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) {
+		c.options.Log = commitlog.Options{SettleAfter: -1}
+		c.options.RoomBytes, c.stream, c.history = new(int64(32<<20)), StreamOptions{}, nil
+	})
+	var leaders []*member
+	for id := range raft.GroupID(3) {
+		c.create(id + 1)
+		leaders = append(leaders, c.leader(id+1))
+	}
+	// Each leader fills its own log before any entry reaches a follower.
+	size := int(c.nodes[0].e.options.Log.LiveBytesMax)
+	for _, m := range leaders {
+		m.n.deaf = true
+	}
+	for _, m := range leaders {
+		m.write(func(g *Group) { c.publish(1, 100)(g) })
+		m.n.do(func() {
+			m.n.s.CreateStream(nil, StreamOptions{}, func(st *StreamAsset, _ error) {
+				for range size / 10_000 {
+					st.Messages.Append(&store.Message{Subject: []byte("s"), Payload: make([]byte, 11_000)})
+				}
+			})
+		})
+	}
+	c.run(10 * time.Millisecond)
+	for _, n := range c.nodes {
+		if !n.e.log.Full() {
+			t.Fatalf("the log of node %d is not full", n.id)
+		}
+		n.deaf = false
+		n.s.Ring()
+	}
+	c.run(2 * time.Duration(fullPatience))
+	for _, m := range leaders {
+		if c.agree(m.g.Spec().Group); m.replaced > 0 {
+			t.Errorf("node %d has reloaded", m.n.id)
+		}
+	}
 }

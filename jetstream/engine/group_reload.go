@@ -78,7 +78,7 @@ func (l *groupLog) Append(head, body []byte) raft.Mark {
 	}
 	s.add(st.owner, kind, head, body)
 	st.marked, s.groups.marked = s.mark, s.mark
-	if s.failed == nil {
+	if s.countRecord(len(head) + len(body)); s.failed == nil {
 		s.groups.unplaced = append(s.groups.unplaced, unplaced{g, s.mark})
 	}
 	return raft.Mark(s.mark)

@@ -6,6 +6,7 @@ import (
 
 	"peregrine/internal/raft"
 	"peregrine/jetstream/commitlog"
+	"peregrine/vfs"
 )
 
 // Replication connects a shard with the raft shard of its groups.
@@ -28,6 +29,8 @@ type groups struct {
 	dirty, spare []*Group   // groups with work for the next advance
 	unplaced     []unplaced // records that the log has not taken, oldest first
 	marked       Mark       // of the newest record of a group
+	overdraft    int64      // bytes of records since the log is full
+	urgent       Mark       // of the newest record that may go to a full log
 	unraised     []func()   // creations that wait for the version of the directory
 	buffers      [][]byte   // for entries
 	scratch      []byte
@@ -151,7 +154,7 @@ func (s *Shard) receive(now int64) {
 	}
 	s.advanceGroups(now)
 	r.Raft.Synced(raft.Mark(s.synced))
-	r.Raft.SetFull(s.Full())
+	r.Raft.SetFull(s.fullForGroups())
 	if r.Receive != nil && !s.closing {
 		r.Receive()
 	}
@@ -218,19 +221,64 @@ func (r *groups) place(b *commitlog.Batch, handed Mark) {
 			u.group.journal.positions = append(u.group.journal.positions, b.Position(int(u.mark-handed-1)))
 		}
 	}
+	if b.Urgent {
+		r.overdraft += vfs.BlockSize // its padding
+	}
 	rest := copy(r.unplaced, r.unplaced[n:])
 	clear(r.unplaced[rest:])
 	r.unplaced = r.unplaced[:rest]
 }
 
-// blocked reports whether the checkpoint of a group waits for records that the log has not taken.
-func (r *groups) blocked(handed Mark) bool {
+// A full log stops the leaders of a server, but its followers go on for a while. Otherwise two full
+// servers would block each other: the checkpoint that frees one log waits for a commit by the other.
+const (
+	overdraftMin, overdraftMax = 256 << 10, 16 << 20
+	overdraftPart              = 32 // of Options.RoomBytes, for all shards
+)
+
+// mayOverdraw reports whether the records of groups may still go to a full log.
+func (s *Shard) mayOverdraw() bool {
+	e := s.engine
+	most := max(e.room.bytes.Load()/overdraftPart, overdraftMin)
+	if segment := e.options.Log.SegmentBytesMax; e.options.RoomBytes == nil && segment > 0 {
+		most = segment // half of the log's reserve for urgent batches, which checkpoints need
+	}
+	return s.groups.overdraft < min(most/int64(len(e.shards)), overdraftMax)
+}
+
+// countRecord counts the newest record of the shard, which belongs to a group.
+func (s *Shard) countRecord(size int) {
+	r := &s.groups
+	if s.refused || s.relief {
+		if !s.mayOverdraw() {
+			r.Raft.SetFull(true)
+			return
+		}
+		r.overdraft += int64(size)
+	}
+	r.urgent = s.mark
+}
+
+// fullForGroups reports whether followers must drop entries, which their leaders repeat later.
+func (s *Shard) fullForGroups() bool {
+	if !s.refused && !s.relief {
+		s.groups.overdraft = 0
+	}
+	return !s.mayOverdraw() || s.disk.holding || s.unhanded() > overdraftMax || s.crowded()
+}
+
+// groupsBlocked reports whether the records of groups that the log has not taken are urgent.
+func (s *Shard) groupsBlocked() bool {
+	r := &s.groups
+	if len(r.unplaced) == 0 {
+		return false
+	}
 	for _, g := range r.dirty {
-		if g.captured != nil && g.stream.marked > handed {
+		if g.captured != nil && g.stream.marked > s.handed {
 			return true
 		}
 	}
-	return false
+	return s.handed < r.urgent && s.engine.log.Full()
 }
 
 // buffer returns memory for an entry, so that an idle group has none.

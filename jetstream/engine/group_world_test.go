@@ -50,6 +50,7 @@ type node struct {
 	report   *Report
 	inbox    []func(*raft.Shard)
 	cut      bool // from all other nodes
+	deaf     bool // its messages wait
 	frozen   bool // its disk does nothing
 	work     []func()
 	replicas map[raft.GroupID]*member
@@ -120,6 +121,9 @@ func (n *node) open() {
 	n.e, n.s, n.report, n.inbox, n.work, n.replicas = e, e.shards[0], report, nil, nil, map[raft.GroupID]*member{}
 	n.s.app, n.actor = n, n.s.actor()
 	n.s.Replicate(Replication{Raft: r, Receive: func() {
+		if n.deaf {
+			return
+		}
 		for _, f := range n.inbox {
 			f(r)
 		}

@@ -389,7 +389,7 @@ func (s *Shard) flush() {
 // blocked reports whether a checkpoint, or the catalog, waits until the log has
 // taken records.
 func (s *Shard) blocked() bool {
-	if s.engine.snapshotWaits.Load() && s.noted > s.handed || s.groups.blocked(s.handed) {
+	if s.engine.snapshotWaits.Load() && s.noted > s.handed || s.groupsBlocked() {
 		return true
 	}
 	for _, list := range [][]*asset{s.waiting, s.due} {

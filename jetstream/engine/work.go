@@ -76,7 +76,7 @@ func (s *Shard) start(a *asset) {
 		}
 	}
 	if a.want && !going {
-		if a.marked > s.handed {
+		if a.marked > s.handed && g == nil { // the checkpoint of a group replaces these records, too
 			s.wait(a)
 			return
 		}
@@ -86,7 +86,7 @@ func (s *Shard) start(a *asset) {
 	}
 	j := a.store.job()
 	if j == nil && !going && a.store.stale() {
-		if a.marked > s.handed {
+		if a.marked > s.handed && g == nil {
 			a.want = true
 			s.wait(a)
 			return
