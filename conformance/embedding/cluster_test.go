@@ -27,6 +27,7 @@ type trio struct {
 	servers [3]*peregrine.Server
 	// settings are added to the block jetstream of each server, and extra to the top of its configuration.
 	settings, extra [3]string
+	routes          string // to further servers, each followed by a comma
 
 	mu  sync.Mutex // guards log
 	log strings.Builder
@@ -58,8 +59,8 @@ func (c *trio) config(i int) string {
 	return c.extra[i] + "\n" + fmt.Sprintf(`server_name: n%d
 		listen: 127.0.0.1:-1
 		jetstream { store_dir: %q, max_file_store: 256MB, max_memory_store: 64MB, %s }
-		cluster { name: C, listen: 127.0.0.1:%d, routes: [nats://127.0.0.1:%d, nats://127.0.0.1:%d, nats://127.0.0.1:%d] }`,
-		i, c.dirs[i], c.settings[i], c.ports[i], c.ports[0], c.ports[1], c.ports[2])
+		cluster { name: C, listen: 127.0.0.1:%d, routes: [%snats://127.0.0.1:%d, nats://127.0.0.1:%d, nats://127.0.0.1:%d] }`,
+		i, c.dirs[i], c.settings[i], c.ports[i], c.routes, c.ports[0], c.ports[1], c.ports[2])
 }
 
 // prefixed writes the log of one server.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"peregrine"
 )
 
 // fingerprint lists the files below dir with their sizes and times.
@@ -82,9 +84,11 @@ type reply struct {
 	Deliver            string `json:"deliver_subject"`
 }
 
-func (c *trio) user(i int, name string) user {
+func (c *trio) user(i int, name string) user { return c.userOf(c.servers[i], name) }
+
+func (c *trio) userOf(s *peregrine.Server, name string) user {
 	c.t.Helper()
-	nc, err := nats.Connect("", nats.InProcessServer(c.servers[i]), nats.UserInfo(name, "p"), nats.NoReconnect())
+	nc, err := nats.Connect("", nats.InProcessServer(s), nats.UserInfo(name, "p"), nats.NoReconnect())
 	if err != nil {
 		c.t.Fatal(err)
 	}
