@@ -405,6 +405,7 @@ var edges = map[string]string{
 	"jetstream/internal/meta → jetstream/internal/transfer":   "snapshots and restores",
 	"jetstream/internal/meta → sublist":                       "finds subjects that overlap",
 
+	"jetstream/internal/host → jetstream/internal/nanos":      "times that do not overflow",
 	"jetstream/internal/host → internal/peers":                "ids of servers",
 	"jetstream/internal/host → internal/raft":                 "ids and state of the replicas of a group",
 	"jetstream/internal/host → jetstream/internal/assignment": "the wanted members and configuration of a stream",
@@ -685,6 +686,9 @@ var edges = map[string]string{
 
 // testEdges lists imports that only the tests of a package may have.
 var testEdges = map[string]string{
+	"jetstream/internal/forward → internal/raft":                "ids of members",
+	"jetstream/internal/forward → jetstream/internal/directory": "the account of a request",
+
 	"internal/mqtt/topic → sublist":    "compares the matching of subjects with that of topics",
 	"cmd/peregrine → jetstream/engine": "creates directories for the tests of the sub-command store",
 

@@ -33,6 +33,10 @@ type member struct {
 	node     *metagroup.Node
 	router   *forward.Router
 	routing  stepper // runs the router
+
+	metaGroup *host.MetaGroup
+	started   time.Time
+	cache     reportCache
 }
 
 // clusterOf returns nil for a single server.
@@ -63,7 +67,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 	if err != nil {
 		return nil, err
 	}
-	m := &member{Cluster: cluster, js: js, identity: file}
+	m := &member{Cluster: cluster, js: js, identity: file, started: js.env.Time()}
 	id, log, shards := file.Identity(), js.engine.Log(), js.engine.Shards()
 	m.fabric, err = fabric.New(fabric.Options{
 		Network: cluster.Network, Name: js.options.ServerName, Cluster: id.Cluster, Shards: len(shards), Known: id.Known,
@@ -90,9 +94,10 @@ func (m *member) start(stored []*replica.Stored) {
 		Shards: js.shards, Directory: js.directory, View: view, Receivers: js.front, Peer: m.fabric.Peer,
 		SendSnapshot: m.mover.Send,
 	}, stored)
+	m.metaGroup = m.host.MetaGroup()
 	m.node = metagroup.New(metagroup.Config{
 		Env: js.env, Clock: js.run.monotonic, Do: js.controller.Do, Network: m.fabric, Cluster: m.Cluster, File: m.identity, View: view,
-		Group: m.host.MetaGroup(), Host: m.host, LoadAccount: m.LoadAccount, UniqueTag: js.options.UniqueTag, MaxHAAssets: js.options.MaxHAAssets,
+		Group: m.metaGroup, Host: m.host, LoadAccount: m.LoadAccount, UniqueTag: js.options.UniqueTag, MaxHAAssets: js.options.MaxHAAssets,
 	})
 	js.controller.Attach(js.shards, js.front, nil)
 	js.controller.Join(m.node)
@@ -108,7 +113,7 @@ func (m *member) start(stored []*replica.Stored) {
 func (m *member) startRouter(view *assignment.View) {
 	js := m.js
 	m.router = js.front.Join(forward.Config{
-		Env: js.env, Clock: js.run.monotonic, Network: m.fabric, View: view, Sync: m.node.Sync,
+		Env: js.env, Clock: js.run.monotonic, Network: m.fabric, View: view, Sync: m.node.Sync, Current: m.currentOn,
 		Prepare: func(c *call.Call) bool { return c.Prepare(js.health) },
 		Wake:    func() { m.routing.wake() }, RequestsMax: js.options.RequestsMax, BytesMax: js.requestBytes(),
 	}, js.directory, m.LoadAccount)

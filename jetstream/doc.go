@@ -6,6 +6,7 @@
 // The parts lie below internal/. The folder of a file says which goroutine runs it:
 //
 //	front     the loops: take a message and find who answers it
+//	forward   the router, in a cluster: brings a request to its leader, and the answer back
 //	meta      the controller: which streams exist, and on which shard
 //	host      a shard: its turns, and the order of each stream's work
 //	leader    a shard: the rules of a stream at work, its consumers and sources

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"peregrine/jetstream/internal/health"
+	"peregrine/jetstream/internal/host"
 )
 
 // Trouble is a health error of JetStream, or the report that something does not exist.
@@ -18,6 +19,9 @@ type Trouble struct {
 func (js *JetStream) Troubles(account, stream, consumer string) (list []Trouble) {
 	if failure := js.health.Failure(); failure != "" {
 		return []Trouble{{Text: failure}}
+	}
+	if js.member != nil {
+		list = js.member.troubles(account, stream)
 	}
 	for _, e := range js.health.Errors(health.Name{Account: account, Stream: stream, Consumer: consumer}) {
 		list = append(list, Trouble{Account: e.Account, Stream: e.Stream, Consumer: e.Consumer, Text: e.Text})
@@ -46,7 +50,7 @@ func (js *JetStream) missing(account, stream, consumer string) string {
 	switch s := a.Stream([]byte(stream)); {
 	case s == nil && !ask(js, func(answer func(bool)) { answer(js.controller.Offline(account, stream)) }):
 		return fmt.Sprintf("JetStream stream %q not found on account %q", stream, account)
-	case s != nil && consumer != "" && s.Consumer([]byte(consumer)) == nil:
+	case s != nil && consumer != "" && s.Consumer([]byte(consumer)) == nil && !js.member.hasCopied(host.Of(s), consumer):
 		return fmt.Sprintf("JetStream consumer %q not found for stream %q on account %q", consumer, stream, account)
 	}
 	return ""

@@ -80,23 +80,39 @@ func (js *JetStream) Names() []string {
 // Totals returns the figures of the whole server. It waits for each shard, so it must
 // not be called on a loop or a shard.
 func (js *JetStream) Totals() Totals {
-	return ask(js, func(answer func(Totals)) {
-		accounts := js.directory.Enabled()
-		t := Totals{Stats: Stats{Accounts: len(accounts), API: js.directory.Calls()}}
+	var t Totals
+	all := gatherSizes(js, func() []*host.Stream {
+		t.Accounts, t.API = len(js.directory.Enabled()), js.directory.Calls()
 		t.API.Level = api.APILevel
 		t.Memory, t.Storage = js.directory.Usage()
 		t.ReservedMemory, t.ReservedStorage = js.controller.Reserved()
-		var streams []*host.Stream
-		for _, a := range accounts {
-			streams = append(streams, js.controller.Streams(a.Name)...)
+		return js.allStreams()
+	})
+	for _, g := range all {
+		size := g.Led
+		if g.Copy != nil {
+			size.Messages, size.Bytes = g.Copy.State.Msgs, g.Copy.State.Bytes
 		}
-		host.Gather(streams, (*leader.Stream).Size, func(sizes []leader.Size) {
-			t.Streams = len(sizes)
-			for _, s := range sizes {
-				t.Consumers, t.Messages, t.Bytes = t.Consumers+s.Consumers, t.Messages+s.Messages, t.Bytes+s.Bytes
-			}
-			answer(t)
-		})
+		t.Streams, t.Consumers, t.Messages, t.Bytes = t.Streams+1, t.Consumers+size.Consumers, t.Messages+size.Messages, t.Bytes+size.Bytes
+	}
+	if m := js.member; m != nil {
+		t.HAAssets, t.Consumers = m.countGroups(), t.Consumers+m.countCopied(all)
+	}
+	return t
+}
+
+// allStreams returns the streams of all accounts. It runs on the controller.
+func (js *JetStream) allStreams() (streams []*host.Stream) {
+	for _, a := range js.directory.Enabled() {
+		streams = append(streams, js.controller.Streams(a.Name)...)
+	}
+	return streams
+}
+
+// gatherSizes returns the sizes of streams. choose runs on the controller.
+func gatherSizes(js *JetStream, choose func() []*host.Stream) []host.Gathered[leader.Size] {
+	return ask(js, func(answer func([]host.Gathered[leader.Size])) {
+		host.GatherMembers(choose(), false, (*leader.Stream).Size, answer)
 	})
 }
 
@@ -132,11 +148,15 @@ func (js *JetStream) Report(q ReportQuery) []AccountReport {
 }
 
 func (js *JetStream) streamReports(account string, q leader.ReportQuery) []StreamReport {
-	all := ask(js, func(answer func([]leader.Report)) { host.Gather(js.controller.Streams(account), q.Report, answer) })
+	all := ask(js, func(answer func([]host.Gathered[leader.Report])) {
+		host.GatherMembers(js.controller.Streams(account), true, q.Report, answer)
+	})
 	reports := make([]StreamReport, 0, len(all))
-	for _, r := range all {
-		if r.Name != "" { // else the stream was deleted meanwhile
-			reports = append(reports, StreamReport(r))
+	for _, g := range all {
+		if g.Leads {
+			reports = append(reports, StreamReport(g.Led))
+		} else if g.Copy != nil { // else the stream was deleted meanwhile
+			reports = append(reports, js.member.copyReport(g.Copy, q))
 		}
 	}
 	return reports

@@ -47,6 +47,9 @@ func (js *JetStream) Survey() *survey.JetStream {
 		answer(l)
 	})
 	s.MemoryReserved, s.StorageReserved, s.Streams = int64(l.memory), int64(l.storage), js.surveyStreams(l.streams)
+	if js.member != nil {
+		js.member.completeSurvey(s)
+	}
 	return s
 }
 
@@ -60,8 +63,12 @@ func (js *JetStream) surveyStreams(left []*host.Stream) []survey.Stream {
 		}
 		piece := left[:n]
 		left = left[n:]
-		for _, s := range ask(js, func(answer func([]survey.Stream)) { host.Gather(piece, (*leader.Stream).Survey, answer) }) {
-			if s.Name != "" { // else the stream was deleted meanwhile
+		for _, g := range ask(js, func(answer func([]host.Gathered[survey.Stream])) {
+			host.GatherMembers(piece, true, (*leader.Stream).Survey, answer)
+		}) {
+			if g.Copy != nil {
+				all = append(all, surveyCopy(g.Copy))
+			} else if s := g.Led; g.Leads { // else the stream was deleted meanwhile
 				slices.SortFunc(s.Consumers, func(a, b survey.Consumer) int { return cmp.Compare(a.Name, b.Name) })
 				all = append(all, s)
 			}

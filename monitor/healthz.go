@@ -143,6 +143,12 @@ func (m *Monitor) health(r *healthzRequest) (code int, errs []healthError) {
 	if r.ServerOnly || js == nil || r.Enabled || r.EnabledOnly {
 		return http.StatusOK, nil
 	}
+	if member := memberOf(js); member != nil && r.MetaOnly {
+		if text := member.MetaTrouble(); text != "" {
+			return one(http.StatusServiceUnavailable, healthJetStream, text)
+		}
+		return http.StatusOK, nil
+	}
 	code = http.StatusOK
 	for _, t := range js.Troubles(r.Account, r.Stream, r.Consumer) {
 		kind := healthJetStream

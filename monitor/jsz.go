@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"peregrine/internal/survey"
 )
 
 // JetStream gives the monitor the figures of the server's streams. Results of type any
@@ -85,19 +87,20 @@ func (r *jszRequest) read(p *params) {
 // jsz is the body of /jsz.
 type jsz struct {
 	JetStreamStats
-	ID        string    `json:"server_id"`
-	Now       time.Time `json:"now"`
-	Disabled  bool      `json:"disabled,omitempty"`
-	Config    any       `json:"config"`
-	Limits    any       `json:"limits,omitempty"`
-	Streams   int       `json:"streams"`
-	Led       int       `json:"streams_leader,omitempty"`
-	Consumers int       `json:"consumers"`
-	LedToo    int       `json:"consumers_leader,omitempty"`
-	Messages  uint64    `json:"messages"`
-	Bytes     uint64    `json:"bytes"`
-	Accounts  []any     `json:"account_details,omitempty"`
-	Total     int       `json:"total"`
+	ID        string       `json:"server_id"`
+	Now       time.Time    `json:"now"`
+	Disabled  bool         `json:"disabled,omitempty"`
+	Config    any          `json:"config"`
+	Limits    any          `json:"limits,omitempty"`
+	Streams   int          `json:"streams"`
+	Led       int          `json:"streams_leader,omitempty"`
+	Consumers int          `json:"consumers"`
+	LedToo    int          `json:"consumers_leader,omitempty"`
+	Messages  uint64       `json:"messages"`
+	Bytes     uint64       `json:"bytes"`
+	Meta      *survey.Meta `json:"meta_cluster,omitempty"`
+	Accounts  []any        `json:"account_details,omitempty"`
+	Total     int          `json:"total"`
 }
 
 // noConfig is the configuration that /jsz shows if JetStream is off.
@@ -119,14 +122,30 @@ func (r *jszRequest) answer(m *Monitor) (any, error) {
 		body.Disabled, body.Config = true, noConfig{}
 		return body, nil
 	}
+	member := memberOf(js)
+	if member != nil {
+		if body.Meta = member.Meta(); r.LeaderOnly && body.Meta.Leader != m.source.Identity().Name {
+			return nil, fmt.Errorf("%w: not leader", ErrSilent)
+		}
+	}
 	t := js.Totals()
 	body.JetStreamStats, body.Streams, body.Consumers, body.Messages, body.Bytes = t.JetStreamStats, t.Streams, t.Consumers, t.Messages, t.Bytes
 	body.Config, body.Limits, body.Total = js.Config(true), js.Limits(), t.Accounts
-	if r.RaftGroups { // a server on its own leads all
+	if r.RaftGroups && member != nil {
+		body.Led, body.LedToo = member.Led()
+	} else if r.RaftGroups { // a server on its own leads all
 		body.Led, body.LedToo = t.Streams, t.Consumers
 	}
-	body.Accounts = js.Accounts(r.query())
+	body.Accounts = r.accounts(js)
 	return body, nil
+}
+
+// accounts returns the details of the selected accounts.
+func (r *jszRequest) accounts(js JetStream) []any {
+	if memberOf(js) != nil {
+		return js.(clusteredJetStream).MemberAccounts(r.query(), r.RaftGroups, r.StreamLeader)
+	}
+	return js.Accounts(r.query())
 }
 
 // query returns the selection for the source. Consumers are shown inside their
@@ -151,7 +170,7 @@ func (r *accountJszRequest) answer(m *Monitor) (any, error) {
 	if _, ok := m.source.Account(r.Account); !ok {
 		return nil, fmt.Errorf("account %q not found", r.Account)
 	}
-	found := js.Accounts(r.query())
+	found := r.accounts(js)
 	if len(found) == 0 {
 		return nil, fmt.Errorf("account %q not jetstream enabled", r.Account)
 	}

@@ -54,6 +54,7 @@ type Monitor struct {
 	log     Logger
 	process processSampler
 	visits  visits
+	checks  memberChecks
 
 	// Set by Listen.
 	options  Options

@@ -75,7 +75,7 @@ func certificates(id *Identity) []survey.Certificate {
 
 // health makes the checks of /healthz, but logs no failure: it runs every second.
 func (s surveyor) health() (h survey.Health) {
-	code, errs := s.m.health(new(healthzRequest))
+	code, errs := s.m.quickHealth()
 	for _, e := range errs {
 		h.Errors = append(h.Errors, e.Error)
 	}

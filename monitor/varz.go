@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"peregrine/internal/machine"
+	"peregrine/internal/survey"
 )
 
 // tlsTimeoutSeconds is the value that nats-server shows without TLS.
@@ -209,6 +210,7 @@ func (m *Monitor) varzWithoutJetStream(now time.Time) *varz {
 type jetStreamVarz struct {
 	Config any             `json:"config,omitempty"`
 	Stats  *JetStreamStats `json:"stats,omitempty"`
+	Meta   *survey.Meta    `json:"meta,omitempty"`
 	Limits any             `json:"limits,omitempty"`
 }
 
@@ -216,7 +218,10 @@ type jetStreamVarz struct {
 func (m *Monitor) jetStream(whole bool) (v jetStreamVarz) {
 	if js := m.source.JetStream(); js != nil {
 		held := js.Totals()
-		v = jetStreamVarz{js.Config(whole), &held.JetStreamStats, js.Limits()}
+		v = jetStreamVarz{Config: js.Config(whole), Stats: &held.JetStreamStats, Limits: js.Limits()}
+		if member := memberOf(js); member != nil {
+			v.Meta = member.Meta()
+		}
 	}
 	return v
 }

@@ -106,6 +106,20 @@ groups:
         annotations:
           summary: "Consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} is falling behind"
           description: "Add workers to the consumer, or raise its max_ack_pending if it is at that limit."
+      - alert: PeregrineNoLeader
+        expr: peregrine_meta_has_leader == 0 or peregrine_streams_leaderless > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader for the meta group or for a stream"
+          description: "A group needs a majority of its replicas. Start the servers that are down, and check the network between them."
+      - alert: PeregrineReplicaBehind
+        expr: peregrine_replicated_streams_degraded > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} streams that {{ $labels.instance }} leads have a replica that is not current"
+          description: "Stop no further server. The metric peregrine_replica_current names the replica; check its server's log and disk."
       - alert: PeregrineCertificateExpires
         expr: peregrine_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

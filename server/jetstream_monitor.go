@@ -42,6 +42,7 @@ type streamMonitor struct{ j *jetStream }
 func (m streamMonitor) Totals() (t monitor.JetStreamTotals) {
 	of := m.j.js.Totals()
 	t.Memory, t.Storage, t.ReservedMemory, t.ReservedStorage, t.Accounts = of.Memory, of.Storage, of.ReservedMemory, of.ReservedStorage, of.Accounts
+	t.HAAssets = of.HAAssets
 	t.API.Level, t.API.Total, t.API.Errors = of.API.Level, of.API.Total, of.API.Errors
 	t.Streams, t.Consumers, t.Messages, t.Bytes = of.Streams, of.Consumers, of.Messages, of.Bytes
 	return t

@@ -7,6 +7,7 @@ type JetStream struct {
 	Domain string
 	// Cluster and MetaLeader are those of the meta group. They are empty without one.
 	Cluster, MetaLeader string
+	Replication         *Replication // nil without a meta group
 
 	Memory, MemoryReserved, MemoryMax    int64
 	Storage, StorageReserved, StorageMax int64
@@ -52,6 +53,9 @@ type Stream struct {
 	// Leader is the server that leads the stream and its consumers. Group is their raft group, or
 	// empty for a stream without replicas.
 	Leader, Group string
+	Follows       bool // this server does not lead, so the survey has neither consumers nor origins
+	Term          uint64
+	Replicas      []Replica // the followers; only the leader has them
 
 	Msgs, Bytes       uint64
 	FirstSeq, LastSeq uint64

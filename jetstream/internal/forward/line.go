@@ -174,12 +174,17 @@ func (q *request) startWithoutLeader() bool {
 		q.send(r.view.Self(), true)
 	case r.now-q.stalled < offlineTime:
 		return false
-	case len(q.Args) > 1 && !strings.Contains(q.Subject, ".CREATE."):
+	case len(q.Args) > 1 && !q.createsConsumer():
 		q.refuse(api.ErrConsumerOffline)
 	default:
 		q.refuse(api.ErrStreamOffline)
 	}
 	return true
+}
+
+func (q *request) createsConsumer() bool {
+	name := strings.TrimPrefix(q.Subject, "$JS.API.CONSUMER.")
+	return strings.HasPrefix(name, "CREATE.") || strings.HasPrefix(name, "DURABLE.CREATE.")
 }
 
 // stall notes that the waiting requests find no leader. New requests are at the end of the line.
@@ -271,8 +276,7 @@ func (q *request) deliver(result call.Result) {
 // checkSent gives up the attempts whose answers will not come.
 func (l *line) checkSent() {
 	r, leader, term := l.router, l.leader(), l.term()
-	for i := len(l.sent) - 1; i >= 0; i-- {
-		q := l.sent[i]
+	for _, q := range slices.Clone(l.sent) {
 		if q.list != nil {
 			q.continueList()
 			continue

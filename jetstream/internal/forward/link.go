@@ -106,6 +106,8 @@ func (r *Router) handle(from *link, m *message) {
 		r.config.Local.Serve(m.account, m.kind == kindSystemRequest, m.Forwarded, func(result call.Result) {
 			r.post(func() { r.answer(from, m.id, result) })
 		})
+	case kindCurrent:
+		r.answerCurrent(from, m)
 	case kindDescribe:
 		var names []string
 		if json.Unmarshal(m.Body, &names) != nil || len(names) > api.ListLimit {

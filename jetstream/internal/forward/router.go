@@ -24,6 +24,9 @@ type Config struct {
 	// Sync calls done on any goroutine when View has all that the meta leader has decided, or with false after a while.
 	Sync  func(done func(ok bool))
 	Local Local
+	// Current calls done on any goroutine with the streams that this server leads, and in which the replica on the
+	// named server votes and has caught up.
+	Current func(server string, done func([]assignment.ID))
 	// Prepare is call.Call.Prepare for this server.
 	Prepare func(*call.Call) bool
 	// Wake has Step called until it returns false. Any goroutine may call it.

@@ -25,6 +25,7 @@ const (
 	kindSystemRequest kind = 2
 	kindDescribe      kind = 3 // the body has the names of streams as JSON; the answer has their infos
 	kindAnswer        kind = 4
+	kindCurrent       kind = 5 // the account is the name of the sender; the answer has ids of streams as u64
 )
 
 // message is a request or an answer. A request has an account and a call.Forwarded. An answer has an outcome, a header

@@ -9,6 +9,8 @@
 //	Take ─▶ batch for the stream's shard ─ EndTurn ─▶ package host
 //	  └───▶ request about the list of streams ──────▶ package meta
 //
+// In a cluster, requests for a leader go to package forward, and come back through cluster.go on the leader's server.
+//
 // # Invariants
 //
 //	I1 The messages of one loop for one shard stay in order.

@@ -49,9 +49,10 @@ type Cluster struct {
 	shards   map[assignment.ID]*Shard // of the streams with data
 	replicas map[assignment.ID]*Replica
 
-	leaders  atomic.Int64 // groups that this server leads
-	draining atomic.Bool
-	drained  atomic.Pointer[func()]
+	leaders   atomic.Int64  // groups that this server leads
+	elections atomic.Uint64 // that it has won
+	draining  atomic.Bool
+	drained   atomic.Pointer[func()]
 }
 
 // NewCluster returns the host for the members on these shards. stored has the streams of earlier runs

@@ -174,6 +174,16 @@ func (s *Shard) EndPulls(done func()) {
 // order of streams, without a wait for the log. The result for a stream that was deleted meanwhile
 // is the zero value.
 func Gather[T any](streams []*Stream, ask func(*leader.Stream) T, done func([]T)) {
+	gather(streams, func(st *Stream) (result T) {
+		if st.Leads() {
+			result = ask(st.leader)
+		}
+		return result
+	}, done)
+}
+
+// gather calls ask as a task of each stream.
+func gather[T any](streams []*Stream, ask func(*Stream) T, done func([]T)) {
 	results := make([]T, len(streams))
 	if len(streams) == 0 {
 		done(results)
@@ -194,9 +204,7 @@ func Gather[T any](streams []*Stream, ask func(*leader.Stream) T, done func([]T)
 					continue
 				}
 				st.submit(task{do: func() {
-					if st.Leads() {
-						results[i] = ask(st.leader)
-					}
+					results[i] = ask(st)
 					if left.Add(-1) == 0 {
 						s.config.Controller(func() { done(results) })
 					}

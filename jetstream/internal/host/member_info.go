@@ -63,6 +63,12 @@ func (m *member) groupName() string {
 // for the slowest replica, so under load that replica is always a little behind.
 const currentLag = 64
 
+// Progress returns the number of committed entries that a follower lacks, and whether it has caught up.
+func Progress(leader *raft.Status, f raft.FollowerStatus) (lag uint64, current bool) {
+	lag = uint64(leader.Commit - min(f.Match, leader.Commit))
+	return lag, f.Reachable && !f.Snapshot && f.Match > 0 && lag <= currentLag
+}
+
 func (m *member) peerInfo(id raft.ReplicaID, status *raft.Status) *api.PeerInfo {
 	name := m.cluster.serverName(id.Server())
 	info := &api.PeerInfo{Name: name, Peer: api.Hash(name)}
@@ -79,8 +85,8 @@ func (m *member) peerInfo(id raft.ReplicaID, status *raft.Status) *api.PeerInfo 
 	info.Pending = status.Replica != 0 && len(status.Members.Voters) > 0 && !slices.Contains(status.Members.Voters, id)
 	for _, f := range status.Followers {
 		if f.Replica == id {
-			info.Lag = uint64(status.Commit - min(f.Match, status.Commit))
-			info.Current = f.Reachable && !f.Snapshot && !info.Pending && f.Match > 0 && info.Lag <= currentLag
+			info.Lag, info.Current = Progress(status, f)
+			info.Current = info.Current && !info.Pending
 		}
 	}
 	return info

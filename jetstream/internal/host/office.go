@@ -26,6 +26,7 @@ const drainRetry = 100 * time.Millisecond
 func (o *office) begin(term raft.Term) {
 	o.term, o.retry = term, timers.New(o)
 	o.cluster.countLeaders(1)
+	o.cluster.elections.Add(1)
 	if o.cluster.draining.Load() {
 		o.shard.armIn(&o.retry, drainRetry)
 	}

@@ -25,6 +25,13 @@ func (s *Stream) Survey() survey.Stream {
 	if first, last := messages.Bounds(); last > 0 {
 		out.FirstSeq, out.LastSeq = uint64(first), uint64(last)
 	}
+	if s.cluster != nil {
+		info := s.cluster.Info()
+		out.Group = info.RaftGroup
+		for _, r := range info.Replicas {
+			out.Replicas = append(out.Replicas, survey.Replica(*r))
+		}
+	}
 	if cfg.Mirror != nil {
 		out.Origins = s.appendOrigin(out.Origins, cfg.Mirror, true)
 	}

@@ -22,3 +22,11 @@ func Add[D ~int64](at int64, d D) int64 {
 
 // Of returns t in Unix nanoseconds, or the nearest end of the range.
 func Of(t time.Time) int64 { return int64(t.Sub(time.Unix(0, 0))) }
+
+// Time returns the time in UTC for Unix nanoseconds. 0 stands for the zero time.
+func Time(n int64) time.Time {
+	if n == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, n).UTC()
+}

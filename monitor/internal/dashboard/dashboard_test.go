@@ -174,6 +174,12 @@ func TestFindings(t *testing.T) {
 		})
 	}
 	finds("", func(*source) {})
+	finds("!Stream A > S has no leader, and 1 more;", func(s *source) {
+		s.js.Replication = &survey.Replication{Leaderless: []string{"A > S", "A > T"}}
+	})
+	finds("Stream T has a replica that is not current;", func(s *source) {
+		s.js.Streams = []survey.Stream{{Name: "S", Replicas: []survey.Replica{{Current: true}}}, {Name: "T", Replicas: []survey.Replica{{Current: true}, {}}}}
+	})
 	finds("", func(s *source) { s.server.Links[1] = route(serverID(t)) }) // a restart without a server_name
 	finds("Server b has left the cluster;", func(s *source) { s.server.Links = s.server.Links[1:] })
 	finds("The cluster has 3 of the 5 servers in its configured routes;", func(s *source) { s.server.RouteURLs = 5 })

@@ -46,6 +46,7 @@ func (c *checkup) run() []finding {
 	c.checkHealth()
 	c.checkLinks()
 	if c.jetStream != nil {
+		c.checkReplicas()
 		c.checkSpace()
 		c.checkConsumers()
 	}
@@ -97,6 +98,24 @@ func (c *checkup) checkLinks() {
 	}
 	for _, hub := range first(c.server.LostHubs) {
 		c.warn("#/cluster", advice, "The leaf node remote for %s is not connected", sample.Text(hub))
+	}
+}
+
+func (c *checkup) checkReplicas() {
+	js := c.jetStream
+	andMore := func(n int) string {
+		if n == 1 {
+			return ""
+		}
+		return fmt.Sprintf(", and %d more", n-1)
+	}
+	if n := len(js.leaderless); n > 0 {
+		c.alarm("#/cluster", "A stream takes no messages until a majority of its replicas is connected. Start the servers that are down.",
+			"Stream "+sample.Text(js.leaderless[0])+" has no leader"+andMore(n))
+	}
+	if n := len(js.degraded); n > 0 {
+		c.warn("#/streams?is.replicas=degraded", "Stop no further server until all replicas are current.",
+			"Stream %s has a replica that is not current%s", js.degraded[0].Name, andMore(n))
 	}
 }
 

@@ -31,10 +31,16 @@ type jetStream struct {
 	StorageMax int64        `json:"storage_max"`
 	Disk       *survey.Disk `json:"disk"`
 	Log        survey.Log   `json:"log"`
+	Meta       *survey.Meta `json:"meta"` // nil without a cluster
+	Led        int          `json:"led"`  // streams that this server leads
+	Elections  uint64       `json:"elections"`
 
 	worst   consumerRow    // the stalled consumer with the largest lag
 	largest *survey.Stream // of those in files; nil if there is none
 	silent  *survey.Stream // a stream whose origin does not answer; nil if there is none
+
+	leaderless []string
+	degraded   []*survey.Stream
 }
 
 // originSilence is the time after which an origin counts as lost. It sends a heartbeat every second.
@@ -49,8 +55,17 @@ func sumUp(r sample.Result[*survey.JetStream]) *jetStream {
 		At: r.At, Streams: len(js.Streams), Memory: js.Memory, MemoryMax: js.MemoryMax, Storage: js.Storage, StorageMax: js.StorageMax,
 		Disk: js.Disk, Log: js.Log,
 	}
+	if r := js.Replication; r != nil {
+		sum.Meta, sum.Elections, sum.leaderless = r.Meta, r.Elections, r.Leaderless
+	}
 	for i := range js.Streams {
 		s := &js.Streams[i]
+		if !s.Follows {
+			sum.Led++
+		}
+		if s.Degraded() {
+			sum.degraded = append(sum.degraded, s)
+		}
 		sum.Consumers, sum.Msgs = sum.Consumers+len(s.Consumers), sum.Msgs+s.Msgs
 		if !s.InMemory && (sum.largest == nil || s.Bytes > sum.largest.Bytes) {
 			sum.largest = s

@@ -118,6 +118,21 @@ func streams(ctx context.Context, s *sample.Sampler, _ url.Values) ([]survey.Str
 // subjectsShown is the number of a stream's subjects, or of its origins, that the table shows.
 const subjectsShown = 16
 
+// replicaState describes the replicas of a stream in one word. Only the leader knows whether they are current.
+func replicaState(s *survey.Stream) string {
+	switch {
+	case s.Group == "":
+		return "single"
+	case s.Leader == "":
+		return "leaderless"
+	case s.Follows:
+		return "following"
+	case s.Degraded():
+		return "degraded"
+	}
+	return "current"
+}
+
 var streamColumns = []column[survey.Stream]{
 	text("name", func(s *survey.Stream) string { return s.Name }),
 	text("account", func(s *survey.Stream) string { return s.AccountName }),
@@ -136,6 +151,14 @@ var streamColumns = []column[survey.Stream]{
 			return "memory"
 		}
 		return "file"
+	}),
+	text("leader", func(s *survey.Stream) string { return s.Leader }),
+	text("replicas", replicaState),
+	number("replica_lag", func(s *survey.Stream) (lag uint64) {
+		for _, r := range s.Replicas {
+			lag = max(lag, r.Lag)
+		}
+		return lag
 	}),
 	number("bytes", func(s *survey.Stream) uint64 { return s.Bytes }),
 	number("growth", func(s *survey.Stream) float32 { return s.Growth }),

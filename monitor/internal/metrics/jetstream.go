@@ -25,7 +25,8 @@ func (s *scrape) leads(leader string) string {
 }
 
 func (s *scrape) ofJetStream(js *survey.JetStream) []string {
-	return append(make([]string, 0, len(consumerLabels)), s.server.ID, s.server.Name, js.Cluster, js.Domain, js.MetaLeader, s.leads(js.MetaLeader))
+	leads := strconv.FormatBool(js.Replication == nil || js.MetaLeader == s.server.Name)
+	return append(make([]string, 0, len(consumerLabels)), s.server.ID, s.server.Name, js.Cluster, js.Domain, js.MetaLeader, leads)
 }
 
 func (s *scrape) ofAccount(id, name string) []string {
@@ -33,7 +34,7 @@ func (s *scrape) ofAccount(id, name string) []string {
 }
 
 func (s *scrape) ofStream(x *survey.Stream) []string {
-	return append(s.ofAccount(x.Account, x.AccountName), x.Name, x.Leader, s.leads(x.Leader), x.Group)
+	return append(s.ofAccount(x.Account, x.AccountName), x.Name, x.Leader, strconv.FormatBool(!x.Follows), x.Group)
 }
 
 // disabled stands for JetStream on a server that has none.

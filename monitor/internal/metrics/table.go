@@ -8,7 +8,7 @@ import (
 // table lists all metrics, in the order of the documentation.
 var table = []section{
 	&serverMetrics, &infoMetrics, &certificateMetrics, &loopMetrics, &shardMetrics, &routeMetrics,
-	&storageMetrics, &surveyMetrics, &leftOutMetrics,
+	&storageMetrics, &memberMetrics, &groupMetrics, &replicaMetrics, &surveyMetrics, &leftOutMetrics,
 
 	pageMetrics{}, &healthMetrics, &healthValueMetrics, &connSumMetrics, &connMetrics, &accountMetrics, &accountDetailMetrics,
 	gatewayMetrics("outbound"), gatewayMetrics("inbound"), &leafTotalMetrics, &leafMetrics,

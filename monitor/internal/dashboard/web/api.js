@@ -36,9 +36,13 @@
  * @property {number} storage_max
  * @property {{size: number, free: number, full: boolean} | null} disk
  * @property {{size: number, written: number, syncs: Histogram, commits: Histogram}} log
+ * @property {Meta | null} meta The meta group; null without a cluster.
+ * @property {number} led Streams that this server leads.
+ * @property {number} elections Elections that this server has won.
  */
 
 /** @typedef {Traffic & {name: string, routes: number, rtt: number, pending: number, seen: string}} Peer */
+/** @typedef {{leader?: string, cluster_size: number, quorum_needed: number, replicas?: {name: string, offline?: boolean}[]}} Meta */
 /** @typedef {{critical: boolean, title: string, advice: string, link: string}} Finding */
 /** @typedef {{server: Server, jetstream: JetStream | null, peers: Peer[], links: number, findings: Finding[]}} Status */
 

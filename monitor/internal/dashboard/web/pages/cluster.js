@@ -2,12 +2,12 @@
 
 import { minor, number, text } from '../columns.js';
 import { h, render } from '../dom.js';
-import { age, bytes, count, duration, plural } from '../format.js';
+import { age, bytes, count, duration, none, plural } from '../format.js';
 import { now } from '../samples.js';
 import { fullTable } from '../table.js';
 import { badge, empty, name, twoLines } from '../widgets.js';
 
-/** @import { Peer, Server } from '../api.js' */
+/** @import { JetStream, Meta, Peer, Server } from '../api.js' */
 /** @import { Page } from '../main.js' */
 
 /**
@@ -35,6 +35,19 @@ function other(peer) {
   ]);
 }
 
+/**
+ * @param {JetStream} js
+ * @param {Meta} meta
+ */
+function replication(js, meta) {
+  const offline = (meta.replicas ?? []).filter((replica) => replica.offline).length;
+  const state = !meta.leader ? badge('critical', 'no leader') : offline ? badge('warning', `${offline} offline`) : badge('good', 'all online');
+  return member('JetStream', state, [
+    ['Meta leader', meta.leader ?? none], ['Quorum', `${meta.quorum_needed} of ${meta.cluster_size}`],
+    ['Streams led here', `${count(js.led)} of ${count(js.streams)}`], ['Elections won', count(js.elections)],
+  ]);
+}
+
 /** @returns {Page} */
 export function cluster() {
   const members = h('div', { class: 'members' });
@@ -50,9 +63,9 @@ export function cluster() {
   });
   return {
     elements: [members, table.element],
-    update({ server, peers }) {
+    update({ server, peers, jetstream }) {
       members.hidden = !server.cluster;
-      render(members, self(server), ...peers.map(other));
+      render(members, self(server), ...peers.map(other), jetstream?.meta && replication(jetstream, jetstream.meta));
     },
     refresh: table.refresh,
   };

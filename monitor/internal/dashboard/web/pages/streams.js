@@ -7,17 +7,22 @@ import { age, byteRate, bytes, count, duration, none, rate, signed } from '../fo
 import { link } from '../route.js';
 import { means, surveyed } from '../samples.js';
 import { fullTable } from '../table.js';
-import { card, empty, gauge, jetStreamOff, meter, name, twoLines } from '../widgets.js';
+import { badge, card, empty, gauge, jetStreamOff, meter, name, twoLines } from '../widgets.js';
 import { natsCommand } from './connections.js';
 
 /** @import { JetStream, Status } from '../api.js' */
 /** @import { Page } from '../main.js' */
 /** @import { Table } from '../table.js' */
+/** @import { Tone } from '../widgets.js' */
 
 const stream = text('name', 'Stream', (row) =>
   twoLines(name(row.name, link('consumers', { 'is.stream': row.name, 'is.account': row.account })), row.account, row.subjects, row.origins && `copies ${row.origins}`));
 const size = number('bytes', 'Size', bytes);
 const growth = number('growth', 'Growth', signed(byteRate), 'Change of the size per second');
+/** @type {Record<string, Tone>} */
+const replicaTones = { current: 'good', degraded: 'warning', leaderless: 'critical' };
+const replicas = text('replicas', 'Replicas', (row) => twoLines(badge(replicaTones[row.replicas] ?? 'plain', row.replicas), row.leader && `led by ${row.leader}`));
+const replicaLag = number('replica_lag', 'Replica lag', count, 'Committed entries that the slowest replica lacks; only the leader knows them');
 const noStreams = () => empty('There are no streams', 'A stream stores the messages of its subjects. Create one:', natsCommand("stream add ORDERS --subjects 'orders.>' --defaults"));
 
 /** @type {Table} */
@@ -68,7 +73,7 @@ export function streams(first) {
   const table = fullTable('streams', {
     source: 'streams', sort: '-bytes', empty: noStreams,
     columns: [
-      stream, minor(text('storage', 'Storage', (row) => row.storage)), size, growth, minor(number('msgs', 'Messages', count)), minor(number('rate', 'New', rate, 'New messages per second')),
+      stream, ...(first.jetstream?.meta ? [replicas, minor(replicaLag)] : []), minor(text('storage', 'Storage', (row) => row.storage)), size, growth, minor(number('msgs', 'Messages', count)), minor(number('rate', 'New', rate, 'New messages per second')),
       minor({ ...number('used', 'Of its limit', count, 'Use of max_bytes or max_msgs'), cell: (row) => (row.used < 0 ? h('span', { class: 'faint' }, none) : gauge(row.used, false)) }),
       minor(number('origin_lag', 'To copy', count, 'Messages of mirrored or sourced streams that are not copied yet')), minor(number('consumers', 'Consumers', count)),
     ],

@@ -1,0 +1,105 @@
+package survey
+
+import (
+	"slices"
+	"time"
+)
+
+// Member describes the part of a server in a JetStream cluster. Its methods wait for the shards.
+type Member interface {
+	// Meta describes the meta group.
+	Meta() *Meta
+	// MetaTrouble returns the reason why the server's part in the meta group is not healthy, or "".
+	MetaTrouble() string
+	// Led counts the streams that this server leads, and their consumers.
+	Led() (streams, consumers int)
+	// Groups describes the local replicas of an account's streams by the names of their groups. The empty account has
+	// the meta group.
+	Groups(account string) map[string]*Group
+}
+
+// Meta is the meta group as /jsz and /varz show it.
+type Meta struct {
+	Name            string    `json:"name,omitempty"` // of the cluster
+	Leader          string    `json:"leader,omitempty"`
+	Peer            string    `json:"peer,omitempty"`     // of the leader
+	Replicas        []Replica `json:"replicas,omitempty"` // without the leader
+	Size            int       `json:"cluster_size"`
+	Quorum          int       `json:"quorum_needed"`
+	Pending         int       `json:"pending"` // the sum of the next two
+	PendingRequests int       `json:"pending_requests"`
+	PendingInfos    int       `json:"pending_infos"` // always 0: all requests wait in the same queues
+
+	Term uint64 `json:"-"`
+}
+
+// Replica is a member of a group beside its leader. Only the leader knows the lag of others, and whether they are current.
+type Replica struct {
+	Name    string        `json:"name"`
+	Current bool          `json:"current"`
+	Offline bool          `json:"offline,omitempty"`
+	Active  time.Duration `json:"active"`        // since it was last heard of
+	Lag     uint64        `json:"lag,omitempty"` // committed entries that it lacks
+	Peer    string        `json:"peer"`
+	Pending bool          `json:"pending,omitempty"` // it does not vote yet
+}
+
+// Group is the local replica of a raft group as /raftz shows it.
+type Group struct {
+	ID            string               `json:"id"`
+	State         string               `json:"state"`
+	Size          int                  `json:"size"`
+	Quorum        int                  `json:"quorum_needed"`
+	Observer      bool                 `json:"observer,omitempty"` // the replica does not vote
+	Committed     uint64               `json:"committed"`
+	Applied       uint64               `json:"applied"`
+	CatchingUp    bool                 `json:"catching_up,omitempty"`
+	Leader        string               `json:"leader,omitempty"`
+	LeaderSince   *time.Time           `json:"leader_since,omitempty"`
+	EverHadLeader bool                 `json:"ever_had_leader"`
+	Term          uint64               `json:"term"`
+	LastIndex     uint64               `json:"pindex"`
+	SystemAccount bool                 `json:"system_account"`
+	Window        Window               `json:"wal"`
+	Error         string               `json:"wal_error,omitempty"`
+	Peers         map[string]GroupPeer `json:"peers"` // by id, without the local replica
+}
+
+// Window describes the entries of a group that are in memory.
+type Window struct {
+	Entries uint64 `json:"messages"`
+	First   uint64 `json:"first_seq"`
+	Last    uint64 `json:"last_seq"`
+}
+
+// GroupPeer is another member of a Group.
+type GroupPeer struct {
+	Name       string `json:"name"`
+	Known      bool   `json:"known"`
+	Replicated uint64 `json:"last_replicated_index,omitempty"` // only the leader knows it
+	LastSeen   string `json:"last_seen,omitempty"`
+}
+
+// Replication has the figures of a member for the metrics and the dashboard.
+type Replication struct {
+	Meta *Meta
+	// Leaderless names the streams of the whole cluster for which this server knows no leader, as "account > stream".
+	Leaderless []string
+	// Elections counts the elections that this server has won since its start.
+	Elections uint64
+}
+
+// Offline returns the names of the servers that are down or cut off.
+func (m *Meta) Offline() (names []string) {
+	for _, r := range m.Replicas {
+		if r.Offline {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+// Degraded reports whether this server leads the stream, and one of the followers is not current.
+func (s *Stream) Degraded() bool {
+	return slices.ContainsFunc(s.Replicas, func(r Replica) bool { return !r.Current })
+}

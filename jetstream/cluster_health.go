@@ -1,0 +1,198 @@
+package jetstream
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/replica"
+)
+
+// A member is healthy when another server may be stopped: it votes in all its groups, and their leaders have
+// confirmed that it has caught up. A confirmation holds until the next election, so a burst of load changes nothing.
+
+// confirmation names the leadership in which a replica was current.
+type confirmation struct {
+	replica raft.ReplicaID
+	term    raft.Term
+}
+
+// creationGrace is the time that a new stream has for its first election.
+const creationGrace = 5 * time.Second
+
+// MetaTrouble implements survey.Member.
+func (m *member) MetaTrouble() string {
+	if failure := m.js.health.Failure(); failure != "" {
+		return failure
+	}
+	status, view := m.metaStatus(), m.node.View()
+	meta := view.Meta()
+	switch voters := status.Members.Voters; {
+	case status.Err != nil:
+		return "JetStream meta layer write error: " + status.Err.Error()
+	case meta.Leader == 0:
+		return "JetStream has not established contact with a meta leader"
+	case !meta.Current || status.Installing || view.Server(view.Self()) == nil,
+		!slices.Contains(voters, status.Replica) && len(voters) < raft.VotersMax,
+		!ask(m.js, func(answer func(bool)) { m.node.Sync(answer) }):
+		return "JetStream is not current with the meta leader"
+	}
+	return ""
+}
+
+// placed is a stream that has a replica on this server.
+type placed struct {
+	*assignment.Stream
+	status *host.MemberStatus // nil if the replica is not open
+	reason string             // why the replica is not open
+}
+
+// findPlaced returns the streams of this server that match the names. Empty names match all.
+func (m *member) findPlaced(account, stream string) []placed {
+	return ask(m.js, func(answer func([]placed)) {
+		m.host.Survey(func(open []host.MemberStatus) {
+			view, byID := m.node.View(), make(map[assignment.ID]*host.MemberStatus, len(open))
+			for i := range open {
+				byID[open[i].ID] = &open[i]
+			}
+			var list []placed
+			for _, s := range view.All() {
+				if account != "" && s.Account != account || stream != "" && s.Name() != stream || s.Restoring {
+					continue
+				}
+				if _, here := s.On(view.Self()); here {
+					list = append(list, placed{s, byID[s.ID], m.whyClosed(s)})
+				} else if m.replaces(s) {
+					list = append(list, placed{s, nil, "stream catching up"})
+				}
+			}
+			answer(list)
+		})
+	})
+}
+
+// whyClosed runs on the controller.
+func (m *member) whyClosed(s *assignment.Stream) string {
+	if err := m.node.Failure(s.ID); err != nil {
+		return "stream assignment error: " + err.Description
+	}
+	if s.Unsupported != "" {
+		return s.Unsupported
+	}
+	return "stream not found"
+}
+
+// replaces reports whether a stream still has a member in a former data directory of this server.
+func (m *member) replaces(s *assignment.Stream) bool {
+	view := m.node.View()
+	self := view.Server(view.Self())
+	return self != nil && s.Group != 0 && slices.ContainsFunc(s.Members, func(member assignment.Member) bool {
+		return slices.Contains(self.Former, member.Replica.Server())
+	})
+}
+
+// troubles returns the reasons why the member is not healthy, see JetStream.Troubles.
+func (m *member) troubles(account, stream string) (list []Trouble) {
+	if text := m.MetaTrouble(); text != "" {
+		return []Trouble{{Text: text}}
+	}
+	streams := m.findPlaced(account, stream)
+	confirmed := m.confirm(streams, account == "")
+	for _, s := range streams {
+		a, reason := m.js.directory.Account(s.Account), s.trouble(confirmed[s.ID])
+		young := s.Created.After(m.started) && m.js.env.Time().Sub(s.Created) < creationGrace
+		switch {
+		case reason == "" || a != nil && !a.Enabled(): // the operator has turned JetStream off for the account
+		case young && (s.status == nil || s.status.Err == nil):
+		case a == nil:
+			list = append(list, Trouble{Account: s.Account, Text: fmt.Sprintf("JetStream can not lookup account %q: account missing", s.Account)})
+		default:
+			text := fmt.Sprintf("JetStream stream '%s > %s' is not current: %s", s.Account, s.Name(), reason)
+			list = append(list, Trouble{Account: s.Account, Stream: s.Name(), Text: text})
+		}
+	}
+	return slices.Compact(list)
+}
+
+// trouble returns the reason why the replica is not current, or "".
+func (p placed) trouble(confirmed bool) string {
+	switch s := p.status; {
+	case s == nil:
+		return p.reason
+	case s.Err != nil:
+		return "node write error: " + s.Err.Error()
+	case s.Leads:
+		return ""
+	case p.Group != 0 && s.Raft.Leader == 0:
+		return "group node unhealthy"
+	case !confirmed || s.Raft.Installing || s.Raft.Reloading:
+		return "stream catching up"
+	}
+	return ""
+}
+
+// confirm returns the followers among streams that have caught up in their present term. It asks the leaders only if
+// a follower has no confirmation yet. whole says that streams has all streams of this server.
+func (m *member) confirm(streams []placed, whole bool) map[assignment.ID]bool {
+	wanted, have := map[assignment.ID]confirmation{}, map[assignment.ID]bool{}
+	m.cache.Lock()
+	for _, p := range streams {
+		if s := p.status; s != nil && !s.Leads && s.Raft.Leader != 0 && !s.Raft.Installing {
+			if wanted[p.ID] = (confirmation{s.Raft.Replica, s.Raft.Term}); m.cache.confirmed[p.ID] == wanted[p.ID] {
+				have[p.ID] = true
+			}
+		}
+	}
+	m.cache.Unlock()
+	if len(have) < len(wanted) {
+		for _, id := range ask(m.js, m.router.AskCurrent) {
+			if _, ok := wanted[id]; ok {
+				have[id] = true
+			}
+		}
+	}
+	m.cache.Lock()
+	defer m.cache.Unlock()
+	if whole || m.cache.confirmed == nil {
+		m.cache.confirmed = make(map[assignment.ID]confirmation, len(have))
+	}
+	for id := range have {
+		m.cache.confirmed[id] = wanted[id]
+	}
+	return have
+}
+
+// currentOn implements forward.Config.Current.
+func (m *member) currentOn(server string, done func([]assignment.ID)) {
+	m.js.controller.Do(func() {
+		m.host.Survey(func(all []host.MemberStatus) {
+			var ids []assignment.ID
+			for _, s := range all {
+				if s.Leads && slices.ContainsFunc(s.Cluster.Replicas, func(p *api.PeerInfo) bool { return p.Name == server && p.Current }) {
+					ids = append(ids, s.ID)
+				}
+			}
+			done(ids)
+		})
+	})
+}
+
+// hasCopied reports whether this server follows a stream that has the consumer. m may be nil.
+func (m *member) hasCopied(st *host.Stream, consumer string) bool {
+	if m == nil {
+		return false
+	}
+	for _, g := range gatherSizes(m.js, func() []*host.Stream { return []*host.Stream{st} }) {
+		if g.Copy != nil && slices.ContainsFunc(g.Copy.Consumers, func(c host.CopiedConsumer) bool {
+			entry, _, err := replica.ReadConsumer(c.Entry)
+			return err == nil && entry.Source == nil && entry.Config.Name == consumer
+		}) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,353 @@
+package forward
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/port"
+)
+
+const moment = 100 * time.Millisecond
+
+// withStream returns a world whose stream S is led by server 2, with the origin and that leader.
+func withStream(t *testing.T) (w *world, origin, leader *server) {
+	w = newWorld(t)
+	w.assign(2, "S", 2, 1, 3)
+	return w, w.servers[1], w.servers[2]
+}
+
+// hold makes a leader keep its requests. release answers them.
+func (s *server) hold() (release func()) {
+	var held []func()
+	s.serve = func(f call.Forwarded, relay func(call.Result)) { held = append(held, func() { s.echo(f, relay) }) }
+	return func() {
+		s.serve = s.echo
+		for _, answer := range held {
+			answer()
+		}
+	}
+}
+
+func (s *server) say(o call.Outcome) {
+	s.serve = func(_ call.Forwarded, relay func(call.Result)) { relay(call.Result{Outcome: o}) }
+}
+
+func TestOnlyTheOriginAnswers(t *testing.T) {
+	w, _, _ := withStream(t)
+	for _, s := range w.servers[1:] {
+		s.ask("STREAM.PURGE.S", "a")
+		s.ask("STREAM.UPDATE.S", "b")
+		s.ask("CONSUMER.CREATE.S", "c")
+		s.expect(0, "2:a", "3:b", "2:c")
+	}
+	w.idle()
+}
+
+func TestMuteRequestGetsNoAnswer(t *testing.T) {
+	w, origin, leader := withStream(t)
+	leader.say(call.Muted)
+	origin.ask("CONSUMER.RESET.S.C", "")
+	w.idle()
+}
+
+func TestRequestsWaitForAnElection(t *testing.T) {
+	w, origin, _ := withStream(t)
+	origin.sync = func(done func(bool)) { done(false) } // the meta group has no leader either
+	w.elect(2, 0, 1)
+	origin.ask("STREAM.PURGE.S", "a")
+	origin.ask("STREAM.PURGE.S", "b")
+	origin.expect(leaderTime - moment)
+	w.elect(2, 3, 2)
+	origin.expect(0, "3:a", "3:b")
+
+	w.elect(2, 0, 2)
+	origin.ask("STREAM.PURGE.S", "a")
+	origin.ask("STREAM.INFO.S", "b")
+	origin.expect(leaderTime+moment, "10008", "10008")
+	w.idle()
+}
+
+func TestRequestsWaitForAMetaLeader(t *testing.T) {
+	w, origin, _ := withStream(t)
+	origin.view.SetMeta(assignment.MetaStatus{Since: origin.Now()})
+	origin.ask("STREAM.UPDATE.S", "")
+	origin.expect(leaderTime - moment)
+	origin.expect(2*moment, "10008")
+	w.run(leaderlessTime)
+	origin.ask("STREAM.UPDATE.S", "")
+	origin.expect(0, "10008")
+	w.idle()
+}
+
+func TestRefusedRequestsAreSentAgainInOrder(t *testing.T) {
+	w, origin, leader := withStream(t)
+	leader.say(call.NotLeader)
+	origin.ask("STREAM.PURGE.S", "a")
+	origin.ask("STREAM.PURGE.S", "b")
+	origin.expect(moment)
+	w.elect(2, 3, 2)
+	origin.expect(moment, "3:a", "3:b")
+
+	w.servers[3].say(call.NotLeader)
+	origin.ask("STREAM.PURGE.S", "c")
+	origin.expect(leaderTime+moment, "10008")
+	w.idle()
+}
+
+// I2: only a request without an effect survives the end of a leadership.
+func TestLeadershipEndsBeforeTheAnswer(t *testing.T) {
+	ends := func(name string, want string, end func(*world)) {
+		t.Run(name, func(t *testing.T) {
+			w, origin, leader := withStream(t)
+			late := leader.hold()
+			origin.ask("STREAM.PURGE.S", "change")
+			origin.ask("STREAM.INFO.S", "read")
+			leader.serve = leader.echo
+			end(w)
+			origin.expect(formerTime+moment, "10008", want)
+			if all := slices.Concat(leader.served, w.servers[3].served); !slices.Equal(all, []string{"change", "read", "read"}) {
+				t.Fatalf("the leaders have got %q", all)
+			}
+			late()
+			w.idle()
+		})
+	}
+	ends("other leader", "3:read", func(w *world) { w.elect(2, 3, 2) })
+	ends("same leader again", "2:read", func(w *world) { w.elect(2, 2, 2) })
+	ends("server lost", "3:read", func(w *world) { w.link(1, 2, false); w.elect(2, 3, 2) })
+	ends("new connection", "2:read", func(w *world) { w.link(1, 2, false); w.link(1, 2, true) })
+}
+
+func TestAnswerOfAFormerLeaderCounts(t *testing.T) {
+	w, origin, leader := withStream(t)
+	answer := leader.hold()
+	origin.ask("STREAM.LEADER.STEPDOWN.S", "a")
+	w.elect(2, 3, 2)
+	origin.expect(moment)
+	answer()
+	origin.expect(0, "2:a")
+	w.idle()
+}
+
+func TestSilentLeaderEndsInAnError(t *testing.T) {
+	w, origin, leader := withStream(t)
+	leader.hold()
+	origin.ask("STREAM.PURGE.S", "")
+	origin.ask("STREAM.INFO.S", "")
+	origin.expect(answerTime - moment)
+	origin.expect(2*moment, "10008", "10008")
+	w.idle()
+}
+
+// I3.
+func TestUnknownStreamNeedsASync(t *testing.T) {
+	w := newWorld(t)
+	origin := w.servers[1]
+	var synced func(bool)
+	origin.sync = func(done func(bool)) { synced = done }
+	origin.ask("STREAM.INFO.S", "a")
+	origin.expect(moment)
+	w.assign(2, "S", 2, 1, 3)
+	synced(true)
+	origin.expect(0, "2:a")
+
+	origin.ask("STREAM.INFO.T", "")
+	synced(true)
+	origin.expect(0, "absent")
+	origin.ask("STREAM.INFO.T", "")
+	synced(false)
+	origin.expect(0, "10008")
+	w.idle()
+}
+
+func TestOfflineStream(t *testing.T) {
+	w := newWorld(t)
+	origin := w.servers[1]
+	w.assign(2, "S", 2)
+	w.link(1, 2, false)
+	for _, subject := range []string{"STREAM.INFO.S", "CONSUMER.INFO.S.C", "CONSUMER.CREATE.S.C", "CONSUMER.INFO.S.CREATE"} {
+		origin.ask(subject, "")
+	}
+	origin.expect(offlineTime+moment, "10118", "10119", "10118", "10119")
+	origin.ask("STREAM.INFO.S", "a")
+	w.link(1, 2, true)
+	origin.expect(0, "2:a")
+	w.idle()
+}
+
+// I4.
+func TestAnswerWaitsForViewAndInterest(t *testing.T) {
+	w, origin, _ := withStream(t)
+	head := assignment.Delta{Head: &assignment.Head{Revision: 5}}
+	w.servers[3].view.Apply(head)
+	origin.ask("STREAM.CREATE.S", "a")
+	origin.expect(moment)
+	origin.view.Apply(head)
+	origin.deaf = true
+	origin.expect(moment)
+	origin.deaf = false
+	origin.expect(settleInterval, "3:a")
+
+	origin.deaf = true
+	origin.ask("STREAM.CREATE.S", "b")
+	origin.expect(settleTime+moment, "3:b")
+	w.idle()
+}
+
+// I5, and the bounds.
+func TestSlowStreamFillsOnlyItsOwnLine(t *testing.T) {
+	w, origin, leader := withStream(t)
+	w.assign(3, "T", 3, 1, 2)
+	answer := leader.hold()
+	var want []string
+	for i := 1; i <= requestsMax; i++ {
+		if full := origin.ask("STREAM.MSG.GET.S", fmt.Sprint("m", i)) == port.TakenFull; full != (i == requestsMax) {
+			t.Fatalf("request %d: full is %t", i, full)
+		}
+		want = append(want, fmt.Sprint("2:m", i))
+	}
+	origin.ask("STREAM.INFO.T", "a")
+	origin.expect(0, "3:a")
+
+	origin.slowLoop = true
+	answer()
+	origin.expect(moment, want[:window]...)
+	if len(leader.served) != window || origin.rooms != 0 {
+		t.Fatalf("the leader has got %d requests before the loop has delivered an answer", len(leader.served))
+	}
+	origin.slowLoop = false
+	for _, done := range origin.undeliver {
+		done()
+	}
+	if origin.expect(0, want[window:]...); origin.rooms != 1 {
+		t.Fatalf("clients were released %d times", origin.rooms)
+	}
+	w.idle()
+}
+
+func TestLargeMessagesPassAFullLane(t *testing.T) {
+	w, origin, leader := withStream(t)
+	body := strings.Repeat("0123456789abcde", peers.FrameBytesMax/14)
+	leader.frames = 3
+	origin.ask("STREAM.INFO.S", body)
+	origin.ask("STREAM.INFO.S", "small")
+	origin.expect(moment)
+	leader.frames = -1
+	leader.router.Room(1, peers.LaneRequests)
+	origin.expect(0, "2:"+body, "2:small")
+	w.idle()
+}
+
+func TestAnswersForASlowPeerAreBounded(t *testing.T) {
+	w, origin, leader := withStream(t)
+	large := make([]byte, 8<<20)
+	leader.frames = 0
+	leader.serve = func(_ call.Forwarded, relay func(call.Result)) {
+		relay(call.Result{Outcome: call.Succeeded, Body: large})
+	}
+	for range 12 {
+		origin.ask("STREAM.PURGE.S", "")
+	}
+	if n := leader.router.links[1].bytes; n > outboxBytesMax+len(large) {
+		t.Fatalf("%d bytes wait", n)
+	}
+	w.link(1, 2, false)
+	origin.expect(0, slices.Repeat([]string{"10008"}, 12)...)
+	w.idle()
+}
+
+// list returns the total, the streams with their leaders, and the missing streams.
+func (s *server) list(d time.Duration, request string) string {
+	s.w.t.Helper()
+	s.ask("STREAM.LIST", request)
+	s.w.run(d)
+	var r api.StreamListResponse
+	if len(s.answers) != 1 || json.Unmarshal([]byte(s.answers[0]), &r) != nil {
+		s.w.t.Fatalf("answers: %q", s.answers)
+	}
+	s.answers = nil
+	var streams []string
+	for _, info := range r.Streams {
+		streams = append(streams, info.Config.Name+"@"+info.Cluster.Leader)
+	}
+	return fmt.Sprint(r.Total, streams, r.Missing)
+}
+
+func TestLists(t *testing.T) {
+	w, origin, _ := withStream(t)
+	w.assign(3, "R", 3)
+	w.assign(4, "Q", 1, 2)
+	w.assign(5, "T", 2)
+	check := func(d time.Duration, request, want string) {
+		t.Helper()
+		if got := origin.list(d, request); got != want {
+			t.Errorf("%s: got %s, want %s", request, got, want)
+		}
+	}
+	check(0, "", "4 [Q@n1 R@n3 S@n2 T@n2] []")
+	check(0, `{"offset":3}`, "4 [T@n2] []")
+	check(0, `{"offset":-1,"subject":"s.x"}`, "1 [S@n2] []")
+	check(0, `{"offset":9}`, "4 [] []")
+
+	w.servers[3].mute = true
+	check(listTime+moment, "", "4 [Q@n1 R@ S@n2 T@n2] [R]")
+	w.servers[3].mute = false
+
+	w.link(1, 2, false)
+	origin.After(moment, func() { origin.view.SetLeader(2, 3, 2, 2) })
+	check(2*moment, "", "4 [Q@ R@n3 S@n3 T@] [Q T]")
+	check(0, "", "4 [Q@ R@n3 S@n3 T@] [Q T]") // streams without a majority cause no wait
+
+	for id := range assignment.ID(300) {
+		w.assign(10+id, fmt.Sprintf("Z%03d", id), 3)
+	}
+	if page := origin.list(0, ""); strings.Count(page, "@") != api.ListLimit || !strings.HasPrefix(page, "304 ") {
+		t.Errorf("first page: %s", page)
+	}
+	w.idle()
+}
+
+func TestAskCurrent(t *testing.T) {
+	w := newWorld(t)
+	check := func(d time.Duration, want ...assignment.ID) {
+		t.Helper()
+		var got [][]assignment.ID
+		w.servers[1].router.AskCurrent(func(ids []assignment.ID) { got = append(got, ids) })
+		if w.run(d); len(got) != 1 || !slices.Equal(got[0], want) {
+			t.Fatalf("got %v, want %v", got, want)
+		}
+	}
+	check(0, 20, 30)
+	w.servers[2].mute = true
+	check(currentTime, 30)
+	w.idle()
+}
+
+func FuzzFrames(f *testing.F) {
+	for k := range kind(7) {
+		m := &message{kind: k, outcome: call.Succeeded, id: 8, account: "A", Forwarded: call.Forwarded{Subject: "s", Body: []byte(`["S"]`)}}
+		frame := appendFrame(nil, m.encode(), 0)
+		f.Add(frame, frame[:len(frame)-3])
+	}
+	f.Fuzz(func(t *testing.T, first, second []byte) {
+		w, origin, leader := withStream(t)
+		leader.hold()
+		origin.ask("STREAM.PURGE.S", "") // the first attempt has id 8
+		for _, frame := range [][]byte{first, second} {
+			_ = origin.router.Receive(2, peers.LaneRequests, frame)
+		}
+		w.run(0)
+		w.link(1, 2, false)
+		if len(origin.answers) > 1 || origin.router.Pending() != 0 {
+			t.Fatalf("answers %q, %d pending", origin.answers, origin.router.Pending())
+		}
+	})
+}
