@@ -145,7 +145,11 @@ func (js *JetStream) EndTurn(loop int) { js.front.EndTurn(loop) }
 // Linked tells the streams of an account that the server has a new link to another server, which may
 // have their origins. Any goroutine may call it.
 func (js *JetStream) Linked(account string) {
-	js.controller.Do(func() { js.controller.Linked(account) })
+	js.controller.Do(func() {
+		if js.controller.Linked(account); js.member != nil {
+			js.member.host.Linked(account)
+		}
+	})
 }
 
 // ask runs question on the controller, and waits until it has called answer. If JetStream closes

@@ -3,6 +3,7 @@ package embedding
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -102,6 +103,32 @@ func TestLeaderMoves(t *testing.T) {
 	// A follower answers direct gets, even alone.
 	c.stop(1, 2)
 	m.expect("$JS.API.DIRECT.GET.S.s.b", "", "two")
+}
+
+// A group without a quorum soon refuses its publishers, instead of holding their connection.
+func TestFullGroupRefuses(t *testing.T) {
+	c := newTrio(t)
+	c.start(0, 1, 2)
+	c.create(0)
+	m := c.member(0)
+	answers, large := m.subscribe("answers"), make([]byte, 512<<10)
+	c.await("a refusal", func() error { // on a slow machine the leader may step down before it refuses
+		m.lead("S", 0)
+		c.stop(1, 2)
+		defer c.start(1, 2)
+		for range 16 {
+			m.nc.PublishRequest("s", answers.Subject, large)
+		}
+		first, err := answers.NextMsg(time.Minute)
+		if err == nil && strings.Contains(string(first.Data), `"err_code":10167`) {
+			return nil
+		} else if !errors.Is(err, nats.ErrNoResponders) {
+			t.Fatalf("a publisher without a quorum gets %v, %v", first, err)
+		}
+		for _, err := answers.NextMsg(0); !errors.Is(err, nats.ErrTimeout); _, err = answers.NextMsg(time.Second) {
+		}
+		return errors.New("no responders")
+	})
 }
 
 func TestRestoreOfAReplicatedStream(t *testing.T) {

@@ -61,6 +61,14 @@ func (a *Account) Limits() *Limits { return a.limits.Load() }
 // Capacity returns the limits of the account's server.
 func (a *Account) Capacity() *Capacity { return a.directory.Capacity() }
 
+// System returns the system account of the account's server, or nil.
+func (a *Account) System() port.Place {
+	if place := a.directory.system.Load(); place != nil {
+		return *place
+	}
+	return nil
+}
+
 // Enabled reports whether the account has JetStream.
 func (a *Account) Enabled() bool { return a.limits.Load() != nil }
 

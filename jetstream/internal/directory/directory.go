@@ -20,6 +20,7 @@ type Directory struct {
 	domain   string
 	budget   *budget.Budget
 	capacity atomic.Pointer[Capacity]
+	system   atomic.Pointer[port.Place]
 
 	mu       sync.RWMutex // guards accounts
 	accounts map[string]*Account
@@ -60,6 +61,9 @@ func (d *Directory) Capacity() *Capacity { return d.capacity.Load() }
 
 // SetCapacity replaces the limits of the server.
 func (d *Directory) SetCapacity(c Capacity) { d.capacity.Store(&c) }
+
+// SetSystem records the system account.
+func (d *Directory) SetSystem(place port.Place) { d.system.Store(&place) }
 
 // NewAccount returns an account without JetStream that is not listed.
 func (d *Directory) NewAccount(place port.Place) *Account {

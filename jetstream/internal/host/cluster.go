@@ -190,6 +190,17 @@ func (c *Cluster) Delete(id assignment.ID, done func()) {
 	})
 }
 
+// Linked tells the mirrors and sources of an account that the server has a new link to another server, which
+// may have their origins.
+func (c *Cluster) Linked(account string) {
+	for _, id := range slices.Sorted(maps.Keys(c.replicas)) {
+		r := c.replicas[id]
+		if cfg := r.wanted.Config; r.wanted.Account == account && (cfg.Mirror != nil || len(cfg.Sources) > 0) {
+			r.member.stream.Linked()
+		}
+	}
+}
+
 // Drain moves all leaders of groups to other servers, and does the same with later ones. done is called
 // once, on any goroutine, when this server leads no group. Any goroutine may call Drain.
 func (c *Cluster) Drain(done func()) {

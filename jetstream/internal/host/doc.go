@@ -17,6 +17,9 @@
 //	commands.go          the controller creates, changes and deletes streams; restore.go fills them
 //	on_loop.go           a loop holds a sleeping shard, and does a little work in its place
 //
+// In a cluster, cluster.go and meta_group.go have further ways in for the controller. A member (member*.go)
+// makes one stream match its assignment, and gives it a leader while this server leads its group.
+//
 //	inbox ─▶ Turn: backlogs, functions, items, gets, timers, deliveries ─▶ journals, output queues
 //
 // # Invariants
@@ -26,4 +29,10 @@
 //	   the backlog of their stream is full. Consumers and gets wait while the loops have too much.
 //	I3 No request keeps a shard from its other streams. A long task pauses, and later work of
 //	   its stream waits in order, see pause.go.
+//	I4 A task of a replicated stream begins only while its group may propose. After busyPatience, a full
+//	   group refuses the messages that wait, so it never holds a route for long.
+//	I5 Each role of a member has an output lane of its own, which is closed when the role ends. So nothing
+//	   that a former leader has not committed can leave.
+//	I6 Only the leader subscribes to the subjects of a stream and its consumers. A follower answers direct
+//	   gets only from a committed state, and only after it has caught up once.
 package host

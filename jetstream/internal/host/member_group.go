@@ -287,6 +287,19 @@ func (m *member) readable() bool {
 	return m.current && !m.replaying()
 }
 
+// passOn publishes a direct get again that this member took and can no longer answer, so that another member
+// gets it. It returns false if there may be no such member.
+func (m *member) passOn(i *item) bool {
+	if m.group == nil || m.closed || m.group.Err() != nil || m.group.Raft().Leader() == 0 || m.log != nil {
+		return false
+	}
+	m.resubscribe() // else the get could return to this member
+	subject, reply, header, payload := i.parts()
+	out := m.shard.output.Queue(nil)
+	out.Add(int(i.loop), &port.Outgoing{Place: m.stream.handle.Account.Place, To: subject, Reply: reply, Header: header, Payload: payload, Asks: true})
+	return true
+}
+
 // replaying reports whether the engine has paused the store of a follower in the middle of a long entry.
 func (m *member) replaying() bool {
 	return m.follows() && m.stream.asset.Messages.Paused() && !m.stream.Paused()

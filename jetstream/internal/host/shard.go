@@ -150,6 +150,7 @@ func (st *Stream) serve(i *item) {
 		i.source.Receive(&origin.Message{Subject: subject, Reply: reply, Header: header, Payload: payload})
 	case i.kind == itemDirect && st.readable():
 		st.serveDirect(i)
+	case i.kind == itemDirect && st.member != nil && st.member.passOn(i):
 	case !st.Leads() || i.kind == itemAbsent:
 		st.answerAbsent(i)
 	case i.kind == itemPublish:

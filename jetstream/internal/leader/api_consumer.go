@@ -31,7 +31,7 @@ func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
 		}
 		if s.cluster != nil {
 			if s.consumerChanged(d.Name, d.Config); old == nil {
-				consumer.adviseLeader(typeConsumerElected, eventConsumerElected)
+				consumer.adviseElected()
 			}
 		}
 		if d.Config.Sourcing {

@@ -7,6 +7,7 @@ import (
 	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/port"
 )
 
 // In a cluster the meta group knows no consumers. The leader of their stream checks them itself.
@@ -146,34 +147,59 @@ type leaderEvent struct {
 	Domain   string          `json:"domain,omitempty"`
 }
 
-func (s *Stream) leaderEvent(kind, consumer string) *leaderEvent {
-	info := s.cluster.Info()
-	return &leaderEvent{
-		Event: s.env.Event(kind), Account: s.handle.Account.Name, Stream: s.handle.Name, Consumer: consumer,
-		Leader: info.Leader, Replicas: info.Replicas, Domain: s.env.Domain,
+// leaderAdvisories returns the advisories about the leader of the stream, or of a consumer: one for the account,
+// and one for the system account, which also names the account. It leaves out those without subscribers.
+func (s *Stream) leaderAdvisories(event, kind, consumer string) (list []*port.Outgoing) {
+	account, subject := s.handle.Account, event+s.handle.Name
+	if consumer != "" {
+		subject += "." + consumer
 	}
+	add := func(place port.Place, name string) {
+		m := s.env.Advisory(place, subject, func() any {
+			info := s.cluster.Info()
+			return &leaderEvent{
+				Event: s.env.Event(kind), Account: name, Stream: s.handle.Name, Consumer: consumer,
+				Leader: info.Leader, Replicas: info.Replicas, Domain: s.env.Domain,
+			}
+		})
+		if m != nil {
+			list = append(list, m)
+		}
+	}
+	add(account.Place, "")
+	if system := account.System(); system != nil && system != account.Place {
+		add(system, account.Name)
+	}
+	return list
 }
 
-func (c *Consumer) adviseLeader(kind, event string) {
-	if !c.handle.Hidden {
-		c.advise(event, func() any { return c.stream.leaderEvent(kind, c.handle.Name) })
+func (c *Consumer) adviseElected() {
+	if c.handle.Hidden {
+		return
+	}
+	for _, m := range c.stream.leaderAdvisories(eventConsumerElected, typeConsumerElected, c.handle.Name) {
+		c.stream.out.Add(0, m)
 	}
 }
 
 // AdviseElected publishes the advisories about the new leader of the stream and its consumers.
 func (s *Stream) AdviseElected() {
-	s.advise(eventStreamElected+s.handle.Name, func() any { return s.leaderEvent(typeStreamElected, "") })
+	for _, m := range s.leaderAdvisories(eventStreamElected, typeStreamElected, "") {
+		s.out.Add(0, m)
+	}
 	for _, c := range s.listed() {
-		c.adviseLeader(typeConsumerElected, eventConsumerElected)
+		c.adviseElected()
 	}
 }
 
-// AdviseQuorumLost publishes the advisories about the loss of the quorum. They report no change of a
-// store, and the stream's queue is closed, so they leave at once.
+// AdviseQuorumLost publishes the advisories about the loss of the quorum. They report no change of a store,
+// and the stream's queue is about to be dropped, so they leave at once.
 func (s *Stream) AdviseQuorumLost() {
-	place, name := s.handle.Account.Place, s.handle.Name
-	s.env.Advise(place, eventStreamQuorumLost+name, func() any { return s.leaderEvent(typeStreamQuorumLost, "") })
+	list := s.leaderAdvisories(eventStreamQuorumLost, typeStreamQuorumLost, "")
 	for _, c := range s.listed() {
-		s.env.Advise(place, eventConsumerQuorumLost+name+"."+c.handle.Name, func() any { return s.leaderEvent(typeConsumerQuorumLost, c.handle.Name) })
+		list = append(list, s.leaderAdvisories(eventConsumerQuorumLost, typeConsumerQuorumLost, c.handle.Name)...)
+	}
+	for _, m := range list {
+		s.env.Send(0, m)
 	}
 }

@@ -6,12 +6,13 @@
 //
 // Everything here runs on the shard of its stream, and belongs to that shard. The few exceptions say
 // "any goroutine" and only post work to the shard. A leader reaches the rest of the server through
-// four borders:
+// these borders:
 //
 //	Journal       stores its changes, and says which of them are safe
 //	output.Queue  holds its messages until then
 //	Host          runs its work in order, pauses long work, and reads from disk
 //	Meta          hears of changed and deleted consumers
+//	Cluster       in a cluster: describes the replicas, and moves the leadership
 //
 // The rules themselves are in the packages stream, consumer and origin. This package executes their
 // decisions. A Set has the state that all leaders of a shard share, such as timers and the list of

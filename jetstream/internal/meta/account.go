@@ -108,6 +108,7 @@ func (m *Controller) Administer(place port.Place, ready func(error)) {
 		var err error
 		if a.unsubscribeAPI, err = m.receivers.SubscribeSystemAPI(a.shared); err == nil {
 			m.system = a
+			m.config.Directory.SetSystem(place)
 		}
 		ready(err)
 	})

@@ -223,6 +223,15 @@ func (c clustered) StreamChanged(account, name string) {
 	}
 }
 
+// Led implements metagroup.Owner. Mirrors and sources that have missed the stream try again at once.
+func (c clustered) Led(s *assignment.Stream) {
+	if a := c.accounts[s.Account]; a != nil {
+		for _, f := range a.shared.Followers(s.Name()) {
+			f.OriginCreated()
+		}
+	}
+}
+
 // Followed implements metagroup.Owner.
 func (c clustered) Followed(s *assignment.Stream) {
 	a := c.accounts[s.Account]

@@ -135,6 +135,9 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 	}
 	for _, l := range m.Leads {
 		n.view.SetLeader(l.ID, from, l.Group, l.Term)
+		if s := n.view.ByID(l.ID); s != nil {
+			n.owner.Led(s)
+		}
 	}
 	if m.Follows != 0 {
 		n.view.SetFollower(m.Follows, from)

@@ -301,6 +301,7 @@ func (e *replicaEvents) Leads(term raft.Term, revision uint64) {
 		e.watchRestore()
 		n.view.SetLeader(e.id, n.self, e.assigned.Group, term)
 		n.broadcast(&message{Leads: []leadership{e.leadership()}})
+		n.owner.Led(e.assigned)
 		n.notify()
 	}
 	e.answerAskers()

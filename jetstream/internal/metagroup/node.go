@@ -56,6 +56,8 @@ type Owner interface {
 	UsageChanged(account string)
 	// StreamChanged reports that the committed assignment under a name has changed.
 	StreamChanged(account, name string)
+	// Led reports that a stream has a new leader, on any server.
+	Led(s *assignment.Stream)
 	// Followed reports that this server has stopped leading a stream.
 	Followed(s *assignment.Stream)
 	// BeginRestore starts to receive the archive of a stream that this server leads, and returns the subject for it. After a

@@ -294,6 +294,7 @@ func (r *run) Enabled(string) bool          { return !r.disabled }
 func (r *run) Capacity() Capacity           { return Capacity{MaxMemory: 1000, MaxStorage: 1000} }
 func (r *run) UsageChanged(string)          {}
 func (r *run) StreamChanged(string, string) {}
+func (r *run) Led(*assignment.Stream)       {}
 func (r *run) Followed(*assignment.Stream)  {}
 func (r *run) Elected()                     {}
 func (r *run) LocalUsage(visit func(string, Usage)) {
