@@ -79,38 +79,38 @@ func (b *Batch) AddPublish(st *Stream, in *port.Incoming) port.Verdict {
 	if in.Trace != nil {
 		i.traced = in.Trace.Stores(st.handle.Name)
 	}
-	return st.verdict(writerShare)
+	return st.verdict(forWriters)
 }
 
 // AddCopy adds a message that the origin of a mirror or source has delivered.
 func (b *Batch) AddCopy(st *Stream, src *leader.Source, in *port.Incoming) port.Verdict {
 	b.add(itemSource, st, in).source = src
-	return st.verdict(writerShare)
+	return st.verdict(forWriters)
 }
 
 // AddPull adds a pull request.
 func (b *Batch) AddPull(st *Stream, c *directory.Consumer, in *port.Incoming) port.Verdict {
 	b.add(itemPull, st, in).consumer = c
-	return st.verdict(readerShare)
+	return st.verdict(forReaders)
 }
 
 // AddFlowControl adds the answer to a flow control request.
 func (b *Batch) AddFlowControl(st *Stream, c *directory.Consumer, in *port.Incoming) port.Verdict {
 	b.add(itemFlow, st, in).consumer = c
-	return st.verdict(readerShare)
+	return st.verdict(forReaders)
 }
 
 // AddAck adds an acknowledgement whose subject the caller has parsed into ack.
 func (b *Batch) AddAck(st *Stream, c *directory.Consumer, ack *api.Ack, in *port.Incoming) port.Verdict {
 	var numbers [ackedBytes]byte
 	b.addAs(itemAck, st, appendAcked(numbers[:0], ack), in).consumer = c
-	return st.verdict(readerShare)
+	return st.verdict(forReaders)
 }
 
 // AddAbsent adds a message for a consumer that does not exist. Its client gets "no responders".
 func (b *Batch) AddAbsent(st *Stream, in *port.Incoming) port.Verdict {
 	b.add(itemAbsent, st, &port.Incoming{Loop: in.Loop, Reply: in.Reply})
-	return st.verdict(readerShare)
+	return st.verdict(forReaders)
 }
 
 // AddDirectGet adds a direct get.
@@ -125,7 +125,7 @@ func (b *Batch) AddCall(st *Stream, c *call.Call, h leader.Handler) port.Verdict
 	if b.bytes += c.Size(); c.Kind.Get {
 		return st.getVerdict()
 	}
-	return st.verdict(writerShare)
+	return st.verdict(forWriters)
 }
 
 func (b *Batch) add(kind itemKind, st *Stream, in *port.Incoming) *item {

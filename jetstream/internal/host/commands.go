@@ -162,9 +162,7 @@ func (s *Shard) DeleteStoredConsumer(stored *replica.Stored, name string, done f
 func (s *Shard) EndPulls(done func()) {
 	s.post(func() {
 		for _, st := range s.ledStreams() {
-			if l := st.leader; !st.grouped { // the next leader of a group takes its requests
-				st.perform(task{do: l.EndPulls})
-			}
+			st.perform(task{do: st.leader.EndPulls})
 		}
 		s.AfterSafe(done)
 	})

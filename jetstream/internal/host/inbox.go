@@ -72,11 +72,11 @@ func (s *Shard) Waiting() int {
 // Backlog returns the size of the work that waits for the end of a pause, in bytes.
 func (st *Stream) Backlog() int64 { return st.backlog.Load() }
 
-// verdict returns TakenFull if the stream's backlog is full, or if the inbox has its limit times
-// 2^share.
-func (st *Stream) verdict(share uint) port.Verdict {
+// verdict returns TakenFull if the stream's backlog is full, or if the inbox has reached its limit
+// after so many doublings.
+func (st *Stream) verdict(doublings uint) port.Verdict {
 	s := st.shard
-	if s.inbox.bytes.Load()>>share >= s.inboxBytes() || s.inbox.msgs.Load()>>share >= s.config.BufferedMsgs {
+	if s.inbox.bytes.Load()>>doublings >= s.inboxBytes() || s.inbox.msgs.Load()>>doublings >= s.config.BufferedMsgs {
 		s.inbox.full.Store(true)
 		return port.TakenFull
 	}
@@ -86,16 +86,16 @@ func (st *Stream) verdict(share uint) port.Verdict {
 	return port.Taken
 }
 
-// Acknowledgements, pull requests and gets may fill the inbox further than other items, so that
-// consumers go on while publishers wait.
-const writerShare, readerShare = 0, 1
+// These are the arguments of verdict. Acknowledgements, pull requests and gets may fill the inbox twice as
+// far as other items, so that consumers go on while publishers wait.
+const forWriters, forReaders = 0, 1
 
 // getVerdict is the verdict for a get.
 func (st *Stream) getVerdict() port.Verdict {
 	if st.shard.gets.bytes.Load() >= GetsWaitingMax {
 		return port.TakenFull
 	}
-	return st.verdict(readerShare)
+	return st.verdict(forReaders)
 }
 
 // inboxBytes returns the size of the messages that may wait for the shard.

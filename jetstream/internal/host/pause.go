@@ -139,8 +139,7 @@ func (st *Stream) submit(t task) (paused bool) {
 func (st *Stream) mayBegin() bool { return !st.Paused() && (!st.grouped || st.member.admit()) }
 
 // perform begins a task, or postpones it if the stream is paused or its group is busy.
-// more is the task's result if it is
-// done, and false otherwise.
+// more is the task's result if it is done, and false otherwise.
 func (st *Stream) perform(t task) (more bool) {
 	p := &st.shard.pauses
 	if p.current != nil && p.current.stream == st {

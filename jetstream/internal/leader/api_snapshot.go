@@ -53,7 +53,7 @@ func (s *Stream) archiveConsumers(last uint64) []*backup.Consumer {
 // snapshotSource implements transfer.Source. Any goroutine may call its methods.
 type snapshotSource struct{ s *Stream }
 
-// errDeleted ends a snapshot because its stream was deleted.
+// errDeleted ends a snapshot because its stream was deleted, or is no longer led here.
 var errDeleted = errors.New("stream deleted")
 
 // Views implements transfer.Source.

@@ -15,7 +15,7 @@ import (
 // time, their reads are smaller.
 type fetches struct {
 	users   list.List // of *Consumer; the last one has read most recently
-	bytes   int64     // memory of those without a reader
+	bytes   int64     // memory of the users without a reader
 	running int       // reads under way
 }
 
@@ -36,7 +36,7 @@ type fetch struct {
 const (
 	// One read has fetchFirst bytes, up to fetchMax in a long run, and fetchAhead with a reader.
 	fetchMin, fetchFirst, fetchMax, fetchAhead = 8 << 10, 128 << 10, 512 << 10, 1 << 20
-	// fetchEntry is the memory beside its bytes that a message of a read needs in all lists.
+	// fetchEntry is the memory that each message of a read needs in lists, beside its own bytes.
 	fetchEntry = 512
 	// aheadAfter is the length of a run from which reading ahead is worth its memory.
 	aheadAfter = 2 << 20
@@ -88,8 +88,8 @@ func (f *fetch) job(b *budget.Budget) reads.Job {
 	size, run := reads.Size(f.views), store.Run(f.views)
 	j := reads.Job{Reader: f.chooseReader(b, run), Views: f.views}
 	switch {
-	case len(f.views) == 1: // it may be one out of order, which waits longer than the others
-	case j.Reader != nil && f.views[0].Separate() && size >= run/4: // few messages would keep many pieces
+	case len(f.views) == 1: // a message out of order may wait longer than the buffers do
+	case j.Reader != nil && f.views[0].Separate() && size >= run/4: // with fewer messages, lending would keep much unused memory
 		j.Lend = true
 	default:
 		j.Buffer = f.buffer(size)
