@@ -343,7 +343,7 @@ func TestSameSeedGivesTheSameRun(t *testing.T) {
 	for seed := range uint64(plots) {
 		first, second := simulate(seed, noTrap), simulate(seed, noTrap)
 		if first.digest != second.digest || digests[first.digest] {
-			t.Errorf("seed %d: the runs have the digests %x and %x; earlier seeds had %x", seed, first.digest, second.digest, digests)
+			t.Errorf("seed %d: the runs have the digests %x and %x; earlier seeds had %v", seed, first.digest, second.digest, digests)
 		}
 		digests[first.digest] = true
 	}

@@ -3,6 +3,7 @@ package peer
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -80,10 +81,7 @@ func start(t *testing.T, s setup) *node {
 		}})
 	if !s.noLanes {
 		n.network = New(registry, group)
-		n.network.timing.pause = 5 * time.Millisecond
-		if s.tick != 0 {
-			n.network.timing.tick = s.tick
-		}
+		n.network.timing = timing{pause: 5 * time.Millisecond, tick: cmp.Or(s.tick, patience)}
 		if !s.detached {
 			n.network.Attach(n.self, n)
 		}

@@ -309,19 +309,19 @@ func TestDeadSessionsEnd(t *testing.T) {
 	r.ask(request(a, 1)) // the other lanes never come
 	r.ended()
 
-	// A server without a route loses its lanes, although they are not silent.
-	lanes := rawSession(a, 2)
-	a.await("the end", func() bool {
-		for _, r := range lanes {
-			_, _ = r.Write([]byte{2, 0, 0, 0, partOwn, ownAlive})
+	// A server without a route loses its lanes. On a slow machine, they can end before the last one is open.
+	for number, logged := uint64(2), false; !logged; number++ {
+		if number > 100 {
+			t.Fatal("no session has ended for lack of a route")
 		}
-		return a.closed == 1
-	})
+		for _, r := range rawSession(a, number) {
+			r.ended()
+		}
+		a.with(func() { logged = strings.Contains(a.log.String(), "there is no route to the server") })
+	}
 
 	// This server has a route, but sends a sign of life only once a minute.
-	quiet := server(2, to("", a))
-	quiet.tick = patience
-	start(t, quiet)
+	start(t, server(2, to("", a)))
 	a.awaitLog("the server is silent")
 }
 
@@ -338,9 +338,7 @@ func TestIdleLanesSendSignsOfLife(t *testing.T) {
 }
 
 func TestReloadRevokesTheLogin(t *testing.T) {
-	s := server(1, password("secret"))
-	s.tick = patience
-	a := start(t, s)
+	a := start(t, server(1, password("secret")))
 	b := start(t, server(2, to("u:secret@", a)))
 	meet(a, b)
 	a.reload(func(o *route.Options) { o.ErrorReports = 5 })
