@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"bytes"
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -333,5 +334,43 @@ func TestAdvisoriesNeedListeners(t *testing.T) {
 	heard.next()
 	if n := c.events.Load(); n != 1 {
 		t.Errorf("%d advisories, not 1", n)
+	}
+}
+
+// A client that repeats the creation of its stream may do so while a reload brings the stream back.
+func TestRequestsWaitForRecovery(t *testing.T) {
+	c := newTest(t)
+	created := c.create(api.StreamConfig{Name: "S", Subjects: []string{"s"}}).Created
+	c.ask("s", "x")
+	js, shard, ready := c.js.Load(), c.stream("S").Shard(), make(chan error, 1)
+	js.Enable(c.place, nil, func(err error) { ready <- err })
+	if err := <-ready; err != nil {
+		t.Fatal(err)
+	}
+	release := make(chan struct{})
+	shard.Do(func() { <-release })
+	js.Enable(c.place, c.limits, func(err error) { ready <- err })
+	js.Stored() // the recovery has begun when this returns
+	creation, update := c.inbox("creation"), c.inbox("update")
+	c.publish(0, "$JS.API.STREAM.CREATE.S", creation.subject, `{"name":"S","subjects":["s"]}`)
+	c.publish(0, "$JS.API.STREAM.UPDATE.S", update.subject, `{"name":"S","subjects":["s","t"]}`)
+	c.ask("nobody", "") // the controller has both requests when this returns
+	js.Stored()
+	close(release)
+	if err := <-ready; err != nil {
+		t.Fatal(err)
+	}
+	for _, inbox := range []*testInbox{creation, update} {
+		var answer api.StreamCreateResponse
+		text := inbox.next().Payload
+		if err := json.Unmarshal([]byte(text), &answer); err != nil || answer.Error != nil || !answer.Created.Equal(created) || answer.State.Msgs != 1 {
+			t.Errorf("the %s is answered by %s", inbox.subject, text)
+		}
+	}
+	if got := c.ask("t", "x").Payload; got != `{"stream":"S","seq":2}` {
+		t.Errorf("a message is answered by %s", got)
+	}
+	if n := js.controller.Waiting(); n != 0 {
+		t.Errorf("%d requests still count as waiting", n)
 	}
 }

@@ -35,6 +35,7 @@ type Account struct {
 	consumers consumerCount                       // only in a cluster
 
 	recovering     []func(error) // callers of Enable that wait for recoverAll; nil if it is not running
+	deferred       []*Request    // wait for the end of recoverAll
 	unsubscribeAPI func()        // nil if the API is not subscribed
 	unsubscribe    []func()      // acknowledgements and flow control
 }

@@ -191,6 +191,11 @@ func (m *Controller) serve(r *Request) {
 		return
 	}
 	a := m.accounts[r.Account.Name]
+	if a.recovering != nil && h.Account != nil { // the rules know streams that are not served yet
+		a.deferred = append(a.deferred, r)
+		m.countDeferred(r, 1)
+		return
+	}
 	switch offline := a.offlineStream(r); {
 	case offline != nil && h.Offline != nil:
 		h.Offline(a, r, offline)

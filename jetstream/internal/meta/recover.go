@@ -43,6 +43,12 @@ func (a *Account) recovered() {
 	for _, ready := range waiting {
 		ready(err)
 	}
+	requests := a.deferred
+	a.deferred = nil
+	for _, r := range requests {
+		a.m.countDeferred(r, -1)
+		a.m.serve(r)
+	}
 }
 
 // streamFor returns a stream that is not served yet, on the shard that has the stored data.
