@@ -3,6 +3,7 @@ package jetstream
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 
@@ -372,5 +373,32 @@ func TestRequestsWaitForRecovery(t *testing.T) {
 	}
 	if n := js.controller.Waiting(); n != 0 {
 		t.Errorf("%d requests still count as waiting", n)
+	}
+}
+
+// An account may lose JetStream and get it back during one long request. The old leader must end before the new one begins.
+func TestRecoveryDuringPause(t *testing.T) {
+	c := newTest(t)
+	c.withConsumer()
+	c.ask("$JS.API.CONSUMER.MSG.NEXT.S.C", "")
+	js, s := c.js.Load(), c.stream("S")
+	paused, release, ready := make(chan struct{}), make(chan struct{}), make(chan error, 2)
+	s.Do(func() { s.Offload(func() { close(paused); <-release }) })
+	<-paused
+	js.Enable(c.place, nil, func(err error) { ready <- err })
+	js.Enable(c.place, c.limits, func(err error) { ready <- err })
+	js.Stored() // the shard has both changes when this returns
+	close(release)
+	if err := errors.Join(<-ready, <-ready); err != nil {
+		t.Fatal(err)
+	}
+	c.eventually("the old leader has ended", func() bool { return !s.Leads() })
+	if err := c.call("STREAM.UPDATE.S", &api.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxMsgsPerSubject: 3}, nil); err != nil {
+		t.Fatal(err)
+	}
+	c.ask("s", "x") // the limit removes the pending message
+	var info api.ConsumerInfoResponse
+	if err := c.call("CONSUMER.INFO.S.C", nil, &info); err != nil || info.NumAckPending != 0 {
+		t.Errorf("the consumer is at %+v, %v", info.ConsumerInfo, err)
 	}
 }

@@ -102,7 +102,7 @@ func (st *Stream) Delete(done func()) {
 // Suspend stops serving the stream, and returns what a later Recover needs. entry describes the
 // stream as it is now.
 func (st *Stream) Suspend(entry *replica.StreamEntry) *replica.Stored {
-	st.Do(st.resign)
+	st.shard.Do(st.resign) // not as a task, which a later Recover could overtake
 	return &replica.Stored{Shard: st.shard.Index(), ID: st.asset.ID(), Asset: st.asset, Entry: entry}
 }
 
