@@ -217,10 +217,10 @@ func (m *register) Checkpoint(c Checkpoint) {
 	m.receivers = nil
 }
 
-// store makes a checkpoint durable after a while, in order.
+// store makes a checkpoint durable after a while, in order. The waits overlap, so a series of snapshots leaves no backlog.
 func (m *register) store(c Checkpoint, values []uint64, done func()) {
 	covers, inMemory := m.disk.last, len(m.memory)
-	m.storeAt = max(m.storeAt, m.now) + between(m.diskRandom, m.disk.latency, 5*m.disk.latency)
+	m.storeAt = max(m.storeAt, m.now+between(m.diskRandom, m.disk.latency, 5*m.disk.latency))
 	m.later(m.storeAt-m.now, func() {
 		m.stored.values, m.stored.data, m.stored.covers = values, c.Data, covers
 		if m.trap == trapFreeTooMuch {

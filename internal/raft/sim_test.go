@@ -364,8 +364,8 @@ func TestSimulationFindsTraps(t *testing.T) {
 	f("an index is taken for a commit", trapIndexAsCommit, 5)
 	f("overwritten changes stay", trapNoReload, 0)
 	f("a checkpoint holds uncommitted changes", trapLateCapture, 1)
-	f("an answer leaves before its sync", trapEarlyAnswer, 4)
-	f("a replica that lost state votes", trapOldID, 0)
+	f("an answer leaves before its sync", trapEarlyAnswer, 7)
+	f("a replica that lost state votes", trapOldID, 10)
 	f("the log is freed too early", trapFreeTooMuch, 0)
 	f("a snapshot is confirmed before it is durable", trapEarlyRestored, 84)
 }
