@@ -55,7 +55,9 @@ func (r *Replica) requestSnapshots() {
 	for i := 0; r.office != nil && i < len(r.office.followers); i++ {
 		if f := &r.office.followers[i]; f.wantsSnapshot {
 			f.wantsSnapshot = false
-			r.machine.SendSnapshot(f.id)
+			if !r.isLost(f.id) {
+				r.machine.SendSnapshot(f.id)
+			}
 		}
 	}
 }
@@ -131,7 +133,7 @@ func (r *Replica) readOffer(from ServerID, offer []byte) (*body, error) {
 	switch {
 	case count != 1 || b.kind != kindOffer:
 		return nil, fmt.Errorf("%w: not an offer", ErrMalformed)
-	case m.Group != r.group || b.to != r.id || !r.shard.admits(m):
+	case m.Group != r.group || b.to != r.id || !r.shard.admits(m) || r.isLost(b.from):
 		return nil, ErrNotNeeded
 	}
 	return b, nil

@@ -94,7 +94,8 @@
 //	anything else                   The leader's commit index is beyond the log: Machine.Stopped.
 //
 // The remedy is always a new generation that joins and replaces the old one. A peer that has never seen the later
-// state of a restored directory cannot refuse it.
+// state of a restored directory cannot refuse it. If the lost voters leave no quorum, the group needs the votes of all
+// living replicas: see Replica.SetLiving and rescue.go.
 //
 // # Limits and what full means
 //

@@ -66,7 +66,7 @@ func (r *Replica) planCampaign() {
 		return
 	}
 	switch {
-	case r.leader != 0 || !able || !r.members.quorum(r.reachable):
+	case r.leader != 0 || r.reloading || r.installing || !r.mayWin():
 		r.cancelCampaign()
 	case r.heapSlot == 0:
 		r.campaignAt = r.shard.now + r.campaignDelay()
@@ -120,7 +120,7 @@ func (s *Shard) startCampaigns() {
 		// A new campaign would void the last one while that still waits for a slow disk.
 		if len(r.held) == 0 && !r.reloading && !r.installing {
 			s.stats.Campaigns++
-			r.do(func(n *etcd.RawNode) { _ = n.Campaign() })
+			r.campaign()
 		}
 	}
 }

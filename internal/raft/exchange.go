@@ -49,8 +49,8 @@ func (r *Replica) receiveNotice(b *body) {
 			r.forgetLeader(CauseResigned)
 		}
 	case kindWake:
-		if r.wake(b.from); r.founder && r.role != Candidate {
-			r.hastenCampaign() // another founding replica has been created
+		if r.wake(b.from); (r.founder || r.stranded()) && r.role != Candidate {
+			r.hastenCampaign() // another replica has been created
 		}
 	case kindAbsent:
 		if b.from == r.leader {

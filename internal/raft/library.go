@@ -184,6 +184,13 @@ func (r *Replica) deliver() {
 // send adds the fields that the library does not know, and queues a message for its server.
 func (r *Replica) send(m *pb.Message) {
 	b := fromLibrary(m)
+	if (b.kind == kindPreVote || b.kind == kindVote) && r.stranded() {
+		r.askAll(b)
+		return
+	}
+	if r.isLost(b.to) {
+		return
+	}
 	switch b.kind {
 	case 0:
 		return

@@ -62,7 +62,7 @@ func checkVoters(voters []ReplicaID) error {
 // changeMembers takes the next step of SetVoters.
 func (r *Replica) changeMembers() {
 	o, m := r.office, r.members
-	if !r.serving() || o.wanted == nil && !m.joint() || o.change > r.window.applied || o.successor != 0 {
+	if !r.serving() && !r.mayChangeInRescue() || o.wanted == nil && !m.joint() || o.change > r.window.applied || o.successor != 0 {
 		return
 	}
 	switch {

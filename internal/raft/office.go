@@ -30,6 +30,8 @@ type office struct {
 	change  Index    // the last change of members that this office has proposed
 	barrier Index    // an entry that was proposed after the last change was applied, or 0
 	settled bool
+
+	rescuing, rescued bool // it was elected in a rescue, which still lasts or not
 }
 
 // follower is the leader's view of another member.
@@ -76,7 +78,7 @@ func (o *office) follower(id ReplicaID) *follower {
 
 // reachable reports whether messages to a member can be answered.
 func (r *Replica) reachable(id ReplicaID) bool {
-	if f := r.office.follower(id); f != nil && f.absent {
+	if f := r.office.follower(id); f != nil && f.absent || r.isLost(id) {
 		return false
 	}
 	return id == r.id || r.shard.peers[id.Server()] != nil
@@ -136,7 +138,7 @@ func (r *Replica) tick() {
 	}
 	o.olderCommit, o.tickCommit, o.rest = o.tickCommit, r.commit, max(o.rest-1, 0)
 	o.asked = o.confirmed // asks again, because a change of members can leave the library's question open
-	if !r.do((*etcd.RawNode).Tick) || r.office == nil {
+	if r.keepQuorum(); !r.do((*etcd.RawNode).Tick) || r.office == nil {
 		return
 	}
 	r.watchTransfer()

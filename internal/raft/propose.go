@@ -94,7 +94,7 @@ func (o *office) confirm(context []byte) {
 
 // promote starts the machine's leadership when it has applied the whole log.
 func (r *Replica) promote() {
-	if o := r.office; o != nil && !r.leads && !r.reloading && r.window.applied == r.window.last() && !r.Ahead() {
+	if o := r.office; o != nil && !r.leads && !r.reloading && r.window.applied == r.window.last() && !r.Ahead() && !r.stranded() {
 		r.leads, o.serving, o.released = true, true, 0
 		r.machine.Lead(r.term)
 	}

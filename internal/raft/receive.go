@@ -36,6 +36,10 @@ func (s *Shard) admits(m Message) bool {
 }
 
 func (r *Replica) receive(b *body) {
+	if r.shuns(b) {
+		r.shard.stats.Dropped++
+		return
+	}
 	if b.kind > kindOffer {
 		r.receiveNotice(b)
 		return
@@ -66,6 +70,11 @@ func (r *Replica) receive(b *body) {
 		}
 	case kindPreVote, kindVote:
 		r.askedForVote(b)
+	case kindPreVoted, kindVoted:
+		if r.stranded() {
+			r.countVote(b)
+			return
+		}
 	case kindTakeOver:
 		r.takeOver = r.takeOver || b.term == r.term && b.from == r.leader
 		r.touch()
@@ -135,6 +144,9 @@ func (r *Replica) unreachable(id ReplicaID) {
 func (r *Replica) peerUp(server ServerID) {
 	if r.node == nil || r.leader != 0 && r.office == nil {
 		return
+	}
+	if r.stranded() {
+		r.hastenCampaign()
 	}
 	for _, id := range r.members.all() {
 		switch {

@@ -128,6 +128,9 @@ func (m *register) Lead(term Term) {
 		m.violate("group %d has a second leadership in term %d", m.group.id, term)
 	}
 	m.leading, m.group.leaders[term] = true, m.stored.id
+	if m.replica.Status().Rescued {
+		m.seen["rescued"]++
+	}
 	m.verify()
 	m.steer()
 }

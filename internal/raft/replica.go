@@ -28,6 +28,7 @@ type Replica struct {
 	cause     Cause
 	leader    ReplicaID
 	office    *office // nil unless role is Leader
+	roster    *roster // nil until SetLiving
 	appliable Index   // the entries up to this one are committed and synced
 	goal      Index   // a leader has committed the entries up to this one; they may not have arrived
 	floor     Index   // all members have the entries up to this one
@@ -196,7 +197,7 @@ func (r *Replica) touch() {
 // phases are the parts of advance. Each of them may call the machine, which may stop the replica or end its
 // leadership.
 var phases = [...]func(*Replica){
-	(*Replica).deliver, (*Replica).demote, (*Replica).apply, (*Replica).requestReload, (*Replica).promote,
+	(*Replica).deliver, (*Replica).demote, (*Replica).apply, (*Replica).requestReload, (*Replica).rescue, (*Replica).promote,
 	(*Replica).release, (*Replica).requestSnapshots, (*Replica).changeMembers, (*Replica).handOver, (*Replica).proceed,
 	(*Replica).askForConfirmation, (*Replica).planCampaign, (*Replica).trim, (*Replica).announce,
 }

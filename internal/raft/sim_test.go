@@ -44,6 +44,7 @@ type simulation struct {
 	plot    plot
 	faulty  bool
 	loaded  bool
+	still   bool // no group moves
 	backups map[*server]*disk
 }
 
@@ -141,13 +142,19 @@ func (s *simulation) fault() {
 		{"power cut", s.powerCut, s.startAll},
 		{"lose state", func() { s.loseState(a) }, a.start},
 		{"lose state", func() { s.loseState(a) }, a.start},
-		{"move", func() { g.place(s.someServers()...) }, func() {}},
+		{"move", func() { s.move(g) }, func() {}},
 		{"transfer", func() { s.transfer(a) }, func() {}},
 	}
 	f, lasts := pick(s.random, faults...), between(s.random, 0, pick(s.random, 100*ms, time.Second, 3*time.Second))
 	s.logf("fault: %s %v %v g%d for %v", f.name, a, b, g.id, lasts)
 	f.begin()
 	s.after(lasts, f.end)
+}
+
+func (s *simulation) move(g *group) {
+	if !s.still {
+		g.place(s.someServers()...)
+	}
 }
 
 // randomFilter drops some kinds of messages to or from a server. Heartbeats pass, so no server notices it.

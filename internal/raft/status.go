@@ -57,6 +57,8 @@ type Status struct {
 	// First is the oldest entry in memory, and Last the newest one. First is Last+1 if there is none.
 	First, Applied, Commit, Last Index
 
+	Stranded bool // the voters that have kept their state are no quorum, see SetLiving
+
 	Ahead, Reloading, Installing bool
 	Err                          error // the reason why the replica has stopped
 
@@ -65,6 +67,7 @@ type Status struct {
 	// Settled means that the members are those of the last SetVoters or SetMembers, and that a majority of them has stored
 	// this fact. Only then may the files of former members be deleted.
 	Settled   bool
+	Rescued   bool // the leadership has begun with a rescue, so committed entries may be lost
 	Followers []FollowerStatus
 }
 
@@ -80,9 +83,9 @@ type FollowerStatus struct {
 func (r *Replica) Status() Status {
 	s := Status{Group: r.group, Replica: r.id, Role: r.role, Term: r.term, Leader: r.leader, Cause: r.cause, Members: r.members.clone(),
 		First: r.window.base.index + 1, Applied: r.window.applied, Commit: r.commit, Last: r.window.last(),
-		Ahead: r.Ahead(), Reloading: r.reloading, Installing: r.installing, Err: r.err}
+		Stranded: r.stranded(), Ahead: r.Ahead(), Reloading: r.reloading, Installing: r.installing, Err: r.err}
 	if o := r.office; o != nil {
-		s.Settled = o.settled
+		s.Settled, s.Rescued = o.settled, o.rescued
 		for _, f := range o.followers {
 			s.Followers = append(s.Followers, FollowerStatus{f.id, f.match, r.reachable(f.id), f.state == tracker.StateSnapshot})
 		}

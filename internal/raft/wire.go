@@ -39,9 +39,9 @@ type kind uint8
 const (
 	kindAppend       kind = 1  // flag: it only tells the commit index, and needs no answer; extra: the floor
 	kindAppendAnswer kind = 2  // flag: rejected; extra: the hint; commit: the sender's
-	kindPreVote      kind = 3  //
+	kindPreVote      kind = 3  // extra: 0, or the digest of the living replicas in a rescue
 	kindPreVoted     kind = 4  // flag: rejected
-	kindVote         kind = 5  // flag: the leader has asked for this campaign
+	kindVote         kind = 5  // flag: the leader has asked for this campaign; extra: as in kindPreVote
 	kindVoted        kind = 6  // flag: rejected
 	kindBeat         kind = 7  // index: the receiver lags if it lacks this entry; logTerm: the term at commit, or 0; extra: the library's count of reads
 	kindBeatAnswer   kind = 8  // commit: the sender's; extra: as in the beat

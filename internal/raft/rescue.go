@@ -1,0 +1,191 @@
+package raft
+
+import (
+	"hash/fnv"
+	"slices"
+
+	etcd "go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+)
+
+// A group is stranded if so many voters have lost their state that the others are no quorum. A rescue gives it new
+// voters. The leader speaks for the lost voters, and only as far as all living replicas agree:
+//
+//  1. The lost voters vote for a candidate when every living replica has done so, also the empty ones and the
+//     learners. So the winner has the longest log that is left, and no other replica can lead in that term.
+//  2. The lost voters confirm an entry when every living voter has stored it. So each later leader has that entry.
+//  3. The leader replaces the lost voters by an ordinary change of members. Machine.Lead waits for the end of that
+//     change, so no answer depends on a lost voter.
+//
+// A rescue loses the entries that only the lost replicas had. It stores nothing of its own, and begins again after
+// a failure.
+
+// roster tells which replicas of a group can still run.
+type roster struct {
+	living []ReplicaID // sorted
+	lost   func(ReplicaID) bool
+	digest uint64 // of living; never 0
+
+	// The present request for votes of a rescue.
+	awaited kind // of the answers; 0: none
+	term    Term
+	granted []ReplicaID
+}
+
+// SetLiving names the wanted voters after some replicas have lost their state. lost reports whether a replica will never
+// run again. It must be false for a replica that may be newer than the caller's knowledge. Messages of lost replicas are
+// dropped. If the others are no quorum, the replicas rescue the group as soon as all of them are up and have got the
+// same list. The list is not stored. Errors: ErrInvalid.
+func (r *Replica) SetLiving(living []ReplicaID, lost func(ReplicaID) bool) error {
+	if err := checkVoters(living); err != nil {
+		return err
+	}
+	living = slices.Sorted(slices.Values(living))
+	if r.node == nil || r.roster != nil && slices.Equal(r.roster.living, living) {
+		return nil
+	}
+	sum := fnv.New32a()
+	_, _ = sum.Write(appendNumbers(nil, convert[uint64](living)...)) // a hash returns no error
+	r.roster = &roster{living: living, lost: lost, digest: uint64(sum.Sum32()) + 1}
+	switch {
+	case r.office != nil:
+		r.do(func(*etcd.RawNode) {}) // it steps down after some ticks if its quorum has gone
+	case r.leader != 0 && lost(r.leader):
+		r.forgetLeader(CauseResigned)
+	}
+	r.hastenCampaign()
+	r.tellAll(living, kindWake, r.term)
+	return nil
+}
+
+func (r *Replica) isLost(id ReplicaID) bool { return r.roster != nil && r.roster.lost(id) }
+
+// stranded reports whether the voters that can still run are no quorum. An empty replica knows no voters.
+func (r *Replica) stranded() bool {
+	return r.roster != nil && len(r.members.Voters) > 0 && !r.members.quorum(func(id ReplicaID) bool { return !r.roster.lost(id) })
+}
+
+// mayWin reports whether the replica may campaign, and reaches enough others to win.
+func (r *Replica) mayWin() bool {
+	if !r.stranded() {
+		return r.members.votes(r.id) && r.members.quorum(r.reachable)
+	}
+	living := r.roster.living
+	candidate := slices.Contains(r.members.Voters, r.id) || slices.Contains(r.members.Learners, r.id) && !r.members.joint()
+	return candidate && slices.Contains(living, r.id) && !slices.ContainsFunc(living, func(id ReplicaID) bool { return !r.reachable(id) })
+}
+
+// campaign asks for votes. A learner may have the longest log of a stranded group. The library lets only voters
+// campaign, so it hears of the learner's promotion early. The rescue includes that promotion.
+func (r *Replica) campaign() {
+	early := r.stranded() && r.mayWin() && !r.members.votes(r.id)
+	r.do(func(n *etcd.RawNode) {
+		if early {
+			n.ApplyConfChange(&pb.ConfChangeV2{Changes: changes(pb.ConfChangeAddNode, []ReplicaID{r.id})})
+		}
+		_ = n.Campaign()
+	})
+}
+
+// voters returns the voters of both halves of a joint change.
+func (m Members) voters() []ReplicaID { return without(m.all(), m.Learners) }
+
+// firstLost returns a lost voter of a stranded group.
+func (r *Replica) firstLost() ReplicaID {
+	voters := r.members.voters()
+	return voters[slices.IndexFunc(voters, r.isLost)]
+}
+
+// askAll turns the library's requests for the votes of the voters into requests to all living replicas.
+func (r *Replica) askAll(b body) {
+	if b.to != r.firstLost() {
+		return
+	}
+	ro := r.roster
+	ro.awaited, ro.term, ro.granted = b.kind+1, b.term, []ReplicaID{r.id}
+	b.extra, b.flag = ro.digest, false
+	for _, b.to = range ro.living {
+		r.shard.send(r.group, &b)
+	}
+}
+
+// countVote handles the answer to a request for a vote in a stranded group. The library gets all votes at once.
+func (r *Replica) countVote(b *body) {
+	ro := r.roster
+	if b.flag { // the library would ignore the term of a replica that is no member
+		b.from = r.firstLost()
+		r.step(b.toLibrary())
+		return
+	}
+	if b.kind != ro.awaited || b.term != ro.term {
+		return
+	}
+	if ro.granted = append(without(ro.granted, []ReplicaID{b.from}), b.from); len(without(ro.living, ro.granted)) > 0 {
+		return
+	}
+	ro.awaited = 0
+	var votes []*pb.Message
+	for _, b.from = range r.members.voters() {
+		if b.from != r.id && (ro.lost(b.from) || slices.Contains(ro.granted, b.from)) {
+			votes = append(votes, b.toLibrary())
+		}
+	}
+	elected := r.office == nil && b.kind == kindVoted
+	if r.step(votes...) && elected && r.office != nil {
+		r.office.rescuing, r.office.rescued = true, true
+	}
+}
+
+// shuns reports whether a message must be dropped: it comes from a lost replica, or asks for a vote in a rescue with
+// another list. So the replicas that have voted in a rescue take no late entry from a lost leader.
+func (r *Replica) shuns(b *body) bool {
+	asks := b.kind == kindPreVote || b.kind == kindVote
+	return r.isLost(b.from) || asks && b.extra != 0 && (r.roster == nil || b.extra != r.roster.digest)
+}
+
+// rescuing reports whether the replica leads a stranded group with the votes of all living replicas.
+func (r *Replica) rescuing() bool { return r.office != nil && r.office.rescuing && r.stranded() }
+
+// mayChangeInRescue reports whether a rescue has applied all entries of earlier leaders, which may change the members.
+func (r *Replica) mayChangeInRescue() bool {
+	return r.rescuing() && r.window.term(r.window.applied) == r.term
+}
+
+// rescue lets the lost voters confirm the entries that all living voters have, and wishes for the new voters.
+func (r *Replica) rescue() {
+	o := r.office
+	if o == nil || !o.rescuing {
+		return
+	}
+	if o.rescuing = r.stranded(); !o.rescuing {
+		return
+	}
+	o.wanted = &Members{Voters: r.roster.living}
+	stored := r.window.last()
+	r.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
+		if id := ReplicaID(id); id == r.id || r.members.votes(id) && !r.isLost(id) {
+			stored = min(stored, Index(p.Match))
+		}
+	})
+	r.answerForLost(kindAppendAnswer, stored)
+}
+
+// keepQuorum keeps the library from stepping down during a rescue, while the living voters are up.
+func (r *Replica) keepQuorum() {
+	if r.rescuing() && !slices.ContainsFunc(r.members.voters(), func(id ReplicaID) bool { return !r.isLost(id) && !r.reachable(id) }) {
+		r.answerForLost(kindBeatAnswer, 0)
+	}
+}
+
+func (r *Replica) answerForLost(k kind, index Index) {
+	var answers []*pb.Message
+	for _, f := range r.office.followers {
+		if r.isLost(f.id) && r.members.votes(f.id) && (k == kindBeatAnswer || f.match < index) {
+			answers = append(answers, (&body{kind: k, from: f.id, to: r.id, term: r.term, index: index}).toLibrary())
+		}
+	}
+	if len(answers) > 0 {
+		r.step(answers...)
+	}
+}

@@ -1,0 +1,178 @@
+package raft
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"peregrine/internal/seeds"
+)
+
+// tellLiving gives each replica the wanted voters of its group, at different times.
+func (w *world) tellLiving() {
+	w.after(between(w.loadRandom, 0, 60*ms), w.tellLiving)
+	s := pick(w.loadRandom, w.servers...)
+	s.do(func() {
+		s.each(func(m *register) {
+			lost := without(m.group.issued, m.group.wanted)
+			w.must(m.replica.SetLiving(m.group.wanted, func(id ReplicaID) bool { return slices.Contains(lost, id) }))
+		})
+	})
+}
+
+func (w *world) renew(s *server) {
+	s.crash(true)
+	s.wipe()
+	s.start()
+}
+
+func (g *group) write(t *testing.T, count int) {
+	t.Helper()
+	for range count {
+		if !g.await(5*time.Second, func() bool { return len(g.leading()) == 1 }) {
+			t.Fatalf("%v\n%s", g.violation, g.describe())
+		}
+		if op := g.leading()[0].request(opWrite, 0); !g.await(time.Second, func() bool { return op.returned != 0 }) {
+			t.Fatalf("%v\n%s", g.violation, g.describe())
+		}
+	}
+}
+
+func (g *group) mustConverge(t *testing.T, values int) {
+	t.Helper()
+	if !g.await(convergeTime, func() bool { return g.converged() && g.quiet() }) || len(g.leading()[0].values) != values {
+		t.Fatalf("want %d values: %v\n%s", values, g.violation, g.describe())
+	}
+	if g.check(); g.violation != nil {
+		t.Fatal(g.violation)
+	}
+}
+
+func (g *group) mustHaveNoLeader(t *testing.T) {
+	t.Helper()
+	g.run(3 * time.Second)
+	if g.await(10*time.Second, func() bool { return len(g.leading()) > 0 }) || g.violation != nil {
+		t.Fatalf("%v\n%s", g.violation, g.describe())
+	}
+}
+
+func rescuable(servers int) *group {
+	w := newWorld(1, servers, settings{})
+	w.tellLiving()
+	return w.found(false, w.servers...)
+}
+
+func TestOneSurvivorRescuesItsGroup(t *testing.T) {
+	for servers := 2; servers <= 5; servers++ {
+		for survivor := range 2 { // the leader, or a follower
+			t.Run(fmt.Sprint(servers, survivor), func(t *testing.T) {
+				g := rescuable(servers)
+				g.write(t, 5)
+				g.mustConverge(t, 5)
+				g.servers[survivor].crash(true)
+				for _, s := range g.servers {
+					if s.up {
+						g.renew(s)
+					}
+				}
+				g.mustHaveNoLeader(t)
+				g.servers[survivor].start()
+				g.write(t, 1)
+				if status := g.leading()[0].replica.Status(); !status.Rescued || len(status.Members.Voters) != servers {
+					t.Fatalf("%+v", status)
+				}
+				g.mustConverge(t, 6)
+			})
+		}
+	}
+}
+
+func TestOutdatedReplicaWaitsForTheGoodOne(t *testing.T) {
+	for _, servers := range []int{3, 5} {
+		g := rescuable(servers)
+		g.write(t, 2)
+		good, outdated := g.servers[0], g.servers[1]
+		outdated.crash(true)
+		g.write(t, 3)
+		good.crash(true)
+		for _, s := range g.servers[2:] {
+			g.renew(s)
+		}
+		outdated.start()
+		g.mustHaveNoLeader(t)
+		good.start()
+		g.mustConverge(t, 5)
+	}
+}
+
+func TestLearnerRescuesItsGroup(t *testing.T) {
+	g := rescuable(3)
+	g.write(t, 3)
+	a, b, c := g.servers[0], g.servers[1], g.servers[2]
+	g.filter = func(from, _ *server, m *body) bool { return from != c || m.kind != kindAppendAnswer || m.flag }
+	g.renew(c)
+	if !g.await(time.Second, func() bool { return c.registers[1] != nil && len(c.registers[1].values) == 3 }) || c.registers[1].replica.members.votes(g.on(c)) {
+		t.Fatal(g.describe())
+	}
+	g.renew(a)
+	g.renew(b)
+	g.filter = nil
+	g.write(t, 1)
+	g.mustConverge(t, 4)
+}
+
+// Disks are wiped at any time among all other faults, also during a rescue. The last good copy is spared, so no
+// answered value may be lost.
+func TestRescueSimulation(t *testing.T) {
+	rescues := 0
+	seeds.Each(t, seedCount(24), func(t *testing.T, seed uint64) {
+		random := rand.New(rand.NewPCG(seed, 5))
+		s := &simulation{random: random, plot: plotRealLog, faulty: true, loaded: true} // that plot loses no state by itself
+		s.world = newWorld(seed, pick(random, 2, 3, 3, 4, 5), settings{options: Options{WindowBytes: pick(random, 1, 1<<20), StepBytes: pick(random, 1, 1<<20)}})
+		if *story {
+			s.lines = &bytes.Buffer{}
+		}
+		s.still = true
+		g := s.found(false, s.servers...)
+		s.tellLiving()
+		s.load()
+		s.after(300*ms, s.fault)
+		for range 40 {
+			s.run(between(random, 0, pick(random, 50*ms, time.Second)))
+			if victim := pick(random, s.servers...); g.hasCopyBeside(victim) {
+				s.logf("%v is wiped", victim)
+				s.renew(victim)
+			}
+		}
+		s.heal()
+		s.await(3*healTime, func() bool { return len(g.leading()) > 0 && g.stable })
+		if s.finish(); s.lines != nil {
+			t.Logf("\n%s", s.lines)
+		}
+		if rescues += s.seen["rescued"]; s.violation != nil {
+			t.Fatalf("-seed=%d -story: %v", seed, s.violation)
+		}
+	})
+	t.Logf("%d rescues", rescues)
+}
+
+// hasCopyBeside reports whether the disk of another server has all entries that may be committed with the help of one.
+func (g *group) hasCopyBeside(victim *server) bool {
+	last := func(s *server) (at position) {
+		if st := s.disk.replicas[g.id]; st != nil && slices.Contains(g.wanted, st.id) {
+			rec := NewRecovery(st.data, func(Entry) {})
+			if s.disk.replay(st, rec); rec.Finish() == nil {
+				at = position{rec.window.last(), rec.window.term(rec.window.last())}
+			}
+		}
+		return at
+	}
+	own := last(victim)
+	return slices.ContainsFunc(g.servers, func(s *server) bool {
+		other := last(s)
+		return s != victim && other.index > 0 && (other.term > own.term || other.term == own.term && other.index >= own.index)
+	})
+}
