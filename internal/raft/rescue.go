@@ -73,7 +73,8 @@ func (r *Replica) mayWin() bool {
 	}
 	living := r.roster.living
 	candidate := slices.Contains(r.members.Voters, r.id) || slices.Contains(r.members.Learners, r.id) && !r.members.joint()
-	return candidate && slices.Contains(living, r.id) && !slices.ContainsFunc(living, func(id ReplicaID) bool { return !r.reachable(id) })
+	unlisted := slices.ContainsFunc(without(r.members.all(), living), func(id ReplicaID) bool { return !r.isLost(id) })
+	return candidate && !unlisted && !slices.ContainsFunc(living, func(id ReplicaID) bool { return !r.reachable(id) })
 }
 
 // campaign asks for votes. A learner may have the longest log of a stranded group. The library lets only voters
@@ -99,7 +100,7 @@ func (r *Replica) firstLost() ReplicaID {
 
 // askAll turns the library's requests for the votes of the voters into requests to all living replicas.
 func (r *Replica) askAll(b body) {
-	if b.to != r.firstLost() {
+	if b.to != r.firstLost() || !r.mayWin() {
 		return
 	}
 	ro := r.roster

@@ -30,7 +30,7 @@ type Stream struct {
 	// Revision counts the wanted configurations, from 1. A replica never returns to a lower revision.
 	Revision uint64 `json:"revision"`
 
-	// Group is the raft group. It is 0 for a stream with one replica, and equals ID until a group is founded anew.
+	// Group is the raft group. It is 0 for a stream with one replica, and equals ID otherwise.
 	Group raft.GroupID `json:"group,omitempty"`
 	// Members are the wanted voters, or the one server of a stream without a group.
 	Members []Member `json:"members"`
@@ -57,6 +57,14 @@ type Member struct {
 
 // Name returns the name of the stream.
 func (s *Stream) Name() string { return s.Config.Name }
+
+// Founding rises when the group is founded again. Its terms then begin again, too.
+func (s *Stream) Founding() uint32 {
+	if len(s.Founders) == 0 {
+		return 0
+	}
+	return s.Founders[0].Generation()
+}
 
 // On returns the member on a server.
 func (s *Stream) On(server peers.ServerID) (m Member, ok bool) {

@@ -87,4 +87,16 @@ type ReplicaEvents interface {
 	// Lost reports that the replica with this id has lost state. The meta group replaces it by a new generation on the
 	// same server, and Replica.Assign brings the new id.
 	Lost(replica raft.ReplicaID, err error)
+	// Empty reports that the replica has joined its group and has no state yet. It is repeated for each later generation
+	// of the stream. If all members are empty, the meta group founds the group again with new generations.
+	Empty(Emptiness)
+}
+
+// Emptiness describes an empty replica, and the remains of the replicas that its server had before.
+type Emptiness struct {
+	Generation uint32 `json:"generation"`      // of the assignment that the replica knew; never 0
+	Files      bool   `json:"files,omitempty"` // the server keeps files that may have messages
+	// A server remembers the consumers of a stream in memory. Newest is the time of the last creation, in Unix nanoseconds.
+	Consumers int   `json:"consumers,omitempty"`
+	Newest    int64 `json:"newest,omitempty"`
 }

@@ -28,9 +28,9 @@ type View struct {
 
 // leadership is the newest claim that a server leads a group.
 type leadership struct {
-	server peers.ServerID // 0: the leadership has ended
-	group  raft.GroupID
-	term   raft.Term
+	server   peers.ServerID // 0: the leadership has ended
+	founding uint32         // see Stream.Founding
+	term     raft.Term
 }
 
 // MetaStatus describes the meta group as this server sees it.
@@ -161,12 +161,12 @@ func (v *View) SetUp(id peers.ServerID, up bool) {
 }
 
 // SetLeader records that a server leads a stream, unless a later leadership is known. The assignment may still be missing.
-func (v *View) SetLeader(id ID, server peers.ServerID, group raft.GroupID, term raft.Term) {
+func (v *View) SetLeader(id ID, server peers.ServerID, founding uint32, term raft.Term) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	deleted := v.streams[id] == nil && id <= v.head.LastID
-	if old := v.leaders[id]; !deleted && cmp.Or(cmp.Compare(group, old.group), cmp.Compare(term, old.term)) >= 0 {
-		v.leaders[id] = leadership{server, group, term}
+	if old := v.leaders[id]; !deleted && cmp.Or(cmp.Compare(founding, old.founding), cmp.Compare(term, old.term)) >= 0 {
+		v.leaders[id] = leadership{server, founding, term}
 	}
 }
 

@@ -61,13 +61,23 @@ func NewCluster(config ClusterConfig, stored []*replica.Stored) *Cluster {
 	c := &Cluster{config: config, shards: map[assignment.ID]*Shard{}, replicas: map[assignment.ID]*Replica{}}
 	for _, found := range stored {
 		id, s := assignment.ID(found.Entry.ID), config.Shards[found.Shard]
-		if c.shards[id] != nil {
+		unused := func() {
 			s.config.Env.Log.Errorf("JetStream has two replicas of stream '%s > %s': the files of %016x are not used", found.Entry.Account, found.Entry.Config.Name, uint64(found.ID))
+		}
+		earlier := c.shards[id]
+		if earlier != nil && earlier != s {
+			unused()
 			continue
 		}
 		c.shards[id] = s
-		s.post(func() { s.data[id] = &streamData{asset: found.Asset, stored: found} })
-		if id != assignment.MetaGroup {
+		s.post(func() {
+			s.withData(id, func(d *streamData) {
+				if !d.add(found, config.View.Self()) {
+					unused()
+				}
+			})
+		})
+		if id != assignment.MetaGroup && earlier == nil {
 			c.stored = append(c.stored, assignment.Stored{ID: id, Account: found.Entry.Account, Name: found.Entry.Config.Name})
 		}
 	}
@@ -101,11 +111,9 @@ func (c *Cluster) Open(a *assignment.Stream, events assignment.ReplicaEvents) as
 func (r *Replica) open() {
 	c, a := r.cluster, r.wanted
 	s := c.shards[a.ID]
-	if home := c.shardOf(cmp.Or(a.Group, a.ID)); s == nil || a.Group != 0 && s != home {
-		if s != nil { // the group was founded anew
-			s.post(func() { s.withData(a.ID, (*streamData).delete) })
-		}
-		s, c.shards[a.ID] = home, home
+	if s == nil {
+		s = c.shardOf(a.ID)
+		c.shards[a.ID] = s
 	}
 	m := newMember(r, s)
 	r.member = m

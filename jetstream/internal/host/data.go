@@ -1,7 +1,6 @@
 package host
 
 import (
-	"fmt"
 
 	"peregrine/internal/raft"
 	"peregrine/jetstream/engine"
@@ -17,7 +16,10 @@ type streamData struct {
 	stored *replica.Stored     // as the start has found it; nil after the first use
 	office *office             // of the open member of a group; may be nil
 
-	doubted  bool // see openGroup
+	doubted  bool            // see openGroup
+	former   []*engine.Group // see former.go; oldest first
+	measured bool            // makeRoom has looked at the disk
+
 	creating bool
 	waiting  []func(*streamData) // for the end of the creation
 }
@@ -36,8 +38,29 @@ func (s *Shard) withData(id assignment.ID, f func(*streamData)) {
 	f(d)
 }
 
+// add takes a replica that the start has found. It returns false if the stream has other data that is no group.
+func (d *streamData) add(found *replica.Stored, self raft.ServerID) bool {
+	switch g := found.Asset.Group(); {
+	case d.asset == nil:
+	case g == nil || d.asset.Group() == nil:
+		return false
+	case succeeds(g, d.asset.Group(), self):
+		d.retire(d.asset.Group())
+	default:
+		d.retire(g)
+		return true
+	}
+	d.asset, d.stored = found.Asset, found
+	return true
+}
+
 // delete deletes the data, if there is any. No member may use it.
 func (d *streamData) delete() {
+	d.dropFormer(false)
+	d.deletePresent()
+}
+
+func (d *streamData) deletePresent() {
 	s := d.shard
 	switch {
 	case d.asset != nil:
@@ -50,23 +73,19 @@ func (d *streamData) delete() {
 	d.asset, d.stored = nil, nil
 }
 
-// openGroup calls done with the group that has the ids in spec. Data of another replica is deleted: the meta
-// group has replaced that replica. entry describes a new replica.
+// openGroup calls done with the group that has the ids in spec. The meta group has replaced any other
+// replica, see former.go. entry describes a new replica.
 func (d *streamData) openGroup(spec engine.GroupSpec, entry *replica.StreamEntry, limits store.Limits, done func(*engine.Group, error)) {
-	if d.asset != nil {
-		if g := d.asset.Group(); g != nil && g.Spec().Group == spec.Group && g.Spec().Replica == spec.Replica {
-			d.stored = nil
+	if d.asset != nil && d.asset.Group() != nil {
+		g := d.asset.Group()
+		if d.stored = nil; g.Spec().Group == spec.Group && g.Spec().Replica == spec.Replica {
 			done(g, nil)
 			return
 		}
+		d.retire(g)
+		d.asset = nil
 	}
-	// The only records of a new replica are in the log, so damage can leave no trace of one that has voted.
-	if at := d.shard.config.LogDamaged; !at.IsZero() && entry.Created.Before(at) && d.asset == nil && !d.doubted {
-		d.doubted = true
-		done(nil, fmt.Errorf("%w: it may have been in a damaged range of the log", raft.ErrLostState))
-		return
-	}
-	d.delete()
+	d.deletePresent()
 	o := entry.Options(d.shard.config.Keys(entry.Account, entry.Config.Name))
 	o.Options.Limits, d.creating = limits, true
 	d.shard.engine.CreateGroup(spec, entry.Encode(), o, func(g *engine.Group, err error) {

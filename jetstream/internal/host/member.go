@@ -35,6 +35,7 @@ type member struct {
 	refused     uint64 // the last revision that could not be applied
 	reported    uint64 // the last revision that the controller was told
 	configuring bool
+	founding    bool      // it has written the first entry of the stream
 	since       int64     // start of the leadership, in Unix nanoseconds
 	receiving   bool      // the stream waits for an archive, so it has no leader yet
 	cancels     []*func() // see untilEnd
@@ -133,6 +134,7 @@ func (m *member) promote() {
 	if m.closed {
 		return
 	}
+	m.founding = false
 	entry, err := m.leaderEntry()
 	if err != nil {
 		m.abdicate(err)
@@ -159,6 +161,9 @@ func (m *member) recover(entry *replica.StreamEntry, fromArchive bool, done func
 		default:
 			m.since = m.shard.leaders.Now()
 			st.leads.Store(true)
+			if m.group != nil {
+				m.begun()
+			}
 			st.leader.AnnounceConsumers()
 			if m.configure(); m.group != nil {
 				st.leader.AdviseElected()
@@ -179,7 +184,7 @@ func (m *member) leaderEntry() (*replica.StreamEntry, error) {
 	case entry.Revision > 0:
 		return entry, nil
 	}
-	entry = m.entry(m.wanted.Revision)
+	entry, m.founding = m.entry(m.wanted.Revision), true
 	m.stream.journal.Configure(entry)
 	messages, o := m.stream.asset.Messages, entry.Options(nil).Options
 	if err = messages.SetLimits(o.Limits); err == nil && o.FirstSeq > 1 {
@@ -202,6 +207,7 @@ func (m *member) abdicate(err error) {
 // assign takes a later assignment.
 func (m *member) assign(a *assignment.Stream) {
 	m.wanted = a
+	m.tellLiving()
 	m.setVoters()
 	m.resubscribe()
 	m.stream.submit(task{do: m.configure})

@@ -115,6 +115,7 @@ func (m *member) groupOpened(g *engine.Group, err error) {
 	default:
 		m.group, m.data.office = g, &m.office
 		m.stream.attach(g.Stream())
+		m.tellLiving()
 		m.becomeFollower()
 		g.SetApp(m)
 	}
@@ -257,6 +258,7 @@ func (m *member) Replaced() { m.becomeFollower() }
 
 // Changed implements engine.GroupApp.
 func (m *member) Changed() {
+	m.data.reviewFormer(m.group)
 	if m.follows() && !m.current && m.stream.handle.Config().AllowDirect && m.group.Raft().Leader() != 0 {
 		m.shard.armIn(&m.timer, currentRetry)
 	}
@@ -270,7 +272,9 @@ func (m *member) Stopped(err error) {
 }
 
 func (m *member) stopped(id engine.ID, err error) {
-	m.shard.config.Health.Stopped(id, err)
+	if m.wanted.Config.Storage != api.StorageMemory || !errors.Is(err, raft.ErrLostState) { // each restart loses memory
+		m.shard.config.Health.Stopped(id, err)
+	}
 	m.fail(err, api.ErrStreamOfflineReason.With(err.Error()))
 }
 

@@ -231,10 +231,14 @@ func (r *metaReplica) Applied(c engine.Change) {
 }
 
 // Replaced implements engine.GroupApp.
-func (r *metaReplica) Replaced() { r.load() }
+func (r *metaReplica) Replaced() {
+	r.shard.data[assignment.MetaGroup].reviewFormer(r.group)
+	r.load()
+}
 
 // Changed implements engine.GroupApp.
 func (r *metaReplica) Changed() {
+	r.shard.data[assignment.MetaGroup].reviewFormer(r.group)
 	status, leading := r.group.Raft().Status(), r.term != 0
 	r.shard.config.Controller(func() { r.events.Changed(status, leading) })
 }

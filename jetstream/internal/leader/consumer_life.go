@@ -35,27 +35,44 @@ func (s *Stream) createConsumer(cfg *api.ConsumerConfig) (*Consumer, *api.Error)
 	if err := s.checkLost(cfg); err != nil {
 		return nil, err
 	}
+	c, err := s.defineConsumer(cfg, time.Unix(0, s.set.now).UTC())
+	if err != nil {
+		return nil, api.ErrConsumerStoreFailed.WithError(err)
+	}
+	s.deleteLost(cfg.Name)
+	c.adviseAction(api.EventConsumerCreated, api.ActionCreated)
+	return c, nil
+}
+
+// defineConsumer stores and starts a new consumer.
+func (s *Stream) defineConsumer(cfg *api.ConsumerConfig, created time.Time) (*Consumer, error) {
 	var at int64
 	if cfg.OptStartTime != nil {
 		at = nanos.Of(*cfg.OptStartTime)
 	}
 	start, err := consumer.Begin(s.rules.Messages(), s.settings(cfg).Filter, deliverPolicies[cfg.DeliverPolicy], store.Seq(cfg.OptStartSeq), at)
 	if err != nil {
-		return nil, api.ErrConsumerStoreFailed.WithError(err)
+		return nil, err
 	}
-	entry := replica.ConsumerEntry{Created: time.Unix(0, s.set.now).UTC(), Config: *cfg, Start: start}
+	entry := replica.ConsumerEntry{Created: created, Config: *cfg, Start: start}
 	asset, err := s.journal.DefineConsumer(&entry)
 	if err != nil {
-		return nil, api.ErrConsumerStoreFailed.WithError(err)
+		return nil, err
 	}
 	c, err := s.startConsumer(asset, &entry, cfg, true)
 	if err != nil {
 		s.journal.DeleteConsumer(asset.ID())
-		return nil, api.ErrConsumerStoreFailed.WithError(err)
 	}
-	s.deleteLost(cfg.Name)
-	c.adviseAction(api.EventConsumerCreated, api.ActionCreated)
-	return c, nil
+	return c, err
+}
+
+// Inherit creates the consumers again that a stream had before it lost its messages.
+func (s *Stream) Inherit(entries []*replica.ConsumerEntry) {
+	for _, e := range entries {
+		if _, err := s.defineConsumer(&e.Config, e.Created); err != nil {
+			s.env.Log.Errorf("JetStream cannot create consumer %q of stream %q again: %v", e.Config.Name, s.handle.Name, err)
+		}
+	}
 }
 
 // startConsumer serves a consumer that is new, or from an earlier run. cfg equals entry.Config; the

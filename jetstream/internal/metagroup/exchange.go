@@ -134,7 +134,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 		n.owner.UsageChanged(account)
 	}
 	for _, l := range m.Leads {
-		n.view.SetLeader(l.ID, from, l.Group, l.Term)
+		n.view.SetLeader(l.ID, from, l.Founding, l.Term)
 		if s := n.view.ByID(l.ID); s != nil {
 			n.owner.Led(s)
 		}

@@ -48,6 +48,7 @@ type localStream struct {
 	revision uint64 // of the configuration with which it leads
 	failure  *api.Error
 	lost     raft.ReplicaID
+	empty    assignment.Emptiness
 	refused  uint64 // a revision
 	refusal  *api.Error
 	kept     *api.StreamConfig
@@ -242,7 +243,7 @@ func (l *localStream) follow() {
 	}
 }
 
-func (l *localStream) leadership() leadership { return leadership{l.id, l.assigned.Group, l.term} }
+func (l *localStream) leadership() leadership { return leadership{l.id, l.assigned.Founding(), l.term} }
 
 func (n *Node) leaderships() (all []leadership) {
 	for _, id := range sortedKeys(n.local.streams) {
@@ -259,6 +260,9 @@ func (l *localStream) report() (r report, ok bool) {
 	if s := l.assigned; s != nil {
 		if slices.Contains(s.Voters(), l.lost) {
 			r.Lost = l.lost
+		}
+		if l.empty.Generation == s.Generation {
+			r.Empty = l.empty
 		}
 		r.Restored, r.Abandoned = l.restore.complete, l.restore.abandoned
 		if l.refusal != nil && l.refused == s.Revision {
@@ -299,7 +303,7 @@ func (e *replicaEvents) Leads(term raft.Term, revision uint64) {
 	e.leads, e.term, e.revision, e.hasData, e.failure = true, term, revision, true, nil
 	if elected {
 		e.watchRestore()
-		n.view.SetLeader(e.id, n.self, e.assigned.Group, term)
+		n.view.SetLeader(e.id, n.self, e.assigned.Founding(), term)
 		n.broadcast(&message{Leads: []leadership{e.leadership()}})
 		n.owner.Led(e.assigned)
 		n.notify()

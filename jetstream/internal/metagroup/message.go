@@ -56,16 +56,17 @@ type Capacity struct{ MaxMemory, MaxStorage, Memory, Storage int64 }
 type Usage = directory.Usage
 
 type leadership struct {
-	ID    assignment.ID `json:"id"`
-	Group raft.GroupID  `json:"group,omitempty"`
-	Term  raft.Term     `json:"term,omitempty"`
+	ID       assignment.ID `json:"id"`
+	Founding uint32        `json:"founding,omitempty"`
+	Term     raft.Term     `json:"term,omitempty"`
 }
 
 // report is about the sender's member of one stream.
 type report struct {
-	ID      assignment.ID  `json:"id"`
-	Deleted bool           `json:"deleted,omitempty"`
-	Lost    raft.ReplicaID `json:"lost,omitempty"`
+	ID      assignment.ID        `json:"id"`
+	Deleted bool                 `json:"deleted,omitempty"`
+	Lost    raft.ReplicaID       `json:"lost,omitempty"`
+	Empty   assignment.Emptiness `json:"empty,omitzero"`
 	// Restored and Abandoned end a restore.
 	Restored  bool `json:"restored,omitempty"`
 	Abandoned bool `json:"abandoned,omitempty"`

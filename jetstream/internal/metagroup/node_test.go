@@ -194,11 +194,38 @@ func TestLostReplicasGetNewGenerations(t *testing.T) {
 	if w.checkSettled(); old.Start != 1 || m.Start != 2 || m.Replica.Generation() != 1 || s.node.config.File.Identity().Generation != 1 {
 		t.Fatalf("member %+v after %+v", m, old)
 	}
-	o := new(outcome)
-	w.leader.node.Refound(id, id, s.node.self, o.setError)
-	w.await(o, 0)
-	if a := w.stream("S"); a.Group <= id || len(a.Founders) != 1 || !slices.Contains(a.Voters(), a.Founders[0]) || a.Founders[0].Server() != s.node.self {
-		t.Fatalf("founded anew: %+v", a)
+}
+
+func TestGroupIsFoundedAgainOnlyIfAllAreEmpty(t *testing.T) {
+	w := newWorld(t, 1, 3)
+	w.await(w.create(streamConfig("S", 3)), 0)
+	id := w.stream("S").ID
+	lose := func(s *server) {
+		m, _ := w.stream("S").On(s.node.self)
+		s.replicas[id].events.Lost(m.Replica, errors.New("damaged"))
+		w.run(time.Second)
+	}
+	report := func(server int, e assignment.Emptiness, founding uint32) {
+		t.Helper()
+		w.servers[server].replicas[id].events.Empty(e)
+		if w.run(time.Second); w.stream("S").Founding() != founding {
+			t.Fatalf("%+v", w.stream("S"))
+		}
+	}
+	lose(w.servers[0])
+	report(0, assignment.Emptiness{Generation: 1}, 0)
+	lose(w.servers[1])
+	lose(w.servers[2])
+	report(1, assignment.Emptiness{Generation: 3, Consumers: 2, Newest: 5}, 0)
+	report(2, assignment.Emptiness{Generation: 3, Consumers: 1, Newest: 5}, 0) // the first server may have got a snapshot
+	report(0, assignment.Emptiness{Generation: 3, Files: true}, 0)
+	if !w.leader.logged("all its replicas are damaged") {
+		t.Fatal(w.leader.lines)
+	}
+	w.depose()
+	report(0, assignment.Emptiness{Generation: 3}, 4)
+	if a := w.stream("S"); !slices.Equal(a.Founders, a.Voters()) || a.Founders[0].Server() != w.servers[2].node.self {
+		t.Fatalf("%+v", a)
 	}
 }
 

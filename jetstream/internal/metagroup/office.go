@@ -22,8 +22,10 @@ type office struct {
 	// inFlight has the streams that proposals change. The others are as in the view.
 	inFlight  map[assignment.ID]plannedStream
 	deletions map[assignment.ID]*deletion // one for each tombstone
-	proposals []proposal                  // oldest first
-	waiting   []*deletion                 // with a caller, oldest first
+	// empty has the members that have reported no state since the last change of their stream's members.
+	empty     map[assignment.ID]map[peers.ServerID]assignment.Emptiness
+	proposals []proposal  // oldest first
+	waiting   []*deletion // with a caller, oldest first
 
 	voters, learners []raft.ReplicaID // the last arguments of SetMembers
 	handingOver      bool
@@ -48,7 +50,8 @@ type batch struct {
 
 func newOffice(n *Node, term raft.Term) *office {
 	o := &office{node: n, term: term, head: n.view.Head(), servers: map[peers.ServerID]*assignment.Server{},
-		loads: map[peers.ServerID]*placement.Load{}, inFlight: map[assignment.ID]plannedStream{}, deletions: map[assignment.ID]*deletion{}}
+		loads: map[peers.ServerID]*placement.Load{}, inFlight: map[assignment.ID]plannedStream{}, deletions: map[assignment.ID]*deletion{},
+		empty: map[assignment.ID]map[peers.ServerID]assignment.Emptiness{}}
 	o.head.LastID = max(o.head.LastID, assignment.MetaGroup)
 	for _, s := range n.view.Servers() {
 		o.servers[s.ID()] = s
@@ -86,7 +89,9 @@ func (o *office) count(s *assignment.Stream, sign int) {
 // plan adds the change of an assignment to a batch. s is nil for a deletion.
 func (o *office) plan(b *batch, id assignment.ID, s *assignment.Stream, change assignment.Change) {
 	if old := o.stream(id); old != nil {
-		o.count(old, -1)
+		if o.count(old, -1); s == nil || s.Generation != old.Generation {
+			delete(o.empty, id)
+		}
 	}
 	if s != nil {
 		o.count(s, 1)
@@ -190,6 +195,9 @@ func (o *office) hear(from peers.ServerID, r report) {
 		s = s.Clone()
 		s.Config, s.Revision = r.Kept, s.Revision+1
 		o.put(s, nil)
+	}
+	if member && s.Group != 0 && r.Empty.Generation != 0 {
+		o.hearEmpty(s, from, r.Empty)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 )
@@ -196,26 +195,4 @@ func (o *office) confirm(d *deletion, server peers.ServerID) {
 	if !slices.ContainsFunc(d.left, o.node.view.Up) {
 		d.finish()
 	}
-}
-
-// Refound replaces a group that has lost its quorum by a new one. The member on the server survivor founds it alone, and
-// the others join. Nothing happens unless group is the stream's present group.
-func (n *Node) Refound(id assignment.ID, group raft.GroupID, survivor peers.ServerID, done func(*api.Error)) {
-	s, err := n.planned(id)
-	if err == nil && (s.Group != group || group == 0 || s.Unsupported != "" || !slices.Contains(s.Servers(), survivor)) {
-		err = api.ErrStreamNotFound.Err()
-	}
-	if err != nil {
-		done(err)
-		return
-	}
-	o := n.office
-	o.head.LastID++
-	s = s.Clone()
-	s.Group, s.Generation = o.head.LastID, s.Generation+1
-	for i, m := range s.Members {
-		s.Members[i] = o.newMember(s, m.Replica.Server())
-	}
-	s.Founders = []raft.ReplicaID{raft.NewReplicaID(survivor, s.Generation)}
-	o.put(s, done)
 }

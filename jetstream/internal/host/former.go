@@ -1,0 +1,148 @@
+package host
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"peregrine/internal/raft"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/replica"
+)
+
+// A former replica is one that has lost state and was replaced by a new generation. It takes no part in its group, but
+// it may hold the last copy of a message. So its data stays until its successor has the state of the group:
+//
+//	the group has kept its quorum   the data is deleted
+//	the group was rescued           the files move to quarantine, because the survivor may have lagged
+//	all members are empty           a stream in memory begins again with the consumers of a former replica;
+//	                                a stream in files stays offline
+
+var errReplaced = fmt.Errorf("%w: the cluster has replaced it", raft.ErrLostState)
+
+// succeeds reports whether a stored replica is newer than another one of the same stream.
+func succeeds(a, b *engine.Group, self raft.ServerID) bool {
+	x, y := a.Spec().Replica, b.Spec().Replica
+	if x.Server() != y.Server() {
+		return x.Server() == self
+	}
+	return x > y
+}
+
+// retire makes a replica a former one. A replica that has never had any state is deleted.
+func (d *streamData) retire(g *engine.Group) {
+	s := d.shard
+	s.clearHealth(g.Stream().ID())
+	if r := g.Raft(); r != nil && r.Status().Last == 0 {
+		s.engine.DeleteGroup(g, false)
+		return
+	}
+	g.Stop(errReplaced)
+	d.former, d.measured = append(d.former, g), false
+	slices.SortStableFunc(d.former, func(a, b *engine.Group) int {
+		return cmp.Compare(a.Spec().Replica.Generation(), b.Spec().Replica.Generation())
+	})
+}
+
+// dropFormer ends the former replicas. With keep, their files move to quarantine.
+func (d *streamData) dropFormer(keep bool) {
+	for _, g := range d.former {
+		d.shard.engine.DeleteGroup(g, keep)
+	}
+	d.former = nil
+	d.shard.engine.Ring()
+}
+
+// reviewFormer drops the former replicas if their successor g has the committed state of its group.
+func (d *streamData) reviewFormer(g *engine.Group) {
+	if len(d.former) == 0 || g.Err() != nil {
+		return
+	}
+	status := g.Raft().Status()
+	if status.Last == 0 && status.Leader != 0 {
+		d.makeRoom()
+	}
+	if status.Last == 0 || status.Installing || status.Reloading || status.Ahead {
+		return
+	}
+	// Only a learner can tell that no rescue has made it a member.
+	if entry, _, err := replica.ReadStream(g.Stream().Meta()); err == nil && entry.Revision > 0 {
+		d.dropFormer(status.Stranded || !slices.Contains(status.Members.Learners, status.Replica))
+	}
+}
+
+// makeRoom deletes the former replicas early if the disk has no room for a second copy. The caller has heard a leader.
+func (d *streamData) makeRoom() {
+	newest := d.former[len(d.former)-1].Stream()
+	entry, _, err := replica.ReadStream(newest.Meta())
+	if d.measured || err != nil || entry.Options(nil).Memory {
+		return
+	}
+	d.measured = true
+	s := d.shard
+	_, bytes := newest.Messages.Held()
+	s.config.Env.Go(func() {
+		if space, err := s.config.Engine.Space(); err != nil || uint64(space.Free) >= 2*bytes {
+			return
+		}
+		s.post(func() {
+			if len(d.former) > 0 {
+				s.config.Env.Log.Warnf("JetStream deletes the damaged replica of stream '%s > %s' early, to make room for the new one", entry.Account, entry.Config.Name)
+				d.dropFormer(false)
+			}
+		})
+	})
+}
+
+// formerConsumers returns the consumers of the newest former replica that has some.
+func (d *streamData) formerConsumers() (list []*replica.ConsumerEntry) {
+	for i := len(d.former) - 1; i >= 0 && list == nil; i-- {
+		for _, c := range replica.ReadConsumers(d.former[i].Stream(), d.shard.config.Env) {
+			if c.Err == nil && c.Entry.Source == nil && !c.Entry.Config.Direct {
+				list = append(list, c.Entry)
+			}
+		}
+	}
+	return list
+}
+
+// tellLiving tells raft which replicas the cluster has replaced. A replica that has no state says so, because a group
+// of empty replicas cannot elect a leader. From now on, only a living replica can give it some state.
+func (m *member) tellLiving() {
+	generation, living := m.wanted.Generation, m.wanted.Voters()
+	if generation == 0 || m.group == nil || m.closed || m.group.Err() != nil {
+		return
+	}
+	r := m.group.Raft()
+	if err := r.SetLiving(living, func(id raft.ReplicaID) bool { return id.Generation() <= generation && !slices.Contains(living, id) }); err != nil {
+		m.shard.config.Env.Log.Errorf("JetStream %s cannot change its members: %v", m.title(), err)
+		return
+	}
+	if m.shard.engine.Ring(); r.Status().Last > 0 {
+		return
+	}
+	e := assignment.Emptiness{Generation: generation, Files: len(m.data.former) > 0 && !m.stream.inMemory}
+	if m.stream.inMemory {
+		for _, c := range m.data.formerConsumers() {
+			e.Consumers, e.Newest = e.Consumers+1, max(e.Newest, c.Created.UnixNano())
+		}
+	}
+	m.report(func(events assignment.ReplicaEvents) { events.Empty(e) })
+}
+
+// begun completes the start of a leadership.
+func (m *member) begun() {
+	st := m.stream
+	if m.group.Raft().Status().Rescued {
+		m.shard.config.Env.Log.Warnf("JetStream %s had lost the majority of its replicas. It goes on with the best one that was left, which may lack the newest changes", m.title())
+		st.leader.AdviseQuorumLost()
+	}
+	if len(m.data.former) == 0 {
+		return
+	}
+	if m.founding && st.inMemory {
+		st.leader.Inherit(m.data.formerConsumers())
+	}
+	st.out.Then(func() { m.data.reviewFormer(m.group) })
+}

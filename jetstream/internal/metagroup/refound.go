@@ -1,0 +1,53 @@
+package metagroup
+
+import (
+	"cmp"
+	"slices"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/raft"
+	"peregrine/jetstream/internal/assignment"
+)
+
+// A group with at least one survivor needs no help, see raft.Replica.SetLiving. This file is for a group whose members
+// are all empty, such as that of a stream in memory after a restart of all servers.
+
+// Empty implements assignment.ReplicaEvents.
+func (e *replicaEvents) Empty(found assignment.Emptiness) {
+	if e.opening == e {
+		e.empty = found
+		e.sendReport()
+	}
+}
+
+// hearEmpty notes that a member of s is empty, and founds the group again when all are. Reports count only if their
+// senders knew the present members. A lost replica could otherwise have filled one of them since.
+func (o *office) hearEmpty(s *assignment.Stream, from peers.ServerID, e assignment.Emptiness) {
+	if e.Generation != s.Generation || o.empty[s.ID][from] == e {
+		return
+	}
+	if o.empty[s.ID] == nil {
+		o.empty[s.ID] = map[peers.ServerID]assignment.Emptiness{}
+	}
+	reports, servers := o.empty[s.ID], s.Servers()
+	if reports[from] = e; slices.ContainsFunc(servers, func(id peers.ServerID) bool { return reports[id].Generation == 0 }) {
+		return
+	}
+	log := o.node.env.Log
+	if slices.ContainsFunc(servers, func(id peers.ServerID) bool { return reports[id].Files }) {
+		log.Errorf("JetStream stream '%s > %s' is offline, because all its replicas are damaged. Their files stay until the stream is deleted", s.Account, s.Name())
+		return
+	}
+	log.Warnf("JetStream stream '%s > %s' has lost the messages of all its replicas, and begins again without messages", s.Account, s.Name())
+	// The preferred leader knows the newest consumer, and then the most deletions.
+	slices.SortStableFunc(servers, func(a, b peers.ServerID) int {
+		return cmp.Or(cmp.Compare(reports[b].Newest, reports[a].Newest), cmp.Compare(reports[a].Consumers, reports[b].Consumers))
+	})
+	s = s.Clone()
+	s.Generation, s.Founders = s.Generation+1, nil
+	for i, server := range servers {
+		s.Members[i] = o.newMember(s, server)
+		s.Founders = append(s.Founders, raft.NewReplicaID(server, s.Generation))
+	}
+	o.put(s, nil)
+}
