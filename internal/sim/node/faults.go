@@ -151,10 +151,21 @@ func (n *Node) Damage() bool {
 			blocks = append(blocks, name)
 		}
 	})
-	if len(blocks) == 0 {
-		return false
-	}
-	name := virtual.Pick(n.disk.random, blocks...)
+	return len(blocks) > 0 && n.damage(virtual.Pick(n.disk.random, blocks...))
+}
+
+// DamageLargest is Damage for the largest block file, if that has more than 4 KiB.
+func (n *Node) DamageLargest() bool {
+	largest, most := "", int64(4<<10)
+	n.disk.walk(".", func(name string, size int64) {
+		if strings.HasSuffix(name, ".blk") && size > most {
+			largest, most = name, size
+		}
+	})
+	return largest != "" && n.damage(largest)
+}
+
+func (n *Node) damage(name string) bool {
 	n.record("damage in " + name)
 	n.s.Count("damaged block")
 	n.damaged = true

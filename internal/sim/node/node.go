@@ -105,6 +105,12 @@ func (n *Node) Ends() int { return n.ends }
 // Steps returns the number of steps of the present process. The node must be serving.
 func (n *Node) Steps() int { return n.process.actors.Steps() }
 
+// Files returns the names of the files on the disk.
+func (n *Node) Files() (names []string) {
+	n.disk.walk(".", func(name string, _ int64) { names = append(names, name) })
+	return names
+}
+
 // Kept reports whether the server still has to honour an answer that it sent at a time. memory
 // means that the answer is about a stream in memory.
 func (n *Node) Kept(at int64, memory bool) bool {

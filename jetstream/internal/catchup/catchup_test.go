@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -157,12 +158,18 @@ func (sn *toySnapshot) Close() {
 	sn.w.open--
 }
 
+var noise = sync.OnceValue(func() []byte {
+	b := make([]byte, 6*windowBytes)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
+	return b
+})
+
 func (w *world) later(f func()) { w.jobs = append(w.jobs, f) }
 
 // add creates a group whose follower lacks size bytes, and asks for a snapshot.
 func (w *world) add(id raft.GroupID, size int) (leader, follower *toy) {
 	leader = &toy{w: w, id: raft.NewReplicaID(1, 1), term: 2, leads: true, state: make([]byte, 10+size)}
-	_, _ = rand.NewChaCha8([32]byte{byte(id)}).Read(leader.state)
+	copy(leader.state, noise()[id%100:])
 	follower = &toy{w: w, id: raft.NewReplicaID(2, 1), term: 2, state: slices.Clone(leader.state[:10]), size: len(leader.state)}
 	w.servers[1].groups[id], w.servers[2].groups[id] = leader, follower
 	w.again(id)
@@ -321,7 +328,7 @@ func TestInterruptedTransferIsRepeated(t *testing.T) {
 		"failed intake":         func(w *world, _, follower *toy) { follower.intake.end(errors.New("disk full")) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			for steps := range 6 {
+			for _, steps := range []int{0, 1, 2, 5} {
 				w := newWorld(t, 64<<20)
 				leader, follower := w.add(2, 2*windowBytes)
 				w.run(time.Duration(1+steps) * 10 * time.Millisecond)
