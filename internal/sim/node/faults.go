@@ -1,6 +1,7 @@
 package node
 
 import (
+	"math"
 	"strings"
 	"time"
 
@@ -151,10 +152,10 @@ func (n *Node) Damage() bool {
 			blocks = append(blocks, name)
 		}
 	})
-	return len(blocks) > 0 && n.damage(virtual.Pick(n.disk.random, blocks...))
+	return len(blocks) > 0 && n.damage(virtual.Pick(n.disk.random, blocks...), math.MaxInt64)
 }
 
-// DamageLargest is Damage for the largest block file, if that has more than 4 KiB.
+// DamageLargest is Damage for the beginning of the largest block file, if that has more than 4 KiB.
 func (n *Node) DamageLargest() bool {
 	largest, most := "", int64(4<<10)
 	n.disk.walk(".", func(name string, size int64) {
@@ -162,16 +163,17 @@ func (n *Node) DamageLargest() bool {
 			largest, most = name, size
 		}
 	})
-	return largest != "" && n.damage(largest)
+	return largest != "" && n.damage(largest, 1)
 }
 
-func (n *Node) damage(name string) bool {
+// damage overwrites bytes in a page that begins before limit.
+func (n *Node) damage(name string, limit int64) bool {
 	n.record("damage in " + name)
 	n.s.Count("damaged block")
 	n.damaged = true
 	n.disturb(scrubTime)
 	return n.disk.mem.Corrupt(name, func(b []byte) []byte {
-		from := int(vfs.AlignDown(n.disk.random.Int64N(int64(len(b)))))
+		from := int(vfs.AlignDown(n.disk.random.Int64N(min(int64(len(b)), limit))))
 		n.disk.random.Read(b[min(from+64, len(b)):min(from+256, len(b))])
 		return b
 	}) == nil
