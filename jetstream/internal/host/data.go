@@ -1,7 +1,6 @@
 package host
 
 import (
-
 	"peregrine/internal/raft"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
