@@ -686,6 +686,8 @@ var edges = map[string]string{
 
 // testEdges lists imports that only the tests of a package may have.
 var testEdges = map[string]string{
+	"internal/sim → jetstream/api": "scripts read the answers of the API",
+
 	"jetstream/internal/forward → internal/raft":                "ids of members",
 	"jetstream/internal/forward → jetstream/internal/directory": "the account of a request",
 
