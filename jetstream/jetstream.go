@@ -171,17 +171,23 @@ func ask[T any](js *JetStream, question func(answer func(T))) (result T) {
 }
 
 // Farewell answers the pull requests that wait, because the server ends. So their
-// clients can ask another server at once. It returns when the loops have these answers,
+// clients can ask another server at once. It returns when the loops have delivered these answers,
 // or after patience.
 func (js *JetStream) Farewell(patience time.Duration) {
 	done := make(chan struct{})
 	finish := sync.OnceFunc(func() { close(done) })
 	var left atomic.Int64
-	left.Store(int64(len(js.shards)))
+	loops := js.env.Core.Loops()
+	left.Store(int64(len(js.shards) * loops))
+	delivered := func() {
+		if left.Add(-1) == 0 {
+			finish()
+		}
+	}
 	for _, s := range js.shards {
 		s.EndPulls(func() {
-			if left.Add(-1) == 0 {
-				finish()
+			for loop := range loops { // an empty batch is delivered after the answers
+				js.env.Core.Batch().Send(loop, delivered)
 			}
 		})
 	}

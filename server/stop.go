@@ -54,6 +54,9 @@ func (s *Server) stopParts(running bool) {
 	if running {
 		s.closeClientPort()
 		s.closeWebSocket()
+		if j := s.jetStream.Load(); j != nil {
+			j.js.Farewell(shutdownFlush) // before the links end, because pulls also wait on other servers
+		}
 		if r := s.routes.Load(); r != nil {
 			r.Stop()
 		}
@@ -64,9 +67,6 @@ func (s *Server) stopParts(running bool) {
 			g.Stop()
 		}
 		s.log.Debugf("Client accept loop exiting..")
-		if j := s.jetStream.Load(); j != nil {
-			j.js.Farewell(shutdownFlush)
-		}
 		s.closeAll()
 		s.stopJetStream()
 		s.group.Stop()

@@ -131,6 +131,27 @@ func TestFullGroupRefuses(t *testing.T) {
 	})
 }
 
+// A pull that waits through another server ends when the server of its stream stops.
+func TestStopEndsRemotePulls(t *testing.T) {
+	c := newTrio(t)
+	c.start(0, 1, 2)
+	var info struct{ Cluster struct{ Leader string } }
+	json.Unmarshal(c.member(0).expect("$JS.API.STREAM.CREATE.R", `{"name":"R"}`, "did_create").Data, &info)
+	leader := int(info.Cluster.Leader[1] - '0')
+	m := c.member((leader + 1) % 3)
+	m.expect("$JS.API.CONSUMER.CREATE.R.C", `{"stream_name":"R","config":{"durable_name":"C","ack_policy":"explicit"}}`, `"created"`)
+	m.expect("R", "", `"seq"`)
+	m.expect("$JS.API.CONSUMER.MSG.NEXT.R.C", "", "") // this server knows the subject of pulls then
+	pulls := m.subscribe("pulls")
+	m.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.R.C", pulls.Subject, []byte("1000"))
+	m.expect("$JS.API.CONSUMER.INFO.R.C", "", `"num_waiting":1`)
+	m.expect("R", "", `"seq"`)
+	m.next(pulls) // the stream's server knows the subscription then
+	c.stop(leader)
+	for m.next(pulls).Header.Get("Description") != "Server Shutdown" {
+	}
+}
+
 func TestRestoreOfAReplicatedStream(t *testing.T) {
 	c := newTrio(t)
 	c.start(0, 1, 2)
