@@ -7,11 +7,14 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
 
 	"peregrine"
 )
@@ -299,4 +302,85 @@ func TestHealthWaitsForWipedReplicas(t *testing.T) {
 			t.Fatalf("n%d is healthy with %s", i, body)
 		}
 	}
+}
+
+func TestEachRequestIsAnsweredWhileLeadersMove(t *testing.T) {
+	const rounds, burst = 6, 300
+	c := newWatchedTrio(t)
+	u, operator := c.user(0, "a"), c.user(1, "sys")
+	u.check(u.create("S", `"num_replicas":3`), 0, "")
+	c.awaitHealth(0, 1, 2)
+	answers, err := u.nc.SubscribeSync("answer.*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	requests := [][2]string{
+		{"STREAM.INFO.S", ""}, {"STREAM.LIST", ""}, {"CONSUMER.NAMES.S", ""}, // these only read, so they succeed
+		{"STREAM.PURGE.S", ""}, {"STREAM.CREATE.S", `{"name":"S","num_replicas":3}`},
+	}
+	for n := range rounds * burst {
+		r := requests[n%len(requests)]
+		if err := u.nc.PublishRequest("$JS.API."+r[0], fmt.Sprint("answer.", n), []byte(r[1])); err != nil {
+			t.Fatal(err)
+		}
+		if n%burst == burst/2 {
+			c.user(2, "a").request("$JS.API.STREAM.LEADER.STEPDOWN.S", "")
+			operator.request("$JS.API.META.LEADER.STEPDOWN", "")
+		}
+	}
+	seen := map[int]bool{}
+	for len(seen) < rounds*burst {
+		m, err := answers.NextMsg(2 * time.Minute)
+		if err != nil {
+			t.Fatalf("after %d answers: %v", len(seen), err)
+		}
+		var r struct {
+			Error struct {
+				Code int `json:"err_code"`
+			}
+		}
+		n, _ := strconv.Atoi(strings.TrimPrefix(m.Subject, "answer."))
+		if err := json.Unmarshal(m.Data, &r); err != nil || seen[n] || r.Error.Code != 0 && (r.Error.Code != 10008 || n%len(requests) < 3) {
+			t.Fatalf("request %d, %s: %s (second answer: %t)", n, requests[n%len(requests)][0], m.Data, seen[n])
+		}
+		seen[n] = true
+	}
+	c.shows(0, "/jsz", 200, `"pending":0`)
+}
+
+// Only the server of the client has looked the account up when the first request comes.
+func TestLeadersLoadAnAccountOfOperatorMode(t *testing.T) {
+	must := func(text string, err error) string {
+		if err != nil {
+			t.Fatal(err)
+		}
+		return text
+	}
+	newKey := func(prefix nkeys.PrefixByte) (nkeys.KeyPair, string) {
+		key, err := nkeys.CreatePair(prefix)
+		must("", err)
+		return key, must(key.PublicKey())
+	}
+	operator, operatorID := newKey(nkeys.PrefixByteOperator)
+	account, accountID := newKey(nkeys.PrefixByteAccount)
+	_, systemID := newKey(nkeys.PrefixByteAccount)
+	client, clientID := newKey(nkeys.PrefixByteUser)
+	claims := jwt.NewAccountClaims(accountID)
+	claims.Limits.JetStreamLimits = jwt.JetStreamLimits{DiskStorage: -1, Streams: -1, Consumer: -1}
+	config := fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %s: %s, %s: %s }",
+		must(jwt.NewOperatorClaims(operatorID).Encode(operator)), systemID,
+		accountID, must(claims.Encode(operator)), systemID, must(jwt.NewAccountClaims(systemID).Encode(operator)))
+	seed, err := client.Seed()
+	login := nats.UserJWTAndSeed(must(jwt.NewUserClaims(clientID).Encode(account)), must(string(seed), err))
+
+	c := newTrio(t)
+	c.extra = [3]string{config, config, config}
+	c.start(0, 1, 2)
+	nc, err := nats.Connect("", nats.InProcessServer(c.servers[0]), login)
+	must("", err)
+	defer nc.Close()
+	u := user{t, nc}
+	c.eventually(u, "$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3}`, succeeds)
+	u.check(u.request("S", "x"), 0, "")
+	u.once("$JS.API.", "STREAM.LIST", `"messages":1`)
 }
