@@ -12,10 +12,6 @@ import (
 // tlsTimeoutSeconds is the value that nats-server shows without TLS.
 const tlsTimeoutSeconds = 2
 
-// block is the JSON object "{}", for a part of the server that is not
-// configured.
-type block struct{}
-
 // perKind counts something by the kind of connection.
 type perKind struct {
 	Clients  int64 `json:"clients"`
