@@ -205,9 +205,17 @@ kill: ## kill the server KILLS times (100) under load, break its disk, and compa
 	cd conformance && KILLS=$(KILLS) $(GO) test -count=1 -v ./durability -run 'TestKill|TestFaultsInTurn' -timeout 2h
 
 .PHONY: sim
-sim: ## simulate servers with faults for MINUTES (10), from SEED (1) on, at most SEQUENCES runs (TRACE=file traces SEED alone)
+sim: ## simulate SERVERS (1) servers with faults for MINUTES (10), from SEED (1) on, at most SEQUENCES runs (TRACE=file traces SEED alone)
 	$(GO) test -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestSeeds' ./internal/sim \
-		-seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(TRACE),-trace "$(abspath $(TRACE))")
+		-servers $(or $(SERVERS),1) -seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(TRACE),-trace "$(abspath $(TRACE))")
+
+.PHONY: sim-traps
+sim-traps: ## plant ten ways to lose replicated data in the server, and let the simulation find each
+	$(GO) test -count=1 -v -timeout 70m -run 'TestTraps$$' ./internal/sim -traps
+
+.PHONY: sim-raft
+sim-raft: ## simulate the raft groups alone, for SEEDS (2000) seeds
+	SEEDS=$(or $(SEEDS),2000) $(GO) test -count=1 -timeout 60m -run 'TestSimulation$$' ./internal/raft
 
 .PHONY: compare-api
 compare-api: build reference ## ask both servers about streams at random, for MINUTES (10), from SEED (1) on, at most SEQUENCES times

@@ -26,5 +26,5 @@
 // # Limits
 //
 // Steps are atomic, so a run shows no data race. The messaging core is a model without sockets,
-// parser, slow consumers and accounts. The disk loses unsynced data but damages none.
+// parser, slow consumers and accounts. Reads of the disk do not fail, and only one disk of a cluster is damaged.
 package sim

@@ -20,8 +20,8 @@ func TestSameSeedSameBytes(t *testing.T) {
 	first, n := seeds.Of(t, 1), max(*runs, repeatedSeeds)
 	seen := map[uint64]uint64{}
 	for seed := first; seed < first+n && !t.Failed(); seed++ {
-		digest := Run(Options{Seed: seed}).Digest
-		if Run(Options{Seed: seed}).Digest != digest {
+		digest := Run(Options{Seed: seed, Servers: *servers}).Digest
+		if Run(Options{Seed: seed, Servers: *servers}).Digest != digest {
 			t.Errorf("seed %d has two digests\n%s", seed, divergence(seed))
 		}
 		if other, ok := seen[digest]; ok {
@@ -35,7 +35,7 @@ func TestSameSeedSameBytes(t *testing.T) {
 func divergence(seed uint64) string {
 	lines := func() []string {
 		var b bytes.Buffer
-		Run(Options{Seed: seed, Trace: &b})
+		Run(Options{Seed: seed, Servers: *servers, Trace: &b})
 		return strings.Split(b.String(), "\n")
 	}
 	one := lines()
@@ -58,6 +58,7 @@ func TestSameBytesInAnotherProcess(t *testing.T) {
 	for seed := uint64(101); seed <= 106; seed++ {
 		fmt.Fprintf(&digests, "seed %d: %016x\n", seed, Run(Options{Seed: seed}).Digest)
 	}
+	fmt.Fprintf(&digests, "cluster: %016x\n", Run(Options{Seed: 3, Servers: 3}).Digest)
 	if os.Getenv(childVariable) != "" {
 		fmt.Print(digests.String())
 		return

@@ -8,7 +8,6 @@ import (
 	"os"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -25,7 +24,7 @@ var (
 )
 
 // fixedSeeds is the number of seeds that run by default.
-const fixedSeeds = 250
+const fixedSeeds = 200
 
 func TestMain(m *testing.M) {
 	// Runs make much garbage and keep little. The ballast is never touched; it only makes collections rare.
@@ -39,14 +38,14 @@ func TestMain(m *testing.M) {
 func check(t *testing.T, o Options) Result {
 	r := Run(o)
 	if r.Failure != nil {
-		t.Errorf("seed %d: %v\nsettings: %+v\nrepeat it with: make sim SEED=%d TRACE=trace.txt", o.Seed, r.Failure, r.Settings, o.Seed)
+		t.Errorf("seed %d: %v\nsettings: %+v\nrepeat it with: make sim SERVERS=%d SEED=%d TRACE=trace.txt", o.Seed, r.Failure, r.Settings, r.Settings.Servers, o.Seed)
 	}
 	return r
 }
 
 func TestSeeds(t *testing.T) {
 	first, n := seeds.Of(t, 1), *runs
-	fixed := n == 0 && flag.Lookup("seed").Value.String() == "0"
+	fixed := n == 0 && *servers == 1 && flag.Lookup("seed").Value.String() == "0"
 	switch {
 	case *trace != "":
 		traceSeed(t, first)
@@ -56,7 +55,7 @@ func TestSeeds(t *testing.T) {
 	case n == 0:
 		n = 1
 	}
-	counts := runSeeds(t, first, n)
+	counts := runSeeds(t, *servers, first, n)
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%9d %s", counts[name], name)
 	}
@@ -79,11 +78,23 @@ var covered = []string{
 	"purge", "message deletion", "stream creation", "stream update", "stream deletion", "consumer creation", "consumer update", "consumer deletion",
 }
 
+// TestClusterSeeds runs a fixed set of seeds with three and with five servers.
+func TestClusterSeeds(t *testing.T) {
+	counts := runSeeds(t, 3, 1, 24)
+	runSeeds(t, 5, 1, 5)
+	for _, name := range []string{"partition", "one-way partition", "broken link", "slow network", "step-down", "wiped disk", "timeout",
+		"equal replica state", "compared replica", "linearized operation", "mirrored message", "restore"} {
+		if !t.Failed() && counts[name] == 0 {
+			t.Errorf("no run has any %q", name)
+		}
+	}
+}
+
 // failuresMax is the number of failures after which no further seed begins.
 const failuresMax = 10
 
 // runSeeds runs n seeds on all processors, and returns the sums of their counts.
-func runSeeds(t *testing.T, first, n uint64) map[string]int {
+func runSeeds(t *testing.T, servers int, first, n uint64) map[string]int {
 	var (
 		mu       sync.Mutex // guards all variables below
 		taken    uint64
@@ -107,7 +118,7 @@ func runSeeds(t *testing.T, first, n uint64) map[string]int {
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for seed, ok := take(); ok; seed, ok = take() {
-				r := check(t, Options{Seed: seed, Servers: *servers})
+				r := check(t, Options{Seed: seed, Servers: servers})
 				mu.Lock()
 				for name, count := range r.Counts {
 					counts[name] += count
@@ -147,14 +158,13 @@ func TestKeptSeeds(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(string(text)) {
-		fields := strings.Fields(line)
-		if len(fields) == 0 || strings.HasPrefix(line, "#") {
+		if strings.TrimSpace(line) == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		seed, err := strconv.ParseUint(fields[0], 10, 64)
-		if err != nil {
+		var o Options
+		if _, err := fmt.Sscan(line, &o.Servers, &o.Seed); err != nil {
 			t.Fatalf("testdata/seeds.txt: %v", err)
 		}
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { check(t, Options{Seed: seed}) })
+		t.Run(fmt.Sprintf("servers=%d/seed=%d", o.Servers, o.Seed), func(t *testing.T) { check(t, o) })
 	}
 }

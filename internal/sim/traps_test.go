@@ -1,0 +1,121 @@
+package sim
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+var withTraps = flag.Bool("traps", false, "compile the traps into the server, and find each one (make sim-traps)")
+
+// An edit plants a trap: a known way in which a replicated stream loses acknowledged data. It replaces the
+// only occurrence of a text in a file. The server has no switches for traps, so the edits go into an
+// overlay for the compiler. testdata/traps_test.go.txt names the traps and runs them.
+type edit struct{ file, old, new string }
+
+var trapEdits = []edit{
+	{"jetstream/engine/group_lead.go", "func (g *Group) Safe() Mark {", "func (g *Group) Safe() Mark { if trap(1) { return g.mark };"},
+
+	{"internal/raft/apply.go", "case proposed && term != r.tip.term:", "case proposed && term != r.tip.term && !trap(2):"},
+
+	{"internal/raft/checkpoint.go", "r.checkpoint == r.window.applied {", "(r.checkpoint == r.window.applied || trap(3)) {"},
+
+	{"internal/raft/library.go", "r.held[0].mark <= r.shard.synced {", "(r.held[0].mark <= r.shard.synced || trap(4)) {"},
+
+	{"jetstream/engine/group_open.go", "case o.Memory:", "case o.Memory && trap(5):\nc, err = g.newContent()\nreport = &store.Report{}\ncase o.Memory:"},
+	{"internal/raft/replica.go", "func (r *Replica) lose(why string) {", "func (r *Replica) lose(why string) { if trap(5) { return };"},
+
+	{"jetstream/engine/group.go", "unreadable(err error, damaged bool) {", "unreadable(err error, damaged bool) { if trap(6) { return };"},
+	{"jetstream/engine/group_lead.go", "kind == store.LogLost && c.live {", "kind == store.LogLost && c.live && !trap(6) {"},
+	{"jetstream/engine/group_reload.go", "len(report.Lost) > 0 {", "len(report.Lost) > 0 && !trap(6) {"},
+
+	{"jetstream/internal/leader/recover.go", "fromArchive bool, done func(error)) {", `fromArchive bool, done func(error)) {
+		if trap(7) { // sweeps before the consumers are loaded
+			s.rules.Recheck()
+			s.rules.Sweep(s.set.now, 1<<20, new(effects))
+		}`},
+
+	{"jetstream/engine/group_checkpoint.go", "st.begun = st.marked\n", "st.begun = st.marked\nif trap(8) { st.owner.Need(st.shard.end) }\n"},
+
+	{"jetstream/engine/group_intake.go", "content: g.content.freeze()}\n", "content: g.content.freeze()}\nif trap(9) { g.raft.Restored() }\n"},
+
+	{"jetstream/internal/metagroup/node.go", "n.findStored()\n", `n.findStored()
+		for _, id := range sortedKeys(n.local.streams) {
+			if trap(10) && n.view.ByID(id) == nil {
+				n.local.streams[id].delete()
+			}
+		}
+		`},
+}
+
+// trapSource is added to each package with an edit.
+const trapSource = `package %s
+import "peregrine/internal/step"
+func trap(n int) bool { return step.Trap == n }
+`
+
+// TestTraps checks that the edits fit the source. With -traps or SOAK=1 it also builds the server with them,
+// which takes about a minute, and runs seeds until each trap is found.
+func TestTraps(t *testing.T) {
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	read := func(name string) string {
+		b, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(b)
+	}
+	files := map[string]string{
+		"internal/step/trap.go":                "package step\nvar Trap int\n",
+		"jetstream/internal/leader/effects.go": "package leader\nimport \"peregrine/jetstream/stream\"\ntype effects = stream.Effects\n",
+		"internal/sim/planted_traps_test.go":   read("internal/sim/testdata/traps_test.go.txt"),
+	}
+	for _, e := range trapEdits {
+		if files[e.file] == "" {
+			files[e.file] = read(e.file)
+		}
+		if n := strings.Count(files[e.file], e.old); n != 1 {
+			t.Errorf("%s has %q %d times: move the trap along with the code", e.file, e.old, n)
+		}
+		files[e.file] = strings.Replace(files[e.file], e.old, e.new, 1)
+		files[path.Dir(e.file)+"/trap.go"] = fmt.Sprintf(trapSource, path.Base(path.Dir(e.file)))
+	}
+	if t.Failed() || !*withTraps && os.Getenv("SOAK") == "" {
+		return
+	}
+	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-count=1", "-v", "-timeout=1h",
+		"-overlay", writeOverlay(t, root, files), "-run", "^TestPlantedTraps$", ".")
+	run.Stdout, run.Stderr = t.Output(), t.Output()
+	if err := run.Run(); err != nil {
+		t.Error(err)
+	}
+}
+
+// writeOverlay writes files that replace or add to those below root, and returns the file for -overlay.
+func writeOverlay(t *testing.T, root string, files map[string]string) string {
+	dir, replaced := t.TempDir(), map[string]string{}
+	write := func(name string, content []byte) string {
+		name = filepath.Join(dir, strings.ReplaceAll(name, "/", "-"))
+		if err := os.WriteFile(name, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return name
+	}
+	for name, content := range files {
+		replaced[filepath.Join(root, name)] = write(name, []byte(content))
+	}
+	list, err := json.Marshal(map[string]any{"Replace": replaced})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return write("overlay.json", list)
+}
