@@ -1,6 +1,8 @@
 package host
 
 import (
+	"fmt"
+
 	"peregrine/internal/raft"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
@@ -75,6 +77,12 @@ func (d *streamData) deletePresent() {
 // openGroup calls done with the group that has the ids in spec. The meta group has replaced any other
 // replica, see former.go. entry describes a new replica.
 func (d *streamData) openGroup(spec engine.GroupSpec, entry *replica.StreamEntry, limits store.Limits, done func(*engine.Group, error)) {
+	// The only records of a new replica are in the log, so damage can leave no trace of one that has voted.
+	if at := d.shard.config.LogDamaged; !at.IsZero() && entry.Created.Before(at) && d.asset == nil && !d.doubted {
+		d.doubted = true
+		done(nil, fmt.Errorf("%w: it may have been in a damaged range of the log", raft.ErrLostState))
+		return
+	}
 	if d.asset != nil && d.asset.Group() != nil {
 		g := d.asset.Group()
 		if d.stored = nil; g.Spec().Group == spec.Group && g.Spec().Replica == spec.Replica {
