@@ -40,7 +40,7 @@ func (s Seat) String() string {
 
 // source tells where a seat's binary comes from: the file named by an
 // environment variable, or otherwise a package for go build.
-type source struct{ env, pkg, module string }
+type source struct{ env, pkg, module, tags string }
 
 var sources = map[Seat]source{
 	Peregrine: {env: "PEREGRINE_BIN", pkg: "./cmd/peregrine", module: ".."},
@@ -48,8 +48,8 @@ var sources = map[Seat]source{
 }
 
 var built = map[Seat]func() (string, error){
-	Peregrine: sync.OnceValues(func() (string, error) { return locate(Peregrine) }),
-	Reference: sync.OnceValues(func() (string, error) { return locate(Reference) }),
+	Peregrine: sync.OnceValues(func() (string, error) { return locate(Peregrine.String(), sources[Peregrine]) }),
+	Reference: sync.OnceValues(func() (string, error) { return locate(Reference.String(), sources[Reference]) }),
 }
 
 // Binary returns the path of the seat's executable. It builds the executable at
@@ -74,8 +74,7 @@ func IsRaceBuild(tb testing.TB, seat Seat) bool {
 	return slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool { return s.Key == "-race" && s.Value == "true" })
 }
 
-func locate(seat Seat) (string, error) {
-	src := sources[seat]
+func locate(name string, src source) (string, error) {
 	if path := os.Getenv(src.env); path != "" {
 		info, err := os.Stat(path)
 		if err != nil {
@@ -86,7 +85,7 @@ func locate(seat Seat) (string, error) {
 		}
 		return filepath.Abs(path)
 	}
-	return build(seat.String(), src)
+	return build(name, src)
 }
 
 // build compiles into a folder of the user's cache. It holds a lock, because
@@ -110,7 +109,11 @@ func build(name string, src source) (string, error) {
 
 	output := filepath.Join(dir, name+".build")
 	// Without a revision: nats-server, built as a dependency, has none to show either.
-	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", output, src.pkg)
+	args := []string{"build", "-buildvcs=false", "-o", output}
+	if src.tags != "" {
+		args = append(args, "-tags="+src.tags)
+	}
+	cmd := exec.Command("go", append(args, src.pkg)...)
 	cmd.Dir = filepath.Join(root, src.module)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	var log bytes.Buffer

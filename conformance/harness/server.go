@@ -63,6 +63,12 @@ func Start(tb testing.TB, seat Seat, flags ...string) *Server {
 func TryStart(tb testing.TB, seat Seat, flags ...string) (*Server, error) {
 	tb.Helper()
 	s := Launch(tb, seat, slices.Concat([]string{"-a", "127.0.0.1", "-p", "-1"}, engineFlags(seat), flags)...)
+	return s.awaitReady()
+}
+
+// awaitReady waits until the server accepts clients, and reads its addresses from the log.
+func (s *Server) awaitReady() (*Server, error) {
+	seat := s.Seat
 	match, ok := s.Log.Await(`Listening for client connections on (\S+:\d+)$`, Patience)
 	if !ok {
 		s.Kill()

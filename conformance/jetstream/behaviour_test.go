@@ -20,6 +20,8 @@ type behaviour struct {
 	steps   []string
 	account string // options of its account
 	config  string // of a server of its own
+	// replicated means that Peregrine is a cluster, and that its streams have three replicas.
+	replicated bool
 }
 
 // attempts is how often a case is played if the outcomes differ. A server that stands still for a moment lets times pass between
@@ -90,35 +92,45 @@ func TestBehaviour(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			t.Parallel()
 			list := readBehaviours(t, file)
-			config := sharedServer + "accounts {\n"
-			for i, b := range list {
-				options := b.account
-				if options == "" {
-					options = "jetstream: " + everything
-				}
-				for _, user := range b.users(i) {
-					config += fmt.Sprintf("%s { users: [{user: %s, password: %s}], %s }\n", user, user, user, options)
-				}
-			}
 			shared := map[harness.Seat]*harness.Server{}
 			for _, seat := range harness.Seats {
-				shared[seat] = own(t, seat, config+"}\n").server
+				shared[seat] = own(t, seat, sharedServer+accountsOf(list)).server
 			}
-			for i, b := range list {
-				t.Run(b.title, func(t *testing.T) {
-					t.Parallel()
-					for n, user := range b.users(i) {
-						differ := b.compare(t, user, shared)
-						if differ == "" || t.Failed() {
-							return
-						}
-						if n+1 == attempts {
-							t.Error(differ)
-						} else {
-							t.Log("another attempt, for the outcomes differ:", differ)
-						}
-					}
-				})
+			compareAll(t, list, shared)
+		})
+	}
+}
+
+// accountsOf returns the accounts of cases that share a server.
+func accountsOf(list []*behaviour) string {
+	config := "accounts {\n"
+	for i, b := range list {
+		options := b.account
+		if options == "" {
+			options = "jetstream: " + everything
+		}
+		for _, user := range b.users(i) {
+			config += fmt.Sprintf("%s { users: [{user: %s, password: %s}], %s }\n", user, user, user, options)
+		}
+	}
+	return config + "}\n"
+}
+
+// compareAll runs each case as a subtest.
+func compareAll(t *testing.T, list []*behaviour, shared map[harness.Seat]*harness.Server) {
+	for i, b := range list {
+		t.Run(b.title, func(t *testing.T) {
+			t.Parallel()
+			for n, user := range b.users(i) {
+				differ := b.compare(t, user, shared)
+				if differ == "" || t.Failed() {
+					return
+				}
+				if n+1 == attempts {
+					t.Error(differ)
+				} else {
+					t.Log("another attempt, for the outcomes differ:", differ)
+				}
 			}
 		})
 	}
@@ -133,6 +145,9 @@ func (b *behaviour) compare(t *testing.T, user string, shared map[harness.Seat]*
 			p.user = "a"
 		}
 		p.clients, p.steady.times = map[string]*client{}, map[string]string{}
+		if p.steady.anyServer = b.replicated; b.replicated && seat == harness.Peregrine {
+			p.replicas = `,"num_replicas":3`
+		}
 		return p.play(b.steps)
 	})
 	if t.Failed() {

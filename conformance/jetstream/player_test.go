@@ -25,7 +25,9 @@ type player struct {
 	clients map[string]*client // by user
 	heading []string           // header lines of the next message
 	steady  steadier
-	out     []string // per step: the step and what came
+	// replicas is added to the configuration of each stream, with a leading comma.
+	replicas string
+	out      []string // per step: the step and what came
 
 	pulled *frame // which the step ack answers
 	answer []byte // of the last request, for until
@@ -92,7 +94,7 @@ func (p *player) step(step string) {
 	case "api":
 		p.ask("$JS.API."+first, expand(second), *patience)
 	case "create", "update":
-		p.ask("$JS.API.STREAM."+strings.ToUpper(verb)+"."+first, with(`"name":"`+first+`"`, expand(second)), *patience)
+		p.ask("$JS.API.STREAM."+strings.ToUpper(verb)+"."+first, with(`"name":"`+first+`"`+p.replicas, expand(second)), *patience)
 	case "info":
 		p.ask("$JS.API.STREAM.INFO."+first, second, *patience)
 	case "consumer":

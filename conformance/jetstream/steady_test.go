@@ -14,7 +14,10 @@ import (
 
 // steadier replaces what differs between two runs by names. A time gets the same name wherever it
 // appears again, so two runs also agree on which times are equal.
-type steadier struct{ times map[string]string }
+type steadier struct {
+	times     map[string]string
+	anyServer bool // leave out the members that tell a cluster from a single server
+}
 
 var (
 	ids    = regexp.MustCompile(`^[0-9A-Za-z]{22}$`)
@@ -59,6 +62,11 @@ func (s *steadier) json(data []byte) string {
 func (s *steadier) value(key string, value any) any {
 	switch v := value.(type) {
 	case map[string]any:
+		if s.anyServer {
+			for _, name := range []string{"cluster", "alternates", "num_replicas", "server"} {
+				delete(v, name)
+			}
+		}
 		if key == "api" { // counts of requests: a test repeats some until something has happened
 			v["total"], v["errors"] = "<number>", "<number>"
 			delete(v, "inflight")

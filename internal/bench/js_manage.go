@@ -3,6 +3,7 @@ package bench
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -13,7 +14,12 @@ import (
 type manager struct {
 	c    *conn
 	name string // of the streams that it makes; with several, a number follows
+	// cluster is set if streams have three replicas.
+	cluster *run
 }
+
+// errAnswered means that JetStream has answered with an error or a status.
+var errAnswered = errors.New("JetStream answered")
 
 const manageInbox = "_INBOX.manage"
 
@@ -22,7 +28,11 @@ func (r *run) manager() (*manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &manager{c: c, name: "BENCH"}, c.roundTrip([]byte("SUB " + manageInbox + " 1\r\n"))
+	m := &manager{c: c, name: "BENCH"}
+	if r.target.members != nil {
+		m.cluster = r
+	}
+	return m, c.roundTrip([]byte("SUB " + manageInbox + " 1\r\n"))
 }
 
 // underway is how many requests wait for an answer at a time.
@@ -79,7 +89,7 @@ func (m *manager) answer() ([]byte, error) {
 				return nil, err
 			}
 			if line[0] == 'H' || bytes.Contains(body, []byte(`"error":`)) {
-				return nil, fmt.Errorf("JetStream answered %.200q", body[:size])
+				return nil, fmt.Errorf("%w %.200q", errAnswered, body[:size])
 			}
 			return body[:size], nil
 		case bytes.HasPrefix(line, []byte("-ERR")):
@@ -110,20 +120,32 @@ func (m *manager) streamName(i, n int) string {
 
 // streams makes n file streams with a subject each. extra follows in their configuration.
 func (m *manager) streams(n int, subject func(i int) string, extra string) error {
-	return m.each(n, func(i int) (string, string) {
+	replicas := 1
+	if m.cluster != nil {
+		replicas = clusterSize
+	}
+	err := m.each(n, func(i int) (string, string) {
 		name := m.streamName(i, n)
 		return "$JS.API.STREAM.CREATE." + name, fmt.Sprintf(
-			`{"name":%q,"subjects":[%q],"retention":"limits","max_consumers":100000,"max_msgs":-1,"max_bytes":-1,"max_age":0,"storage":"file","num_replicas":1%s}`,
-			name, subject(i), extra)
+			`{"name":%q,"subjects":[%q],"retention":"limits","max_consumers":100000,"max_msgs":-1,"max_bytes":-1,"max_age":0,"storage":"file","num_replicas":%d%s}`,
+			name, subject(i), replicas, extra)
 	})
+	if err != nil || n > 1 {
+		return err
+	}
+	return m.lead("STREAM", m.name, 0)
 }
 
 // consumers makes n consumers of the stream that has no number. config is that of each.
 func (m *manager) consumers(n int, config func(i int) string) error {
-	return m.each(n, func(i int) (string, string) {
+	err := m.each(n, func(i int) (string, string) {
 		return fmt.Sprintf("$JS.API.CONSUMER.CREATE.%s.C%05d", m.name, i),
 			fmt.Sprintf(`{"stream_name":%q,"config":{"name":"C%05d","durable_name":"C%05d",%s}}`, m.name, i, i, config(i))
 	})
+	if err != nil || n > 1 {
+		return err
+	}
+	return m.lead("CONSUMER", m.name+".C00000", 0)
 }
 
 // stored asks how many messages a stream has.

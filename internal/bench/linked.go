@@ -92,16 +92,31 @@ func (r *run) awaitLink() error {
 	return fmt.Errorf("%w: the servers do not find each other", errSilent)
 }
 
-// cpu returns the CPU time of the server, or of both.
-func (t *Target) cpu() (CPU, error) {
-	all, err := readCPU(t.PID)
-	if err == nil && t.far != nil {
-		var far CPU
-		far, err = readCPU(t.far.PID)
-		all.User += far.User
-		all.Sys += far.Sys
+// pids returns the processes of all servers.
+func (t *Target) pids() []int {
+	all := []int{t.PID}
+	if t.far != nil {
+		all = append(all, t.far.PID)
 	}
-	return all, err
+	for _, p := range t.members {
+		if p.PID != t.PID {
+			all = append(all, p.PID)
+		}
+	}
+	return all
+}
+
+// cpu returns the CPU time of all servers.
+func (t *Target) cpu() (all CPU, err error) {
+	for _, pid := range t.pids() {
+		one, err := readCPU(pid)
+		if err != nil {
+			return all, err
+		}
+		all.User += one.User
+		all.Sys += one.Sys
+	}
+	return all, nil
 }
 
 // words fills the payload of messages: text with some repetition, as in JSON.

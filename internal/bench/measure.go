@@ -32,17 +32,15 @@ func (r *run) snapshot(flows []*flow) (snapshot, error) {
 	return s, nil
 }
 
-// exactCPU returns the CPU time of the server, or of both, without rounding. On a system
+// exactCPU returns the CPU time of all servers without rounding. On a system
 // without such a clock it returns the sum of rounded.
-func (t *Target) exactCPU(rounded CPU) time.Duration {
-	all, err := exactCPU(t.PID)
-	if err == nil && t.far != nil {
-		var far time.Duration
-		far, err = exactCPU(t.far.PID)
-		all += far
-	}
-	if err != nil {
-		return rounded.total()
+func (t *Target) exactCPU(rounded CPU) (all time.Duration) {
+	for _, pid := range t.pids() {
+		one, err := exactCPU(pid)
+		if err != nil {
+			return rounded.total()
+		}
+		all += one
 	}
 	return all
 }

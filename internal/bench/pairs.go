@@ -165,6 +165,9 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 	if s.Group == groupMQTT {
 		return b.onceMQTT(ctx, s, c, o)
 	}
+	if s.Group == groupReplicated {
+		return b.onceReplicated(ctx, s, c, o)
+	}
 	if s.Loops > 0 {
 		c = c.withLoops(s.Loops)
 	}

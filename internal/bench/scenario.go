@@ -67,6 +67,8 @@ var Metrics = []Metric{
 	{Name: "kib_per_asset", Title: "resident memory of each", Short: "memory of each", Unit: "KiB", Lower: true},
 	{Name: "made_per_s", Title: "streams or consumers made", Unit: "1/s"},
 	{Name: "start_s", Title: "start until all messages are served", Short: "time to start", Unit: "s", Lower: true},
+	{Name: "failover_s", Title: "fault until all streams acknowledge again", Short: "failover", Unit: "s", Lower: true},
+	{Name: "rss_server_mb", Title: "resident memory of the largest server", Short: "memory of a server", Unit: "MiB", Lower: true},
 	{Name: "of_disk", Title: "of the disk's rate for new files", Short: "of the disk's rate", Unit: "×"},
 	{Name: "idle_cpu_pct", Title: "CPU while nothing happens", Unit: "% of a core", Lower: true},
 	{Name: "rss_peak_mb", Title: "peak resident memory", Unit: "MiB", Lower: true},
@@ -121,7 +123,8 @@ type Scenario struct {
 }
 
 // FindScenarios returns the scenarios of a comma-separated list. "quick" is the
-// short set, "real" the scenarios of real work, "mqtt" those of MQTT, "full" all that can run today. The
+// short set, "real" the scenarios of real work, "mqtt" those of MQTT, "replicated" those of three servers,
+// "full" all that can run today. The
 // error for an unknown name lists the known ones.
 func FindScenarios(list string) ([]*Scenario, error) {
 	switch list {
@@ -131,8 +134,10 @@ func FindScenarios(list string) ([]*Scenario, error) {
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupReal }), nil
 	case "mqtt":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupMQTT }), nil
-	case "full", "all":
-		return selectScenarios(func(s *Scenario) bool { return s.Later == "" }), nil
+	case "replicated":
+		return selectScenarios(func(s *Scenario) bool { return s.Group == groupReplicated && s.Name != replicatedMany }), nil
+	case "full", "all": // replication is a preview that needs a build of its own
+		return selectScenarios(func(s *Scenario) bool { return s.Later == "" && s.Group != groupReplicated }), nil
 	}
 	var found []*Scenario
 	for name := range strings.SplitSeq(list, ",") {

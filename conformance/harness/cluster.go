@@ -1,0 +1,211 @@
+package harness
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// replicating builds Peregrine with replicated JetStream.
+var replicating = sync.OnceValues(func() (string, error) {
+	return locate("replication", source{env: "REPLICATION_BIN", pkg: "./cmd/peregrine", module: "..", tags: "replication"})
+})
+
+// ClusterOptions describe a Cluster.
+type ClusterOptions struct {
+	Seat      Seat
+	Size      int
+	Config    string // is added to the configuration of each server
+	JetStream string // is added to the block jetstream
+	Cuttable  bool   // all connections between servers pass the test, so that Cut works
+}
+
+// Cluster is a cluster of server processes with JetStream. Server i has the name "n<i>" and keeps its ports and its
+// directory across restarts. Only the goroutine of the test may start, stop and cut servers.
+type Cluster struct {
+	ClusterOptions
+	Servers []*Server // the latest process of each server; nil before its first start
+
+	t       *testing.T
+	dir     string
+	clients []string // addresses
+	routes  []string
+	pages   []string
+	links   *links // nil unless Cuttable
+}
+
+// NewCluster prepares a cluster and starts no server.
+func NewCluster(t *testing.T, o ClusterOptions) *Cluster {
+	t.Helper()
+	c := &Cluster{ClusterOptions: o, Servers: make([]*Server, o.Size), t: t, dir: t.TempDir()}
+	host := OwnAddress()
+	var taken []net.Listener // stay open until all ports are chosen
+	free := func() string {
+		ln, err := net.Listen("tcp", host+":0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		taken = append(taken, ln)
+		return ln.Addr().String()
+	}
+	for range o.Size {
+		c.clients, c.routes, c.pages = append(c.clients, free()), append(c.routes, free()), append(c.pages, free())
+	}
+	if o.Cuttable {
+		c.links = newLinks(t, host, c.routes)
+	}
+	for _, ln := range taken {
+		ln.Close()
+	}
+	return c
+}
+
+// StartCluster starts all servers of a new cluster and waits until they are healthy.
+func StartCluster(t *testing.T, o ClusterOptions) *Cluster {
+	t.Helper()
+	c := NewCluster(t, o)
+	c.Start(c.All()...)
+	c.AwaitHealth(c.All()...)
+	return c
+}
+
+// All returns the numbers of all servers except for the given ones.
+func (c *Cluster) All(except ...int) (all []int) {
+	for i := range c.Size {
+		if !slices.Contains(except, i) {
+			all = append(all, i)
+		}
+	}
+	return all
+}
+
+// Dir returns the store_dir of server i.
+func (c *Cluster) Dir(i int) string { return filepath.Join(c.dir, fmt.Sprint("n", i)) }
+
+// URL returns the client addresses of the given servers in the form that clients expect.
+func (c *Cluster) URL(servers ...int) string {
+	var urls []string
+	for _, i := range servers {
+		urls = append(urls, "nats://"+c.clients[i])
+	}
+	return strings.Join(urls, ",")
+}
+
+func (c *Cluster) config(i int) string {
+	routes, advertise := slices.Clone(c.routes), ""
+	if c.links != nil {
+		routes, advertise = slices.Clone(c.links.addresses), fmt.Sprintf("advertise: %q", c.links.addresses[i])
+		routes[i] = c.routes[i]
+	}
+	return fmt.Sprintf(`server_name: n%d
+listen: %q
+http: %q
+jetstream { store_dir: %q
+%s }
+cluster { name: C, listen: %q, routes: ["nats://%s"]
+%s }
+%s
+`, i, c.clients[i], c.pages[i], c.Dir(i), c.JetStream, c.routes[i], strings.Join(routes, `", "nats://`), advertise, c.Config)
+}
+
+// Start starts servers and waits until they accept clients.
+func (c *Cluster) Start(servers ...int) {
+	c.t.Helper()
+	locate := replicating
+	if c.Seat == Reference {
+		locate = built[Reference]
+	}
+	program, err := locate()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	for _, i := range servers {
+		if err := os.WriteFile(c.Dir(i)+".conf", []byte(c.config(i)), 0o600); err != nil {
+			c.t.Fatal(err)
+		}
+		c.Servers[i] = Run(c.t, c.Seat, slices.Concat([]string{program, "-c", c.Dir(i) + ".conf"}, engineFlags(c.Seat))...)
+	}
+	for _, i := range servers {
+		if _, err := c.Servers[i].awaitReady(); err != nil {
+			c.t.Fatal(err)
+		}
+		if c.links != nil {
+			c.links.identify(i, Page(c.t, c.Servers[i], "/varz")["server_id"].(string))
+		}
+	}
+}
+
+// Kill ends servers with SIGKILL, all at once.
+func (c *Cluster) Kill(servers ...int) { c.end(syscall.SIGKILL, servers) }
+
+// Stop shuts servers down, all at once.
+func (c *Cluster) Stop(servers ...int) { c.end(os.Interrupt, servers) }
+
+func (c *Cluster) end(sig os.Signal, servers []int) {
+	for _, i := range servers {
+		select {
+		case <-c.Servers[i].exited:
+			c.t.Errorf("n%d died by itself\n%s", i, c.Servers[i].Log.Tail(60))
+		default:
+		}
+		c.Servers[i].Signal(sig)
+	}
+	for _, i := range servers {
+		c.Servers[i].Exit()
+	}
+}
+
+// Pause freezes server i with SIGSTOP until the returned function is called.
+func (c *Cluster) Pause(i int) (resume func()) {
+	process := c.Servers[i].cmd.Process
+	send := func(sig os.Signal) {
+		if err := process.Signal(sig); err != nil {
+			c.t.Errorf("n%d: %v: %v", i, sig, err)
+		}
+	}
+	send(syscall.SIGSTOP)
+	return func() { send(syscall.SIGCONT) }
+}
+
+// Wipe deletes the directory of a server that is not running.
+func (c *Cluster) Wipe(i int) {
+	if err := os.RemoveAll(c.Dir(i)); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// Cut stops all bytes between the given servers and the others until the returned function is called. As in a real
+// partition, no connection is closed. Clients still reach all servers.
+func (c *Cluster) Cut(servers ...int) (heal func()) {
+	c.links.separate(servers)
+	return func() { c.links.separate(nil) }
+}
+
+// AwaitHealth waits until /healthz of each given server passes.
+func (c *Cluster) AwaitHealth(servers ...int) {
+	c.t.Helper()
+	client := http.Client{Timeout: Patience}
+	for _, i := range servers {
+		for deadline := time.Now().Add(Patience); ; time.Sleep(50 * time.Millisecond) {
+			r, err := client.Get("http://" + c.pages[i] + "/healthz")
+			if err != nil {
+				c.t.Fatalf("n%d: %v", i, err)
+			}
+			r.Body.Close()
+			if r.StatusCode == http.StatusOK {
+				break
+			}
+			if time.Now().After(deadline) {
+				c.t.Fatalf("n%d is not healthy: %v", i, Page(c.t, c.Servers[i], "/healthz?details=1"))
+			}
+		}
+	}
+}

@@ -1,0 +1,118 @@
+package harness
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// links passes on the connections between the servers of a Cluster. Each server advertises a port of the test instead
+// of its cluster port. The first line of a connection, CONNECT, has the id of the server that has dialled.
+type links struct {
+	addresses []string // by server
+	workers   sync.WaitGroup
+
+	mu      sync.Mutex
+	changed sync.Cond
+	ids     map[string]int // the servers by the ids of their processes
+	apart   []int          // these servers reach only each other
+	open    []io.Closer
+	closed  bool
+}
+
+func newLinks(t *testing.T, host string, targets []string) *links {
+	l := &links{ids: map[string]int{}}
+	l.changed.L = &l.mu
+	t.Cleanup(l.close)
+	for to, target := range targets {
+		ln, err := net.Listen("tcp", host+":0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.addresses = append(l.addresses, ln.Addr().String())
+		l.keep(ln)
+		l.workers.Go(func() {
+			for {
+				c, err := ln.Accept()
+				if err != nil {
+					return
+				}
+				l.workers.Go(func() { l.serve(c, to, target) })
+			}
+		})
+	}
+	return l
+}
+
+func (l *links) serve(near net.Conn, to int, target string) {
+	defer near.Close()
+	far, err := net.Dial("tcp", target)
+	if err != nil {
+		return
+	}
+	defer far.Close()
+	l.keep(near, far)
+	from := to // no bytes are held until the dialler is known
+	l.workers.Go(func() { l.copy(near, far, &from, to) })
+	in := bufio.NewReader(near)
+	line, err := in.ReadString('\n')
+	if err != nil {
+		return
+	}
+	l.await(func() bool {
+		for id, server := range l.ids {
+			if server != to && strings.Contains(line, id) {
+				from = server
+				return true
+			}
+		}
+		return false
+	})
+	l.copy(far, io.MultiReader(strings.NewReader(line), in), &from, to)
+}
+
+// copy passes bytes and the end of the connection on, whenever the two servers reach each other. l.mu guards from.
+func (l *links) copy(target net.Conn, source io.Reader, from *int, to int) {
+	defer target.Close()
+	buf := make([]byte, 64<<10)
+	for {
+		n, err := source.Read(buf)
+		l.await(func() bool { return slices.Contains(l.apart, *from) == slices.Contains(l.apart, to) })
+		if _, failed := target.Write(buf[:n]); err != nil || failed != nil {
+			return
+		}
+	}
+}
+
+func (l *links) await(done func() bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for !l.closed && !done() {
+		l.changed.Wait()
+	}
+}
+
+func (l *links) change(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f()
+	l.changed.Broadcast()
+	if l.closed {
+		for _, c := range l.open {
+			c.Close()
+		}
+	}
+}
+
+func (l *links) keep(c ...io.Closer)            { l.change(func() { l.open = append(l.open, c...) }) }
+func (l *links) identify(server int, id string) { l.change(func() { l.ids[id] = server }) }
+func (l *links) separate(servers []int)         { l.change(func() { l.apart = servers }) }
+
+func (l *links) close() {
+	l.change(func() { l.closed = true })
+	l.workers.Wait()
+}

@@ -1,0 +1,230 @@
+package replicated
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"peregrine/conformance/harness"
+)
+
+// A survivor prepares a state, and returns the check that follows each fault.
+type survivor struct {
+	name    string
+	prepare func(c *client) (check func(c *client))
+}
+
+var survivors = []survivor{
+	{"5 messages, times and ids", func(c *client) func(*client) {
+		created := c.create(`"duplicate_window":3600000000000`).Created
+		c.publish("a", "first", "Nats-Msg-Id: one")
+		c.fill(9, "a", "b", "c")
+		c.api("STREAM.MSG.DELETE.§", `{"seq":3}`)
+		c.api("STREAM.PURGE.§", `{"filter":"§.c"}`)
+		want := c.content()
+		return func(c *client) {
+			c.equal(want, c.content())
+			a := c.publish("a", "again", "Nats-Msg-Id: one")
+			c.equal("1 true true", a.Seq, a.Duplicate, c.info().Created.Equal(created))
+		}
+	}},
+	{"5 a purged stream keeps its sequence", func(c *client) func(*client) {
+		c.create(`"first_seq":1000000000`)
+		next := 1_000_000_000
+		return func(c *client) {
+			c.holds(fmt.Sprint(0, next, next-1))
+			c.equal(fmt.Sprint(next), c.publish("a", "").Seq)
+			c.api("STREAM.PURGE.§", "")
+			next++
+		}
+	}},
+	{"5 counter", func(c *client) func(*client) {
+		c.create(`"allow_msg_counter":true`)
+		total := 0
+		return func(c *client) {
+			total += 3
+			c.publish("a", "", "Nats-Incr: +3")
+			c.equal(fmt.Sprintf(`{"val":"%d"}`, total), string(c.api("STREAM.MSG.GET.§", `{"last_by_subj":"§.a"}`).Message.Data))
+		}
+	}},
+	{"6 positions of consumers", func(c *client) func(*client) {
+		c.create("")
+		c.fill(2, "a")
+		c.durable("NEW", `"deliver_policy":"new"`)
+		c.durable("C", "")
+		c.durable("PAUSED", `"pause_until":"2100-01-01T00:00:00Z"`)
+		c.next("C") // never acknowledged
+		c.take("C", 1)
+		last := 2
+		return func(c *client) {
+			c.stands("C", fmt.Sprint(last, 0, 1, 0))
+			c.equal(fmt.Sprint(last-2, true), c.about("NEW").Pending, c.about("PAUSED").Paused)
+			c.fill(1, "a")
+			last++
+			c.equal(fmt.Sprint([]int{last}), c.take("C", 1))
+		}
+	}},
+	{"2 a lowered max_consumers", func(c *client) func(*client) {
+		c.create(`"max_consumers":2`)
+		c.durable("A", "")
+		c.durable("B", "")
+		c.update(`"max_consumers":1`)
+		return func(c *client) {
+			c.about("A")
+			c.about("B")
+			c.expect(10026, c.consumer("C", ""))
+		}
+	}},
+	{"7 interest", func(c *client) func(*client) {
+		c.create(`"retention":"interest"`)
+		c.durable("FAST", "")
+		c.durable("SLOW", "")
+		c.fill(1, "a")
+		c.take("FAST", 1)
+		last := 1
+		return func(c *client) {
+			c.holds(fmt.Sprint(1, last, last))
+			c.fill(1, "a")
+			c.equal(fmt.Sprint([]int{last + 1}, []int{last}), c.take("FAST", 1), c.take("SLOW", 1))
+			last++
+		}
+	}},
+	{"8 mirror and source", func(c *client) func(*client) {
+		c.create("")
+		c.sibling("m").create(c.expand(`"subjects":null,"mirror":{"name":"§"}`))
+		c.sibling("s").create(c.expand(`"sources":[{"name":"§"}]`))
+		last := 0
+		return func(c *client) {
+			c.fill(1, "a")
+			last++
+			c.sibling("m").holds(fmt.Sprint(last, 1, last))
+			c.sibling("s").holds(fmt.Sprint(last, 1, last))
+		}
+	}},
+}
+
+// TestSurvival lets the same streams live through one fault after another.
+func TestSurvival(t *testing.T) {
+	t.Parallel()
+	cluster := harness.StartCluster(t, options(3))
+	type state struct {
+		name  string
+		c     *client
+		check func(*client)
+	}
+	var states []state
+	for _, storage := range []string{"file", "memory"} {
+		for _, s := range survivors {
+			c := connect(t, cluster)
+			c.storage = storage
+			states = append(states, state{s.name + " in " + storage, c, s.prepare(c)})
+		}
+	}
+	check := func(fault string, servers []int, lead bool) {
+		together(t, len(states), func(i int) (string, func(*testing.T)) {
+			return fault + "/" + states[i].name, func(t *testing.T) {
+				c := *states[i].c
+				c.T = t
+				if lead {
+					c.via(servers...).lead(theStream, servers[0])
+				}
+				states[i].check(c.via(servers...))
+			}
+		})
+		if t.Failed() {
+			t.FailNow()
+		}
+	}
+	for i := range 3 {
+		cluster.Kill(i)
+		check(fmt.Sprint("without n", i), cluster.All(i), false)
+		if i > 0 {
+			cluster.Wipe(i)
+		}
+		cluster.Start(i)
+		cluster.AwaitHealth(cluster.All()...)
+		check(fmt.Sprint("led by n", i), []int{i}, true)
+	}
+	states = states[:len(survivors)] // streams in memory do not survive the end of all servers
+	for fault, end := range map[string]func(...int){"all killed": cluster.Kill, "all stopped": cluster.Stop} {
+		end(cluster.All()...)
+		cluster.Start(cluster.All()...)
+		check(fault, cluster.All(), false)
+		cluster.AwaitHealth(cluster.All()...)
+	}
+}
+
+// A server comes back after many messages, deletes and a purge. With 16 KiB messages the log is no longer there.
+func TestCatchUp(t *testing.T) {
+	t.Parallel()
+	o := options(3)
+	o.JetStream += `, key: "a key for tests", max_outstanding_catchup: 1MB`
+	cluster := harness.StartCluster(t, o)
+	small := connect(t, cluster, 0)
+	large, memory := small.sibling("large"), small.sibling("memory")
+	memory.storage = "memory"
+	all := []*client{small, large, memory}
+	for _, c := range all {
+		c.create(`"compression":"s2","allow_direct":true`)
+		c.publish("key", "old")
+		c.current()
+	}
+	cluster.Kill(2)
+	late := small.sibling("late")
+	late.create("")
+	for _, c := range all {
+		n, size := 10_000, 16
+		if c == large {
+			n, size = 3000, 16<<10
+		}
+		c.flood(n, strings.Repeat("x", size))
+		c.publish("key", "new", "Nats-Msg-Id: new")
+		c.api("STREAM.MSG.DELETE.§", `{"seq":1}`)
+		c.api("STREAM.PURGE.§", `{"filter":"§.odd"}`)
+		c.durable("C", `"filter_subject":"§.key"`)
+		c.take("C", 1)
+	}
+	for range 2 { // the first attempt is interrupted
+		cluster.Start(2)
+		cluster.Kill(2)
+	}
+	cluster.Start(2)
+	cluster.AwaitHealth(2)
+	for _, c := range all {
+		c = c.via(2)
+		c.await("a direct get", func() error {
+			m, err := c.nc.Request(c.expand("$JS.API.DIRECT.GET.§.§.key"), nil, attempt)
+			if err == nil {
+				c.equal("new", string(m.Data))
+			}
+			return err
+		})
+		want := c.info().State
+		c.lead(theStream, 2)
+		c.equal(fmt.Sprintf("%+v", want), fmt.Sprintf("%+v", c.info().State))
+		c.equal("true 0 0", c.publish("key", "", "Nats-Msg-Id: new").Duplicate, c.about("C").Pending, c.about("C").AckPending)
+	}
+	late.lead(theStream, 2)
+}
+
+// flood publishes n messages, to the subjects even and odd in turn, with many under way.
+func (c *client) flood(n int, body string) {
+	c.Helper()
+	const workers = 50
+	errs := make(chan error, workers)
+	for w := range workers {
+		go func() {
+			var err error
+			for i := w; i < n && err == nil; i += workers {
+				var a answer
+				if a, err = c.request(c.entry([]string{"even", "odd"}[i%2], body)); err == nil {
+					err = c.differs("0", a.Error.Code)
+				}
+			}
+			errs <- err
+		}()
+	}
+	for range workers {
+		c.must(<-errs)
+	}
+}
