@@ -25,6 +25,7 @@ type ClusterOptions struct {
 	Size      int
 	Config    string // is added to the configuration of each server
 	JetStream string // is added to the block jetstream
+	Without   []int  // these servers have no JetStream
 	Cuttable  bool   // all connections between servers pass the test, so that Cut works
 }
 
@@ -105,15 +106,18 @@ func (c *Cluster) config(i int) string {
 		routes, advertise = slices.Clone(c.links.addresses), fmt.Sprintf("advertise: %q", c.links.addresses[i])
 		routes[i] = c.routes[i]
 	}
+	jetStream := fmt.Sprintf("jetstream { store_dir: %q\n%s }", c.Dir(i), c.JetStream)
+	if slices.Contains(c.Without, i) {
+		jetStream = ""
+	}
 	return fmt.Sprintf(`server_name: n%d
 listen: %q
 http: %q
-jetstream { store_dir: %q
-%s }
+%s
 cluster { name: C, listen: %q, routes: ["nats://%s"]
 %s }
 %s
-`, i, c.clients[i], c.pages[i], c.Dir(i), c.JetStream, c.routes[i], strings.Join(routes, `", "nats://`), advertise, c.Config)
+`, i, c.clients[i], c.pages[i], jetStream, c.routes[i], strings.Join(routes, `", "nats://`), advertise, c.Config)
 }
 
 // Start starts servers and waits until they accept clients.

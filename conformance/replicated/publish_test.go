@@ -143,7 +143,7 @@ var publishing = []behaviour{
 		c.api("STREAM.MSG.DELETE.§", `{"seq":5}`)
 		c.api("STREAM.PURGE.§", `{"filter":"§.a"}`)
 		c.agree("7 2 12")
-		c.expect(10057, c.call("STREAM.MSG.DELETE.§", `{"seq":99}`))
+		c.expect(map[string]int{"file": 10057, "memory": 10043}[c.storage], c.call("STREAM.MSG.DELETE.§", `{"seq":99}`))
 		c.expect(10003, c.call("STREAM.PURGE.§", `{"seq":4,"keep":1}`))
 		c.api("STREAM.PURGE.§", `{"seq":6}`)
 		c.holds("5 6 12")
