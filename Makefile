@@ -228,6 +228,7 @@ compare-api: build reference ## ask both servers about streams at random, for MI
 soak: ## the long variants of the load tests, and ten times the usual streams and consumers, up to two hours
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./load -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./durability -run 'TestManyAssets|TestTooMuch|TestCycles' -timeout 1h
+	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream -run 'TestThreeReplicas' -timeout 1h
 
 .PHONY: prometheus
 prometheus: ## let Prometheus scrape servers, and promtool check metrics and alert rules (needs Debian's prometheus)

@@ -113,20 +113,32 @@ func (p *process) awaitHealth(ctx context.Context, address string) error {
 
 // awaitPlacement returns when the meta leader knows enough servers for three replicas.
 func awaitPlacement(r *run) error {
-	m, err := r.manager()
-	if err != nil {
-		return err
-	}
 	return r.untilAccepted(func() error {
-		_, err := m.ask("$JS.API.STREAM.CREATE.FIRST", fmt.Sprintf(`{"name":"FIRST","num_replicas":%d}`, clusterSize))
+		_, err := r.askBriefly("$JS.API.STREAM.CREATE.FIRST", fmt.Sprintf(`{"name":"FIRST","num_replicas":%d}`, clusterSize))
 		return err
 	})
 }
 
-// untilAccepted repeats requests for as long as JetStream refuses them.
+// askBriefly sends a request that may get no answer, as during an election of nats-server. The request has a connection and an
+// inbox of its own, so that a late answer reaches no other request.
+func (r *run) askBriefly(subject, body string) ([]byte, error) {
+	c, err := dial(r.target)
+	if err != nil {
+		return nil, err
+	}
+	defer c.close()
+	c.setTimeouts(2 * time.Second)
+	r.probes++
+	if err := c.write(fmt.Appendf(nil, "SUB _INBOX.brief%d 1\r\nPUB %s _INBOX.brief%[1]d %[3]d\r\n%s\r\n", r.probes, subject, len(body), body)); err != nil {
+		return nil, err
+	}
+	return (&manager{c: c}).answer()
+}
+
+// untilAccepted repeats requests for as long as JetStream refuses or ignores them.
 func (r *run) untilAccepted(requests func() error) error {
 	for end := time.Now().Add(r.Patience); ; {
-		if err := requests(); !errors.Is(err, errAnswered) || time.Now().After(end) {
+		if err := requests(); !errors.Is(err, errAnswered) && !errors.Is(err, errSilent) || time.Now().After(end) {
 			return err
 		}
 		if err := r.pause(100 * time.Millisecond); err != nil {
@@ -141,11 +153,11 @@ func (m *manager) lead(kind, name string, server int) error {
 		return nil
 	}
 	return m.cluster.untilAccepted(func() error {
-		info, err := m.ask("$JS.API."+kind+".INFO."+name, "")
+		info, err := m.cluster.askBriefly("$JS.API."+kind+".INFO."+name, "")
 		if err != nil || bytes.Contains(info, fmt.Appendf(nil, `"leader":"n%d"`, server)) {
 			return err
 		}
-		if _, err = m.ask("$JS.API."+kind+".LEADER.STEPDOWN."+name, fmt.Sprintf(`{"placement":{"preferred":"n%d"}}`, server)); err != nil {
+		if _, err = m.cluster.askBriefly("$JS.API."+kind+".LEADER.STEPDOWN."+name, fmt.Sprintf(`{"placement":{"preferred":"n%d"}}`, server)); err != nil {
 			return err
 		}
 		return fmt.Errorf("%w that n%d does not lead %s", errAnswered, server, name)

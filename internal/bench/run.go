@@ -67,7 +67,7 @@ type run struct {
 	stop    atomic.Bool // publishers finish their block and end
 	readers []*reader
 	aside   []*reader // threads to which watch gives no connections
-	probes  int       // number of calls of awaitLink
+	probes  int       // number of subjects that were made up for probes
 	dealt   int       // number of connections that watch has given to readers, in turn
 	writers sync.WaitGroup
 
