@@ -208,7 +208,7 @@ kill: ## kill the server KILLS times (100) under load, break its disk, and compa
 .PHONY: sim
 sim: ## simulate SERVERS (1) servers with faults for MINUTES (10), from SEED (1) on, at most SEQUENCES runs (TRACE=file traces SEED alone)
 	$(GO) test -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestSeeds' ./internal/sim \
-		-servers $(or $(SERVERS),1) -seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(TRACE),-trace "$(abspath $(TRACE))")
+		-servers $(or $(SERVERS),1) -seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
 
 .PHONY: sim-traps
 sim-traps: ## plant ten ways to lose replicated data in the server, and let the simulation find each

@@ -20,7 +20,7 @@ var (
 	runs     = flag.Uint64("runs", 0, "number of seeds from -seed on; 0: the fixed set, or -seed alone")
 	duration = flag.Duration("for", 0, "time after which no further seed begins; 0: no limit")
 	servers  = flag.Int("servers", 1, "size of the cluster; 1: one server without a cluster")
-	trace    = flag.String("trace", "", "file for the trace of -seed, which then runs alone")
+	trace    = flag.String("tracefile", "", "file for the trace of -seed, which then runs alone")
 )
 
 // fixedSeeds is the number of seeds that run by default.
