@@ -133,7 +133,7 @@ func (ps *Parser) body(r *reader, first byte, p *Packet) {
 }
 
 // reason reads a reason code and properties. A client may leave out the properties, or both.
-func (ps *Parser) reason(r *reader, p *Packet, where place) {
+func (ps *Parser) reason(r *reader, p *Packet, where packetSet) {
 	if len(r.rest) > 0 {
 		p.Code = Code(r.uint8())
 	}

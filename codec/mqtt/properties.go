@@ -55,11 +55,11 @@ const (
 	formPair
 )
 
-// place is a set of places in which a client may send a property.
-type place uint8
+// packetSet is a set of packets in which a client may send a property.
+type packetSet uint8
 
 const (
-	inConnect place = 1 << iota
+	inConnect packetSet = 1 << iota
 	inWill
 	inPublish
 	inAck
@@ -71,7 +71,7 @@ const (
 
 var propertyRules = [64]struct {
 	form    form
-	places  place
+	places  packetSet
 	nonZero bool
 }{
 	PayloadFormat:              {formFlag, inPublish | inWill, false},
@@ -106,7 +106,7 @@ var (
 )
 
 // properties reads and checks the properties of a packet. Version 3.1.1 has none.
-func (ps *Parser) properties(r *reader, where place) Properties {
+func (ps *Parser) properties(r *reader, where packetSet) Properties {
 	if ps.Version != V5 {
 		return nil
 	}

@@ -42,11 +42,12 @@ func (s *Subscription) Cost() int {
 // filter is a subscription of a session.
 type filter struct {
 	Subscription
-	session *session // nil after the filter was dropped
-	places  [2]place // in the targets of its subjects; none for QoS 0
+	session *session      // nil after the filter was dropped
+	places  [2]membership // in the targets of its subjects; none for QoS 0
 }
 
-type place struct {
+// membership is the position of a filter among the members of a target.
+type membership struct {
 	target *target
 	index  int
 }
@@ -176,7 +177,7 @@ func (b *Broker) join(f *filter, i int, pick Pick) {
 			_ = b.index.Insert(pick.Subject, "", 0, 1, t) // ParseFilter returns only valid subjects
 		}
 	}
-	f.places[i] = place{t, len(t.members)}
+	f.places[i] = membership{t, len(t.members)}
 	t.members = append(t.members, f)
 	b.count(t, f.session.foreign, 1)
 }
@@ -202,7 +203,7 @@ func (b *Broker) leaveTargets(f *filter) {
 			b.index.Remove(t.Subject, "", t)
 		}
 	}
-	f.places = [2]place{}
+	f.places = [2]membership{}
 }
 
 // count notes that a target has gained or lost a member. Only the owner of a session has interest in its subjects, so

@@ -31,7 +31,7 @@ func (r *Router) AskCurrent(done func([]assignment.ID)) {
 				done(current)
 			}
 		}
-		for _, server := range slices.Sorted(maps.Keys(r.links)) {
+		for _, server := range slices.Sorted(maps.Keys(r.channels)) {
 			if !r.view.Up(server) {
 				continue
 			}
@@ -53,7 +53,7 @@ func (r *Router) AskCurrent(done func([]assignment.ID)) {
 }
 
 // answerCurrent answers kindCurrent.
-func (r *Router) answerCurrent(from *link, m *message) {
+func (r *Router) answerCurrent(from *channel, m *message) {
 	r.config.Current(m.account, func(ids []assignment.ID) {
 		result := call.Result{Outcome: call.Succeeded}
 		for _, id := range ids {

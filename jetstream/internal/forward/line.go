@@ -286,7 +286,7 @@ func (l *line) checkSent() {
 		} else if q.orphaned == 0 {
 			q.orphaned = max(r.now, 1)
 		}
-		if !r.open(q.attempt.link) || q.orphaned != 0 && r.now-q.orphaned >= formerTime || r.now-q.arrived >= answerTime {
+		if !r.open(q.attempt.channel) || q.orphaned != 0 && r.now-q.orphaned >= formerTime || r.now-q.arrived >= answerTime {
 			r.forget(q.attempt)
 			q.hear(&message{outcome: call.Lost})
 		}

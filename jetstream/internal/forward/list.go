@@ -58,7 +58,7 @@ func (q *request) continueList() {
 		return
 	}
 	for _, server := range slices.Sorted(maps.Keys(names)) {
-		if a := l.asked[server]; a == nil && r.now >= q.retryAt || a != nil && !r.open(a.link) {
+		if a := l.asked[server]; a == nil && r.now >= q.retryAt || a != nil && !r.open(a.channel) {
 			q.askForInfos(server, names[server])
 		}
 	}

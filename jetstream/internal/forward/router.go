@@ -87,7 +87,7 @@ type Router struct {
 
 	// Owned by Step.
 	now      time.Duration
-	links    map[peers.ServerID]*link
+	channels map[peers.ServerID]*channel
 	lines    map[lineKey]*line
 	ordered  []*line // the lines by age, and some that have ended
 	attempts map[uint64]*attempt
@@ -103,7 +103,7 @@ type Router struct {
 func New(config Config) *Router {
 	return &Router{
 		config: config, view: config.View, lastID: config.Env.Random(), // an answer to an earlier run must match no attempt
-		links: map[peers.ServerID]*link{}, lines: map[lineKey]*line{}, attempts: map[uint64]*attempt{},
+		channels: map[peers.ServerID]*channel{}, lines: map[lineKey]*line{}, attempts: map[uint64]*attempt{},
 	}
 }
 
@@ -224,30 +224,30 @@ func (r *Router) wakeAt(at time.Duration) {
 
 // attempt is a message that waits for its answer.
 type attempt struct {
-	id     uint64
-	server peers.ServerID
-	link   *link // nil for this server
-	done   func(*message)
+	id      uint64
+	server  peers.ServerID
+	channel *channel // nil for this server
+	done    func(*message)
 }
 
 // reaches reports whether a message can be sent to a server.
 func (r *Router) reaches(server peers.ServerID) bool {
-	return server == r.view.Self() || r.links[server] != nil
+	return server == r.view.Self() || r.channels[server] != nil
 }
 
 // ask sends a request to a server that the router reaches. done gets the answer, unless the attempt is forgotten before.
 func (r *Router) ask(server peers.ServerID, m *message, done func(*message)) *attempt {
 	r.lastID++
-	a := &attempt{id: r.lastID, server: server, link: r.links[server], done: done}
+	a := &attempt{id: r.lastID, server: server, channel: r.channels[server], done: done}
 	m.id, r.attempts[a.id] = a.id, a
-	r.send(a.link, m)
+	r.send(a.channel, m)
 	return a
 }
 
 func (r *Router) forget(a *attempt) { delete(r.attempts, a.id) }
 
-func (r *Router) hearAnswer(from *link, m *message) {
-	if a := r.attempts[m.id]; a != nil && a.link == from {
+func (r *Router) hearAnswer(from *channel, m *message) {
+	if a := r.attempts[m.id]; a != nil && a.channel == from {
 		r.forget(a)
 		a.done(m)
 	}

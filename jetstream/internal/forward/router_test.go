@@ -256,7 +256,7 @@ func TestAnswersForASlowPeerAreBounded(t *testing.T) {
 	for range 12 {
 		origin.ask("STREAM.PURGE.S", "")
 	}
-	if n := leader.router.links[1].bytes; n > outboxBytesMax+len(large) {
+	if n := leader.router.channels[1].bytes; n > outboxBytesMax+len(large) {
 		t.Fatalf("%d bytes wait", n)
 	}
 	w.link(1, 2, false)

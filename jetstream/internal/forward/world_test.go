@@ -121,7 +121,7 @@ func (w *world) assign(id assignment.ID, name string, members ...peers.ServerID)
 
 func (w *world) elect(id assignment.ID, leader peers.ServerID, term raft.Term) {
 	for _, s := range w.servers[1:] {
-		s.view.SetLeader(id, leader, id, term)
+		s.view.SetLeader(id, leader, 0, term)
 		s.router.Notify()
 	}
 	w.run(0)

@@ -10,8 +10,8 @@ import (
 	"peregrine/jetstream/internal/call"
 )
 
-// link holds the messages on their way to and from one peer of the same cluster. It ends with the connection.
-type link struct {
+// channel holds the messages on their way to and from one peer of the same cluster. It ends with the connection.
+type channel struct {
 	peer    peers.ServerID
 	outbox  [][]byte // encoded messages that the lane has not taken
 	sent    int      // bytes of the first one that it has taken
@@ -29,8 +29,8 @@ const (
 // Connected implements peers.Handler.
 func (r *Router) Connected(p peers.Peer) {
 	r.post(func() {
-		if p.Cluster != 0 && r.links[p.Server] == nil {
-			r.links[p.Server], r.changed = &link{peer: p.Server}, true
+		if p.Cluster != 0 && r.channels[p.Server] == nil {
+			r.channels[p.Server], r.changed = &channel{peer: p.Server}, true
 		}
 	})
 }
@@ -38,7 +38,7 @@ func (r *Router) Connected(p peers.Peer) {
 // Closed implements peers.Handler.
 func (r *Router) Closed(peer peers.ServerID) {
 	r.post(func() {
-		delete(r.links, peer)
+		delete(r.channels, peer)
 		r.changed = true
 	})
 }
@@ -49,7 +49,7 @@ func (r *Router) Room(to peers.ServerID, lane peers.Lane) {
 		return
 	}
 	r.post(func() {
-		if l := r.links[to]; l != nil {
+		if l := r.channels[to]; l != nil {
 			r.flush(l)
 		}
 	})
@@ -68,7 +68,7 @@ func (r *Router) Receive(from peers.ServerID, lane peers.Lane, frame []byte) err
 	r.inboxBytes.Add(int64(len(p.data)))
 	r.post(func() {
 		r.inboxBytes.Add(-int64(len(p.data)))
-		if l := r.links[from]; l != nil {
+		if l := r.channels[from]; l != nil {
 			r.collect(l, p)
 		}
 	})
@@ -77,7 +77,7 @@ func (r *Router) Receive(from peers.ServerID, lane peers.Lane, frame []byte) err
 
 // collect joins pieces, and handles each whole message. A sender may go on with a message of its previous connection, so
 // pieces without a beginning are dropped.
-func (r *Router) collect(l *link, p piece) {
+func (r *Router) collect(l *channel, p piece) {
 	switch p.offset {
 	case 0:
 		l.partial = p.data
@@ -98,7 +98,7 @@ func (r *Router) collect(l *link, p piece) {
 }
 
 // handle handles a message that has come over a link. A nil link stands for this server.
-func (r *Router) handle(from *link, m *message) {
+func (r *Router) handle(from *channel, m *message) {
 	switch m.kind {
 	case kindAnswer:
 		r.hearAnswer(from, m)
@@ -136,7 +136,7 @@ func described(infos []*api.StreamInfo) call.Result {
 }
 
 // answer sends a result to the origin of its request.
-func (r *Router) answer(to *link, id uint64, result call.Result) {
+func (r *Router) answer(to *channel, id uint64, result call.Result) {
 	if to != nil && (to.bytes >= outboxBytesMax || len(result.Body) > messageBytesMax-1<<20) {
 		result = call.Result{Outcome: call.Lost}
 	}
@@ -146,7 +146,7 @@ func (r *Router) answer(to *link, id uint64, result call.Result) {
 }
 
 // send sends a message over a link, unless that has ended. A nil link stands for this server.
-func (r *Router) send(to *link, m *message) {
+func (r *Router) send(to *channel, m *message) {
 	if to == nil {
 		r.post(func() { r.handle(nil, m) })
 		return
@@ -161,10 +161,10 @@ func (r *Router) send(to *link, m *message) {
 	}
 }
 
-func (r *Router) open(l *link) bool { return l == nil || r.links[l.peer] == l }
+func (r *Router) open(l *channel) bool { return l == nil || r.channels[l.peer] == l }
 
 // flush sends frames until the lane is full.
-func (r *Router) flush(l *link) {
+func (r *Router) flush(l *channel) {
 	n := 0
 	for n < len(l.outbox) {
 		r.frame = appendFrame(r.frame[:0], l.outbox[n], l.sent)
