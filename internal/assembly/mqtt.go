@@ -43,7 +43,10 @@ func (s Source) mqtt(o *config.Options) (v monitor.MQTT) {
 		v.AuthTimeout = a.Timeout.Seconds()
 	}
 	if t := m.TLS; t != nil {
-		v.TLSTimeout, v.TLSCertNotAfter = t.Timeout.Seconds(), t.NotAfter()
+		if v.Port != 0 || o.Given("mqtt.tls.timeout") {
+			v.TLSTimeout = t.Timeout.Seconds()
+		}
+		v.TLSCertNotAfter = t.NotAfter()
 		v.TLSMap, v.TLSPinnedCerts, v.OCSPPeerVerify = t.Map, t.PinnedCerts, t.OCSPPeer != nil && t.OCSPPeer.Verify
 	}
 	return v
