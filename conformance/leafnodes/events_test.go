@@ -32,7 +32,7 @@ func TestConnections(t *testing.T) {
 			if err != nil || strings.Contains(string(answer.Data), "error") {
 				t.Errorf("kick: %v, %s", err, answer.Data)
 			}
-			for range 2 { // it disconnects, and connects again
+			for seen := 0; seen < 2; { // it disconnects, and connects again
 				m, err := events.NextMsg(harness.Patience)
 				if err != nil {
 					t.Fatal(err)
@@ -41,7 +41,12 @@ func TestConnections(t *testing.T) {
 				if err := json.Unmarshal(m.Data, &event); err != nil {
 					t.Fatal(err)
 				}
-				fmt.Fprintln(&out, m.Subject, event["type"], event["reason"], describe(event["client"].(map[string]any)))
+				client := event["client"].(map[string]any)
+				if strings.HasSuffix(m.Subject, ".CONNECT") && client["id"] == entry["cid"] {
+					continue // /connz lists a connection before its event is sent
+				}
+				seen++
+				fmt.Fprintln(&out, m.Subject, event["type"], event["reason"], describe(client))
 			}
 			fmt.Fprintln(&out, describe(leafEntry(t, s, "closed")), "new cid:", leafEntry(t, s, "open")["cid"] != entry["cid"])
 			sys.Close()

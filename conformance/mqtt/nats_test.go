@@ -153,9 +153,9 @@ func TestMappingsAndImports(t *testing.T) {
 		a, b := x.as("a").sub("+", 1), x.as("b").sub("from/#", 1)
 		p := x.connect(login{user: "a", password: "p", will: &msg{topic: "foo", payload: "will", qos: 1}})
 		p.retain("foo", 1, "m")
-		p.cut()
 		a.receive("bar q1: m")
 		x.as("a").sub("+", 0).receive("bar q0 retain: m")
+		p.cut()
 		if !x.ours() { // nats-server does not map this will
 			return
 		}
