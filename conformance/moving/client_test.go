@@ -172,6 +172,16 @@ func (c *client) fetch(stream, consumer string, n int) (msgs []*nats.Msg) {
 	return msgs
 }
 
+// take waits for n messages. nats-server acknowledges a message before its consumers count it, so one fetch may miss it.
+func (c *client) take(stream, consumer string, n int) (msgs []*nats.Msg) {
+	c.t.Helper()
+	harness.Poll(c.t, fmt.Sprintf("%d messages of %s", n, consumer), func() bool {
+		msgs = append(msgs, c.fetch(stream, consumer, n-len(msgs))...)
+		return len(msgs) == n
+	})
+	return msgs
+}
+
 func (c *client) answer(m *nats.Msg, verb string) {
 	c.t.Helper()
 	_, err := c.Request(m.Reply, []byte(verb), harness.Patience)

@@ -139,7 +139,7 @@ func TestTimersGoOn(t *testing.T) {
 	c.stream("TIMED", `,"allow_msg_ttl":true,"allow_msg_schedules":true`)
 	c.consumer("TIMED", "again", `,"ack_wait":1000000000,"filter_subject":"TIMED.work"`)
 	c.send("TIMED.work", "a")
-	c.fetch("TIMED", "again", 1)
+	c.take("TIMED", "again", 1)
 	c.send("TIMED.brief", "b", "Nats-TTL", "2s")
 	c.send("TIMED.plan", "c", "Nats-Schedule", "@at "+time.Now().Add(2*time.Second).UTC().Format(time.RFC3339), "Nats-Schedule-Target", "TIMED.due")
 	old.Stop()

@@ -27,12 +27,12 @@ func fillOrders(c *client) {
 	c.api("STREAM.MSG.DELETE.ORDERS", `{"seq":120,"no_erase":true}`)
 
 	c.consumer("ORDERS", "busy", `,"description":"acknowledges some"`)
-	for i, m := range c.fetch("ORDERS", "busy", 12) {
+	for i, m := range c.take("ORDERS", "busy", 12) {
 		if i < 3 || i%2 == 0 {
 			c.answer(m, "+ACK")
 		} else if i == 5 {
 			c.answer(m, "-NAK")
-			c.fetch("ORDERS", "busy", 1)
+			c.take("ORDERS", "busy", 1)
 		}
 	}
 	c.consumer("ORDERS", "idle", `,"filter_subjects":["ORDERS.1","ORDERS.2"]`)
@@ -40,9 +40,9 @@ func fillOrders(c *client) {
 	c.consumer("ORDERS", "later", `,"deliver_policy":"by_start_sequence","opt_start_seq":100`)
 	c.consumer("ORDERS", "push", `,"deliver_subject":"nobody.listens","deliver_group":"g"`)
 	c.consumer("ORDERS", "all", `,"ack_policy":"all"`)
-	c.answer(c.fetch("ORDERS", "all", 6)[3], "+ACK")
+	c.answer(c.take("ORDERS", "all", 6)[3], "+ACK")
 	c.consumer("ORDERS", "none", `,"ack_policy":"none"`)
-	c.fetch("ORDERS", "none", 7)
+	c.take("ORDERS", "none", 7)
 	c.api("CONSUMER.CREATE.ORDERS.passing", `{"stream_name":"ORDERS","config":{"name":"passing","ack_policy":"explicit","inactive_threshold":3600000000000}}`)
 }
 
@@ -71,7 +71,7 @@ func fill(t *testing.T, s *harness.Server) {
 		c.send("QUEUE.x", text(i, 30))
 		c.send(fmt.Sprint("INTEREST.", i%2), text(i, 30))
 	}
-	for i, m := range append(c.fetch("QUEUE", "worker", 6), c.fetch("INTEREST", "one", 6)...) {
+	for i, m := range append(c.take("QUEUE", "worker", 6), c.take("INTEREST", "one", 6)...) {
 		if i != 2 {
 			c.answer(m, "+ACK")
 		}
@@ -116,8 +116,8 @@ func fillNewer(t *testing.T, s *harness.Server) {
 	c.consumer("SPENT", "once", `,"max_deliver":1`)
 	c.send("SPENT.x", "refused")
 	c.send("SPENT.x", "taken")
-	c.answer(c.fetch("SPENT", "once", 1)[0], "-NAK")
-	c.answer(c.fetch("SPENT", "once", 1)[0], "+ACK")
+	c.answer(c.take("SPENT", "once", 1)[0], "-NAK")
+	c.answer(c.take("SPENT", "once", 1)[0], "+ACK")
 	c.await("SPENT", 1)
 }
 

@@ -202,13 +202,18 @@ func TestBucketWatchers(t *testing.T) {
 		revision := put(ctx, t, kv, "b", "2")
 		_, err := kv.Update(ctx, "b", []byte("3"), revision)
 		check(t, err)
+		wide := map[string]jetstream.KeyWatcher{"all": all, "history": history, "updates": fresh}
+		for name, w := range wide { // before the purge, which removes values that are not delivered yet
+			same(t, name, watched(t, w, 2), "b=2", "b=3")
+		}
+		same(t, "one key later", watched(t, one, 2), "b=2", "b=3")
 		check(t, kv.Delete(ctx, "a"))
 		check(t, kv.Purge(ctx, "b"))
 		put(ctx, t, kv, "b", "4")
-		for name, w := range map[string]jetstream.KeyWatcher{"all": all, "history": history, "updates": fresh} {
-			same(t, name, watched(t, w, 5), "b=2", "b=3", "a=-", "b=--", "b=4")
+		for name, w := range wide {
+			same(t, name, watched(t, w, 3), "a=-", "b=--", "b=4")
 		}
-		same(t, "one key later", watched(t, one, 4), "b=2", "b=3", "b=--", "b=4")
+		same(t, "one key after its purge", watched(t, one, 2), "b=--", "b=4")
 	})
 }
 
