@@ -100,8 +100,11 @@ func TestLeaderMoves(t *testing.T) {
 	m.expect("$JS.API.STREAM.INFO.M", "", `"messages":2,`)
 	m.expect("$JS.API.STREAM.UPDATE.S", fmt.Sprintf(config, `,"consumer_limits":{"max_ack_pending":5}`), "violates consumers: C")
 
-	// A follower answers direct gets, even alone.
-	c.stop(1, 2)
+	// A follower answers direct gets, even alone. The leader stops last: otherwise server 0 could be elected, and
+	// would then wait for the commit of its first entry.
+	c.stop(2)
+	m.expect("$JS.API.DIRECT.GET.S.s.b", "", "two")
+	c.stop(1)
 	m.expect("$JS.API.DIRECT.GET.S.s.b", "", "two")
 }
 
