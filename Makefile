@@ -45,10 +45,8 @@ run: build ## build, then serve on 127.0.0.1:4222 (ARGS="-DV -m 8222" adds optio
 	exec $(PEREGRINE) -a $(ADDR) -p $(PORT) $(ARGS)
 
 .PHONY: cluster
-cluster: ## preview: three servers with replicated JetStream on 127.0.0.1:4222 to 4224, with their data in bin/cluster
-	@mkdir -p $(BIN)
-	$(BUILD) -tags replication -o $(BIN)/peregrine-replication ./cmd/peregrine
-	exec tools/cluster $(BIN)/peregrine-replication $(BIN)/cluster
+cluster: build ## three servers with replicated JetStream on 127.0.0.1:4222 to 4224, with their data in bin/cluster
+	exec tools/cluster $(PEREGRINE) $(BIN)/cluster
 
 .PHONY: build
 build: ## build bin/peregrine
@@ -216,7 +214,7 @@ sim-traps: ## plant ten ways to lose replicated data in the server, and let the 
 
 .PHONY: sim-raft
 sim-raft: ## simulate the raft groups alone, for SEEDS (2000) seeds
-	SEEDS=$(or $(SEEDS),2000) $(GO) test -count=1 -timeout 60m -run 'TestSimulation$$' ./internal/raft
+	SEEDS=$(or $(SEEDS),2000) $(GO) test -count=1 -timeout 60m -run 'TestSimulation$$' ./raft
 
 .PHONY: compare-api
 compare-api: build reference ## ask both servers about streams at random, for MINUTES (10), from SEED (1) on, at most SEQUENCES times

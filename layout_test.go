@@ -48,7 +48,7 @@ var order = []string{
 	"delivery", "delivery/internal/latency", "delivery/internal/tracing", "account/claimstore", "account/operator", "account",
 	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/mqtt", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
 	// Replication.
-	"jetstream/internal/fabric", "internal/raft", "internal/peers", "internal/preview",
+	"jetstream/internal/fabric", "raft", "internal/peers",
 	// Helpers.
 	"internal/fair", "internal/step", "internal/survey", "internal/watchdog", "internal/logging", "internal/machine", "internal/storedir", "internal/base62", "internal/minheap", "internal/nonce", "vfs",
 }
@@ -154,7 +154,7 @@ var edges = map[string]string{
 	"internal/sim/load → " + porcupine:         "checks that histories are linearizable",
 	"internal/sim/node → internal/drive":       "drives JetStream",
 	"internal/sim/node → internal/peers":       "the connections between servers",
-	"internal/sim/node → internal/raft":        "compares replicas at the same index",
+	"internal/sim/node → raft":                 "compares replicas at the same index",
 	"internal/sim/node → " + xxhash:            "hashes of configurations",
 	"internal/sim/node → internal/sim/virtual": "time and randomness",
 	"internal/sim/node → internal/step":        "loops are actors",
@@ -301,8 +301,6 @@ var edges = map[string]string{
 	"cluster/internal/peer → internal/peers":        "implements peers.Network",
 	"cluster/internal/peer → loop":                  "each lane runs on a loop",
 	"server → internal/peers":                       "gives JetStream its connections to other servers",
-	"server → internal/preview":                     "JetStream in a cluster needs a build tag",
-	"config → internal/preview":                     "JetStream in a cluster needs a build tag",
 
 	"cluster/internal/dial → loop": "passes TLS connections of proxies to a loop",
 
@@ -407,7 +405,7 @@ var edges = map[string]string{
 
 	"jetstream/internal/host → jetstream/internal/nanos":      "times that do not overflow",
 	"jetstream/internal/host → internal/peers":                "ids of servers",
-	"jetstream/internal/host → internal/raft":                 "ids and state of the replicas of a group",
+	"jetstream/internal/host → raft":                          "ids and state of the replicas of a group",
 	"jetstream/internal/host → jetstream/internal/assignment": "the wanted members and configuration of a stream",
 	"jetstream/internal/host → jetstream/internal/fabric":     "tells which servers are up",
 	"jetstream/internal/host → jetstream/internal/health":     "errors of streams and consumers",
@@ -496,7 +494,7 @@ var edges = map[string]string{
 	"jetstream/internal/port → jetstream/api":    "requests, answers and their rules",
 
 	"jetstream/internal/metagroup → internal/peers":                "ids of servers, and frames to them",
-	"jetstream/internal/metagroup → internal/raft":                 "ids and states of groups",
+	"jetstream/internal/metagroup → raft":                          "ids and states of groups",
 	"jetstream/internal/metagroup → jetstream/api":                 "requests, answers and their rules",
 	"jetstream/internal/metagroup → jetstream/internal/assignment": "the state of the meta group",
 	"jetstream/internal/metagroup → jetstream/internal/directory":  "handles, limits and usage of accounts and streams",
@@ -506,7 +504,7 @@ var edges = map[string]string{
 
 	"jetstream/internal/catchup → internal/logging":              "the interface of the log",
 	"jetstream/internal/catchup → internal/peers":                "ids of servers",
-	"jetstream/internal/catchup → internal/raft":                 "ids and state of the replicas of a group",
+	"jetstream/internal/catchup → raft":                          "ids and state of the replicas of a group",
 	"jetstream/internal/catchup → jetstream/engine":              "shards and assets of the engine",
 	"jetstream/internal/catchup → jetstream/internal/assignment": "the wanted members and configuration of a stream",
 	"jetstream/internal/catchup → jetstream/internal/fabric":     "tells which servers are up",
@@ -562,7 +560,7 @@ var edges = map[string]string{
 	"jetstream/api → sublist/transform": "checks the subject transforms in configurations",
 
 	"jetstream/engine → jetstream/commitlog":    "makes the changes of all streams durable",
-	"jetstream/engine → internal/raft":          "replicates the streams of groups",
+	"jetstream/engine → raft":                   "replicates the streams of groups",
 	"jetstream/engine → " + compress:            "compresses the consumers in the checkpoint of a group",
 	"jetstream/engine → internal/step":          "runs without goroutines in a simulation",
 	"jetstream/engine → jetstream/store":        "the storage of streams and consumers",
@@ -584,30 +582,30 @@ var edges = map[string]string{
 	"jetstream/commitlog → " + xxhash:       "checksums of records",
 
 	"jetstream/internal/assignment → internal/peers": "ids of servers",
-	"jetstream/internal/assignment → internal/raft":  "ids of groups and replicas",
+	"jetstream/internal/assignment → raft":           "ids of groups and replicas",
 	"jetstream/internal/assignment → jetstream/api":  "configurations of streams",
 
 	"jetstream/internal/founding → internal/peers":                 "ids of servers and clusters",
-	"jetstream/internal/founding → internal/raft":                  "ids of replicas, and what is known about peers",
+	"jetstream/internal/founding → raft":                           "ids of replicas, and what is known about peers",
 	"jetstream/internal/founding → vfs":                            "the identity file",
 	"jetstream/internal/placement → internal/peers":                "ids of servers",
 	"jetstream/internal/placement → jetstream/api":                 "the wishes of a stream, and errors",
 	"jetstream/internal/placement → jetstream/internal/assignment": "resources of servers, and their streams",
 
 	"jetstream → internal/peers":                "the connections to the other servers of a cluster",
-	"jetstream → internal/raft":                 "the identity and the budgets of raft",
+	"jetstream → raft":                          "the identity and the budgets of raft",
 	"jetstream → jetstream/internal/assignment": "the host and the meta group share one view",
 	"jetstream → jetstream/internal/metagroup":  "this server's part in the meta group",
 	"jetstream → jetstream/internal/fabric":     "connects the parts with those of other servers",
 	"jetstream → jetstream/internal/founding":   "the identity of a member's data directory",
 
 	"jetstream/internal/fabric → internal/peers": "the connections to other servers",
-	"jetstream/internal/fabric → internal/raft":  "heartbeats, and the groups of each shard",
+	"jetstream/internal/fabric → raft":           "heartbeats, and the groups of each shard",
 
-	"internal/raft → " + etcdraft:      "consensus",
-	"internal/raft → " + protobuf:      "the library's encoding of changes of members",
-	"internal/raft → internal/minheap": "planned campaigns",
-	"internal/raft → internal/peers":   "sends frames to other servers",
+	"raft → " + etcdraft:      "consensus",
+	"raft → " + protobuf:      "the library's encoding of changes of members",
+	"raft → internal/minheap": "planned campaigns",
+	"raft → internal/peers":   "sends frames to other servers",
 
 	"vfs → " + unix: "direct I/O, preallocation and syncs of a disk",
 
@@ -688,7 +686,7 @@ var edges = map[string]string{
 var testEdges = map[string]string{
 	"internal/sim → jetstream/api": "scripts read the answers of the API",
 
-	"jetstream/internal/forward → internal/raft":                "ids of members",
+	"jetstream/internal/forward → raft":                         "ids of members",
 	"jetstream/internal/forward → jetstream/internal/directory": "the account of a request",
 
 	"internal/mqtt/topic → sublist":    "compares the matching of subjects with that of topics",
@@ -696,7 +694,7 @@ var testEdges = map[string]string{
 
 	"account/claimstore → " + jwt: "creates the tokens to store",
 
-	"jetstream/internal/placement → internal/raft":  "ids of founders",
+	"jetstream/internal/placement → raft":           "ids of founders",
 	"jetstream/internal/metagroup → internal/seeds": "repeatable random tests",
 	"jetstream/internal/metagroup → vfs":            "disks for identity files",
 
@@ -727,10 +725,10 @@ var testEdges = map[string]string{
 	"cluster/internal/route → internal/seeds":           "repeatable random tests",
 	"cluster/internal/link → internal/seeds":            "repeatable random tests",
 
-	"internal/raft → " + porcupine:        "checks that histories are linearizable",
-	"internal/raft → internal/seeds":      "repeatable random tests",
-	"internal/raft → jetstream/commitlog": "simulated servers store their records in the real log",
-	"internal/raft → vfs":                 "a disk in memory that loses unsynced writes",
+	"raft → " + porcupine:        "checks that histories are linearizable",
+	"raft → internal/seeds":      "repeatable random tests",
+	"raft → jetstream/commitlog": "simulated servers store their records in the real log",
+	"raft → vfs":                 "a disk in memory that loses unsynced writes",
 
 	"cluster/internal/peer → account":                "checks passwords",
 	"cluster/internal/peer → cluster/internal/route": "lanes use the port and the logins of routes",

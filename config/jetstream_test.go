@@ -77,7 +77,7 @@ func TestJetStreamInForce(t *testing.T) {
 	}
 }
 
-// Parts that exist are not refused, and JetStream in a cluster still is.
+// Parts that exist are not refused, and JetStream across gateways still is.
 func TestMissingJetStream(t *testing.T) {
 	check := func(src string, want ...string) {
 		t.Helper()
@@ -93,8 +93,8 @@ func TestMissingJetStream(t *testing.T) {
 
 	withMissing(t, PartStreamCluster)
 	check(alone)
-	const refusal = "jetstream together with cluster or gateway needs clusters with JetStream, which this version does not have yet"
-	check(cluster, refusal)
+	const refusal = "jetstream together with gateway needs clusters with JetStream, which this version does not have yet"
+	check(cluster)
 	check(gateway, refusal)
 	check("cluster { name: c, port: -1 }\njetstream: false")
 	withMissing(t, PartTPM)

@@ -5,8 +5,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-
-	"peregrine/internal/preview"
 )
 
 // Missing returns a line for each part that the configuration needs and this version does
@@ -36,7 +34,7 @@ func (o *Options) Missing() []string {
 		i += row.keys
 	}
 	if o.clustersStreams() {
-		asked[PartStreamCluster] = []string{"jetstream together with cluster or gateway"}
+		asked[PartStreamCluster] = []string{"jetstream together with gateway"}
 		order = append(order, PartStreamCluster)
 	}
 	var lines []string
@@ -47,11 +45,10 @@ func (o *Options) Missing() []string {
 	return lines
 }
 
-// clustersStreams reports whether JetStream in a cluster is the only missing part
+// clustersStreams reports whether JetStream across gateways is the only missing part
 // that o needs.
 func (o *Options) clustersStreams() bool {
-	linked := o.Cluster != nil && o.Cluster.Port != 0 && !PartCluster.Missing() && !preview.Replication.Load() ||
-		o.Gateway != nil && o.Gateway.Port != 0 && !PartGateway.Missing()
+	linked := o.Gateway != nil && o.Gateway.Port != 0 && !PartGateway.Missing()
 	return linked && jetStreamOf(o).Enabled && !PartJetStream.Missing() && PartStreamCluster.Missing()
 }
 

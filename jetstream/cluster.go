@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/call"
@@ -19,6 +18,7 @@ import (
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/metagroup"
 	"peregrine/jetstream/internal/replica"
+	"peregrine/raft"
 	"peregrine/vfs"
 )
 

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/replica"
+	"peregrine/raft"
 )
 
 // A member is healthy when another server may be stopped: it votes in all its groups, and their leaders have

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/internal/survey"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -16,6 +15,7 @@ import (
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // reportCache keeps results that are expensive to find for each report or health check.

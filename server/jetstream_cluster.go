@@ -5,12 +5,11 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/preview"
 )
 
 // replicates reports whether the server runs JetStream together with the other servers of its cluster.
 func (o *Options) replicates() bool {
-	return preview.Replication.Load() && o.JetStream != nil && o.Cluster != nil && o.Cluster.Port != 0
+	return o.JetStream != nil && o.Cluster != nil && o.Cluster.Port != 0
 }
 
 // joinCluster prepares the connections to the JetStream of the other servers, if this server replicates.

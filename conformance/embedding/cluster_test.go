@@ -16,7 +16,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine"
-	"peregrine/internal/preview"
 )
 
 // A trio is three embedded servers with replicated JetStream.
@@ -34,7 +33,6 @@ type trio struct {
 }
 
 func newTrio(t *testing.T) *trio {
-	before := preview.Replication.Swap(true)
 	c := &trio{t: t}
 	for i := range c.ports {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -48,7 +46,7 @@ func newTrio(t *testing.T) *trio {
 		for i := range c.servers {
 			c.stop(i)
 		}
-		if preview.Replication.Store(before); t.Failed() || testing.Verbose() {
+		if t.Failed() || testing.Verbose() {
 			t.Log(c.logged())
 		}
 	})
@@ -278,6 +276,4 @@ func TestDirectoriesOfMembersAndSingleServersDiffer(t *testing.T) {
 
 	refused(peregrine.Options{Config: strings.Replace(c.config(1), "routes: [", "}\n#", 1)}, "requires configured routes")
 	refused(peregrine.Options{Config: c.config(1) + "\ngateway { name: C, listen: 127.0.0.1:-1 }"}, "jetstream together with")
-	preview.Replication.Store(false)
-	refused(peregrine.Options{Config: c.config(1)}, "jetstream together with")
 }

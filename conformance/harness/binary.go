@@ -40,7 +40,7 @@ func (s Seat) String() string {
 
 // source tells where a seat's binary comes from: the file named by an
 // environment variable, or otherwise a package for go build.
-type source struct{ env, pkg, module, tags string }
+type source struct{ env, pkg, module string }
 
 var sources = map[Seat]source{
 	Peregrine: {env: "PEREGRINE_BIN", pkg: "./cmd/peregrine", module: ".."},
@@ -109,11 +109,7 @@ func build(name string, src source) (string, error) {
 
 	output := filepath.Join(dir, name+".build")
 	// Without a revision: nats-server, built as a dependency, has none to show either.
-	args := []string{"build", "-buildvcs=false", "-o", output}
-	if src.tags != "" {
-		args = append(args, "-tags="+src.tags)
-	}
-	cmd := exec.Command("go", append(args, src.pkg)...)
+	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", output, src.pkg)
 	cmd.Dir = filepath.Join(root, src.module)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	var log bytes.Buffer

@@ -14,11 +14,6 @@ import (
 	"time"
 )
 
-// replicating builds Peregrine with replicated JetStream.
-var replicating = sync.OnceValues(func() (string, error) {
-	return locate("replication", source{env: "REPLICATION_BIN", pkg: "./cmd/peregrine", module: "..", tags: "replication"})
-})
-
 // ClusterOptions describe a Cluster.
 type ClusterOptions struct {
 	Seat      Seat
@@ -123,11 +118,7 @@ cluster { name: C, listen: %q, routes: ["nats://%s"]
 // Start starts servers and waits until they accept clients.
 func (c *Cluster) Start(servers ...int) {
 	c.t.Helper()
-	locate := replicating
-	if c.Seat == Reference {
-		locate = built[Reference]
-	}
-	program, err := locate()
+	program, err := built[c.Seat]()
 	if err != nil {
 		c.t.Fatal(err)
 	}

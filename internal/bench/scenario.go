@@ -136,8 +136,8 @@ func FindScenarios(list string) ([]*Scenario, error) {
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupMQTT }), nil
 	case "replicated":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupReplicated && s.Name != replicatedMany }), nil
-	case "full", "all": // replication is a preview that needs a build of its own
-		return selectScenarios(func(s *Scenario) bool { return s.Later == "" && s.Group != groupReplicated }), nil
+	case "full", "all":
+		return selectScenarios(func(s *Scenario) bool { return s.Later == "" && s.Name != replicatedMany }), nil
 	}
 	var found []*Scenario
 	for name := range strings.SplitSeq(list, ",") {

@@ -22,14 +22,14 @@ type edit struct{ file, old, new string }
 var trapEdits = []edit{
 	{"jetstream/engine/group_lead.go", "func (g *Group) Safe() Mark {", "func (g *Group) Safe() Mark { if trap(1) { return g.mark };"},
 
-	{"internal/raft/apply.go", "case proposed && term != r.tip.term:", "case proposed && term != r.tip.term && !trap(2):"},
+	{"raft/apply.go", "case proposed && term != r.tip.term:", "case proposed && term != r.tip.term && !trap(2):"},
 
-	{"internal/raft/checkpoint.go", "r.checkpoint == r.window.applied {", "(r.checkpoint == r.window.applied || trap(3)) {"},
+	{"raft/checkpoint.go", "r.checkpoint == r.window.applied {", "(r.checkpoint == r.window.applied || trap(3)) {"},
 
-	{"internal/raft/library.go", "r.held[0].mark <= r.shard.synced {", "(r.held[0].mark <= r.shard.synced || trap(4)) {"},
+	{"raft/library.go", "r.held[0].mark <= r.shard.synced {", "(r.held[0].mark <= r.shard.synced || trap(4)) {"},
 
 	{"jetstream/engine/group_open.go", "case o.Memory:", "case o.Memory && trap(5):\nc, err = g.newContent()\nreport = &store.Report{}\ncase o.Memory:"},
-	{"internal/raft/replica.go", "func (r *Replica) lose(why string) {", "func (r *Replica) lose(why string) { if trap(5) { return };"},
+	{"raft/replica.go", "func (r *Replica) lose(why string) {", "func (r *Replica) lose(why string) { if trap(5) { return };"},
 
 	{"jetstream/engine/group.go", "unreadable(err error, damaged bool) {", "unreadable(err error, damaged bool) { if trap(6) { return };"},
 	{"jetstream/engine/group_lead.go", "kind == store.LogLost && c.live {", "kind == store.LogLost && c.live && !trap(6) {"},

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // A Group is the local replica of a stream that has replicas on several servers, together with the

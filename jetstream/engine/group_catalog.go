@@ -3,8 +3,8 @@ package engine
 import (
 	"time"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // groupEntry is the part of a catalog entry that describes a group. It is immutable.

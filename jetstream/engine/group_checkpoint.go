@@ -6,9 +6,9 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // checkpoints is the part of a group that replaces its records (G3, G4). A checkpoint of a group in

@@ -7,8 +7,8 @@ import (
 	"maps"
 	"slices"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // groupContent is all that the replicas of a group keep equal. A worker may build one that is not live.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"iter"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // The changes of one step are a series of records. It travels as one raft entry, or is cut into a run

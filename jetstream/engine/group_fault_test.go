@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/raft"
 	"peregrine/internal/seeds"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 	"peregrine/vfs"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 	"peregrine/vfs"
 )
 

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"slices"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // An Intake receives a Snapshot. It belongs to the group's shard.

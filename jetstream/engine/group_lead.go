@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // leadership is the part of a group that turns changes into entries.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io/fs"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 	"peregrine/vfs"
 )
 

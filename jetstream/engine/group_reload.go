@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // These are the kinds of a group's records in the commit log. Package raft defines their content.

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/raft"
 	"peregrine/internal/seeds"
 	"peregrine/internal/step"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 	"peregrine/vfs"
 )
 

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/commitlog"
+	"peregrine/raft"
 	"peregrine/vfs"
 )
 

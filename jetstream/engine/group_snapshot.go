@@ -6,8 +6,8 @@ import (
 	"io"
 	"slices"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // A Snapshot is a group at one committed index, as a stream of bytes for a replica that lags. It belongs

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/raft"
 	"peregrine/internal/seeds"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // transfer moves one snapshot. It ends when a node goes down or is cut off.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 	"peregrine/vfs"
 )
 

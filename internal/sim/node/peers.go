@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/internal/sim/virtual"
+	"peregrine/raft"
 )
 
 // pipesOf has the number of connections in a link of each kind.

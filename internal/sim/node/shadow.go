@@ -9,10 +9,10 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"peregrine/internal/raft"
 	"peregrine/internal/sim/virtual"
 	"peregrine/internal/step"
 	"peregrine/jetstream/engine"
+	"peregrine/raft"
 )
 
 // shadows compares the replicas of each group while they work. After a step of a shard, a replica that

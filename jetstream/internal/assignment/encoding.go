@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
+	"peregrine/raft"
 )
 
 // ValueBytesMax bounds the value of a record.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
+	"peregrine/raft"
 )
 
 // An ID names a stream in the whole cluster. A stream that is deleted and created again has another id.

@@ -1,8 +1,8 @@
 package assignment
 
 import (
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
+	"peregrine/raft"
 )
 
 // The controller calls all methods of Group, Host and Replica, and none of them may block. The host calls all methods of

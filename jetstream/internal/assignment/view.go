@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
+	"peregrine/raft"
 )
 
 // View is the committed meta state, together with what this server has heard about leaders and servers. Any goroutine

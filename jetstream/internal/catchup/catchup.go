@@ -7,13 +7,13 @@ import (
 
 	"peregrine/internal/logging"
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/fabric"
 	"peregrine/jetstream/internal/health"
 	stored "peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // Options configure a Mover.

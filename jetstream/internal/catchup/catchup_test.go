@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // world is a leader's server (1) and a receiver's server (2), each with one shard.

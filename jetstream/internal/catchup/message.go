@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 type kind uint8

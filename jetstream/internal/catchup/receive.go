@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // A class has slots of its own, so that a large stream does not delay thousands of small ones. A large intake holds

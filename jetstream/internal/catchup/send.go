@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 const (

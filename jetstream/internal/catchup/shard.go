@@ -11,8 +11,8 @@ import (
 
 	"peregrine/internal/logging"
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 const (

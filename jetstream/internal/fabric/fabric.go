@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
+	"peregrine/raft"
 )
 
 // Options configure a Fabric. The functions must not block.

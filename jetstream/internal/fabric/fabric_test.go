@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
+	"peregrine/raft"
 )
 
 const ms = time.Millisecond

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
+	"peregrine/raft"
 )
 
 // beat runs on the timer.

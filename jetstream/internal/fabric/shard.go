@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
+	"peregrine/raft"
 )
 
 // A Shard is the raft of one engine shard, with its inbox. Each turn of that shard calls Receive first and Step last,

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/endpoint"
 	"peregrine/jetstream/internal/port"
+	"peregrine/raft"
 )
 
 // world runs three routers on one goroutine, in virtual time. They share no view. Server 3 is the meta leader.

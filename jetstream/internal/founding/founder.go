@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
+	"peregrine/raft"
 )
 
 // A Statement is what a server says about its cluster.

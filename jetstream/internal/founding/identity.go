@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
+	"peregrine/raft"
 	"peregrine/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
+	"peregrine/raft"
 	"peregrine/vfs"
 )
 

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
@@ -16,6 +15,7 @@ import (
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/transfer"
+	"peregrine/raft"
 )
 
 // The controller calls the methods in this file. They post work to the shards, where member.go takes over.

@@ -3,11 +3,11 @@ package host
 import (
 	"fmt"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // streamData is the stored data of one stream of a cluster. It outlives the members that serve it.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/replica"
+	"peregrine/raft"
 )
 
 // A former replica is one that has lost state and was replaced by a new generation. It takes no part in its group, but

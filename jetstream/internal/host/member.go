@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
@@ -12,6 +11,7 @@ import (
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // member makes one stream of a shard match its assignment. A stream without a group is always led.

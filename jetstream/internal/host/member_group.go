@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
@@ -16,6 +15,7 @@ import (
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
+	"peregrine/raft"
 )
 
 // groupState is the part of a member that only a group needs.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
+	"peregrine/raft"
 )
 
 // serverName returns the name of a server, or "" if this server has never heard it.

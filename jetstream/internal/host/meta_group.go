@@ -5,12 +5,12 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // MetaGroup is the controller's handle of the meta group. It implements assignment.Group.

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/timers"
+	"peregrine/raft"
 )
 
 // office is the part that streams and the meta group share: whether this server leads a group, and the

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/founding"
+	"peregrine/raft"
 )
 
 // peer is what a server has told this one. Facts and usage stay when the connection ends.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
+	"peregrine/raft"
 )
 
 // localStreams holds the streams that have a member or data on this server.

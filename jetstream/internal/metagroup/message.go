@@ -6,11 +6,11 @@ import (
 	"fmt"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/founding"
+	"peregrine/raft"
 )
 
 const (

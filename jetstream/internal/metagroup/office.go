@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/placement"
+	"peregrine/raft"
 )
 
 // office is the state of a meta leader in one term. It describes the meta state as it will be when all proposals are

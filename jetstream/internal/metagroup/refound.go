@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/internal/assignment"
+	"peregrine/raft"
 )
 
 // A group with at least one survivor needs no help, see raft.Replica.SetLiving. This file is for a group whose members

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/placement"
+	"peregrine/raft"
 )
 
 // reviewServers records new servers and their settings, and steers the members of the meta group.

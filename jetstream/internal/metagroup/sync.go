@@ -3,7 +3,7 @@ package metagroup
 import (
 	"time"
 
-	"peregrine/internal/raft"
+	"peregrine/raft"
 )
 
 // syncs holds the callers of Sync. One round at a time asks the meta leader for its newest revision, and then waits for

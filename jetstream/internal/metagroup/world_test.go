@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/founding"
 	"peregrine/jetstream/internal/port"
+	"peregrine/raft"
 	"peregrine/vfs"
 )
 

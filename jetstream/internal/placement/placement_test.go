@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"peregrine/internal/peers"
-	"peregrine/internal/raft"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
+	"peregrine/raft"
 )
 
 // cluster returns servers s1, s2, … with 1,000 bytes and a few more. Each argument has the tags of one server.

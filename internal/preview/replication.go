@@ -1,5 +1,0 @@
-//go:build replication
-
-package preview
-
-func init() { Replication.Store(true) }
