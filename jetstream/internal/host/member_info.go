@@ -102,7 +102,7 @@ func (m *member) StepDown(p *api.Placement) (handOver func(), _ *api.Error) {
 		return nil, err
 	}
 	return func() {
-		if err := m.group.Raft().Transfer(next); err != nil {
+		if err := m.handOver(next); err != nil {
 			m.shard.config.Env.Log.Debugf("JetStream %s does not step down: %v", m.title(), err)
 		}
 	}, nil

@@ -43,10 +43,13 @@ func (o *office) leave() bool {
 	return true
 }
 
+// handOver moves the leadership to another voter. 0 chooses the best one. The errors are those of raft.Replica.Transfer.
+func (o *office) handOver(to raft.ReplicaID) error { return o.group.Raft().Transfer(to) }
+
 // drain hands the leadership over, and tries again until it has ended.
 func (o *office) drain() {
 	if o.term != 0 {
-		_ = o.group.Raft().Transfer(0) // no other voter may be reachable at the moment
+		_ = o.handOver(0) // no other voter may be reachable at the moment
 		o.shard.armIn(&o.retry, drainRetry)
 	}
 }
