@@ -12,12 +12,17 @@ import (
 //
 // A peer is up if its heartbeats arrive, if they say that it hears this server, and if neither of the two is stuck.
 // So both ends of a link that works in one direction see it as down.
+//
+// A server that lacks CPU is late, but it is better than an election in each of its groups. So the tolerated silence
+// grows with the recent delays of the peer's heartbeats and of this server's own timer, see patience.
 type Liveness struct {
 	options    LivenessOptions
 	peers      []*contact // by id
 	position   uint64
 	progressAt time.Duration
 	beatAt     time.Duration
+	resumedAt  time.Duration // the end of the last pause of this process
+	delay      delay         // of the own timer
 	started    bool
 	stuck      bool
 	err        error
@@ -32,7 +37,7 @@ type LivenessOptions struct {
 	Changed func(PeerState)
 	// Heartbeat is the time between two heartbeats. The default is 100 ms.
 	Heartbeat time.Duration
-	// Silence is the time without a heartbeat after which a peer is down. The default is 5 heartbeats.
+	// Silence is the time without a heartbeat after which a punctual peer is down. The default is 5 heartbeats.
 	Silence time.Duration
 	// Stuck is the time without Progress after which this server gives up all groups. The default is 5 s.
 	Stuck time.Duration
@@ -57,10 +62,32 @@ type contact struct {
 	state   PeerState // as last reported
 	known   Known
 	heardAt time.Duration
+	delay   delay  // of its heartbeats
 	heard   bool   // its heartbeats arrive
 	willing bool   // it hears this run and is not stuck
 	refused uint64 // a run of the peer that has lost state
 	due     bool   // a heartbeat should leave at once
+}
+
+// delay is the longest recent delay. It halves in each delayHalfLife.
+type delay struct{ longest, at time.Duration }
+
+const (
+	delayHalfLife = 10 * time.Second
+	// delayFactor is the silence that a recent delay adds, as a multiple of that delay.
+	delayFactor = 4
+	// patienceFactor bounds the tolerated silence, as a multiple of LivenessOptions.Silence.
+	patienceFactor = 6
+)
+
+func (d delay) value(now time.Duration) time.Duration {
+	return d.longest >> (max(now-d.at, 0) / delayHalfLife)
+}
+
+func (d *delay) note(now, late time.Duration) {
+	if late >= d.value(now) {
+		*d = delay{late, now}
+	}
 }
 
 // heartbeat is the content of a frame of type frameHeartbeat. Shape: the fields in this order, as uvarints.
@@ -153,6 +180,8 @@ func (l *Liveness) Receive(now time.Duration, from ServerID, frame []byte) error
 			return nil
 		}
 		c.known, c.heard = Known{Start: h.start, Run: run}, false
+	} else if gap := now - c.heardAt; c.heardAt > 0 && gap < patienceFactor*l.options.Silence { // a longer gap was an outage
+		c.delay.note(now, gap-l.options.Heartbeat)
 	}
 	c.known.Position = max(c.known.Position, h.position)
 	c.due = c.due || !c.heard
@@ -167,20 +196,18 @@ func (l *Liveness) Step(now time.Duration) (next time.Duration) {
 	if !l.started {
 		l.started, l.progressAt, l.beatAt = true, now, now
 	}
-	l.stuck = now-l.progressAt >= l.options.Stuck
-	if late := now - l.beatAt; late > l.options.Heartbeat {
-		// This process did not run, and heartbeats may wait in its sockets. A pause of a whole machine then causes no election.
-		for _, c := range l.peers {
-			c.heardAt = min(c.heardAt+late, now)
-		}
+	if late := now - l.beatAt; late > 0 {
+		l.excuse(now, late)
 	}
+	l.stuck = now-l.progressAt >= l.options.Stuck && (l.stuck || now-l.resumedAt >= l.options.Silence)
+	deaf := !slices.ContainsFunc(l.peers, func(c *contact) bool { return now-c.heardAt <= 3*l.options.Heartbeat })
 	all := now >= l.beatAt
 	if all {
 		l.beatAt = now + l.options.Heartbeat
 	}
 	next = l.beatAt
 	for _, c := range l.peers {
-		if silentAt := c.heardAt + l.options.Silence; c.heard && now < silentAt {
+		if silentAt := c.heardAt + l.patience(now, c, deaf); c.heard && now < silentAt {
 			next = min(next, silentAt)
 		} else {
 			c.heard = false
@@ -190,6 +217,30 @@ func (l *Liveness) Step(now time.Duration) (next time.Duration) {
 		}
 	}
 	return next
+}
+
+// excuse handles a time in which this process did not run. Heartbeats may wait in its sockets, and its shards could
+// make no progress. So a pause of a whole machine causes no election.
+func (l *Liveness) excuse(now, late time.Duration) {
+	for _, c := range l.peers {
+		c.heardAt = min(c.heardAt+late, now)
+	}
+	if late < patienceFactor*l.options.Silence {
+		l.delay.note(now, late)
+	}
+	if late > l.options.Silence {
+		l.resumedAt = now
+	}
+}
+
+// patience returns the silence after which a peer is down. deaf means that all peers are late. The cause is then
+// probably here, and this server could win no election anyway.
+func (l *Liveness) patience(now time.Duration, c *contact, deaf bool) time.Duration {
+	silence := l.options.Silence
+	if deaf && len(l.peers) > 1 {
+		silence *= 2
+	}
+	return min(silence+delayFactor*max(c.delay.value(now), l.delay.value(now)), patienceFactor*l.options.Silence)
 }
 
 func (l *Liveness) beat(c *contact) {
