@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -22,6 +21,12 @@ type ClusterOptions struct {
 	JetStream string // is added to the block jetstream
 	Without   []int  // these servers have no JetStream
 	Cuttable  bool   // all connections between servers pass the test, so that Cut works
+
+	// A test may change the following options before each Start.
+
+	Other   []int                             // these servers are of the other seat
+	Command func(i int) []string              // runs server i instead of the seat's program; may be nil
+	Edit    func(i int, config string) string // changes the configuration of server i; may be nil
 }
 
 // Cluster is a cluster of server processes with JetStream. Server i has the name "n<i>" and keeps its ports and its
@@ -115,18 +120,32 @@ cluster { name: C, listen: %q, routes: ["nats://%s"]
 `, i, c.clients[i], c.pages[i], jetStream, c.routes[i], strings.Join(routes, `", "nats://`), advertise, c.Config)
 }
 
+// Launch runs server i, and does not wait for it.
+func (c *Cluster) Launch(i int) *Server {
+	c.t.Helper()
+	seat, config := c.Seat, c.config(i)
+	if slices.Contains(c.Other, i) {
+		seat = Peregrine + Reference - seat
+	}
+	if c.Edit != nil {
+		config = c.Edit(i, config)
+	}
+	if err := os.WriteFile(c.Dir(i)+".conf", []byte(config), 0o600); err != nil {
+		c.t.Fatal(err)
+	}
+	command := []string{Binary(c.t, seat)}
+	if c.Command != nil {
+		command = c.Command(i)
+	}
+	c.Servers[i] = Run(c.t, seat, slices.Concat(command, []string{"-c", c.Dir(i) + ".conf"}, engineFlags(seat))...)
+	return c.Servers[i]
+}
+
 // Start starts servers and waits until they accept clients.
 func (c *Cluster) Start(servers ...int) {
 	c.t.Helper()
-	program, err := built[c.Seat]()
-	if err != nil {
-		c.t.Fatal(err)
-	}
 	for _, i := range servers {
-		if err := os.WriteFile(c.Dir(i)+".conf", []byte(c.config(i)), 0o600); err != nil {
-			c.t.Fatal(err)
-		}
-		c.Servers[i] = Run(c.t, c.Seat, slices.Concat([]string{program, "-c", c.Dir(i) + ".conf"}, engineFlags(c.Seat))...)
+		c.Launch(i)
 	}
 	for _, i := range servers {
 		if _, err := c.Servers[i].awaitReady(); err != nil {
