@@ -34,7 +34,7 @@ func edited(c Change, from, to string) Change {
 func TestVersionOneStaysReadable(t *testing.T) {
 	d := mustDecode(t, saved...)
 	s, server := d.Streams[26], d.Servers[3]
-	if m, _ := s.On(4); *d.Head != (Head{7, 27}) || s.Name() != "S" || s.Created.Year() != 2026 || m.Start != 4 || m.Replica.Generation() != 1 ||
+	if m, _ := s.On(4); *d.Head != (Head{Revision: 7, LastID: 27}) || s.Name() != "S" || s.Created.Year() != 2026 || m.Start != 4 || m.Replica.Generation() != 1 ||
 		s.Unsupported != "" || server.MaxStorage != 20 || server.Former[0] != 2 || d.Tombstones[27].Servers[0] != 3 {
 		t.Fatalf("%+v %+v %+v", d, s, server)
 	}

@@ -6,6 +6,7 @@
 //
 //	assignment   the wanted configuration and members of one stream
 //	tombstone    the order to delete the data of one stream; it stays until all members have confirmed that
+//	transition   the time from a change of a stream's members until its group has exactly these voters
 //	revision     counts the batches of the meta state, or the configurations of one stream
 //	current      the view has had everything that a meta leader had committed at some time in this run
 //
@@ -20,7 +21,9 @@
 //
 //	I1 The view holds only committed records.
 //	I2 The id of a stream or group is never used again.
-//	I3 Only a committed tombstone with the id of a stream deletes its data.
+//	I3 Only a committed tombstone with the id of a stream deletes all its data.
+//	I4 A replica is released only after its group has committed the voters without that replica.
+//	I5 A replica that is neither a member nor leaving never returns. Its server may get a new generation.
 //
 // # Format
 //

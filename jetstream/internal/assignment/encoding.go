@@ -172,12 +172,12 @@ func readStream(id ID, value []byte) (*Stream, error) {
 func (s *Stream) validMembers() bool {
 	servers := s.Servers()
 	for i, id := range servers {
-		if i >= raft.VotersMax || !id.Valid() || slices.Contains(servers[:i], id) {
+		if i >= ReplicasMax || !id.Valid() || slices.Contains(servers[:i], id) {
 			return false
 		}
 	}
 	if s.Group == 0 {
-		return len(servers) == 1
+		return len(s.Members) == 1 && len(servers) == 1
 	}
-	return s.Group > MetaGroup && len(servers) > 0 && len(s.Founders) <= raft.VotersMax
+	return s.Group > MetaGroup && len(s.Members) > 0 && max(len(s.Members), len(s.Founders)) <= raft.VotersMax
 }

@@ -19,6 +19,16 @@ const MetaGroup raft.GroupID = 1
 type Head struct {
 	Revision uint64 `json:"revision"` // counts the batches
 	LastID   ID     `json:"last_id"`  // the highest id that a stream or group has had
+	// Rescue is the last rescue of the meta group, or nil.
+	Rescue *Rescue `json:"rescue,omitempty"`
+}
+
+// A Rescue describes how the meta group went on without a majority of its voters.
+type Rescue struct {
+	// Floor exceeds all ids and revisions from before the rescue, also those that only the lost voters knew.
+	Floor  uint64           `json:"floor"`
+	Living []raft.ReplicaID `json:"living"`
+	Lost   []raft.ReplicaID `json:"lost"`
 }
 
 // Stream is the assignment of a stream.
@@ -27,18 +37,32 @@ type Stream struct {
 	Account string            `json:"account"`
 	Created time.Time         `json:"created"`
 	Config  *api.StreamConfig `json:"config"`
-	// Revision counts the wanted configurations, from 1. A replica never returns to a lower revision.
+	// Revision counts the wanted configurations and sets of servers, from 1. A replica never returns to a lower revision.
 	Revision uint64 `json:"revision"`
 
-	// Group is the raft group. It is 0 for a stream with one replica, and equals ID otherwise.
+	// Group is the raft group. It is 0 for a stream that has always been on one server, and equals ID otherwise.
 	Group raft.GroupID `json:"group,omitempty"`
-	// Members are the wanted voters, or the one server of a stream without a group.
+	// Members are the wanted voters, or the one server of a stream without a group. They are fewer than the
+	// configuration asks for while the cluster has no suitable server.
 	Members []Member `json:"members"`
 	// Founders are the first voters of Group, the preferred leader first. They call raft.Shard.Found with this list.
-	// Other members call raft.Shard.Join.
+	// Other members call raft.Shard.Join. A single founder brings the data that it has had without a group.
 	Founders []raft.ReplicaID `json:"founders,omitempty"`
-	// Generation is the highest generation that a member has had.
+	// Generation rises with each change of the replicas. No replica has had a higher generation.
 	Generation uint32 `json:"generation,omitempty"`
+	// NamedFor is the number of replicas in the name of the group. 0 stands for the number of members.
+	NamedFor int `json:"named_for,omitempty"`
+
+	// Transition is set from a change of Members until the group has exactly these voters.
+	Transition *Transition `json:"transition,omitempty"`
+	// Leaving are former members. They take part in the group until the end of the transition.
+	Leaving []Member `json:"leaving,omitempty"`
+	// Released servers have left the group, and must delete their replicas. Each stays here until it has confirmed that.
+	Released []peers.ServerID `json:"released,omitempty"`
+	// Avoided servers do not fill a stream that has too few members, because an operator has taken it off them.
+	Avoided []peers.ServerID `json:"avoided,omitempty"`
+	// Salvaged means that the single founder begins with the readable part of its damaged replica.
+	Salvaged bool `json:"salvaged,omitempty"`
 
 	// Restoring marks a stream whose leader still receives an archive. It serves nothing and is in no list.
 	Restoring bool `json:"restoring,omitempty"`
@@ -46,6 +70,20 @@ type Stream struct {
 	// Unsupported is the reason why this program cannot serve the stream, or empty. Config then has the options
 	// that this program knows, and the record must not be written again.
 	Unsupported string `json:"-"`
+}
+
+// ReplicasMax bounds the members of a stream together with those that leave.
+const ReplicasMax = 2 * api.MaxReplicas
+
+// A Transition is a change of a stream's servers that is under way.
+type Transition struct {
+	Created time.Time `json:"created"`
+	Moves   bool      `json:"moves,omitempty"` // a client has asked for other servers, not only for more or fewer
+
+	// The rest describes the stream before the change. A cancellation returns to that state.
+	Replicas  int              `json:"replicas"`
+	Placement *api.Placement   `json:"placement,omitempty"`
+	Servers   []peers.ServerID `json:"servers"`
 }
 
 // Member is one replica of a stream.
@@ -66,45 +104,56 @@ func (s *Stream) Founding() uint32 {
 	return s.Founders[0].Generation()
 }
 
-// On returns the member on a server.
+// On returns the replica on a server. It may be one that leaves.
 func (s *Stream) On(server peers.ServerID) (m Member, ok bool) {
-	for _, m := range s.Members {
-		if m.Replica.Server() == server {
-			return m, true
+	for _, list := range [...][]Member{s.Members, s.Leaving} {
+		for _, m := range list {
+			if m.Replica.Server() == server {
+				return m, true
+			}
 		}
 	}
 	return m, false
 }
 
 // Voters returns the argument for raft.Replica.SetVoters.
-func (s *Stream) Voters() []raft.ReplicaID {
-	ids := make([]raft.ReplicaID, len(s.Members))
-	for i, m := range s.Members {
-		ids[i] = m.Replica
+func (s *Stream) Voters() []raft.ReplicaID { return s.Replicas()[:len(s.Members):len(s.Members)] }
+
+// Replicas returns the members, followed by the replicas that leave.
+func (s *Stream) Replicas() []raft.ReplicaID {
+	ids := make([]raft.ReplicaID, 0, len(s.Members)+len(s.Leaving))
+	for _, list := range [...][]Member{s.Members, s.Leaving} {
+		for _, m := range list {
+			ids = append(ids, m.Replica)
+		}
 	}
 	return ids
 }
 
-// Servers returns the servers of the members.
+// Servers returns the servers of Replicas.
 func (s *Stream) Servers() []peers.ServerID {
-	ids := make([]peers.ServerID, len(s.Members))
-	for i, m := range s.Members {
-		ids[i] = m.Replica.Server()
+	ids := make([]peers.ServerID, 0, len(s.Members)+len(s.Leaving))
+	for _, id := range s.Replicas() {
+		ids = append(ids, id.Server())
 	}
 	return ids
 }
 
-// Clone returns a copy that the caller may change, except for the content of Config.
+// Wanted returns the servers of the members.
+func (s *Stream) Wanted() []peers.ServerID { return s.Servers()[:len(s.Members):len(s.Members)] }
+
+// Clone returns a copy that the caller may change, except for the content of Config and Transition.
 func (s *Stream) Clone() *Stream {
 	c := *s
-	c.Members, c.Founders = slices.Clone(s.Members), slices.Clone(s.Founders)
+	c.Members, c.Founders, c.Leaving = slices.Clone(s.Members), slices.Clone(s.Founders), slices.Clone(s.Leaving)
+	c.Released, c.Avoided = slices.Clone(s.Released), slices.Clone(s.Avoided)
 	return &c
 }
 
 // Tombstone orders the deletion of a stream's data.
 type Tombstone struct {
 	ID      ID               `json:"id"`
-	Servers []peers.ServerID `json:"servers"` // the members at the time of the deletion
+	Servers []peers.ServerID `json:"servers"` // those that may have data at the time of the deletion
 }
 
 // Server is a member of the meta group.
@@ -116,6 +165,12 @@ type Server struct {
 	Joined uint64 `json:"joined"`
 	// Former has the ids that a server of this name had before its directory was replaced, while they may still vote.
 	Former []peers.ServerID `json:"former,omitempty"`
+	// Evacuating is set until no stream wants this server any more.
+	Evacuating bool `json:"evacuating,omitempty"`
+	// Removed is set when an operator has removed the server, see View.Removed. The server joins again in a start after
+	// RemovedIn.
+	Removed   bool   `json:"removed,omitempty"`
+	RemovedIn uint64 `json:"removed_in,omitempty"`
 	// Resources are stored so that a stream can be placed on a server that is down.
 	Resources
 }

@@ -18,6 +18,7 @@ type View struct {
 	mu         sync.RWMutex // guards the rest
 	head       Head
 	servers    map[peers.ServerID]*Server
+	removed    map[peers.ServerID]*Server
 	streams    map[ID]*Stream
 	names      map[string]map[string]*Stream // by account and name
 	tombstones map[ID]*Tombstone
@@ -44,7 +45,7 @@ type MetaStatus struct {
 // NewView returns the empty view of a server.
 func NewView(self peers.ServerID) *View {
 	return &View{self: self, servers: map[peers.ServerID]*Server{}, streams: map[ID]*Stream{}, names: map[string]map[string]*Stream{},
-		tombstones: map[ID]*Tombstone{}, leaders: map[ID]leadership{}, up: map[peers.ServerID]bool{self: true}}
+		removed: map[peers.ServerID]*Server{}, tombstones: map[ID]*Tombstone{}, leaders: map[ID]leadership{}, up: map[peers.ServerID]bool{self: true}}
 }
 
 // Self returns the id of this server.
@@ -112,6 +113,11 @@ func (v *View) Servers() []*Server {
 	return sorted(v, func() map[peers.ServerID]*Server { return v.servers }, func(s *Server) string { return s.Name })
 }
 
+// Removed returns the servers that an operator has removed, ordered by id. Server and Servers do not know them.
+func (v *View) Removed() []*Server {
+	return sorted(v, func() map[peers.ServerID]*Server { return v.removed }, (*Server).ID)
+}
+
 // sorted copies the values of a map under the lock, and sorts them without it.
 func sorted[K comparable, R any, O cmp.Ordered](v *View, of func() map[K]*R, order func(*R) O) []*R {
 	v.mu.RLock()
@@ -128,11 +134,12 @@ func (v *View) Up(id peers.ServerID) bool {
 	return v.up[id]
 }
 
-// Offline reports whether all members of a stream are down.
+// Offline reports whether all replicas of a stream are down.
 func (v *View) Offline(s *Stream) bool {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
-	return !slices.ContainsFunc(s.Members, func(m Member) bool { return v.up[m.Replica.Server()] })
+	up := func(m Member) bool { return v.up[m.Replica.Server()] }
+	return !slices.ContainsFunc(s.Members, up) && !slices.ContainsFunc(s.Leaving, up)
 }
 
 // Leader returns the server that leads a stream, or 0 if none is known or that server is down. The result is a hint: the
@@ -199,6 +206,7 @@ func (v *View) Complete(content *Delta) {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	addDeletions(content.Servers, v.servers)
+	addDeletions(content.Servers, v.removed)
 	addDeletions(content.Streams, v.streams)
 	addDeletions(content.Tombstones, v.tombstones)
 	content.Head = cmp.Or(content.Head, &Head{})
@@ -240,6 +248,12 @@ func (v *View) Apply(d Delta) {
 	}
 	merge(v.streams, d.Streams)
 	merge(v.servers, d.Servers)
+	for id, s := range d.Servers {
+		if delete(v.removed, id); s != nil && s.Removed {
+			v.removed[id] = s
+			delete(v.servers, id)
+		}
+	}
 	merge(v.tombstones, d.Tombstones)
 }
 
