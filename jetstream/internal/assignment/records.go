@@ -177,6 +177,8 @@ type Server struct {
 
 // Resources are the settings of a server that matter for placement.
 type Resources struct {
+	Cluster     string   `json:"cluster,omitempty"` // the name of the server's cluster
+	Leaf        bool     `json:"leaf,omitempty"`    // the server extends the domain of a hub
 	Tags        []string `json:"tags,omitempty"`
 	MaxMemory   int64    `json:"max_memory"`              // bytes
 	MaxStorage  int64    `json:"max_storage"`             // bytes
@@ -186,7 +188,7 @@ type Resources struct {
 // Equal reports whether all settings are the same.
 func (r Resources) Equal(other Resources) bool {
 	return slices.Equal(r.Tags, other.Tags) && r.MaxMemory == other.MaxMemory && r.MaxStorage == other.MaxStorage &&
-		r.MaxHAAssets == other.MaxHAAssets
+		r.MaxHAAssets == other.MaxHAAssets && r.Cluster == other.Cluster && r.Leaf == other.Leaf
 }
 
 // ID returns the id of the server.

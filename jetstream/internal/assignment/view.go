@@ -21,6 +21,7 @@ type View struct {
 	removed    map[peers.ServerID]*Server
 	streams    map[ID]*Stream
 	names      map[string]map[string]*Stream // by account and name
+	mirrors    map[origin]map[ID]*Stream
 	tombstones map[ID]*Tombstone
 	leaders    map[ID]leadership
 	up         map[peers.ServerID]bool
@@ -45,7 +46,8 @@ type MetaStatus struct {
 // NewView returns the empty view of a server.
 func NewView(self peers.ServerID) *View {
 	return &View{self: self, servers: map[peers.ServerID]*Server{}, streams: map[ID]*Stream{}, names: map[string]map[string]*Stream{},
-		removed: map[peers.ServerID]*Server{}, tombstones: map[ID]*Tombstone{}, leaders: map[ID]leadership{}, up: map[peers.ServerID]bool{self: true}}
+		removed: map[peers.ServerID]*Server{}, mirrors: map[origin]map[ID]*Stream{},
+		tombstones: map[ID]*Tombstone{}, leaders: map[ID]leadership{}, up: map[peers.ServerID]bool{self: true}}
 }
 
 // Self returns the id of this server.
@@ -229,6 +231,7 @@ func (v *View) Apply(d Delta) {
 	}
 	for id, s := range d.Streams { // first, because another stream may take over a name
 		if old := v.streams[id]; old != nil {
+			v.indexMirror(old, false)
 			if delete(v.names[old.Account], old.Name()); len(v.names[old.Account]) == 0 {
 				delete(v.names, old.Account)
 			}
@@ -245,6 +248,7 @@ func (v *View) Apply(d Delta) {
 			v.names[s.Account] = map[string]*Stream{}
 		}
 		v.names[s.Account][s.Name()] = s
+		v.indexMirror(s, true)
 	}
 	merge(v.streams, d.Streams)
 	merge(v.servers, d.Servers)

@@ -43,6 +43,9 @@ type Call struct {
 	Header  []byte
 	Body    []byte
 	Request any // result of Kind.Parse
+	// Clusters is set in the meta leader's copy of a request. It has the cluster of the client, followed by the clusters
+	// behind its gateways, the nearest first.
+	Clusters []string
 
 	env          *port.Env
 	reply        []byte

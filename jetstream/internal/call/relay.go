@@ -15,6 +15,7 @@ type Forwarded struct {
 	Subject      string
 	Header, Body []byte
 	Client       json.RawMessage // may be nil
+	Clusters     []string        // see Call.Clusters
 	// Absent is set if this server is to say why the stream of the request is not served. It is never sent.
 	Absent bool
 }
@@ -48,7 +49,7 @@ func (c *Call) Forward() Forwarded {
 // NewRelayed returns the leader's copy of a request. relay gets the result at most once, on any goroutine. It is not
 // called if the leadership ends while the answer waits for a commit.
 func NewRelayed(env *port.Env, kind *Kind, account *directory.Account, f Forwarded, args []string, relay func(Result)) *Call {
-	return &Call{Kind: kind, Account: account, Subject: f.Subject, Args: args, Header: f.Header, Body: f.Body, env: env, client: f.Client, relay: relay}
+	return &Call{Kind: kind, Account: account, Subject: f.Subject, Args: args, Header: f.Header, Body: f.Body, Clusters: f.Clusters, env: env, client: f.Client, relay: relay}
 }
 
 // Deliver publishes the response of the leader. done runs on a loop when the client's connection has the response.

@@ -39,8 +39,8 @@
 // Frames travel on peers.LaneRequests. A message is cut into pieces, which follow each other without a gap.
 //
 //	frame     peers.PartForward | version 1 | size of the message u32 | offset of the piece u32 | piece
-//	message   kind u8 | outcome u8 | id u64 | revision u64 | account | subject | client | header | body
+//	message   kind u8 | outcome u8 | id u64 | revision u64 | account | subject | client | header | body | clusters
 //
-// Numbers are little-endian. Each of the last five fields begins with its size as u32. Further bytes are ignored, and so
-// are messages of an unknown kind.
+// Numbers are little-endian. Each of the last six fields begins with its size as u32. Spaces separate the names of clusters.
+// Further bytes are ignored, and so are messages of an unknown kind.
 package forward

@@ -227,6 +227,9 @@ func (q *request) send(server peers.ServerID, absent bool) {
 	if m.Absent = absent; q.Kind.System {
 		m.kind = kindSystemRequest
 	}
+	if q.line.key.role == endpoint.MetaLeader {
+		m.Clusters = q.line.router.nearest()
+	}
 	q.line.sent, q.absent, q.orphaned, q.term = append(q.line.sent, q), absent, 0, q.line.term()
 	q.attempt = q.line.router.ask(server, m, func(answer *message) {
 		q.hear(answer)

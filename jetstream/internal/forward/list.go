@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -128,6 +129,6 @@ func (r *Router) infoWithoutLeader(s *assignment.Stream) *api.StreamInfo {
 	env := r.config.Env
 	return &api.StreamInfo{
 		Config: *s.Config, Created: s.Created, Domain: env.Domain, Time: env.Time(),
-		Cluster: &api.ClusterInfo{Name: env.ClusterName, Replicas: r.view.Peers(s.Servers())},
+		Cluster: &api.ClusterInfo{Name: cmp.Or(r.view.Home(s), env.ClusterName), Replicas: r.view.Peers(s.Servers())},
 	}
 }

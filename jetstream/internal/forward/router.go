@@ -27,6 +27,8 @@ type Config struct {
 	// Current calls done on any goroutine with the streams that this server leads, and in which the replica on the
 	// named server votes and has caught up.
 	Current func(server string, done func([]assignment.ID))
+	// RoundTrip returns the usual round trip to a peer. It may be nil.
+	RoundTrip func(peers.ServerID) time.Duration
 	// Prepare is call.Call.Prepare for this server.
 	Prepare func(*call.Call) bool
 	// Wake has Step called until it returns false. Any goroutine may call it.

@@ -31,7 +31,7 @@ func (r *Router) leave(q *request, answer *message) {
 }
 
 func (s settling) deliver() {
-	s.request.deliver(call.Result{Header: s.answer.Header, Body: s.answer.Body})
+	s.request.deliver(call.Result{Header: s.answer.Header, Body: s.request.withAlternates(s.answer)})
 }
 
 func (r *Router) settle() {

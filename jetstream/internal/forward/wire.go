@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 
 	"peregrine/internal/peers"
 	"peregrine/jetstream/internal/call"
@@ -14,7 +15,8 @@ const (
 	frameHead  = 10
 	pieceBytes = 256 << 10
 	// messageBytesMax leaves room for the largest stored message in base64.
-	messageBytesMax = 128 << 20
+	messageBytesMax  = 128 << 20
+	clustersBytesMax = 256 << 10
 )
 
 // kind is the first byte of a message.
@@ -43,7 +45,7 @@ func (m *message) encode() []byte {
 	le := binary.LittleEndian
 	b := make([]byte, 0, 64+len(m.account)+len(m.Subject)+len(m.Client)+len(m.Header)+len(m.Body))
 	b = le.AppendUint64(le.AppendUint64(append(b, byte(m.kind), byte(m.outcome)), m.id), m.revision)
-	for _, field := range [...][]byte{[]byte(m.account), []byte(m.Subject), m.Client, m.Header, m.Body} {
+	for _, field := range [...][]byte{[]byte(m.account), []byte(m.Subject), m.Client, m.Header, m.Body, []byte(strings.Join(m.Clusters, " "))} {
 		b = append(le.AppendUint32(b, uint32(len(field))), field...)
 	}
 	return b
@@ -59,7 +61,7 @@ func decode(b []byte) (*message, error) {
 	}
 	m := &message{kind: kind(b[0]), outcome: call.Outcome(b[1]), id: le.Uint64(b[2:]), revision: le.Uint64(b[10:])}
 	b = b[18:]
-	var fields [5][]byte
+	var fields [6][]byte
 	for i := range fields {
 		if len(b) < 4 || uint64(le.Uint32(b)) > uint64(len(b)-4) {
 			return nil, errShort
@@ -71,6 +73,11 @@ func decode(b []byte) (*message, error) {
 		b = b[end:]
 	}
 	m.account, m.Subject, m.Client, m.Header, m.Body = string(fields[0]), string(fields[1]), fields[2], fields[3], fields[4]
+	if len(fields[5]) > clustersBytesMax {
+		return nil, fmt.Errorf("forwarded message with %d bytes of cluster names", len(fields[5]))
+	} else if len(fields[5]) > 0 {
+		m.Clusters = strings.Split(string(fields[5]), " ")
+	}
 	return m, nil
 }
 

@@ -122,7 +122,7 @@ func (m *member) successor(p *api.Placement) (raft.ReplicaID, *api.Error) {
 			continue
 		}
 		known = true
-		fits := p.Preferred != "" || (p.Cluster == "" || p.Cluster == env.ClusterName) && hasTags(server.Tags, p.Tags)
+		fits := p.Preferred != "" || (p.Cluster == "" || p.Cluster == server.Cluster) && hasTags(server.Tags, p.Tags)
 		if fits && f.Reachable && slices.Contains(status.Members.Voters, f.Replica) && (best.Replica == 0 || f.Match > best.Match) {
 			best = f
 		}

@@ -34,7 +34,7 @@ type clustered struct{ *Controller }
 func (c clustered) create(a *Account, r *Request, cfg *api.StreamConfig) {
 	s := c.begin(a, r, cfg.Name)
 	a.reserve(cfg, time.Time{}, "")
-	c.node.Create(a.shared.Name, cfg, func(info *api.StreamInfo, err *api.Error) {
+	c.node.Create(a.shared.Name, cfg, r.Clusters, func(info *api.StreamInfo, err *api.Error) {
 		if answerCreated(r, info, err); err == nil {
 			s.advise(api.ActionCreated)
 		}

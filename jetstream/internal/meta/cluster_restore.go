@@ -46,7 +46,7 @@ func (c clustered) restore(a *Account, r *Request) {
 	}
 	s := c.begin(a, r, cfg.Name)
 	a.reserve(cfg, time.Time{}, "")
-	c.node.Restore(a.shared.Name, cfg, r.Client(), func(subject string, err *api.Error) {
+	c.node.Restore(a.shared.Name, cfg, r.Clusters, r.Client(), func(subject string, err *api.Error) {
 		answer(subject, err)
 		c.end(s, r)
 	})

@@ -236,7 +236,7 @@ func (n *Node) greet(id peers.ServerID) {
 func (n *Node) ownFacts() facts {
 	c := n.owner.Capacity()
 	f := facts{Replica: n.identity.Replica(), Start: n.identity.Start, Draining: n.draining, Memory: c.Memory, Storage: c.Storage,
-		Resources: assignment.Resources{Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory, MaxStorage: c.MaxStorage, MaxHAAssets: n.config.MaxHAAssets}}
+		Resources: assignment.Resources{Cluster: n.env.ClusterName, Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory, MaxStorage: c.MaxStorage, MaxHAAssets: n.config.MaxHAAssets}}
 	if n.office != nil {
 		f.Leads = n.office.term
 	}

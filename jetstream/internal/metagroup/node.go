@@ -341,7 +341,7 @@ func (n *Node) logLeader(leader peers.ServerID) {
 	case n.self:
 		n.env.Log.Noticef("Self is new JetStream cluster metadata leader")
 	default:
-		n.env.Log.Noticef("JetStream cluster new metadata leader: %s/%s", n.peers[leader].statement.Name, n.env.ClusterName)
+		n.env.Log.Noticef("JetStream cluster new metadata leader: %s/%s", n.peers[leader].statement.Name, n.peers[leader].facts.Cluster)
 	}
 }
 

@@ -316,7 +316,7 @@ func TestRestore(t *testing.T) {
 	w := newWorld(t, 1, 3)
 	begin := func(name string) (id assignment.ID, receiver *server) {
 		o := new(outcome)
-		w.leader.node.Restore("A", streamConfig(name, 3), nil, func(subject string, err *api.Error) {
+		w.leader.node.Restore("A", streamConfig(name, 3), nil, nil, func(subject string, err *api.Error) {
 			o.setError(err)
 			receiver = w.servers[slices.IndexFunc(w.servers, func(s *server) bool { return s.name == subject })]
 		})

@@ -26,9 +26,10 @@ func (n *Node) Decided(account, name string) *assignment.Stream {
 	return s
 }
 
-// Create places a new stream, and returns its info when it has a leader. cfg must not change any more.
-func (n *Node) Create(account string, cfg *api.StreamConfig, done func(*api.StreamInfo, *api.Error)) {
-	s, err := n.newStream(account, cfg)
+// Create places a new stream, and returns its info when it has a leader. cfg must not change any more. near is
+// call.Call.Clusters.
+func (n *Node) Create(account string, cfg *api.StreamConfig, near []string, done func(*api.StreamInfo, *api.Error)) {
+	s, err := n.newStream(account, cfg, near)
 	if err != nil {
 		done(nil, err)
 		return
@@ -42,12 +43,16 @@ func (n *Node) Create(account string, cfg *api.StreamConfig, done func(*api.Stre
 	})
 }
 
-func (n *Node) newStream(account string, cfg *api.StreamConfig) (*assignment.Stream, *api.Error) {
+func (n *Node) newStream(account string, cfg *api.StreamConfig, near []string) (*assignment.Stream, *api.Error) {
 	o := n.office
 	if o == nil {
 		return nil, api.ErrClusterNotLeader.Err()
 	}
-	servers, err := o.cluster(sortedKeys(o.servers)).Place(cfg)
+	c := o.cluster(sortedKeys(o.servers))
+	if len(near) > 0 {
+		c.Name, c.Overflow = near[0], near[1:]
+	}
+	servers, err := c.Place(cfg)
 	if err != nil {
 		return nil, err
 	}

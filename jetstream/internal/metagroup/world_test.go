@@ -431,7 +431,7 @@ func streamConfig(name string, replicas int) *api.StreamConfig {
 
 func (w *world) create(cfg *api.StreamConfig) *outcome {
 	o := new(outcome)
-	w.leader.node.Create("A", cfg, o.set)
+	w.leader.node.Create("A", cfg, nil, o.set)
 	return o
 }
 

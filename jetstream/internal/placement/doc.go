@@ -1,5 +1,8 @@
 // Package placement chooses the servers of a new stream, and the successor of a leader. Its functions are pure.
 //
+// A stream is in one cluster: the one that its placement names, or else the first one with room, beginning with the
+// cluster of the client.
+//
 // A server is left out if it has the tag !jetstream, lacks a requested tag, has an excluded tag, has no room for
 // max_bytes, or has reached max_ha_assets. The others are ranked:
 //

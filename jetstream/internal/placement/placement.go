@@ -62,9 +62,12 @@ func (s *Server) Unreserved(storage api.Storage) int64 {
 	return max(s.MaxStorage-s.Reserved.Storage, 0)
 }
 
-// Cluster is the set of candidates with the settings that apply to all of them.
+// Cluster is the set of candidates with the settings that apply to all of them. The candidates may be in several clusters.
 type Cluster struct {
+	// Name is the cluster of a stream whose placement names none. If the stream does not fit there, Place tries the
+	// clusters in Overflow, in their order.
 	Name      string
+	Overflow  []string
 	UniqueTag string // the prefix of the tags in which the members of a stream must differ; may be empty
 	Servers   []Server
 }
@@ -75,22 +78,41 @@ type refusals struct {
 	missingTags, excludedTags                                 []string
 }
 
-// Place returns the servers of a new stream, the preferred leader first. Errors: api.ErrClusterNoPeers.
+// Place returns the servers of a new stream, the preferred leader first. All of them are in one cluster.
+// Errors: api.ErrClusterNoPeers.
 func (c *Cluster) Place(cfg *api.StreamConfig) ([]peers.ServerID, *api.Error) {
 	var why refusals
-	wish, replicas := cmp.Or(cfg.Placement, &api.Placement{}), max(cfg.Replicas, 1)
-	if !c.named(wish.Cluster) {
-		why.otherCluster = true
-		return nil, why.err()
-	}
-	var fit []*Server
-	for i := range c.Servers {
-		if s := &c.Servers[i]; s.fits(cfg, wish.Tags, &why) {
-			fit = append(fit, s)
+	for _, name := range c.Choices(cfg.Placement) {
+		if ids := c.placeIn(name, cfg, &why); ids != nil {
+			return ids, nil
 		}
 	}
+	return nil, why.err()
+}
+
+// Choices returns the clusters that may get a stream with this placement, the best one first. p may be nil.
+func (c *Cluster) Choices(p *api.Placement) []string {
+	if p != nil && p.Cluster != "" {
+		return []string{p.Cluster}
+	}
+	return append([]string{c.Name}, c.Overflow...)
+}
+
+// placeIn is Place for one cluster. It returns nil if the stream does not fit.
+func (c *Cluster) placeIn(cluster string, cfg *api.StreamConfig, why *refusals) []peers.ServerID {
+	wish, replicas := cmp.Or(cfg.Placement, &api.Placement{}), max(cfg.Replicas, 1)
+	var fit []*Server
+	known := false
+	for i := range c.Servers {
+		if s := &c.Servers[i]; c.has(s, cluster) {
+			if known = true; s.fits(cfg, wish.Tags, why) {
+				fit = append(fit, s)
+			}
+		}
+	}
+	why.otherCluster = why.otherCluster || !known
 	slices.SortFunc(fit, func(a, b *Server) int { return rank(cfg, a, b) })
-	chosen := c.distinct(fit, wish.Tags, replicas, &why)
+	chosen := c.distinct(fit, wish.Tags, replicas, why)
 	up := 0
 	for _, s := range chosen {
 		if s.Up {
@@ -100,17 +122,18 @@ func (c *Cluster) Place(cfg *api.StreamConfig) ([]peers.ServerID, *api.Error) {
 		}
 	}
 	if len(chosen) < replicas || 2*up <= replicas {
-		return nil, why.err()
+		return nil
 	}
 	slices.SortStableFunc(chosen, func(a, b *Server) int { return cmp.Or(availability(a, b), cmp.Compare(a.Preferred, b.Preferred)) })
 	ids := make([]peers.ServerID, replicas)
 	for i, s := range chosen {
 		ids[i] = s.ID
 	}
-	return ids, nil
+	return ids
 }
 
-func (c *Cluster) named(name string) bool { return name == "" || name == c.Name }
+// has reports whether a server is in the named cluster. A server without a cluster is in c.Name.
+func (c *Cluster) has(s *Server, name string) bool { return name == cmp.Or(s.Cluster, c.Name) }
 
 func (s *Server) fits(cfg *api.StreamConfig, tags []string, why *refusals) bool {
 	switch {
@@ -150,7 +173,7 @@ func (s *Server) matches(tags []string, why *refusals) bool {
 
 // Matches reports whether a stream with this placement may stay on a server of the cluster.
 func (c *Cluster) Matches(s *Server, p *api.Placement) bool {
-	return p == nil || c.named(p.Cluster) && s.matches(p.Tags, &refusals{})
+	return p == nil || (p.Cluster == "" || c.has(s, p.Cluster)) && s.matches(p.Tags, &refusals{})
 }
 
 func rank(cfg *api.StreamConfig, a, b *Server) int {

@@ -1,0 +1,54 @@
+package assignment
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"peregrine/internal/peers"
+)
+
+// ClusterOf returns the name of a server's cluster, or "" if the view does not have the server.
+func (v *View) ClusterOf(id peers.ServerID) string {
+	if s := v.Server(id); s != nil {
+		return s.Cluster
+	}
+	return ""
+}
+
+// Home returns the cluster of a stream: that of its leader, or else that of its first member. The result is "" if the
+// view has neither server.
+func (v *View) Home(s *Stream) string {
+	return cmp.Or(v.ClusterOf(v.Leader(s.ID)), v.ClusterOf(s.Members[0].Replica.Server()))
+}
+
+// Mirrors returns the mirrors of a stream in its own account and domain, ordered by name.
+func (v *View) Mirrors(account, name string) []*Stream {
+	v.mu.RLock()
+	list := slices.Collect(maps.Values(v.mirrors[origin{account, name}]))
+	v.mu.RUnlock()
+	slices.SortFunc(list, func(a, b *Stream) int { return cmp.Compare(a.Name(), b.Name()) })
+	return list
+}
+
+// origin names a stream that has mirrors.
+type origin struct{ account, name string }
+
+// indexMirror adds s to the mirrors of its origin, or removes it. The caller holds the lock.
+func (v *View) indexMirror(s *Stream, present bool) {
+	m := s.Config.Mirror
+	if m == nil || m.External != nil {
+		return
+	}
+	key := origin{s.Account, m.Name}
+	if !present {
+		if delete(v.mirrors[key], s.ID); len(v.mirrors[key]) == 0 {
+			delete(v.mirrors, key)
+		}
+		return
+	}
+	if v.mirrors[key] == nil {
+		v.mirrors[key] = map[ID]*Stream{}
+	}
+	v.mirrors[key][s.ID] = s
+}
