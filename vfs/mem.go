@@ -33,26 +33,6 @@ type node struct {
 	pendingNames []nameChange
 }
 
-// contents holds the bytes of a file. Copies share them until one is changed.
-type contents struct {
-	b      []byte
-	shared bool // other contents share the bytes
-}
-
-// share returns a copy.
-func (c *contents) share() contents {
-	c.shared = true
-	return *c
-}
-
-// change applies a change. It copies the bytes first if they are shared.
-func (c *contents) change(f fileChange) {
-	if c.shared {
-		*c = contents{b: slices.Clone(c.b)}
-	}
-	c.b = f.apply(c.b)
-}
-
 // fileChange is an unsynced write (data set) or change of length.
 type fileChange struct {
 	data []byte
@@ -101,7 +81,7 @@ func (m *Mem) enter(op, name string) error {
 func (m *Mem) find(name string) *node { return lookUp(m.root, name) }
 
 func (n *node) children() map[string]*node { return n.names }
-func (n *node) length() int64              { return int64(len(n.data.b)) }
+func (n *node) length() int64              { return n.data.size }
 
 // Open implements FS.
 func (m *Mem) Open(name string, flag Flag) (File, error) {

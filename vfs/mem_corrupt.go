@@ -1,9 +1,6 @@
 package vfs
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 // Corrupt changes the durable and the visible bytes of a file without a write.
 // edit receives the content, which it owns, and returns the new one. Unsynced
@@ -19,7 +16,7 @@ func (m *Mem) Corrupt(name string, edit func(content []byte) []byte) error {
 		return fmt.Errorf("vfs: corrupt %s: no such file", name)
 	}
 	n.pending = nil
-	n.data = contents{b: edit(slices.Clone(n.data.b))}
+	n.data = contentsOf(keep(edit(n.data.slice(0, n.data.size))))
 	n.durable = n.data.share()
 	return nil
 }
@@ -43,11 +40,11 @@ func (m *Mem) Cut(name string, size int64) error {
 func (m *Mem) CopyBlock(old *Mem, source, target Place, n int) error {
 	old.mu.Lock()
 	from := old.find(source.Name)
-	if from == nil || source.Off+int64(n) > int64(len(from.data.b)) {
+	if from == nil || source.Off+int64(n) > from.data.size {
 		old.mu.Unlock()
 		return fmt.Errorf("vfs: corrupt %s: no such block", source.Name)
 	}
-	block := slices.Clone(from.data.b[source.Off : source.Off+int64(n)])
+	block := from.data.slice(source.Off, int64(n))
 	old.mu.Unlock()
 	return m.Corrupt(target.Name, func(b []byte) []byte {
 		copy(b[target.Off:], block)

@@ -5,7 +5,6 @@ import (
 	"io"
 	"io/fs"
 	"math"
-	"slices"
 	"syscall"
 )
 
@@ -66,13 +65,13 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 {
 		return 0, pathError("read", f.name, syscall.EINVAL)
 	}
-	if off >= int64(len(f.node.data.b)) {
+	if off >= f.node.data.size {
 		if len(p) == 0 {
 			return 0, nil
 		}
 		return 0, io.EOF
 	}
-	n := copy(p, f.node.data.b[off:])
+	n := f.node.data.read(p, off)
 	if n < len(p) {
 		return n, io.EOF
 	}
@@ -101,7 +100,7 @@ func (f *memFile) write(p []byte, off int64) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	f.node.record(fileChange{data: slices.Clone(p), off: off})
+	f.node.record(fileChange{data: keep(p), off: off})
 	return len(p), nil
 }
 
@@ -139,7 +138,7 @@ func (f *memFile) Allocate(off, n int64) error {
 	if off < 0 || n <= 0 {
 		return pathError("allocate", f.name, syscall.EINVAL)
 	}
-	if end := off + n; end > int64(len(f.node.data.b)) {
+	if end := off + n; end > f.node.data.size {
 		f.node.record(fileChange{size: end})
 	}
 	return nil
@@ -161,7 +160,7 @@ func (f *memFile) Truncate(size int64) error {
 func (f *memFile) Size() (int64, error) {
 	err := f.enter("size")
 	defer f.fs.mu.Unlock()
-	return int64(len(f.node.data.b)), err
+	return f.node.data.size, err
 }
 
 // Map returns a copy, so later changes of the file do not appear in it.
@@ -171,41 +170,16 @@ func (f *memFile) Map(size int64) (Mapping, error) {
 	if err != nil {
 		return nil, err
 	}
-	if size < 0 || size > int64(len(f.node.data.b)) {
-		return nil, fmt.Errorf("vfs: map %s: %d of %d bytes: %w", f.name, size, len(f.node.data.b), ErrFault)
+	if size < 0 || size > f.node.data.size {
+		return nil, fmt.Errorf("vfs: map %s: %d of %d bytes: %w", f.name, size, f.node.data.size, ErrFault)
 	}
-	return bytesMapping{b: slices.Clone(f.node.data.b[:size])}, nil
+	return bytesMapping{b: f.node.data.slice(0, size)}, nil
 }
 
 // record applies a change and stores it until the next sync.
 func (n *node) record(c fileChange) {
 	n.data.change(c)
 	n.pending = append(n.pending, c)
-}
-
-// apply returns b after the change.
-func (c fileChange) apply(b []byte) []byte {
-	if c.data == nil {
-		return resize(b, c.size)
-	}
-	if end := c.off + int64(len(c.data)); end > int64(len(b)) {
-		b = resize(b, end)
-	}
-	copy(b[c.off:], c.data)
-	return b
-}
-
-func resize(b []byte, size int64) []byte {
-	have := int64(len(b))
-	if size <= have {
-		return b[:size]
-	}
-	if size > int64(cap(b)) {
-		b = slices.Grow(b, int(size-have))
-	}
-	b = b[:size]
-	clear(b[have:])
-	return b
 }
 
 // sync makes pending changes durable. Of changes that a failed sync has lost,
