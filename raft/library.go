@@ -196,6 +196,10 @@ func (r *Replica) send(m *pb.Message) {
 		return
 	case kindAppendAnswer, kindBeatAnswer:
 		b.commit = r.commit
+	case kindPreVoted, kindVoted:
+		if !b.flag {
+			b.commit, b.logTerm = r.commit, r.window.term(r.commit)
+		}
 	case kindBeat:
 		b.logTerm, b.index = r.window.term(b.commit), r.commit
 		if f := r.office.follower(b.to); f != nil && f.state == tracker.StateReplicate {

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"fmt"
 	"hash/fnv"
 	"slices"
 
@@ -14,16 +15,18 @@ import (
 //
 //  1. The lost voters vote for a candidate when every living replica has done so, also the empty ones and the
 //     learners. So the winner has the longest log that is left, and no other replica can lead in that term.
+//     A candidate whose log contradicts an entry that a living replica knows to be committed gives up its state.
 //  2. The lost voters confirm an entry when every living voter has stored it. So each later leader has that entry.
 //  3. The leader replaces the lost voters by an ordinary change of members. Machine.Lead waits for the end of that
 //     change, so no answer depends on a lost voter.
 //
-// A rescue loses the entries that only the lost replicas had. It stores nothing of its own, and begins again after
-// a failure.
+// A rescue can lose entries, but none that a living replica has applied. It stores nothing of its own, and begins again
+// after a failure. Decision 18 has the argument.
 
 // roster tells which replicas of a group can still run.
 type roster struct {
 	living []ReplicaID // sorted
+	first  []ReplicaID // the voters after a rescue
 	lost   func(ReplicaID) bool
 	digest uint64 // of living; never 0
 
@@ -33,21 +36,32 @@ type roster struct {
 	granted []ReplicaID
 }
 
-// SetLiving names the wanted voters after some replicas have lost their state. lost reports whether a replica will never
-// run again. It must be false for a replica that may be newer than the caller's knowledge. Messages of lost replicas are
-// dropped. If the others are no quorum, the replicas rescue the group as soon as all of them are up and have got the
-// same list. The list is not stored. Errors: ErrInvalid.
+// SetLiving names the replicas that are left after others have lost their state. lost reports whether a replica will
+// never run again. It must be false for a replica that may be newer than the caller's knowledge, and must stay true in
+// later calls. Messages of lost replicas are dropped. If the others are no quorum, the replicas rescue the group as soon
+// as all of them are up and have got the same list. The leader and the first ones of the list become the voters, at most
+// VotersMax. The list is not stored. Errors: ErrInvalid.
 func (r *Replica) SetLiving(living []ReplicaID, lost func(ReplicaID) bool) error {
-	if err := checkVoters(living); err != nil {
-		return err
+	if len(living) == 0 || len(living) > 2*VotersMax {
+		return fmt.Errorf("%w: %d living replicas", ErrInvalid, len(living))
 	}
+	for part := range slices.Chunk(living, VotersMax) {
+		if err := checkVoters(part); err != nil {
+			return err
+		}
+	}
+	first := slices.Clone(living[:min(len(living), VotersMax)])
+	if slices.Contains(living[len(first):], r.id) {
+		first[len(first)-1] = r.id
+	}
+	slices.Sort(first)
 	living = slices.Sorted(slices.Values(living))
 	if r.node == nil || r.roster != nil && slices.Equal(r.roster.living, living) {
 		return nil
 	}
 	sum := fnv.New32a()
 	_, _ = sum.Write(appendNumbers(nil, convert[uint64](living)...)) // a hash returns no error
-	r.roster = &roster{living: living, lost: lost, digest: uint64(sum.Sum32()) + 1}
+	r.roster = &roster{living: living, first: first, lost: lost, digest: uint64(sum.Sum32()) + 1}
 	switch {
 	case r.office != nil:
 		r.do(func(*etcd.RawNode) {}) // it steps down after some ticks if its quorum has gone
@@ -111,7 +125,7 @@ func (r *Replica) askAll(b body) {
 	}
 }
 
-// countVote handles the answer to a request for a vote in a stranded group. The library gets all votes at once.
+// countVote handles the answer to a request for a vote in a stranded group.
 func (r *Replica) countVote(b *body) {
 	ro := r.roster
 	if b.flag { // the library would ignore the term of a replica that is no member
@@ -122,9 +136,23 @@ func (r *Replica) countVote(b *body) {
 	if b.kind != ro.awaited || b.term != ro.term {
 		return
 	}
-	if ro.granted = append(without(ro.granted, []ReplicaID{b.from}), b.from); len(without(ro.living, ro.granted)) > 0 {
+	// The sender has found this log at least as new as its own. So the log can lack a committed entry of the sender only
+	// if it has left the committed ones before that entry, and the sender has all that is of value in it.
+	if own := r.window.term(b.commit); b.commit > r.window.last() || own != 0 && own != b.logTerm {
+		r.lose(fmt.Sprintf("its log contradicts the committed entry %d of %v", b.commit, b.from))
 		return
 	}
+	ro.granted = append(without(ro.granted, []ReplicaID{b.from}), b.from)
+	r.closeVote()
+}
+
+// closeVote gives the library all votes at once, when every living replica has voted. The candidate may be the only one.
+func (r *Replica) closeVote() {
+	ro := r.roster
+	if ro == nil || ro.awaited == 0 || len(without(ro.living, ro.granted)) > 0 {
+		return
+	}
+	b := &body{kind: ro.awaited, to: r.id, term: ro.term}
 	ro.awaited = 0
 	var votes []*pb.Message
 	for _, b.from = range r.members.voters() {
@@ -155,6 +183,7 @@ func (r *Replica) mayChangeInRescue() bool {
 
 // rescue lets the lost voters confirm the entries that all living voters have, and wishes for the new voters.
 func (r *Replica) rescue() {
+	r.closeVote()
 	o := r.office
 	if o == nil || !o.rescuing {
 		return
@@ -162,7 +191,7 @@ func (r *Replica) rescue() {
 	if o.rescuing = r.stranded(); !o.rescuing {
 		return
 	}
-	o.wanted = &Members{Voters: r.roster.living}
+	o.wanted = &Members{Voters: r.roster.first}
 	stored := r.window.last()
 	r.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
 		if id := ReplicaID(id); id == r.id || r.members.votes(id) && !r.isLost(id) {

@@ -108,6 +108,25 @@ func TestOutdatedReplicaWaitsForTheGoodOne(t *testing.T) {
 	}
 }
 
+func TestOnlyLivingReplicaRescuesItsGroup(t *testing.T) {
+	for survivor := range 2 { // the leader, or a follower
+		g := rescuable(3)
+		g.write(t, 3)
+		g.mustConverge(t, 3)
+		for i, s := range g.servers {
+			if i != survivor {
+				s.crash(true)
+			}
+		}
+		g.mustHaveNoLeader(t)
+		g.wanted = []ReplicaID{g.on(g.servers[survivor])}
+		g.write(t, 1)
+		if m := g.leading()[0]; len(m.values) != 4 || !slices.Equal(m.replica.members.all(), g.wanted) {
+			t.Fatal(g.describe())
+		}
+	}
+}
+
 func TestLearnerRescuesItsGroup(t *testing.T) {
 	g := rescuable(3)
 	g.write(t, 3)
@@ -122,6 +141,48 @@ func TestLearnerRescuesItsGroup(t *testing.T) {
 	g.filter = nil
 	g.write(t, 1)
 	g.mustConverge(t, 4)
+}
+
+// This is figure 8 of the Raft paper. The survivor c has the newer log, but d has a committed entry in its place.
+func TestRescueKeepsAnEntryThatASurvivorHasApplied(t *testing.T) {
+	g := rescuable(5)
+	g.write(t, 1)
+	g.mustConverge(t, 1)
+	a, b, c, d, e := g.servers[0], g.servers[1], g.servers[2], g.servers[3], g.servers[4]
+	until := func(done func() bool) {
+		t.Helper()
+		if !g.await(20*time.Second, done) {
+			t.Fatalf("%v\n%s", g.violation, g.describe())
+		}
+	}
+	elect := func(s *server, appends func(to *server, m *body) bool) {
+		t.Helper()
+		g.filter = func(from, to *server, m *body) bool {
+			return (m.kind != kindPreVote || from == s) && (m.kind != kindAppend || appends(to, m))
+		}
+		until(func() bool { return s.registers[1].replica.role == Leader })
+		g.run(100 * ms)
+	}
+	none := func(*server, *body) bool { return false }
+	elect(a, none)
+	a.registers[1].request(opWrite, appendBytes) // it fills an append
+	g.run(100 * ms)
+	a.crash(true)
+	elect(c, none)
+	c.crash(true)
+	a.start()
+	at := a.registers[1].replica.window.last()
+	elect(a, func(to *server, m *body) bool { return to != d || m.commit >= at && m.index+Index(len(m.entries)) <= at || m.index == at && d.registers[1].replica.window.last() < at })
+	until(func() bool { return len(d.registers[1].values) == 2 })
+	if last := d.registers[1].replica.window.last(); last != at {
+		t.Fatalf("d has entries up to %d, want %d", last, at)
+	}
+	for _, s := range []*server{a, b, e} {
+		g.renew(s)
+	}
+	g.filter, c.disk.restored = nil, true // c may lose its state
+	c.start()
+	g.mustConverge(t, 2)
 }
 
 // Disks are wiped at any time among all other faults, also during a rescue. The last good copy is spared, so no

@@ -40,9 +40,9 @@ const (
 	kindAppend       kind = 1  // flag: it only tells the commit index, and needs no answer; extra: the floor
 	kindAppendAnswer kind = 2  // flag: rejected; extra: the hint; commit: the sender's
 	kindPreVote      kind = 3  // extra: 0, or the digest of the living replicas in a rescue
-	kindPreVoted     kind = 4  // flag: rejected
+	kindPreVoted     kind = 4  // flag: rejected; otherwise commit: the sender's, and logTerm: the term at commit
 	kindVote         kind = 5  // flag: the leader has asked for this campaign; extra: as in kindPreVote
-	kindVoted        kind = 6  // flag: rejected
+	kindVoted        kind = 6  // as kindPreVoted
 	kindBeat         kind = 7  // index: the receiver lags if it lacks this entry; logTerm: the term at commit, or 0; extra: the library's count of reads
 	kindBeatAnswer   kind = 8  // commit: the sender's; extra: as in the beat
 	kindTakeOver     kind = 9  // the last step of a transfer
