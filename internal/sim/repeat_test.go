@@ -20,8 +20,8 @@ func TestSameSeedSameBytes(t *testing.T) {
 	first, n := seeds.Of(t, 1), max(*runs, repeatedSeeds)
 	seen := map[uint64]uint64{}
 	for seed := first; seed < first+n && !t.Failed(); seed++ {
-		digest := Run(Options{Seed: seed, Servers: *servers}).Digest
-		if Run(Options{Seed: seed, Servers: *servers}).Digest != digest {
+		digest := Run(Options{Seed: seed, Servers: *servers, Digest: true}).Digest
+		if Run(Options{Seed: seed, Servers: *servers, Digest: true}).Digest != digest {
 			t.Errorf("seed %d has two digests\n%s", seed, divergence(seed))
 		}
 		if other, ok := seen[digest]; ok {
@@ -56,9 +56,9 @@ func TestSameBytesInAnotherProcess(t *testing.T) {
 	const childVariable = "SIM_PRINT_DIGESTS"
 	var digests strings.Builder
 	for seed := uint64(101); seed <= 106; seed++ {
-		fmt.Fprintf(&digests, "seed %d: %016x\n", seed, Run(Options{Seed: seed}).Digest)
+		fmt.Fprintf(&digests, "seed %d: %016x\n", seed, Run(Options{Seed: seed, Digest: true}).Digest)
 	}
-	fmt.Fprintf(&digests, "cluster: %016x\n", Run(Options{Seed: 3, Servers: 3}).Digest)
+	fmt.Fprintf(&digests, "cluster: %016x\n", Run(Options{Seed: 3, Servers: 3, Digest: true}).Digest)
 	if os.Getenv(childVariable) != "" {
 		fmt.Print(digests.String())
 		return

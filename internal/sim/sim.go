@@ -19,6 +19,8 @@ type Options struct {
 	Servers int
 	// Trace, if set, receives a line for each message, call of the disk, fault and log entry.
 	Trace io.Writer
+	// Digest asks for Result.Digest.
+	Digest bool
 	// Adjust, if set, changes the settings that the seed has chosen.
 	Adjust func(*node.Settings)
 	// Plants are faults that the checks must find.
@@ -40,7 +42,7 @@ type Result struct {
 // Run runs a simulation. If a step never ends, its goroutine stays behind.
 func Run(o Options) Result {
 	s := virtual.New(o.Seed)
-	s.Trace = o.Trace
+	s.Trace, s.Hashing = o.Trace, o.Digest
 	settings := node.Draw(s.Random("settings"), max(o.Servers, 1))
 	if o.Adjust != nil {
 		o.Adjust(&settings)

@@ -3,12 +3,13 @@ package node
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"peregrine/jetstream"
 	"peregrine/sublist"
 )
 
-// account has the subscriptions of the only account. It implements jetstream.Place. Changes
+// account has the subscriptions of the only account. It implements jetstream.Place. Removals
 // replace the lists, so a receiver may change them during a delivery.
 type account struct {
 	subscriptions []*subscription
@@ -19,6 +20,7 @@ type account struct {
 // subscription belongs to JetStream, to a client or to another server.
 type subscription struct {
 	pattern  string
+	literal  int // length of pattern before its first wildcard
 	receiver jetstream.Receiver
 	conn     *Conn
 	queue    string // group; "": none
@@ -44,7 +46,11 @@ func (a *account) Listening(subject string) bool {
 }
 
 func (s *subscription) matches(subject string) bool {
-	return s.pattern[0] == subject[0] && sublist.SubsetMatch(subject, s.pattern) // no pattern begins with a wildcard
+	n := s.literal // its last bytes differ most often
+	if n > len(subject) || n > 1 && (subject[n-1] != s.pattern[n-1] || subject[n-2] != s.pattern[n-2]) {
+		return false
+	}
+	return subject[:n] == s.pattern[:n] && sublist.SubsetMatch(subject, s.pattern)
 }
 
 // Join implements jetstream.Place.
@@ -79,7 +85,8 @@ func (a *account) has(pattern string) bool {
 }
 
 func (a *account) add(s *subscription) {
-	a.subscriptions = append(slices.Clip(a.subscriptions), s)
+	s.literal = strings.IndexAny(s.pattern+">", "*>")
+	a.subscriptions = append(a.subscriptions, s)
 	if s.route == nil {
 		a.routes.announce(s, false)
 	}

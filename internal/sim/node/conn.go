@@ -62,7 +62,7 @@ func (c *Conn) Subscribe(pattern string) {
 func (c *Conn) Publish(m Message) {
 	c.travel(&c.inbounds, func() {
 		if !c.closed {
-			c.node.s.Record(c.node.name+" in", m.To, []byte(m.Reply), m.Header, m.Payload)
+			c.node.recordMessage(" in", &m)
 			c.unread, c.loop.ready = append(c.unread, m), true
 		}
 	})

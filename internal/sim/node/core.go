@@ -226,8 +226,14 @@ func (b *batch) Send(loop int, done func()) {
 	for i := range b.messages {
 		m := &b.messages[i]
 		m.Sent, m.From, m.Late = n.s.Now(), n.index, late
-		n.s.Record(n.name+" out", m.To, []byte(m.Subject), []byte(m.Reply), m.Header, m.Payload)
+		n.recordMessage(" out", m)
 	}
 	b.done = done
 	l.mailbox, l.ready = append(l.mailbox, b), true
+}
+
+func (n *Node) recordMessage(direction string, m *Message) {
+	if n.s.Recording() {
+		n.s.Record(n.name+direction, m.To, []byte(m.Subject), []byte(m.Reply), m.Header, m.Payload)
+	}
 }

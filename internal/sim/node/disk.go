@@ -1,8 +1,8 @@
 package node
 
 import (
+	"fmt"
 	"path"
-	"strconv"
 	"syscall"
 	"time"
 
@@ -80,8 +80,9 @@ func (d *disk) decide(mem *vfs.Mem, c vfs.Call) vfs.Fault {
 	if d.mem != mem {
 		return vfs.Fault{}
 	}
-	var place [40]byte
-	n.s.Record(n.name+" "+c.Op.String(), c.Name, strconv.AppendInt(append(strconv.AppendInt(place[:0], c.Off, 10), '+'), c.Len, 10))
+	if n.s.Recording() {
+		n.s.Record(n.name+" "+c.Op.String(), c.Name, fmt.Appendf(nil, "%d+%d", c.Off, c.Len))
+	}
 	switch {
 	case d.endAt.fires(c):
 		n.s.Count(string(d.ending) + " in " + c.Op.String())
@@ -152,6 +153,9 @@ func (d *disk) used() (n int64) {
 
 // recordContent adds the names and bytes of all files to the digest.
 func (d *disk) recordContent() {
+	if !d.node.s.Recording() {
+		return
+	}
 	d.walk(".", func(name string, size int64) {
 		content, err := vfs.ReadFile(d.mem, name, size)
 		if err != nil {

@@ -21,6 +21,8 @@ const epoch = 1_767_225_600 * int64(time.Second)
 type Scheduler struct {
 	// Trace, if set, receives a line for everything that is recorded.
 	Trace io.Writer
+	// Hashing makes Digest cover everything that is recorded. That takes time.
+	Hashing bool
 	// Counts has the number of times that something has happened, by its name.
 	Counts map[string]int
 	// Explain, if set, is called at a failure of a run with a trace. It records the state of the servers.
@@ -129,8 +131,14 @@ func (s *Scheduler) advance() {
 // Count notes that something has happened.
 func (s *Scheduler) Count(name string) { s.Counts[name]++ }
 
+// Recording reports whether Record has any effect.
+func (s *Scheduler) Recording() bool { return s.Hashing || s.Trace != nil }
+
 // Record adds an observation to the digest. The trace shows the beginning of each part.
 func (s *Scheduler) Record(kind, name string, parts ...[]byte) {
+	if !s.Recording() {
+		return
+	}
 	var number [8]byte
 	for i := range number {
 		number[i] = byte(s.now >> (8 * i))
