@@ -112,13 +112,20 @@ func (d *directGet) later() {
 	g.begun = append(g.begun, func() { d.stream.perform(task{do: d.next}) })
 }
 
+// statusUnreadable ends the answer to a direct get after a failed read.
+const statusUnreadable = "NATS/1.0 500 Message Unreadable\r\n\r\n"
+
 // read reads messages from disk, sends them, and continues with next.
 func (d *directGet) read(found []stream.Found, more bool) {
 	views := make([]store.View, len(found))
 	for i := range found {
 		views[i] = found[i].View
 	}
-	d.stream.ReadForGet(views, func(msgs []store.Message) {
+	d.stream.ReadForGet(views, func(msgs []store.Message, err error) {
+		if err != nil {
+			d.send([]byte(statusUnreadable), nil)
+			return
+		}
 		sent := false
 		for i := range msgs {
 			if msgs[i].Seq != 0 {

@@ -2,6 +2,7 @@ package host
 
 import (
 	"bytes"
+	"errors"
 	"sync/atomic"
 
 	"peregrine/jetstream/internal/reads"
@@ -89,12 +90,12 @@ func (s *Shard) roomForGets() bool {
 //
 // A single message is read alone. Its whole chunk is read and stays in memory if the chunk is popular,
 // or cannot be read in parts. Many messages are read in order, and are not asked for again.
-func (st *Stream) ReadForGet(views []store.View, done func([]store.Message)) {
+func (st *Stream) ReadForGet(views []store.View, done func([]store.Message, error)) {
 	messages := st.asset.Messages
 	if len(views) == 1 {
 		var m [1]store.Message
 		if messages.Attach(&views[0]); messages.Peek(views[0].Seq(), &m[0]) {
-			done(m[:])
+			done(m[:], nil)
 			return
 		}
 	}
@@ -105,8 +106,8 @@ func (st *Stream) ReadForGet(views []store.View, done func([]store.Message)) {
 		reader, size = new(store.Reader), size+chunkBytes
 	}
 	g.reading += size
-	role := st.out
-	st.Read(reads.Job{Reader: reader, Views: views, Done: func(msgs []store.Message) {
+	role, failure := st.out, new(error)
+	st.Read(reads.Job{Reader: reader, Views: views, Failure: failure, Done: func(msgs []store.Message) {
 		g.reading -= size
 		switch {
 		case reader == nil || st.out != role || !st.stores():
@@ -116,6 +117,26 @@ func (st *Stream) ReadForGet(views []store.View, done func([]store.Message)) {
 			messages.Warm(&views[0], reader.Chunk())
 			st.asset.Measure()
 		}
-		done(msgs)
+		done(msgs, st.unreadable(views, msgs, *failure))
 	}})
+}
+
+// unreadable returns failure if a read has missed a message that the stream still has. A client must not take such a
+// message for removed. Only a stream without replicas gives up a damaged message.
+func (st *Stream) unreadable(views []store.View, msgs []store.Message, failure error) error {
+	if failure == nil || !st.grouped && (errors.Is(failure, store.ErrCorrupt) || !st.stores()) {
+		return nil
+	}
+	for i := range msgs {
+		if msgs[i].Seq != 0 {
+			continue
+		}
+		if !st.stores() {
+			return failure
+		}
+		if _, err := st.asset.Messages.View(views[i].Seq()); !errors.Is(err, store.ErrNotFound) {
+			return failure
+		}
+	}
+	return nil
 }

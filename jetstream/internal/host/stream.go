@@ -189,7 +189,7 @@ func (st *Stream) Receiver(src *leader.Source) port.Receiver {
 // the message in its new place.
 func (st *Stream) Read(j reads.Job) {
 	views, done, role := j.Views, j.Done, st.out
-	if st.grouped {
+	if st.grouped && j.Failure == nil {
 		j.Failure = new(error)
 	}
 	failure := j.Failure

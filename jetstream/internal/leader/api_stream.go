@@ -95,12 +95,15 @@ func GetMessage(s *Stream, c *call.Call) {
 		answerMessage(c, &m, r.NoHeaders)
 		return
 	}
-	s.host.ReadForGet([]store.View{v}, func(msgs []store.Message) {
-		if msgs[0].Seq == 0 {
+	s.host.ReadForGet([]store.View{v}, func(msgs []store.Message, err error) {
+		switch {
+		case err != nil:
+			c.Fail(api.ErrStreamGeneral.With("the message cannot be read from disk"))
+		case msgs[0].Seq == 0:
 			c.Fail(api.ErrNoMessageFound.Err())
-			return
+		default:
+			answerMessage(c, &msgs[0], r.NoHeaders)
 		}
-		answerMessage(c, &msgs[0], r.NoHeaders)
 	})
 }
 

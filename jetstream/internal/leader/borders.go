@@ -60,7 +60,8 @@ type Host interface {
 	// Read reads messages from disk, and runs j.Done as a task. j.Views must not change until then.
 	Read(j reads.Job)
 	// ReadForGet is like Read within the limits for gets. The messages are borrowed until done returns.
-	ReadForGet(views []store.View, done func([]store.Message))
+	// An error means that a message exists and could not be read.
+	ReadForGet(views []store.View, done func([]store.Message, error))
 	// Receiver returns a receiver that passes messages from loops to Source.Receive.
 	Receiver(s *Source) port.Receiver
 }
