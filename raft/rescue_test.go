@@ -172,7 +172,9 @@ func TestRescueKeepsAnEntryThatASurvivorHasApplied(t *testing.T) {
 	c.crash(true)
 	a.start()
 	at := a.registers[1].replica.window.last()
-	elect(a, func(to *server, m *body) bool { return to != d || m.commit >= at && m.index+Index(len(m.entries)) <= at || m.index == at && d.registers[1].replica.window.last() < at })
+	elect(a, func(to *server, m *body) bool {
+		return to != d || m.commit >= at && m.index+Index(len(m.entries)) <= at || m.index == at && d.registers[1].replica.window.last() < at
+	})
 	until(func() bool { return len(d.registers[1].values) == 2 })
 	if last := d.registers[1].replica.window.last(); last != at {
 		t.Fatalf("d has entries up to %d, want %d", last, at)
