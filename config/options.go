@@ -177,6 +177,9 @@ type Peregrine struct {
 	// MQTTWillOnTakeover publishes the will of a client of MQTT 3.1.1 whose session another connection takes.
 	MQTTWillOnTakeover bool
 
+	LeaderBalancingDelay time.Duration
+	NoLeaderBalancing    bool
+
 	NoDashboard        bool
 	NoMetrics          bool
 	MetricsLimit       int

@@ -92,7 +92,7 @@ func (m *member) start(stored []*replica.Stored) {
 	view := assignment.NewView(m.fabric.Identity().Server)
 	m.host = host.NewCluster(host.ClusterConfig{
 		Shards: js.shards, Directory: js.directory, View: view, Receivers: js.front, Peer: m.fabric.Peer,
-		SendSnapshot: m.mover.Send,
+		SendSnapshot: m.mover.Send, BalanceDelay: m.BalanceDelay,
 	}, stored)
 	m.metaGroup = m.host.MetaGroup()
 	m.node = metagroup.New(metagroup.Config{
@@ -103,6 +103,7 @@ func (m *member) start(stored []*replica.Stored) {
 	js.controller.Join(m.node)
 	m.fabric.Handle(peers.PartMeta, m.node)
 	m.fabric.Watch(m.node.PeerChanged)
+	m.fabric.Watch(m.host.PeerChanged)
 	m.startRouter(view)
 	m.Drain = m.drain
 	m.fabric.Start()

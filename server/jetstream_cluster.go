@@ -1,11 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
 	"peregrine/internal/peers"
 )
+
+const defaultBalancingDelay = 30 * time.Second
 
 // replicates reports whether the server runs JetStream together with the other servers of its cluster.
 func (o *Options) replicates() bool {
@@ -26,6 +29,9 @@ func (j *jetStream) joinCluster() error {
 	}
 	j.cluster, j.closeLanes = s.links.Peers(s.group)
 	j.cluster.Tags = func() []string { return s.options().Tags }
+	if !o.NoLeaderBalancing {
+		j.cluster.BalanceDelay = cmp.Or(max(o.LeaderBalancingDelay, 0), defaultBalancingDelay)
+	}
 	if s.tokens != nil {
 		j.cluster.LoadAccount = j.loadAccount
 	}

@@ -85,6 +85,10 @@ type Options struct {
 	LameDuckGracePeriod time.Duration `option:"lame_duck_grace_period"`
 	StopTimeout         time.Duration `option:"peregrine.stop_timeout"` // deadline of Shutdown
 
+	// In a JetStream cluster, leaders spread evenly when no server has come or gone for LeaderBalancingDelay. 0 is 30 s.
+	LeaderBalancingDelay time.Duration `option:"peregrine.leader_balancing_delay"`
+	NoLeaderBalancing    bool          `option:"peregrine.no_leader_balancing"`
+
 	NoHeaders           bool `option:"no_header_support"`      // refuse HPUB
 	NoFastProducerStall bool `option:"no_fast_producer_stall"` // never slow down a producer because of a slow receiver
 

@@ -110,6 +110,10 @@ func (c *Cluster) config(i int) string {
 	if slices.Contains(c.Without, i) {
 		jetStream = ""
 	}
+	// Leaders stay where they are, unless the test has a block peregrine of its own.
+	if c.Seat == Peregrine && !slices.Contains(c.Other, i) && c.Command == nil {
+		jetStream += "\nperegrine { no_leader_balancing: true }"
+	}
 	return fmt.Sprintf(`server_name: n%d
 listen: %q
 http: %q

@@ -112,6 +112,8 @@ type Cluster struct {
 	// LoadAccount makes the server look for an account that it does not know yet, and enable its JetStream. It does
 	// not block. It is nil if the server knows all its accounts.
 	LoadAccount func(name string)
+	// BalanceDelay is the time from the last coming or going of a server until the leaders are spread evenly. 0: never.
+	BalanceDelay time.Duration
 
 	// Drain is set by jetstream.Open. It moves all leaders away from this server, and keeps new ones away. It returns
 	// when the leaders have gone, or after patience.

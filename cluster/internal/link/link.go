@@ -39,6 +39,7 @@ type Link struct {
 	parser          codec.LinkParser
 	frame           codec.LinkFrame
 	ping            pingState
+	flush           flushState
 	compressor      *compress.Framing // nil: the link is not compressed
 	thresholds      []time.Duration   // of s2_auto, else nil
 	ready           bool              // interest and messages are accepted
@@ -268,6 +269,7 @@ func (l *Link) armPing(after time.Duration) {
 // Ping sends a PING.
 func (l *Link) Ping() {
 	l.ping.outstanding++
+	l.flush.pings++
 	l.ping.sentAt = l.Dispatcher.Loop.Now()
 	l.Send([]byte("PING\r\n"))
 }
@@ -280,6 +282,7 @@ func (l *Link) pong() {
 		p.sentAt = 0
 		l.adapt(time.Duration(l.RTT.Load()))
 	}
+	l.flush.answered()
 	l.dialect.Pong(l)
 }
 
@@ -327,6 +330,7 @@ func (l *Link) Closed(_ *loop.Conn, err error) {
 	l.closing = true
 	own := l.Dispatcher.Loop
 	own.Cancel(&l.ping.timer)
+	l.flush.end()
 	l.Dispatcher.ConnClosed()
 	l.Registry.remove(l)
 	own.Later(l.removeAllInterest) // many links may end in one turn

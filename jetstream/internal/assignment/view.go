@@ -25,6 +25,7 @@ type View struct {
 	tombstones map[ID]*Tombstone
 	leaders    map[ID]leadership
 	up         map[peers.ServerID]bool
+	draining   map[peers.ServerID]bool
 	meta       MetaStatus
 }
 
@@ -47,7 +48,8 @@ type MetaStatus struct {
 func NewView(self peers.ServerID) *View {
 	return &View{self: self, servers: map[peers.ServerID]*Server{}, streams: map[ID]*Stream{}, names: map[string]map[string]*Stream{},
 		removed: map[peers.ServerID]*Server{}, mirrors: map[origin]map[ID]*Stream{},
-		tombstones: map[ID]*Tombstone{}, leaders: map[ID]leadership{}, up: map[peers.ServerID]bool{self: true}}
+		tombstones: map[ID]*Tombstone{}, leaders: map[ID]leadership{}, up: map[peers.ServerID]bool{self: true},
+		draining: map[peers.ServerID]bool{}}
 }
 
 // Self returns the id of this server.
@@ -134,6 +136,20 @@ func (v *View) Up(id peers.ServerID) bool {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.up[id]
+}
+
+// Draining reports whether another server is in lame duck mode.
+func (v *View) Draining(id peers.ServerID) bool {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.draining[id]
+}
+
+// SetDraining records whether another server is in lame duck mode.
+func (v *View) SetDraining(id peers.ServerID, draining bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.draining[id] = draining
 }
 
 // Offline reports whether all replicas of a stream are down.

@@ -95,6 +95,9 @@ func (r ackReceiver) Take(in *port.Incoming) port.Verdict {
 		return port.Passed
 	}
 	st, c := findConsumer(r.account, ack.Stream, ack.Consumer)
+	if c == nil && st != nil && st.StandsBy() {
+		return r.front.batch(in.Loop, st).AddEarlyAck(st, &ack, in)
+	}
 	if c == nil || !c.Acks {
 		return port.Passed
 	}

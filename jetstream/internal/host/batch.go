@@ -18,7 +18,8 @@ type Batch struct {
 	items []item
 	buf   []byte
 	bytes int
-	kept  bool // a paused task uses the items, so the memory is not reused
+	after []func() // run when the shard has handled the items
+	kept  bool     // a paused task uses the items, so the memory is not reused
 }
 
 type itemKind uint8
@@ -107,9 +108,14 @@ func (b *Batch) AddAck(st *Stream, c *directory.Consumer, ack *api.Ack, in *port
 	return st.verdict(forReaders)
 }
 
+// AddEarlyAck is AddAck for a stream that stands by, and so has no consumers yet. The name takes the place of the header.
+func (b *Batch) AddEarlyAck(st *Stream, ack *api.Ack, in *port.Incoming) port.Verdict {
+	return b.AddAck(st, nil, ack, &port.Incoming{Loop: in.Loop, Reply: in.Reply, Header: ack.Consumer, Payload: in.Payload})
+}
+
 // AddAbsent adds a message for a consumer that does not exist. Its client gets "no responders".
 func (b *Batch) AddAbsent(st *Stream, in *port.Incoming) port.Verdict {
-	b.add(itemAbsent, st, &port.Incoming{Loop: in.Loop, Reply: in.Reply})
+	b.add(itemAbsent, st, &port.Incoming{Loop: in.Loop, Subject: in.Subject, Reply: in.Reply})
 	return st.verdict(forReaders)
 }
 

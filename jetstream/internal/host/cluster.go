@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"peregrine/internal/peers"
 	"peregrine/jetstream/api"
@@ -30,6 +31,8 @@ type ClusterConfig struct {
 	Peer func(peers.ServerID) (fabric.PeerStatus, bool)
 	// SendSnapshot is raft.Machine.SendSnapshot for all groups. It runs on the shard of the group.
 	SendSnapshot func(g *engine.Group, to raft.ReplicaID)
+	// BalanceDelay is that of peers.Cluster.
+	BalanceDelay time.Duration
 }
 
 // Receivers take the messages of the subjects that a member subscribes to.
@@ -48,6 +51,7 @@ type Cluster struct {
 	// Owned by the controller.
 	shards   map[assignment.ID]*Shard // of the streams with data
 	replicas map[assignment.ID]*Replica
+	balancer balancer
 
 	leaders   atomic.Int64  // groups that this server leads
 	elections atomic.Uint64 // that it has won
@@ -231,44 +235,5 @@ func (c *Cluster) countLeaders(by int64) {
 		if done := c.drained.Swap(nil); done != nil {
 			(*done)()
 		}
-	}
-}
-
-// MemberStatus describes the local member of a stream, for monitoring and health checks.
-type MemberStatus struct {
-	ID            assignment.ID
-	Account, Name string
-	Leads         bool
-	// Current is true for a leader, and for a follower that has a leader and all that is known to be committed.
-	Current bool
-	Err     error       // reason why the member has stopped or could not be opened
-	Raft    raft.Status // zero for a stream without a group
-	Cluster *api.ClusterInfo
-
-	Messages, Bytes   uint64
-	FirstSeq, LastSeq uint64
-}
-
-// Survey describes all open members, ordered by id. done runs on the controller.
-func (c *Cluster) Survey(done func([]MemberStatus)) {
-	ids := slices.Sorted(maps.Keys(c.replicas))
-	all, left := make([]MemberStatus, len(ids)), len(c.config.Shards)
-	members := make([]*member, len(ids))
-	for i, id := range ids {
-		members[i] = c.replicas[id].member
-	}
-	for _, s := range c.config.Shards {
-		s.post(func() {
-			for i, m := range members {
-				if m.shard == s {
-					all[i] = m.status()
-				}
-			}
-			s.config.Controller(func() {
-				if left--; left == 0 {
-					done(all)
-				}
-			})
-		})
 	}
 }

@@ -33,6 +33,6 @@
 //	   group refuses the messages that wait, so it never holds a route for long.
 //	I5 Each role of a member has an output lane of its own, which is closed when the role ends. So nothing
 //	   that a former leader has not committed can leave.
-//	I6 Only the leader subscribes to the subjects of a stream and its consumers. A follower answers direct
+//	I6 Only the leader and its successor (handover.go) subscribe to a stream and its consumers. A follower answers direct
 //	   gets only from a committed state, and only after it has caught up once.
 package host

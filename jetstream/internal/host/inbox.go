@@ -116,9 +116,23 @@ func (s *Shard) collect() (funcs []func()) {
 	return funcs
 }
 
+// afterItems runs f when the streams have got the items that the shard has collected so far.
+func (s *Shard) afterItems(f func()) {
+	if len(s.work) == 0 {
+		f()
+		return
+	}
+	last := s.work[len(s.work)-1]
+	last.after = append(last.after, f)
+}
+
 // handled frees a batch, and lets clients go on when the inbox is half empty.
 func (s *Shard) handled(b *Batch) {
 	bytes, msgs := s.inbox.bytes.Add(-int64(b.bytes)), s.inbox.msgs.Add(-int64(len(b.items)))
+	for _, f := range b.after {
+		f()
+	}
+	b.after = nil
 	b.release()
 	if bytes <= s.inboxBytes()/2 && msgs <= s.config.BufferedMsgs/2 && s.inbox.full.CompareAndSwap(true, false) {
 		s.config.Env.Core.Room()

@@ -49,7 +49,7 @@ func newMember(r *Replica, s *Shard) *member {
 	c, a := r.cluster, r.wanted
 	m := &member{office: office{cluster: c, shard: s}, replica: r, wanted: a}
 	m.self, _ = a.On(c.config.View.Self())
-	m.timer = timers.New(memberTimer{m})
+	m.timer, m.plan = timers.New(memberTimer{m}), m.planHandOver
 	m.stream = s.NewStream(c.config.Directory.Account(a.Account), a.Config)
 	m.stream.member, m.stream.grouped = m, a.Group != 0
 	m.stream.out = new(s.output.Queue(nil)) // refusals need not wait while the stream has no store
@@ -163,6 +163,10 @@ func (m *member) recover(entry *replica.StreamEntry, fromArchive bool, done func
 			st.leads.Store(true)
 			if m.group != nil {
 				m.begun()
+				m.readChoice()
+			}
+			if m.standby != nil {
+				m.standby.takeOver()
 			}
 			st.leader.AnnounceConsumers()
 			if m.configure(); m.group != nil {

@@ -3,6 +3,7 @@ package host
 import (
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"peregrine/jetstream/api"
@@ -25,6 +26,11 @@ type groupState struct {
 	current bool         // the follower has caught up, so it answers direct gets
 	busyAt  int64        // since then the group takes no work; 0: it does
 	timer   timers.Timer // for the next look at current or busyAt
+
+	handing   *handing    // may be nil
+	standby   *standby    // may be nil
+	unflushed int         // hand-overs that have ended, and whose messages may still arrive
+	chosen    atomic.Bool // an operator has made this member the leader; the controller reads it
 }
 
 const (
@@ -148,6 +154,9 @@ func (m *member) setRole(log output.Log) {
 func (m *member) Lead(term raft.Term) {
 	st := m.stream
 	m.begin(term)
+	if s := m.standby; s != nil {
+		m.shard.timers.Disarm(&s.expiry)
+	}
 	m.log = &groupLog{shard: m.shard, group: m.group}
 	m.setRole(m.log)
 	m.setVoters()
@@ -196,6 +205,7 @@ func (m *member) demote() {
 	}
 	m.becomeFollower()
 	m.endLeadership()
+	m.endOverlap()
 }
 
 // becomeFollower prepares the stream for answering direct gets from its present store.
@@ -247,6 +257,9 @@ func (m *member) Proceed() { m.shard.engine.Ring() }
 
 // Applied implements engine.GroupApp.
 func (m *member) Applied(c engine.Change) {
+	for _, note := range c.Told {
+		m.hear(note)
+	}
 	if m.measure(); c.Meta {
 		m.readEntry()
 		m.Changed()
@@ -254,11 +267,15 @@ func (m *member) Applied(c engine.Change) {
 }
 
 // Replaced implements engine.GroupApp.
-func (m *member) Replaced() { m.becomeFollower() }
+func (m *member) Replaced() {
+	m.becomeFollower()
+	m.endOverlap()
+}
 
 // Changed implements engine.GroupApp.
 func (m *member) Changed() {
 	m.data.reviewFormer(m.group)
+	m.reviewStandby()
 	if m.follows() && !m.current && m.stream.handle.Config().AllowDirect && m.group.Raft().Leader() != 0 {
 		m.shard.armIn(&m.timer, currentRetry)
 	}
@@ -268,6 +285,7 @@ func (m *member) Changed() {
 func (m *member) Stopped(err error) {
 	m.current = false
 	m.stopped(m.stream.asset.ID(), err)
+	m.endOverlap()
 	m.resubscribe()
 }
 
@@ -348,6 +366,8 @@ func (m memberTimer) Fire() (more bool) {
 		m.current = m.group.Readable()
 		m.resubscribe()
 		m.Changed()
+	case m.busyAt != 0 && m.handing != nil: // the successor has these messages, too, and would store a refused one
+		m.busyAt = now - int64(busyPatience-currentRetry)
 	case m.busyAt != 0 && now >= m.busyAt+int64(busyPatience):
 		m.refuseBacklog()
 		m.busyAt = now - int64(busyPatience-currentRetry) // later messages wait only a moment

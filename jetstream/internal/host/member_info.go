@@ -102,6 +102,7 @@ func (m *member) StepDown(p *api.Placement) (handOver func(), _ *api.Error) {
 		return nil, err
 	}
 	return func() {
+		m.keepChoice(next)
 		if err := m.handOver(next); err != nil {
 			m.shard.config.Env.Log.Debugf("JetStream %s does not step down: %v", m.title(), err)
 		}
@@ -123,7 +124,7 @@ func (m *member) successor(p *api.Placement) (raft.ReplicaID, *api.Error) {
 		}
 		known = true
 		fits := p.Preferred != "" || (p.Cluster == "" || p.Cluster == server.Cluster) && hasTags(server.Tags, p.Tags)
-		if fits && f.Reachable && slices.Contains(status.Members.Voters, f.Replica) && (best.Replica == 0 || f.Match > best.Match) {
+		if fits && f.Reachable && !m.cluster.config.View.Draining(server.ID()) && slices.Contains(status.Members.Voters, f.Replica) && (best.Replica == 0 || f.Match > best.Match) {
 			best = f
 		}
 	}

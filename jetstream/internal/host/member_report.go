@@ -1,11 +1,16 @@
 package host
 
 import (
+	"maps"
+	"slices"
+
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // Copy describes a member that does not lead, as its store has it.
@@ -72,3 +77,54 @@ func (m *member) copy(details bool) *Copy {
 
 // Elections returns the number of elections that this server has won. Any goroutine may call it.
 func (c *Cluster) Elections() uint64 { return c.elections.Load() }
+
+// MemberStatus describes the local member of a stream, for monitoring and health checks.
+type MemberStatus struct {
+	ID            assignment.ID
+	Account, Name string
+	Leads         bool
+	// Current is true for a leader, and for a follower that has a leader and all that is known to be committed.
+	Current bool
+	Err     error       // reason why the member has stopped or could not be opened
+	Raft    raft.Status // zero for a stream without a group
+	Cluster *api.ClusterInfo
+
+	Messages, Bytes   uint64
+	FirstSeq, LastSeq uint64
+}
+
+// surveyPiece is the number of members that a survey describes in one turn of a shard.
+const surveyPiece = 256
+
+// Survey describes all open members, ordered by id. done runs on the controller.
+func (c *Cluster) Survey(done func([]MemberStatus)) {
+	ids := slices.Sorted(maps.Keys(c.replicas))
+	all, left := make([]MemberStatus, len(ids)), len(c.config.Shards)
+	members, byShard := make([]*member, len(ids)), make([][]int, len(c.config.Shards))
+	for i, id := range ids {
+		members[i] = c.replicas[id].member
+		shard := members[i].shard.Index()
+		byShard[shard] = append(byShard[shard], i)
+	}
+	var visit func(s *Shard, rest []int)
+	visit = func(s *Shard, rest []int) {
+		s.post(func() {
+			n := min(len(rest), surveyPiece)
+			for _, i := range rest[:n] {
+				all[i] = members[i].status()
+			}
+			if n < len(rest) {
+				visit(s, rest[n:])
+				return
+			}
+			s.config.Controller(func() {
+				if left--; left == 0 {
+					done(all)
+				}
+			})
+		})
+	}
+	for _, s := range c.config.Shards {
+		visit(s, byShard[s.Index()])
+	}
+}

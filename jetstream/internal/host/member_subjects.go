@@ -10,7 +10,8 @@ import (
 )
 
 // Only the leader subscribes to the subjects of a stream and of its consumers, so the interest of the cluster
-// leads each message to the right server. All members that answer direct gets form a queue group.
+// leads each message to the right server. During a hand-over its successor subscribes, too. All members that answer
+// direct gets form a queue group.
 
 // subscription is one subject of a member.
 type subscription struct {
@@ -43,10 +44,10 @@ func (m *member) wantedSubscriptions() (list []subscription) {
 	if cfg.AllowDirect && (st.Leads() || m.current) {
 		gets(name)
 	}
-	if !st.Leads() {
+	if !st.Leads() && !m.standsBy() {
 		return list
 	}
-	if m.mirrored != "" && m.mirrored != name {
+	if st.Leads() && m.mirrored != "" && m.mirrored != name {
 		gets(m.mirrored)
 	}
 	for _, subject := range cfg.Subjects {

@@ -2,6 +2,7 @@ package host
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"peregrine/jetstream/engine"
@@ -17,6 +18,7 @@ type office struct {
 	group   *engine.Group // nil until the group is open
 	term    raft.Term     // of the present leadership; 0: the replica does not lead
 	retry   timers.Timer
+	plan    func(to raft.ReplicaID) error // prepares and begins a transfer; nil if none needs preparation
 }
 
 // drainRetry is the time between two attempts to hand a leadership over in lame duck mode.
@@ -44,7 +46,24 @@ func (o *office) leave() bool {
 }
 
 // handOver moves the leadership to another voter. 0 chooses the best one. The errors are those of raft.Replica.Transfer.
-func (o *office) handOver(to raft.ReplicaID) error { return o.group.Raft().Transfer(to) }
+func (o *office) handOver(to raft.ReplicaID) error {
+	if o.plan != nil {
+		return o.plan(to)
+	}
+	return o.group.Raft().Transfer(to)
+}
+
+// bestSuccessor returns the reachable voter with the most entries whose server is not in lame duck mode, or 0.
+func (o *office) bestSuccessor() raft.ReplicaID {
+	status := o.group.Raft().Status()
+	var best raft.FollowerStatus
+	for _, f := range status.Followers {
+		if f.Reachable && f.Match > best.Match && slices.Contains(status.Members.Voters, f.Replica) && !o.cluster.config.View.Draining(f.Replica.Server()) {
+			best = f
+		}
+	}
+	return best.Replica
+}
 
 // drain hands the leadership over, and tries again until it has ended.
 func (o *office) drain() {

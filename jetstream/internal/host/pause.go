@@ -93,6 +93,9 @@ func (st *Stream) execute(t *task) (more bool) {
 	if t.do != nil {
 		t.do()
 	}
+	if st.grouped && st.member.handing != nil {
+		st.member.handing.note(t.items)
+	}
 	for k := range t.items {
 		if i := &t.items[k]; i.isGet() {
 			st.shard.get(i)
@@ -270,6 +273,17 @@ func (st *Stream) postpone(t task) {
 	st.backlog.Add(t.bytes)
 	st.pause.backlog = append(st.pause.backlog, t)
 	st.enlist()
+}
+
+// serveFirst puts items at the front of the backlog.
+func (st *Stream) serveFirst(items []item) {
+	later := st.pause.backlog
+	st.pause.backlog = nil
+	for part := range slices.Chunk(items, TurnItems) {
+		st.postpone(task{items: part})
+	}
+	st.pause.backlog = append(st.pause.backlog, later...)
+	st.shard.engine.Ring()
 }
 
 // catchUp begins the first task of the backlog, and returns its cost in items.

@@ -143,7 +143,8 @@ func (s *Shard) serveItems() (more bool) {
 // serve passes an item to the leader of its stream.
 func (st *Stream) serve(i *item) {
 	subject, reply, header, payload := i.parts()
-	switch {
+	switch m := st.member; {
+	case m != nil && (m.standby != nil || m.unflushed > 0) && m.intercept(i):
 	case i.kind == itemCall:
 		st.serveCall(i.request)
 	case i.kind == itemSource:
@@ -156,6 +157,12 @@ func (st *Stream) serve(i *item) {
 	case i.kind == itemPublish:
 		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial}
 		st.leader.Publish(&m, int(i.loop), i.traced)
+	case i.consumer == nil: // see AddEarlyAck
+		if i.consumer = st.handle.Consumer(header); i.consumer == nil || !i.consumer.Acks {
+			st.answerAbsent(i)
+			return
+		}
+		fallthrough
 	default:
 		switch c := leader.ConsumerOf(i.consumer); {
 		case c == nil:

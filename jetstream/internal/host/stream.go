@@ -22,6 +22,7 @@ type Stream struct {
 	inMemory bool
 	grouped  bool         // the stream has replicas on other servers
 	leads    atomic.Bool  // the leader takes requests; the shard writes it
+	standsBy atomic.Bool  // the member takes part in a hand-over as the successor; the shard writes it
 	backlog  atomic.Int64 // bytes of pause.backlog; the shard writes it, loops read it
 
 	// Owned by the shard.
@@ -56,6 +57,9 @@ func (st *Stream) Shard() *Shard { return st.shard }
 
 // Leads reports whether this server serves the stream as its leader. Any goroutine may call it.
 func (st *Stream) Leads() bool { return st.leads.Load() }
+
+// StandsBy reports whether this server is about to lead the stream, or has just begun to. Any goroutine may call it.
+func (st *Stream) StandsBy() bool { return st.standsBy.Load() }
 
 // readable reports whether the stream answers direct gets.
 func (st *Stream) readable() bool { return st.Leads() || st.member != nil && st.member.readable() }

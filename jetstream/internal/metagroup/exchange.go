@@ -145,6 +145,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 	switch {
 	case m.Facts != nil:
 		p.facts = *m.Facts
+		n.view.SetDraining(from, p.facts.Draining)
 		n.serversChanged()
 	case m.Greeting || len(m.Leads) > 0 || m.Follows != 0:
 		n.notify()

@@ -59,6 +59,14 @@ type QueuePlace interface {
 	JoinQueue(pattern, queue string, r Receiver) (leave func(), err error)
 }
 
+// RoutedPlace is the Place of a server with routes.
+type RoutedPlace interface {
+	Place
+	// Flush calls done, on any goroutine, when the routed servers know all subscriptions so far, and the receivers have
+	// all messages that were published before they knew them. A server that does not answer delays it until its route ends.
+	Flush(done func())
+}
+
 // Receiver takes messages on the loops of their publishers.
 type Receiver interface {
 	Take(in *Incoming) Verdict
