@@ -213,10 +213,12 @@ func (m *member) describePeer(server peers.ServerID) (id string, peer survey.Gro
 
 // completeSurvey adds the figures of the cluster to a survey.
 func (m *member) completeSurvey(s *survey.JetStream) {
-	view, r := m.node.View(), &survey.Replication{Meta: m.Meta(), Elections: m.host.Elections()}
+	view, r := m.node.View(), &survey.Replication{Meta: m.Meta(), Elections: m.host.Elections(), Repairs: m.host.Repairs(), Led: map[string]int{}}
 	s.Replication, s.Cluster, s.MetaLeader = r, r.Meta.Name, r.Meta.Leader
 	for _, a := range view.All() {
-		if account := m.js.directory.Account(a.Account); view.Leader(a.ID) == 0 && !a.Restoring && (account == nil || account.Enabled()) {
+		if leader := view.Server(view.Leader(a.ID)); leader != nil {
+			r.Led[leader.Name]++
+		} else if account := m.js.directory.Account(a.Account); !a.Restoring && (account == nil || account.Enabled()) {
 			r.Leaderless = append(r.Leaderless, a.Account+" > "+a.Name())
 		}
 	}

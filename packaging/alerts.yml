@@ -120,6 +120,12 @@ groups:
         annotations:
           summary: "{{ $value }} streams that {{ $labels.instance }} leads have a replica that is not current"
           description: "Stop no further server. The metric peregrine_replica_current names the replica; check its server's log and disk."
+      - alert: PeregrineRepairs
+        expr: increase(peregrine_repairs_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has fetched damaged data from its peers"
+          description: "Nothing is lost, and the log names the streams. Check the disk of this server, and replace it if the damage recurs."
       - alert: PeregrineCertificateExpires
         expr: peregrine_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

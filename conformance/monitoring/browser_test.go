@@ -45,7 +45,7 @@ func startBrowser(t *testing.T) *browser {
 	check(t, err)
 	cmd := exec.Command(path, "--headless", "--remote-debugging-pipe", "--user-data-dir="+profile, "--disable-gpu", "--no-first-run", "--hide-scrollbars",
 		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-extensions", "--no-proxy-server",
-		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--ignore-certificate-errors", "about:blank")
+		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*", "--ignore-certificate-errors", "about:blank")
 	if os.Geteuid() == 0 {
 		cmd.Args = append(cmd.Args, "--no-sandbox") // as root, Chromium does not start without it
 	}
@@ -164,7 +164,11 @@ func (b *browser) await(expression string) {
 // awaitText waits until an element that matches the selector contains all the texts.
 func (b *browser) awaitText(selector string, texts ...string) {
 	b.t.Helper()
-	b.await(fmt.Sprintf("[...document.querySelectorAll(%s)].some((e) => %s.every((text) => e.textContent.includes(text)))", quote(selector), quote(texts)))
+	b.await(hasText(selector, texts))
+}
+
+func hasText(selector string, texts []string) string {
+	return fmt.Sprintf("[...document.querySelectorAll(%s)].some((e) => %s.every((text) => e.textContent.includes(text)))", quote(selector), quote(texts))
 }
 
 // quote returns a value as JavaScript.

@@ -74,7 +74,8 @@ func TestDashboard(t *testing.T) {
 		run  func(*testing.T, *browser, *region)
 	}{
 		{"live figures", testLiveFigures}, {"tables", testTables}, {"hostile names", testHostileNames}, {"subjects", testSubjects},
-		{"themes and phone", testThemesAndPhone}, {"HTTPS, base path and proxy", testProxy}, {"killed servers", testKilledServers},
+		{"themes and phone", testThemesAndPhone}, {"HTTPS, base path and proxy", testProxy}, {"replicas", testReplicas},
+		{"killed servers", testKilledServers},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			b.t = t
@@ -272,6 +273,13 @@ func TestScreenshots(t *testing.T) {
 	time.Sleep(40 * time.Second) // for the charts
 	for _, page := range pages {
 		save("store", page)
+	}
+	trio := startTrio(t)
+	b.open(dashboardOf(trio.Servers[0]))
+	trio.Kill(2)
+	b.awaitText(".findings", "not current")
+	for _, page := range []string{"", "cluster", "streams"} {
+		save("trio", page)
 	}
 	b.open(dashboardOf(r.east[0]))
 	r.east[2].Kill()

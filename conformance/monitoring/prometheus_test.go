@@ -32,7 +32,7 @@ func TestPromtool(t *testing.T) {
 	}
 	r := startRegion(t)
 	fill(t, r.store)
-	for _, s := range []*harness.Server{r.store, r.east[0]} {
+	for _, s := range []*harness.Server{r.store, r.east[0], startTrio(t).Servers[0]} {
 		cmd := exec.Command(program(t, "promtool"), "check", "metrics")
 		cmd.Stdin = bytes.NewReader(get(t, "http://"+s.Monitor+"/metrics"))
 		out, err := cmd.CombinedOutput()
@@ -47,17 +47,18 @@ func TestPromtool(t *testing.T) {
 	}
 }
 
-// TestPrometheus lets Prometheus scrape two servers, and expects a result for each query of the
+// TestPrometheus lets Prometheus scrape four servers, and expects a result for each query of the
 // Grafana dashboard.
 func TestPrometheus(t *testing.T) {
 	r := startRegion(t)
 	loadShop(t, r)
 	limited := start(t, "limited", "peregrine { memory_limit: 1GB }")
+	trio := startTrio(t)
 	rules, err := filepath.Abs("../../packaging/alerts.yml")
 	check(t, err)
 	address, config := freeAddress(t), harness.File(t, "prometheus", fmt.Sprintf(
-		"global: {scrape_interval: 1s}\nrule_files: [%q]\nscrape_configs: [{job_name: peregrine, static_configs: [{targets: [%q, %q, %q]}]}]",
-		rules, r.store.Monitor, r.east[0].Monitor, limited.Monitor))
+		"global: {scrape_interval: 1s}\nrule_files: [%q]\nscrape_configs: [{job_name: peregrine, static_configs: [{targets: [%q, %q, %q, %q]}]}]",
+		rules, r.store.Monitor, r.east[0].Monitor, limited.Monitor, trio.Servers[0].Monitor))
 	harness.Run(t, harness.Peregrine, program(t, "prometheus"), "--config.file", config, "--storage.tsdb.path", t.TempDir(), "--web.listen-address", address).Await("Server is ready")
 
 	text, err := os.ReadFile("../../packaging/grafana.json")
@@ -66,7 +67,7 @@ func TestPrometheus(t *testing.T) {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
 	check(t, json.Unmarshal(text, &dashboard))
-	queries := []string{`sum(up{job="peregrine"}) == 3`, `peregrine_consumer_stalled_seconds{consumer_name="archive"}`}
+	queries := []string{`sum(up{job="peregrine"}) == 4`, `peregrine_consumer_stalled_seconds{consumer_name="archive"}`}
 	for _, panel := range dashboard.Panels {
 		for _, target := range panel.Targets {
 			queries = append(queries, strings.NewReplacer("$instance", ".+", "$__rate_interval", "1m", "$__range", "1h").Replace(target.Expr))

@@ -87,6 +87,10 @@ type Replication struct {
 	Leaderless []string
 	// Elections counts the elections that this server has won since its start.
 	Elections uint64
+	// Repairs counts the times since the start that this server has fetched damaged or lost data from its peers.
+	Repairs uint64
+	// Led counts the streams of the whole cluster by the name of their leader.
+	Led map[string]int
 }
 
 // Offline returns the names of the servers that are down or cut off.

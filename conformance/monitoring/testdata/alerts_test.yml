@@ -13,6 +13,14 @@ tests:
       - {series: 'jetstream_consumer_num_pending{instance="b"}', values: 20000-100x30}
       - {series: 'gnatsd_varz_connections{instance="b"}', values: 5x30}
       - {series: 'gnatsd_varz_max_connections{instance="b"}', values: 0x30}
+      - {series: 'peregrine_meta_has_leader{instance="a"}', values: 1x30}
+      - {series: 'peregrine_streams_leaderless{instance="a"}', values: 0x15 2x15}
+      - {series: 'peregrine_meta_has_leader{instance="b"}', values: 1x19 0 1x10}
+      - {series: 'peregrine_streams_leaderless{instance="b"}', values: 0x30}
+      - {series: 'peregrine_replicated_streams_degraded{instance="a"}', values: 1x30}
+      - {series: 'peregrine_replicated_streams_degraded{instance="b"}', values: 0x10 1x20}
+      - {series: 'peregrine_repairs_total{instance="a"}', values: 0x10 1x20}
+      - {series: 'peregrine_repairs_total{instance="b"}', values: 3x30}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -20,3 +28,6 @@ tests:
           - {labels: '{alertname="PeregrineLostPeer", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineDiskFilling", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineConsumerFallingBehind", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineNoLeader", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineReplicaBehind", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineRepairs", instance="a"}', value: 1}

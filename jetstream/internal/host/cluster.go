@@ -55,6 +55,7 @@ type Cluster struct {
 
 	leaders   atomic.Int64  // groups that this server leads
 	elections atomic.Uint64 // that it has won
+	repairs   atomic.Uint64
 	draining  atomic.Bool
 	drained   atomic.Pointer[func()]
 }

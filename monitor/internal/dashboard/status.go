@@ -19,21 +19,23 @@ type status struct {
 
 // jetStream has the sums of a survey of JetStream.
 type jetStream struct {
-	At         time.Time    `json:"at"`
-	Streams    int          `json:"streams"`
-	Consumers  int          `json:"consumers"`
-	Msgs       uint64       `json:"msgs"`
-	Lag        uint64       `json:"lag"`
-	Stalled    int          `json:"stalled"`
-	Memory     int64        `json:"memory"`
-	MemoryMax  int64        `json:"memory_max"`
-	Storage    int64        `json:"storage"`
-	StorageMax int64        `json:"storage_max"`
-	Disk       *survey.Disk `json:"disk"`
-	Log        survey.Log   `json:"log"`
-	Meta       *survey.Meta `json:"meta"` // nil without a cluster
-	Led        int          `json:"led"`  // streams that this server leads
-	Elections  uint64       `json:"elections"`
+	At         time.Time      `json:"at"`
+	Streams    int            `json:"streams"`
+	Consumers  int            `json:"consumers"`
+	Msgs       uint64         `json:"msgs"`
+	Lag        uint64         `json:"lag"`
+	Stalled    int            `json:"stalled"`
+	Memory     int64          `json:"memory"`
+	MemoryMax  int64          `json:"memory_max"`
+	Storage    int64          `json:"storage"`
+	StorageMax int64          `json:"storage_max"`
+	Disk       *survey.Disk   `json:"disk"`
+	Log        survey.Log     `json:"log"`
+	Meta       *survey.Meta   `json:"meta"` // nil without a cluster
+	Led        int            `json:"led"`  // streams that this server leads
+	Elections  uint64         `json:"elections"`
+	Repairs    uint64         `json:"repairs"`
+	Leaders    map[string]int `json:"leaders,omitempty"` // streams by the name of their leader
 
 	worst   consumerRow    // the stalled consumer with the largest lag
 	largest *survey.Stream // of those in files; nil if there is none
@@ -56,7 +58,8 @@ func sumUp(r sample.Result[*survey.JetStream]) *jetStream {
 		Disk: js.Disk, Log: js.Log,
 	}
 	if r := js.Replication; r != nil {
-		sum.Meta, sum.Elections, sum.leaderless = r.Meta, r.Elections, r.Leaderless
+		sum.Meta, sum.Elections, sum.Repairs, sum.leaderless = r.Meta, r.Elections, r.Repairs, r.Leaderless
+		sum.Leaders = r.Led
 	}
 	for i := range js.Streams {
 		s := &js.Streams[i]

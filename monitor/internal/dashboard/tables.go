@@ -154,6 +154,17 @@ var streamColumns = []column[survey.Stream]{
 	}),
 	text("leader", func(s *survey.Stream) string { return s.Leader }),
 	text("replicas", replicaState),
+	text("behind", func(s *survey.Stream) string {
+		var names []string
+		for _, r := range s.Replicas {
+			if r.Offline {
+				names = append(names, r.Name+" (offline)")
+			} else if !r.Current {
+				names = append(names, r.Name)
+			}
+		}
+		return strings.Join(names, ", ")
+	}),
 	number("replica_lag", func(s *survey.Stream) (lag uint64) {
 		for _, r := range s.Replicas {
 			lag = max(lag, r.Lag)

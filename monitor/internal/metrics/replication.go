@@ -36,6 +36,9 @@ var memberMetrics = group[*survey.JetStream]{
 			return float64(j.Replication.Meta.Pending)
 		}),
 		counter("peregrine_elections_won_total", "Elections that the server has won, in all groups.", func(j *survey.JetStream) float64 { return float64(j.Replication.Elections) }),
+		counter("peregrine_repairs_total", "Times that the server has fetched damaged data of a stream from its peers.", func(j *survey.JetStream) float64 {
+			return float64(j.Replication.Repairs)
+		}),
 		gauge("peregrine_streams_leaderless", "Streams of the whole cluster for which the server knows no leader.", func(j *survey.JetStream) float64 {
 			return float64(len(j.Replication.Leaderless))
 		}),

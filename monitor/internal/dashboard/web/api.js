@@ -39,6 +39,8 @@
  * @property {Meta | null} meta The meta group; null without a cluster.
  * @property {number} led Streams that this server leads.
  * @property {number} elections Elections that this server has won.
+ * @property {number} repairs Times that this server has fetched damaged data from its peers.
+ * @property {Record<string, number>} [leaders] Streams of the cluster by the name of their leader.
  */
 
 /** @typedef {Traffic & {name: string, routes: number, rtt: number, pending: number, seen: string}} Peer */

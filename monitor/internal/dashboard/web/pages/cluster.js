@@ -1,13 +1,14 @@
-// Answers: which servers are connected, and how well?
+// Answers: which servers are connected, and how well? Who leads, and which replica lags?
 
 import { minor, number, text } from '../columns.js';
 import { h, render } from '../dom.js';
 import { age, bytes, count, duration, none, plural } from '../format.js';
 import { now } from '../samples.js';
-import { fullTable } from '../table.js';
+import { fullTable, topList } from '../table.js';
 import { badge, empty, name, twoLines } from '../widgets.js';
+import { laggingReplicas } from './streams.js';
 
-/** @import { JetStream, Meta, Peer, Server } from '../api.js' */
+/** @import { JetStream, Meta, Peer, Server, Status } from '../api.js' */
 /** @import { Page } from '../main.js' */
 
 /**
@@ -20,18 +21,38 @@ function member(title, state, facts) {
     h('dl', {}, ...facts.flatMap(([term, value]) => [h('dt', {}, term), h('dd', {}, value)])));
 }
 
-/** @param {Server} server */
-function self(server) {
+/**
+ * Returns the facts about a server's part in a JetStream cluster.
+ * @param {string} server Its name.
+ * @param {JetStream | null} js
+ * @returns {[string, string][]}
+ */
+function leads(server, js) {
+  if (!js?.meta) return [];
+  const streams = new Map(Object.entries(js.leaders ?? {})).get(server) ?? 0;
+  return [['Leads', plural(streams, 'stream') + (js.meta.leader === server ? ', meta group' : '')]];
+}
+
+/**
+ * @param {Server} server
+ * @param {JetStream | null} js
+ */
+function self(server, js) {
   return member(server.name, badge('plain', 'this server'), [
     ['Cluster', server.cluster], ['Clients', count(server.connections)], ['Up for', age(now() - Date.parse(server.start))], ['Version', server.version],
+    ...leads(server.name, js),
   ]);
 }
 
-/** @param {Peer} peer */
-function other(peer) {
+/**
+ * @param {Peer} peer
+ * @param {JetStream | null} js
+ */
+function other(peer, js) {
   if (peer.routes === 0) return member(peer.name, badge('critical', 'lost'), [['Last seen', `${age(now() - Date.parse(peer.seen))} ago`]]);
   return member(peer.name, badge('good', plural(peer.routes, 'route')), [
     ['Round trip', duration(peer.rtt)], ['Waiting', bytes(peer.pending)], ['Received', bytes(peer.in_bytes)], ['Sent', bytes(peer.out_bytes)],
+    ...leads(peer.name, js),
   ]);
 }
 
@@ -44,12 +65,16 @@ function replication(js, meta) {
   const state = !meta.leader ? badge('critical', 'no leader') : offline ? badge('warning', `${offline} offline`) : badge('good', 'all online');
   return member('JetStream', state, [
     ['Meta leader', meta.leader ?? none], ['Quorum', `${meta.quorum_needed} of ${meta.cluster_size}`],
-    ['Streams led here', `${count(js.led)} of ${count(js.streams)}`], ['Elections won', count(js.elections)],
+    ['Streams led here', `${count(js.led)} of ${count(js.streams)}`], ['Elections won', count(js.elections)], ['Repairs', count(js.repairs)],
   ]);
 }
 
-/** @returns {Page} */
-export function cluster() {
+/**
+ * @param {Status} first
+ * @returns {Page}
+ */
+export function cluster(first) {
+  const lists = first.jetstream?.meta ? [topList('Replicas with the most lag', laggingReplicas)] : [];
   const members = h('div', { class: 'members' });
   const table = fullTable('links', {
     source: 'links', sort: 'remote',
@@ -62,11 +87,11 @@ export function cluster() {
     empty: () => empty('No other server is connected', 'Routes, gateways and leaf nodes appear here. The blocks cluster, gateway and leafnodes of the configuration set them up.'),
   });
   return {
-    elements: [members, table.element],
+    elements: [members, ...lists.map((list) => list.element), table.element],
     update({ server, peers, jetstream }) {
       members.hidden = !server.cluster;
-      render(members, self(server), ...peers.map(other), jetstream?.meta && replication(jetstream, jetstream.meta));
+      render(members, self(server, jetstream), ...peers.map((peer) => other(peer, jetstream)), jetstream?.meta && replication(jetstream, jetstream.meta));
     },
-    refresh: table.refresh,
+    refresh: () => Promise.all([table, ...lists].map((part) => part.refresh())),
   };
 }

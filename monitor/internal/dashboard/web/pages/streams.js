@@ -21,7 +21,7 @@ const size = number('bytes', 'Size', bytes);
 const growth = number('growth', 'Growth', signed(byteRate), 'Change of the size per second');
 /** @type {Record<string, Tone>} */
 const replicaTones = { current: 'good', degraded: 'warning', leaderless: 'critical' };
-const replicas = text('replicas', 'Replicas', (row) => twoLines(badge(replicaTones[row.replicas] ?? 'plain', row.replicas), row.leader && `led by ${row.leader}`));
+const replicas = text('replicas', 'Replicas', (row) => twoLines(badge(replicaTones[row.replicas] ?? 'plain', row.replicas), row.behind && `behind: ${row.behind}`, row.leader && `led by ${row.leader}`));
 const replicaLag = number('replica_lag', 'Replica lag', count, 'Committed entries that the slowest replica lacks; only the leader knows them');
 const noStreams = () => empty('There are no streams', 'A stream stores the messages of its subjects. Create one:', natsCommand("stream add ORDERS --subjects 'orders.>' --defaults"));
 
@@ -29,6 +29,12 @@ const noStreams = () => empty('There are no streams', 'A stream stores the messa
 export const largestStreams = {
   source: 'streams', sort: '-bytes', columns: [stream, size, minor(growth)],
   empty: () => empty('No messages are stored', 'Streams appear here when they have messages.'),
+};
+
+/** @type {Table} */
+export const laggingReplicas = {
+  source: 'streams', sort: '-replica_lag', columns: [stream, replicas, replicaLag],
+  empty: () => empty('No replica lags', 'This list has the streams that this server leads. The dashboards of the other servers have the rest.'),
 };
 
 /** The time in milliseconds over which growth is measured for a forecast. */
@@ -73,7 +79,8 @@ export function streams(first) {
   const table = fullTable('streams', {
     source: 'streams', sort: '-bytes', empty: noStreams,
     columns: [
-      stream, ...(first.jetstream?.meta ? [replicas, minor(replicaLag)] : []), minor(text('storage', 'Storage', (row) => row.storage)), size, growth, minor(number('msgs', 'Messages', count)), minor(number('rate', 'New', rate, 'New messages per second')),
+      stream, ...(first.jetstream?.meta ? [replicas, minor(replicaLag)] : []), minor(text('storage', 'Storage', (row) => row.storage)), size, first.jetstream?.meta ? minor(growth) : growth,
+      minor(number('msgs', 'Messages', count)), minor(number('rate', 'New', rate, 'New messages per second')),
       minor({ ...number('used', 'Of its limit', count, 'Use of max_bytes or max_msgs'), cell: (row) => (row.used < 0 ? h('span', { class: 'faint' }, none) : gauge(row.used, false)) }),
       minor(number('origin_lag', 'To copy', count, 'Messages of mirrored or sourced streams that are not copied yet')), minor(number('consumers', 'Consumers', count)),
     ],
