@@ -145,6 +145,7 @@ func (r *Replica) store(m *pb.Message) {
 	if r.shard.unanswered {
 		m.Responses = slices.DeleteFunc(m.Responses, func(m *pb.Message) bool { return m.GetType() == pb.MsgAppResp && !m.GetReject() })
 	}
+	r.addCommitToVotes(m.Responses)
 	r.hold(m.Responses)
 }
 
@@ -196,10 +197,6 @@ func (r *Replica) send(m *pb.Message) {
 		return
 	case kindAppendAnswer, kindBeatAnswer:
 		b.commit = r.commit
-	case kindPreVoted, kindVoted:
-		if !b.flag {
-			b.commit, b.logTerm = r.commit, r.window.term(r.commit)
-		}
 	case kindBeat:
 		b.logTerm, b.index = r.window.term(b.commit), r.commit
 		if f := r.office.follower(b.to); f != nil && f.state == tracker.StateReplicate {

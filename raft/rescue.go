@@ -125,6 +125,15 @@ func (r *Replica) askAll(b body) {
 	}
 }
 
+// addCommitToVotes lets each granted vote name the last committed entry at the moment of that decision.
+func (r *Replica) addCommitToVotes(answers []*pb.Message) {
+	for _, m := range answers {
+		if t := m.GetType(); (t == pb.MsgPreVoteResp || t == pb.MsgVoteResp) && !m.GetReject() {
+			m.Commit, m.LogTerm = new(uint64(r.commit)), new(uint64(r.window.term(r.commit)))
+		}
+	}
+}
+
 // countVote handles the answer to a request for a vote in a stranded group.
 func (r *Replica) countVote(b *body) {
 	ro := r.roster
