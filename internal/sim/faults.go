@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/internal/sim/load"
 	"peregrine/internal/sim/node"
 	"peregrine/internal/sim/virtual"
 )
@@ -53,6 +54,12 @@ var clusterFaults = []fault{
 		w.network.Partition(nodes[:middle], nodes[middle:r.Between(middle+1, len(nodes))], r.Percent(50), drawOutage(r))
 	},
 	func(w *world, _ virtual.Random, n *node.Node) { w.network.BreakLinks(n) },
+	func(_ *world, r virtual.Random, n *node.Node) { n.Outage(drawEnding(r), drawOutage(r)) },
+	func(_ *world, r virtual.Random, n *node.Node) { n.Pause(drawOutage(r)) },
+	func(_ *world, r virtual.Random, n *node.Node) {
+		read := node.Trigger{Nth: r.Between(1, 6), Name: virtual.Pick(r, ".blk", ".blk", ".log", ""), Reads: true}
+		n.FailAt(read, drawEnding(r), drawOutage(r))
+	},
 	func(w *world, r virtual.Random, _ *node.Node) { w.network.Slow(drawOutage(r)) },
 	func(w *world, r virtual.Random, _ *node.Node) {
 		w.steppedDown = append(w.steppedDown, w.s.Now())
@@ -70,24 +77,15 @@ func jumpClock(w *world, r virtual.Random, n *node.Node) {
 	n.SetClock(time.Duration(r.Int64N(int64(2*w.plan.Skew))) - w.plan.Skew)
 }
 
-// loseState wipes or damages one disk in a run. A second one could take the last copies of a message.
-func loseState(w *world, r virtual.Random, n *node.Node) {
-	switch {
-	case w.stateLost:
-	case r.Percent(50):
-		w.stateLost = n.Damage()
-	default:
-		w.stateLost = true
-		n.Wipe()
-	}
-}
-
 func (w *world) others(n *node.Node) []*node.Node {
 	return slices.DeleteFunc(slices.Clone(w.nodes), func(o *node.Node) bool { return o == n })
 }
 
 func drawOutage(r virtual.Random) time.Duration {
-	return r.Duration(100*time.Millisecond, 6*time.Second)
+	if r.Percent(15) {
+		return r.Duration(load.FailoverTime, 2*load.FailoverTime)
+	}
+	return r.Duration(100*time.Millisecond, load.FailoverTime)
 }
 
 func drawEnding(r virtual.Random) node.Ending {
@@ -117,8 +115,8 @@ func (w *world) drawFaults(r virtual.Random) []fault {
 	if w.plan.Skew > 0 {
 		enabled = append(enabled, jumpClock, jumpClock)
 	}
-	if w.plan.Wipes {
-		enabled = append(enabled, loseState, loseState)
+	if w.clustered() && r.Percent(20) {
+		enabled = append(enabled, joinServer)
 	}
 	return enabled
 }
@@ -128,13 +126,21 @@ func (w *world) injectFaults(bursts []int64) {
 	r := w.s.Random("faults")
 	enabled, rate := w.drawFaults(r), virtual.Pick(r, 25, 50, 75)
 	if w.clustered() {
-		rate = virtual.Pick(r, 10, 30, 60)
+		count := virtual.Pick(r, 3, 8, 20) // the expected number of faults
+		rate = 100 * count / (count + len(bursts))
+	}
+	if w.plan.Wipes {
+		w.s.Spawn("losses", w.loseDisks)
 	}
 	for _, at := range bursts {
 		for r.Percent(rate) {
 			offset := virtual.Pick(r, -time.Millisecond, r.Duration(100*time.Microsecond, 30*time.Millisecond), r.Duration(30*time.Millisecond, time.Second))
-			f, n := virtual.Pick(r, enabled...), virtual.Pick(r, w.nodes...)
-			w.s.At(at+int64(offset), func() { f(w, r, n) })
+			f := virtual.Pick(r, enabled...)
+			w.s.At(at+int64(offset), func() {
+				if w.s.Now() >= w.sparedUntil {
+					f(w, r, virtual.Pick(r, w.nodes...))
+				}
+			})
 		}
 	}
 	w.s.Sleep(time.Duration(bursts[len(bursts)-1]-w.s.Now()) + 2*time.Second)

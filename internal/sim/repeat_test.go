@@ -20,9 +20,9 @@ func TestSameSeedSameBytes(t *testing.T) {
 	first, n := seeds.Of(t, 1), max(*runs, repeatedSeeds)
 	seen := map[uint64]uint64{}
 	for seed := first; seed < first+n && !t.Failed(); seed++ {
-		digest := Run(Options{Seed: seed, Servers: *servers, Digest: true}).Digest
-		if Run(Options{Seed: seed, Servers: *servers, Digest: true}).Digest != digest {
-			t.Errorf("seed %d has two digests\n%s", seed, divergence(seed))
+		digest := Run(Options{Seed: seed, Servers: serversOf(t, *sizes, seed), Digest: true}).Digest
+		if Run(Options{Seed: seed, Servers: serversOf(t, *sizes, seed), Digest: true}).Digest != digest {
+			t.Errorf("seed %d has two digests\n%s", seed, divergence(seed, serversOf(t, *sizes, seed)))
 		}
 		if other, ok := seen[digest]; ok {
 			t.Errorf("the seeds %d and %d have the same digest", other, seed)
@@ -32,10 +32,10 @@ func TestSameSeedSameBytes(t *testing.T) {
 }
 
 // divergence runs a seed until two traces differ, and returns the place.
-func divergence(seed uint64) string {
+func divergence(seed uint64, servers int) string {
 	lines := func() []string {
 		var b bytes.Buffer
-		Run(Options{Seed: seed, Servers: *servers, Trace: &b})
+		Run(Options{Seed: seed, Servers: servers, Trace: &b})
 		return strings.Split(b.String(), "\n")
 	}
 	one := lines()

@@ -44,6 +44,9 @@ func Run(o Options) Result {
 	s := virtual.New(o.Seed)
 	s.Trace, s.Hashing = o.Trace, o.Digest
 	settings := node.Draw(s.Random("settings"), max(o.Servers, 1))
+	if settings.Servers > 1 {
+		settings.BalanceDelay = virtual.Pick(s.Random("balance"), 0, 0, time.Second)
+	}
 	if o.Adjust != nil {
 		o.Adjust(&settings)
 	}
@@ -97,7 +100,9 @@ func (w *world) run() {
 	w.heal()
 	clients.Drain()
 	clients.Verify()
-	w.rest()
+	if !w.clustered() || w.s.Random("rest").Percent(25) { // the other runs replay more of the log
+		w.rest()
+	}
 	for _, n := range w.nodes {
 		n.End(node.PowerCut)
 	}

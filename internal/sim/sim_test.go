@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -19,7 +20,7 @@ import (
 var (
 	runs     = flag.Uint64("runs", 0, "number of seeds from -seed on; 0: the fixed set, or -seed alone")
 	duration = flag.Duration("for", 0, "time after which no further seed begins; 0: no limit")
-	servers  = flag.Int("servers", 1, "size of the cluster; 1: one server without a cluster")
+	sizes    = flag.String("servers", "1", "size of the cluster; 1: no cluster. The seeds take the sizes of a list such as 3,3,5 in turn")
 	trace    = flag.String("tracefile", "", "file for the trace of -seed, which then runs alone")
 )
 
@@ -28,10 +29,21 @@ const fixedSeeds = 200
 
 func TestMain(m *testing.M) {
 	// Runs make much garbage and keep little. The ballast is never touched; it only makes collections rare.
-	ballast := make([]byte, 64<<20)
+	ballastBytes := min(runtime.GOMAXPROCS(0), 8) * 32 << 20
+	ballast := make([]byte, ballastBytes)
 	status := m.Run()
 	runtime.KeepAlive(ballast)
 	os.Exit(status)
+}
+
+// serversOf returns the size of the cluster for a seed, from a value of -servers.
+func serversOf(t *testing.T, sizes string, seed uint64) int {
+	list := strings.Split(sizes, ",")
+	n, err := strconv.Atoi(list[seed%uint64(len(list))])
+	if err != nil || n < 1 {
+		t.Fatalf("-servers=%s: want sizes from 1 on", sizes)
+	}
+	return n
 }
 
 // check runs a seed, and reports its failure with the command that repeats it.
@@ -45,7 +57,7 @@ func check(t *testing.T, o Options) Result {
 
 func TestSeeds(t *testing.T) {
 	first, n := seeds.Of(t, 1), *runs
-	fixed := n == 0 && *servers == 1 && flag.Lookup("seed").Value.String() == "0"
+	fixed := n == 0 && *sizes == "1" && flag.Lookup("seed").Value.String() == "0"
 	switch {
 	case *trace != "":
 		traceSeed(t, first)
@@ -55,7 +67,7 @@ func TestSeeds(t *testing.T) {
 	case n == 0:
 		n = 1
 	}
-	counts := runSeeds(t, *servers, first, n)
+	counts := runSeeds(t, *sizes, first, n)
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%9d %s", counts[name], name)
 	}
@@ -80,33 +92,32 @@ var covered = []string{
 
 // TestClusterSeeds runs a fixed set of seeds with three and with five servers.
 func TestClusterSeeds(t *testing.T) {
-	counts := runSeeds(t, 3, 1, 24)
-	runSeeds(t, 5, 1, 5)
+	counts := runSeeds(t, "3,3,3,5", 1, 200)
 	for _, name := range []string{"partition", "one-way partition", "broken link", "slow network", "step-down", "wiped disk", "timeout",
-		"equal replica state", "compared replica", "linearized operation", "mirrored message", "restore"} {
+		"equal replica state", "compared replica", "linearized operation", "mirrored message", "restore", "long outage", "failed read",
+		"outdated disk", "restart of an outdated server", "loss after a loss", "damaged block", "damaged log", "damaged state", "flipped bit",
+		"truncated file", "stale file", "joining server", "step-down of the meta leader", "work of a majority", "increment", "ordered delivery",
+		"fired schedule"} {
 		if !t.Failed() && counts[name] == 0 {
 			t.Errorf("no run has any %q", name)
 		}
 	}
 }
 
-// failuresMax is the number of failures after which no further seed begins.
-const failuresMax = 10
-
-// runSeeds runs n seeds on all processors, and returns the sums of their counts.
-func runSeeds(t *testing.T, servers int, first, n uint64) map[string]int {
+// runSeeds runs n seeds on all processors, also after a failure, and returns the sums of their counts.
+func runSeeds(t *testing.T, sizes string, first, n uint64) map[string]int {
 	var (
-		mu       sync.Mutex // guards all variables below
-		taken    uint64
-		failures int
-		virtual  time.Duration
-		counts   = map[string]int{}
+		mu      sync.Mutex // guards all variables below
+		taken   uint64
+		failed  []uint64
+		virtual time.Duration
+		counts  = map[string]int{}
 	)
 	begun := time.Now()
 	take := func() (seed uint64, ok bool) {
 		mu.Lock()
 		defer mu.Unlock()
-		if taken == n || failures >= failuresMax || *duration > 0 && taken > 0 && time.Since(begun) > *duration {
+		if taken == n || *duration > 0 && taken > 0 && time.Since(begun) > *duration {
 			return 0, false
 		}
 		if taken++; taken%1000 == 0 {
@@ -118,20 +129,21 @@ func runSeeds(t *testing.T, servers int, first, n uint64) map[string]int {
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for seed, ok := take(); ok; seed, ok = take() {
-				r := check(t, Options{Seed: seed, Servers: servers})
+				r := check(t, Options{Seed: seed, Servers: serversOf(t, sizes, seed)})
 				mu.Lock()
 				for name, count := range r.Counts {
 					counts[name] += count
 				}
 				if virtual += r.Elapsed; r.Failure != nil {
-					failures++
+					failed = append(failed, seed)
 				}
 				mu.Unlock()
 			}
 		})
 	}
 	workers.Wait()
-	t.Logf("seeds %d to %d: %d failed, %v of virtual time", first, first+taken-1, failures, virtual.Round(time.Second))
+	slices.Sort(failed)
+	t.Logf("seeds %d to %d: %v of virtual time, %d failed: %v", first, first+taken-1, virtual.Round(time.Second), len(failed), failed)
 	return counts
 }
 
@@ -141,7 +153,7 @@ func traceSeed(t *testing.T, seed uint64) {
 		t.Fatal(err)
 	}
 	w := bufio.NewWriter(f)
-	r := check(t, Options{Seed: seed, Servers: *servers, Trace: w})
+	r := check(t, Options{Seed: seed, Servers: serversOf(t, *sizes, seed), Trace: w})
 	if err := w.Flush(); err != nil {
 		t.Error(err)
 	}

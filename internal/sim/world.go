@@ -12,15 +12,18 @@ import (
 
 // world has the machines of a run. It implements load.Servers.
 type world struct {
-	s       *virtual.Scheduler
-	plan    load.Plan
-	network *node.Network
-	nodes   []*node.Node
-	clients *load.Load
-	dials   virtual.Random
+	s        *virtual.Scheduler
+	plan     load.Plan
+	settings node.Settings
+	plants   node.Plants
+	network  *node.Network
+	nodes    []*node.Node
+	clients  *load.Load
+	dials    virtual.Random
 
 	steppedDown []int64 // times of requests to step down
-	stateLost   bool    // see loseState
+	losses
+	healing bool // no further fault begins
 
 	// A replicated stream in memory outlives one end of a process, but perhaps not a second one
 	// before the cluster has recovered.
@@ -29,8 +32,8 @@ type world struct {
 }
 
 func newWorld(s *virtual.Scheduler, settings node.Settings, plants node.Plants) *world {
-	w, r := &world{s: s, network: node.NewNetwork(s), dials: s.Random("network")}, s.Random("plan")
-	w.plan = load.Plan{Servers: settings.Servers, Wipes: settings.Servers > 1 && r.Percent(30)}
+	w, r := &world{s: s, settings: settings, plants: plants, network: node.NewNetwork(s), dials: s.Random("network")}, s.Random("plan")
+	w.plan = load.Plan{Servers: settings.Servers, Wipes: settings.Servers > 1 && r.Percent(45)}
 	if r.Percent(25) {
 		w.plan.Skew = node.SkewMax
 	}
@@ -38,7 +41,8 @@ func newWorld(s *virtual.Scheduler, settings node.Settings, plants node.Plants) 
 		w.nodes = append(w.nodes, w.network.Start(settings, plants))
 	}
 	if w.clustered() {
-		s.Spawn("memory", w.followMemory)
+		w.beginLoss() // a founder may have no replica of the meta group yet
+		s.Spawn("recoveries", w.followRecoveries)
 	}
 	return w
 }
@@ -48,13 +52,16 @@ func (w *world) clustered() bool { return len(w.nodes) > 1 }
 // Dial implements load.Servers.
 func (w *world) Dial(index int, fragile bool) *node.Conn {
 	nodes := w.nodes
-	if index != load.AnyServer {
+	if index >= 0 {
 		nodes = nodes[index : index+1]
 	}
 	if !w.s.Wait(virtual.Patience, func() bool { return slices.ContainsFunc(nodes, (*node.Node).Serving) }) {
 		return nil
 	}
 	serving := slices.DeleteFunc(slices.Clone(nodes), func(n *node.Node) bool { return !n.Serving() })
+	if index == load.SystemAccount {
+		return virtual.Pick(w.dials, serving...).DialSystem()
+	}
 	return virtual.Pick(w.dials, serving...).Dial(fragile)
 }
 
@@ -85,10 +92,16 @@ func (w *world) ends() (n int) {
 	return n
 }
 
-// followMemory notes each time at which the cluster has recovered.
-func (w *world) followMemory() {
+// followRecoveries notes each time at which the cluster has recovered.
+func (w *world) followRecoveries() {
 	for ; ; w.s.Sleep(100 * time.Millisecond) {
-		if w.Troubled(w.s.Now()) {
+		if w.ends() == w.calmEnds && !w.lacking {
+			continue
+		}
+		whole := w.network.Whole()
+		if whole {
+			w.endLoss()
+		} else if w.Troubled(w.s.Now()) {
 			continue
 		}
 		if w.ends() > w.calmEnds+1 {
@@ -96,6 +109,22 @@ func (w *world) followMemory() {
 		}
 		w.calmEnds = w.ends()
 	}
+}
+
+// Count implements load.Servers.
+func (w *world) Count() int { return len(w.nodes) }
+
+// Majority implements load.Servers.
+func (w *world) Majority(since int64) (sound []int, lastFault int64) {
+	for i, n := range w.nodes {
+		if lastFault = max(lastFault, n.LastFault()); !n.Impaired(since) && !w.lacks(n, since) {
+			sound = append(sound, i)
+		}
+	}
+	if 2*(len(w.nodes)-len(sound)) >= w.plan.Servers {
+		return nil, lastFault
+	}
+	return sound, lastFault
 }
 
 // Failing implements load.Servers.
@@ -111,12 +140,13 @@ func (w *world) Troubled(at int64) bool {
 
 // heal ends all faults, and waits until all servers are serving and have had the time to recover.
 func (w *world) heal() {
+	w.healing = true
 	for _, n := range w.nodes {
 		n.Disarm()
 	}
-	for end := w.s.Now() + int64(virtual.Patience); w.Troubled(w.s.Now()) || slices.ContainsFunc(w.nodes, (*node.Node).Unwell); {
+	for end := w.s.Now() + int64(virtual.Patience); w.Troubled(w.s.Now()) || w.lacking || slices.ContainsFunc(w.nodes, (*node.Node).Unwell); {
 		if w.s.Sleep(100 * time.Millisecond); w.s.Now() > end {
-			w.s.Abort(virtual.Stalled, "a server is not serving %v after the last fault", virtual.Patience)
+			w.s.Abort(virtual.Stalled, "a server is not serving, or a replica is missing, %v after the last fault", virtual.Patience)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (b *bucket) start() {
 func (b *bucket) session(c *client) error {
 	err := c.ensure(b.stream, "STREAM", &b.config)
 	for err == nil && c.nextBurst() {
-		for n := c.random.Between(1, 4); n > 0 && err == nil; n-- {
+		for n := c.random.Between(1, b.most(4)); n > 0 && err == nil; n-- {
 			err = b.update(c, c.random.IntN(subjects))
 		}
 	}

@@ -224,6 +224,7 @@ type pubAck struct {
 	Seq       uint64     `json:"seq"`
 	Duplicate bool       `json:"duplicate"`
 	Count     int        `json:"count"`
+	Value     string     `json:"val"` // of a counter
 }
 
 // decodeAck is decode for the answer to a publish.

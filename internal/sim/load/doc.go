@@ -8,6 +8,12 @@
 //	bucket   compare-and-set and gets of several clients on a few keys
 //	model    one client that changes a stream in every way, and compares it with a model
 //
+// Only a cluster has the following ones:
+//
+//	counter     increments that are repeated until they are acknowledged, and ephemeral consumers
+//	schedules   messages that the server publishes later, once each
+//	probe       a client of a sound server, which a fault of a minority must not stop for long
+//
 // # Words
 //
 //	burst      a time at which all clients send at once. The pauses let timers of the server fire

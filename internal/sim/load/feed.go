@@ -30,7 +30,7 @@ func newFeed(l *Load, name string) *feed {
 	cfg.Retention = virtual.Pick(r, api.RetentionLimits, api.RetentionLimits, api.RetentionInterest, api.RetentionWorkQueue)
 	// A copy on another server would keep what its origin loses.
 	copyable := cfg.Storage == api.StorageFile && (!l.clustered() || cfg.Replicas > 1)
-	f := &feed{history: newHistory(l, storageOf(&cfg)), name: name, stream: l.newStream(&cfg), large: r.Percent(30)}
+	f := &feed{history: newHistory(l, storageOf(&cfg)), name: name, stream: l.newStream(&cfg), large: r.Percent(30) && (!l.clustered() || r.Percent(40))}
 	if cfg.Retention == api.RetentionLimits && r.Percent(25) {
 		if cfg.AllowMsgTTL = r.Percent(60); !cfg.AllowMsgTTL {
 			cfg.MaxAge, cfg.DuplicateWindow = ttlMost*time.Second, time.Second
@@ -68,7 +68,7 @@ func (f *feed) limits() bool { return f.config.Retention == api.RetentionLimits 
 func (f *feed) permanent() bool { return f.limits() && !f.config.AllowMsgTTL && f.config.MaxAge == 0 }
 
 func (f *feed) start() {
-	for i := range f.s.Random("load publishers of "+f.name).Between(1, 3) {
+	for i := range f.s.Random("load publishers of "+f.name).Between(1, f.most(3)) {
 		p := &publisher{feed: f}
 		f.sender(fmt.Sprintf("%s publisher %d", f.name, i), true, p.session)
 	}

@@ -79,6 +79,7 @@ type worker struct {
 	pull     string              // reply subject of the last pull request
 	wanted   int                 // messages that this request may still bring
 	lastNew  uint64              // sequence of the last first delivery
+	lastAt   int64               // time of that delivery
 	lastFrom int                 // server of that delivery
 	asked    map[string]delivery // by the subject on which the confirmation comes
 }
@@ -164,12 +165,12 @@ func (w *worker) delivered(m node.Message) delivery {
 	switch {
 	case ack.Deliveries > 1:
 		w.s.Count("redelivery")
-	case m.From != w.lastFrom: // the deliveries of two leaders take different ways
-		w.lastNew, w.lastFrom = d.seq, m.From
+	case m.From != w.lastFrom || !w.servers.Kept(w.lastAt, w.storage): // the deliveries of two leaders take different ways
+		w.lastNew, w.lastFrom, w.lastAt = d.seq, m.From, m.Sent
 	case d.seq <= w.lastNew:
 		c.fail(virtual.Disorder, "%v is first delivered after sequence %d", d.message, w.lastNew)
 	default:
-		w.lastNew = d.seq
+		w.lastNew, w.lastAt = d.seq, m.Sent
 	}
 	if w.config.IsPush() {
 		w.s.Count("push delivery")

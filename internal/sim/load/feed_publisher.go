@@ -27,7 +27,7 @@ func (p *publisher) session(c *client) error {
 		err = p.pipeline(c, again, true)
 	}
 	for err == nil && c.nextBurst() {
-		for n := c.random.Between(1, 3); n > 0 && err == nil; n-- {
+		for n := c.random.Between(1, p.most(3)); n > 0 && err == nil; n-- {
 			err = p.round(c)
 		}
 	}
@@ -36,7 +36,7 @@ func (p *publisher) session(c *client) error {
 
 // round sends some messages and waits for their answers.
 func (p *publisher) round(c *client) error {
-	list := make([]*message, virtual.Pick(c.random, 1, 1, 2, 5, 12, 40))
+	list := make([]*message, virtual.Pick(c.random, 1, 1, 2, 5, p.most(12), p.most(40)))
 	for i := range list {
 		list[i] = p.add(c, c.random.IntN(subjects), drawSize(c.random, p.large))
 		if age := p.config.MaxAge; age > 0 {

@@ -13,6 +13,11 @@ type Servers interface {
 	// Dial waits until a server is up, and connects to it. index selects the server, or is AnyServer.
 	// The result is nil if none comes up.
 	Dial(index int, fragile bool) *node.Conn
+	// Count returns the number of servers, which may grow.
+	Count() int
+	// Majority returns the servers that have had no fault of their own since a time, if the others are a minority of
+	// the founders. lastFault is the time at which the last fault of any server began.
+	Majority(since int64) (sound []int, lastFault int64)
 	// Kept reports whether an answer about a stream, sent at a time, still has to be honoured.
 	Kept(at int64, of Storage) bool
 	// Failing reports whether a server could show data at a time that it had failed to store.
@@ -21,8 +26,11 @@ type Servers interface {
 	Troubled(at int64) bool
 }
 
-// AnyServer lets Servers.Dial choose.
-const AnyServer = -1
+// These values let Servers.Dial choose the server.
+const (
+	AnyServer     = -1
+	SystemAccount = -2 // the connection belongs to the system account
+)
 
 // Storage says how a stream is stored.
 type Storage struct {
@@ -46,8 +54,10 @@ type Load struct {
 	bursts    []int64  // times, ascending
 	filler    []byte   // source of payloads
 	workloads []workload
-	sending   int  // number of clients that have not finished their bursts
-	calm      bool // the faults are over, and consumers acknowledge everything
+	// brief is set in most runs of a cluster. They have as many faults as the others, but less work between the faults.
+	brief   bool
+	sending int  // number of clients that have not finished their bursts
+	calm    bool // the faults are over, and consumers acknowledge everything
 }
 
 // A workload has its own streams and clients.
@@ -68,13 +78,29 @@ func Start(s *virtual.Scheduler, servers Servers, plan Plan) *Load {
 		copy(l.filler[i:], l.filler[:4<<10]) // long payloads can be compressed
 	}
 	at := s.Now()
+	bursts, shortest := r.Between(8, 24), 20*time.Millisecond
 	if l.clustered() {
 		at += int64(time.Second) // for the founding
+		if l.brief = r.Percent(92); l.brief {
+			bursts, shortest = r.Between(5, 10), 80*time.Millisecond
+		}
 	}
-	for range r.Between(8, 24) {
-		at += int64(r.Duration(20*time.Millisecond, 5*time.Second))
+	for range bursts {
+		at += int64(r.Duration(shortest, 5*time.Second))
 		l.bursts = append(l.bursts, at)
 	}
+	if l.clustered() {
+		l.drawForCluster(r)
+	} else {
+		l.drawForServer(r)
+	}
+	for _, w := range l.workloads {
+		w.start()
+	}
+	return l
+}
+
+func (l *Load) drawForServer(r virtual.Random) {
 	for i := range r.Between(1, 3) {
 		l.workloads = append(l.workloads, newFeed(l, fmt.Sprintf("FEED%d", i)))
 	}
@@ -82,13 +108,37 @@ func Start(s *virtual.Scheduler, servers Servers, plan Plan) *Load {
 		l.workloads = append(l.workloads, newModel(l, fmt.Sprintf("MODEL%d", i)))
 	}
 	l.workloads = append(l.workloads, newBucket(l, "BUCKET"))
-	for _, w := range l.workloads {
-		w.start()
+}
+
+// drawForCluster draws a part of the workloads, because each replica repeats their work.
+func (l *Load) drawForCluster(r virtual.Random) {
+	for i := range virtual.Pick(r, 1, 1, 2) {
+		l.workloads = append(l.workloads, newFeed(l, fmt.Sprintf("FEED%d", i)))
 	}
-	return l
+	l.workloads = append(l.workloads, newProbe(l, "PROBE"))
+	if r.Percent(60) {
+		l.workloads = append(l.workloads, newModel(l, "MODEL0"))
+	}
+	if r.Percent(60) {
+		l.workloads = append(l.workloads, newBucket(l, "BUCKET"))
+	}
+	if r.Percent(35) {
+		l.workloads = append(l.workloads, newCounter(l, "COUNTER"))
+	}
+	if r.Percent(35) {
+		l.workloads = append(l.workloads, newSchedules(l, "SCHEDULES"))
+	}
 }
 
 func (l *Load) clustered() bool { return l.plan.Servers > 1 }
+
+// most returns the bound for an amount of work.
+func (l *Load) most(usual int) int {
+	if l.brief {
+		return (usual + 1) / 2
+	}
+	return usual
+}
 
 // Bursts returns the times at which the clients send, in Unix nanoseconds.
 func (l *Load) Bursts() []int64 { return l.bursts }

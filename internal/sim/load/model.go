@@ -53,7 +53,7 @@ func (m *model) start() {
 // work makes requests in each burst.
 func (m *model) work(c *client) (err error) {
 	for err == nil && c.nextBurst() {
-		for n := c.random.Between(1, 12); n > 0 && err == nil; n-- {
+		for n := c.random.Between(1, m.most(12)); n > 0 && err == nil; n-- {
 			err = m.step(c)
 		}
 	}

@@ -25,7 +25,7 @@ func (l *Load) compareReplicas() {
 func (l *Load) difference(a *asset) string {
 	var first []stored
 	answering := map[int]bool{}
-	for server := range l.plan.Servers {
+	for server := range l.servers.Count() {
 		var all []stored
 		c := l.newClient(a.path+" reader", false)
 		c.server = server
@@ -47,14 +47,17 @@ func (l *Load) difference(a *asset) string {
 	return ""
 }
 
-// StepDown asks the leader of a random stream to give its role away. It does
+// StepDown asks the meta leader, or the leader of a random stream, to give its role away. It does
 // not wait for the answer.
 func (l *Load) StepDown(r virtual.Random) {
-	endpoint := "STREAM.LEADER.STEPDOWN." + virtual.Pick(r, l.streams...).path
-	l.s.Spawn("step-down", func() {
-		l.direct("step-down", func(c *client) error {
+	c, name, endpoint := l.newClient("step-down", false), "step-down", "STREAM.LEADER.STEPDOWN."+virtual.Pick(r, l.streams...).path
+	if r.Percent(25) {
+		c.server, name, endpoint = SystemAccount, "step-down of the meta leader", "META.LEADER.STEPDOWN"
+	}
+	l.s.Spawn(name, func() {
+		c.run(func() error {
 			if _, err := c.call(endpoint, nil, nil); err == nil {
-				l.s.Count("step-down")
+				l.s.Count(name)
 			}
 			return nil
 		})

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"bytes"
 	"fmt"
 	"strconv"
 	"time"
@@ -65,6 +66,13 @@ func (l *Load) newStream(cfg *api.StreamConfig) *asset {
 	return a
 }
 
+// keptStream is drawStream for a cluster that has to keep every promise about the stream.
+func (l *Load) keptStream(name string) api.StreamConfig {
+	cfg := l.drawStream(l.s.Random("load "+name), name)
+	cfg.Storage, cfg.Replicas, cfg.DuplicateWindow = api.StorageFile, max(cfg.Replicas, 3), time.Hour
+	return cfg
+}
+
 // expiry returns the earliest time at which a server may remove a message that is sent now.
 func (l *Load) expiry(ttl time.Duration) int64 { return l.s.Now() + int64(ttl-2*l.plan.Skew) }
 
@@ -92,6 +100,9 @@ type stored struct {
 // storedOf returns a message with an intact payload.
 func (c *client) storedOf(seq uint64, subject string, payload []byte, at int64) stored {
 	m := stored{seq, subject, c.numberOf(payload), len(payload), at, false}
+	if value, ok := bytes.CutPrefix(payload, []byte(`{"val":"`)); ok { // of a counter
+		m.number, _ = strconv.Atoi(string(bytes.TrimSuffix(value, []byte(`"}`))))
+	}
 	if m.number == 0 {
 		c.fail(virtual.Altered, "sequence %d on %s has the payload %.40q", seq, subject, payload)
 	}

@@ -9,7 +9,7 @@ import (
 	"peregrine/sublist"
 )
 
-// account has the subscriptions of the only account. It implements jetstream.Place. Removals
+// account has all subscriptions, and is the jetstream.Place of the only account with streams. Removals
 // replace the lists, so a receiver may change them during a delivery.
 type account struct {
 	subscriptions []*subscription
@@ -20,7 +20,8 @@ type account struct {
 // subscription belongs to JetStream, to a client or to another server.
 type subscription struct {
 	pattern  string
-	literal  int // length of pattern before its first wildcard
+	literal  int  // length of pattern before its first wildcard
+	system   bool // it belongs to the system account
 	receiver jetstream.Receiver
 	conn     *Conn
 	queue    string // group; "": none
@@ -42,7 +43,7 @@ func (a *account) Imports(string) bool { return false }
 
 // Listening implements jetstream.Place.
 func (a *account) Listening(subject string) bool {
-	return slices.ContainsFunc(a.subscriptions, func(s *subscription) bool { return s.matches(subject) })
+	return slices.ContainsFunc(a.subscriptions, func(s *subscription) bool { return !s.system && s.matches(subject) })
 }
 
 func (s *subscription) matches(subject string) bool {
@@ -60,10 +61,13 @@ func (a *account) Join(pattern string, r jetstream.Receiver) (func(), error) {
 
 // JoinQueue is Join for a member of a queue group.
 func (a *account) JoinQueue(pattern, queue string, r jetstream.Receiver) (func(), error) {
-	if !sublist.IsValidSubject(pattern) {
-		return nil, fmt.Errorf("invalid subject %q", pattern)
+	return a.join(&subscription{pattern: pattern, queue: queue, receiver: r})
+}
+
+func (a *account) join(s *subscription) (func(), error) {
+	if !sublist.IsValidSubject(s.pattern) {
+		return nil, fmt.Errorf("invalid subject %q", s.pattern)
 	}
-	s := &subscription{pattern: pattern, queue: queue, receiver: r}
 	a.add(s)
 	return func() { a.remove(func(o *subscription) bool { return o == s }) }, nil
 }
@@ -111,4 +115,21 @@ func (a *account) notify() {
 			w.changed(now)
 		}
 	}
+}
+
+// systemAccount is the jetstream.Place of the system account.
+type systemAccount struct{ *account }
+
+func (systemAccount) Name() string { return "$SYS" }
+
+func (a systemAccount) Listening(subject string) bool {
+	return slices.ContainsFunc(a.subscriptions, func(s *subscription) bool { return s.system && s.matches(subject) })
+}
+
+func (a systemAccount) Join(pattern string, r jetstream.Receiver) (func(), error) {
+	return a.JoinQueue(pattern, "", r)
+}
+
+func (a systemAccount) JoinQueue(pattern, queue string, r jetstream.Receiver) (func(), error) {
+	return a.join(&subscription{pattern: pattern, queue: queue, receiver: r, system: true})
 }

@@ -19,6 +19,7 @@ type Conn struct {
 	core    *core
 	loop    *loop
 	fragile bool
+	system  bool
 	closed  bool
 
 	// The server's side.
@@ -41,6 +42,13 @@ func (n *Node) Dial(fragile bool) *Conn {
 	return c
 }
 
+// DialSystem connects to the system account of a node in a cluster.
+func (n *Node) DialSystem() *Conn {
+	c := n.Dial(false)
+	c.system = true
+	return c
+}
+
 // travel runs arrive after the latency of the network, and after all earlier arrivals in
 // the direction of last.
 func (c *Conn) travel(last *int64, arrive func()) {
@@ -54,12 +62,13 @@ func (c *Conn) travel(last *int64, arrive func()) {
 // Subscribe subscribes at once, as if the client had waited for the server.
 func (c *Conn) Subscribe(pattern string) {
 	if !c.closed {
-		c.core.account.add(&subscription{pattern: pattern, conn: c})
+		c.core.account.add(&subscription{pattern: pattern, conn: c, system: c.system})
 	}
 }
 
 // Publish sends a message to the server.
 func (c *Conn) Publish(m Message) {
+	m.system = c.system
 	c.travel(&c.inbounds, func() {
 		if !c.closed {
 			c.node.recordMessage(" in", &m)

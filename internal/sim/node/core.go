@@ -18,6 +18,7 @@ type Message struct {
 	Reply   string
 	Header  []byte
 	Payload []byte
+	system  bool  // it travels in the system account
 	Sent    int64 // time at which JetStream has released the message
 	From    int   // index of the node that has released it
 	// Late means that this node may have been behind its cluster: it was cut off, paused or slow.
@@ -131,7 +132,7 @@ func (c *core) deliver(l *loop, m *Message, from source) (taken bool) {
 	var remote []*subscription
 	for _, s := range c.account.subscriptions {
 		switch {
-		case !s.matches(m.To):
+		case s.system != m.system || !s.matches(m.To):
 		case s.route != nil:
 			remote = append(remote, s)
 		case s.conn != nil:
@@ -205,14 +206,16 @@ func (c *core) Batch() jetstream.Batch { return &batch{core: c} }
 
 // Add implements jetstream.Batch.
 func (b *batch) Add(m jetstream.Outgoing) {
+	_, system := m.Place.(systemAccount)
 	b.messages = append(b.messages, Message{
-		To: string(m.To), Subject: string(m.Subject), Reply: string(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload),
+		system: system,
+		To:     string(m.To), Subject: string(m.Subject), Reply: string(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload),
 	})
 }
 
 // Answer implements jetstream.Batch.
-func (b *batch) Answer(_ jetstream.Place, to, payload []byte) {
-	b.Add(jetstream.Outgoing{To: to, Payload: payload})
+func (b *batch) Answer(in jetstream.Place, to, payload []byte) {
+	b.Add(jetstream.Outgoing{Place: in, To: to, Payload: payload})
 }
 
 // Send implements jetstream.Batch.

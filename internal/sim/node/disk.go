@@ -92,7 +92,7 @@ func (d *disk) decide(mem *vfs.Mem, c vfs.Call) vfs.Fault {
 		}}
 	case c.Op != vfs.OpOpen && d.failAt.fires(c): // an open may belong to a read
 		n.record("I/O error")
-		n.s.Count("I/O error")
+		n.s.Count(map[bool]string{false: "I/O error", true: "failed read"}[c.Op == vfs.OpRead])
 		d.failed()
 		d.shutDown = d.shutDown || c.Op == vfs.OpSyncDir
 		return vfs.Fault{Err: syscall.EIO, Short: d.random.Int64N(c.Len+1) * int64(writes(c))}

@@ -1,11 +1,9 @@
 package node
 
 import (
-	"math"
 	"strings"
 	"time"
 
-	"peregrine/internal/sim/virtual"
 	"peregrine/vfs"
 )
 
@@ -24,11 +22,12 @@ type Trigger struct {
 	Nth     int
 	Name    string // part of the file's name; "": any
 	Changes bool   // only calls that change the disk
+	Reads   bool   // only reads
 }
 
 // fires counts a call, and reports whether it is the selected one.
 func (t *Trigger) fires(c vfs.Call) bool {
-	if t.Nth == 0 || t.Changes && !c.Op.Changes() || !strings.Contains(c.Name, t.Name) {
+	if t.Nth == 0 || t.Changes && !c.Op.Changes() || t.Reads && c.Op != vfs.OpRead || !strings.Contains(c.Name, t.Name) {
 		return false
 	}
 	t.Nth--
@@ -62,21 +61,34 @@ func (n *Node) End(how Ending) {
 // EndAt makes a power cut or a kill happen inside a call of the disk. It replaces an earlier trigger.
 func (n *Node) EndAt(t Trigger, how Ending) { n.disk.endAt, n.disk.ending = t, how }
 
-// FailAt makes one call that changes the disk fail with an I/O error. An operator ends the
-// process some time afterwards. Reads do not fail.
+// Outage ends the process, and keeps the next one from starting for a time.
+func (n *Node) Outage(how Ending, d time.Duration) {
+	n.s.Count("long outage")
+	n.downUntil = n.s.Now() + int64(d)
+	n.End(how)
+}
+
+// FailAt makes one call fail with an I/O error: a read if the trigger says so, or else a call that changes the disk.
+// An operator ends the process some time afterwards.
 func (n *Node) FailAt(t Trigger, how Ending, after time.Duration) {
-	t.Changes = true
+	t.Changes = !t.Reads
 	n.disk.failAt = t
 	n.disk.failed = func() {
-		p := n.process
 		n.failingDisk.begin(n.s.Now())
+		n.lastFault = n.s.Now()
 		n.s.After(after/2, n.BreakConnections) // clients give up waiting, and repeat their requests
-		n.s.After(after, func() {
-			if n.process == p && !p.dead {
-				n.End(how)
-			}
-		})
+		n.endAfter(after, how)
 	}
+}
+
+// endAfter ends the present process after a time, if that still runs.
+func (n *Node) endAfter(d time.Duration, how Ending) {
+	p := n.process
+	n.s.After(d, func() {
+		if n.process == p && !p.dead {
+			n.End(how)
+		}
+	})
 }
 
 // FillDisk lets another program take the disk for a time. That program leaves a part of the
@@ -89,6 +101,7 @@ func (n *Node) FillDisk(left int, d time.Duration) {
 	n.s.Count("full disk")
 	n.disk.foreign = diskBytes - n.disk.used() - reserveBytes*int64(left)/100
 	n.fullDisk.begin(n.s.Now())
+	n.lastFault = n.s.Now()
 	n.s.After(d, func() {
 		n.record("disk has room")
 		n.disk.foreign = 0
@@ -131,52 +144,6 @@ func (n *Node) SetClock(skew time.Duration) {
 	if n.skew = skew; n.process != nil {
 		n.process.actors.SetSkew(skew)
 	}
-}
-
-// Wipe cuts the power and replaces the disk with an empty one.
-func (n *Node) Wipe() {
-	n.End(PowerCut)
-	n.record("wipe")
-	n.s.Count("wiped disk")
-	n.disk.mem, n.damaged = vfs.NewMem(), true
-}
-
-// scrubTime is the time within which a running server reads all its files.
-const scrubTime = 20 * time.Second
-
-// Damage overwrites bytes of a random block file. It reports whether there is one.
-func (n *Node) Damage() bool {
-	var blocks []string
-	n.disk.walk(".", func(name string, size int64) {
-		if strings.HasSuffix(name, ".blk") && size > 0 {
-			blocks = append(blocks, name)
-		}
-	})
-	return len(blocks) > 0 && n.damage(virtual.Pick(n.disk.random, blocks...), math.MaxInt64)
-}
-
-// DamageLargest is Damage for the beginning of the largest block file, if that has more than 4 KiB.
-func (n *Node) DamageLargest() bool {
-	largest, most := "", int64(4<<10)
-	n.disk.walk(".", func(name string, size int64) {
-		if strings.HasSuffix(name, ".blk") && size > most {
-			largest, most = name, size
-		}
-	})
-	return largest != "" && n.damage(largest, 1)
-}
-
-// damage overwrites bytes in a page that begins before limit.
-func (n *Node) damage(name string, limit int64) bool {
-	n.record("damage in " + name)
-	n.s.Count("damaged block")
-	n.damaged = true
-	n.disturb(scrubTime)
-	return n.disk.mem.Corrupt(name, func(b []byte) []byte {
-		from := int(vfs.AlignDown(n.disk.random.Int64N(min(int64(len(b)), limit))))
-		n.disk.random.Read(b[min(from+64, len(b)):min(from+256, len(b))])
-		return b
-	}) == nil
 }
 
 func (n *Node) record(fault string) { n.s.Record("fault", n.name+" "+fault) }

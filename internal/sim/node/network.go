@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/internal/peers"
 	"peregrine/internal/sim/virtual"
 )
 
@@ -62,9 +63,10 @@ type end struct {
 	link    *link
 	process *process
 	other   *end
-	open    bool   // the process has heard of the link, and not yet of its end
-	over    bool   // the process has heard of its end, or has ended
-	pipes   []pipe // towards the other end
+	open    bool            // the process has heard of the link, and not yet of its end
+	over    bool            // the process has heard of its end, or has ended
+	told    peers.ClusterID // of the other end, as this end heard it at the opening
+	pipes   []pipe          // towards the other end
 }
 
 // pipe is one direction of a connection.
@@ -248,8 +250,15 @@ func (n *Network) Partition(from, to []*Node, oneWay bool, d time.Duration) {
 	n.s.Count(map[bool]string{false: "partition", true: "one-way partition"}[oneWay])
 	for _, c := range cut {
 		n.cuts[c]++
-		c.from.disturb(d)
-		c.to.disturb(d)
+	}
+	for _, sides := range [][2][]*Node{{from, to}, {to, from}} {
+		for _, node := range sides[0] {
+			if len(from)+len(to) == len(n.nodes) && len(sides[0]) > len(sides[1]) {
+				node.affect(d)
+			} else {
+				node.disturb(d)
+			}
+		}
 	}
 	n.s.After(n.random.Duration(d/4, 2*d), func() {
 		for _, l := range slices.Clone(n.links) {

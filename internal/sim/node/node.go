@@ -27,6 +27,7 @@ type Node struct {
 	skew        time.Duration
 	slowUntil   int64 // end of a time in which actors wait long for a processor
 	damaged     bool  // its disk was wiped or damaged
+	downUntil   int64 // no process starts before this time
 	shutDown    bool  // no further process starts
 
 	ended       int64   // time at which the last process ended
@@ -36,6 +37,8 @@ type Node struct {
 	fullDisk    periods
 	down        periods // from the end of a process until the next one has recovered
 	disturbed   periods // by other faults, with the time to recover
+	impaired    periods // those of disturbed in which the fault is this node's own
+	lastFault   int64   // time at which the last fault of its own began
 }
 
 // periods are closed ranges of time. The last one may still be open.
@@ -47,6 +50,11 @@ const stillOpen = math.MaxInt64
 
 func (p periods) contain(at int64) bool {
 	return slices.ContainsFunc(p, func(p period) bool { return p.from <= at && at <= p.to })
+}
+
+// overlap reports whether one of the periods lasts until a time or longer.
+func (p periods) overlap(from int64) bool {
+	return slices.ContainsFunc(p, func(p period) bool { return from <= p.to })
 }
 
 func (p *periods) begin(at int64) {
@@ -81,7 +89,7 @@ func (n *Node) supervise() {
 		n.process = newProcess(n)
 		n.process.main()
 		n.process = nil
-		n.s.Sleep(n.cpu.Duration(time.Millisecond, time.Second))
+		n.s.Sleep(max(n.cpu.Duration(time.Millisecond, time.Second), time.Duration(n.downUntil-n.s.Now())))
 	}
 }
 
@@ -136,8 +144,23 @@ func (n *Node) Disturbed(at int64) bool {
 	return n.settings.Servers > 1 && (n.down.contain(at) || n.disturbed.contain(at) || n.Troubled(at))
 }
 
-// disturb notes a fault that lasts from now on for d.
+// Impaired reports whether the node has had a fault of its own since a time, or has not recovered from one. A node on
+// the larger side of a partition is disturbed, but not impaired.
+func (n *Node) Impaired(since int64) bool {
+	return n.down.overlap(since) || n.impaired.overlap(since) || n.failingDisk.overlap(since) || n.fullDisk.overlap(since)
+}
+
+// LastFault returns the time at which the last fault of the node began.
+func (n *Node) LastFault() int64 { return n.lastFault }
+
+// disturb notes a fault of the node that lasts from now on for d.
 func (n *Node) disturb(d time.Duration) {
+	n.affect(d)
+	n.impaired, n.lastFault = append(n.impaired, n.disturbed[len(n.disturbed)-1]), n.s.Now()
+}
+
+// affect notes a fault of other nodes.
+func (n *Node) affect(d time.Duration) {
 	n.disturbed = append(n.disturbed, period{n.s.Now(), n.s.Now() + int64(d+RecoveryTime)})
 }
 

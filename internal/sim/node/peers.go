@@ -37,10 +37,14 @@ func (p *process) newCluster() *peers.Cluster {
 	if servers == 1 {
 		return nil
 	}
+	p.configured = max(servers, len(p.node.links.nodes))
 	return &peers.Cluster{
-		Network: p.lanes,
-		Tags:    func() []string { return nil },
-		Census:  func() peers.Census { return peers.Census{Configured: servers, Routed: 1 + len(p.account.routes.ends)} },
+		Network:      p.lanes,
+		BalanceDelay: p.node.settings.BalanceDelay,
+		Tags:         func() []string { return nil },
+		Census: func() peers.Census {
+			return peers.Census{Configured: p.configured, Routed: 1 + len(p.account.routes.ends)}
+		},
 	}
 }
 
@@ -106,6 +110,9 @@ func (l *lanes) accepts(e endpoint) bool {
 
 func (l *lanes) opened(e *end) {
 	l.ends = append(l.ends, e)
+	if e.told = e.other.process.lanes.self.Cluster; e.other.open && e.other.told != l.self.Cluster {
+		e.send(int(peers.LaneControl), packet{})
+	}
 	l.handler.Connected(e.other.process.lanes.self)
 }
 

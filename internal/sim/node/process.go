@@ -17,15 +17,16 @@ import (
 // process is one run of a server. It is the core, the driver and the log of its JetStream.
 type process struct {
 	*core
-	node      *Node
-	actors    *virtual.Process
-	fs        vfs.FS
-	lanes     *lanes
-	cluster   *peers.Cluster // nil for a single server
-	endpoints [linkKinds]endpoint
-	engine    *engine.Engine // nil until it is open
+	node       *Node
+	actors     *virtual.Process
+	fs         vfs.FS
+	lanes      *lanes
+	cluster    *peers.Cluster // nil for a single server
+	configured int            // number of servers in its configuration
+	endpoints  [linkKinds]endpoint
+	engine     *engine.Engine // nil until it is open
 
-	compared map[*engine.Group]groupIndex // where each replica was last compared
+	compared map[*engine.Group]comparison
 
 	serving  bool
 	stopping bool
@@ -43,7 +44,7 @@ var (
 )
 
 func newProcess(n *Node) *process {
-	p := &process{node: n, actors: n.s.NewProcess(n.name, n.delay), compared: map[*engine.Group]groupIndex{}}
+	p := &process{node: n, actors: n.s.NewProcess(n.name, n.delay), compared: map[*engine.Group]comparison{}}
 	p.actors.SetSkew(n.skew)
 	p.core, p.lanes = newCore(p), &lanes{process: p}
 	p.endpoints = [...]endpoint{peerLink: p.lanes, routeLink: p.account.routes}
@@ -60,9 +61,16 @@ func (p *process) main() {
 	js, err := jetstream.Open(n.settings.options(n.name), p, p)
 	if err != nil {
 		p.unexpected("Open: %v", err)
+		if n.damaged && !p.dead && !n.Troubled(n.s.Now()) { // the operator follows the advice in the error
+			n.s.Count("refused directory")
+			n.Wipe()
+		}
 		return
 	}
 	p.js = js
+	if p.cluster != nil {
+		js.Administer(systemAccount{p.account}, func(error) {})
+	}
 	enabled := false
 	js.Enable(p.account, jetstream.Unlimited(), func(err error) {
 		if enabled = true; err != nil {
@@ -111,6 +119,7 @@ func (p *process) die(notice time.Duration) {
 	n.ends++
 	n.failingDisk.end(n.ended)
 	n.down.begin(n.ended)
+	n.lastFault = n.ended
 	n.links.leave(p, notice)
 	p.disconnect()
 }
@@ -225,7 +234,7 @@ func (p *process) StartEngine(e *engine.Engine, app func(*engine.Shard) engine.A
 }
 
 func (p *process) log(level, format string, args []any) {
-	if !p.dead {
+	if !p.dead && p.node.s.Recording() {
 		p.node.s.Record(p.node.name+" "+level, fmt.Sprintf(format, args...))
 	}
 }
@@ -241,9 +250,13 @@ func (p *process) Warnf(format string, args ...any) { p.log("warning", format, a
 
 // Errorf implements jetstream.Log. Crashes must not make the server log an error.
 func (p *process) Errorf(format string, args ...any) {
-	if strings.Contains(fmt.Sprintf(format, args...), "in the memory of") { // a replica that the last process had
+	switch n, text := p.node, fmt.Sprintf(format, args...); {
+	case strings.Contains(text, "in the memory of"): // a replica that the last process had
 		p.log("error", format, args)
 		return
+	case strings.Contains(text, "directory is outdated") && !p.dead: // the operator follows the advice
+		n.s.Count("restart of an outdated server")
+		n.endAfter(n.cpu.Duration(10*time.Millisecond, 2*time.Second), virtual.Pick(n.cpu, Kill, Stop))
 	}
 	p.unexpected(format, args...)
 }

@@ -4,8 +4,9 @@ import "slices"
 
 // routes carry interest and messages between the processes of a cluster.
 type routes struct {
-	core *core
-	ends []*end // open ones
+	core    *core
+	ends    []*end   // open ones
+	flushes []*flush // not done
 }
 
 // routed is the content of a packet on a route: a message, or the begin or end of a subscription.
@@ -15,6 +16,38 @@ type routed struct {
 
 	subscription *subscription // of the sender
 	gone         bool
+
+	ping, pong *flush
+}
+
+// flush waits for an answer on each route.
+type flush struct {
+	left []*end
+	done func()
+}
+
+// Flush implements the routed place of JetStream.
+func (a *account) Flush(done func()) {
+	r := a.routes
+	f := &flush{slices.Clone(r.ends), done}
+	r.flushes = append(r.flushes, f)
+	for _, e := range r.ends {
+		e.send(0, packet{routed: routed{ping: f}})
+	}
+	r.answered(f, nil)
+}
+
+// answered notes that a route has answered or ended.
+func (r *routes) answered(f *flush, e *end) {
+	if f.left = slices.DeleteFunc(f.left, func(o *end) bool { return o == e }); len(f.left) == 0 {
+		r.flushes = slices.DeleteFunc(r.flushes, func(o *flush) bool { return o == f })
+		r.core.process.actors.After(0, func() {
+			for _, l := range r.core.loops { // a loop ends its turn before it reads the answer
+				r.core.js.EndTurn(l.index)
+			}
+			f.done()
+		})
+	}
 }
 
 // announce tells all other servers that a local subscription has begun or ended.
@@ -42,10 +75,14 @@ func (r *routes) received(e *end, _ int, p *packet) bool {
 	switch {
 	case c.heldRoutes[e]:
 		return false
+	case p.ping != nil:
+		e.send(0, packet{routed: routed{pong: p.ping}})
+	case p.pong != nil:
+		r.answered(p.pong, e)
 	case p.gone:
 		c.account.remove(func(s *subscription) bool { return s.route == e && s.theirs == theirs })
 	case theirs != nil:
-		c.account.add(&subscription{pattern: theirs.pattern, queue: theirs.queue, route: e, theirs: theirs})
+		c.account.add(&subscription{pattern: theirs.pattern, queue: theirs.queue, system: theirs.system, route: e, theirs: theirs})
 	default:
 		l := c.loops[e.other.process.node.index%len(c.loops)]
 		if c.deliver(l, p.message, source{route: e, queues: p.queues}) {
@@ -60,4 +97,7 @@ func (r *routes) drained(*end, int) {}
 func (r *routes) closed(e *end) {
 	r.ends = slices.DeleteFunc(r.ends, func(o *end) bool { return o == e })
 	r.core.account.remove(func(s *subscription) bool { return s.route == e })
+	for _, f := range slices.Clone(r.flushes) {
+		r.answered(f, e)
+	}
 }

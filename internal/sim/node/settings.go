@@ -17,6 +17,7 @@ type Settings struct {
 	Window, Uncommitted    int // entries that a shard keeps for followers; that a group may have unapplied
 	LaneBytes              int // that wait for a peer
 	SyncInterval           time.Duration
+	BalanceDelay           time.Duration // 0: leaders stay where they are
 	Loops, Shards, Workers int
 	Cipher                 store.Cipher
 	BufferedMsgs           int64
@@ -32,6 +33,10 @@ func Draw(r virtual.Random, servers int) Settings {
 	if servers > 1 {
 		logSizes = []int64{3, 16, 64, 64, 64} // a full log counts as a fault of a cluster
 	}
+	segments := []int64{32 << 10, 64 << 10, 256 << 10}
+	if servers > 1 {
+		segments = []int64{32 << 10, 32 << 10, 64 << 10}
+	}
 	return Settings{
 		Servers:      servers,
 		SyncInterval: virtual.Pick(r, 0, 0, 0, 20*time.Millisecond, 2*time.Second),
@@ -40,7 +45,7 @@ func Draw(r virtual.Random, servers int) Settings {
 		Workers:      virtual.Pick(r, 1, 2, 4),
 		Cipher:       virtual.Pick(r, store.NoCipher, store.NoCipher, store.NoCipher, store.AES, store.ChaCha),
 		BufferedMsgs: virtual.Pick[int64](r, 8, 64, 100_000),
-		Segment:      virtual.Pick[int64](r, 32<<10, 64<<10, 256<<10),
+		Segment:      virtual.Pick(r, segments...),
 		LogSegments:  virtual.Pick(r, logSizes...),
 		Block:        virtual.Pick(r, 8<<10, 64<<10, 0),
 		Chunk:        virtual.Pick(r, 2<<10, 16<<10, 0),

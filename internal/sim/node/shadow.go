@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"peregrine/internal/sim/virtual"
 	"peregrine/internal/step"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/store"
 	"peregrine/raft"
 )
 
@@ -26,10 +28,17 @@ type groupIndex struct {
 	index   raft.Index
 }
 
+// comparison is the last one of a replica.
+type comparison struct {
+	at       groupIndex
+	led      raft.Term   // of its last leadership
+	promoted engine.Mark // at the beginning of that leadership
+}
+
 // shadow is the first replica that was seen at an index.
 type shadow struct {
 	node  string
-	state string
+	state replicaState
 }
 
 // watchedScheduler calls after when a shard has run a step.
@@ -74,32 +83,35 @@ func (p *process) compareReplicas(shard int) {
 
 // checkStop fails the run if a replica in files has lost state without a wiped or damaged disk.
 func (p *process) checkStop(g *engine.Group) {
-	if n := p.node; errors.Is(g.Err(), raft.ErrLostState) && !inMemory(g) && !n.damaged {
+	if n := p.node; errors.Is(g.Err(), raft.ErrLostState) && !g.InMemory() && !n.damaged {
 		n.s.Fail(virtual.Diverged, "%s, group %d: %v", n.name, g.Spec().Group, g.Err())
 	}
-}
-
-func inMemory(g *engine.Group) bool {
-	return bytes.Contains(g.Stream().Meta(), []byte(`"storage":"memory"`))
 }
 
 func (p *process) compareReplica(g *engine.Group) {
 	n, status := p.node, g.Raft().Status()
 	at := groupIndex{group: status.Group, term: status.Term, index: status.Applied}
-	if inMemory(g) { // its term and index begin again when all replicas are lost
+	if g.InMemory() { // its term and index begin again when all replicas are lost
 		at.founder = status.Leader
 	}
-	if p.compared[g] == at {
+	// A promotion changes consumers, and only the end of the next turn makes records of that.
+	last := p.compared[g]
+	if g.Leads() && last.led != status.Term {
+		last.led, last.promoted = status.Term, g.Mark()
+		p.compared[g] = last
+	}
+	if last.at == at || g.Leads() && g.Mark() == last.promoted {
 		return
 	}
-	p.compared[g] = at
+	last.at = at
+	p.compared[g] = last
 	own := shadow{n.name, describe(g.Stream())}
 	first, seen := n.links.shadows[at]
 	switch {
 	case !seen:
 		n.links.shadows[at] = own
-	case first.state != own.state:
-		n.s.Fail(virtual.Diverged, "group %d at index %d:\n\t%s has %s\n\t%s has %s", at.group, at.index, first.node, first.state, own.node, own.state)
+	case first.state.streamState != own.state.streamState || !slices.Equal(first.state.consumers, own.state.consumers):
+		n.s.Fail(virtual.Diverged, "group %d at index %d:\n\t%s has %+v\n\t%s has %+v", at.group, at.index, first.node, first.state, own.node, own.state)
 	default:
 		n.s.Count("equal replica state")
 	}
@@ -123,21 +135,36 @@ func (n *Network) recordGroups() {
 	}
 }
 
-// describe returns the state of a stream without the content of its messages. It reads no file.
-func describe(st *engine.StreamAsset) string {
-	var b strings.Builder
-	first, last := st.Messages.Bounds()
-	msgs, size := st.Messages.Held()
+// replicaState is the state of a stream without the content of its messages.
+type replicaState struct {
+	streamState
+	consumers []consumerState
+}
+
+type streamState struct {
+	configuration   uint64 // a hash
+	first, last     store.Seq
+	messages, bytes uint64
+}
+
+type consumerState struct {
+	configuration, pending uint64 // hashes
+	delivered, floor       any
+}
+
+// describe reads no file.
+func describe(st *engine.StreamAsset) (s replicaState) {
+	s.first, s.last = st.Messages.Bounds()
+	s.messages, s.bytes = st.Messages.Held()
 	if bytes.Contains(st.Meta(), []byte(`"revision"`)) { // founders may differ until the first leader has written it
-		fmt.Fprintf(&b, "configuration %x, ", xxhash.Sum64(st.Meta()))
+		s.configuration = xxhash.Sum64(st.Meta())
 	}
-	fmt.Fprintf(&b, "sequences %d to %d, %d messages, %d bytes", first, last, msgs, size)
 	st.Consumers(func(c *engine.ConsumerAsset) {
-		pending := uint64(0)
+		pending := uint64(c.State.NumPending())
 		for _, m := range c.State.AllPending(nil) {
 			pending = pending*31 + uint64(m.Stream)<<24 + uint64(m.Delivery)<<8 + uint64(m.Deliveries) + uint64(m.Time)
 		}
-		fmt.Fprintf(&b, "; consumer %x at %v, floor %v, %d pending %x", xxhash.Sum64(c.Meta()), c.State.Delivered(), c.State.AckFloor(), c.State.NumPending(), pending)
+		s.consumers = append(s.consumers, consumerState{xxhash.Sum64(c.Meta()), pending, c.State.Delivered(), c.State.AckFloor()})
 	})
-	return b.String()
+	return s
 }

@@ -17,12 +17,14 @@ const restlessSteps = 100_000
 
 // A Process has the actors of one run of a server. It implements step.Scheduler.
 type Process struct {
-	s     *Scheduler
-	name  string
-	delay func() time.Duration
-	skew  int64 // of its clock
-	steps int
-	ended bool
+	s      *Scheduler
+	name   string
+	delay  func() time.Duration
+	skew   int64 // of its clock
+	actors []*actor
+	dueAt  int64 // no actor that is not busy has work before this time
+	steps  int
+	ended  bool
 }
 
 type actor struct {
@@ -38,7 +40,9 @@ type actor struct {
 // NewProcess returns a process without actors. delay returns the time for which an actor with
 // work waits for a processor.
 func (s *Scheduler) NewProcess(name string, delay func() time.Duration) *Process {
-	return &Process{s: s, name: name, delay: delay}
+	p := &Process{s: s, name: name, delay: delay}
+	s.processes = append(s.processes, p)
+	return p
 }
 
 // Now implements step.Scheduler.
@@ -76,7 +80,7 @@ func (p *Process) Add(spec step.Actor) {
 				s.suspend()
 			}
 		})
-		a.task.blocks, begin = true, a.task.resume
+		a.task.process, begin = p, a.task.resume
 	}
 	a.run = func() {
 		if p.ended || a.nextStep() > s.now { // another actor has done the work, or has stopped the timer
@@ -87,7 +91,7 @@ func (p *Process) Add(spec step.Actor) {
 		s.Progress.Name.Store(&a.Name)
 		begin()
 	}
-	s.actors = append(s.actors, a)
+	p.actors = append(p.actors, a)
 }
 
 // Wait implements step.Scheduler. Only a task may call it.
@@ -100,46 +104,63 @@ func (p *Process) Wait(done func() bool) {
 // After runs f as a step of the process when d has passed and a processor is free, unless the
 // process has ended.
 func (p *Process) After(d time.Duration, f func()) {
-	p.s.After(d, func() {
-		p.s.After(p.delay(), func() {
-			if !p.ended {
-				p.steps++
-				p.s.Progress.Name.Store(&p.name)
-				f()
-			}
-		})
-	})
+	run := func() {
+		if !p.ended {
+			p.steps++
+			p.s.Progress.Name.Store(&p.name)
+			f()
+		}
+	}
+	if d <= 0 {
+		p.s.after(p.delay(), run, p)
+		return
+	}
+	p.s.after(d, func() { p.s.after(p.delay(), run, p) }, nobody)
 }
+
+// nobody owns the events that wake no actor.
+var nobody = new(Process)
 
 // End removes the actors of the process.
 func (p *Process) End() {
 	p.ended = true
-	p.s.actors = slices.DeleteFunc(p.s.actors, func(a *actor) bool {
-		if a.process == p && a.task != nil {
+	for _, a := range p.actors {
+		if a.task != nil {
 			a.task.stop()
 			p.s.tasks = slices.DeleteFunc(p.s.tasks, func(t *task) bool { return t == a.task })
 		}
-		return a.process == p
-	})
+	}
+	p.s.processes = slices.DeleteFunc(p.s.processes, func(o *Process) bool { return o == p })
 }
 
 // wakeActors schedules a step of each actor that is due. It returns the first time at which
 // another one is due.
 func (s *Scheduler) wakeActors() int64 {
 	next := step.Never
-	for _, a := range s.actors {
+	for _, p := range s.processes {
+		if p.dueAt <= s.now {
+			p.wakeActors()
+		}
+		next = min(next, p.dueAt)
+	}
+	return next
+}
+
+func (p *Process) wakeActors() {
+	s := p.s
+	p.dueAt = step.Never
+	for _, a := range p.actors {
 		if a.busy {
 			continue
 		}
 		if due := a.nextStep(); due > s.now {
-			next, a.awake = min(next, due), 0
+			p.dueAt, a.awake = min(p.dueAt, due), 0
 			continue
 		}
 		if a.awake++; a.awake > restlessSteps {
 			s.Fail(Restless, "%s has run %d steps without a sleep", a.Name, restlessSteps)
 		}
 		a.busy = true
-		s.After(a.process.delay(), a.run)
+		s.after(p.delay(), a.run, p)
 	}
-	return next
 }

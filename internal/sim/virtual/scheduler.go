@@ -30,16 +30,16 @@ type Scheduler struct {
 	// Progress is for a watchdog on another goroutine.
 	Progress Progress
 
-	seed    uint64
-	now     int64
-	events  minheap.Heap[event]
-	added   uint64 // number of events so far
-	actors  []*actor
-	tasks   []*task // those that have not ended
-	waiters []*task // those that wait for a condition
-	current *task   // nil outside of tasks
-	digest  *xxhash.Digest
-	failure *Failure
+	seed      uint64
+	now       int64
+	events    minheap.Heap[event]
+	added     uint64     // number of events so far
+	processes []*Process // those that have not ended
+	tasks     []*task    // those that have not ended
+	waiters   []*task    // those that wait for a condition
+	current   *task      // nil outside of tasks
+	digest    *xxhash.Digest
+	failure   *Failure
 }
 
 // Progress tells which step is running. Any goroutine may read it.
@@ -52,6 +52,7 @@ type event struct {
 	at     int64
 	number uint64
 	run    func()
+	owner  *Process // the only process whose actors the event can wake; nil: any
 }
 
 func (e event) Before(o event) bool { return e.at < o.at || e.at == o.at && e.number < o.number }
@@ -69,14 +70,18 @@ func (s *Scheduler) Now() int64 { return s.now }
 func Elapsed(at int64) time.Duration { return time.Duration(at - epoch) }
 
 // At runs f at a time, or at once if that time has passed.
-func (s *Scheduler) At(at int64, f func()) {
+func (s *Scheduler) At(at int64, f func()) { s.push(at, f, nil) }
+
+func (s *Scheduler) push(at int64, f func(), owner *Process) {
 	s.added++
-	s.events.Push(event{max(at, s.now), s.added, f})
+	s.events.Push(event{max(at, s.now), s.added, f, owner})
 }
 
 // After runs f when d has passed.
-func (s *Scheduler) After(d time.Duration, f func()) {
-	s.At(s.now+min(int64(d), step.Never-1-s.now), f)
+func (s *Scheduler) After(d time.Duration, f func()) { s.after(d, f, nil) }
+
+func (s *Scheduler) after(d time.Duration, f func(), owner *Process) {
+	s.push(s.now+min(int64(d), step.Never-1-s.now), f, owner)
 }
 
 // Run runs main as a task, until main returns or a check fails. It then ends all tasks.
@@ -121,6 +126,11 @@ func (s *Scheduler) advance() {
 		s.now = e.at
 		s.Progress.Steps.Add(1)
 		e.run()
+		for _, p := range s.processes {
+			if e.owner == nil || e.owner == p {
+				p.dueAt = step.Ready
+			}
+		}
 	case next == step.Never:
 		s.Fail(Stalled, "all tasks wait, and nothing is due")
 	default:

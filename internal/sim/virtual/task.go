@@ -10,11 +10,11 @@ import (
 
 // task is a coroutine.
 type task struct {
-	name   string
-	blocks bool // it runs the steps of an actor, see Scheduler.MayBlock
-	resume func()
-	stop   func()
-	yield  func(struct{}) bool
+	name    string
+	process *Process // set if it runs the steps of an actor, see Scheduler.MayBlock
+	resume  func()
+	stop    func()
+	yield   func(struct{}) bool
 
 	// While it is in Scheduler.waiters.
 	done     func() bool
@@ -56,7 +56,7 @@ func (s *Scheduler) suspend() {
 
 // Sleep suspends the running task for a time.
 func (s *Scheduler) Sleep(d time.Duration) {
-	s.After(d, s.current.resume)
+	s.after(d, s.current.resume, s.current.process)
 	s.suspend()
 }
 
@@ -90,4 +90,4 @@ func (s *Scheduler) wakeWaiters() int64 {
 }
 
 // MayBlock reports whether the running code may sleep in a file call, see step.Actor.Blocks.
-func (s *Scheduler) MayBlock() bool { return s.current != nil && s.current.blocks }
+func (s *Scheduler) MayBlock() bool { return s.current != nil && s.current.process != nil }

@@ -1,0 +1,95 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"peregrine/internal/sim/node"
+	"peregrine/internal/sim/virtual"
+)
+
+// losses is the part of a world that takes data from disks. A loss begins only when the cluster has made up for the last
+// one, because two losses could take the last copies of a message. All other faults go on meanwhile.
+type losses struct {
+	lacking     bool       // the cluster has not made up for the last loss
+	loser       *node.Node // of that loss; nil: any node may lack a replica
+	madeUpAt    int64
+	hiddenUntil int64 // a server may not have found the last damage before this time
+	sparedUntil int64 // no other fault begins before this time
+}
+
+func (w *world) beginLoss() { w.lacking, w.loser = true, nil }
+
+func (w *world) endLoss() {
+	if w.lacking && w.s.Now() >= w.sparedUntil {
+		w.lacking, w.madeUpAt = false, w.s.Now()
+	}
+}
+
+// lacks reports whether a node may have lacked a replica since a time.
+func (w *world) lacks(n *node.Node, since int64) bool {
+	return (w.lacking || since <= w.madeUpAt) && (w.loser == nil || w.loser == n)
+}
+
+// mayLose reports whether each replica has its data.
+func (w *world) mayLose() bool {
+	return !w.healing && !w.lacking && w.s.Now() >= w.hiddenUntil && w.network.Whole()
+}
+
+// loseDisks wipes, restores and damages one disk after another, until the faults end.
+func (w *world) loseDisks() {
+	r := w.s.Random("losses")
+	for !w.healing {
+		n := virtual.Pick(r, w.nodes...)
+		backup := n.Backup()
+		w.s.Sleep(r.Duration(500*time.Millisecond, 4*time.Second))
+		for !w.healing && !w.mayLose() {
+			w.s.Sleep(200 * time.Millisecond)
+		}
+		if !w.healing {
+			w.lose(r, n, backup)
+		}
+	}
+}
+
+// lose takes data from a node. backup is an earlier state of its disk.
+func (w *world) lose(r virtual.Random, n *node.Node, backup node.Backup) {
+	if w.loser != nil {
+		w.s.Count("loss after a loss")
+	}
+	w.lacking, w.loser = true, n
+	decay := virtual.Pick(r, node.Flipped, node.Garbled, node.Truncated, node.Stale)
+	switch kind := r.IntN(10); {
+	case kind < 3:
+		n.Wipe()
+	case kind < 5:
+		w.awaitRefusal()
+		n.Restore(backup)
+	case kind < 7:
+		if n.Damage(decay, virtual.Pick(r, ".blk", ".blk", "streams/"), backup) {
+			w.hiddenUntil = w.s.Now() + int64(node.ScrubTime)
+		}
+	default:
+		w.awaitRefusal()
+		n.End(node.Kill)
+		n.Damage(decay, virtual.Pick(r, ".log", ".log", ".log", "catalog", "identity"), backup)
+	}
+}
+
+// awaitRefusal keeps other faults away while a server starts whose disk may look like an earlier one. Only the memory of
+// its peers can tell that from a crash.
+func (w *world) awaitRefusal() {
+	w.sparedUntil = w.s.Now() + int64(2*time.Second)
+	for _, n := range w.nodes {
+		n.Disarm()
+	}
+}
+
+// joinServer adds a server to the cluster, once in a run.
+func joinServer(w *world, _ virtual.Random, _ *node.Node) {
+	if len(w.nodes) == w.plan.Servers && w.mayLose() {
+		w.s.Count("joining server")
+		w.beginLoss()
+		w.nodes = append(slices.Clip(w.nodes), w.network.Start(w.settings, w.plants))
+	}
+}

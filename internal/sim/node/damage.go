@@ -1,0 +1,119 @@
+package node
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"time"
+
+	"peregrine/internal/sim/virtual"
+	"peregrine/vfs"
+)
+
+// Wipe cuts the power and replaces the disk with an empty one.
+func (n *Node) Wipe() {
+	n.End(PowerCut)
+	n.record("wipe")
+	n.s.Count("wiped disk")
+	n.disk.mem, n.damaged = vfs.NewMem(), true
+}
+
+// ScrubTime is the time within which a running server reads all its files.
+const ScrubTime = 20 * time.Second
+
+// DamageLargest overwrites bytes at the beginning of the largest block file, if that has more than 4 KiB.
+func (n *Node) DamageLargest() bool {
+	largest, most := "", int64(4<<10)
+	n.disk.walk(".", func(name string, size int64) {
+		if strings.HasSuffix(name, ".blk") && size > most {
+			largest, most = name, size
+		}
+	})
+	return largest != "" && n.change(largest, Garbled, func(b []byte) []byte {
+		n.disk.random.Read(b[64:256])
+		return b
+	})
+}
+
+// A Backup is the content of a disk at one moment.
+type Backup struct{ mem *vfs.Mem }
+
+// Backup copies the disk, as a snapshot of a volume does.
+func (n *Node) Backup() Backup {
+	return Backup{n.disk.mem.Clone().Crash(n.disk.random.Rand, vfs.CrashOptions{})}
+}
+
+// Restore kills the process, and replaces the disk with a backup.
+func (n *Node) Restore(b Backup) {
+	n.End(Kill)
+	n.record("outdated disk")
+	n.s.Count("outdated disk")
+	n.disk.mem, n.damaged = b.mem.Clone(), true
+}
+
+// A Decay is a way in which a file changes by itself.
+type Decay string
+
+// These are the decays.
+const (
+	Flipped   Decay = "flipped bit"
+	Garbled   Decay = "garbled bytes"
+	Truncated Decay = "truncated file"
+	Stale     Decay = "stale file"
+)
+
+// Damage changes a random file with a text in its name, and reports whether there is one. A stale file gets its
+// content from old. The process goes on, so it may have the former content in memory.
+func (n *Node) Damage(how Decay, text string, old Backup) bool {
+	var names []string
+	n.disk.walk(".", func(name string, size int64) {
+		if strings.Contains(name, text) && size > 0 && !strings.HasPrefix(name, "quarantine") {
+			names = append(names, name)
+		}
+	})
+	r := n.disk.random
+	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	return slices.ContainsFunc(names, func(name string) bool { return n.damageFile(name, how, old) })
+}
+
+// damageFile returns false if it finds nothing to change.
+func (n *Node) damageFile(name string, how Decay, old Backup) bool {
+	content, _ := vfs.ReadFile(n.disk.mem, name, diskBytes)
+	used, r := len(bytes.TrimRight(content, "\x00")), n.disk.random
+	if used == 0 {
+		return false
+	}
+	switch at := virtual.Pick(r, r.IntN(used), r.IntN(used), r.IntN(min(used, 64)), used-1-r.IntN(min(used, 64))); how {
+	case Flipped:
+		content[at] ^= 1 << r.IntN(8)
+	case Garbled:
+		r.Read(content[at:min(at+r.Between(16, 5000), len(content))])
+	case Truncated:
+		content = content[:virtual.Pick(r, 0, at, at, int(vfs.AlignDown(int64(at))))]
+	case Stale:
+		former, err := vfs.ReadFile(old.mem, name, diskBytes)
+		if err != nil || bytes.Equal(former, content) {
+			return false
+		}
+		content = former
+	}
+	return n.change(name, how, func([]byte) []byte { return content })
+}
+
+func (n *Node) change(name string, how Decay, edit func([]byte) []byte) bool {
+	n.record(string(how) + " in " + name)
+	n.s.Count(string(how))
+	n.damaged = true
+	switch {
+	case strings.HasSuffix(name, ".blk"):
+		n.s.Count("damaged block")
+	case strings.HasSuffix(name, ".log"):
+		n.s.Count("damaged log")
+	default:
+		n.s.Count("damaged state")
+	}
+	if strings.HasPrefix(name, "streams") {
+		n.disturb(ScrubTime)
+	}
+	return n.disk.mem.Corrupt(name, edit) == nil
+}
