@@ -21,7 +21,7 @@ const module = "peregrine"
 // packages after it.
 var order = []string{
 	// The program.
-	"cmd/peregrine", "internal/bench", "internal/storebench", "internal/storeimport", ".", "internal/assembly",
+	"cmd/peregrine", "internal/bench", "internal/storebench", "internal/storeimport", "internal/migrate", ".", "internal/assembly",
 	// The simulation of whole servers.
 	"internal/sim", "internal/sim/load", "internal/sim/node", "internal/sim/virtual",
 	// The server: clients, operators, configuration.
@@ -41,6 +41,7 @@ var order = []string{
 	"jetstream/internal/catchup", "jetstream/internal/metagroup", "jetstream/internal/founding", "jetstream/internal/placement", "jetstream/internal/assignment",
 	"jetstream/internal/directory", "jetstream/internal/health", "jetstream/internal/replica", "jetstream/internal/reads",
 	"jetstream/internal/output", "jetstream/internal/timers", "jetstream/internal/budget", "jetstream/internal/port",
+	"internal/catalog", "internal/feed",
 	"jetstream/stream", "jetstream/stream/schedule", "jetstream/consumer", "jetstream/origin", "jetstream/backup", "internal/natsstore", "jetstream/api",
 	"jetstream/engine", "jetstream/store", "jetstream/store/seqset", "jetstream/store/subjecttree", "jetstream/store/timewheel",
 	"jetstream/commitlog", "jetstream/internal/nanos",
@@ -103,11 +104,36 @@ var edges = map[string]string{
 	"internal/storeimport → internal/storedir":     "the places of the old and the new data",
 	"internal/storeimport → jetstream":             "the keys of the server",
 	"internal/storeimport → jetstream/api":         "checks configurations",
-	"internal/storeimport → jetstream/consumer":    "the start of a consumer",
 	"internal/storeimport → jetstream/engine":      "creates streams and consumers",
 	"internal/storeimport → jetstream/store":       "writes the messages",
 	"internal/storeimport → jetstream/stream":      "the limits of a stream",
 	"internal/storeimport → vfs":                   "all changes to files",
+
+	"cmd/peregrine → internal/migrate": "sub-command migrate",
+	"internal/migrate → " + natsgo:     "the client of both sides",
+	"internal/migrate → " + nuid:       "the name of a probe",
+
+	"internal/migrate → internal/feed":                     "fills the streams of the target",
+	"internal/migrate → jetstream/api":                     "requests and answers",
+	"internal/migrate → jetstream/backup":                  "reads the pending messages of consumers from a snapshot",
+	"internal/migrate → jetstream/origin":                  "the names of sources",
+	"internal/migrate → jetstream/store":                   "the messages of a snapshot",
+	"internal/migrate → jetstream/store/seqset":            "the copied and the removed messages",
+	"internal/feed → jetstream/api":                        "messages and states",
+	"internal/feed → jetstream/backup":                     "positions of consumers",
+	"internal/feed → jetstream/store":                      "messages",
+	"internal/feed → jetstream/store/seqset":               "removed messages",
+	"jetstream/internal/transfer → internal/feed":          "restores that follow a stream",
+	"jetstream/internal/transfer → jetstream/store/seqset": "messages that a feed removes",
+	"jetstream/internal/host → internal/feed":              "restores that follow a stream",
+	"jetstream/internal/host → jetstream/store/seqset":     "messages that a feed removes",
+	"jetstream/internal/replica → internal/feed":           "restores that follow a stream",
+	"jetstream/internal/replica → jetstream/origin":        "the names of sources",
+	"jetstream/internal/replica → internal/catalog":        "the entries of streams and consumers",
+	"internal/storeimport → internal/catalog":              "the entries of streams and consumers",
+	"internal/catalog → jetstream/api":                     "the TTL in a header",
+	"internal/catalog → jetstream/consumer":                "the start of a consumer",
+	"internal/catalog → jetstream/store":                   "the TTL of a message",
 
 	"internal/natsstore → codec":                  "headers of atomic batches",
 	"internal/natsstore → jetstream/api":          "the name of a batch's folder",
@@ -471,7 +497,6 @@ var edges = map[string]string{
 
 	"jetstream/internal/replica → jetstream/api":             "requests, answers and their rules",
 	"jetstream/internal/replica → jetstream/backup":          "archives of streams",
-	"jetstream/internal/replica → jetstream/consumer":        "the rules of consumers",
 	"jetstream/internal/replica → jetstream/engine":          "shards and assets of the engine",
 	"jetstream/internal/replica → jetstream/internal/nanos":  "times that do not overflow",
 	"jetstream/internal/replica → jetstream/internal/output": "output waits until its changes are safe",
@@ -766,6 +791,7 @@ const (
 	jwt          = "github.com/nats-io/jwt/v2"
 	highwayhash  = "github.com/minio/highwayhash"
 	hdrhistogram = "github.com/HdrHistogram/hdrhistogram-go"
+	natsgo       = "github.com/nats-io/nats.go"
 	nkeys        = "github.com/nats-io/nkeys"
 	nuid         = "github.com/nats-io/nuid"
 	unix         = "golang.org/x/sys"

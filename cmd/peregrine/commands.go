@@ -14,6 +14,7 @@ var commands = map[string]func(args []string, stdout, stderr io.Writer) int{
 	"bench":       bench.Main,
 	"config":      configCommand,
 	"healthcheck": healthcheck,
+	"migrate":     migrateCommand,
 	"passwd":      passwd,
 	"store":       storeCommand,
 }

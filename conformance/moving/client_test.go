@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -50,6 +51,17 @@ func (s *site) start(seat harness.Seat) *harness.Server {
 	server.Await("Server is ready")
 	return server
 }
+
+// startProgram starts another version of nats-server.
+func (s *site) startProgram(path string) *harness.Server {
+	server := harness.Run(s.t, harness.Reference, path, "-c", s.config, "-a", "127.0.0.1", "-p", "-1")
+	server.Addr = server.Await(`Listening for client connections on (\S+)`)[1]
+	server.Await("Server is ready")
+	return server
+}
+
+// noSignal only tells the harness that a process may end.
+const noSignal = syscall.Signal(0)
 
 // peregrine runs a sub-command, checks its exit status and that its output has the wanted texts.
 func (s *site) peregrine(status int, command string, wanted ...string) string {

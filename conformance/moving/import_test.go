@@ -17,7 +17,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-var record = flag.String("record", "", "write testdata with this nats-server 2.10")
+var record = flag.String("record", "", "write testdata with this nats-server")
 
 // move imports the folder of a stopped nats-server and compares Peregrine with want. Then both servers go on
 // from there.
@@ -155,13 +155,18 @@ func TestTimersGoOn(t *testing.T) {
 	})
 }
 
-func TestSavedFoldersOfVersion210(t *testing.T) {
-	for name, keys := range map[string]string{"stopped": "", "killed-aes": "key: first, cipher: aes"} {
+func TestSavedFolders(t *testing.T) {
+	for name, keys := range map[string]string{
+		"2.10-stopped": "", "2.10-killed-aes": "key: first, cipher: aes",
+		"2.11-stopped": "", "2.11-killed": "",
+		"2.12-stopped": "", "2.12-killed": "",
+		"2.14-stopped-chacha": "key: first", "2.14-killed": "",
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			saved := "../../internal/natsstore/testdata/2.10-" + name + ".zip"
+			saved := "../../internal/natsstore/testdata/" + name + ".zip"
 			if *record != "" {
-				recordFolder(newSite(t, keys), saved, name != "stopped")
+				recordFolder(newSite(t, keys), saved, name[:len("2.10")], strings.Contains(name, "killed"))
 			}
 			archive, err := zip.OpenReader(saved)
 			must(t, err)
@@ -172,18 +177,21 @@ func TestSavedFoldersOfVersion210(t *testing.T) {
 			must(t, err)
 			var want map[string]string
 			must(t, json.Unmarshal(text, &want))
-			// That version reads the clock again for the file of a consumer. goOn compares the stored time.
+			delete(want, "APP/SPENT/once/num_redelivered") // see TestAfterARegularStop
+			// Old versions read the clock again for the file of a consumer. goOn compares the stored time.
 			maps.DeleteFunc(want, func(at, _ string) bool { return strings.HasSuffix(at, "/created") && strings.Count(at, "/") == 3 })
 			s.move(want)
 		})
 	}
 }
 
-func recordFolder(s *site, saved string, kill bool) {
+func recordFolder(s *site, saved, version string, kill bool) {
 	t := s.t
-	old := harness.Run(t, harness.Reference, *record, "-c", s.config, "-a", "127.0.0.1", "-p", "-1")
-	old.Addr = old.Await(`Listening for client connections on (\S+)`)[1]
-	fill(t, old)
+	old := s.startProgram(*record)
+	old.Await(`Version: +` + version)
+	if fill(t, old); version >= "2.12" && !kill {
+		fillNewer(t, old)
+	}
 	text, err := json.Marshal(report(t, old))
 	must(t, err)
 	if kill {

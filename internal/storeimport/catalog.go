@@ -7,41 +7,18 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
-	"peregrine/jetstream/api"
-	"peregrine/jetstream/consumer"
+	"peregrine/internal/catalog"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
 
-// entryVersion is the first byte of an entry of the catalog. JSON of one of the following types follows.
 // Configurations are text here, so that members which this version does not know are kept.
-const entryVersion = 1
-
-type streamEntry struct {
-	Account string          `json:"account"`
-	Created time.Time       `json:"created"`
-	Config  json.RawMessage `json:"config"`
-}
-
-type consumerEntry struct {
-	Created time.Time       `json:"created"`
-	Config  json.RawMessage `json:"config"`
-	Start   consumer.Start  `json:"start"`
-	Source  *sourceEntry    `json:"source,omitempty"`
-}
-
-type sourceEntry struct {
-	Index    string `json:"index"`
-	Identity string `json:"identity,omitempty"`
-}
-
-func encodeEntry(entry any) ([]byte, error) {
-	text, err := json.Marshal(entry)
-	return append([]byte{entryVersion}, text...), err
-}
+type (
+	streamEntry   = catalog.Stream[json.RawMessage]
+	consumerEntry = catalog.Consumer[json.RawMessage]
+)
 
 // noLimits are the limits of a stream until its messages are verified.
 var noLimits = store.Limits{IgnoreTTL: true}
@@ -88,7 +65,7 @@ func (c *conversion) create(ctx context.Context, target vfs.FS) error {
 
 func createConsumers(s *engine.Shard, st *engine.StreamAsset, p *plan) error {
 	for _, plan := range p.consumers {
-		entry, err := encodeEntry(&plan.entry)
+		entry, err := catalog.Encode(&plan.entry)
 		if err != nil {
 			return err
 		}
@@ -168,7 +145,7 @@ func settle(s *engine.Shard, asset *engine.ConsumerAsset, plan *consumerPlan) er
 			asset.State.Settle(p.Stream)
 		}
 	}
-	start, err := startOf(msgs, plan)
+	start, err := catalog.StartOf(msgs, plan.config, plan.entry.Created, plan.state.Delivered, plan.unplaced)
 	if err != nil {
 		return err
 	}
@@ -178,49 +155,11 @@ func settle(s *engine.Shard, asset *engine.ConsumerAsset, plan *consumerPlan) er
 	}
 	if start != plan.entry.Start {
 		plan.entry.Start = start
-		entry, err := encodeEntry(&plan.entry)
+		entry, err := catalog.Encode(&plan.entry)
 		if err != nil {
 			return err
 		}
 		s.UpdateConsumer(asset, entry)
 	}
 	return asset.State.Commit()
-}
-
-// startOf returns the start of a consumer if its position alone does not tell what it delivers next. The
-// messages up to the consumer's creation stand for the stream as it was then.
-func startOf(msgs *store.Messages, plan *consumerPlan) (start consumer.Start, err error) {
-	config := plan.config
-	if config.DeliverPolicy != api.DeliverLastPerSubject && !plan.unplaced {
-		// A position beyond the end of the stream would otherwise count as damage.
-		if _, last := msgs.Bounds(); config.OptStartSeq > uint64(last)+1 && plan.state.Delivered.Delivery == 0 {
-			start.Next = store.Seq(config.OptStartSeq)
-		}
-		return start, nil
-	}
-	newer, err := msgs.SequenceFromTime(plan.entry.Created.UnixNano())
-	if err != nil {
-		return start, err
-	}
-	switch config.DeliverPolicy {
-	case api.DeliverLastPerSubject:
-		if bound := max(newer, 1) - 1; plan.state.Delivered.Stream < bound && msgs.Limits().MaxMsgsPerSubject != 1 {
-			start.Bound = bound
-		}
-	case api.DeliverNew:
-		start.Next = newer
-	case api.DeliverLast:
-		start.Next = newer
-		var m store.Message
-		if newer > 1 && msgs.LoadPrev(store.NewFilter(config.Filters()...), newer-1, &m) == nil {
-			start.Next = m.Seq
-		}
-	case api.DeliverByStartSequence:
-		start.Next = store.Seq(config.OptStartSeq)
-	case api.DeliverByStartTime:
-		if config.OptStartTime != nil {
-			start.Next, err = msgs.SequenceFromTime(config.OptStartTime.UnixNano())
-		}
-	}
-	return start, err
 }

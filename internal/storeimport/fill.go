@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"peregrine/codec"
+	"peregrine/internal/catalog"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
@@ -26,7 +27,7 @@ func (c *conversion) read(ctx context.Context, p *plan, verb string, visit func(
 			return nil
 		}
 		if len(m.Header) > 0 {
-			m.TTL = storedTTL(m.Header)
+			m.TTL = catalog.StoredTTL(m.Header)
 		}
 		return visit(m)
 	}
@@ -40,16 +41,6 @@ func (c *conversion) read(ctx context.Context, p *plan, verb string, visit func(
 const recordOverhead = 40
 
 func size(m *store.Message) int { return len(m.Subject) + len(m.Header) + len(m.Payload) }
-
-func storedTTL(header []byte) uint32 {
-	var h api.Headers
-	h.Parse(header)
-	ttl, _ := api.ParseTTL(h.Value(header, api.HeaderTTL))
-	if ttl == api.TTLNever {
-		return store.TTLNever
-	}
-	return uint32(min(ttl, store.TTLNever-1))
-}
 
 // rehearse reads all messages and only counts them.
 func (c *conversion) rehearse(ctx context.Context) error {

@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"peregrine/internal/catalog"
 	"peregrine/internal/natsstore"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -130,7 +131,7 @@ func (c *conversion) planStream(p *plan) bool {
 	case !utf8.ValidString(p.Account):
 		err = errors.New("the name of its account is not UTF-8")
 	default:
-		p.entry, err = encodeEntry(streamEntry{Account: p.Account, Created: p.Created, Config: text})
+		p.entry, err = catalog.Encode(streamEntry{Account: p.Account, Created: p.Created, Config: text})
 	}
 	if err != nil {
 		c.loss(p.Dir, "the configuration of the stream cannot be used: %v", err)
@@ -146,7 +147,7 @@ func (c *conversion) planStream(p *plan) bool {
 		at := store.Position{Delivery: store.DeliverySeq(s.At), Stream: store.Seq(s.Seq)}
 		none, _ := json.Marshal(api.ConsumerConfig{}) // cannot fail
 		p.consumers = append(p.consumers, &consumerPlan{
-			entry: consumerEntry{Config: none, Source: &sourceEntry{Index: s.Index, Identity: s.Identity}},
+			entry: consumerEntry{Config: none, Source: &catalog.Source{Index: s.Index, Identity: s.Identity}},
 			state: store.ConsumerChange{Delivered: at},
 		})
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/internal/catalog"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/internal/nanos"
@@ -39,7 +40,7 @@ func ArchiveConsumer(st *store.ConsumerState, last uint64) *backup.ConsumerState
 func (j *Journal) RestoreMessages(cfg *api.StreamConfig, msgs []store.Message, now int64) error {
 	for i := range msgs {
 		m := &msgs[i]
-		m.TTL = storedTTL(m.Header)
+		m.TTL = catalog.StoredTTL(m.Header)
 		if cfg.AllowMsgTTL && m.TTL != 0 && m.TTL != store.TTLNever && m.Time < now-int64(m.TTL)*int64(time.Second) {
 			continue
 		}
@@ -50,20 +51,13 @@ func (j *Journal) RestoreMessages(cfg *api.StreamConfig, msgs []store.Message, n
 	return nil
 }
 
-// storedTTL returns the time to live of a stored message in seconds.
-func storedTTL(header []byte) uint32 {
-	var h api.Headers
-	h.Parse(header)
-	ttl, _ := api.ParseTTL(h.Value(header, api.HeaderTTL))
-	if ttl == api.TTLNever {
-		return store.TTLNever
-	}
-	return uint32(min(ttl, store.TTLNever-1))
-}
-
 // RestoreConsumer stores a consumer of an archive.
 func (j *Journal) RestoreConsumer(c *backup.Consumer, created time.Time) error {
-	asset, err := j.DefineConsumer(&ConsumerEntry{Created: created, Config: *c.Config})
+	return j.restoreConsumer(c, &ConsumerEntry{Created: created, Config: *c.Config})
+}
+
+func (j *Journal) restoreConsumer(c *backup.Consumer, entry *ConsumerEntry) error {
+	asset, err := j.DefineConsumer(entry)
 	if err != nil || c.State == nil {
 		return err
 	}

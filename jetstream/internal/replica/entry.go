@@ -4,46 +4,25 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"time"
 
+	"peregrine/internal/catalog"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
 )
 
 // EntryVersion is the first byte of an entry.
-const EntryVersion = 1
+const EntryVersion = catalog.Version
 
 // StreamEntry is the entry of a stream.
-type StreamEntry struct {
-	Account string           `json:"account"`
-	Created time.Time        `json:"created"`
-	Config  api.StreamConfig `json:"config"`
-	// Restoring marks a stream that is being restored from an archive. An incomplete
-	// stream is useless, so the next start deletes it.
-	Restoring bool `json:"restoring,omitempty"`
-
-	// ID and Revision are those of the stream's assignment in a cluster, and 0 otherwise. The entry of
-	// a group has the revision 0 until a leader has written the configuration.
-	ID       uint64 `json:"id,omitempty"`
-	Revision uint64 `json:"revision,omitempty"`
-}
+type StreamEntry catalog.Stream[api.StreamConfig]
 
 // ConsumerEntry is the entry of a consumer, or of the position of a source.
-type ConsumerEntry struct {
-	Created time.Time          `json:"created"`
-	Config  api.ConsumerConfig `json:"config"`
-	Start   consumer.Start     `json:"start"`
-	Source  *SourceEntry       `json:"source,omitempty"` // nil for a consumer
-}
+type ConsumerEntry catalog.Consumer[api.ConsumerConfig]
 
 // SourceEntry identifies the source whose position a consumer of the engine stores.
-type SourceEntry struct {
-	Index    string `json:"index"` // see origin.IndexName
-	Identity string `json:"identity,omitempty"`
-}
+type SourceEntry = catalog.Source
 
 // Options returns the engine's options for the stream.
 func (e *StreamEntry) Options(keys []store.Key) engine.StreamOptions {
@@ -66,11 +45,11 @@ func (e *StreamEntry) Options(keys []store.Key) engine.StreamOptions {
 func (e *StreamEntry) Encode() []byte { return encode(e) }
 
 func encode(entry any) []byte {
-	b, err := json.Marshal(entry)
+	b, err := catalog.Encode(entry)
 	if err != nil {
 		panic("replica: a configuration is no JSON: " + err.Error())
 	}
-	return append([]byte{EntryVersion}, b...)
+	return b
 }
 
 // ReadStream decodes the entry of a stream. unsupported is the reason why this version cannot serve

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"io"
 
+	"peregrine/internal/feed"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/store"
+	"peregrine/jetstream/store/seqset"
 )
 
 // Target is the stream that a restore fills. Any goroutine may call its methods, and done runs on
@@ -20,6 +22,9 @@ type Target interface {
 	Create(done func(error))
 	AddMessages(msgs []store.Message, done func(error))
 	AddConsumers(list []*backup.Consumer, done func(error))
+	// RemoveMessages and EndFeed are for feeds. EndFeed takes the place of AddConsumers.
+	RemoveMessages(set *seqset.Set, done func(error))
+	EndFeed(end *feed.End, consumers []*feed.Consumer, done func(error))
 	// Complete starts the stream like a stream from an earlier run.
 	Complete(archive *backup.Reader, done func(error))
 	// Drop deletes all that was stored.
@@ -88,7 +93,9 @@ func (r *Restore) Start(refusal error) {
 		}
 		if err != nil { // the first error is the one to report
 			_ = r.await(r.target.Drop)
-			_, _ = io.CopyN(io.Discard, r.upload, DiscardedMax)
+			if !r.upload.isFeed() {
+				_, _ = io.CopyN(io.Discard, r.upload, DiscardedMax)
+			}
 		}
 		r.admission.Finish(Result{Err: err, Bytes: r.upload.total, Reply: r.upload.close()})
 	})
@@ -103,6 +110,9 @@ func (r *Restore) Abandon() {
 func (r *Restore) run() error {
 	if err := r.await(r.target.Create); err != nil {
 		return err
+	}
+	if r.upload.isFeed() {
+		return r.runFeed()
 	}
 	archive, err := backup.NewReader(r.upload)
 	if err != nil {

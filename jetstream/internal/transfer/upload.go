@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/feed"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/port"
 )
@@ -26,6 +27,7 @@ type upload struct {
 	rest  []byte // unread part of the present chunk
 	reply []byte // reply subject of the present chunk
 	err   error  // result of every later Read
+	feed  bool   // the first chunk was feed.Hello
 
 	mu     sync.Mutex // guards all fields below
 	chunks []chunk
@@ -42,9 +44,10 @@ const (
 )
 
 var (
-	errStalled   = errors.New("no data for 5 seconds")
-	errNoReply   = errors.New("chunks need a reply subject")
-	errAbandoned = errors.New("another restore has begun")
+	errStalled     = errors.New("no data for 5 seconds")
+	errFeedStalled = errors.New("no data for " + feed.Patience.String())
+	errNoReply     = errors.New("chunks need a reply subject")
+	errAbandoned   = errors.New("another restore has begun")
 )
 
 // Take implements port.Receiver.
@@ -70,7 +73,11 @@ func (u *upload) Read(p []byte) (int, error) {
 			return 0, u.err
 		}
 		if u.reply != nil {
-			u.env.Send(u.call.Loop, &port.Outgoing{Place: u.call.Account.Place, To: u.reply})
+			answer := &port.Outgoing{Place: u.call.Account.Place, To: u.reply}
+			if u.feed {
+				answer.Payload = []byte(feed.Accepted)
+			}
+			u.env.Send(u.call.Loop, answer)
 		}
 		c, err := u.next()
 		switch {
@@ -82,6 +89,7 @@ func (u *upload) Read(p []byte) (int, error) {
 			u.err = io.EOF
 		}
 		u.reply, u.rest = c.reply, c.data
+		u.feed = u.feed || u.total == 0 && string(c.data) == feed.Hello
 		u.total += int64(len(c.data))
 	}
 	n := copy(p, u.rest)
@@ -89,10 +97,22 @@ func (u *upload) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+// isFeed waits for the first chunk, and reports whether the client sends a feed instead of an archive.
+func (u *upload) isFeed() bool {
+	if u.total == 0 {
+		_, _ = u.Read(nil) // the next Read returns the error again
+	}
+	return u.feed
+}
+
 // next waits for a chunk.
 func (u *upload) next() (chunk, error) {
 	var stalled atomic.Bool
-	stop := u.env.After(uploadStall, func() {
+	patience, gone := uploadStall, errStalled
+	if u.feed {
+		patience, gone = feed.Patience, errFeedStalled
+	}
+	stop := u.env.After(patience, func() {
 		stalled.Store(true)
 		u.job.wake()
 	})
@@ -105,7 +125,7 @@ func (u *upload) next() (chunk, error) {
 			return c, nil
 		}
 		if stalled.Load() {
-			return chunk{}, errStalled
+			return chunk{}, gone
 		}
 		if err := u.job.sleep(); err != nil {
 			return chunk{}, err

@@ -1,0 +1,46 @@
+package catalog
+
+import (
+	"encoding/json"
+	"time"
+
+	"peregrine/jetstream/consumer"
+)
+
+// Version is the first byte of an entry.
+const Version = 1
+
+// Stream is the entry of a stream.
+type Stream[Config any] struct {
+	Account string    `json:"account"`
+	Created time.Time `json:"created"`
+	Config  Config    `json:"config"`
+	// Restoring marks a stream that is being restored from an archive. An incomplete
+	// stream is useless, so the next start deletes it.
+	Restoring bool `json:"restoring,omitempty"`
+
+	// ID and Revision are those of the stream's assignment in a cluster, and 0 otherwise. The entry of
+	// a group has the revision 0 until a leader has written the configuration.
+	ID       uint64 `json:"id,omitempty"`
+	Revision uint64 `json:"revision,omitempty"`
+}
+
+// Consumer is the entry of a consumer, or of the position of a source.
+type Consumer[Config any] struct {
+	Created time.Time      `json:"created"`
+	Config  Config         `json:"config"`
+	Start   consumer.Start `json:"start"`
+	Source  *Source        `json:"source,omitempty"` // nil for a consumer
+}
+
+// Source identifies the source whose position a consumer of the engine stores.
+type Source struct {
+	Index    string `json:"index"` // see origin.IndexName
+	Identity string `json:"identity,omitempty"`
+}
+
+// Encode returns the bytes of an entry.
+func Encode(entry any) ([]byte, error) {
+	text, err := json.Marshal(entry)
+	return append([]byte{Version}, text...), err
+}

@@ -1,0 +1,176 @@
+package feed
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"time"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/backup"
+	"peregrine/jetstream/store"
+	"peregrine/jetstream/store/seqset"
+)
+
+const (
+	// Hello is the first chunk of a feed.
+	Hello = "peregrine feed 1\n"
+	// Accepted is the answer to each chunk.
+	Accepted = "fed"
+	// Patience is the time without a chunk after which a server gives a feed up.
+	Patience = 30 * time.Second
+
+	recordMax = 128 << 20 // bytes
+)
+
+// ErrInvalid means that the bytes are not a feed, or that the feed is incomplete.
+var ErrInvalid = errors.New("invalid feed")
+
+// Kind is the kind of a record.
+type Kind byte
+
+// These are the kinds of records.
+const (
+	KindMessage  Kind = 'M'
+	KindRemoval  Kind = 'R'
+	KindIdle     Kind = 'I'
+	KindConsumer Kind = 'C'
+	KindEnd      Kind = 'E'
+)
+
+// Consumer is a consumer with its position.
+type Consumer struct {
+	backup.Consumer
+	Created time.Time `json:"created"`
+}
+
+// End completes a stream.
+type End struct {
+	Created time.Time       `json:"created"`
+	State   api.StreamState `json:"state"`
+	// Sources has the last copied sequence of each source whose position is known, by origin.IndexName.
+	Sources map[string]uint64 `json:"sources,omitempty"`
+}
+
+// AppendMessage appends the record of a message.
+func AppendMessage(dst []byte, m *api.StoredMsg) []byte {
+	var room [4 * binary.MaxVarintLen64]byte
+	head := binary.AppendVarint(binary.AppendUvarint(room[:0], m.Sequence), m.Time.UnixNano())
+	head = binary.AppendUvarint(binary.AppendUvarint(head, uint64(len(m.Subject))), uint64(len(m.Header)))
+	dst = appendHead(dst, KindMessage, len(head)+len(m.Subject)+len(m.Header)+len(m.Data))
+	return append(append(append(append(dst, head...), m.Subject...), m.Header...), m.Data...)
+}
+
+// AppendRemoval appends a record that removes earlier messages.
+func AppendRemoval(dst []byte, set *seqset.Set) []byte {
+	body := set.Append(nil)
+	return append(appendHead(dst, KindRemoval, len(body)), body...)
+}
+
+// AppendIdle appends a record without content.
+func AppendIdle(dst []byte) []byte { return appendHead(dst, KindIdle, 0) }
+
+// AppendJSON appends a record of KindConsumer or KindEnd.
+func AppendJSON(dst []byte, kind Kind, value any) ([]byte, error) {
+	body, err := json.Marshal(value)
+	return append(appendHead(dst, kind, len(body)), body...), err
+}
+
+func appendHead(dst []byte, kind Kind, size int) []byte {
+	return binary.AppendUvarint(append(dst, byte(kind)), uint64(size))
+}
+
+// A Reader reads a feed. Next sets the field that belongs to the kind of the record.
+type Reader struct {
+	Message  store.Message // its bytes are borrowed until the next record
+	Removal  seqset.Set
+	Consumer *Consumer
+	End      End
+
+	in   *bufio.Reader
+	body bytes.Buffer
+}
+
+// NewReader reads Hello. Errors: ErrInvalid.
+func NewReader(in io.Reader) (*Reader, error) {
+	var hello [len(Hello)]byte
+	if _, err := io.ReadFull(in, hello[:]); err != nil || string(hello[:]) != Hello {
+		return nil, invalid("it has another beginning")
+	}
+	return &Reader{in: bufio.NewReader(in)}, nil
+}
+
+func invalid(why string) error { return fmt.Errorf("%w: %s", ErrInvalid, why) }
+
+// Next reads one record. Errors: ErrInvalid, and those of the input.
+func (r *Reader) Next() (Kind, error) {
+	kind, err := r.read()
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return 0, invalid("the client has given it up")
+	}
+	if err == nil && !r.parse(kind, r.body.Bytes()) {
+		err = invalid(fmt.Sprintf("record %q after message %d", kind, r.Message.Seq))
+	}
+	return kind, err
+}
+
+func (r *Reader) read() (Kind, error) {
+	if r.body.Reset(); r.body.Cap() > 64<<10 { // a feed may rest for a long time
+		r.body = bytes.Buffer{}
+	}
+	kind, err := r.in.ReadByte()
+	if err != nil {
+		return 0, err
+	}
+	size, err := binary.ReadUvarint(r.in)
+	if err != nil {
+		return 0, err
+	}
+	if size > recordMax {
+		return 0, invalid("a record is too large")
+	}
+	_, err = io.CopyN(&r.body, r.in, int64(size))
+	return Kind(kind), err
+}
+
+func (r *Reader) parse(kind Kind, body []byte) bool {
+	switch kind {
+	case KindMessage:
+		return r.parseMessage(body)
+	case KindRemoval:
+		var err error
+		r.Removal, body, err = seqset.Decode(body)
+		return err == nil && len(body) == 0
+	case KindConsumer:
+		r.Consumer = new(Consumer)
+		return json.Unmarshal(body, r.Consumer) == nil && r.Consumer.Config != nil && r.Consumer.State != nil
+	case KindEnd:
+		state := &r.End.State
+		return json.Unmarshal(body, &r.End) == nil && !r.End.Created.IsZero() && state.LastSeq >= uint64(r.Message.Seq) && state.LastSeq <= math.MaxInt64
+	}
+	return kind == KindIdle && len(body) == 0
+}
+
+func (r *Reader) parseMessage(body []byte) bool {
+	var numbers [4]uint64
+	for i := range numbers {
+		n := 0
+		if numbers[i], n = binary.Uvarint(body); n <= 0 {
+			return false
+		}
+		body = body[n:]
+	}
+	seq, at, subject, header := numbers[0], int64(numbers[1]>>1)^-int64(numbers[1]&1), numbers[2], numbers[3]
+	if seq <= uint64(r.Message.Seq) || seq > math.MaxInt64 || subject == 0 || subject > store.SubjectBytesMax ||
+		header > store.HeaderBytesMax || subject+header > uint64(len(body)) {
+		return false
+	}
+	end := subject + header
+	r.Message = store.Message{Seq: store.Seq(seq), Time: at, Subject: body[:subject:subject], Header: body[subject:end:end], Payload: body[end:]}
+	return true
+}

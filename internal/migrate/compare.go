@@ -1,0 +1,170 @@
+package migrate
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+
+	"peregrine/jetstream/api"
+)
+
+// findings are the result of a comparison. Remarks are differences that lose nothing.
+type findings struct{ differences, remarks []string }
+
+// same adds a line to a list unless both sides have the same value.
+func same[T comparable](list *[]string, what string, source, target T) {
+	if source != target {
+		*list = append(*list, fmt.Sprintf("%s: %v on the source, %v on the target", what, source, target))
+	}
+}
+
+// compareInfo compares everything but the messages. It compares the consumers if the source has listed them.
+func (c *streamCopy) compareInfo(source, target *stream) (f findings) {
+	same(&f.differences, "time of creation", source.Created.UTC(), target.Created.UTC())
+	wanted := c.targetConfig(source)
+	if wanted.MaxMsgsPerSubject == 0 { // old versions report what the client has sent
+		wanted.MaxMsgsPerSubject = target.Config.MaxMsgsPerSubject
+	}
+	if !wanted.Equal(&target.Config) {
+		f.differences = append(f.differences, "the configuration differs")
+	}
+	a, b := &source.State, &target.State
+	same(&f.differences, "last sequence", a.LastSeq, b.LastSeq)
+	counts := &f.differences
+	if source.expires() { // each side by its own clock
+		counts = &f.remarks
+	}
+	same(counts, "messages", a.Msgs, b.Msgs)
+	if a.Msgs == b.Msgs && a.Msgs > 0 {
+		same(counts, "first sequence", a.FirstSeq, b.FirstSeq)
+		same(counts, "bytes", a.Bytes, b.Bytes)
+		same(counts, "subjects", a.NumSubjects, b.NumSubjects)
+	}
+	if !source.listed {
+		return f
+	}
+	for _, consumer := range source.consumers {
+		c.compareConsumer(&f, consumer, target.consumer(consumer.Name))
+	}
+	for _, consumer := range target.consumers {
+		if source.consumer(consumer.Name) == nil && consumer.Config.Durable != "" {
+			f.differences = append(f.differences, fmt.Sprintf("only the target has the consumer %q", consumer.Name))
+		}
+	}
+	return f
+}
+
+func (c *streamCopy) compareConsumer(f *findings, source, target *api.ConsumerInfo) {
+	title := fmt.Sprintf("consumer %q", source.Name)
+	if target == nil {
+		list := &f.differences
+		if source.Config.Durable == "" { // it ends without a client
+			list = &f.remarks
+		}
+		*list = append(*list, "only the source has the "+title)
+		return
+	}
+	same(&f.differences, title+", time of creation", source.Created.UTC(), target.Created.UTC())
+	if !c.consumerConfig(source).Equal(target.Config) {
+		f.differences = append(f.differences, title+": the configuration differs")
+	}
+	same(&f.differences, title+", deliveries", source.Delivered.Consumer, target.Delivered.Consumer)
+	if target.NumAckPending > source.NumAckPending {
+		same(&f.differences, title+", unacknowledged messages", source.NumAckPending, target.NumAckPending)
+		return
+	}
+	// The counts of nats-server can be wrong. A consumer that goes on at its ack floor has more to deliver.
+	same(&f.remarks, title+", unacknowledged and new messages", uint64(source.NumAckPending)+source.NumPending, uint64(target.NumAckPending)+target.NumPending)
+}
+
+// These are the sizes of the comparison of messages: a stream is read in spans, and a sample has some of them.
+const (
+	sampleAll   = 1024 // messages up to which all are compared
+	sampleSpans = 32
+	sampleSpan  = 32   // sequences
+	wholeSpan   = 8192 // messages
+)
+
+// compare reads both sides again.
+func (c *streamCopy) compare() (Result, error) {
+	r := Result{Name: c.name, Copied: c.copied}
+	source, err := c.from.stream(c.name)
+	if err != nil {
+		return r, err
+	}
+	target, err := c.to.stream(c.name)
+	if err != nil {
+		return r, err
+	}
+	r.State, r.Consumers = target.State, len(target.consumers)
+	f := c.compareInfo(source, target)
+	if len(f.differences) == 0 {
+		err = c.compareMessages(source, &r, &f)
+	}
+	for _, remark := range f.remarks {
+		c.note("%s: %s", c.name, remark)
+	}
+	r.Differences = f.differences
+	return r, err
+}
+
+func (c *streamCopy) compareMessages(source *stream, r *Result, f *findings) error {
+	first, last := max(source.State.FirstSeq, 1), source.State.LastSeq
+	whole := c.CompareAll || source.State.Msgs <= sampleAll
+	for i := uint64(1); first <= last && len(f.differences) == 0; i++ {
+		end := last
+		if !whole {
+			end = min(first+sampleSpan-1, last)
+		}
+		end, err := c.compareSpan(source, first, end, r, f)
+		if err != nil {
+			return err
+		}
+		if first = end + 1; !whole && i < sampleSpans {
+			first = max(first, last-sampleSpan+1-(last-sampleSpan+1-source.State.FirstSeq)/(sampleSpans-1)*(sampleSpans-1-i))
+		}
+	}
+	return nil
+}
+
+var errEnough = errors.New("the span is complete")
+
+// compareSpan compares up to wholeSpan messages from first to last, and returns the last sequence that it has covered.
+func (c *streamCopy) compareSpan(source *stream, first, last uint64, r *Result, f *findings) (uint64, error) {
+	sums := map[uint64][]byte{}
+	err := c.from.read(c.name, first, last, func(m *api.StoredMsg) error {
+		if sums[m.Sequence] = sum(m); len(sums) < wholeSpan {
+			return nil
+		}
+		last = m.Sequence
+		return errEnough
+	})
+	if err != nil && !errors.Is(err, errEnough) {
+		return 0, err
+	}
+	wrong := 0
+	err = c.to.read(c.name, first, last, func(m *api.StoredMsg) error {
+		if want, both := sums[m.Sequence]; both && !bytes.Equal(want, sum(m)) || !both && !source.expires() {
+			wrong++
+		}
+		r.Compared++
+		delete(sums, m.Sequence)
+		return nil
+	})
+	if !source.expires() {
+		wrong += len(sums)
+	}
+	if wrong > 0 && err == nil {
+		f.differences = append(f.differences, fmt.Sprintf("%d of the messages from %d to %d differ", wrong, first, last))
+	}
+	return last, err
+}
+
+func sum(m *api.StoredMsg) []byte {
+	h := sha256.New()
+	fmt.Fprintf(h, "%d %d %d %s", m.Time.UnixNano(), len(m.Header), len(m.Subject), m.Subject)
+	h.Write(m.Header)
+	h.Write(m.Data)
+	return h.Sum(nil)
+}

@@ -1,0 +1,31 @@
+// Package migrate copies the streams and consumers of one account from a running server to a running Peregrine. It is a
+// client of both.
+//
+// # Words
+//
+//	source    the server or cluster that has the streams; it may be nats-server or Peregrine
+//	target    the Peregrine that gets them
+//	round     one look at all streams of the source, after which the copies are brought up to date
+//	pause     no stream and no consumer of the source has changed for Options.Quiet
+//
+// # Steps
+//
+//	follow    in rounds: copy new messages, remove deleted ones           migrate.go, copy.go, read.go
+//	complete  at the pause: add the consumers; the target serves the copy   copy.go, consumers.go
+//	compare   read both sides again                                         compare.go
+//
+// A copy is a restore that stays open (package feed). So the target serves a stream only when the stream is complete,
+// and drops an incomplete one by itself.
+//
+// # Ownership
+//
+// One goroutine at a time works on a copy. Each open feed has a further goroutine, which keeps the feed alive.
+//
+// # Invariants
+//
+//	I1 The source gets only requests that read. It gets no consumer, because a consumer would take the messages of a
+//	   work queue, and keep those of a stream with interest retention.
+//	I2 A stream of the target is deleted only if the target is not the source, and the stream is an unused copy or
+//	   Options.Replace is set.
+//	I3 A copy is completed only if it has as many messages as the source.
+package migrate

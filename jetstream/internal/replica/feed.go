@@ -1,0 +1,44 @@
+package replica
+
+import (
+	"peregrine/internal/catalog"
+	"peregrine/internal/feed"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/nanos"
+	"peregrine/jetstream/origin"
+	"peregrine/jetstream/store"
+)
+
+// EndFeed stores the last sequence and the consumers of a feed, and the positions of its sources.
+func (j *Journal) EndFeed(cfg *api.StreamConfig, end *feed.End, consumers []*feed.Consumer) error {
+	if _, last := j.Messages().Bounds(); uint64(last) < end.State.LastSeq && end.State.LastTime.Unix() > 0 { // also an empty stream has a last time
+		if err := j.Messages().Skip(store.Seq(end.State.LastSeq), nanos.Of(end.State.LastTime)); err != nil {
+			return err
+		}
+	}
+	for _, c := range consumers {
+		delivered := store.Position{Delivery: store.DeliverySeq(c.State.Delivered.Consumer), Stream: store.Seq(c.State.Delivered.Stream)}
+		start, err := catalog.StartOf(j.Messages(), c.Config, c.Created, delivered, false)
+		if err == nil {
+			err = j.restoreConsumer(&c.Consumer, &ConsumerEntry{Created: c.Created.UTC(), Config: *c.Config, Start: start})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, source := range cfg.Sources {
+		index := origin.IndexName(source)
+		if end.Sources[index] == 0 {
+			continue // the headers of the messages tell the position
+		}
+		position, err := j.DefineConsumer(&ConsumerEntry{Source: &SourceEntry{Index: index}})
+		if err != nil {
+			return err
+		}
+		position.State.Stand(store.Position{Delivery: store.DeliverySeq(end.State.LastSeq), Stream: store.Seq(end.Sources[index])}, store.Position{})
+		if err := position.State.Commit(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
