@@ -105,5 +105,8 @@ func (r *Replica) Current() bool {
 	return r.role == Follower && r.leader != 0 && r.commit > 0 && r.window.applied >= max(r.commit, r.goal) && !r.Ahead() && !r.reloading && !r.installing
 }
 
+// Horizon returns the newest entry that the replica has stored or has heard of, committed or not.
+func (r *Replica) Horizon() Index { return max(r.window.last(), r.goal) }
+
 // Machine returns the machine of the replica's Spec.
 func (r *Replica) Machine() Machine { return r.machine }

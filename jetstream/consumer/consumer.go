@@ -20,6 +20,8 @@ type Options struct {
 	// Fresh means that the consumer was just created. Otherwise it continues from
 	// State.
 	Fresh bool
+	// LastDelivery and LastAck are the results of Activity before a restart, or 0.
+	LastDelivery, LastAck int64
 }
 
 // A Consumer is one consumer of a stream.
@@ -121,13 +123,16 @@ func (c *Consumer) Cool() bool {
 // LastUsed is the time of the last request, delivery or acknowledgement.
 func (c *Consumer) LastUsed() int64 { return c.used }
 
+// Activity returns the times of the last delivery and of the last acknowledgement. 0 means never.
+func (c *Consumer) Activity() (delivery, ack int64) { return c.lastActive, c.lastAck }
+
 // spentTime marks a pending message that has reached MaxDeliver.
 const spentTime = math.MaxInt64
 
 // New returns a consumer. now is the present time.
 func New(o Options, now int64) *Consumer {
 	c := &Consumer{name: o.Name, cfg: o.Config, start: o.Start, msgs: o.Messages, state: o.State, port: o.Port, used: now,
-		ledger: &noLedger, special: &noSpecial}
+		lastActive: o.LastDelivery, lastAck: o.LastAck, ledger: &noLedger, special: &noSpecial}
 	c.specialize()
 	if c.cfg.Push() {
 		c.push.init(c.cfg, now)

@@ -44,8 +44,9 @@ type ConsumerAsset struct {
 	// checkpoints.
 	State *store.ConsumerState
 
-	stream *StreamAsset
-	key    uint64 // names the consumer within its group; 0 without a group
+	stream   *StreamAsset
+	key      uint64    // names the consumer within its group; 0 without a group
+	activity *[2]int64 // see Group.KeepActivity; nil: none
 }
 
 // asset is the common part of streams and consumers. They write log records, and

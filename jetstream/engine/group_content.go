@@ -163,6 +163,36 @@ func (g *Group) updateStream() {
 	g.content.capture(0, recordMeta, nil, g.stream.meta)
 }
 
+// KeepActivity stores the times of a consumer's last delivery and last acknowledgement on all replicas. Only the leader
+// may call it.
+func (g *Group) KeepActivity(x *ConsumerAsset, delivery, ack int64) {
+	if d, a := g.Activity(x); (d != delivery || a != ack) && !x.removed {
+		r := &x.shard.groups
+		x.setActivity(delivery, ack)
+		r.scratch = x.appendActivity(r.scratch[:0])
+		g.content.capture(x.key, recordActivity, nil, r.scratch)
+	}
+}
+
+// Activity returns the times of KeepActivity, or zeros.
+func (g *Group) Activity(x *ConsumerAsset) (delivery, ack int64) {
+	if x.activity == nil {
+		return 0, 0
+	}
+	return x.activity[0], x.activity[1]
+}
+
+func (c *ConsumerAsset) setActivity(delivery, ack int64) {
+	if c.activity == nil {
+		c.activity = new([2]int64)
+	}
+	*c.activity = [2]int64{delivery, ack}
+}
+
+func (c *ConsumerAsset) appendActivity(dst []byte) []byte {
+	return appendNumbers(dst, uint64(c.activity[0]), uint64(c.activity[1]))
+}
+
 // SetValue stores a small value on all replicas, for state that belongs to no message and to no
 // consumer. nil deletes the value. value is borrowed. Only the leader may call SetValue.
 func (g *Group) SetValue(name string, value []byte) {
@@ -270,6 +300,12 @@ func (c *groupContent) replayConsumer(key uint64, kind uint8, data []byte) error
 		x.shard.saveConsumer(x)
 	case kind == recordDelete:
 		c.removeConsumer(i)
+	case kind == recordActivity:
+		f := fields{rest: data}
+		if c.consumers[i].setActivity(int64(f.number()), int64(f.number())); !f.done() {
+			return errEntry
+		}
+		return nil
 	default:
 		return c.consumers[i].State.Replay(kind, data)
 	}
@@ -329,7 +365,7 @@ func (c *groupContent) freeze() *frozenContent {
 	f := &frozenContent{meta: c.meta, erasures: c.erasures, keys: make([]uint64, len(c.consumers)), metas: make([][]byte, len(c.consumers))}
 	size := 0
 	for _, x := range c.consumers {
-		size += 24 + 20*x.State.NumPending() // about the size of its record
+		size += 48 + 20*x.State.NumPending() // about the size of its records
 	}
 	f.rest = make([]byte, 0, size+128)
 	var state []byte
@@ -337,6 +373,10 @@ func (c *groupContent) freeze() *frozenContent {
 		var kind uint8
 		kind, state = x.State.AppendRecord(state[:0])
 		f.keys[i], f.metas[i], f.rest = x.key, x.meta, appendRecord(f.rest, x.key, kind, nil, state)
+		if x.activity != nil {
+			state = x.appendActivity(state[:0])
+			f.rest = appendRecord(f.rest, x.key, recordActivity, nil, state)
+		}
 	}
 	f.rest = appendRecord(f.rest, 0, recordNextKey, appendNumbers(nil, c.nextKey, c.erasures), nil)
 	for _, name := range slices.Sorted(maps.Keys(c.values)) {
@@ -346,7 +386,7 @@ func (c *groupContent) freeze() *frozenContent {
 		f.rest = appendRecord(f.rest, 0, recordRun, appendNumbers(nil, uint64(r.index), uint64(r.term)), r.series)
 	}
 	var from store.Seq
-	from, f.chunks = c.ids.newest()
+	from, f.chunks = c.ids.newest(c.ids.worthSaving(c.messages))
 	f.rest = appendRecord(f.rest, 0, recordIDsFrom, appendNumbers(nil, uint64(from)), nil)
 	f.rest = endEntry(f.rest, c.messages)
 	return f

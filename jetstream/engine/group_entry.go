@@ -32,16 +32,17 @@ const (
 )
 
 const (
-	recordMeta    = 96 + iota // the meta of the stream; with a key, that of a new or changed consumer
-	recordDelete              // of a consumer; no data
-	recordFigures             // first and last sequence, messages and bytes after the series
-	recordValue               // length of the name | name | 1 and the value, or nothing for a deletion
-	recordTold                // see Group.Tell
-	recordID                  // see keptIDs
-	recordIDsFrom             // a sequence; ids of earlier messages are not kept
-	recordIDChunk             // only in checkpoints, like the next two
-	recordNextKey             // the key of the next consumer | the number of erasures so far
-	recordRun                 // index | term | the beginning of a series
+	recordMeta     = 96 + iota // the meta of the stream; with a key, that of a new or changed consumer
+	recordDelete               // of a consumer; no data
+	recordFigures              // first and last sequence, messages and bytes after the series
+	recordValue                // length of the name | name | 1 and the value, or nothing for a deletion
+	recordTold                 // see Group.Tell
+	recordID                   // see keptIDs
+	recordIDsFrom              // a sequence; ids of earlier messages are not kept
+	recordIDChunk              // only in checkpoints, like the next two
+	recordNextKey              // the key of the next consumer | the number of erasures so far
+	recordRun                  // index | term | the beginning of a series
+	recordActivity             // of a consumer: the time of its last delivery | that of its last acknowledgement
 )
 
 // errEntry is the error for an entry or a checkpoint that does not have its format.

@@ -28,6 +28,8 @@ const (
 	idChunkBytes = 64 << 10
 	// idsSaved bounds the ids in a checkpoint. A new leader reads older ones from their messages.
 	idsSaved = 4 << 20
+	// idsSavedMost is the bound if some of these messages are gone, as in a work queue.
+	idsSavedMost = 32 << 20
 )
 
 // KeepID stores the id of a message on all replicas, at least until the given time. id is borrowed.
@@ -108,10 +110,23 @@ func (k *keptIDs) expire(now int64) {
 	}
 }
 
-// newest returns the chunks for a checkpoint, and the sequence from which on they are complete.
-func (k *keptIDs) newest() (from store.Seq, chunks []idChunk) {
+// worthSaving returns the size of the ids for a checkpoint.
+func (k *keptIDs) worthSaving(m *store.Messages) int {
+	if len(k.chunks) == 0 {
+		return 0
+	}
+	oldest, _, _ := (&fields{rest: k.chunks[0].ids}).id()
+	first, last := m.Bounds()
+	if held, _ := m.Held(); first > oldest || held < uint64(last-first+1) {
+		return idsSavedMost
+	}
+	return idsSaved
+}
+
+// newest returns the newest chunks, of about that size, and the sequence from which on they are complete.
+func (k *keptIDs) newest(most int) (from store.Seq, chunks []idChunk) {
 	n := len(k.chunks)
-	for size := 0; n > 0 && size < idsSaved; n-- {
+	for size := 0; n > 0 && size < most; n-- {
 		size += len(k.chunks[n-1].ids)
 	}
 	if from = k.from; n > 0 {

@@ -161,8 +161,9 @@ func (p *opening) claimGroups() {
 			p.report.Consumers += len(g.content.consumers)
 			if err := g.content.err; err != nil {
 				st.noting = false
-				g.close(err)
-				p.e.options.Logf("engine: replica %v of group %d is not started: %v", g.spec.Replica, g.spec.Group, err)
+				if g.close(err); !g.options.Memory { // each restart loses memory
+					p.e.options.Logf("engine: replica %v of group %d is not started: %v", g.spec.Replica, g.spec.Group, err)
+				}
 			}
 		}
 	}

@@ -256,7 +256,7 @@ func TestCheckpointBoundsMessageIDs(t *testing.T) {
 	for seq := range store.Seq(3 * idsSaved / len(id)) {
 		k.replay(recordID, &fields{rest: append(appendNumbers(nil, 100, uint64(seq+1), 1, uint64(len(id))), id...)})
 	}
-	from, chunks := k.newest()
+	from, chunks := k.newest(idsSaved)
 	first, _, _ := (&fields{rest: chunks[0].ids}).id()
 	if size := len(chunks) * idChunkBytes; size < idsSaved || size > idsSaved+2*idChunkBytes || from != first {
 		t.Fatalf("%d bytes from %d; the first id is that of %d", size, from, first)

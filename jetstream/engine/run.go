@@ -35,7 +35,13 @@ type ask struct {
 }
 
 // Ring makes the shard run a step. Any goroutine may call it.
-func (s *Shard) Ring() { s.bell.ring() }
+func (s *Shard) Ring() {
+	s.rung.Store(true)
+	s.bell.ring()
+}
+
+// Rung reports whether Ring was called since the last step began. Any goroutine may call it.
+func (s *Shard) Rung() bool { return s.rung.Load() }
 
 // RingForLog is like Ring for a little work that has no effect before the log has committed
 // it. While the disk writes a batch of this shard alone, the shard sleeps on: the end of that

@@ -45,6 +45,7 @@ type Shard struct {
 	index  int
 	app    App
 	bell   bell
+	rung   atomic.Bool
 	inbox  inbox
 	step   sync.Mutex // held during each step, and by Hold
 
@@ -214,6 +215,7 @@ func (s *Shard) Step(now int64) (more bool) {
 	if s.wakeAt <= now {
 		s.wakeAt = 0
 	}
+	s.rung.Store(false)
 	s.collect()
 	s.confirm()
 	if !s.closing && s.engine.closing.Load() {

@@ -97,7 +97,8 @@ type fastBatch struct {
 	last     uint64 // sequence of the last message within the batch
 	seq      uint64 // stream sequence of the last stored message
 	deadline int64
-	unsaved  bool // in batches.unsaved
+	unsaved  bool   // in batches.unsaved
+	reply    []byte // of the last message; only for a stream with other replicas
 }
 
 // publishFast handles a message of fast ingest. It returns the last answer of a batch;
@@ -119,7 +120,9 @@ func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, A
 	}
 	b.deadline = nanos.Add(now, s.options.Batches.Timeout)
 	s.batches.expect(b.deadline)
-	s.noteFast(b)
+	if s.noteFast(b); s.options.IDs != nil {
+		b.reply = append(b.reply[:0], m.Reply...)
+	}
 	msg := *m
 	if s.header.Has(api.HeaderRequiredAPILevel) {
 		if api.LevelTooHigh(s.header.Value(m.Header, api.HeaderRequiredAPILevel)) {

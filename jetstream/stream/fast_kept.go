@@ -1,7 +1,10 @@
 package stream
 
 import (
+	"bytes"
 	"encoding/binary"
+	"maps"
+	"slices"
 	"strings"
 
 	"peregrine/jetstream/internal/nanos"
@@ -16,7 +19,7 @@ type valueKeeper interface {
 
 // The name of a batch's value is fastValuePrefix and the batch's id.
 //
-// Shape, little-endian: told u64 | last u64 | seq u64 | most u16 | flow u16 | gapOK u8.
+// Shape, little-endian: told u64 | last u64 | seq u64 | most u16 | flow u16 | gapOK u8 | reply.
 const (
 	fastValuePrefix = "fast."
 	fastValueBytes  = 29
@@ -49,13 +52,13 @@ func (s *Stream) SaveBatches() {
 }
 
 func (b *fastBatch) encode() []byte {
-	le, v := binary.LittleEndian, make([]byte, 0, fastValueBytes)
+	le, v := binary.LittleEndian, make([]byte, 0, fastValueBytes+len(b.reply))
 	v = le.AppendUint64(le.AppendUint64(le.AppendUint64(v, b.told), b.last), b.seq)
 	v = le.AppendUint16(le.AppendUint16(v, b.most), b.flow)
 	if b.gapOK {
-		return append(v, 1)
+		return append(append(v, 1), b.reply...)
 	}
-	return append(v, 0)
+	return append(append(v, 0), b.reply...)
 }
 
 // recallBatches opens the fast batches of the last leader again, as far as the server has slots for them.
@@ -70,14 +73,14 @@ func (s *Stream) recallBatches(now int64) {
 		if !ok {
 			return
 		}
-		if len(v) != fastValueBytes || !s.options.Batches.FastSlots.take(1) {
+		if len(v) < fastValueBytes || !s.options.Batches.FastSlots.take(1) {
 			s.noteFast(&fastBatch{id: id})
 			return
 		}
 		b := &fastBatch{
 			id: id, told: le.Uint64(v), last: le.Uint64(v[8:]), seq: le.Uint64(v[16:]),
 			most: max(le.Uint16(v[24:]), 1), flow: max(le.Uint16(v[26:]), 1), gapOK: v[28] != 0,
-			deadline: nanos.Add(now, s.options.Batches.Timeout),
+			deadline: nanos.Add(now, s.options.Batches.Timeout), reply: bytes.Clone(v[fastValueBytes:]),
 		}
 		if s.batches.fast == nil {
 			s.batches.fast = make(map[string]*fastBatch)
@@ -85,4 +88,16 @@ func (s *Stream) recallBatches(now int64) {
 		s.batches.fast[id] = b
 		s.batches.expect(b.deadline)
 	})
+}
+
+// ResumeBatches sends a flow acknowledgement for each fast batch of the last leader. It has the last message of the
+// batch that the stream has.
+func (s *Stream) ResumeBatches(out *Effects) {
+	for _, id := range slices.Sorted(maps.Keys(s.batches.fast)) {
+		if b := s.batches.fast[id]; len(b.reply) > 0 {
+			b.told = b.last
+			s.noteFast(b)
+			out.flow(b.reply, b.told, b.flow)
+		}
+	}
 }

@@ -13,12 +13,28 @@ import (
 // messages, so a replica that does not lead can answer gets with it.
 func ReadOnly(messages *store.Messages) *Stream { return &Stream{messages: messages} }
 
+// unreadable reports whether an error of the store leaves open whether a message exists.
+func unreadable(err error) bool {
+	return err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrCorrupt)
+}
+
+// notFound returns the status for a direct get that has found no message.
+func notFound(err error) string {
+	if unreadable(err) {
+		return string(api.AppendStatus(nil, 500, "Message Unreadable"))
+	}
+	return api.StatusMessageNotFound
+}
+
 // Find returns the message for a request to STREAM.MSG.GET.
 func (s *Stream) Find(r *api.MsgGetRequest) (store.View, *api.Error) {
 	if r.Batch > 0 || r.MaxBytes > 0 || conflicting(r) || r.LastFor == "" && r.NextFor == "" && r.Seq == 0 && r.StartTime == nil {
 		return store.View{}, api.ErrBadRequest.Err()
 	}
 	v, err := s.find(r)
+	if unreadable(err) {
+		return store.View{}, api.ErrStreamGeneral.With("the message cannot be read from disk")
+	}
 	if err != nil {
 		return store.View{}, api.ErrNoMessageFound.Err()
 	}
@@ -77,6 +93,8 @@ type Get struct {
 	// Pending and Last are for the EOB message.
 	Pending uint64
 	Last    store.Seq
+	// Unreadable means that a failed read has ended the answer. A status then replaces the EOB message.
+	Unreadable bool
 
 	filter  store.Filter
 	next    store.Seq
@@ -114,7 +132,7 @@ func (s *Stream) Direct(r *api.MsgGetRequest, maxBytes int) (g *Get, status stri
 	case r.Batch == 0:
 		v, err := s.find(r)
 		if err != nil {
-			return nil, api.StatusMessageNotFound
+			return nil, notFound(err)
 		}
 		g.views = append(g.views, Found{View: v})
 		return g, ""
@@ -127,13 +145,13 @@ func (s *Stream) directBatch(g *Get, r *api.MsgGetRequest) (*Get, string) {
 	_, g.end = s.messages.Bounds()
 	var err error
 	if g.next, err = s.start(r); err != nil {
-		return nil, api.StatusMessageNotFound
+		return nil, notFound(err)
 	}
 	if r.NextFor != "" {
 		g.filter = store.NewFilter(r.NextFor)
 	}
 	if g.Pending, err = s.messages.NumPending(g.filter, g.next, false); err != nil || g.Pending == 0 && r.Batch > 0 {
-		return nil, api.StatusMessageNotFound
+		return nil, notFound(err)
 	}
 	return g, ""
 }
@@ -167,7 +185,7 @@ func (s *Stream) directMulti(g *Get, r *api.MsgGetRequest) (*Get, string) {
 	for _, seq := range seqs[from:] {
 		v, err := s.messages.View(seq)
 		if err != nil {
-			return nil, api.StatusMessageNotFound
+			return nil, notFound(err)
 		}
 		g.Pending--
 		g.views = append(g.views, Found{v, g.Pending, before})
@@ -209,7 +227,7 @@ func (s *Stream) Next(g *Get, out []Found) (_ []Found, more bool) {
 			continue
 		}
 		if g.next = next; err != nil || len(views) == 0 {
-			g.left = 0
+			g.left, g.Unreadable = 0, unreadable(err)
 			break
 		}
 		for i := range views {

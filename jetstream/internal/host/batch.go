@@ -19,7 +19,10 @@ type Batch struct {
 	buf   []byte
 	bytes int
 	after []func() // run when the shard has handled the items
-	kept  bool     // a paused task uses the items, so the memory is not reused
+	// forFollower means that a follower answers a get of the batch. Such a batch may have to wait for the turn notBefore.
+	forFollower bool
+	notBefore   uint64
+	kept        bool // a paused task uses the items, so the memory is not reused
 }
 
 type itemKind uint8
@@ -39,6 +42,7 @@ const (
 type item struct {
 	kind     itemKind
 	trial    bool // the message is only checked, not stored
+	held     bool // the get has waited for a follower
 	loop     int32
 	stream   *Stream
 	consumer *directory.Consumer // for itemAck, itemFlow and itemPull
@@ -122,6 +126,7 @@ func (b *Batch) AddAbsent(st *Stream, in *port.Incoming) port.Verdict {
 // AddDirectGet adds a direct get.
 func (b *Batch) AddDirectGet(st *Stream, in *port.Incoming) port.Verdict {
 	b.add(itemDirect, st, in)
+	b.forFollower = b.forFollower || st.grouped && !st.Leads()
 	return st.getVerdict()
 }
 
@@ -170,6 +175,7 @@ func (b *Batch) release() {
 		return
 	}
 	clear(b.items)
+	b.forFollower, b.notBefore = false, 0
 	b.shard, b.items, b.bytes, b.buf = nil, b.items[:0], 0, b.buf[:0]
 	if cap(b.buf) > bufMax {
 		b.buf = nil

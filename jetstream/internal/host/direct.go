@@ -166,6 +166,8 @@ func (st *Stream) origin(m *store.Message) api.Origin {
 // meanwhile.
 func (d *directGet) finish(sent bool) {
 	switch {
+	case d.get.Unreadable:
+		d.send([]byte(statusUnreadable), nil)
 	case d.get.Batch:
 		scratch := &d.stream.shard.scratch
 		header := api.AppendDirectEnd(scratch.Take(), d.get.Pending, uint64(d.get.Last), uint64(d.get.UpTo))

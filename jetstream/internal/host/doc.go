@@ -30,9 +30,9 @@
 //	I3 No request keeps a shard from its other streams. A long task pauses, and later work of
 //	   its stream waits in order, see pause.go.
 //	I4 A task of a replicated stream begins only while its group may propose. After busyPatience, a full
-//	   group refuses the messages that wait, so it never holds a route for long.
+//	   group or log refuses the messages that wait, so it never holds a route for long.
 //	I5 Each role of a member has an output lane of its own, which is closed when the role ends. So nothing
 //	   that a former leader has not committed can leave.
 //	I6 Only the leader and its successor (handover.go) subscribe to a stream and its consumers. A follower answers direct
-//	   gets only from a committed state, and only after it has caught up once.
+//	   gets only from a committed state, after it has applied the entries that it has heard of.
 package host

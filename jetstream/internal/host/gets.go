@@ -21,6 +21,7 @@ type gets struct {
 	waiting []item   // oldest first; they own their memory
 	begun   []func() // each sends the next part of an answer
 	reading int      // bytes that reads from disk need now
+	held    int64    // bytes of the gets that followers hold, see member.hold
 
 	bytes atomic.Int64 // of waiting; loops read it
 }
@@ -35,6 +36,9 @@ const (
 
 // get answers i, which is borrowed, or lets it wait.
 func (s *Shard) get(i *item) {
+	if i.kind == itemDirect && i.stream.grouped && i.stream.member.hold(i) {
+		return
+	}
 	g := &s.gets
 	if len(g.waiting)+len(g.begun) == 0 && s.mayGet() {
 		i.stream.serve(i)

@@ -110,10 +110,21 @@ func (s *Shard) inboxBytes() int64 {
 func (s *Shard) collect() (funcs []func()) {
 	s.inbox.mu.Lock()
 	defer s.inbox.mu.Unlock()
+	s.takeBatches()
+	funcs, s.inbox.funcs = s.inbox.funcs, nil
+	return funcs
+}
+
+// takeBatches moves the batches of the inbox to s.work. The caller holds the inbox's mutex.
+func (s *Shard) takeBatches() {
+	for _, b := range s.inbox.batches {
+		if b.forFollower && s.engine.Rung() { // an entry may have arrived before the get, and after raft's part of this step
+			b.notBefore = s.leaders.Turn() + 1
+		}
+	}
 	s.work = append(s.work, s.inbox.batches...)
 	clear(s.inbox.batches)
-	funcs, s.inbox.batches, s.inbox.funcs = s.inbox.funcs, s.inbox.batches[:0], nil
-	return funcs
+	s.inbox.batches = s.inbox.batches[:0]
 }
 
 // afterItems runs f when the streams have got the items that the shard has collected so far.

@@ -50,6 +50,7 @@ func newMember(r *Replica, s *Shard) *member {
 	m := &member{office: office{cluster: c, shard: s}, replica: r, wanted: a}
 	m.self, _ = a.On(c.config.View.Self())
 	m.timer, m.plan = timers.New(memberTimer{m}), m.planHandOver
+	m.getTimer = timers.New(getTimer{m})
 	m.stream = s.NewStream(c.config.Directory.Account(a.Account), a.Config)
 	m.stream.member, m.stream.grouped = m, a.Group != 0
 	m.stream.out = new(s.output.Queue(nil)) // refusals need not wait while the stream has no store
@@ -127,7 +128,8 @@ func (m *member) fail(cause error, answer *api.Error) {
 // complete adds the member's parts to the options of its leader.
 func (m *member) complete(o *leader.Options) {
 	if o.Cluster = m; m.group != nil {
-		o.Journal, o.IDs = &groupJournal{Journal: m.stream.journal, group: m.group, lane: m.lane}, m.group
+		o.Journal, o.IDs = &groupJournal{Journal: m.stream.journal, group: m.group, log: m.log, lane: m.lane}, m.group
+		o.Activity = m.group
 	}
 }
 
@@ -174,6 +176,8 @@ func (m *member) recover(entry *replica.StreamEntry, fromArchive bool, done func
 			st.leader.AnnounceConsumers()
 			if m.configure(); m.group != nil {
 				st.leader.AdviseElected()
+				st.leader.ResumeBatches()
+				m.watchGets()
 			}
 		}
 		done(err)

@@ -2,7 +2,6 @@ package host
 
 import (
 	"errors"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -11,7 +10,6 @@ import (
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/health"
 	"peregrine/jetstream/internal/output"
-	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/store"
@@ -21,11 +19,11 @@ import (
 
 // groupState is the part of a member that only a group needs.
 type groupState struct {
-	lane    *output.Lane // of the present role; each role has its own, and closes it at its end
-	log     *groupLog    // of the present leadership; nil for a follower
-	current bool         // the follower has caught up, so it answers direct gets
-	busyAt  int64        // since then the group takes no work; 0: it does
-	timer   timers.Timer // for the next look at current or busyAt
+	lane   *output.Lane // of the present role; each role has its own, and closes it at its end
+	log    *groupLog    // of the present leadership; nil for a follower
+	busyAt int64        // since then the group takes no work; 0: it does
+	timer  timers.Timer // for the next look at busyAt
+	getState
 
 	handing   *handing    // may be nil
 	standby   *standby    // may be nil
@@ -37,8 +35,6 @@ const (
 	// busyPatience is the time for which a full group lets its clients wait. Then it refuses their
 	// messages, so that it does not hold a route and the other streams behind it.
 	busyPatience = 500 * time.Millisecond
-	// currentRetry is the time between two looks at a follower that catches up.
-	currentRetry = 20 * time.Millisecond
 )
 
 // groupLog is the log of one leadership. It implements output.SharedLog.
@@ -48,11 +44,19 @@ type groupLog struct {
 	confirmed output.Round
 	turn      uint64      // the last turn in which the stream has worked
 	turnMark  engine.Mark // at the beginning of that turn
+	// unsaved has the mark before each change of a consumer in memory whose catalog entry is not safe, oldest first.
+	unsaved []engine.Mark
 }
 
 func (l *groupLog) Mark() output.Mark       { return output.Mark(l.group.Mark()) }
-func (l *groupLog) Safe() output.Mark       { return output.Mark(l.group.Safe()) }
 func (l *groupLog) Confirmed() output.Round { return l.confirmed }
+
+func (l *groupLog) Safe() output.Mark {
+	if len(l.unsaved) > 0 && l.shard.engine.Err() == nil {
+		return output.Mark(min(l.group.Safe(), l.unsaved[0]))
+	}
+	return output.Mark(l.group.Safe())
+}
 
 // Confirm implements output.SharedLog. The commit of an entry of this turn proves that the server has
 // still led after it has read the requests.
@@ -77,6 +81,7 @@ func (committedLog) Safe() output.Mark { return 0 }
 type groupJournal struct {
 	*replica.Journal
 	group *engine.Group
+	log   *groupLog
 	lane  *output.Lane
 
 	lastSeq  store.Seq   // at the last call of DeliveryMark
@@ -85,6 +90,30 @@ type groupJournal struct {
 
 func (j *groupJournal) Lane() *output.Lane    { return j.lane }
 func (j *groupJournal) ReadMark() output.Mark { return output.Mark(j.group.Mark()) }
+
+func (j *groupJournal) DefineConsumer(e *replica.ConsumerEntry) (*engine.ConsumerAsset, error) {
+	defer j.awaitCatalog(j.group.Mark(), &e.Config)
+	return j.Journal.DefineConsumer(e)
+}
+
+func (j *groupJournal) RedefineConsumer(c *engine.ConsumerAsset, e *replica.ConsumerEntry) {
+	defer j.awaitCatalog(j.group.Mark(), &e.Config)
+	j.Journal.RedefineConsumer(c, e)
+}
+
+// awaitCatalog holds the output after a mark until the local log has the catalog entry of a durable consumer. Only that
+// entry brings the consumer of a stream in memory back after a restart of all servers.
+func (j *groupJournal) awaitCatalog(before engine.Mark, cfg *api.ConsumerConfig) {
+	l := j.log
+	if !j.group.InMemory() || cfg.Durable == "" || cfg.Direct || l.shard.engine.Err() != nil {
+		return
+	}
+	l.unsaved = append(l.unsaved, before)
+	l.shard.AfterSafe(func() {
+		l.unsaved = l.unsaved[1:]
+		j.lane.Release()
+	})
+}
 
 // DeliveryMark makes a delivery wait for its own record, so that the next leader knows its count. A lazy
 // delivery waits only for the newest message. After a change of the leader its consumer may step back.
@@ -263,6 +292,8 @@ func (m *member) Applied(c engine.Change) {
 	if m.measure(); c.Meta {
 		m.readEntry()
 		m.Changed()
+	} else if len(m.held) > 0 {
+		m.watchGets()
 	}
 }
 
@@ -276,9 +307,7 @@ func (m *member) Replaced() {
 func (m *member) Changed() {
 	m.data.reviewFormer(m.group)
 	m.reviewStandby()
-	if m.follows() && !m.current && m.stream.handle.Config().AllowDirect && m.group.Raft().Leader() != 0 {
-		m.shard.armIn(&m.timer, currentRetry)
-	}
+	m.watchGets()
 }
 
 // Stopped implements engine.GroupApp.
@@ -298,29 +327,6 @@ func (m *member) stopped(id engine.ID, err error) {
 
 // follows reports whether the member is a working follower.
 func (m *member) follows() bool { return m.group != nil && m.log == nil && m.err == nil && !m.closed }
-
-// readable reports whether a follower answers a direct get now. A follower that has caught up once goes on
-// answering while it has no leader, but never from changes that are not committed.
-func (m *member) readable() bool {
-	if m.current && !m.group.Committed() && !m.replaying() { // a snapshot has begun
-		m.current = false
-		m.shard.armIn(&m.timer, 0)
-	}
-	return m.current && !m.replaying()
-}
-
-// passOn publishes a direct get again that this member took and can no longer answer, so that another member
-// gets it. It returns false if there may be no such member.
-func (m *member) passOn(i *item) bool {
-	if m.group == nil || m.closed || m.group.Err() != nil || m.group.Raft().Leader() == 0 || m.log != nil {
-		return false
-	}
-	m.resubscribe() // else the get could return to this member
-	subject, reply, header, payload := i.parts()
-	out := m.shard.output.Queue(nil)
-	out.Add(int(i.loop), &port.Outgoing{Place: m.stream.handle.Account.Place, To: subject, Reply: reply, Header: header, Payload: payload, Asks: true})
-	return true
-}
 
 // replaying reports whether the engine has paused the store of a follower in the middle of a long entry.
 func (m *member) replaying() bool {
@@ -362,45 +368,11 @@ func (m memberTimer) Title() string { return m.title() }
 func (m memberTimer) Fire() (more bool) {
 	now := m.shard.leaders.Now()
 	switch {
-	case m.follows() && !m.current:
-		m.current = m.group.Readable()
-		m.resubscribe()
-		m.Changed()
 	case m.busyAt != 0 && m.handing != nil: // the successor has these messages, too, and would store a refused one
 		m.busyAt = now - int64(busyPatience-currentRetry)
 	case m.busyAt != 0 && now >= m.busyAt+int64(busyPatience):
-		m.refuseBacklog()
+		m.stream.refuseBacklog()
 		m.busyAt = now - int64(busyPatience-currentRetry) // later messages wait only a moment
 	}
 	return false
-}
-
-// refuseBacklog answers the clients that wait for a full group. Their answers reveal nothing of the stream,
-// so they overtake its held output. Acknowledgements are lost, and lead to redeliveries.
-func (m *member) refuseBacklog() {
-	st, out := m.stream, m.shard.output.Queue(nil)
-	refusal := api.PubAck{Error: api.ErrStreamTooManyRequests.Err(), Stream: st.handle.Name, Domain: m.shard.config.Env.Domain}
-	body := api.AppendPubAck(nil, &refusal)
-	st.pause.backlog = slices.DeleteFunc(st.pause.backlog, func(t task) bool {
-		for k := range t.items {
-			i := &t.items[k]
-			switch _, reply, _, _ := i.parts(); {
-			case i.kind == itemCall:
-				i.request.call.AnswerThrough(&out)
-				i.request.call.Fail(api.ErrClusterNotAvail.Err())
-			case len(reply) == 0:
-			case i.kind == itemPublish:
-				out.Answer(int(i.loop), st.handle.Account.Place, reply, body)
-			case i.kind == itemPull || i.kind == itemDirect:
-				out.Add(int(i.loop), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: []byte(api.StatusTooManyRequests)})
-			}
-			if i.traced != nil {
-				i.traced(port.Traced{Error: refusal.Error.Description})
-			}
-		}
-		if len(t.items) > 0 {
-			st.shrinkBacklog(t.bytes)
-		}
-		return len(t.items) > 0
-	})
 }

@@ -27,6 +27,9 @@ const (
 	forGets
 )
 
+// pullPrefix begins the subject of a pull request.
+const pullPrefix = "$JS.API.CONSUMER.MSG.NEXT."
+
 // getQueue is the queue group for direct gets, as in nats-server.
 const getQueue = "_sys_"
 
@@ -55,7 +58,7 @@ func (m *member) wantedSubscriptions() (list []subscription) {
 	}
 	scoped := string(st.handle.Account.Scope) + name
 	for _, subject := range [...]string{
-		"$JS.API.CONSUMER.MSG.NEXT." + name + ".*",
+		pullPrefix + name + ".*",
 		api.AckPrefix + name + ".*.*.*.*.*.*", api.AckPrefix + scoped + ".*.*.*.*.*.>",
 		"$JS.FC." + name + ".*.*", "$JS.FC." + scoped + ".*.*",
 	} {

@@ -85,6 +85,9 @@ func (st *Stream) GetNow(in *port.Incoming) bool {
 	if !st.readable() || !s.atRest() || !st.out.Idle() || !s.roomForGets() {
 		return false
 	}
+	if st.grouped && !st.Leads() && (s.engine.Rung() || !st.member.fresh()) { // an entry may have arrived
+		return false
+	}
 	if key != nil {
 		seq = st.asset.Messages.LastOf(key)
 	}

@@ -354,6 +354,9 @@ func (s *Shard) Proceed(now int64, closing bool) (more bool) {
 		s.endTurn()
 		s.config.Env.Yield() // goroutines that this turn has woken may wait for this processor
 	}
+	if !closing {
+		s.watchFullLog(now)
+	}
 	if closing && p.idle != nil {
 		p.idle.stop()
 		p.idle = nil

@@ -56,6 +56,7 @@ type Shard struct {
 	// In a cluster.
 	data   map[assignment.ID]*streamData
 	timers timers.Heap // of members
+	fullAt int64       // since then the local log is full; 0: it is not
 }
 
 // These limit the items of one turn. The log writes their records while the next turn works.
@@ -120,7 +121,7 @@ func (s *Shard) scheduleWake() {
 // some are left.
 func (s *Shard) serveItems() (more bool) {
 	items, bytes := 0, 0
-	for len(s.work) > 0 && items < TurnItems && bytes < TurnBytes {
+	for len(s.work) > 0 && items < TurnItems && bytes < TurnBytes && s.work[0].notBefore <= s.leaders.Turn() {
 		b := s.work[0]
 		from, st := s.next, b.items[s.next].stream
 		for ; s.next < len(b.items) && items < TurnItems && bytes < TurnBytes && b.items[s.next].stream == st; s.next++ {

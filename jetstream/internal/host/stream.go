@@ -179,8 +179,12 @@ var noResponders = []byte("NATS/1.0 503\r\n\r\n")
 // answerAbsent answers a message whose stream or consumer was deleted while the message was on its
 // way. The client gets the same answer as a moment later.
 func (st *Stream) answerAbsent(i *item) {
+	header := noResponders
+	if i.kind == itemPull && st.grouped && !st.Leads() && !st.member.closed {
+		header = []byte(api.StatusLeadershipChange)
+	}
 	if _, reply, _, _ := i.parts(); len(reply) > 0 {
-		st.out.Add(int(i.loop), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: noResponders})
+		st.out.Add(int(i.loop), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: header})
 	}
 }
 
@@ -232,7 +236,7 @@ func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *e
 		done(msgs)
 		return
 	}
-	st.Read(reads.Job{Views: moved, Done: func(again []store.Message) {
+	st.Read(reads.Job{Views: moved, Failure: failure, Done: func(again []store.Message) {
 		for k, i := range at {
 			msgs[i] = again[k]
 		}

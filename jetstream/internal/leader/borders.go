@@ -76,6 +76,12 @@ type Cluster interface {
 	AnswerFor(origin string)
 }
 
+// Activity keeps the times of each consumer's last delivery and last acknowledgement on all replicas.
+type Activity interface {
+	KeepActivity(c *engine.ConsumerAsset, delivery, ack int64)
+	Activity(c *engine.ConsumerAsset) (delivery, ack int64)
+}
+
 // Meta is the controller, which counts consumers. Without a cluster it also checks new consumers against
 // the existing ones. Any goroutine may call its methods.
 type Meta interface {

@@ -264,7 +264,27 @@ func (c *Consumer) Deliver(d *consumer.Delivery) {
 		out.Header = buf[from:]
 	}
 	s.out.AddAfter(c.deliveryMark(), d.Tag, &out)
+	c.owe(d.To, d.Tag)
 	c.set.scratch.Return(buf)
+}
+
+// owe notes a pull request that needs a status if the leadership ends before the newest output has left.
+func (c *Consumer) owe(to string, loop int) {
+	switch s := c.stream; {
+	case s.told != nil:
+		s.told[to] = true
+	case s.activity != nil && !c.config.IsPush():
+		s.out.Owe(output.Waiter{To: to, Loop: loop})
+	}
+}
+
+// commit stores the consumer's changes.
+func (c *Consumer) commit() error {
+	if a := c.stream.activity; a != nil {
+		delivery, ack := c.rules.Activity()
+		a.KeepActivity(c.asset, delivery, ack)
+	}
+	return c.rules.Commit()
 }
 
 func (c *Consumer) deliveryMark() output.Mark {
@@ -283,6 +303,7 @@ func (c *Consumer) Tell(t *consumer.Status) {
 		out.Reply = buf[reply:]
 	}
 	s.out.AddAfter(c.deliveryMark(), t.Tag, &out)
+	c.owe(t.To, t.Tag)
 	c.set.scratch.Return(buf)
 }
 

@@ -81,9 +81,13 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 	c := &Consumer{set: s.set, stream: s, asset: asset, config: cfg, created: entry.Created}
 	c.handle = &directory.Consumer{Name: cfg.Name, Hidden: cfg.Direct, Acks: cfg.AckPolicy != api.AckNone, State: c}
 	c.timer = timers.New(c)
-	c.rules = consumer.New(consumer.Options{
+	o := consumer.Options{
 		Name: cfg.Name, Config: s.settings(cfg), Start: entry.Start, Messages: s.rules.Messages(), State: asset.State, Port: c, Fresh: isNew,
-	}, s.set.now)
+	}
+	if s.activity != nil {
+		o.LastDelivery, o.LastAck = s.activity.Activity(asset)
+	}
+	c.rules = consumer.New(o, s.set.now)
 	if until := cfg.PauseUntil; until != nil {
 		c.rules.Pause(nanos.Of(*until), s.set.now)
 	}

@@ -40,6 +40,13 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 // EndPublishes follows a run of calls of Publish, within the same task.
 func (s *Stream) EndPublishes() { s.rules.SaveBatches() }
 
+// ResumeBatches tells the publishers of open fast batches how far a new leader has their messages.
+func (s *Stream) ResumeBatches() {
+	s.rules.ResumeBatches(&s.set.effects)
+	s.rules.SaveBatches()
+	s.afterChange(0)
+}
+
 func (s *Stream) appendAck(dst []byte, ack *api.PubAck) []byte {
 	if ack.Error != nil {
 		ack.Stream, ack.Domain = s.handle.Name, s.env.Domain

@@ -108,7 +108,7 @@ func (s *Set) EndTurn() {
 func (s *Set) CommitConsumers() {
 	for _, c := range s.dirty {
 		if c.dirty = false; !c.gone {
-			_ = c.rules.Commit() // the engine reports a consumer that has stopped
+			_ = c.commit() // the engine reports a consumer that has stopped
 		}
 	}
 	clear(s.dirty)

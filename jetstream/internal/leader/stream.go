@@ -21,14 +21,15 @@ import (
 
 // Stream is a stream that this server leads.
 type Stream struct {
-	set     *Set
-	env     *port.Env
-	handle  *directory.Stream
-	host    Host
-	journal Journal
-	out     *output.Queue
-	meter   *directory.Meter
-	cluster Cluster // nil on a server without a cluster
+	set      *Set
+	env      *port.Env
+	handle   *directory.Stream
+	host     Host
+	journal  Journal
+	out      *output.Queue
+	meter    *directory.Meter
+	cluster  Cluster  // nil on a server without a cluster
+	activity Activity // nil for a stream without other replicas
 
 	rules   *stream.Stream
 	created time.Time
@@ -44,6 +45,7 @@ type Stream struct {
 	common    *consumer.Config // settings of the newest consumer
 	configs   *api.StreamSet   // in a cluster: for the rules; nil until they are needed
 	visible   []*Consumer      // see listed; nil after a change
+	told      map[string]bool  // during Demote: the subjects that have got a status
 
 	sources   map[string]*Source               // by index name, like the next two
 	positions map[string]*engine.ConsumerAsset // stored positions of sources
@@ -52,14 +54,15 @@ type Stream struct {
 
 // Options are the parts of a stream that exist without a leader.
 type Options struct {
-	Handle  *directory.Stream
-	Entry   *replica.StreamEntry
-	Host    Host
-	Journal Journal
-	Output  *output.Queue
-	Meter   *directory.Meter
-	Cluster Cluster         // nil on a server without a cluster
-	IDs     stream.IDKeeper // nil for a stream without other replicas
+	Handle   *directory.Stream
+	Entry    *replica.StreamEntry
+	Host     Host
+	Journal  Journal
+	Output   *output.Queue
+	Meter    *directory.Meter
+	Cluster  Cluster         // nil on a server without a cluster
+	IDs      stream.IDKeeper // nil for a stream without other replicas, like the next field
+	Activity Activity
 }
 
 // Lead begins to lead a stream. The caller goes on with StartSources for a new stream, and with
@@ -67,7 +70,7 @@ type Options struct {
 func (s *Set) Lead(o Options) (*Stream, error) {
 	st := &Stream{
 		set: s, env: s.shared.Env, handle: o.Handle, host: o.Host, journal: o.Journal, out: o.Output, meter: o.Meter,
-		cluster: o.Cluster, created: o.Entry.Created, id: o.Entry.ID, consumers: map[string]*Consumer{},
+		cluster: o.Cluster, activity: o.Activity, created: o.Entry.Created, id: o.Entry.ID, consumers: map[string]*Consumer{},
 	}
 	st.timer = timers.New(st)
 	var err error
@@ -240,18 +243,25 @@ func (s *Stream) Resign() {
 }
 
 // Demote ends a leadership that another server may have taken over. It changes no store. The caller has
-// closed the stream's output; waiting pull requests get their answer through farewell.
+// closed the stream's output; waiting pull requests get their answer through farewell, and so do
+// those whose messages were dropped.
 func (s *Stream) Demote(farewell *output.Queue) {
 	if s.gone {
 		return
 	}
 	closed := s.out
-	s.out = farewell
+	s.out, s.told = farewell, map[string]bool{}
 	for _, c := range s.byName() {
 		c.end(textDemoted)
 		s.handle.RemoveConsumer(c.handle.Name)
 	}
-	s.out = closed
+	for _, w := range closed.Unanswered() {
+		if !s.told[w.To] {
+			s.told[w.To] = true
+			farewell.Add(w.Loop, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(w.To), Header: []byte(api.StatusLeadershipChange)})
+		}
+	}
+	s.out, s.told = closed, nil
 	s.end()
 }
 

@@ -41,9 +41,10 @@ type Lane struct {
 	left   uint64 // all batches up to this number were sent or dropped
 	active bool   // the lane is in Set.active
 
-	closed bool
-	failed bool
-	sealed Mark // if failed: the log's mark at the end of the last turn
+	closed  bool
+	dropped []Waiter // of the batches that Close has dropped
+	failed  bool
+	sealed  Mark // if failed: the log's mark at the end of the last turn
 }
 
 // NewLane returns a lane for the output that waits for log.
@@ -53,7 +54,13 @@ func (s *Set) NewLane(log Log) *Lane {
 }
 
 // Close drops the held output and all later output of the lane's queues, with their functions.
-func (l *Lane) Close() { l.closed, l.open, l.held, l.bytes = true, nil, nil, 0 }
+func (l *Lane) Close() {
+	for _, b := range l.held {
+		l.drop(b)
+	}
+	l.drop(l.open)
+	l.closed, l.open, l.held, l.bytes = true, nil, nil, 0
+}
 
 // Held returns the size of the output of earlier turns that waits in the lane.
 func (l *Lane) Held() int64 { return l.bytes }

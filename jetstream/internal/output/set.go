@@ -34,6 +34,7 @@ type batch struct {
 	bytes     int64
 	loops     []loopBatch
 	calls     []func() // run after the messages were sent
+	owed      []Waiter // see Queue.Owe
 }
 
 // loopBatch is the part of a batch for one loop.
@@ -150,7 +151,8 @@ func (s *Set) send(b *batch) {
 		f()
 	}
 	clear(b.calls)
-	*b = batch{loops: b.loops, calls: b.calls[:0]}
+	clear(b.owed)
+	*b = batch{loops: b.loops, calls: b.calls[:0], owed: b.owed[:0]}
 	if len(s.spare) < sparesMax {
 		s.spare = append(s.spare, b)
 	}
