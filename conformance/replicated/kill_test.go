@@ -24,6 +24,7 @@ type load struct {
 	workers         sync.WaitGroup
 	stop            context.CancelFunc
 	progress        []*atomic.Int64 // by worker
+	hurry           atomic.Bool     // the workers hardly pause, so that a fault meets requests under way
 
 	mu       sync.Mutex
 	stored   map[uint64]string // the acknowledged messages of log
@@ -63,13 +64,13 @@ func (l *load) repeat(ctx context.Context, step func(n int64) error) {
 	l.progress = append(l.progress, n)
 	l.workers.Go(func() {
 		for ctx.Err() == nil {
-			pause := 5 * time.Millisecond // bounds the CPU time of the test
-			if step(n.Load()) == nil {
+			err := step(n.Load())
+			if err == nil {
 				n.Add(1)
-			} else {
-				pause = 50 * time.Millisecond
 			}
-			time.Sleep(pause)
+			if err != nil || !l.hurry.Load() {
+				time.Sleep(60 * time.Millisecond) // bounds the CPU time of the test
+			}
 		}
 	})
 }
@@ -132,6 +133,9 @@ func (l *load) count(int64) error {
 		return err
 	}
 	seq := a.Message.Seq
+	if seq < known && (a.Error.Code == 0 || a.Error.Code == 10037) {
+		c.Errorf("the leader has revision %d, but revision %d was acknowledged before", seq, known)
+	}
 	if seq > 0 && string(a.Message.Data) != fmt.Sprint(seq) {
 		c.Errorf("revision %d has the value %q", seq, a.Message.Data)
 	}
@@ -148,16 +152,22 @@ func (l *load) count(int64) error {
 	return nil
 }
 
-// goesOn waits until each worker has done more.
-func (l *load) goesOn(when string) {
+// goesOn waits until each worker has done some more steps.
+func (l *load) goesOn(steps int64, when string) {
 	l.log.Helper()
 	var before []int64
 	for _, n := range l.progress {
 		before = append(before, n.Load())
 	}
 	for i, n := range l.progress {
-		l.log.await(fmt.Sprint("progress of worker ", i, " ", when), func() error { return l.log.differs("true", n.Load() >= before[i]+5) })
+		l.log.await(fmt.Sprint("progress of worker ", i, " ", when), func() error { return l.log.differs("true", n.Load() >= before[i]+steps) })
 	}
+}
+
+// progressOf waits until one worker has done some more steps.
+func (l *load) progressOf(worker int, steps int64) {
+	want := l.progress[worker].Load() + steps
+	harness.Poll(l.log.T, "progress of a worker", func() bool { return l.progress[worker].Load() >= want })
 }
 
 // verify ends the load, and compares each replica with all that was acknowledged.
@@ -242,7 +252,7 @@ func TestKill(t *testing.T) {
 	o.Cuttable = true
 	cluster := harness.StartCluster(t, o)
 	l := startLoad(connect(t, cluster))
-	l.goesOn("at the start")
+	l.goesOn(2, "at the start")
 	for round := 0; round < rounds && !t.Failed(); round++ {
 		fault, victim := faults[round%len(faults)], random.IntN(3)
 		if round >= len(faults) {
@@ -253,12 +263,15 @@ func TestKill(t *testing.T) {
 		}
 		t.Logf("round %d: %s n%d", round+1, fault.name, victim)
 		probe := l.log.via(cluster.All(victim)...)
+		l.hurry.Store(true)
+		l.progressOf(0, 10)
 		end := fault.begin(cluster, victim)
+		l.hurry.Store(false)
 		l.servedBy(probe, round)
 		probe.nc.Close()
 		end()
 		cluster.AwaitHealth(cluster.All()...)
-		l.goesOn("after " + fault.name)
+		l.goesOn(2, "after "+fault.name)
 	}
 	l.verify()
 }

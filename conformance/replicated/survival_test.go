@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+
 	"peregrine/conformance/harness"
 )
 
@@ -63,6 +65,49 @@ var survivors = []survivor{
 			last++
 			c.equal(fmt.Sprint([]int{last}), c.take("C", 1))
 		}
+	}},
+	{"5 refused messages and duplicates leave the replicas equal", func(c *client) func(*client) {
+		c.create(`"duplicate_window":3600000000000`)
+		last := 0
+		return func(c *client) {
+			last++
+			c.equal(fmt.Sprint(last), c.publish("a", "", fmt.Sprint("Nats-Msg-Id: kept ", last)).Seq)
+			c.equal("map[0:150 10071:150]", c.pour(300, func(i int) *nats.Msg {
+				return c.entry("a", "", []string{"Nats-Msg-Id: kept 1", "Nats-Expected-Last-Sequence: 999"}[i%2])
+			}))
+			c.holds(fmt.Sprint(last, 1, last))
+		}
+	}},
+	{"5 purges by sequence and keep", func(c *client) func(*client) {
+		c.create("")
+		c.fill(10, "a", "b")
+		c.api("STREAM.PURGE.§", `{"seq":3}`)
+		c.api("STREAM.PURGE.§", `{"filter":"§.b","keep":1}`)
+		want := c.content()
+		return func(c *client) { c.holds("5 3 10"); c.equal(want, c.content()) }
+	}},
+	{"5 TTLs and delete markers", func(c *client) func(*client) {
+		c.create(`"allow_msg_ttl":true,"subject_delete_marker_ttl":3600000000000,"max_msgs_per_subject":1,"allow_rollup_hdrs":true`)
+		c.publish("a", "", "Nats-TTL: 1s")
+		last := 2
+		return func(c *client) { // each message meets the next fault, and gets one marker
+			c.holds(fmt.Sprint(1, last, last))
+			c.hasHeader(last, "Nats-Marker-Reason: MaxAge")
+			c.equal(fmt.Sprint(last+1), c.publish("a", "", "Nats-TTL: 1s").Seq)
+			last += 2
+		}
+	}},
+	{"6 times of a consumer", func(c *client) func(*client) {
+		want := c.busyConsumer()
+		return func(c *client) { c.equal(want, c.activity("C")) }
+	}},
+	{"6 a message that has reached max_deliver", func(c *client) func(*client) {
+		c.create(`"retention":"interest"`)
+		c.durable("C", `"max_deliver":1,"ack_wait":100000000`)
+		c.fill(1, "a")
+		c.next("C")
+		c.await("no pending message", func() error { c.dry("C"); return c.differs("0", c.about("C").AckPending) })
+		return func(c *client) { c.dry("C"); c.holds("1 1 1") }
 	}},
 	{"2 a lowered max_consumers", func(c *client) func(*client) {
 		c.create(`"max_consumers":2`)

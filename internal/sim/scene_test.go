@@ -30,7 +30,7 @@ type scene struct {
 }
 
 // play runs a script with some seeds.
-func play(t *testing.T, servers int, count uint64, script func(*scene)) {
+func play(t *testing.T, servers int, count uint64, script func(*scene), adjust ...func(*node.Settings)) {
 	seeds.Each(t, max(count, *runs), func(t *testing.T, seed uint64) {
 		c := &scene{Scheduler: virtual.New(seed), conns: map[*node.Node]*node.Conn{}}
 		if c.Trace = c; *trace != "" {
@@ -45,6 +45,9 @@ func play(t *testing.T, servers int, count uint64, script func(*scene)) {
 		}
 		settings := node.Draw(c.Random("settings"), servers)
 		settings.Window = 8 << 10
+		for _, f := range adjust {
+			f(&settings)
+		}
 		failure := c.Run(func() {
 			c.network = node.NewNetwork(c.Scheduler)
 			for range servers {

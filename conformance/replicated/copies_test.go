@@ -1,0 +1,206 @@
+package replicated
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// mirrorOf creates a mirror of the client's stream. more has further members of the mirror.
+func (c *client) mirrorOf(suffix, more string) *client {
+	c.Helper()
+	mirror := c.sibling(suffix)
+	mirror.create(c.expand(`"subjects":null,"mirror":{"name":"§"` + more + `}`))
+	return mirror
+}
+
+// messages returns the lines of content without its figures.
+func (c *client) messages() string {
+	c.Helper()
+	_, lines, _ := strings.Cut(c.content(), "\n")
+	return lines
+}
+
+// hasConsumers waits until the stream shows so many consumers.
+func (c *client) hasConsumers(n int) {
+	c.Helper()
+	c.await("the number of consumers", func() error { return c.differs(fmt.Sprint(n), c.api("CONSUMER.NAMES.§", "").Total) })
+}
+
+// sources returns what the stream shows of its sources.
+func (c *client) sources() (list []jetstream.StreamSourceInfo) {
+	c.Helper()
+	c.await("the sources", func() error {
+		m, err := c.nc.RequestMsg(c.call("STREAM.INFO.§", ""), attempt)
+		if err != nil {
+			return err
+		}
+		var info struct{ Sources []jetstream.StreamSourceInfo }
+		c.must(json.Unmarshal(m.Data, &info))
+		list = info.Sources
+		return c.differs("true", len(list) > 0)
+	})
+	return list
+}
+
+var copying = []behaviour{
+	{"8 a mirror has the sequences, times and headers of its origin", func(c *client) {
+		c.create(`"allow_msg_ttl":true`)
+		c.fill(6, "a", "b")
+		c.api("STREAM.PURGE.§", `{"seq":3}`)
+		c.api("STREAM.MSG.DELETE.§", `{"seq":5}`)
+		c.publish("a", "", "Nats-TTL: 1s")
+		c.publish("b", "", "Own: header")
+		c.holds("4 3 8")
+		mirror, filtered := c.mirrorOf("m", ""), c.mirrorOf("f", `,"filter_subject":"§.b"`)
+		mirror.agree("4 3 8")
+		c.equal(c.messages(), mirror.messages())
+		filtered.agree("3 4 8")
+	}},
+	{"8 a mirror ignores message ids, and a source skips duplicates", func(c *client) {
+		c.create(`"duplicate_window":100000000`)
+		c.await("the same id twice", func() error { return c.differs("2", c.publish("a", "", "Nats-Msg-Id: one").Seq) })
+		c.update("")
+		c.fill(1, "a")
+		target := c.sibling("s")
+		target.create(c.expand(`"sources":[{"name":"§"}],"duplicate_window":60000000000`))
+		c.mirrorOf("m", "").agree("3 1 3")
+		target.agree("2 1 2")
+	}},
+	{"5 a mirror that cannot store a message stays healthy", func(c *client) {
+		c.create("")
+		c.fill(1, "a")
+		c.publish("a", strings.Repeat("x", 1000))
+		mirror := c.sibling("m")
+		mirror.create(c.expand(`"subjects":null,"mirror":{"name":"§"},"max_msg_size":500`))
+		mirror.agree("1 1 1")
+		c.fill(1, "a")
+		mirror.update(c.expand(`"subjects":null,"mirror":{"name":"§"}`))
+		mirror.await("the last message", func() error { return c.differs("3", mirror.info().State.LastSeq) })
+		mirror.current()
+	}},
+	{"8 a purged target copies nothing twice", func(c *client) {
+		c.create("")
+		target := c.sibling("s")
+		target.create(c.expand(`"sources":[{"name":"§"}]`))
+		c.fill(3, "a")
+		target.holds("3 1 3")
+		target.api("STREAM.PURGE.§", "")
+		target.move(theStream)
+		c.publish("a", "new")
+		target.agree("1 4 4")
+		c.equal("new", string(target.stored(4).Message.Data))
+	}},
+	{"8 a broken source leaves the others alone", func(c *client) {
+		c.create("")
+		target, late := c.sibling("s"), c.sibling("late")
+		target.create(c.expand(`"sources":[{"name":"§"},{"name":"§far","external":{"api":"nobody.API","deliver":"nobody.deliver"}}]`))
+		c.fill(2, "a")
+		target.holds("2 1 2")
+		for _, source := range target.sources() {
+			c.equal(fmt.Sprint(source.Name != c.name), source.Active == -1)
+		}
+		late.expect(10021, late.stream("CREATE", c.expand(`"sources":[{"name":"X","external":{"api":"$JS.API","deliver":"back"}}]`)))
+	}},
+	{"8 a source that comes back goes on, and a new one has its own start", func(c *client) {
+		c.create("")
+		target, other := c.sibling("s"), c.sibling("o")
+		other.create("")
+		target.create(c.expand(`"sources":[{"name":"§"}]`))
+		c.fill(2, "a")
+		target.holds("2 1 2")
+		target.update("")
+		c.fill(2, "a")
+		other.fill(3, "a")
+		target.move(theStream)
+		at, err := json.Marshal(other.stored(3).Message.Time)
+		c.must(err)
+		target.update(c.expand(`"sources":[{"name":"§"},{"name":"§o","opt_start_time":` + string(at) + `}]`))
+		target.agree("5 1 5")
+	}},
+	{"8 a source waits at a full subject", func(c *client) {
+		c.create("")
+		target := c.sibling("s")
+		target.create(c.expand(`"sources":[{"name":"§"}],"discard":"new","discard_new_per_subject":true,"max_msgs_per_subject":1`))
+		c.fill(3, "a", "a", "b")
+		target.agree("1 1 1")
+		target.api("STREAM.PURGE.§", "")
+		target.holds("2 2 3")
+	}},
+	{"8 a work queue has one consumer for each source, beside its limits", func(c *client) {
+		c.create(`"retention":"workqueue","max_consumers":1`)
+		c.durable("C", `"filter_subject":"§.b"`)
+		target := c.sibling("s")
+		source := c.expand(`"sources":[{"name":"§"}]`)
+		target.create(source)
+		for i, moved := range []*client{c, target} {
+			c.fill(1, "a")
+			target.holds(fmt.Sprint(i+1, 1, i+1))
+			c.holds(fmt.Sprint(0, i+2, i+1))
+			moved.move(theStream)
+		}
+		c.fill(1, "a")
+		target.holds("3 1 3")
+		c.hasConsumers(2)
+		target.update("")
+		c.hasConsumers(1)
+		target.update(source)
+		c.hasConsumers(2)
+		target.api("STREAM.DELETE.§", "")
+		c.hasConsumers(1)
+	}},
+	{"8 a source uses the consumer that it names, and leaves it", func(c *client) {
+		c.create(`"retention":"interest"`)
+		c.durable("C", `"deliver_subject":"push.§","ack_policy":"flow_control","ack_wait":0,"flow_control":true,"idle_heartbeat":1000000000,"max_ack_pending":100`)
+		target := c.sibling("s")
+		target.create(c.expand(`"sources":[{"name":"§","consumer":{"name":"C","deliver_subject":"push.§"}}]`))
+		c.fill(2, "a")
+		target.move(theStream)
+		c.fill(1, "a")
+		target.holds("3 1 3")
+		c.holds("0 4 3")
+		target.api("STREAM.DELETE.§", "")
+		c.equal("1", c.api("CONSUMER.NAMES.§", "").Total)
+		c.about("C")
+	}},
+	{"8 a mirror and a source in another account", func(c *client) {
+		c.create("")
+		n := sized(1000, 3000)
+		c.pour(n, func(int) *nats.Msg { return c.entry("a", "") })
+		far := c.loggedIn("copier", 1)
+		mirror, target := far.sibling("m"), far.sibling("s")
+		mirror.create(c.expand(`"subjects":null,"mirror":{"name":"§","external":{"api":"own.API","deliver":"shared.§m"}}`))
+		target.create(c.expand(`"sources":[{"name":"§","external":{"api":"own.API","deliver":"shared.§s"}}]`))
+		mirror.holds(fmt.Sprint(n, 1, n))
+		target.holds(fmt.Sprint(n, 1, n))
+	}},
+	{"8 ten origins into two replicas", func(c *client) {
+		n, names := sized(200, 10_000), []string(nil)
+		for i := range 10 {
+			origin := c.sibling(fmt.Sprint("o", i))
+			origin.create(`"num_replicas":1`)
+			origin.pour(n, func(int) *nats.Msg { return origin.entry("a", "") })
+			names = append(names, `{"name":"`+origin.name+`"}`)
+		}
+		c.create(`"num_replicas":2,"sources":[` + strings.Join(names, ",") + `]`)
+		c.holds(fmt.Sprint(10*n, 1, 10*n))
+	}},
+	{"8 a mirror answers the direct gets of its origin", func(c *client) {
+		c.create(`"allow_direct":true`)
+		c.fill(1, "a")
+		mirror := c.mirrorOf("m", "")
+		c.equal("true", mirror.info().Config["mirror_direct"])
+		mirror.holds("1 1 1")
+		near := mirror.via(mirror.leader(theStream))
+		c.await("an answer of the mirror", func() error {
+			m, err := near.nc.Request(c.expand("$JS.API.DIRECT.GET.§.§.a"), nil, attempt)
+			if err != nil {
+				return err
+			}
+			return c.differs("§m", m.Header.Get("Nats-Stream"))
+		})
+	}},
+}
