@@ -251,9 +251,6 @@ func (p *process) Warnf(format string, args ...any) { p.log("warning", format, a
 // Errorf implements jetstream.Log. Crashes must not make the server log an error.
 func (p *process) Errorf(format string, args ...any) {
 	switch n, text := p.node, fmt.Sprintf(format, args...); {
-	case strings.Contains(text, "in the memory of"): // a replica that the last process had
-		p.log("error", format, args)
-		return
 	case strings.Contains(text, "directory is outdated") && !p.dead: // the operator follows the advice
 		n.s.Count("restart of an outdated server")
 		n.endAfter(n.cpu.Duration(10*time.Millisecond, 2*time.Second), virtual.Pick(n.cpu, Kill, Stop))
