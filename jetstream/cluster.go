@@ -92,7 +92,7 @@ func (m *member) start(stored []*replica.Stored) {
 	view := assignment.NewView(m.fabric.Identity().Server)
 	m.host = host.NewCluster(host.ClusterConfig{
 		Shards: js.shards, Directory: js.directory, View: view, Receivers: js.front, Peer: m.fabric.Peer,
-		SendSnapshot: m.mover.Send, BalanceDelay: m.BalanceDelay,
+		SendSnapshot: m.mover.Send, Place: m.fabric.Place, BalanceDelay: m.BalanceDelay,
 	}, stored)
 	m.metaGroup = m.host.MetaGroup()
 	m.node = metagroup.New(metagroup.Config{

@@ -142,7 +142,7 @@ var lifeOfAStream = []string{
 	"CONSUMER.INFO.S.D", `"err_code":10014`,
 	"CONSUMER.LIST.S", `"total":1`,
 	`STREAM.MSG.GET.S {"seq":1}`, `"err_code":10037`,
-	`STREAM.PEER.REMOVE.S {"peer":"n0"}`, `"err_code":10036`,
+	`STREAM.PEER.REMOVE.S {"peer":"nobody"}`, `"err_code":10040`,
 	"STREAM.PURGE.S", `"success":true`,
 	"STREAM.DELETE.S", `"success":true`,
 	"STREAM.INFO.S", `"err_code":10059`,
@@ -153,7 +153,7 @@ func TestAnyServerAnswersOnce(t *testing.T) {
 	for i := range c.servers {
 		c.user(i, "a").once("$JS.API.", lifeOfAStream...)
 		c.user(i, "plain").once("$JS.API.", "INFO", `"err_code":10039`, "STREAM.NAMES", `"err_code":10039`)
-		c.user(i, "sys").once("$JS.API.", "INFO", `"err_code":10039`, "STREAM.CREATE.S {}", `"err_code":10039`, "SERVER.REMOVE {}", `"err_code":10036`)
+		c.user(i, "sys").once("$JS.API.", "INFO", `"err_code":10039`, "STREAM.CREATE.S {}", `"err_code":10039`, `SERVER.REMOVE {"peer":"nobody"}`, `"err_code":10044`)
 	}
 	c.user(0, "a").once("$JS.hub.API.", lifeOfAStream...)
 	c.user(1, "importer").once("$JS.API.", lifeOfAStream...)

@@ -214,7 +214,7 @@ func TestPlacement(t *testing.T) {
 		t.Errorf("the stream is on %q", r.Cluster.Leader)
 	}
 	u.want(0, "STREAM.UPDATE.T", `{"name":"T","placement":{}}`)
-	u.check(u.request("$JS.API.STREAM.UPDATE.T", `{"name":"T","num_replicas":2}`), 10036, "changing the number of replicas")
+	u.check(u.request("$JS.API.STREAM.UPDATE.T", `{"name":"T","num_replicas":2}`), 10005, "miscellaneous issue")
 }
 
 func TestRefusedUpdateLeavesTheStream(t *testing.T) {

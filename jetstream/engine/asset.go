@@ -33,6 +33,7 @@ type StreamAsset struct {
 	space     streamSpace
 	direct    directChoice
 	group     *Group   // nil for a stream without replicas
+	growth    *growth  // nil unless it is becoming a group
 	unfiled   *unfiled // nil if its folder is durable
 }
 

@@ -115,7 +115,11 @@ func (c *catalog) len() int {
 func (c *catalog) put(e *entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if old := c.entries[e.id]; old != nil && old.lost && e.group != nil && e.group.Replica == old.group.Replica {
+	old := c.entries[e.id]
+	if old != nil && old.group != nil && e.group == nil {
+		return // a replay brings an entry from before a growth
+	}
+	if old != nil && old.lost && e.group != nil && e.group.Replica == old.group.Replica {
 		e.lost = true // a replay may bring an older entry
 	}
 	c.entries[e.id] = e

@@ -120,15 +120,15 @@ func (unserved) Stopped(error)               {}
 // meta, limits and first sequence. done runs on the shard's goroutine, perhaps before CreateGroup
 // returns. The first group raises the version of the directory, which takes a sync.
 //
-// The shard must have the index of the group's id modulo the number of shards, and Replicate must
-// have been called. Errors: raft.ErrInvalid, raft.ErrLostState, ErrClosing, and that of Shard.Err.
+// Replicate must have been called. The next opening puts the group on the shard with the index of its id
+// modulo the number of shards. Errors: raft.ErrInvalid, raft.ErrLostState, ErrClosing, and that of Shard.Err.
 func (s *Shard) CreateGroup(spec GroupSpec, meta []byte, o StreamOptions, done func(*Group, error)) {
 	switch e := s.engine; {
 	case s.failed != nil:
 		done(nil, s.failed)
 	case s.closing:
 		done(nil, ErrClosing)
-	case s.groups.Raft == nil || e.shardOfGroup(spec.Group) != s || len(spec.Voters) > votersMax:
+	case s.groups.Raft == nil || len(spec.Voters) > votersMax:
 		done(nil, fmt.Errorf("%w: group %d with %d voters on shard %d", raft.ErrInvalid, spec.Group, len(spec.Voters), s.index))
 	case !e.catalog.clustered():
 		s.groups.unraised = append(s.groups.unraised, func() { s.CreateGroup(spec, meta, o, done) })

@@ -84,6 +84,9 @@ func (c *groupContent) restore(attachment []byte) (raftState []byte, err error) 
 	if err != nil {
 		return nil, fmt.Errorf("engine: checkpoint of group %d: %w", c.group.spec.Group, err)
 	}
+	if len(raftState) == 0 { // see growth
+		return nil, nil
+	}
 	return raftState, nil
 }
 

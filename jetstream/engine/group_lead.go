@@ -54,7 +54,7 @@ func (g *Group) MayWrite() error {
 // expires reports whether the engine removes the expired messages of a stream.
 func (st *StreamAsset) expires() bool {
 	g := st.group
-	return g == nil || g.leads && g.content.live
+	return g == nil && st.growth == nil || g != nil && g.leads && g.content.live
 }
 
 // capture adds a record to the open entry. owner is the key of a consumer, or 0.

@@ -32,7 +32,8 @@ type groups struct {
 	overdraft    int64      // bytes of records since the log is full
 	urgent       Mark       // of the newest record that may go to a full log
 	unraised     []func()   // creations that wait for the version of the directory
-	buffers      [][]byte   // for entries
+	growths      []*growth
+	buffers      [][]byte // for entries
 	scratch      []byte
 }
 
@@ -151,6 +152,9 @@ func (s *Shard) receive(now int64) {
 		for _, create := range waiting {
 			create()
 		}
+	}
+	if len(r.growths) > 0 {
+		s.advanceGrowths(now)
 	}
 	s.advanceGroups(now)
 	r.Raft.Synced(raft.Mark(s.synced))

@@ -154,7 +154,8 @@ func (g *guard) visit(e *Engine, n int) {
 		}
 		w.stamps, w.seen, w.rest = stamps, true, (stamps[0].Size+stamps[1].Size)/guardBytes
 		s := e.shards[uint64(id)%uint64(len(e.shards))]
-		if x := e.catalog.find(id); x != nil && x.group != nil {
+		if x := e.catalog.find(id); x != nil && x.group != nil && e.shardOfGroup(x.group.Group) != s {
+			changed[s] = append(changed[s], id) // it is there if it has grown in this run
 			s = e.shardOfGroup(x.group.Group)
 		}
 		changed[s] = append(changed[s], id)
@@ -274,7 +275,7 @@ func (s *Shard) counted(n *streamCensus) {
 		again(&st.asset)
 	}
 	for _, id := range slices.Sorted(maps.Keys(consumers)) {
-		if c := st.consumers[id]; c != nil && consumers[id].Stateless {
+		if c := st.consumers[id]; c != nil && c.owner != nil && consumers[id].Stateless {
 			c.State.Restate()
 			again(&c.asset)
 		}

@@ -101,6 +101,7 @@ func (p *opening) run() error {
 		return fmt.Errorf("engine: %w", err)
 	}
 	p.flush()
+	p.doomTakenConsumers()
 	for _, n := range p.unknown {
 		p.report.Unknown += n
 	}

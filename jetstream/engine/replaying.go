@@ -151,6 +151,7 @@ func idOf(x *entry) ID {
 // updateMeta sets the meta of an open asset from a replayed entry.
 func (p *opening) updateMeta(data []byte) {
 	if x, _ := entryOf(data); x != nil {
+		p.regroup(x)
 		if a := p.e.find(x.id); a != nil {
 			a.meta = x.meta
 		}

@@ -47,6 +47,14 @@ func (s *Messages) unreadable(err error) error {
 	return err
 }
 
+// Relog makes the stream write its later records to another log, which must know the same positions.
+func (s *Messages) Relog(log Log) { s.options.Log = log }
+
+// Relog turns a consumer that has no job into one without files, which writes its later records to another log.
+func (c *ConsumerState) Relog(log Log) {
+	c.log, c.files, c.name, c.next, c.full, c.stale = log, &noFiles, "", nil, false, false
+}
+
 // Identity returns the number that the sums of the stream's records depend on.
 func (s *Messages) Identity() uint64 { return s.identity }
 

@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"peregrine/jetstream/api"
@@ -76,6 +78,30 @@ func (s *Stream) recallIDs() {
 			s.lastID = append(s.lastID[:0], id...)
 		}
 	})
+}
+
+// Replicate sets Options.IDs of a stream that has had none. The keeper gets the open fast batches, and the ids that no
+// message has any more.
+func (s *Stream) Replicate(k IDKeeper) {
+	s.options.IDs = k
+	d := &s.ids
+	for i, chunk := range d.chunks {
+		from := 0
+		if i == 0 {
+			from = d.read
+		}
+		for from < len(chunk) {
+			at, seq, id, next := d.entry(place(uint64(d.first)+uint64(i))<<32 | place(from))
+			if found, err := s.messages.NextHeader(seq); err != nil || found != seq {
+				k.KeepID(id, seq, at, nanos.Add(at, d.window))
+			}
+			from = next
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(s.batches.fast)) {
+		s.noteFast(s.batches.fast[id])
+	}
+	s.SaveBatches()
 }
 
 // Learning reports whether message ids are still missing. Until then the stream must not

@@ -58,6 +58,8 @@ type Host interface {
 	// Delete deletes the data of a stream, and ends its Replica if one is open. done runs when the deletion is durable,
 	// or soon if there is no such data.
 	Delete(id ID, done func())
+	// Retire makes a closed replica leave its group for good, unless its generation is higher. Its data stays.
+	Retire(id ID, generation uint32)
 }
 
 // Replica is the local member of a stream.
@@ -77,6 +79,8 @@ type ReplicaEvents interface {
 	// Leads reports that the replica leads, and that its configuration with this revision is committed. The replica has
 	// subscribed to its subjects. The call is repeated for each later revision. term is 0 without a group.
 	Leads(term raft.Term, revision uint64)
+	// Settled reports that the replica leads, and that the voters and the configuration of this revision are committed.
+	Settled(revision uint64)
 	// Follows reports the end of a leadership.
 	Follows()
 	// Refused reports that the leader cannot apply a revision, for example because a consumer exceeds new limits. The

@@ -8,6 +8,8 @@ type Meter struct {
 	stream   *Stream
 	used     uint64 // reported bytes
 	resident int64  // part of the memory budget
+
+	counted *api.StreamConfig // decides the tier in which used counts
 }
 
 // NewMeter returns the meter of an empty stream.
@@ -20,8 +22,9 @@ func (m *Meter) Used() uint64 { return m.used }
 // takes; it counts only for a stream in memory.
 func (m *Meter) Set(bytes uint64, resident int64) {
 	a, n := m.stream.Account, int64(bytes-m.used)
+	m.Recount()
 	m.used = bytes
-	cfg := m.stream.Config()
+	cfg := m.counted
 	if cfg.Replicas > 1 {
 		a.addReplicated(cfg, n)
 	}
@@ -35,6 +38,20 @@ func (m *Meter) Set(bytes uint64, resident int64) {
 	if resident != m.resident {
 		a.directory.budget.Hold(resident - m.resident)
 		m.resident = resident
+	}
+}
+
+// Recount moves the size to the tier of the stream's present number of replicas.
+func (m *Meter) Recount() {
+	a, old, cfg := m.stream.Account, m.counted, m.stream.Config()
+	if m.counted = cfg; old == nil || old.Replicas == cfg.Replicas {
+		return
+	}
+	if old.Replicas > 1 {
+		a.addReplicated(old, -int64(m.used))
+	}
+	if cfg.Replicas > 1 {
+		a.addReplicated(cfg, int64(m.used))
 	}
 }
 

@@ -20,13 +20,22 @@ var Cluster = Accounts.answeredBy(map[string]Answerer{
 
 	"STREAM.LEADER.STEPDOWN":   streamLeader(leader.StepDown),
 	"CONSUMER.LEADER.STEPDOWN": streamLeader(leader.StepDown),
+}).with(
+	peerEndpoint("STREAM.PEER.REMOVE", meta.RemovePeer), peerEndpoint("STREAM.PEER.EVACUATE", meta.EvacuatePeer),
+	peerEndpoint("CONSUMER.PEER.REMOVE", meta.EvacuatePeer), peerEndpoint("CONSUMER.PEER.EVACUATE", meta.EvacuatePeer),
+	Endpoint{Name: "STREAM.CANCEL_MOVE", Args: 1, By: metaLeader(meta.CancelMove), Kind: call.Kind{
+		Changes: true, Response: "stream_cancel_move_response", Empty: streamUpdate,
+	}},
+)
 
-	"STREAM.PEER.REMOVE":     unsupported,
-	"STREAM.PEER.EVACUATE":   unsupported,
-	"STREAM.CANCEL_MOVE":     unsupported,
-	"CONSUMER.PEER.REMOVE":   unsupported,
-	"CONSUMER.PEER.EVACUATE": unsupported,
-})
+// peerEndpoint declares a request that takes a stream off one server.
+func peerEndpoint(name string, h func(*meta.Account, *meta.Request)) Endpoint {
+	e := *Accounts[name]
+	e.By, e.Changes, e.Parse = metaLeader(h), true, call.Required[api.PeerRequest]
+	return e
+}
+
+func streamUpdate(r api.Response) any { return &api.StreamUpdateResponse{Response: r} }
 
 // createConsumer leaves the errors for an unknown stream to the controller, so that they come in the usual order.
 var createConsumer = Answerer{Role: StreamLeader, Leader: leader.CreateConsumer, Meta: meta.Handlers{Account: meta.CreateConsumer}}
@@ -43,10 +52,19 @@ var ClusterSystem = newTable([]Endpoint{
 		Response: "meta_leader_stepdown_response", Empty: success,
 	}},
 
-	notSupported("ACCOUNT.STREAM", "stream_update_response"),
+	{Name: "ACCOUNT.STREAM.MOVE", Args: 2, By: metaLeaderForOperators(meta.MoveStream), Kind: call.Kind{
+		System: true, Parse: call.Required[api.StreamMoveRequest], Response: "stream_update_response", Empty: streamUpdate,
+	}},
+	{Name: "ACCOUNT.STREAM.CANCEL_MOVE", Args: 2, By: metaLeaderForOperators(meta.CancelStreamMove), Kind: call.Kind{
+		System: true, Response: "stream_cancel_move_response", Empty: streamUpdate,
+	}},
 	notSupported("META.RESCUE", "meta_rescue_response"),
-	notSupported("SERVER.REMOVE", "meta_server_remove_response"),
-	notSupported("SERVER.EVACUATE", "meta_server_evacuate_response"),
+	{Name: "SERVER.REMOVE", By: metaLeaderForOperators(meta.RemoveServer), Kind: call.Kind{
+		System: true, Parse: call.Required[api.ServerRequest], Response: "meta_server_remove_response", Empty: success,
+	}},
+	{Name: "SERVER.EVACUATE", By: metaLeaderForOperators(meta.EvacuateServer), Kind: call.Kind{
+		System: true, Parse: call.Required[api.ServerRequest], Response: "meta_server_evacuate_response", Empty: success,
+	}},
 })
 
 func notSupported(name, response string) Endpoint {
@@ -60,6 +78,13 @@ func (t Table) answeredBy(by map[string]Answerer) Table {
 		e := *t[name]
 		e.By, changed[name] = answerer, &e
 	}
+	return changed
+}
+
+// with returns a copy of the table with further or other endpoints.
+func (t Table) with(list ...Endpoint) Table {
+	changed := maps.Clone(t)
+	maps.Copy(changed, newTable(list))
 	return changed
 }
 

@@ -47,6 +47,7 @@ type Fabric struct {
 	parts    [peers.Parts]peers.Handler // fixed at Start
 	watchers []func(raft.PeerState)     // fixed at Start
 	cluster  atomic.Uint64
+	placed   placedGroups
 	contacts atomic.Pointer[map[peers.ServerID]*contact] // replaced under mu
 
 	mu        sync.Mutex // guards the rest
@@ -151,7 +152,38 @@ func (f *Fabric) Disconnect(peer peers.ServerID, reason error) {
 func (f *Fabric) Shard(index int) *Shard { return f.shards[index] }
 
 // ShardOf returns the index of the shard that runs a group.
-func (f *Fabric) ShardOf(group raft.GroupID) int { return int(uint64(group) % uint64(len(f.shards))) }
+func (f *Fabric) ShardOf(group raft.GroupID) int {
+	if p := &f.placed; p.some.Load() {
+		p.RLock()
+		defer p.RUnlock()
+		if shard, ok := p.shards[group]; ok {
+			return shard
+		}
+	}
+	return int(uint64(group) % uint64(len(f.shards)))
+}
+
+// placedGroups are the groups that do not run on the shard of their id, because their data was on another one first.
+type placedGroups struct {
+	some         atomic.Bool
+	sync.RWMutex // guards shards
+	shards       map[raft.GroupID]int
+}
+
+// Place makes ShardOf return a shard for a group. Any goroutine may call it.
+func (f *Fabric) Place(group raft.GroupID, shard int) {
+	if f.ShardOf(group) == shard {
+		return
+	}
+	p := &f.placed
+	p.Lock()
+	defer p.Unlock()
+	if p.shards == nil {
+		p.shards = map[raft.GroupID]int{}
+	}
+	p.shards[group] = shard
+	p.some.Store(true)
+}
 
 // Peer describes a server. ok is false if that server has not been connected in this run.
 func (f *Fabric) Peer(id peers.ServerID) (status PeerStatus, ok bool) {

@@ -162,7 +162,7 @@ func (b *Batch) addAs(kind itemKind, st *Stream, subject []byte, in *port.Incomi
 // onlyForLog reports whether all items are messages for streams in files without other replicas.
 func (b *Batch) onlyForLog() bool {
 	for i := range b.items {
-		if it := &b.items[i]; it.kind != itemPublish || it.stream.inMemory || it.stream.grouped {
+		if it := &b.items[i]; it.kind != itemPublish || it.stream.inMemory || it.stream.replicated.Load() {
 			return false
 		}
 	}

@@ -29,6 +29,8 @@ type ClusterConfig struct {
 	Receivers Receivers
 	// Peer describes another server. Any goroutine may call it.
 	Peer func(peers.ServerID) (fabric.PeerStatus, bool)
+	// Place is fabric.Fabric.Place.
+	Place func(group raft.GroupID, shard int)
 	// SendSnapshot is raft.Machine.SendSnapshot for all groups. It runs on the shard of the group.
 	SendSnapshot func(g *engine.Group, to raft.ReplicaID)
 	// BalanceDelay is that of peers.Cluster.
@@ -134,7 +136,7 @@ func (r *Replica) Assign(a *assignment.Stream) {
 	is, stays := a.On(self)
 	switch r.wanted = a; {
 	case m == nil:
-	case stays && (is.Replica != was.Replica || a.Group != old.Group):
+	case stays && (is.Replica != was.Replica || a.Group != old.Group && old.Group != 0):
 		r.stop()
 		r.open()
 	default:

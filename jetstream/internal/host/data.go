@@ -96,16 +96,22 @@ func (d *streamData) openGroup(spec engine.GroupSpec, entry *replica.StreamEntry
 	o := entry.Options(d.shard.config.Keys(entry.Account, entry.Config.Name))
 	o.Options.Limits, d.creating = limits, true
 	d.shard.engine.CreateGroup(spec, entry.Encode(), o, func(g *engine.Group, err error) {
-		waiting := d.waiting
-		if d.creating, d.waiting = false, nil; err == nil {
+		if err == nil {
 			d.asset = g.Stream()
 		}
 		done(g, err)
-		for _, f := range waiting {
-			f(d)
-		}
-		d.shard.engine.Ring()
+		d.created()
 	})
+}
+
+// created ends the creation of a group, and does the work that has waited for it.
+func (d *streamData) created() {
+	waiting := d.waiting
+	d.creating, d.waiting = false, nil
+	for _, f := range waiting {
+		f(d)
+	}
+	d.shard.engine.Ring()
 }
 
 // groupSpec describes the replica self of a group with these founders and present members.

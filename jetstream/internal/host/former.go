@@ -107,10 +107,10 @@ func (d *streamData) formerConsumers() (list []*replica.ConsumerEntry) {
 	return list
 }
 
-// tellLiving tells raft which replicas the cluster has replaced. A replica that has no state says so, because a group
+// tellLiving tells raft which replicas the cluster has replaced or removed. A replica that has no state says so, because a group
 // of empty replicas cannot elect a leader. From now on, only a living replica can give it some state.
 func (m *member) tellLiving() {
-	generation, living := m.wanted.Generation, m.wanted.Voters()
+	generation, living := m.wanted.Generation, m.wanted.Replicas()
 	if generation == 0 || m.group == nil || m.closed || m.group.Err() != nil {
 		return
 	}

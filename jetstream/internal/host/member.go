@@ -41,6 +41,7 @@ type member struct {
 	cancels     []*func() // see untilEnd
 	mirrored    string    // see AnswerFor
 	groupState
+	changeState
 
 	subscriptions map[subscription]func()
 }
@@ -52,7 +53,7 @@ func newMember(r *Replica, s *Shard) *member {
 	m.timer, m.plan = timers.New(memberTimer{m}), m.planHandOver
 	m.getTimer = timers.New(getTimer{m})
 	m.stream = s.NewStream(c.config.Directory.Account(a.Account), a.Config)
-	m.stream.member, m.stream.grouped = m, a.Group != 0
+	m.stream.member = m
 	m.stream.out = new(s.output.Queue(nil)) // refusals need not wait while the stream has no store
 	return m
 }
@@ -87,10 +88,13 @@ func (m *member) open(d *streamData) {
 	case m.closed:
 	case d.stored != nil && d.stored.Offline != "":
 		m.fail(errors.New(d.stored.Offline), api.ErrStreamOfflineReason.With(d.stored.Offline))
-	case a.Group != 0:
-		spec := groupSpec(a.Group, m.self.Replica, a.Founders, a.Voters())
-		spec.OnlyInStart = m.self.Start
-		d.openGroup(spec, m.foundingEntry(), store.Limits{}, m.groupOpened)
+	case a.Group != 0 && (d.asset == nil || d.asset.Group() != nil || !m.foundsAlone()):
+		st.grouped = true
+		st.replicated.Store(true)
+		m.cluster.config.Place(a.Group, m.shard.Index())
+		d.openGroup(m.spec(), m.foundingEntry(), store.Limits{}, m.groupOpened)
+	case len(d.former) > 0 || d.asset != nil && d.asset.Group() != nil:
+		m.fail(errGrown, api.ErrStreamOfflineReason.With(errGrown.Error()))
 	case d.asset != nil:
 		d.stored = nil
 		st.attach(d.asset)
@@ -105,6 +109,16 @@ func (m *member) open(d *streamData) {
 			st.submit(task{do: m.promote})
 		})
 	}
+}
+
+// errGrown can follow a rescue of the meta group.
+var errGrown = errors.New("the meta group has forgotten that the stream was scaled; raise its number of replicas again")
+
+func (m *member) spec() engine.GroupSpec {
+	a := m.wanted
+	spec := groupSpec(a.Group, m.self.Replica, a.Founders, a.Replicas())
+	spec.OnlyInStart = m.self.Start
+	return spec
 }
 
 func (m *member) failCreation(err error) {
@@ -218,6 +232,10 @@ func (m *member) abdicate(err error) {
 // assign takes a later assignment.
 func (m *member) assign(a *assignment.Stream) {
 	m.wanted = a
+	if m.self, _ = a.On(m.cluster.config.View.Self()); errors.Is(m.err, errGrown) {
+		m.err = nil
+		m.shard.withData(a.ID, m.open)
+	}
 	m.tellLiving()
 	m.setVoters()
 	m.resubscribe()
@@ -233,6 +251,8 @@ func (m *member) configure() {
 	if a.Revision <= max(m.revision, m.refused) {
 		m.resubscribe()
 		m.reportLeads()
+		m.reportSettled()
+		m.grow()
 		return
 	}
 	m.configuring = true
@@ -242,6 +262,7 @@ func (m *member) configure() {
 		}
 		if m.configuring = false; err == nil {
 			m.revision = a.Revision
+			st.meter.Recount()
 		} else {
 			m.refused = a.Revision
 			kept, refusal := st.handle.Config(), api.ErrStreamUpdate.WithError(err)
@@ -306,7 +327,7 @@ func (m *member) close() { m.end(false) }
 func (m *member) end(deleted bool) {
 	st := m.stream
 	st.endPause()
-	m.closed, m.current = true, false
+	m.closed, m.current, m.growing = true, false, false
 	m.shard.timers.Disarm(&m.timer)
 	if m.group != nil {
 		m.leaveGroup(deleted)

@@ -187,6 +187,10 @@ func (m *member) Lead(term raft.Term) {
 		m.shard.timers.Disarm(&s.expiry)
 	}
 	m.log = &groupLog{shard: m.shard, group: m.group}
+	if m.steered, m.settled = nil, nil; m.growing {
+		m.leadOn()
+		return
+	}
 	m.setRole(m.log)
 	m.setVoters()
 	m.shard.config.Env.Log.Noticef("JetStream cluster new stream leader for '%s > %s' (term %d, %s)", m.wanted.Account, st.handle.Name, term, m.group.Raft().Status().Cause)
@@ -196,16 +200,6 @@ func (m *member) Lead(term raft.Term) {
 			m.promote()
 		}
 	})
-}
-
-// setVoters makes a leader work towards the wanted members.
-func (m *member) setVoters() {
-	if m.term == 0 {
-		return
-	}
-	if err := m.group.Raft().SetVoters(m.wanted.Voters()); err != nil && !errors.Is(err, raft.ErrNotLeader) {
-		m.shard.config.Env.Log.Errorf("JetStream %s cannot change its members: %v", m.title(), err)
-	}
 }
 
 // Follow implements engine.GroupApp.
@@ -256,6 +250,7 @@ func (m *member) becomeFollower() {
 func (m *member) readEntry() {
 	if entry, _, err := replica.ReadStream(m.stream.asset.Meta()); err == nil && entry.Revision > 0 {
 		m.stream.handle.SetConfig(&entry.Config)
+		m.stream.meter.Recount()
 	}
 	m.resubscribe()
 }
@@ -299,6 +294,7 @@ func (m *member) Applied(c engine.Change) {
 
 // Replaced implements engine.GroupApp.
 func (m *member) Replaced() {
+	m.abortGrowth()
 	m.becomeFollower()
 	m.endOverlap()
 }
@@ -308,12 +304,17 @@ func (m *member) Changed() {
 	m.data.reviewFormer(m.group)
 	m.reviewStandby()
 	m.watchGets()
+	if m.changing() {
+		m.passOnIfLeaving()
+		m.stream.Do(m.reportSettled)
+	}
 }
 
 // Stopped implements engine.GroupApp.
 func (m *member) Stopped(err error) {
 	m.current = false
 	m.stopped(m.stream.asset.ID(), err)
+	m.abortGrowth()
 	m.endOverlap()
 	m.resubscribe()
 }
@@ -326,7 +327,9 @@ func (m *member) stopped(id engine.ID, err error) {
 }
 
 // follows reports whether the member is a working follower.
-func (m *member) follows() bool { return m.group != nil && m.log == nil && m.err == nil && !m.closed }
+func (m *member) follows() bool {
+	return m.group != nil && m.log == nil && m.err == nil && !m.closed && !m.growing
+}
 
 // replaying reports whether the engine has paused the store of a follower in the middle of a long entry.
 func (m *member) replaying() bool {
@@ -337,6 +340,9 @@ func (m *member) replaying() bool {
 // within its limit. A follower waits for the end of a long entry.
 func (m *member) admit() bool {
 	l := m.log
+	if m.growing {
+		return false
+	}
 	if l == nil {
 		replaying := m.replaying()
 		if replaying {
@@ -367,7 +373,10 @@ func (m memberTimer) Title() string { return m.title() }
 // Fire implements timers.Owner.
 func (m memberTimer) Fire() (more bool) {
 	now := m.shard.leaders.Now()
+	m.passOnIfLeaving()
 	switch {
+	case m.obstacle != nil:
+		m.retryGrowth()
 	case m.busyAt != 0 && m.handing != nil: // the successor has these messages, too, and would store a refused one
 		m.busyAt = now - int64(busyPatience-currentRetry)
 	case m.busyAt != 0 && now >= m.busyAt+int64(busyPatience):

@@ -26,7 +26,7 @@ func (c *Cluster) serverName(id peers.ServerID) string {
 func (m *member) Info() *api.ClusterInfo {
 	env, c := m.shard.config.Env, m.cluster
 	info := &api.ClusterInfo{Name: env.ClusterName}
-	if m.wanted.Group == 0 {
+	if a := m.wanted; a.Group == 0 || len(a.Members) == 1 && a.Config.Replicas <= 1 && a.Transition == nil {
 		info.Leader = env.ServerName
 		return info
 	}
@@ -38,12 +38,15 @@ func (m *member) Info() *api.ClusterInfo {
 	if status.Leader != 0 {
 		info.Leader = c.serverName(status.Leader.Server())
 	}
+	if info.Desired = m.desired(&status); m.stream.Leads() && (m.group == nil || m.growing) {
+		status.Replica, status.Leader, status.Members.Voters = m.self.Replica, m.self.Replica, m.wanted.Founders
+	}
 	if m.stream.Leads() && status.Leader == m.self.Replica {
 		info.Leader, info.LeaderSince = env.ServerName, new(time.Unix(0, m.since).UTC())
 	}
-	for _, member := range m.wanted.Members {
-		if member.Replica != status.Leader {
-			info.Replicas = append(info.Replicas, m.peerInfo(member.Replica, &status))
+	for _, id := range m.wanted.Replicas() {
+		if id != status.Leader {
+			info.Replicas = append(info.Replicas, m.peerInfo(id, &status))
 		}
 	}
 	slices.SortFunc(info.Replicas, func(a, b *api.PeerInfo) int { return cmp.Compare(a.Name, b.Name) })
@@ -56,7 +59,7 @@ func (m *member) groupName() string {
 	if m.stream.inMemory {
 		storage = 'M'
 	}
-	return fmt.Sprintf("S-R%d%c-%s", len(m.wanted.Members), storage, api.Hash(strconv.FormatUint(uint64(m.wanted.Group), 10)))
+	return fmt.Sprintf("S-R%d%c-%s", cmp.Or(m.wanted.NamedFor, len(m.wanted.Members)), storage, api.Hash(strconv.FormatUint(uint64(m.wanted.Group), 10)))
 }
 
 // currentLag is the number of committed entries that a current follower may lack. A majority does not wait
@@ -94,7 +97,7 @@ func (m *member) peerInfo(id raft.ReplicaID, status *raft.Status) *api.PeerInfo 
 
 // StepDown implements leader.Cluster.
 func (m *member) StepDown(p *api.Placement) (handOver func(), _ *api.Error) {
-	if m.group == nil {
+	if m.group == nil || len(m.wanted.Servers()) == 1 {
 		return func() {}, nil
 	}
 	next, err := m.successor(cmp.Or(p, &api.Placement{}))

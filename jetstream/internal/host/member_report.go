@@ -52,6 +52,9 @@ func GatherMembers[T any](streams []*Stream, details bool, ask func(*leader.Stre
 func (m *member) copy(details bool) *Copy {
 	st := m.stream
 	c := &Copy{Account: m.wanted.Account, Config: st.handle.Config()}
+	if m.wanted.Transition != nil {
+		c.Config = m.wanted.Config
+	}
 	if details {
 		c.Cluster = m.Info()
 	}

@@ -63,7 +63,7 @@ func (s *Shard) publishNow(b *Batch) {
 
 // light reports whether a loop may store the message of an item.
 func (i *item) light() bool {
-	if !i.stream.Leads() || i.trial || i.traced != nil {
+	if !i.stream.Leads() || i.stream.grouped || i.trial || i.traced != nil {
 		return false
 	}
 	subject, reply, header, payload := i.parts()

@@ -17,13 +17,14 @@ import (
 
 // Stream is a stream on its shard. It implements leader.Host.
 type Stream struct {
-	shard    *Shard
-	handle   *directory.Stream
-	inMemory bool
-	grouped  bool         // the stream has replicas on other servers
-	leads    atomic.Bool  // the leader takes requests; the shard writes it
-	standsBy atomic.Bool  // the member takes part in a hand-over as the successor; the shard writes it
-	backlog  atomic.Int64 // bytes of pause.backlog; the shard writes it, loops read it
+	shard      *Shard
+	handle     *directory.Stream
+	inMemory   bool
+	grouped    bool         // the stream is a group, or is becoming one; owned by the shard
+	replicated atomic.Bool  // a copy of grouped for loops
+	leads      atomic.Bool  // the leader takes requests; the shard writes it
+	standsBy   atomic.Bool  // the member takes part in a hand-over as the successor; the shard writes it
+	backlog    atomic.Int64 // bytes of pause.backlog; the shard writes it, loops read it
 
 	// Owned by the shard.
 	asset   *engine.StreamAsset // nil until the stream has a store, then fixed

@@ -90,6 +90,13 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 	return st, nil
 }
 
+// Replicate lets a leader go on whose stream has become a group. It takes the parts of o that belong to a group. The
+// caller has given the stream's output the lane of the new journal.
+func (s *Stream) Replicate(o Options) {
+	s.journal, s.activity = o.Journal, o.Activity
+	s.rules.Replicate(o.IDs)
+}
+
 // messageTime returns the time for operations that may store messages.
 func (s *Stream) messageTime() int64 { return max(s.set.now, s.floor) }
 

@@ -76,6 +76,7 @@ func (c clustered) update(a *Account, r *Request, cfg *api.StreamConfig) {
 	}
 	s := c.begin(a, r, cfg.Name)
 	a.reserveSize(a.configs.Stream(cfg.Name), -1)
+	a.consumers.change(cfg.Name) // they may count in another tier
 	a.reserve(cfg, assigned.Created, "")
 	c.node.Update(assigned.ID, cfg, func(info *api.StreamInfo, err *api.Error) {
 		if err != nil {
@@ -124,7 +125,9 @@ func (a *Account) adopt(name string) {
 	old, s := a.configs.Stream(name), a.m.node.Decided(a.shared.Name, name)
 	switch {
 	case s != nil && old != nil:
-		a.reserveSize(old, -1)
+		if a.reserveSize(old, -1); old.Replicas != s.Config.Replicas {
+			a.consumers.change(name) // they count in another tier
+		}
 		fallthrough
 	case s != nil:
 		a.reserve(s.Config, s.Created, s.Unsupported)

@@ -72,7 +72,9 @@ func (n *Node) Receive(from peers.ServerID, _ peers.Lane, frame []byte) error {
 // PeerChanged is the function for Fabric.Watch. Any goroutine may call it.
 func (n *Node) PeerChanged(state raft.PeerState) {
 	n.do(func() {
-		n.view.SetUp(state.Server, state.Up)
+		if n.view.SetUp(state.Server, state.Up); n.office != nil && state.Up {
+			n.office.tendAt = 0
+		}
 		n.serversChanged()
 	})
 }

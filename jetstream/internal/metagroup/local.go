@@ -46,6 +46,7 @@ type localStream struct {
 	leads    bool
 	term     raft.Term
 	revision uint64 // of the configuration with which it leads
+	settled  uint64 // a revision
 	failure  *api.Error
 	lost     raft.ReplicaID
 	empty    assignment.Emptiness
@@ -118,21 +119,29 @@ func (n *Node) match(id assignment.ID) {
 	}
 	s, tombstone, l := n.view.ByID(id), n.view.Tombstone(id), n.local.streams[id]
 	member := s != nil && slices.Contains(s.Servers(), n.self)
-	if l == nil && (member || tombstone != nil && slices.Contains(tombstone.Servers, n.self)) {
+	released := s != nil && slices.Contains(s.Released, n.self)
+	if l == nil && (member || released || tombstone != nil && slices.Contains(tombstone.Servers, n.self)) {
 		l = &localStream{node: n, id: id}
-		if n.local.streams[id] = l; member {
+		if n.local.streams[id] = l; s != nil {
 			l.streamName = streamName{s.Account, s.Name()}
 		}
 	}
 	switch {
 	case l == nil || l.deleting:
-	case l.deleted && tombstone == nil:
+	case l.deleted && tombstone == nil && !released:
 		delete(n.local.streams, id)
+		n.match(id)
 	case l.deleted:
+		l.sendReport() // a tombstone may have followed the release
 	case tombstone != nil:
 		l.delete()
+	case released:
+		l.close()
+		l.delete()
 	case !member:
-		l.keepUnassigned()
+		if l.keepUnassigned(); s != nil {
+			n.config.Host.Retire(id, s.Generation)
+		}
 	case s.Unsupported != "":
 		l.close()
 		n.env.Log.Warnf("JetStream stream '%s > %s' is offline: %s", s.Account, s.Name(), s.Unsupported)
@@ -221,7 +230,6 @@ func (l *localStream) delete() {
 	n.local.deleting[l.streamName]++
 	n.config.Host.Delete(l.id, func() {
 		l.deleting, l.deleted = false, true
-		l.sendReport()
 		n.match(l.id)
 		if n.local.deleting[l.streamName]--; n.local.deleting[l.streamName] > 0 {
 			return
@@ -258,11 +266,14 @@ func (n *Node) leaderships() (all []leadership) {
 func (l *localStream) report() (r report, ok bool) {
 	r = report{ID: l.id, Deleted: l.deleted}
 	if s := l.assigned; s != nil {
-		if slices.Contains(s.Voters(), l.lost) {
+		if slices.Contains(s.Replicas(), l.lost) {
 			r.Lost = l.lost
 		}
 		if l.empty.Generation == s.Generation {
 			r.Empty = l.empty
+		}
+		if s.Transition != nil && l.settled == s.Revision {
+			r.Settled = l.settled
 		}
 		r.Restored, r.Abandoned = l.restore.complete, l.restore.abandoned
 		if l.refusal != nil && l.refused == s.Revision {

@@ -67,6 +67,8 @@ type report struct {
 	Deleted bool                 `json:"deleted,omitempty"`
 	Lost    raft.ReplicaID       `json:"lost,omitempty"`
 	Empty   assignment.Emptiness `json:"empty,omitzero"`
+	// Settled is a revision whose members are the voters of the group.
+	Settled uint64 `json:"settled,omitempty"`
 	// Restored and Abandoned end a restore.
 	Restored  bool `json:"restored,omitempty"`
 	Abandoned bool `json:"abandoned,omitempty"`

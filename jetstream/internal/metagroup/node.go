@@ -65,6 +65,8 @@ type Owner interface {
 	BeginRestore(s *assignment.Stream, replica assignment.Replica, client json.RawMessage) (subject string, err *api.Error)
 	// Elected reports that this server has become the meta leader.
 	Elected()
+	// Removed reports that an operator has removed this server.
+	Removed()
 }
 
 // Node is one server's part in the meta group.
@@ -85,6 +87,7 @@ type Node struct {
 	current  bool
 	office   *office // nil unless this server is the meta leader
 	draining bool
+	removed  bool // by an operator, in this run
 	renewing bool // the replica of the meta group has lost state, and has no durable successor yet
 	storing  bool // that successor is being stored
 
@@ -252,6 +255,7 @@ func (n groupEvents) Changed(status raft.Status, leading bool) {
 	}
 	if leading && n.office == nil {
 		n.office = newOffice(n.Node, status.Term)
+		n.office.tendAll()
 		n.shareFacts()
 		n.owner.Elected()
 	}
@@ -288,6 +292,7 @@ func (n *Node) apply(d assignment.Delta) {
 		}
 	}
 	n.view.Apply(d)
+	n.noteRemoval(d)
 	for _, id := range append(sortedKeys(d.Tombstones), ids...) {
 		n.match(id)
 	}

@@ -75,16 +75,17 @@ func TestRefusedUpdateIsTakenBack(t *testing.T) {
 	w.checkSettled()
 }
 
-func TestScalingAndMovingAreRefused(t *testing.T) {
+func TestNewPlacementMovesOnlyAStreamThatDoesNotMatch(t *testing.T) {
 	w := newWorld(t, 1, 3)
 	w.await(w.create(streamConfig("S", 1)), 0)
-	w.await(w.update(streamConfig("S", 3)), api.ErrClusterUnSupportFeature)
 	moved := streamConfig("S", 1)
 	moved.Placement = &api.Placement{Tags: []string{"ssd"}}
-	w.await(w.update(moved), api.ErrClusterUnSupportFeature)
+	w.await(w.update(moved), api.ErrClusterNoPeers)
 	w.leaders[w.stream("S").ID].tags = []string{"ssd"} // a reload
 	w.run(time.Second)
-	w.await(w.update(moved), 0)
+	if w.await(w.update(moved), 0); w.stream("S").Group != 0 {
+		t.Errorf("the stream moves: %+v", w.stream("S"))
+	}
 }
 
 func TestServerThatWasDownDeletesOnlyTheOldStream(t *testing.T) {

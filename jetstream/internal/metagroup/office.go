@@ -1,6 +1,7 @@
 package metagroup
 
 import (
+	"slices"
 	"time"
 
 	"peregrine/internal/peers"
@@ -18,6 +19,7 @@ type office struct {
 
 	head    assignment.Head
 	servers map[peers.ServerID]*assignment.Server
+	removed map[peers.ServerID]*assignment.Server
 	loads   map[peers.ServerID]*placement.Load
 	// inFlight has the streams that proposals change. The others are as in the view.
 	inFlight  map[assignment.ID]plannedStream
@@ -26,6 +28,10 @@ type office struct {
 	empty     map[assignment.ID]map[peers.ServerID]assignment.Emptiness
 	proposals []proposal  // oldest first
 	waiting   []*deletion // with a caller, oldest first
+
+	needy   map[assignment.ID]bool // streams that wait for a suitable server
+	tendAt  time.Duration
+	removal *removal // may be nil
 
 	voters, learners []raft.ReplicaID // the last arguments of SetMembers
 	handingOver      bool
@@ -52,6 +58,10 @@ func newOffice(n *Node, term raft.Term) *office {
 	o := &office{node: n, term: term, head: n.view.Head(), servers: map[peers.ServerID]*assignment.Server{},
 		loads: map[peers.ServerID]*placement.Load{}, inFlight: map[assignment.ID]plannedStream{}, deletions: map[assignment.ID]*deletion{},
 		empty: map[assignment.ID]map[peers.ServerID]assignment.Emptiness{}}
+	o.removed, o.needy = map[peers.ServerID]*assignment.Server{}, map[assignment.ID]bool{}
+	for _, s := range n.view.Removed() {
+		o.removed[s.ID()] = s
+	}
 	o.head.LastID = max(o.head.LastID, assignment.MetaGroup)
 	for _, s := range n.view.Servers() {
 		o.servers[s.ID()] = s
@@ -95,6 +105,7 @@ func (o *office) plan(b *batch, id assignment.ID, s *assignment.Stream, change a
 	}
 	if s != nil {
 		o.count(s, 1)
+		o.noteShort(s)
 	}
 	o.inFlight[id] = plannedStream{s, o.head.Revision + 1}
 	b.changes, b.streams = append(b.changes, change), append(b.streams, id)
@@ -143,6 +154,8 @@ func (o *office) tick(now time.Duration) {
 		o.waiting = o.waiting[1:]
 		d.finish()
 	}
+	o.tendNeedy(now)
+	o.watchRemoval()
 	if o.node.draining {
 		o.handOver()
 	}
@@ -166,6 +179,7 @@ func (o *office) close() {
 	for _, d := range o.waiting {
 		d.finish()
 	}
+	o.endRemoval(nil) // its record is committed, or else its proposal has failed above
 }
 
 // hear acts on the report of a member.
@@ -176,6 +190,11 @@ func (o *office) hear(from peers.ServerID, r report) {
 	s := o.stream(r.ID)
 	if s == nil || s.Unsupported != "" {
 		return
+	}
+	if r.Deleted && slices.Contains(s.Released, from) {
+		s = s.Clone()
+		s.Released = without(s.Released, from)
+		o.put(s, nil)
 	}
 	m, member := s.On(from)
 	if member && s.Group != 0 && r.Lost == m.Replica {
@@ -192,9 +211,12 @@ func (o *office) hear(from peers.ServerID, r report) {
 		o.put(s, nil)
 	}
 	if member && r.Refused == s.Revision && r.Kept != nil && r.Kept.Name == s.Name() {
-		s = s.Clone()
-		s.Config, s.Revision = r.Kept, s.Revision+1
+		s = o.refused(s, r.Kept)
 		o.put(s, nil)
+	}
+	if member && s.Transition != nil && r.Settled == s.Revision {
+		o.settle(s)
+		return
 	}
 	if member && s.Group != 0 && r.Empty.Generation != 0 {
 		o.hearEmpty(s, from, r.Empty)
@@ -217,10 +239,21 @@ func (o *office) newMember(s *assignment.Stream, server peers.ServerID) assignme
 func (o *office) withMember(s *assignment.Stream, from, to peers.ServerID) *assignment.Stream {
 	s = s.Clone()
 	s.Generation++
-	for i, m := range s.Members {
-		if m.Replica.Server() == from {
-			s.Members[i] = o.newMember(s, to)
+	s.Released = without(s.Released, to)
+	for _, list := range [][]assignment.Member{s.Members, s.Leaving} {
+		for i, m := range list {
+			if m.Replica.Server() == from {
+				list[i] = o.newMember(s, to)
+			}
 		}
 	}
-	return s
+	if s.Transition == nil {
+		return s
+	}
+	t := *s.Transition
+	if i := slices.Index(t.Servers, from); i >= 0 {
+		t.Servers = slices.Clone(t.Servers)
+		t.Servers[i], s.Transition = to, &t
+	}
+	return o.revised(s) // an earlier report that the group has settled is void
 }

@@ -43,11 +43,22 @@ func (o *office) hearEmpty(s *assignment.Stream, from peers.ServerID, e assignme
 	slices.SortStableFunc(servers, func(a, b peers.ServerID) int {
 		return cmp.Or(cmp.Compare(reports[b].Newest, reports[a].Newest), cmp.Compare(reports[a].Consumers, reports[b].Consumers))
 	})
-	s = s.Clone()
-	s.Generation, s.Founders = s.Generation+1, nil
-	for i, server := range servers {
-		s.Members[i] = o.newMember(s, server)
+	o.put(o.refounded(s, without(servers, without(servers, s.Wanted()...)...)), nil)
+}
+
+// refounded returns a copy of s in which all replicas have a new generation, and those on some servers found the group.
+func (o *office) refounded(s *assignment.Stream, founders []peers.ServerID) *assignment.Stream {
+	if s = s.Clone(); s.Transition != nil {
+		s = o.revised(s)
+	}
+	s.Generation, s.Founders, s.Salvaged = s.Generation+1, nil, false
+	for _, list := range [][]assignment.Member{s.Members, s.Leaving} {
+		for i, m := range list {
+			list[i] = o.newMember(s, m.Replica.Server())
+		}
+	}
+	for _, server := range founders {
 		s.Founders = append(s.Founders, raft.NewReplicaID(server, s.Generation))
 	}
-	o.put(s, nil)
+	return s
 }

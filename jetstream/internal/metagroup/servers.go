@@ -20,6 +20,7 @@ func (o *office) reviewServers() {
 			o.record(id, p)
 		}
 	}
+	defer o.watchRemoval()
 	voters, learners := o.wantedMembers()
 	if len(voters) > 0 && (!slices.Equal(voters, o.voters) || !slices.Equal(learners, o.learners)) {
 		o.voters, o.learners = voters, learners
@@ -30,12 +31,15 @@ func (o *office) reviewServers() {
 // record makes the record of a server agree with its facts.
 func (o *office) record(id peers.ServerID, p *peer) {
 	s := &assignment.Server{Replica: p.facts.Replica, Name: p.statement.Name, Joined: o.head.Revision + 1, Resources: p.facts.Resources}
+	if removed := o.removed[id]; removed != nil && p.facts.Start <= removed.RemovedIn {
+		return
+	}
 	old, namesake := o.servers[id], o.named(s.Name)
 	switch {
 	case old != nil && old.Replica == s.Replica && old.Name == s.Name && old.Equal(s.Resources):
 		return
 	case old != nil:
-		s.Joined, s.Former = old.Joined, old.Former
+		s.Joined, s.Former, s.Evacuating = old.Joined, old.Former, old.Evacuating
 	case namesake != nil && o.node.view.Up(namesake.ID()):
 		return // two running servers have one name
 	case namesake != nil:
@@ -44,7 +48,8 @@ func (o *office) record(id peers.ServerID, p *peer) {
 	default:
 		o.node.env.Log.Noticef("JetStream cluster adds server %q", s.Name)
 	}
-	o.servers[id] = s
+	delete(o.removed, id)
+	o.servers[id], o.tendAt = s, 0
 	o.propose(batch{changes: []assignment.Change{s.Put()}}, nil)
 }
 
@@ -61,12 +66,8 @@ func (o *office) named(name string) *assignment.Server {
 // server changes last, so that the next leader can finish the work.
 func (o *office) replace(old, s *assignment.Server) {
 	n := o.node
-	ids := sortedKeys(o.inFlight)
-	for _, stream := range n.view.All() {
-		ids = append(ids, stream.ID)
-	}
 	n.env.Log.Warnf("JetStream server %q has returned without its data. It copies its replicas from the other servers", s.Name)
-	for _, id := range ids {
+	for _, id := range o.all() {
 		stream := o.stream(id)
 		if stream == nil || stream.Unsupported != "" || !slices.Contains(stream.Servers(), old.ID()) {
 			continue
@@ -81,13 +82,11 @@ func (o *office) replace(old, s *assignment.Server) {
 		return id == s.ID() || id != old.ID() && o.voterOn(id) == 0
 	})
 	delete(o.servers, old.ID())
+	delete(o.removed, s.ID())
 	o.servers[s.ID()] = s
 	o.propose(batch{changes: []assignment.Change{old.Delete(), s.Put()}}, nil)
-	for _, id := range sortedKeys(o.deletions) {
-		if d := o.deletions[id]; d != nil && slices.Contains(d.left, old.ID()) {
-			o.confirm(d, old.ID())
-		}
-	}
+	o.forgetDeletions(old.ID())
+	o.tendAll()
 }
 
 // voterOn returns the present voter of the meta group on a server, or 0.
@@ -107,7 +106,7 @@ func (o *office) wantedMembers() (voters, learners []raft.ReplicaID) {
 		return cmp.Or(cmp.Compare(a.Joined, b.Joined), cmp.Compare(a.ID(), b.ID()))
 	})
 	for _, id := range o.node.members.Voters {
-		if !slices.ContainsFunc(servers, func(s *assignment.Server) bool {
+		if !slices.ContainsFunc(slices.AppendSeq(slices.Clone(servers), maps.Values(o.removed)), func(s *assignment.Server) bool {
 			return s.ID() == id.Server() || slices.Contains(s.Former, id.Server())
 		}) {
 			voters = append(voters, id)
@@ -126,6 +125,11 @@ func (o *office) wantedMembers() (voters, learners []raft.ReplicaID) {
 			learners = append(learners, s.Replica)
 		case id != 0:
 			voters = append(voters, id)
+		}
+	}
+	for _, id := range sortedKeys(o.removed) { // it serves its clients until it stops, so it needs the view
+		if p := o.node.peers[id]; p != nil && p.member && o.node.view.Up(id) {
+			learners = append(learners, p.facts.Replica)
 		}
 	}
 	return voters, learners

@@ -80,18 +80,31 @@ func (o *office) putAndAsk(s *assignment.Stream, restore *restoreRequest, done f
 	})
 }
 
-// Update changes the configuration of a stream, and returns its info when its leader has applied that.
+// Update changes the configuration of a stream, and returns its info when its leader has applied that. Another number of
+// replicas or another placement begins a transition, which goes on after the answer.
 func (n *Node) Update(id assignment.ID, cfg *api.StreamConfig, done func(*api.StreamInfo, *api.Error)) {
-	s, err := n.planned(id)
+	n.change(id, done, func(o *office, s *assignment.Stream) (*assignment.Stream, *api.Error) {
+		next, err := o.updated(s, cfg)
+		if err != nil {
+			return nil, err
+		}
+		return next, o.checkGrowth(s, next)
+	})
+}
+
+// change proposes the result of decide, and answers like Update.
+func (n *Node) change(id assignment.ID, done func(*api.StreamInfo, *api.Error), decide func(*office, *assignment.Stream) (*assignment.Stream, *api.Error)) {
+	s, err := n.changeable(id)
+	if err == nil && n.view.Offline(s) {
+		err = api.ErrStreamOffline.Err()
+	}
 	if err == nil {
-		err = n.office.checkUpdate(s, cfg)
+		s, err = decide(n.office, s)
 	}
 	if err != nil {
 		done(nil, err)
 		return
 	}
-	s = s.Clone()
-	s.Config, s.Revision = cfg, s.Revision+1
 	n.office.putAndAsk(s, nil, func(a *answer) {
 		if a.Error == nil || a.Error.Code == api.ErrClusterNotAvail {
 			done(a.Info, a.Error)
@@ -111,25 +124,26 @@ func (n *Node) planned(id assignment.ID) (*assignment.Stream, *api.Error) {
 	return nil, api.ErrStreamNotFound.Err()
 }
 
-// checkUpdate refuses a configuration that does not fit the servers of the stream.
-func (o *office) checkUpdate(s *assignment.Stream, cfg *api.StreamConfig) *api.Error {
-	switch {
+// changeable is planned for a stream whose assignment is to change.
+func (n *Node) changeable(id assignment.ID) (*assignment.Stream, *api.Error) {
+	switch s, err := n.planned(id); {
+	case err != nil:
+		return nil, err
 	case s.Unsupported != "":
-		return api.ErrStreamOfflineReason.With(s.Unsupported)
+		return nil, api.ErrStreamOfflineReason.With(s.Unsupported)
 	case s.Restoring:
-		return api.ErrStreamNameExistRestoreFailed.Err()
-	case o.node.view.Offline(s):
-		return api.ErrStreamOffline.Err()
-	case cfg.Replicas != s.Config.Replicas:
-		return notSupported("changing the number of replicas")
+		return nil, api.ErrStreamNameExistRestoreFailed.Err()
+	default:
+		return s, nil
 	}
+}
+
+// checkGrowth refuses a higher max_bytes that does not fit the servers which the stream keeps.
+func (o *office) checkGrowth(s, next *assignment.Stream) *api.Error {
+	cfg := next.Config
 	growth := max(cfg.MaxBytes, 0) - max(s.Config.MaxBytes, 0)
-	moves := !(&api.StreamConfig{Placement: cfg.Placement}).Equal(&api.StreamConfig{Placement: s.Config.Placement})
-	c := o.cluster(s.Servers())
-	for i := range c.Servers {
-		switch server := &c.Servers[i]; {
-		case moves && !c.Matches(server, cfg.Placement):
-			return notSupported("moving a stream to other servers")
+	for _, server := range o.cluster(without(s.Servers(), without(s.Servers(), next.Wanted()...)...)).Servers {
+		switch {
 		case growth > server.Unreserved(cfg.Storage) && cfg.Storage == api.StorageMemory:
 			return api.ErrMemoryResourcesExceeded.Err()
 		case growth > server.Unreserved(cfg.Storage):
@@ -137,12 +151,6 @@ func (o *office) checkUpdate(s *assignment.Stream, cfg *api.StreamConfig) *api.E
 		}
 	}
 	return nil
-}
-
-func notSupported(subject string) *api.Error {
-	err := *api.ErrClusterUnSupportFeature.Err()
-	err.Description = subject + " is " + err.Description
-	return &err
 }
 
 // deletion collects the confirmations of a tombstone.
@@ -175,7 +183,7 @@ func (n *Node) Delete(id assignment.ID, done func(*api.Error)) {
 		done(err)
 		return
 	}
-	o, d := n.office, newDeletion(&assignment.Tombstone{ID: id, Servers: s.Servers()})
+	o, d := n.office, newDeletion(&assignment.Tombstone{ID: id, Servers: append(s.Servers(), s.Released...)})
 	o.deletions[id] = d
 	b := batch{changes: []assignment.Change{d.tombstone.Put()}}
 	o.plan(&b, id, nil, s.Delete())
@@ -188,6 +196,15 @@ func (n *Node) Delete(id assignment.ID, done func(*api.Error)) {
 		o.waiting = append(o.waiting, d)
 		o.confirm(d, 0)
 	})
+}
+
+// forgetDeletions stops waiting for the confirmations of a server that is gone.
+func (o *office) forgetDeletions(server peers.ServerID) {
+	for _, id := range sortedKeys(o.deletions) {
+		if d := o.deletions[id]; d != nil && slices.Contains(d.left, server) {
+			o.confirm(d, server)
+		}
+	}
 }
 
 // confirm notes that a server has no data of the stream any more. The last confirmation removes the tombstone.

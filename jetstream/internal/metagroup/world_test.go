@@ -296,6 +296,8 @@ func (r *run) UsageChanged(string)          {}
 func (r *run) StreamChanged(string, string) {}
 func (r *run) Led(*assignment.Stream)       {}
 func (r *run) Followed(*assignment.Stream)  {}
+func (r *run) Removed()                     {}
+func (r *run) Retire(assignment.ID, uint32) {}
 func (r *run) Elected()                     {}
 func (r *run) LocalUsage(visit func(string, Usage)) {
 	for account, u := range r.usage {
