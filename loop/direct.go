@@ -125,6 +125,22 @@ func (l *Loop) releaseForeign(c *Conn) {
 	}
 }
 
+// TryWrite writes to the socket on the calling goroutine, which saves waking the loop. Any goroutine may call it. It never
+// blocks, and returns the number of bytes that the socket has taken. That is 0 with TLS, and while the connection has
+// other output. The caller queues the rest on the loop, and must write nothing else before the rest.
+func (c *Conn) TryWrite(iov [][]byte) (n int) {
+	if len(iov) > iovMax || c.inflight.Load() != 0 || !c.baton.CompareAndSwap(batonFree, batonHeld) {
+		return 0
+	}
+	if !c.gone.Load() {
+		n, _ = c.loop.group.write(c.fd, iov) // the owner sees an error when it writes the rest
+	}
+	if !c.baton.CompareAndSwap(batonHeld, batonFree) {
+		c.loop.postItem(item{kind: itemFlush, conn: c})
+	}
+	return n
+}
+
 // handOver gives the segments of q to the loop of c.
 func (l *Loop) handOver(c *Conn, q *Queue, kind itemKind) {
 	if q.lent > 0 {

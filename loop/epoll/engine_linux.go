@@ -37,6 +37,7 @@ type Engine struct {
 	fds    []interest  // indexed by descriptor
 	events []unix.EpollEvent
 	busy   int // number of waits until the engine is no longer busy
+	calm   int // number of waits that are expected to be long, see sleep
 
 	look0  func() bool // lookOnce, allocated once
 	found  int         // results of lookOnce
@@ -117,7 +118,7 @@ func (e *Engine) wait() (n int, err error) {
 		e.busy = 0
 	}
 	for {
-		n, err = unix.EpollWait(e.poll, e.events, -1)
+		n, err = e.sleep()
 		if err != unix.EINTR {
 			return n, err
 		}

@@ -20,11 +20,14 @@ type lane struct {
 	number  peers.Lane
 	flusher func() // flush, without an allocation for each post
 
-	mu      sync.Mutex // guards the next four
+	mu      sync.Mutex // guards the next seven
 	queue   []byte     // frames with their lengths
 	queued  int        // bytes that the connection has not got yet
 	posted  bool       // flush will run
 	refused bool       // Handler.Room is due
+	wrote   bool       // since the last tick
+	length  [lengthBytes]byte
+	parts   [2][]byte // length and frame, for put
 
 	// Owned by the loop.
 	connect  []byte // the CONNECT that follows the TLS handshake
@@ -34,7 +37,6 @@ type lane struct {
 	silent   int    // ticks since the last bytes have arrived
 	unrouted int    // ticks without a route to the server
 	unready  int    // ticks before the session was complete
-	wrote    bool   // since the last tick
 	ticker   loop.Timer
 	retry    loop.Timer // offers held again
 	drain    loop.Timer // looks whether the lane has room again
@@ -78,7 +80,7 @@ func clusterFrame(id uint64) []byte {
 	return binary.LittleEndian.AppendUint64([]byte{partOwn, ownCluster}, id)
 }
 
-// send queues a frame. Any goroutine may call it.
+// send writes or queues a frame. Any goroutine may call it.
 func (l *lane) send(frame []byte, limited bool) bool {
 	l.mu.Lock()
 	waiting := l.queued + int(l.conn.Pending())
@@ -86,16 +88,30 @@ func (l *lane) send(frame []byte, limited bool) bool {
 	if full {
 		l.refused = true
 	} else {
-		l.queue = append(binary.LittleEndian.AppendUint32(l.queue, uint32(len(frame))), frame...)
-		l.queued += lengthBytes + len(frame)
+		l.put(frame, waiting == 0)
 	}
-	post := !l.posted
-	l.posted = true
+	post := !l.posted && (full || len(l.queue) > 0)
+	l.posted = l.posted || post
 	l.mu.Unlock()
 	if post {
 		l.conn.Loop().Post(l.flusher)
 	}
 	return !full
+}
+
+// put gives a frame to the socket if the lane is idle, and queues the rest. So most frames are not copied, and wake no
+// loop. The caller holds the lock.
+func (l *lane) put(frame []byte, idle bool) {
+	binary.LittleEndian.PutUint32(l.length[:], uint32(len(frame)))
+	sent := 0
+	if idle {
+		l.parts = [2][]byte{l.length[:], frame}
+		sent = l.conn.TryWrite(l.parts[:])
+		l.parts[1] = nil
+	}
+	l.queue = append(append(l.queue, l.length[min(sent, lengthBytes):]...), frame[max(sent-lengthBytes, 0):]...)
+	l.queued += lengthBytes + len(frame) - sent
+	l.wrote = true
 }
 
 // flush moves the queue to the connection.
@@ -123,7 +139,6 @@ func (l *lane) write(b []byte) {
 	}
 	if q := l.conn.Loop().Queue(l.conn, len(b)); q != nil {
 		l.conn.Loop().Append(q, b)
-		l.wrote = true
 	}
 }
 
@@ -261,12 +276,22 @@ func (l *lane) tick() {
 	case l.unrouted > unroutedTicks:
 		l.conn.Abort(errors.New("there is no route to the server"))
 	default:
-		if l.greeted && !l.wrote {
-			l.write([]byte{frameMin, 0, 0, 0, partOwn, ownAlive})
-		}
-		l.wrote = false
+		l.showLife()
 		l.conn.Loop().AfterFunc(&l.ticker, n.timing.tick, l.tick)
 	}
+}
+
+// showLife sends a sign of life, unless another frame has left since the last call.
+func (l *lane) showLife() {
+	l.mu.Lock()
+	due := l.greeted && !l.wrote
+	l.mu.Unlock()
+	if due {
+		l.send([]byte{partOwn, ownAlive}, false)
+	}
+	l.mu.Lock()
+	l.wrote = false
+	l.mu.Unlock()
 }
 
 // Closed implements loop.Handler.
