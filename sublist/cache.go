@@ -54,6 +54,7 @@ type Cache[T any] struct {
 
 	stems  []stem[T] // by hash; nil until the first one
 	strays uint64    // subjects with a stem that had no line
+	family family[T]
 
 	none   Result[T]
 	finder finder[T]

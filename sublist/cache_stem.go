@@ -44,13 +44,19 @@ func (c *Cache[T]) ofStem(l *List[T], s string) *Result[T] {
 		return nil
 	}
 	st := c.stemOf(l, s[:end])
-	if st.res == nil || st.one && strings.IndexByte(s[end:], separator) >= 0 {
+	res := st.res
+	if res == nil {
+		res = c.ofFamily(l, s, end)
+	} else if st.one && strings.IndexByte(s[end:], separator) >= 0 {
+		return nil
+	}
+	if res == nil {
 		return nil
 	}
 	if hash := hashOf(s); l.literals(hash).find(hash, s) != nil {
 		return nil
 	}
-	return st.res
+	return res
 }
 
 // stemOf returns the current stem with that text.

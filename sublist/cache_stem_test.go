@@ -86,3 +86,43 @@ func TestStemsSpareLines(t *testing.T) {
 		t.Errorf("%d lines for %d subjects", c.used, n)
 	}
 }
+
+// TestFamilies does the same for longer subjects, in runs with one beginning.
+func TestFamilies(t *testing.T) {
+	r := seeds.Rand(t, 1)
+	l, c := New[sub](Options{}), NewCache[sub](CacheOptions{Entries: 64})
+	draw := func(n int, from ...string) (tokens []string) {
+		for range n {
+			tokens = append(tokens, from[r.IntN(len(from))])
+		}
+		return tokens
+	}
+	var there []*sub
+	var scratch, want Result[sub]
+	related := 0
+	for range 1500 {
+		if len(there) > r.IntN(5) {
+			l.Remove(there[0].subject, "", there[0])
+			there = there[1:]
+		}
+		pattern := slices.Concat(draw(2+r.IntN(2), "a", "a", "a", "b", "*"), draw(r.IntN(3), "*", "*", "*", "b"), draw(1, "*", "*", ">", "a"))
+		there = append(there, &sub{subject: strings.Join(pattern, ".")})
+		if err := there[len(there)-1].insertInto(l); err != nil {
+			t.Fatal(err)
+		}
+		begin := draw(3, "a", "a", "a", "b")
+		for i := range 40 {
+			subject := strings.Join(slices.Concat(begin, draw(1+r.IntN(3), "a", "b", fmt.Sprint(i))), ".")
+			got := c.MatchInto(l, []byte(subject), &scratch)
+			if g := &c.family; got == g.res && g.seen == l.changes.Load() {
+				related++
+			}
+			if l.Match([]byte(subject), &want); !slices.Equal(sorted(got.Plain), sorted(want.Plain)) {
+				t.Fatalf("%s: %d receivers instead of %d", subject, len(got.Plain), len(want.Plain))
+			}
+		}
+	}
+	if related < 500 {
+		t.Errorf("%d subjects had the result of a family", related)
+	}
+}
