@@ -65,6 +65,11 @@ func readMemory(pid int) (now, peak int64, err error) {
 	return now, peak, nil
 }
 
+// readPrivateMemory returns the resident bytes of pid that belong to no file.
+func readPrivateMemory(pid int) int64 {
+	return kilobytes(procField(fmt.Sprintf("/proc/%d/status", pid), "RssAnon"))
+}
+
 // resetPeak makes the present resident memory of pid its peak.
 func resetPeak(pid int) error {
 	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0)

@@ -22,3 +22,5 @@ func resetPeak(int) error { return errNoProc }
 func readWritten(int) (int64, error) { return 0, errNoProc }
 
 func deletedSpace(int, string) int64 { return 0 }
+
+func readPrivateMemory(int) int64 { return 0 }

@@ -37,7 +37,7 @@ var replicated = []*Scenario{
 		Doc: "From SIGKILL to the next acknowledgement. A client of another server publishes every 10 ms.",
 		run: failing{streams: 1, signal: syscall.SIGKILL}.run},
 	{Name: "replicated-pause", Title: "three replicas: the leader is paused", Main: "failover_s", Group: groupReplicated, Sync: syncDefaults,
-		Doc: "The same with SIGSTOP, which closes no connection.",
+		Doc: "The same with SIGSTOP. The other servers see the same as with a leader that is cut off: silence on open connections.",
 		run: failing{streams: 1, signal: syscall.SIGSTOP}.run},
 	{Name: "replicated-idle", Title: "three replicas: 1,000 idle streams", Main: "idle_cpu_pct", Group: groupReplicated, Sync: syncDefaults,
 		Doc:     "CPU of all servers and memory of the largest one. Then a server is killed: the time until all streams acknowledge again.",

@@ -79,6 +79,7 @@ func (s failing) idle(r *run, m *manager) error {
 			return err
 		}
 		r.values["rss_server_mb"] = max(r.values["rss_server_mb"], float64(resident)/(1<<20))
+		r.values["own_server_mb"] = max(r.values["own_server_mb"], float64(readPrivateMemory(pid))/(1<<20))
 	}
 	return nil
 }

@@ -69,6 +69,7 @@ var Metrics = []Metric{
 	{Name: "start_s", Title: "start until all messages are served", Short: "time to start", Unit: "s", Lower: true},
 	{Name: "failover_s", Title: "fault until all streams acknowledge again", Short: "failover", Unit: "s", Lower: true},
 	{Name: "rss_server_mb", Title: "resident memory of the largest server", Short: "memory of a server", Unit: "MiB", Lower: true},
+	{Name: "own_server_mb", Title: "· without the program's file", Short: "private memory of a server", Unit: "MiB", Lower: true},
 	{Name: "of_disk", Title: "of the disk's rate for new files", Short: "of the disk's rate", Unit: "×"},
 	{Name: "idle_cpu_pct", Title: "CPU while nothing happens", Unit: "% of a core", Lower: true},
 	{Name: "rss_peak_mb", Title: "peak resident memory", Unit: "MiB", Lower: true},
