@@ -49,7 +49,8 @@
 //
 // An answer without an entry also waits for Replica.Confirm if it must be linearizable. A turn that exceeds
 // EntryBytesMax proposes a run of entries. A new leader may cut that run, so a follower applies only complete runs,
-// drops an open run when Entry.Term changes, and begins no checkpoint within a run.
+// drops an open run when Entry.Term changes, and begins no checkpoint within a run. Replica.ProposeLazily lets an entry
+// share the frame and the syncs of the next one.
 //
 // Following. Machine.Apply gets each committed entry once, in order. A former leader does not get its own entries again.
 // If they were overwritten, it gets Machine.Reload.
@@ -102,6 +103,7 @@
 //	unapplied entries   MayPropose returns ErrBusy; a follower drops appends, which the leader repeats
 //	the log is full     the same
 //	the windows         the largest ones are cut, and members that lag get snapshots
+//	many busy groups    ticks and campaigns are slower by one heartbeat for each 512 groups of a shard that wait
 //	a lane is full      the frame is lost, and the leader repeats it after a tick
 //	a panic             of the library stops only its replica
 //

@@ -69,7 +69,7 @@ func (r *Replica) planCampaign() {
 	case r.leader != 0 || r.reloading || r.installing || !r.mayWin():
 		r.cancelCampaign()
 	case r.heapSlot == 0:
-		r.campaignAt = r.shard.now + r.campaignDelay()
+		r.campaignAt = r.shard.now + r.campaignDelay()*stretch(len(r.shard.campaigns))
 		r.shard.campaigns.Push((*campaign)(r))
 	}
 }

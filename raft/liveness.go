@@ -77,7 +77,7 @@ const (
 	// delayFactor is the silence that a recent delay adds, as a multiple of that delay.
 	delayFactor = 4
 	// patienceFactor bounds the tolerated silence, as a multiple of LivenessOptions.Silence.
-	patienceFactor = 6
+	patienceFactor = 4
 )
 
 func (d delay) value(now time.Duration) time.Duration {
@@ -200,7 +200,7 @@ func (l *Liveness) Step(now time.Duration) (next time.Duration) {
 		l.excuse(now, late)
 	}
 	l.stuck = now-l.progressAt >= l.options.Stuck && (l.stuck || now-l.resumedAt >= l.options.Silence)
-	deaf := !slices.ContainsFunc(l.peers, func(c *contact) bool { return now-c.heardAt <= 3*l.options.Heartbeat })
+	deaf := !slices.ContainsFunc(l.peers, func(c *contact) bool { return now-c.heardAt <= l.options.Silence/2 })
 	all := now >= l.beatAt
 	if all {
 		l.beatAt = now + l.options.Heartbeat

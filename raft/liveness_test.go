@@ -70,9 +70,9 @@ func TestPatienceFollowsRecentDelays(t *testing.T) {
 	l.wantPatience(1700*ms, 3)
 
 	l = newListener(t) // the patience is bounded, and a delay is forgotten
-	l.now += 2 * time.Second
+	l.now += 1500 * ms
 	l.run(time.Second, 2, 3)
-	l.wantPatience(3*time.Second, 3)
+	l.wantPatience(2*time.Second, 3)
 	l.run(100*time.Second, 3)
 	l.run(time.Second, 2, 3) // an outage is no delay
 	l.wantPatience(600*ms, 3)

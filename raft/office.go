@@ -2,6 +2,7 @@ package raft
 
 import (
 	"slices"
+	"time"
 
 	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
@@ -99,12 +100,19 @@ func (s *Shard) markBusy(r *Replica) {
 	}
 }
 
+// stretch returns the factor for the timers of a shard in which so many groups wait at once. Their answers queue behind
+// each other, and repeating all requests at the usual pace would take the time that is needed for the answers.
+func stretch(groups int) time.Duration {
+	const usual = 512
+	return time.Duration(1 + groups/usual)
+}
+
 // tick ticks the busy leaders together, so that their heartbeats share frames. After a pause it ticks only once.
 func (s *Shard) tick() {
 	if s.now < s.tickAt {
 		return
 	}
-	s.tickAt = s.now + s.options.Heartbeat
+	s.tickAt = s.now + s.options.Heartbeat*stretch(len(s.busy))
 	s.busy = slices.DeleteFunc(s.busy, func(r *Replica) bool {
 		if r.office == nil || r.idle() {
 			r.busy = false

@@ -24,6 +24,7 @@ type Shard struct {
 	list     []*Replica // the same replicas, in an order that repeats with the seed
 	peers    map[ServerID]*peer
 	unsent   []*peer // peers with a frame that has begun
+	lingering
 
 	written Mark
 	synced  Mark
@@ -195,6 +196,9 @@ func (s *Shard) next() time.Duration {
 		return s.now
 	}
 	next := s.exchangeAt
+	if s.sendBy != 0 {
+		next = min(next, s.sendBy)
+	}
 	if len(s.busy) > 0 {
 		next = min(next, s.tickAt)
 	}
@@ -214,6 +218,7 @@ func (s *Shard) send(group GroupID, b *body) {
 		return
 	}
 	lane := b.kind.lane()
+	s.prompt = s.prompt || lane == LaneEntries && !s.mayLinger(b)
 	if len(p.frames[lane]) == 0 {
 		p.frames[lane] = appendFrameHead(p.frames[lane], frameMessages, s.options.Identity.Run)
 	}
@@ -224,16 +229,6 @@ func (s *Shard) send(group GroupID, b *body) {
 		p.unsent = true
 		s.unsent = append(s.unsent, p)
 	}
-}
-
-func (s *Shard) flush() {
-	for _, p := range s.unsent {
-		p.unsent = false
-		s.sendFrame(p, LaneControl)
-		s.sendFrame(p, LaneEntries)
-	}
-	clear(s.unsent)
-	s.unsent = s.unsent[:0]
 }
 
 func (s *Shard) sendFrame(p *peer, lane Lane) {

@@ -19,6 +19,7 @@ type leadership struct {
 	ahead    bool   // a former leader waits for the fate of its entries
 	mark     Mark   // number of captured records
 	safe     Mark
+	stored   Mark       // of the newest record that belongs to no consumer
 	flights  []proposal // not committed, oldest first
 }
 
@@ -26,6 +27,7 @@ type leadership struct {
 type proposal struct {
 	index raft.Index
 	mark  Mark
+	round bool // it does not linger, so it ends a round of replication
 }
 
 // expiryRetry is the time after which a leader that may not write tries again to remove expired messages.
@@ -68,6 +70,10 @@ func (c *groupContent) capture(owner uint64, kind uint8, head, body []byte) {
 		g.touch()
 	}
 	g.open = appendRecord(g.open, owner, kind, head, body)
+	g.stream.shard.groups.captured += len(head) + len(body)
+	if owner == 0 {
+		g.stored = g.mark
+	}
 }
 
 // Append implements store.Log for the group's messages.
@@ -115,9 +121,10 @@ func (g *Group) propose() {
 	}
 	g.steps = steps
 	var index raft.Index
+	lazy := g.mayLinger()
 	for piece := range entriesOf(endEntry(g.open, g.content.messages), g.flags) {
 		var err error
-		if index, err = g.raft.Propose(piece); err != nil {
+		if index, err = g.proposePiece(piece, lazy); err != nil {
 			g.reload()
 			return
 		}
@@ -125,7 +132,10 @@ func (g *Group) propose() {
 	if g.flags&entryErases != 0 {
 		g.noteErasure()
 	}
-	g.flights = append(g.flights, proposal{index, g.mark})
+	g.flights = append(g.flights, proposal{index, g.mark, !lazy})
+	if lazy {
+		g.touch()
+	}
 	g.dropOpen()
 }
 

@@ -31,6 +31,8 @@ type groups struct {
 	marked       Mark       // of the newest record of a group
 	overdraft    int64      // bytes of records since the log is full
 	urgent       Mark       // of the newest record that may go to a full log
+	lingers      Mark       // the records up to this one may wait for later ones; 0: none
+	captured     int        // bytes of records in this step's turns
 	unraised     []func()   // creations that wait for the version of the directory
 	growths      []*growth
 	buffers      [][]byte // for entries
@@ -94,6 +96,7 @@ func (g *Group) advance(now int64) {
 		g.continueLong()
 	}
 	g.propose()
+	g.watchLingering()
 	if g.stopDue {
 		g.stopDue = false
 		if g.follow(); !st.removed {
@@ -160,7 +163,10 @@ func (s *Shard) receive(now int64) {
 	r.Raft.Synced(raft.Mark(s.synced))
 	r.Raft.SetFull(s.fullForGroups())
 	if r.Receive != nil && !s.closing {
-		r.Receive()
+		before := s.mark
+		if r.Receive(); before == s.handed { // the disk then works while older entries are applied
+			s.flush()
+		}
 	}
 	s.stepRaft(now)
 }
@@ -177,17 +183,23 @@ func (s *Shard) replicate(now int64) {
 }
 
 // stepRaft returns the time until raft has work of its own.
-func (s *Shard) stepRaft(now int64) time.Duration {
-	if s.groups.Step != nil {
-		return s.groups.Step()
+func (s *Shard) stepRaft(now int64) (wait time.Duration) {
+	r := &s.groups
+	if r.Step != nil {
+		wait = r.Step()
+	} else {
+		wait = r.Raft.Step(time.Duration(now)) - time.Duration(now)
 	}
-	return s.groups.Raft.Step(time.Duration(now)) - time.Duration(now)
+	if !r.Raft.Lingering() || s.closing {
+		r.lingers = 0
+	}
+	return wait
 }
 
 // groupsDue reports whether the end of a step has left work for the groups that no event announces.
 func (s *Shard) groupsDue() bool {
 	r := &s.groups
-	if len(r.unplaced) > 0 && !s.refused && !s.relief && s.failed == nil {
+	if len(r.unplaced) > 0 && !s.refused && !s.relief && s.failed == nil && !s.lingers() {
 		return true
 	}
 	for _, g := range r.dirty {

@@ -66,7 +66,10 @@ type member struct {
 	snapshots int
 	confirmed raft.Round
 	stopped   error
+	awaited   Mark // tests that leave it at 0 let all entries of consumers linger
 }
+
+func (m *member) Awaited() Mark { return m.awaited }
 
 // heldAnswer stands for the acknowledgement of the changes up to a mark.
 type heldAnswer struct {

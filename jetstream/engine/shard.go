@@ -228,7 +228,7 @@ func (s *Shard) Step(now int64) (more bool) {
 	}
 	if !s.closing && (s.failed != nil || !s.Full()) {
 		if s.app != nil {
-			more = s.app.Turn(now)
+			more = s.turn(now)
 		}
 		more = s.failed == nil && s.expire(now) || more
 	}
@@ -236,7 +236,9 @@ func (s *Shard) Step(now int64) (more bool) {
 	if replicates {
 		s.replicate(now)
 	}
-	s.flush()
+	if !s.lingers() {
+		s.flush()
+	}
 	s.settle(now)
 	s.balance(now)
 	s.clean()

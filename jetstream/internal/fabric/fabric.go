@@ -89,7 +89,8 @@ func New(o Options) (*Fabric, error) {
 		f.shards = append(f.shards, &Shard{Raft: shard, fabric: f, index: i})
 	}
 	var err error
-	f.liveness, err = raft.NewLiveness(raft.LivenessOptions{Identity: o.Identity, Transport: o.Network, Heartbeat: o.Raft.Heartbeat, Changed: f.changed})
+	beat := cmp.Or(o.Raft.Heartbeat, heartbeat)
+	f.liveness, err = raft.NewLiveness(raft.LivenessOptions{Identity: o.Identity, Transport: o.Network, Heartbeat: beat, Silence: 3 * beat, Changed: f.changed})
 	return f, err
 }
 

@@ -205,7 +205,7 @@ func TestOutdatedDirectory(t *testing.T) {
 		t.Helper()
 		p, a, b := connected(t)
 		b.position = positionBefore
-		p.run(200 * ms)
+		p.run(2 * heartbeat)
 		a.Closed(2) // it remembers the peer all the same
 		a.inbox = nil
 		b = p.start(2, start, 7)

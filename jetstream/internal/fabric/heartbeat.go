@@ -7,6 +7,9 @@ import (
 	"peregrine/raft"
 )
 
+// heartbeat is the time between two heartbeats. They are most of the work of an idle server. A peer is down after three.
+const heartbeat = 250 * time.Millisecond
+
 // beat runs on the timer.
 func (f *Fabric) beat() {
 	f.mu.Lock()

@@ -276,6 +276,14 @@ func (m *member) Release(_ engine.Mark, confirmed raft.Round) {
 	}
 }
 
+// Awaited lets the engine delay entries that no output waits for.
+func (m *member) Awaited() engine.Mark {
+	if m.log == nil {
+		return 0
+	}
+	return engine.Mark(m.lane.Needed())
+}
+
 // Proceed implements engine.GroupApp.
 func (m *member) Proceed() { m.shard.engine.Ring() }
 

@@ -39,6 +39,7 @@ type Lane struct {
 	bytes  int64  // size of held
 	opened uint64 // number of the newest batch
 	left   uint64 // all batches up to this number were sent or dropped
+	needed Mark   // the highest mark that a batch has waited for
 	active bool   // the lane is in Set.active
 
 	closed  bool
@@ -64,6 +65,9 @@ func (l *Lane) Close() {
 
 // Held returns the size of the output of earlier turns that waits in the lane.
 func (l *Lane) Held() int64 { return l.bytes }
+
+// Needed returns the highest mark that the output of earlier turns has waited for.
+func (l *Lane) Needed() Mark { return l.needed }
 
 // Fail reports that no further record of the log becomes safe.
 func (l *Lane) Fail() {
@@ -108,7 +112,7 @@ func (l *Lane) seal() {
 			b.round = l.shared.Confirm()
 		}
 	}
-	l.held = append(l.held, b)
+	l.held, l.needed = append(l.held, b), max(l.needed, b.need)
 	l.bytes += b.bytes
 }
 

@@ -1,0 +1,81 @@
+package engine
+
+import "peregrine/raft"
+
+// A round of replication costs as much as some hundred messages, whatever its size: a frame and a sync for each
+// replica. So a shard makes few rounds. It adds the turns of a burst to one entry, and entries that cannot speed up
+// any output linger, in raft's frames and in the shard's batch for the log. They leave with the next entry that does
+// not linger, or after a millisecond.
+
+const (
+	// A step runs up to burstTurns turns, until its entries have burstBytes.
+	burstTurns = 4
+	burstBytes = 256 << 10
+	// roundsMax is the number of uncommitted rounds of a group behind which an entry lingers.
+	roundsMax = 2
+)
+
+// awaiter is a GroupApp that knows what its output waits for. The entries of other applications never linger.
+type awaiter interface {
+	// Awaited returns the highest mark that held output has needed.
+	Awaited() Mark
+}
+
+// turn calls the application.
+func (s *Shard) turn(now int64) (more bool) {
+	r := &s.groups
+	r.captured = 0
+	more = s.app.Turn(now)
+	for n := 1; more && n < burstTurns && len(r.dirty) > 0 && r.captured > 0 && r.captured < burstBytes && !s.Full(); n++ {
+		more = s.app.Turn(now)
+	}
+	return more
+}
+
+// mayLinger reports whether the records after the last round may wait.
+func (g *Group) mayLinger() bool {
+	app, ok := g.app.(awaiter)
+	if !ok || g.stream.shard.closing {
+		return false
+	}
+	rounds, sent := 0, g.safe
+	for _, f := range g.flights {
+		if f.round {
+			if rounds, sent = rounds+1, f.mark; rounds >= roundsMax {
+				return true
+			}
+		}
+	}
+	return g.stored <= sent && app.Awaited() <= sent
+}
+
+// proposePiece proposes one entry of a series.
+func (g *Group) proposePiece(piece []byte, lazy bool) (raft.Index, error) {
+	if !lazy {
+		return g.raft.Propose(piece)
+	}
+	s := g.stream.shard
+	alone := s.mark == max(s.handed, s.groups.lingers)
+	index, err := g.raft.ProposeLazily(piece)
+	if alone {
+		s.groups.lingers = s.mark
+	}
+	return index, err
+}
+
+// watchLingering ends the wait of entries when a round has ended, or when output needs them.
+func (g *Group) watchLingering() {
+	n := len(g.flights)
+	if n == 0 || g.flights[n-1].round {
+		return
+	}
+	if g.mayLinger() {
+		g.touch()
+		return
+	}
+	g.flights[n-1].round = true
+	g.stream.shard.groups.Raft.Hurry()
+}
+
+// lingers reports whether all records that the log has not taken may wait.
+func (s *Shard) lingers() bool { return s.groups.lingers == s.mark && s.mark > s.handed }

@@ -1,0 +1,54 @@
+package raft
+
+import "time"
+
+// Each frame with entries costs its receiver a sync, and delays the frames behind it. So messages that nobody waits
+// for linger: they leave with the next message on the lane of entries that does not, or after lingerTime. This is only a
+// delay of the network, so it changes no guarantee.
+const lingerTime = time.Millisecond
+
+// lingering is the part of a shard that delays the frames of entries.
+type lingering struct {
+	lazy   bool          // the library handles a lazy proposal now
+	prompt bool          // the frames leave at the end of this step
+	sendBy time.Duration // 0: nothing lingers
+}
+
+// ProposeLazily is Propose for changes that no output waits for. The entry leaves with the next one of the shard, at
+// Shard.Hurry, or after a millisecond.
+func (r *Replica) ProposeLazily(data []byte) (Index, error) {
+	r.shard.lazy = true
+	defer func() { r.shard.lazy = false }()
+	return r.Propose(data)
+}
+
+// Hurry makes the next step send all entries.
+func (s *Shard) Hurry() { s.prompt = true }
+
+// Lingering reports whether the last step has kept entries back. Their records need not be written yet either.
+func (s *Shard) Lingering() bool { return s.sendBy != 0 && !s.prompt }
+
+// mayLinger reports whether a message on the lane of entries may wait. A commit index may wait if another one will follow.
+func (s *Shard) mayLinger(b *body) bool {
+	return b.kind == kindAppend && (s.lazy || b.flag && b.commit < b.index)
+}
+
+// flush sends the frames that are due.
+func (s *Shard) flush() {
+	due, kept := s.prompt || s.sendBy != 0 && s.now >= s.sendBy, s.unsent[:0]
+	for _, p := range s.unsent {
+		if s.sendFrame(p, LaneControl); due {
+			s.sendFrame(p, LaneEntries)
+		}
+		if p.unsent = len(p.frames[LaneEntries]) > 0; p.unsent {
+			kept = append(kept, p)
+		}
+	}
+	clear(s.unsent[len(kept):])
+	s.unsent, s.prompt = kept, false
+	if len(kept) == 0 {
+		s.sendBy = 0
+	} else if s.sendBy == 0 {
+		s.sendBy = s.now + lingerTime
+	}
+}

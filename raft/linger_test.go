@@ -1,0 +1,34 @@
+package raft
+
+import "testing"
+
+func TestLazyEntriesShareAFrame(t *testing.T) {
+	c := newTrio(t, 1)
+	c.run(1000 * ms)
+	m, r := c.members[0], c.replicas[0][0]
+	must := func(_ Index, err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	step := func(wantFrames int) {
+		t.Helper()
+		before := m.frames
+		next := m.shard.Step(c.now)
+		if got := m.frames - before; got != wantFrames || m.shard.Lingering() != (got == 0) || got == 0 && next > c.now+lingerTime {
+			t.Errorf("%d frames instead of %d; lingering: %v; next step in %v", got, wantFrames, m.shard.Lingering(), next-c.now)
+		}
+	}
+	m.shard.Step(c.now)
+	for _, end := range []func(){func() { must(r.Propose([]byte("b"))) }, m.shard.Hurry, func() { c.now += lingerTime }} {
+		for range 3 {
+			must(r.ProposeLazily([]byte("a")))
+			step(0)
+		}
+		end()
+		step(2)
+	}
+	if c.run(10 * ms); r.commit != r.Tip() || c.replicas[1][0].commit != r.commit {
+		t.Errorf("%d of %d entries are committed, and a follower knows %d", r.commit, r.Tip(), c.replicas[1][0].commit)
+	}
+}
