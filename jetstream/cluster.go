@@ -114,7 +114,7 @@ func (m *member) start(stored []*replica.Stored) {
 func (m *member) startRouter(view *assignment.View) {
 	js := m.js
 	m.router = js.front.Join(forward.Config{
-		Env: js.env, Clock: js.run.monotonic, Network: m.fabric, View: view, Sync: m.node.Sync, Current: m.currentOn,
+		Env: js.env, Clock: js.run.monotonic, Network: m.fabric, View: view, Sync: m.node.Sync, Current: m.currentOn, RoundTrip: m.fabric.RoundTrip,
 		Prepare: func(c *call.Call) bool { return c.Prepare(js.health) },
 		Wake:    func() { m.routing.wake() }, RequestsMax: js.options.RequestsMax, BytesMax: js.requestBytes(),
 	}, js.directory, m.LoadAccount)

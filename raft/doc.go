@@ -84,7 +84,8 @@
 // leader resigns or asks for votes. It then campaigns after a random delay of up to one heartbeat, if a quorum is up. The
 // delay doubles with each attempt, up to 16 heartbeats. A leader is ticked while a reachable member lags or its quorum
 // is down, and steps down after 10 to 20 ticks without a quorum. The slow exchange repairs lost wake-ups: each shard
-// tells term and commit index of 1,024 replicas a second.
+// tells term and commit index of 1,024 replicas a second. Heartbeats measure the round trip to each peer. The tolerated
+// silence, the delays of campaigns and the ticks grow with it.
 //
 // # Lost state
 //

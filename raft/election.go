@@ -79,12 +79,28 @@ func (r *Replica) campaignDelay() time.Duration {
 	if r.attempts == 0 && (r.founder || len(r.members.Voters)+len(r.members.Outgoing) == 1) {
 		return 0
 	}
-	span := r.shard.options.Heartbeat << r.attempts
+	span := (r.shard.options.Heartbeat + r.roundTrip()) << r.attempts
 	delay := time.Duration(r.shard.random.Int64N(int64(span)))
 	if r.attempts > 0 {
 		delay += span
 	}
+	if r.reluctant {
+		delay += reluctance * (r.shard.options.Heartbeat + r.roundTrip())
+	}
 	return delay
+}
+
+// reluctance is the further delay of a reluctant replica's campaigns, in heartbeats.
+const reluctance = 10
+
+// SetReluctant delays the campaigns of the replica by ten heartbeats, so that another voter wins if one can. The
+// replica still votes, and accepts a transfer.
+func (r *Replica) SetReluctant(reluctant bool) {
+	if r.reluctant != reluctant {
+		r.reluctant = reluctant
+		r.cancelCampaign()
+		r.touch()
+	}
 }
 
 // hastenCampaign returns to the shortest delay, because the next campaign has better chances than the last one.

@@ -48,6 +48,8 @@ type PeerState struct {
 	Server ServerID
 	Run    uint64
 	Up     bool
+	// RoundTrip is the round trip to the peer, rounded down to whole heartbeats. It stretches the timers of groups.
+	RoundTrip time.Duration
 }
 
 // Known is what a server remembers about the data directory of a peer. The caller stores it when a peer's run
@@ -63,6 +65,9 @@ type contact struct {
 	known   Known
 	heardAt time.Duration
 	delay   delay  // of its heartbeats
+	stamp   uint64 // of its last heartbeat
+	stampAt time.Duration
+	trips   roundTrips
 	heard   bool   // its heartbeats arrive
 	willing bool   // it hears this run and is not stuck
 	refused uint64 // a run of the peer that has lost state
@@ -98,6 +103,9 @@ type heartbeat struct {
 	stuck    bool
 	hears    uint64 // the run of the receiver whose heartbeats arrive, or 0
 	refuses  uint64 // a run of the receiver that has lost state, or 0
+	// The rest may be missing. Both are in microseconds, and 0 is none.
+	stamp uint64 // the clock of the sender
+	echo  uint64 // the last stamp of the receiver, plus the time since its arrival
 }
 
 // NewLiveness returns a Liveness without peers. Errors: ErrInvalid.
@@ -161,7 +169,10 @@ func (l *Liveness) Receive(now time.Duration, from ServerID, frame []byte) error
 	if err != nil {
 		return err
 	}
-	h := heartbeat{r.counter(), r.number(), r.number(), r.flag(), r.number(), r.number()}
+	h := heartbeat{r.counter(), r.number(), r.number(), r.flag(), r.number(), r.number(), 0, 0}
+	if !r.done() {
+		h.stamp, h.echo = r.number(), r.number()
+	}
 	if !r.done() || run == 0 || h.start == 0 {
 		return fmt.Errorf("%w: heartbeat", ErrMalformed)
 	}
@@ -184,6 +195,9 @@ func (l *Liveness) Receive(now time.Duration, from ServerID, frame []byte) error
 		c.delay.note(now, gap-l.options.Heartbeat)
 	}
 	c.known.Position = max(c.known.Position, h.position)
+	if c.stamp, c.stampAt = h.stamp, now; h.hears == own.Run && h.echo != 0 && h.echo <= uint64(now.Microseconds()) {
+		c.trips.note(now, now-time.Duration(h.echo)*time.Microsecond)
+	}
 	c.due = c.due || !c.heard
 	c.heard, c.heardAt, c.willing = true, now, h.hears == own.Run && !h.stuck
 	l.report(c)
@@ -213,7 +227,7 @@ func (l *Liveness) Step(now time.Duration) (next time.Duration) {
 			c.heard = false
 		}
 		if l.report(c); all || c.due {
-			l.beat(c)
+			l.beat(now, c)
 		}
 	}
 	return next
@@ -240,22 +254,27 @@ func (l *Liveness) patience(now time.Duration, c *contact, deaf bool) time.Durat
 	if deaf && len(l.peers) > 1 {
 		silence *= 2
 	}
-	return min(silence+delayFactor*max(c.delay.value(now), l.delay.value(now)), patienceFactor*l.options.Silence)
+	return min(silence+delayFactor*max(c.delay.value(now), l.delay.value(now)), patienceFactor*l.options.Silence) +
+		roundTripFactor*c.trips.value().Truncate(l.options.Heartbeat/2)
 }
 
-func (l *Liveness) beat(c *contact) {
+func (l *Liveness) beat(now time.Duration, c *contact) {
 	own, hears := l.options.Identity, uint64(0)
 	if c.heard {
 		hears = c.known.Run
 	}
+	var echo uint64
+	if c.stamp != 0 {
+		echo = c.stamp + uint64((now - c.stampAt).Microseconds())
+	}
 	c.due = false
 	l.frame = appendNumbers(appendFrameHead(l.frame[:0], frameHeartbeat, own.Run),
-		own.Start, own.Position, l.position, bit(l.stuck || l.err != nil), hears, c.refused)
+		own.Start, own.Position, l.position, bit(l.stuck || l.err != nil), hears, c.refused, uint64(max(now, 0).Microseconds()), echo)
 	l.options.Transport.Send(c.state.Server, LaneControl, l.frame)
 }
 
 func (l *Liveness) report(c *contact) {
-	state := PeerState{c.state.Server, c.known.Run, c.heard && c.willing && !l.stuck && l.err == nil}
+	state := PeerState{c.state.Server, c.known.Run, c.heard && c.willing && !l.stuck && l.err == nil, c.trips.value().Truncate(l.options.Heartbeat)}
 	if state != c.state {
 		c.state = state
 		l.options.Changed(state)

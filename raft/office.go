@@ -10,6 +10,8 @@ import (
 
 // An office is the state of one leadership.
 type office struct {
+	skipped int // ticks since the last one, see tickDue
+
 	followers []follower // all other members
 
 	serving  bool  // the machine's current leadership belongs to this office
@@ -118,8 +120,10 @@ func (s *Shard) tick() {
 			r.busy = false
 			return true
 		}
-		s.stats.Ticks++
-		r.tick()
+		if r.tickDue() {
+			s.stats.Ticks++
+			r.tick()
+		}
 		return false
 	})
 }

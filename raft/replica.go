@@ -54,6 +54,7 @@ type Replica struct {
 	campaignAt time.Duration
 	heapSlot   int   // index in Shard.campaigns plus 1, or 0
 	attempts   uint8 // determines the next delay
+	reluctant  bool  // see SetReluctant
 	founder    bool  // the replica is the preferred first leader
 	takeOver   bool  // the leader has asked it to campaign
 

@@ -75,6 +75,8 @@ type peer struct {
 	run    uint64
 	frames [LaneSnapshots][]byte // by lane
 	unsent bool
+
+	roundTrip time.Duration
 }
 
 // roundsMax bounds the passes of a step over replicas that get new work from each other's machines.
@@ -126,7 +128,11 @@ func (s *Shard) SetFull(full bool) { s.full = full }
 // SetPeer passes on a report of the server's Liveness. Each shard needs each report, in order.
 func (s *Shard) SetPeer(state PeerState) {
 	old := s.peers[state.Server]
-	if old != nil && state.Up && old.run == state.Run || state.Server == s.options.Identity.Server {
+	if state.Server == s.options.Identity.Server {
+		return
+	}
+	if old != nil && state.Up && old.run == state.Run {
+		old.roundTrip = state.RoundTrip
 		return
 	}
 	if old != nil {
@@ -141,7 +147,7 @@ func (s *Shard) SetPeer(state PeerState) {
 		}
 	}
 	if state.Up {
-		s.peers[state.Server] = &peer{id: state.Server, run: state.Run}
+		s.peers[state.Server] = &peer{id: state.Server, run: state.Run, roundTrip: state.RoundTrip}
 		for _, r := range s.list {
 			r.peerUp(state.Server)
 		}

@@ -205,6 +205,13 @@ func (f *Fabric) Peers() (all []PeerStatus) {
 	return all
 }
 
+// RoundTrip returns the round trip to a peer, or 0 if it is not known.
+func (f *Fabric) RoundTrip(id peers.ServerID) time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.liveness.RoundTrip(id)
+}
+
 // Known returns what this server has to remember about the data directories of its peers.
 func (f *Fabric) Known() map[peers.ServerID]raft.Known {
 	f.mu.Lock()
