@@ -10,6 +10,7 @@
 //
 //	route, gateway, leaf   one kind of link each: options, listener, handshake, dialect
 //	peer                   the connections of replicated JetStream, beside the routes
+//	relay                  the frames of replicated JetStream between clusters, in packets on all kinds of links
 //	link                   the core: a connection, interest in both directions, forwarding of messages
 //	dial                   lookups of names, attempts to connect, HTTP proxies
 //	compress               S2 compression of a link

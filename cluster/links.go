@@ -7,6 +7,7 @@ import (
 	"peregrine/cluster/internal/leaf"
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/peer"
+	"peregrine/cluster/internal/relay"
 	"peregrine/cluster/internal/route"
 	"peregrine/delivery"
 	"peregrine/internal/peers"
@@ -43,10 +44,28 @@ func (s *Links) ListenLeafNodes(o LeafOptions, group *loop.Group) (*LeafNodes, e
 }
 
 // Peers returns the connections of replicated JetStream, and a function that closes them. It is only for package
-// server, which calls it at most once, before Listen.
-func (s *Links) Peers(group *loop.Group) (c *peers.Cluster, stop func()) {
-	n := peer.New(s.registry, group)
-	return &peers.Cluster{Network: n, Census: n.Census}, n.Close
+// server. A server with routes or gateways calls it once, before it opens their ports.
+func (s *Links) Peers(group *loop.Group, at peers.Place) (c *peers.Cluster, stop func()) {
+	near := peer.New(s.registry, group)
+	all := peer.NewDomain(near, s.registry.Router().NewNetwork(relay.Endpoint{ClusterName: at.Cluster, Domain: at.Domain, Routed: at.Routes}), at.Joined)
+	c = &peers.Cluster{Network: all, Census: near.Census}
+	if !at.Routes {
+		c.Census = func() peers.Census { return peers.Census{Configured: 1, Routed: 1, Alone: true} }
+	}
+	if at.Gateways {
+		c.Gateways = func() []peers.Gateway {
+			if g := s.registry.Supercluster(); g != nil {
+				return g.Clusters()
+			}
+			return []peers.Gateway{{}} // the port is not open yet, so the clusters are unknown
+		}
+	}
+	return c, all.Close
+}
+
+// Extensions names the remotes that may extend the JetStream of their hubs. It is only for package server.
+func (s *Links) Extensions(remotes []*LeafRemote) []string {
+	return leaf.Extensions(remotes, s.registry.SystemAccount())
 }
 
 // NewLedger makes the interest table of a new account, for delivery.HubConfig.

@@ -164,6 +164,9 @@ func fixedJS(field string, s Spec) Spec {
 	return s
 }
 
+// metaCheckpoints is the reason why the keys about the log of assignments have no effect.
+const metaCheckpoints = "the assignments share the log and the checkpoints of streams"
+
 var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 	boolean("enabled", func(j *JetStream) *bool { return &j.Enabled },
 		Spec{Aliases: []string{"enable"}, Unset: "true", Reload: Live, Log: "JetStream", Part: PartJetStream, Doc: "Turn JetStream on or off without removing the block."}),
@@ -209,7 +212,7 @@ var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 		fixedJS("JetStreamOldKey", Spec{Aliases: []string{"prev_key", "prev_ek"}, Unset: "none", Secret: true, Doc: "Previous key, while the key changes."})),
 	jsCipher(func(j *JetStream) *string { return &j.Cipher }, PartJetStream),
 	text("extension_hint", func(j *JetStream) *string { return &j.ExtensionHint },
-		fixedJS("JetStreamExtHint", Spec{Part: PartStreamCluster, Aside: true, Unset: "none", Range: "`will_extend` or `no_extend`", Doc: "Whether leaf nodes and their hub share one system account."})),
+		fixedJS("JetStreamExtHint", Spec{Use: "ExtensionHint", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "`will_extend` or `no_extend`", Doc: "Whether a leaf node with the system account and the domain of its hub shares one JetStream with that hub."})),
 	custom("unique_tag", kindText, func(r *reader, k key, j *JetStream) {
 		if tag, ok := r.str(k.Value); ok {
 			j.UniqueTag = strings.ToLower(strings.TrimSpace(tag))
@@ -251,7 +254,7 @@ var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 		}
 		j.MetaCompact = uint64(k.Int)
 	}, func(j *JetStream) any { return j.MetaCompact },
-		Spec{Use: "MetaCompact", Unset: "0", Range: "0 or more entries", Reload: Live, Part: PartStreamCluster, Aside: true, Doc: "Number of entries at which the log of assignments is shortened."}),
+		Spec{Use: "MetaCompact", Unset: "0", Range: "0 or more entries", Reload: Live, Part: PartStreamCluster, Aside: true, Ignored: metaCheckpoints, Doc: "Number of entries at which the log of assignments is shortened."}),
 	custom("meta_compact_size", kindSize, func(r *reader, k key, j *JetStream) {
 		n, err := storageSize(k.Value)
 		switch {
@@ -263,9 +266,9 @@ var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 			j.MetaCompactSize = uint64(n)
 		}
 	}, func(j *JetStream) any { return j.MetaCompactSize },
-		Spec{Use: "MetaCompactSize", Unset: "0", Range: "0 or more bytes", Reload: Live, Part: PartStreamCluster, Aside: true, Doc: "Size at which the log of assignments is shortened."}),
+		Spec{Use: "MetaCompactSize", Unset: "0", Range: "0 or more bytes", Reload: Live, Part: PartStreamCluster, Aside: true, Ignored: metaCheckpoints, Doc: "Size at which the log of assignments is shortened."}),
 	boolean("meta_compact_sync", func(j *JetStream) *bool { return &j.MetaCompactSync },
-		Spec{Reload: Live, Part: PartStreamCluster, Aside: true, Doc: "Wait for the shortening."}),
+		Spec{Reload: Live, Part: PartStreamCluster, Aside: true, Ignored: metaCheckpoints, Doc: "Wait for the shortening."}),
 	custom("max_concurrent_io", kindInt, func(r *reader, k key, j *JetStream) {
 		if k.Kind != grammar.Int || k.Int < 4 || k.Int > 8192 {
 			r.errorf(k.Value, "Expected an absolute size for %q between 4 and 8192, got %v", k.name, k.Value)
@@ -389,7 +392,7 @@ func jsDuration[T any](name string, at func(*T) *time.Duration, s Spec) entry[T]
 
 var jsLimitsBlock = block[JetStreamLimits]{entries: []entry[JetStreamLimits]{
 	jsLimit("max_ack_pending", func(l *JetStreamLimits) *int { return &l.MaxAckPending }, Spec{Doc: "Number of messages of a consumer that may wait for an acknowledgement."}),
-	jsLimit("max_ha_assets", func(l *JetStreamLimits) *int { return &l.MaxHAAssets }, Spec{Part: PartStreamCluster, Aside: true, Doc: "Replicated streams and consumers on this server."}),
+	jsLimit("max_ha_assets", func(l *JetStreamLimits) *int { return &l.MaxHAAssets }, Spec{Part: PartStreamCluster, Aside: true, Doc: "Replicated streams on this server. Their consumers do not count."}),
 	jsLimit("max_request_batch", func(l *JetStreamLimits) *int { return &l.MaxRequestBatch }, Spec{Doc: "Number of messages of one pull request."}),
 	jsLimit("default_max_consumers", func(l *JetStreamLimits) *int { return &l.DefaultMaxConsumers }, Spec{Default: "1000", Doc: "Number of consumers of a stream, if its configuration does not set a limit; -1 is no limit."}),
 	jsDuration("duplicate_window", func(l *JetStreamLimits) *time.Duration { return &l.DuplicateWindow }, Spec{Doc: "Longest window in which a stream finds duplicates."}),

@@ -93,9 +93,8 @@ func TestMissingJetStream(t *testing.T) {
 
 	withMissing(t, PartStreamCluster)
 	check(alone)
-	const refusal = "jetstream together with gateway needs clusters with JetStream, which this version does not have yet"
 	check(cluster)
-	check(gateway, refusal)
+	check(gateway)
 	check("cluster { name: c, port: -1 }\njetstream: false")
 	withMissing(t, PartTPM)
 	check("jetstream { tpm { keys_file: f, pcr: 5 } }", "jetstream.tpm (test.conf:1:12) needs keys in a trusted platform module, which this version does not have yet")

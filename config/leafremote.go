@@ -192,7 +192,7 @@ var remoteBlock = block[LeafRemote]{entries: []entry[LeafRemote]{
 			r.errorf(k.Value, "Expected boolean or map for jetstream_cluster_migrate, got %s", k.Kind)
 		}
 	}, nil, remote(Spec{Use: "Migrate", Aliases: []string{"js_cluster_migrate"}, Default: "false", Range: "true, false or a block with `leader_migrate_delay`",
-		Ignored: "streams have no replicas", Doc: "When the connection is lost, the leaders of the account's streams move to other servers."}, "JetStreamClusterMigrate")),
+		Doc: "While the connection is down, other servers of the cluster lead the account's streams. `leader_migrate_delay` is the time before the leaders move."}, "JetStreamClusterMigrate")),
 	boolean("isolate_leafnode_interest", func(m *LeafRemote) *bool { return &m.Isolate },
 		remote(Spec{Aliases: []string{"isolate"}, Doc: "Do not send the subscriptions of other leaf nodes to the remote."}, "LocalIsolation")),
 	boolean("request_isolation", func(m *LeafRemote) *bool { return &m.RequestIsolation },

@@ -33,23 +33,12 @@ func (o *Options) Missing() []string {
 		// own.
 		i += row.keys
 	}
-	if o.clustersStreams() {
-		asked[PartStreamCluster] = []string{"jetstream together with gateway"}
-		order = append(order, PartStreamCluster)
-	}
 	var lines []string
 	for _, part := range order {
 		slices.Sort(asked[part])
 		lines = append(lines, fmt.Sprintf("%s needs %s, which this version does not have yet", strings.Join(asked[part], ", "), part))
 	}
 	return lines
-}
-
-// clustersStreams reports whether JetStream across gateways is the only missing part
-// that o needs.
-func (o *Options) clustersStreams() bool {
-	linked := o.Gateway != nil && o.Gateway.Port != 0 && !PartGateway.Missing()
-	return linked && jetStreamOf(o).Enabled && !PartJetStream.Missing() && PartStreamCluster.Missing()
 }
 
 // Given reports whether a file or a flag has set the option.

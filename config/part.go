@@ -21,8 +21,6 @@ const (
 // accepted.
 var missing = map[Part]bool{
 	PartTPM: true,
-
-	PartStreamCluster: true,
 }
 
 // Missing reports whether this version lacks the part.

@@ -136,6 +136,15 @@ func (t *returnTable) find(reply []byte, now int64) (e returnEntry, ok bool) {
 	return e, ok && now-e.at < int64(t.life)
 }
 
+// has is find for any goroutine.
+func (t *returnTable) has(reply []byte) bool {
+	if t.hub.returning.Load() == 0 {
+		return false
+	}
+	_, ok := t.find(reply, t.hub.dispatchers[0].Loop.Clock())
+	return ok
+}
+
 // take is find for a request that is answered once.
 func (t *returnTable) take(reply []byte, now int64) (e returnEntry, ok bool) {
 	if e, ok = t.find(reply, now); ok {

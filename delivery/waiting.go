@@ -103,11 +103,12 @@ func (x *waitIndex) find(hash uint64) (keys []replyKey) {
 
 // Interested reports whether a message on subject would have a receiver in acc. If
 // subject is the reply subject of a request from another account, Interested reports
-// whether that request still waits. Any goroutine; only reply subjects take a lock.
+// whether that request still waits. The reply subject of a recent request from another cluster has a receiver,
+// although its interest may not have arrived yet. Any goroutine; only reply subjects take a lock.
 func Interested(acc *Account, subject []byte) bool {
 	t := &ExchangeOf(acc).replies
 	if !acc.Interest.HasInterest(subject) {
-		return false
+		return ExchangeOf(acc).returns.has(subject)
 	}
 	if !bytes.HasPrefix(subject, []byte(t.prefix)) {
 		return true

@@ -106,6 +106,7 @@ func (m *member) start(stored []*replica.Stored) {
 	m.fabric.Watch(m.host.PeerChanged)
 	m.startRouter(view)
 	m.Drain = m.drain
+	m.Avoid = func(accounts []string) { m.node.Avoid(accounts, m.host.Reconsider) }
 	m.fabric.Start()
 	m.node.Start()
 }

@@ -37,7 +37,7 @@ func (m *member) MetaTrouble() string {
 	case meta.Leader == 0:
 		return "JetStream has not established contact with a meta leader"
 	case !meta.Current || status.Installing || view.Server(view.Self()) == nil,
-		!slices.Contains(voters, status.Replica) && len(voters) < raft.VotersMax,
+		!slices.Contains(voters, status.Replica) && len(voters) < raft.VotersMax && !view.AmongLeaves(view.Self()),
 		!ask(m.js, func(answer func(bool)) { m.node.Sync(answer) }):
 		return "JetStream is not current with the meta leader"
 	}

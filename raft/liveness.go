@@ -48,7 +48,7 @@ type PeerState struct {
 	Server ServerID
 	Run    uint64
 	Up     bool
-	// RoundTrip is the round trip to the peer, rounded down to whole heartbeats. It stretches the timers of groups.
+	// RoundTrip is the round trip to the peer, rounded down to a multiple of 100 ms. It stretches the timers of groups.
 	RoundTrip time.Duration
 }
 
@@ -255,7 +255,7 @@ func (l *Liveness) patience(now time.Duration, c *contact, deaf bool) time.Durat
 		silence *= 2
 	}
 	return min(silence+delayFactor*max(c.delay.value(now), l.delay.value(now)), patienceFactor*l.options.Silence) +
-		roundTripFactor*c.trips.value().Truncate(l.options.Heartbeat/2)
+		roundTripFactor*c.trips.value().Truncate(defaultHeartbeat/2)
 }
 
 func (l *Liveness) beat(now time.Duration, c *contact) {
@@ -274,7 +274,7 @@ func (l *Liveness) beat(now time.Duration, c *contact) {
 }
 
 func (l *Liveness) report(c *contact) {
-	state := PeerState{c.state.Server, c.known.Run, c.heard && c.willing && !l.stuck && l.err == nil, c.trips.value().Truncate(l.options.Heartbeat)}
+	state := PeerState{c.state.Server, c.known.Run, c.heard && c.willing && !l.stuck && l.err == nil, c.trips.value().Truncate(defaultHeartbeat)}
 	if state != c.state {
 		c.state = state
 		l.options.Changed(state)

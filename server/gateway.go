@@ -75,6 +75,9 @@ func (s *Server) gatewayOptions() cluster.GatewayOptions {
 		ErrorReports: o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
 		TLS: s.linkTLS.Load().gateway.side(), RemoteTLS: make(map[string]*loop.TLS),
 	}
+	if o.replicates() {
+		c.Self.Domain = o.domain()
+	}
 	for _, r := range g.Remotes {
 		c.Remotes = append(c.Remotes, &r.GatewayRemote)
 		if own := s.linkTLS.Load().clusters[r.Name]; own != nil {

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -60,23 +59,17 @@ func (s *Server) startJetStream() error {
 	settings := *o.JetStream
 	settings.ServerName, settings.ClusterName, settings.ServerID = o.ServerName, o.ClusterName, s.id
 	settings.Version, settings.MaxPayload, settings.MaxPending = Version, int(o.MaxPayload), int(o.MaxPending)
-	if err := j.joinCluster(); err != nil {
+	if err := j.open(settings); err != nil {
 		return err
 	}
-	js, err := jetstream.Open(settings, j, s.log)
-	if err != nil {
-		j.closeLanes()
-		return fmt.Errorf("Can't start JetStream: %w", err) //nolint:staticcheck // the text is the reference's
-	}
-	j.js = js
 	s.jetStream.Store(j)
 	j.findStored()
-	err = j.enableAll()
+	err := j.enableAll()
 	s.log.Noticef("Took %s to start JetStream", time.Since(begun))
 	if err != nil {
 		return errOnAccounts(err)
 	}
-	for _, name := range js.Stored() {
+	for _, name := range j.js.Stored() {
 		s.log.Warnf("JetStream account '%s' has streams that are not served: the account is unknown, or has no JetStream. Their data is kept", name)
 	}
 	return nil
@@ -85,6 +78,8 @@ func (s *Server) startJetStream() error {
 // reloadJetStream applies the present options: it turns JetStream on or off for the server
 // and for each account.
 func (s *Server) reloadJetStream() error {
+	s.extension.switching.Lock()
+	defer s.extension.switching.Unlock()
 	o, j := s.options(), s.jetStream.Load()
 	switch {
 	case j == nil:

@@ -3,31 +3,39 @@ package server
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"time"
 
 	"peregrine/internal/peers"
+	"peregrine/jetstream"
 )
 
 const defaultBalancingDelay = 30 * time.Second
 
-// replicates reports whether the server runs JetStream together with the other servers of its cluster.
-func (o *Options) replicates() bool {
-	return o.JetStream != nil && o.Cluster != nil && o.Cluster.Port != 0
-}
+// replicates reports whether the server runs JetStream together with the servers behind its routes and gateways.
+func (o *Options) replicates() bool { return o.JetStream != nil && (o.routed() || o.Gateway.used()) }
+
+func (o *Options) routed() bool { return o.Cluster != nil && o.Cluster.Port != 0 }
+
+// memberCluster returns the cluster of a member for placement. A server without one is a cluster of its own.
+func (o *Options) memberCluster() string { return cmp.Or(o.ClusterName, o.ServerName) }
 
 // joinCluster prepares the connections to the JetStream of the other servers, if this server replicates.
 func (j *jetStream) joinCluster() error {
 	s, o := j.srv, j.srv.options()
 	j.closeLanes = func() {}
 	switch {
-	case !o.replicates():
+	case !s.replicating():
 		return nil
-	case o.Cluster.Name == "":
+	case o.routed() && o.Cluster.Name == "" && !o.Gateway.used():
 		return errors.New("Can't start JetStream: JetStream cluster requires cluster name") //nolint:staticcheck // the text is the reference's
-	case len(o.Cluster.Routes) == 0:
+	case o.routed() && len(o.Cluster.Routes) == 0 && len(s.extensions()) == 0:
 		return errors.New("Can't start JetStream: JetStream cluster requires configured routes or solicited leafnode for the system account") //nolint:staticcheck // the same
 	}
-	j.cluster, j.closeLanes = s.links.Peers(s.group)
+	j.cluster, j.closeLanes = s.links.Peers(s.group, peers.Place{
+		Cluster: o.memberCluster(), Domain: o.domain(), Routes: o.routed(), Gateways: o.Gateway.used(), Joined: s.extension.joined,
+	})
+	j.cluster.Leaf = s.extension.leaf
 	j.cluster.Tags = func() []string { return s.options().Tags }
 	if !o.NoLeaderBalancing {
 		j.cluster.BalanceDelay = cmp.Or(max(o.LeaderBalancingDelay, 0), defaultBalancingDelay)
@@ -36,6 +44,26 @@ func (j *jetStream) joinCluster() error {
 		j.cluster.LoadAccount = j.loadAccount
 	}
 	return nil
+}
+
+// open opens JetStream as a member or as a single server.
+func (j *jetStream) open(settings jetstream.Options) (err error) {
+	s := j.srv
+	if err := j.joinCluster(); err != nil {
+		return err
+	}
+	if j.cluster != nil {
+		settings.ClusterName = s.options().memberCluster()
+	}
+	if j.js, err = jetstream.Open(settings, j, s.log); err == nil {
+		return nil
+	}
+	if errors.Is(err, peers.ErrMember) && j.cluster == nil && s.mayRejoin() { // an earlier run has extended a domain
+		s.extension.member.Store(true)
+		return j.open(settings)
+	}
+	j.closeLanes()
+	return fmt.Errorf("Can't start JetStream: %w", err) //nolint:staticcheck // the text is the reference's
 }
 
 // loadAccount asks the resolver for an account, unless such a question is open.

@@ -38,6 +38,8 @@ type LeafNodeOptions struct {
 	Remotes       []*cluster.LeafRemote
 	HubPeers      map[*cluster.LeafRemote]*certs.PeerOptions // for Remotes whose hubs are checked by OCSP
 	PlainStreams  []string                                   // accounts that use the hub's JetStream without naming its domain
+	// ExtensionHint is "will_extend", "no_extend" or "". It says whether a leaf node and its hub share one JetStream.
+	ExtensionHint string
 
 	directory *account.Directory // the users that may connect here
 }
@@ -124,7 +126,7 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 		MinVersion: l.MinVersion, Isolate: l.Isolate, Reconnect: l.Reconnect, Remotes: s.linkTLS.Load().hubs, PlainStreams: l.PlainStreams,
 		TrustedProxies: o.TrustedProxies,
 		ErrorReports:   o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
-		Authenticate: s.authenticateLeaf, Event: s.onLeafNode,
+		Authenticate: s.authenticateLeaf, Event: s.onLeafNode, Extender: &s.extension,
 		Cluster: s.clusterName,
 		System:  func() string { return s.directory().System() },
 		MaxPayload: func(a *delivery.Account) int32 {

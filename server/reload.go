@@ -80,6 +80,7 @@ func (s *Server) Reload(o Options) error {
 			return err
 		}
 	}
+	s.startWatchingHubs()
 	s.recheckPinned(account.Standard, old.TLS, o.TLS)
 	s.reloadMQTT(old, &o)
 	s.evict(o.MaxConn)

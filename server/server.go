@@ -79,6 +79,8 @@ type Server struct {
 	queues    internalQueues
 	sys       *system.Account
 	jetStream atomic.Pointer[jetStream]
+	extension extension
+	hubWatch  sync.Once // starts watchHubs
 	linking   linking
 
 	links     *cluster.Links
@@ -116,7 +118,7 @@ func New(o Options, log Logger) (*Server, error) {
 		Options: hubOptions(&o), Loops: o.allLoops(), Log: log, Quit: s.quit,
 		ServerInfo: func() any { return s.sys.Info() },
 	}
-	s.links = cluster.New()
+	s.links, s.extension.srv = cluster.New(), s
 	hub.NewLedger, hub.SendBack = s.links.NewLedger, s.links.SendBack
 	hub.Find = func(name string) *liveAccount { return s.accounts.named(name) }
 	hub.Dormant = !o.linked() // a reload may add the first link
@@ -135,6 +137,7 @@ func New(o Options, log Logger) (*Server, error) {
 	s.links.Set(cluster.Config{
 		Hub: s.hub, Log: log, Account: s.accounts.named, Accounts: s.accounts.all, CheckPassword: s.logins.CheckLinkPassword,
 		WriteDeadline: o.WriteDeadline, MaxControlLine: codec.LinkControlLineFor(o.MaxControlLine),
+		System: func() string { return s.directory().System() },
 	})
 	s.accounts.setLearned(s.links.Learned)
 	s.linkAll(book)

@@ -49,7 +49,7 @@ func (s *Server) Start() error {
 // never joins a cluster.
 func (s *Server) startParts() error {
 	for _, step := range []func() error{
-		s.chooseClientPort, s.startResolver, s.startJetStream, s.startWebSocket, s.startMQTT, s.startGateways, s.startLeafNodes, s.startCluster,
+		s.chooseClientPort, s.startResolver, s.startJetStream, s.awaitHub, s.startWebSocket, s.startMQTT, s.startGateways, s.startLeafNodes, s.startCluster,
 		s.openClientPort, s.serveWebSocket, s.serveLinks, s.serveMQTT, s.serveClients,
 	} {
 		if err := step(); err != nil {
@@ -105,6 +105,7 @@ func (s *Server) serveLinks() error {
 		if err := n.Start(); err != nil {
 			return err
 		}
+		s.startWatchingHubs()
 	}
 	if r := s.routes.Load(); r != nil {
 		if err := r.Start(); err != nil {

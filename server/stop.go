@@ -68,7 +68,9 @@ func (s *Server) stopParts(running bool) {
 		}
 		s.log.Debugf("Client accept loop exiting..")
 		s.closeAll()
+		s.extension.switching.Lock()
 		s.stopJetStream()
+		s.extension.switching.Unlock()
 		s.group.Stop()
 	}
 	s.hub.Wait()

@@ -32,7 +32,7 @@ func TestClusteringPage(t *testing.T) {
 
 func TestLeafNodesPage(t *testing.T) {
 	t.Parallel()
-	p := Open(t, "docs/leafnodes.md")
+	p := Open(t, "docs/leafnodes.md", "A hub and a leaf node", "Streams that survive a broken link")
 
 	p.Save("hub.conf", "shop.conf")
 	hub := p.Start("-c hub.conf")

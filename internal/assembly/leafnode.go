@@ -27,6 +27,9 @@ func leafNodeOptions(o *config.Options) (*server.LeafNodeOptions, error) {
 		Host: l.Host, Port: l.Port, Advertise: l.Advertise, NoAdvertise: l.NoAdvertise, PingInterval: l.PingInterval, MaxPingsOut: l.MaxPingsOut,
 		WriteDeadline: l.WriteDeadline, CloseSlow: l.WriteTimeout == config.WriteTimeoutClose, MinVersion: l.MinVersion, Isolate: l.Isolate, Reconnect: l.Reconnect,
 	}
+	if o.JetStream != nil {
+		out.ExtensionHint = o.JetStream.ExtensionHint
+	}
 	out.HubPeers = make(map[*cluster.LeafRemote]*certs.PeerOptions)
 	out.Compression, out.Thresholds = linkCompression(l.Compression)
 	if a := l.Authorization; a != nil {
@@ -94,6 +97,7 @@ func leafRemote(l *config.LeafNode, m *config.LeafRemote) (*cluster.LeafRemote, 
 		Isolate: m.Isolate, RequestIsolation: m.RequestIsolation, IgnoreDiscovered: m.IgnoreDiscovered, TLSTimeout: server.DefaultTLSTimeout,
 	}
 	r.Compression, r.Thresholds = linkCompression(m.Compression)
+	r.Migrate, r.MigrateDelay = m.Migrate, m.MigrateDelay
 	r.WebCompression, r.WebNoMasking = m.WSCompression, m.WSNoMasking
 	var err error
 	if r.Proxy, err = httpProxy(m.Proxy, r.DialTimeout); err != nil {

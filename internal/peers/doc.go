@@ -1,5 +1,6 @@
-// Package peers is the seam between replicated JetStream and the connections to the other servers of its cluster.
-// cluster/internal/peer implements Network with sockets, and the simulation implements it in memory.
+// Package peers is the seam between replicated JetStream and the connections to the other servers of its domain.
+// cluster/internal/peer implements Network with sockets within a cluster, and cluster/internal/relay on the links between
+// clusters. The simulation implements it in memory.
 //
 // # Words
 //

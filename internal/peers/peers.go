@@ -109,6 +109,11 @@ type Cluster struct {
 	Tags func() []string
 	// Census counts the servers as they are now. Any goroutine may call it, but not from within a Handler.
 	Census func() Census
+	// Gateways returns the other clusters. It is nil without a port for gateways, and is called like Census.
+	Gateways func() []Gateway
+	// Leaf reports whether this server extends the domain of a hub, or waits for a hub's answer. Such a server founds no
+	// cluster, and does not vote in the meta group. Leaf may be nil. Any goroutine may call it.
+	Leaf func() bool
 	// LoadAccount makes the server look for an account that it does not know yet, and enable its JetStream. It does
 	// not block. It is nil if the server knows all its accounts.
 	LoadAccount func(name string)
@@ -118,6 +123,9 @@ type Cluster struct {
 	// Drain is set by jetstream.Open. It moves all leaders away from this server, and keeps new ones away. It returns
 	// when the leaders have gone, or after patience.
 	Drain func(patience time.Duration)
+	// Avoid is set by jetstream.Open. It keeps the leaders of these accounts away from this server, and ends that for all
+	// other accounts. It does not block.
+	Avoid func(accounts []string)
 }
 
 // A Census counts the servers of a cluster, for its founding. Each number is 0 until the port for routes is open.
@@ -129,4 +137,21 @@ type Census struct {
 	Routed int
 	// WithoutJetStream counts the routed servers that run no JetStream.
 	WithoutJetStream int
+	// Alone is set for a server without a port for routes.
+	Alone bool
+}
+
+// A Gateway is another cluster, for the founding.
+type Gateway struct {
+	Name string
+	// Without is set if the link to the cluster ends at a server without replicated JetStream.
+	Without bool
+}
+
+// A Place says where a server is.
+type Place struct {
+	Cluster, Domain  string
+	Routes, Gateways bool // it has a port for them
+	// Joined is called when the server knows its cluster. It must not block.
+	Joined func(ClusterID)
 }

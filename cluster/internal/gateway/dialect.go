@@ -48,6 +48,7 @@ type session struct {
 	name        string // of the other cluster
 	id          string // of the other server
 	headers     bool
+	replicates  bool   // the other server runs replicated JetStream; only set for an outbound link
 	replyPrefix []byte // see delivery.ForwardAway; nil for an inbound link
 }
 
@@ -159,6 +160,12 @@ func (t *dialect) handleInboundInfo(l *link.Link, i *Info) {
 	case t.g.nameTaken(i.Name):
 		t.refuseName(l, i.Name)
 		return
+	case t.g.isForeign(t.joined.Load().name):
+		t.refuseForeign(l, t.joined.Load().name)
+		return
+	case t.g.streamsRefusal(i) != "":
+		l.Refuse(link.WrongGateway, t.g.streamsRefusal(i))
+		return
 	}
 	j := *t.joined.Load()
 	j.id, j.headers = i.ID, i.Headers
@@ -168,6 +175,7 @@ func (t *dialect) handleInboundInfo(l *link.Link, i *Info) {
 	l.OnAccountSync, l.OnInterest, l.OnMessage = t.announceSync, t.refuseInterest, l.Registry.TakeReply
 	l.Chooses = true
 	t.ready(l)
+	t.startRelay(l, i, link.CostGatewayInbound)
 	l.Noticef("Inbound gateway connection from %q (%s) registered", j.name, j.id)
 	t.g.step(l, func(m *Mesh, out []Effect) []Effect { return m.Inbound(l.ID(), i, out) })
 }
@@ -257,6 +265,9 @@ func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
 	case t.g.nameTaken(i.Name):
 		t.refuseName(l, i.Name)
 		return
+	case t.g.streamsRefusal(i) != "":
+		l.Refuse(link.WrongGateway, t.g.streamsRefusal(i))
+		return
 	}
 	t.g.conns.Mu.Lock()
 	isNew := t.g.mesh.Register(d.name, l.ID())
@@ -270,12 +281,14 @@ func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
 	own := t.g.info()
 	l.Send(append(c.Line(), own.Line()...))
 	l.Debugf("Gateway connect protocol sent to %q", d.name)
-	t.joined.Store(&session{name: d.name, id: i.ID, headers: i.Headers, replyPrefix: t.g.replyPrefix})
+	t.joined.Store(&session{name: d.name, id: i.ID, headers: i.Headers, replicates: i.PeerProtocol != 0, replyPrefix: t.g.replyPrefix})
 	t.modes, t.optimisticAccounts = make(map[string]string), make(map[*delivery.Account]*optimisticAccount)
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindGateway, Name: i.Name, Traces: i.Proto >= wire.ProtoTracing}
 	l.OnInterest, l.OnMessage = t.handleOptimisticInterest, t.refuseMessage
 	t.ready(l)
-	if t.optimistic = !i.InterestOnly; t.optimistic {
+	t.startRelay(l, i, link.CostGatewayOutbound)
+	if probe := t.watchStreams(l); !i.InterestOnly && !probe {
+		t.optimistic = true
 		t.beginOptimisticAll(l)
 	}
 	l.Noticef("Outbound gateway connection to %q (%s) registered", d.name, i.ID)

@@ -7,6 +7,7 @@
 //	gateways.go              listens, dials and applies the effects of the mesh
 //	dialect.go               handshake, interest and messages on one link
 //	optimistic.go            optimistic mode, for servers before 2.9
+//	streams.go               which JetStream may be behind a link
 //	supercluster.go          link.Supercluster, for the other kinds of links
 //
 // # Ownership

@@ -11,6 +11,7 @@ import (
 
 	"peregrine/cluster/internal/dial"
 	"peregrine/cluster/internal/link"
+	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
 	"peregrine/delivery"
 	"peregrine/loop"
@@ -69,6 +70,9 @@ func Listen(s *link.Registry, o Options, group *loop.Group) (*Gateways, error) {
 	self.URL = net.JoinHostPort(self.Host, strconv.Itoa(self.Port))
 	self.Gateway, self.Returns, self.InterestOnly = o.Name, true, true
 	self.AuthRequired = o.User != ""
+	if s.Lanes() != nil {
+		self.PeerProtocol = wire.PeerProtocol
+	}
 	g := &Gateways{
 		registry: s, group: group, limits: s.Limits(o.WriteDeadline, !o.CloseSlow), listener: ln,
 		replyPrefix: delivery.ReturnPrefix(o.Name, self.ID), cluster: delivery.NodeHash(o.Name), server: delivery.NodeHash(self.ID),

@@ -26,6 +26,7 @@ type neighbour struct {
 	in       int      // links that its servers have dialled
 	dialling bool
 	linked   bool // this server has had a link
+	foreign  bool // it runs the JetStream of nats-server, see streams.go
 	attempts int  // since the last link
 }
 

@@ -12,6 +12,9 @@ type Info struct {
 	About        []byte   `json:"gateway_cmd_payload,omitempty"` // an account
 	Returns      bool     `json:"gateway_nrp,omitempty"`         // the sender understands reply subjects with _GR_
 	InterestOnly bool     `json:"gateway_iom,omitempty"`         // the sender sends all of its interest
+
+	PeerProtocol int    `json:"peregrine_lanes,omitempty"` // 0: the sender replicates no streams
+	Domain       string `json:"domain,omitempty"`          // of JetStream; set only with PeerProtocol
 }
 
 // Commands in INFO lines.

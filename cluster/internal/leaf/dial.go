@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine/cluster/internal/dial"
+	"peregrine/internal/peers"
 	"peregrine/loop"
 )
 
@@ -25,6 +26,7 @@ type dialAttempt struct {
 	jwt          string
 	key          nkeys.KeyPair // nil: none
 	name         string        // the name that the hub's certificate must have
+	offer        *peers.Offer  // nil: none
 }
 
 // dial connects to a hub after a pause, and tries until that succeeds or a reload removes the remote.
@@ -67,6 +69,11 @@ func (n *Nodes) connect(d *dialAttempt) (fd int, peer netip.AddrPort, err error)
 	}
 	if err != nil {
 		return 0, peer, err
+	}
+	if e := n.o().Extender; e != nil {
+		if d.offer = e.Offer(); d.offer != nil {
+			d.offer.System = mayExtend(d.remote, n.o().System())
+		}
 	}
 	return loop.Descriptor(c)
 }

@@ -3,6 +3,7 @@ package leaf
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/codec"
 	"peregrine/delivery"
+	"peregrine/internal/peers"
 	"peregrine/loop"
 )
 
@@ -35,7 +37,7 @@ type dialect struct {
 	answers atomic.Bool
 
 	// extras are subjects that this server serves without a subscription: those of mappings and
-	// imported services, and one that reveals loops. Owned by the loop.
+	// imported services, and one that reveals loops. A space and a queue group may follow. Owned by the loop.
 	extras []string
 	bridge *delivery.Bridge // brings imported streams; nil until the link is ready. Owned by the loop
 }
@@ -53,6 +55,10 @@ type session struct {
 	version  string
 	user     string // the other server has logged in as this user
 	proxyKey string // of the trusted proxy that it came through
+
+	offer        *peers.Offer // nil unless the hub has answered one
+	answer       answer
+	domainPrefix string // see Nodes.domainPrefix
 }
 
 // Accepts implements link.Dialect.
@@ -143,12 +149,13 @@ func (j *session) receivesInterest(l *link.Link, b *link.Behind) bool {
 
 // AppendInterest implements link.Dialect.
 func (t *dialect) AppendInterest(dst []byte, _ *link.Link, _ string, i link.Interest, _ string, weight int32) []byte {
-	switch {
-	case !t.joined.Load().rules.asks(i.Subject):
+	j := t.joined.Load()
+	switch i.Subject = j.inDomain(i); {
+	case !j.rules.asks(i.Subject):
 		return dst
 	case weight > 0:
 		return codec.AppendLeafSub(dst, i.Subject, i.Queue, weight)
-	case i.Queue == "" && slices.Contains(t.extras, i.Subject): // only the link's loop ends interest
+	case i.Queue == "" && slices.Contains(t.extras, i.Subject), i.Queue == peers.RequestQueue && slices.Contains(t.extras, i.Subject+" "+i.Queue): // only the link's loop ends interest
 		return dst
 	}
 	return codec.AppendLeafUnsub(dst, i.Subject, i.Queue)
@@ -235,7 +242,9 @@ func (t *dialect) sendExtras(l *link.Link) {
 		for _, im := range links.Services {
 			subjects = append(subjects, im.Local)
 		}
-		subjects = append(subjects, links.Mappings.Sources()...)
+		for _, source := range links.Mappings.Sources() {
+			subjects = append(subjects, j.askOnce(source)...)
+		}
 	}
 	slices.Sort(subjects)
 	subjects = slices.Compact(subjects)
@@ -243,13 +252,14 @@ func (t *dialect) sendExtras(l *link.Link) {
 	t.extras = subjects
 	var out []byte
 	for _, s := range subjects {
-		if !slices.Contains(old, s) && j.rules.asks(s) {
-			out = codec.AppendLeafSub(out, s, "", 1)
+		if subject, queue, _ := strings.Cut(s, " "); !slices.Contains(old, s) && j.rules.asks(subject) {
+			out = codec.AppendLeafSub(out, subject, queue, 1)
 		}
 	}
 	for _, s := range old {
-		if !slices.Contains(subjects, s) && !link.TableOf(j.acc).Wants(l, link.Interest{Subject: s}) {
-			out = codec.AppendLeafUnsub(out, s, "")
+		subject, queue, _ := strings.Cut(s, " ")
+		if !slices.Contains(subjects, s) && !link.TableOf(j.acc).Wants(l, link.Interest{Subject: subject, Queue: queue}) {
+			out = codec.AppendLeafUnsub(out, subject, queue)
 		}
 	}
 	l.Send(out)

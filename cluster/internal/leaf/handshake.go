@@ -230,7 +230,7 @@ func (t *dialect) login(l *link.Link) {
 	c := Connect{
 		LeafLogin: who, Version: o.Self.Version, ID: o.Self.ID, Name: o.Self.Name, Domain: o.Self.Domain, Cluster: t.n.cluster(), Hub: r.Hub,
 		Headers: o.Self.Headers && s.info.Headers, JetStream: o.Self.JetStream, DenyPub: r.DenyImports, Isolate: r.RequestIsolation,
-		Compression: l.Compression(), RemoteAccount: r.account(), Protocol: protoLeaf,
+		Compression: l.Compression(), RemoteAccount: r.account(), Protocol: protoLeaf, Offer: t.dial.offer,
 	}
 	if s.compression == "" {
 		c.Compression = "not supported"
@@ -328,6 +328,11 @@ func (t *dialect) admit(l *link.Link, c *Connect, id *account.Identity, err erro
 		l.Refuse(link.AuthenticationFailure, "Authorization Violation")
 		return
 	}
+	t.decide(l, c, id, acc, func(a *answer) { t.welcome(l, c, id, acc, a) })
+}
+
+// welcome ends the handshake of a hub. a is the answer to the leaf node's offer, or nil.
+func (t *dialect) welcome(l *link.Link, c *Connect, id *account.Identity, acc *delivery.Account, a *answer) {
 	var publish, subscribe *account.SubjectPermission
 	if p := id.Permissions; p != nil {
 		publish, subscribe = p.Publish, p.Subscribe
@@ -335,7 +340,10 @@ func (t *dialect) admit(l *link.Link, c *Connect, id *account.Identity, err erro
 	i := t.n.info()
 	i.ClientID = l.Conn.ID()
 	i.ConnectInfo, i.RemoteAccount, i.SystemAccount = true, acc.Name, t.n.system(acc)
-	i.Import, i.Export, i.Compression = ruleOf(subscribe), ruleOf(publish), ""
+	i.Import, i.Export, i.Compression, i.Answer = ruleOf(subscribe), ruleOf(publish), "", a
+	if a == nil {
+		a, c.Offer = new(answer), nil
+	}
 	l.Send(i.line())
 	if least := t.n.o().MinVersion; least != "" && olderThan(c.Version, least) {
 		l.Refuse(link.MinimumVersion, fmt.Sprintf("connection rejected since minimum version required is %q", least))
@@ -345,9 +353,9 @@ func (t *dialect) admit(l *link.Link, c *Connect, id *account.Identity, err erro
 	t.ready(l, &session{
 		leafPeer: leafPeer{account: acc.Name, name: c.Name, cluster: c.Cluster, remoteAccount: c.RemoteAccount},
 		acc:      acc, hub: !c.Hub, isolated: t.n.o().Isolate || c.Isolate, headers: c.Headers, proto: c.Protocol, version: c.Version, user: id.User, proxyKey: id.ProxyKey,
-		answers: delivery.NewAnswers(id.Permissions),
+		answers: delivery.NewAnswers(id.Permissions), offer: c.Offer, answer: *a,
 		rules: newLeafRules(denying(subscribe, withAccountNames(c.DenyPub, c.RemoteAccount, acc.Name)), publish,
-			t.n.deniedStreamSubjects(acc), t.n.localStreamSubjects(c.Domain), !c.Hub),
+			t.n.deniedStreamSubjects(acc, *a), t.n.localStreamSubjects(c.Domain), !c.Hub),
 	}, c.Domain, c.JetStream)
 }
 
@@ -360,12 +368,16 @@ func (t *dialect) join(l *link.Link, i *Info) {
 		l.Close(link.MissingAccount)
 		return
 	}
-	name := i.RemoteAccount
+	name, offer, a := i.RemoteAccount, t.dial.offer, i.Answer
+	if a == nil || offer == nil {
+		offer, a = nil, new(answer)
+	}
 	t.ready(l, &session{
 		leafPeer: leafPeer{account: acc.Name, name: hello.Name, cluster: hello.Cluster, remoteAccount: name, dialled: true},
 		acc:      acc, hub: r.Hub, isolated: r.Isolate || t.n.o().Isolate, headers: hello.Headers && t.n.o().Self.Headers, proto: hello.Proto,
+		offer: offer, answer: *a,
 		rules: newLeafRules(denying(permissionOf(i.Export), withAccountNames(r.DenyExports, acc.Name, name)),
-			denying(permissionOf(i.Import), withAccountNames(r.DenyImports, acc.Name, name)), t.n.deniedStreamSubjects(acc), t.n.localStreamSubjects(hello.Domain), r.Hub),
+			denying(permissionOf(i.Import), withAccountNames(r.DenyImports, acc.Name, name)), t.n.deniedStreamSubjects(acc, *a), t.n.localStreamSubjects(hello.Domain), r.Hub),
 	}, hello.Domain, hello.JetStream)
 }
 
@@ -402,12 +414,9 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 		t.frames.limit(maxPayload)
 	}
 	l.BelongTo(j.acc)
+	j.domainPrefix = t.n.domainPrefix()
 	t.joined.Store(j)
 	l.Noticef("JetStream using domains: local %q, remote %q", t.n.o().Self.Domain, domain)
-	if t.n.system(j.acc) && t.n.sharesDomain(domain, streams) {
-		l.Warnf("JetStream is not extended: this server and %q share the system account and the domain %q, but each keeps its own streams. "+
-			"Give each server a domain of its own", j.name, domain)
-	}
 	l.StartPing(t.n.o().PingInterval, t.n.o().MaxPingsOut)
 	t.armExpiry(l)
 	l.Ready()
@@ -415,6 +424,7 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 	t.sendExtras(l)
 	x := t.status(l)
 	t.n.o().Event(&x, &l.Origin, "")
+	t.extend(l, j, domain, streams)
 }
 
 // Closed implements link.Dialect.

@@ -21,6 +21,7 @@ import (
 	"peregrine/codec"
 	"peregrine/delivery"
 	"peregrine/internal/nonce"
+	"peregrine/internal/peers"
 	"peregrine/loop"
 )
 
@@ -51,6 +52,8 @@ type Options struct {
 	// ErrorReports and LostErrorReports are as in route.Options.
 	ErrorReports, LostErrorReports int
 
+	// Extender is only for package server. nil extends no JetStream.
+	Extender peers.Extender
 	// Authenticate decides about a leaf node. It calls done once, on any goroutine, unless the connection ends first.
 	Authenticate func(link *loop.Conn, c *account.Client, done func(*account.Identity, error))
 	// Event is called on the link's loop when a link is ready, and when it has ended because of why.
@@ -84,7 +87,10 @@ type Remote struct {
 	WebCompression   bool            // offer to compress WebSocket frames
 	WebNoMasking     bool            // ask for WebSocket frames without masks
 	Proxy            *dial.HTTPProxy // nil: none
-	Login            string          // identifies the credentials: the name of their file, or a public key
+	// Migrate moves the leaders of the account's streams to other servers when the link is down for MigrateDelay.
+	Migrate      bool
+	MigrateDelay time.Duration
+	Login        string // identifies the credentials: the name of their file, or a public key
 	// Credentials reads the JWT and the key of the user, before each attempt to connect. Both may be
 	// missing. nil: there are none.
 	Credentials func() (jwt string, key nkeys.KeyPair, err error)
@@ -114,9 +120,10 @@ type Nodes struct {
 	limits   *loop.Limits
 
 	peers   *leafPeers
-	loops   map[string]string  // for each account, the subject that reveals loops
-	remotes map[string]*Remote // by key; a reload replaces them
-	others  leafURLs           // of the other servers of this cluster
+	loops   map[string]string    // for each account, the subject that reveals loops
+	remotes map[string]*Remote   // by key; a reload replaces them
+	lostAt  map[string]time.Time // by key, see Stranded
+	others  leafURLs             // of the other servers of this cluster
 }
 
 // leafURLs are addresses for leaf nodes, "host:port", sorted.
@@ -296,12 +303,12 @@ func (n *Nodes) account(name string) *delivery.Account {
 
 func (n *Nodes) system(acc *delivery.Account) bool { return acc.Name == n.o().System() }
 
-// deniedStreamSubjects returns the subjects of JetStream that cross no link.
-func (n *Nodes) deniedStreamSubjects(acc *delivery.Account) []string {
+// deniedStreamSubjects returns the subjects of JetStream that do not cross a link.
+func (n *Nodes) deniedStreamSubjects(acc *delivery.Account, a answer) []string {
 	switch {
 	case n.system(acc):
 		return streamSystemSubjects
-	case slices.Contains(n.o().PlainStreams, acc.Name):
+	case a.Shared || slices.Contains(n.o().PlainStreams, acc.Name):
 		return nil
 	}
 	return streamSubjects

@@ -1,6 +1,11 @@
 package leaf
 
-import "peregrine/cluster/internal/link"
+import (
+	"slices"
+	"time"
+
+	"peregrine/cluster/internal/link"
+)
 
 // Status returns the links that are ready, by id. It must not be called on a loop. subs also returns the
 // interest of the other servers.
@@ -41,4 +46,24 @@ func (n *Nodes) Lost() (lost []*Remote) {
 		}
 	}
 	return lost
+}
+
+// Stranded returns the accounts, in order, that have a remote with Migrate whose link is down for its MigrateDelay. That time
+// begins with the first call that sees the link down.
+func (n *Nodes) Stranded() (accounts []string) {
+	lost, now, lostAt := n.Lost(), time.Now(), map[string]time.Time{}
+	n.conns.Mu.Lock()
+	defer n.conns.Mu.Unlock()
+	for _, r := range lost {
+		since, before := n.lostAt[r.key()]
+		if !before {
+			since = now
+		}
+		if lostAt[r.key()] = since; r.Migrate && before && now.Sub(since) >= r.MigrateDelay {
+			accounts = append(accounts, r.account())
+		}
+	}
+	n.lostAt = lostAt
+	slices.Sort(accounts)
+	return slices.Compact(accounts)
 }

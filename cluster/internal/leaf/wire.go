@@ -5,6 +5,7 @@ import (
 
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
+	"peregrine/internal/peers"
 )
 
 // Info is the JSON of an INFO line between a leaf node and its hub.
@@ -26,6 +27,7 @@ type Info struct {
 	RemoteAccount string            `json:"remote_account,omitempty"`
 	SystemAccount bool              `json:"acc_is_sys,omitempty"`
 	InfoOnConnect bool              `json:"info_on_connect,omitempty"` // the hub answers a CONNECT with INFO
+	Answer        *answer           `json:"peregrine_extension,omitempty"`
 }
 
 // line returns the INFO line.
@@ -50,6 +52,8 @@ type Connect struct {
 	RemoteAccount string   `json:"remote_account,omitempty"` // the sender's account
 	ProxySig      string   `json:"proxy_sig,omitempty"`      // the nonce, signed by a trusted proxy on the way
 	Protocol      int      `json:"protocol,omitempty"`
+
+	Offer *peers.Offer `json:"peregrine_extension,omitempty"`
 
 	// Only clients and gateways that use the wrong port send these.
 	Lang    string `json:"lang,omitempty"`

@@ -20,6 +20,7 @@
 //	interest_*.go, recheck.go         interest that this server sends
 //	remote_interest.go, replay.go     interest of the other server
 //	forwarder.go, replies.go          messages in both directions
+//	lanes.go, relay.go                connections and packets of replicated JetStream
 //
 // # Ownership
 //

@@ -40,6 +40,7 @@ type Link struct {
 	frame           codec.LinkFrame
 	ping            pingState
 	flush           flushState
+	relay           *relayEnd         // nil: the link carries no packets
 	compressor      *compress.Framing // nil: the link is not compressed
 	thresholds      []time.Duration   // of s2_auto, else nil
 	ready           bool              // interest and messages are accepted
@@ -126,6 +127,14 @@ func (l *Link) Data(_ *loop.Conn, b []byte, sh *loop.Shared) (consumed, need int
 		return len(b), 0
 	}
 	for consumed < len(b) && !l.closing && !l.Held() {
+		if l.relay != nil && b[consumed] == packetMark {
+			var n int
+			n, need = l.takePacket(b[consumed:])
+			if consumed += n; n == 0 || d.Loop.Spent() {
+				break
+			}
+			continue
+		}
 		n, err := l.parser.Next(b[consumed:], f)
 		if err != nil {
 			l.parseFailed(err)
@@ -333,6 +342,9 @@ func (l *Link) Closed(_ *loop.Conn, err error) {
 	l.flush.end()
 	l.Dispatcher.ConnClosed()
 	l.Registry.remove(l)
+	if l.relay != nil {
+		l.Registry.Router().Remove(l.relay.handle)
+	}
 	own.Later(l.removeAllInterest) // many links may end in one turn
 	why := reasonOf(err)
 	if why == SlowConsumer && !l.late {

@@ -3,6 +3,7 @@ package link
 import (
 	"peregrine/codec"
 	"peregrine/delivery"
+	"peregrine/internal/peers"
 	"peregrine/loop"
 )
 
@@ -29,6 +30,8 @@ type Supercluster interface {
 	SendBack(d *delivery.Dispatcher, acc *delivery.Account, m *delivery.Message, subject []byte) bool
 	// RouteReply delivers or forwards a reply that has arrived on l. The subject names a cluster and a server.
 	RouteReply(l *Link, acc *delivery.Account, f *codec.LinkFrame, sh *loop.Shared)
+	// Clusters returns the configured and the discovered clusters.
+	Clusters() []peers.Gateway
 }
 
 // Members are the addresses of the other servers of this cluster, as "host:port".

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"peregrine/cluster/internal/dial"
+	"peregrine/cluster/internal/relay"
 	"peregrine/delivery"
 	"peregrine/loop"
 )
@@ -20,6 +21,8 @@ type Config struct {
 	Account func(name string) *delivery.Account
 	// Accounts returns all accounts.
 	Accounts func() []*delivery.Account
+	// System returns the name of the system account. It may be nil.
+	System func() string
 	// CheckPassword compares the password of a route or gateway with the configured one, which may be a hash. It
 	// does not wait. It calls done once, on any goroutine, unless the connection ends first.
 	CheckPassword func(c *loop.Conn, peer netip.AddrPort, configured, given string, done func(ok bool))
@@ -34,6 +37,7 @@ type Registry struct {
 	Config   Config                  // complete before the first link
 	rechecks func() []*recheckQueues // by loop; the loops do not exist yet at Set
 	Dialer   *dial.Dialer
+	router   func() *relay.Router
 
 	mu       sync.Mutex // guards the next three
 	all      map[*Link]struct{}
@@ -53,13 +57,21 @@ func NewRegistry() *Registry { return &Registry{all: make(map[*Link]struct{}), D
 
 // Set connects the registry with its server. It must be called before the first link opens.
 func (s *Registry) Set(c Config) {
-	s.Config = c
+	s.Config, s.router = c, sync.OnceValue(s.newRouter)
 	s.rechecks = sync.OnceValue(func() (all []*recheckQueues) {
 		for _, d := range c.Hub.Dispatchers() {
 			all = append(all, &recheckQueues{registry: s, loop: d.Loop})
 		}
 		return all
 	})
+}
+
+// SystemAccount returns the name of the system account, or "".
+func (s *Registry) SystemAccount() string {
+	if s.Config.System == nil {
+		return ""
+	}
+	return s.Config.System()
 }
 
 // NewInterestTable makes the interest table of a new account, for delivery.HubConfig.

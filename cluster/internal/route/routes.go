@@ -304,8 +304,12 @@ func (r *Routes) join(l *link.Link, t *dialect, j *Joined) {
 	l.Debugf("Registering remote route %q%s", j.Peer.ID, suffix)
 	l.Ready()
 	l.Debugf("Sent local subscriptions to route")
-	if lanes := r.registry.Lanes(); lanes != nil {
+	lanes := r.registry.Lanes()
+	if lanes != nil {
 		lanes.RoutesChanged()
+	}
+	if announced := j.Peer.PeerProtocol != 0; announced || lanes != nil { // the route of the system account is rarely busy
+		l.StartRelay(link.CostRoute, announced && j.Carries(r.registry.SystemAccount()))
 	}
 }
 

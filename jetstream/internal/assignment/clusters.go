@@ -16,6 +16,13 @@ func (v *View) ClusterOf(id peers.ServerID) string {
 	return ""
 }
 
+// AmongLeaves reports whether the cluster of a server has a leaf node that extends the domain of a hub. Such a cluster has
+// no voter of the meta group.
+func (v *View) AmongLeaves(id peers.ServerID) bool {
+	cluster := v.ClusterOf(id)
+	return slices.ContainsFunc(v.Servers(), func(s *Server) bool { return s.Leaf && s.Cluster == cluster })
+}
+
 // Home returns the cluster of a stream: that of its leader, or else that of its first member. The result is "" if the
 // view has neither server.
 func (v *View) Home(s *Stream) string {
@@ -51,4 +58,23 @@ func (v *View) indexMirror(s *Stream, present bool) {
 		v.mirrors[key] = map[ID]*Stream{}
 	}
 	v.mirrors[key][s.ID] = s
+}
+
+// Avoids reports whether a server should lead no stream of an account, because it has lost its link to a hub.
+func (v *View) Avoids(id peers.ServerID, account string) bool {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return slices.Contains(v.avoided[id], account)
+}
+
+// SetAvoided records the accounts that a server avoids. The list must not change afterwards.
+func (v *View) SetAvoided(id peers.ServerID, accounts []string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.avoided[id] = accounts
+}
+
+// Unwilling reports whether another server should not become the leader of a stream of an account.
+func (v *View) Unwilling(id peers.ServerID, account string) bool {
+	return v.Draining(id) || v.Avoids(id, account)
 }

@@ -16,6 +16,9 @@ type Statement struct {
 	Founders []peers.ServerID `json:"founders,omitempty"`
 
 	// The rest is set only without a cluster.
+	Site     string          `json:"site,omitempty"`     // the name in the server's cluster block
+	Expected int             `json:"expected,omitempty"` // the servers with JetStream in that site
+	Leaf     bool            `json:"leaf,omitempty"`     // see peers.Cluster.Leaf
 	Ready    bool            `json:"ready,omitempty"`    // the server could start an attempt
 	Attempt  peers.ClusterID `json:"attempt,omitempty"`  // its own open attempt
 	Promised peers.ClusterID `json:"promised,omitempty"` // the attempt of its promise
@@ -31,7 +34,11 @@ type Options struct {
 	Identity Identity
 	Name     string
 	Random   func() uint64
+	Site     string // see Statement
+	// Census, Gateways and Leaf are those of peers.Cluster.
 	Census   func() peers.Census
+	Gateways func() []peers.Gateway
+	Leaf     func() bool
 	// Store runs File.Update elsewhere, and then done on the owner.
 	Store func(change func(*Identity), done func(Identity, error))
 	// Changed reports that all peers need Founder.Statement again.
@@ -48,6 +55,8 @@ type Founder struct {
 	heard   map[peers.ServerID]Statement // of connected peers
 	now     time.Duration
 
+	expected   int // see Statement
+	leaf       bool
 	ready      bool
 	majority   bool // the server hears a majority since majorityAt
 	majorityAt time.Duration
@@ -63,12 +72,14 @@ type Founder struct {
 const (
 	patience    = 2 * time.Second // for servers beyond the majority, which would otherwise have to copy the meta state
 	attemptTime = time.Second     // for all promises; a majority of them may take three times as long
-	logInterval = 10 * time.Second
+	// gatewayPatience lets other clusters dial this one, and their servers appear behind a server without JetStream.
+	gatewayPatience = 4 * time.Second
+	logInterval     = 10 * time.Second
 )
 
 // NewFounder returns the founder of a server.
 func NewFounder(o Options, now time.Duration) *Founder {
-	return &Founder{options: o, id: o.Identity, heard: map[peers.ServerID]Statement{}, now: now, loggedAt: now + patience - logInterval}
+	return &Founder{options: o, id: o.Identity, leaf: o.Leaf != nil && o.Leaf(), heard: map[peers.ServerID]Statement{}, now: now, loggedAt: now + patience - logInterval}
 }
 
 // Statement returns what the server says to its peers.
@@ -76,7 +87,7 @@ func (f *Founder) Statement() Statement {
 	if f.id.Cluster != 0 {
 		return Statement{Name: f.options.Name, Cluster: f.id.Cluster, Founders: f.id.Founders}
 	}
-	return Statement{Name: f.options.Name, Ready: f.ready, Attempt: f.attempt, Promised: f.id.Promise.Attempt}
+	return Statement{Name: f.options.Name, Site: f.options.Site, Expected: f.expected, Leaf: f.leaf, Ready: f.ready, Attempt: f.attempt, Promised: f.id.Promise.Attempt}
 }
 
 // Hear takes a valid statement of a peer. Statements of one peer must come in order. Step must follow.
@@ -95,7 +106,7 @@ func (f *Founder) Step(now time.Duration) {
 	if f.change == nil {
 		before := f.Statement()
 		f.decide(slices.Sorted(maps.Keys(f.heard)))
-		if before.Ready != f.ready || before.Attempt != f.attempt {
+		if before.Ready != f.ready || before.Attempt != f.attempt || before.Expected != f.expected || before.Leaf != f.leaf {
 			f.options.Changed()
 		}
 	}
@@ -127,9 +138,13 @@ func (f *Founder) decide(others []peers.ServerID) {
 			return
 		}
 	}
-	quorum := f.count(len(others) + 1)
+	all := f.count(others)
 	if f.id.Promise.Attempt != 0 {
 		f.reviewPromise(others)
+		return
+	}
+	if all[f.options.Site] == nil {
+		f.attempt = 0
 		return
 	}
 	for _, peer := range others {
@@ -142,32 +157,45 @@ func (f *Founder) decide(others []peers.ServerID) {
 	lowerIsReady := func(peer peers.ServerID) bool { return peer < f.id.Server && f.heard[peer].Ready }
 	switch {
 	case f.attempt != 0:
-		f.reviewAttempt(others, quorum)
+		f.reviewAttempt(all)
 	case f.ready && !slices.ContainsFunc(others, lowerIsReady):
 		f.attempt, f.attemptAt = peers.ClusterID(f.options.Random()|1), f.now
 	}
 }
 
-// count decides whether the server is ready, and returns the size of a majority. present includes this server.
-func (f *Founder) count(present int) (quorum int) {
+// count decides whether the server is ready, and returns the sites.
+func (f *Founder) count(others []peers.ServerID) sites {
 	c := f.options.Census()
-	expected := max(2, present, max(c.Configured, c.Routed)-c.WithoutJetStream)
-	quorum = expected/2 + 1
-	majority := present >= quorum && c.Routed > 0
+	if f.expected = max(2, max(c.Configured, c.Routed)-c.WithoutJetStream); c.Alone {
+		f.expected = 1
+	}
+	f.leaf = f.options.Leaf != nil && f.options.Leaf()
+	all, sure := f.survey(others)
+	founds := all[f.options.Site] != nil
+	majority := founds && c.Routed > 0 && all.quorum(func(peers.ServerID) bool { return true })
 	if majority && !f.majority {
 		f.majorityAt = f.now
 	}
+	wait := patience
+	if !sure {
+		wait = gatewayPatience
+	} else if all.complete() {
+		wait = 0
+	}
 	f.majority = majority
-	f.ready = majority && f.id.Promise.Attempt == 0 && (present == expected || f.now-f.majorityAt >= patience)
+	f.ready = majority && f.id.Promise.Attempt == 0 && f.now-f.majorityAt >= wait
 	if f.now-f.loggedAt >= logInterval {
 		f.loggedAt = f.now
-		if p := f.id.Promise; p.Attempt != 0 {
+		switch p := f.id.Promise; {
+		case p.Attempt != 0:
 			f.options.Logf("JetStream waits for server %q, which has begun to found the cluster", p.Name)
-		} else if !majority {
-			f.options.Logf("JetStream waits for other servers: %d of %d are connected, and a new cluster needs %d", present, expected, quorum)
+		case !founds:
+			f.options.Logf("JetStream waits for the hub whose domain it extends. With extension_hint: no_extend, it would not wait")
+		case !majority:
+			f.options.Logf("JetStream waits for other servers: %s", all.lack())
 		}
 	}
-	return quorum
+	return all
 }
 
 // reviewPromise ends a promise whose attempt cannot succeed any more.
@@ -180,15 +208,16 @@ func (f *Founder) reviewPromise(others []peers.ServerID) {
 	}
 }
 
-func (f *Founder) reviewAttempt(others []peers.ServerID, quorum int) {
-	founders := []peers.ServerID{f.id.Server}
-	for _, peer := range others {
+func (f *Founder) reviewAttempt(all sites) {
+	founders, servers := []peers.ServerID{f.id.Server}, all.servers()
+	for _, peer := range servers {
 		if f.heard[peer].Promised == f.attempt {
 			founders = append(founders, peer)
 		}
 	}
+	promised := func(id peers.ServerID) bool { return slices.Contains(founders, id) }
 	switch age := f.now - f.attemptAt; {
-	case len(founders) >= quorum && (len(founders) > len(others) || age >= attemptTime):
+	case all.quorum(promised) && (len(founders) == len(servers) || age >= attemptTime):
 		f.join(f.attempt, founders[:min(len(founders), raft.VotersMax)])
 	case age >= 3*attemptTime:
 		f.attempt = 0

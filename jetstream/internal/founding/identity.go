@@ -57,8 +57,7 @@ var (
 	// ErrVersion means that a later program has written the identity.
 	ErrVersion = errors.New("the file identity.a is from a later version of Peregrine")
 	// ErrMember means that the directory of a member of a cluster was opened by a single server.
-	ErrMember = errors.New("this folder belongs to a member of a JetStream cluster, and a single server cannot use it. " +
-		"Start the server with its cluster block, or give it another store_dir; nothing was changed")
+	ErrMember = peers.ErrMember
 	// ErrSingle means that a directory with the streams of a single server was opened in a cluster.
 	ErrSingle = errors.New("this folder has the streams of a single server, which cannot join a JetStream cluster in this version. " +
 		"Give the member another store_dir, and move the streams by backup and restore; nothing was changed")

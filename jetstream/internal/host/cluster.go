@@ -221,15 +221,7 @@ func (c *Cluster) Linked(account string) {
 func (c *Cluster) Drain(done func()) {
 	c.draining.Store(true)
 	c.drained.Store(&done)
-	for _, s := range c.config.Shards {
-		s.post(func() {
-			for _, id := range slices.Sorted(maps.Keys(s.data)) {
-				if g := s.data[id].office; g != nil {
-					g.drain()
-				}
-			}
-		})
-	}
+	c.Reconsider()
 	c.countLeaders(0)
 }
 

@@ -48,7 +48,7 @@ type member struct {
 
 func newMember(r *Replica, s *Shard) *member {
 	c, a := r.cluster, r.wanted
-	m := &member{office: office{cluster: c, shard: s}, replica: r, wanted: a}
+	m := &member{office: office{cluster: c, shard: s, account: a.Account}, replica: r, wanted: a}
 	m.self, _ = a.On(c.config.View.Self())
 	m.timer, m.plan = timers.New(memberTimer{m}), m.planHandOver
 	m.getTimer = timers.New(getTimer{m})

@@ -15,6 +15,7 @@ import (
 type office struct {
 	cluster *Cluster
 	shard   *Shard
+	account string        // "" for the meta group
 	group   *engine.Group // nil until the group is open
 	term    raft.Term     // of the present leadership; 0: the replica does not lead
 	retry   timers.Timer
@@ -29,7 +30,7 @@ func (o *office) begin(term raft.Term) {
 	o.term, o.retry = term, timers.New(o)
 	o.cluster.countLeaders(1)
 	o.cluster.elections.Add(1)
-	if o.cluster.draining.Load() {
+	if o.unwilling() {
 		o.shard.armIn(&o.retry, drainRetry)
 	}
 }
@@ -53,21 +54,25 @@ func (o *office) handOver(to raft.ReplicaID) error {
 	return o.group.Raft().Transfer(to)
 }
 
-// bestSuccessor returns the reachable voter with the most entries whose server is not in lame duck mode, or 0.
+// bestSuccessor returns the reachable voter with the most entries whose server is willing to lead, or 0.
 func (o *office) bestSuccessor() raft.ReplicaID {
 	status := o.group.Raft().Status()
 	var best raft.FollowerStatus
 	for _, f := range status.Followers {
-		if f.Reachable && f.Match > best.Match && slices.Contains(status.Members.Voters, f.Replica) && !o.cluster.config.View.Draining(f.Replica.Server()) {
+		if f.Reachable && f.Match > best.Match && slices.Contains(status.Members.Voters, f.Replica) && !o.cluster.config.View.Unwilling(f.Replica.Server(), o.account) {
 			best = f
 		}
 	}
 	return best.Replica
 }
 
-// drain hands the leadership over, and tries again until it has ended.
+// drain hands the leadership over and delays campaigns, for as long as this server is unwilling.
 func (o *office) drain() {
-	if o.term != 0 {
+	unwilling := o.unwilling()
+	if o.group != nil && o.group.Raft() != nil {
+		o.group.Raft().SetReluctant(unwilling)
+	}
+	if o.term != 0 && unwilling {
 		_ = o.handOver(0) // no other voter may be reachable at the moment
 		o.shard.armIn(&o.retry, drainRetry)
 	}

@@ -148,6 +148,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 	case m.Facts != nil:
 		p.facts = *m.Facts
 		n.view.SetDraining(from, p.facts.Draining)
+		n.view.SetAvoided(from, p.facts.Avoids)
 		n.serversChanged()
 	case m.Greeting || len(m.Leads) > 0 || m.Follows != 0:
 		n.notify()
@@ -240,6 +241,7 @@ func (n *Node) ownFacts() facts {
 	c := n.owner.Capacity()
 	f := facts{Replica: n.identity.Replica(), Start: n.identity.Start, Draining: n.draining, Memory: c.Memory, Storage: c.Storage,
 		Resources: assignment.Resources{Cluster: n.env.ClusterName, Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory, MaxStorage: c.MaxStorage, MaxHAAssets: n.config.MaxHAAssets}}
+	f.Avoids, f.Leaf = n.avoids, n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()
 	if n.office != nil {
 		f.Leads = n.office.term
 	}
@@ -249,7 +251,7 @@ func (n *Node) ownFacts() facts {
 // shareFacts tells all members the facts of this server, if they have changed.
 func (n *Node) shareFacts() {
 	own, f := n.peers[n.self], n.ownFacts()
-	if old := own.facts; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining &&
+	if old := own.facts; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining && slices.Equal(old.Avoids, f.Avoids) &&
 		old.Memory == f.Memory && old.Storage == f.Storage && old.Equal(f.Resources) {
 		return
 	}

@@ -44,6 +44,7 @@ type facts struct {
 	Start    uint64         `json:"start"`
 	Leads    raft.Term      `json:"leads,omitempty"` // the term in which it is the meta leader
 	Draining bool           `json:"draining,omitempty"`
+	Avoids   []string       `json:"avoids,omitempty"`  // accounts whose streams it should not lead
 	Memory   int64          `json:"memory,omitempty"`  // used bytes
 	Storage  int64          `json:"storage,omitempty"` // used bytes
 	assignment.Resources

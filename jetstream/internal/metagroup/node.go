@@ -87,9 +87,10 @@ type Node struct {
 	current  bool
 	office   *office // nil unless this server is the meta leader
 	draining bool
-	removed  bool // by an operator, in this run
-	renewing bool // the replica of the meta group has lost state, and has no durable successor yet
-	storing  bool // that successor is being stored
+	avoids   []string // see facts
+	removed  bool     // by an operator, in this run
+	renewing bool     // the replica of the meta group has lost state, and has no durable successor yet
+	storing  bool     // that successor is being stored
 
 	peers map[peers.ServerID]*peer // the servers that have connected in this run, and this one
 	syncs syncs
@@ -112,6 +113,7 @@ func New(config Config) *Node {
 	n.local.init()
 	n.founder = founding.NewFounder(founding.Options{
 		Identity: id, Name: n.env.ServerName, Random: n.env.Random, Census: config.Cluster.Census,
+		Site: n.env.ClusterName, Gateways: config.Cluster.Gateways, Leaf: config.Cluster.Leaf,
 		Store: n.store, Changed: n.greetAll, Joined: n.joined, Logf: n.env.Log.Warnf,
 	}, config.Clock())
 	return n

@@ -112,6 +112,10 @@ func (o *office) wantedMembers() (voters, learners []raft.ReplicaID) {
 			voters = append(voters, id)
 		}
 	}
+	servers, leaves := o.spreadVoters(servers)
+	for _, s := range leaves[:min(len(leaves), max(raft.LearnersMax-len(servers), 0))] {
+		learners = append(learners, s.Replica)
+	}
 	for _, s := range servers {
 		id := s.Replica
 		if !o.node.view.Up(s.ID()) {

@@ -1,0 +1,178 @@
+package leaf
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"peregrine/account"
+	"peregrine/cluster/internal/link"
+	"peregrine/delivery"
+	"peregrine/internal/peers"
+	"peregrine/sublist"
+)
+
+// A leaf node extends the JetStream of its hub if the hub accepts its offer on the link of the system account. That link
+// then carries the packets of the relay. The links of other accounts are shared if both servers are in one JetStream
+// cluster: pull requests, gets and the subjects of buckets cross them.
+
+// answer is the hub's answer to an offer, in the INFO that follows CONNECT.
+type answer struct {
+	Extends bool   `json:"extends,omitempty"`
+	Refusal string `json:"refusal,omitempty"`
+	Shared  bool   `json:"shared,omitempty"`
+}
+
+// raftSubjects stand for the relay in permissions, because nats-server extends a domain by messages on them.
+const raftSubjects = "$NRG.>"
+
+// mayExtend reports whether the link to the hub may extend its JetStream. system is the name of the system account.
+func mayExtend(r *Remote, system string) bool {
+	return r.account() == system && allowsRelay(&account.SubjectPermission{Deny: slices.Concat(r.DenyImports, r.DenyExports)})
+}
+
+func allowsRelay(p *account.SubjectPermission) bool {
+	covers := func(subject string) bool { return sublist.SubsetMatch(raftSubjects, subject) }
+	return p == nil || !slices.ContainsFunc(p.Deny, covers) && (p.Allow == nil || slices.ContainsFunc(p.Allow, covers))
+}
+
+// Extensions returns the keys of the remotes that may extend the JetStream of their hubs, as in peers.Extender.Answered.
+func Extensions(remotes []*Remote, system string) (keys []string) {
+	for _, r := range remotes {
+		if mayExtend(r, system) {
+			keys = append(keys, r.key())
+		}
+	}
+	return keys
+}
+
+// decide calls done on the link's loop with the answer to the offer in c, which is nil without an offer. The leaf node has logged in.
+func (t *dialect) decide(l *link.Link, c *Connect, id *account.Identity, acc *delivery.Account, done func(*answer)) {
+	o := t.n.o()
+	switch p := id.Permissions; {
+	case c.Offer == nil || o.Extender == nil || c.Domain != o.Self.Domain:
+		done(nil)
+	case !t.n.system(acc) || !c.Offer.System:
+		done(&answer{Shared: t.n.shares(c.Offer)})
+	case p != nil && !(allowsRelay(p.Publish) && allowsRelay(p.Subscribe)):
+		done(answerOf(fmt.Errorf("the login of the leaf node lacks the permissions for %q", raftSubjects)))
+	case !o.Self.JetStream && !t.n.routedStreams():
+		done(answerOf(errors.New("the hub runs no JetStream")))
+	case !o.Self.JetStream:
+		done(answerOf(nil))
+	default:
+		l.Hold()
+		go func() {
+			a := answerOf(o.Extender.Accept(*c.Offer))
+			l.Dispatcher.Loop.Post(func() {
+				if l.Release(); !l.IsClosing() {
+					done(a)
+				}
+			})
+		}()
+	}
+}
+
+func answerOf(refusal error) *answer {
+	if refusal != nil {
+		return &answer{Refusal: refusal.Error()}
+	}
+	return &answer{Extends: true}
+}
+
+// routedStreams reports whether another server of this cluster runs replicated JetStream.
+func (n *Nodes) routedStreams() bool {
+	routes, ok := n.registry.Cluster().(link.LaneRoutes)
+	return ok && len(routes.LaneTargets()) > 0
+}
+
+// shares reports whether this hub is in the cluster of an offer. A hub without JetStream believes the leaf node.
+func (n *Nodes) shares(offer *peers.Offer) bool {
+	o := n.o()
+	return offer.Cluster != 0 && (offer.Cluster == o.Extender.Cluster() || !o.Self.JetStream && n.routedStreams())
+}
+
+// extend acts on the result of the handshake, when the link is ready. The other server has a JetStream domain, and runs JetStream if
+// streams is set.
+func (t *dialect) extend(l *link.Link, j *session, domain string, streams bool) {
+	o, a := t.n.o(), j.answer
+	if !t.n.system(j.acc) {
+		t.renewSharing(l)
+		return
+	}
+	if t.dial != nil && o.Extender != nil && mayExtend(t.dial.remote, j.acc.Name) {
+		o.Extender.Answered(t.dial.remote.key(), a.Extends)
+	}
+	switch {
+	case a.Extends:
+		l.Noticef("Extending JetStream domain %q as System Account connected %s server %s", domain, map[bool]string{true: "to", false: "from"}[t.dial != nil], j.name)
+		l.StartRelay(link.CostLeafNode, true)
+	case a.Refusal != "":
+		l.Warnf("JetStream is not extended between this server and %q: %.400s", j.name, a.Refusal)
+	case t.n.sharesDomain(domain, streams):
+		l.Warnf("JetStream is not extended: this server and %q share the system account and the domain %q, but each keeps its own streams. "+
+			"Give each server a domain of its own. Or, if both run Peregrine, set extension_hint: will_extend on both", j.name, domain)
+	}
+}
+
+// RenewSharing is called when this server has joined a JetStream cluster. The links that could be shared now are made again.
+func (n *Nodes) RenewSharing() {
+	for l, t := range n.conns.All() {
+		l.Dispatcher.Loop.Post(func() { t.renewSharing(l) })
+	}
+}
+
+func (t *dialect) renewSharing(l *link.Link) {
+	j, o := t.joined.Load(), t.n.o()
+	if j == nil || j.offer == nil || j.answer.Shared || t.n.system(j.acc) {
+		return
+	}
+	if own := o.Extender.Cluster(); own != 0 && (t.dial != nil && j.offer.Cluster == 0 || t.dial == nil && j.offer.Cluster == own) {
+		t.pause = -o.Reconnect
+		l.Close(sharingChanged)
+	}
+}
+
+const sharingChanged link.Reason = "JetStream Domain Extended"
+
+// Each server of a cluster has its own link, and gets the messages for plain interest. A request to the API must reach
+// only one of them, so replicated JetStream asks for the subjects of its domain as a queue group.
+
+// directGets begins the subjects of direct gets.
+const directGets = "$JS.API.DIRECT.GET."
+
+// domainPrefix returns the beginning of the API subjects in the domain of this server. It is "" unless the server replicates.
+func (n *Nodes) domainPrefix() string {
+	if domain := n.o().Self.Domain; domain != "" && n.registry.Lanes() != nil {
+		return "$JS." + domain + ".API."
+	}
+	return ""
+}
+
+// askOnce returns the interest for the source of a mapping, as "subject" or "subject queue". A message of a hub crosses no
+// route. So a leaf node asks with plain interest for subjects on which only the leader of a stream listens, and AppendInterest
+// asks for the direct gets that it can answer itself.
+func (j *session) askOnce(subject string) []string {
+	rest, ok := strings.CutPrefix(subject, j.domainPrefix)
+	queued := subject + " " + peers.RequestQueue
+	switch {
+	case !ok || j.domainPrefix == "" || !j.hub && (rest == "$KV.>" || rest == "$OBJ.>"):
+		return []string{subject}
+	case rest == ">" && !j.hub:
+		return []string{queued, j.domainPrefix + "META.RESCUE"} // each server answers for itself
+	case rest == "DIRECT.>" && !j.hub:
+		return nil
+	case rest == "CONSUMER.>" && !j.hub:
+		return []string{queued, j.domainPrefix + "CONSUMER.MSG.NEXT.>"}
+	}
+	return []string{queued}
+}
+
+// inDomain returns the subject under which the hub gets an interest of this server.
+func (j *session) inDomain(i link.Interest) string {
+	if j.domainPrefix != "" && !j.hub && !j.answer.Shared && i.Queue != "" && strings.HasPrefix(i.Subject, directGets) {
+		return j.domainPrefix + i.Subject[len("$JS.API."):]
+	}
+	return i.Subject
+}

@@ -1,0 +1,102 @@
+package founding
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"peregrine/internal/peers"
+)
+
+// A site is a cluster of servers with routes between them. The word keeps it apart from the cluster that is founded.
+type site struct {
+	expected int              // 0: no server of the site is heard
+	servers  []peers.ServerID // that are heard
+}
+
+// sites are the sites that take part in the founding, by name. Two quorums share a site, and a server in that site.
+type sites map[string]*site
+
+// survey returns the sites as this server sees them now. It leaves out the sites of leaf nodes, so the result lacks the own
+// site if that has one. sure is false if further sites with JetStream may appear soon.
+func (f *Founder) survey(others []peers.ServerID) (all sites, sure bool) {
+	all = sites{f.options.Site: {expected: f.expected, servers: []peers.ServerID{f.id.Server}}}
+	for _, peer := range others {
+		s := f.heard[peer]
+		if all[s.Site] == nil {
+			all[s.Site] = new(site)
+		}
+		at := all[s.Site]
+		at.servers = append(at.servers, peer)
+		if at.expected = max(at.expected, len(at.servers)); s.Site != f.options.Site {
+			at.expected = max(at.expected, s.Expected)
+		}
+	}
+	sure = true
+	if f.options.Gateways != nil {
+		for _, g := range f.options.Gateways() {
+			if all[g.Name] == nil && g.Without {
+				sure = false
+			} else if all[g.Name] == nil {
+				all[g.Name] = new(site)
+			}
+		}
+		sure = sure && len(all) > 1
+	}
+	for _, peer := range others {
+		if s := f.heard[peer]; s.Leaf {
+			delete(all, s.Site)
+		}
+	}
+	if f.leaf {
+		delete(all, f.options.Site)
+	}
+	return all, sure
+}
+
+// quorum reports whether the servers that count are a majority in a majority of the sites.
+func (all sites) quorum(counts func(peers.ServerID) bool) bool {
+	agreeing := 0
+	for _, s := range all {
+		if n := len(slices.DeleteFunc(slices.Clone(s.servers), func(id peers.ServerID) bool { return !counts(id) })); 2*n > s.expected {
+			agreeing++
+		}
+	}
+	return 2*agreeing > len(all)
+}
+
+// complete reports whether all expected servers are heard.
+func (all sites) complete() bool {
+	for _, s := range all {
+		if len(s.servers) != max(s.expected, 1) {
+			return false
+		}
+	}
+	return true
+}
+
+// servers returns the servers of all sites, ordered by id.
+func (all sites) servers() (list []peers.ServerID) {
+	for _, s := range all {
+		list = append(list, s.servers...)
+	}
+	slices.Sort(list)
+	return list
+}
+
+// lack says for the log which servers are missing.
+func (all sites) lack() string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		switch s := all[name]; {
+		case len(all) == 1:
+			return fmt.Sprintf("%d of %d are connected, and a new cluster needs %d", len(s.servers), s.expected, s.expected/2+1)
+		case s.expected == 0:
+			parts = append(parts, fmt.Sprintf("none in %q", name))
+		default:
+			parts = append(parts, fmt.Sprintf("%d of %d in %q", len(s.servers), s.expected, name))
+		}
+	}
+	return "connected are " + strings.Join(parts, ", ") + ". The first start needs most servers of most clusters"
+}

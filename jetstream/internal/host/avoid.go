@@ -1,0 +1,28 @@
+package host
+
+import (
+	"maps"
+	"slices"
+)
+
+// A leaf node that has lost its hub cannot serve the clients there. With jetstream_cluster_migrate it avoids the leadership
+// of the account's streams. It keeps a leadership that no other voter wants, so the clients of its own cluster go on.
+
+// Reconsider acts on lame duck mode, and on a change of the accounts that this server avoids. Any goroutine may call it.
+func (c *Cluster) Reconsider() {
+	for _, s := range c.config.Shards {
+		s.post(func() {
+			for _, id := range slices.Sorted(maps.Keys(s.data)) {
+				if o := s.data[id].office; o != nil {
+					o.drain()
+				}
+			}
+		})
+	}
+}
+
+// unwilling reports whether another server should lead the group.
+func (o *office) unwilling() bool {
+	view := o.cluster.config.View
+	return o.cluster.draining.Load() || view.Avoids(view.Self(), o.account)
+}

@@ -1,0 +1,210 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"peregrine/cluster"
+	"peregrine/internal/peers"
+)
+
+// The values of LeafNodeOptions.ExtensionHint.
+const (
+	willExtend = "will_extend"
+	noExtend   = "no_extend"
+)
+
+// extension decides whether this server shares one JetStream with its hubs and leaf nodes. It implements peers.Extender.
+//
+// A server without routes and gateways starts as a single server, unless its directory belongs to a cluster. It restarts its
+// JetStream as a member when a link is extended. That cannot be undone, so a server with streams needs the hint will_extend.
+type extension struct {
+	srv     *Server
+	member  atomic.Bool   // a server without routes and gateways runs as a member
+	cluster atomic.Uint64 // peers.ClusterID
+
+	// switching is held while JetStream stops or starts in a running server.
+	switching sync.Mutex
+
+	mu      sync.Mutex      // guards answers
+	answers map[string]bool // by remote: the hub has accepted
+}
+
+// extensions returns the remotes that may extend the JetStream of their hubs.
+func (s *Server) extensions() []string {
+	o := s.options()
+	if l := o.LeafNode; o.JetStream != nil && l != nil && l.ExtensionHint != noExtend && len(l.PlainStreams) == 0 {
+		return s.links.Extensions(l.Remotes)
+	}
+	return nil
+}
+
+// hint returns the extension_hint.
+func (o *Options) hint() string {
+	if o.LeafNode == nil {
+		return ""
+	}
+	return o.LeafNode.ExtensionHint
+}
+
+// replicating reports whether JetStream runs as a member of a cluster, or would after its start.
+func (s *Server) replicating() bool { return s.options().replicates() || s.extension.member.Load() }
+
+// mayRejoin reports whether a server without routes and gateways may open the directory of a member.
+func (s *Server) mayRejoin() bool {
+	l := s.options().LeafNode
+	return l != nil && l.Port != 0 || len(s.extensions()) > 0
+}
+
+// leaf implements peers.Cluster.Leaf. It is true until all hubs have declined.
+func (e *extension) leaf() bool {
+	remotes := e.srv.extensions()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.ContainsFunc(remotes, func(remote string) bool {
+		accepted, answered := e.answers[remote]
+		return accepted || !answered
+	})
+}
+
+// Cluster implements peers.Extender.
+func (e *extension) Cluster() peers.ClusterID { return peers.ClusterID(e.cluster.Load()) }
+
+// joined runs when this server knows its cluster.
+func (e *extension) joined(id peers.ClusterID) {
+	e.cluster.Store(uint64(id))
+	if n := e.srv.leafNodes.Load(); n != nil {
+		n.RenewSharing()
+	}
+}
+
+// Offer implements peers.Extender. Without a hint, a single server offers only a domain with a name.
+func (e *extension) Offer() *peers.Offer {
+	e.switching.Lock()
+	defer e.switching.Unlock()
+	s, o := e.srv, e.srv.options()
+	if len(s.extensions()) > 0 && (s.replicating() || o.hint() == willExtend || o.domain() != "" && s.withoutStreams()) {
+		return &peers.Offer{Cluster: e.Cluster()}
+	}
+	return nil
+}
+
+// Accept implements peers.Extender.
+func (e *extension) Accept(offer peers.Offer) error {
+	<-e.srv.prepared
+	e.switching.Lock()
+	defer e.switching.Unlock()
+	s, o := e.srv, e.srv.options()
+	switch own := e.Cluster(); {
+	case len(o.LeafNode.PlainStreams) > 0:
+		return errors.New("the hub has an empty domain in default_js_domain")
+	case offer.Cluster != 0 && offer.Cluster != own && (own != 0 || !s.replicating()):
+		return errors.New("the leaf node belongs to another JetStream cluster, and clusters never merge. Give it a domain of its own, or an empty store_dir")
+	case s.replicating():
+		return nil
+	case o.hint() == noExtend:
+		return errors.New("the hub is a single server with extension_hint: no_extend. Give each server a domain of its own")
+	case o.hint() != willExtend && !s.withoutStreams():
+		return errors.New("the hub is a single server with streams. Set extension_hint: will_extend on the hub, or give each server a domain of its own")
+	}
+	return e.become(true)
+}
+
+// Answered implements peers.Extender.
+func (e *extension) Answered(remote string, accepted bool) {
+	e.mu.Lock()
+	if e.answers == nil {
+		e.answers = map[string]bool{}
+	}
+	e.answers[remote] = accepted
+	e.mu.Unlock()
+	if e.srv.options().replicates() {
+		return
+	}
+	go func() {
+		<-e.srv.prepared
+		e.switching.Lock()
+		defer e.switching.Unlock()
+		hub := e.srv.options().LeafNode.Port != 0 // it may have become a member for its own leaf nodes
+		if accepted || e.Cluster() == 0 && !e.leaf() && !hub {
+			if err := e.become(accepted); err != nil {
+				e.srv.log.Errorf("JetStream is not extended: %v", err)
+			}
+		}
+	}()
+}
+
+// awaitHub makes a new leaf node with the hint will_extend wait for its hub, so that it creates no streams of its own.
+func (s *Server) awaitHub() error {
+	if s.options().hint() != willExtend || s.replicating() || len(s.extensions()) == 0 || !s.withoutStreams() {
+		return nil
+	}
+	return s.extension.become(true)
+}
+
+// become restarts JetStream as a member or as a single server. After an error, it runs as before if it can. The
+// caller holds switching, or starts the server.
+func (e *extension) become(member bool) error {
+	s := e.srv
+	switch {
+	case e.member.Load() == member:
+		return nil
+	case s.leaving.Load() || s.jetStream.Load() == nil:
+		return errors.New("JetStream is not running")
+	}
+	s.log.Noticef("JetStream restarts as %s", map[bool]string{true: "a member of an extended domain", false: "a single server"}[member])
+	restart := func(member bool) error {
+		s.stopJetStream()
+		s.jetStream.Store(nil)
+		e.member.Store(member)
+		return s.startJetStream()
+	}
+	err := restart(member)
+	if err != nil {
+		if again := restart(!member); again != nil {
+			return fmt.Errorf("%w; %w", err, again)
+		}
+	}
+	return err
+}
+
+// withoutStreams reports whether JetStream runs, and has no stream. It must not be called on a loop.
+func (s *Server) withoutStreams() bool {
+	j := s.jetStream.Load()
+	return j != nil && j.js.Totals().Streams == 0 && len(j.js.Stored()) == 0 && len(j.js.Troubles("", "", "")) == 0
+}
+
+// migrationInterval is the time between two checks of the remotes with jetstream_cluster_migrate.
+const migrationInterval = 100 * time.Millisecond
+
+// watchHubs keeps the leaders of an account away from this server while a link to a hub is down, if the remote asks for
+// that. It returns when the server stops.
+func (s *Server) watchHubs() {
+	ticker := time.NewTicker(migrationInterval)
+	defer ticker.Stop()
+	var avoided []string
+	var told *jetStream
+	for {
+		select {
+		case <-s.quit:
+			return
+		case <-ticker.C:
+		}
+		accounts, j := s.leafNodes.Load().Stranded(), s.jetStream.Load()
+		if j != nil && j.cluster != nil && (j != told || !slices.Equal(accounts, avoided)) {
+			avoided, told = accounts, j
+			j.cluster.Avoid(accounts)
+		}
+	}
+}
+
+// startWatchingHubs starts watchHubs when the first remote needs it.
+func (s *Server) startWatchingHubs() {
+	if l := s.options().LeafNode; l != nil && s.leafNodes.Load() != nil && slices.ContainsFunc(l.Remotes, func(r *cluster.LeafRemote) bool { return r.Migrate }) {
+		s.hubWatch.Do(func() { s.hub.Go(s.watchHubs) })
+	}
+}
