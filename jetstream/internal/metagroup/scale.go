@@ -273,6 +273,7 @@ func (o *office) settle(s *assignment.Stream) {
 	if s.Transition, s.Leaving = nil, nil; len(s.Members) >= s.Config.Replicas {
 		s.Avoided = nil
 	}
+	s.Generation++ // the new members have reported once that they were empty, see hearEmpty
 	o.node.env.Log.Noticef("JetStream stream '%s > %s' is now on %s", s.Account, s.Name(), o.names(s.Wanted()))
 	o.put(s, nil)
 }

@@ -132,7 +132,7 @@ func (o *office) wantedMembers() (voters, learners []raft.ReplicaID) {
 		}
 	}
 	for _, id := range sortedKeys(o.removed) { // it serves its clients until it stops, so it needs the view
-		if p := o.node.peers[id]; p != nil && p.member && o.node.view.Up(id) {
+		if p := o.node.peers[id]; p != nil && p.member && p.facts.Replica != 0 && o.node.view.Up(id) {
 			learners = append(learners, p.facts.Replica)
 		}
 	}
