@@ -149,13 +149,14 @@ func (o *Options) whole(def *account.Definition) *account.Definition {
 		}
 		return withMappings(full, mappings)
 	}
-	if o.JetStream == nil || o.JetStream.Domain == "" {
+	domain := o.domain()
+	if domain == "" || o.JetStream == nil && o.Cluster == nil { // in a cluster, other servers may serve the domain
 		return full
 	}
-	mappings := api.DomainMappings(o.JetStream.Domain)
+	mappings := api.DomainMappings(domain)
 	switch {
 	case def.Name == o.Directory.System():
-		mappings = []api.DomainMapping{{From: "$JS." + o.JetStream.Domain + ".API.>", To: "$JS.API.>"}}
+		mappings = []api.DomainMapping{{From: "$JS." + domain + ".API.>", To: "$JS.API.>"}}
 	case limitsOf(def, o.onlyGlobal()) == nil:
 		return full
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"peregrine/account"
 	"peregrine/delivery"
@@ -15,6 +16,8 @@ type linking struct {
 	// single names the accounts that were defined one by one and are in no
 	// configuration.
 	single map[string]bool
+
+	foreign atomic.Bool // nats-servers with JetStream have been in the cluster; it needs no lock
 }
 
 // plan returns the book of a configuration without applying it. The error lists all
@@ -42,6 +45,7 @@ func (s *Server) linkAll(book *account.Book) {
 		book.Keep(k.book, func(name string) bool { return k.single[name] && given[name] == nil })
 	}
 	k.book = book
+	s.importForeignAPI()
 	s.link()
 }
 
@@ -59,7 +63,7 @@ func (s *Server) defineAccounts(defs ...*account.Definition) []*account.Problem 
 	for i, def := range defs {
 		k.single[def.Name] = true
 		s.accounts.define(def)
-		full[i] = s.options().whole(def)
+		full[i] = s.withForeignAPI(s.options().whole(def))
 	}
 	problems := k.book.Set(full...)
 	s.link()

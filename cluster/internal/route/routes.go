@@ -45,6 +45,8 @@ type Options struct {
 	Servers func(ids []string)
 	// URLs is called when the URLs for clients of the other servers have changed.
 	URLs func(urls, webSocket []string)
+	// ForeignJetStream is called with Servers if a nats-server with JetStream is among them. It may be nil.
+	ForeignJetStream func()
 	// Renamed is called when the cluster gets another name.
 	Renamed func(name string)
 }
@@ -402,8 +404,9 @@ func (r *Routes) announceURLs() {
 		r.conns.Mu.Unlock()
 		return
 	}
+	foreign := false
 	for _, p := range r.mesh.Peers() {
-		ids = append(ids, p.ID)
+		ids, foreign = append(ids, p.ID), foreign || p.JetStream && p.PeerProtocol == 0
 		if p.GatewayURL != "" {
 			gateways = append(gateways, p.GatewayURL)
 		}
@@ -415,6 +418,9 @@ func (r *Routes) announceURLs() {
 	r.conns.Mu.Unlock()
 	r.registry.MembersChanged(link.Members{Gateways: gateways, LeafNodes: leafs, WebSocket: web})
 	r.o().Servers(ids)
+	if tell := r.o().ForeignJetStream; foreign && tell != nil {
+		tell()
+	}
 	r.o().URLs(urls, web)
 }
 
