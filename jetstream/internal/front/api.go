@@ -2,6 +2,8 @@ package front
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/json"
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
@@ -71,10 +73,20 @@ func (r systemReceiver) Take(in *port.Incoming) port.Verdict {
 	if e == nil {
 		e = endpoint.SystemDefault
 	}
-	if r.front.router != nil && e.By.Role == endpoint.ThisServer && codec.HeaderGet(in.Header, importHeader) != nil {
+	if r.front.router != nil && r.imported(in.Header) {
 		return port.Taken
 	}
 	return r.front.route(call.New(r.front.env, &e.Kind, r.account, in, args), &e.By)
+}
+
+// imported reports whether a request comes from a client of another account. Such a client is no operator.
+func (r systemReceiver) imported(header []byte) bool {
+	info := codec.HeaderGet(header, importHeader)
+	var client struct {
+		Account string `json:"acc"`
+		Service string `json:"svc"` // the account that has passed the request on
+	}
+	return info != nil && (json.Unmarshal(info, &client) != nil || cmp.Or(client.Service, client.Account) != r.account.Name)
 }
 
 // route passes a call to the part that answers it.
