@@ -82,6 +82,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 	if err != nil {
 		return nil, err
 	}
+	js.health.OnFailure = func() { js.run.Go(m.standAside) }
 	m.mover = catchup.New(catchup.Options{Fabric: m.fabric, Shards: shards, Clock: js.run.monotonic, Log: js.env.Log, OutstandingBytes: js.options.CatchUpBytes})
 	return m, nil
 }
@@ -175,6 +176,13 @@ func (m *member) outdated(reason error) {
 		advice = fmt.Sprintf("give this server an empty store_dir (cannot %v)", err)
 	}
 	m.js.health.Fail(fmt.Errorf("the data directory is outdated, perhaps it comes from a backup (%w); %s", reason, advice))
+}
+
+// standAside makes a server that can store nothing a server without JetStream: its peers count it as down, and answer
+// the requests of its clients.
+func (m *member) standAside() {
+	m.fabric.Stop()
+	m.js.controller.LeaveAPI()
 }
 
 // close ends the heartbeats. The identity does not change afterwards. m may be nil.

@@ -1,24 +1,55 @@
 package jetstream
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/forward"
 	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/meta"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/raft"
 )
 
 // A member is healthy when another server may be stopped: it votes in all its groups, and their leaders have
-// confirmed that it has caught up. A confirmation holds until the next election, so a burst of load changes nothing.
+// confirmed that it has caught up. A follower cannot tell how far it is behind, so later checks ask the leaders again.
 
-// confirmation names the leadership in which a replica was current.
+// confirmation says that a replica was current in one leadership.
 type confirmation struct {
 	replica raft.ReplicaID
 	term    raft.Term
+	asked   time.Duration // the last question to the leader; like all times here, on the monotonic clock
+	lagging time.Duration // since then the leader has always called the replica behind; 0: it has not
+	behind  bool          // the lag has lasted for lagPatience
+}
+
+const (
+	// confirmationTime is the time for which the answer of a leader counts.
+	confirmationTime = 2 * time.Second
+	// lagPatience is the time for which a follower may lag, so that a burst of load fails no check.
+	lagPatience = 5 * time.Second
+)
+
+// holds reports whether the confirmation is for the present leadership, and the replica has not fallen behind.
+func (c confirmation) holds(s *raft.Status) bool {
+	return c.replica == s.Replica && c.term == s.Term && !c.behind
+}
+
+// after returns the confirmation after a question to the leader. The silence of a leader is no fault of its follower.
+func (c confirmation) after(s *raft.Status, answered, current bool, now time.Duration) confirmation {
+	switch {
+	case current:
+		c = confirmation{replica: s.Replica, term: s.Term}
+	case answered:
+		c.lagging = cmp.Or(c.lagging, now)
+		c.behind = now-c.lagging >= lagPatience
+	}
+	c.asked = now
+	return c
 }
 
 // creationGrace is the time that a new stream has for its first election.
@@ -30,13 +61,13 @@ func (m *member) MetaTrouble() string {
 		return failure
 	}
 	status, view := m.metaStatus(), m.node.View()
-	meta := view.Meta()
+	group := view.Meta()
 	switch voters := status.Members.Voters; {
 	case status.Err != nil:
 		return "JetStream meta layer write error: " + status.Err.Error()
-	case meta.Leader == 0:
+	case group.Leader == 0:
 		return "JetStream has not established contact with a meta leader"
-	case !meta.Current || status.Installing || view.Server(view.Self()) == nil,
+	case !group.Current || status.Installing || view.Server(view.Self()) == nil,
 		!slices.Contains(voters, status.Replica) && len(voters) < raft.VotersMax && !view.AmongLeaves(view.Self()),
 		!ask(m.js, func(answer func(bool)) { m.node.Sync(answer) }):
 		return "JetStream is not current with the meta leader"
@@ -80,9 +111,6 @@ func (m *member) whyClosed(s *assignment.Stream) string {
 	if err := m.node.Failure(s.ID); err != nil {
 		return "stream assignment error: " + err.Description
 	}
-	if s.Unsupported != "" {
-		return s.Unsupported
-	}
 	return "stream not found"
 }
 
@@ -107,6 +135,7 @@ func (m *member) troubles(account, stream string) (list []Trouble) {
 		young := s.Created.After(m.started) && m.js.env.Time().Sub(s.Created) < creationGrace
 		switch {
 		case reason == "" || a != nil && !a.Enabled(): // the operator has turned JetStream off for the account
+		case s.Unsupported != "" || a != nil && meta.Unsupported(a, s.Name()) != nil: // the operator has gone back to an older version
 		case young && (s.status == nil || s.status.Err == nil):
 		case a == nil:
 			list = append(list, Trouble{Account: s.Account, Text: fmt.Sprintf("JetStream can not lookup account %q: account missing", s.Account)})
@@ -123,6 +152,8 @@ func (p placed) trouble(confirmed bool) string {
 	switch s := p.status; {
 	case s == nil:
 		return p.reason
+	case s.Err != nil && p.Group == 0:
+		return p.reason
 	case s.Err != nil:
 		return "node write error: " + s.Err.Error()
 	case s.Leads:
@@ -135,33 +166,35 @@ func (p placed) trouble(confirmed bool) string {
 	return ""
 }
 
-// confirm returns the followers among streams that have caught up in their present term. It asks the leaders only if
-// a follower has no confirmation yet. whole says that streams has all streams of this server.
+// confirm returns the followers among streams that have caught up. It asks the leaders only if a follower has no recent
+// confirmation. whole says that streams has all streams of this server.
 func (m *member) confirm(streams []placed, whole bool) map[assignment.ID]bool {
-	wanted, have := map[assignment.ID]confirmation{}, map[assignment.ID]bool{}
+	followers := slices.DeleteFunc(slices.Clone(streams), func(p placed) bool {
+		return p.status == nil || p.status.Leads || p.status.Raft.Leader == 0 || p.status.Raft.Installing
+	})
+	now := m.js.run.monotonic()
 	m.cache.Lock()
-	for _, p := range streams {
-		if s := p.status; s != nil && !s.Leads && s.Raft.Leader != 0 && !s.Raft.Installing {
-			if wanted[p.ID] = (confirmation{s.Raft.Replica, s.Raft.Term}); m.cache.confirmed[p.ID] == wanted[p.ID] {
-				have[p.ID] = true
-			}
-		}
-	}
+	due := slices.ContainsFunc(followers, func(p placed) bool {
+		c := m.cache.confirmed[p.ID]
+		return !c.holds(&p.status.Raft) || now-c.asked >= confirmationTime
+	})
 	m.cache.Unlock()
-	if len(have) < len(wanted) {
-		for _, id := range ask(m.js, m.router.AskCurrent) {
-			if _, ok := wanted[id]; ok {
-				have[id] = true
-			}
-		}
+	var answers forward.Confirmations
+	if due {
+		answers = ask(m.js, m.router.AskCurrent)
 	}
 	m.cache.Lock()
 	defer m.cache.Unlock()
-	if whole || m.cache.confirmed == nil {
-		m.cache.confirmed = make(map[assignment.ID]confirmation, len(have))
+	known, have := m.cache.confirmed, make(map[assignment.ID]bool, len(followers))
+	if whole || known == nil {
+		m.cache.confirmed = make(map[assignment.ID]confirmation, len(followers))
 	}
-	for id := range have {
-		m.cache.confirmed[id] = wanted[id]
+	for _, p := range followers {
+		c, status := known[p.ID], &p.status.Raft
+		if due {
+			c = c.after(status, answers.From[status.Leader.Server()], answers.Current[p.ID], now)
+		}
+		m.cache.confirmed[p.ID], have[p.ID] = c, c.holds(status)
 	}
 	return have
 }

@@ -40,6 +40,9 @@ func (m *member) Meta() *survey.Meta {
 	status, view := m.metaStatus(), m.node.View()
 	now, pending := view.Meta(), m.router.Pending()
 	meta := &survey.Meta{Name: m.js.env.ClusterName, Pending: pending, PendingRequests: pending, Term: uint64(status.Term)}
+	for _, s := range ask(m.js, func(answer func([]assignment.Stored)) { answer(m.node.Unassigned()) }) {
+		meta.Unassigned = append(meta.Unassigned, survey.Unassigned{Account: s.Account, Stream: s.Name})
+	}
 	servers := view.Servers()
 	if meta.Size = len(servers); meta.Size == 0 { // the cluster is not founded yet
 		meta.Size = m.Census().Configured

@@ -27,7 +27,7 @@ func refuseSingle(disk vfs.FS, o *Options) error {
 		Log: commitlog.Options{SegmentBytesMin: 64 << 10}, Keys: o.CatalogKeys(),
 		Stream: (&replica.Opening{Keys: o.derive}).Options, Consumer: o.consumerKeys,
 	})
-	if err == nil && report.Streams+len(report.Broken) > 0 {
+	if err == nil && !report.Clustered && report.Streams+len(report.Broken) > 0 {
 		return founding.ErrSingle
 	}
 	return nil

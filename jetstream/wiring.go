@@ -52,6 +52,9 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 	if report.Clustered && cluster == nil { // its identity was removed
 		return nil, errors.Join(founding.ErrMember, e.Close())
 	}
+	if report.Clustered && !known {
+		return nil, errors.Join(founding.ErrMissing, e.Close())
+	}
 	js.engine, js.health = e, health.New(e, report, log)
 	if cluster != nil {
 		if js.member, err = js.newMember(cluster, disk, report, known); err != nil {

@@ -211,6 +211,9 @@ func (p *place) Name() string { return p.acc.Name }
 // Listening implements jetstream.Place.
 func (p *place) Listening(subject string) bool { return delivery.Interested(p.acc, []byte(subject)) }
 
+// Subscribed reports whether anybody subscribes to exactly this pattern.
+func (p *place) Subscribed(pattern string) bool { return p.acc.Interest.HasSubject(pattern) }
+
 // Imports implements jetstream.Place.
 func (p *place) Imports(subject string) bool {
 	return slices.ContainsFunc(p.acc.Definition.Load().Imports, func(im account.Import) bool {

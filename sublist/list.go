@@ -172,6 +172,21 @@ func (l *List[T]) HasInterest(subject []byte) bool {
 	return plain+queue > 0
 }
 
+// HasSubject reports whether anybody subscribes to exactly subject, which may have wildcards.
+func (l *List[T]) HasSubject(subject string) bool {
+	sh, ok := analyse(subject)
+	if !ok {
+		return false
+	}
+	if sh.wild {
+		w := l.wild.Load()
+		return w != nil && w.has(subject, sh)
+	}
+	hash := hashOf(subject)
+	e := l.literals(hash).find(hash, subject)
+	return e != nil && e.set.Load() != nil
+}
+
 // NumInterest returns the number of plain subscriptions and of queue members that match
 // subject.
 func (l *List[T]) NumInterest(subject []byte) (plain, queue int) {

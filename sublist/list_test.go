@@ -388,3 +388,19 @@ func TestDeepSubjects(t *testing.T) {
 	checkRange(t, l, n)
 	checkBare(t, l)
 }
+
+func TestHasSubjectIgnoresWiderPatterns(t *testing.T) {
+	l, sub := New[int](Options{}), new(int)
+	subjects := []string{">", "a.>", "a.*", "*.b", "a.b", "a.b.*"}
+	for _, only := range subjects {
+		if err := l.Insert(only, "", 0, 1, sub); err != nil {
+			t.Fatal(err)
+		}
+		for _, asked := range append(subjects, "a..b") {
+			if l.HasSubject(asked) != (asked == only) {
+				t.Errorf("with a subscription to %s, HasSubject(%q) is %t", only, asked, asked != only)
+			}
+		}
+		l.Remove(only, "", sub)
+	}
+}

@@ -275,6 +275,14 @@ func (w *wilds[T]) remove(pattern string, sh shape, m member[T], l *List[T]) boo
 	return c.counted
 }
 
+func (w *wilds[T]) has(pattern string, sh shape) bool {
+	p := w.place(pattern, sh)
+	p.shard.mu.Lock()
+	defer p.shard.mu.Unlock()
+	n, field := w.descend(p, pattern, false)
+	return n != nil && field.Load() != nil
+}
+
 // prune removes n and its ancestors as long as they have neither patterns nor
 // children.
 func (w *wilds[T]) prune(s *wildShard[T], n *node[T]) {

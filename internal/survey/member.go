@@ -30,7 +30,16 @@ type Meta struct {
 	PendingRequests int       `json:"pending_requests"`
 	PendingInfos    int       `json:"pending_infos"` // always 0: all requests wait in the same queues
 
+	// Unassigned lists the data on this server that belongs to no stream of the cluster.
+	Unassigned []Unassigned `json:"unassigned,omitempty"`
+
 	Term uint64 `json:"-"`
+}
+
+// Unassigned is the data of a stream that a server keeps and does not serve.
+type Unassigned struct {
+	Account string `json:"account"`
+	Stream  string `json:"stream"`
 }
 
 // Replica is a member of a group beside its leader. Only the leader knows the lag of others, and whether they are current.

@@ -16,11 +16,16 @@ import (
 // currentTime bounds the wait for the leaders. It is short, because probes have short time limits.
 const currentTime = time.Second
 
-// AskCurrent asks all peers for the streams that they lead, and in which the replica on this server votes and has caught
-// up. done runs in Step. A peer that gives no answer in time adds no stream.
-func (r *Router) AskCurrent(done func([]assignment.ID)) {
+// Confirmations are the answers of the leaders.
+type Confirmations struct {
+	From    map[peers.ServerID]bool // the peers that have answered in time
+	Current map[assignment.ID]bool  // the streams that they lead, and in which the replica on this server votes and has caught up
+}
+
+// AskCurrent asks all peers for their confirmations. done runs in Step.
+func (r *Router) AskCurrent(done func(Confirmations)) {
 	r.post(func() {
-		var current []assignment.ID
+		all := Confirmations{map[peers.ServerID]bool{}, map[assignment.ID]bool{}}
 		open := map[peers.ServerID]*attempt{}
 		finish := func() {
 			for _, a := range open {
@@ -28,7 +33,7 @@ func (r *Router) AskCurrent(done func([]assignment.ID)) {
 			}
 			if open != nil {
 				open = nil
-				done(current)
+				done(all)
 			}
 		}
 		for _, server := range slices.Sorted(maps.Keys(r.channels)) {
@@ -37,8 +42,9 @@ func (r *Router) AskCurrent(done func([]assignment.ID)) {
 			}
 			open[server] = r.ask(server, &message{kind: kindCurrent, account: r.config.Env.ServerName}, func(answer *message) {
 				for ids := answer.Body; len(ids) >= 8; ids = ids[8:] {
-					current = append(current, assignment.ID(binary.LittleEndian.Uint64(ids)))
+					all.Current[assignment.ID(binary.LittleEndian.Uint64(ids))] = true
 				}
+				all.From[server] = answer.outcome == call.Succeeded
 				if delete(open, server); len(open) == 0 {
 					finish()
 				}

@@ -20,7 +20,8 @@
 //
 //	I1 Each request gets exactly one answer, unless its endpoint is mute or the origin stops.
 //	I2 A request with an effect is sent again only after the answer that nothing was done.
-//	I3 "Not found" and "offline" are said only when the view has all that the meta leader had decided.
+//	I3 "Not found" and "offline" are said only when the view has all that the meta leader had decided, and
+//	   "not found" only when no request of the origin may still create the stream.
 //	I4 The answer to a change of the streams leaves when the origin knows the change and the stream's subscriptions.
 //	   So the next request or message of the client finds the stream. This wait lasts at most settleTime.
 //	I5 The requests of a line are sent in order. No line waits for another one.

@@ -80,8 +80,27 @@ func (r *Router) enter(c *call.Call, role endpoint.Role) {
 		r.lines[key], r.ordered = l, append(r.ordered, l)
 	}
 	l.last++
-	l.waiting = append(l.waiting, &request{Call: c, line: l, number: l.last, arrived: r.now})
+	q := &request{Call: c, line: l, number: l.last, arrived: r.now}
+	l.waiting = append(l.waiting, q)
+	q.countChange(1)
 	l.advance()
+}
+
+// countChange keeps Router.changing up to date.
+func (q *request) countChange(by int) {
+	if q.line.key.role != endpoint.MetaLeader || q.Kind.System || len(q.Args) == 0 {
+		return
+	}
+	changing, key := q.line.router.changing, lineKey{endpoint.StreamLeader, q.Account.Name, q.Args[0]}
+	if changing[key] += by; changing[key] == 0 {
+		delete(changing, key)
+	}
+}
+
+// end undoes enter and Take, for a request that has left its line.
+func (q *request) end() {
+	q.countChange(-1)
+	q.line.router.release(q.Call)
 }
 
 // advance sends or refuses waiting requests, until one has to wait. It ends a line without requests.
@@ -156,11 +175,15 @@ func (l *line) leader() peers.ServerID {
 func (q *request) startWithoutLeader() bool {
 	l, r := q.line, q.line.router
 	l.stall()
+	s := r.view.Stream(l.key.account, []byte(l.key.stream))
+	if s == nil && r.changing[l.key] > 0 { // a sync could overtake the creation of the stream
+		return false
+	}
 	if q.sync == syncUnknown {
 		l.startSync()
 	}
-	s := r.view.Stream(l.key.account, []byte(l.key.stream))
-	absent := s == nil || s.Restoring || s.Unsupported != ""
+	absent := s == nil || s.Restoring || s.Unsupported != "" ||
+		r.now-q.stalled >= unsupportedTime && r.config.Local.Unsupported(l.key.account, l.key.stream) != ""
 	switch {
 	case q.sync == syncRunning:
 		return false
@@ -219,7 +242,7 @@ func (l *line) startSync() {
 // refuse ends a request that is neither waiting nor sent any more.
 func (q *request) refuse(code api.Code) {
 	q.Fail(code.Err())
-	q.line.router.release(q.Call)
+	q.end()
 }
 
 func (q *request) send(server peers.ServerID, absent bool) {
@@ -246,7 +269,7 @@ func (q *request) hear(answer *message) {
 		l.leaving++
 		r.leave(q, answer)
 	case o == call.Muted:
-		r.release(q.Call)
+		q.end()
 	case o == call.NotLeader || q.Kind.Reads:
 		q.stalled, q.retryAt = cmp.Or(q.stalled, max(r.now, 1)), r.now+pollInterval
 		if q.sync != syncRunning {
@@ -270,7 +293,7 @@ func (q *request) deliver(result call.Result) {
 	q.Deliver(result, func() {
 		r.post(func() {
 			l.leaving--
-			r.release(q.Call)
+			q.end()
 			l.advance()
 		})
 	})

@@ -102,16 +102,17 @@ func (q *request) finishList() {
 	}
 	response := &listResponse{api.StreamListResponse{Response: q.Response(), Paged: l.paged}, []json.RawMessage{}}
 	for _, s := range l.streams {
+		unsupported := cmp.Or(s.Unsupported, r.config.Local.Unsupported(s.Account, s.Name()))
 		switch info := l.infos[s.Name()]; {
 		case info != nil:
 			response.Streams = append(response.Streams, info)
 		case r.view.ByID(s.ID) == nil: // deleted meanwhile
 			response.Total--
-		case s.Unsupported != "":
+		case unsupported != "":
 			if response.Offline == nil {
 				response.Offline = map[string]string{}
 			}
-			response.Missing, response.Offline[s.Name()] = append(response.Missing, s.Name()), s.Unsupported
+			response.Missing, response.Offline[s.Name()] = append(response.Missing, s.Name()), unsupported
 		default:
 			response.Missing = append(response.Missing, s.Name())
 			if info, err := json.Marshal(r.infoWithoutLeader(s)); err == nil {
@@ -121,7 +122,7 @@ func (q *request) finishList() {
 	}
 	q.line.removeSent(q)
 	q.Answer(response)
-	r.release(q.Call)
+	q.end()
 }
 
 // infoWithoutLeader returns the entry for a stream whose state is not known.

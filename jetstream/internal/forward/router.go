@@ -51,6 +51,8 @@ type Local interface {
 	Serve(account string, system bool, request call.Forwarded, relay func(call.Result))
 	// Describe returns the list entries of those streams that this server leads. Some entries may be nil.
 	Describe(account string, names []string, done func([]*api.StreamInfo))
+	// Unsupported returns the reason why this version cannot serve the local data of a stream, or "".
+	Unsupported(account, stream string) string
 }
 
 const (
@@ -58,6 +60,8 @@ const (
 	leaderTime = 4 * time.Second
 	// offlineTime lets a server that has just started connect to its peers before it reports a stream as offline.
 	offlineTime = 500 * time.Millisecond
+	// unsupportedTime lets a server of a later version take over a stream that this server cannot serve.
+	unsupportedTime = 3 * time.Second
 	// formerTime is the time that a former leader has for its last answers.
 	formerTime = time.Second
 	// listTime bounds the wait for the leaders of a list.
@@ -91,7 +95,8 @@ type Router struct {
 	now      time.Duration
 	channels map[peers.ServerID]*channel
 	lines    map[lineKey]*line
-	ordered  []*line // the lines by age, and some that have ended
+	ordered  []*line         // the lines by age, and some that have ended
+	changing map[lineKey]int // the pending requests to the meta leader, by the line of their stream
 	attempts map[uint64]*attempt
 	lastID   uint64
 	settling []settling
@@ -105,7 +110,7 @@ type Router struct {
 func New(config Config) *Router {
 	return &Router{
 		config: config, view: config.View, lastID: config.Env.Random(), // an answer to an earlier run must match no attempt
-		channels: map[peers.ServerID]*channel{}, lines: map[lineKey]*line{}, attempts: map[uint64]*attempt{},
+		channels: map[peers.ServerID]*channel{}, lines: map[lineKey]*line{}, attempts: map[uint64]*attempt{}, changing: map[lineKey]int{},
 	}
 }
 

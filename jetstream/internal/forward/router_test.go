@@ -3,6 +3,7 @@ package forward
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -320,7 +321,11 @@ func TestAskCurrent(t *testing.T) {
 	check := func(d time.Duration, want ...assignment.ID) {
 		t.Helper()
 		var got [][]assignment.ID
-		w.servers[1].router.AskCurrent(func(ids []assignment.ID) { got = append(got, ids) })
+		w.servers[1].router.AskCurrent(func(c Confirmations) {
+			if got = append(got, slices.Sorted(maps.Keys(c.Current))); len(c.From) != len(want) {
+				t.Errorf("answers from %v", c.From)
+			}
+		})
 		if w.run(d); len(got) != 1 || !slices.Equal(got[0], want) {
 			t.Fatalf("got %v, want %v", got, want)
 		}

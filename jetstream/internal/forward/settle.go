@@ -8,6 +8,7 @@ import (
 
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/endpoint"
+	"peregrine/jetstream/internal/port"
 )
 
 // The answer of the meta leader can overtake the commit of its change, and the subscriptions that the stream's leader
@@ -54,20 +55,33 @@ func (r *Router) settled(s settling) bool {
 	}
 	place, stream := q.Account.Place, r.view.Stream(q.Account.Name, []byte(q.Args[0]))
 	switch {
-	case stream == nil: // a subscriber with a wildcard hides the end of the leader's interest
-		return !place.Listening(pullSubject(q.Args[0])) || place.Listening(pullSubject("\x00"))
+	case stream == nil:
+		return !subscribed(place, pullPattern(q.Args[0]))
 	case stream.Restoring:
 		var response struct {
 			Subject string `json:"deliver_subject"`
 		}
 		return json.Unmarshal(s.answer.Body, &response) != nil || response.Subject == "" || place.Listening(response.Subject)
 	}
-	return place.Listening(pullSubject(stream.Name())) &&
-		!slices.ContainsFunc(stream.Config.Subjects, func(subject string) bool { return !place.Listening(example(subject)) })
+	return subscribed(place, pullPattern(stream.Name())) &&
+		!slices.ContainsFunc(stream.Config.Subjects, func(subject string) bool { return !subscribed(place, subject) })
 }
 
-// pullSubject returns a subject to which the leader of a stream subscribes.
-func pullSubject(stream string) string { return "$JS.API.CONSUMER.MSG.NEXT." + stream + "._" }
+// pullPattern returns a pattern to which only the leader of a stream subscribes.
+func pullPattern(stream string) string { return "$JS.API.CONSUMER.MSG.NEXT." + stream + ".*" }
+
+// exactPlace is a place that can tell a subscription from a wider one, such as a client's subscription to ">".
+type exactPlace interface {
+	Subscribed(pattern string) bool
+}
+
+// subscribed reports whether this server knows a subscription to the pattern.
+func subscribed(place port.Place, pattern string) bool {
+	if exact, ok := place.(exactPlace); ok {
+		return exact.Subscribed(pattern)
+	}
+	return place.Listening(example(pattern))
+}
 
 // example returns a subject without wildcards that matches pattern.
 func example(pattern string) string {

@@ -47,7 +47,7 @@ type server struct {
 	served    []string // the bodies of the requests that have reached the local leaders
 	mute      bool     // Describe and Current give no answer
 	frames    int      // the lanes take so many further frames; -1: no limit
-	deaf      bool     // no subject has subscribers
+	deaf      bool     // the subscriptions of leaders have not arrived
 	slowLoop  bool     // batches stay in undelivered
 	undeliver []func()
 	answers   []string
@@ -149,7 +149,7 @@ func (w *world) idle() {
 	w.t.Helper()
 	for _, s := range w.servers[1:] {
 		s.expect(2 * answerTime)
-		if r := s.router; r.Pending() != 0 || r.bytes != 0 || len(r.lines)+len(r.ordered)+len(r.attempts)+len(r.settling)+len(w.timers) != 0 {
+		if r := s.router; r.Pending() != 0 || r.bytes != 0 || len(r.lines)+len(r.changing)+len(r.ordered)+len(r.attempts)+len(r.settling)+len(w.timers) != 0 {
 			w.t.Fatalf("server %d keeps %d requests, %d lines, %d attempts, %d timers", s.id, r.Pending(), len(r.lines), len(r.attempts), len(w.timers))
 		}
 	}
@@ -179,6 +179,8 @@ func (s *server) Describe(_ string, names []string, done func([]*api.StreamInfo)
 	}
 }
 
+func (s *server) Unsupported(_, _ string) string { return "" }
+
 func (s *server) current(server string, done func([]assignment.ID)) {
 	if !s.mute && server == "n1" {
 		done([]assignment.ID{assignment.ID(10 * s.id)})
@@ -204,7 +206,9 @@ func (s *server) Loops() int                       { return 1 }
 func (s *server) Room()                            { s.rooms++ }
 func (s *server) Batch() port.Batch                { return &batch{server: s} }
 
-func (s *server) Listening(subject string) bool { return !s.deaf && subject != api.EventAPI }
+// A client subscribes to all subjects except for the audits.
+func (s *server) Listening(subject string) bool { return subject != api.EventAPI }
+func (s *server) Subscribed(string) bool        { return !s.deaf }
 
 func (s *server) After(d time.Duration, f func()) func() {
 	s.w.timers = append(s.w.timers, timer{s.w.now + d, f})

@@ -54,6 +54,9 @@ var (
 	// ErrDamaged means that neither copy of the identity can be read.
 	ErrDamaged = errors.New("the files identity.a and identity.b are damaged. Give this server an empty store_dir: " +
 		"it then copies its replicas from the other servers")
+	// ErrMissing means that a directory has replicas, but no identity.
+	ErrMissing = errors.New("this folder has replicas of a JetStream cluster, but its files identity.a and identity.b are missing. " +
+		"Give this server an empty store_dir: it then copies its replicas from the other servers")
 	// ErrVersion means that a later program has written the identity.
 	ErrVersion = errors.New("the file identity.a is from a later version of Peregrine")
 	// ErrMember means that the directory of a member of a cluster was opened by a single server.

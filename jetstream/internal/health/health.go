@@ -57,6 +57,9 @@ type Registry struct {
 	errors map[engine.ID]Error
 
 	failure atomic.Pointer[string]
+
+	// OnFailure is called once, by the first Fail. It must not block. It may be nil, and is set before the shards start.
+	OnFailure func()
 }
 
 // New returns a registry with the problems that the engine has found while it opened the data
@@ -132,8 +135,11 @@ func (r *Registry) Damaged(d engine.Damage) {
 // Fail records that the server can store nothing any more.
 func (r *Registry) Fail(err error) {
 	text := "JetStream stores nothing any more: " + err.Error()
-	if r.failure.Swap(&text) == nil { // each shard reports it, but one line is enough
-		r.log.Errorf("%s", text)
+	if r.failure.Swap(&text) != nil { // each shard reports it, but one line is enough
+		return
+	}
+	if r.log.Errorf("%s", text); r.OnFailure != nil {
+		r.OnFailure()
 	}
 }
 

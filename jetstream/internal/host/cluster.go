@@ -81,6 +81,8 @@ func NewCluster(config ClusterConfig, stored []*replica.Stored) *Cluster {
 			s.withData(id, func(d *streamData) {
 				if !d.add(found, config.View.Self()) {
 					unused()
+				} else if id != assignment.MetaGroup {
+					d.leaveUnserved(c)
 				}
 			})
 		})

@@ -41,7 +41,11 @@ func (s *Shard) withData(id assignment.ID, f func(*streamData)) {
 
 // add takes a replica that the start has found. It returns false if the stream has other data that is no group.
 func (d *streamData) add(found *replica.Stored, self raft.ServerID) bool {
-	switch g := found.Asset.Group(); {
+	var g *engine.Group
+	if found.Asset != nil { // else the engine could not open the stream
+		g = found.Asset.Group()
+	}
+	switch {
 	case d.asset == nil:
 	case g == nil || d.asset.Group() == nil:
 		return false

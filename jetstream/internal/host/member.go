@@ -87,6 +87,9 @@ func (m *member) open(d *streamData) {
 	switch m.data = d; {
 	case m.closed:
 	case d.stored != nil && d.stored.Offline != "":
+		if d.stored.Consumers != nil {
+			st.unsupported.Store(d.stored)
+		}
 		m.fail(errors.New(d.stored.Offline), api.ErrStreamOfflineReason.With(d.stored.Offline))
 	case a.Group != 0 && (d.asset == nil || d.asset.Group() != nil || !m.foundsAlone()):
 		st.grouped = true

@@ -165,8 +165,7 @@ func (m *member) leaveGroup(deleted bool) {
 		st.unlist()
 	}
 	m.demote()
-	m.data.office = nil
-	m.group.SetApp(&unserved{office{cluster: m.cluster, shard: m.shard, group: m.group}})
+	m.data.leaveUnserved(m.cluster)
 }
 
 // setRole gives the stream a new queue, and drops the output of the last role.

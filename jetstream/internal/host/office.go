@@ -96,16 +96,3 @@ func (s *Shard) armIn(t *timers.Timer, d time.Duration) {
 	s.timers.Arm(t, now+int64(d), now)
 	s.engine.Ring()
 }
-
-// unserved is the application of a group whose member was closed. The group goes on replicating. Its
-// account has lost JetStream on all servers or soon will, so a leadership is not passed on.
-type unserved struct{ office }
-
-func (u *unserved) Lead(raft.Term)                  {}
-func (u *unserved) Release(engine.Mark, raft.Round) {}
-func (u *unserved) Proceed()                        {}
-func (u *unserved) Follow()                         {}
-func (u *unserved) Applied(engine.Change)           {}
-func (u *unserved) Replaced()                       {}
-func (u *unserved) Changed()                        {}
-func (u *unserved) Stopped(error)                   {}

@@ -26,6 +26,8 @@ type Stream struct {
 	standsBy   atomic.Bool  // the member takes part in a hand-over as the successor; the shard writes it
 	backlog    atomic.Int64 // bytes of pause.backlog; the shard writes it, loops read it
 
+	unsupported atomic.Pointer[replica.Stored] // the shard writes it
+
 	// Owned by the shard.
 	asset   *engine.StreamAsset // nil until the stream has a store, then fixed
 	journal *replica.Journal
@@ -101,16 +103,19 @@ func (st *Stream) allowPauses() {
 // recover serves an attached stream that has data, see leader.Stream.Recover. consumers may be nil.
 func (st *Stream) recover(entry *replica.StreamEntry, consumers []replica.StoredConsumer, fromArchive bool, done func(error)) {
 	config := st.shard.config
-	err := st.journal.UpgradeLimits(&entry.Config)
+	if consumers == nil {
+		consumers = replica.ReadConsumers(st.asset, config.Env)
+	}
+	err := replica.CheckSupported(consumers) // a leader of a later version may have added a consumer
+	if err == nil {
+		err = st.journal.UpgradeLimits(&entry.Config)
+	}
 	if err == nil {
 		err = st.lead(entry)
 	}
 	if err != nil {
 		done(err)
 		return
-	}
-	if consumers == nil {
-		consumers = replica.ReadConsumers(st.asset, config.Env)
 	}
 	for _, id := range config.Health.LostConsumers(st.asset.ID()) {
 		if !slices.ContainsFunc(consumers, func(c replica.StoredConsumer) bool { return c.ID == id }) {

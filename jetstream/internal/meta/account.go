@@ -115,6 +115,19 @@ func (m *Controller) Administer(place port.Place, ready func(error)) {
 	})
 }
 
+// LeaveAPI leaves all requests to the other servers of the cluster, for good. Any goroutine may call it.
+func (m *Controller) LeaveAPI() {
+	m.Do(func() {
+		m.left = true
+		for _, a := range append(byName(m.accounts), m.system) {
+			if a != nil && a.unsubscribeAPI != nil {
+				a.unsubscribeAPI()
+				a.unsubscribeAPI = func() {}
+			}
+		}
+	})
+}
+
 // Unsubscribe ends all subscriptions. The caller must own the controller: no Step runs any more.
 func (m *Controller) Unsubscribe() {
 	for _, a := range byName(m.accounts) {
@@ -191,7 +204,7 @@ func (a *Account) rules() *api.Rules {
 
 // subscribeAPI begins to take requests to the account's API. Without JetStream, they get an error.
 func (a *Account) subscribeAPI() (err error) {
-	if a.unsubscribeAPI == nil {
+	if a.unsubscribeAPI == nil && !a.m.left {
 		a.unsubscribeAPI, err = a.m.receivers.SubscribeAPI(a.shared)
 	}
 	return err

@@ -17,6 +17,7 @@ import (
 func (m *Controller) Join(node *metagroup.Node) {
 	m.node, m.executor = node, clustered{m}
 	node.SetOwner(clustered{m})
+	clustered{m}.watchQuorums(nil)
 }
 
 // decides reports whether this server may decide a change of the streams. If not, it refuses the request.
@@ -181,6 +182,7 @@ func (a *Account) refuseNotLed(r *Request, name string) {
 		r.NotFound(api.ErrStreamNotFound)
 	case s.Unsupported != "":
 		r.Fail(api.ErrStreamOfflineReason.With(s.Unsupported))
+	case a.answerUnsupported(r, name):
 	case s.Group == 0:
 		r.Fail(cmp.Or(a.m.node.Failure(s.ID), api.ErrClusterNotLeader.Err()))
 	default:

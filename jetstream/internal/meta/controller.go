@@ -56,6 +56,7 @@ type Controller struct {
 	reserved  reservation                  // by all accounts
 	executor  executor
 	node      *metagroup.Node // nil without a cluster
+	left      bool            // see LeaveAPI
 }
 
 // queue holds the work of the controller.

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/replica"
 )
 
@@ -61,6 +63,29 @@ func refuseOffline(r *Request, s *replica.Stored) {
 		}
 	}
 	r.Fail(api.ErrStreamOfflineReason.With(s.Offline))
+}
+
+// answerUnsupported answers a request in a cluster if the local data of its stream has a consumer that this version
+// cannot serve. It returns false otherwise.
+func (a *Account) answerUnsupported(r *Request, name string) bool {
+	stored := Unsupported(a.shared, name)
+	if stored == nil {
+		return false
+	}
+	if _, lists := r.Request.(*api.ConsumersRequest); lists {
+		r.handlers.Offline(a, r, stored)
+	} else {
+		refuseOffline(r, stored)
+	}
+	return true
+}
+
+// Unsupported is host.Stream.Unsupported for the local member of a stream, which need not exist. Any goroutine may call it.
+func Unsupported(a *directory.Account, stream string) *replica.Stored {
+	if handle := a.Stream([]byte(stream)); handle != nil {
+		return host.Of(handle).Unsupported()
+	}
+	return nil
 }
 
 // OfflineConsumerNames answers CONSUMER.NAMES for an offline stream.

@@ -1,6 +1,7 @@
 package metagroup
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -83,11 +84,12 @@ func (n *Node) Failure(id assignment.ID) *api.Error {
 
 // Unassigned lists the data on this server that belongs to no member of a stream.
 func (n *Node) Unassigned() (list []assignment.Stored) {
-	for _, id := range sortedKeys(n.local.streams) {
-		if l := n.local.streams[id]; l.unassigned {
+	for id, l := range n.local.streams {
+		if l.unassigned {
 			list = append(list, assignment.Stored{ID: id, Account: l.account, Name: l.name})
 		}
 	}
+	slices.SortFunc(list, func(a, b assignment.Stored) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }
 

@@ -60,6 +60,16 @@ func ReadConsumers(asset *engine.StreamAsset, rt port.Runtime) (list []StoredCon
 	return list
 }
 
+// CheckSupported fails if this version cannot serve one of the consumers.
+func CheckSupported(consumers []StoredConsumer) error {
+	for _, c := range consumers {
+		if c.Err == nil && c.unsupported != "" {
+			return fmt.Errorf("consumer %q: %s", c.Entry.Config.Name, c.unsupported)
+		}
+	}
+	return nil
+}
+
 // Survey finds the consumers that this version cannot serve. One of them keeps the whole stream
 // offline, because nobody knows which messages that consumer still needs.
 func (s *Stored) Survey(rt port.Runtime) {

@@ -1,0 +1,35 @@
+package jetstream
+
+import (
+	"testing"
+	"time"
+
+	"peregrine/raft"
+)
+
+// A follower fails the health check until its leader confirms it, and again if it stays behind in the same term.
+func TestFollowerThatFallsBehindIsNotHealthy(t *testing.T) {
+	const current, behind, silent = "current", "behind", "silent"
+	var c confirmation
+	status, now := &raft.Status{Replica: 7, Term: 2}, time.Hour
+	check := func(wait time.Duration, answer string, healthy bool) {
+		t.Helper()
+		now += wait
+		if c = c.after(status, answer != silent, answer == current, now); c.holds(status) != healthy {
+			t.Fatalf("healthy is %t with %+v", !healthy, c)
+		}
+	}
+	check(0, behind, false)
+	check(0, silent, false)
+	check(0, current, true)
+	check(time.Minute, silent, true)
+	check(time.Minute, behind, true)
+	check(lagPatience-1, behind, true)
+	check(1, current, true)
+	check(time.Minute, behind, true)
+	check(lagPatience, behind, false)
+	check(time.Second, silent, false)
+	check(0, current, true)
+	status.Term++
+	check(0, behind, false)
+}

@@ -1,0 +1,72 @@
+package host
+
+import (
+	"slices"
+	"time"
+
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/internal/timers"
+	"peregrine/raft"
+)
+
+// unserved is the application of a group without an open member: the assignments are not known yet, the account has
+// no JetStream on this server, or a later version has written the stream. The group goes on replicating. Other
+// servers may be able to serve it, so it passes a leadership on. Perhaps none of them can, so it waits longer each time.
+type unserved struct {
+	office
+	data     *streamData
+	attempts int
+}
+
+// The first wait lets a server that has just started hear the assignments.
+const unservedWaitMin, unservedWaitMax = time.Second, 32 * time.Second
+
+// leaveUnserved makes unserved the application of the stream's group, if it has one.
+func (d *streamData) leaveUnserved(c *Cluster) {
+	if d.office = nil; d.asset == nil || d.asset.Group() == nil {
+		return
+	}
+	u := &unserved{office: office{cluster: c, shard: d.shard, group: d.asset.Group()}, data: d}
+	u.retry = timers.New(u)
+	u.group.SetApp(u)
+}
+
+// Lead implements engine.GroupApp.
+func (u *unserved) Lead(raft.Term) {
+	u.shard.armIn(&u.retry, min(unservedWaitMin<<min(u.attempts, 8), unservedWaitMax))
+}
+
+// Fire implements timers.Owner. It offers the leadership to the other voters in turn.
+func (u *unserved) Fire() (more bool) {
+	if d := u.data; d.office != nil || d.asset != u.group.Stream() || u.group.Err() != nil {
+		return false
+	}
+	status := u.group.Raft().Status()
+	if status.Role != raft.Leader {
+		return false
+	}
+	others := slices.DeleteFunc(status.Followers, func(f raft.FollowerStatus) bool {
+		return !f.Reachable || !slices.Contains(status.Members.Voters, f.Replica)
+	})
+	if len(others) > 0 {
+		_ = u.handOver(others[u.attempts%len(others)].Replica) // the timer repeats a failed attempt
+	}
+	u.attempts++
+	u.Lead(status.Term)
+	return false
+}
+
+// Follow implements engine.GroupApp.
+func (u *unserved) Follow() { u.shard.timers.Disarm(&u.retry) }
+
+func (u *unserved) Release(engine.Mark, raft.Round) {}
+func (u *unserved) Proceed()                        {}
+func (u *unserved) Applied(engine.Change)           {}
+func (u *unserved) Replaced()                       {}
+func (u *unserved) Changed()                        {}
+func (u *unserved) Stopped(error)                   {}
+
+// Unsupported describes a stream of a cluster whose data has a consumer that this version cannot serve. It returns nil
+// for other streams. The result is immutable. Any goroutine may call Unsupported.
+func (st *Stream) Unsupported() *replica.Stored { return st.unsupported.Load() }
