@@ -2,6 +2,7 @@ package host
 
 import (
 	"bytes"
+	"strings"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
@@ -181,9 +182,18 @@ func (d *directGet) finish(sent bool) {
 // send adds one message of the answer to the stream's output.
 func (d *directGet) send(header, payload []byte) {
 	st := d.stream
+	m := port.Outgoing{Place: st.handle.Account.Place, To: d.to, Header: header, Payload: payload}
+	if st.grouped && st.linearizable() {
+		d.out.Add(d.loop, &m)
+		return
+	}
 	mark := st.journal.ReadMark()
 	if st.grouped {
 		mark = st.member.readMark()
 	}
-	d.out.AddAfter(mark, d.loop, &port.Outgoing{Place: st.handle.Account.Place, To: d.to, Header: header, Payload: payload})
+	d.out.AddAfter(mark, d.loop, &m)
 }
+
+// linearizable reports whether only the leader answers the direct gets of a stream, after a quorum has confirmed it.
+// That is so for the streams of MQTT: an outdated answer would lose or repeat a message.
+func (st *Stream) linearizable() bool { return strings.HasPrefix(st.handle.Name, "$MQTT_") }

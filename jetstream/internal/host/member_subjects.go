@@ -44,7 +44,7 @@ func (m *member) wantedSubscriptions() (list []subscription) {
 		prefix := "$JS.API." + DirectPrefix + stream
 		list = append(list, subscription{prefix, forGets}, subscription{prefix + ".>", forGets})
 	}
-	if cfg.AllowDirect && (st.Leads() || m.current) {
+	if cfg.AllowDirect && (st.Leads() || m.current && !st.linearizable()) {
 		gets(name)
 	}
 	if !st.Leads() && !m.standsBy() {

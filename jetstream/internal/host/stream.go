@@ -65,7 +65,9 @@ func (st *Stream) Leads() bool { return st.leads.Load() }
 func (st *Stream) StandsBy() bool { return st.standsBy.Load() }
 
 // readable reports whether the stream answers direct gets.
-func (st *Stream) readable() bool { return st.Leads() || st.member != nil && st.member.readable() }
+func (st *Stream) readable() bool {
+	return st.Leads() || st.member != nil && st.member.readable() && !st.linearizable()
+}
 
 // led reports whether the stream has a leader on this server. In a cluster, that leader may still be
 // recovering.
