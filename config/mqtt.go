@@ -64,7 +64,7 @@ var mqttBlock = block[MQTT]{entries: []entry[MQTT]{
 	text("js_domain", func(m *MQTT) *string { return &m.JSDomain },
 		fixedMQTT(Spec{Unset: "none", Range: "a JetStream domain", Doc: "JetStream domain of the streams for MQTT."})),
 	integer("stream_replicas", func(m *MQTT) *int { return &m.StreamReplicas },
-		liveMQTT(Spec{Unset: "1", Range: "1 to 5", Log: "MQTT stream_replicas = %v", Doc: "Replicas of the streams of MQTT."})),
+		liveMQTT(Spec{Unset: "in a cluster the number of addresses of its routes, at most 3", Range: "1 to 5", Log: "MQTT stream_replicas = %v", Doc: "Replicas of the streams of MQTT."})),
 	custom("consumer_replicas", kindInt, func(r *reader, k key, _ *MQTT) {
 		r.misuse(k.Value, k.name, "consumer replicas setting ignored in this server version")
 	}, nil, Spec{Unset: "those of the stream", Range: "anything, with a warning", Reload: Live, Ignored: "consumers have the replicas of their stream", Doc: "Replicas of consumers."}),
@@ -107,7 +107,7 @@ func (o *Options) checkMQTT() error {
 		return errors.New("ack wait must be a positive value")
 	case m.JSAPITimeout < 0:
 		return errors.New("JS API timeout must be a positive value")
-	case !streams && !clustered && !leafs:
+	case !streams && !clustered && !leafs && (o.Peregrine == nil || !o.Peregrine.MQTTWithoutJetStream):
 		return errors.New("mqtt requires JetStream to be enabled if running in standalone mode")
 	}
 	return nil

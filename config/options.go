@@ -176,6 +176,8 @@ type Peregrine struct {
 	CalloutHeaders []string
 	// MQTTWillOnTakeover publishes the will of a client of MQTT 3.1.1 whose session another connection takes.
 	MQTTWillOnTakeover bool
+	// MQTTWithoutJetStream serves MQTT clients with QoS 0 and stores nothing.
+	MQTTWithoutJetStream bool
 
 	LeaderBalancingDelay time.Duration
 	NoLeaderBalancing    bool

@@ -92,11 +92,18 @@ func (d *Dispatcher) deliverAll(m *Message, r *Receivers) (reached bool) {
 	return reached
 }
 
-// deliverGroup offers the message to the members of a queue group, beginning with a
+func (d *Dispatcher) deliverGroup(m *Message, g *sublist.Group[Subscription]) bool {
+	if d.Groups != nil {
+		return d.Groups(m, g, (*Dispatcher).offerToMembers)
+	}
+	return d.offerToMembers(m, g)
+}
+
+// offerToMembers offers the message to the members of a queue group, beginning with a
 // random one, until one takes it. Members outside of this cluster come last, and those in
 // other clusters after those behind leaf nodes. The server's own member of peers.RequestQueue
 // is the only one to get a message of that group.
-func (d *Dispatcher) deliverGroup(m *Message, g *sublist.Group[Subscription]) bool {
+func (d *Dispatcher) offerToMembers(m *Message, g *sublist.Group[Subscription]) bool {
 	n := len(g.Members)
 	if n == 0 {
 		return false

@@ -17,6 +17,9 @@ type Dispatcher struct {
 	Frame codec.Frame
 	// Sender is the connection that has sent Frame, or the last line of a link. See Current.
 	Sender *Origin
+	// Groups, if not nil, is called for each queue group of a message. It calls deliver to offer the message to the members, or
+	// serves the group in another way. Both report whether the message was taken.
+	Groups func(m *Message, g *sublist.Group[Subscription], deliver func(*Dispatcher, *Message, *sublist.Group[Subscription]) bool) bool
 	// These fields select what is logged; see HubOptions.
 	Debug, Trace bool
 

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -36,6 +37,7 @@ type MQTTOptions struct {
 	RejectQoS2        bool          `option:"mqtt.reject_qos2_publish"`
 	DowngradeQoS2     bool          `option:"mqtt.downgrade_qos2_subscribe"`
 	WillOnTakeover    bool          `option:"peregrine.mqtt_will_on_takeover"`
+	WithoutJetStream  bool          `option:"peregrine.mqtt_without_jetstream"`
 
 	Domain         string        `option:"mqtt.js_domain"`
 	APITimeout     time.Duration `option:"mqtt.js_api_timeout"`
@@ -106,7 +108,7 @@ func (s *Server) startMQTT() error {
 		return fmt.Errorf("Unable to listen for MQTT connections: %w", err) //nolint:staticcheck // the text is the reference's
 	}
 	s.mqtt.listener.Store(ln)
-	s.mqtt.service.Store(mqtt.New(mqtt.Config{Hub: s.hub, Log: s.log, Settings: s.mqttSettings}))
+	s.mqtt.service.Store(mqtt.New(mqtt.Config{Hub: s.hub, Log: s.log, Settings: s.mqttSettings, Replicas: s.mqttReplicas}))
 	scheme := "mqtt"
 	if o.TLS != nil {
 		scheme = "tls"
@@ -122,7 +124,7 @@ func (s *Server) serveMQTT() error {
 		return nil
 	}
 	for _, a := range s.accounts.all() {
-		if s.mqttStreamsHere(a) {
+		if s.mqttStreamsHere(a) && !s.options().MQTT.WithoutJetStream {
 			s.mqtt.service.Load().Recover(a)
 		}
 	}
@@ -150,11 +152,14 @@ func (s *Server) mqttSettings(a *liveAccount) *broker.Settings {
 	m := o.MQTT
 	b := &broker.Settings{
 		Account: a.Name, Origin: api.Hash(o.ServerName), APIPrefix: api.Prefix + ".", Linked: o.linked(), Local: s.streamsIn(a),
-		Replicas: m.StreamReplicas,
-		Timeout:  m.APITimeout, AckWait: m.AckWait, MaxAckPending: m.MaxAckPending, Inactive: m.InactiveThreshold, WillOnTakeover: m.WillOnTakeover,
+		Replicated: o.replicates(), Replicas: m.StreamReplicas,
+		Timeout: m.APITimeout, AckWait: m.AckWait, MaxAckPending: m.MaxAckPending, Inactive: m.InactiveThreshold, WillOnTakeover: m.WillOnTakeover,
 	}
 	if o.ServerName != s.id {
 		b.ServerName = o.ServerName
+	}
+	if m.WithoutJetStream {
+		b.Streamless, b.Linked = true, false
 	}
 	if m.Domain != "" {
 		b.APIPrefix = "$JS." + m.Domain + ".API."
@@ -163,6 +168,23 @@ func (s *Server) mqttSettings(a *liveAccount) *broker.Settings {
 		b.StoredMax = max(int(o.MaxPayload)-mqttStoredRoom, mqttStoredRoom)
 	}
 	return b
+}
+
+// mqttReplicasMax bounds the number of replicas that the server chooses.
+const mqttReplicasMax = 3
+
+// mqttReplicas counts the addresses of the configured routes, as nats-server does. It waits for the resolver.
+func (s *Server) mqttReplicas() (n int) {
+	o := s.options()
+	ctx, cancel := context.WithTimeout(context.Background(), o.MQTT.APITimeout)
+	defer cancel()
+	for _, route := range o.Cluster.Routes {
+		if n < mqttReplicasMax {
+			addresses, _ := net.DefaultResolver.LookupHost(ctx, route.Hostname()) // an unknown name has none
+			n += len(addresses)
+		}
+	}
+	return min(max(n, 1), mqttReplicasMax)
 }
 
 // acceptMQTT runs on the listener's goroutine.

@@ -104,7 +104,7 @@ func (c mqttSession) Limits() mqtt.Limits {
 	o := c.w.srv.options()
 	return mqtt.Limits{
 		Payload: int(c.parser.MaxPayload), Subscriptions: c.auth.maxSubs, Tokens: o.MaxSubTokens,
-		RejectQoS2: o.MQTT.RejectQoS2, DowngradeQoS2: o.MQTT.DowngradeQoS2,
+		RejectQoS2: o.MQTT.RejectQoS2, DowngradeQoS2: o.MQTT.DowngradeQoS2, Streamless: o.MQTT.WithoutJetStream,
 	}
 }
 
@@ -144,6 +144,6 @@ func mqttCode(r Reason) packet.Code {
 // reviewFilters is reviewSubs for an MQTT client. The protocol has no way to tell the client.
 func (c *session) reviewFilters() {
 	for _, filter := range c.mqtt.Review() {
-		c.w.srv.log.Noticef("Removed MQTT filter %q for %s - not authorized", filter, c.whoText())
+		c.w.srv.log.Noticef("Suspended MQTT filter %q for %s - not authorized", filter, c.whoText())
 	}
 }

@@ -68,6 +68,7 @@ const (
 	PacketTooLarge          Code = 0x95
 	QuotaExceeded           Code = 0x97
 	AdministrativeAction    Code = 0x98
+	RetainNotSupported      Code = 0x9a
 	QoSNotSupported         Code = 0x9b
 	ConnectionRateExceeded  Code = 0x9f
 	MaximumConnectTime      Code = 0xa0

@@ -30,6 +30,7 @@ const (
 	TopicAliasMaximum          PropertyID = 0x22
 	TopicAlias                 PropertyID = 0x23
 	MaximumQoS                 PropertyID = 0x24
+	RetainAvailable            PropertyID = 0x25
 	UserProperty               PropertyID = 0x26
 	MaximumPacketSize          PropertyID = 0x27
 )
@@ -94,6 +95,7 @@ var propertyRules = [64]struct {
 	TopicAliasMaximum:          {formUint16, inConnect, false},
 	TopicAlias:                 {formUint16, inPublish, false},
 	MaximumQoS:                 {formFlag, 0, false},
+	RetainAvailable:            {formFlag, 0, false},
 	UserProperty:               {formPair, 0xff, false},
 	MaximumPacketSize:          {formUint32, inConnect, true},
 }

@@ -38,6 +38,8 @@ type client struct {
 	prefix  string
 	lastID  int
 	connAck packet
+	stage   *stage // nil: the client only encodes packets
+	user    login  // without an id and a will
 }
 
 // packet is a packet from the server.
@@ -400,6 +402,26 @@ func (c *client) retain(topic string, qos int, payload string) {
 	c.t.Helper()
 	c.publish(msg{topic: topic, qos: qos, payload: payload, retain: true})
 	c.ping()
+	c.awaitRetained(topic, payload)
+}
+
+// awaitRetained waits until a new subscription gets that payload, or nothing if the payload is empty. nats-server
+// adds a retained message to its index some time after the acknowledgement.
+func (c *client) awaitRetained(topic, payload string) {
+	c.t.Helper()
+	if c.stage.ours() || c.stage.mosquitto {
+		return
+	}
+	probe := c.stage.connect(c.user)
+	harness.Poll(c.t, "nats-server has the retained message of "+topic, func() bool {
+		probe.sub(topic, 0).send(pingReq)
+		got := ""
+		for p := probe.read(); strings.HasPrefix(p.text, "PUBLISH"); p = probe.read() {
+			got = p.payload
+		}
+		return got == payload
+	})
+	probe.disconnect()
 }
 
 // sub subscribes to a filter, and expects the QoS of the options.

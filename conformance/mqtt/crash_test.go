@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+
 	"peregrine/conformance/harness"
 )
 
@@ -70,15 +72,16 @@ type receiver struct {
 	got  [3][]int     // message numbers by QoS
 }
 
-// run receives until the connection ends or the message "end" has come.
-func (r *receiver) run(c *client) {
+// run receives until the connection ends or a message with the payload end has come.
+func (r *receiver) run(c *client, end string) {
 	for {
 		p := c.read()
-		n, _ := strconv.Atoi(p.payload)
+		n, err := strconv.Atoi(p.payload)
 		switch kind := strings.Fields(p.text)[0]; {
-		case p.payload == "end":
-			c.send(pubAck(p.id))
-			return
+		case kind == "PUBLISH" && err != nil:
+			if c.send(pubAck(p.id)); p.payload == end {
+				return
+			}
 		case kind == "PUBLISH" && p.qos == 1:
 			r.got[1] = append(r.got[1], n)
 			c.send(pubAck(p.id))
@@ -130,7 +133,7 @@ func TestKill(t *testing.T) {
 			for name, r := range receivers {
 				if name == "always" || last || round%3 == 1 {
 					c := x.resume(name)
-					receiving.Go(func() { r.run(c) })
+					receiving.Go(func() { r.run(c, "end") })
 				}
 			}
 			clients := []*client{x.resume("p1"), x.resume("p2")}
@@ -226,6 +229,52 @@ func TestStorageLimit(t *testing.T) {
 		p.expect("PUBREC 6")
 		c.receive("a q2: " + large)
 	})
+}
+
+// TestDamagedRecords writes records of sessions that the server has not written itself.
+func TestDamagedRecords(t *testing.T) {
+	t.Parallel()
+	x := start(t, harness.Peregrine, "", "").plain(t, 5)
+	x.kept("c").sub("a", 1).disconnect()
+	nc := x.nats()
+	subject := strings.TrimSuffix(describe(t, nc, "$MQTT_sess").Config.Subjects[0], "*")
+	for i, body := range []string{"", "null", "{", `{"id":"x","cons":{"y":null}}`, `{"id":"y","filters":[null,{"filter":"a/#/b"},{"filter":"a","qos":9},{"filter":"a","off":9}]}`} {
+		must(nc.Request(fmt.Sprint(subject, i), []byte(body), harness.Patience))
+	}
+	x.Stop()
+	x = x.at(x.again(t))
+	x.clean("p").pub("a", 1, "m")
+	x.resume("c").receive("a q1: m")
+	x.kept("x").sub("a", 1)
+	x.Await("is damaged and is ignored")
+}
+
+// TestOddAnswers lets a NATS client answer in the place of JetStream.
+func TestOddAnswers(t *testing.T) {
+	t.Parallel()
+	x := start(t, harness.Peregrine, "js_domain: ODD", "").plain(t, 5)
+	nc := x.nats()
+	for _, answer := range []string{"null", "{}", "", `{"error":null,"config":null}`} {
+		sub := must(nc.Subscribe("$JS.ODD.API.>", func(m *nats.Msg) { _ = m.Respond([]byte(answer)) }))
+		harness.Flush(t, nc)
+		x.try(login{id: "c"}, "CONNACK 88", "EOF")
+		_ = sub.Unsubscribe()
+	}
+}
+
+// TestSourcedRetained fills the stream of retained messages from another stream. The topic follows from the new subject.
+func TestSourcedRetained(t *testing.T) {
+	t.Parallel()
+	x := start(t, harness.Peregrine, "", "").plain(t, 4)
+	nc := x.nats()
+	api(t, nc, "STREAM.CREATE.FAR", `{"name":"FAR","subjects":["far.>"]}`)
+	api(t, nc, "STREAM.CREATE.$MQTT_rmsgs", `{"name":"$MQTT_rmsgs","subjects":["$MQTT.rmsgs.>"],"max_msgs_per_subject":1,
+		"sources":[{"name":"FAR","subject_transforms":[{"src":"far.>","dest":"$MQTT.rmsgs.near.>"}]}]}`)
+	for i, m := range [][3]string{{"a", "1", "m"}, {"b", "1", "m"}, {"a", "-1", ""}} {
+		must(nc.RequestMsg(&nats.Msg{Subject: "far." + m[0], Header: nats.Header{"Nmqtt-RTopic": {m[0]}, "Nmqtt-RFlags": {m[1]}}, Data: []byte(m[2])}, harness.Patience))
+		harness.Poll(t, "the message is copied", func() bool { return describe(t, nc, "$MQTT_rmsgs").State.Last == i+1 })
+	}
+	x.clean("c").sub("#", 0).receive("near/b q0 retain: m")
 }
 
 func TestOperatorChangesStreams(t *testing.T) {

@@ -58,7 +58,7 @@ var _ = add(
 		p := x.clean("p")
 		p.retain("$~/~/old", 1, "m")
 		x.kinds(func(c *client, _ string) {
-			c.sub("+/~/#", 1).sub("$~/~/new", 1)
+			c.sub("+/~/#", 1).sub("*/~/#", 1).sub("$~/~/new", 1)
 			p.pub("$~/~/other", 0, "m")
 			p.pub("$~/~/other", 1, "m")
 			p.pub("$~/~/new", 1, "m")
@@ -68,7 +68,7 @@ var _ = add(
 	}},
 	script{name: "invalid filters", notMosquitto: "closes the connection", play: func(x *stage) {
 		c := x.clean("a")
-		for _, filter := range []string{"~/#/b", "~/a\tb", "~/a\nb", "$MQTT/#", "$MQTT/msgs/#", "$MQTT/sub/x", "$MQTT/deliver/pubrel/+"} {
+		for _, filter := range []string{"~/#/b", "~/a\tb", "~/a\nb", "~/a\rb", "~/a\fb", "$MQTT/#", "$MQTT/msgs/#", "$MQTT/sub/x", "$MQTT/deliver/pubrel/+"} {
 			c.subscribe(c.by("SUBACK 01 80 02", "SUBACK 01 8f 02"), "~/a", 1, filter, 1, "~/b", 2)
 		}
 	}},
@@ -128,6 +128,17 @@ var _ = add(
 		}
 		c.send(pubComp(id))
 		c.ping()
+	}},
+	script{name: "QoS 0 during a delivery", play: func(x *stage) {
+		c, p := x.kept("c").sub("~/a", 1).sub("~/b", 1), x.clean("p")
+		p.pub("~/a", 1, "m")
+		id := c.expect("PUBLISH ~/a q1: m").id
+		c.sub("~/a", 0).send(pubAck(id))
+		p.pub("~/b", 1, "m")
+		c.receive("~/b q1: m")
+		c.ping()
+		c.disconnect()
+		x.resume("c").ping()
 	}},
 	script{name: "order and pipelines", play: func(x *stage) {
 		const n = 100
@@ -293,6 +304,7 @@ var _ = add(
 			c.send(c.subscribePacket(1, nil, "~/a", 0))
 			got := c.read()
 			if got.text == "SUBACK 00" {
+				p.send(flood[0]) // nats-server may have missed the last one
 				got = c.read()
 			}
 			if len(got.payload) != 300 || strings.Count(got.payload, got.payload[:1]) != 300 {

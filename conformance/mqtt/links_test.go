@@ -139,6 +139,45 @@ func TestSessionsMove(t *testing.T) {
 	}
 }
 
+// TestLeafPermissions links a leaf node whose user may use only foo.>. It sees and reaches nothing below $MQTT.
+func TestLeafPermissions(t *testing.T) {
+	t.Parallel()
+	hub := run(t, harness.Peregrine, hubBlock+fmt.Sprintf(mqttBlock, "")+`no_auth_user: all, authorization { `+slowLogin+`, users: [{user: all, password: p},
+		{user: leaf, password: p, permissions { publish: ["foo.>", "probe.>", "_INBOX.>"], subscribe: ["foo.>", "probe.>", "_INBOX.>"] }}] }`)
+	leaf := run(t, harness.Peregrine, remote("leaf:p@"+leafPort(hub)))
+	x, nc := hub.plain(t, 4), harness.Connect(t, leaf.Server)
+	own, foo := harness.Subscribe(t, nc, "$MQTT.>", ""), harness.Subscribe(t, nc, "foo.>", "")
+	c := x.kept("c").sub("foo/#", 1)
+	harness.Heard(t, x.nats(), nc)
+	x.clean("p").pub("foo/a", 1, "m")
+	c.receive("foo/a q1: m")
+	next(t, foo)
+	if n, _, _ := own.Pending(); n > 0 {
+		t.Fatalf("the leaf node gets %q", next(t, own).Subject)
+	}
+	_ = nc.Publish("$MQTT.rmsgs.foo.forged", []byte("no"))
+	harness.Heard(t, nc, x.nats())
+	if n := stored(t, x.nats(), "$MQTT_rmsgs"); n != 0 {
+		t.Fatal("the leaf node has stored a retained message")
+	}
+}
+
+// TestRetainedOfOtherServers takes a permission away on one of two servers. Only the retained messages that this server has stored vanish.
+func TestRetainedOfOtherServers(t *testing.T) {
+	t.Parallel()
+	const users = `no_auth_user: all, authorization { ` + slowLogin + `, users: [{user: all, password: p}, {user: u, password: p, permissions { publish: "r.*" }}] }` + "\n"
+	hub := run(t, harness.Peregrine, hubBlock+users+fmt.Sprintf(mqttBlock, ""))
+	leaf := run(t, harness.Peregrine, "server_name: leaf\n"+users+fmt.Sprintf(mqttBlock, ", js_domain: HUB")+remote("all:p@"+leafPort(hub)))
+	heard(t, leaf, hub)
+	x := hub.plain(t, 5)
+	x.as("u").retain("r/hub", 1, "m")
+	x.at(leaf).as("u").retain("r/leaf", 1, "m")
+	harness.Reload(t, hub.Server, `publish: "r.*"`, `publish: "s.*"`)
+	nc := x.nats()
+	harness.Poll(t, "one message is deleted", func() bool { return stored(t, nc, "$MQTT_rmsgs") == 1 })
+	x.clean("c").sub("r/+", 0).receive("r/leaf q0 retain: m")
+}
+
 // TestBrokenLink cuts the link to JetStream. Nothing is acknowledged meanwhile, and nothing is lost.
 func TestBrokenLink(t *testing.T) {
 	t.Parallel()

@@ -115,6 +115,8 @@ func TestUsersAndAccounts(t *testing.T) {
 		x.web().denied(login{user: "tcp", password: "p"})
 		x.web().login(login{user: "web", password: "p"}, "CONNACK 00").pub("a", 1, "web")
 		a.receive("a q1: web")
+		harness.Reload(t, x.Server, "allowed_connection_types: [MQTT]}", "allowed_connection_types: [MQTT, MQTT_WS]}")
+		x.web().login(login{user: "tcp", password: "p"}, "CONNACK 00")
 
 		x.as("one")
 		for user, v5 := range map[string]string{"none": "CONNACK 88", "one": "CONNACK 97"} {
@@ -357,6 +359,107 @@ func TestPermissionsOfSessions(t *testing.T) {
 	})
 }
 
+// TestSuspendedFilters resumes a session with a user who may not have one of its filters. The session keeps the filter and its queue.
+func TestSuspendedFilters(t *testing.T) {
+	ours(t, "", restricted, func(t *testing.T, x *stage) {
+		all, full, less := x.as("all"), login{id: "s", keep: true, user: "all", password: "p"}, login{id: "s", keep: true, user: "foo", password: "p"}
+		c := x.connect(full).sub("private", 2).sub("dropped", 1).sub("foo/+", 1)
+		all.pub("private", 1, "sent")
+		c.expect("PUBLISH private q1: sent")
+		c.cut()
+		want := []string{"private q1: sent"}
+		for i := range 300 {
+			all.pub("private", 1+i%2, fmt.Sprint(i))
+			want = append(want, fmt.Sprintf("private q%d: %d", 1+i%2, i))
+		}
+		all.pub("dropped", 1, "no")
+		all.pub("foo/a", 1, "m")
+
+		c = x.try(less, "CONNACK 00 present")
+		c.receive("foo/a q1: m")
+		c.subscribe(c.by("SUBACK 80", "SUBACK 87"), "private", 1)
+		c.unsubscribe("00", "dropped")
+		all.pub("private", 1, "while suspended")
+		c.ping()
+		c.disconnect()
+		x.Stop()
+
+		x = x.at(x.again(t))
+		c = x.try(full, "CONNACK 00 present")
+		c.receive(want...)
+		all = x.as("all")
+		all.pub("dropped", 1, "no")
+		all.pub("private", 1, "again")
+		c.receive("private q1: again")
+		nc := x.nats(nats.UserInfo("all", "p"))
+		harness.Poll(t, "only the window is left", func() bool { return stored(t, nc, "$MQTT_msgs") == 1 })
+	})
+}
+
+// TestLowerLimit resumes a session under a max_subscriptions that its filters exceed.
+func TestLowerLimit(t *testing.T) {
+	t.Parallel()
+	x := start(t, harness.Peregrine, "", "max_subscriptions: 10").plain(t, 5)
+	restart := func(from, to string) {
+		x.Stop()
+		text := strings.Replace(string(must(os.ReadFile(x.ConfigFile()))), "max_subscriptions: "+from, "max_subscriptions: "+to, 1)
+		x = x.at(startFile(t, harness.Peregrine, harness.File(t, "server.conf", text)))
+	}
+	x.kept("c").sub("a", 1).sub("b", 1).disconnect()
+	p := x.clean("p")
+	p.pub("b", 1, "m")
+	p.pub("a", 1, "m")
+	restart("10", "1")
+	c := x.resume("c")
+	c.receive("a q1: m")
+	c.subscribe("SUBACK 97", "c", 0)
+	c.disconnect()
+	restart("1", "10")
+	c = x.resume("c")
+	c.receive("b q1: m")
+	x.clean("p").pub("b", 0, "live")
+	c.receive("b q0: live")
+}
+
+// TestReloadDeniesQoS denies $MQTT.sub.> to a connected user, and allows it again.
+func TestReloadDeniesQoS(t *testing.T) {
+	ours(t, "", restricted, func(t *testing.T, x *stage) {
+		all, c := x.as("all"), x.connect(login{id: "c", keep: true, user: "public", password: "p"}).sub("one", 1).sub("zero", 0)
+		harness.Reload(t, x.Server, `deny: "secret.>"`, `deny: ["secret.>", "$MQTT.sub.>"]`)
+		x.Await(`Suspended MQTT filter "one"`)
+		c.sub("zero", 0) // the broker has seen the reload
+		all.pub("one", 1, "no")
+		all.pub("one", 0, "no")
+		all.pub("zero", 1, "m")
+		c.receive("zero q0: m")
+		harness.Reload(t, x.Server, `deny: ["secret.>", "$MQTT.sub.>"]`, `deny: "secret.>"`)
+		c.sub("zero", 0)
+		all.pub("one", 1, "m")
+		c.receive("one q1: m")
+	})
+}
+
+// TestDeniedMember has two absent members of a group. One may not get some of the subjects, also after a restart.
+func TestDeniedMember(t *testing.T) {
+	t.Parallel()
+	x := start(t, harness.Peregrine, "", restricted).plain(t, 5)
+	member := func(user string) login { return login{id: user, keep: true, user: user, password: "p"} }
+	for _, user := range []string{"public", "all"} {
+		x.connect(member(user)).sub("$share/g/+/a", 1).disconnect()
+	}
+	var want []string
+	for round := range 2 {
+		p := x.as("all")
+		for i := range 4 {
+			p.pub("secret/a", 1, fmt.Sprint(round, i))
+			want = append(want, fmt.Sprint("secret/a q1: ", round, " ", i))
+		}
+		x.Stop()
+		x = x.at(x.again(t))
+	}
+	x.try(member("all"), "CONNACK 00 present").receive(want...)
+}
+
 func TestPermissionToAnswer(t *testing.T) {
 	t.Parallel()
 	x := start(t, harness.Peregrine, "", restricted).plain(t, 5)
@@ -372,12 +475,31 @@ func TestPermissionToAnswer(t *testing.T) {
 	}
 }
 
+// streamInfo is a part of the answer to STREAM.INFO.
+type streamInfo struct {
+	Config struct {
+		Subjects []string
+		Replicas int `json:"num_replicas"`
+	}
+	State *struct {
+		Messages int
+		Last     int `json:"last_seq"`
+	}
+	Cluster struct{ Leader string }
+}
+
+// describe asks for a stream until it has a leader.
+func describe(t *testing.T, nc *nats.Conn, stream string) (info streamInfo) {
+	t.Helper()
+	harness.Poll(t, "the stream "+stream+" answers", func() bool {
+		m, err := nc.Request("$JS.API.STREAM.INFO."+stream, nil, 10*time.Second)
+		return err == nil && json.Unmarshal(m.Data, &info) == nil && info.State != nil
+	})
+	return info
+}
+
 // stored returns the number of messages in a stream.
 func stored(t *testing.T, nc *nats.Conn, stream string) int {
 	t.Helper()
-	var info struct{ State *struct{ Messages int } }
-	if m := must(nc.Request("$JS.API.STREAM.INFO."+stream, nil, harness.Patience)); json.Unmarshal(m.Data, &info) != nil || info.State == nil {
-		t.Fatalf("stream %s: %s", stream, m.Data)
-	}
-	return info.State.Messages
+	return describe(t, nc, stream).State.Messages
 }

@@ -33,7 +33,7 @@ func api(t *testing.T, nc *nats.Conn, endpoint, body string) {
 }
 
 var _ = add(
-	script{name: "subjects", notMosquitto: "has no NATS clients", play: func(x *stage) {
+	script{name: "subjects", notMosquitto: "has no NATS clients", notCluster: "adds headers", play: func(x *stage) {
 		nc, c := x.nats(), x.clean("c")
 		for topic, subject := range map[string]string{
 			"~": "~", "/~": "/.~", "//~": "/./.~", "~/": "~./", "~//": "~././", "/~/b/": "/.~.b./", "~//b": "~./.b", "~///b": "~././.b",
@@ -72,6 +72,15 @@ var _ = add(
 			x.t.Fatalf("the stream has %d messages", n)
 		}
 	}},
+	script{name: "copied headers", notNATS: "has no QoS for NATS clients", notMosquitto: "has no NATS clients", play: func(x *stage) {
+		nc, c := x.nats(), x.kept("c").sub("~/echo", 1)
+		service := harness.Subscribe(x.t, nc, x.prefix+".service", "")
+		harness.Flush(x.t, nc)
+		x.clean("p").pub("~/service", 1, "m")
+		m := next(x.t, service)
+		_ = nc.PublishMsg(&nats.Msg{Subject: x.prefix + ".echo", Header: m.Header, Data: m.Data})
+		c.receive("~/echo q1: m")
+	}},
 	script{name: "QoS and retained messages from NATS", notNATS: "has neither", notMosquitto: "has no NATS clients", play: func(x *stage) {
 		x.kept("absent").sub("~/a", 2).disconnect()
 		nc, c := x.nats(), x.clean("c").sub("~/a", 1)
@@ -94,7 +103,7 @@ var _ = add(
 		c.sub("~/r/+", 1).expectAny("PUBLISH ~/r/plain q0 retain: null", "PUBLISH ~/r/spaces q1 retain: m", "PUBLISH ~/r/json q0 retain: old")
 		c.ping()
 	}},
-	script{name: "requests", only: 5, notMosquitto: "has no NATS clients", play: func(x *stage) {
+	script{name: "requests", only: 5, notCluster: "adds headers", notMosquitto: "has no NATS clients", play: func(x *stage) {
 		nc, c := x.nats(), x.clean("c").sub("~/answers", 1).sub("~/device", 0)
 		service := harness.Subscribe(x.t, nc, x.prefix+".service", "")
 		harness.Flush(x.t, nc)
@@ -152,7 +161,8 @@ func TestMappingsAndImports(t *testing.T) {
 	}`, func(t *testing.T, x *stage) {
 		a, b := x.as("a").sub("+", 1), x.as("b").sub("from/#", 1)
 		p := x.connect(login{user: "a", password: "p", will: &msg{topic: "foo", payload: "will", qos: 1}})
-		p.retain("foo", 1, "m")
+		p.publish(msg{topic: "foo", qos: 1, payload: "m", retain: true})
+		p.awaitRetained("bar", "m")
 		a.receive("bar q1: m")
 		x.as("a").sub("+", 0).receive("bar q0 retain: m")
 		p.cut()

@@ -112,6 +112,33 @@ func TestOwnOptions(t *testing.T) {
 	x.kept("a").ping()
 }
 
+func TestWithoutJetStream(t *testing.T) {
+	t.Parallel()
+	s := run(t, harness.Peregrine, fmt.Sprintf(mqttBlock, "")+"peregrine { mqtt_without_jetstream: true }")
+	bothVersions(t, func(t *testing.T, version byte) {
+		x := s.on(t, version)
+		c, p := x.kept("c"), x.connect(login{id: "p", keep: true, will: &msg{topic: "~/a", payload: "will", qos: 1, props: props{pWillDelay, 1000}}})
+		c.subscribe("SUBACK 00", "~/a", 2)
+		for qos := range 3 {
+			p.pub("~/a", qos, "m")
+			c.receive("~/a q0: m")
+		}
+		if p.send(p.publishPacket(msg{topic: "~/a", payload: "retained", retain: true})); version == 5 {
+			x.closed(p, "DISCONNECT 9a")
+			x.try(login{will: &msg{topic: "a", retain: true}}, "CONNACK 9a", "EOF")
+			if c.connAck.get(pSessionExpiry) != 0 || c.connAck.get(0x25) != 0 {
+				t.Errorf("the CONNACK has %v", c.connAck.props)
+			}
+		} else {
+			c.receive("~/a q0: retained")
+			p.cut()
+		}
+		c.receive("~/a q0: will")
+		x.kept("c").sub("~/a", 0).ping()
+		x.closed(c, "DISCONNECT 8e")
+	})
+}
+
 func TestStreamsCannotBeMade(t *testing.T) {
 	ours(t, "stream_replicas: 3", "", func(t *testing.T, x *stage) {
 		x.try(login{}, x.dial().by("CONNACK 03", "CONNACK 88"), "EOF")

@@ -202,6 +202,13 @@ var _ = add(
 			c.receive("~/a q0: " + payload)
 		}
 	}},
+	script{name: "large packet byte by byte", only: 4, notCluster: "has the same parser", play: func(x *stage) {
+		c, payload := x.clean("c").sub("~/a", 0), strings.Repeat("x", 64<<10)
+		for _, b := range c.publishPacket(msg{topic: "~/a", payload: payload}) {
+			c.send([]byte{b})
+		}
+		c.receive("~/a q0: " + payload)
+	}},
 	script{name: "packet above the limit", notMosquitto: "has no limit by default", play: func(x *stage) {
 		x.refuses("DISCONNECT 95", func(*client) [][]byte {
 			return [][]byte{{0x30, 0xff, 0xff, 0xff, 0x7f}, {0x82, 0x80, 0x80, 0x80, 0x01}, {0xa2, 0x80, 0x80, 0x80, 0x01}, {0x40, 0xff, 0xff, 0xff, 0x7f}}

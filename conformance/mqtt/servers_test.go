@@ -117,7 +117,7 @@ func (x *stage) dial() *client {
 
 func (x *stage) over(conn net.Conn) *client {
 	x.t.Cleanup(func() { conn.Close() })
-	return &client{t: x.t, conn: conn, in: bufio.NewReader(conn), version: x.version, prefix: x.prefix}
+	return &client{t: x.t, conn: conn, in: bufio.NewReader(conn), version: x.version, prefix: x.prefix, stage: x}
 }
 
 // try sends a CONNECT and expects these answers.
@@ -128,6 +128,7 @@ func (x *stage) try(l login, want ...string) *client {
 
 func (c *client) login(l login, want ...string) *client {
 	c.t.Helper()
+	c.user = login{user: l.user, password: l.password}
 	c.send(c.connectPacket(l))
 	c.connAck = c.expect(want...)
 	return c
@@ -186,6 +187,7 @@ type script struct {
 	only byte // the version; 0: both
 	// These name the way in which another server differs, so that it does not play the script.
 	notNATS, notMosquitto string
+	notCluster            string // likewise for a server of a cluster
 	play                  func(x *stage)
 }
 

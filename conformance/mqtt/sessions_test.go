@@ -90,6 +90,7 @@ var _ = add(
 		p.expect("PUBCOMP 7")
 		p.pub("~/a", 1, "end")
 		c.receive("~/a q0: m", "~/a q0: end")
+		p.awaitRetained("~/a", "m")
 		x.clean("late").sub("~/a", 0).receive("~/a q0 retain: m")
 	}},
 	script{name: "clean start frees packet ids", notNATS: "delivers the old message instead of the new one", play: func(x *stage) {
@@ -194,6 +195,7 @@ var _ = add(
 		p.pub("spBv1.0/~/NBIRTH/node", 0, "m")
 		live.expectAny("PUBLISH spBv1.0/~/NBIRTH/node q0: m", "PUBLISH $sparkplug/certificates/spBv1.0/~/NBIRTH/node q0 retain: m")
 		p.ping()
+		p.awaitRetained("$sparkplug/certificates/spBv1.0/~/NBIRTH/node", "m")
 		late := x.clean("late").sub("spBv1.0/~/#", 0).sub("$sparkplug/certificates/spBv1.0/~/#", 0)
 		late.receive("$sparkplug/certificates/spBv1.0/~/NBIRTH/node q0 retain: m")
 		late.ping()

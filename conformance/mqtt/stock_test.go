@@ -57,7 +57,7 @@ func TestPaho(t *testing.T) {
 			}
 			p := connect("p")
 			done(t, p.Publish(topic+"/r", 1, true, "old"))
-			s.on(t, 4).clean("").sub(topic+"/r", 0).read() // nats-server stores a retained message after its PUBACK
+			s.on(t, 4).clean("").awaitRetained(topic+"/r", "old")
 			done(t, connect("c").Subscribe(topic+"/#", 2, nil))
 			expect(topic+"/r", 1, true, " old")
 			for qos := range byte(3) {
@@ -109,42 +109,52 @@ func TestPaho5(t *testing.T) {
 	}
 }
 
-// TestMosquittoClients lets mosquitto_pub and mosquitto_sub of both versions talk to each other and to a NATS client.
+// tool runs a program of the package mosquitto-clients against the server, and returns its output.
+func (s *server) tool(t *testing.T, name, version string, args ...string) string {
+	t.Helper()
+	host, port, _ := net.SplitHostPort(s.mqtt)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, program(t, name, "mosquitto-clients"), append([]string{"-h", host, "-p", port, "-V", version}, args...)...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s %v: %v\n%s", name, args, err, out)
+	}
+	return strings.TrimSpace(string(out))
+}
+
 func TestMosquittoClients(t *testing.T) {
 	t.Parallel()
 	s := start(t, harness.Peregrine, "", "")
-	host, port, _ := net.SplitHostPort(s.mqtt)
-	command := func(name, version string, args ...string) string {
-		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
-		defer cancel()
-		out, err := exec.CommandContext(ctx, program(t, name, "mosquitto-clients"), append([]string{"-h", host, "-p", port, "-V", version}, args...)...).CombinedOutput()
-		if err != nil {
-			t.Fatalf("%s %v: %v\n%s", name, args, err, out)
-		}
-		return strings.TrimSpace(string(out))
-	}
-	nc := harness.Connect(t, s.Server)
+	mosquittoClients(t, s, s, s)
+}
+
+// mosquittoClients lets mosquitto_pub and mosquitto_sub of both versions talk to each other and to a NATS client. The
+// subscribers begin on a and continue on c. The publishers use b.
+func mosquittoClients(t *testing.T, a, b, c *server) {
+	nc := harness.Connect(t, c.Server)
 	seen := harness.Subscribe(t, nc, "home.>", "")
-	harness.Flush(t, nc)
+	must(nc.Subscribe("greet", func(m *nats.Msg) { _ = m.Respond(append([]byte("hello "), m.Data...)) }))
+	harness.Heard(t, harness.Connect(t, b.Server), nc)
 	versions := []string{"mqttv311", "mqttv5"}
 	for _, version := range versions {
-		command("mosquitto_sub", version, "-c", "-i", version, "-q", "2", "-t", "home/#", "-E")
+		a.tool(t, "mosquitto_sub", version, "-c", "-i", version, "-q", "2", "-t", "home/#", "-E")
 	}
 	for i, version := range versions {
-		command("mosquitto_pub", version, "-q", fmt.Sprint(i+1), "-t", "home/a b", "-m", version)
+		b.tool(t, "mosquitto_pub", version, "-q", fmt.Sprint(i+1), "-t", "home/a b", "-m", version)
 		if m := next(t, seen); m.Subject != "home.a/20b" || string(m.Data) != version {
 			t.Fatalf("got %+v", m)
 		}
 	}
-	for _, version := range versions {
-		if got := command("mosquitto_sub", version, "-c", "-i", version, "-q", "2", "-t", "home/#", "-C", "2", "-F", "%t %q %p"); got != "home/a b 1 mqttv311\nhome/a b 2 mqttv5" {
+	for i, version := range versions {
+		if got := c.tool(t, "mosquitto_sub", version, "-c", "-i", version, "-q", "2", "-t", "home/#", "-C", "2", "-F", "%t %q %p"); got != "home/a b 1 mqttv311\nhome/a b 2 mqttv5" {
 			t.Errorf("%s: got %q", version, got)
 		}
+		b.tool(t, "mosquitto_pub", version, "-q", "1", "-r", "-t", "state", "-m", version)
+		if got := a.tool(t, "mosquitto_sub", versions[1-i], "-t", "state", "-C", "1"); got != version {
+			t.Errorf("%s has retained %q", version, got)
+		}
 	}
-	must(nc.Subscribe("greet", func(m *nats.Msg) { _ = m.Respond(append([]byte("hello "), m.Data...)) }))
-	harness.Flush(t, nc)
-	if got := command("mosquitto_rr", "mqttv5", "-t", "greet", "-e", "answer", "-m", "device"); got != "hello device" {
+	if got := c.tool(t, "mosquitto_rr", "mqttv5", "-t", "greet", "-e", "answer", "-m", "device"); got != "hello device" {
 		t.Errorf("the service answers %q", got)
 	}
 }

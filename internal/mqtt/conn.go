@@ -28,6 +28,7 @@ type Limits struct {
 	Tokens        int   // of a subscription's subject; 0: no limit
 	RejectQoS2    bool
 	DowngradeQoS2 bool
+	Streamless    bool // nothing can be stored: subscriptions have QoS 0, sessions are clean, and no message is retained
 }
 
 // stage is the progress of a connection.
@@ -77,7 +78,8 @@ type Conn struct {
 	will        *will    // nil: none
 	aliases     [][]byte // the subject of each topic alias
 	received    broker.IDSet
-	filters     int
+	suspended   map[string]broker.Subscription // filters of the session that the connection may not have
+	filters     int                            // includes the suspended ones, and so does filterBytes
 	filterBytes int
 }
 
@@ -289,7 +291,7 @@ func (c *Conn) leave() {
 	if c.stage < awaitingSession {
 		return
 	}
-	f := broker.Farewell{Expiry: c.expiry, Will: c.will != nil && c.stage == connected}
+	f := broker.Farewell{Expiry: c.sessionExpiry(), Will: c.will != nil && c.stage == connected}
 	if f.Will {
 		f.WillDelay = c.will.delay
 	}

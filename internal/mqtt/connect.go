@@ -108,6 +108,7 @@ func (c *Conn) readWill(in *mqtt.Login) {
 		c.violation(mqtt.TopicNameInvalid, "the will topic or its response topic is not valid")
 	case in.WillQoS == 2 && c.limits.RejectQoS2:
 		c.violation(mqtt.QoSNotSupported, "server does not accept QoS2 for Will messages")
+	case in.WillRetain && c.refusesRetain():
 	default:
 		delay, _ := in.WillProperties.Get(mqtt.WillDelay)
 		c.will = &will{subject, bytes.Clone(in.WillPayload), slices.Clone(in.WillProperties), delay.Number, in.WillQoS, in.WillRetain}
@@ -121,13 +122,21 @@ func (c *Conn) LoggedIn() {
 	}
 	l := &c.link
 	l.Peer, l.ClientID, l.Rules = (*peer)(c), c.clientID, c.client.Rules()
-	l.Version, l.PacketMax, l.Expiry = c.version, c.packetMax, c.expiry
+	l.Version, l.PacketMax, l.Expiry = c.version, c.packetMax, c.sessionExpiry()
 	if who := c.client.Who; who != nil && who.Configured != nil {
 		l.User = who.Configured.ID()
 	}
 	c.stage, c.home = awaitingSession, c.service.home(c.client.Account)
 	c.client.Hold()
 	c.home.run(func(b *broker.Broker) { b.Connect(l) })
+}
+
+// sessionExpiry returns the expiry interval that the server grants.
+func (c *Conn) sessionExpiry() uint32 {
+	if c.limits.Streamless {
+		return 0
+	}
+	return c.expiry
 }
 
 // accepted sends the CONNACK, and makes the subscriptions of the session.
@@ -139,12 +148,10 @@ func (c *Conn) accepted(r broker.Resumed) {
 	if c.send(mqtt.AppendConnAck(c.scratch().out, c.version, r.Present, mqtt.Success, c.connAckProperties())); c.closing {
 		return
 	}
-	var denied []string
 	for _, sub := range r.Subscriptions {
-		if c.subscribe(sub) >= mqtt.UnspecifiedError {
-			denied = append(denied, sub.Filter)
-		}
+		c.subscribeOrSuspend(sub)
 	}
+	denied := c.suspendedFilters()
 	c.home.run(func(b *broker.Broker) { b.Ready(&c.link, denied) })
 	c.client.Release()
 	if c.lastPacket = c.loop().Now(); c.keepAlive > 0 && !c.closing {
@@ -166,6 +173,10 @@ func (c *Conn) connAckProperties() (ps mqtt.Properties) {
 	}
 	if c.limits.RejectQoS2 {
 		add(mqtt.Property{ID: mqtt.MaximumQoS, Number: 1})
+	}
+	if c.limits.Streamless {
+		add(mqtt.Property{ID: mqtt.SessionExpiry})
+		add(mqtt.Property{ID: mqtt.RetainAvailable})
 	}
 	add(mqtt.Property{ID: mqtt.ReceiveMaximum, Number: receiveMax})
 	if size := c.sizeMax(); size > 0 {

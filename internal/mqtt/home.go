@@ -144,7 +144,7 @@ func (h *home) step() {
 	h.spare = answers.emptied()
 	h.report(handled)
 	h.releaseHeld()
-	h.schedule(next, left && !b.Full())
+	h.schedule(next, left && !b.Waits())
 }
 
 func (h *home) releaseHeld() {
@@ -193,6 +193,7 @@ func (h *home) refill() bool {
 	h.mu.Lock()
 	h.taken, h.events, h.next = h.events, h.taken[:0], 0
 	h.mu.Unlock()
+	h.broker.Arrived()
 	return len(h.taken) > 0
 }
 

@@ -122,6 +122,15 @@ func (h host) Watch(subject, group string) (stop func()) {
 	return h.listen(subject, group, picker{h.home})
 }
 
+func (h host) Mark(subject, group string) (stop func()) { return h.listen(subject, group, marker{}) }
+
+func (h host) Replicas(done func(n int)) {
+	go func() {
+		n := h.service.Replicas()
+		h.run(func(*broker.Broker) { done(n) })
+	}()
+}
+
 func (h host) listen(subject, group string, r delivery.Receiver) (stop func()) {
 	l, err := delivery.Listen(h.account, subject, group, r)
 	if err != nil {

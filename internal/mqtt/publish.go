@@ -25,7 +25,7 @@ func (c *Conn) onPublish(p *mqtt.Packet) {
 		c.violation(mqtt.ProtocolError, "the response topic is not valid")
 		return
 	}
-	if p.QoS == 2 && !c.takesQoS2(p) {
+	if p.Retain && c.refusesRetain() || p.QoS == 2 && !c.takesQoS2(p) {
 		return
 	}
 	switch code := c.publish(p, subject, s.reply, answers[p.QoS]); {
@@ -98,6 +98,15 @@ func (c *Conn) takesQoS2(p *mqtt.Packet) bool {
 	return false
 }
 
+// refusesRetain closes a connection of version 5 that asks to retain a message although the server cannot. Version 3.1.1
+// has no way to tell the client, so its message is only delivered.
+func (c *Conn) refusesRetain() bool {
+	if c.limits.Streamless && c.version == mqtt.V5 {
+		c.violation(mqtt.RetainNotSupported, "retained messages need JetStream")
+	}
+	return c.closing
+}
+
 func (c *Conn) onRelease(p *mqtt.Packet) {
 	code := mqtt.Success
 	if !c.received.Remove(p.ID) {
@@ -117,8 +126,15 @@ func (c *Conn) publish(p *mqtt.Packet, subject, reply []byte, answer mqtt.Type) 
 	case message.Death:
 		p.Payload = message.Stamped(p.Payload, unixMillis())
 	}
-	f := c.frame(p, subject, reply)
-	if c.limits.Payload >= 0 && f.Size > c.limits.Payload {
+	mark := ""
+	if p.QoS > 0 {
+		mark = *c.home.mark.Load()
+	}
+	f := c.frame(p, subject, reply, mark)
+	if c.tooLarge(f) && p.QoS == 1 && mark != "" { // without the mark, a session on another server gets the message twice
+		f = c.frame(p, subject, reply, "")
+	}
+	if c.tooLarge(f) {
 		return mqtt.PacketTooLarge
 	}
 	c.client.Dispatcher.Count(f)
@@ -132,10 +148,10 @@ func (c *Conn) publish(p *mqtt.Packet, subject, reply []byte, answer mqtt.Type) 
 		c.client.Errorf("Publish Violation - Subject %q", f.Subject)
 		return mqtt.NotAuthorized
 	}
-	if c.pass(f, p, answer); certify {
+	if c.pass(f, p, answer, mark); certify {
 		certificate := append([]byte(message.CertificatePrefix), f.Subject...)
 		p.QoS, p.Retain = 0, true
-		c.pass(c.frame(p, certificate, nil), p, 0)
+		c.pass(c.frame(p, certificate, nil, ""), p, 0, "")
 	}
 	if s := c.scratch(); cap(s.content) > scratchMax {
 		s.content = nil
@@ -143,12 +159,13 @@ func (c *Conn) publish(p *mqtt.Packet, subject, reply []byte, answer mqtt.Type) 
 	return mqtt.Success
 }
 
+func (c *Conn) tooLarge(f *codec.Frame) bool {
+	return c.limits.Payload >= 0 && f.Size > c.limits.Payload
+}
+
 // frame returns the message in the form of an HPUB. It is valid until the next call.
-func (c *Conn) frame(p *mqtt.Packet, subject, reply []byte) *codec.Frame {
-	s, mark := c.scratch(), ""
-	if p.QoS > 0 {
-		mark = *c.home.mark.Load()
-	}
+func (c *Conn) frame(p *mqtt.Packet, subject, reply []byte, mark string) *codec.Frame {
+	s := c.scratch()
 	s.content = message.AppendHeader(s.content[:0], p, mark, unixMillis)
 	header := len(s.content)
 	s.content = append(s.content, p.Payload...)
@@ -164,26 +181,31 @@ func (c *Conn) frame(p *mqtt.Packet, subject, reply []byte) *codec.Frame {
 }
 
 // pass gives a message that the client may publish to its receivers and to the broker.
-func (c *Conn) pass(f *codec.Frame, p *mqtt.Packet, answer mqtt.Type) {
-	if p.QoS == 0 && !p.Retain {
+func (c *Conn) pass(f *codec.Frame, p *mqtt.Packet, answer mqtt.Type, mark string) {
+	retain := p.Retain && !c.limits.Streamless
+	if p.QoS == 0 && !retain {
 		c.client.Publish(f, nil, nil, nil)
 		return
 	}
+	s, d, kind := c.scratch(), c.client.Dispatcher, answerEvent
+	if mark != "" {
+		message.Seal(f.Header(), f.Subject)
+		s.groups.begin(c, mark)
+	}
 	borrowed := message.Message{Subject: f.Subject, Reply: f.Reply, Header: f.Header(), Payload: f.Body()}
 	cost := jobCost + borrowed.Size()
-	j := &broker.Job{Link: &c.link, Answer: answer, ID: p.ID, Message: borrowed.Clone(), QoS: p.QoS, Cost: cost}
-	if p.Retain {
+	j := &broker.Job{Link: &c.link, Answer: answer, ID: p.ID, Message: borrowed.Clone(), QoS: p.QoS, Chooses: mark != "", Cost: cost}
+	if retain {
 		c.home.post(event{kind: retainEvent, job: j}) // I3
 	}
 	if answer == mqtt.PubRec {
 		c.received.Add(p.ID)
 	}
-	s, kind := c.scratch(), answerEvent
 	if p.QoS > 0 {
 		s.job, kind = j, publishEvent
 	}
 	c.client.Publish(f, nil, nil, nil)
-	s.job = nil
+	s.job, s.groups.conn, d.Groups = nil, nil, nil
 	c.post(event{kind: kind, job: j}, cost)
 }
 

@@ -20,6 +20,8 @@ type Config struct {
 	Log logging.NoticeLog
 	// Settings returns the present settings for an account. Any goroutine calls it.
 	Settings func(*delivery.Account) *broker.Settings
+	// Replicas returns the number of replicas for new streams in a cluster, if none is configured. It may block.
+	Replicas func() int
 }
 
 // Service is MQTT on one server. Any goroutine may call its methods.
@@ -43,7 +45,8 @@ type scratch struct {
 	sizes          []byte // their lengths as text
 	out            []byte // a packet to send
 	// job is the message of QoS 1 or 2 that a connection of the loop is publishing; nil: none.
-	job *broker.Job
+	job    *broker.Job
+	groups groups
 }
 
 // scratchMax is the size in bytes up to which memory for messages is kept for the next one.

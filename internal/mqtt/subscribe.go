@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -77,8 +78,15 @@ func (c *Conn) onSubscribe(p *mqtt.Packet) {
 		if c.limits.DowngradeQoS2 {
 			sub.QoS = min(sub.QoS, 1)
 		}
+		if c.limits.Streamless {
+			sub.QoS, f.RetainHandling = 0, 2
+		}
 		existed := c.filterOf(sub.Filter) != nil
+		old, was := c.dropSuspended(sub.Filter)
 		code := c.subscribe(sub)
+		if was && code >= mqtt.UnspecifiedError {
+			c.suspend(old)
+		}
 		if j.Codes, j.Cost = append(j.Codes, code), j.Cost+1; code < mqtt.UnspecifiedError {
 			retained := !shared(sub.Filter) && (f.RetainHandling == 0 || f.RetainHandling == 1 && !existed)
 			changes, j.Cost = append(changes, broker.Change{Subscription: sub, SendRetained: retained}), j.Cost+sub.Cost()
@@ -122,7 +130,7 @@ func (c *Conn) subscribe(sub broker.Subscription) mqtt.Code {
 		return mqtt.Code(sub.QoS)
 	}
 	if limit := c.limits.Subscriptions; limit >= 0 && int64(len(c.client.Subs)+len(subjects)) > limit ||
-		c.filters == broker.FiltersMax || c.filterBytes+sub.Cost() > broker.FilterBytesMax {
+		c.filters >= broker.FiltersMax || c.filterBytes+sub.Cost() > broker.FilterBytesMax {
 		c.complain("maximum subscriptions exceeded")
 		return mqtt.QuotaExceeded
 	}
@@ -160,7 +168,8 @@ func (c *Conn) complain(format string, args ...any) {
 func (c *Conn) unsubscribe(text string) bool {
 	f := c.filterOf(text)
 	if f == nil {
-		return false
+		_, was := c.dropSuspended(text)
+		return was
 	}
 	c.filters, c.filterBytes = c.filters-1, c.filterBytes-f.options.Load().Cost()
 	c.client.DropSub(c.client.Subs[text])
@@ -183,17 +192,57 @@ func (c *Conn) onUnsubscribe(p *mqtt.Packet) {
 	c.post(event{call: func(b *broker.Broker) { b.Unsubscribe(j, dropped) }}, j.Cost)
 }
 
-// Review applies the client's new permissions. It returns the filters that the client has lost.
+// subscribeOrSuspend adds a filter that the session has already.
+func (c *Conn) subscribeOrSuspend(sub broker.Subscription) {
+	if c.subscribe(sub) >= mqtt.UnspecifiedError {
+		c.suspend(sub)
+	}
+}
+
+// suspend notes a filter that stays in the session, but gets no messages.
+func (c *Conn) suspend(sub broker.Subscription) {
+	if c.suspended == nil {
+		c.suspended = make(map[string]broker.Subscription)
+	}
+	c.suspended[sub.Filter], c.filters, c.filterBytes = sub, c.filters+1, c.filterBytes+sub.Cost()
+}
+
+func (c *Conn) dropSuspended(text string) (sub broker.Subscription, ok bool) {
+	if sub, ok = c.suspended[text]; ok {
+		delete(c.suspended, text)
+		c.filters, c.filterBytes = c.filters-1, c.filterBytes-sub.Cost()
+	}
+	return sub, ok
+}
+
+func (c *Conn) suspendedFilters() []string {
+	if len(c.suspended) == 0 {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(c.suspended))
+}
+
+// Review applies the client's new permissions. It returns the filters that it has suspended.
 func (c *Conn) Review() (lost []string) {
 	if c.stage < awaitingSession || c.closing {
 		return nil
 	}
-	for _, sub := range c.client.ReviewSubs() {
-		if text := strings.TrimSuffix(sub.SID, parentSuffix); c.unsubscribe(text) {
+	c.client.ReviewSubs()
+	c.limits, c.complained = c.session.Limits(), true
+	earlier := c.suspendedFilters()
+	for _, text := range slices.Sorted(maps.Keys(c.client.Subs)) {
+		f := c.filterOf(text)
+		if parsed, _ := topic.ParseFilter(text); f != nil && !c.allows(parsed.Subjects(), parsed.Group, f.options.Load().QoS) {
+			c.unsubscribe(text)
+			c.suspend(*f.options.Load())
 			lost = append(lost, text)
 		}
 	}
-	rules := c.client.Rules()
-	c.home.run(func(b *broker.Broker) { b.Review(&c.link, rules, lost) })
+	for _, text := range earlier {
+		sub, _ := c.dropSuspended(text)
+		c.subscribeOrSuspend(sub)
+	}
+	rules, denied := c.client.Rules(), c.suspendedFilters()
+	c.home.run(func(b *broker.Broker) { b.Review(&c.link, rules, denied) })
 	return lost
 }

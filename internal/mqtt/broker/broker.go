@@ -21,6 +21,10 @@ type Host interface {
 	// Watch picks the target with that subject and group for messages of QoS 1 and 2, until stop is called.
 	// Without a group, it leaves out the messages of this server's MQTT clients.
 	Watch(subject, group string) (stop func())
+	// Mark subscribes to subject in a queue group until stop is called, and takes no message.
+	Mark(subject, group string) (stop func())
+	// Replicas calls done in a later step with the number of replicas for new streams.
+	Replicas(done func(n int))
 	// Interested reports whether a message on subject would have a receiver.
 	Interested(subject []byte) bool
 	// Finished reports that the broker needs j no more.
@@ -37,6 +41,8 @@ type Settings struct {
 	APIPrefix  string // "$JS.API." or "$JS.<domain>.API."
 	Linked     bool   // the server may have links to other servers
 	Local      bool   // the account has JetStream on this server
+	Streamless bool   // there are no streams, so the caller asks for no kept session, filter of QoS 1 or 2, or retained message
+	Replicated bool   // this server's JetStream is part of a cluster
 	Replicas   int    // 0: not configured
 	// StoredMax bounds a stored message with its header, in bytes. 0: no limit.
 	StoredMax      int
@@ -61,6 +67,7 @@ type Broker struct {
 	boot     string // identifies this broker in subjects and records
 
 	requests  requests
+	writer    writer
 	streams   streams
 	directory directory
 	retention retention
@@ -71,11 +78,11 @@ type Broker struct {
 	starved  []*session // wait for their turn to read from a stream
 	links    int        // between Connect and Gone
 
-	targets   map[Pick]*target
-	index     *sublist.List[target] // the targets with a wildcard and without a group
-	matched   sublist.Result[target]
-	elsewhere int // places in targets of filters whose sessions have another owner
-	fan       fanOut
+	targets map[Pick]*target
+	index   *sublist.List[target] // the targets with a wildcard or a group
+	matched sublist.Result[target]
+	markers map[*filter][]func() // end the markers of a shared filter
+	fan     fanOut
 
 	writing  int // bytes of writes without an answer
 	fetches  int // direct gets without their last answer
@@ -93,7 +100,7 @@ type Broker struct {
 func New(host Host, settings *Settings) *Broker {
 	b := &Broker{
 		host: host, settings: settings, sessions: make(map[string]*session), targets: make(map[Pick]*target),
-		index: sublist.New[target](sublist.Options{Shards: 1}),
+		index: sublist.New[target](sublist.Options{Shards: 1}), markers: make(map[*filter][]func()),
 	}
 	b.boot = b.newID()
 	b.encoder.Clock = func() int64 { return b.now.UnixMillis }
@@ -112,6 +119,7 @@ func (b *Broker) Begin(now Time, settings *Settings) {
 // time of the next step that has to run without an event, or 0 if there is none.
 func (b *Broker) End() (next int64) {
 	b.expireRequests()
+	b.repeatRequests(false)
 	for n := 0; n < stepSessions && len(b.timers) > 0 && b.timers[0].due <= b.now.Nanos; n++ {
 		s := b.timers.Pop()
 		s.due = 0
@@ -119,16 +127,22 @@ func (b *Broker) End() (next int64) {
 	}
 	b.tickStreams()
 	b.feedStarved()
-	for i := 0; i < len(b.touched); i++ {
-		s := b.touched[i]
-		b.touched[i], s.touched = nil, false
-		b.pump(s)
+	for more := true; more; more = len(b.touched) > 0 {
+		for i := 0; i < len(b.touched); i++ {
+			s := b.touched[i]
+			b.touched[i], s.touched = nil, false
+			b.pump(s)
+		}
+		b.touched = b.touched[:0]
+		b.sendWrites()
 	}
-	b.touched = b.touched[:0]
 	if len(b.timers) > 0 {
 		next = b.timers[0].due
 	}
-	return earlier(earlier(next, b.requests.deadline()), b.streams.checkAt)
+	for _, at := range [...]int64{b.requests.deadline(), b.requests.repeatAt, b.streams.checkAt, b.directory.pollAt} {
+		next = earlier(next, at)
+	}
+	return next
 }
 
 // stepSessions bounds the timers of one step.
@@ -159,9 +173,9 @@ func (b *Broker) Leave() {
 	}
 }
 
-// Idle reports whether the broker has no link and waits for no answer.
+// Idle reports whether the broker has no link and nothing left to store.
 func (b *Broker) Idle() bool {
-	return b.links == 0 && b.requests.deadline() == 0 && b.fan.job == nil
+	return b.links == 0 && b.requests.needed == 0 && b.fan.job == nil
 }
 
 // Sessions returns the number of sessions that this server owns, with or without a connection.
@@ -170,7 +184,7 @@ func (b *Broker) Sessions() int { return len(b.sessions) - b.directory.foreign }
 // KeptMark returns the value of the header Nmqtt-Kept for the messages that Publish gets, or "" if they need none. With the
 // mark, another server does not store a message a second time for its sessions.
 func (b *Broker) KeptMark() string {
-	if b.elsewhere == 0 {
+	if !b.settings.Linked {
 		return ""
 	}
 	return b.streams.messages.id
@@ -181,7 +195,7 @@ const retryDelay = time.Second
 
 // complain logs a failure of JetStream, at most once a second.
 func (b *Broker) complain(what string, err error) {
-	if b.warnedAt == 0 || b.now.Nanos-b.warnedAt >= int64(time.Second) {
+	if err != errFenced && (b.warnedAt == 0 || b.now.Nanos-b.warnedAt >= int64(time.Second)) {
 		b.warnedAt = b.now.Nanos
 		b.host.Errorf("MQTT in account %q: unable to %s: %v", b.settings.Account, what, err)
 	}

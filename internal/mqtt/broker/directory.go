@@ -17,9 +17,14 @@ import (
 type directory struct {
 	synced  uint64 // all records up to this sequence have been applied
 	syncing bool
-	again   bool // something has happened since the read began
-	waiting []func(error)
-	foreign int // sessions with another owner
+	again   bool          // something has happened since the read began
+	waiting []func(error) // for the next read
+	foreign int           // sessions with another owner
+
+	doubted bool  // events have arrived since the last read of whenCurrent began
+	awaited bool  // an event waits for that read
+	failure error // of the last read, until JetStream answers again
+	pollAt  int64 // of the next read on a server with links; 0: none
 
 	announcements string // the subject
 	stops         []func()
@@ -42,6 +47,30 @@ func (b *Broker) follow() {
 	d.stops = []func(){b.host.Listen(st.republished + "*"), b.host.Listen(d.announcements)}
 }
 
+// Arrived reports that the events of the next calls have arrived by now.
+func (b *Broker) Arrived() { b.directory.doubted = b.settings.Linked }
+
+// outdated reports whether another server may have stored a record before the present event, and its news may be missing.
+func (b *Broker) outdated() bool { return b.directory.doubted && b.streams.ready }
+
+// whenCurrent reads the missing records, and continues the present event with f. All events before the next Arrived
+// share the read. While JetStream does not answer, events do not wait for it, so that clients of QoS 0 are served.
+func (b *Broker) whenCurrent(f func(error)) {
+	d := &b.directory
+	if d.failure != nil {
+		if !d.syncing {
+			b.sync(nil)
+		}
+		f(d.failure)
+		return
+	}
+	d.awaited = true
+	b.sync(func(err error) {
+		d.awaited, d.doubted = false, err != nil
+		f(err)
+	})
+}
+
 // news takes a republished record.
 func (b *Broker) news(m *message.Message) {
 	switch seq, _, _ := origin(m.Header); {
@@ -53,29 +82,40 @@ func (b *Broker) news(m *message.Message) {
 	}
 }
 
-// sync reads the records that this server has not seen. done may be nil.
+// sync reads the records that this server has not seen. done may be nil; it runs after a read that begins now or later.
 func (b *Broker) sync(done func(error)) {
 	d := &b.directory
 	if done != nil {
 		d.waiting = append(d.waiting, done)
 	}
-	if d.again = d.syncing; d.syncing {
-		return
+	if d.again = d.syncing; !d.syncing {
+		waiting := d.waiting
+		d.syncing, d.waiting = true, nil
+		b.readRecords(waiting)
 	}
-	d.syncing = true
-	st := b.streams.sessions
+}
+
+func (b *Broker) readRecords(waiting []func(error)) {
+	d, st := &b.directory, b.streams.sessions
 	each := func(seq uint64, m *message.Message) {
 		if seq > d.synced && st.id == b.streams.sessions.id {
 			b.apply(seq, m.Payload)
 		}
 	}
 	b.fetch(st.name, api.MsgGetRequest{Seq: d.synced + 1, Batch: stepSessions}, each, func(pending uint64, err error) {
-		if d.syncing = false; err == nil && (pending > 0 || d.again) {
-			b.sync(nil)
+		if err == nil && pending > 0 {
+			b.readRecords(waiting)
 			return
 		}
-		waiting := d.waiting
-		d.waiting = nil
+		if d.syncing = false; b.settings.Linked {
+			d.pollAt = b.now.Nanos + int64(pollInterval)
+		}
+		if err == errTimeout || err == errNoResponders {
+			d.failure = err
+		}
+		if d.again {
+			b.sync(nil)
+		}
 		for _, done := range waiting {
 			done(err)
 		}
@@ -101,10 +141,16 @@ func (b *Broker) apply(seq uint64, body []byte) {
 	if s.saving.seq = seq; rec.Ended && !s.stored {
 		return
 	}
-	b.surrender(s)
+	b.surrender(s, rec.Ended || rec.Expiry == 0 && rec.Left != 0)
 	if !rec.Change {
 		b.dropFilters(s)
+	} else if s.former != nil { // the session has not ended after all
+		for _, sub := range *s.former {
+			b.setFilter(s, sub)
+		}
 	}
+	s.former, s.clean = nil, rec.Clean
+	s.setDenied(rec.Denied)
 	if s.exists, s.stored = !rec.Ended, !rec.Ended; rec.Ended {
 		return
 	}
@@ -130,17 +176,28 @@ func (b *Broker) wrote(body []byte) bool {
 	return ok
 }
 
-// surrender gives up all that this server knows about the progress of a session, because another server has changed the session.
-func (b *Broker) surrender(s *session) {
+// surrender gives up all that this server knows about the progress of a session, because another server has changed
+// or ended the session.
+func (b *Broker) surrender(s *session, ended bool) {
+	if l := s.next; l != nil && l.recorded {
+		b.refuseNext(s, mqtt.SessionTakenOver, takenOver)
+	}
 	switch l := s.link; {
 	case l == nil:
-	case l.accepted || s.next != nil:
-		l.takenOver = true
-		b.close(l, mqtt.SessionTakenOver, "another connection has the same client id")
+	case l.accepted || l.recorded || s.next != nil:
+		l.ended = ended
+		b.displace(l)
 		b.detach(s)
 	default: // the CONNECT begins again
 		b.detach(s)
 		s.next, l.session = l, s
+	}
+	if ended {
+		b.releaseWill(s)
+	} else if f := s.flight; f != nil && s.stored { // the new owner need not repeat what the client has acknowledged here
+		f.trim()
+		f.urgent = false
+		b.purgeFinished(s)
 	}
 	s.will, s.erasing = nil, false
 	b.forgetProgress(s)
@@ -160,8 +217,7 @@ func (b *Broker) announced(body []byte) {
 		return
 	}
 	if s := b.sessions[keyOf(a.ID)]; s != nil && s.link != nil && s.link.since <= a.At {
-		s.link.takenOver = true
-		b.close(s.link, mqtt.SessionTakenOver, "another connection has the same client id")
+		b.displace(s.link)
 	}
 }
 
@@ -179,6 +235,7 @@ func (b *Broker) forgetAll() {
 		s.exists, s.stored, s.erasing = false, false, false
 		b.remove(s)
 	}
+	b.abandonRequests()
 }
 
 func (b *Broker) sortedSessions() []*session {

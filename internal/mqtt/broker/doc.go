@@ -11,6 +11,7 @@
 // the client has connected to last. An entry is a message in the queue of one session. The window holds the
 // deliveries that the client has not finished. A job is a packet or a message whose work may wait for the disk.
 // A target is the set of filters with one subject and queue group. A push is an entry that the stream republishes.
+// A claim is the message with which a connection begins on a server with links. A flight is the progress of a session in memory.
 //
 // # Path of a message
 //
@@ -20,6 +21,18 @@
 //	                                                └─▶ PubAck ─▶ PUBACK or PUBREC
 //
 // Only servers with links use pushes. Any other server passes an entry to the window when its PubAck has come.
+//
+// # Servers with links
+//
+// Several brokers may share the streams, and an election or a broken link may lose any message between them.
+//
+//	directory.go  each broker knows all stored sessions, and reads the missing records before a CONNECT or a PUBLISH
+//	repeat.go     a request is sent again until its deadline
+//	writer.go     entries and progress are stored in order, in one atomic batch at a time
+//	shared.go     the publisher's broker chooses the member of a group of stored sessions
+//	erase.go      the end of a session
+//
+// In a cluster of Peregrine, only the confirmed leader answers the direct gets of these streams, so no read is outdated.
 //
 // # Ownership
 //
@@ -33,6 +46,9 @@
 //	I4  The packet id of a stored entry follows from its sequence, so it is the same after a crash.
 //	I5  A PUBREL leaves after the PUBREC is on disk, and its id is used again after the PUBCOMP is on disk.
 //	I6  A session's window takes stored entries in the order of the stream, without a gap.
+//	I7  The entries of one publisher are stored in order, and a repeated request stores none twice.
+//	I8  The stream takes the progress of a session only from the connection with the last claim.
+//	I9  A record replaces only the record that its writer knows, and the end of a session removes no message of the next one.
 //
 // # Format
 //
@@ -45,6 +61,9 @@
 //	$MQTT_msgs    $MQTT.<id>.msgs.<key>.q      entries, see entry.go
 //	              $MQTT.<id>.msgs.<key>.in     ids of QoS 2 messages without a PUBREL, see idset.go
 //	              $MQTT.<id>.msgs.<key>.out    the window, see progress.go
+//	              $MQTT.<id>.msgs.<key>.own    the last claim; only its sequence counts
+//	              $MQTT.<id>.msgs.<key>.off-<key of a filter>    entries of a suspended filter, see suspend.go
+//	              $MQTT.<id>.kept.<subject>    not stored: markers of shared subscriptions
 //	              $MQTT.<id>.push.<key>        republished entries; the server with the connection listens
 //	$MQTT_rmsgs   $MQTT.rmsgs.<subject>        retained messages, in the layout of nats-server
 //
@@ -56,6 +75,7 @@
 // # Failure
 //
 // A write that fails or times out is never acknowledged to a client. The state in memory of an owned session is the truth,
-// and its writes are repeated until they succeed. After a crash, a client may get messages of QoS 1 again that it has
-// acknowledged during the last settleDelay.
+// and its writes are repeated until they succeed. The exception is a failed write of received ids on a server with links, which
+// the stream may have all the same: the connection ends, and the next one reads the progress from the stream. After a crash or
+// a move, a client may get messages of QoS 1 again that it has acknowledged during the last settleDelay.
 package broker

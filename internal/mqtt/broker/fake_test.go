@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -14,11 +15,12 @@ import (
 )
 
 // fakeJetStream has as much of JetStream as a broker uses. Changes and their answers wait for sync. Direct gets
-// are answered at once, so they also find messages that a crash removes.
+// of a single server are answered at once, so they also find messages that a crash removes.
 type fakeJetStream struct {
 	streams, onDisk map[string]fakeStream
-	batch           []fakeMessage
-	held            []message.Message // until sync
+	batches         map[string][]fakeMessage // by id
+	replicated      bool                     // direct gets wait, too
+	held            []message.Message        // until sync
 	send            func(message.Message)
 }
 
@@ -26,6 +28,12 @@ type fakeStream struct {
 	config   api.StreamConfig
 	last     uint64
 	messages []fakeMessage // never changed in place
+	ids      []fakeID      // likewise
+}
+
+type fakeID struct {
+	id  string
+	seq uint64
 }
 
 type fakeMessage struct {
@@ -36,7 +44,7 @@ type fakeMessage struct {
 func copyOf(streams map[string]fakeStream) map[string]fakeStream {
 	c := map[string]fakeStream{}
 	for name, s := range streams {
-		s.messages = slices.Clip(s.messages)
+		s.messages, s.ids = slices.Clip(s.messages), slices.Clip(s.ids)
 		c[name] = s
 	}
 	return c
@@ -50,7 +58,9 @@ func (j *fakeJetStream) sync() {
 	j.held = nil
 }
 
-func (j *fakeJetStream) crash() { j.streams, j.held, j.batch = copyOf(j.onDisk), nil, nil }
+func (j *fakeJetStream) crash() {
+	j.streams, j.held, j.batches = copyOf(j.onDisk), nil, map[string][]fakeMessage{}
+}
 
 func (j *fakeJetStream) answer(m *message.Message, format string, args ...any) {
 	if len(m.Reply) > 0 {
@@ -69,6 +79,9 @@ func (j *fakeJetStream) take(m message.Message) {
 	case endpoint == "INFO":
 	case strings.HasPrefix(endpoint, "DIRECT.GET."):
 		j.get(s, m)
+		return
+	case strings.HasPrefix(endpoint, "STREAM.CREATE.") && exists:
+		j.answer(&m, `{"error":{"code":400,"err_code":10058}}`)
 		return
 	case strings.HasPrefix(endpoint, "STREAM.CREATE."), strings.HasPrefix(endpoint, "STREAM.UPDATE."):
 		_ = json.Unmarshal(m.Payload, &s.config)
@@ -105,23 +118,23 @@ func (j *fakeJetStream) store(m message.Message) {
 		if !sublist.SubsetMatch(m.Subject, s.config.Subjects[0]) {
 			continue
 		}
-		all := []fakeMessage{{0, m}}
-		if n := int(headerNumber(m.Header, "Nats-Batch-Sequence")); n > 0 {
-			if n == 1 || n != len(j.batch)+1 || string(codec.HeaderGet(j.batch[0].Header, "Nats-Batch-Id")) != string(codec.HeaderGet(m.Header, "Nats-Batch-Id")) {
-				j.batch = nil
-			}
-			if n != len(j.batch)+1 {
+		all, id := []fakeMessage{{0, m}}, string(codec.HeaderGet(m.Header, "Nats-Batch-Id"))
+		if id != "" {
+			all = append(j.batches[id], all...)
+			if delete(j.batches, id); len(all) != int(headerNumber(m.Header, "Nats-Batch-Sequence")) {
 				j.answer(&m, `{"error":{"code":400,"err_code":10176}}`)
 				return
 			}
-			if j.batch = append(j.batch, all...); codec.HeaderGet(m.Header, "Nats-Batch-Commit") == nil {
+			if codec.HeaderGet(m.Header, "Nats-Batch-Commit") == nil {
+				j.batches[id] = all
 				return
 			}
-			all, j.batch = j.batch, nil
 		}
-		if want := codec.HeaderGet(m.Header, "Nats-Expected-Last-Subject-Sequence"); want != nil && leadingNumber(want) != s.lastOf(m.Subject) {
-			j.answer(&m, `{"error":{"code":400,"err_code":10071,"description":"wrong last sequence: %d"}}`, s.lastOf(m.Subject))
-			return
+		for i := range all {
+			if answer := s.refuses(&all[i].Message, all[:i], id != ""); answer != "" {
+				j.answer(&m, "%s", answer)
+				return
+			}
 		}
 		for _, one := range all {
 			j.append(&s, one.Message)
@@ -131,10 +144,39 @@ func (j *fakeJetStream) store(m message.Message) {
 	}
 }
 
+// refuses returns the answer to a message that is not stored, or "". before are the earlier messages of its batch.
+func (s *fakeStream) refuses(m *message.Message, before []fakeMessage, batch bool) string {
+	line := func(m *message.Message, key string) string { return string(codec.HeaderGet(m.Header, "Nats-"+key)) }
+	if id := line(m, "Msg-Id"); id != "" {
+		for i := range s.ids {
+			if s.ids[i].id != id {
+				continue
+			}
+			if batch {
+				return `{"error":{"code":400,"err_code":10201}}`
+			}
+			return fmt.Sprintf(`{"stream":"s","seq":%d,"duplicate":true}`, s.ids[i].seq)
+		}
+	}
+	if line(m, "Rollup") != "" && slices.ContainsFunc(before, func(o fakeMessage) bool { return string(o.Subject) == string(m.Subject) }) {
+		panic("a batch has a rollup behind a message with the same subject")
+	}
+	if want := line(m, "Expected-Last-Subject-Sequence"); want != "" {
+		last := s.lastOf([]byte(cmp.Or(line(m, "Expected-Last-Subject-Sequence-Subject"), string(m.Subject))))
+		if leadingNumber([]byte(want)) != last {
+			return fmt.Sprintf(`{"error":{"code":400,"err_code":10071,"description":"wrong last sequence: %d"}}`, last)
+		}
+	}
+	return ""
+}
+
 func (j *fakeJetStream) append(s *fakeStream, m message.Message) {
 	// Other subjects use up sequences, so that packet ids meet again soon.
-	if s.last++; s.config.AllowAtomic && m.Reply != nil && codec.HeaderGet(m.Header, "Nats-Batch-Id") == nil && s.last%7 == 0 {
+	if s.last++; s.config.AllowAtomic && (j.replicated || m.Reply != nil && codec.HeaderGet(m.Header, "Nats-Batch-Id") == nil) && s.last%7 == 0 {
 		s.last += 0xffff - 5
+	}
+	if id := codec.HeaderGet(m.Header, "Nats-Msg-Id"); id != nil {
+		s.ids = append(s.ids, fakeID{string(id), s.last})
 	}
 	if r := s.config.Republish; r != nil && sublist.SubsetMatch(m.Subject, r.Source) {
 		subject := strings.Replace(r.Destination, "{{wildcard(1)}}", sublist.Token(string(m.Subject), 4), 1)
@@ -150,7 +192,10 @@ func (j *fakeJetStream) append(s *fakeStream, m message.Message) {
 func (j *fakeJetStream) get(s fakeStream, m message.Message) {
 	var r api.MsgGetRequest
 	_ = json.Unmarshal(m.Payload, &r)
-	sent, pending, last := 0, uint64(0), uint64(0)
+	sent, pending, last, send := 0, uint64(0), uint64(0), j.send
+	if j.replicated {
+		send = func(m message.Message) { j.held = append(j.held, m) }
+	}
 	for _, found := range s.messages {
 		if found.seq < r.Seq || r.NextFor != "" && !sublist.SubsetMatch(found.Subject, r.NextFor) || r.MultiLast != nil && !slices.Contains(r.MultiLast, string(found.Subject)) {
 			continue
@@ -160,14 +205,14 @@ func (j *fakeJetStream) get(s fakeStream, m message.Message) {
 			continue
 		}
 		header := api.AppendDirectBatch(nil, found.Header, &api.Origin{Subject: found.Subject, Seq: found.seq}, 0, last)
-		j.send(message.Message{Subject: m.Reply, Header: header, Payload: found.Payload})
+		send(message.Message{Subject: m.Reply, Header: header, Payload: found.Payload})
 		sent, last = sent+1, found.seq
 	}
 	end := api.AppendDirectEnd(nil, pending, last, 0)
 	if sent == 0 {
 		end = []byte(api.StatusMessageNotFound)
 	}
-	j.send(message.Message{Subject: m.Reply, Header: end})
+	send(message.Message{Subject: m.Reply, Header: end})
 }
 
 func number(b []byte) int {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 
 	"peregrine/codec/mqtt"
 	"peregrine/internal/mqtt/topic"
@@ -17,6 +18,7 @@ type Subscription struct {
 	QoS               uint8  `json:"qos"`
 	NoLocal           bool   `json:"no_local,omitempty"`
 	RetainAsPublished bool   `json:"retain_as_published,omitempty"`
+	State             uint8  `json:"off,omitempty"` // see suspend.go; only the broker sets it
 }
 
 // Limits of one session. They keep its record below the default of max_payload.
@@ -25,7 +27,8 @@ const (
 	FilterBytesMax = 900 << 10
 )
 
-// Cost returns the bytes that a subscription counts towards FilterBytesMax: an upper bound of its size in a record.
+// Cost returns the bytes that a subscription counts towards FilterBytesMax: an upper bound of its size in a record,
+// without the 8 bytes of a state.
 func (s *Subscription) Cost() int {
 	n := len(`{"filter":"","qos":0},`) + len(s.Filter)
 	if s.ID != 0 || s.NoLocal || s.RetainAsPublished {
@@ -43,7 +46,7 @@ func (s *Subscription) Cost() int {
 type filter struct {
 	Subscription
 	session *session      // nil after the filter was dropped
-	places  [2]membership // in the targets of its subjects; none for QoS 0
+	places  [2]membership // in the targets of its subjects; none for QoS 0, and while suspended
 }
 
 // membership is the position of a filter among the members of a target.
@@ -55,8 +58,8 @@ type membership struct {
 // Pick names a target.
 type Pick struct{ Subject, Group string }
 
-// indexed reports whether the target is in Broker.index. A literal subject is found in Broker.targets.
-func (p Pick) indexed() bool { return p.Group == "" && sublist.HasWildcard(p.Subject) }
+// indexed reports whether the target is in Broker.index. Any other is found in Broker.targets.
+func (p Pick) indexed() bool { return p.Group != "" || sublist.HasWildcard(p.Subject) }
 
 // target has the filters of QoS 1 and 2 with one subject and group.
 type target struct {
@@ -85,13 +88,20 @@ func (b *Broker) Subscribe(j *Job, changes []Change) {
 	}
 	var changed []string
 	for _, c := range changes {
-		if old := s.filters[c.Filter]; old == nil || old.Subscription != c.Subscription {
+		old := s.filters[c.Filter]
+		if old != nil && old.State != active {
+			c.State = b.revive(s, c.Filter)
+		}
+		if old == nil || old.Subscription != c.Subscription {
 			b.setFilter(s, c.Subscription)
 			changed = append(changed, c.Filter)
 		}
 		if c.SendRetained {
 			b.addScans(s, c.Filter, j)
 		}
+	}
+	if slices.ContainsFunc(changed, func(text string) bool { return strings.HasPrefix(text, "$share/") }) {
+		b.noteDenied(s)
 	}
 	b.saveFilters(s, changed, j)
 }
@@ -101,6 +111,7 @@ func (b *Broker) Unsubscribe(j *Job, filters []string) {
 	b.begin(j)
 	if s := j.Link.session; s != nil {
 		for _, text := range filters {
+			b.dropAside(s, s.filters[text])
 			b.dropFilter(s, text)
 		}
 		b.saveFilters(s, filters, j)
@@ -124,7 +135,7 @@ func (b *Broker) saveFilters(s *session, changed []string, j *Job) {
 
 func (b *Broker) setFilter(s *session, sub Subscription) {
 	parsed, ok := topic.ParseFilter(sub.Filter)
-	if !ok || sub.QoS > 2 || sub.ID >= 1<<28 || !mqtt.ValidText([]byte(sub.Filter)) {
+	if !ok || sub.QoS > 2 || sub.State > returning || sub.ID >= 1<<28 || !mqtt.ValidText([]byte(sub.Filter)) {
 		return // only a damaged record has such a filter
 	}
 	f := s.filters[sub.Filter]
@@ -134,12 +145,13 @@ func (b *Broker) setFilter(s *session, sub Subscription) {
 		}
 		s.filters[sub.Filter] = f
 	}
-	if f.Subscription = sub; sub.QoS == 0 {
+	if f.Subscription = sub; sub.QoS == 0 || sub.State == suspended {
 		b.leaveTargets(f)
 	} else if f.places[0].target == nil {
 		for i, subject := range parsed.Subjects() {
 			b.join(f, i, Pick{subject, parsed.Group})
 		}
+		b.mark(f)
 	}
 }
 
@@ -174,7 +186,7 @@ func (b *Broker) join(f *filter, i int, pick Pick) {
 	if t == nil {
 		t = &target{Pick: pick}
 		if b.targets[pick] = t; pick.indexed() {
-			_ = b.index.Insert(pick.Subject, "", 0, 1, t) // ParseFilter returns only valid subjects
+			_ = b.index.Insert(pick.Subject, pick.Group, 0, 1, t) // ParseFilter returns only valid subjects
 		}
 	}
 	f.places[i] = membership{t, len(t.members)}
@@ -200,17 +212,17 @@ func (b *Broker) leaveTargets(f *filter) {
 			continue
 		}
 		if delete(b.targets, t.Pick); t.indexed() {
-			b.index.Remove(t.Subject, "", t)
+			b.index.Remove(t.Subject, t.Group, t)
 		}
 	}
 	f.places = [2]membership{}
+	b.mark(f)
 }
 
 // count notes that a target has gained or lost a member. Only the owner of a session has interest in its subjects, so
 // a message of a NATS client or of another broker is stored once.
 func (b *Broker) count(t *target, foreign bool, n int) {
 	if foreign {
-		b.elsewhere += n
 		return
 	}
 	switch t.owned += n; {
@@ -218,7 +230,7 @@ func (b *Broker) count(t *target, foreign bool, n int) {
 		t.stop()
 		t.stop = nil
 	case t.stop == nil:
-		t.stop = b.host.Watch(t.Subject, t.Group)
+		t.stop = b.watch(t)
 	}
 }
 

@@ -22,6 +22,9 @@ type Job struct {
 	QoS     uint8
 	// Picks are the queue groups that have chosen a session for the message. Without a Link, they are all of its targets.
 	Picks []Pick
+	// Routed names the queue groups that the messaging core has served. If Chooses is set, the broker serves all others.
+	Routed  []string
+	Chooses bool
 	// Cost is for the host.
 	Cost int
 
@@ -54,6 +57,9 @@ func (b *Broker) finish(j *Job, err error) {
 	if j.err == nil {
 		j.err = err
 	}
+	if j.err != nil && j.QoS > 0 && j.Answer != 0 && j.closes() {
+		j.Link.failed = true
+	}
 	if j.waits--; j.waits > 0 {
 		return
 	}
@@ -72,13 +78,19 @@ func (b *Broker) finish(j *Job, err error) {
 	}
 }
 
+// closes reports whether the client has to send the packet of a failed job again on a new connection.
+func (j *Job) closes() bool {
+	_, refused := errors.AsType[*api.Error](j.err)
+	return j.Link.Version != mqtt.V5 || j.Answer != mqtt.PubAck || !refused && j.err != errTooLarge
+}
+
+const notStored = "JetStream has not stored a message or a change of the session"
+
 func (b *Broker) answer(l *Link, j *Job) {
 	j.answered = true
 	if j.err != nil {
-		// After any other error, the client has to send the packet again on a new connection.
-		_, refused := errors.AsType[*api.Error](j.err)
-		if j.Code = mqtt.QuotaExceeded; l.Version != mqtt.V5 || j.Answer != mqtt.PubAck || !refused && j.err != errTooLarge {
-			b.close(l, mqtt.UnspecifiedError, "JetStream has not stored a message or a change of the session")
+		if j.Code = mqtt.QuotaExceeded; j.closes() {
+			b.close(l, mqtt.UnspecifiedError, notStored)
 		}
 	}
 	if l.closed {

@@ -50,11 +50,14 @@ type Link struct {
 	jobs      []*Job   // in the order of their answers (I2)
 	since     int64    // Unix milliseconds of the CONNECT
 	tookOver  int64    // when it has displaced another connection; 0: it has not
+	recorded  bool     // the stream has a record for this CONNECT, so the record of another server is a takeover
 	accepted  bool
 	resumes   bool // the session has existed before
 	ready     bool
 	closed    bool // nothing is sent any more
 	takenOver bool
+	ended     bool // the takeover has ended the session
+	failed    bool // a message of the client was not stored, so its later ones must not be stored either
 }
 
 // Farewell describes the end of a connection.
@@ -68,11 +71,19 @@ type Farewell struct {
 // other as fast as they can connect. The refused connection is held for the same time.
 const flapTime = time.Second
 
-// Connect starts a link. The broker answers with Peer.Accept or Peer.Close.
+// Connect starts a link. The broker answers with Peer.Accept or Peer.Close. The caller continues as after Publish.
 func (b *Broker) Connect(l *Link) {
 	b.links++
 	l.since = b.now.UnixMillis
-	if b.streams.ready {
+	if b.outdated() { // a clean start has to find the session that it ends
+		b.whenCurrent(func(error) { b.enter(l) })
+		return
+	}
+	b.enter(l)
+}
+
+func (b *Broker) enter(l *Link) {
+	if b.streams.ready || b.settings.Streamless {
 		b.admit(l)
 		return
 	}
@@ -94,12 +105,19 @@ func (b *Broker) admit(l *Link) {
 			b.close(l, mqtt.ConnectionRateExceeded, "the client id was taken over less than a second ago")
 			return
 		}
-		old.takenOver, l.tookOver = true, b.now.Nanos
-		b.close(old, mqtt.SessionTakenOver, "another connection has the same client id")
+		l.tookOver = b.now.Nanos
+		b.displace(old)
 	}
-	b.refuseNext(s, mqtt.SessionTakenOver, "another connection has the same client id")
+	b.refuseNext(s, mqtt.SessionTakenOver, takenOver)
 	s.next, l.session = l, s
 	b.advance(s)
+}
+
+const takenOver = "another connection has the same client id"
+
+func (b *Broker) displace(l *Link) {
+	l.takenOver = true
+	b.close(l, mqtt.SessionTakenOver, takenOver)
 }
 
 func (b *Broker) close(l *Link, code mqtt.Code, reason string) {
@@ -117,7 +135,7 @@ func (b *Broker) refuseNext(s *session, code mqtt.Code, reason string) {
 	}
 }
 
-// Ready reports that the connection has sent its CONNACK. denied names the filters of the session that its user may not have.
+// Ready reports that the connection has sent its CONNACK. denied names the filters of the session that it may not have.
 func (b *Broker) Ready(l *Link, denied []string) {
 	s := l.session
 	if s == nil || s.link != l {
@@ -125,21 +143,9 @@ func (b *Broker) Ready(l *Link, denied []string) {
 	}
 	l.ready = true
 	b.Review(l, l.Rules, denied)
+	b.markAll(s)
 	b.listen(s)
 	b.resume(s)
-}
-
-// Review gives a link new permissions. denied names the filters that these do not allow.
-func (b *Broker) Review(l *Link, rules *account.Rules, denied []string) {
-	l.Rules = rules
-	s := l.session
-	if s == nil || len(denied) == 0 {
-		return
-	}
-	for _, text := range denied {
-		b.dropFilter(s, text)
-	}
-	b.saveFilters(s, denied, nil)
 }
 
 // Gone reports that the connection of a link parses no more packets. It is the last call for the link, except for its will.
@@ -152,7 +158,7 @@ func (b *Broker) Gone(l *Link, f Farewell) {
 			s.next, l.session = nil, nil
 			b.advance(s)
 		}
-		if f.Will && (f.WillDelay == 0 || f.Expiry == 0 || !l.takenOver) {
+		if f.Will && (f.WillDelay == 0 || f.Expiry == 0 || !l.takenOver || l.ended) {
 			l.Peer.PublishWill()
 		}
 		return
@@ -189,7 +195,7 @@ func (b *Broker) expiryOf(l *Link, seconds uint32) uint32 {
 // detach separates a session from its connection.
 func (b *Broker) detach(s *session) {
 	s.link.session, s.link, s.scans = nil, nil, nil
-	if s.stopPushes != nil {
+	if b.markAll(s); s.stopPushes != nil {
 		s.stopPushes()
 		s.stopPushes = nil
 	}
@@ -199,7 +205,7 @@ func (b *Broker) detach(s *session) {
 func (b *Broker) listen(s *session) {
 	if b.streams.messages.pushes && b.settings.Linked && s.stored && s.stopPushes == nil && s.link != nil && s.link.ready {
 		s.stopPushes = b.host.Listen(b.streams.messages.republished + s.key)
-		s.pollAt = b.now.Nanos + int64(pollInterval)
+		s.pollAt = b.now.Nanos + int64(firstPoll)
 		b.wakeAt(s, s.pollAt)
 	}
 }

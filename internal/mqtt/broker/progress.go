@@ -15,7 +15,7 @@ const purgeEntries = 16 << 10
 // that are acknowledged in order, this is all that is needed.
 func (b *Broker) settle(s *session) {
 	f := s.flight
-	if f == nil || !s.stored {
+	if f == nil || !s.stored || f.lost {
 		return
 	}
 	f.trim()
@@ -66,12 +66,14 @@ func (b *Broker) writeWindow(s *session) {
 	f.writing, f.urgent, f.parked = true, false, !s.online()
 	s.writes++
 	b.payload = f.appendWindow(b.payload[:0])
-	b.write([]byte(b.subjectOf(s, windowToken)), []byte(rollupHeader), b.payload, func(seq uint64, err error) {
+	stored := func(seq uint64, err error) {
 		b.noteDurable(seq)
 		f.writing = false
 		s.writes--
 		switch {
 		case s.flight != f:
+		case err == errFenced:
+			b.lose(s, f, err)
 		case err != nil:
 			b.complain("store the progress of a session", err)
 			f.urgent = true
@@ -80,7 +82,12 @@ func (b *Broker) writeWindow(s *session) {
 			b.windowWritten(s)
 		}
 		b.advance(s)
-	})
+	}
+	if b.settings.Linked {
+		b.writeProgress(s, windowToken, b.payload, stored)
+	} else {
+		b.write([]byte(b.subjectOf(s, windowToken)), []byte(rollupHeader), b.payload, stored)
+	}
 }
 
 // windowWritten continues the deliveries that have waited for the write.
@@ -151,18 +158,45 @@ func (f *flight) parseWindow(b []byte) bool {
 	return true
 }
 
-// load reads the progress of a session from the stream, unless it is in memory.
+// load gives a new connection the progress of its session, from memory or from the stream. On a server with links, it
+// claims the session first.
 func (b *Broker) load(s *session, done func(error)) {
-	if s.flight != nil {
-		done(nil)
-		return
+	if f := s.flight; f != nil && f.lost {
+		b.dropFlight(f)
+		s.flight, s.crashed = nil, true
 	}
-	f, epoch := new(flight), s.epoch
+	switch f, l := s.flight, s.link; {
+	case b.settings.Linked && (f == nil || f.claim == 0):
+		b.claim(s, func(seq uint64, err error) {
+			switch {
+			case err != nil:
+				b.complain("claim a session", err)
+				done(err)
+			case f != nil:
+				f.claim = seq
+				done(nil)
+			case s.link == l:
+				b.readProgress(s, seq, done)
+			}
+		})
+	case f == nil:
+		b.readProgress(s, 0, done)
+	default:
+		done(nil)
+	}
+}
+
+// readProgress reads the received ids and the window. claim is the sequence that the last claim must have; 0: any.
+func (b *Broker) readProgress(s *session, claim uint64, done func(error)) {
+	f, l := new(flight), s.link
 	var ids IDSet
-	request := api.MsgGetRequest{MultiLast: []string{b.subjectOf(s, receivedToken), b.subjectOf(s, windowToken)}}
-	b.fetch(b.streams.messages.name, request, func(_ uint64, m *message.Message) {
+	var last uint64
+	request := api.MsgGetRequest{MultiLast: []string{b.subjectOf(s, receivedToken), b.subjectOf(s, windowToken), b.subjectOf(s, claimToken)}}
+	b.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
 		ok := true
-		if bytes.HasSuffix(m.Subject, []byte(receivedToken)) {
+		if bytes.HasSuffix(m.Subject, []byte(claimToken)) {
+			last = seq
+		} else if bytes.HasSuffix(m.Subject, []byte(receivedToken)) {
 			ids, ok = parseIDSet(m.Payload)
 		} else if ok = f.parseWindow(m.Payload); !ok {
 			f = new(flight)
@@ -171,13 +205,17 @@ func (b *Broker) load(s *session, done func(error)) {
 			b.host.Warnf("MQTT in account %q: the progress of client %q is damaged; it may get messages again", b.settings.Account, s.id)
 		}
 	}, func(pending uint64, err error) {
-		if err == nil && pending > 0 {
+		switch {
+		case err != nil:
+		case pending > 0, last < claim:
 			err = errAnswer
+		case claim != 0 && last > claim:
+			err = errFenced
 		}
 		if err != nil {
 			b.complain("read a session", err)
-		} else if s.epoch == epoch && s.flight == nil {
-			if s.flight, f.received = f, ids; s.crashed {
+		} else if s.link == l && s.flight == nil {
+			if s.flight, f.received, f.claim = f, ids, last; s.crashed {
 				f.doubted = b.streams.messages.durable
 			}
 		}

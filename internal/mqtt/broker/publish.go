@@ -23,16 +23,30 @@ type fanOut struct {
 	filters []*filter
 	next    int
 	// sender is the publisher's session if the packet id has to be stored with the entries (I3).
-	sender  *session
-	batches uint64 // for their ids
+	sender *session
 }
 
 // Publish passes a message of QoS 1 or 2 to the sessions that want it. The caller must call Proceed until it
 // returns true, before it calls any method but Receive and Unreached.
 func (b *Broker) Publish(j *Job) {
 	b.begin(j)
-	fan := &b.fan
-	fan.job = j
+	b.fan.job = j
+	if j.Link != nil && b.outdated() {
+		b.whenCurrent(func(err error) { b.match(j, err) })
+		return
+	}
+	b.match(j, nil)
+}
+
+// match finds the filters for a message. err says why the directory may lack some.
+func (b *Broker) match(j *Job, err error) {
+	// The client sends the message again. A message of QoS 2 would arrive twice if its packet id were not stored in the session.
+	if j.Answer != 0 && (err != nil || j.Link.failed || j.Answer == mqtt.PubRec && j.Link.session == nil) {
+		if j.err = errGone; err != nil {
+			b.complain("read the sessions", err)
+		}
+		return
+	}
 	if l := j.Link; l != nil {
 		if t := b.targets[Pick{Subject: string(j.Message.Subject)}]; t != nil && !t.indexed() {
 			b.addMembers(t, j)
@@ -41,16 +55,19 @@ func (b *Broker) Publish(j *Job) {
 		for _, t := range b.matched.Plain {
 			b.addMembers(t, j)
 		}
+		if j.Chooses {
+			b.addUnrouted(j)
+		}
 		b.copyForNATSServers(j)
 		if s := l.session; s != nil && j.Answer == mqtt.PubRec {
 			if s.flight.received.Add(j.ID); s.stored {
-				fan.sender = s
+				b.fan.sender = s
 			}
 		}
 	}
 	for _, pick := range j.Picks {
 		if t := b.targets[pick]; t != nil && pick.Group != "" {
-			b.addOneMember(t, j)
+			b.addOneMember([]*target{t}, j)
 		} else if t != nil {
 			b.addMembers(t, j)
 		}
@@ -73,51 +90,28 @@ func (b *Broker) addMembers(t *target, j *Job) {
 		return
 	}
 	elsewhere := j.Link == nil
-	kept := elsewhere && message.KeptIn(j.Message.Header, b.streams.messages.id)
+	kept := elsewhere && message.KeptIn(&j.Message, b.streams.messages.id)
 	for _, f := range t.members {
 		s := f.session
-		if elsewhere && (s.foreign || kept && s.stored) || !elsewhere && f.NoLocal && s.id == j.Link.ClientID {
+		if elsewhere && (s.foreign || kept && s.kept()) || !elsewhere && (s.foreign && s.clean || f.NoLocal && s.id == j.Link.ClientID) {
 			continue
 		}
 		b.fan.filters = append(b.fan.filters, f)
 	}
 }
 
-// addOneMember chooses among the sessions of a shared subscription in turn. It prefers a session that can take
-// the message now, and then one with a connection.
-func (b *Broker) addOneMember(t *target, j *Job) {
-	best, bestRank := 0, 0
-	for n := 0; n < len(t.members) && bestRank < 3; n++ {
-		i := (t.turn + n) % len(t.members)
-		s, rank := t.members[i].session, 1
-		switch l := s.link; {
-		case s.foreign, l != nil && l.Rules != nil && !l.Rules.MayReceive(j.Message.Subject, t.Group):
-			continue
-		case s.online() && s.flight.open+len(s.flight.memory) < b.windowOf(l):
-			rank = 3
-		case s.online():
-			rank = 2
-		}
-		if rank > bestRank {
-			best, bestRank = i, rank
-		}
-	}
-	if bestRank > 0 {
-		t.turn = best + 1
-		b.fan.filters = append(b.fan.filters, t.members[best])
-	}
-}
-
 // Proceed continues the message of the last Publish by one part. It reports whether the broker takes the next event.
 func (b *Broker) Proceed() bool {
-	if b.fan.job != nil && !b.Full() {
+	if b.fan.job != nil && !b.Waits() {
 		b.sendPart()
 	}
-	return b.fan.job == nil && !b.Full()
+	return b.fan.job == nil && !b.Waits()
 }
 
-// Full reports whether the broker has to wait for answers of JetStream before it writes more.
-func (b *Broker) Full() bool { return b.writing >= writingMax }
+// Waits reports whether the broker needs answers of JetStream before it can proceed.
+func (b *Broker) Waits() bool { return b.full() || b.directory.awaited }
+
+func (b *Broker) full() bool { return b.writing >= writingMax }
 
 func (b *Broker) sendPart() {
 	fan := &b.fan
@@ -127,11 +121,14 @@ func (b *Broker) sendPart() {
 	last := end == len(fan.filters)
 	var batch atomicBatch
 	sender := fan.sender
-	if !last || sender != nil && sender.flight == nil {
+	if sender != nil && sender != j.Link.session { // the session has moved, and the client sends the message again
+		b.endFanOut(errGone)
+		return
+	}
+	if !last {
 		sender = nil
 	} else if sender != nil {
-		fan.batches++
-		batch.id = b.boot + strconv.FormatUint(fan.batches, 36)
+		batch.id = b.newMessageID()
 	}
 	for _, f := range fan.filters[fan.next:end] {
 		if f.session != nil && f.QoS > 0 {
@@ -145,9 +142,14 @@ func (b *Broker) sendPart() {
 	if sender != nil {
 		b.writeReceived(sender, j, &batch)
 	}
-	clear(fan.filters)
-	*fan = fanOut{filters: fan.filters[:0], batches: fan.batches}
-	b.finish(j, nil)
+	b.endFanOut(nil)
+}
+
+func (b *Broker) endFanOut(err error) {
+	j := b.fan.job
+	clear(b.fan.filters)
+	b.fan = fanOut{filters: b.fan.filters[:0]}
+	b.finish(j, err)
 }
 
 // atomicBatch numbers the writes of one atomic batch. Without an id, each write stands alone.
@@ -189,7 +191,7 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 			b.touch(s)
 			return
 		}
-		s.stored = true
+		s.stored, s.clean = true, true
 		b.save(s, nil)
 		b.listen(s)
 	}
@@ -200,6 +202,12 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 		return
 	}
 	b.subject = append(append(append(b.subject[:0], b.streams.messages.stored...), s.key...), queueToken...)
+	if b.settings.Linked {
+		j.waits++
+		m := message.Message{Subject: b.subject, Header: b.appendEntryTTL(nil, e), Payload: b.payload}
+		b.queueWrite(write{Message: m, written: written{s, *e}, joined: batch.id != ""})
+		return
+	}
 	header := b.entryHeader(e, batch)
 	if batch.id != "" {
 		batch.bytes, batch.entries = batch.bytes+len(b.payload), append(batch.entries, written{s, *e})
@@ -212,21 +220,24 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 
 // entryHeader returns the header block of a write, or nil.
 func (b *Broker) entryHeader(e *entry, batch *atomicBatch) []byte {
-	// An entry of QoS 2 stays after its expiry, because a delivery that has begun must be completed.
-	expires := message.Expires(e.job.Message.Header)
-	ttl := expires != 0 && e.qos == 1
-	if !ttl && batch.id == "" {
-		return nil
-	}
 	header := codec.AppendHeaderStart(b.header[:0])
-	if ttl {
-		header = b.appendTTL(header, expires)
-	}
-	if batch.id != "" {
+	empty := len(header)
+	if header = b.appendEntryTTL(header, e); batch.id != "" {
 		header = batch.appendLines(header)
+	}
+	if b.header = header; len(header) == empty {
+		return nil
 	}
 	b.header = codec.AppendHeaderEnd(header)
 	return b.header
+}
+
+// appendEntryTTL lets the stream remove an expired entry. An entry of QoS 2 stays, because a delivery that has begun must be completed.
+func (b *Broker) appendEntryTTL(header []byte, e *entry) []byte {
+	if expires := message.Expires(e.job.Message.Header); expires != 0 && e.qos == 1 {
+		return b.appendTTL(header, expires)
+	}
+	return header
 }
 
 func (b *Broker) appendTTL(header []byte, expires int64) []byte {
@@ -259,35 +270,47 @@ func (b *Broker) Release(j *Job) {
 
 // writeReceived stores the ids of the QoS 2 messages without a PUBREL. The write commits batch. j waits for it, unless it is nil.
 func (b *Broker) writeReceived(s *session, j *Job, batch *atomicBatch) {
-	f := s.flight
-	header := codec.AppendHeaderLine(codec.AppendHeaderStart(b.header[:0]), "Nats-Rollup", "sub")
-	if batch.count > 0 {
-		header = codec.AppendHeaderLine(batch.appendLines(header), "Nats-Batch-Commit", "1")
-	}
+	f, entries := s.flight, batch.entries
 	if j != nil {
 		j.waits++
 	}
 	s.writes++
-	f.receivedDirty = false
-	entries := batch.entries
-	b.header, b.payload = codec.AppendHeaderEnd(header), f.received.appendTo(b.payload[:0])
+	f.receivedDirty, b.payload = false, f.received.appendTo(b.payload[:0])
+	if b.settings.Linked {
+		b.writeProgress(s, receivedToken, b.payload, func(_ uint64, err error) {
+			if err != nil { // the stream may have the batch all the same
+				b.lose(s, f, err)
+			}
+			b.receivedWritten(s, f, j, err)
+		})
+		return
+	}
+	header := codec.AppendHeaderLine(codec.AppendHeaderStart(b.header[:0]), "Nats-Rollup", "sub")
+	if batch.count > 0 {
+		header = codec.AppendHeaderLine(batch.appendLines(header), "Nats-Batch-Commit", "1")
+	}
+	b.header = codec.AppendHeaderEnd(header)
 	b.ask([]byte(b.subjectOf(s, receivedToken)), b.header, b.payload, request{size: batch.bytes, stored: func(seq uint64, err error) {
 		b.noteDurable(seq)
 		for i := 0; err == nil && i < len(entries); i++ { // the messages of a batch have consecutive sequences
 			b.handOver(&entries[i], seq-uint64(len(entries)-i))
 		}
-		if s.writes--; err != nil {
-			b.complain("store a message of QoS 2", err)
-			f.receivedDirty = true
-			b.wakeIn(s, retryDelay)
-		}
-		if j != nil {
-			// The client sends a failed message again, and later writes must not make that look like a duplicate.
-			if j.Answer == mqtt.PubRec && (err != nil || j.err != nil) && f.received.Remove(j.ID) && s.flight == f {
-				b.writeReceived(s, nil, new(atomicBatch))
-			}
-			b.finish(j, err)
-		}
-		b.advance(s)
+		b.receivedWritten(s, f, j, err)
 	}})
+}
+
+func (b *Broker) receivedWritten(s *session, f *flight, j *Job, err error) {
+	if s.writes--; err != nil {
+		b.complain("store a message of QoS 2", err)
+		f.receivedDirty = true
+		b.wakeIn(s, retryDelay)
+	}
+	if j != nil {
+		// The client sends a failed message again, and later writes must not make that look like a duplicate.
+		if j.Answer == mqtt.PubRec && (err != nil || j.err != nil) && f.received.Remove(j.ID) && s.flight == f && !f.lost {
+			b.writeReceived(s, nil, new(atomicBatch))
+		}
+		b.finish(j, err)
+	}
+	b.advance(s)
 }

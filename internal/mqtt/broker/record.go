@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"peregrine/codec"
-	"peregrine/codec/mqtt"
 	"peregrine/jetstream/api"
 )
 
@@ -21,6 +20,8 @@ type record struct {
 	Expiry  uint32         `json:"expiry"`           // seconds, or Forever
 	Left    int64          `json:"left,omitempty"`   // Unix milliseconds of the disconnect; 0: connected
 	Filters []Subscription `json:"filters,omitempty"`
+	Denied  []string       `json:"denied,omitempty"` // subjects of its shared filters that the last user may not get
+	Clean   bool           `json:"clean,omitempty"`  // see session.clean
 	Change  bool           `json:"change,omitempty"`
 	Dropped []string       `json:"dropped,omitempty"` // of a change
 	Ended   bool           `json:"ended,omitempty"`   // the session does not exist any more
@@ -40,9 +41,6 @@ type saving struct {
 // wholeMax is the size in bytes up to which a record is always written whole.
 const wholeMax = 1 << 10
 
-// endedTTL is how long the record of an ended session stays, so that a server that was cut off still finds it.
-const endedTTL = "1h"
-
 // save writes the record of a stored session. done may be nil.
 func (b *Broker) save(s *session, done func(error)) {
 	r := &s.saving
@@ -57,18 +55,21 @@ func (b *Broker) writeRecord(s *session) {
 	if r.writing || !r.dirty {
 		return
 	}
-	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Expected-Last-Subject-Sequence", strconv.FormatUint(r.seq, 10))
 	rec := b.recordOf(s)
 	body := encoded(rec)
 	if rec.Change {
 		r.credit -= len(body)
 	} else {
-		header, r.credit = codec.AppendHeaderLine(header, "Nats-Rollup", "sub"), len(body)-wholeMax
+		r.credit = len(body) - wholeMax
 	}
 	waiting, epoch := r.waiting, s.epoch
 	r.writing, r.dirty, r.waiting, r.changed = true, false, nil, nil
-	finish := func(err error) {
-		r.writing = false
+	b.putRecord(s, rec, body, func(err error) {
+		if r.writing = false; err == errOutdated {
+			r.dirty, r.credit, r.waiting = true, 0, append(waiting, r.waiting...)
+			b.writeRecord(s)
+			return
+		}
 		for _, done := range waiting {
 			done(err)
 		}
@@ -78,23 +79,44 @@ func (b *Broker) writeRecord(s *session) {
 			b.saveFailed(s, err)
 		}
 		b.advance(s)
-	}
-	b.write([]byte(b.streams.sessions.stored+s.key), codec.AppendHeaderEnd(header), body, func(seq uint64, err error) {
+	})
+}
+
+var errOutdated = errors.New("the last record of the session is another one")
+
+// putRecord stores body, the text of rec, if the last record of the session is the one that this server knows. errOutdated
+// means that no other server has changed the session, so the caller writes a whole record again.
+func (b *Broker) putRecord(s *session, rec *record, body []byte, done func(error)) {
+	r, epoch := &s.saving, s.epoch
+	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Expected-Last-Subject-Sequence", strconv.FormatUint(r.seq, 10))
+	b.write([]byte(b.streams.sessions.stored+s.key), codec.AppendHeaderEnd(appendRecordLines(header, rec)), body, func(seq uint64, err error) {
 		last, conflict := conflictAt(err)
 		if r.seq = max(r.seq, seq); !conflict || s.epoch != epoch {
-			finish(err)
+			done(err)
 			return
 		}
-		// Either another server has taken the session, or the last record is not the one that this server knows.
 		b.sync(func(syncErr error) {
 			if syncErr != nil || s.epoch != epoch {
-				finish(err)
+				done(err)
 				return
 			}
-			r.seq, r.writing, r.dirty, r.credit, r.waiting = last, false, true, 0, append(waiting, r.waiting...)
-			b.writeRecord(s)
+			if last <= b.directory.synced { // otherwise a replica of nats-server has answered that lacks the record
+				r.seq = last
+			}
+			done(errOutdated)
 		})
 	})
+}
+
+// appendRecordLines appends the header lines that remove earlier records, and the record of an ended session later.
+func appendRecordLines(header []byte, rec *record) []byte {
+	if !rec.Change {
+		header = codec.AppendHeaderLine(header, "Nats-Rollup", "sub")
+	}
+	if rec.Ended {
+		header = codec.AppendHeaderLine(header, "Nats-TTL", endedTTL)
+	}
+	return header
 }
 
 // saveFailed repeats a write later.
@@ -121,7 +143,7 @@ func conflictAt(err error) (last uint64, ok bool) {
 }
 
 func (b *Broker) recordOf(s *session) *record {
-	rec := &record{ID: s.id, Writer: b.boot, Server: b.settings.ServerName, Expiry: s.expiry, Left: s.left}
+	rec := &record{ID: s.id, Writer: b.boot, Server: b.settings.ServerName, Expiry: s.expiry, Left: s.left, Denied: s.deniedSubjects(), Clean: s.clean}
 	texts := s.saving.changed
 	if rec.Change = s.saving.credit > 0 && len(texts) < len(s.filters)/2; !rec.Change {
 		texts = slices.Collect(maps.Keys(s.filters))
@@ -135,36 +157,4 @@ func (b *Broker) recordOf(s *session) *record {
 		}
 	}
 	return rec
-}
-
-// erase removes the messages and the record of a session that has ended. The messages go first: after a crash, the record
-// still leads to them.
-func (b *Broker) erase(s *session) {
-	s.busy = true
-	done := func(err error) {
-		s.busy = false
-		if err != nil {
-			b.complain("remove a session", err)
-			b.refuseNext(s, mqtt.ServerUnavailable, "the previous session cannot be removed")
-			b.wakeIn(s, retryDelay)
-			return
-		}
-		s.erasing = false
-		b.advance(s)
-	}
-	epoch, all := s.epoch, b.subjectOf(s, ".*")
-	b.purge(all, 0, func(err error) {
-		if err != nil || s.epoch != epoch {
-			done(err)
-			return
-		}
-		header := []byte("NATS/1.0\r\nNats-Rollup: sub\r\nNats-TTL: " + endedTTL + "\r\n\r\n")
-		b.write([]byte(b.streams.sessions.stored+s.key), header, encoded(&record{ID: s.id, Writer: b.boot, Ended: true}), func(seq uint64, err error) {
-			if s.saving.seq = max(s.saving.seq, seq); err != nil || !b.settings.Linked || s.epoch != epoch {
-				done(err)
-				return
-			}
-			b.purge(all, 0, done) // other servers have stored entries until they saw the record
-		})
-	})
 }

@@ -26,6 +26,8 @@ type request struct {
 	slot     int
 	// shared means that the streams of other domains may answer, too.
 	shared bool
+	kind   requestKind
+	again  *repetition // nil: the request is sent once
 
 	written written
 	// stored takes the sequence of a write.
@@ -33,6 +35,15 @@ type request struct {
 	// handle takes any other answer, which is borrowed, or an error. It returns errMore if more answers follow.
 	handle func(m *message.Message, err error) error
 }
+
+// requestKind says who needs the answer to a request.
+type requestKind uint8
+
+const (
+	sessionRequest requestKind = iota // the server does not stop before the answer
+	syncRequest                       // Broker.sync
+	lookupRequest                     // Broker.open
+)
 
 // requests holds the open requests in the order of their ids, which is also the order of their deadlines.
 //
@@ -46,6 +57,9 @@ type requests struct {
 	free  []int
 	inbox string // precedes round × slotsMax + index of a slot in its subject
 	reply []byte
+
+	needed   int   // open requests of the kind sessionRequest
+	repeatAt int64 // no request is sent again before this time; 0: none is
 }
 
 // slot is a reply subject.
@@ -74,8 +88,14 @@ func (r *requests) add(q *request) []byte {
 	}
 	q.slot, r.free = r.free[len(r.free)-1], r.free[:len(r.free)-1]
 	r.slots[q.slot].request = r.next()
-	r.open = append(r.open, *q)
-	r.reply = codec.AppendUint(append(r.reply[:0], r.inbox...), r.slots[q.slot].round*slotsMax+uint64(q.slot))
+	if r.open = append(r.open, *q); q.kind == sessionRequest {
+		r.needed++
+	}
+	return r.replyOf(q.slot)
+}
+
+func (r *requests) replyOf(slot int) []byte {
+	r.reply = codec.AppendUint(append(r.reply[:0], r.inbox...), r.slots[slot].round*slotsMax+uint64(slot))
 	return r.reply
 }
 
@@ -91,6 +111,9 @@ func (r *requests) find(token []byte) uint64 {
 // remove finishes a request. more means that further answers may come.
 func (r *requests) remove(id uint64, more bool) {
 	q := &r.open[id-r.first]
+	if q.kind == sessionRequest {
+		r.needed--
+	}
 	if r.slots[q.slot].request, r.free = 0, append(r.free, q.slot); more {
 		r.slots[q.slot].round++
 	}
@@ -109,15 +132,34 @@ func (r *requests) remove(id uint64, more bool) {
 
 // ask publishes a request. Its parts are borrowed.
 func (b *Broker) ask(subject, header, payload []byte, q request) {
+	if q.size += len(payload); !b.settings.Linked {
+		reply, id := b.register(&q)
+		b.publish(subject, reply, header, payload, id)
+		return
+	}
+	m := (&message.Message{Subject: subject, Header: header, Payload: payload}).Clone()
+	q.again = &repetition{send: func(reply []byte, id uint64) { b.publish(m.Subject, reply, m.Header, m.Payload, id) }}
+	b.start(q)
+}
+
+// start makes the first attempt of a request with a repetition.
+func (b *Broker) start(q request) {
+	q.again.until = b.now.Nanos + int64(repeatTime)
+	b.repeatIn(q.again, silenceDelay)
+	q.again.send(b.register(&q))
+}
+
+// register opens a request. The reply subject is valid until the next request.
+func (b *Broker) register(q *request) (reply []byte, id uint64) {
 	r := &b.requests
 	if r.inbox == "" {
 		r.inbox, r.first = "$MQTT.JSA."+b.boot+".", 1
 		b.host.Listen(r.inbox + "*")
 	}
-	id := r.next()
-	q.deadline, q.size = b.now.Nanos+int64(b.settings.Timeout), q.size+len(payload)+requestCost
+	id = r.next()
+	q.deadline, q.size = b.now.Nanos+int64(b.settings.Timeout), q.size+requestCost
 	b.writing += q.size
-	b.publish(subject, r.add(&q), header, payload, id)
+	return r.add(q), id
 }
 
 // requestsKept bounds the requests for which an idle broker keeps memory.
@@ -139,13 +181,19 @@ func (b *Broker) fits(size int) bool {
 // Receive takes a message on a subject of Host.Listen. m is borrowed.
 func (b *Broker) Receive(m *message.Message) {
 	if token, ok := cutPrefix(m.Subject, b.requests.inbox); ok {
-		b.answered(b.requests.find(token), m, nil)
+		if unserved(m) {
+			b.Unreached(b.requests.find(token))
+		} else {
+			b.answered(b.requests.find(token), m, nil)
+		}
 	} else if key, ok := cutPrefix(m.Subject, b.streams.messages.republished); ok {
 		b.pushed(key, m)
 	} else if _, ok := cutPrefix(m.Subject, b.streams.sessions.republished); ok {
 		b.news(m)
 	} else if string(m.Subject) == b.directory.announcements {
 		b.announced(m.Payload)
+	} else if _, ok := cutPrefix(m.Subject, electedPrefix); ok {
+		b.elected()
 	}
 }
 
@@ -175,6 +223,12 @@ func (b *Broker) answered(id uint64, m *message.Message, err error) {
 		return
 	}
 	q := r.open[id-r.first]
+	if q.again != nil && q.passes(m, err) && b.repeatIn(q.again, refusalDelay) {
+		return
+	}
+	if m != nil {
+		b.directory.failure = nil
+	}
 	if q.handle != nil {
 		if err = q.handle(m, err); err == errMore {
 			return
@@ -190,7 +244,7 @@ func (b *Broker) answered(id uint64, m *message.Message, err error) {
 		}
 	}
 	b.writing -= q.size
-	r.remove(id, err != nil || q.shared)
+	r.remove(id, err != nil || q.shared || q.again != nil && q.again.count > 0)
 }
 
 // write stores a message, and calls done with its sequence.
@@ -246,7 +300,11 @@ func apiError(body []byte) error {
 
 // call sends a request to an endpoint of the API. body is nil, or is encoded as JSON. The answer is borrowed.
 func (b *Broker) call(endpoint string, body any, done func(answer []byte, err error)) {
-	b.ask([]byte(b.settings.APIPrefix+endpoint), nil, encoded(body), request{handle: func(m *message.Message, err error) error {
+	b.callAs(sessionRequest, endpoint, body, done)
+}
+
+func (b *Broker) callAs(kind requestKind, endpoint string, body any, done func(answer []byte, err error)) {
+	b.ask([]byte(b.settings.APIPrefix+endpoint), nil, encoded(body), request{kind: kind, handle: func(m *message.Message, err error) error {
 		var answer []byte
 		if err == nil {
 			answer, err = m.Payload, apiError(m.Payload)
@@ -281,8 +339,11 @@ const (
 func (b *Broker) fetch(stream string, r api.MsgGetRequest, each func(seq uint64, m *message.Message), done func(pending uint64, err error)) {
 	b.fetches++
 	r.MaxBytes = fetchBytes
-	previous := uint64(0)
-	b.ask([]byte(b.settings.APIPrefix+"DIRECT.GET."+stream), nil, encoded(&r), request{handle: func(m *message.Message, err error) error {
+	previous, kind := uint64(0), sessionRequest
+	if stream == b.streams.sessions.name {
+		kind = syncRequest
+	}
+	b.ask([]byte(b.settings.APIPrefix+"DIRECT.GET."+stream), nil, encoded(&r), request{kind: kind, handle: func(m *message.Message, err error) error {
 		pending := uint64(0)
 		if err == nil {
 			status, text := codec.HeaderStatus(m.Header)
@@ -293,6 +354,9 @@ func (b *Broker) fetch(stream string, r api.MsgGetRequest, each func(seq uint64,
 				if seq > previous && (before == previous || previous == 0 && before < max(r.Seq, 1) || r.MultiLast != nil) {
 					previous, m.Subject = seq, subject
 					each(seq, m)
+					return errMore
+				}
+				if seq != 0 && seq <= previous { // the answer to a second attempt
 					return errMore
 				}
 				err = errAnswer
@@ -332,7 +396,7 @@ func origin(header []byte) (seq, before uint64, subject []byte) {
 
 // mayFetch reports whether s may start a direct get now. Otherwise s is touched when its turn has come.
 func (b *Broker) mayFetch(s *session) bool {
-	if b.fetches < fetchesMax && !b.Full() {
+	if b.fetches < fetchesMax && !b.full() {
 		return true
 	}
 	if !s.starved {
@@ -343,7 +407,7 @@ func (b *Broker) mayFetch(s *session) bool {
 }
 
 func (b *Broker) feedStarved() {
-	for len(b.starved) > 0 && b.fetches < fetchesMax && !b.Full() {
+	for len(b.starved) > 0 && b.fetches < fetchesMax && !b.full() {
 		s := b.starved[0]
 		b.starved[0], b.starved = nil, b.starved[1:]
 		s.starved = false

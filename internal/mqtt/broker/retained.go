@@ -15,6 +15,14 @@ type retention struct {
 	// as an ordinary one, so the older value must not follow it.
 	newer      map[string]rewrite
 	newerBytes int
+	// unconfirmed has the topics with writes that may be repeated, by the subject in the stream.
+	unconfirmed map[string]*newest
+}
+
+// newest is the last value of a topic. A repeated write sends it instead of its own value, which would replace a later one.
+type newest struct {
+	message.Message
+	writes int
 }
 
 type rewrite struct {
@@ -48,13 +56,38 @@ func (b *Broker) Retain(j *Job) {
 	}
 	j.waits++
 	b.subject = append(append(b.subject[:0], retainedPrefix...), m.Subject...)
-	b.ask(b.subject, header, m.Payload, request{shared: b.settings.Linked, stored: func(_ uint64, err error) {
+	b.writeRetained(&message.Message{Subject: b.subject, Header: header, Payload: m.Payload}, func(_ uint64, err error) {
 		if err != nil {
 			b.complain("store a retained message", err)
 		} else if len(m.Payload) == 0 {
 			b.deleteMarker(m.Subject)
 		}
 		b.finish(j, err)
+	})
+}
+
+// writeRetained stores m, which is borrowed.
+func (b *Broker) writeRetained(m *message.Message, done func(seq uint64, err error)) {
+	if !b.settings.Linked {
+		b.write(m.Subject, m.Header, m.Payload, done)
+		return
+	}
+	t := &b.retention
+	if t.unconfirmed == nil {
+		t.unconfirmed = make(map[string]*newest)
+	}
+	n := t.unconfirmed[string(m.Subject)]
+	if n == nil {
+		n = new(newest)
+		t.unconfirmed[string(m.Subject)] = n
+	}
+	n.Message, n.writes = m.Clone(), n.writes+1
+	again := &repetition{send: func(reply []byte, id uint64) { b.publish(n.Subject, reply, n.Header, n.Payload, id) }}
+	b.start(request{size: len(m.Payload), shared: true, again: again, stored: func(seq uint64, err error) {
+		if n.writes--; n.writes == 0 {
+			delete(t.unconfirmed, string(n.Subject))
+		}
+		done(seq, err)
 	}})
 }
 

@@ -28,6 +28,7 @@ func (b *Broker) pump(s *session) {
 		b.sendMemory(s)
 		f.trim()
 		b.readQueue(s)
+		b.returnEntries(s)
 	}
 	switch {
 	case f.urgent, f.unpurged >= purgeEntries:
@@ -89,12 +90,14 @@ func (b *Broker) sendMemory(s *session) {
 // deliver sends the first PUBLISH of an entry. It returns false if the entry is dropped instead. by is the filter
 // of the entry, or nil if the client has unsubscribed.
 func (b *Broker) deliver(s *session, by *filter, e *entry, m *message.Message, id uint16, dup bool) bool {
-	return by != nil && b.transmit(s, by.Filter, e, m, id, dup)
+	return by != nil && by.State != suspended && b.transmit(s, by.Filter, e, m, id, dup)
 }
 
 // repeat sends the PUBLISH of a delivery again, also after an UNSUBSCRIBE.
 func (b *Broker) repeat(s *session, d *delivery, e *entry, m *message.Message) {
-	if !b.transmit(s, e.filter, e, m, d.id, true) {
+	if by := s.filters[e.filter]; d.seq != 0 && by != nil && by.State == suspended {
+		b.setAside(s, by, d.seq, *e, m)
+	} else if !b.transmit(s, e.filter, e, m, d.id, true) {
 		b.finishDelivery(s, d)
 		return
 	}
@@ -256,7 +259,10 @@ func (b *Broker) offer(s *session, seq uint64, by *filter, e *entry, m *message.
 		return false
 	}
 	d := delivery{seq: seq, at: b.now.Nanos, id: id, qos: e.qos}
-	if b.deliver(s, by, e, m, id, seq <= f.doubted) {
+	if by != nil && by.State == suspended {
+		b.setAside(s, by, seq, *e, m)
+		d.phase = sent
+	} else if b.deliver(s, by, e, m, id, seq <= f.doubted) {
 		d.phase = sent
 	}
 	f.add(d)

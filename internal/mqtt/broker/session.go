@@ -5,24 +5,28 @@ import (
 	"encoding/binary"
 	"time"
 
+	"peregrine/account"
 	"peregrine/codec/mqtt"
 	"peregrine/internal/base62"
 )
 
 // session is the state of one client id.
 //
-//	CONNECT ─▶ next ─▶ the old link is gone ─▶ erase, for a clean start ─▶ link ─▶ save ─▶ load ─▶ Accept ─▶ Ready
+//	CONNECT ─▶ next ─▶ the old link is gone ─▶ erase, for a clean start ─▶ link ─▶ save ─▶ claim ─▶ load ─▶ Accept ─▶ Ready
 type session struct {
 	id, key string
 	link    *Link // nil: no connection on this server
 	next    *Link // waits until link is gone and all writes have ended
 
 	filters map[string]*filter // by their text
+	denied  *account.Rules     // of the last user, as far as they concern shared filters; nil: none
+	former  *[]Subscription    // the filters before the end, until the end is stored
 	expiry  uint32             // seconds
 	left    int64              // Unix milliseconds of the disconnect; 0: connected
 
 	exists  bool // false before the first CONNECT is taken, and after the end
 	stored  bool
+	clean   bool // the session is stored only because its queue has outgrown the memory; other servers store nothing for it
 	foreign bool // another server is the owner
 	crashed bool // the last owner has not written the disconnect, so the stored window may be incomplete
 	erasing bool // the session has ended, but its stored state remains
@@ -35,7 +39,7 @@ type session struct {
 	saving saving
 	flight *flight // nil if only the stream knows the progress
 	scans  []*scan
-	writes int // of the received ids and the window, without an answer
+	writes int // of the claim, the received ids, the window and moved entries, without an answer
 
 	will       *Link // whose will is delayed
 	willAt     int64
@@ -51,6 +55,9 @@ func (s *session) Before(other *session) bool { return s.due < other.due }
 
 // SetIndex implements minheap.Element.
 func (s *session) SetIndex(i int) { s.index = i }
+
+// kept reports whether the server of a publisher stores the entries of the session, whichever server owns it.
+func (s *session) kept() bool { return s.stored && !s.clean }
 
 // keyOf returns the token that stands for a client id in subjects. It has 131 bits, so ids do not collide.
 func keyOf(id string) string {
@@ -84,11 +91,11 @@ func (b *Broker) remove(s *session) {
 
 // advance takes the next step of a session without a connection, if nothing is under way.
 func (b *Broker) advance(s *session) {
-	if s.link != nil || s.busy || s.saving.writing || s.writes > 0 || !b.streams.ready && s.exists {
+	if s.link != nil || s.busy || s.saving.writing || s.writes > 0 || !b.streams.ready && s.exists && !b.settings.Streamless {
 		return
 	}
 	l := s.next
-	if l != nil && s.exists && (l.CleanStart || b.expired(s, 0)) {
+	if l != nil && s.exists && (l.CleanStart || s.expiry == 0 || b.expired(s, 0)) {
 		b.end(s)
 	}
 	switch {
@@ -107,7 +114,7 @@ func (b *Broker) attach(s *session, l *Link) {
 	s.link, s.next, s.will, s.exists = l, nil, nil, true
 	s.expiry, s.left = b.expiryOf(l, l.Expiry), 0
 	if b.setForeign(s, false); !present {
-		s.flight, s.crashed = new(flight), false
+		s.flight, s.crashed, s.clean, s.denied = new(flight), false, false, nil
 	}
 	if s.stored = s.stored || s.expiry > 0; !s.stored {
 		b.announce(s)
@@ -130,13 +137,19 @@ func (b *Broker) attach(s *session, l *Link) {
 			}
 		}
 	}
-	b.save(s, step(func() { b.load(s, step(func() { b.accept(s, l, present) })) }))
+	b.save(s, step(func() {
+		l.recorded = true
+		b.load(s, step(func() { b.accept(s, l, present) }))
+	}))
 }
 
 func (b *Broker) accept(s *session, l *Link, present bool) {
 	r := Resumed{Present: present, Received: s.flight.received.clone()}
 	if len(s.filters) > 0 {
 		r.Subscriptions = s.subscriptions()
+		for i := range r.Subscriptions {
+			r.Subscriptions[i].State = active
+		}
 	}
 	l.accepted, l.resumes = true, present
 	l.Peer.Accept(r)
@@ -144,6 +157,9 @@ func (b *Broker) accept(s *session, l *Link, present bool) {
 
 // end ends a session without a connection. advance erases what is stored of it.
 func (b *Broker) end(s *session) {
+	if s.stored && b.settings.Linked {
+		s.former = new(s.subscriptions())
+	}
 	b.dropFilters(s)
 	b.forgetProgress(s)
 	s.erasing = s.erasing || s.stored
@@ -212,7 +228,7 @@ func (b *Broker) wakeAt(s *session, at int64) {
 
 // wake does the timed work of a session.
 func (b *Broker) wake(s *session) {
-	if !b.streams.ready { // a later record may renew the session
+	if !b.streams.ready && !b.settings.Streamless { // a later record may renew the session
 		b.wakeIn(s, retryDelay)
 		return
 	}

@@ -16,37 +16,65 @@ import (
 	"peregrine/sublist"
 )
 
-// world is a broker between a fake JetStream and clients that follow the standard. It is the broker's Host.
+// world is one broker or three, between a fake JetStream and clients that follow the standard.
 type world struct {
 	t        *testing.T
 	random   *rand.Rand
 	settings Settings
 	now      Time
 	js       fakeJetStream
-	broker   *Broker
+	servers  []*server
 	devices  []*device
+	electing bool // the streams have no leader
+	history  []string
+}
+
+// server is the Host of a broker.
+type server struct {
+	*world
+	name   string
+	broker *Broker
+	conns  []*conn
 
 	listening map[string]int
 	requests  []message.Message // on their way to JetStream
 	answers   []message.Message // on their way back
-	jobs      int               // that the broker has not finished
-	history   []string
+	events    []func(*Broker)
+	taken     []func(*Broker) // the broker knows that these have arrived
+	jobs      int             // that the broker has not finished
+	stalled   bool            // its link to JetStream carries nothing for a while
 }
 
 func (w *world) Noticef(format string, args ...any) { w.note(format, args...) }
 func (w *world) Warnf(format string, args ...any)   { w.fail(format, args...) }
 func (w *world) Errorf(format string, args ...any)  { w.note(format, args...) }
 func (w *world) Watch(_, _ string) func()           { return func() {} }
+func (w *world) Mark(_, _ string) func()            { return func() {} }
 func (w *world) Interested([]byte) bool             { return false }
-func (w *world) Finished(*Job)                      { w.jobs-- }
 func (w *world) Random() uint64                     { return w.random.Uint64() }
 
-func (w *world) Publish(m *message.Message, _ uint64) { w.requests = append(w.requests, m.Clone()) }
+func (s *server) Finished(*Job)           { s.jobs-- }
+func (s *server) Replicas(done func(int)) { s.post(func(*Broker) { done(3) }) }
 
-func (w *world) Listen(subject string) func() {
-	listening := w.listening
+func (s *server) Publish(m *message.Message, _ uint64) { s.requests = append(s.requests, m.Clone()) }
+
+func (s *server) Listen(subject string) func() {
+	listening := s.listening
 	listening[subject]++
-	return func() { listening[subject]-- }
+	return func() {
+		if listening[subject]--; listening[subject] == 0 {
+			delete(listening, subject)
+		}
+	}
+}
+
+func (s *server) listens(subject []byte) bool {
+	for pattern := range s.listening {
+		if sublist.SubsetMatch(subject, pattern) {
+			return true
+		}
+	}
+	return false
 }
 
 func (w *world) note(format string, args ...any) {
@@ -60,66 +88,136 @@ func (w *world) fail(format string, args ...any) {
 	w.t.Fatalf(format, args...)
 }
 
-func (w *world) step(f func(b *Broker)) {
-	w.broker.Begin(w.now, &w.settings)
-	f(w.broker)
-	for !w.broker.Proceed() {
+func (w *world) send(m message.Message) {
+	for _, s := range w.servers {
+		if s.listens(m.Subject) {
+			s.answers = append(s.answers, m)
+		}
 	}
-	w.broker.End()
 }
 
-// restart replaces the broker and loses all that is not on disk.
-func (w *world) restart() {
-	w.note("restart")
-	w.js.crash()
-	w.listening, w.requests, w.answers, w.jobs = map[string]int{}, nil, nil, 0
-	for _, d := range w.devices {
-		d.conn = nil
+func (s *server) post(event func(*Broker)) { s.events = append(s.events, event) }
+
+// do posts an event and runs a step.
+func (s *server) do(event func(*Broker)) {
+	s.post(event)
+	s.step(nil)
+}
+
+// step runs the broker as a home does. answer may be nil.
+func (s *server) step(answer *message.Message) {
+	b, settings := s.broker, s.settings
+	settings.ServerName = s.name
+	if b.Begin(s.now, &settings); answer != nil {
+		b.Receive(answer)
 	}
-	w.broker = New(w, &w.settings)
-	w.step((*Broker).Recover)
+	for !b.Waits() {
+		if !b.Proceed() {
+			continue
+		}
+		if len(s.taken) == 0 {
+			if s.taken, s.events = s.events, nil; len(s.taken) == 0 {
+				break
+			}
+			b.Arrived()
+		}
+		event := s.taken[0]
+		s.taken = s.taken[1:]
+		event(b)
+	}
+	b.End()
+}
+
+// restart replaces the broker. A single server loses all that is not on disk.
+func (s *server) restart() {
+	if s.note("%s: restart", s.name); !s.js.replicated {
+		s.js.crash()
+	}
+	for _, d := range s.devices {
+		if d.conn != nil && d.conn.server == s {
+			d.conn = nil
+		}
+	}
+	*s = server{world: s.world, name: s.name, listening: map[string]int{}}
+	s.broker = New(s, &s.settings)
+	s.do((*Broker).Recover)
+}
+
+// loseLeader ends the leader of the streams. Its last changes may be committed, and some of its messages never leave.
+func (w *world) loseLeader() {
+	if w.note("the leader is lost"); w.random.IntN(2) == 0 {
+		w.js.sync()
+	}
+	w.js.crash()
+	w.electing = true
+	for _, s := range w.servers {
+		s.requests, s.answers = s.requests[w.random.IntN(len(s.requests)+1):], s.answers[:w.random.IntN(len(s.answers)+1)]
+	}
+}
+
+func (w *world) elect() {
+	w.electing = false
+	w.send(message.Message{Subject: []byte(electedPrefix + "$MQTT_msgs")})
 }
 
 func (w *world) pass(d time.Duration) {
 	w.now = Time{w.now.Nanos + int64(d), w.now.UnixMillis + d.Milliseconds()}
-	w.step(func(*Broker) {})
-}
-
-func (w *world) deliverAnswer() {
-	m := w.answers[0]
-	w.answers = w.answers[1:]
-	for subject, n := range w.listening {
-		if n > 0 && sublist.SubsetMatch(m.Subject, subject) {
-			w.step(func(b *Broker) { b.Receive(&m) })
-			return
-		}
+	for _, s := range w.servers {
+		s.step(nil)
 	}
 }
 
-// act does one random thing. With faults, that may be a crash, a cut connection or a lost push.
+func (s *server) deliverRequest() {
+	m := s.requests[0]
+	switch s.requests = s.requests[1:]; {
+	case !s.electing:
+		s.js.take(m)
+	case len(m.Reply) > 0 && s.random.IntN(4) > 0:
+		s.send(message.Message{Subject: m.Reply, Header: []byte("NATS/1.0 503\r\n\r\n")})
+	}
+}
+
+// act does one random thing. With faults, that may be a crash, an election, a slow link, a cut connection or a lost push.
 func (w *world) act(faults bool) {
-	d := w.devices[w.random.IntN(len(w.devices))]
+	d, s := w.devices[w.random.IntN(len(w.devices))], w.servers[w.random.IntN(len(w.servers))]
 	switch n := w.random.IntN(1000); {
-	case n < 200 && len(w.requests) > 0:
-		m := w.requests[0]
-		w.requests = w.requests[1:]
-		w.js.take(m)
-	case n < 450 && len(w.answers) > 0:
-		if m := w.answers[0]; faults && n%40 == 0 && !sublist.SubsetMatch(m.Subject, "$MQTT.JSA.>") {
-			w.answers = w.answers[1:]
-		} else {
-			w.deliverAnswer()
+	case n < 200 && len(s.requests) > 0 && !s.stalled:
+		s.deliverRequest()
+	case n < 450 && len(s.answers) > 0 && !s.stalled:
+		m := s.answers[0]
+		if s.answers = s.answers[1:]; !faults || n%40 != 0 || sublist.SubsetMatch(m.Subject, "$MQTT.JSA.>") {
+			s.step(&m)
 		}
 	case n < 500:
 		w.js.sync()
 	case n < 520:
-		w.pass(time.Duration(w.random.IntN(300)) * time.Millisecond)
+		w.pass(time.Duration(w.random.IntN(300/len(w.servers))) * time.Millisecond)
+	case n < 530 && w.electing:
+		w.elect()
+	case n < 540 && s.stalled:
+		s.stalled = false
+	case n < 560:
+		s.noticeClosed()
 	case n < 990 || !faults:
 		d.act(faults)
+	case w.js.replicated && w.random.IntN(3) > 0: // its work takes more steps
+	case n < 993 && w.js.replicated:
+		w.loseLeader()
+	case n < 995 && w.js.replicated:
+		s.stalled = true
 	case n < 998:
 		d.cut()
 	default:
-		w.restart()
+		s.restart()
+	}
+}
+
+// noticeClosed ends the connections that the broker has closed.
+func (s *server) noticeClosed() {
+	for _, c := range slices.Clone(s.conns) {
+		if c.closed {
+			c.end()
+		}
 	}
 }
 
@@ -140,6 +238,7 @@ type device struct {
 
 // conn is a Peer.
 type conn struct {
+	*server
 	d        *device
 	link     Link
 	in       [][]byte
@@ -157,16 +256,32 @@ func (c *conn) Close(mqtt.Code, string)          { c.closed = true }
 func (c *conn) PublishWill()                     { c.d.w.fail("there is no will") }
 func (c *conn) SendMessage(head, payload []byte) { c.in = append(c.in, slices.Concat(head, payload)) }
 
+func (c *conn) end() {
+	if c.d.conn == c {
+		c.d.conn = nil
+	}
+	c.conns = slices.DeleteFunc(c.conns, func(other *conn) bool { return other == c })
+	c.do(func(b *Broker) { b.Gone(&c.link, Farewell{Expiry: Forever}) })
+}
+
+// cut ends the connection. In a cluster, its server may not notice.
 func (d *device) cut() {
 	if c := d.conn; c != nil {
 		d.w.note("%d: cut", d.id)
-		d.conn = nil
-		d.w.step(func(b *Broker) { b.Gone(&c.link, Farewell{Expiry: Forever}) })
+		if d.conn = nil; !d.w.js.replicated || d.w.random.IntN(2) == 0 {
+			c.end()
+		}
 	}
 }
 
+// post passes an event of the present connection to its broker.
+func (d *device) post(event func(*Broker, *Link)) {
+	c := d.conn
+	c.do(func(b *Broker) { event(b, &c.link) })
+}
+
 func (d *device) job(answer mqtt.Type, id uint16) *Job {
-	d.w.jobs++
+	d.conn.jobs++
 	return &Job{Link: &d.conn.link, Answer: answer, ID: id}
 }
 
@@ -174,12 +289,13 @@ func (d *device) act(publishing bool) {
 	w, c := d.w, d.conn
 	switch {
 	case c == nil:
-		c = &conn{d: d, inFlight: map[uint16]bool{}}
+		c = &conn{server: w.servers[w.random.IntN(len(w.servers))], d: d, inFlight: map[uint16]bool{}}
 		c.link = Link{Peer: c, ClientID: fmt.Sprint(d.id), Version: d.version, Expiry: Forever, ReceiveMax: uint16(w.random.IntN(6))}
-		d.conn = c
-		w.step(func(b *Broker) { b.Connect(&c.link) })
+		w.note("%d: connects to %s", d.id, c.name)
+		d.conn, c.conns = c, append(c.conns, c)
+		d.post((*Broker).Connect)
 	case c.closed:
-		d.cut()
+		c.end()
 	case c.resumed != nil:
 		d.begin(c)
 	case len(c.in) > 0 && (!publishing || w.random.IntN(12) > 0):
@@ -199,11 +315,10 @@ func (d *device) begin(c *conn) {
 		w.fail("%d: the session is lost", d.id)
 	}
 	c.ids, c.resumed, c.ready = c.resumed.Received, nil, true
-	w.step(func(b *Broker) { b.Ready(&c.link, nil) })
+	d.post(func(b *Broker, l *Link) { b.Ready(l, nil) })
 	if !d.subscribed {
-		w.step(func(b *Broker) {
-			b.Subscribe(d.job(mqtt.SubAck, 1), []Change{{Subscription: Subscription{Filter: "+", QoS: 2}}})
-		})
+		j := d.job(mqtt.SubAck, 1)
+		c.do(func(b *Broker) { b.Subscribe(j, []Change{{Subscription: Subscription{Filter: "+", QoS: 2}}}) })
 	}
 	for _, n := range slices.Sorted(maps.Keys(d.open)) {
 		if d.open[n] {
@@ -218,25 +333,26 @@ func (d *device) publish(n int) {
 	d.w.note("%d: publishes %d", d.id, n)
 	j := d.job([...]mqtt.Type{1: mqtt.PubAck, 2: mqtt.PubRec}[d.qos], uint16(n+1))
 	if d.qos == 2 && d.conn.ids.Has(j.ID) {
-		d.w.step(func(b *Broker) { b.Answer(j) })
+		d.conn.do(func(b *Broker) { b.Answer(j) })
 		return
 	}
 	d.conn.ids.Add(j.ID)
 	j.QoS, j.Message = d.qos, message.Message{Subject: []byte(strconv.Itoa(d.id)), Payload: []byte(strconv.Itoa(n))}
-	d.w.step(func(b *Broker) { b.Publish(j) })
+	d.conn.do(func(b *Broker) { b.Publish(j) })
 }
 
 func (d *device) release(n int) {
 	d.open[n] = true
 	d.conn.ids.Remove(uint16(n + 1))
-	d.w.step(func(b *Broker) { b.Release(d.job(mqtt.PubComp, uint16(n+1))) })
+	j := d.job(mqtt.PubComp, uint16(n+1))
+	d.conn.do(func(b *Broker) { b.Release(j) })
 }
 
 func (d *device) ack(t mqtt.Type, id uint16) {
 	if t != mqtt.PubRec {
 		delete(d.conn.inFlight, id)
 	}
-	d.w.step(func(b *Broker) { b.Acknowledge(&d.conn.link, t, id, mqtt.Success) })
+	d.post(func(b *Broker, l *Link) { b.Acknowledge(l, t, id, mqtt.Success) })
 }
 
 func (d *device) handle(packet []byte) {
@@ -292,22 +408,29 @@ func (w *world) complete() bool {
 		}
 	}
 	queues := w.js.streams["$MQTT_msgs"]
-	return w.jobs == 0 && !slices.ContainsFunc(queues.messages, func(m fakeMessage) bool { return m.Subject[len(m.Subject)-1] == 'q' })
+	return !slices.ContainsFunc(w.servers, func(s *server) bool { return s.jobs != 0 }) &&
+		!slices.ContainsFunc(queues.messages, func(m fakeMessage) bool { return m.Subject[len(m.Subject)-1] == 'q' })
 }
 
-func simulate(t *testing.T, seed uint64) {
+func simulate(t *testing.T, seed uint64, servers int) {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), now: Time{1, 1e12}, settings: Settings{
 		APIPrefix: "$JS.API.", Linked: seed%2 == 0, Timeout: time.Hour, AckWait: time.Duration(1+seed%3*20) * time.Second, MaxAckPending: 8,
 	}}
-	w.js.send = func(m message.Message) { w.answers = append(w.answers, m) }
+	w.js.send, w.js.replicated = w.send, servers > 1
+	if w.js.crash(); servers > 1 {
+		w.settings.Linked, w.settings.Local, w.settings.Replicated, w.settings.Timeout = true, true, true, time.Duration(1+seed%2*4)*time.Second
+	}
 	for id := range 3 {
 		w.devices = append(w.devices, &device{
 			w: w, id: id, qos: uint8(2 - id%2), version: mqtt.V311 + mqtt.Version(w.random.IntN(2)),
 			open: map[int]bool{}, held: map[uint16]bool{}, received: make([]int, 3),
 		})
 	}
-	w.restart()
-	for range 6000 {
+	for i := range servers {
+		w.servers = append(w.servers, &server{world: w, name: fmt.Sprint("n", i)})
+		w.servers[i].restart()
+	}
+	for range 6000 * servers {
 		w.act(true)
 	}
 	for n := 0; !w.complete(); n++ {
@@ -317,8 +440,9 @@ func simulate(t *testing.T, seed uint64) {
 	}
 }
 
-// TestSimulation runs devices through crashes, cut connections and lost pushes. Messages arrive in order: those of QoS 1
-// at least once, and those of QoS 2 exactly once (I1, I3 to I6). SEED repeats one run.
+// TestSimulation runs devices through crashes, cut connections and lost pushes; on three servers also through
+// elections, slow links and takeovers. Messages arrive in order: those of QoS 1 at least once, and those of QoS 2 exactly once
+// (I1, I3 to I8). SEED repeats one run.
 func TestSimulation(t *testing.T) {
 	first, runs := uint64(1), uint64(50)
 	if os.Getenv("SOAK") != "" {
@@ -328,6 +452,10 @@ func TestSimulation(t *testing.T) {
 		first, runs = seed, 1
 	}
 	for seed := first; seed < first+runs && !t.Failed(); seed++ {
-		t.Run(fmt.Sprint("SEED=", seed), func(t *testing.T) { simulate(t, seed) })
+		t.Run(fmt.Sprint("SEED=", seed), func(t *testing.T) {
+			if simulate(t, seed, 1); seed-first <= runs/4 {
+				simulate(t, seed, 3)
+			}
+		})
 	}
 }

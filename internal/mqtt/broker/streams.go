@@ -1,9 +1,11 @@
 package broker
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"peregrine/codec/mqtt"
@@ -38,6 +40,9 @@ type streams struct {
 	sessions, messages stream
 	domain             string // of the streams, if the server has links
 	retainedTTL        bool   // the stream of retained messages accepts Nats-TTL
+
+	replicas  int      // for new streams; 0: not counted yet
+	elections []func() // end the subscriptions to the advisories about new leaders
 
 	ready   bool    // all records have been read
 	opening bool    // the streams are being looked up
@@ -89,10 +94,12 @@ func (b *Broker) open() {
 	if st.opening {
 		return
 	}
-	st.opening, st.checkAt = true, 0
+	st.opening, st.checkAt, st.replicas = true, 0, 0
+	synced, durable := b.directory.synced, st.messages.durable
 	b.openStream(&sessionsKind, func(sessions stream) {
 		b.openStream(&messagesKind, func(messages stream) {
-			b.openRetained(func() { b.learnDomain(func() { b.adopt(sessions, messages) }) })
+			setBack := sessions.durable < synced || messages.durable < durable
+			b.openRetained(func() { b.learnDomain(func() { b.adopt(sessions, messages, setBack) }) })
 		})
 	})
 }
@@ -103,7 +110,7 @@ func (b *Broker) learnDomain(then func()) {
 		then()
 		return
 	}
-	b.call("INFO", nil, func(answer []byte, err error) {
+	b.callAs(lookupRequest, "INFO", nil, func(answer []byte, err error) {
 		if err != nil {
 			b.opened(fmt.Errorf("INFO: %w", err))
 			return
@@ -113,27 +120,59 @@ func (b *Broker) learnDomain(then func()) {
 	})
 }
 
-// adopt begins to use the streams that open has found.
-func (b *Broker) adopt(sessions, messages stream) {
+// adopt begins to use the streams that open has found. setBack means that one has lost its newest messages, as after a restore.
+func (b *Broker) adopt(sessions, messages stream, setBack bool) {
 	st := &b.streams
-	if sessions.id != st.sessions.id || messages.id != st.messages.id {
+	if sessions.id != st.sessions.id || messages.id != st.messages.id || setBack {
 		if st.sessions.id != "" {
-			b.host.Warnf("MQTT in account %q: a stream of the sessions was deleted; all clients have to connect again", b.settings.Account)
+			b.host.Warnf("MQTT in account %q: a stream of the sessions was deleted or restored; all clients have to connect again", b.settings.Account)
 		}
+		st.ready = false
 		b.forgetAll()
-		st.sessions, st.messages, st.ready = sessions, messages, false
+		st.sessions, st.messages = sessions, messages
 		b.follow()
 	}
 	if st.messages.pushes = messages.pushes; b.settings.Linked {
-		for _, s := range b.sortedSessions() {
-			if s.online() && s.stored { // pushes may have been lost, or have just been turned on
-				b.listen(s)
-				s.flight.behind = true
-				b.touch(s)
-			}
-		}
+		b.followElections()
+		b.readAllAgain()
 	}
 	b.sync(b.opened)
+}
+
+// readAllAgain lets all connected sessions read their queues, because pushes may have been lost or have just been turned on.
+func (b *Broker) readAllAgain() {
+	var online []*session
+	for _, s := range b.sessions {
+		if s.online() && s.stored {
+			online = append(online, s)
+		}
+	}
+	slices.SortFunc(online, func(s, t *session) int { return cmp.Compare(s.key, t.key) })
+	for _, s := range online {
+		b.listen(s)
+		b.readAgain(s)
+	}
+}
+
+// electedPrefix precedes the name of a stream in the subject of the advisory about its new leader.
+const electedPrefix = "$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED."
+
+func (b *Broker) followElections() {
+	st := &b.streams
+	old := st.elections
+	st.elections = nil
+	for _, name := range [...]string{st.sessions.name, st.messages.name, retainedStream} {
+		st.elections = append(st.elections, b.host.Listen(electedPrefix+name))
+	}
+	for _, stop := range old {
+		stop()
+	}
+}
+
+// elected follows a change of a leader. The former one may have taken requests, pushes and news with it.
+func (b *Broker) elected() {
+	b.repeatRequests(true)
+	b.streams.checkAt = earlier(b.streams.checkAt, b.now.Nanos+int64(openDelay))
 }
 
 // opened ends open.
@@ -152,6 +191,10 @@ func (b *Broker) opened(err error) {
 	case err != nil && err != errNoStreams && (st.ready || len(early) > 0):
 		b.complain("open the streams", err)
 	}
+	// A cluster may be starting or electing.
+	if set := b.settings; err != nil && err != errNoStreams && !b.leaving && (set.Replicated && set.Local || set.Linked && st.ready) {
+		st.checkAt = b.now.Nanos + int64(recoverDelay)
+	}
 	for _, l := range early {
 		if st.ready {
 			b.admit(l)
@@ -163,6 +206,9 @@ func (b *Broker) opened(err error) {
 
 // openDelay is the time between two attempts to reach a JetStream that is coming up.
 const openDelay = 50 * time.Millisecond
+
+// recoverDelay is that time while no client waits.
+const recoverDelay = 2 * time.Second
 
 // comingUp reports whether an error may end soon. A link may be connecting, and an account with a token gets its JetStream
 // only after its first login.
@@ -180,8 +226,14 @@ func (b *Broker) suspectStreams() {
 
 func (b *Broker) tickStreams() {
 	if st := &b.streams; st.checkAt != 0 && st.checkAt <= b.now.Nanos {
-		st.checkAt = 0
+		if st.checkAt = 0; st.opening {
+			st.checkAt = b.now.Nanos + int64(refusalDelay)
+		}
 		b.open()
+	}
+	if d := &b.directory; d.pollAt != 0 && d.pollAt <= b.now.Nanos {
+		d.pollAt = 0
+		b.sync(nil)
 	}
 }
 
@@ -286,6 +338,15 @@ func (b *Broker) create(c *api.StreamConfig, then func(*streamInfo)) {
 		b.opened(errNoStreams)
 		return
 	}
+	if st := &b.streams; b.settings.Replicas == 0 && b.settings.Replicated {
+		if c.Replicas = st.replicas; st.replicas == 0 {
+			b.host.Replicas(func(n int) {
+				st.replicas = n
+				b.create(c, then)
+			})
+			return
+		}
+	}
 	b.manage("CREATE."+c.Name, c, then, api.ErrStreamNameExist, func() { // another server was faster
 		b.manage("INFO."+c.Name, nil, then, 0, nil)
 	})
@@ -293,7 +354,7 @@ func (b *Broker) create(c *api.StreamConfig, then func(*streamInfo)) {
 
 // manage calls an endpoint that answers with the description of a stream. The error expected calls otherwise.
 func (b *Broker) manage(endpoint string, body any, then func(*streamInfo), expected api.Code, otherwise func()) {
-	b.call("STREAM."+endpoint, body, func(answer []byte, err error) {
+	b.callAs(lookupRequest, "STREAM."+endpoint, body, func(answer []byte, err error) {
 		info := &streamInfo{text: answer}
 		if err == nil && (json.Unmarshal(answer, info) != nil || info.Config.Name == "") {
 			err = errAnswer
@@ -320,6 +381,8 @@ const (
 	queueToken    = ".q"
 	receivedToken = ".in"
 	windowToken   = ".out"
+	claimToken    = ".own"
+	asideToken    = ".off-" // the key of a filter follows
 )
 
 func (b *Broker) subjectOf(s *session, token string) string {
@@ -328,4 +391,8 @@ func (b *Broker) subjectOf(s *session, token string) string {
 
 // pollInterval is the time between two reads of a connected session's queue, on a server with links. A push that a broken link
 // has lost is found by the next push, or by this read.
+// The directory is read as often.
 const pollInterval = 30 * time.Second
+
+// firstPoll is that time after a CONNECT, when other servers may not know the subscription to the pushes yet.
+const firstPoll = time.Second

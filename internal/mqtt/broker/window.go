@@ -64,6 +64,13 @@ type flight struct {
 	purgeAt     int64 // a write of the window causes no purge before this time
 	unpurged    int   // entries between purged and floor
 
+	claim uint64 // the sequence of the last claim; 0: there is none
+	lost  bool   // the stream may have another progress, so nothing is written any more
+
+	returning []string // filters whose entries have to return to the queue
+	moving    int      // reads and writes of such entries, and of those that leave the queue
+	returnAt  int64    // the next read waits until this time
+
 	received      IDSet
 	receivedDirty bool
 }

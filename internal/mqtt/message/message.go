@@ -3,6 +3,9 @@ package message
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/binary"
+	"encoding/hex"
+	"hash/crc32"
 	"net/url"
 	"strconv"
 
@@ -38,6 +41,7 @@ const (
 	keyQoS         = "Nmqtt-Pub"
 	keyRetain      = "Nmqtt-Retain"
 	keyKept        = "Nmqtt-Kept"
+	keySum         = "Nmqtt-Sum"
 	keyFormat      = "Nmqtt-Format"
 	keyExpires     = "Nmqtt-Expires"
 	keyContentType = "Nmqtt-Content-Type"
@@ -51,7 +55,7 @@ const (
 	plainSize   = len(headerStart) + len("0\r\n\r\n")
 )
 
-// AppendHeader appends the header block of a PUBLISH. kept is the value of Nmqtt-Kept, or empty.
+// AppendHeader appends the header block of a PUBLISH. kept is the value of Nmqtt-Kept, or empty; with it, the caller calls Seal.
 // clock returns Unix milliseconds.
 func AppendHeader(dst []byte, p *mqtt.Packet, kept string, clock func() int64) []byte {
 	dst = append(append(dst, headerStart...), '0'+p.QoS, '\r', '\n')
@@ -59,7 +63,7 @@ func AppendHeader(dst []byte, p *mqtt.Packet, kept string, clock func() int64) [
 		dst = appendLine(dst, keyRetain, "1")
 	}
 	if kept != "" {
-		dst = appendLine(dst, keyKept, kept)
+		dst = appendLine(appendLine(dst, keyKept, kept), keySum, "00000000")
 	}
 	for all := p.Properties; len(all) > 0; {
 		property, _ := all.Next()
@@ -142,9 +146,27 @@ func QoS(header []byte) uint8 {
 // Retain reports whether a message was published with RETAIN.
 func Retain(header []byte) bool { return !plain(header) && codec.HeaderGet(header, keyRetain) != nil }
 
+// Seal binds Nmqtt-Kept to the final subject of a message. A stream or a service may copy the header into a message
+// with another subject, and nobody has stored that one.
+func Seal(header, subject []byte) {
+	sum := sumOf(subject)
+	copy(codec.HeaderGet(header, keySum), sum[:])
+}
+
+func sumOf(subject []byte) (digits [8]byte) {
+	var sum [4]byte
+	binary.BigEndian.PutUint32(sum[:], crc32.ChecksumIEEE(subject))
+	hex.Encode(digits[:], sum[:])
+	return digits
+}
+
 // KeptIn reports whether the publisher's server has stored the message in the streams with that id.
-func KeptIn(header []byte, id string) bool {
-	return !plain(header) && string(codec.HeaderGet(header, keyKept)) == id
+func KeptIn(m *Message, id string) bool {
+	if plain(m.Header) || string(codec.HeaderGet(m.Header, keyKept)) != id {
+		return false
+	}
+	got, want := codec.HeaderGet(m.Header, keySum), sumOf(m.Subject)
+	return got == nil || bytes.Equal(got, want[:]) // earlier versions send no sum
 }
 
 // Expires returns the time at which a message expires, in Unix milliseconds, or 0 if it does not.
