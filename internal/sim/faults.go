@@ -103,6 +103,9 @@ func drawTrigger(r virtual.Random) node.Trigger {
 
 // drawFaults returns the kinds of faults of a run.
 func (w *world) drawFaults(r virtual.Random) []fault {
+	if w.options.faults != nil {
+		return w.options.faults
+	}
 	optional, enabled := faults[1:], []fault{faults[0]}
 	if w.clustered() {
 		optional = slices.Concat(optional, clusterFaults)

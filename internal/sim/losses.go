@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -38,7 +39,10 @@ func (w *world) mayLose() bool {
 
 // loseDisks wipes, restores and damages one disk after another, until the faults end.
 func (w *world) loseDisks() {
-	r := w.s.Random("losses")
+	r, lose := w.s.Random("losses"), w.options.loss
+	if lose == nil {
+		lose = anyLoss
+	}
 	for !w.healing {
 		n := virtual.Pick(r, w.nodes...)
 		backup := n.Backup()
@@ -46,33 +50,51 @@ func (w *world) loseDisks() {
 		for !w.healing && !w.mayLose() {
 			w.s.Sleep(200 * time.Millisecond)
 		}
-		if !w.healing {
-			w.lose(r, n, backup)
+		if w.healing {
+			return
 		}
+		if w.loser != nil {
+			w.s.Count("loss after a loss")
+		}
+		w.lacking, w.loser = true, n
+		lose(w, r, n, backup)
 	}
 }
 
-// lose takes data from a node. backup is an earlier state of its disk.
-func (w *world) lose(r virtual.Random, n *node.Node, backup node.Backup) {
-	if w.loser != nil {
-		w.s.Count("loss after a loss")
-	}
-	w.lacking, w.loser = true, n
+// A loss takes data from a node. backup is an earlier state of its disk.
+type loss func(w *world, r virtual.Random, n *node.Node, backup node.Backup)
+
+func anyLoss(w *world, r virtual.Random, n *node.Node, backup node.Backup) {
 	decay := virtual.Pick(r, node.Flipped, node.Garbled, node.Truncated, node.Stale)
-	switch kind := r.IntN(10); {
-	case kind < 3:
-		n.Wipe()
+	switch kind := r.IntN(20); {
 	case kind < 5:
+		n.Wipe()
+	case kind < 8:
 		w.awaitRefusal()
 		n.Restore(backup)
-	case kind < 7:
-		if n.Damage(decay, virtual.Pick(r, ".blk", ".blk", "streams/"), backup) {
-			w.hiddenUntil = w.s.Now() + int64(node.ScrubTime)
-		}
+	case kind < 12:
+		w.damageStream(r, n, decay, virtual.Pick(r, ".blk", ".blk", "streams/"), backup)
+	case kind < 14:
+		w.damageStream(r, n, decay, n.MetaFolder(), backup)
 	default:
 		w.awaitRefusal()
 		n.End(node.Kill)
 		n.Damage(decay, virtual.Pick(r, ".log", ".log", ".log", "catalog", "identity"), backup)
+	}
+}
+
+// damageStream damages a file of a stream. Often the server stops before, so that it writes its files and reads them again.
+func (w *world) damageStream(r virtual.Random, n *node.Node, decay node.Decay, name string, backup node.Backup) {
+	w.hiddenUntil = math.MaxInt64
+	if r.Percent(60) {
+		ends := n.Ends()
+		w.awaitRefusal()
+		n.End(node.Stop)
+		w.s.Wait(virtual.Patience, func() bool { return n.Ends() > ends })
+		w.awaitRefusal()
+	}
+	if w.hiddenUntil = 0; n.Damage(decay, name, backup) {
+		w.hiddenUntil = w.s.Now() + int64(node.ScrubTime)
 	}
 }
 
@@ -90,6 +112,6 @@ func joinServer(w *world, _ virtual.Random, _ *node.Node) {
 	if len(w.nodes) == w.plan.Servers && w.mayLose() {
 		w.s.Count("joining server")
 		w.beginLoss()
-		w.nodes = append(slices.Clip(w.nodes), w.network.Start(w.settings, w.plants))
+		w.nodes = append(slices.Clip(w.nodes), w.network.Start(w.settings, w.options.Plants))
 	}
 }

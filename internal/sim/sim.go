@@ -28,6 +28,9 @@ type Options struct {
 	// StepLimit, if set, returns the real time after which a step counts as endless. The watchdog
 	// calls it on its own goroutine. The default is two minutes.
 	StepLimit func() time.Duration
+
+	faults []fault // if set, the run has only these
+	loss   loss    // with faults: the way in which disks lose data; nil: they do not
 }
 
 // A Result describes a run.
@@ -52,7 +55,7 @@ func Run(o Options) Result {
 	}
 	done := make(chan *virtual.Failure, 1)
 	go func() {
-		done <- s.Run(func() { newWorld(s, settings, o.Plants).run() })
+		done <- s.Run(func() { newWorld(s, settings, o).run() })
 	}()
 	failure, ended := watch(&s.Progress, done, o.StepLimit)
 	if !ended {

@@ -2,8 +2,10 @@ package sim
 
 import (
 	"bufio"
+	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"runtime"
@@ -148,19 +150,26 @@ func runSeeds(t *testing.T, sizes string, first, n uint64) map[string]int {
 }
 
 func traceSeed(t *testing.T, seed uint64) {
+	r := check(t, Options{Seed: seed, Servers: serversOf(t, *sizes, seed), Trace: traceFile(t)})
+	t.Logf("digest %016x, settings %+v", r.Digest, r.Settings)
+}
+
+// traceFile creates the file of -tracefile. It returns nil without that flag.
+func traceFile(t *testing.T) io.Writer {
+	if *trace == "" {
+		return nil
+	}
 	f, err := os.Create(*trace)
 	if err != nil {
 		t.Fatal(err)
 	}
 	w := bufio.NewWriter(f)
-	r := check(t, Options{Seed: seed, Servers: serversOf(t, *sizes, seed), Trace: w})
-	if err := w.Flush(); err != nil {
-		t.Error(err)
-	}
-	if err := f.Close(); err != nil {
-		t.Error(err)
-	}
-	t.Logf("digest %016x, settings %+v", r.Digest, r.Settings)
+	t.Cleanup(func() {
+		if err := errors.Join(w.Flush(), f.Close()); err != nil {
+			t.Error(err)
+		}
+	})
+	return w
 }
 
 // TestKeptSeeds runs the seeds that have found a fault.

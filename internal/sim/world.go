@@ -15,7 +15,7 @@ type world struct {
 	s        *virtual.Scheduler
 	plan     load.Plan
 	settings node.Settings
-	plants   node.Plants
+	options Options
 	network  *node.Network
 	nodes    []*node.Node
 	clients  *load.Load
@@ -31,14 +31,16 @@ type world struct {
 	memoryLostAt int64 // end of the last trouble with two ends
 }
 
-func newWorld(s *virtual.Scheduler, settings node.Settings, plants node.Plants) *world {
-	w, r := &world{s: s, settings: settings, plants: plants, network: node.NewNetwork(s), dials: s.Random("network")}, s.Random("plan")
+func newWorld(s *virtual.Scheduler, settings node.Settings, o Options) *world {
+	w, r := &world{s: s, settings: settings, options: o, network: node.NewNetwork(s), dials: s.Random("network")}, s.Random("plan")
 	w.plan = load.Plan{Servers: settings.Servers, Wipes: settings.Servers > 1 && r.Percent(45)}
-	if r.Percent(25) {
+	if o.faults != nil {
+		w.plan.Wipes = o.loss != nil
+	} else if r.Percent(25) {
 		w.plan.Skew = node.SkewMax
 	}
 	for range settings.Servers {
-		w.nodes = append(w.nodes, w.network.Start(settings, plants))
+		w.nodes = append(w.nodes, w.network.Start(settings, o.Plants))
 	}
 	if w.clustered() {
 		w.beginLoss() // a founder may have no replica of the meta group yet

@@ -28,6 +28,7 @@ func newCopy(f *feed, r virtual.Random, mirror bool) *copyStream {
 	}
 	if !f.limits() {
 		cfg.Storage, cfg.Replicas = api.StorageFile, f.config.Replicas // a work queue leaves the only copy here
+		f.stream.mirrored = mirror
 	}
 	return &copyStream{feed: f, config: cfg, stream: f.newStream(&cfg)}
 }

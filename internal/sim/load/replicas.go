@@ -13,7 +13,7 @@ import (
 func (l *Load) compareReplicas() {
 	for _, a := range l.streams {
 		l.direct(a.path+" comparison", func(c *client) error {
-			if _, err := c.streamState(a.path); is(err, api.ErrStreamNotFound) {
+			if _, err := c.streamState(a.path); is(err, api.ErrStreamNotFound) || a.mirrored {
 				return nil
 			}
 			return c.eventually(virtual.Diverged, func() (string, error) { return l.difference(a), nil })

@@ -16,6 +16,7 @@ import (
 type asset struct {
 	path     string // STREAM or STREAM.CONSUMER, as in the subjects of the API
 	storage  Storage
+	mirrored bool // a mirror with other messages may answer its direct gets
 	promised int64 // time of an answer that showed the asset; 0: none
 }
 

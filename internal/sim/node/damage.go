@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -117,3 +118,15 @@ func (n *Node) change(name string, how Decay, edit func([]byte) []byte) bool {
 	}
 	return n.disk.mem.Corrupt(name, edit) == nil
 }
+
+// MetaFolder returns the folder with the files of the meta group. The node must be serving.
+func (n *Node) MetaFolder() (folder string) {
+	for _, shard := range n.process.engine.Shards() {
+		if g := shard.Group(metaGroup); g != nil {
+			folder = fmt.Sprintf("streams/%016x/", uint64(g.Stream().ID()))
+		}
+	}
+	return folder
+}
+
+const metaGroup = 1

@@ -26,7 +26,7 @@ type process struct {
 	endpoints  [linkKinds]endpoint
 	engine     *engine.Engine // nil until it is open
 
-	compared map[*engine.Group]comparison
+	compared map[*engine.Group]groupIndex
 
 	serving  bool
 	stopping bool
@@ -44,7 +44,7 @@ var (
 )
 
 func newProcess(n *Node) *process {
-	p := &process{node: n, actors: n.s.NewProcess(n.name, n.delay), compared: map[*engine.Group]comparison{}}
+	p := &process{node: n, actors: n.s.NewProcess(n.name, n.delay), compared: map[*engine.Group]groupIndex{}}
 	p.actors.SetSkew(n.skew)
 	p.core, p.lanes = newCore(p), &lanes{process: p}
 	p.endpoints = [...]endpoint{peerLink: p.lanes, routeLink: p.account.routes}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -26,13 +27,6 @@ type groupIndex struct {
 	group   raft.GroupID
 	term    raft.Term
 	index   raft.Index
-}
-
-// comparison is the last one of a replica.
-type comparison struct {
-	at       groupIndex
-	led      raft.Term   // of its last leadership
-	promoted engine.Mark // at the beginning of that leadership
 }
 
 // shadow is the first replica that was seen at an index.
@@ -94,17 +88,10 @@ func (p *process) compareReplica(g *engine.Group) {
 	if g.InMemory() { // its term and index begin again when all replicas are lost
 		at.founder = status.Leader
 	}
-	// A promotion changes consumers, and only the end of the next turn makes records of that.
-	last := p.compared[g]
-	if g.Leads() && last.led != status.Term {
-		last.led, last.promoted = status.Term, g.Mark()
-		p.compared[g] = last
-	}
-	if last.at == at || g.Leads() && g.Mark() == last.promoted {
+	if p.compared[g] == at || g.Leads() && edited(g.Stream()) {
 		return
 	}
-	last.at = at
-	p.compared[g] = last
+	p.compared[g] = at
 	own := shadow{n.name, describe(g.Stream())}
 	first, seen := n.links.shadows[at]
 	switch {
@@ -116,6 +103,17 @@ func (p *process) compareReplica(g *engine.Group) {
 		n.s.Count("equal replica state")
 	}
 }
+
+// edited reports whether a consumer has changes of which only the end of the next turn makes a record. The store
+// does not export that fact.
+func edited(st *engine.StreamAsset) (some bool) {
+	st.Consumers(func(c *engine.ConsumerAsset) {
+		some = some || !reflect.ValueOf(c.State).Elem().FieldByIndex(editsField.Index).IsNil()
+	})
+	return some
+}
+
+var editsField, _ = reflect.TypeFor[store.ConsumerState]().FieldByName("edits")
 
 // recordGroups records the state of all replicas.
 func (n *Network) recordGroups() {
