@@ -44,9 +44,7 @@ var faults = []fault{
 
 // clusterFaults need several servers.
 var clusterFaults = []fault{
-	func(w *world, r virtual.Random, n *node.Node) { // one server is cut off
-		w.network.Partition([]*node.Node{n}, w.others(n), false, drawOutage(r))
-	},
+	isolate,
 	func(w *world, r virtual.Random, _ *node.Node) { // any two groups; the rest reaches both
 		nodes := slices.Clone(w.nodes)
 		r.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
@@ -61,16 +59,18 @@ var clusterFaults = []fault{
 		n.FailAt(read, drawEnding(r), drawOutage(r))
 	},
 	func(w *world, r virtual.Random, _ *node.Node) { w.network.Slow(drawOutage(r)) },
-	func(w *world, r virtual.Random, _ *node.Node) {
-		w.steppedDown = append(w.steppedDown, w.s.Now())
-		w.clients.StepDown(r)
-	},
+	stepDown, stepDown,
 	func(w *world, r virtual.Random, _ *node.Node) { // all at once
 		how := drawEnding(r)
 		for _, n := range w.nodes {
 			n.End(how)
 		}
 	},
+}
+
+// isolate cuts one server off.
+func isolate(w *world, r virtual.Random, n *node.Node) {
+	w.network.Partition([]*node.Node{n}, w.others(n), false, drawOutage(r))
 }
 
 func jumpClock(w *world, r virtual.Random, n *node.Node) {
@@ -131,6 +131,9 @@ func (w *world) injectFaults(bursts []int64) {
 	if w.clustered() {
 		count := virtual.Pick(r, 3, 8, 20) // the expected number of faults
 		rate = 100 * count / (count + len(bursts))
+	}
+	if w.plan.Changes {
+		w.planChanges(bursts)
 	}
 	if w.plan.Wipes {
 		w.s.Spawn("losses", w.loseDisks)

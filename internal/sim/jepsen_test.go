@@ -14,11 +14,12 @@ import (
 // clients and checks of the random runs, and the longest sync interval. -runs gives them more seeds.
 
 // jepsen runs seeds with three and five servers. At least one run must have had the fault with the name counted.
-func jepsen(t *testing.T, counted string, l loss, faults ...fault) {
+func jepsen(t *testing.T, counted string, o Options) {
+	o.Trace, o.Adjust = traceFile(t), func(s *node.Settings) { s.SyncInterval = 2 * time.Second }
 	first, count := seeds.Of(t, 1), 0
 	for seed := first; seed < first+cmp.Or(*runs, 4); seed++ {
-		r := Run(Options{Seed: seed, Servers: 3 + 2*int(seed%2), faults: faults, loss: l, Trace: traceFile(t),
-			Adjust: func(s *node.Settings) { s.SyncInterval = 2 * time.Second }})
+		o.Seed, o.Servers = seed, 3+2*int(seed%2)
+		r := Run(o)
 		if count += r.Counts[counted]; r.Failure != nil {
 			t.Errorf("-seed=%d: %v", seed, r.Failure)
 		}
@@ -31,17 +32,18 @@ func jepsen(t *testing.T, counted string, l loss, faults ...fault) {
 func killOne(_ *world, _ virtual.Random, n *node.Node) { n.End(node.Kill) }
 
 func TestJepsenPowerCutOfAllServers(t *testing.T) {
-	jepsen(t, "power cut of all", nil, func(w *world, _ virtual.Random, _ *node.Node) {
+	cut := func(w *world, _ virtual.Random, _ *node.Node) {
 		w.s.Count("power cut of all")
 		for _, n := range w.nodes {
 			n.End(node.PowerCut)
 		}
-	})
+	}
+	jepsen(t, "power cut of all", Options{faults: []fault{cut}})
 }
 
 // A paused server misses messages, and then meets a server that may have lost them.
 func TestJepsenCrashBesideAPause(t *testing.T) {
-	jepsen(t, "pause", nil, func(w *world, r virtual.Random, paused *node.Node) {
+	both := func(w *world, r virtual.Random, paused *node.Node) {
 		d, others := r.Duration(100*time.Millisecond, 2*time.Second), w.others(paused)
 		r.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 		paused.Pause(d)
@@ -49,19 +51,26 @@ func TestJepsenCrashBesideAPause(t *testing.T) {
 			others[0].End(node.PowerCut)
 			others[1].Pause(r.Duration(time.Second, 3*time.Second))
 		})
-	})
+	}
+	jepsen(t, "pause", Options{faults: []fault{both}})
 }
 
 func TestJepsenDamagedBlocksOfAMinority(t *testing.T) {
-	jepsen(t, "damaged block", func(w *world, r virtual.Random, n *node.Node, backup node.Backup) {
+	damage := func(w *world, r virtual.Random, n *node.Node, backup node.Backup) {
 		w.damageStream(r, n, virtual.Pick(r, node.Flipped, node.Truncated), ".blk", backup)
-	}, killOne)
+	}
+	jepsen(t, "damaged block", Options{faults: []fault{killOne}, loss: damage})
 }
 
 func TestJepsenDamagedMetaStateOfAMinority(t *testing.T) {
-	jepsen(t, "damage of the meta state", func(w *world, r virtual.Random, n *node.Node, backup node.Backup) {
-		if w.damageStream(r, n, virtual.Pick(r, node.Flipped, node.Truncated), n.MetaFolder(), backup); w.hiddenUntil > 0 {
+	damage := func(w *world, r virtual.Random, n *node.Node, backup node.Backup) {
+		if w.damageStream(r, n, virtual.Pick(r, node.Flipped, node.Truncated), n.MetaFolder(), backup); w.hiddenUntil > w.s.Now() {
 			w.s.Count("damage of the meta state")
 		}
-	}, killOne)
+	}
+	jepsen(t, "damage of the meta state", Options{faults: []fault{killOne}, loss: damage})
+}
+
+func TestJepsenChangesOfMembersBesideKillsAndPartitions(t *testing.T) {
+	jepsen(t, "removal of a server", Options{faults: []fault{killOne, isolate}, loss: removeMember, changes: true})
 }

@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"math"
-	"slices"
 	"time"
 
 	"peregrine/internal/sim/node"
@@ -14,6 +12,7 @@ import (
 type losses struct {
 	lacking     bool       // the cluster has not made up for the last loss
 	loser       *node.Node // of that loss; nil: any node may lack a replica
+	pending     bool       // the last loss is not complete yet
 	madeUpAt    int64
 	hiddenUntil int64 // a server may not have found the last damage before this time
 	sparedUntil int64 // no other fault begins before this time
@@ -22,7 +21,7 @@ type losses struct {
 func (w *world) beginLoss() { w.lacking, w.loser = true, nil }
 
 func (w *world) endLoss() {
-	if w.lacking && w.s.Now() >= w.sparedUntil {
+	if w.lacking && !w.pending && w.s.Now() >= w.sparedUntil {
 		w.lacking, w.madeUpAt = false, w.s.Now()
 	}
 }
@@ -67,6 +66,8 @@ type loss func(w *world, r virtual.Random, n *node.Node, backup node.Backup)
 func anyLoss(w *world, r virtual.Random, n *node.Node, backup node.Backup) {
 	decay := virtual.Pick(r, node.Flipped, node.Garbled, node.Truncated, node.Stale)
 	switch kind := r.IntN(20); {
+	case w.plan.Changes && r.Percent(40):
+		removeMember(w, r, n, backup)
 	case kind < 5:
 		n.Wipe()
 	case kind < 8:
@@ -85,7 +86,7 @@ func anyLoss(w *world, r virtual.Random, n *node.Node, backup node.Backup) {
 
 // damageStream damages a file of a stream. Often the server stops before, so that it writes its files and reads them again.
 func (w *world) damageStream(r virtual.Random, n *node.Node, decay node.Decay, name string, backup node.Backup) {
-	w.hiddenUntil = math.MaxInt64
+	w.pending = true
 	if r.Percent(60) {
 		ends := n.Ends()
 		w.awaitRefusal()
@@ -93,7 +94,7 @@ func (w *world) damageStream(r virtual.Random, n *node.Node, decay node.Decay, n
 		w.s.Wait(virtual.Patience, func() bool { return n.Ends() > ends })
 		w.awaitRefusal()
 	}
-	if w.hiddenUntil = 0; n.Damage(decay, name, backup) {
+	if w.pending = false; n.Damage(decay, name, backup) {
 		w.hiddenUntil = w.s.Now() + int64(node.ScrubTime)
 	}
 }
@@ -104,14 +105,5 @@ func (w *world) awaitRefusal() {
 	w.sparedUntil = w.s.Now() + int64(2*time.Second)
 	for _, n := range w.nodes {
 		n.Disarm()
-	}
-}
-
-// joinServer adds a server to the cluster, once in a run.
-func joinServer(w *world, _ virtual.Random, _ *node.Node) {
-	if len(w.nodes) == w.plan.Servers && w.mayLose() {
-		w.s.Count("joining server")
-		w.beginLoss()
-		w.nodes = append(slices.Clip(w.nodes), w.network.Start(w.settings, w.options.Plants))
 	}
 }

@@ -29,8 +29,9 @@ type Options struct {
 	// calls it on its own goroutine. The default is two minutes.
 	StepLimit func() time.Duration
 
-	faults []fault // if set, the run has only these
-	loss   loss    // with faults: the way in which disks lose data; nil: they do not
+	faults  []fault // if set, the run has only these
+	changes bool    // with faults: an operator scales and moves streams
+	loss    loss    // with faults: the way in which disks lose data; nil: they do not
 }
 
 // A Result describes a run.

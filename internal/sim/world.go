@@ -15,13 +15,13 @@ type world struct {
 	s        *virtual.Scheduler
 	plan     load.Plan
 	settings node.Settings
-	options Options
+	options  Options
 	network  *node.Network
 	nodes    []*node.Node
 	clients  *load.Load
 	dials    virtual.Random
 
-	steppedDown []int64 // times of requests to step down
+	ordered []int64 // times of the operator's requests
 	losses
 	healing bool // no further fault begins
 
@@ -34,8 +34,9 @@ type world struct {
 func newWorld(s *virtual.Scheduler, settings node.Settings, o Options) *world {
 	w, r := &world{s: s, settings: settings, options: o, network: node.NewNetwork(s), dials: s.Random("network")}, s.Random("plan")
 	w.plan = load.Plan{Servers: settings.Servers, Wipes: settings.Servers > 1 && r.Percent(45)}
+	w.plan.Changes = settings.Servers > 1 && s.Random("plan of changes").Percent(40)
 	if o.faults != nil {
-		w.plan.Wipes = o.loss != nil
+		w.plan.Wipes, w.plan.Changes = o.loss != nil, o.changes
 	} else if r.Percent(25) {
 		w.plan.Skew = node.SkewMax
 	}
@@ -137,12 +138,14 @@ func (w *world) Failing(at int64) bool {
 // Troubled implements load.Servers.
 func (w *world) Troubled(at int64) bool {
 	return slices.ContainsFunc(w.nodes, func(n *node.Node) bool { return n.Troubled(at) || n.Disturbed(at) }) ||
-		slices.ContainsFunc(w.steppedDown, func(from int64) bool { return from <= at && at <= from+int64(node.RecoveryTime) })
+		slices.ContainsFunc(w.ordered, func(from int64) bool { return from <= at && at <= from+int64(node.RecoveryTime) })
 }
 
 // heal ends all faults, and waits until all servers are serving and have had the time to recover.
 func (w *world) heal() {
-	w.healing = true
+	if w.healing = true; w.clustered() && !w.lacking {
+		w.beginLoss() // all replicas have to be complete
+	}
 	for _, n := range w.nodes {
 		n.Disarm()
 	}

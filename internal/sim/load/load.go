@@ -42,6 +42,7 @@ type Storage struct {
 type Plan struct {
 	Servers int
 	Wipes   bool          // a disk may be replaced or damaged, so all streams need three replicas
+	Changes bool          // an operator scales and moves streams
 	Skew    time.Duration // largest error of a clock
 }
 

@@ -36,7 +36,7 @@ func newModel(l *Load, name string) *model {
 	if l.clustered() { // the client does not notice the loss of a stream on another server
 		cfg.Storage, cfg.Replicas = api.StorageFile, max(cfg.Replicas, 3)
 	}
-	l.newStream(&cfg)
+	l.newStream(&cfg).fixed = true // its client changes the number of replicas itself
 	return &model{Load: l, name: name, config: cfg, storage: storageOf(&cfg), versions: []version{{change: "start"}}}
 }
 

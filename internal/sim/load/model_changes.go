@@ -42,6 +42,9 @@ func (m *model) step(c *client) error {
 func (m *model) configure(c *client, name, endpoint string, next state) error {
 	cfg, l := m.config, next.limits
 	cfg.MaxMsgs, cfg.MaxBytes, cfg.MaxMsgsPerSubject = l.msgs, l.bytes, l.perSubject
+	if m.plan.Changes && endpoint == "STREAM.UPDATE." {
+		cfg.Replicas = m.drawReplicas(c.random, m.storage)
+	}
 	if l.discardNew {
 		cfg.Discard = api.DiscardNew
 	}

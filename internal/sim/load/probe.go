@@ -25,7 +25,9 @@ type probe struct {
 func newProbe(l *Load, name string) *probe {
 	cfg := l.keptStream(name)
 	cfg.Replicas = l.plan.Servers
-	return &probe{Load: l, config: cfg, stream: l.newStream(&cfg)}
+	p := &probe{Load: l, config: cfg, stream: l.newStream(&cfg)}
+	p.stream.fixed = true
+	return p
 }
 
 func (p *probe) start() {

@@ -13,16 +13,26 @@ import (
 func (l *Load) compareReplicas() {
 	for _, a := range l.streams {
 		l.direct(a.path+" comparison", func(c *client) error {
-			if _, err := c.streamState(a.path); is(err, api.ErrStreamNotFound) || a.mirrored {
-				return nil
-			}
-			return c.eventually(virtual.Diverged, func() (string, error) { return l.difference(a), nil })
+			return c.eventually(virtual.Diverged, func() (string, error) {
+				var r api.StreamInfoResponse
+				switch _, err := c.call("STREAM.INFO."+a.path, nil, &r); {
+				case is(err, api.ErrStreamNotFound):
+					return "", nil
+				case err != nil:
+					return "", err
+				case r.Cluster.Desired != nil || len(r.Cluster.Replicas)+1 != r.Config.Replicas:
+					return fmt.Sprintf("%s wants %d replicas, and has %s", a.path, r.Config.Replicas, encode(r.Cluster)), nil
+				case a.mirrored:
+					return "", nil
+				}
+				return l.difference(a, r.Config.Replicas), nil
+			})
 		})
 	}
 }
 
 // difference describes how the replicas of a stream differ, or returns "".
-func (l *Load) difference(a *asset) string {
+func (l *Load) difference(a *asset, replicas int) string {
 	var first []stored
 	answering := map[int]bool{}
 	for server := range l.servers.Count() {
@@ -40,26 +50,9 @@ func (l *Load) difference(a *asset) string {
 			return fmt.Sprintf("%s has %d messages through the first server, and %d partly different ones on n%d", a.path, len(first), len(all), c.last.From+1)
 		}
 	}
-	if len(answering) < a.storage.Replicas {
-		return fmt.Sprintf("only %d of %d replicas of %s answer", len(answering), a.storage.Replicas, a.path)
+	if len(answering) < replicas {
+		return fmt.Sprintf("only %d of %d replicas of %s answer", len(answering), replicas, a.path)
 	}
 	l.s.Counts["compared replica"] += len(answering)
 	return ""
-}
-
-// StepDown asks the meta leader, or the leader of a random stream, to give its role away. It does
-// not wait for the answer.
-func (l *Load) StepDown(r virtual.Random) {
-	c, name, endpoint := l.newClient("step-down", false), "step-down", "STREAM.LEADER.STEPDOWN."+virtual.Pick(r, l.streams...).path
-	if r.Percent(25) {
-		c.server, name, endpoint = SystemAccount, "step-down of the meta leader", "META.LEADER.STEPDOWN"
-	}
-	l.s.Spawn(name, func() {
-		c.run(func() error {
-			if _, err := c.call(endpoint, nil, nil); err == nil {
-				l.s.Count(name)
-			}
-			return nil
-		})
-	})
 }

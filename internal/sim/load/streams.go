@@ -16,21 +16,27 @@ import (
 type asset struct {
 	path     string // STREAM or STREAM.CONSUMER, as in the subjects of the API
 	storage  Storage
-	mirrored bool // a mirror with other messages may answer its direct gets
+	mirrored bool  // a mirror with other messages may answer its direct gets
+	fixed    bool  // the operator leaves the stream alone
 	promised int64 // time of an answer that showed the asset; 0: none
 }
 
 // ensure creates or updates an asset. kind is STREAM or CONSUMER.
 func (c *client) ensure(a *asset, kind string, request any) error {
 	promised := a.promised
-	_, err := c.call(kind+".INFO."+a.path, nil, nil)
+	at, err := c.call(kind+".INFO."+a.path, nil, nil)
 	switch missing := is(err, api.ErrStreamNotFound, api.ErrConsumerNotFound); {
 	case missing && c.current(false) && c.servers.Kept(promised, a.storage):
 		c.fail(virtual.Lost, "%s is gone, but was there at %v", a.path, virtual.Elapsed(promised))
 	case !missing && err != nil:
 		return err
 	}
-	at, err := c.call(kind+".CREATE."+a.path, request, nil)
+	// The operator may have changed the configuration.
+	if scaled := c.plan.Changes && kind == "STREAM"; !scaled || err != nil {
+		if at, err = c.call(kind+".CREATE."+a.path, request, nil); scaled && is(err, api.ErrStreamNameExist) {
+			at, err = c.last.Sent, nil
+		}
+	}
 	if err == nil && !c.servers.Kept(a.promised, a.storage) {
 		a.promised = at
 	}

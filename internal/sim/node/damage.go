@@ -36,6 +36,12 @@ func (n *Node) DamageLargest() bool {
 	})
 }
 
+// Condemn notes that an operator takes replicas from the server, which then counts as having lost them.
+func (n *Node) Condemn() {
+	n.record("removal")
+	n.damaged = true
+}
+
 // A Backup is the content of a disk at one moment.
 type Backup struct{ mem *vfs.Mem }
 

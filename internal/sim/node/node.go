@@ -104,6 +104,9 @@ func (n *Node) delay() time.Duration {
 	return n.cpu.Duration(time.Microsecond, 100*time.Microsecond)
 }
 
+// Name returns the name of the server.
+func (n *Node) Name() string { return n.name }
+
 // Serving reports whether clients can connect.
 func (n *Node) Serving() bool { return n.process != nil && n.process.serving }
 

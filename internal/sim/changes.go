@@ -1,0 +1,81 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"peregrine/internal/sim/node"
+	"peregrine/internal/sim/virtual"
+)
+
+// This file has the changes of members that an operator makes beside the faults.
+
+// order notes a request of the operator. Leaders change then, which ends pull requests.
+func (w *world) order() { w.ordered = append(w.ordered, w.s.Now()) }
+
+func stepDown(w *world, r virtual.Random, _ *node.Node) {
+	w.order()
+	w.clients.StepDown(r)
+}
+
+func changeStream(w *world, r virtual.Random, _ *node.Node) {
+	w.order()
+	w.clients.ChangeStream(r)
+}
+
+// joinServer adds a server to the cluster, once in a run.
+func joinServer(w *world, _ virtual.Random, _ *node.Node) {
+	if len(w.nodes) == w.plan.Servers && w.mayLose() {
+		w.s.Count("joining server")
+		w.beginLoss()
+		w.nodes = append(slices.Clip(w.nodes), w.network.Start(w.settings, w.options.Plants))
+	}
+}
+
+// lateTime is the time after which a request without an answer has no effect any more.
+const lateTime = 10 * time.Second
+
+// removeMember is a loss in which the operator removes a replica or a server, or evacuates a server. A removed server
+// returns with its disk or with an empty one.
+func removeMember(w *world, r virtual.Random, n *node.Node, _ node.Backup) {
+	answered, sure := false, false
+	done := func(ok bool) { answered, sure = true, ok }
+	w.order()
+	w.pending = true
+	n.Condemn()
+	kind := r.IntN(3)
+	if r.Percent(50) {
+		n.Outage(drawEnding(r), r.Duration(time.Second, 4*time.Second))
+	}
+	switch {
+	case kind == 0:
+		w.clients.RemovePeer(r, n.Name(), done)
+	case kind == 1 && len(w.nodes) > w.plan.Servers: // each stream finds another server
+		w.clients.EvacuateServer(n.Name(), done)
+	default:
+		kind = 2
+		w.clients.RemoveServer(n.Name(), done)
+	}
+	w.s.Wait(virtual.Patience, func() bool { return answered })
+	if w.order(); !sure && kind != 0 {
+		w.s.Sleep(lateTime)
+	}
+	if kind == 2 {
+		w.s.Sleep(r.Duration(10*time.Millisecond, 2*time.Second))
+		virtual.Pick(r, n.Wipe, func() { n.End(drawEnding(r)) })()
+	}
+	w.pending, w.sparedUntil = false, max(w.sparedUntil, w.s.Now()+int64(200*time.Millisecond))
+}
+
+// planChanges lets the operator change streams during the bursts, and mostly adds a server for moves before.
+func (w *world) planChanges(bursts []int64) {
+	r := w.s.Random("changes")
+	if r.Percent(70) {
+		w.s.After(time.Second, func() { joinServer(w, r, nil) })
+	}
+	for _, at := range bursts {
+		for r.Percent(55) {
+			w.s.At(at+int64(r.Duration(100*time.Microsecond, 50*time.Millisecond)-10*time.Millisecond), func() { changeStream(w, r, nil) })
+		}
+	}
+}
