@@ -215,6 +215,9 @@ func (in *Intake) take(kind uint8, data []byte, pace func(int)) error {
 			return errEntry
 		}
 		if index <= g.raft.Tip() {
+			// Raft answers with its own position. The leader may have missed that, and would send snapshots for ever.
+			_, _ = g.raft.Restore(in.from, f.rest)
+			g.stream.shard.bell.ring()
 			return raft.ErrNotNeeded
 		}
 		in.identity, in.erased, in.offer = identity, erasures != g.content.erasures, bytes.Clone(f.rest)
