@@ -446,6 +446,7 @@ var edges = map[string]string{
 	"jetstream/internal/host → jetstream/internal/transfer":   "snapshots and restores",
 	"jetstream/internal/host → jetstream/api":                 "requests, answers and their rules",
 	"jetstream/internal/host → jetstream/backup":              "archives of streams",
+	"jetstream/internal/host → jetstream/commitlog":           "a restore waits for a sync",
 	"jetstream/internal/host → jetstream/engine":              "shards and assets of the engine",
 	"jetstream/internal/host → jetstream/internal/call":       "requests to the API",
 	"jetstream/internal/host → jetstream/internal/directory":  "handles, limits and usage of accounts and streams",

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/output"
@@ -125,10 +126,27 @@ func (r *Restore) Complete(archive *backup.Reader, done func(error)) {
 				if err == nil && !st.grouped && log.Durable() < mark { // after a failure of the log, output waits only for its own turn
 					err = log.Err()
 				}
-				done(err)
+				if err == nil && !st.grouped && st.member != nil {
+					r.afterSync(st.shard.config.Engine.Log().Committed(), done)
+				} else {
+					done(err)
+				}
 			})
 		})
 	})
+}
+
+// afterSync calls done when the log is on disk up to a position, in spite of a sync interval. The meta group must not
+// hear of a complete stream that a power cut could make incomplete again, because nobody would end that restore.
+func (r *Restore) afterSync(end commitlog.Position, done func(error)) {
+	config := r.stream.shard.config
+	log := config.Engine.Log()
+	if err := log.Err(); err != nil || log.Synced() >= end {
+		done(err)
+		return
+	}
+	log.Sync()
+	config.Env.After(5*time.Millisecond, func() { r.stream.Do(func() { r.afterSync(end, done) }) })
 }
 
 // recover starts the leader of the complete stream.
