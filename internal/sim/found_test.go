@@ -70,3 +70,39 @@ func TestFirstFailoverTakesLessThanTwoSeconds(t *testing.T) {
 		})
 	}
 }
+
+// The receiver of a snapshot ends when it has stored the snapshot, and perhaps before it has said so.
+func TestIdleStreamGetsItsReplicaAfterALostAnswer(t *testing.T) {
+	play(t, 3, 1, func(c *scene) {
+		c.create("S", "file", 3)
+		for nth := 1; nth <= 16; nth++ {
+			_, members := c.settle("S")
+			members[2].Wipe()
+			members[2].EndAt(node.Trigger{Nth: nth, Name: "/messages/state", Changes: true}, node.Kill)
+			c.Sleep(2 * time.Second)
+			members[2].Disarm()
+			c.await(func() string {
+				if !c.network.Whole() {
+					return "a replica is missing"
+				}
+				return ""
+			})
+		}
+	})
+}
+
+func TestServerStartsWithAStreamThatItCannotOpen(t *testing.T) {
+	play(t, 3, 1, func(c *scene) {
+		c.create("S", "file", 1)
+		c.publish("S", 1, 5)
+		_, members := c.settle("S")
+		for nth := 1; nth <= 12; nth++ {
+			members[0].End(node.Stop)
+			c.Wait(time.Minute, func() bool { return !members[0].Serving() })
+			members[0].FailAt(node.Trigger{Nth: nth, Name: "/messages/", Reads: true}, node.Stop, 2*time.Second)
+			c.Sleep(5 * time.Second)
+			members[0].Disarm()
+		}
+		c.publish("S", 6, 6)
+	})
+}

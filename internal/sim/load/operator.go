@@ -52,9 +52,9 @@ func (l *Load) drawServer(r virtual.Random) string {
 // drawReplicas returns a number of replicas with which a stream keeps the promises of its storage.
 func (l *Load) drawReplicas(r virtual.Random, s Storage) int {
 	if l.plan.Wipes || s.Memory {
-		return r.Between(3, min(l.servers.Count(), 5))
+		return r.Between(3, l.plan.Servers)
 	}
-	return r.Between(1, min(l.servers.Count(), 5))
+	return r.Between(1, l.plan.Servers)
 }
 
 // ChangeStream scales or moves a random stream, or cancels such a change. None of this may lose data.
