@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/backup"
+	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/port"
