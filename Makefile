@@ -227,7 +227,7 @@ soak: ## the long variants of the load tests, and ten times the usual streams an
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./load -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./durability -run 'TestManyAssets|TestTooMuch|TestCycles' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream -run 'TestThreeReplicas' -timeout 1h
-	cd conformance && SOAK=1 $(GO) test -count=1 -v ./mqtt -run 'TestKill|TestReader|TestReconnect' -timeout 1h
+	cd conformance && SOAK=1 $(GO) test -count=1 -v ./mqtt -run 'TestKill|TestReader|TestReconnect|TestCluster' -timeout 1h
 	SOAK=1 $(GO) test -count=1 ./internal/mqtt/broker -timeout 1h
 
 .PHONY: prometheus

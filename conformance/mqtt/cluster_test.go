@@ -89,6 +89,7 @@ func TestCluster(t *testing.T) {
 			mosquittoClients(t, c.server(0), c.server(1), c.server(2))
 		})
 	})
+	t.Run("devices move at once", func(t *testing.T) { moveAtOnce(stages(t, 4), soak(300, 10_000)) })
 	for _, name := range []string{"$MQTT_sess", "$MQTT_msgs", "$MQTT_rmsgs"} {
 		if n := describe(t, harness.Connect(t, c.Servers[0]), name).Config.Replicas; n != 3 {
 			t.Errorf("%s has %d replicas", name, n)
@@ -116,6 +117,38 @@ func subscribeWithoutMeta(x []*stage) {
 	}
 	_ = calls.Unsubscribe()
 	harness.Flush(t, nc)
+}
+
+// moveAtOnce connects many devices, and takes all their sessions over on other servers. Each finds its message.
+func moveAtOnce(x []*stage, n int) {
+	clients := make([]*client, n)
+	connect := func(shift int, want string) {
+		for i := range clients {
+			clients[i] = x[(i+shift)%len(x)].dial()
+			clients[i].send(clients[i].connectPacket(login{id: fmt.Sprint(i), keep: true}))
+		}
+		for _, c := range clients {
+			c.expect(want)
+		}
+	}
+	connect(0, "CONNACK 00")
+	for _, c := range clients {
+		c.send(c.subscribePacket(1, nil, "~/all", 2))
+	}
+	for _, c := range clients {
+		c.expect("SUBACK 02")
+	}
+	x[0].kept("p").pub("~/all", 2, "m")
+	for _, c := range clients {
+		c.expect("PUBLISH ~/all q2: m")
+		c.conn.Close()
+	}
+	connect(1, "CONNACK 00 present")
+	for _, c := range clients {
+		if got := c.read(); got.payload != "m" {
+			c.t.Fatalf("got %q", got.text)
+		}
+	}
 }
 
 // clusterScripts get a stage for each server of TestCluster, and one for the leaf node.
@@ -181,6 +214,15 @@ var clusterScripts = map[string]func(x []*stage){
 			at.clean("").pub("~/a", 2, payload)
 			c.receive("~/a q2: " + payload)
 		}
+	},
+	"a clean session outgrows the memory": func(x []*stage) {
+		const n = 200
+		c, payload := x[0].clean("c").sub("~/a", 1), strings.Repeat("x", 32<<10)
+		heard(c.t, x[1].server, x[0].server)
+		x[1].clean("p").flood(n, func(i int) msg { return msg{topic: "~/a", payload: fmt.Sprint(i, payload)} })
+		c.drain(n, func(i int, p packet) bool { return p.payload == fmt.Sprint(i, payload) })
+		x[2].kept("c").ping()
+		x[0].closed(c, "DISCONNECT 8e")
 	},
 	"retained messages": func(x []*stage) {
 		var want []string

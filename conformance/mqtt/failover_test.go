@@ -149,4 +149,9 @@ func TestFailover(t *testing.T) {
 	}
 	x[1].clean("").pub("~/later", 1, "m")
 	moved.expect("PUBLISH ~/later q1: m")
+
+	// A server that stops stores the wills of its clients.
+	x[0].connect(login{will: &msg{topic: "~/later", payload: "will", qos: 1}})
+	c.Stop(0)
+	moved.expect("PUBLISH ~/later q1: will")
 }
