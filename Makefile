@@ -209,7 +209,7 @@ sim: ## simulate SERVERS (1, or a list such as 3,3,3,5) servers on all processor
 		-servers $(or $(SERVERS),1) -seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
 
 .PHONY: sim-traps
-sim-traps: ## plant ten ways to lose replicated data in the server, and let the simulation find each
+sim-traps: ## plant fifteen ways to lose replicated data in the server, and let the simulation find each
 	$(GO) test -count=1 -v -timeout 70m -run 'TestTraps$$' ./internal/sim -traps
 
 .PHONY: sim-raft

@@ -20,7 +20,11 @@ func stepDown(w *world, r virtual.Random, _ *node.Node) {
 
 func changeStream(w *world, r virtual.Random, _ *node.Node) {
 	w.order()
-	w.clients.ChangeStream(r)
+	if w.hasSecondCluster() && r.Percent(50) {
+		w.clients.MoveStream(r, virtual.Pick(r, node.HomeCluster, node.RemoteCluster))
+	} else {
+		w.clients.ChangeStream(r)
+	}
 }
 
 // joinServer adds a server to the cluster, once in a run.
@@ -31,6 +35,22 @@ func joinServer(w *world, _ virtual.Random, _ *node.Node) {
 		w.nodes = append(slices.Clip(w.nodes), w.network.Start(w.settings, w.options.Plants))
 	}
 }
+
+// joinCluster adds a second cluster of three servers, with a round trip of up to 150 ms.
+func (w *world) joinCluster(r virtual.Random) {
+	if len(w.nodes) != w.plan.Servers {
+		return
+	}
+	w.s.Count("second cluster")
+	w.beginLoss()
+	remote := w.settings
+	remote.Remote, w.network.Distance = true, virtual.Pick(r, 5*time.Millisecond, 30*time.Millisecond, 75*time.Millisecond)
+	for range 3 {
+		w.nodes = append(slices.Clip(w.nodes), w.network.Start(remote, w.options.Plants))
+	}
+}
+
+func (w *world) hasSecondCluster() bool { return w.network.Distance > 0 }
 
 // lateTime is the time after which a request without an answer has no effect any more.
 const lateTime = 10 * time.Second
@@ -50,7 +70,7 @@ func removeMember(w *world, r virtual.Random, n *node.Node, _ node.Backup) {
 	switch {
 	case kind == 0:
 		w.clients.RemovePeer(r, n.Name(), done)
-	case kind == 1 && len(w.nodes) > w.plan.Servers: // each stream finds another server
+	case kind == 1 && len(w.nodes) > w.plan.Servers && !w.hasSecondCluster(): // each stream finds another server
 		w.clients.EvacuateServer(n.Name(), done)
 	default:
 		kind = 2
@@ -70,12 +90,27 @@ func removeMember(w *world, r virtual.Random, n *node.Node, _ node.Backup) {
 // planChanges lets the operator change streams during the bursts, and mostly adds a server for moves before.
 func (w *world) planChanges(bursts []int64) {
 	r := w.s.Random("changes")
-	if r.Percent(70) {
-		w.s.After(time.Second, func() { joinServer(w, r, nil) })
+	switch n := r.IntN(10); {
+	case (n < 2 || w.options.remote) && w.plan.Servers == 3:
+		w.whenWhole(func() { w.joinCluster(r) })
+	case n < 8:
+		w.whenWhole(func() { joinServer(w, r, nil) })
 	}
 	for _, at := range bursts {
 		for r.Percent(55) {
 			w.s.At(at+int64(r.Duration(100*time.Microsecond, 50*time.Millisecond)-10*time.Millisecond), func() { changeStream(w, r, nil) })
 		}
 	}
+}
+
+// whenWhole calls f as soon as each replica has its data, unless the faults end before.
+func (w *world) whenWhole(f func()) {
+	w.s.Spawn("operator", func() {
+		for !w.healing && !w.mayLose() {
+			w.s.Sleep(100 * time.Millisecond)
+		}
+		if !w.healing {
+			f()
+		}
+	})
 }

@@ -30,6 +30,7 @@ type Options struct {
 	StepLimit func() time.Duration
 
 	faults  []fault // if set, the run has only these
+	remote  bool    // with changes: a second cluster joins
 	changes bool    // with faults: an operator scales and moves streams
 	loss    loss    // with faults: the way in which disks lose data; nil: they do not
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -52,6 +53,23 @@ var trapEdits = []edit{
 			}
 		}
 		`},
+
+	{"jetstream/internal/host/member_change.go", "reportSettled() {\n", `reportSettled() {
+		if a := m.wanted; trap(11) && m.changing() {
+			m.settled = a
+			m.report(func(e assignment.ReplicaEvents) { e.Settled(a.Revision) })
+		}
+		`},
+
+	{"jetstream/internal/host/former.go", "m.wanted.Replicas()\n", "m.wanted.Replicas()\nif trap(12) { living = m.wanted.Voters() }\n"},
+
+	{"jetstream/store/chunk.go", "case xxhash.Sum64(stored) !=", "case !trap(13) && xxhash.Sum64(stored) !="},
+	{"jetstream/store/record.go", "recordSum; xxhash.Sum64(b[:end])^bind !=", "recordSum; !trap(13) && xxhash.Sum64(b[:end])^bind !="},
+
+	{"raft/liveness.go", "if h.start <= c.known.Start ||", "if trap(14) { c.known = Known{} }\nif h.start <= c.known.Start ||"},
+	{"raft/replica.go", "if trap(5) { return }", "if trap(5) || trap(14) { return }"},
+
+	{"jetstream/engine/group_grow.go", "x.commit()\n", "if trap(15) { x.State.Clear() }\nx.commit()\n"},
 }
 
 // trapSource is added to each package with an edit.
@@ -61,7 +79,7 @@ func trap(n int) bool { return step.Trap == n }
 `
 
 // TestTraps checks that the edits fit the source. With -traps or SOAK=1 it also builds the server with them,
-// which takes about a minute, and runs seeds until each trap is found.
+// which takes about a minute, and runs seeds until each trap is found. TRAPS='3|11' selects some.
 func TestTraps(t *testing.T) {
 	root, err := filepath.Abs("../..")
 	if err != nil {
@@ -93,7 +111,7 @@ func TestTraps(t *testing.T) {
 		return
 	}
 	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-count=1", "-v", "-timeout=1h",
-		"-overlay", writeOverlay(t, root, files), "-run", "^TestPlantedTraps$", ".")
+		"-overlay", writeOverlay(t, root, files), "-run", "^TestPlantedTraps$/^("+cmp.Or(os.Getenv("TRAPS"), ".*")+")$", ".")
 	run.Stdout, run.Stderr = t.Output(), t.Output()
 	if err := run.Run(); err != nil {
 		t.Error(err)

@@ -8,7 +8,7 @@ import (
 	"peregrine/jetstream/api"
 )
 
-// This file has the requests of an operator. Each is sent once, and may be refused.
+// This file has the requests of an operator. Each one is sent once, and may be refused.
 
 // operate runs a session of the operator beside the caller. done, if set, hears whether it has succeeded.
 func (l *Load) operate(name string, server int, done func(ok bool), session func(*client) error) {
@@ -82,6 +82,13 @@ func (l *Load) ChangeStream(r virtual.Random) {
 		l.s.After(r.Duration(3*time.Millisecond, 500*time.Millisecond), func() {
 			l.order("cancelled change", AnyServer, "STREAM.CANCEL_MOVE."+a.path, nil, nil)
 		})
+	}
+}
+
+// MoveStream moves a random stream to a cluster.
+func (l *Load) MoveStream(r virtual.Random, cluster string) {
+	if a := virtual.Pick(r, l.streams...); !a.fixed {
+		l.order("move to a cluster", SystemAccount, "ACCOUNT.STREAM.MOVE.A."+a.path, &api.StreamMoveRequest{Cluster: cluster}, nil)
 	}
 }
 

@@ -12,6 +12,9 @@ import (
 // peers, and a route. Links behave like TCP: a cut holds their packets back, and only the end of a
 // link loses some.
 type Network struct {
+	// Distance is the time that a packet needs from one cluster to the other. A gateway is like a route otherwise.
+	Distance time.Duration
+
 	s         *virtual.Scheduler
 	random    virtual.Random
 	nodes     []*Node
@@ -149,6 +152,9 @@ func (e *end) send(index int, p packet) {
 	}
 	q := &e.pipes[index]
 	p.arrival = e.network.s.Now() + int64(e.network.latency())
+	if !e.link.from.near(e.link.to) {
+		p.arrival += int64(e.network.Distance)
+	}
 	q.packets, q.bytes = append(q.packets, p), q.bytes+len(p.frame)
 	e.pump(index, 0)
 }

@@ -37,16 +37,33 @@ func (p *process) newCluster() *peers.Cluster {
 	if servers == 1 {
 		return nil
 	}
-	p.configured = max(servers, len(p.node.links.nodes))
+	configured, gateways := 0, []peers.Gateway(nil)
+	for _, other := range p.node.links.nodes {
+		if p.node.near(other) {
+			configured++
+		} else {
+			gateways = []peers.Gateway{{Name: other.settings.cluster()}}
+		}
+	}
 	return &peers.Cluster{
 		Network:      p.lanes,
 		BalanceDelay: p.node.settings.BalanceDelay,
 		Tags:         func() []string { return nil },
+		Gateways:     func() []peers.Gateway { return gateways },
 		Census: func() peers.Census {
-			return peers.Census{Configured: p.configured, Routed: 1 + len(p.account.routes.ends)}
+			c := peers.Census{Configured: max(servers, configured), Routed: 1}
+			for _, e := range p.account.routes.ends {
+				if p.node.near(e.other.process.node) {
+					c.Routed++
+				}
+			}
+			return c
 		},
 	}
 }
+
+// near reports whether two nodes are in the same cluster.
+func (n *Node) near(other *Node) bool { return n.settings.Remote == other.settings.Remote }
 
 // Attach implements peers.Network.
 func (l *lanes) Attach(self peers.Peer, h peers.Handler) {

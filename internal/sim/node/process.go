@@ -17,14 +17,13 @@ import (
 // process is one run of a server. It is the core, the driver and the log of its JetStream.
 type process struct {
 	*core
-	node       *Node
-	actors     *virtual.Process
-	fs         vfs.FS
-	lanes      *lanes
-	cluster    *peers.Cluster // nil for a single server
-	configured int            // number of servers in its configuration
-	endpoints  [linkKinds]endpoint
-	engine     *engine.Engine // nil until it is open
+	node      *Node
+	actors    *virtual.Process
+	fs        vfs.FS
+	lanes     *lanes
+	cluster   *peers.Cluster // nil for a single server
+	endpoints [linkKinds]endpoint
+	engine    *engine.Engine // nil until it is open
 
 	compared map[*engine.Group]groupIndex
 

@@ -13,9 +13,10 @@ import (
 // Settings describe a machine and its server. Sizes are in bytes. They are far below the defaults,
 // so that a few thousand messages fill segments, blocks, caches and queues.
 type Settings struct {
-	Servers                int // in the cluster; 1: no cluster
-	Window, Uncommitted    int // entries that a shard keeps for followers; that a group may have unapplied
-	LaneBytes              int // that wait for a peer
+	Remote                 bool // the machine is in a second cluster, behind a gateway
+	Servers                int  // in the cluster; 1: no cluster
+	Window, Uncommitted    int  // entries that a shard keeps for followers; that a group may have unapplied
+	LaneBytes              int  // that wait for a peer
 	SyncInterval           time.Duration
 	BalanceDelay           time.Duration // 0: leaders stay where they are
 	Loops, Shards, Workers int
@@ -76,6 +77,19 @@ const (
 	spareBytes   = 128 << 10
 )
 
+// These are the names of the clusters.
+const (
+	HomeCluster   = "C"
+	RemoteCluster = "D"
+)
+
+func (s *Settings) cluster() string {
+	if s.Remote {
+		return RemoteCluster
+	}
+	return HomeCluster
+}
+
 // options returns the configuration of the server.
 func (s *Settings) options(name string) jetstream.Options {
 	o := jetstream.Options{
@@ -84,7 +98,7 @@ func (s *Settings) options(name string) jetstream.Options {
 		SyncInterval: s.SyncInterval, Shards: s.Shards, BufferedMsgs: s.BufferedMsgs,
 	}
 	if s.Servers > 1 {
-		o.ClusterName = "C"
+		o.ClusterName = s.cluster()
 	}
 	if s.Cipher != store.NoCipher {
 		o.Cipher, o.Key = s.Cipher, "the key of "+name
