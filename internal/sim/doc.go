@@ -21,10 +21,11 @@
 // # Several servers
 //
 // With Options.Servers, the nodes are connected by lanes for raft and by routes. The faults then
-// include partitions, broken links and a wiped disk, and the checks compare the replicas.
+// include partitions and broken links (faults.go), and disks that lose data (losses.go). An operator changes the
+// members (changes.go). The checks compare the replicas.
 //
 // # Limits
 //
 // Steps are atomic, so a run shows no data race. The messaging core is a model without sockets,
-// parser, slow consumers and accounts. Reads of the disk do not fail, and only one disk of a cluster is damaged.
+// parser, slow consumers and accounts. Gateways are like routes with a delay.
 package sim
