@@ -65,6 +65,8 @@ func (m *member) MetaTrouble() string {
 	switch voters := status.Members.Voters; {
 	case status.Err != nil:
 		return "JetStream meta layer write error: " + status.Err.Error()
+	case m.node.Malformed() != nil:
+		return "JetStream meta layer apply error: " + m.node.Malformed().Error()
 	case group.Leader == 0:
 		return "JetStream has not established contact with a meta leader"
 	case !group.Current || status.Installing || view.Server(view.Self()) == nil,

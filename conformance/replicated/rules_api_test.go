@@ -428,6 +428,12 @@ var advisoryRules = []apiRule{
 		p.at(1).create("")
 		p.equal("$JS.API.STREAM.CREATE.§ hub", jsonText(p.receive(audits).Data).get("subject", "domain"))
 	}},
+	{"11 cluster_traffic has no effect", "cluster_traffic: owner", false, func(p probe) {
+		p.create("")
+		p.fill(1, "a")
+		p.agree("1 1 1")
+		p.equal("true", p.ask("STREAM.INFO.§", "").get("cluster.system_account"))
+	}},
 	{"clients cannot publish to the subjects of raft", "", false, func(p probe) {
 		p.must(p.nc.Publish("$NRG.AE._meta_", nil))
 		p.await("the refusal", func() error {

@@ -57,7 +57,7 @@ var diskRules = []clusterRule{
 		single.create(p.onServer(2))
 		single.fill(1, "a")
 		before := p.awaitFolders(2, 2)
-		p.create(`"compression":"s2"`)
+		p.create(`"compression":"s2","max_bytes":1000000`)
 		p.durable("C", "")
 		p.awaitFolders(2, 3)
 		replica := func() string { // its id changes with each new copy
@@ -89,6 +89,7 @@ var diskRules = []clusterRule{
 			p.awaitMembers(0, 1, 2)
 			p.stands("C", fmt.Sprint(n+1, n+1, 0, 0))
 			single.holds("1 1 1")
+			p.shows(2, "/jsz", "1000000", "reserved_storage")
 			p.awaitFolders(2, 3) // no remains of the damaged replica
 		}
 

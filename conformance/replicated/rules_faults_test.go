@@ -210,6 +210,26 @@ var outageRules = []clusterRule{
 		}
 		p.await("the cleanup", func() error { return p.differs(before, count()) })
 	}},
+	{"2 a restored stream survives a restart, and 10 a server that is never seen is not current", func(t *testing.T) {
+		cluster, p := startProbed(t, nil)
+		p.create("")
+		p.durable("C", "")
+		p.fill(3, "a")
+		p.take("C", 1)
+		request, archive := p.backUp()
+		p.remove()
+		p.restore(request, archive)
+		p.awaitMembers(0, 1, 2)
+		p.current()
+		cluster.Kill(0, 1, 2)
+		cluster.Start(0, 1)
+		const absent = "cluster.replicas.1."
+		p.answers("STREAM.INFO.§", "", "n2 false true - 0", absent+"name", absent+"current", absent+"offline", absent+"lag", absent+"active")
+		cluster.Start(2)
+		p.awaitMembers(0, 1, 2)
+		p.agree("3 1 3")
+		p.stands("C", "1 1 0 2")
+	}},
 	{"1 streams run after the cluster has got another name", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		p.create(`"placement":{"cluster":"C"}`)

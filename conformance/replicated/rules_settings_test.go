@@ -123,9 +123,9 @@ var settingRules = []clusterRule{
 		p.awaitMembers(0, 1, 2)
 		p.agree("2 1 2")
 	}},
-	{"1 max_ha_assets, and 10 a full queue of requests", func(t *testing.T) {
-		_, p := startProbed(t, func(o *harness.ClusterOptions) {
-			o.JetStream += ", limits { max_ha_assets: 2 }, request_queue_limit: 10"
+	{"1 max_ha_assets, 10 a full queue of requests, and 9 no reload of max_outstanding_catchup", func(t *testing.T) {
+		cluster, p := startProbed(t, func(o *harness.ClusterOptions) {
+			o.JetStream += ", max_outstanding_catchup: 1MB, limits { max_ha_assets: 2 }, request_queue_limit: 10"
 		})
 		p.create("")
 		p.equal("0:1 10005:5", p.atOnce(6, func(i int) *nats.Msg { return p.other(fmt.Sprint("n", i)).stream("CREATE", "") }))
@@ -142,6 +142,8 @@ var settingRules = []clusterRule{
 		for range requests {
 			p.receive(answers)
 		}
+		harness.Reload(t, cluster.Servers[0], "catchup: 1MB", "catchup: 2MB")
+		cluster.Servers[0].Await("Failed to reload server configuration")
 	}},
 	{"10 tiers of an account from a resolver", tieredAccount},
 }

@@ -83,11 +83,11 @@ func (m *member) peerInfo(id raft.ReplicaID, status *raft.Status) *api.PeerInfo 
 		info.Current = m.group != nil && m.group.Readable()
 		return info
 	}
-	peer, _ := m.cluster.config.Peer(id.Server())
+	peer, seen := m.cluster.config.Peer(id.Server())
 	info.Offline, info.Active = !peer.Up, peer.Silent
 	info.Pending = status.Replica != 0 && len(status.Members.Voters) > 0 && !slices.Contains(status.Members.Voters, id)
 	for _, f := range status.Followers {
-		if f.Replica == id {
+		if f.Replica == id && seen {
 			info.Lag, info.Current = Progress(status, f)
 			info.Current = info.Current && !info.Pending
 		}

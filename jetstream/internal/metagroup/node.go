@@ -79,6 +79,8 @@ type Node struct {
 	stopped  atomic.Bool
 	watchers []func() // fixed at Start
 
+	malformed atomic.Pointer[error]
+
 	// Owned by the controller.
 	owner    Owner
 	identity founding.Identity
@@ -275,8 +277,17 @@ func (n *Node) decode(changes []assignment.Change) assignment.Delta {
 	d, err := assignment.Decode(changes)
 	if err != nil {
 		n.env.Log.Errorf("JetStream ignores a part of the meta state: %v", err)
+		n.malformed.CompareAndSwap(nil, &err)
 	}
 	return d
+}
+
+// Malformed returns the error of the first record that this run has left out of the view, or nil. Any goroutine may call it.
+func (n *Node) Malformed() error {
+	if err := n.malformed.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // apply acts on committed changes. A replica that has joined again may report older state than the view has.

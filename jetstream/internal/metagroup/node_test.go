@@ -147,6 +147,19 @@ func TestMinorityOpensAndDeletesNothing(t *testing.T) {
 	}
 }
 
+// The health check shows the error, and the server goes on.
+func TestMalformedRecordIsReported(t *testing.T) {
+	w := newWorld(t, 1, 3)
+	s := w.follower()
+	if err := s.node.Malformed(); err != nil {
+		t.Fatal(err)
+	}
+	groupEvents{s.node}.Committed([]assignment.Change{{Key: "stream.63", Value: []byte("\x01{")}})
+	if w.await(w.create(streamConfig("S", 3)), 0); !errors.Is(s.node.Malformed(), assignment.ErrMalformed) {
+		t.Fatalf("got %v", s.node.Malformed())
+	}
+}
+
 func TestUnknownDataIsKeptAndReported(t *testing.T) {
 	w := newWorld(t, 1, 3)
 	s := w.follower()
