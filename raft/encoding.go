@@ -12,8 +12,9 @@ const counterMax = 1 << 62
 
 // A reader takes values from hostile bytes. After the first error, bad is set and all values are 0.
 type reader struct {
-	rest []byte
-	bad  bool
+	rest   []byte
+	bad    bool
+	spares *spares // for the data of entries; may be nil
 }
 
 func (r *reader) fail() { r.rest, r.bad = nil, true }
@@ -120,7 +121,9 @@ func (r *reader) entries(after position, term Term, most int) []*pb.Entry {
 			return nil
 		}
 		after = position{after.index + 1, own}
-		entries[i] = newEntry(after.index, own, change, data)
+		if entries[i] = newEntry(after.index, own, change, nil); len(data) > 0 {
+			entries[i].Data = r.spares.clone(data)
+		}
 	}
 	return entries
 }

@@ -8,6 +8,7 @@ func (s *Shard) exchange() {
 		return
 	}
 	s.exchangeAt = s.now + s.options.Exchange
+	s.spares.age()
 	for range min(len(s.list), exchangeReplicas) {
 		if s.exchanged >= len(s.list) {
 			s.exchanged = 0

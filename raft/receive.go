@@ -13,7 +13,7 @@ func (s *Shard) Receive(m Message) error {
 		s.stats.Dropped++
 		return nil
 	}
-	var b body
+	b := body{spares: &s.spares}
 	if err := b.decode(m, s.options.Identity.Server); err != nil {
 		return err
 	}

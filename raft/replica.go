@@ -147,6 +147,9 @@ func (s *Shard) open(spec Spec, state durable) (*Replica, error) {
 	own := r.window.own
 	r.window.own, r.window.total = usage{}, &s.usage
 	r.window.count(own.kept, own.open)
+	if spec.Borrows {
+		r.window.spares = &s.spares
+	}
 	s.replicas[r.group], s.list = r, append(s.list, r)
 	r.do(func(*etcd.RawNode) {}) // takes the entries that are committed already
 	return r, nil

@@ -29,7 +29,8 @@ type window struct {
 	applied Index
 	entries []*pb.Entry
 	own     usage
-	total   *usage // of the shard; includes own
+	total   *usage  // of the shard; includes own
+	spares  *spares // takes the data of removed entries, which are applied and synced; may be nil
 }
 
 // entryOverhead is the memory of an entry apart from its data.
@@ -100,6 +101,7 @@ func (w *window) dropFirst() {
 	e := w.entries[0]
 	w.base = position{Index(e.GetIndex()), Term(e.GetTerm())}
 	w.count(-entryBytes(e), 0)
+	w.spares.put(e.Data)
 	w.entries[0] = nil
 	if w.entries = w.entries[1:]; len(w.entries) == 0 {
 		w.entries = nil // an idle replica keeps no array

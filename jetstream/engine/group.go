@@ -175,7 +175,8 @@ func (e *Engine) shardOfGroup(id raft.GroupID) *Shard {
 }
 
 func (g *Group) raftSpec() raft.Spec {
-	return raft.Spec{Group: g.spec.Group, Replica: g.spec.Replica, Machine: (*groupMachine)(g), Log: (*groupLog)(g), OnlyInStart: g.spec.OnlyInStart}
+	return raft.Spec{Group: g.spec.Group, Replica: g.spec.Replica, Machine: (*groupMachine)(g), Log: (*groupLog)(g), OnlyInStart: g.spec.OnlyInStart,
+		Borrows: !g.options.Memory} // a stream in memory keeps its records
 }
 
 // found starts a replica that has never had durable raft state.

@@ -1,0 +1,59 @@
+package raft
+
+import (
+	"bytes"
+	"slices"
+)
+
+// spares holds the memory of large entries that have left their windows, for the entries of the next frames. Without
+// it, a busy follower would collect garbage many times a second. See Spec.Borrows.
+type spares struct {
+	list  [][]byte // oldest first
+	bytes int
+	used  bool // since the last call of age
+}
+
+const (
+	spareLeast  = 4 << 10 // smaller entries cost the garbage collector little
+	sparesBytes = 2 << 20
+	sparesMax   = 32
+)
+
+// clone returns a copy of data. s may be nil. The copy has at most twice the memory that it needs.
+func (s *spares) clone(data []byte) []byte {
+	if s == nil || len(data) < spareLeast {
+		return bytes.Clone(data)
+	}
+	s.used = true
+	for i, b := range slices.Backward(s.list) {
+		if len(data) <= cap(b) && cap(b) <= 2*len(data) {
+			s.remove(i)
+			return append(b[:0], data...)
+		}
+	}
+	return bytes.Clone(data)
+}
+
+// put takes memory that nobody reads any more. s may be nil.
+func (s *spares) put(b []byte) {
+	if s == nil || !s.used || cap(b) < spareLeast || cap(b) > sparesBytes {
+		return
+	}
+	s.list, s.bytes = append(s.list, b), s.bytes+cap(b)
+	for s.bytes > sparesBytes || len(s.list) > sparesMax {
+		s.remove(0)
+	}
+}
+
+func (s *spares) remove(i int) {
+	s.bytes -= cap(s.list[i])
+	s.list = slices.Delete(s.list, i, i+1)
+}
+
+// age frees all memory if none was asked for since the last call.
+func (s *spares) age() {
+	if !s.used {
+		*s = spares{}
+	}
+	s.used = false
+}

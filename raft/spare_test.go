@@ -1,0 +1,41 @@
+package raft
+
+import (
+	"bytes"
+	"testing"
+)
+
+// checker is a machine whose entries consist of the low byte of their index.
+type checker struct {
+	*member
+	memory map[*byte]bool
+}
+
+func (c checker) Apply(e Entry) bool {
+	if c.memory[&e.Data[0]] = true; bytes.Count(e.Data, []byte{byte(e.Index)}) != len(e.Data) {
+		c.t.Errorf("entry %d has other data", e.Index)
+	}
+	return true
+}
+
+func TestFollowersReuseTheMemoryOfEntries(t *testing.T) {
+	const entries = 500
+	for _, borrows := range []bool{false, true} {
+		c := newTrio(t, 1)
+		leader, follower := c.replicas[0][0], c.replicas[1][0]
+		seen := checker{c.members[1], map[*byte]bool{}}
+		if follower.machine = seen; borrows {
+			follower.window.spares = &follower.shard.spares
+		}
+		for i := range entries {
+			if _, err := leader.Propose(bytes.Repeat([]byte{byte(leader.Tip() + 1)}, spareLeast+i*997%9000)); err != nil {
+				t.Fatal(err)
+			}
+			c.run(ms)
+		}
+		c.run(3000 * ms)
+		if n := len(seen.memory); borrows && n > entries/10 || !borrows && n != entries || follower.shard.spares.list != nil {
+			t.Errorf("borrows: %v; %d entries used %d buffers, and %d are left", borrows, entries, n, len(follower.shard.spares.list))
+		}
+	}
+}
