@@ -92,7 +92,7 @@ var copying = []behaviour{
 		target.move(theStream)
 		c.publish("a", "new")
 		target.agree("1 4 4")
-		c.equal("new", string(target.stored(4).Message.Data))
+		c.equal("new", string(target.messageAt(4).Message.Data))
 	}},
 	{"8 a broken source leaves the others alone", func(c *client) {
 		c.create("")
@@ -116,7 +116,7 @@ var copying = []behaviour{
 		c.fill(2, "a")
 		other.fill(3, "a")
 		target.move(theStream)
-		at, err := json.Marshal(other.stored(3).Message.Time)
+		at, err := json.Marshal(other.messageAt(3).Message.Time)
 		c.must(err)
 		target.update(c.expand(`"sources":[{"name":"§"},{"name":"§o","opt_start_time":` + string(at) + `}]`))
 		target.agree("5 1 5")

@@ -274,7 +274,7 @@ var releasing = []behaviour{
 		target.create(c.expand(`"sources":[{"name":"§","filter_subject":"§.b"}]`))
 		target.holds("2 1 2")
 		c.agree("3 1 5")
-		c.equal("§.plan §.a §.a", c.stored(1).Message.Subject, c.stored(2).Message.Subject, c.stored(4).Message.Subject)
+		c.equal("§.plan §.a §.a", c.messageAt(1).Message.Subject, c.messageAt(2).Message.Subject, c.messageAt(4).Message.Subject)
 	}},
 	{"7 a fast consumer takes nothing from a slow one, with 25 publishers", func(c *client) {
 		c.create(`"retention":"interest"`)

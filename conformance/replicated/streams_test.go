@@ -120,8 +120,8 @@ func (c *client) pourOnce(open map[string]*nats.Msg, codes map[int]int) error {
 	return c.differs("0", len(open))
 }
 
-// stored returns a message of the stream.
-func (c *client) stored(seq int) answer {
+// messageAt returns a message of the stream.
+func (c *client) messageAt(seq int) answer {
 	c.Helper()
 	return c.api("STREAM.MSG.GET.§", fmt.Sprintf(`{"seq":%d}`, seq))
 }
@@ -129,7 +129,7 @@ func (c *client) stored(seq int) answer {
 // hasHeader checks a header of a stored message.
 func (c *client) hasHeader(seq int, line string) {
 	c.Helper()
-	if block := string(c.stored(seq).Message.Hdrs); !strings.Contains(block, c.expand(line)+"\r\n") {
+	if block := string(c.messageAt(seq).Message.Hdrs); !strings.Contains(block, c.expand(line)+"\r\n") {
 		c.Fatalf("message %d has the header %q, want %q", seq, block, line)
 	}
 }
@@ -169,7 +169,7 @@ var storing = []behaviour{
 		h := c.receive(copies).Header
 		at, err := time.Parse(time.RFC3339Nano, h.Get("Nats-Time-Stamp"))
 		c.must(err)
-		c.equal("3 1 true", h.Get("Nats-Sequence"), h.Get("Nats-Last-Sequence"), at.Equal(c.stored(3).Message.Time))
+		c.equal("3 1 true", h.Get("Nats-Sequence"), h.Get("Nats-Last-Sequence"), at.Equal(c.messageAt(3).Message.Time))
 		c.update("")
 		c.move(theStream)
 		c.fill(1, "a")
@@ -265,7 +265,7 @@ var batching = []behaviour{
 		b := c.fastBatch("b")
 		b.send(1, fastCommit, "Nats-Expected-Last-Subject-Sequence: 2")
 		b.hears(`"seq":3,"batch":"b"`)
-		c.equal("§.t.a §.t.a", c.stored(2).Message.Subject, c.stored(3).Message.Subject)
+		c.equal("§.t.a §.t.a", c.messageAt(2).Message.Subject, c.messageAt(3).Message.Subject)
 		c.agree("3 1 3")
 	}},
 	{"5 a refused atomic batch changes no counter", func(c *client) {
