@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
+	"peregrine/internal/storedir"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/call"
@@ -27,6 +28,7 @@ type member struct {
 	*peers.Cluster
 	js       *JetStream
 	identity *founding.File
+	imported *storedir.Member // nil unless the directory comes from a member of a nats-server cluster
 	fabric   *fabric.Fabric
 	mover    *catchup.Mover
 	host     *host.Cluster
@@ -47,6 +49,9 @@ func clusterOf(core Core) *peers.Cluster {
 	return nil
 }
 
+var errImportedMember = errors.New("this folder was imported from a member of a JetStream cluster, and other members may have more. " +
+	"Start the server with its cluster block, or take only this member's replicas with `peregrine store import --again --alone`; nothing was changed")
+
 // checkMembership refuses the directory of a member for a single server. It changes nothing, and returns whether the
 // directory belongs to a cluster.
 func checkMembership(disk vfs.FS, cluster *peers.Cluster) (known bool, err error) {
@@ -54,20 +59,26 @@ func checkMembership(disk vfs.FS, cluster *peers.Cluster) (known bool, err error
 	if err == nil && id.Cluster != 0 && cluster == nil {
 		err = founding.ErrMember
 	}
+	if err == nil && cluster == nil {
+		if _, absent := disk.Stat(storedir.MemberName); absent == nil {
+			err = errImportedMember
+		}
+	}
 	return id.Cluster != 0, err
 }
 
 // newMember counts this start in the identity of the directory, and prepares the fabric. The engine is open and has not
-// started. known tells whether the directory belongs to a cluster.
-func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engine.Report, known bool) (*member, error) {
-	if !known && report.Streams+len(report.Broken) > 0 {
-		return nil, founding.ErrSingle
+// started.
+func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engine.Report) (*member, error) {
+	imported, err := storedir.ReadMember(disk)
+	if err != nil {
+		return nil, err
 	}
 	file, err := founding.Open(disk, report.Fresh, js.run.Random)
 	if err != nil {
 		return nil, err
 	}
-	m := &member{Cluster: cluster, js: js, identity: file, started: js.env.Time()}
+	m := &member{Cluster: cluster, js: js, identity: file, imported: imported, started: js.env.Time()}
 	id, log, shards := file.Identity(), js.engine.Log(), js.engine.Shards()
 	m.fabric, err = fabric.New(fabric.Options{
 		Network: cluster.Network, Name: js.options.ServerName, Cluster: id.Cluster, Shards: len(shards), Known: id.Known,
@@ -98,6 +109,7 @@ func (m *member) start(stored []*replica.Stored) {
 	m.metaGroup = m.host.MetaGroup()
 	m.node = metagroup.New(metagroup.Config{
 		Env: js.env, Clock: js.run.monotonic, Do: js.controller.Do, Network: m.fabric, Cluster: m.Cluster, File: m.identity, View: view,
+		Belongings: m.host, Imported: m.imported, Reserve: js.controller.Reserve,
 		Group: m.metaGroup, Host: m.host, LoadAccount: m.LoadAccount, UniqueTag: js.options.UniqueTag, MaxHAAssets: js.options.MaxHAAssets,
 	})
 	js.controller.Attach(js.shards, js.front, nil)

@@ -74,6 +74,9 @@ func (m *member) MetaTrouble() string {
 		!ask(m.js, func(answer func(bool)) { m.node.Sync(answer) }):
 		return "JetStream is not current with the meta leader"
 	}
+	if reason := ask(m.js, func(answer func(string)) { answer(m.node.Joining()) }); reason != "" {
+		return "JetStream " + reason
+	}
 	return ""
 }
 

@@ -41,7 +41,7 @@ func (m *member) Meta() *survey.Meta {
 	now, pending := view.Meta(), m.router.Pending()
 	meta := &survey.Meta{Name: m.js.env.ClusterName, Pending: pending, PendingRequests: pending, Term: uint64(status.Term)}
 	for _, s := range ask(m.js, func(answer func([]assignment.Stored)) { answer(m.node.Unassigned()) }) {
-		meta.Unassigned = append(meta.Unassigned, survey.Unassigned{Account: s.Account, Stream: s.Name})
+		meta.Unassigned = append(meta.Unassigned, survey.Unassigned{Account: s.Account, Stream: s.Name, Reason: s.Reason})
 	}
 	servers := view.Servers()
 	if meta.Size = len(servers); meta.Size == 0 { // the cluster is not founded yet

@@ -73,11 +73,6 @@ func Open(o Options, core Core, log Log) (*JetStream, error) {
 	if err != nil {
 		return nil, fmt.Errorf("JetStream in %s: %w", dir, err)
 	}
-	if clusterOf(core) != nil {
-		if err := refuseSingle(disk, &o); err != nil {
-			return nil, fmt.Errorf("JetStream in %s: %w", dir, err)
-		}
-	}
 	o.choose(disk)
 	js, err := open(o, core, log, disk, meta.CommitLocally)
 	if err != nil {

@@ -57,7 +57,7 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 	}
 	js.engine, js.health = e, health.New(e, report, log)
 	if cluster != nil {
-		if js.member, err = js.newMember(cluster, disk, report, known); err != nil {
+		if js.member, err = js.newMember(cluster, disk, report); err != nil {
 			return nil, errors.Join(err, e.Close())
 		}
 	}

@@ -20,9 +20,10 @@ podTemplate:
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
 
-# Choose one of JetStream and a cluster: Peregrine does not start with both.
+# Three servers with JetStream. For a single server, turn the cluster off.
 config:
   jetstream:
     enabled: true
   cluster:
-    enabled: false
+    enabled: true
+    replicas: 3

@@ -32,7 +32,8 @@ Usage: peregrine store import [options] -c <file>
 Converts the streams and consumers of a stopped nats-server 2.10 to 2.15. Peregrine
 then starts with the same configuration. The files of nats-server are only read;
 the result is the folder jetstream.peregrine in the store_dir. An interrupted import
-can be run again, and a finished one does nothing the second time.
+can be run again, and a finished one does nothing the second time. In a cluster,
+stop all members, import each of them, and then start all of them.
 
 Options:
   -c, --config FILE
@@ -42,6 +43,11 @@ Options:
   --accept-loss  if data is damaged, import the rest
   --again        import once more, after nats-server has run again. The data of
                  Peregrine is kept in another folder and no longer used.
+  --without NAME do not wait for this member of the cluster, by name or peer id.
+                 What only that member has is lost. May be repeated, and also
+                 applies to a folder that is imported already.
+  --alone        import the replicas of a member for a single server, although
+                 other members may have more
   --no-progress  do not show progress on the standard error
 
 Status: 0 imported, or nothing to do; 2 data is damaged, and nothing was imported;
@@ -110,6 +116,11 @@ func (r *importRun) parse(args []string) error {
 	set.BoolVar(&r.DryRun, "dry-run", false, "")
 	set.BoolVar(&r.AcceptLoss, "accept-loss", false, "")
 	set.BoolVar(&r.Again, "again", false, "")
+	set.BoolVar(&r.Alone, "alone", false, "")
+	set.Func("without", "", func(name string) error {
+		r.Without = append(r.Without, name)
+		return nil
+	})
 	set.BoolVar(&r.noProgress, "no-progress", false, "")
 	var dirs []string
 	for rest := args; ; rest = rest[1:] { // options may also follow the directory
@@ -165,6 +176,13 @@ func (r *importRun) print(w io.Writer, report *storeimport.Report, took time.Dur
 		fmt.Fprintf(w, "Nothing to do: %s (%s).\n", report.Nothing, report.Data)
 		return
 	}
+	if len(r.Without) > 0 && !r.DryRun {
+		fmt.Fprintf(w, "From the next start of this server, the cluster does not wait for %q. What only those members have is lost: their streams "+
+			"with one replica, the positions of their consumers, and perhaps the last acknowledged messages of other streams.\n", r.Without)
+	}
+	if report.Amended {
+		return
+	}
 	var all storeimport.Summary
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	if len(report.Streams) > 0 {
@@ -182,6 +200,9 @@ func (r *importRun) print(w io.Writer, report *storeimport.Report, took time.Dur
 	} else {
 		fmt.Fprintf(w, "Imported and verified in %s: %s.\nPeregrine's data is in %s. The files of nats-server are unchanged.\n",
 			took.Round(time.Millisecond), totals, report.Data)
+	}
+	if report.Member {
+		fmt.Fprintln(w, "This is one member of a cluster. Import and start all members; each stream then continues from its most advanced replica.")
 	}
 	if report.Losses > 0 {
 		fmt.Fprintln(w, "The data in the lines with LOST is left out.")

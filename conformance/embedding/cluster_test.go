@@ -252,27 +252,30 @@ func TestDirectoriesOfMembersAndSingleServersDiffer(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	refused(peregrine.Options{StoreDir: c.dirs[0]}, "belongs to a member of a JetStream cluster")
-
-	c.dirs[0] = t.TempDir()
-	alone := func() {
-		var err error
-		if c.servers[0], err = peregrine.Start(peregrine.Options{StoreDir: c.dirs[0]}); err != nil {
-			t.Fatal(err)
-		}
-		c.retry(0, "create", func(ctx context.Context, js jetstream.JetStream) error {
-			_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "OLD"})
-			return err
-		})
-		c.stop(0)
-	}
-	alone()
 	before := fingerprint(t, c.dirs[0])
-	refused(peregrine.Options{Config: c.config(0)}, "has the streams of a single server")
+	refused(peregrine.Options{StoreDir: c.dirs[0]}, "belongs to a member of a JetStream cluster")
 	if after := fingerprint(t, c.dirs[0]); after != before {
 		t.Errorf("the refusal has changed the directory from\n%s\nto\n%s", before, after)
 	}
-	alone()
+
+	// A single server may return as long as it has found no cluster.
+	c.dirs[0] = t.TempDir()
+	for _, o := range []peregrine.Options{{StoreDir: c.dirs[0]}, {Config: c.config(0)}, {StoreDir: c.dirs[0]}} {
+		var err error
+		if c.servers[0], err = peregrine.Start(o); err != nil {
+			t.Fatal(err)
+		}
+		if o.Config == "" {
+			c.retry(0, "create and publish", func(ctx context.Context, js jetstream.JetStream) error {
+				if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "OLD"}); err != nil {
+					return err
+				}
+				_, err := js.Publish(ctx, "OLD", nil)
+				return err
+			})
+		}
+		c.stop(0)
+	}
 
 	refused(peregrine.Options{Config: strings.Replace(c.config(1), "routes: [", "}\n#", 1)}, "requires configured routes")
 	refused(peregrine.Options{Config: c.config(1) + "\ngateway { name: C, listen: 127.0.0.1:-1 }"}, "jetstream together with")

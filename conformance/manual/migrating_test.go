@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,13 +15,14 @@ const migrating = "docs/migrating.md"
 const noSignal = syscall.Signal(0)
 
 // migratingSections are the sections of the page that have commands.
-var migratingSections = struct{ server, back, cluster, backup, mirror string }{
-	"One server", "Going back", "A cluster without JetStream", "Backup and restore", "A mirror",
+var migratingSections = struct{ server, back, members, never, running, cluster, backup string }{
+	"One server", "Going back", "A cluster with JetStream", "A member that never starts", "From a running server",
+	"A cluster without JetStream", "Backup and restore",
 }
 
 func TestMigratingHasNoOtherCommands(t *testing.T) {
 	s := migratingSections
-	tested := Open(t, migrating, s.server, s.back, s.cluster, s.backup, s.mirror)
+	tested := Open(t, migrating, s.server, s.back, s.members, s.never, s.running, s.cluster, s.backup)
 	if all := Open(t, migrating); len(all.pieces) != len(tested.pieces) {
 		t.Errorf("the page has %d commands and files, the tests run %d", len(all.pieces), len(tested.pieces))
 	}
@@ -98,18 +100,70 @@ func TestMigratingByBackup(t *testing.T) {
 	p.Done()
 }
 
-func TestMigratingByMirror(t *testing.T) {
+func TestMigratingFromARunningServer(t *testing.T) {
 	t.Parallel()
-	p := Open(t, migrating, migratingSections.mirror)
-	p.Save("old.conf", "new.conf")
-	p.Launch("nats-server -c old.conf")
-	p.Launch("peregrine -c new.conf").Await("Leafnode connection created")
-	p.Shell("nats stream add ORDERS --subjects orders --storage memory --max-msgs 7 --max-age 5h --defaults && nats req orders first")
-	p.RunThrough("stream add")
-	const summary = `nats -s 127.0.0.1:5222 stream info ORDERS --json | jq -c '[.config.max_msgs, .config.max_age, .config.subjects, .state.last_seq]'`
-	harness.Poll(t, "the copy", func() bool { return strings.Contains(p.Shell(summary), "[7,18000000000000,null,1]") })
+	p := Open(t, migrating, migratingSections.running)
+	p.Replace("old:4222", harness.Start(t, harness.Reference, "-js", "-sd", t.TempDir()).Addr)
+	p.Replace("new:4222", harness.Start(t, harness.Peregrine, "-js", "-sd", t.TempDir()).Addr)
+	p.Shell("nats -s old:4222 stream add ORDERS --subjects orders --storage memory --max-msgs 7 --max-age 5h --defaults && nats -s old:4222 req orders first")
 	p.RunRest()
-	harness.Poll(t, "a message that crosses the leaf node", func() bool { return strings.Contains(p.Shell("nats req orders second 2>&1 || true"), `"seq":2`) })
+	expectText(t, p.Shell("nats -s new:4222 req orders second"), `"seq":2`)
+	const summary = `nats -s new:4222 stream info ORDERS --json | jq -c '[.config.max_msgs, .config.max_age, .config.subjects, .state.last_seq]'`
 	expectText(t, p.Shell(summary), `[7,18000000000000,["orders"],2]`)
 	p.Done()
+}
+
+// Each member has a page of its own, with its own folder and ports. The disk of the third one is lost.
+func TestMigratingAClusterWithJetStream(t *testing.T) {
+	t.Parallel()
+	var pages []*Page
+	var routes []string
+	for range 3 {
+		p := Open(t, migrating, migratingSections.members, migratingSections.never)
+		pages, routes = append(pages, p), append(routes, fmt.Sprint("nats://127.0.0.1:", p.Port(6222)))
+	}
+	var servers []*harness.Server
+	for i, p := range pages {
+		p.Write("nats-server.conf", fmt.Sprintf("server_name: n%d\nport: 4222\nhttp_port: 8222\npid_file: nats.pid\njetstream { store_dir: data }\n"+
+			"cluster { name: c, listen: 127.0.0.1:6222, routes: [%s] }\n", i+1, strings.Join(routes, ", ")))
+		servers = append(servers, p.Launch("nats-server -c nats-server.conf"))
+	}
+	eventually := func(p *Page, command, want string) {
+		t.Helper()
+		harness.Poll(t, command, func() bool {
+			_, err := p.try(command, want)
+			return err == nil
+		})
+	}
+	for _, server := range servers {
+		server.Await("new metadata leader|Self is new JetStream cluster metadata leader")
+	}
+	eventually(pages[0], "nats stream add ORDERS --subjects orders --replicas 3 --defaults", "")
+	eventually(pages[0], "nats req orders first -H Nats-Msg-Id:1", `"seq":1`)
+	for _, p := range pages {
+		eventually(p, "curl -s 127.0.0.1:8222/jsz | jq .messages", "1")
+	}
+	for i, p := range pages {
+		servers[i].Signal(noSignal)
+		p.Run("--signal quit")
+	}
+	for i, p := range pages {
+		p.Run("while kill -0")
+		servers[i].Exit()
+	}
+	pages[2].Shell("rm -r data")
+	pages[2].Start("peregrine -c")
+	for i, p := range pages[:2] {
+		p.Run("store import")
+		servers[i] = p.Start("peregrine -c")
+	}
+	servers[0].Await("waits for the imported streams")
+	pages[0].Run("--without")
+	servers[0].Stop()
+	pages[0].Launch("peregrine -c nats-server.conf")
+	for _, p := range pages {
+		p.Retry("healthcheck")
+	}
+	pages[0].Done()
+	eventually(pages[2], "nats stream info ORDERS --json | jq -c '[.state.messages, [.cluster.replicas[].current]]'", "[1,[true,true]]")
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -130,22 +131,34 @@ func decode(t *testing.T, text []byte) (o object) {
 }
 
 // send makes a request with headers, which are pairs of name and value, and fails if it is refused.
-func (c *client) send(subject, body string, headers ...string) object {
+func (c *client) send(subject, body string, headers ...string) (o object) {
 	c.t.Helper()
 	m := nats.NewMsg(subject)
 	m.Data = []byte(body)
 	for pair := range slices.Chunk(headers, 2) {
 		m.Header.Set(pair[0], pair[1])
 	}
-	answer, err := c.RequestMsg(m, harness.Patience)
-	if err != nil {
-		c.t.Fatalf("%s: %v", subject, err)
+	patience, end := harness.Patience, time.Now()
+	if c.ConnectedClusterName() != "" { // leaders may change at any time
+		patience, end = 5*time.Second, end.Add(harness.Patience)
 	}
-	o := decode(c.t, answer.Data)
-	if o["error"] != nil {
-		c.t.Fatalf("%s %.200s: %v", subject, body, o["error"])
+	for {
+		answer, err := c.RequestMsg(m, patience)
+		if err == nil {
+			if o = decode(c.t, answer.Data); o["error"] == nil {
+				return o
+			}
+			const noPeers = 10005 // nats-server has not heard from all servers yet
+			refusal := o["error"].(object)
+			if err = fmt.Errorf("%v", refusal); number(refusal["code"]) < 500 && number(refusal["err_code"]) != noPeers {
+				end = time.Time{}
+			}
+		}
+		if time.Now().After(end) {
+			c.t.Fatalf("%s %.200s: %v", subject, body, err)
+		}
+		time.Sleep(50 * time.Millisecond)
 	}
-	return o
 }
 
 func (c *client) api(subject, body string) object {
@@ -226,6 +239,11 @@ func (c *client) names(request, list string) (names []string) {
 
 // report returns all that a server tells about its streams, messages and consumers, by path.
 func report(t *testing.T, s *harness.Server) map[string]string {
+	return reportPart(t, s, func(string) bool { return true })
+}
+
+// reportPart is report for the streams and consumers with the wanted paths.
+func reportPart(t *testing.T, s *harness.Server, wanted func(path string) bool) map[string]string {
 	facts := map[string]string{}
 	for _, account := range accounts {
 		c := connect(t, s, account)
@@ -233,6 +251,9 @@ func report(t *testing.T, s *harness.Server) map[string]string {
 		facts[account] = fmt.Sprint(streams)
 		for _, stream := range streams {
 			at := account + "/" + stream
+			if !wanted(at) {
+				continue
+			}
 			info := c.api("STREAM.INFO."+stream, `{"deleted_details":true,"subjects_filter":">"}`)
 			state := info["state"].(object)
 			if number(state["last_seq"]) == 0 { // nats-server counts the sequence 0 as deleted
@@ -249,7 +270,9 @@ func report(t *testing.T, s *harness.Server) map[string]string {
 			consumers := c.names("CONSUMER.NAMES."+stream, "consumers")
 			facts[at+"/consumers"] = fmt.Sprint(consumers)
 			for _, consumer := range consumers {
-				flatten(facts, at+"/"+consumer, c.api("CONSUMER.INFO."+stream+"."+consumer, ""))
+				if wanted(at + "/" + consumer) {
+					flatten(facts, at+"/"+consumer, c.api("CONSUMER.INFO."+stream+"."+consumer, ""))
+				}
 			}
 		}
 		c.Close()
@@ -258,7 +281,7 @@ func report(t *testing.T, s *harness.Server) map[string]string {
 }
 
 // passing are the members of answers that no restart keeps.
-var passing = []string{"ts", "last_active", "pause_remaining", "_nats.ver", "_nats.level"}
+var passing = []string{"ts", "cluster", "last_active", "pause_remaining", "_nats.ver", "_nats.level"}
 
 func flatten(facts map[string]string, at string, value any) {
 	switch v := value.(type) {

@@ -118,12 +118,12 @@ func TestDamageIsNamed(t *testing.T) {
 	}
 }
 
-func TestClusterMemberIsRefused(t *testing.T) {
+func TestClusterMemberWithoutItsMetaStateIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "")
 	must(t, os.MkdirAll(filepath.Join(s.dir, "jetstream", "$SYS", "_js_", "_meta_"), 0o755))
-	s.peregrine(3, "store import", "member of a JetStream cluster", "--replicas 1")
-	s.refusedStart("member of a JetStream cluster")
+	s.refusedStart("`peregrine store import -c FILE`")
+	s.peregrine(2, "store import", "LOST: ", "the list of the cluster's streams cannot be read")
 }
 
 func TestStoreDirOnTheCommandLine(t *testing.T) {

@@ -9,5 +9,6 @@
 // report. There is no version 2.13. To write them again, and to migrate from such a version:
 //
 //	go test ./moving -run Saved/2.11 -record PATH-OF-NATS-SERVER-2.11
+//	REFERENCE_BIN=PATH-OF-NATS-SERVER-2.10 go test ./moving -run StoppedCluster/2.10 -record-cluster
 //	go test ./moving -run MigrateCopies -source PATH-OF-NATS-SERVER
 package moving

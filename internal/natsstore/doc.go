@@ -32,11 +32,11 @@
 //	    obs/<consumer>/meta.* o.dat     a consumer                     ParseConsumerState
 //	    batches/<hash>/msgs/            an atomic batch before its commit
 //	    __new_msgs__/ __msgs__/         new and old blocks during a purge
-//	<system account>/_js_/              raft groups of a cluster member
+//	<system account>/_js_/              raft groups of a member        Folder.Cluster, Cluster.Log
 //
 // Checksums are HighwayHash-64 with the SHA-256 of a name as the key. Keys are described in keys.go.
 //
 // # Sources
 //
-// Folders that nats-server 2.10.29 and 2.15.3 have written, and their behaviour after a crash.
+// Folders that nats-server 2.10 to 2.15 have written, and their behaviour after a crash.
 package natsstore

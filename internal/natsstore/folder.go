@@ -58,7 +58,7 @@ func (f *Folder) Streams() (list []*Stream, err error) {
 		case !f.isDir(".", e):
 			f.unknown(account)
 		default:
-			f.expect(account, "streams", "__snapshots__")
+			f.expect(account, "streams", "__snapshots__", groupsFolder)
 			list = append(list, f.streamsOf(account)...)
 		}
 	}

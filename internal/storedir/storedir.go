@@ -27,19 +27,14 @@ const (
 // ErrForeign means that a store_dir has data of nats-server that were not imported.
 var ErrForeign = errors.New("this folder has the streams of another server, nats-server, in its own format; nothing was changed")
 
-// ErrCluster is ErrForeign for a member of a cluster.
-var ErrCluster = fmt.Errorf("%w. That server was a member of a JetStream cluster, which this version cannot be, so `peregrine store import` "+
-	"does not convert the folder. To move the streams to a single Peregrine, give it another store_dir, back them up from the running cluster, "+
-	"and restore them with --replicas 1 (docs/migrating.md)", ErrForeign)
-
 // Contents tells what a store_dir has.
 type Contents struct {
 	// Data is the folder that Peregrine uses. It need not exist.
 	Data string
 	// Own means that the folder Native has Peregrine's data. Imported means that Data comes from an import.
 	Own, Imported bool
-	// Foreign means that the folder Native has accounts of nats-server. Cluster means that it has raft groups.
-	Foreign, Cluster bool
+	// Foreign means that the folder Native has accounts or raft groups of nats-server.
+	Foreign bool
 
 	dir string
 }
@@ -61,8 +56,7 @@ func Look(dir string) (c Contents, err error) {
 		if Ours(e.Name()) || c.Own && e.Name() == "quarantine" {
 			continue
 		}
-		c.Cluster = c.Cluster || exists(filepath.Join(native, e.Name(), "_js_"))
-		c.Foreign = c.Foreign || c.Cluster || exists(filepath.Join(native, e.Name(), "streams"))
+		c.Foreign = c.Foreign || exists(filepath.Join(native, e.Name(), "_js_")) || exists(filepath.Join(native, e.Name(), "streams"))
 	}
 	return c, err
 }
@@ -80,7 +74,7 @@ func exists(name string) bool {
 }
 
 // Check returns the reason why no server can start with these contents, and a warning for a server that
-// can. Errors: ErrForeign, ErrCluster and others.
+// can. Errors: ErrForeign and others.
 func (c *Contents) Check() (warning string, err error) {
 	native := filepath.Join(c.dir, Native)
 	switch {
@@ -93,8 +87,6 @@ func (c *Contents) Check() (warning string, err error) {
 		}
 	case c.Imported && c.Foreign:
 		return c.Outdated(), nil
-	case c.Cluster:
-		return "", ErrCluster
 	case c.Foreign:
 		return "", fmt.Errorf("%w. Stop nats-server and convert them with `peregrine store import -c FILE`, where FILE is the server's configuration, "+
 			"or with `peregrine store import %s`. The files of nats-server stay as they are (docs/migrating.md)", ErrForeign, c.dir)

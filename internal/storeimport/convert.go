@@ -27,6 +27,9 @@ type conversion struct {
 	handOver   func() error // gives the result to the owner of the source
 
 	plans []*plan
+	// These are nil unless the folder is imported as that of a member of a cluster.
+	cluster *natsstore.Cluster
+	member  *storedir.Member
 
 	mu          sync.Mutex // guards the fields below, and the calls of Found and Progress
 	report      Report
@@ -116,7 +119,9 @@ func (c *conversion) convert(ctx context.Context) error {
 		return err
 	}
 	for _, p := range c.plans {
-		c.report.Streams = append(c.report.Streams, p.summary())
+		if c.report.Streams = append(c.report.Streams, p.summary()); p.copy != nil {
+			p.copy.Progress, p.copy.Messages = uint64(p.result.Last), p.result.Msgs
+		}
 	}
 	switch {
 	case c.refusesLoss():
@@ -149,6 +154,9 @@ func (c *conversion) commit(record *storedir.Record) error {
 	text, err := json.MarshalIndent(record, "", "\t")
 	if err == nil {
 		err = vfs.WriteFile(c.disk, path.Join(storedir.Importing, storedir.RecordName), append(text, '\n'))
+	}
+	if err == nil && c.member != nil {
+		err = writeMember(subFS{c.disk, storedir.Importing}, c.member)
 	}
 	if err == nil {
 		err = c.handOver()

@@ -4,6 +4,7 @@
 //
 //	plan     read configurations, indexes and consumers; check the free space     plan.go
 //	         convert MQTT sessions to two further streams                           mqtt.go
+//	         in a cluster, record what the member knew, and check its raft logs     member.go
 //	create   the engine makes empty streams, and consumers with their positions   catalog.go
 //	fill     for each stream: write the messages, read them back, apply limits    fill.go, verify.go
 //	check    the engine opens the result as a start would                         catalog.go

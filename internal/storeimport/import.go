@@ -31,6 +31,10 @@ type Options struct {
 	AcceptLoss bool
 	// Again replaces the result of an earlier import, which is kept under another name.
 	Again bool
+	// Without names the members of the old cluster that will never start. It also applies to a finished import.
+	Without []string
+	// Alone imports the replicas of a member as the streams of a single server.
+	Alone bool
 
 	// Found receives each finding, with an absolute path.
 	Found func(natsstore.Finding)
@@ -48,6 +52,8 @@ type Report struct {
 	Previous string
 	// Inside means that Data lies in the folder of nats-server.
 	Inside bool
+	// Member means that Data is for a member of a cluster. Amended means that only Options.Without was stored.
+	Member, Amended bool
 	// Needed is an upper estimate of the disk space for the import, and Free the free space before it, in bytes.
 	Needed, Free int64
 	Streams      []Summary // sorted by account and name, then those that the import has made
@@ -63,7 +69,7 @@ type Summary struct {
 }
 
 // Run imports the store_dir. After an error it has removed what it wrote. With ErrLoss, the report is
-// that of a dry run. Errors: ErrInUse, ErrLoss, storedir.ErrCluster, natsstore.ErrNoKey, that of ctx, and
+// that of a dry run. Errors: ErrInUse, ErrLoss, natsstore.ErrNoKey, that of ctx, and
 // those of the disk.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	dir, err := filepath.Abs(o.Server.Dir)
@@ -73,6 +79,9 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	contents, err := storedir.Look(dir)
 	if err != nil {
 		return nil, err
+	}
+	if contents.Imported && !o.Again && len(o.Without) > 0 {
+		return &Report{Data: contents.Data, Amended: true}, amend(&o, contents.Data)
 	}
 	if report, err := refuse(&contents, dir, o.Again); report != nil || err != nil {
 		return report, err
@@ -116,8 +125,6 @@ func refuse(c *storedir.Contents, dir string, again bool) (*Report, error) {
 		fallthrough
 	case c.Imported && !again:
 		return &Report{Data: c.Data, Nothing: "the folder is imported already"}, nil
-	case c.Cluster:
-		return nil, storedir.ErrCluster
 	case c.Foreign:
 		return nil, nil
 	}

@@ -112,6 +112,7 @@ func (a *mqttAccount) plan(ctx context.Context, account string) error {
 		produce func(context.Context, emit) error
 	}{{a.seed.Sessions, 1, a.records}, {a.seed.Messages, broker.SeedFirstSeq, a.entries}} {
 		p := &plan{Stream: &natsstore.Stream{Account: account, Name: made.config.Name, Dir: a.dir}}
+		made.config.Replicas = a.from["$MQTT_sess"].config.Replicas
 		text, err := json.Marshal(made.config)
 		if err == nil {
 			err = json.Unmarshal(text, &p.Config)

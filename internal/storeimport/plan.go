@@ -13,6 +13,7 @@ import (
 
 	"peregrine/internal/catalog"
 	"peregrine/internal/natsstore"
+	"peregrine/internal/storedir"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
@@ -31,6 +32,7 @@ type plan struct {
 
 	id     engine.ID
 	result store.State
+	copy   *storedir.Copy // in the record of a member; may be nil
 }
 
 // consumerPlan is a consumer, or the position of a source, which the engine stores in the same way.
@@ -64,6 +66,12 @@ func (c *conversion) plan(ctx context.Context) error {
 		}
 	}
 	streams, err := folder.Streams()
+	if err == nil && !c.Alone {
+		c.cluster, err = folder.Cluster()
+	}
+	if err == nil && c.cluster == nil && len(c.Without) > 0 {
+		err = errNoMember
+	}
 	if err != nil {
 		return err
 	}
@@ -76,10 +84,13 @@ func (c *conversion) plan(ctx context.Context) error {
 		return err
 	})
 	c.plans = slices.DeleteFunc(c.plans, func(p *plan) bool { return !p.opened })
-	if err != nil {
-		return err
+	if err == nil {
+		err = c.planMQTT(ctx)
 	}
-	return c.planMQTT(ctx)
+	if err == nil && c.cluster != nil {
+		err = c.planMember()
+	}
+	return err
 }
 
 func (c *conversion) note(dir, format string, args ...any) {
@@ -94,7 +105,7 @@ func (c *conversion) loss(dir, format string, args ...any) {
 // account do not apply to what exists already.
 func unlimited() *api.Rules {
 	return &api.Rules{
-		Server:  api.ServerLimits{MaxMemory: math.MaxInt64, MaxStorage: math.MaxInt64},
+		Server:  api.ServerLimits{MaxMemory: math.MaxInt64, MaxStorage: math.MaxInt64, Clustered: true},
 		Account: map[string]api.AccountLimits{"": {MaxMemory: -1, MaxStorage: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1}},
 		Streams: new(api.StreamSet),
 	}
@@ -140,6 +151,7 @@ func (c *conversion) planStream(p *plan) bool {
 	if p.config, p.offline = config, offline != ""; p.offline {
 		c.note(p.Dir, "the stream is imported, but this version does not serve it: %s", offline)
 	}
+	c.addAbsentConsumers(p)
 	for _, consumer := range p.Consumers {
 		c.planConsumer(p, consumer)
 	}
@@ -166,7 +178,7 @@ func (c *conversion) repair(p *plan, config *api.StreamConfig) {
 		c.note(p.Dir, "the subjects of this mirror are removed")
 		config.Subjects = nil
 	}
-	if config.Replicas > 1 {
+	if config.Replicas > 1 && c.cluster == nil {
 		c.note(p.Dir, "the stream had %d replicas and now has one", config.Replicas)
 		config.Replicas = 1
 	}
@@ -175,7 +187,7 @@ func (c *conversion) repair(p *plan, config *api.StreamConfig) {
 func (c *conversion) planConsumer(p *plan, from *natsstore.Consumer) {
 	from.Config["name"], _ = json.Marshal(from.Name) // the file of a durable consumer need not have it
 	config, text, offline, err := readConfig(&from.Meta, func(config *api.ConsumerConfig) *api.Error {
-		config.Replicas = min(config.Replicas, 1)
+		config.Replicas = min(config.Replicas, p.config.Replicas)
 		if !api.ValidName(from.Name) || config.Name != from.Name {
 			return api.ErrConsumerBadDurableName.Err()
 		}

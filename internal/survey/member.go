@@ -40,6 +40,7 @@ type Meta struct {
 type Unassigned struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
+	Reason  string `json:"reason,omitempty"` // of a stream from before the server joined the cluster
 }
 
 // Replica is a member of a group beside its leader. Only the leader knows the lag of others, and whether they are current.

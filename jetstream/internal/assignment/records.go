@@ -64,6 +64,9 @@ type Stream struct {
 	// Salvaged means that the single founder begins with the readable part of its damaged replica.
 	Salvaged bool `json:"salvaged,omitempty"`
 
+	// Offer is set for a stream that a server had before it joined the cluster.
+	Offer *Offer `json:"offer,omitempty"`
+
 	// Restoring marks a stream whose leader still receives an archive. It serves nothing and is in no list.
 	Restoring bool `json:"restoring,omitempty"`
 
@@ -84,6 +87,15 @@ type Transition struct {
 	Replicas  int              `json:"replicas"`
 	Placement *api.Placement   `json:"placement,omitempty"`
 	Servers   []peers.ServerID `json:"servers"`
+}
+
+// An Offer describes the data with which a stream has begun.
+type Offer struct {
+	Server string `json:"server"` // the name of the server that had the data
+	// The rest is for an imported replica, see storedir.Placed. Skipped has the old servers whose replicas were not compared.
+	Origin   string   `json:"origin,omitempty"`
+	Progress uint64   `json:"progress,omitempty"`
+	Skipped  []string `json:"skipped,omitempty"`
 }
 
 // Member is one replica of a stream.

@@ -46,6 +46,8 @@ type GroupEvents interface {
 type Stored struct {
 	ID            ID
 	Account, Name string
+	// Reason tells why a stream from before the server joined the cluster is not served. Such a stream has no ID.
+	Reason string
 }
 
 // Host runs the local replicas of streams, with and without a group.

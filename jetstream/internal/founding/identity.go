@@ -27,6 +27,8 @@ type Identity struct {
 	Promise  Promise          `json:"promise,omitzero"`
 	// Generation is the generation of this server's replica of the meta group.
 	Generation uint32 `json:"generation,omitempty"`
+	// Gathered means that all members of an imported cluster have brought their streams, or were left out.
+	Gathered bool `json:"gathered,omitempty"`
 
 	Known map[peers.ServerID]raft.Known `json:"known,omitempty"`
 }
@@ -61,9 +63,6 @@ var (
 	ErrVersion = errors.New("the file identity.a is from a later version of Peregrine")
 	// ErrMember means that the directory of a member of a cluster was opened by a single server.
 	ErrMember = peers.ErrMember
-	// ErrSingle means that a directory with the streams of a single server was opened in a cluster.
-	ErrSingle = errors.New("this folder has the streams of a single server, which cannot join a JetStream cluster in this version. " +
-		"Give the member another store_dir, and move the streams by backup and restore; nothing was changed")
 )
 
 const (

@@ -51,9 +51,10 @@ type Cluster struct {
 	stored []assignment.Stored
 
 	// Owned by the controller.
-	shards   map[assignment.ID]*Shard // of the streams with data
-	replicas map[assignment.ID]*Replica
-	balancer balancer
+	shards    map[assignment.ID]*Shard // of the streams with data
+	replicas  map[assignment.ID]*Replica
+	unoffered []*replica.Stored // see offer.go
+	balancer  balancer
 
 	leaders   atomic.Int64  // groups that this server leads
 	elections atomic.Uint64 // that it has won
@@ -62,11 +63,14 @@ type Cluster struct {
 	drained   atomic.Pointer[func()]
 }
 
-// NewCluster returns the host for the members on these shards. stored has the streams of earlier runs
-// whose entries have an id.
+// NewCluster returns the host for the members on these shards. stored has the streams of earlier runs.
 func NewCluster(config ClusterConfig, stored []*replica.Stored) *Cluster {
 	c := &Cluster{config: config, shards: map[assignment.ID]*Shard{}, replicas: map[assignment.ID]*Replica{}}
 	for _, found := range stored {
+		if found.Entry.ID == 0 {
+			c.keepUnoffered(found)
+			continue
+		}
 		id, s := assignment.ID(found.Entry.ID), config.Shards[found.Shard]
 		unused := func() {
 			s.config.Env.Log.Errorf("JetStream has two replicas of stream '%s > %s': the files of %016x are not used", found.Entry.Account, found.Entry.Config.Name, uint64(found.ID))

@@ -8,6 +8,7 @@
 //	facts    the settings and the state of a server that it tells all members
 //	office   the state of a meta leader; it counts the proposals in flight
 //	report   what a replica tells the meta leader: it is deleted, has lost state, or has refused a configuration
+//	offer    a stream from before a server joined the cluster, on its way to an assignment; see offer.go and gather.go
 //	sync     waiting until the view has all that the meta leader had proposed
 //
 // # Ownership

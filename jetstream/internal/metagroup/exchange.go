@@ -102,6 +102,7 @@ func (n *Node) handle(from peers.ServerID, m *message) {
 			n.send(from, &message{Synced: &synced{m.Sync, o.head.Revision}})
 		}
 	}
+	n.hearJoining(from, m)
 	if m.Synced != nil {
 		n.hearSynced(*m.Synced)
 	}
@@ -242,7 +243,7 @@ func (n *Node) ownFacts() facts {
 	f := facts{Replica: n.identity.Replica(), Start: n.identity.Start, Draining: n.draining, Memory: c.Memory, Storage: c.Storage,
 		Resources: assignment.Resources{Cluster: n.env.ClusterName, Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory, MaxStorage: c.MaxStorage, MaxHAAssets: n.config.MaxHAAssets}}
 	f.Avoids, f.Leaf = n.avoids, n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()
-	if n.office != nil {
+	if f.Joining = n.joiningFacts(); n.office != nil {
 		f.Leads = n.office.term
 	}
 	return f
@@ -252,6 +253,7 @@ func (n *Node) ownFacts() facts {
 func (n *Node) shareFacts() {
 	own, f := n.peers[n.self], n.ownFacts()
 	if old := own.facts; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining && slices.Equal(old.Avoids, f.Avoids) &&
+		old.Joining == f.Joining &&
 		old.Memory == f.Memory && old.Storage == f.Storage && old.Equal(f.Resources) {
 		return
 	}

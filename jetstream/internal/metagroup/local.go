@@ -90,7 +90,7 @@ func (n *Node) Unassigned() (list []assignment.Stored) {
 		}
 	}
 	slices.SortFunc(list, func(a, b assignment.Stored) int { return cmp.Compare(a.ID, b.ID) })
-	return list
+	return append(list, n.unserved()...)
 }
 
 // AccountChanged opens or closes the replicas of an account, after it has got or lost JetStream.
@@ -195,6 +195,7 @@ func (n *Node) eachDue(queue *[]retry, now time.Duration, f func(*localStream)) 
 
 func (l *localStream) open(s *assignment.Stream) {
 	if l.unassigned = false; l.node.local.deleting[l.streamName] == 0 {
+		l.node.adopt(l, s)
 		l.assigned, l.opening = s, &replicaEvents{l}
 		l.replica = l.node.config.Host.Open(s, l.opening)
 	}

@@ -36,6 +36,11 @@ type message struct {
 	Synced  *synced  `json:"synced,omitempty"`
 	Ask     *ask     `json:"ask,omitempty"` // for the members of a stream
 	Answer  *answer  `json:"answer,omitempty"`
+
+	Offer     *offer      `json:"offer,omitempty"` // for the meta leader
+	Refusal   *refusal    `json:"refusal,omitempty"`
+	AskReport *reportPart `json:"ask_report,omitempty"`
+	Report    *reportPart `json:"report,omitempty"`
 }
 
 // facts describe the sender.
@@ -47,6 +52,7 @@ type facts struct {
 	Avoids   []string       `json:"avoids,omitempty"`  // accounts whose streams it should not lead
 	Memory   int64          `json:"memory,omitempty"`  // used bytes
 	Storage  int64          `json:"storage,omitempty"` // used bytes
+	Joining  joiningFacts   `json:"joining,omitzero"`
 	assignment.Resources
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"peregrine/internal/peers"
+	"peregrine/internal/storedir"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/founding"
@@ -36,6 +37,11 @@ type Config struct {
 	View    *assignment.View // nil: a new one
 	Group   assignment.Group
 	Host    assignment.Host
+	// Belongings may be nil. Imported is nil unless they come from a member of a nats-server cluster.
+	Belongings Belongings
+	Imported   *storedir.Member
+	// Reserve takes the name and the subjects of an offered stream on the meta leader, until release is called.
+	Reserve func(account string, cfg *api.StreamConfig, created time.Time) (release func(), err *api.Error)
 	// LoadAccount makes the server look for an account that has streams here and no JetStream yet. It must not
 	// block, and may be nil.
 	LoadAccount func(name string)
@@ -98,6 +104,7 @@ type Node struct {
 	syncs syncs
 	asked asked
 	local localStreams
+	own   belongings
 }
 
 const (
@@ -113,6 +120,7 @@ func New(config Config) *Node {
 		peers: map[peers.ServerID]*peer{}, asked: asked{open: map[uint64]*question{}}}
 	n.view.SetMeta(assignment.MetaStatus{Since: n.env.Now()})
 	n.local.init()
+	n.findBelongings()
 	n.founder = founding.NewFounder(founding.Options{
 		Identity: id, Name: n.env.ServerName, Random: n.env.Random, Census: config.Cluster.Census,
 		Site: n.env.ClusterName, Gateways: config.Cluster.Gateways, Leaf: config.Cluster.Leaf,
@@ -170,6 +178,7 @@ func (n *Node) tick() {
 	now := n.config.Clock()
 	n.founder.Step(now)
 	n.renewReplica()
+	n.tendBelongings(now)
 	n.shareFacts()
 	n.shareUsage()
 	for _, id := range sortedKeys(n.peers) {

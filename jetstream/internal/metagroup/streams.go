@@ -48,6 +48,9 @@ func (n *Node) newStream(account string, cfg *api.StreamConfig, near []string) (
 	if o == nil {
 		return nil, api.ErrClusterNotLeader.Err()
 	}
+	if err := n.checkJoining(); err != nil {
+		return nil, err
+	}
 	c := o.cluster(sortedKeys(o.servers))
 	if len(near) > 0 {
 		c.Name, c.Overflow = near[0], near[1:]

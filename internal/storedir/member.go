@@ -1,0 +1,71 @@
+package storedir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"peregrine/vfs"
+)
+
+// MemberName is the file with the Member in the folder Imported.
+const MemberName = "member.json"
+
+// A Member records what a member of a nats-server cluster knew about that cluster when its folder was imported. It has
+// no configurations, because the file is not encrypted. Servers are named by their peer ids, see api.Hash.
+type Member struct {
+	// Term and Index are the position of the last entry in the member's meta log.
+	Term    uint64   `json:"term"`
+	Index   uint64   `json:"index"`
+	Servers []string `json:"servers"`
+	// Without has the servers for which the operator does not want to wait.
+	Without []string `json:"without,omitempty"`
+	// Streams has all streams in files that the cluster had, also those of other servers.
+	Streams []*Placed `json:"streams"`
+}
+
+// Placed is a stream of a nats-server cluster.
+type Placed struct {
+	Account string `json:"account"`
+	Name    string `json:"name"`
+	// Origin tells the stream from earlier and later streams of its name.
+	Origin  string   `json:"origin"`
+	Servers []string `json:"servers"`
+	// Consumers has the time at which the cluster has created each consumer.
+	Consumers map[string]time.Time `json:"consumers,omitempty"`
+	// Converted marks a stream of MQTT sessions, which the import makes only if there are any.
+	Converted bool `json:"converted,omitempty"`
+	// Copy is nil if the member has no replica.
+	Copy *Copy `json:"copy,omitempty"`
+}
+
+// Copy describes an imported replica.
+type Copy struct {
+	Progress uint64 `json:"progress"` // the last sequence
+	Index    uint64 `json:"index"`    // of the last entry in the replica's raft log
+	Messages uint64 `json:"messages"`
+	// Unplaced has the consumers whose position the member does not have.
+	Unplaced []string `json:"unplaced,omitempty"`
+}
+
+// ReadMember returns the Member of a data directory, or nil if the directory does not come from a member.
+func ReadMember(data vfs.FS) (*Member, error) {
+	text, err := vfs.ReadFile(data, MemberName, 1<<30)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	m := new(Member)
+	if err == nil {
+		err = json.Unmarshal(text, m)
+	}
+	if err == nil && slices.Contains(m.Streams, nil) {
+		err = errors.New("a stream is null")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", MemberName, err)
+	}
+	return m, nil
+}

@@ -1,0 +1,124 @@
+package host
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/joining"
+	"peregrine/jetstream/internal/replica"
+)
+
+// This file has the streams that a server had before it joined its cluster. Their entries have no id. Cluster implements
+// metagroup.Belongings; the controller calls these methods, and their callbacks run on it.
+
+// keepUnoffered takes such a stream at the start.
+func (c *Cluster) keepUnoffered(found *replica.Stored) {
+	if found.Asset != nil && found.Incomplete() {
+		c.config.Shards[found.Shard].DeleteStored(found, func() {})
+	} else {
+		c.unoffered = append(c.unoffered, found)
+	}
+}
+
+// Unoffered returns those streams, once.
+func (c *Cluster) Unoffered() []*replica.Stored {
+	list := c.unoffered
+	c.unoffered = nil
+	return list
+}
+
+// ReadConsumers returns the consumers of a stream, without the positions of its sources.
+func (c *Cluster) ReadConsumers(stored *replica.Stored, done func([]joining.Consumer)) {
+	s := c.config.Shards[stored.Shard]
+	s.Do(func() {
+		var list []joining.Consumer
+		for _, found := range s.consumersOf(stored) {
+			state := found.Asset.State
+			consumer := joining.Consumer{Name: found.Entry.Config.Name, Entry: slices.Clone(found.Asset.Meta())}
+			consumer.State.Delivered, consumer.State.AckFloor, consumer.State.Pending = state.Delivered(), state.AckFloor(), state.AllPending(nil)
+			list = append(list, consumer)
+		}
+		s.config.Controller(func() { done(list) })
+	})
+}
+
+func (s *Shard) consumersOf(stored *replica.Stored) []replica.StoredConsumer {
+	list := slices.DeleteFunc(replica.ReadConsumers(stored.Asset, s.config.Env), func(c replica.StoredConsumer) bool { return c.Err != nil || c.Entry.Source != nil })
+	slices.SortFunc(list, func(a, b replica.StoredConsumer) int { return cmp.Compare(a.ID, b.ID) })
+	return list
+}
+
+// SetConsumers gives a stream exactly these consumers. done runs when that is durable. A consumer that the stream has
+// already is changed in place, so that a crash cannot lose its only state.
+func (c *Cluster) SetConsumers(stored *replica.Stored, list []joining.Consumer, done func(error)) {
+	s := c.config.Shards[stored.Shard]
+	s.Do(func() {
+		old, wanted := map[string]*engine.ConsumerAsset{}, map[string]bool{}
+		for _, consumer := range list {
+			wanted[consumer.Name] = true
+		}
+		for _, found := range s.consumersOf(stored) {
+			if name := found.Entry.Config.Name; wanted[name] {
+				old[name] = found.Asset
+			} else {
+				s.engine.DeleteConsumer(found.Asset)
+			}
+		}
+		var err error
+		for i := 0; i < len(list) && err == nil; i++ {
+			err = s.setConsumer(stored.Asset, old[list[i].Name], &list[i])
+		}
+		s.AfterSafe(func() {
+			err := cmp.Or(err, s.engine.Err())
+			s.config.Controller(func() { done(err) })
+		})
+	})
+}
+
+// setConsumer stores one consumer. asset is nil if the stream does not have it.
+func (s *Shard) setConsumer(stream *engine.StreamAsset, asset *engine.ConsumerAsset, c *joining.Consumer) error {
+	entry, _, err := replica.ReadConsumer(c.Entry)
+	switch {
+	case err != nil:
+	case entry.Config.Name != c.Name || entry.Source != nil:
+		err = fmt.Errorf("the entry of the consumer %q has another name", c.Name)
+	case asset == nil:
+		asset, err = s.engine.CreateConsumer(stream, c.Entry)
+	case !bytes.Equal(asset.Meta(), c.Entry):
+		s.engine.UpdateConsumer(asset, c.Entry)
+	}
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(asset.State.AllPending(nil), c.State.Pending) {
+		asset.State.Clear()
+		for _, pending := range c.State.Pending {
+			asset.State.Put(pending)
+		}
+	}
+	asset.State.Stand(c.State.Delivered, c.State.AckFloor)
+	return asset.State.Commit()
+}
+
+// Adopt makes a stream the data of an assignment. Open must follow. The new entry precedes all later records of the stream
+// in the log. If a crash loses it, the stream is adopted again.
+func (c *Cluster) Adopt(stored *replica.Stored, id assignment.ID) {
+	s, entry := c.config.Shards[stored.Shard], *stored.Entry
+	entry.ID, entry.Revision = uint64(id), 1
+	c.shards[id] = s
+	s.Do(func() {
+		s.engine.UpdateStream(stored.Asset, entry.Encode())
+		s.withData(id, func(d *streamData) { d.asset = stored.Asset })
+	})
+}
+
+// Discard deletes a stream.
+func (c *Cluster) Discard(stored *replica.Stored, done func()) {
+	s := c.config.Shards[stored.Shard]
+	s.post(func() { s.clearHealth(stored.ID) })
+	s.DeleteStored(stored, done)
+}

@@ -1,0 +1,158 @@
+package joining
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"peregrine/internal/storedir"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/store"
+)
+
+// A Report is the knowledge of one server about one stream.
+type Report struct {
+	Server string `json:"server"` // peer id
+	// Term and Index are those of storedir.Member.
+	Term    uint64   `json:"term"`
+	Index   uint64   `json:"index"`
+	Servers []string `json:"servers"`
+	// Stream is nil if the server's meta state does not have the name.
+	Stream *storedir.Placed `json:"stream,omitempty"`
+
+	// Taken means that the server has no copy any more, because the cluster has taken the stream. Broken means that the
+	// server cannot open its copy.
+	Taken  bool `json:"taken,omitempty"`
+	Broken bool `json:"broken,omitempty"`
+	// Config and Consumers are those of the copy.
+	Config    *api.StreamConfig `json:"config,omitempty"`
+	Consumers []Consumer        `json:"consumers,omitempty"`
+}
+
+// Consumer is a consumer of a copy.
+type Consumer struct {
+	Name  string               `json:"name"`
+	Entry []byte               `json:"entry"` // for the catalog
+	State store.ConsumerChange `json:"state"`
+}
+
+// Outcome tells a server what to do with its copy.
+type Outcome uint8
+
+const (
+	// Wait means that the reports of Verdict.Missing are needed.
+	Wait Outcome = iota
+	// Offer means that the copy is the best one.
+	Offer
+	// Yield means that the server Verdict.Best has a better copy.
+	Yield
+	// Deleted means that the old or the new cluster has deleted the stream.
+	Deleted
+	// Stray means that the stream had left this server, and that its servers have no copy.
+	Stray
+)
+
+// A Verdict is the decision about one copy.
+type Verdict struct {
+	Outcome Outcome
+	Missing []string // peer ids
+	Best    string   // peer id
+
+	// The rest is for Offer.
+	Config    *api.StreamConfig
+	Consumers []Consumer // ordered by name
+	// Skipped has the servers of the stream that the operator has left out. Unplaced has the consumers whose position
+	// no server has.
+	Skipped, Unplaced []string
+}
+
+// Decide decides about the copy in own. reports has own and the reports of other servers.
+func Decide(own *Report, reports []*Report, without []string) Verdict {
+	reports = slices.SortedFunc(slices.Values(reports), func(a, b *Report) int {
+		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index), cmp.Compare(a.Server, b.Server))
+	})
+	newest := reports[0]
+	silent := func(servers []string) []string {
+		return slices.DeleteFunc(slices.Clone(servers), func(server string) bool {
+			return slices.ContainsFunc(reports, func(r *Report) bool { return r.Server == server && !r.Broken })
+		})
+	}
+	awaited := func(servers []string) []string {
+		return slices.DeleteFunc(silent(servers), func(server string) bool { return slices.Contains(without, server) })
+	}
+	if missing := awaited(newest.Servers); len(missing) > 0 && 2*len(missing) >= len(newest.Servers) {
+		return Verdict{Outcome: Wait, Missing: missing}
+	}
+	same := func(r *Report) bool { return r.Stream != nil && r.Stream.Origin == own.Stream.Origin }
+	if !same(newest) || slices.ContainsFunc(reports, func(r *Report) bool { return same(r) && r.Taken }) {
+		return Verdict{Outcome: Deleted}
+	}
+	servers := newest.Stream.Servers
+	if missing := awaited(servers); len(missing) > 0 {
+		return Verdict{Outcome: Wait, Missing: missing}
+	}
+	copies := slices.DeleteFunc(slices.Clone(reports), func(r *Report) bool {
+		return !same(r) || r.Stream.Copy == nil || r.Config == nil || !slices.Contains(servers, r.Server)
+	})
+	if len(copies) == 0 {
+		return Verdict{Outcome: Stray}
+	}
+	if best := slices.MaxFunc(copies, compareCopies); best != own {
+		return Verdict{Outcome: Yield, Best: best.Server}
+	}
+	v := Verdict{Outcome: Offer, Config: copies[0].Config, Skipped: silent(servers)}
+	if own.Stream.Converted { // each import has drawn its own subjects
+		v.Config = own.Config
+	}
+	v.Consumers, v.Unplaced = mergeConsumers(newest.Stream, copies)
+	return v
+}
+
+func compareCopies(a, b *Report) int {
+	x, y := a.Stream.Copy, b.Stream.Copy
+	return cmp.Or(cmp.Compare(x.Progress, y.Progress), cmp.Compare(x.Index, y.Index), cmp.Compare(x.Messages, y.Messages),
+		cmp.Compare(lot(a), lot(b)))
+}
+
+// lot decides between equal copies, so that the first leaders are spread over the servers. The converted MQTT streams of
+// an account have one origin, and so get the same lots.
+func lot(r *Report) string { return api.Hash(r.Server+r.Stream.Origin) + r.Server }
+
+// mergeConsumers returns the consumers that a stream had. copies are ordered from the newest to the oldest.
+func mergeConsumers(stream *storedir.Placed, copies []*Report) (list []Consumer, unplaced []string) {
+	merged, placed := map[string]Consumer{}, map[string]bool{}
+	for _, r := range copies {
+		standIns := map[string]bool{}
+		for _, name := range r.Stream.Copy.Unplaced {
+			standIns[name] = true
+		}
+		for _, c := range r.Consumers {
+			if created, listed := stream.Consumers[c.Name]; !listed || !created.Equal(r.Stream.Consumers[c.Name]) {
+				continue // it was deleted while that server was down
+			}
+			best, found := merged[c.Name]
+			switch {
+			case !found:
+				best = c
+			case standIns[c.Name]:
+			case !placed[c.Name]:
+				best = c // a stand-in lacks the start of the consumer, too
+			case compareStates(&c.State, &best.State) > 0:
+				best.State = c.State
+			}
+			merged[c.Name], placed[c.Name] = best, placed[c.Name] || !standIns[c.Name]
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(merged)) {
+		if list = append(list, merged[name]); !placed[name] {
+			unplaced = append(unplaced, name)
+		}
+	}
+	return list, unplaced
+}
+
+// compareStates orders the states of one consumer by their age. A consumer that has skipped less loses nothing.
+func compareStates(a, b *store.ConsumerChange) int {
+	return cmp.Or(cmp.Compare(a.Delivered.Delivery, b.Delivered.Delivery), cmp.Compare(len(b.Pending), len(a.Pending)),
+		cmp.Compare(a.AckFloor.Delivery, b.AckFloor.Delivery), cmp.Compare(b.Delivered.Stream, a.Delivered.Stream))
+}

@@ -1,0 +1,316 @@
+package metagroup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/storedir"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/joining"
+	"peregrine/jetstream/internal/replica"
+)
+
+// A server may have streams from before it joined the cluster: those of a single server, or imported replicas of a
+// nats-server cluster. It offers each of them to the meta leader, which assigns the stream to that server. Further
+// replicas follow as in any scaling. For imported replicas, gather.go first finds the best one.
+//
+//	found ─▶ (gather ─▶ merge consumers) ─▶ offer ─▶ commit ─▶ Belongings.Adopt, Host.Open
+//	                                          └─▶ refused: kept, reported, and offered again
+//
+// No step is recorded but the assignment and the id in the stream's entry. After a crash the steps are repeated.
+
+// Belongings are the streams from before this server joined the cluster. Callbacks run on the controller.
+type Belongings interface {
+	Unoffered() []*replica.Stored
+	ReadConsumers(s *replica.Stored, done func([]joining.Consumer))
+	SetConsumers(s *replica.Stored, list []joining.Consumer, done func(error))
+	Adopt(s *replica.Stored, id assignment.ID)
+	Discard(s *replica.Stored, done func())
+}
+
+// belonging is one such stream.
+type belonging struct {
+	streamName
+	stored *replica.Stored
+	placed *storedir.Placed // nil unless it is an imported replica
+
+	// offered is the configuration to offer. It is nil until an imported replica has proved to be the best one.
+	offered   *api.StreamConfig
+	skipped   []string // see assignment.Offer
+	missing   []string // the old servers that it waits for
+	gathering *gathering
+	due       time.Duration // of the next step
+	busy      bool          // the host works on it
+	gone      bool          // it is adopted or discarded
+	// reason tells why the stream is not served. With kept, that is final unless an operator acts.
+	reason string
+	kept   bool
+}
+
+// belongings is the state of a Node for this file and gather.go.
+type belongings struct {
+	all    []*belonging // ordered by the engine's id
+	byName map[streamName][]*belonging
+	imported
+}
+
+// offer asks the meta leader to assign a stream to the sender.
+type offer struct {
+	Account string            `json:"account"`
+	Created time.Time         `json:"created"`
+	Config  *api.StreamConfig `json:"config"`
+	Revised bool              `json:"revised,omitempty"` // the stream has another configuration so far
+	assignment.Offer
+}
+
+// refusal answers an offer.
+type refusal struct {
+	Account string     `json:"account"`
+	Name    string     `json:"name"`
+	Created time.Time  `json:"created"`
+	Error   *api.Error `json:"error"`
+}
+
+const (
+	// offerRetry is the time after which an offer is made again.
+	offerRetry = 2 * time.Second
+	// offersMax bounds the offers of one tick.
+	offersMax = 256
+)
+
+func (n *Node) findBelongings() {
+	if n.config.Belongings == nil {
+		return
+	}
+	n.startImported()
+	list := n.config.Belongings.Unoffered()
+	slices.SortFunc(list, func(a, b *replica.Stored) int { return cmp.Compare(a.ID, b.ID) })
+	n.own.byName = map[streamName][]*belonging{}
+	for _, s := range list {
+		b := &belonging{streamName: streamName{s.Entry.Account, s.Entry.Config.Name}, stored: s}
+		n.own.all, n.own.byName[b.streamName] = append(n.own.all, b), append(n.own.byName[b.streamName], b)
+		switch b.placed = n.own.placed[b.streamName]; {
+		case s.Offline != "":
+			n.keep(b, s.Offline)
+		case n.config.Imported == nil:
+			b.offered = &s.Entry.Config
+		case b.placed == nil || b.placed.Copy == nil:
+			b.placed = nil
+			n.keep(b, "the nats-server cluster did not list it")
+		}
+	}
+	if len(list) > 0 {
+		n.env.Log.Noticef("JetStream brings %d streams into its cluster. They are served when the cluster has a leader", len(list))
+	}
+}
+
+// is reports whether an assignment is for this stream, and not only for its name.
+func (b *belonging) is(s *assignment.Stream) bool {
+	if b.placed != nil {
+		return s.Offer != nil && s.Offer.Origin == b.placed.Origin
+	}
+	return s.Offer != nil && s.Offer.Origin == "" && s.Created.Equal(b.stored.Entry.Created)
+}
+
+// isFor reports whether the data of an assignment begins with this server's stream.
+func (n *Node) isFor(b *belonging, s *assignment.Stream) bool {
+	m, member := s.On(n.self)
+	l := n.local.streams[s.ID]
+	return b.is(s) && b.stored.Offline == "" && s.Offer.Server == n.env.ServerName && member && (l == nil || !l.hasData && l.replica == nil) &&
+		(s.Group == 0 || len(s.Founders) == 1 && s.Founders[0] == m.Replica)
+}
+
+// adopt runs before a member is opened.
+func (n *Node) adopt(l *localStream, s *assignment.Stream) {
+	for _, b := range n.own.byName[l.streamName] {
+		if !b.gone && n.isFor(b, s) {
+			n.config.Belongings.Adopt(b.stored, s.ID)
+			l.hasData, b.gone = true, true
+			n.env.Log.Noticef("JetStream stream '%s > %s' has joined the cluster", b.account, b.name)
+		}
+	}
+}
+
+// tendBelongings takes the next step for each stream that is due.
+func (n *Node) tendBelongings(now time.Duration) {
+	n.own.all = slices.DeleteFunc(n.own.all, func(b *belonging) bool {
+		if b.gone {
+			n.endGathering(b)
+			n.own.byName[b.streamName] = slices.DeleteFunc(n.own.byName[b.streamName], func(other *belonging) bool { return other == b })
+		}
+		return b.gone
+	})
+	if !n.current {
+		return
+	}
+	n.tendImported(now)
+	offers := 0
+	for _, b := range n.own.all {
+		switch s := n.view.Stream(b.account, []byte(b.name)); {
+		case b.busy:
+		case s != nil && b.is(s):
+			n.yield(b, s)
+		case now < b.due:
+		case b.offered != nil && offers < offersMax:
+			offers++
+			n.sendOffer(b, now)
+		case b.offered == nil && b.placed != nil && !b.kept:
+			n.gather(b, now)
+		}
+	}
+	n.pumpGatherings()
+}
+
+// yield handles a stream that the cluster has taken. Only an imported replica is ever deleted, because nats-server's
+// files still have it.
+func (n *Node) yield(b *belonging, s *assignment.Stream) {
+	n.endGathering(b)
+	switch b.offered = nil; {
+	case n.isFor(b, s):
+		if !n.owner.Enabled(b.account) {
+			n.keep(b, "its account has no JetStream on this server")
+		}
+	case b.placed == nil:
+		n.keep(b, fmt.Sprintf("the cluster has another copy of this stream, from server %q", s.Offer.Server))
+	case b.placed.Copy.Progress > s.Offer.Progress:
+		n.keep(b, fmt.Sprintf("the cluster went on without this server from sequence %d, and lacks the later messages of this replica, up to %d",
+			s.Offer.Progress, b.placed.Copy.Progress))
+	case slices.Contains(s.Offer.Skipped, n.own.peer) && b.placed.Copy.Progress > 0 && len(b.placed.Consumers) > 0:
+		n.keep(b, "the cluster went on without this server, and has all messages of this replica, but not the positions of its consumers")
+	case n.view.Leader(s.ID) != 0:
+		n.discard(b, func() {})
+	}
+}
+
+func (n *Node) discard(b *belonging, done func()) {
+	b.gone = true
+	n.config.Belongings.Discard(b.stored, done)
+}
+
+func (n *Node) sendOffer(b *belonging, now time.Duration) {
+	b.due = now + offerRetry
+	o := &offer{Account: b.account, Created: b.stored.Entry.Created, Config: b.offered, Revised: !b.offered.Equal(&b.stored.Entry.Config)}
+	if o.Server = n.env.ServerName; b.placed != nil {
+		o.Origin, o.Progress, o.Skipped = b.placed.Origin, b.placed.Copy.Progress, b.skipped
+	}
+	n.send(n.view.Meta().Leader, &message{Offer: o})
+}
+
+func (n *Node) hearJoining(from peers.ServerID, m *message) {
+	switch {
+	case m.Offer != nil && n.office != nil:
+		n.office.hearOffer(from, m.Offer)
+	case m.Refusal != nil:
+		n.hearRefusal(m.Refusal)
+	case m.AskReport != nil:
+		n.hearAskReport(from, m.AskReport)
+	case m.Report != nil:
+		n.hearReport(from, m.Report)
+	}
+}
+
+// hearOffer runs on the meta leader. An offer without an answer is made again.
+func (o *office) hearOffer(from peers.ServerID, m *offer) {
+	n := o.node
+	if o.servers[from] == nil || m.Config == nil || !api.ValidName(m.Config.Name) || n.config.Reserve == nil {
+		return
+	}
+	if s := n.Decided(m.Account, m.Config.Name); s != nil && s.Offer != nil && s.Offer.Origin == m.Origin && (m.Origin != "" || s.Created.Equal(m.Created)) {
+		return // the sender will see the assignment
+	}
+	refuse := func(err *api.Error) {
+		if err != nil && err.Code != api.ErrClusterNotAvail {
+			n.send(from, &message{Refusal: &refusal{m.Account, m.Config.Name, m.Created, err}})
+		}
+	}
+	release, err := n.config.Reserve(m.Account, m.Config, m.Created)
+	if err != nil {
+		if refuse(err); err.Code == api.ErrNotEnabledForAccount {
+			n.loadAccount(m.Account)
+		}
+		return
+	}
+	o.head.LastID++
+	s := &assignment.Stream{ID: o.head.LastID, Account: m.Account, Created: m.Created, Config: m.Config, Revision: 1, Offer: &m.Offer}
+	if s.Members = []assignment.Member{o.newMember(s, from)}; m.Revised {
+		s.Revision++
+	}
+	s = o.filled(s)
+	o.noteShort(s)
+	o.put(s, func(err *api.Error) {
+		release()
+		refuse(err)
+	})
+}
+
+func (n *Node) hearRefusal(m *refusal) {
+	for _, b := range n.own.byName[streamName{m.Account, m.Name}] {
+		if b.gone || b.offered == nil || m.Error == nil || !b.stored.Entry.Created.Equal(m.Created) {
+			continue
+		}
+		switch m.Error.Code {
+		case api.ErrStreamNameExist:
+			n.keep(b, "the cluster has another stream of this name. This one is served as soon as that stream is deleted")
+		case api.ErrStreamSubjectOverlap:
+			n.keep(b, fmt.Sprintf("another stream of the cluster has some of its subjects %q. This one is served as soon as that stream is changed or deleted", b.offered.Subjects))
+		default:
+			n.keep(b, m.Error.Description)
+		}
+	}
+}
+
+// keep reports that a stream is not served.
+func (n *Node) keep(b *belonging, reason string) {
+	if b.kept = true; b.reason != reason {
+		b.reason = reason
+		n.env.Log.Warnf("JetStream stream '%s > %s' stays on the disk of this server, and is not served: %s", b.account, b.name, reason)
+	}
+}
+
+// unserved lists the streams that have not joined the cluster.
+func (n *Node) unserved() (list []assignment.Stored) {
+	for _, b := range n.own.all {
+		if !b.gone {
+			list = append(list, assignment.Stored{Account: b.account, Name: b.name, Reason: cmp.Or(b.reason, "it is being offered to the cluster")})
+		}
+	}
+	return list
+}
+
+// offering reports whether the cluster has yet to decide about a stream of this server.
+func (n *Node) offering() bool {
+	return slices.ContainsFunc(n.own.all, func(b *belonging) bool { return !b.gone && !b.kept })
+}
+
+// Joining returns what this server waits for before the cluster has all streams from before, or "".
+func (n *Node) Joining() string {
+	if missing := n.awaitedServers(); len(missing) > 0 {
+		return fmt.Sprintf("waits for the imported streams of the nats-server peers %q", missing)
+	}
+	if n.offering() {
+		return "brings its streams into the cluster"
+	}
+	return ""
+}
+
+// checkJoining refuses a new stream while a server may still bring one of its name. Many clients create their streams
+// whenever they miss them.
+func (n *Node) checkJoining() *api.Error {
+	for _, id := range sortedKeys(n.peers) {
+		p := n.peers[id]
+		reason := p.facts.Joining.Reason
+		if id == n.self {
+			reason = n.Joining()
+		}
+		if p.member && reason != "" {
+			err := *api.ErrClusterNotAvail.Err()
+			err.Description += fmt.Sprintf(": server %q %s", p.statement.Name, reason)
+			return &err
+		}
+	}
+	return nil
+}
