@@ -40,6 +40,7 @@ func (m *member) Meta() *survey.Meta {
 	status, view := m.metaStatus(), m.node.View()
 	now, pending := view.Meta(), m.router.Pending()
 	meta := &survey.Meta{Name: m.js.env.ClusterName, Pending: pending, PendingRequests: pending, Term: uint64(status.Term)}
+	meta.Rescue = ask(m.js, func(answer func(bool)) { answer(m.node.Rescuing()) })
 	for _, s := range ask(m.js, func(answer func([]assignment.Stored)) { answer(m.node.Unassigned()) }) {
 		meta.Unassigned = append(meta.Unassigned, survey.Unassigned{Account: s.Account, Stream: s.Name, Reason: s.Reason})
 	}

@@ -119,8 +119,8 @@ func (c *client) detail(s *harness.Server) *streamDetail {
 	return nil
 }
 
-// stored waits until exactly these servers show the stream in /jsz.
-func (c *client) stored(servers ...string) {
+// liesOn waits until exactly these servers show the stream in /jsz.
+func (c *client) liesOn(servers ...string) {
 	c.Helper()
 	c.await("the servers with data", func() error {
 		var have []string
@@ -183,7 +183,7 @@ var changing = []behaviour{
 			for i, n := range []int{3, 5, 3, 1, 2} {
 				c.fill(2, "a")
 				c.equal(fmt.Sprint([]int{i + 1}), c.take("C", 1))
-				c.stored(c.scale(n, "")...)
+				c.liesOn(c.scale(n, "")...)
 				c.holds(fmt.Sprint(2*i+2, 1, 2*i+2))
 				c.stands("C", fmt.Sprint(i+1, i+1, 0, i+1))
 				w := c.whereabouts()
@@ -265,7 +265,7 @@ var changing = []behaviour{
 		c.fill(5, "a")
 		c.update(placed("right"))
 		c.fill(5, "a")
-		c.stored(c.rests(3)...)
+		c.liesOn(c.rests(3)...)
 		c.fill(5, "a")
 		mirror.holds("15 1 15")
 		c.equal(c.content(), mirror.content())
@@ -320,7 +320,7 @@ var changing = []behaviour{
 			op.once(op.call("ACCOUNT.STREAM.MOVE.$G.§", request), *patience)
 			servers := c.rests(1)
 			c.equal(fmt.Sprint(i == 1), servers[0] == home)
-			c.stored(servers...)
+			c.liesOn(servers...)
 		}
 		c.holds("6 1 6")
 		c.stands("C", "2 2 0 4")
@@ -336,7 +336,7 @@ var changing = []behaviour{
 		c.once(c.call("STREAM.PEER.REMOVE.§", `{"peer":"`+leader+`"}`), *patience)
 		servers := c.rests(3)
 		c.equal("false", slices.Contains(servers, leader))
-		c.stored(servers...)
+		c.liesOn(servers...)
 		c.stands("C", "2 2 0 0")
 		c.stands("ONE", "1 1 0 1")
 		if m, err := pull.NextMsg(time.Millisecond); err == nil {
@@ -420,7 +420,7 @@ var changing = []behaviour{
 		c.durable("C", `"max_ack_pending":100`)
 		c.fill(1, "a")
 		c.says(c.expect(10069, c.stream("UPDATE", `"consumer_limits":{"max_ack_pending":10}`)), "violates consumers")
-		c.stored(c.rests(1)...)
+		c.liesOn(c.rests(1)...)
 		c.equal("1 [1]", c.info().Config["num_replicas"], c.take("C", 1))
 	}},
 }

@@ -26,7 +26,8 @@ type Meta struct {
 	Replicas        []Replica `json:"replicas,omitempty"` // without the leader
 	Size            int       `json:"cluster_size"`
 	Quorum          int       `json:"quorum_needed"`
-	Pending         int       `json:"pending"` // the sum of the next two
+	Rescue          bool      `json:"rescue,omitempty"` // a rescue is under way, or its lost servers are not removed yet
+	Pending         int       `json:"pending"`          // the sum of the next two
 	PendingRequests int       `json:"pending_requests"`
 	PendingInfos    int       `json:"pending_infos"` // always 0: all requests wait in the same queues
 

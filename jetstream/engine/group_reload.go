@@ -201,6 +201,7 @@ func (g *Group) openContent() (c *groupContent, report *store.Report, raftState 
 	c.messages = messages
 	attachment := report.Attachment
 	if report.Attachment = nil; len(report.Lost) > 0 {
+		_, _ = c.restore(attachment) // an operator may salvage the consumers; the figures differ in any case
 		return c, report, nil, fmt.Errorf("engine: messages in %s are damaged: %w", files.Dir, ErrCorrupt)
 	}
 	raftState, err = c.restore(attachment)

@@ -26,6 +26,7 @@ type Node struct {
 	pausedUntil int64
 	skew        time.Duration
 	slowUntil   int64 // end of a time in which actors wait long for a processor
+	removed     bool  // an operator has taken replicas off it
 	damaged     bool  // its disk was wiped or damaged
 	downUntil   int64 // no process starts before this time
 	shutDown    bool  // no further process starts

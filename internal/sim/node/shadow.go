@@ -75,9 +75,12 @@ func (p *process) compareReplicas(shard int) {
 	})
 }
 
+// ExpectRemoval says that the cluster may give up sound replicas of the node, because an operator removes them.
+func (n *Node) ExpectRemoval() { n.removed = true }
+
 // checkStop fails the run if a replica in files has lost state without a wiped or damaged disk.
 func (p *process) checkStop(g *engine.Group) {
-	if n := p.node; errors.Is(g.Err(), raft.ErrLostState) && !g.InMemory() && !n.damaged {
+	if n := p.node; errors.Is(g.Err(), raft.ErrLostState) && !g.InMemory() && !n.damaged && !n.removed {
 		n.s.Fail(virtual.Diverged, "%s, group %d: %v", n.name, g.Spec().Group, g.Err())
 	}
 }
@@ -85,7 +88,7 @@ func (p *process) checkStop(g *engine.Group) {
 func (p *process) compareReplica(g *engine.Group) {
 	n, status := p.node, g.Raft().Status()
 	at := groupIndex{group: status.Group, term: status.Term, index: status.Applied}
-	if g.InMemory() { // its term and index begin again when all replicas are lost
+	if g.InMemory() || n.removed { // its term and index begin again when all replicas are lost
 		at.founder = status.Leader
 	}
 	if p.compared[g] == at || g.Leads() && edited(g.Stream()) {

@@ -50,6 +50,8 @@ type Stream struct {
 	Founders []raft.ReplicaID `json:"founders,omitempty"`
 	// Generation rises with each change of the replicas. No replica has had a higher generation.
 	Generation uint32 `json:"generation,omitempty"`
+	// Removal is the generation in which an operator has last removed a replica, or 0.
+	Removal uint32 `json:"removal,omitempty"`
 	// NamedFor is the number of replicas in the name of the group. 0 stands for the number of members.
 	NamedFor int `json:"named_for,omitempty"`
 
@@ -108,12 +110,13 @@ type Member struct {
 // Name returns the name of the stream.
 func (s *Stream) Name() string { return s.Config.Name }
 
-// Founding rises when the group is founded again. Its terms then begin again, too.
+// Founding rises when the terms of the group may step back: it is founded again, or an operator removes replicas that may
+// have had later terms.
 func (s *Stream) Founding() uint32 {
 	if len(s.Founders) == 0 {
 		return 0
 	}
-	return s.Founders[0].Generation()
+	return max(s.Founders[0].Generation(), s.Removal)
 }
 
 // On returns the replica on a server. It may be one that leaves.

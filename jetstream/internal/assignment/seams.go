@@ -25,6 +25,8 @@ type Group interface {
 	Propose(term raft.Term, batch []Change)
 	// SetMembers makes the leader work towards these members. It has no effect on a follower.
 	SetMembers(voters, learners []raft.ReplicaID)
+	// SetLiving is raft.Replica.SetLiving. It also applies to the replicas of later calls of Open.
+	SetLiving(living, lost []raft.ReplicaID)
 	// Transfer is raft.Replica.Transfer.
 	Transfer(to raft.ReplicaID, done func(error))
 }
@@ -44,10 +46,11 @@ type GroupEvents interface {
 
 // Stored describes a stream that has data on this server.
 type Stored struct {
-	ID            ID
-	Account, Name string
+	ID      ID     `json:"id"`
+	Account string `json:"account"`
+	Name    string `json:"name"`
 	// Reason tells why a stream from before the server joined the cluster is not served. Such a stream has no ID.
-	Reason string
+	Reason string `json:"reason,omitempty"`
 }
 
 // Host runs the local replicas of streams, with and without a group.
@@ -102,6 +105,9 @@ type ReplicaEvents interface {
 type Emptiness struct {
 	Generation uint32 `json:"generation"`      // of the assignment that the replica knew; never 0
 	Files      bool   `json:"files,omitempty"` // the server keeps files that may have messages
+	// LastSeq and Messages describe the best of these files. Some of the messages may be unreadable.
+	LastSeq  uint64 `json:"last_seq,omitempty"`
+	Messages uint64 `json:"messages,omitempty"`
 	// A server remembers the consumers of a stream in memory. Newest is the time of the last creation, in Unix nanoseconds.
 	Consumers int   `json:"consumers,omitempty"`
 	Newest    int64 `json:"newest,omitempty"`

@@ -23,6 +23,9 @@ var Cluster = Accounts.answeredBy(map[string]Answerer{
 }).with(
 	peerEndpoint("STREAM.PEER.REMOVE", meta.RemovePeer), peerEndpoint("STREAM.PEER.EVACUATE", meta.EvacuatePeer),
 	peerEndpoint("CONSUMER.PEER.REMOVE", meta.EvacuatePeer), peerEndpoint("CONSUMER.PEER.EVACUATE", meta.EvacuatePeer),
+	Endpoint{Name: "STREAM.RESCUE", Args: 1, By: metaLeader(meta.RescueStream), Kind: call.Kind{
+		Changes: true, Parse: call.Optional[meta.RescueRequest], Response: "stream_rescue_response", Empty: success,
+	}},
 	Endpoint{Name: "STREAM.CANCEL_MOVE", Args: 1, By: metaLeader(meta.CancelMove), Kind: call.Kind{
 		Changes: true, Response: "stream_cancel_move_response", Empty: streamUpdate,
 	}},
@@ -40,9 +43,6 @@ func streamUpdate(r api.Response) any { return &api.StreamUpdateResponse{Respons
 // createConsumer leaves the errors for an unknown stream to the controller, so that they come in the usual order.
 var createConsumer = Answerer{Role: StreamLeader, Leader: leader.CreateConsumer, Meta: meta.Handlers{Account: meta.CreateConsumer}}
 
-// unsupported answers the requests that move replicas or remove servers.
-var unsupported = refuses(api.ErrClusterUnSupportFeature)
-
 // ClusterSystem is System for a member of a cluster.
 var ClusterSystem = newTable([]Endpoint{
 	*System["INFO"],
@@ -58,7 +58,15 @@ var ClusterSystem = newTable([]Endpoint{
 	{Name: "ACCOUNT.STREAM.CANCEL_MOVE", Args: 2, By: metaLeaderForOperators(meta.CancelStreamMove), Kind: call.Kind{
 		System: true, Response: "stream_cancel_move_response", Empty: streamUpdate,
 	}},
-	notSupported("META.RESCUE", "meta_rescue_response"),
+	{Name: "META.RESCUE", By: everyServer(meta.RescueMeta), Kind: call.Kind{
+		System: true, Parse: call.Required[api.MetaRescueRequest], Response: "meta_rescue_response", Empty: plain,
+	}},
+	{Name: "SERVER.UNASSIGNED.LIST", By: everyServer(meta.ListUnassigned), Kind: call.Kind{
+		System: true, Response: "server_unassigned_list_response", Empty: plain,
+	}},
+	{Name: "SERVER.UNASSIGNED.DELETE", By: everyServer(meta.DeleteUnassigned), Kind: call.Kind{
+		System: true, Parse: call.Validated(call.Required[meta.UnassignedRequest]), Response: "server_unassigned_delete_response", Empty: success,
+	}},
 	{Name: "SERVER.REMOVE", By: metaLeaderForOperators(meta.RemoveServer), Kind: call.Kind{
 		System: true, Parse: call.Required[api.ServerRequest], Response: "meta_server_remove_response", Empty: success,
 	}},
@@ -67,8 +75,9 @@ var ClusterSystem = newTable([]Endpoint{
 	}},
 })
 
-func notSupported(name, response string) Endpoint {
-	return Endpoint{Name: name, More: true, By: unsupported, Kind: call.Kind{Response: response, Empty: success}}
+// everyServer answers on the controller of each server.
+func everyServer(h func(*meta.Controller, *meta.Request)) Answerer {
+	return Answerer{Role: AnyController, Everywhere: true, Meta: meta.Handlers{System: h}}
 }
 
 // answeredBy returns a copy of the table in which some endpoints have other answerers.
@@ -86,6 +95,16 @@ func (t Table) with(list ...Endpoint) Table {
 	changed := maps.Clone(t)
 	maps.Copy(changed, newTable(list))
 	return changed
+}
+
+// Everywhere returns the subjects of the endpoints that each server answers for itself. They have no arguments.
+func (t Table) Everywhere() (list []string) {
+	for _, name := range slices.Sorted(maps.Keys(t)) {
+		if t[name].By.Everywhere {
+			list = append(list, meta.APIPrefix+name)
+		}
+	}
+	return list
 }
 
 // Subjects returns patterns that cover all endpoints of the table. They cover neither pull requests nor direct gets.

@@ -45,6 +45,8 @@ type Answerer struct {
 	Local  func(*call.Call) // for ThisServer
 	Leader leader.Handler   // for StreamLeader
 	Meta   meta.Handlers
+	// Everywhere means that each server of a cluster takes the request, instead of one.
+	Everywhere bool
 }
 
 func thisServer(h func(*call.Call)) Answerer { return Answerer{Role: ThisServer, Local: h} }

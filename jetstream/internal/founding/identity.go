@@ -30,7 +30,17 @@ type Identity struct {
 	// Gathered means that all members of an imported cluster have brought their streams, or were left out.
 	Gathered bool `json:"gathered,omitempty"`
 
+	// Rescue is an operator's request that the meta group has not committed yet, or nil. It is immutable.
+	Rescue *Rescue `json:"rescue,omitempty"`
+
 	Known map[peers.ServerID]raft.Known `json:"known,omitempty"`
+}
+
+// A Rescue names the replicas with which the meta group is to go on, and those that it gives up.
+type Rescue struct {
+	After  uint64           `json:"after"` // identifies the last rescue before this one; 0: there was none
+	Living []raft.ReplicaID `json:"living"`
+	Lost   []raft.ReplicaID `json:"lost"`
 }
 
 // A Promise binds a server to an attempt. The zero value is no promise.
@@ -163,7 +173,7 @@ func Open(disk vfs.FS, fresh bool, random func() uint64) (*File, error) {
 
 // Renew gives the directory a new server id, because it has lost state. It stays in its cluster.
 func (id *Identity) Renew(random func() uint64) {
-	id.Server, id.Generation = peers.ServerID(1+random()%peers.ServerIDMax), 0
+	id.Server, id.Generation, id.Rescue = peers.ServerID(1+random()%peers.ServerIDMax), 0, nil
 }
 
 // Identity returns the last identity that is known to be durable. The caller must not change its content.

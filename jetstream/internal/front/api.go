@@ -62,6 +62,8 @@ const importHeader = "Nats-Request-Info"
 type systemReceiver struct {
 	front   *Front
 	account *directory.Account
+	// everywhere selects the endpoints that each server answers, which have subscriptions outside of the queue group.
+	everywhere bool
 }
 
 // Take implements port.Receiver.
@@ -73,7 +75,7 @@ func (r systemReceiver) Take(in *port.Incoming) port.Verdict {
 	if e == nil {
 		e = endpoint.SystemDefault
 	}
-	if r.front.router != nil && r.imported(in.Header) {
+	if e.By.Everywhere != r.everywhere || r.front.router != nil && r.imported(in.Header) {
 		return port.Taken
 	}
 	return r.front.route(call.New(r.front.env, &e.Kind, r.account, in, args), &e.By)

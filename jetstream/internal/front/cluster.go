@@ -43,6 +43,23 @@ func joinRequestQueue(a *directory.Account, subjects []string, r port.Receiver) 
 	return unsubscribe, nil
 }
 
+// joinSystemAPI subscribes to all requests of the system account, or to none.
+func (f *Front) joinSystemAPI(a *directory.Account) (unsubscribe func(), err error) {
+	if unsubscribe, err = joinRequestQueue(a, []string{meta.APIPrefix + ">"}, f.SystemAPI(a)); err != nil {
+		return nil, err
+	}
+	for _, subject := range f.systemEndpoints.Everywhere() {
+		earlier := unsubscribe
+		leave, err := a.Place.Join(subject, systemReceiver{front: f, account: a, everywhere: true})
+		if err != nil {
+			earlier()
+			return nil, err
+		}
+		unsubscribe = func() { leave(); earlier() }
+	}
+	return unsubscribe, nil
+}
+
 // localLeaders passes forwarded requests to the controller and the shards. It implements forward.Local.
 type localLeaders struct {
 	front       *Front

@@ -90,13 +90,15 @@ func (f *Front) SubscribeAPI(a *directory.Account) (unsubscribe func(), err erro
 func (f *Front) SubscribeSystemAPI(a *directory.Account) (unsubscribe func(), err error) {
 	if f.router != nil {
 		f.system.Store(a)
-		return joinRequestQueue(a, []string{meta.APIPrefix + ">"}, f.SystemAPI(a))
+		return f.joinSystemAPI(a)
 	}
 	return a.Place.Join(meta.APIPrefix+">", f.SystemAPI(a))
 }
 
 // SystemAPI returns the receiver for the requests of the system account.
-func (f *Front) SystemAPI(a *directory.Account) port.Receiver { return systemReceiver{f, a} }
+func (f *Front) SystemAPI(a *directory.Account) port.Receiver {
+	return systemReceiver{front: f, account: a}
+}
 
 // Acks implements meta.Receivers.
 func (f *Front) Acks(a *directory.Account) port.Receiver { return ackReceiver{f, a} }

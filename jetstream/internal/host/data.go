@@ -19,6 +19,7 @@ type streamData struct {
 
 	doubted  bool            // see openGroup
 	former   []*engine.Group // see former.go; oldest first
+	salvaged bool            // the group has begun with a damaged replica, so the former ones may have more
 	measured bool            // makeRoom has looked at the disk
 
 	creating bool

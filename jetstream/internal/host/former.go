@@ -17,7 +17,7 @@ import (
 //	the group has kept its quorum   the data is deleted
 //	the group was rescued           the files move to quarantine, because the survivor may have lagged
 //	all members are empty           a stream in memory begins again with the consumers of a former replica;
-//	                                a stream in files stays offline
+//	                                a stream in files stays offline, or is salvaged: see salvage.go
 
 var errReplaced = fmt.Errorf("%w: the cluster has replaced it", raft.ErrLostState)
 
@@ -68,7 +68,7 @@ func (d *streamData) reviewFormer(g *engine.Group) {
 	}
 	// Only a learner can tell that no rescue has made it a member.
 	if entry, _, err := replica.ReadStream(g.Stream().Meta()); err == nil && entry.Revision > 0 {
-		d.dropFormer(status.Stranded || !slices.Contains(status.Members.Learners, status.Replica))
+		d.dropFormer(d.salvaged || status.Stranded || !slices.Contains(status.Members.Learners, status.Replica))
 	}
 }
 
@@ -115,6 +115,7 @@ func (m *member) tellLiving() {
 		return
 	}
 	r := m.group.Raft()
+	m.data.salvaged = m.wanted.Salvaged && m.self.Replica.Generation() == m.wanted.Founders[0].Generation()
 	if err := r.SetLiving(living, func(id raft.ReplicaID) bool { return id.Generation() <= generation && !slices.Contains(living, id) }); err != nil {
 		m.shard.config.Env.Log.Errorf("JetStream %s cannot change its members: %v", m.title(), err)
 		return
@@ -123,6 +124,10 @@ func (m *member) tellLiving() {
 		return
 	}
 	e := assignment.Emptiness{Generation: generation, Files: len(m.data.former) > 0 && !m.stream.inMemory}
+	if best, last := m.data.bestFormer(); e.Files {
+		e.LastSeq = uint64(last)
+		e.Messages, _ = best.Messages.Held()
+	}
 	if m.stream.inMemory {
 		for _, c := range m.data.formerConsumers() {
 			e.Consumers, e.Newest = e.Consumers+1, max(e.Newest, c.Created.UnixNano())
@@ -140,6 +145,9 @@ func (m *member) begun() {
 	}
 	if len(m.data.former) == 0 {
 		return
+	}
+	if m.founding && m.wanted.Salvaged {
+		m.setVoters()
 	}
 	if m.founding && st.inMemory {
 		st.leader.Inherit(m.data.formerConsumers())

@@ -153,7 +153,7 @@ func (m *member) complete(o *leader.Options) {
 // promote starts the leader, as a task of the stream.
 func (m *member) promote() {
 	st := m.stream
-	if m.closed {
+	if m.closed || m.salvages() {
 		return
 	}
 	m.founding = false

@@ -11,6 +11,7 @@ import (
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/store"
 	"peregrine/raft"
 )
 
@@ -26,6 +27,8 @@ type changeState struct {
 
 	steered *assignment.Stream // the assignment whose voters raft has got in this leadership
 	settled *assignment.Stream // the last one that was reported as settled in this leadership
+
+	salvagedTo store.Seq // the last sequence that salvage has dealt with in this leadership
 }
 
 // growRetry is the time between two attempts to grow a group.

@@ -186,7 +186,7 @@ func (m *member) Lead(term raft.Term) {
 		m.shard.timers.Disarm(&s.expiry)
 	}
 	m.log = &groupLog{shard: m.shard, group: m.group}
-	if m.steered, m.settled = nil, nil; m.growing {
+	if m.steered, m.settled, m.salvagedTo = nil, nil, 0; m.growing {
 		m.leadOn()
 		return
 	}

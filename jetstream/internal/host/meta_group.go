@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -21,6 +22,8 @@ type MetaGroup struct {
 	cluster *Cluster
 	shard   *Shard
 	replica *metaReplica // owned by the shard; nil before Open
+
+	living, lost []raft.ReplicaID // owned by the shard; see SetLiving
 }
 
 // MetaGroup returns the handle of the meta group. It is called once.
@@ -43,10 +46,14 @@ func (g *MetaGroup) Open(self raft.ReplicaID, founders, others []raft.ReplicaID,
 		s.withData(assignment.MetaGroup, func(d *streamData) {
 			if g.replica != nil {
 				g.replica.leave()
+				d.leaveUnserved(g.cluster) // the end of the old replica is no news
 			}
 			r, entry := &metaReplica{office: office{cluster: g.cluster, shard: s}, events: events}, metaEntry()
 			g.replica, d.office = r, &r.office
-			d.openGroup(groupSpec(assignment.MetaGroup, self, founders, others), entry, entry.Options(nil).Options.Limits, r.opened)
+			d.openGroup(groupSpec(assignment.MetaGroup, self, founders, others), entry, entry.Options(nil).Options.Limits, func(opened *engine.Group, err error) {
+				r.opened(opened, err)
+				g.tellLiving()
+			})
 		})
 	})
 }
@@ -77,6 +84,24 @@ func (g *MetaGroup) SetMembers(voters, learners []raft.ReplicaID) {
 			g.shard.config.Env.Log.Errorf("JetStream cluster cannot change the members of the meta group: %v", err)
 		}
 	})
+}
+
+// SetLiving implements assignment.Group.
+func (g *MetaGroup) SetLiving(living, lost []raft.ReplicaID) {
+	g.shard.post(func() {
+		g.living, g.lost = living, lost
+		g.tellLiving()
+	})
+}
+
+func (g *MetaGroup) tellLiving() {
+	r, lost := g.replica, g.lost
+	if r == nil || r.group == nil || r.group.Err() != nil || len(g.living) == 0 {
+		return
+	}
+	if err := r.group.Raft().SetLiving(g.living, func(id raft.ReplicaID) bool { return slices.Contains(lost, id) }); err != nil {
+		g.shard.config.Env.Log.Errorf("JetStream cannot rescue the meta group: %v", err)
+	}
 }
 
 // Transfer implements assignment.Group.

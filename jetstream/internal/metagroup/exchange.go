@@ -148,6 +148,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 	switch {
 	case m.Facts != nil:
 		p.facts = *m.Facts
+		n.heedRescues()
 		n.view.SetDraining(from, p.facts.Draining)
 		n.view.SetAvoided(from, p.facts.Avoids)
 		n.serversChanged()
@@ -243,7 +244,8 @@ func (n *Node) ownFacts() facts {
 	f := facts{Replica: n.identity.Replica(), Start: n.identity.Start, Draining: n.draining, Memory: c.Memory, Storage: c.Storage,
 		Resources: assignment.Resources{Cluster: n.env.ClusterName, Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory, MaxStorage: c.MaxStorage, MaxHAAssets: n.config.MaxHAAssets}}
 	f.Avoids, f.Leaf = n.avoids, n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()
-	if f.Joining = n.joiningFacts(); n.office != nil {
+	f.Joining = n.joiningFacts()
+	if f.Rescue = n.view.Head().Rescue; n.office != nil {
 		f.Leads = n.office.term
 	}
 	return f
@@ -254,6 +256,7 @@ func (n *Node) shareFacts() {
 	own, f := n.peers[n.self], n.ownFacts()
 	if old := own.facts; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining && slices.Equal(old.Avoids, f.Avoids) &&
 		old.Joining == f.Joining &&
+		(old.Rescue == nil) == (f.Rescue == nil) && (f.Rescue == nil || old.Rescue.Floor == f.Rescue.Floor) &&
 		old.Memory == f.Memory && old.Storage == f.Storage && old.Equal(f.Resources) {
 		return
 	}

@@ -93,6 +93,17 @@ func (n *Node) Unassigned() (list []assignment.Stored) {
 	return append(list, n.unserved()...)
 }
 
+// DeleteUnassigned deletes data that Unassigned lists.
+func (n *Node) DeleteUnassigned(id assignment.ID, done func(*api.Error)) {
+	l := n.local.streams[id]
+	if l == nil || !l.unassigned {
+		done(api.ErrStreamNotFound.Err())
+		return
+	}
+	n.env.Log.Noticef("JetStream deletes the unassigned data of stream '%s > %s' (id %d)", l.account, l.name, id)
+	l.deleteThen(func() { done(nil) })
+}
+
 // AccountChanged opens or closes the replicas of an account, after it has got or lost JetStream.
 func (n *Node) AccountChanged(account string) {
 	delete(n.local.loading, account)
@@ -153,7 +164,10 @@ func (n *Node) match(id assignment.ID) {
 	case l.replica == nil:
 		l.open(s)
 	case l.assigned != s:
-		l.assigned = s
+		before := l.assigned
+		if l.assigned = s; l.leads && s.Founding() != before.Founding() && s.Removal == s.Founding() {
+			l.announce()
+		}
 		if l.replica.Assign(s); !s.Restoring {
 			l.finishRestore(s)
 			l.answerAskers()
@@ -226,12 +240,15 @@ func (l *localStream) keepUnassigned() {
 	}
 }
 
-func (l *localStream) delete() {
+func (l *localStream) delete() { l.deleteThen(func() {}) }
+
+func (l *localStream) deleteThen(done func()) {
 	n := l.node
 	l.detach()
 	l.deleting = true
 	n.local.deleting[l.streamName]++
 	n.config.Host.Delete(l.id, func() {
+		defer done()
 		l.deleting, l.deleted = false, true
 		n.match(l.id)
 		if n.local.deleting[l.streamName]--; n.local.deleting[l.streamName] > 0 {
@@ -255,6 +272,13 @@ func (l *localStream) follow() {
 }
 
 func (l *localStream) leadership() leadership { return leadership{l.id, l.assigned.Founding(), l.term} }
+
+// announce tells all servers that the local replica leads.
+func (l *localStream) announce() {
+	n := l.node
+	n.view.SetLeader(l.id, n.self, l.assigned.Founding(), l.term)
+	n.broadcast(&message{Leads: []leadership{l.leadership()}})
+}
 
 func (n *Node) leaderships() (all []leadership) {
 	for _, id := range sortedKeys(n.local.streams) {
@@ -317,8 +341,7 @@ func (e *replicaEvents) Leads(term raft.Term, revision uint64) {
 	e.leads, e.term, e.revision, e.hasData, e.failure = true, term, revision, true, nil
 	if elected {
 		e.watchRestore()
-		n.view.SetLeader(e.id, n.self, e.assigned.Founding(), term)
-		n.broadcast(&message{Leads: []leadership{e.leadership()}})
+		e.announce()
 		n.owner.Led(e.assigned)
 		n.notify()
 	}

@@ -53,6 +53,8 @@ type facts struct {
 	Memory   int64          `json:"memory,omitempty"`  // used bytes
 	Storage  int64          `json:"storage,omitempty"` // used bytes
 	Joining  joiningFacts   `json:"joining,omitzero"`
+	// Rescue is that of the sender's view.
+	Rescue *assignment.Rescue `json:"rescue,omitempty"`
 	assignment.Resources
 }
 

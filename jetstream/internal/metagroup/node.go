@@ -105,6 +105,8 @@ type Node struct {
 	asked asked
 	local localStreams
 	own   belongings
+
+	rescue rescueState
 }
 
 const (
@@ -177,6 +179,7 @@ func (n *Node) do(f func()) {
 func (n *Node) tick() {
 	now := n.config.Clock()
 	n.founder.Step(now)
+	n.watchRescue(now)
 	n.renewReplica()
 	n.tendBelongings(now)
 	n.shareFacts()
@@ -226,6 +229,7 @@ func (n *Node) openGroup() {
 			others = append(others, r)
 		}
 	}
+	n.fenceLost()
 	n.config.Group.Open(n.identity.Replica(), n.identity.FoundingReplicas(), others, groupEvents{n})
 }
 
@@ -268,6 +272,7 @@ func (n groupEvents) Changed(status raft.Status, leading bool) {
 	}
 	if leading && n.office == nil {
 		n.office = newOffice(n.Node, status.Term)
+		n.office.completeRescue()
 		n.office.tendAll()
 		n.shareFacts()
 		n.owner.Elected()
@@ -313,7 +318,10 @@ func (n *Node) apply(d assignment.Delta) {
 			touched = append(touched, s)
 		}
 	}
-	n.view.Apply(d)
+	floor := n.floor()
+	if n.view.Apply(d); n.floor() != floor {
+		n.fenceLost()
+	}
 	n.noteRemoval(d)
 	for _, id := range append(sortedKeys(d.Tombstones), ids...) {
 		n.match(id)

@@ -2,9 +2,11 @@ package metagroup
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"peregrine/internal/peers"
+	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/raft"
 )
@@ -35,7 +37,7 @@ func (o *office) hearEmpty(s *assignment.Stream, from peers.ServerID, e assignme
 	}
 	log := o.node.env.Log
 	if slices.ContainsFunc(servers, func(id peers.ServerID) bool { return reports[id].Files }) {
-		log.Errorf("JetStream stream '%s > %s' is offline, because all its replicas are damaged. Their files stay until the stream is deleted", s.Account, s.Name())
+		log.Errorf("JetStream stream '%s > %s' is offline, because all its replicas are damaged. Their files stay until the stream is rescued or deleted", s.Account, s.Name())
 		return
 	}
 	log.Warnf("JetStream stream '%s > %s' has lost the messages of all its replicas, and begins again without messages", s.Account, s.Name())
@@ -46,12 +48,47 @@ func (o *office) hearEmpty(s *assignment.Stream, from peers.ServerID, e assignme
 	o.put(o.refounded(s, without(servers, without(servers, s.Wanted()...)...)), nil)
 }
 
+// Salvage lets a stream whose replicas are all damaged go on with the best of them. Without force it changes nothing, and
+// its error has the warning. It is for the meta leader.
+func (n *Node) Salvage(id assignment.ID, force bool, done func(warning string, err *api.Error)) {
+	s, err := n.changeable(id)
+	if err != nil {
+		done("", err)
+		return
+	}
+	o := n.office
+	reports, servers := o.empty[id], s.Servers()
+	if silent := slices.DeleteFunc(slices.Clone(servers), func(id peers.ServerID) bool { return reports[id].Generation != 0 }); len(silent) > 0 {
+		done("", api.ErrClusterRescue.With("the replicas on these servers are sound or down: "+o.names(silent)))
+		return
+	}
+	best := slices.MaxFunc(servers, func(a, b peers.ServerID) int {
+		return cmp.Or(cmp.Compare(reports[a].LastSeq, reports[b].LastSeq), cmp.Compare(reports[a].Messages, reports[b].Messages))
+	})
+	warning := fmt.Sprintf("stream '%s > %s' goes on with the copy on %s, which has %d messages up to sequence %d. "+
+		"It loses the unreadable ones, and later changes of messages and consumers",
+		s.Account, s.Name(), o.names([]peers.ServerID{best}), reports[best].Messages, reports[best].LastSeq)
+	if !force {
+		done("", api.ErrClusterRescue.With("with force, "+warning))
+		return
+	}
+	n.env.Log.Warnf("JetStream %s", warning)
+	s = o.refounded(s, []peers.ServerID{best})
+	s.Salvaged = true
+	o.put(s, func(err *api.Error) { done(warning, err) })
+}
+
 // refounded returns a copy of s in which all replicas have a new generation, and those on some servers found the group.
 func (o *office) refounded(s *assignment.Stream, founders []peers.ServerID) *assignment.Stream {
 	if s = s.Clone(); s.Transition != nil {
 		s = o.revised(s)
 	}
 	s.Generation, s.Founders, s.Salvaged = s.Generation+1, nil, false
+	if sameServers(founders, s.Wanted()) { // the members take their order
+		for i, server := range founders {
+			s.Members[i].Replica = raft.NewReplicaID(server, 0)
+		}
+	}
 	for _, list := range [][]assignment.Member{s.Members, s.Leaving} {
 		for i, m := range list {
 			list[i] = o.newMember(s, m.Replica.Server())

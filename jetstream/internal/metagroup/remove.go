@@ -117,6 +117,7 @@ func (o *office) dropped(s *assignment.Stream, from peers.ServerID, servers []pe
 		return o.withMember(s, from, servers[0]), warning
 	}
 	s = o.retarget(s, servers)
+	s.Removal = s.Generation
 	s.Leaving = slices.DeleteFunc(s.Leaving, func(m assignment.Member) bool { return m.Replica.Server() == from })
 	return s, warning
 }

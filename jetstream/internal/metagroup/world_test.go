@@ -333,6 +333,8 @@ func (g group) SetMembers(voters, learners []raft.ReplicaID) {
 	}
 }
 
+func (g group) SetLiving(_, _ []raft.ReplicaID) {}
+
 func (g group) Transfer(to raft.ReplicaID, done func(error)) {
 	done(nil)
 	for _, r := range g.runs() {

@@ -1,0 +1,112 @@
+package host
+
+import (
+	"errors"
+
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/store"
+)
+
+// An operator may let a stream whose replicas are all damaged go on with the best of them. The single founder of the new
+// group then copies the readable part of its former replica, before it writes the stream's entry. A restart goes on after
+// the last copied message. The former replica moves to quarantine at the end.
+
+// These bound one task of a salvage, which reads the disk on the shard.
+const (
+	salvageMessages = 256
+	salvageBytes    = 1 << 20
+)
+
+// bestFormer returns the former replica with the newest message, or nil.
+func (d *streamData) bestFormer() (best *engine.StreamAsset, last store.Seq) {
+	for _, g := range d.former {
+		if _, seq := g.Stream().Messages.Bounds(); seq >= last {
+			best, last = g.Stream(), seq
+		}
+	}
+	return best, last
+}
+
+// salvage copies the next part. It returns true when the stream has all that can be read. It runs in a task of the leader.
+func (m *member) salvage() (complete bool, err error) {
+	source, last := m.data.bestFormer()
+	if source == nil {
+		return true, nil
+	}
+	st, now := m.stream, m.shard.leaders.Now()
+	_, copied := st.asset.Messages.Bounds()
+	m.salvagedTo = max(m.salvagedTo, copied)
+	var read [1]store.Message
+	for n, bytes := 0, 0; m.salvagedTo < last; n++ {
+		if n == salvageMessages || bytes >= salvageBytes {
+			return false, nil
+		}
+		seq, err := source.Messages.Next(store.Filter{}, m.salvagedTo+1)
+		switch {
+		case errors.Is(err, store.ErrNotFound) || err == nil && seq == 0:
+			m.salvagedTo = last
+		case err != nil: // the index is damaged, too
+			m.salvagedTo++
+		case source.Messages.Load(seq, &read[0]) != nil:
+			m.salvagedTo = seq
+		default:
+			if err := st.journal.RestoreMessages(m.wanted.Config, read[:], now); err != nil {
+				return false, err
+			}
+			m.salvagedTo, bytes = seq, bytes+len(read[0].Payload)
+		}
+	}
+	return true, m.finishSalvage(source, last)
+}
+
+// finishSalvage keeps the sequences of lost messages from being used again, and copies the consumers.
+func (m *member) finishSalvage(source *engine.StreamAsset, last store.Seq) error {
+	st, env := m.stream, m.shard.config.Env
+	if _, copied := st.asset.Messages.Bounds(); copied < last {
+		if err := st.asset.Messages.Skip(last, m.shard.leaders.Now()); err != nil {
+			return err
+		}
+	}
+	m.group.ForgetIDs()
+	consumers := 0
+	for _, c := range replica.ReadConsumers(source, env) {
+		if c.Err != nil {
+			continue
+		}
+		asset, err := st.journal.DefineConsumer(c.Entry)
+		if old := c.Asset.State; err == nil {
+			err = asset.State.Apply(&store.ConsumerChange{Delivered: old.Delivered(), AckFloor: old.AckFloor(), Pending: old.AllPending(nil)})
+		}
+		if err != nil {
+			return err
+		}
+		consumers++
+	}
+	had, _ := source.Messages.Held()
+	has, _ := st.asset.Messages.Held()
+	env.Log.Warnf("JetStream %s goes on with %d of the %d messages of its best replica, and with %d consumers", m.title(), has, had, consumers)
+	return nil
+}
+
+// salvages does a part of a salvage, if the new leader has to. It returns true if promote must not go on now.
+func (m *member) salvages() bool {
+	st, role := m.stream, m.stream.out
+	if !m.wanted.Salvaged || m.group == nil {
+		return false
+	}
+	if entry, _, err := replica.ReadStream(st.asset.Meta()); err != nil || entry.Revision > 0 {
+		return false
+	}
+	complete, err := m.salvage()
+	if err != nil {
+		m.abdicate(err)
+	} else if !complete {
+		st.Do(func() {
+			if st.out == role {
+				m.promote()
+			}
+		})
+	}
+	return err != nil || !complete
+}
