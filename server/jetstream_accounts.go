@@ -150,7 +150,7 @@ func (o *Options) whole(def *account.Definition) *account.Definition {
 		return withMappings(full, mappings)
 	}
 	domain := o.domain()
-	if domain == "" || o.JetStream == nil && o.Cluster == nil { // in a cluster, other servers may serve the domain
+	if domain == "" || o.JetStream == nil && o.Cluster == nil && !o.Gateway.used() { // in a cluster, other servers may serve the domain
 		return full
 	}
 	mappings := api.DomainMappings(domain)

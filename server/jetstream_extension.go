@@ -25,6 +25,7 @@ const (
 type extension struct {
 	srv     *Server
 	member  atomic.Bool   // a server without routes and gateways runs as a member
+	hosts   atomic.Bool   // it has become one for a leaf node of its own
 	cluster atomic.Uint64 // peers.ClusterID
 
 	// switching is held while JetStream stops or starts in a running server.
@@ -60,8 +61,14 @@ func (s *Server) mayRejoin() bool {
 	return l != nil && l.Port != 0 || len(s.extensions()) > 0
 }
 
-// leaf implements peers.Cluster.Leaf. It is true until all hubs have declined.
+// leaf implements peers.Cluster.Leaf. A server that is a member only to wait for its hubs must found no cluster, even
+// when they have declined.
 func (e *extension) leaf() bool {
+	return e.hopes() || e.Cluster() == 0 && !e.hosts.Load() && !e.srv.options().replicates()
+}
+
+// hopes reports whether a hub has accepted, or has not answered yet.
+func (e *extension) hopes() bool {
 	remotes := e.srv.extensions()
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -105,12 +112,12 @@ func (e *extension) Accept(offer peers.Offer) error {
 	case offer.Cluster != 0 && offer.Cluster != own && (own != 0 || !s.replicating()):
 		return errors.New("the leaf node belongs to another JetStream cluster, and clusters never merge. Give it a domain of its own, or an empty store_dir")
 	case s.replicating():
-		return nil
 	case o.hint() == noExtend:
 		return errors.New("the hub is a single server with extension_hint: no_extend. Give each server a domain of its own")
 	case o.hint() != willExtend && !s.withoutStreams():
 		return errors.New("the hub is a single server with streams. Set extension_hint: will_extend on the hub, or give each server a domain of its own")
 	}
+	e.hosts.Store(true)
 	return e.become(true)
 }
 
@@ -129,8 +136,7 @@ func (e *extension) Answered(remote string, accepted bool) {
 		<-e.srv.prepared
 		e.switching.Lock()
 		defer e.switching.Unlock()
-		hub := e.srv.options().LeafNode.Port != 0 // it may have become a member for its own leaf nodes
-		if accepted || e.Cluster() == 0 && !e.leaf() && !hub {
+		if accepted || e.Cluster() == 0 && !e.hopes() && !e.hosts.Load() {
 			if err := e.become(accepted); err != nil {
 				e.srv.log.Errorf("JetStream is not extended: %v", err)
 			}
@@ -151,7 +157,7 @@ func (s *Server) awaitHub() error {
 func (e *extension) become(member bool) error {
 	s := e.srv
 	switch {
-	case e.member.Load() == member:
+	case e.member.Load() == member || s.options().replicates():
 		return nil
 	case s.leaving.Load() || s.jetStream.Load() == nil:
 		return errors.New("JetStream is not running")

@@ -8,7 +8,7 @@ import (
 )
 
 // A nats-server takes requests to the JetStream API only in the system account, which each account with JetStream
-// imports. So a server without JetStream adds that import when it meets such a server in its cluster.
+// imports. So a server without JetStream adds that import when it meets such a server in its cluster or behind a gateway.
 
 const allAPI = api.Prefix + ".>"
 

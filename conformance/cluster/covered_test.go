@@ -46,6 +46,10 @@ var elsewhere = map[string]string{
 	"10.5": "conformance/clients/trace_test.go TestTraces", "10.7": "conformance/clients/trace_test.go TestTraces",
 	"10.8": "conformance/clients/trace_test.go TestTraces",
 
+	"R46": "conformance/replicated/supercluster_test.go TestStreamsOfNATSServerBehindLinks",
+	"R47": "conformance/replicated/supercluster_test.go TestStreamsOfNATSServerBehindLinks",
+	"G24": "conformance/replicated/supercluster_test.go TestStreamsOfNATSServerBehindLinks",
+
 	"G16": "conformance/scripts_test.go TestScripts",
 
 	"L3": "conformance/leafnodes/links_test.go TestCompression", "L4": "conformance/leafnodes/links_test.go TestCompression",
@@ -74,9 +78,6 @@ var elsewhere = map[string]string{
 var untested = map[string]string{
 	"M2.14": "each page is made for one request",
 	"M8.4":  "it depends on time, and ten nats-servers send about 250 messages themselves",
-	"R46":   "clusters work without JetStream",
-	"R47":   "as R46",
-	"G24":   "as R46",
 }
 
 // TestAllBehavioursAreCovered finds a test for each behaviour.

@@ -19,18 +19,20 @@ func TestDomains(t *testing.T) {
 	for name, hub := range map[string]*site{"a hub of Peregrine": {size: 2}, "a hub of nats-server": {size: 1, reference: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			hub.name, hub.jetStream = "hub", "domain: hub"
-			w := newWorld(t, &site{name: "shop", size: 3, hub: "hub", accounts: "SYS A", jetStream: "domain: shop", remote: "jetstream_cluster_migrate: true"},
+			hub.name, hub.jetStream, hub.lends = "hub", "domain: hub", true
+			w := newWorld(t, &site{name: "shop", size: 3, hub: "hub", accounts: "SYS A C", jetStream: "domain: shop",
+				remote: "jetstream_cluster_migrate: true", config: "default_js_domain { C: hub }"},
 				hub, &site{name: "till", size: 1, hub: "hub", accounts: "SYS A", jetStream: "domain: till", reference: !hub.reference})
 			defer w.showLogs()
 			w.run("hub", "shop", "till")
 			t.Run("together", func(t *testing.T) {
 				for name, f := range map[string]func(*world, *testing.T){
 					"the API of a domain answers once from anywhere, and the plain API is the own side": (*world).addressesDomains,
-					"buckets of one name do not mix":                                         (*world).separatesBuckets,
-					"mirrors and sources copy between domains, also over the hub":            (*world).copiesBetweenDomains,
-					"a pull, a push and a get from outside deliver each message once":        (*world).consumesFromOutside,
-					"system requests act on the addressed domain, and placement stays in it": (*world).administersDomains,
+					"an account without JetStream on the leaf node uses that of the hub":                (*world).lendsJetStream,
+					"buckets of one name do not mix":                                                    (*world).separatesBuckets,
+					"mirrors and sources copy between domains, also over the hub":                       (*world).copiesBetweenDomains,
+					"a pull, a push and a get from outside deliver each message once":                   (*world).consumesFromOutside,
+					"system requests act on the addressed domain, and placement stays in it":            (*world).administersDomains,
 				} {
 					t.Run(name, func(t *testing.T) { t.Parallel(); f(w, t) })
 				}
@@ -213,14 +215,21 @@ func (w *world) migratesLeaders(t *testing.T) {
 		}
 	}
 
+	remotes := func() string { return fmt.Sprint(harness.Page(t, w.Servers[0], "/varz")["leaf"]) }
+	before := remotes()
 	c.lead(theStream, 0)
 	cut(0)
 	leaves(0)
 	w.pullsOnce(outside, "C", 1)
 	c.expect(10005, c.call("STREAM.LEADER.STEPDOWN.§", `{"placement":{"preferred":"n0"}}`))
+	for range 3 {
+		c.api("STREAM.LEADER.STEPDOWN.§", "")
+		leaves(0)
+	}
 	w.uplinks[0].Lead(w.hubs[3])
 	c.lead(theStream, 0)
 	w.pullsOnce(outside, "C", 2)
+	c.equal(before, remotes()) // a new link adds no rule
 
 	// Without any link, the stream still has a leader for the clients of its own cluster.
 	cut(0, 1, 2)
@@ -357,6 +366,36 @@ func TestSingleServersWithStreamsStayApart(t *testing.T) {
 	}
 }
 
+// With the hint on both sides, two single servers bring their streams and consumers into one domain.
+func TestSingleServersExtendWithTheirStreams(t *testing.T) {
+	t.Parallel()
+	w := pairOfSingles(t, "domain: one", "domain: one")
+	defer w.showLogs()
+	w.Start(0)
+	w.uplinks[1].Lead("")
+	w.Start(1)
+	clients := []*client{w.at(t, "hub"), w.at(t, "edge")}
+	for _, c := range clients {
+		c.create(`"num_replicas":1`)
+		c.fill(3, "a")
+		c.durable("C", "")
+		c.take("C", 1)
+	}
+	w.Stop(0, 1)
+	for _, s := range w.sites {
+		s.jetStream += ", extension_hint: will_extend"
+	}
+	w.uplinks[1].Lead(w.hubs[0])
+	w.Start(0, 1)
+	w.Servers[1].Await("JetStream has joined cluster")
+	w.AwaitHealth(0, 1)
+	for i, c := range clients {
+		other := c.via(1 - i)
+		other.holds("3 1 3")
+		other.equal(fmt.Sprint("[2] ", i), other.take("C", 1), other.leader(theStream))
+	}
+}
+
 // An account without JetStream on one side uses the other side through default_js_domain.
 func TestDefaultDomainOfAClusterWithoutJetStream(t *testing.T) {
 	t.Parallel()
@@ -382,4 +421,51 @@ func TestDefaultDomainOfAClusterWithoutJetStream(t *testing.T) {
 	c.publish("a", "")
 	c.durable("C", "")
 	c.equal("[1] 1", c.take("C", 1), c.answers("$JS.API.STREAM.NAMES", ""))
+}
+
+func (w *world) lendsJetStream(t *testing.T) {
+	c := w.at(t, "shop").as("C", 1)
+	c.await("the JetStream of the hub", func() error {
+		var info struct{ Domain string }
+		c.ask("$JS.API.INFO", "", &info, func() error { return nil })
+		return c.differs("hub", info.Domain)
+	})
+	c.create(`"num_replicas":1`)
+	c.publish("a", "")
+	c.durable("C", "")
+	c.equal("[1]", c.take("C", 1))
+	c.as("C", w.site("hub").servers[0]).holds("1 1 1")
+}
+
+// A nats-server takes a hub with its domain and system account for one that it extends. Both go on with their own streams.
+func TestLeafOfNATSServerInTheSameDomain(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, &site{name: "hub", size: 1, jetStream: "domain: one"},
+		&site{name: "edge", size: 1, hub: "hub", accounts: "SYS A", jetStream: "domain: one", reference: true})
+	defer w.showLogs()
+	w.run("hub", "edge")
+	w.Servers[0].Await("JetStream is not extended.*Give each server a domain of its own")
+	hub, edge := w.at(t, "hub"), w.at(t, "edge")
+	hub.as("SYS", 0).hears(edge.as("SYS", 1))
+	for _, c := range []*client{hub, edge} {
+		c.create(`"num_replicas":1`)
+		c.names("$JS.API", "[§]")
+		c.equal("1", c.answers("$JS.API.STREAM.INFO.§", ""))
+	}
+}
+
+// A leaf node needs the permission for the subjects of raft to extend a domain.
+func TestDeniedLeafDoesNotExtend(t *testing.T) {
+	t.Parallel()
+	w := pairOfSingles(t, "domain: one", "domain: one, extension_hint: will_extend")
+	defer w.showLogs()
+	w.Edit = func(i int, config string) string {
+		return strings.Replace(w.configure(i, config), "user: SYS,", `permissions: {publish: {deny: "$NRG.>"}}, user: SYS,`, 1)
+	}
+	w.Start(0, 1)
+	w.Servers[1].Await("JetStream is not extended.*lacks the permissions")
+	c := w.at(t, "edge")
+	c.create(`"num_replicas":1`)
+	c.via(0).names("$JS.API", "[]")
+	c.equal("0", w.logged("has founded cluster"))
 }

@@ -28,6 +28,7 @@ type site struct {
 	accounts  string // the accounts with a remote, separated by spaces
 	remote    string // is added to each remote
 	config    string
+	lends     bool // the account C has JetStream here
 
 	servers []int
 }
@@ -51,6 +52,7 @@ accounts {
   SYS { users: [{user: SYS, password: x}] }
   A { jetstream: enabled, users: [{user: A, password: x}]
       exports: [{service: "$JS.API.>", response: stream}, {service: "$JS.ACK.>"}, {service: "lent.>"}, {stream: "shown.>"}] }
+  C { users: [{user: C, password: x}] }
   B { users: [{user: B, password: x}]
       imports: [{service: {account: A, subject: "$JS.API.>"}}, {service: {account: A, subject: "$JS.ACK.>"}},
                 {service: {account: A, subject: "lent.>"}}, {stream: {account: A, subject: "shown.>"}}] }
@@ -109,6 +111,9 @@ var ownPorts = regexp.MustCompile(`(?m)^(server_name|listen|http): .*\n`)
 func (w *world) configure(i int, usual string) string {
 	s := w.siteOf(i)
 	text := strings.Join(ownPorts.FindAllString(usual, -1), "") + siteAccounts + s.config + "\n"
+	if s.lends {
+		text = strings.Replace(text, "C { users", "C { jetstream: enabled, users", 1)
+	}
 	list := func(of *site, address func(server int) string) string {
 		var urls []string
 		for _, server := range of.servers {

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine/conformance/harness"
 )
@@ -38,6 +40,7 @@ func TestSupercluster(t *testing.T) {
 			"a source in another cluster gets each message once":                         (*world).sourcesAcrossGateways,
 			"each request has one answer, and lists have the streams of all clusters":    (*world).answersOnce,
 			"buckets and consumers work in both directions across an extended link":      (*world).sharesWithLeaf,
+			"a replaced or an added replica is in the stream's cluster":                  (*world).replacesWithinCluster,
 			"clients neither see nor forge the frames of peers":                          (*world).hidesFrames,
 		} {
 			t.Run(name, func(t *testing.T) { t.Parallel(); f(w, t) })
@@ -45,7 +48,9 @@ func TestSupercluster(t *testing.T) {
 	})
 	t.Run("a step-down by cluster works from the leaf node, which never leads", w.stepsDownByCluster)
 	t.Run("150 ms between clusters cause no election", w.toleratesDistance)
+	t.Run("a stream moves behind a gateway under load, and it and its mirror lose nothing", w.movesUnderLoad)
 	t.Run("the streams of a dead cluster are offline, and can be deleted", w.losesCluster)
+	t.Run("a removed leaf node leaves the meta group", w.removesLeaf)
 }
 
 func (w *world) placesByCluster(t *testing.T) {
@@ -240,7 +245,7 @@ func (w *world) hidesFrames(t *testing.T) {
 		c.must(forger.nc.Publish(subject, []byte(packet)))
 	}
 	for m := c.receive(sub); m.Subject != "end"; m = c.receive(sub) {
-		if string(m.Data) != packet && !slices.Contains([]string{"$SYS", "$JS", "_INBOX", "heard"}, strings.Split(m.Subject, ".")[0]) && len(m.Data) > 0 {
+		if string(m.Data) != packet && !slices.Contains([]string{"$SYS", "$JS", "_INBOX", "probe"}, strings.Split(m.Subject, ".")[0]) && len(m.Data) > 0 {
 			t.Errorf("the system account sees %q: %q", m.Subject, m.Data)
 		}
 	}
@@ -249,9 +254,14 @@ func (w *world) hidesFrames(t *testing.T) {
 
 func (w *world) stepsDownByCluster(t *testing.T) {
 	admin := w.at(t, "edge").as("SYS", 7)
-	for _, name := range []string{"far", "east"} {
-		w.leadMeta(admin, name)
-	}
+	w.leadMeta(admin, "east")
+	elected := harness.Subscribe(t, admin.nc, "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED", "")
+	admin.hears(admin.as("SYS", 6))
+	w.leadMeta(admin, "far")
+	admin.await("the advisory", func() error {
+		var e struct{ Cluster, Domain string }
+		return errors.Join(json.Unmarshal(admin.receive(elected).Data, &e), admin.differs("{far all}", e))
+	})
 	for _, wish := range []string{`"cluster":"edge"`, `"preferred":"n7"`, `"cluster":"nowhere"`} {
 		admin.expect(10005, admin.call("META.LEADER.STEPDOWN", `{"placement":{`+wish+`}}`))
 	}
@@ -325,9 +335,7 @@ func TestFoundingAcrossGateways(t *testing.T) {
 	w.AwaitHealth(0, 1, 3)
 	c.equal("1", w.logged("has founded cluster"))
 	w.wantHome(c, c.create(`"num_replicas":2`), "east")
-	c.publish("a", "hello", "Colour: red")
-	c.durable("C", "")
-	c.wantDelivery(c.next("C").Msg, "§.a")
+	c.sibling("b").consumesFromAfar("west")
 }
 
 func TestGatewayToOtherJetStreamIsRefused(t *testing.T) {
@@ -359,4 +367,122 @@ func TestGatewayToOtherDomainIsRefused(t *testing.T) {
 	w := newWorld(t, &site{name: "east", size: 1, gateway: true, jetStream: "domain: e"}, &site{name: "west", size: 1, gateway: true, jetStream: "domain: w"})
 	w.Start(0, 1)
 	w.Servers[0].Await(`Rejecting gateway, server "n1" has the JetStream domain "w".*give both clusters the same domain`)
+}
+
+func (w *world) movesUnderLoad(t *testing.T) {
+	w.delayGateways(10 * time.Millisecond)
+	defer w.delayGateways(0)
+	for _, replicas := range []int{3, 1} {
+		undisturbed(t, func() bool {
+			c := w.at(t, "east")
+			size := fmt.Sprintf(`"num_replicas":%d`, replicas)
+			c.create(size)
+			mirror := c.sibling("copy")
+			mirror.create(fmt.Sprintf(`"subjects":null,"num_replicas":1,"mirror":{"name":%q},"placement":{"cluster":"far"}`, c.name))
+			load := startTraffic(c, 0, 4)
+			load.flows()
+			c.update(size + `,"placement":{"cluster":"west"}`)
+			c.rests(replicas)
+			w.wantHome(c, c.info(), "west")
+			load.flows()
+			if !load.verify() {
+				return false
+			}
+			last := c.info().State.LastSeq
+			mirror.holds(fmt.Sprint(last, 1, last))
+			return true
+		})
+	}
+}
+
+func (w *world) replacesWithinCluster(t *testing.T) {
+	c := w.at(t, "west")
+	c.create(`"num_replicas":2`)
+	c.durable("C", "")
+	c.fill(3, "a")
+	c.via(0).api("STREAM.PEER.REMOVE.§", fmt.Sprintf(`{"peer":%q}`, c.rests(2)[0]))
+	c.rests(2)
+	w.wantHome(c, c.info(), "west")
+	c.via(0).scale(3, "")
+	w.wantHome(c, c.info(), "west")
+	c.holds("3 1 3")
+	for _, asset := range []string{"STREAM.LEADER.STEPDOWN.§", "CONSUMER.LEADER.STEPDOWN.§.C"} {
+		c.expect(10005, c.call(asset, `{"placement":{"cluster":"east"}}`))
+	}
+}
+
+func (w *world) removesLeaf(t *testing.T) {
+	admin := w.at(t, "east").as("SYS", 0)
+	w.Stop(7)
+	if a, err := admin.request(admin.call("SERVER.REMOVE", `{"peer":"n7"}`)); err != nil || a.Error.Code != 0 && a.Error.Code != 10044 { // 10044 answers a repetition
+		t.Fatalf("%+v, %v", a.Error, err)
+	}
+	admin.await("a smaller meta group", func() error { return admin.differs("7", w.meta(t, 3).Size) })
+}
+
+// The streams of a cluster with a new name go on. A placement that names the old one fits no further server.
+func TestRenamedCluster(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, &site{name: "old", size: 2})
+	defer w.showLogs()
+	w.run("old")
+	c := w.at(t, "old")
+	c.create(`"num_replicas":1,"placement":{"cluster":"old"}`)
+	c.fill(3, "a")
+	w.Stop(0, 1)
+	w.site("old").name = "new"
+	w.run("new")
+	c.holds("3 1 3")
+	c.await("the new name", func() error {
+		a, err := c.once(c.sibling("probe").stream("CREATE", `"num_replicas":2,"placement":{"cluster":"new"}`), attempt)
+		return errors.Join(err, c.differs("0", a.Error.Code))
+	})
+	c.expect(10005, c.stream("UPDATE", `"num_replicas":2,"placement":{"cluster":"old"}`))
+	c.scale(1, `"placement":{"cluster":"new"}`)
+	c.scale(2, `"placement":{"cluster":"new"}`)
+	w.wantHome(c, c.info(), "new")
+	c.holds("3 1 3")
+}
+
+// consumesFromAfar uses a stream with one replica through a server without JetStream.
+func (c *client) consumesFromAfar(cluster string) {
+	c.Helper()
+	c.create(fmt.Sprintf(`"num_replicas":1,"placement":{"cluster":%q}`, cluster))
+	c.publish("a", "hello", "Colour: red")
+	c.durable("pull", "")
+	d := c.next("pull")
+	c.wantDelivery(d.Msg, "§.a")
+	c.settle(d, "+ACK")
+	for request, status := range map[string]string{`{"no_wait":true}`: "404", `{"expires":50000000}`: "408"} {
+		c.equal(status, c.receive(c.pull("pull", request)).Header.Get("Status"))
+	}
+	c.durable("small", `"max_batch":1`)
+	c.equal("409", c.receive(c.pull("small", `{"batch":2}`)).Header.Get("Status"))
+
+	sub := harness.Subscribe(c.T, c.nc, c.expand("to.§"), "")
+	c.durable("push", `"deliver_subject":"to.§"`)
+	m := c.receive(sub)
+	c.wantDelivery(m, "§.a")
+	c.settle(delivery{Msg: m}, "+ACK")
+	c.stands("push", "1 1 0 0")
+
+	c.await("an ordered consumer", func() error {
+		ordered, err := c.js().OrderedConsumer(c.Context(), c.name, jetstream.OrderedConsumerConfig{})
+		if err == nil {
+			_, err = ordered.Next(jetstream.FetchMaxWait(attempt))
+		}
+		return err
+	})
+}
+
+// Servers of Peregrine without JetStream serve the streams of nats-servers, over a route (n2) and over a gateway (n3).
+func TestStreamsOfNATSServerBehindLinks(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, &site{name: "theirs", size: 3, gateway: true, without: []int{2}, reference: true}, &site{name: "ours", size: 1, gateway: true, without: []int{0}})
+	defer w.showLogs()
+	w.Other = []int{0, 1}
+	w.run("theirs", "ours")
+	for _, server := range []int{2, 3} {
+		connect(t, w.Cluster, server).consumesFromAfar("theirs")
+	}
 }

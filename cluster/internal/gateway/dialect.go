@@ -284,7 +284,7 @@ func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
 	t.joined.Store(&session{name: d.name, id: i.ID, headers: i.Headers, replicates: i.PeerProtocol != 0, replyPrefix: t.g.replyPrefix})
 	t.modes, t.optimisticAccounts = make(map[string]string), make(map[*delivery.Account]*optimisticAccount)
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindGateway, Name: i.Name, Traces: i.Proto >= wire.ProtoTracing}
-	l.OnInterest, l.OnMessage = t.handleOptimisticInterest, t.refuseMessage
+	l.OnMessage = t.refuseMessage
 	t.ready(l)
 	t.startRelay(l, i, link.CostGatewayOutbound)
 	if probe := t.watchStreams(l); !i.InterestOnly && !probe {

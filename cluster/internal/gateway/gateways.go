@@ -41,6 +41,9 @@ type Options struct {
 
 	// ErrorReports and LostErrorReports are as in route.Options.
 	ErrorReports, LostErrorReports int
+
+	// ForeignJetStream is called if a server without JetStream finds that of nats-server in another cluster. It may be nil.
+	ForeignJetStream func()
 }
 
 // Gateways connects a server with other clusters.

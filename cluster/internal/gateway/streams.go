@@ -45,18 +45,19 @@ func (t *dialect) startRelay(l *link.Link, i *Info, cost uint8) {
 	}
 }
 
-// watchStreams makes an outbound link look for the JetStream of nats-server. It returns true if the link is a probe.
+// watchStreams sets the OnInterest of an outbound link, which also looks for the JetStream of nats-server. It returns true if the link is a probe.
 func (t *dialect) watchStreams(l *link.Link) (probe bool) {
 	g, name := t.g, t.dial.name
-	if g.o().Self.PeerProtocol == 0 {
-		return false
-	}
 	probe = g.isForeign(name)
 	l.OnInterest = func(l *link.Link, f *codec.LinkFrame) bool {
-		if string(f.Subject) == foreignSubject && f.Verb == codec.LinkSub && g.isSystem(string(f.Account)) {
+		switch o := g.o(); {
+		case string(f.Subject) != foreignSubject || f.Verb != codec.LinkSub || !g.isSystem(string(f.Account)):
+		case o.Self.PeerProtocol != 0:
 			g.setForeign(name, true)
 			t.refuseForeign(l, name)
 			return true
+		case o.ForeignJetStream != nil:
+			o.ForeignJetStream()
 		}
 		return probe || t.handleOptimisticInterest(l, f)
 	}

@@ -45,9 +45,13 @@ func newLeafRules(send, receive *account.SubjectPermission, deny, keep []string,
 var usualHubRules = sync.OnceValue(func() *leafRules { return buildLeafRules(nil, nil, streamSubjects, nil, true) })
 
 func buildLeafRules(send, receive *account.SubjectPermission, deny, keep []string, strict bool) *leafRules {
+	api := receive
+	if slices.Equal(deny, streamSystemSubjects) { // a nats-server with this domain would send the requests of all its accounts
+		api = denying(receive, deny)
+	}
 	return &leafRules{
 		send: publishing(denying(denying(send, deny), keep)), groups: deniedGroups(send),
-		admit: publishing(receive), ask: denying(receive, deny), api: receive, strict: strict,
+		admit: publishing(receive), ask: denying(receive, deny), api: api, strict: strict,
 	}
 }
 

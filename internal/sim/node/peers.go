@@ -41,8 +41,8 @@ func (p *process) newCluster() *peers.Cluster {
 	for _, other := range p.node.links.nodes {
 		if p.node.near(other) {
 			configured++
-		} else {
-			gateways = []peers.Gateway{{Name: other.settings.cluster()}}
+		} else if g := (peers.Gateway{Name: other.settings.cluster()}); !other.settings.Leaf && !slices.Contains(gateways, g) {
+			gateways = append(gateways, g)
 		}
 	}
 	return &peers.Cluster{
@@ -50,6 +50,7 @@ func (p *process) newCluster() *peers.Cluster {
 		BalanceDelay: p.node.settings.BalanceDelay,
 		Tags:         func() []string { return nil },
 		Gateways:     func() []peers.Gateway { return gateways },
+		Leaf:         func() bool { return p.node.settings.Leaf },
 		Census: func() peers.Census {
 			c := peers.Census{Configured: max(servers, configured), Routed: 1}
 			for _, e := range p.account.routes.ends {
@@ -63,7 +64,7 @@ func (p *process) newCluster() *peers.Cluster {
 }
 
 // near reports whether two nodes are in the same cluster.
-func (n *Node) near(other *Node) bool { return n.settings.Remote == other.settings.Remote }
+func (n *Node) near(other *Node) bool { return n.settings.cluster() == other.settings.cluster() }
 
 // Attach implements peers.Network.
 func (l *lanes) Attach(self peers.Peer, h peers.Handler) {

@@ -13,10 +13,12 @@ import (
 // Settings describe a machine and its server. Sizes are in bytes. They are far below the defaults,
 // so that a few thousand messages fill segments, blocks, caches and queues.
 type Settings struct {
-	Remote                 bool // the machine is in a second cluster, behind a gateway
-	Servers                int  // in the cluster; 1: no cluster
-	Window, Uncommitted    int  // entries that a shard keeps for followers; that a group may have unapplied
-	LaneBytes              int  // that wait for a peer
+	Remote                 bool   // the machine is in a second cluster, behind a gateway
+	Site                   string // names any further cluster, instead of Remote
+	Leaf                   bool   // that cluster extends the domain of the others
+	Servers                int    // in the cluster; 1: no cluster
+	Window, Uncommitted    int    // entries that a shard keeps for followers; that a group may have unapplied
+	LaneBytes              int    // that wait for a peer
 	SyncInterval           time.Duration
 	BalanceDelay           time.Duration // 0: leaders stay where they are
 	Loops, Shards, Workers int
@@ -84,6 +86,10 @@ const (
 )
 
 func (s *Settings) cluster() string {
+	if s.Site != "" {
+		return s.Site
+	}
+
 	if s.Remote {
 		return RemoteCluster
 	}
