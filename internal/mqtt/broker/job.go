@@ -12,6 +12,13 @@ import (
 type Job struct {
 	// Link has sent the packet. It is nil for a message that is not from an MQTT client of this server and account.
 	Link *Link
+
+	QoS uint8
+	// Chooses makes the broker serve each queue group that Routed does not name.
+	Chooses  bool
+	begun    bool
+	answered bool
+
 	// Answer is the packet that the client gets when the job is done; 0: none. The next three fields are its content.
 	Answer mqtt.Type
 	Code   mqtt.Code
@@ -19,20 +26,16 @@ type Job struct {
 	Codes  []mqtt.Code
 
 	Message message.Message // owned and immutable
-	QoS     uint8
 	// Picks are the queue groups that have chosen a session for the message. Without a Link, they are all of its targets.
 	Picks []Pick
-	// Routed names the queue groups that the messaging core has served. If Chooses is set, the broker serves all others.
-	Routed  []string
-	Chooses bool
+	// Routed names the queue groups that have taken the message from the messaging core.
+	Routed []string
 	// Cost is for the host.
 	Cost int
 
-	begun    bool
-	answered bool
-	waits    int // writes and other work that the answer waits for
-	holders  int // entries in memory that refer to Message
-	err      error
+	waits   int // writes and other work that the answer waits for
+	holders int // entries in memory that refer to Message
+	err     error
 }
 
 // begin reserves the place of the job's answer (I2). The caller must call finish.

@@ -390,8 +390,7 @@ func (b *Broker) subjectOf(s *session, token string) string {
 }
 
 // pollInterval is the time between two reads of a connected session's queue, on a server with links. A push that a broken link
-// has lost is found by the next push, or by this read.
-// The directory is read as often.
+// has lost is found by the next push, or by this read. The directory is read as often.
 const pollInterval = 30 * time.Second
 
 // firstPoll is that time after a CONNECT, when other servers may not know the subscription to the pushes yet.
