@@ -77,7 +77,7 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 		}
 		p, err := c.start(ctx, "-c", path+".conf")
 		if err != nil && strings.Contains(err.Error(), "jetstream together with") {
-			return Result{}, fmt.Errorf("%w: %s was built without the tag replication", ErrSkipped, c.Name)
+			return Result{}, fmt.Errorf("%w: %s has no JetStream in a cluster", ErrSkipped, c.Name)
 		} else if err != nil {
 			return Result{}, err
 		}
