@@ -447,6 +447,7 @@ var edges = map[string]string{
 
 	"jetstream/internal/host → jetstream/internal/nanos":      "times that do not overflow",
 	"jetstream/internal/host → internal/peers":                "ids of servers",
+	"jetstream/internal/host → codec":                         "the status for a subject without responders",
 	"jetstream/internal/host → raft":                          "ids and state of the replicas of a group",
 	"jetstream/internal/host → jetstream/internal/assignment": "the wanted members and configuration of a stream",
 	"jetstream/internal/host → jetstream/internal/fabric":     "tells which servers are up",

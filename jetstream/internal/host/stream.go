@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/directory"
@@ -187,11 +188,15 @@ var noResponders = []byte("NATS/1.0 503\r\n\r\n")
 // answerAbsent answers a message whose stream or consumer was deleted while the message was on its
 // way. The client gets the same answer as a moment later.
 func (st *Stream) answerAbsent(i *item) {
+	subject, reply, _, _ := i.parts()
 	header := noResponders
-	if i.kind == itemPull && st.grouped && !st.Leads() && !st.member.closed {
+	switch {
+	case i.kind == itemPull && st.grouped && !st.Leads() && !st.member.closed:
 		header = []byte(api.StatusLeadershipChange)
+	case i.kind == itemAbsent:
+		header = codec.AppendNoResponders(nil, subject)
 	}
-	if _, reply, _, _ := i.parts(); len(reply) > 0 {
+	if len(reply) > 0 {
 		st.out.Add(int(i.loop), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: header})
 	}
 }

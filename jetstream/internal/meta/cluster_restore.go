@@ -119,7 +119,8 @@ func (r *restoration) answer(result transfer.Result, info *api.StreamInfo, refus
 		return
 	}
 	if info != nil {
-		info.Domain = "" // as in the answer to a creation
+		info.Domain = ""                     // as in the answer to a creation
+		info.Mirror, info.Sources = nil, nil // as on a single server
 	}
 	body, err := json.Marshal(&api.StreamCreateResponse{Response: api.Response{Type: call.ResponsePrefix + "stream_create_response", Error: refusal}, StreamInfo: info})
 	if err != nil {
