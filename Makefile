@@ -201,7 +201,7 @@ bench-store: build ## the storage engine against the disk of DIR (default bin/be
 .PHONY: kill
 kill: ## kill the server KILLS times (100) under load, break its disk, and compare what is left; then the same with three servers (SEED=n repeats a run)
 	cd conformance && KILLS=$(KILLS) $(GO) test -count=1 -v ./durability -run 'TestKill|TestFaultsInTurn' -timeout 2h
-	cd conformance && KILLS=$(KILLS) SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestKill|TestFlood' -timeout 2h
+	cd conformance && KILLS=$(KILLS) SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestKill|CausesNoElection' -timeout 2h
 
 .PHONY: sim
 sim: ## simulate SERVERS (1, or a list such as 3,3,3,5) servers on all processors, with faults for MINUTES (10), from SEED (1) on, at most SEQUENCES runs (TRACE=file traces SEED alone)
@@ -226,9 +226,11 @@ compare-api: build reference ## ask both servers about streams at random, for MI
 soak: ## the long variants of the load tests, and ten times the usual streams and consumers, up to two hours
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./load -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./durability -run 'TestManyAssets|TestTooMuch|TestCycles' -timeout 1h
-	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream -run 'TestThreeReplicas' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./mqtt -run 'TestKill|TestReader|TestReconnect|TestCluster' -timeout 1h
 	SOAK=1 $(GO) test -count=1 ./internal/mqtt/broker -timeout 1h
+	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream -run 'TestThree' -timeout 1h
+	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream/clients -run '/three' -timeout 1h
+	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestStreamsAndConsumers|TestGetAfterPut|TestUsersWork' -timeout 1h
 
 .PHONY: prometheus
 prometheus: ## let Prometheus scrape servers, and promtool check metrics and alert rules (needs Debian's prometheus)

@@ -227,3 +227,13 @@ func (c *Cluster) AwaitHealth(servers ...int) {
 		}
 	}
 }
+
+// AwaitRoutes waits until the servers have all routes of the default pool. A server is healthy before that, but its
+// messages may not reach all others yet.
+func (c *Cluster) AwaitRoutes() {
+	c.t.Helper()
+	const perPeer = 4 // the pool, and the route of the system account
+	for _, s := range c.Servers {
+		Poll(c.t, "all routes", func() bool { return Page(c.t, s, "/varz")["routes"].(float64) >= float64(perPeer*(c.Size-1)) })
+	}
+}

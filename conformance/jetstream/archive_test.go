@@ -15,7 +15,7 @@ func (p *player) takeBackup(stream, request string) {
 	if request = strings.Trim(request, "{}"); request != "" {
 		request = "," + request
 	}
-	m, err := c.request("$JS.API.STREAM.SNAPSHOT."+stream, "", `{"deliver_subject":"`+inbox+`"`+request+`}`, *patience)
+	m, err := c.request("$JS.API.STREAM.SNAPSHOT."+stream, "", `{"deliver_subject":"`+inbox+`"`+request+`}`, p.patience)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func (p *player) takeBackup(stream, request string) {
 	}
 	p.saved, p.backup = answer.Config, nil
 	for {
-		m, err := next(chunks, *patience)
+		m, err := next(chunks, p.patience)
 		if err != nil {
 			p.t.Fatalf("the backup has no end: %v", err)
 		}
@@ -58,7 +58,7 @@ func (p *player) restoreBackup(stream, how string) {
 	if strings.HasPrefix(how, "{") {
 		config, how = how, ""
 	}
-	m, err := c.request("$JS.API.STREAM.RESTORE."+stream, "", `{"config":`+config+`}`, *patience)
+	m, err := c.request("$JS.API.STREAM.RESTORE."+stream, "", `{"config":`+config+`}`, p.patience)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func (p *player) restoreBackup(stream, how string) {
 			how = ""
 			p.step(step)
 		}
-		m, err := c.request(answer.Subject, "", string(rest[:n]), *patience)
+		m, err := c.request(answer.Subject, "", string(rest[:n]), p.patience)
 		if err != nil {
 			p.t.Fatal(err)
 		}

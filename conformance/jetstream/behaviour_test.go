@@ -20,8 +20,6 @@ type behaviour struct {
 	steps   []string
 	account string // options of its account
 	config  string // of a server of its own
-	// replicated means that Peregrine is a cluster, and that its streams have three replicas.
-	replicated bool
 }
 
 // attempts is how often a case is played if the outcomes differ. A server that stands still for a moment lets times pass between
@@ -144,10 +142,7 @@ func (b *behaviour) compare(t *testing.T, user string, shared map[harness.Seat]*
 			p = own(t, seat, b.config)
 			p.user = "a"
 		}
-		p.clients, p.steady.times = map[string]*client{}, map[string]string{}
-		if p.steady.anyServer = b.replicated; b.replicated && seat == harness.Peregrine {
-			p.replicas = `,"num_replicas":3`
-		}
+		p.clients, p.steady.times, p.patience = map[string]*client{}, map[string]string{}, *patience
 		return p.play(b.steps)
 	})
 	if t.Failed() {

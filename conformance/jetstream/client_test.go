@@ -50,8 +50,8 @@ func (c *client) send(subject, header, body string) (inbox string) {
 func (c *client) request(subject, header, body string, wait time.Duration) (*frame, error) {
 	c.t.Helper()
 	inbox := c.send(subject, header, body)
-	for {
-		m, err := next(c.answers, wait)
+	for end := time.Now().Add(wait); ; {
+		m, err := next(c.answers, time.Until(end))
 		// A message that a stream has sent keeps its subject.
 		if err != nil || m.subject == inbox || !strings.HasPrefix(m.subject, "_INBOX.") {
 			return m, err

@@ -152,8 +152,23 @@ func startCases(t *testing.T, seat harness.Seat, n int) func() *harness.Server {
 	t.Helper()
 	dir := t.TempDir()
 	config := filepath.Join(dir, "server.conf")
+	if err := os.WriteFile(config, []byte("server_name: one\nport: -1\n"+caseAccounts(n)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var server *harness.Server
+	return func() *harness.Server {
+		if server != nil {
+			server.Stop()
+		}
+		server = harness.Start(t, seat, "-c", config, "-js", "-sd", dir)
+		return server
+	}
+}
+
+// caseAccounts returns the part of a configuration with the accounts of n cases.
+func caseAccounts(n int) string {
 	var text strings.Builder
-	text.WriteString("server_name: one\nport: -1\nmax_payload: 4MB\nauthorization { timeout: 59 }\naccounts {\n")
+	text.WriteString("max_payload: 4MB\nauthorization { timeout: 59 }\naccounts {\n")
 	for i := range n {
 		fmt.Fprintf(&text, `case%[1]d {
   jetstream: enabled
@@ -172,17 +187,7 @@ partner%[1]d {
 `, i)
 	}
 	text.WriteString("}\n")
-	if err := os.WriteFile(config, []byte(text.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	var server *harness.Server
-	return func() *harness.Server {
-		if server != nil {
-			server.Stop()
-		}
-		server = harness.Start(t, seat, "-c", config, "-js", "-sd", dir)
-		return server
-	}
+	return text.String()
 }
 
 // difference shows two outcomes from a little before their first difference on, with -v from their

@@ -19,6 +19,10 @@
 //	go test ./jetstream -run TestConsumers -v      shows the answers
 //	go test ./jetstream -run TestConsumers -steps FILE -patience 5s
 //
+// The tests in replicas_test.go play these files on three servers of each kind.
+//
+//	SOAK=1 go test ./jetstream -run TestThree      all files instead of a sample
+//
 // Other tests use the official Go client to move backups between the servers in all combinations,
 // and to compare the messages that mirrors and sources copy.
 package jetstream

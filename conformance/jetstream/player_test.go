@@ -19,12 +19,13 @@ import (
 
 // A player takes the steps of one case on one server and writes down what comes back.
 type player struct {
-	t       *testing.T
-	server  *harness.Server
-	user    string
-	clients map[string]*client // by user
-	heading []string           // header lines of the next message
-	steady  steadier
+	t        testing.TB
+	patience time.Duration
+	server   *harness.Server
+	user     string
+	clients  map[string]*client // by user
+	heading  []string           // header lines of the next message
+	steady   steadier
 	// replicas is added to the configuration of each stream, with a leading comma.
 	replicas string
 	out      []string // per step: the step and what came
@@ -92,20 +93,20 @@ func (p *player) step(step string) {
 	case "as":
 		p.user = rest
 	case "api":
-		p.ask("$JS.API."+first, expand(second), *patience)
+		p.ask("$JS.API."+first, expand(second), p.patience)
 	case "create", "update":
-		p.ask("$JS.API.STREAM."+strings.ToUpper(verb)+"."+first, with(`"name":"`+first+`"`+p.replicas, expand(second)), *patience)
+		p.ask("$JS.API.STREAM."+strings.ToUpper(verb)+"."+first, with(`"name":"`+first+`"`+p.replicas, expand(second)), p.patience)
 	case "info":
-		p.ask("$JS.API.STREAM.INFO."+first, second, *patience)
+		p.ask("$JS.API.STREAM.INFO."+first, second, p.patience)
 	case "consumer":
 		stream := first
 		name, config, _ := strings.Cut(second, " ")
 		body := `{"stream_name":"` + stream + `","config":` + with(`"durable_name":"`+name+`"`, expand(config)) + `}`
-		p.ask("$JS.API.CONSUMER.CREATE."+stream+"."+name, body, *patience)
+		p.ask("$JS.API.CONSUMER.CREATE."+stream+"."+name, body, p.patience)
 	case "batch":
 		p.batch(first, second)
 	case "ask":
-		p.ask(first, expand(second), *patience)
+		p.ask(first, expand(second), p.patience)
 	case "mute":
 		p.ask(first, expand(second), silence)
 	case "tell":
@@ -123,14 +124,14 @@ func (p *player) step(step string) {
 			p.t.Fatalf("%s: %v", step, err)
 		}
 		for range n {
-			p.hear(first, *patience)
+			p.hear(first, p.patience)
 		}
 	case "serve":
 		p.serve(first, expand(second))
 	case "all":
 		p.all(first, expand(second))
 	case "pull":
-		p.pulled = p.ask("$JS.API.CONSUMER.MSG.NEXT."+first, second, *patience)
+		p.pulled = p.ask("$JS.API.CONSUMER.MSG.NEXT."+first, second, p.patience)
 		if p.pulled != nil {
 			p.note("%s, ack %s", p.pulled.subject, p.steady.subject(p.pulled.reply))
 		}
@@ -138,10 +139,10 @@ func (p *player) step(step string) {
 		if p.pulled == nil || p.pulled.reply == "" {
 			p.t.Fatalf("%s: nothing was pulled", step)
 		}
-		p.ask(p.pulled.reply, rest, *patience)
+		p.ask(p.pulled.reply, rest, p.patience)
 	case "settle":
 		if p.pulled != nil && p.pulled.reply != "" {
-			p.ask(p.pulled.reply, "", *patience)
+			p.ask(p.pulled.reply, "", p.patience)
 		}
 	case "times":
 		n, err := strconv.Atoi(first)
@@ -188,7 +189,7 @@ func (p *player) step(step string) {
 	case "reload":
 		p.reload(rest)
 	case "log":
-		m, found := p.server.Log.Await(`\[[A-Z]+\] (.*`+rest+`.*)`, *patience)
+		m, found := p.server.Log.Await(`\[[A-Z]+\] (.*`+rest+`.*)`, p.patience)
 		if !found {
 			p.t.Fatalf("the log has no %s", rest)
 		}
@@ -216,7 +217,7 @@ func (p *player) batch(id, rest string) {
 	if words[1] != "-" {
 		p.heading = append(p.heading, "Nats-Batch-Commit: "+words[1])
 	}
-	p.ask(words[2], strings.Join(words[3:], ""), *patience)
+	p.ask(words[2], strings.Join(words[3:], ""), p.patience)
 }
 
 // refused notes why the server does not start with a configuration.
@@ -252,7 +253,7 @@ func (p *player) ask(subject, body string, wait time.Duration) *frame {
 	m, err := p.client().request(subject, p.header(), body, wait)
 	p.answer = nil
 	if errors.Is(err, errSilent) {
-		if wait == *patience {
+		if wait == p.patience {
 			p.t.Fatalf("%s is not answered, after\n%s", subject, strings.Join(p.out, "\n"))
 		}
 		p.note("silence")
@@ -281,7 +282,7 @@ func (p *player) hear(subject string, wait time.Duration) {
 
 // timeOf returns when a message was stored.
 func (p *player) timeOf(stream, seq string) string {
-	m, err := p.client().request("$JS.API.STREAM.MSG.GET."+stream, "", `{"seq":`+seq+`}`, *patience)
+	m, err := p.client().request("$JS.API.STREAM.MSG.GET."+stream, "", `{"seq":`+seq+`}`, p.patience)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -314,7 +315,7 @@ func (p *player) all(subject, body string) {
 	c := p.client()
 	inbox := c.send(subject, p.header(), body)
 	for {
-		m, err := next(c.answers, *patience)
+		m, err := next(c.answers, p.patience)
 		if err != nil {
 			p.t.Fatalf("%s has no end, after\n%s", subject, strings.Join(p.out, "\n"))
 		}
@@ -333,7 +334,7 @@ func (p *player) all(subject, body string) {
 func (p *player) until(condition, step string) {
 	before, heading := p.out[len(p.out)-1], p.heading
 	times := maps.Clone(p.steady.times)
-	for end := time.Now().Add(*patience); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(p.patience); ; time.Sleep(20 * time.Millisecond) {
 		p.out[len(p.out)-1], p.heading, p.steady.times = before, heading, maps.Clone(times)
 		p.step(step)
 		answer := strings.TrimPrefix(p.out[len(p.out)-1], before)
@@ -377,7 +378,7 @@ type streamState struct {
 // stateOf returns the state of a stream, in full too. Of a stream that is not there, full is nil and the
 // whole answer is returned.
 func (p *player) stateOf(stream string) (state streamState, full json.RawMessage, answer string) {
-	m, err := p.client().request("$JS.API.STREAM.INFO."+stream, "", `{"deleted_details":true}`, *patience)
+	m, err := p.client().request("$JS.API.STREAM.INFO."+stream, "", `{"deleted_details":true}`, p.patience)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -420,7 +421,7 @@ func (p *player) copied(stream, origin string) {
 // messages notes the messages of a stream.
 func (p *player) messages(stream string, state streamState) {
 	for seq := state.First; seq <= state.Last; seq++ {
-		m, err := p.client().request("$JS.API.STREAM.MSG.GET."+stream, "", fmt.Sprintf(`{"seq":%d}`, seq), *patience)
+		m, err := p.client().request("$JS.API.STREAM.MSG.GET."+stream, "", fmt.Sprintf(`{"seq":%d}`, seq), p.patience)
 		if err != nil {
 			p.t.Fatal(err)
 		}
@@ -452,7 +453,7 @@ func own(t *testing.T, seat harness.Seat, config string) *player {
 	}
 	write(config)
 	server := start()
-	p := &player{t: t, server: server}
+	p := &player{t: t, server: server, patience: *patience}
 	p.restart = func(signal os.Signal) *harness.Server {
 		if signal == os.Kill {
 			server.Kill()

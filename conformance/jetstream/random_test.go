@@ -94,7 +94,7 @@ func (a *arena) compare(steps []string) string {
 	user := a.account()
 	players := map[harness.Seat]*player{}
 	for _, seat := range harness.Seats {
-		p := &player{t: a.t, server: a.servers[seat], user: user, clients: map[string]*client{}}
+		p := &player{t: a.t, server: a.servers[seat], user: user, patience: *patience, clients: map[string]*client{}}
 		p.steady.times = map[string]string{}
 		players[seat] = p
 		defer func() { p.client().conn.Close() }()

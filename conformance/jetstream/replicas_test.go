@@ -1,51 +1,242 @@
 package jetstream
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"peregrine/conformance/harness"
 )
 
-// TestThreeReplicas takes the steps of testdata/behaviour on a cluster, where each stream has three replicas. The answers
-// must be those of a single nats-server. Cases with a server or account limits of their own take no part, because a
-// cluster has other settings and counts each replica. Without SOAK=1, only files whose cases do not depend on short times
-// take part.
-func TestThreeReplicas(t *testing.T) {
-	files, err := filepath.Glob("testdata/behaviour/*.txt")
+// The tests in this file play the scripts of one server on three Peregrines and on three nats-servers. The answers of a
+// cluster of nats-servers differ from those of a single one, partly by chance. So each answer of Peregrine must be that of
+// the three nats-servers, or that of one. Without SOAK=1, only a sample of the files takes part.
+
+// A setup is one of the three kinds of servers that play a script.
+type setup int
+
+const (
+	oneReference setup = iota
+	threeReferences
+	threePeregrines
+)
+
+// outcomes has the steps of a script with their answers, by setup. The three nats-servers may lack the last steps.
+type outcomes [3][]string
+
+// referencePatience is the time after which three nats-servers count as silent. They leave some requests unanswered.
+const referencePatience = 10 * time.Second
+
+func (s setup) patience() time.Duration {
+	if s == threeReferences {
+		return referencePatience
+	}
+	return *patience
+}
+
+// start starts the servers, and returns the one for the clients. jetStream is the content of the block jetstream.
+func (s setup) start(t *testing.T, config, jetStream string) *harness.Server {
+	if s == oneReference {
+		return own(t, harness.Reference, fmt.Sprintf("%sjetstream {\n%s\n}\n%s", ownServer, jetStream, config)).server
+	}
+	o := harness.ClusterOptions{Size: 3, Config: config, JetStream: jetStream + "\n"}
+	if s == threeReferences {
+		o.Seat = harness.Reference
+	}
+	cluster := harness.StartCluster(t, o)
+	cluster.AwaitRoutes()
+	return cluster.Servers[0]
+}
+
+func startSetups(t *testing.T, config, jetStream string) (servers [3]*harness.Server) {
+	for s := range servers {
+		servers[s] = setup(s).start(t, config, jetStream)
+	}
+	return servers
+}
+
+// forgiving ends the goroutine of a script at its first failure, and lets the test go on.
+type forgiving struct{ testing.TB }
+
+func (forgiving) Fatal(...any)          { runtime.Goexit() }
+func (forgiving) Fatalf(string, ...any) { runtime.Goexit() }
+
+// playSetups runs play for all setups side by side. play fills the outcome as it goes.
+func playSetups(t *testing.T, play func(t testing.TB, s setup, outcome *[]string)) (o outcomes) {
+	var wg sync.WaitGroup
+	wg.Go(func() { play(forgiving{t}, threeReferences, &o[threeReferences]) })
+	for s, name := range map[setup]string{oneReference: "reference", threePeregrines: "peregrine"} {
+		wg.Go(func() { t.Run(name, func(t *testing.T) { play(t, s, &o[s]) }) })
+	}
+	wg.Wait()
+	return o
+}
+
+// differences returns the answers of Peregrine that are those of no reference.
+func (o outcomes) differences() (text string) {
+	times := [2]map[string]string{{}, {}}
+	for i, got := range o[threePeregrines] {
+		report, accepted := "", strings.HasPrefix(got, "loose ") || slices.Contains(ownAnswers, strings.TrimSpace(got))
+		for s, name := range []string{"one nats-server", "three nats-servers"} {
+			if i < len(o[s]) {
+				answer := sameTimes(o[s][i], got, times[s])
+				accepted = accepted || answer == o[s][i]
+				report += "\n" + name + ": " + differing(o[s][i], answer)
+			}
+		}
+		if !accepted {
+			text += report
+		} else if strings.Contains(got, "\n    "+inVain) || strings.Contains(got, broken) {
+			text += "\n" + got
+		}
+	}
+	return text
+}
+
+// untilAlike plays a script until Peregrine has no differences, see attempts.
+func untilAlike(t *testing.T, play func(t testing.TB, s setup, attempt int, outcome *[]string)) {
+	for attempt := range attempts {
+		differ := playSetups(t, func(t testing.TB, s setup, outcome *[]string) { play(t, s, attempt, outcome) }).differences()
+		if differ == "" || t.Failed() {
+			return
+		}
+		if attempt+1 == attempts {
+			t.Error(differ)
+		} else {
+			t.Logf("another attempt, for the outcomes differ: %.500s", differ)
+		}
+	}
+}
+
+// sample returns the files of a folder below testdata: all of them with SOAK=1, or else the named ones.
+func sample(t *testing.T, folder string, names ...string) []string {
+	files, err := filepath.Glob("testdata/" + folder + "/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no files: %v", err)
 	}
-	var list []*behaviour
-	for _, file := range files {
-		if os.Getenv("SOAK") == "" && !slices.Contains([]string{"atomic.txt", "counters.txt", "fast.txt", "reading.txt", "transforms.txt"}, filepath.Base(file)) {
-			continue
-		}
-		for _, b := range readBehaviours(t, file) {
-			differs := slices.ContainsFunc(otherInACluster, func(title string) bool { return strings.HasPrefix(b.title, title) })
-			if b.replicated = true; b.config == "" && b.account == "" && !differs {
-				list = append(list, b)
-			}
-		}
-	}
-	accounts := accountsOf(list)
-	cluster := harness.StartCluster(t, harness.ClusterOptions{Size: 3, Config: accounts, JetStream: "max_memory_store: 1GB, max_file_store: 10GB"})
-	compareAll(t, list, map[harness.Seat]*harness.Server{
-		harness.Reference: own(t, harness.Reference, sharedServer+accounts).server,
-		harness.Peregrine: cluster.Servers[0],
+	return slices.DeleteFunc(files, func(file string) bool {
+		name := strings.TrimSuffix(filepath.Base(file), ".txt")
+		return name == "README" || os.Getenv("SOAK") == "" && !slices.Contains(names, name)
 	})
 }
 
-// otherInACluster are the beginnings of the titles of cases whose answers differ in a cluster.
+// fewAtATime runs subtests side by side. Many clusters at work would let short times pass between two steps.
+func fewAtATime(t *testing.T, names []string, run func(t *testing.T, i int)) {
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, 6)
+	for i, name := range names {
+		if slices.ContainsFunc(otherInACluster, func(title string) bool { return strings.HasPrefix(name, title) }) {
+			continue
+		}
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			t.Run(name, func(t *testing.T) { run(t, i) })
+		})
+	}
+	wg.Wait()
+}
+
+const (
+	threeReplicas = `,"num_replicas":3`
+	roomForAll    = "max_memory_store: 1GB, max_file_store: 10GB"
+)
+
+// TestThreeReplicas takes the steps of testdata/behaviour with streams of three replicas. Cases with a server of their own
+// take no part; conformance/replicated has the restarts of clusters.
+func TestThreeReplicas(t *testing.T) {
+	var list []*behaviour
+	var titles []string
+	for _, file := range sample(t, "behaviour", "atomic", "counters", "fast", "reading", "transforms") {
+		for _, b := range readBehaviours(t, file) {
+			if b.config == "" {
+				list, titles = append(list, b), append(titles, b.title)
+			}
+		}
+	}
+	servers := startSetups(t, accountsOf(list), roomForAll)
+	fewAtATime(t, titles, func(t *testing.T, i int) {
+		untilAlike(t, func(t testing.TB, s setup, attempt int, outcome *[]string) {
+			p := &player{t: t, server: servers[s], user: list[i].users(i)[attempt], clients: map[string]*client{}, patience: s.patience()}
+			if p.steady = (steadier{times: map[string]string{}, anyServer: true}); s != oneReference {
+				p.replicas = threeReplicas
+			}
+			defer func() { *outcome = p.out }()
+			p.play(list[i].steps)
+		})
+	})
+}
+
+// clusterMembers are the members of answers that tell a cluster from a single server.
+var clusterMembers = regexp.MustCompile(`,"cluster":\{[^{}]*(\{[^{}]*\}[^{}]*)*\}|,"num_replicas":\d|"server":"\w+",|,"leader":"n\d","replicas":\[.*?\]`)
+
+// TestThreeReplicasOfConsumers takes the steps of testdata/consumers with streams of three replicas.
+func TestThreeReplicasOfConsumers(t *testing.T) {
+	var cases []stepCase
+	var titles []string
+	for _, file := range sample(t, "consumers", "filters") {
+		for _, c := range readCases(t, file) {
+			cases, titles = append(cases, c), append(titles, c.title)
+		}
+	}
+	servers := startSetups(t, caseAccounts(attempts*len(cases)), roomForAll)
+	fewAtATime(t, titles, func(t *testing.T, i int) {
+		untilAlike(t, func(_ testing.TB, s setup, attempt int, outcome *[]string) {
+			p := newStepper(fmt.Sprint("case", attempts*i+attempt))
+			defer p.close()
+			if p.patience = s.patience(); s != oneReference {
+				p.replicas = threeReplicas
+			}
+			p.play(servers[s].Addr, cases[i].lines)
+			*outcome = strings.Split(clusterMembers.ReplaceAllString(p.out.String(), ""), "\n> ")
+		})
+	})
+}
+
+// TestThreeServersAnswerRequests plays the tables of testdata/requests, whose streams have one replica.
+func TestThreeServersAnswerRequests(t *testing.T) {
+	parts := regexp.MustCompile(`(?s)server_name: one\n(.*)jetstream \{\n(.*)\}`)
+	for _, file := range sample(t, "requests", "limits") {
+		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			text, err := os.ReadFile(file)
+			config, failed := os.ReadFile(strings.TrimSuffix(file, ".txt") + ".conf")
+			blocks := parts.FindStringSubmatch(string(config))
+			if err != nil || failed != nil || blocks == nil {
+				t.Fatalf("%v, %v, configuration %q", err, failed, config)
+			}
+			servers := startSetups(t, blocks[1], blocks[2])
+			untilAlike(t, func(t testing.TB, s setup, _ int, outcome *[]string) {
+				p := newRecorder(t, servers[s])
+				p.patience, p.steady.anyServer = s.patience(), true
+				defer func() { *outcome = p.steps }()
+				p.play(string(text))
+			})
+		})
+	}
+}
+
+// otherInACluster are the beginnings of the titles of cases that take no part.
 var otherInACluster = []string{
 	"A3 the system account", "A4 accounts can not", "A17 max_concurrent_io", // they start a single server
-	"A13 there are no replicas", "AA3 AA4 requests", // step-down and replicas exist
-	"A10 the usage", "E6 a filtered purge", "V1 a stream comes back", // usage counts each replica
-	"B5 streams of events", "B19 what an update", "I21 batches and", // more rules apply to replicated streams
+	"A13 there are no replicas", "AA3 AA4 requests", // they are about a single server
+	"V3 V5 refused restores",                                              // its limit has no room for three replicas
 	"R4-15 messages are not republished to", "Y15 a message that is only", // the log line and the hop depend on the leader
-	"Y1 what is heard",                     // the leader is announced
-	"V8 copying begins", "F6 copied times", // the answer comes from another moment
+}
+
+// ownAnswers are requests of the tables that three Peregrines answer in their own way.
+var ownAnswers = []string{
+	// Only the system account has these subjects. nats-server stays silent.
+	"ACCOUNT.PURGE.A\n< status 503", "ACCOUNT.STREAM.MOVE.A.S {}\n< status 503", `SERVER.REMOVE {"peer":"x"}` + "\n< status 503",
+	// nats-server gives no reason.
+	`STREAM.CREATE.Z {"name":"Z","placement":{"cluster":"x","tags":["a"]}}` + "\n" + `{"error":{"code":400,"description":"no suitable peers for placement, jetstream not enabled in cluster","err_code":10005},"type":"io.nats.jetstream.api.v1.stream_create_response"}`,
+	// These requests have two faults, and nats-server names the other one.
+	"STREAM.LEADER.STEPDOWN.S\n" + `{"error":{"code":412,"description":"JetStream minimum api level required","err_code":10185},"type":"io.nats.jetstream.api.v1.stream_leader_stepdown_response"}`,
+	`STREAM.RESTORE.T {"config":{"name":"T","max_bytes":2000000000}}` + "\n" + `{"deliver_subject":"","error":{"code":400,"description":"no suitable peers for placement, insufficient storage","err_code":10005},"type":"io.nats.jetstream.api.v1.stream_restore_response"}`,
 }

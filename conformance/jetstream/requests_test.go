@@ -92,13 +92,15 @@ func compare(want, got string) (text string) {
 
 // recorder asks a server and writes the table with its answers.
 type recorder struct {
-	t      *testing.T
-	nc     *nats.Conn
-	header nats.Header // of the next request
-	table  strings.Builder
+	t        testing.TB
+	patience time.Duration
+	nc       *nats.Conn
+	header   nats.Header // of the next request
+	table    strings.Builder
 
 	steady  steadier
 	answers []string // with the requests
+	steps   []string // each request with its whole answer, or with its part of the table
 }
 
 func play(t *testing.T, seat harness.Seat, file, text string) *recorder {
@@ -106,13 +108,22 @@ func play(t *testing.T, seat harness.Seat, file, text string) *recorder {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := harness.Start(t, seat, "-c", config, "-js", "-sd", t.TempDir())
+	p := newRecorder(t, harness.Start(t, seat, "-c", config, "-js", "-sd", t.TempDir()))
+	p.play(text)
+	return p
+}
+
+func newRecorder(t testing.TB, server *harness.Server) *recorder {
 	nc, err := nats.Connect(server.URL(), nats.UserInfo("a", "a"), nats.Timeout(harness.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer nc.Close()
-	p := &recorder{t: t, nc: nc, header: nats.Header{}, steady: steadier{times: map[string]string{}}}
+	return &recorder{t: t, nc: nc, patience: harness.Patience, header: nats.Header{}, steady: steadier{times: map[string]string{}}}
+}
+
+// play plays a table, and closes the connection.
+func (p *recorder) play(text string) {
+	defer p.nc.Close()
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	for i, line := range lines {
 		mark, rest, _ := strings.Cut(line, " ")
@@ -127,14 +138,19 @@ func play(t *testing.T, seat harness.Seat, file, text string) *recorder {
 			key, value, _ := strings.Cut(expand(rest), ": ")
 			p.header[key] = append(p.header[key], value)
 		case ">":
-			wait := harness.Patience
+			wait := p.patience
 			if *record || i+1 < len(lines) && lines[i+1] == "< silent" {
 				wait = time.Second
 			}
+			table, answers := p.table.Len(), len(p.answers)
 			p.ask(expand(rest), wait)
+			if len(p.answers) > answers {
+				p.steps = append(p.steps, p.answers[answers])
+			} else {
+				p.steps = append(p.steps, fmt.Sprintf("%.300s\n%s", rest, p.table.String()[table:]))
+			}
 		}
 	}
-	return p
 }
 
 // reset deletes all streams.

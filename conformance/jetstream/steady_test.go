@@ -63,8 +63,12 @@ func (s *steadier) value(key string, value any) any {
 	switch v := value.(type) {
 	case map[string]any:
 		if s.anyServer {
-			for _, name := range []string{"cluster", "alternates", "num_replicas", "server"} {
+			for _, name := range []string{"cluster", "alternates", "num_replicas", "server", "leader", "replicas"} {
 				delete(v, name)
+			}
+			if _, usage := v["reserved_storage"]; usage { // servers tell each other their usage a little later
+				delete(v, "memory")
+				delete(v, "storage")
 			}
 		}
 		if key == "api" { // counts of requests: a test repeats some until something has happened

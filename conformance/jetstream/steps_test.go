@@ -24,10 +24,12 @@ type stepper struct {
 	header     string // of the next publish
 	ids        map[string]string
 	out        strings.Builder
+	patience   time.Duration
+	replicas   string // is added to the configuration of the stream, with a leading comma
 }
 
 func newStepper(user string) *stepper {
-	return &stepper{user: user, wires: map[string]*wire{}, boxes: map[string]*box{}, ids: map[string]string{"account": accountHash(user)}}
+	return &stepper{user: user, patience: *patience, wires: map[string]*wire{}, boxes: map[string]*box{}, ids: map[string]string{"account": accountHash(user)}}
 }
 
 func (s *stepper) close() {
@@ -119,7 +121,7 @@ var verbs map[string]func(s *stepper, w *wire, rest string) error
 func init() {
 	verbs = map[string]func(s *stepper, w *wire, rest string) error{
 		"stream": func(s *stepper, w *wire, rest string) error {
-			return s.api(w, "STREAM.CREATE.S", `{"name":"S",`+rest+`}`)
+			return s.api(w, "STREAM.CREATE.S", `{"name":"S"`+s.replicas+`,`+rest+`}`)
 		},
 		"consumer": func(s *stepper, w *wire, rest string) error {
 			a := cut(rest, 1)
@@ -144,6 +146,9 @@ func init() {
 		"mute": func(s *stepper, _ *wire, rest string) error { return s.quietly(func() error { return s.step(rest) }) },
 		"api": func(s *stepper, w *wire, rest string) error {
 			a := cut(rest, 1)
+			if a[0] == "STREAM.UPDATE.S" {
+				a[1] = strings.Replace(a[1], `"name":"S"`, `"name":"S"`+s.replicas, 1)
+			}
 			return s.api(w, a[0], a[1])
 		},
 		"until": func(s *stepper, w *wire, rest string) error {
@@ -193,7 +198,7 @@ func init() {
 				select {
 				case f := <-b.frames:
 					b.got = append(b.got, f)
-				case <-time.After(*patience):
+				case <-time.After(s.patience):
 					err = fmt.Errorf("%s lacks %d messages", a[0], n)
 				}
 			}
@@ -229,7 +234,7 @@ func init() {
 			case text := <-w.errors:
 				s.out.WriteString(text + "\n")
 				return nil
-			case <-time.After(*patience):
+			case <-time.After(s.patience):
 				return fmt.Errorf("no -ERR")
 			}
 		},
@@ -269,7 +274,7 @@ func (s *stepper) ask(w *wire, subject, body string) (frame, error) {
 	select {
 	case f := <-w.answers.frames:
 		return f, nil
-	case <-time.After(*patience):
+	case <-time.After(s.patience):
 		return frame{}, fmt.Errorf("%s is not answered", subject)
 	}
 }
@@ -284,7 +289,7 @@ func (s *stepper) api(w *wire, endpoint, body string) error {
 
 // until asks an endpoint until the answer has a text.
 func (s *stepper) until(w *wire, endpoint, text string) error {
-	end := time.Now().Add(*patience)
+	end := time.Now().Add(s.patience)
 	for {
 		f, err := s.ask(w, "$JS.API."+endpoint, "")
 		switch {
@@ -307,7 +312,7 @@ func (s *stepper) get(w *wire, rest string, beats bool) error {
 	a := cut(rest, 1)
 	n, _ := strconv.Atoi(a[1])
 	b := s.box(w, a[0])
-	end := time.After(*patience)
+	end := time.After(s.patience)
 	for n = max(n, 1); n > 0; {
 		select {
 		case f := <-b.frames:
@@ -336,7 +341,7 @@ func (s *stepper) fetch(w *wire, a []string) error {
 	b := s.box(w, a[0])
 	w.publish("$JS.API.CONSUMER.MSG.NEXT.S."+a[1], b.subject, "", `{"no_wait":true,"expires":50000000,"batch":`+a[2]+`}`)
 	n, _ := strconv.Atoi(a[2])
-	for end := time.After(*patience); n > 0; n-- {
+	for end := time.After(s.patience); n > 0; n-- {
 		select {
 		case f := <-b.frames:
 			s.show(a[0]+": ", f)
@@ -359,7 +364,7 @@ func (s *stepper) settled(w *wire, consumer string) (f frame, err error) {
 		if f, err = s.ask(w, "$JS.API.CONSUMER.INFO.S."+consumer, ""); err != nil {
 			return f, err
 		}
-		if now := moments.ReplaceAllString(f.body, ""); now != last {
+		if now := moments.ReplaceAllString(clusterMembers.ReplaceAllString(f.body, ""), ""); now != last {
 			last, same = now, 0
 		}
 		time.Sleep(2 * time.Millisecond)

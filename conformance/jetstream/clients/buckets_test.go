@@ -32,9 +32,9 @@ func put(ctx context.Context, t *testing.T, kv jetstream.KeyValue, key, value st
 
 func TestBuckets(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
-		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", History: 4})
+		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas(t), History: 4})
 		for i := range 5 {
 			put(ctx, t, kv, "k", fmt.Sprint(i))
 		}
@@ -100,9 +100,9 @@ func TestBuckets(t *testing.T) {
 // TestBucketAsLock has many clients create the same key: one of them succeeds at a time.
 func TestBucketAsLock(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
-		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", Storage: jetstream.MemoryStorage})
+		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas(t), Storage: jetstream.MemoryStorage})
 		var holders, turns atomic.Int64
 		var all sync.WaitGroup
 		for range 100 {
@@ -133,15 +133,15 @@ func TestBucketAsLock(t *testing.T) {
 
 func TestBucketHistoryLowered(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
-		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", History: 10})
+		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas(t), History: 10})
 		for i := range 50 {
 			put(ctx, t, kv, fmt.Sprint("k", i%5), fmt.Sprint(i))
 		}
 		before, err := js.AccountInfo(ctx)
 		check(t, err)
-		_, err = js.UpdateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B", History: 1})
+		_, err = js.UpdateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas(t), History: 1})
 		check(t, err)
 		for i := range 5 {
 			entry, err := kv.Get(ctx, fmt.Sprint("k", i))
@@ -178,9 +178,9 @@ func watched(t *testing.T, w jetstream.KeyWatcher, n int) (got []string) {
 
 func TestBucketWatchers(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
-		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", History: 3})
+		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas(t), History: 3})
 		put(ctx, t, kv, "a", "1")
 		put(ctx, t, kv, "b", "1")
 		put(ctx, t, kv, "a", "2")
@@ -220,9 +220,9 @@ func TestBucketWatchers(t *testing.T) {
 // TestBucketTimeToLive has keys expire, one by one and all of a bucket.
 func TestBucketTimeToLive(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
-		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", LimitMarkerTTL: time.Hour})
+		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas(t), LimitMarkerTTL: time.Hour})
 		w, err := kv.WatchAll(ctx)
 		check(t, err)
 		defer func() { _ = w.Stop() }()
@@ -232,7 +232,7 @@ func TestBucketTimeToLive(t *testing.T) {
 		if _, err := kv.Get(ctx, "k"); !errors.Is(err, jetstream.ErrKeyNotFound) {
 			t.Errorf("get: %v", err)
 		}
-		short := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "C", TTL: time.Second})
+		short := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "C", Replicas: replicas(t), TTL: time.Second})
 		put(ctx, t, short, "k", "v")
 		harness.Poll(t, "the bucket is empty", func() bool {
 			_, err := short.Get(ctx, "k")
@@ -244,14 +244,14 @@ func TestBucketTimeToLive(t *testing.T) {
 // TestBucketSourced copies buckets into a stream with interest retention, and into a bucket.
 func TestBucketSourced(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
-		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B"})
-		stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Retention: jetstream.InterestPolicy, Sources: []*jetstream.StreamSource{{Name: "KV_B"}}})
+		kv := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas(t)})
+		stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: replicas(t), Retention: jetstream.InterestPolicy, Sources: []*jetstream.StreamSource{{Name: "KV_B"}}})
 		check(t, err)
 		c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy})
 		check(t, err)
-		other := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "C", Sources: []*jetstream.StreamSource{{Name: "B"}}})
+		other := bucket(ctx, t, js, jetstream.KeyValueConfig{Bucket: "C", Replicas: replicas(t), Sources: []*jetstream.StreamSource{{Name: "B"}}})
 		for i := range 50 {
 			put(ctx, t, kv, "k", fmt.Sprint(i))
 			m, err := c.Next(jetstream.FetchMaxWait(harness.Patience))
@@ -271,11 +271,11 @@ func TestBucketSourced(t *testing.T) {
 // TestOldBuckets uses buckets and objects as nats.go had them before package jetstream.
 func TestOldBuckets(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		_, nc := start(t, seat)
 		js, err := nc.JetStream(nats.MaxWait(harness.Patience))
 		check(t, err)
-		kv, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", History: 2})
+		kv, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", Replicas: replicas(t), History: 2})
 		check(t, err)
 		w, err := kv.WatchAll()
 		check(t, err)
@@ -297,7 +297,7 @@ func TestOldBuckets(t *testing.T) {
 			}
 		}
 		same(t, "watcher", got, "k=1", "k=2", "k=")
-		store, err := js.CreateObjectStore(&nats.ObjectStoreConfig{Bucket: "O"})
+		store, err := js.CreateObjectStore(&nats.ObjectStoreConfig{Bucket: "O", Replicas: replicas(t)})
 		check(t, err)
 		_, err = store.PutString("o", "content")
 		check(t, err)

@@ -2,7 +2,9 @@ package clients
 
 import (
 	"context"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -11,9 +13,49 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// start runs a server with JetStream and connects to it.
+// three is the name of the subtest in which the servers are clusters of three, and streams have three replicas.
+const three = "three servers"
+
+func clustered(t *testing.T) bool {
+	return strings.Contains(t.Name(), "/"+strings.ReplaceAll(three, " ", "_")+"/")
+}
+
+// replicas returns the number of replicas for the streams of a test.
+func replicas(t *testing.T) int {
+	if clustered(t) {
+		return 3
+	}
+	return 0
+}
+
+// each runs a test with one server of each kind, and with three. Without SOAK=1, only some tests run with three
+// Peregrines, and none with three nats-servers.
+func each(t *testing.T, test func(t *testing.T, seat harness.Seat)) {
+	harness.Each(t, test)
+	switch {
+	case os.Getenv("SOAK") != "":
+		t.Run(three, func(t *testing.T) { harness.Each(t, test) })
+	case slices.Contains([]string{"TestBucketWatchers", "TestPullConsumer", "TestOldInterface"}, t.Name()):
+		t.Run(three+"/"+harness.Peregrine.String(), func(t *testing.T) { test(t, harness.Peregrine) })
+	}
+}
+
+// compare is harness.Compare with one server of each kind, and with SOAK=1 also with three.
+func compare(t *testing.T, test func(t *testing.T, seat harness.Seat) string) {
+	harness.Compare(t, test)
+	if os.Getenv("SOAK") != "" {
+		t.Run(three, func(t *testing.T) { harness.Compare(t, test) })
+	}
+}
+
+// start runs the servers of a test with JetStream, and connects to one.
 func start(t *testing.T, seat harness.Seat) (*harness.Server, *nats.Conn) {
 	t.Helper()
+	if clustered(t) {
+		cluster := harness.StartCluster(t, harness.ClusterOptions{Seat: seat, Size: 3})
+		cluster.AwaitRoutes()
+		return cluster.Servers[0], connect(t, cluster.Servers[0])
+	}
 	server := harness.Start(t, seat, "-js", "-sd", t.TempDir())
 	return server, connect(t, server)
 }

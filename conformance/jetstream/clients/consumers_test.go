@@ -18,7 +18,7 @@ import (
 // fill stores messages on s.0, s.1, … with their numbers as content.
 func fill(ctx context.Context, t *testing.T, js jetstream.JetStream, n int) jetstream.Stream {
 	t.Helper()
-	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}})
+	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: replicas(t), Subjects: []string{"s.*"}})
 	check(t, err)
 	for i := range n {
 		_, err := js.PublishAsync(fmt.Sprint("s.", i%5), fmt.Append(nil, i))
@@ -52,7 +52,7 @@ func take(t *testing.T, c jetstream.Consumer, n int) (msgs []jetstream.Msg) {
 
 func TestPullConsumer(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
 		stream := fill(ctx, t, js, 10)
 		c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy, MaxDeliver: 5})
@@ -93,7 +93,7 @@ func TestPullConsumer(t *testing.T) {
 
 func TestConsume(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
 		const count = 3000
 		stream := fill(ctx, t, js, count)
@@ -138,7 +138,7 @@ func TestConsume(t *testing.T) {
 
 func TestOrderedConsumer(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
 		stream := fill(ctx, t, js, 1000)
 		c, err := stream.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{FilterSubjects: []string{"s.1", "s.3"}})
@@ -161,7 +161,7 @@ func TestOrderedConsumer(t *testing.T) {
 
 func TestPriorityGroupsPauseAndReset(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
 		stream := fill(ctx, t, js, 10)
 		c, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
@@ -225,11 +225,11 @@ func TestPriorityGroupsPauseAndReset(t *testing.T) {
 // TestOldInterface uses what nats.go had before package jetstream.
 func TestOldInterface(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		_, nc := start(t, seat)
 		js, err := nc.JetStream(nats.MaxWait(harness.Patience))
 		check(t, err)
-		_, err = js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"s.*"}})
+		_, err = js.AddStream(&nats.StreamConfig{Name: "S", Replicas: replicas(t), Subjects: []string{"s.*"}})
 		check(t, err)
 		const count = 500
 		for i := range count {

@@ -15,9 +15,9 @@ import (
 
 func TestObjects(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
-		store, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "O"})
+		store, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: replicas(t)})
 		check(t, err)
 		large := make([]byte, 5<<20+17)
 		random := rand.NewChaCha8([32]byte{1})
@@ -38,7 +38,7 @@ func TestObjects(t *testing.T) {
 		check(t, err)
 		_, err = store.AddLink(ctx, "link", info)
 		check(t, err)
-		other, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "P"})
+		other, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "P", Replicas: replicas(t)})
 		check(t, err)
 		_, err = other.AddBucketLink(ctx, "all", store)
 		check(t, err)
@@ -65,9 +65,9 @@ func TestObjects(t *testing.T) {
 // TestObjectListing deletes objects, whose chunks are purged by subject, and lists the others.
 func TestObjectListing(t *testing.T) {
 	t.Parallel()
-	harness.Each(t, func(t *testing.T, seat harness.Seat) {
+	each(t, func(t *testing.T, seat harness.Seat) {
 		ctx, js := open(t, seat)
-		store, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "O"})
+		store, err := js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: replicas(t)})
 		check(t, err)
 		w, err := store.Watch(ctx)
 		check(t, err)
