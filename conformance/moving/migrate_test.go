@@ -117,6 +117,13 @@ func TestMigrateFollowsIntoACluster(t *testing.T) {
 	c.consumer("QUEUE", "worker", "")
 	c.send("QUEUE.x", "not acknowledged")
 	c.take("QUEUE", "worker", 1)
+	// This message has reached the limit of deliveries, and stays in its queue.
+	c.stream("SPENT", `,"retention":"workqueue","storage":"memory"`)
+	c.consumer("SPENT", "once", `,"max_deliver":1`)
+	c.send("SPENT.x", "refused")
+	c.answer(c.take("SPENT", "once", 1)[0], "-NAK")
+	c.send("SPENT.x", "taken")
+	c.answer(c.take("SPENT", "once", 1)[0], "+ACK")
 
 	steps := 0
 	step := func() {
@@ -145,7 +152,7 @@ func TestMigrateFollowsIntoACluster(t *testing.T) {
 	for range 200 {
 		step()
 	}
-	if <-run.Exited(); run.Exit() != 0 || !strings.Contains(strings.Join(run.Log.Lines(), " "), fmt.Sprint(" ", steps+1, " ")) {
+	if <-run.Exited(); run.Exit() != 0 || run.Log.Count(fmt.Sprintf(`^QUEUE +1 +\S+ B +%d `, steps+1)) == 0 {
 		// On a busy machine the clients may have paused by accident.
 		run = startMigrate(t, login(old, accounts[0]), login(cluster.Servers[0], accounts[0]), "--replicas", "3", "--replace")
 	}
@@ -179,10 +186,11 @@ func TestMigrateFollowsIntoACluster(t *testing.T) {
 		content, _ := io.ReadAll(object) // an error leaves it short
 		return bytes.Equal(content, large)
 	})
-	harness.Poll(t, "the message that was not acknowledged", func() bool {
-		m, err := c.Request("$JS.API.STREAM.MSG.GET.QUEUE", []byte(`{"last_by_subj":"QUEUE.x"}`), time.Second)
-		return err == nil && strings.Contains(string(m.Data), `"seq":1,`)
-	})
+	for _, queue := range []string{"QUEUE", "SPENT"} {
+		if m := c.api("STREAM.MSG.GET."+queue, `{"last_by_subj":"`+queue+`.x"}`)["message"].(object); number(m["seq"]) != 1 {
+			t.Errorf("the last message of %s: %v", queue, m)
+		}
+	}
 }
 
 func TestMigrateGuardsTheTarget(t *testing.T) {

@@ -3,7 +3,10 @@ package migrate
 import (
 	"errors"
 	"io"
+	"maps"
 	"math"
+	"slices"
+	"sync"
 
 	"github.com/nats-io/nats.go"
 
@@ -13,28 +16,49 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// consumers returns the consumers of the source with their positions. The info of a consumer only counts its pending
-// messages. A snapshot names them. Without one, the consumer goes on at its ack floor.
-func (c *streamCopy) consumers() (list []*feed.Consumer) {
-	var states map[string]*backup.ConsumerState
+// consumers returns the consumers of the source with their positions.
+func (c *streamCopy) consumers() (list []*feed.Consumer, err error) {
+	snapshot := sync.OnceValue(c.snapshotStates)
 	for _, info := range c.source.consumers {
-		state := &backup.ConsumerState{Delivered: position(info.Delivered), AckFloor: position(info.AckFloor)}
-		if info.NumAckPending > 0 || info.NumRedelivered > 0 || c.keepsSpent(info.Config) && c.held.Len() > 0 {
-			if states == nil {
-				states = c.snapshotStates()
-			}
-			if exact := states[info.Name]; exact != nil && exact.Delivered.Consumer == info.Delivered.Consumer && len(exact.Pending) == info.NumAckPending {
-				state = c.holdSpent(exact, info.Config)
-			} else if info.NumAckPending > 0 {
-				state.AckFloor.Stream = max(state.AckFloor.Stream, max(info.Config.OptStartSeq, 1)-1)
-				state.Delivered.Stream, state.AckFloor.Consumer = state.AckFloor.Stream, state.Delivered.Consumer
-				c.note("%s > %s: the source does not name the %d unacknowledged messages, so all messages after %d are delivered again",
-					c.name, info.Name, info.NumAckPending, state.AckFloor.Stream)
-			}
+		state := c.stateOf(info, snapshot)
+		if err := c.holdSpent(state, info.Config); err != nil {
+			return nil, err
 		}
 		list = append(list, &feed.Consumer{Consumer: backup.Consumer{Config: c.consumerConfig(info), State: state}, Created: info.Created})
 	}
-	return list
+	return list, nil
+}
+
+// stateOf returns the state of a consumer. Its info only counts the pending messages. A snapshot may name them. Otherwise
+// the consumer goes on at its ack floor.
+func (c *streamCopy) stateOf(info *api.ConsumerInfo, snapshot func() map[string]*backup.ConsumerState) *backup.ConsumerState {
+	state := &backup.ConsumerState{Delivered: position(info.Delivered), AckFloor: position(info.AckFloor)}
+	if info.NumAckPending == 0 && !c.keepsSpent(info.Config) {
+		return state
+	}
+	exact := snapshot()[info.Name]
+	switch {
+	case exact != nil && exact.Delivered.Consumer == info.Delivered.Consumer && countPending(exact) == info.NumAckPending:
+		state.Pending, state.Redelivered = exact.Pending, exact.Redelivered
+	case info.NumAckPending > 0:
+		state.AckFloor.Stream = max(state.AckFloor.Stream, max(info.Config.OptStartSeq, 1)-1)
+		state.Delivered.Stream, state.AckFloor.Consumer = state.AckFloor.Stream, state.Delivered.Consumer
+		c.note("%s > %s: the source does not name the %d unacknowledged messages, so all messages after %d are delivered again",
+			c.name, info.Name, info.NumAckPending, state.AckFloor.Stream)
+	}
+	return state
+}
+
+// spentTime is the time of a pending message that has reached the limit of deliveries; see package consumer.
+const spentTime = math.MaxInt64
+
+func countPending(s *backup.ConsumerState) (n int) {
+	for _, p := range s.Pending {
+		if p.Timestamp != spentTime {
+			n++
+		}
+	}
+	return n
 }
 
 func position(s api.SequenceInfo) backup.Position {
@@ -50,25 +74,46 @@ func (c *streamCopy) consumerConfig(info *api.ConsumerInfo) *api.ConsumerConfig 
 	return config
 }
 
-// keepsSpent reports whether a message stays in the stream because it has reached the consumer's limit of deliveries.
+// keepsSpent reports whether messages may stay in the stream because they have reached the consumer's limit of deliveries.
 func (c *streamCopy) keepsSpent(config *api.ConsumerConfig) bool {
-	return config.MaxDeliver > 0 && c.source.Config.Retention != api.RetentionLimits
+	return config.MaxDeliver > 0 && c.source.Config.Retention != api.RetentionLimits && c.held.Len() > 0
 }
 
-// holdSpent makes such messages pending. nats-server only remembers their deliveries.
-func (c *streamCopy) holdSpent(s *backup.ConsumerState, config *api.ConsumerConfig) *backup.ConsumerState {
+// holdSpent makes such messages pending, or else the target would remove them. nats-server only remembers their deliveries.
+// If no other consumer can need a message, it also shows by being below the ack floor.
+func (c *streamCopy) holdSpent(s *backup.ConsumerState, config *api.ConsumerConfig) error {
 	if !c.keepsSpent(config) {
-		return s
+		return nil
 	}
-	for seq, again := range s.Redelivered {
-		if _, pending := s.Pending[seq]; !pending && c.held.Contains(seq) {
-			if s.Pending == nil {
-				s.Pending = map[uint64]backup.Pending{}
+	spent := slices.Collect(maps.Keys(s.Redelivered))
+	if c.source.Config.Retention == api.RetentionWorkQueue || len(c.source.consumers) == 1 {
+		filters := config.Filters()
+		if len(filters) == 0 {
+			filters = []string{">"}
+		}
+		for _, filter := range filters {
+			for next := max(c.source.State.FirstSeq, 1); next <= s.AckFloor.Stream; {
+				m, err := c.from.message(c.name, api.MsgGetRequest{Seq: next, NextFor: filter})
+				if err != nil {
+					return err
+				}
+				if m == nil || m.Sequence > s.AckFloor.Stream {
+					break
+				}
+				spent, next = append(spent, m.Sequence), m.Sequence+1
 			}
-			s.Pending[seq], s.Redelivered[seq] = backup.Pending{Timestamp: math.MaxInt64}, max(again, 1)-1 // see package consumer
 		}
 	}
-	return s
+	pending, again := map[uint64]backup.Pending{}, map[uint64]uint64{}
+	maps.Copy(pending, s.Pending)
+	maps.Copy(again, s.Redelivered)
+	for _, seq := range spent {
+		if _, has := pending[seq]; !has && c.held.Contains(seq) {
+			pending[seq], again[seq] = backup.Pending{Timestamp: spentTime}, uint64(config.MaxDeliver-1)
+		}
+	}
+	s.Pending, s.Redelivered = pending, again
+	return nil
 }
 
 // snapshotBytesMax is the size of a stream up to which its whole snapshot is read. Before version 2.15, the consumers

@@ -200,9 +200,12 @@ func (c *streamCopy) complete(all map[string]*stream) error {
 	if err := c.checkCount(); err != nil {
 		return err
 	}
+	consumers, err := c.consumers()
+	if err != nil {
+		return err
+	}
 	var records []byte
-	var err error
-	for _, consumer := range c.consumers() {
+	for _, consumer := range consumers {
 		if records, err = feed.AppendJSON(records, feed.KindConsumer, consumer); err != nil {
 			return err
 		}
