@@ -285,6 +285,26 @@ func TestStoppedClusterWithoutItsBestMembers(t *testing.T) {
 	c.await("LOCAL1", 10)
 }
 
+// The configuration no longer has the account of the streams. They are kept, and the cluster works without them.
+func TestStoppedClusterWithoutAnAccount(t *testing.T) {
+	t.Parallel()
+	m := loadMembers(t, "2.15", "")
+	for i := range 3 {
+		m.site(i).peregrine(0, "store import")
+	}
+	m.Config = strings.Replace(m.Config, "APP { jetstream: enabled,", "APP {", 1)
+	m.Start(m.All()...)
+	m.AwaitHealth(m.All()...)
+	m.Servers[1].Await(`'APP > LOCAL1' stays on the disk.*not enabled for account`)
+	connect(t, m.Servers[0], accounts[1]).stream("NEW", "")
+
+	// Streams that are left over do not make a later start wait for the old servers.
+	m.Stop(m.All()...)
+	m.Wipe(1)
+	m.Start(m.All()...)
+	m.AwaitHealth(0, 2)
+}
+
 func TestMemberBecomesASingleServer(t *testing.T) {
 	t.Parallel()
 	s := loadMembers(t, "2.15", "").site(0)

@@ -118,17 +118,14 @@ func (n *Node) importedMembers() []peers.ServerID {
 // awaitedServers returns the old servers whose streams the cluster may lack, and which are not there.
 func (n *Node) awaitedServers() []string {
 	own := &n.own
-	var missing []string
-	if !own.complete {
-		missing = slices.Clone(own.holders)
+	if n.config.Imported == nil || own.complete {
+		return nil
 	}
+	missing := slices.Clone(own.holders)
 	for _, b := range own.all {
 		if !b.gone && !b.kept {
 			missing = append(missing, b.missing...)
 		}
-	}
-	if len(missing) == 0 {
-		return nil
 	}
 	there := slices.Clone(own.without)
 	for _, id := range n.importedMembers() {
@@ -300,7 +297,7 @@ func (n *Node) decide(b *belonging, reports []*joining.Report) {
 		return
 	}
 	v := joining.Decide(reports[i], reports, n.own.without)
-	switch b.missing = v.Missing; v.Outcome {
+	switch b.missing, b.yields = v.Missing, v.Outcome == joining.Yield; v.Outcome {
 	case joining.Wait:
 		n.wait(b, v.Missing)
 	case joining.Yield:

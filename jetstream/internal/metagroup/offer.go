@@ -44,6 +44,7 @@ type belonging struct {
 	missing   []string // the old servers that it waits for
 	gathering *gathering
 	due       time.Duration // of the next step
+	yields    bool          // another server has a better replica
 	busy      bool          // the host works on it
 	gone      bool          // it is adopted or discarded
 	// reason tells why the stream is not served. With kept, that is final unless an operator acts.
@@ -169,8 +170,8 @@ func (n *Node) tendBelongings(now time.Duration) {
 // files still have it.
 func (n *Node) yield(b *belonging, s *assignment.Stream) {
 	n.endGathering(b)
-	switch b.offered = nil; {
-	case n.isFor(b, s):
+	switch b.offered, b.yields = nil, !n.isFor(b, s); {
+	case !b.yields:
 		if !n.owner.Enabled(b.account) {
 			n.keep(b, "its account has no JetStream on this server")
 		}
@@ -281,18 +282,23 @@ func (n *Node) unserved() (list []assignment.Stored) {
 	return list
 }
 
-// offering reports whether the cluster has yet to decide about a stream of this server.
+// offering reports whether the cluster has yet to decide about a stream of this server. A replica that is left over after
+// an import may wait for old servers that are gone for good, so it does not count.
 func (n *Node) offering() bool {
-	return slices.ContainsFunc(n.own.all, func(b *belonging) bool { return !b.gone && !b.kept })
+	return slices.ContainsFunc(n.own.all, func(b *belonging) bool {
+		return !b.gone && !b.kept && (b.offered != nil || !b.yields && !n.own.complete)
+	})
 }
 
 // Joining returns what this server waits for before the cluster has all streams from before, or "".
 func (n *Node) Joining() string {
-	if missing := n.awaitedServers(); len(missing) > 0 {
+	switch missing := n.awaitedServers(); {
+	case len(missing) > 0:
 		return fmt.Sprintf("waits for the imported streams of the nats-server peers %q", missing)
-	}
-	if n.offering() {
+	case n.offering():
 		return "brings its streams into the cluster"
+	case n.config.Imported != nil && !n.own.complete:
+		return "waits until the other servers have brought their streams into the cluster"
 	}
 	return ""
 }
