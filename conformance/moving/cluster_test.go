@@ -192,6 +192,19 @@ func awaitUnserved(t *testing.T, s *harness.Server, want map[string]string) {
 	})
 }
 
+func deleteUnserved(t *testing.T, s *harness.Server, server, stream string) {
+	admin := connect(t, s, "admin")
+	harness.Poll(t, "the deletion of "+stream, func() bool {
+		for _, entry := range admin.api("SERVER.UNASSIGNED.LIST", "")["streams"].([]any) { // the first server that answers
+			if entry.(object)["name"] == stream {
+				admin.api("SERVER.UNASSIGNED.DELETE", fmt.Sprintf(`{"server":%q,"id":%v}`, server, entry.(object)["id"]))
+				return true
+			}
+		}
+		return false
+	})
+}
+
 // awaitReplicas waits until a stream has a leader and all its other replicas are current.
 func (c *client) awaitReplicas(stream string, n int) {
 	c.t.Helper()
@@ -239,6 +252,8 @@ func TestStoppedCluster(t *testing.T) {
 			const deleted = "it was deleted while this server was away"
 			awaitUnserved(t, m.Servers[2], map[string]string{"GONE": deleted, "AGAIN": deleted, "LOST2": deleted})
 			awaitUnserved(t, m.Servers[0], nil)
+			deleteUnserved(t, m.Servers[2], "n2", "GONE")
+			awaitUnserved(t, m.Servers[2], map[string]string{"AGAIN": deleted, "LOST2": deleted})
 			for stream, n := range map[string]int{"ORDERS": 3, "INTEREST": 3, "PURGED": 3, "AGAIN": 2, "$MQTT_peregrine_sess": 3, "$MQTT_peregrine_msgs": 3} {
 				c.awaitReplicas(stream, n)
 			}

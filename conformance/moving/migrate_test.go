@@ -96,7 +96,8 @@ func quietFor(account string) string {
 	return "100ms"
 }
 
-const clusterAccounts = `accounts { APP { jetstream: enabled, users: [{user: APP, password: x}] }, log { jetstream: enabled, users: [{user: log, password: x}] } }`
+const clusterAccounts = `accounts { APP { jetstream: enabled, users: [{user: APP, password: x}] }, log { jetstream: enabled, users: [{user: log, password: x}] }
+"$SYS" { users: [{user: admin, password: x}] } }`
 
 // Clients work on the source while the command follows. It is killed once, and interrupted once.
 func TestMigrateFollowsIntoACluster(t *testing.T) {

@@ -49,7 +49,7 @@ type Stored struct {
 	ID      ID     `json:"id"`
 	Account string `json:"account"`
 	Name    string `json:"name"`
-	// Reason tells why a stream from before the server joined the cluster is not served. Such a stream has no ID.
+	// Reason tells why a stream from before the server joined the cluster is not served. Its ID is local then.
 	Reason string `json:"reason,omitempty"`
 }
 

@@ -97,7 +97,7 @@ func (n *Node) Unassigned() (list []assignment.Stored) {
 func (n *Node) DeleteUnassigned(id assignment.ID, done func(*api.Error)) {
 	l := n.local.streams[id]
 	if l == nil || !l.unassigned {
-		done(api.ErrStreamNotFound.Err())
+		n.deleteKept(id, done)
 		return
 	}
 	n.env.Log.Noticef("JetStream deletes the unassigned data of stream '%s > %s' (id %d)", l.account, l.name, id)

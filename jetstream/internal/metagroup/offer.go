@@ -276,10 +276,25 @@ func (n *Node) keep(b *belonging, reason string) {
 func (n *Node) unserved() (list []assignment.Stored) {
 	for _, b := range n.own.all {
 		if !b.gone {
-			list = append(list, assignment.Stored{Account: b.account, Name: b.name, Reason: cmp.Or(b.reason, "it is being offered to the cluster")})
+			list = append(list, assignment.Stored{ID: b.id(), Account: b.account, Name: b.name, Reason: cmp.Or(b.reason, "it is being offered to the cluster")})
 		}
 	}
 	return list
+}
+
+// id names a stream without an assignment for operators. It is far above the ids of assignments, and exact in JSON.
+func (b *belonging) id() assignment.ID { return assignment.ID(1<<52 | b.stored.ID%(1<<52)) }
+
+// deleteKept deletes a stream that the cluster has not taken, because an operator asks for that.
+func (n *Node) deleteKept(id assignment.ID, done func(*api.Error)) {
+	i := slices.IndexFunc(n.own.all, func(b *belonging) bool { return b.id() == id && !b.gone && !b.busy && (b.kept || n.own.complete && b.offered == nil) })
+	if i < 0 {
+		done(api.ErrStreamNotFound.Err())
+		return
+	}
+	b := n.own.all[i]
+	n.env.Log.Noticef("JetStream deletes the unassigned data of stream '%s > %s' (id %d)", b.account, b.name, id)
+	n.discard(b, func() { done(nil) })
 }
 
 // offering reports whether the cluster has yet to decide about a stream of this server. A replica that is left over after
