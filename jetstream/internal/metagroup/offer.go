@@ -287,7 +287,9 @@ func (b *belonging) id() assignment.ID { return assignment.ID(1<<52 | b.stored.I
 
 // deleteKept deletes a stream that the cluster has not taken, because an operator asks for that.
 func (n *Node) deleteKept(id assignment.ID, done func(*api.Error)) {
-	i := slices.IndexFunc(n.own.all, func(b *belonging) bool { return b.id() == id && !b.gone && !b.busy && (b.kept || n.own.complete && b.offered == nil) })
+	i := slices.IndexFunc(n.own.all, func(b *belonging) bool {
+		return b.id() == id && !b.gone && !b.busy && (b.kept || n.own.complete && b.offered == nil)
+	})
 	if i < 0 {
 		done(api.ErrStreamNotFound.Err())
 		return

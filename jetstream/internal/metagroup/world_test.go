@@ -33,7 +33,7 @@ type world struct {
 	leader    *run
 	term      raft.Term
 	members   raft.Members
-	leaders   map[assignment.ID]*replica
+	leaders   map[assignment.ID]*fakeReplica
 	elect     bool      // a replica has opened or closed
 	elections raft.Term // of all streams
 	frames    int
@@ -67,7 +67,7 @@ type run struct {
 	node     *Node
 	queue    []func()
 	group    assignment.GroupEvents
-	replicas map[assignment.ID]*replica
+	replicas map[assignment.ID]*fakeReplica
 	lines    []string
 
 	tags               []string
@@ -78,7 +78,7 @@ type run struct {
 }
 
 func newWorld(t *testing.T, seed uint64, n int) *world {
-	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), buried: map[assignment.ID]bool{}, leaders: map[assignment.ID]*replica{}}
+	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), buried: map[assignment.ID]bool{}, leaders: map[assignment.ID]*fakeReplica{}}
 	for range n {
 		w.add()
 	}
@@ -110,7 +110,7 @@ func (w *world) start(s *server) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	r := &run{world: w, server: s, replicas: map[assignment.ID]*replica{}}
+	r := &run{world: w, server: s, replicas: map[assignment.ID]*fakeReplica{}}
 	r.node = New(Config{
 		Env:   &port.Env{Settings: port.Settings{ServerName: s.name, ClusterName: "east"}, Runtime: r, Log: r},
 		Clock: func() time.Duration { return w.now }, Do: r.do, Network: r, File: file, Group: group{r}, Host: r,
@@ -243,7 +243,7 @@ func (w *world) run(d time.Duration) {
 
 func (w *world) electStreamLeaders() {
 	w.elect = false
-	open := map[assignment.ID][]*replica{}
+	open := map[assignment.ID][]*fakeReplica{}
 	for _, r := range w.runs() {
 		for id, p := range r.replicas {
 			open[id] = append(open[id], p)
@@ -356,7 +356,7 @@ func (r *run) Open(s *assignment.Stream, events assignment.ReplicaEvents) assign
 	if _, member := s.On(r.node.self); !member || r.replicas[s.ID] != nil {
 		r.t.Fatalf("%s opens %+v", r.server.name, s)
 	}
-	p := &replica{run: r, assigned: s, events: events}
+	p := &fakeReplica{run: r, assigned: s, events: events}
 	if r.server.data[s.ID] == nil && r.diskFull {
 		r.do(func() { events.Failed(api.ErrStorageResourcesExceeded.Err()) })
 		return p
@@ -379,14 +379,14 @@ func (r *run) Delete(id assignment.ID, done func()) {
 	})
 }
 
-type replica struct {
+type fakeReplica struct {
 	*run
 	assigned *assignment.Stream
 	events   assignment.ReplicaEvents
 	term     raft.Term
 }
 
-func (p *replica) Assign(s *assignment.Stream) {
+func (p *fakeReplica) Assign(s *assignment.Stream) {
 	if s.Revision < p.assigned.Revision {
 		p.t.Fatalf("revision %d follows %d", s.Revision, p.assigned.Revision)
 	}
@@ -396,7 +396,7 @@ func (p *replica) Assign(s *assignment.Stream) {
 }
 
 // configure refuses a configuration with the description "refuse".
-func (p *replica) configure() {
+func (p *fakeReplica) configure() {
 	s, d := p.assigned, p.server.data[p.assigned.ID]
 	if s.Config.Description == "refuse" {
 		p.do(func() { p.events.Refused(s.Revision, d.config, api.ErrStreamUpdate.With("refused")) })
@@ -407,12 +407,12 @@ func (p *replica) configure() {
 	p.do(func() { p.events.Leads(p.term, revision) })
 }
 
-func (p *replica) Describe(done func(*api.StreamInfo)) {
+func (p *fakeReplica) Describe(done func(*api.StreamInfo)) {
 	info := &api.StreamInfo{Config: *p.server.data[p.assigned.ID].config}
 	p.do(func() { done(info) })
 }
 
-func (p *replica) Close() {
+func (p *fakeReplica) Close() {
 	delete(p.replicas, p.assigned.ID)
 	p.elect = true
 }
