@@ -134,7 +134,7 @@ var placementRules = []apiRule{
 				return p.differs(fmt.Sprint(next), p.metaLeader())
 			})
 		}
-		p.equal("hub C 2", jsonText(p.receive(elections).Data).get("domain", "cluster", "replicas.#"))
+		p.equal("hub C 3", jsonText(p.receive(elections).Data).get("domain", "cluster", "replicas.#"))
 		for _, wish := range []string{`"preferred":"unknown"`, `"cluster":"unknown"`, `"tags":["all","unknown"]`} {
 			p.equal("10005 400", admin.ask(stepDown, `{"placement":{`+wish+`}}`).get("error.err_code", "error.code"))
 		}

@@ -267,9 +267,8 @@ func (c clustered) Elected() {
 		e := &electedEvent{Event: env.Event("io.nats.jetstream.advisory.v1.domain_leader_elected"),
 			Leader: api.Hash(env.ServerName), Cluster: env.ClusterName, Domain: env.Domain}
 		for _, s := range view.Servers() {
-			if up := view.Up(s.ID()); s.ID() != view.Self() {
-				e.Replicas = append(e.Replicas, &api.PeerInfo{Name: s.Name, Peer: s.Peer(), Current: up, Offline: !up})
-			}
+			up := view.Up(s.ID()) // as in nats-server, the list has the leader, too
+			e.Replicas = append(e.Replicas, &api.PeerInfo{Name: s.Name, Peer: s.Peer(), Current: up, Offline: !up})
 		}
 		return e
 	})
