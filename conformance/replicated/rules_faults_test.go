@@ -117,6 +117,7 @@ var outageRules = []clusterRule{
 		single.once(single.stream("CREATE", p.onServer(2)), attempt)
 		single.answers("STREAM.LIST", "", "[§]", "missing")
 		single.answers("STREAM.INFO.§", "", "10118", "error.err_code")
+		single.answers("CONSUMER.LIST.§", "", "10118", "error.err_code")
 		deleted.remove()
 		again.remove()
 		again.storage = "memory"
