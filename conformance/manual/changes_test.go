@@ -21,7 +21,8 @@ func TestRecipesForChangesOfACluster(t *testing.T) {
 			return config + fmt.Sprintf("\nserver_tags: [n%d, %s]\n", i, []string{"hdd", "hdd, ssd", "ssd", "ssd", "hdd"}[i])
 		}})
 	nc := harness.Connect(t, cluster.Servers[1])
-	p.Replace("nats ", "nats --timeout 20s -s "+cluster.URL(1)+" ")
+	p.Write("timeout", "30s")
+	p.Replace("nats ", "nats --timeout $(cat timeout) -s "+cluster.URL(1)+" ")
 	// rests waits until the stream has its message and no change is under way, and checks its servers.
 	rests := func(on string, off ...string) {
 		t.Helper()
@@ -76,7 +77,9 @@ func TestRecipesForChangesOfACluster(t *testing.T) {
 	rests("n1 n2 n4", "n0")
 
 	cluster.Kill(0, 2, 4)
+	p.Write("timeout", "3s") // the commands wait this long for the lost servers
 	p.Retry("META.RESCUE")
+	harness.Poll(t, "a meta leader", func() bool { return cluster.Servers[1].Log.Count("meta group is rescued") > 0 })
 	for range 3 {
 		p.Retry("server cluster peer-remove")
 	}

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -36,14 +37,16 @@ type load struct {
 
 const publishers = 8
 
-func startLoad(c *client) *load {
+// startLoad creates the streams, with further members of their configurations, and starts the clients.
+func startLoad(c *client, config ...string) *load {
 	l := &load{log: c, queue: c.sibling("queue").via(c.cluster.All()...), key: c.sibling("key").via(c.cluster.All()...),
 		stored: map[uint64]string{}, queued: map[string]bool{}, received: map[string]bool{}, done: map[string]bool{}}
-	const window = `"duplicate_window":3600000000000`
+	with := func(members string) string { return strings.Join(append([]string{members}, config...), ",") }
+	window := with(`"duplicate_window":3600000000000`)
 	l.log.create(window)
 	l.queue.create(window + `,"retention":"workqueue"`)
 	l.queue.durable("C", `"ack_wait":1000000000`)
-	l.key.create(`"max_msgs_per_subject":1`)
+	l.key.create(with(`"max_msgs_per_subject":1`))
 	ctx, stop := context.WithCancel(c.Context())
 	l.stop = stop
 	c.Cleanup(l.workers.Wait)
@@ -174,8 +177,10 @@ func (l *load) progressOf(worker int, steps int64) {
 func (l *load) verify() {
 	l.stop()
 	l.workers.Wait()
-	l.log.onEach(l.verifyLog)
-	l.key.onEach(func() { l.key.equal("true", l.key.info().State.LastSeq >= l.counted) })
+	l.log.current()
+	l.log.leadEach(l.verifyLog)
+	l.key.current()
+	l.key.leadEach(func() { l.key.equal("true", l.key.info().State.LastSeq >= l.counted) })
 	l.queue.await("an empty queue", func() error {
 		for l.work(0) == nil {
 		}

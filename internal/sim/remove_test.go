@@ -234,8 +234,10 @@ func TestRescueOfTheMetaGroup(t *testing.T) {
 			c.create("UNSEEN", "file", 1)
 			c.publish("UNSEEN", 1, 5)
 			c.Sleep(3 * time.Second)
+			for _, n := range c.nodes {
+				n.ExpectRemoval() // the two sides have other entries in the same terms
+			}
 			for _, n := range lost {
-				n.ExpectRemoval()
 				n.Outage(node.PowerCut, 3*time.Minute)
 			}
 			c.via = living[0]

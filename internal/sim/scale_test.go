@@ -143,6 +143,7 @@ func TestReplicaFromBeforeAScaleDownBringsNothingBack(t *testing.T) {
 		c.create("S", storage, 3)
 		c.publish("S", 1, 20)
 		lagging := c.rest("S")[2]
+		lagging.ExpectRemoval()
 		c.away(30*time.Second, lagging)
 		c.Sleep(3 * time.Second)
 		c.insist(scaling("S", storage, 1))

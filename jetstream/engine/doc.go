@@ -69,7 +69,8 @@
 // (ErrVersion) instead of taking it for damaged. A directory has version 1 until its first
 // group is created, and version 2 from then on. Version 2 adds the groups of catalog entries
 // (groupEntry), their log records (entryVersion) and the attachments of their states
-// (groupCheckpoint). The consumers of a group have no files.
+// (groupCheckpoint). The consumers of a group have no files. A stream can become a group
+// in place, see growth.
 //
 // # Failure
 //

@@ -9,6 +9,7 @@
 //	office   the state of a meta leader; it counts the proposals in flight
 //	report   what a replica tells the meta leader: it is deleted, has lost state, or has refused a configuration
 //	offer    a stream from before a server joined the cluster, on its way to an assignment; see offer.go and gather.go
+//	tend     taking a stream off removed and evacuated servers, and filling it, see remove.go
 //	sync     waiting until the view has all that the meta leader had proposed
 //
 // # Ownership
@@ -19,11 +20,14 @@
 //	meta leader   Create ─▶ place ─▶ propose ─▶ commit ─▶ ask all members ───────────────▶ one answer
 //	each member                                 commit ─▶ Host.Open ─▶ leads ─▶ Describe ─┘
 //
+// scale.go changes the servers of a stream, remove.go takes servers away, and rescue.go and refound.go deal with groups
+// that have lost their majority or all replicas.
+//
 // # Invariants
 //
 //	I1 A server opens, changes and deletes replicas only because of committed state.
 //	I2 It opens none before its view is current. After a start, the stored state may be older than the replicas.
-//	I3 Only a tombstone deletes data. Data without an assignment is kept, not served, and reported.
+//	I3 Only a tombstone, a release or an operator deletes data. Data without an assignment is kept, not served, and reported.
 //	I4 Each callback runs exactly once, unless the server stops.
 //	I5 The cost of a change does not grow with the number of streams. A new leader or member costs one pass over them.
 //

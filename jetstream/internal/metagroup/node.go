@@ -273,7 +273,6 @@ func (n groupEvents) Changed(status raft.Status, leading bool) {
 	if leading && n.office == nil {
 		n.office = newOffice(n.Node, status.Term)
 		n.office.completeRescue()
-		n.office.tendAll()
 		n.shareFacts()
 		n.owner.Elected()
 	}

@@ -29,9 +29,10 @@ type office struct {
 	proposals []proposal  // oldest first
 	waiting   []*deletion // with a caller, oldest first
 
-	needy   map[assignment.ID]bool // streams that wait for a suitable server
-	tendAt  time.Duration
-	removal *removal // may be nil
+	needy    map[assignment.ID]bool // streams that wait for a suitable server
+	tendAt   time.Duration
+	resumeAt time.Duration // then the work of the last leader goes on; 0: it has
+	removal  *removal      // may be nil
 
 	voters, learners []raft.ReplicaID // the last arguments of SetMembers
 	handingOver      bool
@@ -62,12 +63,14 @@ func newOffice(n *Node, term raft.Term) *office {
 	for _, s := range n.view.Removed() {
 		o.removed[s.ID()] = s
 	}
+	o.resumeAt = n.config.Clock() + tendInterval // after a restart of all servers, some of them are not up yet
 	o.head.LastID = max(o.head.LastID, assignment.MetaGroup)
 	for _, s := range n.view.Servers() {
 		o.servers[s.ID()] = s
 	}
 	for _, s := range n.view.All() {
 		o.count(s, 1)
+		o.noteShort(s)
 	}
 	for _, t := range n.view.Tombstones() {
 		o.deletions[t.ID] = newDeletion(t)

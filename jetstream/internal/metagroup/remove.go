@@ -213,8 +213,12 @@ func (o *office) tendAll() (warnings []string) {
 	return warnings
 }
 
-// tendNeedy tends the streams that wait for a suitable server.
+// tendNeedy tends the streams that wait for a suitable server, and once all streams.
 func (o *office) tendNeedy(now time.Duration) {
+	if o.resumeAt != 0 && now >= o.resumeAt {
+		o.resumeAt = 0
+		o.tendAll()
+	}
 	if now >= o.tendAt {
 		o.tendAt = now + tendInterval
 		for _, id := range sortedKeys(o.needy) {
