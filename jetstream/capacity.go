@@ -20,6 +20,7 @@ func (js *JetStream) Reload(o *Options) {
 		c.MaxStorage = o.MaxStorage
 	}
 	js.directory.SetCapacity(c)
+	js.maxHAAssets.Store(int64(o.MaxHAAssets))
 	js.budget.Resize(heapOf(o.MemoryLimit))
 	js.engine.SetRoom(js.options.room(c.MaxStorage))
 }

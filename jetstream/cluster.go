@@ -110,7 +110,8 @@ func (m *member) start(stored []*replica.Stored) {
 	m.node = metagroup.New(metagroup.Config{
 		Env: js.env, Clock: js.run.monotonic, Do: js.controller.Do, Network: m.fabric, Cluster: m.Cluster, File: m.identity, View: view,
 		Belongings: m.host, Imported: m.imported, Reserve: js.controller.Reserve,
-		Group: m.metaGroup, Host: m.host, LoadAccount: m.LoadAccount, UniqueTag: js.options.UniqueTag, MaxHAAssets: js.options.MaxHAAssets,
+		Group: m.metaGroup, Host: m.host, LoadAccount: m.LoadAccount, UniqueTag: js.options.UniqueTag,
+		MaxHAAssets: func() int { return int(js.maxHAAssets.Load()) },
 	})
 	js.controller.Attach(js.shards, js.front, nil)
 	js.controller.Join(m.node)

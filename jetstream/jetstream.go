@@ -29,6 +29,8 @@ type JetStream struct {
 	env     *port.Env
 	run     runner
 
+	maxHAAssets atomic.Int64 // with the changes by reloads
+
 	engine     *engine.Engine
 	budget     *budget.Budget
 	directory  *directory.Directory

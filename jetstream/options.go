@@ -41,7 +41,7 @@ type Options struct {
 	Limits     api.ServerLimits
 	Batches    BatchLimits
 
-	// UniqueTag and MaxHAAssets are for clusters: this server only shows them.
+	// UniqueTag and MaxHAAssets limit the placement of streams in a cluster.
 	UniqueTag   string
 	MaxHAAssets int
 	// CatchUpBytes bounds the bytes on their way to replicas that lag. The default is 64 MiB.

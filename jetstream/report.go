@@ -167,6 +167,7 @@ func (js *JetStream) streamReports(account string, q leader.ReportQuery) []Strea
 func (js *JetStream) Options() Options {
 	o, c := js.options, js.directory.Capacity()
 	o.Limits, o.MaxMemory, o.MaxStorage = c.Limits, c.MaxMemory, c.MaxStorage
+	o.MaxHAAssets = int(js.maxHAAssets.Load())
 	return o
 }
 

@@ -29,6 +29,7 @@ var shardsDefault = runtime.GOMAXPROCS(0)
 func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetStream, error) {
 	o.complete()
 	js := &JetStream{options: o, run: runnerFor(core), closed: make(chan struct{})}
+	js.maxHAAssets.Store(int64(o.MaxHAAssets))
 	js.env = &port.Env{Settings: o.settings(), Runtime: js.run, Core: core, Log: log}
 	js.budget = budget.New(o.heap, o.Shards, js.wakeShards)
 	js.directory = directory.New(o.Domain, js.budget)

@@ -403,7 +403,12 @@ func (w *world) replacesWithinCluster(t *testing.T) {
 	c.via(0).api("STREAM.PEER.REMOVE.§", fmt.Sprintf(`{"peer":%q}`, c.rests(2)[0]))
 	c.rests(2)
 	w.wantHome(c, c.info(), "west")
-	c.via(0).scale(3, "")
+	east := c.via(0)
+	c.await("the removed server as a third one", func() error { // it is no candidate while it leaves
+		a, err := east.once(c.stream("UPDATE", ""), attempt)
+		return errors.Join(err, c.differs("0", a.Error.Code))
+	})
+	c.rests(3)
 	w.wantHome(c, c.info(), "west")
 	c.holds("3 1 3")
 	for _, asset := range []string{"STREAM.LEADER.STEPDOWN.§", "CONSUMER.LEADER.STEPDOWN.§.C"} {
@@ -442,6 +447,24 @@ func TestRenamedCluster(t *testing.T) {
 	c.scale(2, `"placement":{"cluster":"new"}`)
 	w.wantHome(c, c.info(), "new")
 	c.holds("3 1 3")
+}
+
+func TestReloadChangesMaxHAAssets(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, &site{name: "east", size: 2, jetStream: "limits { max_ha_assets: 1 }"})
+	defer w.showLogs()
+	w.run("east")
+	c := w.at(t, "east")
+	c.create(`"num_replicas":2`)
+	second := c.sibling("b").stream("CREATE", `"num_replicas":2`)
+	c.expect(10005, second)
+	for _, s := range w.Servers {
+		harness.Reload(t, s, "max_ha_assets: 1", "max_ha_assets: 2")
+	}
+	c.await("room for a second stream", func() error {
+		a, err := c.once(second, attempt)
+		return errors.Join(err, c.differs("0", a.Error.Code))
+	})
 }
 
 // consumesFromAfar uses a stream with one replica through a server without JetStream.

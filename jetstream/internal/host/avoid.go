@@ -3,6 +3,7 @@ package host
 import (
 	"maps"
 	"slices"
+	"time"
 )
 
 // A leaf node that has lost its hub cannot serve the clients there. With jetstream_cluster_migrate it avoids the leadership
@@ -14,6 +15,7 @@ func (c *Cluster) Reconsider() {
 		s.post(func() {
 			for _, id := range slices.Sorted(maps.Keys(s.data)) {
 				if o := s.data[id].office; o != nil {
+					o.retries = 0
 					o.drain()
 				}
 			}
@@ -25,4 +27,14 @@ func (c *Cluster) Reconsider() {
 func (o *office) unwilling() bool {
 	view := o.cluster.config.View
 	return o.cluster.draining.Load() || view.Avoids(view.Self(), o.account)
+}
+
+// nextRetry returns the time until the next attempt to hand over. Outside lame duck mode it grows to 3.2 s, because all
+// servers of a cluster may be without their hub for hours.
+func (o *office) nextRetry() time.Duration {
+	if o.cluster.draining.Load() {
+		return drainRetry
+	}
+	o.retries = min(o.retries+1, 5)
+	return drainRetry << o.retries
 }

@@ -19,6 +19,7 @@ type office struct {
 	group   *engine.Group // nil until the group is open
 	term    raft.Term     // of the present leadership; 0: the replica does not lead
 	retry   timers.Timer
+	retries int                           // see nextRetry
 	plan    func(to raft.ReplicaID) error // prepares and begins a transfer; nil if none needs preparation
 }
 
@@ -27,7 +28,7 @@ const drainRetry = 100 * time.Millisecond
 
 // begin records the start of a leadership.
 func (o *office) begin(term raft.Term) {
-	o.term, o.retry = term, timers.New(o)
+	o.term, o.retry, o.retries = term, timers.New(o), 0
 	o.cluster.countLeaders(1)
 	o.cluster.elections.Add(1)
 	if o.unwilling() {
@@ -74,7 +75,7 @@ func (o *office) drain() {
 	}
 	if o.term != 0 && unwilling {
 		_ = o.handOver(0) // no other voter may be reachable at the moment
-		o.shard.armIn(&o.retry, drainRetry)
+		o.shard.armIn(&o.retry, o.nextRetry())
 	}
 }
 

@@ -242,7 +242,10 @@ func (n *Node) greet(id peers.ServerID) {
 func (n *Node) ownFacts() facts {
 	c := n.owner.Capacity()
 	f := facts{Replica: n.identity.Replica(), Start: n.identity.Start, Draining: n.draining, Memory: c.Memory, Storage: c.Storage,
-		Resources: assignment.Resources{Cluster: n.env.ClusterName, Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory, MaxStorage: c.MaxStorage, MaxHAAssets: n.config.MaxHAAssets}}
+		Resources: assignment.Resources{Cluster: n.env.ClusterName, Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory, MaxStorage: c.MaxStorage}}
+	if most := n.config.MaxHAAssets; most != nil {
+		f.MaxHAAssets = most()
+	}
 	f.Avoids, f.Leaf = n.avoids, n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()
 	f.Joining = n.joiningFacts()
 	if f.Rescue = n.view.Head().Rescue; n.office != nil {

@@ -47,7 +47,7 @@ type Config struct {
 	LoadAccount func(name string)
 
 	UniqueTag   string
-	MaxHAAssets int
+	MaxHAAssets func() int // a reload can change it; may be nil
 }
 
 // Owner is the controller. All calls run on it.
