@@ -32,6 +32,7 @@ func (s *Server) Start() error {
 	s.group, s.running = group, true
 	s.mu.Unlock()
 	s.hub.Start()
+	s.refreshInfo() // the first event of the system account may leave before the client port is chosen
 	s.startQueues()
 	s.hub.Go(func() { s.watchdog.Run(s.quit) })
 	if err = s.startParts(); err == nil {
