@@ -28,14 +28,11 @@ func replicas(t *testing.T) int {
 	return 0
 }
 
-// each runs a test with one server of each kind, and with three. Without SOAK=1, only some tests run with three
-// Peregrines, and none with three nats-servers.
+// each runs a test with one server of each kind, and with three Peregrines: all tests with SOAK=1, or else a sample. Three
+// nats-servers fail some of these tests by chance, with an outdated get or with error 10164.
 func each(t *testing.T, test func(t *testing.T, seat harness.Seat)) {
 	harness.Each(t, test)
-	switch {
-	case os.Getenv("SOAK") != "":
-		t.Run(three, func(t *testing.T) { harness.Each(t, test) })
-	case slices.Contains([]string{"TestBucketWatchers", "TestPullConsumer", "TestOldInterface"}, t.Name()):
+	if os.Getenv("SOAK") != "" || slices.Contains([]string{"TestBucketWatchers", "TestPullConsumer", "TestOldInterface"}, t.Name()) {
 		t.Run(three+"/"+harness.Peregrine.String(), func(t *testing.T) { test(t, harness.Peregrine) })
 	}
 }
