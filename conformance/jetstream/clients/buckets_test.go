@@ -141,6 +141,11 @@ func TestBucketHistoryLowered(t *testing.T) {
 		}
 		before, err := js.AccountInfo(ctx)
 		check(t, err)
+		if clustered(t) { // servers tell each other their usage a little later
+			status, err := kv.Status(ctx)
+			check(t, err)
+			before.Store = 3 * status.Bytes()
+		}
 		_, err = js.UpdateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas(t), History: 1})
 		check(t, err)
 		for i := range 5 {
@@ -150,11 +155,11 @@ func TestBucketHistoryLowered(t *testing.T) {
 				t.Errorf("k%d: %s, want %s", i, entry.Value(), want)
 			}
 		}
-		after, err := js.AccountInfo(ctx)
-		check(t, err)
-		if after.Store*9 > before.Store {
-			t.Errorf("%d bytes before, %d after", before.Store, after.Store)
-		}
+		harness.Poll(t, fmt.Sprintf("a ninth of %d bytes", before.Store), func() bool {
+			after, err := js.AccountInfo(ctx)
+			check(t, err)
+			return after.Store*9 <= before.Store
+		})
 	})
 }
 

@@ -129,12 +129,6 @@ server check kv --bucket B
 // themselves.
 var passing = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?( \+0000 UTC)?|\d\d:\d\d:\d\d|\b(\d+(\.\d+)?(ns|µs|ms|[smh]))+\b|\bN[A-Z2-7]{55}\b|127\.0\.0\.1:\d+|(Client ID|Consumers): \d+| +│|─+`)
 
-var (
-	creation = regexp.MustCompile(`(stream|kv|object) add \S+`)
-	// placed is what depends on the leaders and raft groups of a cluster.
-	placed = regexp.MustCompile(`(?m)^ *(Leader|Replica|Cluster Group): .*\n|\bn\d\*?`)
-)
-
 // play runs commands of the nats tool and returns what they print.
 func play(t *testing.T, tool, url, commands string) string {
 	t.Helper()
@@ -160,11 +154,8 @@ func play(t *testing.T, tool, url, commands string) string {
 func TestTool(t *testing.T) {
 	t.Parallel()
 	tool := harness.Tool(t, "github.com/nats-io/natscli/nats")
-	compare(t, func(t *testing.T, seat harness.Seat) string {
+	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
 		server, _ := start(t, seat)
-		if clustered(t) {
-			return placed.ReplaceAllString(play(t, tool, server.URL(), creation.ReplaceAllString(commands, "$0 --replicas 3")), "")
-		}
 		return play(t, tool, server.URL(), commands)
 	})
 }
