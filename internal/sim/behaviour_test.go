@@ -213,6 +213,22 @@ func TestIDsOfRemovedMessagesSurviveARestart(t *testing.T) {
 	}, roomy)
 }
 
+// A group may elect its leader before that server has opened the stream.
+func TestMessageThatExpiresWhileAllServersAreDownGetsItsMarker(t *testing.T) {
+	play(t, 3, 4, func(c *scene) {
+		c.call("STREAM.CREATE.S", `{"name":"S","num_replicas":3,"allow_msg_ttl":true,"subject_delete_marker_ttl":3600000000000,"max_msgs_per_subject":1}`, nil)
+		c.settle("S")
+		c.send(node.Message{To: "S", Header: []byte("NATS/1.0\r\nNats-TTL: 1s\r\n\r\n")})
+		for _, n := range c.nodes {
+			c.away(3*time.Second, n)
+			n.End(node.Kill)
+		}
+		c.Sleep(3*time.Second + node.RecoveryTime)
+		info, _ := c.settle("S")
+		c.require(info.State.Msgs == 1 && info.State.LastSeq == 2, "%+v", info.State)
+	}, roomy)
+}
+
 func TestStartCausesNoAdvisoryAboutALostQuorum(t *testing.T) {
 	play(t, 3, 2, func(c *scene) {
 		c.create("S", "file", 3)

@@ -82,7 +82,7 @@ func (s *Shard) expire(now int64) (more bool) {
 			s.postponeExpiry(st, now)
 			continue
 		}
-		if g := st.group; g != nil && g.MayWrite() != nil {
+		if g := st.group; g != nil && (g.MayWrite() != nil || !s.hearsExpiry(st)) {
 			if s.timers.set(st, 0); st.expires() {
 				s.timers.set(st, now+expiryRetry)
 			}

@@ -53,6 +53,13 @@ func (g *Group) MayWrite() error {
 	return g.raft.MayPropose()
 }
 
+// hearsExpiry reports whether the application is ready for App.Expired. A group may lead before its stream is served,
+// and a message that expired then would get no delete marker.
+func (s *Shard) hearsExpiry(st *StreamAsset) bool {
+	app, ok := s.app.(interface{ Serves(*StreamAsset) bool })
+	return !ok || app.Serves(st)
+}
+
 // expires reports whether the engine removes the expired messages of a stream.
 func (st *StreamAsset) expires() bool {
 	g := st.group

@@ -194,6 +194,9 @@ func (s *Shard) Failed(st *engine.StreamAsset, c *engine.ConsumerAsset, err erro
 	}
 }
 
+// Serves reports whether a stream has a leader. The engine removes no expired message of a group before that.
+func (s *Shard) Serves(asset *engine.StreamAsset) bool { return s.streams[asset.ID()] != nil }
+
 // Expired implements engine.App. It runs no task, so that markers are logged with the removals.
 func (s *Shard) Expired(asset *engine.StreamAsset, now int64) {
 	if st := s.streams[asset.ID()]; st != nil {
