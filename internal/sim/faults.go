@@ -45,6 +45,15 @@ var faults = []fault{
 // clusterFaults need several servers.
 var clusterFaults = []fault{
 	isolate,
+	func(w *world, r virtual.Random, n *node.Node) { // a server crashes while it catches up
+		d := r.Duration(time.Second, load.FailoverTime)
+		w.network.Partition([]*node.Node{n}, w.others(n), false, d)
+		w.s.After(d, func() {
+			if !w.healing && w.s.Now() >= w.sparedUntil {
+				n.EndAt(node.Trigger{Nth: r.Between(1, 8), Name: "state", Changes: true}, virtual.Pick(r, node.PowerCut, node.Kill))
+			}
+		})
+	},
 	func(w *world, r virtual.Random, _ *node.Node) { // any two groups; the rest reaches both
 		nodes := slices.Clone(w.nodes)
 		r.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })

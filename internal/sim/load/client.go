@@ -35,7 +35,6 @@ type refusal struct {
 	text   string
 	at     int64
 	nobody bool // there was no responder, so the request had no effect
-	late   bool // see node.Message
 }
 
 func (r *refusal) Error() string { return r.text }
@@ -210,11 +209,11 @@ func (c *client) decode(m node.Message, response any) error {
 }
 
 func (c *client) apiError(err *api.Error, m node.Message) error {
-	return &refusal{code: err.Code, text: fmt.Sprintf("%s: %v", c.sent, err), at: m.Sent, late: m.Late}
+	return &refusal{code: err.Code, text: fmt.Sprintf("%s: %v", c.sent, err), at: m.Sent}
 }
 
 func (c *client) statusError(m node.Message) error {
-	return &refusal{text: fmt.Sprintf("%s: %q", c.sent, m.Header), at: m.Sent, nobody: status(m) == 503, late: m.Late}
+	return &refusal{text: fmt.Sprintf("%s: %q", c.sent, m.Header), at: m.Sent, nobody: status(m) == 503}
 }
 
 // pubAck is the answer to a publish.

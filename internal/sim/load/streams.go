@@ -84,9 +84,9 @@ func (l *Load) keptStream(name string) api.StreamConfig {
 func (l *Load) expiry(ttl time.Duration) int64 { return l.s.Now() + int64(ttl-2*l.plan.Skew) }
 
 // current reports whether the last answer has to show all that was promised before its request. In a
-// cluster, any replica answers a direct get, and a leader may have been replaced without knowing it.
+// cluster, any replica answers a direct get. All other answers need a leader that a majority has confirmed.
 func (c *client) current(direct bool) bool {
-	return !c.clustered() || c.calm && c.sending == 0 || !direct && !c.last.Late
+	return !c.clustered() || c.calm && c.sending == 0 || !direct
 }
 
 // subjects is the number of subjects of each stream.

@@ -56,7 +56,7 @@ func Draw(r virtual.Random, servers int) Settings {
 		Direct:       virtual.Pick(r, 4<<10, 0, 0),
 		Memory:       virtual.Pick[int64](r, 2<<20, 64<<20),
 		LaneBytes:    virtual.Pick(r, 32<<10, 1<<20, 8<<20),
-		Window:       virtual.Pick(r, 8<<10, 128<<10, 1<<20),
+		Window:       virtual.Pick(r, 2<<10, 8<<10, 32<<10, 1<<20),
 		Uncommitted:  virtual.Pick(r, 16<<10, 4<<20),
 	}
 }
