@@ -1,32 +1,20 @@
 package sim
 
 import (
-	"cmp"
 	"testing"
 	"time"
 
-	"peregrine/internal/seeds"
 	"peregrine/internal/sim/node"
 	"peregrine/internal/sim/virtual"
 )
 
 // These tests repeat the faults with which Jepsen made nats-server 2.12.1 lose acknowledged messages. They have all
-// clients and checks of the random runs, and the longest sync interval. -runs gives them more seeds.
+// clients and checks of the random runs. -runs gives them more seeds.
 
-// jepsen runs seeds with three and five servers. At least one run must have had the fault with the name counted.
+// jepsen is focus for three and five servers with the longest sync interval.
 func jepsen(t *testing.T, counted string, o Options) {
-	o.Trace, o.Adjust = traceFile(t), func(s *node.Settings) { s.SyncInterval = 2 * time.Second }
-	first, count := seeds.Of(t, 1), 0
-	for seed := first; seed < first+cmp.Or(*runs, 4); seed++ {
-		o.Seed, o.Servers = seed, 3+2*int(seed%2)
-		r := Run(o)
-		if count += r.Counts[counted]; r.Failure != nil {
-			t.Errorf("-seed=%d: %v", seed, r.Failure)
-		}
-	}
-	if count == 0 {
-		t.Errorf("no run has any %q", counted)
-	}
+	o.Adjust = func(s *node.Settings) { s.SyncInterval = 2 * time.Second }
+	focus(t, counted, o)
 }
 
 func killOne(_ *world, _ virtual.Random, n *node.Node) { n.End(node.Kill) }

@@ -31,6 +31,7 @@ type Options struct {
 
 	faults  []fault // if set, the run has only these
 	remote  bool    // with changes: a second cluster joins
+	single  bool    // with changes and without loss: streams begin with one replica
 	changes bool    // with faults: an operator scales and moves streams
 	loss    loss    // with faults: the way in which disks lose data; nil: they do not
 }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -103,6 +104,23 @@ func TestClusterSeeds(t *testing.T) {
 		if !t.Failed() && counts[name] == 0 {
 			t.Errorf("no run has any %q", name)
 		}
+	}
+}
+
+// focus runs some seeds with chosen faults, and with three and five servers unless o names a size. At least one run must
+// have the event with the name counted.
+func focus(t *testing.T, counted string, o Options) {
+	first, size, count := seeds.Of(t, 1), o.Servers, 0
+	o.Trace = traceFile(t)
+	for o.Seed = first; o.Seed < first+cmp.Or(*runs, 5); o.Seed++ {
+		o.Servers = cmp.Or(size, 3+2*int(o.Seed%2))
+		r := Run(o)
+		if count += r.Counts[counted]; r.Failure != nil {
+			t.Errorf("-seed=%d: %v", o.Seed, r.Failure)
+		}
+	}
+	if count == 0 {
+		t.Errorf("no run has any %q", counted)
 	}
 }
 

@@ -36,7 +36,7 @@ func newWorld(s *virtual.Scheduler, settings node.Settings, o Options) *world {
 	w.plan = load.Plan{Servers: settings.Servers, Wipes: settings.Servers > 1 && r.Percent(45)}
 	w.plan.Changes = settings.Servers > 1 && s.Random("plan of changes").Percent(40)
 	if o.faults != nil {
-		w.plan.Wipes, w.plan.Changes = o.loss != nil, o.changes
+		w.plan.Wipes, w.plan.Changes, w.plan.Single = o.loss != nil, o.changes, o.single
 	} else if r.Percent(25) {
 		w.plan.Skew = node.SkewMax
 	}

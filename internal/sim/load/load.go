@@ -43,6 +43,7 @@ type Plan struct {
 	Servers int
 	Wipes   bool          // a disk may be replaced or damaged, so all streams need three replicas
 	Changes bool          // an operator scales and moves streams
+	Single  bool          // streams in files begin with one replica where the checks allow that
 	Skew    time.Duration // largest error of a clock
 }
 

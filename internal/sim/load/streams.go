@@ -53,7 +53,7 @@ func (l *Load) drawStream(r virtual.Random, name string) api.StreamConfig {
 		cfg.Compression = api.CompressionS2
 	}
 	switch {
-	case !l.clustered():
+	case !l.clustered(), l.plan.Single && cfg.Storage == api.StorageFile:
 	case !l.plan.Wipes && cfg.Storage == api.StorageFile && r.Percent(20):
 		cfg.Replicas = r.Between(1, 2)
 	default:
