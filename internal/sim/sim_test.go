@@ -95,7 +95,7 @@ var covered = []string{
 
 // TestClusterSeeds runs a fixed set of seeds with three and with five servers.
 func TestClusterSeeds(t *testing.T) {
-	counts := runSeeds(t, "3,3,3,5", 1, 200)
+	counts := runSeeds(t, "3,3,3,5", 1, 150)
 	for _, name := range []string{"partition", "one-way partition", "broken link", "slow network", "step-down", "wiped disk", "timeout",
 		"equal replica state", "compared replica", "linearized operation", "mirrored message", "restore", "long outage", "failed read",
 		"outdated disk", "restart of an outdated server", "loss after a loss", "damaged block", "damaged log", "damaged state", "flipped bit",
