@@ -7,7 +7,7 @@ import (
 
 // catalogue holds all scenarios, in the order of reports.
 var catalogue = concat(
-	publishOnly, pubSub, requestReply, latencies, interest, connections, sockets, encrypted, webSockets, mqttScenarios, linkedServers, accounts, streams, replicated, realWork, scaling, later,
+	publishOnly, pubSub, requestReply, latencies, interest, connections, sockets, encrypted, webSockets, mqttScenarios, linkedServers, accounts, streams, replicated, realWork, scaling,
 )
 
 func concat(groups ...[]*Scenario) (all []*Scenario) {
@@ -195,15 +195,4 @@ func loopScenario(n int) *Scenario {
 		Main: "msgs_per_s", Group: "scaling", Loops: n,
 		Doc: "Eight independent pairs; Peregrine with that many loops, the reference with GOMAXPROCS of that many.",
 		run: shape{groups: 8, pubs: 1, subs: 1, payload: 128}.run}
-}
-
-// later lists scenarios for parts of the server that do not exist yet. Scripts
-// can ask for them and learn which part is missing.
-var later = waiting("needs replicated streams, which this version does not have yet", "js-replicated")
-
-func waiting(why string, names ...string) (out []*Scenario) {
-	for _, name := range names {
-		out = append(out, &Scenario{Name: name, Title: name, Group: "later", Later: why})
-	}
-	return out
 }

@@ -349,7 +349,7 @@ func writeList(w io.Writer) {
 		if s.Quick {
 			mark = "*"
 		}
-		fmt.Fprintf(w, " %s %-22s %s\n", mark, s.Name, prefixed(s.Title+": ", s.Doc)+s.Later)
+		fmt.Fprintf(w, " %s %-22s %s\n", mark, s.Name, prefixed(s.Title+": ", s.Doc))
 	}
 	fmt.Fprintf(w, "\n* in the quick set. This machine has %d cores.\n", runtime.NumCPU())
 }

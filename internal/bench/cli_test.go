@@ -75,11 +75,11 @@ func TestHelpAndList(t *testing.T) {
 	}
 }
 
-// A named slot of the future is refused in words, not run.
-func TestLaterScenarios(t *testing.T) {
+// js-replicated stands for replicated-async, which a single running server cannot serve. It is refused in words.
+func TestEarlierNameOfReplicatedScenario(t *testing.T) {
 	target := startFake(t, &fakeServer{})
 	code, stdout, stderr := command("--url", target.Addr, "--scenario", "js-replicated")
-	if code != exitUsage || !strings.Contains(stdout, "needs replicated streams") || !strings.Contains(stderr, "nothing was run") {
+	if code != exitUsage || !strings.Contains(stdout, scenarioNamed("replicated-async").Title) || !strings.Contains(stderr, "nothing was run") {
 		t.Fatalf("code %d\n%s\n%s", code, stdout, stderr)
 	}
 }

@@ -134,8 +134,6 @@ func (b *Bench) seats() []Command {
 // feasible returns an error if this set-up cannot run s.
 func (b *Bench) feasible(s *Scenario) error {
 	switch {
-	case s.Later != "":
-		return fmt.Errorf("%w: %s", ErrSkipped, s.Later)
 	case s.Loops > runtime.NumCPU():
 		return fmt.Errorf("%w: %d loops want %d cores, this machine has %d", ErrSkipped, s.Loops, s.Loops, runtime.NumCPU())
 	case b.URL == nil:

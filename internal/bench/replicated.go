@@ -39,6 +39,12 @@ var replicated = []*Scenario{
 	{Name: "replicated-pause", Title: "three replicas: the leader is paused", Main: "failover_s", Group: groupReplicated, Sync: syncDefaults,
 		Doc: "The same with SIGSTOP. The other servers see the same as with a leader that is cut off: silence on open connections.",
 		run: failing{streams: 1, signal: syscall.SIGSTOP}.run},
+	{Name: "replicated-stepdown", Title: "three replicas: the leader steps down", Main: "publish_max_ms", Group: groupReplicated, Sync: syncDefaults,
+		Doc:   "Two servers hand the leadership to each other six times. A client of the third one publishes every millisecond, and repeats a message after 250 ms.",
+		takes: 5 * time.Second, run: stepDown},
+	{Name: "replicated-catchup", Title: "three replicas: a replica catches up with 1 GiB", Main: "time_s", Group: groupReplicated, Sync: syncDefaults,
+		Doc:     "A server that has missed 65,536 messages of 16 KiB starts again. A client of the leader publishes every millisecond.",
+		AtLeast: 3 * time.Second, takes: 20 * time.Second, run: catchUp},
 	{Name: "replicated-idle", Title: "three replicas: 1,000 idle streams", Main: "idle_cpu_pct", Group: groupReplicated, Sync: syncDefaults,
 		Doc:     "CPU of all servers and memory of the largest one. Then a server is killed: the time until all streams acknowledge again.",
 		AtLeast: 5 * time.Second, run: failing{streams: 1000, signal: syscall.SIGKILL}.run},
@@ -65,6 +71,13 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 		}
 	}
 	var members []*process
+	start := func(ctx context.Context, i int) (*process, error) {
+		p, err := c.start(ctx, "-c", filepath.Join(dir, fmt.Sprint("n", i, ".conf")))
+		if err == nil {
+			p.page = pages[i]
+		}
+		return p, err
+	}
 	for i := range clusterSize {
 		path, settings := filepath.Join(dir, fmt.Sprint("n", i)), ""
 		if s.Sync == syncAlways {
@@ -75,7 +88,7 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 		if err := os.WriteFile(path+".conf", []byte(text), 0o600); err != nil {
 			return Result{}, err
 		}
-		p, err := c.start(ctx, "-c", path+".conf")
+		p, err := start(ctx, i)
 		if err != nil && strings.Contains(err.Error(), "jetstream together with") {
 			return Result{}, fmt.Errorf("%w: %s has no JetStream in a cluster", ErrSkipped, c.Name)
 		} else if err != nil {
@@ -90,7 +103,7 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 		}
 	}
 	first := members[0].Target
-	first.Dir, first.members = dir, members
+	first.Dir, first.members, first.restart = dir, members, start
 	o.Patience = max(o.Patience, clusterPatience)
 	if _, err := runScenario(ctx, &Scenario{Name: s.Name, run: awaitPlacement}, &first, o); err != nil {
 		return Result{}, err

@@ -68,6 +68,11 @@ var Metrics = []Metric{
 	{Name: "made_per_s", Title: "streams or consumers made", Unit: "1/s"},
 	{Name: "start_s", Title: "start until all messages are served", Short: "time to start", Unit: "s", Lower: true},
 	{Name: "failover_s", Title: "fault until all streams acknowledge again", Short: "failover", Unit: "s", Lower: true},
+	{Name: "publish_max_ms", Title: "longest wait of a publisher", Short: "longest wait", Unit: "ms", Lower: true},
+	{Name: "p99_factor", Title: "latency p99 beside the catch-up, against none", Short: "p99 against calm", Unit: "×", Lower: true, Difference: true},
+	{Name: "calm_p99_us", Title: "· latency p99 without a catch-up", Short: "p99 when calm", Unit: "µs", Lower: true},
+	{Name: "own_receiver_mb", Title: "peak private memory of the receiver", Short: "memory of the receiver", Unit: "MiB", Lower: true},
+	{Name: "own_sender_mb", Title: "peak private memory of the sender", Short: "memory of the sender", Unit: "MiB", Lower: true},
 	{Name: "rss_server_mb", Title: "resident memory of the largest server", Short: "memory of a server", Unit: "MiB", Lower: true},
 	{Name: "own_server_mb", Title: "· without the program's file", Short: "private memory of a server", Unit: "MiB", Lower: true},
 	{Name: "of_disk", Title: "of the disk's rate for new files", Short: "of the disk's rate", Unit: "×"},
@@ -106,7 +111,6 @@ type Scenario struct {
 	Leafs   bool          // the server accepts leaf nodes
 	Config  string        // content of the server's configuration file
 	Sync    syncing       // whether the server has JetStream
-	Later   string        // the missing part of the server; "" if the scenario can run
 	run     func(*run) error
 	// again, when set, follows the run: it ends the server and starts it on the same data.
 	again func(ctx context.Context, p *process, begin func() (*process, error), v Values) (*process, error)
@@ -125,7 +129,7 @@ type Scenario struct {
 
 // FindScenarios returns the scenarios of a comma-separated list. "quick" is the
 // short set, "real" the scenarios of real work, "mqtt" those of MQTT, "replicated" those of three servers,
-// "full" all that can run today. The
+// "full" all except the largest one. The
 // error for an unknown name lists the known ones.
 func FindScenarios(list string) ([]*Scenario, error) {
 	switch list {
@@ -138,7 +142,7 @@ func FindScenarios(list string) ([]*Scenario, error) {
 	case "replicated":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupReplicated && s.Name != replicatedMany }), nil
 	case "full", "all":
-		return selectScenarios(func(s *Scenario) bool { return s.Later == "" && s.Name != replicatedMany }), nil
+		return selectScenarios(func(s *Scenario) bool { return s.Name != replicatedMany }), nil
 	}
 	var found []*Scenario
 	for name := range strings.SplitSeq(list, ",") {
@@ -161,6 +165,9 @@ func selectScenarios(want func(*Scenario) bool) (out []*Scenario) {
 }
 
 func scenarioNamed(name string) *Scenario {
+	if name == "js-replicated" { // its name in earlier versions
+		name = "replicated-async"
+	}
 	for _, s := range catalogue {
 		if s.Name == name {
 			return s

@@ -32,6 +32,7 @@ type Target struct {
 	leafs   string                                                       // host:port for leaf nodes; "": there is none
 	routes  string                                                       // host:port for the other servers of the cluster; "": there is none
 	members []*process                                                   // all servers with replicated streams, this one first; nil: there is no such cluster
+	restart func(ctx context.Context, member int) (*process, error)      // starts a member that has ended; the caller ends the new process
 	// Wire marks the relay. It does not look at messages, so stamps have no
 	// meaning.
 	Wire  bool
@@ -71,6 +72,7 @@ type process struct {
 	cmd  *exec.Cmd
 	done chan struct{}
 	tail *tailBuffer
+	page string // host:port for monitoring; "": unknown
 }
 
 // startTimeout is the time within which a server has to accept clients. With full streams it takes long.
