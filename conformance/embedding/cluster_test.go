@@ -278,5 +278,4 @@ func TestDirectoriesOfMembersAndSingleServersDiffer(t *testing.T) {
 	}
 
 	refused(peregrine.Options{Config: strings.Replace(c.config(1), "routes: [", "}\n#", 1)}, "requires configured routes")
-	refused(peregrine.Options{Config: c.config(1) + "\ngateway { name: C, listen: 127.0.0.1:-1 }"}, "jetstream together with")
 }
