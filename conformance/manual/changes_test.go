@@ -21,7 +21,7 @@ func TestRecipesForChangesOfACluster(t *testing.T) {
 			return config + fmt.Sprintf("\nserver_tags: [n%d, %s]\n", i, []string{"hdd", "hdd, ssd", "ssd", "ssd", "hdd"}[i])
 		}})
 	nc := harness.Connect(t, cluster.Servers[1])
-	p.Write("timeout", "30s")
+	p.Write("timeout", "10s")
 	p.Replace("nats ", "nats --timeout $(cat timeout) -s "+cluster.URL(1)+" ")
 	// rests waits until the stream has its message and no change is under way, and checks its servers.
 	rests := func(on string, off ...string) {
@@ -30,14 +30,15 @@ func TestRecipesForChangesOfACluster(t *testing.T) {
 			State   struct{ Messages int }
 			Cluster json.RawMessage
 		}
-		harness.Poll(t, "the end of a change", func() bool {
+		has := func(name string) bool { return bytes.Contains(info.Cluster, []byte(`"`+name+`"`)) }
+		harness.Poll(t, fmt.Sprint("the stream on ", on, " and not on ", off), func() bool {
 			m, err := nc.Request("$JS.API.STREAM.INFO.ORDERS", nil, 5*time.Second)
 			info.Cluster = nil
-			return err == nil && json.Unmarshal(m.Data, &info) == nil && info.Cluster != nil && !bytes.Contains(info.Cluster, []byte(`"desired"`))
+			return err == nil && json.Unmarshal(m.Data, &info) == nil && !has("desired") && !slices.ContainsFunc(off, has) &&
+				!slices.ContainsFunc(strings.Fields(on), func(name string) bool { return !has(name) })
 		})
-		has := func(name string) bool { return bytes.Contains(info.Cluster, []byte(`"`+name+`"`)) }
-		if info.State.Messages != 1 || slices.ContainsFunc(off, has) || slices.ContainsFunc(strings.Fields(on), func(name string) bool { return !has(name) }) {
-			t.Fatalf("%d messages in %s; want one on %s and not on %s", info.State.Messages, info.Cluster, on, off)
+		if info.State.Messages != 1 {
+			t.Fatalf("%d messages in %s", info.State.Messages, info.Cluster)
 		}
 	}
 	// avoid moves the stream off some servers, and leaves it without a placement.

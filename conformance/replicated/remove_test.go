@@ -169,7 +169,7 @@ func TestServersComeAndGo(t *testing.T) {
 	op.order("SERVER.REMOVE", fmt.Sprintf(`{"peer":"nobody","peer_id":%q}`, id))
 	op.equal("true", strings.Contains(string(op.receive(removed).Data), `"server":"n2"`))
 	op.metaShows(1, "cluster_size", "3")
-	short.equal("[n0 n1 n3] [n0 n1 n3] [n1 n3]", short.rests(3), lowered.rests(3), full.rests(2))
+	short.equal("[n0 n1 n3] [n0 n1 n3] [n1 n3]", short.leaves("n2", 3), lowered.leaves("n2", 3), full.leaves("n2", 2))
 	short.via(2).equal("[2]", short.via(2).take("C", 1)) // the removed server serves its clients until it stops
 
 	cluster.Stop(2)
@@ -183,7 +183,7 @@ func TestServersComeAndGo(t *testing.T) {
 	op = op.operator(1)
 	lowered.expect(10075, lowered.call("STREAM.PEER.REMOVE.§", peer("n3")))
 	op.order("SERVER.REMOVE", peer("n3"))
-	short.equal("[n0 n1 n2] 3", short.rests(3), short.publish("a", "").Seq)
+	short.equal("[n0 n1 n2] 3", short.leaves("n3", 3), short.publish("a", "").Seq)
 }
 
 type metaPeer struct{ Name, Peer string }

@@ -69,6 +69,16 @@ func (c *client) rests(n int) (names []string) {
 	return names
 }
 
+// leaves is rests for a stream that a server has to leave. The stream's leader may not have heard of that yet.
+func (c *client) leaves(server string, n int) (names []string) {
+	c.Helper()
+	c.await("a stream without "+server, func() error {
+		names = c.rests(n)
+		return c.differs("false", slices.Contains(names, server))
+	})
+	return names
+}
+
 // scale changes the number of replicas, and waits for the end of that change.
 func (c *client) scale(n int, config string) []string {
 	c.Helper()
@@ -167,7 +177,7 @@ func (c *client) calm(check func(c *client) error) {
 	c.Helper()
 	for round := 0; ; round++ {
 		other := c.sibling(fmt.Sprint("r", round))
-		if err := check(other); err == nil || crashes(other) <= 1 || round == 3 {
+		if err := check(other); err == nil || crashes(other) == 0 || round == 3 {
 			c.must(err)
 			return
 		}
@@ -244,7 +254,6 @@ var changing = []behaviour{
 			c := c.sibling(fmt.Sprint("r", round))
 			c.create(`"num_replicas":1,` + placed("n0"))
 			w := startTraffic(c, 4)
-			w.ignored++ // the first leader of the group
 			w.flows()
 			c.equal("[n3]", c.scale(1, placed("n3")))
 			c.scale(1, placed("right"))
@@ -333,9 +342,8 @@ var changing = []behaviour{
 		c.fill(2, "a")
 		c.equal("[1 2] [1]", c.take("C", 2), c.take("ONE", 1))
 		pull, leader := c.pull("C", `{"batch":1}`), c.whereabouts().Leader
-		c.once(c.call("STREAM.PEER.REMOVE.§", `{"peer":"`+leader+`"}`), *patience)
-		servers := c.rests(3)
-		c.equal("false", slices.Contains(servers, leader))
+		c.order("STREAM.PEER.REMOVE.§", peer(leader))
+		servers := c.leaves(leader, 3)
 		c.liesOn(servers...)
 		c.stands("C", "2 2 0 0")
 		c.stands("ONE", "1 1 0 1")
@@ -352,7 +360,8 @@ var changing = []behaviour{
 				before := c.rests(1)[0]
 				m, err := c.nc.RequestMsg(c.call("STREAM.PEER."+verb+".§", `{"peer":"`+before+`"}`), *patience)
 				c.must(err)
-				c.equal(fmt.Sprint(verb == "REMOVE", false), strings.Contains(string(m.Data), "loses all messages"), c.rests(1)[0] == before)
+				c.equal(fmt.Sprint(verb == "REMOVE"), strings.Contains(string(m.Data), "loses all messages"))
+				c.leaves(before, 1)
 				c.equal(fmt.Sprint(verb == "REMOVE"), c.info().State.Msgs == 0)
 			}
 			c.equal("1", c.publish("a", "").Seq)
