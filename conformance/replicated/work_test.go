@@ -123,7 +123,7 @@ func TestUsersWork(t *testing.T) {
 	})
 	t.Log("at the end:", footprint(cluster))
 	for _, s := range cluster.Servers {
-		if n := s.Log.Count(`\[ERR\] JetStream`); n > 0 || s.PeakRSS() > 400<<20 && !harness.IsRaceBuild(t, o.Seat) {
+		if n := s.Log.Count(`\[ERR\] JetStream`); n > 0 || s.PeakRSS() > int64(sized(400, 1024))<<20 && !harness.IsRaceBuild(t, o.Seat) {
 			first, _ := s.Log.Await(`\[ERR\] JetStream.*`, 0)
 			t.Errorf("%d errors in the log, such as %q; %s", n, first, footprint(cluster))
 		}
@@ -219,7 +219,10 @@ func largeObject(c *client) {
 // fullStream passes three times the servers' limit through a stream that has half of it.
 func fullStream(c *client) {
 	limit, body := sized(32, 256)<<20, strings.Repeat("x", 8<<10)
-	c.create(fmt.Sprint(`"max_bytes":`, limit/2))
+	c.await("room for the stream", func() error { // servers report the end of earlier streams a little later
+		a, err := c.request(c.stream("CREATE", fmt.Sprint(`"max_bytes":`, limit/2)))
+		return errors.Join(err, c.differs("0", a.Error.Code))
+	})
 	n := 3 * limit / len(body)
 	c.equal(fmt.Sprint(map[int]int{0: n}), c.pour(n, func(int) *nats.Msg { return c.entry("a", body) }))
 	want := c.info().State
