@@ -104,7 +104,7 @@ func (m *member) start(stored []*replica.Stored) {
 	view := assignment.NewView(m.fabric.Identity().Server)
 	m.host = host.NewCluster(host.ClusterConfig{
 		Shards: js.shards, Directory: js.directory, View: view, Receivers: js.front, Peer: m.fabric.Peer,
-		SendSnapshot: m.mover.Send, Place: m.fabric.Place, BalanceDelay: m.BalanceDelay,
+		SendSnapshot: m.mover.Send, Place: m.fabric.Place, Network: m.fabric, BalanceDelay: m.BalanceDelay,
 	}, stored)
 	m.metaGroup = m.host.MetaGroup()
 	m.node = metagroup.New(metagroup.Config{
@@ -118,6 +118,7 @@ func (m *member) start(stored []*replica.Stored) {
 	m.fabric.Handle(peers.PartMeta, m.node)
 	m.fabric.Watch(m.node.PeerChanged)
 	m.fabric.Watch(m.host.PeerChanged)
+	m.fabric.Handle(peers.PartRepair, m.host.Repairer())
 	m.startRouter(view)
 	m.Drain = m.drain
 	m.Avoid = func(accounts []string) { m.node.Avoid(accounts, m.host.Reconsider) }

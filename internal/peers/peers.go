@@ -47,7 +47,8 @@ const (
 	PartMeta      Part = 3 // founding, joining, statistics, usage of accounts, lost replicas
 	PartForward   Part = 4 // requests of the API and their answers
 	PartCatchUp   Part = 5 // snapshots
-	Parts              = 6 // exceeds all parts
+	PartRepair    Part = 6 // copies of damaged messages
+	Parts              = 7 // exceeds all parts
 )
 
 // RequestQueue is the queue group in which the servers of a cluster take requests to the JetStream API. A server that

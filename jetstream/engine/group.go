@@ -32,15 +32,16 @@ import (
 //	G5 Local damage is never proposed. The replica stops with raft.ErrLostState, and the catalog
 //	   remembers that.
 type Group struct {
-	stream  *StreamAsset
-	spec    GroupSpec
-	options StreamOptions
-	first   []byte // the stream's meta until the first checkpoint
-	app     GroupApp
-	raft    *raft.Replica // nil until the group has started
-	content *groupContent
-	journal journal
-	err     error
+	examining examining
+	stream    *StreamAsset
+	spec      GroupSpec
+	options   StreamOptions
+	first     []byte // the stream's meta until the first checkpoint
+	app       GroupApp
+	raft      *raft.Replica // nil until the group has started
+	content   *groupContent
+	journal   journal
+	err       error
 
 	recovery *raft.Recovery // from the opening until the start
 
@@ -250,12 +251,13 @@ func (g *Group) SetApp(app GroupApp) {
 
 // Damaged reports that a Reader could not read a message which the store has. The application calls
 // it before anything else draws a conclusion from that failure. Reads on the shard report themselves.
+// A leader reloads. For a repair, see Examine.
 func (g *Group) Damaged(err error) { g.unreadable(err, errors.Is(err, store.ErrCorrupt)) }
 
 // unreadable keeps a failed read from becoming a decision of the group (G5).
 func (g *Group) unreadable(err error, damaged bool) {
 	switch {
-	case damaged:
+	case damaged && g.InMemory():
 		g.Stop(lostState(err))
 	case g.leads:
 		g.stream.shard.engine.options.Logf("engine: group %d reloads after a failed read: %v", g.spec.Group, err)

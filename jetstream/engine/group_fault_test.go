@@ -139,7 +139,7 @@ func TestDamagedLogIsLostState(t *testing.T) {
 	}
 }
 
-// G5: a leader that finds a damaged message stops, and the other replicas keep the message.
+// G5: a leader that finds a damaged message draws no conclusion from it. It keeps the message, and takes a copy from a peer.
 func TestDamagedMessageIsNeverReplicated(t *testing.T) {
 	for name, find := range map[string]func(c *cluster, m *member){
 		"read": func(c *cluster, m *member) {
@@ -172,14 +172,29 @@ func TestDamagedMessageIsNeverReplicated(t *testing.T) {
 			c.run(time.Minute) // empties the cache
 			flip(t, m.n.disk, streamsDir, "damaged")
 			find(c, m)
-			c.until("the stop", func() bool { return m.stopped != nil })
-			if got := c.agree(1); !errors.Is(m.stopped, raft.ErrLostState) || m.g.Leads() || got != want {
-				t.Fatalf("stopped by %v; the others: %s", m.stopped, difference(want, got))
+			c.until("the wish for a patch", func() bool {
+				return m.g.Stream().Messages.Wants(1) && (m.g.Leads() || m.g.Committed())
+			})
+			var message store.Message
+			peer := c.follower(1)
+			if peer == m {
+				peer = c.commit(1, func(*Group) {})
 			}
+			must(t, peer.g.Stream().Messages.Load(1, &message))
+			patch := store.AppendPatch(nil, &message)
+			if n, err := m.g.Patch(patch[:len(patch)-1]); n != 0 || !errors.Is(err, store.ErrCorrupt) {
+				t.Fatalf("a cut patch: %d, %v", n, err)
+			}
+			if n, err := m.g.Patch(patch); n != 1 || err != nil {
+				t.Fatalf("the patch: %d, %v", n, err)
+			}
+			c.run(time.Minute)
 			m.n.crash(0)
-			if m.n.open(); !errors.Is(m.n.replicas[1].g.Err(), raft.ErrLostState) {
-				t.Fatal("the replica takes part again after a restart")
+			m.n.open()
+			if got := c.agree(1); m.n.replicas[1].g.Err() != nil || got != want {
+				t.Fatalf("stopped by %v; %s", m.n.replicas[1].g.Err(), difference(want, got))
 			}
+			must(t, m.n.replicas[1].g.Stream().Messages.Load(1, &message))
 		})
 	}
 }

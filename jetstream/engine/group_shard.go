@@ -129,7 +129,10 @@ func (g *Group) advance(now int64) {
 	if g.intake != nil {
 		g.intake.advance()
 	}
-	if g.stalled || g.ahead || g.captured != nil || g.wanted || len(g.snapshots) > 0 || g.intake != nil {
+	if len(g.examining.suspects) > 0 {
+		g.examine()
+	}
+	if len(g.examining.suspects) > 0 || g.stalled || g.ahead || g.captured != nil || g.wanted || len(g.snapshots) > 0 || g.intake != nil {
 		g.touch()
 	}
 }

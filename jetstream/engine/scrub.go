@@ -94,22 +94,33 @@ func (s *Shard) beginRound(now int64) {
 func (s *Shard) scrubPiece(a *asset, j *store.Job, now int64) {
 	c := &s.scrubs
 	sc, before := c.scrub, c.scrub.Bytes
-	a.busy, c.running = true, true
+	c.running = true
+	s.runScrub(a, j, sc, func() {
+		c.running = false
+		s.scrubbed(now, sc.Bytes-before)
+	})
+}
+
+// runScrub runs a job of sc on a worker, calls done, and reports the damage.
+func (s *Shard) runScrub(a *asset, j *store.Job, sc *store.Scrub, done func()) {
+	a.busy = true
 	var finish func()
 	finish = func() {
 		if a.paused() {
 			s.postpone(a.stream, finish)
 			return
 		}
-		c.running = false
 		damage, lost := len(sc.Damage), len(sc.Lost)
 		s.done(a, j)
-		s.scrubbed(now, sc.Bytes-before)
+		done()
 		if len(sc.Damage) == damage || a.removed {
 			return
 		}
 		s.enqueue(a) // its files should be written again
 		s.engine.options.Damaged(Damage{a.id, sc.Damage[damage:], sc.Lost[lost:]})
+		if g := a.groupOf(); g != nil && g.err == nil {
+			g.app.Changed()
+		}
 	}
 	s.submit(j.Run, finish)
 }

@@ -154,7 +154,7 @@ func (s *Messages) load(b *block, slot int, m *Message) error {
 		return err
 	}
 	if err := recordOf(raw, m, s.identity); err != nil || m.Seq != b.first+Seq(slot) {
-		return s.unreadable(fmt.Errorf("store: load %d: block %d at %d: %w", b.first+Seq(slot), b.id, b.ix.offset[slot], ErrCorrupt))
+		return s.unreadable(b, fmt.Errorf("store: load %d: block %d at %d: %w", b.first+Seq(slot), b.id, b.ix.offset[slot], ErrCorrupt))
 	}
 	return nil
 }
@@ -168,6 +168,9 @@ func (s *Messages) raw(b *block, slot int) ([]byte, error) {
 	}
 	records := c.mem
 	if records == nil {
+		if record := s.patch(b, slot); record != nil {
+			return record, nil
+		}
 		s.spend(stepsRead)
 		var err error
 		if record, ok := s.mapped(s.scratch.record[:0], b, c, from, to); ok {
@@ -179,13 +182,13 @@ func (s *Messages) raw(b *block, slot int) ([]byte, error) {
 			var m Message
 			record := sparedRecords(err, b.file, c.place, from-c.start, to-c.start)
 			if recordOf(record, &m, s.identity) != nil {
-				return nil, s.unreadable(err)
+				return nil, s.unreadable(b, err)
 			}
 			return record, nil
 		}
 	}
 	if int(to-c.start) > len(records) || to-from < recordMin {
-		return nil, s.unreadable(fmt.Errorf("store: load %d: block %d at %d: %w", b.first+Seq(slot), b.id, from, ErrCorrupt))
+		return nil, s.unreadable(b, fmt.Errorf("store: load %d: block %d at %d: %w", b.first+Seq(slot), b.id, from, ErrCorrupt))
 	}
 	return records[from-c.start : to-c.start : to-c.start], nil
 }

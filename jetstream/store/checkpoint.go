@@ -136,12 +136,12 @@ func (s *Messages) Stale() bool { return s.disk != nil && s.stopped == nil && s.
 // unsound reports whether there are still files to rewrite or to remove.
 func (s *Messages) unsound() bool {
 	for b := range s.erasing {
-		if !b.bad && b.end > 0 {
+		if !b.bad && b.end > 0 && !s.awaitsPatch(b) {
 			return true
 		}
 	}
 	for _, b := range s.blocks {
-		if b.heal && !b.bad && b.end > 0 {
+		if b.heal && !b.bad && b.end > 0 && !s.awaitsPatch(b) {
 			return true
 		}
 	}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"peregrine/vfs"
@@ -24,7 +25,7 @@ func (s *Messages) wasteful() []*block {
 		if forced && !b.sealed {
 			s.seal(b)
 		}
-		if b.bad || s.blockPending(b) || !b.sealed || (!forced && !worth(b, i == 0) && (b.live == 0 || !s.thin(b))) || b.end == 0 {
+		if b.bad || s.awaitsPatch(b) || s.blockPending(b) || !b.sealed || (!forced && !worth(b, i == 0) && (b.live == 0 || !s.thin(b))) || b.end == 0 {
 			continue
 		}
 		if b.settled() {
@@ -85,12 +86,13 @@ type compaction struct {
 	id         uint32
 	generation uint32
 	bind       uint64
-	limit      int   // size limit of a chunk
-	wipe       bool  // the old files contain erased messages
-	evidence   bool  // the old files are evidence of damage
-	broken     error // error for data that could not be read
-	need       int64 // estimated size of the new file
-	cramped    bool  // the disk has no room for the new file, so nothing was done
+	limit      int            // size limit of a chunk
+	wipe       bool           // the old files contain erased messages
+	evidence   bool           // the old files are evidence of damage
+	broken     error          // error for data that could not be read
+	need       int64          // estimated size of the new file
+	patches    map[Seq][]byte // see Messages.Patch
+	cramped    bool           // the disk has no room for the new file, so nothing was done
 
 	first  Seq
 	ix     columns
@@ -128,6 +130,9 @@ func (s *Messages) compactJob(blocks []*block) *Job {
 		c.parts = append(c.parts, partOf(b))
 		delete(s.erasing, b)
 		delete(s.erased, b)
+	}
+	if c.evidence {
+		c.patches = maps.Clone(s.patches)
 	}
 	first.tried = max(first.tried, first.generation) + 1
 	// A crash may have left a later generation, which the next checkpoint removes (I6).
@@ -236,10 +241,11 @@ func (k *packer) flush() error {
 func (k *packer) part(j *Job, p *part) error {
 	name := j.path(blockName(p.id, p.generation))
 	source, err := j.files.FS.Open(name, 0)
-	if err != nil {
+	if err == nil {
+		defer source.Close()
+	} else if len(k.c.patches) == 0 || !isBroken(err) { // patches may replace the whole file
 		return fmt.Errorf("store: compact %s: %w", name, err)
 	}
-	defer source.Close()
 	names := map[uint32]uint32{}
 	var raw []byte
 	at, whole := -1, false // the chunk in raw, and whether its checksum is right
@@ -258,17 +264,16 @@ func (k *packer) part(j *Job, p *part) error {
 		if at == len(p.sources) || end > p.sources[at].start+p.sources[at].size || end-start < recordMin {
 			return fmt.Errorf("store: compact %s: place of message %d: %w", name, p.first+Seq(slot), ErrCorrupt)
 		}
-		from := p.sources[at].start
-		if raw == nil {
-			if raw, whole, err = k.c.records(j, source, p, &p.sources[at]); err != nil {
-				return err
+		from, seq := p.sources[at].start, p.first+Seq(slot)
+		record := k.c.patches[seq]
+		if record == nil {
+			if raw == nil {
+				if raw, whole, err = k.c.records(j, source, p, &p.sources[at]); err != nil {
+					return err
+				}
 			}
-		}
-		record := raw[start-from : end-from]
-		seq := p.first + Seq(slot)
-		if !whole {
 			var m Message
-			if err := recordOf(record, &m, k.c.bind); err != nil || m.Seq != seq {
+			if record = raw[start-from : end-from]; !whole && (recordOf(record, &m, k.c.bind) != nil || m.Seq != seq) {
 				return fmt.Errorf("store: compact %s: message %d: %w", name, seq, ErrCorrupt)
 			}
 		}
@@ -291,6 +296,9 @@ func (k *packer) part(j *Job, p *part) error {
 func (c *compaction) records(j *Job, f vfs.File, p *part, from *chunk) (raw []byte, whole bool, err error) {
 	if len(from.mem) >= int(from.size) {
 		return from.mem, true, nil
+	}
+	if f == nil {
+		return nil, false, ErrCorrupt
 	}
 	raw, err = readPlace(nil, f, j.codec, kindRecords, address{p.id, p.generation, from.place.off}, from.place)
 	if err == nil && len(raw) < int(from.size) {
@@ -366,6 +374,9 @@ func (s *Messages) compacted(c *compaction) {
 		return
 	}
 	b := c.parts[0].b
+	if c.evidence {
+		s.dropPatches(func(seq Seq) bool { return seq >= b.first && seq < b.next() })
+	}
 	i := s.blockOf(b.first)
 	for k, p := range c.parts {
 		s.garbage = append(s.garbage, garbage{blockName(p.id, p.generation), c.wipe, c.evidence})

@@ -99,6 +99,7 @@ type disk struct {
 
 	cache
 	reclaiming
+	patching
 }
 
 // blockFile holds the fields of a block that concern its file.

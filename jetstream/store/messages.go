@@ -275,7 +275,7 @@ func (s *Messages) columns(b *block) error {
 		return nil
 	}
 	s.spend(stepsColumn * uint64(b.slots))
-	return s.unreadable(s.loadColumns(b))
+	return s.unreadable(b, s.loadColumns(b))
 }
 
 // nameOf returns the subject of a slot. The block's columns must be loaded.

@@ -36,6 +36,7 @@ type Pin struct {
 }
 
 type pinnedBlock struct {
+	first          Seq
 	id, generation uint32
 	chunks         []pinnedChunk
 }
@@ -71,7 +72,7 @@ func (s *Messages) Pin(after Seq) *Pin {
 
 // pinned returns the chunks of a block, without those that are known to end before a sequence.
 func (b *block) pinned(from Seq) pinnedBlock {
-	p, offset := pinnedBlock{id: b.id, generation: b.generation}, uint32(0)
+	p, offset := pinnedBlock{first: b.first, id: b.id, generation: b.generation}, uint32(0)
 	if b.ix != nil && from > b.first && from < b.next() {
 		offset = b.ix.offset[from-b.first]
 	}
@@ -85,6 +86,14 @@ func (b *block) pinned(from Seq) pinnedBlock {
 		}
 	}
 	return p
+}
+
+// Suspect returns a sequence in the block that Next has failed to read.
+func (p *Pin) Suspect() Seq {
+	if len(p.blocks) == 0 {
+		return 0
+	}
+	return p.blocks[0].first
 }
 
 // Release ends a pin. The stream's owner calls it once, while no call of Next is running.

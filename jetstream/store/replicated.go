@@ -40,8 +40,11 @@ func (s *Messages) takeAttachment(r *reader) {
 }
 
 // unreadable tells the log of a stream with replicas about a failed read, and returns err.
-func (s *Messages) unreadable(err error) error {
+func (s *Messages) unreadable(b *block, err error) error {
 	if log, ok := s.options.Log.(groupLog); ok && err != nil && !errors.Is(err, ErrNotFound) {
+		if s.disk != nil {
+			s.suspect = b.first
+		}
 		log.Unreadable(err, isBroken(err))
 	}
 	return err

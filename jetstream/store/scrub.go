@@ -23,6 +23,7 @@ type Scrub struct {
 	chunk      int    // number of its chunks that were read
 	copies     bool   // both copies of the state were checked, of a stream or of a consumer
 	done       bool
+	around     Seq // if not 0, only the block with this sequence is read
 
 	// Blocks and Bytes count what was read so far.
 	Blocks int
@@ -71,7 +72,7 @@ func (s *Messages) Scrub(sc *Scrub) *Job {
 
 func (s *Messages) scrubNext(sc *Scrub) *Job {
 	for _, b := range s.blocks {
-		if b.first < sc.from || b.size == 0 {
+		if b.first < sc.from || b.size == 0 || sc.around != 0 && (sc.around < b.first || sc.around >= b.next()) {
 			continue
 		}
 		if b.id != sc.block || b.generation != sc.generation {
@@ -268,6 +269,9 @@ func (s *Messages) fenceChunk(b *block, c *scrubChunk, lost *seqset.Set) error {
 		}
 		seq := b.first + Seq(slot)
 		if int(to-c.start) <= len(c.raw) && recordOf(c.raw[from-c.start:to-c.start], &m, s.identity) == nil && m.Seq == seq {
+			continue
+		}
+		if s.wantPatch(seq, int(to-from)) {
 			continue
 		}
 		if err := s.loseSlot(b, slot); err != nil {

@@ -109,6 +109,9 @@ func (s *Messages) view(b *block, slot int) View {
 		v.record = c.mem[v.from:v.to:v.to]
 		return v
 	}
+	if v.record = s.patch(b, slot); v.record != nil {
+		return v
+	}
 	if w.cold == nil || w.cold.generation != b.generation || i >= len(w.cold.places) || w.cold.places[i] != c.place {
 		w.cold = s.coldBlock(b)
 		if next := s.blockOf(b.next()); next >= 0 && s.blocks[next] != b {

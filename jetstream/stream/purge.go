@@ -53,6 +53,12 @@ func (s *Stream) Delete(r *api.MsgDeleteRequest, now int64, out *Effects) *api.E
 	return nil
 }
 
+// GiveUp removes a message that cannot be read, whatever the configuration allows.
+func (s *Stream) GiveUp(seq store.Seq, now int64, out *Effects) error {
+	_, _, err := s.change(&Op{Kind: OpRemove, Time: now, Seq: seq}, out)
+	return err
+}
+
 // applyPurge removes the messages that match a filter below a sequence, except the
 // newest keep. If all messages are purged and below is beyond the last sequence, below
 // becomes the next sequence.

@@ -33,6 +33,7 @@ type ClusterConfig struct {
 	Place func(group raft.GroupID, shard int)
 	// SendSnapshot is raft.Machine.SendSnapshot for all groups. It runs on the shard of the group.
 	SendSnapshot func(g *engine.Group, to raft.ReplicaID)
+	Network      peers.Sender
 	// BalanceDelay is that of peers.Cluster.
 	BalanceDelay time.Duration
 }
@@ -56,11 +57,12 @@ type Cluster struct {
 	unoffered []*replica.Stored // see offer.go
 	balancer  balancer
 
-	leaders   atomic.Int64  // groups that this server leads
-	elections atomic.Uint64 // that it has won
-	repairs   atomic.Uint64
-	draining  atomic.Bool
-	drained   atomic.Pointer[func()]
+	leaders       atomic.Int64  // groups that this server leads
+	elections     atomic.Uint64 // that it has won
+	repairs       atomic.Uint64
+	repairBacklog atomic.Int64 // bytes of frames
+	draining      atomic.Bool
+	drained       atomic.Pointer[func()]
 }
 
 // NewCluster returns the host for the members on these shards. stored has the streams of earlier runs.

@@ -133,7 +133,7 @@ func (m *member) fail(cause error, answer *api.Error) {
 	m.err = cause
 	if id := m.self.Replica; errors.Is(cause, raft.ErrLostState) {
 		if !m.stream.inMemory {
-			m.cluster.repairs.Add(1)
+			m.reportRepair(0)
 		}
 		m.report(func(e assignment.ReplicaEvents) { e.Lost(id, cause) })
 		return

@@ -27,6 +27,7 @@ type groupState struct {
 
 	handing   *handing    // may be nil
 	standby   *standby    // may be nil
+	repairing *repair     // may be nil
 	unflushed int         // hand-overs that have ended, and whose messages may still arrive
 	chosen    atomic.Bool // an operator has made this member the leader; the controller reads it
 }
@@ -310,6 +311,7 @@ func (m *member) Replaced() {
 func (m *member) Changed() {
 	m.data.reviewFormer(m.group)
 	m.reviewStandby()
+	m.reviewDamage()
 	m.watchGets()
 	if m.changing() {
 		m.passOnIfLeaving()

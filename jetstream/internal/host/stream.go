@@ -1,6 +1,7 @@
 package host
 
 import (
+	"errors"
 	"slices"
 	"sync/atomic"
 
@@ -218,7 +219,7 @@ func (st *Stream) Read(j reads.Job) {
 		st.Do(func() {
 			st.asset.Measure() // finding the messages may have loaded columns
 			if st.out == role && st.stores() {
-				st.readMoved(views, msgs, failure, done)
+				st.readMoved(views, msgs, failure, st.shard.leaders.Now(), done)
 			} else {
 				done(msgs)
 			}
@@ -231,8 +232,9 @@ func (st *Stream) Read(j reads.Job) {
 func (st *Stream) stores() bool { return st.led() || st.member != nil && st.member.follows() }
 
 // readMoved reads those of msgs again that are missing because they have moved, and then calls done.
-// A group first hears of messages that cannot be read at all; failure has the reason.
-func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *error, done func([]store.Message)) {
+// failure has the reason why other messages are missing. A group waits for their repair, at most for repairPatience
+// after the time since, and then hears that they cannot be read.
+func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *error, since int64, done func([]store.Message)) {
 	var moved []store.View
 	var at []int
 	for i := range msgs {
@@ -241,7 +243,19 @@ func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *e
 		}
 		if v, err := st.asset.Messages.View(views[i].Seq()); err == nil && v.Moved(&views[i]) {
 			moved, at = append(moved, v), append(at, i)
-		} else if err == nil && st.grouped {
+		} else if err != nil || !st.grouped {
+			continue
+		} else if errors.Is(*failure, store.ErrCorrupt) && !st.inMemory && st.shard.leaders.Now()-since < int64(repairPatience) {
+			role := st.out
+			st.member.awaitRepair(views[i].Seq(), func() {
+				if st.out == role && st.stores() {
+					st.readMoved(views, msgs, failure, since, done)
+				} else {
+					done(msgs)
+				}
+			})
+			return
+		} else {
 			st.asset.Group().Damaged(*failure)
 		}
 	}

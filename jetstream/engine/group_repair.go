@@ -1,0 +1,72 @@
+package engine
+
+import (
+	"errors"
+	"slices"
+
+	"peregrine/jetstream/store"
+)
+
+// A replica in files repairs damaged messages in place. A scrub finds out which ones they are, and the application
+// fetches them from other replicas: see store.Messages.Wanted and Group.Patch. GroupApp.Changed follows such a scrub.
+
+// examining is the part of a group that scrubs blocks out of turn.
+type examining struct {
+	suspects []store.Seq  // one sequence of each block; the first one is being read
+	scrub    *store.Scrub // of the first one; may be nil
+	of       *store.Messages
+	inVain   int // examinations in a row that have found nothing
+}
+
+const (
+	suspectsMax = 16
+	// A replica that cannot read although its files seem sound counts as damaged after inVainMax examinations.
+	inVainMax = 8
+)
+
+// Examine scrubs the block of a message at once, after a read has found damage there.
+func (g *Group) Examine(seq store.Seq) {
+	e := &g.examining
+	if g.err != nil || g.InMemory() || len(e.suspects) >= suspectsMax || slices.Contains(e.suspects, seq) {
+		return
+	}
+	e.suspects = append(e.suspects, seq)
+	g.touch()
+	g.stream.shard.bell.ring()
+}
+
+// examine starts the next piece of an examination, if the store is free.
+func (g *Group) examine() {
+	e, st, s := &g.examining, g.stream, g.stream.shard
+	if !g.content.live || g.suspended() || st.busy || st.paused() || s.closing || s.failed != nil {
+		return
+	}
+	if e.scrub == nil || e.of != st.Messages {
+		e.scrub, e.of = store.ScrubAround(e.suspects[0]), st.Messages
+	}
+	if j := st.Messages.Scrub(e.scrub); j != nil {
+		s.runScrub(&st.asset, j, e.scrub, func() {})
+		return
+	}
+	if !e.scrub.Done() {
+		return
+	}
+	if e.inVain++; len(e.scrub.Damage) > 0 {
+		e.inVain = 0
+	}
+	e.suspects, e.scrub, e.of = e.suspects[1:], nil, nil
+	if s.bell.ring(); e.inVain >= inVainMax {
+		g.Stop(lostState(errors.New("messages in its files cannot be read")))
+	}
+}
+
+// Patch is store.Messages.Patch for messages that another replica has committed. A replica that is ahead may have other
+// messages under their sequences, so it takes none. Without records, Patch only lets the store go on after removals.
+func (g *Group) Patch(records []byte) (taken int, err error) {
+	if !g.content.live || !g.leads && !g.Committed() {
+		return 0, nil
+	}
+	taken, err = g.content.messages.Patch(records)
+	g.stream.shard.enqueue(&g.stream.asset)
+	return taken, err
+}

@@ -1,0 +1,222 @@
+package host
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/reads"
+	"peregrine/jetstream/internal/timers"
+	"peregrine/jetstream/store"
+	"peregrine/raft"
+)
+
+// A replica asks all other members for the messages that are damaged in its files. Reads of these messages wait
+// meanwhile. If no replica has a message, the leader removes it and says so.
+
+// repair is the work of a member on its damage. It exists only while there is some.
+type repair struct {
+	*member
+	asked   []store.Seq
+	lacking map[store.Seq][]peers.ServerID // the members that cannot supply a message, since the last timer
+	patched int
+	waiting []func() // reads
+	retry   timers.Timer
+}
+
+const (
+	repairRetry = 250 * time.Millisecond
+	// repairPatience is the time for which a read waits. Then a leader resigns, and a get fails.
+	repairPatience = 5 * time.Second
+	// One question has at most askedMax messages. Its answer ends after answerBytes.
+	askedMax, answerBytes = 1024, 512 << 10
+)
+
+// reviewDamage begins a repair if the store wants messages.
+func (m *member) reviewDamage() {
+	if m.repairing == nil && !m.closed && !m.stream.Paused() && len(m.stream.asset.Messages.Wanted(0, 1)) > 0 {
+		m.stream.Do(m.repair().ask)
+	} else if r := m.repairing; r != nil && len(r.asked) == 0 {
+		m.stream.Do(r.ask)
+	}
+}
+
+func (m *member) repair() *repair {
+	if m.repairing == nil {
+		r := &repair{member: m, lacking: map[store.Seq][]peers.ServerID{}}
+		m.repairing, r.retry = r, timers.New(r)
+		m.shard.armIn(&r.retry, repairRetry)
+	}
+	return m.repairing
+}
+
+// awaitRepair examines the place of a damaged message, and calls retry as a task when the read may work.
+func (m *member) awaitRepair(seq store.Seq, retry func()) {
+	if !m.stream.asset.Messages.Wants(seq) {
+		m.group.Examine(seq)
+	}
+	r := m.repair()
+	r.waiting = append(r.waiting, retry)
+}
+
+// hasStore reports whether the member's store is that of a working replica.
+func (m *member) hasStore() bool {
+	return m.group != nil && !m.closed && m.group.Err() == nil && (m.stream.Leads() || m.term != 0 || m.group.Committed())
+}
+
+// ask runs as a task.
+func (r *repair) ask() {
+	if r.asked = nil; r.repairing != r || !r.hasStore() {
+		return
+	}
+	messages := r.stream.asset.Messages
+	if r.asked = messages.Wanted(0, askedMax); len(r.asked) == 0 {
+		return
+	}
+	frame := appendSeqs(r.repairFrame(repairQuestion), r.asked)
+	for _, server := range r.others() {
+		r.cluster.config.Network.Send(server, peers.LaneRequests, frame) // the timer repeats it
+	}
+	r.giveUp()
+}
+
+func (m *member) others() (servers []peers.ServerID) {
+	for _, id := range m.wanted.Replicas() {
+		if id.Server() != m.self.Replica.Server() {
+			servers = append(servers, id.Server())
+		}
+	}
+	return servers
+}
+
+// supply answers the question of another member with committed messages. It runs as a task.
+func (m *member) supply(to peers.ServerID, asked []store.Seq) {
+	st := m.stream
+	if !m.hasStore() {
+		return
+	}
+	var damaged []store.Seq
+	var views []store.View
+	for _, seq := range asked {
+		if st.asset.Messages.Wants(seq) {
+			damaged = append(damaged, seq)
+		} else if v, err := st.asset.Messages.View(seq); err == nil {
+			if views = append(views, v); reads.Size(views) >= answerBytes {
+				break
+			}
+		}
+	}
+	_, last := st.asset.Messages.Bounds()
+	frame, role, failure := appendSeqs(appendSeq(m.repairFrame(repairAnswer), last), damaged), st.out, new(error)
+	m.shard.config.Read(reads.Job{Views: views, Failure: failure, Done: func(msgs []store.Message) {
+		var missed store.Seq
+		for i := range msgs {
+			if msgs[i].Seq == 0 {
+				missed = views[i].Seq()
+			} else {
+				frame = store.AppendPatch(frame, &msgs[i])
+			}
+		}
+		st.Do(func() {
+			if st.out != role || !m.hasStore() || len(frame) > peers.FrameBytesMax {
+				return
+			}
+			if errors.Is(*failure, store.ErrCorrupt) {
+				m.group.Examine(missed)
+			}
+			st.out.Then(func() { m.cluster.config.Network.Send(to, peers.LaneRequests, frame) })
+		})
+	}})
+}
+
+// take handles an answer. It runs as a task.
+func (r *repair) take(from peers.ServerID, a *repairMessage) {
+	if r.repairing != r || !r.hasStore() {
+		return
+	}
+	n, err := r.group.Patch(a.records)
+	if err != nil {
+		r.shard.config.Env.Log.Warnf("JetStream %s cannot use the messages from server %s: %v", r.title(), r.cluster.serverName(from), err)
+	}
+	if r.patched += n; n > 0 {
+		r.resumeReads()
+		r.ask()
+		return
+	}
+	// A member beyond the window gets the newer messages only from a snapshot, and so only from this replica.
+	status := r.group.Raft().Status()
+	behind := slices.ContainsFunc(status.Followers, func(f raft.FollowerStatus) bool {
+		return f.Replica.Server() == from && f.Match+1 < status.First
+	})
+	for _, seq := range r.asked {
+		if _, damaged := slices.BinarySearch(a.seqs, seq); damaged || behind && seq > a.last {
+			r.lacking[seq] = append(r.lacking[seq], from)
+		}
+	}
+	r.giveUp()
+}
+
+// giveUp makes a leader remove the messages that no member can supply.
+func (r *repair) giveUp() {
+	st, others := r.stream, r.others()
+	if !st.Leads() {
+		return
+	}
+	var lost []store.Seq
+	for _, seq := range r.asked {
+		if st.asset.Messages.Wants(seq) && !slices.ContainsFunc(others, func(s peers.ServerID) bool { return !slices.Contains(r.lacking[seq], s) }) {
+			lost = append(lost, seq)
+		}
+	}
+	if len(lost) > 0 {
+		r.shard.config.Env.Log.Errorf("JetStream %s has lost %d messages between the sequences %d and %d: they are damaged on all replicas",
+			r.title(), len(lost), lost[0], lost[len(lost)-1])
+		st.leader.GiveUp(lost)
+		r.resumeReads()
+	}
+}
+
+func (r *repair) resumeReads() {
+	for _, retry := range r.waiting {
+		r.stream.Do(retry)
+	}
+	r.waiting = nil
+}
+
+// Fire implements timers.Owner.
+func (r *repair) Fire() (more bool) {
+	clear(r.lacking)
+	r.stream.submit(task{do: r.review})
+	return false
+}
+
+// review asks again, or ends the repair.
+func (r *repair) review() {
+	waited, working := len(r.waiting) > 0, r.group != nil && !r.closed && r.group.Err() == nil
+	r.resumeReads()
+	if r.ask(); r.hasStore() {
+		_, _ = r.group.Patch(nil) // messages may have been removed
+	}
+	if working && (waited || len(r.asked) > 0 || !r.hasStore()) {
+		r.shard.armIn(&r.retry, repairRetry)
+		return
+	}
+	if r.repairing = nil; r.patched > 0 {
+		r.shard.config.Env.Log.Warnf("JetStream %s has repaired %d damaged messages with copies from other servers", r.title(), r.patched)
+		r.reportRepair(r.patched)
+	}
+}
+
+// Title implements timers.Owner.
+func (r *repair) Title() string { return r.title() }
+
+// reportRepair counts a repair and publishes its advisory. 0 messages mean that the whole replica is copied again.
+func (m *member) reportRepair(messages int) {
+	m.cluster.repairs.Add(1)
+	out := m.shard.output.Queue(nil)
+	for _, advisory := range leader.RepairAdvisories(m.shard.config.Env, m.stream.handle, messages) {
+		out.Add(0, advisory)
+	}
+}
