@@ -18,13 +18,13 @@ import (
 	"peregrine/conformance/harness"
 )
 
-const damagedMessages = 600
+const damagedMessages = 60
 
-// fillNoise stores messages of 2 KiB that cannot be compressed. Each one begins with its sequence.
+// fillNoise stores messages of 20 kB that cannot be compressed. Each one begins with its sequence.
 func fillNoise(c *client) (bodies [][]byte) {
 	random := rand.NewChaCha8([32]byte{})
 	for seq := range damagedMessages {
-		body := fmt.Appendf(nil, "message %06d %s", seq+1, make([]byte, 2000))
+		body := fmt.Appendf(nil, "message %06d %s", seq+1, make([]byte, 20_000))
 		_, _ = random.Read(body[15:]) // it never fails
 		m := c.entry("a", "")
 		m.Data = body
@@ -109,7 +109,7 @@ func TestRepairFromPeers(t *testing.T) {
 			cluster.Stop(cluster.All()...)
 			for _, i := range cluster.All() {
 				if config[0] == "" {
-					flipBlock(c, i, inMessage(100+i)) // neighbours, so the damaged chunks overlap
+					flipBlock(c, i, inMessage(10+i)) // neighbours, so the damaged chunks overlap
 					continue
 				}
 				flipBlock(c, i, func(content []byte) int { // a chunk begins at a multiple of 4 KiB, and ends with zeros
@@ -152,19 +152,19 @@ func TestMessageLostEverywhere(t *testing.T) {
 	want := fillNoise(c)
 	cluster.Stop(cluster.All()...)
 	for _, i := range cluster.All() {
-		flipBlock(c, i, inMessage(200))
+		flipBlock(c, i, inMessage(20))
 	}
 	cluster.Start(cluster.All()...)
 	cluster.AwaitHealth(cluster.All()...)
 	c = c.via(0)
 	advisories := c.listen("$JS.EVENT.ADVISORY.STREAM.MESSAGES_LOST.§", "")
-	want = slices.Delete(want, 199, 200)
+	want = slices.Delete(want, 19, 20)
 	c.onEach(func() { c.equalBodies(want, readAll(c, len(want))) })
-	c.equal("[200]", nextDamage(c, advisories).Lost)
+	c.equal("[20]", nextDamage(c, advisories).Lost)
 	c.holds(fmt.Sprint(len(want), 1, damagedMessages))
 	logged := 0
 	for _, s := range cluster.Servers {
-		logged += s.Log.Count("has lost 1 messages between the sequences 200 and 200")
+		logged += s.Log.Count("has lost 1 messages between the sequences 20 and 20")
 	}
 	c.equal("true", logged > 0)
 }

@@ -257,7 +257,7 @@ func (g *Group) Damaged(err error) { g.unreadable(err, errors.Is(err, store.ErrC
 // unreadable keeps a failed read from becoming a decision of the group (G5).
 func (g *Group) unreadable(err error, damaged bool) {
 	switch {
-	case damaged && g.InMemory():
+	case damaged && !g.repairs():
 		g.Stop(lostState(err))
 	case g.leads:
 		g.stream.shard.engine.options.Logf("engine: group %d reloads after a failed read: %v", g.spec.Group, err)

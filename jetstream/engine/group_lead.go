@@ -101,7 +101,7 @@ func (c *groupContent) Append(kind uint8, head, body []byte) {
 // Unreadable is called by the store, see Group.Damaged.
 func (c *groupContent) Unreadable(err error, damaged bool) {
 	if c.live {
-		if damaged {
+		if damaged && c.group.repairs() {
 			c.group.Examine(c.messages.Suspect())
 		}
 		c.group.unreadable(err, damaged)

@@ -15,7 +15,8 @@ type examining struct {
 	suspects []store.Seq  // one sequence of each block; the first one is being read
 	scrub    *store.Scrub // of the first one; may be nil
 	of       *store.Messages
-	inVain   int // examinations in a row that have found nothing
+	off      bool // see ForgoRepairs
+	inVain   int  // examinations in a row that have found nothing
 }
 
 const (
@@ -24,10 +25,23 @@ const (
 	inVainMax = 8
 )
 
+var errUnreadable = errors.New("some of its messages cannot be read")
+
+// ForgoRepairs makes each damaged message a loss of the replica's state. It is for applications that fetch no messages.
+func (g *Group) ForgoRepairs() { g.examining.off = true }
+
+func (g *Group) repairs() bool { return !g.InMemory() && !g.examining.off }
+
+// Repairs is called by the store.
+func (c *groupContent) Repairs() bool { return c.group.repairs() }
+
 // Examine scrubs the block of a message at once, after a read has found damage there.
 func (g *Group) Examine(seq store.Seq) {
 	e := &g.examining
-	if g.err != nil || g.InMemory() || len(e.suspects) >= suspectsMax || slices.Contains(e.suspects, seq) {
+	if !g.repairs() {
+		g.Stop(lostState(errUnreadable))
+	}
+	if g.err != nil || len(e.suspects) >= suspectsMax || slices.Contains(e.suspects, seq) {
 		return
 	}
 	e.suspects = append(e.suspects, seq)
@@ -56,7 +70,7 @@ func (g *Group) examine() {
 	}
 	e.suspects, e.scrub, e.of = e.suspects[1:], nil, nil
 	if s.bell.ring(); e.inVain >= inVainMax {
-		g.Stop(lostState(errors.New("messages in its files cannot be read")))
+		g.Stop(lostState(errUnreadable))
 	}
 }
 

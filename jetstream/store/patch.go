@@ -8,7 +8,7 @@ import (
 	"peregrine/jetstream/store/seqset"
 )
 
-// A stream with replicas does not give up a damaged message, because other replicas have it. The message stays counted,
+// A stream with replicas whose Log has a method Repairs does not give up a damaged message. The message stays counted,
 // and its block is rewritten when all its damaged messages have a patch. Only the new block is durable: after a restart
 // the damage is found again.
 //
@@ -41,7 +41,7 @@ func (s *Messages) Suspect() Seq {
 
 // wantPatch notes a damaged message. It returns false if the message has to count as lost.
 func (s *Messages) wantPatch(seq Seq, size int) bool {
-	if _, replicated := s.options.Log.(groupLog); !replicated {
+	if log, ok := s.options.Log.(interface{ Repairs() bool }); !ok || !log.Repairs() {
 		return false
 	}
 	if s.patches[seq] != nil || s.wanted.Contains(uint64(seq)) {

@@ -2,6 +2,7 @@ package host
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"peregrine/jetstream/api"
@@ -186,6 +187,7 @@ func (m *member) recover(entry *replica.StreamEntry, fromArchive bool, done func
 			if m.group != nil {
 				m.begun()
 				m.readChoice()
+				m.damagedStarts = 0
 			}
 			if m.standby != nil {
 				m.standby.takeOver()
@@ -223,6 +225,13 @@ func (m *member) leaderEntry() (*replica.StreamEntry, error) {
 
 // abdicate gives up a stream whose leader cannot start.
 func (m *member) abdicate(err error) {
+	if m.group != nil && errors.Is(err, store.ErrCorrupt) {
+		if m.damagedStarts++; m.damagedStarts < damagedStartsMax {
+			m.group.Damaged(err) // the replica reloads, and is repaired as a follower
+			return
+		}
+		err = fmt.Errorf("%w: %w", raft.ErrLostState, err)
+	}
 	if m.group != nil {
 		m.group.Stop(err) // another replica takes over, and Stopped reports the error
 		return

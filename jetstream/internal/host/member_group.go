@@ -25,11 +25,12 @@ type groupState struct {
 	timer  timers.Timer // for the next look at busyAt
 	getState
 
-	handing   *handing    // may be nil
-	standby   *standby    // may be nil
-	repairing *repair     // may be nil
-	unflushed int         // hand-overs that have ended, and whose messages may still arrive
-	chosen    atomic.Bool // an operator has made this member the leader; the controller reads it
+	handing       *handing    // may be nil
+	standby       *standby    // may be nil
+	repairing     *repair     // may be nil
+	damagedStarts int         // leaderships in a row that damage has kept from starting
+	unflushed     int         // hand-overs that have ended, and whose messages may still arrive
+	chosen        atomic.Bool // an operator has made this member the leader; the controller reads it
 }
 
 const (

@@ -153,6 +153,7 @@ func (r *metaReplica) opened(g *engine.Group, err error) {
 	}
 	r.load()
 	r.Changed()
+	g.ForgoRepairs()
 	g.SetApp(r)
 }
 

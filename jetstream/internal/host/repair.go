@@ -30,6 +30,8 @@ const (
 	repairRetry = 250 * time.Millisecond
 	// repairPatience is the time for which a read waits. Then a leader resigns, and a get fails.
 	repairPatience = 5 * time.Second
+	// After so many failed starts of a leader, the whole replica is replaced.
+	damagedStartsMax = 16
 	// One question has at most askedMax messages. Its answer ends after answerBytes.
 	askedMax, answerBytes = 1024, 512 << 10
 )
