@@ -49,6 +49,7 @@ func (m *member) repair() *repair {
 	if m.repairing == nil {
 		r := &repair{member: m, lacking: map[store.Seq][]peers.ServerID{}}
 		m.repairing, r.retry = r, timers.New(r)
+		m.group.Raft().SetReluctant(true) // a sound replica makes the better leader
 		m.shard.armIn(&r.retry, repairRetry)
 	}
 	return m.repairing
@@ -205,7 +206,10 @@ func (r *repair) review() {
 		r.shard.armIn(&r.retry, repairRetry)
 		return
 	}
-	if r.repairing = nil; r.patched > 0 {
+	if r.repairing = nil; working {
+		r.drain() // ends the reluctance, unless it has another reason
+	}
+	if r.patched > 0 {
 		r.shard.config.Env.Log.Warnf("JetStream %s has repaired %d damaged messages with copies from other servers", r.title(), r.patched)
 		r.reportRepair(r.patched)
 	}
