@@ -123,7 +123,7 @@ func TestRepairFromPeers(t *testing.T) {
 			advisories, repaired := c.listen("$JS.EVENT.ADVISORY.STREAM.REPAIR.§", ""), map[string]bool{}
 			c.onEach(func() { c.equalBodies(want, readAll(c, len(want))) })
 			for _, s := range cluster.Servers {
-				s.Await(`has repaired \d+ damaged messages`)
+				c.await("a repair", func() error { return c.differs("true", s.Log.Count(`has repaired \d+ damaged messages`) > 0) })
 			}
 			for len(repaired) < 3 {
 				a := nextDamage(c, advisories)
