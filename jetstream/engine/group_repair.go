@@ -49,6 +49,9 @@ func (g *Group) Examine(seq store.Seq) {
 	g.stream.shard.bell.ring()
 }
 
+// Examining reports whether a scrub of Examine has not ended yet.
+func (g *Group) Examining() bool { return len(g.examining.suspects) > 0 }
+
 // examine starts the next piece of an examination, if the store is free.
 func (g *Group) examine() {
 	e, st, s := &g.examining, g.stream, g.stream.shard

@@ -227,8 +227,7 @@ func (m *member) leaderEntry() (*replica.StreamEntry, error) {
 func (m *member) abdicate(err error) {
 	if m.group != nil && errors.Is(err, store.ErrCorrupt) {
 		if m.damagedStarts++; m.damagedStarts < damagedStartsMax {
-			m.group.Damaged(err) // the replica reloads, and is repaired as a follower
-			m.repair()
+			m.group.Damaged(err) // the replica reloads, and its next start waits for the repair
 			return
 		}
 		err = fmt.Errorf("%w: %w", raft.ErrLostState, err)

@@ -196,11 +196,7 @@ func (m *member) Lead(term raft.Term) {
 	m.setVoters()
 	m.shard.config.Env.Log.Noticef("JetStream cluster new stream leader for '%s > %s' (term %d, %s)", m.wanted.Account, st.handle.Name, term, m.group.Raft().Status().Cause)
 	role := st.out
-	st.Do(func() {
-		if st.out == role {
-			m.promote()
-		}
-	})
+	st.Do(func() { m.promoteWhenSound(role, m.shard.leaders.Now()) })
 }
 
 // Follow implements engine.GroupApp.

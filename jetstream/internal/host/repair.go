@@ -7,6 +7,7 @@ import (
 
 	"peregrine/internal/peers"
 	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/store"
@@ -28,10 +29,12 @@ type repair struct {
 
 const (
 	repairRetry = 250 * time.Millisecond
-	// repairPatience is the time for which a read waits. Then a leader resigns, and a get fails.
+	// repairPatience is the time for which a read waits. Then a leader reloads, and a get fails.
 	repairPatience = 5 * time.Second
+	// startPatience is the time for which the start of a leader waits.
+	startPatience = 2 * time.Second
 	// After so many failed starts of a leader, the whole replica is replaced.
-	damagedStartsMax = 16
+	damagedStartsMax = 8
 	// One question has at most askedMax messages. Its answer ends after answerBytes.
 	askedMax, answerBytes = 1024, 512 << 10
 )
@@ -62,6 +65,18 @@ func (m *member) awaitRepair(seq store.Seq, retry func()) {
 	}
 	r := m.repair()
 	r.waiting = append(r.waiting, retry)
+}
+
+// promoteWhenSound lets a repair end before the leader starts, because its start may need the damaged messages. It runs as a task.
+func (m *member) promoteWhenSound(role *output.Queue, since int64) {
+	switch st := m.stream; {
+	case st.out != role:
+	case (m.group.Examining() || len(st.asset.Messages.Wanted(0, 1)) > 0) && m.shard.leaders.Now()-since < int64(startPatience):
+		r := m.repair()
+		r.waiting = append(r.waiting, func() { m.promoteWhenSound(role, since) })
+	default:
+		m.promote()
+	}
 }
 
 // hasStore reports whether the member's store is that of a working replica.
