@@ -58,18 +58,19 @@ func TestYearsOfACluster(t *testing.T) {
 		restOn("[n0 n1 n2]", "after a replacement")
 	}
 
-	for i := range 3 {
+	first := func(publisher int) string { return fmt.Sprint(publisher, " 0") }
+	for i := range 3 { // nothing reads these messages yet, so in the end all replicas are damaged
 		w.Stop(i)
-		text := fmt.Sprint(i, " 0") // the first message of publisher i
-		streams[0].equal("true", flipBit(streams[0], w.Dir(i), "Nats-Msg-Id: "+text+"\r\n"))
+		streams[0].equal("true", flipBit(streams[0], w.Dir(i), "Nats-Msg-Id: "+first(i)+"\r\n"))
 		w.Start(i)
-		for range 2 { // the first read finds the damage, and the second one the new copy
-			streams[0].lead(theStream, i)
-			streams[0].equal(text, string(streams[0].api("STREAM.MSG.GET.§", fmt.Sprintf(`{"seq":%d}`, l.sequenceOf(text))).Message.Data))
-		}
 		w.AwaitHealth(i)
-		restOn("[n0 n1 n2]", "after damage")
 	}
+	for i := range 3 {
+		streams[0].lead(theStream, i)
+		get := fmt.Sprintf(`{"seq":%d}`, l.sequenceOf(first(i)))
+		streams[0].equal(first(i), string(streams[0].api("STREAM.MSG.GET.§", get).Message.Data))
+	}
+	restOn("[n0 n1 n2]", "after damage")
 
 	change("placement", map[string]string{"cluster": "west"})
 	restOn("[n3 n4 n5]", "in the second cluster")
