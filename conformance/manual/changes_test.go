@@ -14,7 +14,7 @@ import (
 
 func TestRecipesForChangesOfACluster(t *testing.T) {
 	t.Parallel()
-	p := Open(t, "docs/replication.md", "Scaling and moving", "Replacing and removing servers", "Rescue")
+	p := Open(t, "docs/clustering.md", "Scaling and moving", "Replacing and removing servers", "Rescue")
 	cluster := harness.StartCluster(t, harness.ClusterOptions{Size: 5, JetStream: "max_file_store: 1GB",
 		Config: "accounts { $SYS { users: [{user: admin, password: admin}] } }",
 		Edit: func(i int, config string) string {

@@ -10,7 +10,7 @@
 // A test opens a page and names each command by a part of its text. The first command with that text that has not been
 // used yet is taken. [Page.Done] fails the test if a command or a file is left, so a page cannot gain an untested line.
 //
-//	p := manual.Open(t, "docs/clustering.md")
+//	p := manual.Open(t, "docs/routes.md")
 //	p.Save("a.conf")
 //	p.Start("peregrine -c a.conf")
 //	p.Run("nats pub")

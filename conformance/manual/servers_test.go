@@ -9,7 +9,7 @@ import (
 
 func TestClusteringPage(t *testing.T) {
 	t.Parallel()
-	p := Open(t, "docs/clustering.md")
+	p := Open(t, "docs/routes.md")
 
 	p.Save("town.conf")
 	a := p.Start("NAME=a")

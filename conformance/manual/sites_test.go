@@ -4,7 +4,7 @@ import "testing"
 
 func TestSeveralClusters(t *testing.T) {
 	t.Parallel()
-	p := Open(t, "docs/replication.md", "Several clusters")
+	p := Open(t, "docs/clustering.md", "Several clusters")
 	p.Save("region.conf")
 	east := p.Start("NAME=east")
 	p.Start("NAME=west").Await("metadata leader")

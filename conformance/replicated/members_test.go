@@ -53,7 +53,7 @@ func TestLateServer(t *testing.T) {
 	c.agree("1 1 1")
 }
 
-// The command nats manages and shows replicated streams, as in docs/replication.md.
+// The command nats manages and shows replicated streams, as in docs/clustering.md.
 func TestCommand(t *testing.T) {
 	t.Parallel()
 	cluster := harness.StartCluster(t, options(3))
