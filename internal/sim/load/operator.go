@@ -75,7 +75,7 @@ func (l *Load) ChangeStream(r virtual.Random) {
 		})
 	case n < 8:
 		l.order("move", SystemAccount, "ACCOUNT.STREAM.MOVE.A."+a.path, &api.StreamMoveRequest{Server: l.drawServer(r)}, nil)
-	default:
+	case !l.plan.Wipes: // a stream that a removal has left short would stay so, because it avoids this server
 		l.order("evacuation of a peer", AnyServer, "STREAM.PEER.EVACUATE."+a.path, &api.PeerRequest{Peer: l.drawServer(r)}, nil)
 	}
 	if !a.fixed && r.Percent(25) {
