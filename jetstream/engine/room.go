@@ -101,7 +101,7 @@ func (s *Shard) watch(now int64) {
 	s.askFolders()
 	s.reclaim(now)
 	w, room := &s.disk, &s.engine.room
-	if s.DiskFull() { // a shard that was at rest has planned its next tick much later
+	if s.DiskFull() || s.refused { // a shard that was at rest has planned its next tick much later
 		w.at, s.trimAt = min(w.at, now+trimEvery), min(s.trimAt, now+trimEvery)
 	}
 	if now < w.at && !s.closing && (s.index != 0 || room.left.Load() > 0) || w.running || s.failed != nil {
@@ -123,6 +123,9 @@ func (s *Shard) watch(now int64) {
 	clear(s.starved)
 	s.starved = s.starved[:0]
 	if s.index != 0 || s.closing {
+		if s.refused && !s.closing { // the log may wait for another attempt to make a segment
+			s.engine.lookSoon()
+		}
 		return
 	}
 	e := s.engine
