@@ -240,7 +240,8 @@ func (t *target) room() (n int64) {
 const indexBytes = 64 << 10
 
 // indexWanted reports whether the columns should be written, because a restart
-// has to read all records that they do not cover.
+// has to read all records that they do not cover. A repair needs the columns of a
+// damaged record, so a store with repairs writes them in each checkpoint.
 func (s *Messages) indexWanted(b *block) bool {
 	covered := 0
 	if n := b.indexed(); n > 0 {
@@ -248,7 +249,7 @@ func (s *Messages) indexWanted(b *block) bool {
 		covered = int(c.start + c.size)
 	}
 	since := int(b.end) - covered
-	return since > min(indexBytes, s.options.BlockBytes/8) || since > 0 && s.leaving
+	return since > min(indexBytes, s.options.BlockBytes/8) || since > 0 && (s.leaving || s.repairs())
 }
 
 // write does the work of a writeJob.

@@ -39,9 +39,14 @@ func (s *Messages) Suspect() Seq {
 	return s.suspect
 }
 
+func (s *Messages) repairs() bool {
+	log, ok := s.options.Log.(interface{ Repairs() bool })
+	return ok && log.Repairs()
+}
+
 // wantPatch notes a damaged message. It returns false if the message has to count as lost.
 func (s *Messages) wantPatch(seq Seq, size int) bool {
-	if log, ok := s.options.Log.(interface{ Repairs() bool }); !ok || !log.Repairs() {
+	if !s.repairs() {
 		return false
 	}
 	if s.patches[seq] != nil || s.wanted.Contains(uint64(seq)) {
