@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"peregrine/jetstream/store"
+	"peregrine/raft"
 )
 
 // A replica in files repairs damaged messages in place. A scrub finds out which ones they are, and the application
@@ -47,6 +48,18 @@ func (g *Group) Examine(seq store.Seq) {
 	e.suspects = append(e.suspects, seq)
 	g.touch()
 	g.stream.shard.bell.ring()
+}
+
+// unsendable handles damage that a snapshot has met. The last replica with data gets no copy from anybody, and cannot
+// remove the message either, because it serves only when others have its snapshot. So it counts as damaged, and the
+// operator can rescue the stream.
+func (g *Group) unsendable(seq store.Seq, err error) {
+	status := g.raft.Status()
+	if status.Stranded && !slices.ContainsFunc(status.Followers, func(f raft.FollowerStatus) bool { return f.Reachable && f.Match > 0 }) {
+		g.Stop(lostState(err))
+		return
+	}
+	g.Examine(seq)
 }
 
 // Examining reports whether a scrub of Examine has not ended yet.

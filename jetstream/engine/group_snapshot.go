@@ -108,7 +108,7 @@ func (sn *Snapshot) Next(size int, done func(piece []byte, err error)) {
 			done(nil, errSnapshotEnded)
 		case err != nil:
 			if errors.Is(err, store.ErrCorrupt) {
-				sn.group.Examine(sn.pin.Suspect())
+				sn.group.unsendable(sn.pin.Suspect(), err)
 			}
 			done(nil, err)
 		default:
