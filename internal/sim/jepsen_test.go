@@ -62,3 +62,9 @@ func TestJepsenDamagedMetaStateOfAMinority(t *testing.T) {
 func TestJepsenChangesOfMembersBesideKillsAndPartitions(t *testing.T) {
 	jepsen(t, "removal of a server", Options{faults: []fault{killOne, isolate}, loss: removeMember, changes: true})
 }
+
+// This goes beyond Jepsen's tests.
+func TestFlippedBitsInDifferentMessagesOnAllReplicas(t *testing.T) {
+	focus(t, "damage on all replicas", Options{faults: []fault{killOne, isolate, stepDown}, loss: flipEverywhere,
+		Adjust: func(s *node.Settings) { s.Cipher = 0 }})
+}

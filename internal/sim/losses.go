@@ -73,9 +73,11 @@ func anyLoss(w *world, r virtual.Random, n *node.Node, backup node.Backup) {
 	case kind < 8:
 		w.awaitRefusal()
 		n.Restore(backup)
-	case kind < 12:
+	case kind < 10:
+		flipEverywhere(w, r, n, backup)
+	case kind < 13:
 		w.damageStream(r, n, decay, virtual.Pick(r, ".blk", ".blk", "streams/"), backup)
-	case kind < 14:
+	case kind < 15:
 		w.damageStream(r, n, decay, n.MetaFolder(), backup)
 	default:
 		w.awaitRefusal()
@@ -97,6 +99,26 @@ func (w *world) damageStream(r virtual.Random, n *node.Node, decay node.Decay, n
 	if w.pending = false; n.Damage(decay, name, backup) {
 		w.hiddenUntil = w.s.Now() + int64(node.ScrubTime)
 	}
+}
+
+// flipEverywhere damages different messages on all servers. Each server stops before, so that its index has them.
+func flipEverywhere(w *world, _ virtual.Random, _ *node.Node, _ node.Backup) {
+	w.pending, w.loser = true, nil
+	w.awaitRefusal()
+	left := len(w.nodes)
+	for _, n := range w.nodes {
+		ends, meta := n.Ends(), n.MetaFolder()
+		n.End(node.Stop)
+		w.s.Spawn("damage", func() {
+			w.s.Wait(virtual.Patience, func() bool { return n.Ends() > ends })
+			if n.Stopped() && n.FlipMessages(len(w.nodes), meta) {
+				w.s.Count("damage on all replicas")
+			}
+			left--
+		})
+	}
+	w.s.Wait(2*virtual.Patience, func() bool { return left == 0 })
+	w.pending, w.hiddenUntil = false, w.s.Now()+int64(node.ScrubTime)
 }
 
 // awaitRefusal keeps other faults away while a server starts whose disk may look like an earlier one. Only the memory of

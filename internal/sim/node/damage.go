@@ -3,7 +3,9 @@ package node
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -22,7 +24,8 @@ func (n *Node) Wipe() {
 // ScrubTime is the time within which a running server reads all its files.
 const ScrubTime = 20 * time.Second
 
-// DamageLargest overwrites bytes at the beginning of the largest block file, if that has more than 4 KiB.
+// DamageLargest overwrites bytes in the first and in the last chunk of the largest block file, if that has more than
+// 4 KiB. So messages are damaged together with their index, and the server cannot repair them one by one.
 func (n *Node) DamageLargest() bool {
 	largest, most := "", int64(4<<10)
 	n.disk.walk(".", func(name string, size int64) {
@@ -32,6 +35,7 @@ func (n *Node) DamageLargest() bool {
 	})
 	return largest != "" && n.change(largest, Garbled, func(b []byte) []byte {
 		n.disk.random.Read(b[64:256])
+		n.disk.random.Read(b[bytes.LastIndex(b, []byte(chunkMagic)):][:64])
 		return b
 	})
 }
@@ -136,3 +140,30 @@ func (n *Node) MetaFolder() (folder string) {
 }
 
 const metaGroup = 1
+
+const chunkMagic = "PGCK"
+
+// payloadNumber matches the number at the beginning of a payload of the load.
+var payloadNumber = regexp.MustCompile(`0000[0-9]{4}`)
+
+// FlipMessages flips a bit in up to one message of each block file, except below the folder spared. It takes only messages
+// whose number is the node's index modulo nodes, so no other node damages the same one. It leaves compressed and
+// encrypted chunks alone, because a flip would cost all their messages.
+func (n *Node) FlipMessages(nodes int, spared string) (some bool) {
+	n.disk.walk(".", func(name string, size int64) {
+		if !strings.HasPrefix(name, "streams") || !strings.HasSuffix(name, ".blk") || strings.HasPrefix(name, spared) {
+			return
+		}
+		content, _ := vfs.ReadFile(n.disk.mem, name, size)
+		places := slices.DeleteFunc(payloadNumber.FindAllIndex(content, -1), func(at []int) bool {
+			number, _ := strconv.Atoi(string(content[at[0]:at[1]]))
+			head := bytes.LastIndex(content[:at[0]], []byte(chunkMagic))
+			return number%nodes != n.index || head < 0 || content[head+6] != 0 || content[head+7] != 0 // codec and cipher
+		})
+		if len(places) > 0 {
+			content[virtual.Pick(n.disk.random, places...)[0]] ^= 1 << n.disk.random.IntN(8)
+			some = n.change(name, Flipped, func([]byte) []byte { return content })
+		}
+	})
+	return some
+}

@@ -29,6 +29,7 @@ type Node struct {
 	removed     bool  // an operator has taken replicas off it
 	damaged     bool  // its disk was wiped or damaged
 	downUntil   int64 // no process starts before this time
+	stopped     bool  // see Stopped
 	shutDown    bool  // no further process starts
 
 	ended       int64   // time at which the last process ended
@@ -110,6 +111,9 @@ func (n *Node) Name() string { return n.name }
 
 // Serving reports whether clients can connect.
 func (n *Node) Serving() bool { return n.process != nil && n.process.serving }
+
+// Stopped reports whether the last process has closed JetStream without an error.
+func (n *Node) Stopped() bool { return n.stopped }
 
 // Ends returns the number of processes that have ended.
 func (n *Node) Ends() int { return n.ends }

@@ -56,6 +56,7 @@ func newProcess(n *Node) *process {
 func (p *process) main() {
 	n := p.node
 	n.s.Record(n.name+" start", "")
+	n.stopped = false
 	defer p.exit()
 	js, err := jetstream.Open(n.settings.options(n.name), p, p)
 	if err != nil {
@@ -91,7 +92,8 @@ func (p *process) main() {
 		js.Farewell(time.Second)
 	}
 	p.disconnect()
-	if err := js.Close(); err != nil {
+	err = js.Close()
+	if n.stopped = err == nil && !p.dead; err != nil {
 		p.unexpected("Close: %v", err)
 	}
 }
