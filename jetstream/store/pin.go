@@ -33,6 +33,7 @@ type Pin struct {
 
 	codec *format
 	file  vfs.File // of blocks[0]
+	buf   []byte   // the chunk that was read last
 }
 
 type pinnedBlock struct {
@@ -174,6 +175,7 @@ func (p *Pin) appendChunk(dst []byte) ([]byte, error) {
 	return dst, nil
 }
 
+// read returns the records of a chunk. They are borrowed until the next call.
 func (p *Pin) read(b *pinnedBlock, c pinnedChunk) (records []byte, err error) {
 	if !c.place.written() {
 		return c.mem, nil
@@ -188,7 +190,9 @@ func (p *Pin) read(b *pinnedBlock, c pinnedChunk) (records []byte, err error) {
 			return nil, fmt.Errorf("store: open block %d: %w", b.id, err)
 		}
 	}
-	records, err = readPlace(nil, p.file, p.codec, kindRecords, address{b.id, b.generation, c.place.off}, c.place)
+	size := chunkHead + int(c.place.stored)
+	p.buf = slices.Grow(p.buf[:0], size)[:size]
+	records, err = readInto(nil, p.buf, p.file, p.codec, kindRecords, address{b.id, b.generation, c.place.off}, c.place)
 	if err == nil && len(records) < int(c.size) {
 		err = fmt.Errorf("store: block %d at %d: short chunk: %w", b.id, c.place.off, ErrCorrupt)
 	}

@@ -95,7 +95,11 @@ type event struct {
 	from peers.ServerID
 	message
 	change change
+	pooled *[pieceBytes]byte // holds the data; nil: the data is not from the pool
 }
+
+// pieces holds the memory of large pieces. Without it, a receiver allocates the whole snapshot a second time.
+var pieces = sync.Pool{New: func() any { return new([pieceBytes]byte) }}
 
 type change uint8
 
@@ -120,8 +124,14 @@ func (s *shard) deliver(from peers.ServerID, m message) error {
 	if s.size.Load() >= inboxBytes {
 		return peers.ErrFull
 	}
-	m.data = bytes.Clone(m.data)
-	s.post(event{from: from, message: m})
+	e := event{from: from, message: m}
+	if len(m.data) == pieceBytes {
+		e.pooled = pieces.Get().(*[pieceBytes]byte)
+		e.data = append(e.pooled[:0], m.data...)
+	} else {
+		e.data = bytes.Clone(m.data)
+	}
+	s.post(e)
 	return nil
 }
 
@@ -157,6 +167,9 @@ func (s *shard) receive() {
 			s.fromLeader(e.from, &e.message)
 		default:
 			s.fromReceiver(e.from, &e.message)
+		}
+		if pooled := events[i].pooled; pooled != nil {
+			pieces.Put(pooled)
 		}
 	}
 }
