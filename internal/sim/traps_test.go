@@ -33,6 +33,8 @@ var trapEdits = []edit{
 	{"raft/replica.go", "func (r *Replica) lose(why string) {", "func (r *Replica) lose(why string) { if trap(5) { return };"},
 
 	{"jetstream/engine/group.go", "unreadable(err error, damaged bool) {", "unreadable(err error, damaged bool) { if trap(6) { return };"},
+	{"jetstream/engine/group_repair.go", "func (g *Group) repairs() bool {", "func (g *Group) repairs() bool { if trap(6) { return false };"},
+	{"jetstream/engine/group_repair.go", "Examine(seq store.Seq) {", "Examine(seq store.Seq) { if trap(6) { return };"},
 	{"jetstream/engine/group_lead.go", "kind == store.LogLost && c.live {", "kind == store.LogLost && c.live && !trap(6) {"},
 	{"jetstream/engine/group_reload.go", "len(report.Lost) > 0 {", "len(report.Lost) > 0 && !trap(6) {"},
 
