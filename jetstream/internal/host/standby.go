@@ -132,7 +132,7 @@ func (m *member) intercept(i *item) bool {
 	if !m.standsBy() {
 		return !st.Leads()
 	}
-	if i.onlyOnce() {
+	if i.onlyOnce() && (!st.Leads() || len(m.standby.taken) > 0) {
 		if sum = i.fingerprint(); m.standby.wasTaken(sum) {
 			return true
 		}
