@@ -81,8 +81,10 @@ func (g *Group) examine() {
 	if !e.scrub.Done() {
 		return
 	}
-	if e.inVain++; len(e.scrub.Damage) > 0 {
+	if len(e.scrub.Damage) > 0 {
 		e.inVain = 0
+	} else if e.scrub.Blocks > 0 && len(e.scrub.Trouble) == 0 {
+		e.inVain++
 	}
 	e.suspects, e.scrub, e.of = e.suspects[1:], nil, nil
 	if s.bell.ring(); e.inVain >= inVainMax {

@@ -126,7 +126,7 @@ func (b *Batch) AddAbsent(st *Stream, in *port.Incoming) port.Verdict {
 // AddDirectGet adds a direct get.
 func (b *Batch) AddDirectGet(st *Stream, in *port.Incoming) port.Verdict {
 	b.add(itemDirect, st, in)
-	b.forFollower = b.forFollower || st.grouped && !st.Leads()
+	b.forFollower = b.forFollower || st.replicated.Load() && !st.Leads()
 	return st.getVerdict()
 }
 

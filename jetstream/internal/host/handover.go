@@ -108,6 +108,7 @@ func (h *handing) transfer() {
 		h.cancel(err)
 		return
 	}
+	h.shard.timers.Disarm(&h.timeout) // an armed timer keeps its earlier time
 	h.shard.armIn(&h.timeout, transferPatience)
 }
 

@@ -179,7 +179,7 @@ func (r *repair) take(from peers.ServerID, a *repairMessage) {
 // giveUp makes a leader remove the messages that no member can supply.
 func (r *repair) giveUp() {
 	st, others := r.stream, r.others()
-	if !st.Leads() {
+	if r.term == 0 || !st.led() { // a leader that still recovers may be waiting for these messages
 		return
 	}
 	var lost []store.Seq

@@ -151,6 +151,9 @@ func (m *member) intercept(i *item) bool {
 }
 
 func (s *standby) hold(i *item, sum uint64) {
+	if s.heldBytes > heldMax { // its leader is slow to start; the message is lost as in a crash
+		return
+	}
 	if _, reply, _, _ := i.parts(); i.kind == itemAbsent {
 		if s.pulls[string(reply)] {
 			return

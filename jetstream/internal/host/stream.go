@@ -211,7 +211,7 @@ func (st *Stream) Receiver(src *leader.Source) port.Receiver {
 // the message in its new place.
 func (st *Stream) Read(j reads.Job) {
 	views, done, role := j.Views, j.Done, st.out
-	if st.grouped && j.Failure == nil {
+	if st.member != nil && j.Failure == nil { // the stream may get a group meanwhile
 		j.Failure = new(error)
 	}
 	failure := j.Failure
@@ -219,7 +219,7 @@ func (st *Stream) Read(j reads.Job) {
 		st.Do(func() {
 			st.asset.Measure() // finding the messages may have loaded columns
 			if st.out == role && st.stores() {
-				st.readMoved(views, msgs, failure, st.shard.leaders.Now(), done)
+				st.readMoved(views, msgs, failure, st.shard.leaders.Now(), false, done)
 			} else {
 				done(msgs)
 			}
@@ -233,23 +233,24 @@ func (st *Stream) stores() bool { return st.led() || st.member != nil && st.memb
 
 // readMoved reads those of msgs again that are missing because they have moved, and then calls done.
 // failure has the reason why other messages are missing. A group waits for their repair, at most for repairPatience
-// after the time since, and then hears that they cannot be read.
-func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *error, since int64, done func([]store.Message)) {
+// after the time since, and then hears that they cannot be read. anyway also reads those that have not moved.
+func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *error, since int64, anyway bool, done func([]store.Message)) {
 	var moved []store.View
 	var at []int
 	for i := range msgs {
 		if msgs[i].Seq != 0 {
 			continue
 		}
-		if v, err := st.asset.Messages.View(views[i].Seq()); err == nil && v.Moved(&views[i]) {
+		if v, err := st.asset.Messages.View(views[i].Seq()); err == nil && (anyway || v.Moved(&views[i])) {
 			moved, at = append(moved, v), append(at, i)
 		} else if err != nil || !st.grouped {
 			continue
 		} else if errors.Is(*failure, store.ErrCorrupt) && !st.inMemory && st.shard.leaders.Now()-since < int64(repairPatience) {
-			role := st.out
-			st.member.awaitRepair(views[i].Seq(), func() {
+			role, seq := st.out, views[i].Seq()
+			st.member.awaitRepair(seq, func() {
 				if st.out == role && st.stores() {
-					st.readMoved(views, msgs, failure, since, done)
+					seemsSound := !st.member.group.Examining() && !st.asset.Messages.Wants(seq)
+					st.readMoved(views, msgs, failure, since, seemsSound, done)
 				} else {
 					done(msgs)
 				}
