@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 
 	"peregrine/jetstream/api"
@@ -167,6 +168,9 @@ func (r *metaReplica) load() {
 		if err := messages.LoadNext(store.Filter{}, from, &m); errors.Is(err, store.ErrNotFound) {
 			break
 		} else if err != nil {
+			if errors.Is(err, store.ErrCorrupt) { // so the server copies the state again
+				err = fmt.Errorf("%w: %w", raft.ErrLostState, err)
+			}
 			r.group.Stop(err)
 			return
 		}
