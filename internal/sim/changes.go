@@ -20,6 +20,9 @@ func stepDown(w *world, r virtual.Random, _ *node.Node) {
 
 func changeStream(w *world, r virtual.Random, _ *node.Node) {
 	w.order()
+	for _, n := range w.nodes {
+		n.ExpectRemoval() // a server that has missed the release of its replica may get a new one
+	}
 	if w.hasSecondCluster() && r.Percent(50) {
 		w.clients.MoveStream(r, virtual.Pick(r, node.HomeCluster, node.RemoteCluster))
 	} else {
