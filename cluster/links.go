@@ -60,7 +60,12 @@ func (s *Links) Peers(group *loop.Group, at peers.Place) (c *peers.Cluster, stop
 			return []peers.Gateway{{}} // the port is not open yet, so the clusters are unknown
 		}
 	}
-	return c, all.Close
+	return c, func() {
+		all.Close()
+		if !at.Routes && !at.Gateways { // the server may go on as a single server
+			s.registry.SetLanes(nil)
+		}
+	}
 }
 
 // Extensions names the remotes that may extend the JetStream of their hubs. It is only for package server.
@@ -76,7 +81,7 @@ func (s *Links) NewLedger(acc *delivery.Account) delivery.Ledger {
 // Learned is called when the server knows a new account, or an old one again.
 func (s *Links) Learned(acc *delivery.Account) { s.registry.AccountAdded(acc) }
 
-// StreamsChanged is called when an account has other stream imports.
+// StreamsChanged is called when an account has other stream imports, or the server has added mappings to it.
 func (s *Links) StreamsChanged(acc *delivery.Account) { s.registry.StreamsChanged(acc) }
 
 // SendBack implements delivery.SendBack.

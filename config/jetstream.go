@@ -212,7 +212,7 @@ var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 		fixedJS("JetStreamOldKey", Spec{Aliases: []string{"prev_key", "prev_ek"}, Unset: "none", Secret: true, Doc: "Previous key, while the key changes."})),
 	jsCipher(func(j *JetStream) *string { return &j.Cipher }, PartJetStream),
 	text("extension_hint", func(j *JetStream) *string { return &j.ExtensionHint },
-		fixedJS("JetStreamExtHint", Spec{Use: "ExtensionHint", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "`will_extend` or `no_extend`", Doc: "Whether a leaf node with the system account and the domain of its hub shares one JetStream with that hub."})),
+		fixedJS("JetStreamExtHint", Spec{Use: "ExtensionHint", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "`will_extend` or `no_extend`", Doc: "Whether a leaf node with the system account and the domain of its hub shares one JetStream with that hub. A hub or leaf node without cluster and gateway needs `will_extend`."})),
 	custom("unique_tag", kindText, func(r *reader, k key, j *JetStream) {
 		if tag, ok := r.str(k.Value); ok {
 			j.UniqueTag = strings.ToLower(strings.TrimSpace(tag))
@@ -443,7 +443,12 @@ func (o *Options) checkJetStream() error {
 	if j.Enabled && j.EncryptionKey+j.PrevKey != "" && fips140.Enforced() {
 		return errors.New("JetStream cannot encrypt in FIPS 140-only mode: use GODEBUG=fips140=on with `cipher: aes`, or an encrypted disk")
 	}
+	j.ExtensionHint = strings.ToLower(j.ExtensionHint)
+	knownHint := slices.Contains([]string{"", "will_extend", "no_extend"}, j.ExtensionHint)
 	if !j.Enabled || o.Cluster == nil || o.Cluster.Port == 0 {
+		if !knownHint { // only a cluster refuses it
+			j.ExtensionHint = "no_extend"
+		}
 		return nil
 	}
 	switch {
@@ -452,8 +457,7 @@ func (o *Options) checkJetStream() error {
 	case o.Cluster.Name == "":
 		return errors.New("jetstream cluster requires `cluster.name` to be set")
 	}
-	j.ExtensionHint = strings.ToLower(j.ExtensionHint)
-	if !slices.Contains([]string{"", "will_extend", "no_extend"}, j.ExtensionHint) {
+	if !knownHint {
 		return fmt.Errorf("expected 'no_extend' for string value, got '%s'", j.ExtensionHint)
 	}
 	if j.MaxCatchup < 0 {

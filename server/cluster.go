@@ -97,7 +97,7 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 		Host: c.Host, Port: c.Port, AuthTimeout: c.AuthTimeout, PingInterval: c.PingInterval, MaxPingsOut: c.MaxPingsOut,
 		Thresholds: c.Thresholds, WriteDeadline: c.WriteDeadline, CloseSlow: c.CloseSlow, Import: c.Import, Export: c.Export,
 		ErrorReports: o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
-		Servers: s.setNeighbours, URLs: s.setPeerURLs, Renamed: s.setClusterName, ForeignJetStream: s.useForeignJetStream,
+		Servers: s.setNeighbours, URLs: s.setPeerURLs, Renamed: s.setClusterName, FoundJetStream: s.foundJetStream,
 	}
 	r.Known, r.ByCertificate = c.TLS.known(c.User), c.TLS.maps()
 	if r.TLS = s.linkTLS.Load().route.side(); r.TLS != nil {

@@ -73,8 +73,8 @@ func (s *Server) gatewayOptions() cluster.GatewayOptions {
 		PingInterval: g.PingInterval, MaxPingsOut: g.MaxPingsOut, WriteDeadline: g.WriteDeadline, CloseSlow: g.CloseSlow,
 		ConnectRetries: g.ConnectRetries, Backoff: g.ConnectBackoff, RejectUnknown: g.RejectUnknown,
 		ErrorReports: o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
-		ForeignJetStream: s.useForeignJetStream,
-		TLS:              s.linkTLS.Load().gateway.side(), RemoteTLS: make(map[string]*loop.TLS),
+		FoundJetStream: s.foundJetStream,
+		TLS:            s.linkTLS.Load().gateway.side(), RemoteTLS: make(map[string]*loop.TLS),
 	}
 	if o.replicates() {
 		c.Self.Domain = o.domain()

@@ -139,8 +139,8 @@ func limitsIn(l *account.JetStreamLimits) api.AccountLimits {
 }
 
 // whole returns a definition with what the server adds to it: services of the system account,
-// and the subjects of JetStream's domain.
-func (o *Options) whole(def *account.Definition) *account.Definition {
+// and the subjects of JetStream's domain. served is set if a server behind a route or gateway runs JetStream.
+func (o *Options) whole(def *account.Definition, served bool) *account.Definition {
 	full := system.WithServices(o.Directory.System(), def)
 	if domain := o.DefaultDomains[def.Name]; domain != "" && def.JetStream == nil {
 		mappings := api.DomainMappings(domain)
@@ -150,7 +150,7 @@ func (o *Options) whole(def *account.Definition) *account.Definition {
 		return withMappings(full, mappings)
 	}
 	domain := o.domain()
-	if domain == "" || o.JetStream == nil && o.Cluster == nil && !o.Gateway.used() { // in a cluster, other servers may serve the domain
+	if domain == "" || o.JetStream == nil && !served { // unmapped requests can cross a leaf link to the servers of the domain
 		return full
 	}
 	mappings := api.DomainMappings(domain)

@@ -12,28 +12,34 @@ import (
 
 const allAPI = api.Prefix + ".>"
 
-// useForeignJetStream makes the JetStream of nats-servers reachable for the clients of this server. It does not block.
-func (s *Server) useForeignJetStream() {
-	k := &s.linking
-	if s.options().JetStream != nil || k.foreign.Swap(true) {
+// foundJetStream makes the JetStream behind a route or gateway reachable for the clients of this server. foreign is set if
+// nats-servers run it. It does not block.
+func (s *Server) foundJetStream(foreign bool) {
+	k, idle := &s.linking, s.options().JetStream == nil
+	first := !k.served.Swap(true) && idle && s.options().domain() != ""
+	firstForeign := foreign && idle && !k.foreign.Swap(true)
+	if !first && !firstForeign {
 		return
 	}
 	go func() {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		s.importForeignAPI()
+		s.reachJetStream()
 		s.link()
+		for _, a := range s.accounts.all() {
+			s.links.StreamsChanged(a) // leaf links ask for the new subjects
+		}
 	}()
 }
 
-// importForeignAPI applies withForeignAPI to the book. The caller holds the lock.
-func (s *Server) importForeignAPI() {
-	if !s.linking.foreign.Load() {
+// reachJetStream adds the mappings of the domain and withForeignAPI to the book. The caller holds the lock.
+func (s *Server) reachJetStream() {
+	if k := &s.linking; !k.foreign.Load() && (!k.served.Load() || s.options().JetStream != nil) {
 		return
 	}
 	var all []*account.Definition
 	for _, a := range s.accounts.all() {
-		all = append(all, s.withForeignAPI(s.options().whole(a.Definition.Load())))
+		all = append(all, s.withForeignAPI(s.options().whole(a.Definition.Load(), true)))
 	}
 	s.linking.book.Set(all...) // an account's own import of these subjects wins
 }

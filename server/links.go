@@ -17,6 +17,7 @@ type linking struct {
 	// configuration.
 	single map[string]bool
 
+	served  atomic.Bool // servers with JetStream have been behind routes or gateways; it needs no lock
 	foreign atomic.Bool // nats-servers with JetStream have been in the cluster; it needs no lock
 }
 
@@ -26,7 +27,7 @@ func plan(o *Options) (*account.Book, error) {
 	book := account.NewBook(o.Activate)
 	all := o.Directory.Definitions()
 	for i, def := range all {
-		all[i] = o.whole(def)
+		all[i] = o.whole(def, false)
 	}
 	if err := account.Fold(book.Set(all...)); err != nil {
 		return nil, err
@@ -45,7 +46,7 @@ func (s *Server) linkAll(book *account.Book) {
 		book.Keep(k.book, func(name string) bool { return k.single[name] && given[name] == nil })
 	}
 	k.book = book
-	s.importForeignAPI()
+	s.reachJetStream()
 	s.link()
 }
 
@@ -63,7 +64,7 @@ func (s *Server) defineAccounts(defs ...*account.Definition) []*account.Problem 
 	for i, def := range defs {
 		k.single[def.Name] = true
 		s.accounts.define(def)
-		full[i] = s.withForeignAPI(s.options().whole(def))
+		full[i] = s.withForeignAPI(s.options().whole(def, k.served.Load()))
 	}
 	problems := k.book.Set(full...)
 	s.link()

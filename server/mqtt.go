@@ -176,6 +176,9 @@ const mqttReplicasMax = 3
 // mqttReplicas counts the addresses of the configured routes, as nats-server does. It waits for the resolver.
 func (s *Server) mqttReplicas() (n int) {
 	o := s.options()
+	if o.Cluster == nil { // gateways or an extended domain replicate without routes
+		return 1
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), o.MQTT.APITimeout)
 	defer cancel()
 	for _, route := range o.Cluster.Routes {

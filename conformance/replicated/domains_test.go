@@ -303,7 +303,7 @@ func pairOfSingles(t *testing.T, hub, leaf string) *world {
 
 func TestSingleLeafExtendsSingleHub(t *testing.T) {
 	t.Parallel()
-	w := pairOfSingles(t, "domain: one", "domain: one")
+	w := pairOfSingles(t, "domain: one, extension_hint: will_extend", "domain: one, extension_hint: WILL_EXTEND")
 	defer w.showLogs()
 	w.Start(0, 1)
 	w.Servers[1].Await("JetStream has joined cluster")
@@ -331,11 +331,14 @@ func TestSingleServersWithStreamsStayApart(t *testing.T) {
 		with      []int // the servers with a stream
 		warning   string
 	}{
-		"one domain":             {"domain: one", "domain: one", []int{0, 1}, "set extension_hint: will_extend on both"},
-		"no domain":              {"", "", nil, "set extension_hint: will_extend on both"},
-		"a hint on the leaf":     {"domain: one", "domain: one" + hint, []int{0, 1}, "Set extension_hint: will_extend on the hub"},
-		"a new leaf with a hint": {"domain: one", "domain: one" + hint, []int{0}, "Set extension_hint: will_extend on the hub"},
-		"no_extend":              {"domain: one", "domain: one, extension_hint: no_extend", nil, "Give each server a domain of its own"},
+		"one domain":               {"domain: one", "domain: one", []int{0, 1}, "set extension_hint: will_extend on both"},
+		"no streams":               {"domain: one", "domain: one", nil, "set extension_hint: will_extend on both"},
+		"a new hub without a hint": {"domain: one", "domain: one" + hint, nil, "Set extension_hint: will_extend on the hub"},
+		"an unknown hint":          {"domain: one, extension_hint: maybe", "domain: one" + hint, nil, "extension_hint: no_extend"},
+		"no domain":                {"", "", nil, "set extension_hint: will_extend on both"},
+		"a hint on the leaf":       {"domain: one", "domain: one" + hint, []int{0, 1}, "Set extension_hint: will_extend on the hub"},
+		"a new leaf with a hint":   {"domain: one", "domain: one" + hint, []int{0}, "Set extension_hint: will_extend on the hub"},
+		"no_extend":                {"domain: one", "domain: one, extension_hint: no_extend", nil, "Give each server a domain of its own"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -452,6 +455,52 @@ func TestLeafOfNATSServerInTheSameDomain(t *testing.T) {
 		c.names("$JS.API", "[§]")
 		c.equal("1", c.answers("$JS.API.STREAM.INFO.§", ""))
 	}
+}
+
+// A leaf node that has waited for its hub in vain is a single server again, and answers the gets of the hub's clients.
+func TestDeclinedLeafAnswersGets(t *testing.T) {
+	t.Parallel()
+	w := pairOfSingles(t, "domain: hub", "domain: edge, extension_hint: will_extend")
+	defer w.showLogs()
+	w.Start(0, 1)
+	w.Servers[1].Await("JetStream restarts as a single server")
+	c := w.at(t, "edge")
+	c.create(`"num_replicas":1,"allow_direct":true`)
+	c.publish("a", "")
+	hub := c.via(0)
+	c.await("a get", func() error {
+		_, err := hub.nc.RequestMsg(c.message("$JS.edge.API.DIRECT.GET.§", `{"seq":1}`), attempt)
+		return err
+	})
+}
+
+// A hub stays a single server if it refuses the leaf node that wants to extend it.
+func TestRefusedLeafLeavesItsHubSingle(t *testing.T) {
+	t.Parallel()
+	const both = "domain: one, extension_hint: will_extend"
+	w := pairOfSingles(t, both, both)
+	defer w.showLogs()
+	w.Edit = func(i int, config string) string {
+		if config = w.configure(i, config); i == 0 {
+			config = strings.Replace(config, "leafnodes {", `leafnodes { min_version: "99.0.0",`, 1)
+		}
+		return config
+	}
+	w.site("edge").accounts = "SYS"
+	w.Start(0, 1)
+	w.Servers[1].Await("minimum version required")
+	w.at(t, "hub").equal("0", w.Servers[0].Log.Count("JetStream restarts"))
+}
+
+// A cluster without JetStream that names the domain of its hub passes the requests for that domain to the hub.
+func TestLeafClusterWithoutJetStreamReachesItsDomain(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, &site{name: "hub", size: 1, jetStream: "domain: hub"},
+		&site{name: "shop", size: 2, hub: "hub", accounts: "A", without: []int{0, 1}, config: "jetstream { enabled: false, domain: hub }"})
+	defer w.showLogs()
+	w.Start(w.All()...)
+	c := w.at(t, "shop")
+	c.expect(0, c.message("$JS.hub.API.INFO", ""))
 }
 
 // A leaf node needs the permission for the subjects of raft to extend a domain.

@@ -42,8 +42,8 @@ type Options struct {
 	// ErrorReports and LostErrorReports are as in route.Options.
 	ErrorReports, LostErrorReports int
 
-	// ForeignJetStream is called if a server without JetStream finds that of nats-server in another cluster. It may be nil.
-	ForeignJetStream func()
+	// FoundJetStream is called if another cluster runs JetStream. foreign is set for nats-servers. It may be nil.
+	FoundJetStream func(foreign bool)
 }
 
 // Gateways connects a server with other clusters.

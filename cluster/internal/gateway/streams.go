@@ -43,6 +43,9 @@ func (t *dialect) startRelay(l *link.Link, i *Info, cost uint8) {
 	if i.PeerProtocol != 0 || t.g.o().Self.PeerProtocol != 0 {
 		l.StartRelay(cost, i.PeerProtocol != 0)
 	}
+	if tell := t.g.o().FoundJetStream; i.PeerProtocol != 0 && tell != nil {
+		tell(false)
+	}
 }
 
 // watchStreams sets the OnInterest of an outbound link, which also looks for the JetStream of nats-server. It returns true if the link is a probe.
@@ -56,8 +59,8 @@ func (t *dialect) watchStreams(l *link.Link) (probe bool) {
 			g.setForeign(name, true)
 			t.refuseForeign(l, name)
 			return true
-		case o.ForeignJetStream != nil:
-			o.ForeignJetStream()
+		case o.FoundJetStream != nil:
+			o.FoundJetStream(true)
 		}
 		return probe || t.handleOptimisticInterest(l, f)
 	}

@@ -48,6 +48,7 @@ func Extensions(remotes []*Remote, system string) (keys []string) {
 }
 
 // decide calls done on the link's loop with the answer to the offer in c, which is nil without an offer. The leaf node has logged in.
+// If decide refuses the link, it does not call done.
 func (t *dialect) decide(l *link.Link, c *Connect, id *account.Identity, acc *delivery.Account, done func(*answer)) {
 	o := t.n.o()
 	switch p := id.Permissions; {
@@ -61,6 +62,7 @@ func (t *dialect) decide(l *link.Link, c *Connect, id *account.Identity, acc *de
 		done(answerOf(errors.New("the hub runs no JetStream")))
 	case !o.Self.JetStream:
 		done(answerOf(nil))
+	case o.Extender.Cluster() == 0 && t.refusesEarly(l, c, acc):
 	default:
 		l.Hold()
 		go func() {
@@ -72,6 +74,20 @@ func (t *dialect) decide(l *link.Link, c *Connect, id *account.Identity, acc *de
 			})
 		}()
 	}
+}
+
+// refusesEarly refuses a leaf node that the rest of the handshake would refuse, because Accept may change a single hub for
+// good. The leaf node gets no answer to its offer, and so goes on waiting for its hub.
+func (t *dialect) refusesEarly(l *link.Link, c *Connect, acc *delivery.Account) bool {
+	if t.refusesVersion(l, c) {
+		return true
+	}
+	if !acc.Join(true) {
+		l.Refuse(link.TooManyConnections, tooManyText)
+		return true
+	}
+	acc.Leave(true)
+	return false
 }
 
 func answerOf(refusal error) *answer {
@@ -116,7 +132,8 @@ func (t *dialect) extend(l *link.Link, j *session, domain string, streams bool) 
 	}
 }
 
-// RenewSharing is called when this server has joined a JetStream cluster. The links that could be shared now are made again.
+// RenewSharing is called when this server has joined a JetStream cluster, or has become a single server again. The links
+// that could be shared now, or that ask for the interest of a member, are made again.
 func (n *Nodes) RenewSharing() {
 	for l, t := range n.conns.All() {
 		l.Dispatcher.Loop.Post(func() { t.renewSharing(l) })
@@ -125,7 +142,15 @@ func (n *Nodes) RenewSharing() {
 
 func (t *dialect) renewSharing(l *link.Link) {
 	j, o := t.joined.Load(), t.n.o()
-	if j == nil || j.offer == nil || j.answer.Shared || t.n.system(j.acc) {
+	if j == nil || t.n.system(j.acc) {
+		return
+	}
+	if j.domainPrefix != "" && t.n.domainPrefix() == "" {
+		t.pause = -o.Reconnect
+		l.Close(notExtended)
+		return
+	}
+	if j.offer == nil || j.answer.Shared {
 		return
 	}
 	if own := o.Extender.Cluster(); own != 0 && (t.dial != nil && j.offer.Cluster == 0 || t.dial == nil && j.offer.Cluster == own) {
@@ -134,7 +159,10 @@ func (t *dialect) renewSharing(l *link.Link) {
 	}
 }
 
-const sharingChanged link.Reason = "JetStream Domain Extended"
+const (
+	sharingChanged link.Reason = "JetStream Domain Extended"
+	notExtended    link.Reason = "JetStream Domain Not Extended"
+)
 
 // Each server of a cluster has its own link, and gets the messages for plain interest. A request to the API must reach
 // only one of them, so replicated JetStream asks for the subjects of its domain as a queue group.

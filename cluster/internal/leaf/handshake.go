@@ -345,8 +345,7 @@ func (t *dialect) welcome(l *link.Link, c *Connect, id *account.Identity, acc *d
 		a, c.Offer = new(answer), nil
 	}
 	l.Send(i.line())
-	if least := t.n.o().MinVersion; least != "" && olderThan(c.Version, least) {
-		l.Refuse(link.MinimumVersion, fmt.Sprintf("connection rejected since minimum version required is %q", least))
+	if t.refusesVersion(l, c) {
 		return
 	}
 	t.handshake.identity = id
@@ -357,6 +356,16 @@ func (t *dialect) welcome(l *link.Link, c *Connect, id *account.Identity, acc *d
 		rules: newLeafRules(denying(subscribe, withAccountNames(c.DenyPub, c.RemoteAccount, acc.Name)), publish,
 			t.n.deniedStreamSubjects(acc, *a), t.n.localStreamSubjects(c.Domain), !c.Hub),
 	}, c.Domain, c.JetStream)
+}
+
+// refusesVersion refuses a leaf node that is older than min_version.
+func (t *dialect) refusesVersion(l *link.Link, c *Connect) bool {
+	least := t.n.o().MinVersion
+	if least == "" || !olderThan(c.Version, least) {
+		return false
+	}
+	l.Refuse(link.MinimumVersion, fmt.Sprintf("connection rejected since minimum version required is %q", least))
+	return true
 }
 
 // join ends the handshake of a leaf node. i is the answer to its CONNECT.

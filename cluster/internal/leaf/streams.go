@@ -38,6 +38,7 @@ func (t *dialect) StreamsChanged(l *link.Link, acc *delivery.Account) {
 	l.Dispatcher.Loop.Post(func() {
 		if !l.IsClosing() {
 			t.renewStreams(l)
+			t.sendExtras(l)
 		}
 	})
 }

@@ -45,8 +45,8 @@ type Options struct {
 	Servers func(ids []string)
 	// URLs is called when the URLs for clients of the other servers have changed.
 	URLs func(urls, webSocket []string)
-	// ForeignJetStream is called with Servers if a nats-server with JetStream is among them. It may be nil.
-	ForeignJetStream func()
+	// FoundJetStream is called with Servers if one of them runs JetStream. foreign is set for a nats-server. It may be nil.
+	FoundJetStream func(foreign bool)
 	// Renamed is called when the cluster gets another name.
 	Renamed func(name string)
 }
@@ -404,9 +404,9 @@ func (r *Routes) announceURLs() {
 		r.conns.Mu.Unlock()
 		return
 	}
-	foreign := false
+	streams, foreign := false, false
 	for _, p := range r.mesh.Peers() {
-		ids, foreign = append(ids, p.ID), foreign || p.JetStream && p.PeerProtocol == 0
+		ids, streams, foreign = append(ids, p.ID), streams || p.JetStream, foreign || p.JetStream && p.PeerProtocol == 0
 		if p.GatewayURL != "" {
 			gateways = append(gateways, p.GatewayURL)
 		}
@@ -418,8 +418,8 @@ func (r *Routes) announceURLs() {
 	r.conns.Mu.Unlock()
 	r.registry.MembersChanged(link.Members{Gateways: gateways, LeafNodes: leafs, WebSocket: web})
 	r.o().Servers(ids)
-	if tell := r.o().ForeignJetStream; foreign && tell != nil {
-		tell()
+	if tell := r.o().FoundJetStream; streams && tell != nil {
+		tell(foreign)
 	}
 	r.o().URLs(urls, web)
 }
