@@ -212,7 +212,7 @@ var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 		fixedJS("JetStreamOldKey", Spec{Aliases: []string{"prev_key", "prev_ek"}, Unset: "none", Secret: true, Doc: "Previous key, while the key changes."})),
 	jsCipher(func(j *JetStream) *string { return &j.Cipher }, PartJetStream),
 	text("extension_hint", func(j *JetStream) *string { return &j.ExtensionHint },
-		fixedJS("JetStreamExtHint", Spec{Use: "ExtensionHint", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "`will_extend` or `no_extend`", Doc: "Whether a leaf node with the system account and the domain of its hub shares one JetStream with that hub. A hub or leaf node without cluster and gateway needs `will_extend`."})),
+		fixedJS("JetStreamExtHint", Spec{Use: "ExtensionHint", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "`will_extend` or `no_extend`", Doc: "Whether a leaf node with the system account and the domain of its hub shares one JetStream with that hub. A single server with streams needs `will_extend`."})),
 	custom("unique_tag", kindText, func(r *reader, k key, j *JetStream) {
 		if tag, ok := r.str(k.Value); ok {
 			j.UniqueTag = strings.ToLower(strings.TrimSpace(tag))

@@ -21,7 +21,7 @@ const (
 // extension decides whether this server shares one JetStream with its hubs and leaf nodes. It implements peers.Extender.
 //
 // A server without routes and gateways starts as a single server, unless its directory belongs to a cluster. It restarts its
-// JetStream as a member when a link is extended. That cannot be undone, so such a server needs the hint will_extend.
+// JetStream as a member when a link is extended. That cannot be undone, so a server with streams needs the hint will_extend.
 type extension struct {
 	srv     *Server
 	member  atomic.Bool   // a server without routes and gateways runs as a member
@@ -89,12 +89,12 @@ func (e *extension) joined(id peers.ClusterID) {
 	}
 }
 
-// Offer implements peers.Extender.
+// Offer implements peers.Extender. Without a hint, a single server offers only a domain with a name.
 func (e *extension) Offer() *peers.Offer {
 	e.switching.Lock()
 	defer e.switching.Unlock()
 	s, o := e.srv, e.srv.options()
-	if len(s.extensions()) > 0 && (s.replicating() || o.hint() == willExtend) {
+	if len(s.extensions()) > 0 && (s.replicating() || o.hint() == willExtend || o.domain() != "" && s.withoutStreams()) {
 		return &peers.Offer{Cluster: e.Cluster()}
 	}
 	return nil
@@ -114,8 +114,8 @@ func (e *extension) Accept(offer peers.Offer) error {
 	case s.replicating():
 	case o.hint() == noExtend:
 		return errors.New("the hub is a single server with extension_hint: no_extend. Give each server a domain of its own")
-	case o.hint() != willExtend:
-		return errors.New("the hub is a single server. Set extension_hint: will_extend on the hub, or give each server a domain of its own")
+	case o.hint() != willExtend && !s.withoutStreams():
+		return errors.New("the hub is a single server with streams. Set extension_hint: will_extend on the hub, or give each server a domain of its own")
 	}
 	e.hosts.Store(true)
 	return e.become(true)

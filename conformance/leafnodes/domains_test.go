@@ -41,7 +41,7 @@ func TestDefaultDomainHasBuckets(t *testing.T) {
 	})
 }
 
-// Single servers that share the system account and the domain warn, unless they have the hint to make one JetStream.
+// Single servers that share the system account make one JetStream if their domain has a name. Otherwise they warn.
 func TestSharedDomainWarns(t *testing.T) {
 	t.Parallel()
 	const accounts = "\nsystem_account: SYS\naccounts { SYS { users: [{user: sys, password: x}] }, A { users: [{user: a, password: x}] } }"
@@ -59,7 +59,7 @@ func TestSharedDomainWarns(t *testing.T) {
 			}
 		})
 	}
-	f("hub", "hub", `url: "nats://sys:x@HUB", account: SYS`, 1)
+	f("hub", "hub", `url: "nats://sys:x@HUB", account: SYS`, 0)
 	f("", "", `url: "nats://sys:x@HUB", account: SYS`, 1)
 	f("hub", "leaf", `url: "nats://sys:x@HUB", account: SYS`, 0)
 	f("hub", "hub", `url: "nats://a:x@HUB", account: A`, 0)

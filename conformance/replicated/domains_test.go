@@ -303,7 +303,7 @@ func pairOfSingles(t *testing.T, hub, leaf string) *world {
 
 func TestSingleLeafExtendsSingleHub(t *testing.T) {
 	t.Parallel()
-	w := pairOfSingles(t, "domain: one, extension_hint: will_extend", "domain: one, extension_hint: WILL_EXTEND")
+	w := pairOfSingles(t, "domain: one", "domain: one")
 	defer w.showLogs()
 	w.Start(0, 1)
 	w.Servers[1].Await("JetStream has joined cluster")
@@ -331,14 +331,12 @@ func TestSingleServersWithStreamsStayApart(t *testing.T) {
 		with      []int // the servers with a stream
 		warning   string
 	}{
-		"one domain":               {"domain: one", "domain: one", []int{0, 1}, "set extension_hint: will_extend on both"},
-		"no streams":               {"domain: one", "domain: one", nil, "set extension_hint: will_extend on both"},
-		"a new hub without a hint": {"domain: one", "domain: one" + hint, nil, "Set extension_hint: will_extend on the hub"},
-		"an unknown hint":          {"domain: one, extension_hint: maybe", "domain: one" + hint, nil, "extension_hint: no_extend"},
-		"no domain":                {"", "", nil, "set extension_hint: will_extend on both"},
-		"a hint on the leaf":       {"domain: one", "domain: one" + hint, []int{0, 1}, "Set extension_hint: will_extend on the hub"},
-		"a new leaf with a hint":   {"domain: one", "domain: one" + hint, []int{0}, "Set extension_hint: will_extend on the hub"},
-		"no_extend":                {"domain: one", "domain: one, extension_hint: no_extend", nil, "Give each server a domain of its own"},
+		"one domain":             {"domain: one", "domain: one", []int{0, 1}, "set extension_hint: will_extend on both"},
+		"an unknown hint":        {"domain: one, extension_hint: maybe", "domain: one" + hint, nil, "extension_hint: no_extend"},
+		"no domain":              {"", "", nil, "set extension_hint: will_extend on both"},
+		"a hint on the leaf":     {"domain: one", "domain: one" + hint, []int{0, 1}, "Set extension_hint: will_extend on the hub"},
+		"a new leaf with a hint": {"domain: one", "domain: one" + hint, []int{0}, "Set extension_hint: will_extend on the hub"},
+		"no_extend":              {"domain: one", "domain: one, extension_hint: NO_EXTEND", nil, "Give each server a domain of its own"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -476,11 +476,16 @@ func (c *client) consumesFromAfar(cluster string) {
 	d := c.next("pull")
 	c.wantDelivery(d.Msg, "§.a")
 	c.settle(d, "+ACK")
-	for request, status := range map[string]string{`{"no_wait":true}`: "404", `{"expires":50000000}`: "408"} {
-		c.equal(status, c.receive(c.pull("pull", request)).Header.Get("Status"))
-	}
 	c.durable("small", `"max_batch":1`)
-	c.equal("409", c.receive(c.pull("small", `{"batch":2}`)).Header.Get("Status"))
+	for _, pull := range [][3]string{{"pull", `{"no_wait":true}`, "404"}, {"pull", `{"expires":50000000}`, "408"}, {"small", `{"batch":2}`, "409"}} {
+		c.await("status "+pull[2], func() error { // a request can overtake the interest in its answer
+			m, err := c.pull(pull[0], pull[1]).NextMsg(attempt)
+			if err != nil {
+				return err
+			}
+			return c.differs(pull[2], m.Header.Get("Status"))
+		})
+	}
 
 	sub := harness.Subscribe(c.T, c.nc, c.expand("to.§"), "")
 	c.durable("push", `"deliver_subject":"to.§"`)
