@@ -239,6 +239,27 @@ func TestMigrateGuardsTheTarget(t *testing.T) {
 	finish(t, startMigrate(t, from, login(ours, accounts[1])), 3, "subjects overlap")
 }
 
+func TestMigrateKeepsAndReportsLaterChanges(t *testing.T) {
+	t.Parallel()
+	old, ours := newSite(t, "").start(harness.Reference), newSite(t, "").start(harness.Peregrine)
+	from, to := login(old, accounts[0]), login(ours, accounts[0])
+	source, target := connect(t, old, accounts[0]), connect(t, ours, accounts[0])
+	for name, more := range map[string]string{"PURGED": "", "EDITED": "", "AGING": `,"max_age":86400000000000,"allow_msg_ttl":true`} {
+		source.stream(name, more)
+		for i := range 3 {
+			source.send(name+".x", text(i, 10))
+		}
+	}
+	finish(t, startMigrate(t, from, to), 0)
+	source.api("STREAM.PURGE.PURGED", "")
+	finish(t, startMigrate(t, from, to, "--stream", "PURGED"), 3, "messages that the source no longer has", "--replace")
+	target.await("PURGED", 3)
+	target.api("STREAM.UPDATE.EDITED", `{"name":"EDITED","subjects":["EDITED.>"],"max_msgs":100}`)
+	finish(t, startMigrate(t, from, to, "--stream", "EDITED"), 3, "its configuration differs", "--replace")
+	target.api("STREAM.MSG.DELETE.AGING", `{"seq":2}`)
+	finish(t, startMigrate(t, from, to, "--stream", "AGING"), 2, "1 of the messages from 1 to 3 differ")
+}
+
 // The source has TLS with client certificates and a key. Its user may only read.
 func TestMigrateLogsIn(t *testing.T) {
 	t.Parallel()

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"time"
 
 	"peregrine/jetstream/api"
 )
@@ -22,17 +23,13 @@ func same[T comparable](list *[]string, what string, source, target T) {
 // compareInfo compares everything but the messages. It compares the consumers if the source has listed them.
 func (c *streamCopy) compareInfo(source, target *stream) (f findings) {
 	same(&f.differences, "time of creation", source.Created.UTC(), target.Created.UTC())
-	wanted := c.targetConfig(source)
-	if wanted.MaxMsgsPerSubject == 0 { // old versions report what the client has sent
-		wanted.MaxMsgsPerSubject = target.Config.MaxMsgsPerSubject
-	}
-	if !wanted.Equal(&target.Config) {
+	if !c.sameConfig(source, target) {
 		f.differences = append(f.differences, "the configuration differs")
 	}
 	a, b := &source.State, &target.State
 	same(&f.differences, "last sequence", a.LastSeq, b.LastSeq)
 	counts := &f.differences
-	if source.expires() { // each side by its own clock
+	if source.expires() { // each side by its own clock; compareMessages looks at the missing ones
 		counts = &f.remarks
 	}
 	same(counts, "messages", a.Msgs, b.Msgs)
@@ -53,6 +50,14 @@ func (c *streamCopy) compareInfo(source, target *stream) (f findings) {
 		}
 	}
 	return f
+}
+
+func (c *streamCopy) sameConfig(source, target *stream) bool {
+	wanted := c.targetConfig(source)
+	if wanted.MaxMsgsPerSubject == 0 { // old versions report what the client has sent
+		wanted.MaxMsgsPerSubject = target.Config.MaxMsgsPerSubject
+	}
+	return wanted.Equal(&target.Config)
 }
 
 func (c *streamCopy) compareConsumer(f *findings, source, target *api.ConsumerInfo) {
@@ -111,7 +116,9 @@ func (c *streamCopy) compare() (Result, error) {
 
 func (c *streamCopy) compareMessages(source *stream, r *Result, f *findings) error {
 	first, last := max(source.State.FirstSeq, 1), source.State.LastSeq
-	whole := c.CompareAll || source.State.Msgs <= sampleAll
+	// A sample can miss messages that the target lacks after its first one.
+	holes := r.State.Msgs+max(r.State.FirstSeq, first)-first < source.State.Msgs
+	whole := c.CompareAll || source.State.Msgs <= sampleAll || holes
 	for i := uint64(1); first <= last && len(f.differences) == 0; i++ {
 		end := last
 		if !whole {
@@ -132,9 +139,13 @@ var errEnough = errors.New("the span is complete")
 
 // compareSpan compares up to wholeSpan messages from first to last, and returns the last sequence that it has covered.
 func (c *streamCopy) compareSpan(source *stream, first, last uint64, r *Result, f *findings) (uint64, error) {
-	sums := map[uint64][]byte{}
+	type summary struct {
+		sum    []byte
+		expiry time.Time
+	}
+	sums := map[uint64]summary{}
 	err := c.from.read(c.name, first, last, func(m *api.StoredMsg) error {
-		if sums[m.Sequence] = sum(m); len(sums) < wholeSpan {
+		if sums[m.Sequence] = (summary{sum(m), source.expiry(m)}); len(sums) < wholeSpan {
 			return nil
 		}
 		last = m.Sequence
@@ -145,20 +156,43 @@ func (c *streamCopy) compareSpan(source *stream, first, last uint64, r *Result, 
 	}
 	wrong := 0
 	err = c.to.read(c.name, first, last, func(m *api.StoredMsg) error {
-		if want, both := sums[m.Sequence]; both && !bytes.Equal(want, sum(m)) || !both && !source.expires() {
+		if want, both := sums[m.Sequence]; both && !bytes.Equal(want.sum, sum(m)) || !both && !due(source.expiry(m)) {
 			wrong++
 		}
 		r.Compared++
 		delete(sums, m.Sequence)
 		return nil
 	})
-	if !source.expires() {
-		wrong += len(sums)
+	for _, missing := range sums {
+		if !due(missing.expiry) {
+			wrong++
+		}
 	}
 	if wrong > 0 && err == nil {
 		f.differences = append(f.differences, fmt.Sprintf("%d of the messages from %d to %d differ", wrong, first, last))
 	}
 	return last, err
+}
+
+// clockSlack is the difference between the clocks of the servers and of this program that a comparison allows.
+const clockSlack = time.Minute
+
+// due reports whether one side may have removed a message with this expiry.
+func due(expiry time.Time) bool { return !expiry.IsZero() && time.Until(expiry) < clockSlack }
+
+// expiry returns the earliest time at which a message of the stream expires, or the zero time.
+func (st *stream) expiry(m *api.StoredMsg) time.Time {
+	life := st.Config.MaxAge
+	var h api.Headers
+	if h.Parse(m.Header); st.Config.AllowMsgTTL && h.Has(api.HeaderTTL) {
+		if ttl, ok := api.ParseTTL(h.Value(m.Header, api.HeaderTTL)); ok && ttl > 0 && (life <= 0 || ttl.Duration() < life) {
+			life = ttl.Duration()
+		}
+	}
+	if life <= 0 {
+		return time.Time{}
+	}
+	return m.Time.Add(life)
 }
 
 func sum(m *api.StoredMsg) []byte {

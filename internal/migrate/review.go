@@ -62,6 +62,9 @@ func (c *streamCopy) findUse(target *stream) (string, error) {
 			return fmt.Sprintf("clients may have used its consumer %q", theirs.Name), nil
 		}
 	}
+	if use := c.findEdit(target); use != "" {
+		return use, nil
+	}
 	const unknown = "clients may have published to it"
 	switch {
 	case state.LastSeq > src.State.LastSeq:
@@ -74,6 +77,18 @@ func (c *streamCopy) findUse(target *stream) (string, error) {
 		return "", err
 	}
 	return unknown, nil
+}
+
+// findEdit returns a difference that an operator or a client may have caused since an earlier run, or "".
+func (c *streamCopy) findEdit(target *stream) string {
+	switch src, state := &c.source.State, &target.State; {
+	case c.copied:
+	case !c.sameConfig(c.source, target):
+		return "its configuration differs"
+	case state.Msgs > src.Msgs && state.LastSeq <= src.LastSeq:
+		return "it has messages that the source no longer has"
+	}
+	return ""
 }
 
 // probe fails if both sides are one JetStream, which their addresses do not tell. It creates a stream on the target, and
