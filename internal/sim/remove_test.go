@@ -184,6 +184,53 @@ func TestStreamWithoutAQuorumGoesOnAfterItsServersAreRemoved(t *testing.T) {
 	})
 }
 
+// The other two replicas are empty when the operator removes the only one with messages.
+func TestRemovedLastCopyIsKept(t *testing.T) {
+	play(t, 7, 2, func(c *scene) {
+		c.create("S", "file", 3)
+		c.publish("S", 1, 20)
+		members := c.rest("S")
+		for _, n := range c.nodes {
+			n.ExpectRemoval()
+		}
+		c.via = c.others(members...)[0]
+		members[0].Outage(node.PowerCut, 2*time.Minute)
+		members[1].Wipe()
+		members[2].Wipe()
+		c.Sleep(time.Minute)
+		answer := c.call("STREAM.PEER.REMOVE.S", peer(c.name(members[0])), nil)
+		c.require(strings.Contains(string(answer.Payload), "loses all messages"), "%s", answer.Payload)
+		c.rest("S")
+		c.Sleep(90 * time.Second)
+		c.demand("SERVER.UNASSIGNED.LIST", "", 1, `"name":"S"`)
+	})
+}
+
+func TestRemovedStreamWithoutAGroupMovesToQuarantine(t *testing.T) {
+	play(t, 3, 4, func(c *scene) {
+		c.create("S", "file", 1)
+		c.publish("S", 1, 20)
+		c.consume("S", 1)
+		home := c.rest("S")[0]
+		c.Sleep(3 * time.Second) // the sync interval
+		c.call("STREAM.PEER.REMOVE.S", peer(c.name(home)), nil)
+		c.publish("S", 1, 2)
+		if c.Random("script").Between(0, 1) == 0 {
+			home.End(node.Kill)
+			c.Sleep(node.RecoveryTime)
+		}
+		c.insist(scaling("S", "file", 3))
+		c.rest("S")
+		kept := slices.ContainsFunc(home.Files(), func(name string) bool {
+			return strings.HasPrefix(name, "quarantine/") && strings.HasSuffix(name, ".blk")
+		})
+		c.require(c.logged("moves the old data") == 1 && folders(home, "quarantine/") == 1 && kept, "files %v", home.Files())
+		home.End(node.PowerCut)
+		c.Sleep(node.RecoveryTime)
+		c.expect("S", 1, 2)
+	})
+}
+
 // Seven servers keep the quorum of the meta group.
 func TestScaleDownWaitsForAQuorum(t *testing.T) {
 	play(t, 7, 1, func(c *scene) {
@@ -262,6 +309,9 @@ func TestRescueOfTheMetaGroup(t *testing.T) {
 			c.Sleep(3 * time.Minute)
 			c.demand("SERVER.UNASSIGNED.LIST", "", 1, `"name":"UNSEEN"`)
 			c.rest("S") // the servers that are back fill it
+			for _, n := range lost {
+				c.require(c.logged("are kept in quarantine") >= len(lost) && folders(n, "quarantine/") > 0, "files %v", n.Files())
+			}
 			for _, n := range living {
 				n.End(node.Kill)
 			}

@@ -97,12 +97,61 @@ func (s *Shard) DeleteGroup(g *Group, keep bool) {
 		s.remove(&st.asset, nil, nil)
 	case !keep:
 		s.remove(&st.asset, nil, func() error { return s.engine.removeStream(st.id) })
-	default: // after a crash, the opening finds a folder without an entry, and moves it
-		st.removed = true
-		s.unsave(st.id)
-		s.drop(st.owner)
-		s.removals = append(s.removals, removal{a: &st.asset, mark: s.mark, files: func() error { return s.engine.setAside(st.id) }})
+	default:
+		s.disown(&st.asset, nil, func() error { return s.engine.setAside(st.id) })
 	}
+}
+
+// SetAside is DeleteStream for a stream without a group whose files are to move to quarantine. It returns false while
+// the files lack changes that are in the log. The caller must then try again later, and must not change the stream.
+func (s *Shard) SetAside(st *StreamAsset) bool {
+	if st.owner == nil {
+		s.DeleteStream(st)
+		return true
+	}
+	s.timers.set(st, 0) // nothing expires meanwhile
+	complete := !st.paused() && s.completeFiles(&st.asset)
+	for c := range byID(st.consumers) {
+		complete = !st.paused() && s.completeFiles(&c.asset) && complete
+	}
+	if s.bell.ring(); !complete {
+		return false
+	}
+	stay := func() error { return nil } // the files of consumers move together with the folder
+	for c := range byID(st.consumers) {
+		if c.owner == nil {
+			s.deleteConsumer(c, stay)
+			continue
+		}
+		delete(st.consumers, c.id)
+		delete(s.consumers, c.id)
+		st.leaving++
+		s.disown(&c.asset, st, stay)
+	}
+	s.leave(st)
+	s.disown(&st.asset, nil, func() error { return s.engine.setAside(st.id) })
+	return true
+}
+
+// completeFiles reports whether the files of an asset have all that they can get. Otherwise it requests a checkpoint.
+func (s *Shard) completeFiles(a *asset) bool {
+	if a.owner == nil || s.failed != nil || a.store.stopped() != nil {
+		return true
+	}
+	if a.store.commit(); a.marked <= a.saved && a.owner.Oldest() == 0 {
+		return true
+	}
+	a.want = a.want || !a.busy && !a.store.unfinished()
+	s.enqueue(a)
+	return false
+}
+
+// disown is remove for an asset whose files are kept. After a crash, the opening finds files without an entry, and moves them.
+func (s *Shard) disown(a *asset, of *StreamAsset, files func() error) {
+	a.removed = true
+	s.unsave(a.id)
+	s.drop(a.owner)
+	s.removals = append(s.removals, removal{a: a, mark: s.mark, files: files, of: of})
 }
 
 // setAside moves a stream's folder to quarantine, if there is one.

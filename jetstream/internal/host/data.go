@@ -2,10 +2,12 @@ package host
 
 import (
 	"fmt"
+	"time"
 
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )
@@ -20,6 +22,7 @@ type streamData struct {
 	doubted  bool            // see openGroup
 	former   []*engine.Group // see former.go; oldest first
 	salvaged bool            // the group has begun with a damaged replica, so the former ones may have more
+	removal  uint32          // assignment.Stream.Removal
 	measured bool            // makeRoom has looked at the disk
 
 	creating bool
@@ -97,6 +100,11 @@ func (d *streamData) openGroup(spec engine.GroupSpec, entry *replica.StreamEntry
 		d.retire(g)
 		d.asset = nil
 	}
+	if d.asset != nil {
+		d.shard.config.Env.Log.Warnf("JetStream moves the old data of stream '%s > %s' to quarantine, because the stream has begun again without it", entry.Account, entry.Config.Name)
+		d.setAside(func() { d.openGroup(spec, entry, limits, done) })
+		return
+	}
 	d.deletePresent()
 	o := entry.Options(d.shard.config.Keys(entry.Account, entry.Config.Name))
 	o.Options.Limits, d.creating = limits, true
@@ -107,6 +115,38 @@ func (d *streamData) openGroup(spec engine.GroupSpec, entry *replica.StreamEntry
 		done(g, err)
 		d.created()
 	})
+}
+
+// asideRetry is the time between two looks at the last checkpoint of a stream that moves to quarantine.
+const asideRetry = 10 * time.Millisecond
+
+// aside is the move of a stream without a group to quarantine. Other work on the data waits for it.
+type aside struct {
+	data  *streamData
+	timer timers.Timer
+	then  func() // begins a creation
+}
+
+func (d *streamData) setAside(then func()) {
+	a := &aside{data: d, then: then}
+	a.timer, d.creating = timers.New(a), true
+	a.Fire()
+}
+
+// Title implements timers.Owner.
+func (a *aside) Title() string { return "a stream that moves to quarantine" }
+
+// Fire implements timers.Owner.
+func (a *aside) Fire() (more bool) {
+	d, s := a.data, a.data.shard
+	if !s.engine.SetAside(d.asset) {
+		s.armIn(&a.timer, asideRetry)
+		return false
+	}
+	s.clearHealth(d.asset.ID())
+	d.asset, d.stored, d.doubted = nil, nil, true // it had no group, so it has never voted
+	a.then()
+	return false
 }
 
 // created ends the creation of a group, and does the work that has waited for it.

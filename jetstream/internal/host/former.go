@@ -16,6 +16,7 @@ import (
 //
 //	the group has kept its quorum   the data is deleted
 //	the group was rescued           the files move to quarantine, because the survivor may have lagged
+//	an operator has removed one     the files move to quarantine, because the group may have gone on without them
 //	all members are empty           a stream in memory begins again with the consumers of a former replica;
 //	                                a stream in files stays offline, or is salvaged: see salvage.go
 
@@ -68,8 +69,13 @@ func (d *streamData) reviewFormer(g *engine.Group) {
 	}
 	// Only a learner can tell that no rescue has made it a member.
 	if entry, _, err := replica.ReadStream(g.Stream().Meta()); err == nil && entry.Revision > 0 {
-		d.dropFormer(d.salvaged || status.Stranded || !slices.Contains(status.Members.Learners, status.Replica))
+		d.dropFormer(d.mayBeLast() || status.Stranded || !slices.Contains(status.Members.Learners, status.Replica))
 	}
+}
+
+// mayBeLast reports whether the former replicas may have messages that their group has given up.
+func (d *streamData) mayBeLast() bool {
+	return d.salvaged || d.former[0].Spec().Replica.Generation() < d.removal
 }
 
 // makeRoom deletes the former replicas early if the disk has no room for a second copy. The caller has heard a leader.
@@ -87,7 +93,12 @@ func (d *streamData) makeRoom() {
 			return
 		}
 		s.post(func() {
-			if len(d.former) > 0 {
+			switch {
+			case len(d.former) == 0:
+			case d.mayBeLast():
+				s.config.Env.Log.Warnf("JetStream may lack the room for a new replica of stream '%s > %s'. The old one is kept, because it may be the last copy of some messages",
+					entry.Account, entry.Config.Name)
+			default:
 				s.config.Env.Log.Warnf("JetStream deletes the damaged replica of stream '%s > %s' early, to make room for the new one", entry.Account, entry.Config.Name)
 				d.dropFormer(false)
 			}
@@ -115,6 +126,7 @@ func (m *member) tellLiving() {
 		return
 	}
 	r := m.group.Raft()
+	m.data.removal = m.wanted.Removal
 	m.data.salvaged = m.wanted.Salvaged && m.self.Replica.Generation() == m.wanted.Founders[0].Generation()
 	if err := r.SetLiving(living, func(id raft.ReplicaID) bool { return id.Generation() <= generation && !slices.Contains(living, id) }); err != nil {
 		m.shard.config.Env.Log.Errorf("JetStream %s cannot change its members: %v", m.title(), err)
@@ -143,11 +155,11 @@ func (m *member) begun() {
 		m.shard.config.Env.Log.Warnf("JetStream %s had lost the majority of its replicas. It goes on with the best one that was left, which may lack the newest changes", m.title())
 		st.leader.AdviseQuorumLost()
 	}
-	if len(m.data.former) == 0 {
-		return
-	}
 	if m.founding && m.wanted.Salvaged {
 		m.setVoters()
+	}
+	if len(m.data.former) == 0 {
+		return
 	}
 	if m.founding && st.inMemory {
 		st.leader.Inherit(m.data.formerConsumers())

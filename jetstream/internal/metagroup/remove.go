@@ -101,7 +101,10 @@ func (o *office) dropped(s *assignment.Stream, from peers.ServerID, servers []pe
 	if s.Transition != nil {
 		origin = s.Transition.Servers
 	}
-	switch left := without(origin, append(without(origin, s.Servers()...), from)...); {
+	left := slices.DeleteFunc(without(origin, from), func(id peers.ServerID) bool {
+		return !slices.Contains(s.Servers(), id) || o.empty[s.ID][id].Generation != 0
+	})
+	switch {
 	case len(s.Servers()) == 1:
 		warning = "loses all messages and consumers"
 	case len(left) == 0:

@@ -262,12 +262,9 @@ func (o *office) refused(s *assignment.Stream, kept *api.StreamConfig) *assignme
 }
 
 // settle ends the transition of a stream whose group has exactly the wanted voters. Replicas that an operator has removed
-// are released too, unless the group has needed a rescue without them.
+// are not released, because the group may have gone on without some of their messages.
 func (o *office) settle(s *assignment.Stream) {
-	leaving, origin := without(s.Servers(), s.Wanted()...), s.Transition.Servers
-	if removed := without(origin, s.Servers()...); 2*len(removed) < len(origin) {
-		leaving = append(leaving, removed...)
-	}
+	leaving := without(s.Servers(), s.Wanted()...)
 	s = s.Clone()
 	s.Released = slices.DeleteFunc(append(without(s.Released, leaving...), leaving...), func(id peers.ServerID) bool { return o.servers[id] == nil })
 	if s.Transition, s.Leaving = nil, nil; len(s.Members) >= s.Config.Replicas {
