@@ -93,8 +93,12 @@ func TestLeaderMoves(t *testing.T) {
 		t.Errorf("the second delivery is %s", again.Reply)
 	}
 	m.nc.PublishRequest("s.b", "batch.b.1.fail.2.2.$FI", []byte("two"))
-	if got := m.next(batch).Data; !strings.Contains(string(got), `"seq":2,"batch":"b","count":2`) {
-		t.Errorf("the fast batch ends with %s", got)
+	end := m.next(batch).Data
+	for strings.Contains(string(end), `"type":"ack"`) { // each new leader tells how far the batch has come
+		end = m.next(batch).Data
+	}
+	if !strings.Contains(string(end), `"seq":2,"batch":"b","count":2`) {
+		t.Errorf("the fast batch ends with %s", end)
 	}
 	m.lead("M", 2)
 	m.expect("$JS.API.STREAM.INFO.M", "", `"messages":2,`)

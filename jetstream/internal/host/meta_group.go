@@ -78,6 +78,21 @@ func (g *MetaGroup) Propose(term raft.Term, batch []assignment.Change) {
 	})
 }
 
+// Confirm calls done on the controller when a majority has confirmed that this server still leads. It does not call done
+// if the leadership ends first.
+func (g *MetaGroup) Confirm(done func()) {
+	g.withLeader(func(r *metaReplica) {
+		if round, err := r.group.Raft().Confirm(); err == nil {
+			r.confirming = append(r.confirming, confirmation{round, done})
+		}
+	})
+}
+
+type confirmation struct {
+	round raft.Round
+	done  func()
+}
+
 // SetMembers implements assignment.Group.
 func (g *MetaGroup) SetMembers(voters, learners []raft.ReplicaID) {
 	g.withLeader(func(r *metaReplica) {
@@ -131,9 +146,10 @@ func (g *MetaGroup) Status(done func(raft.Status)) {
 // metaReplica is the local replica of the meta group on its shard. It implements engine.GroupApp.
 type metaReplica struct {
 	office
-	events   assignment.GroupEvents
-	waiting  [][]assignment.Change // the group has been too busy for them
-	proposed []proposedBatch       // not committed yet, oldest first
+	events     assignment.GroupEvents
+	waiting    [][]assignment.Change // the group has been too busy for them
+	proposed   []proposedBatch       // not committed yet, oldest first
+	confirming []confirmation
 	// stale is set if the controller may lack committed batches: those of a former leadership. It then gets
 	// the whole content instead of the next batch.
 	stale bool
@@ -227,7 +243,11 @@ func (r *metaReplica) Lead(term raft.Term) {
 }
 
 // Release implements engine.GroupApp.
-func (r *metaReplica) Release(safe engine.Mark, _ raft.Round) {
+func (r *metaReplica) Release(safe engine.Mark, confirmed raft.Round) {
+	for len(r.confirming) > 0 && r.confirming[0].round <= confirmed {
+		r.shard.config.Controller(r.confirming[0].done)
+		r.confirming = r.confirming[1:]
+	}
 	for len(r.proposed) > 0 && r.proposed[0].mark <= safe {
 		r.committed(r.proposed[0].changes)
 		r.proposed = r.proposed[1:]
@@ -240,7 +260,7 @@ func (r *metaReplica) Proceed() { r.shard.post(r.write) }
 // Follow implements engine.GroupApp.
 func (r *metaReplica) Follow() {
 	r.leave()
-	r.stale, r.waiting, r.proposed = r.stale || len(r.proposed) > 0, nil, nil
+	r.stale, r.waiting, r.proposed, r.confirming = r.stale || len(r.proposed) > 0, nil, nil, nil
 	r.Changed()
 }
 
@@ -279,7 +299,9 @@ func (r *metaReplica) Stopped(err error) {
 		r.shard.config.Controller(func() { r.events.Lost(err) })
 		return
 	}
-	r.shard.config.Env.Log.Errorf("JetStream meta layer write error: %v", err)
+	if !errors.Is(err, engine.ErrClosing) {
+		r.shard.config.Env.Log.Errorf("JetStream meta layer write error: %v", err)
+	}
 	if r.group != nil && r.group.Raft() != nil {
 		r.Changed()
 	}

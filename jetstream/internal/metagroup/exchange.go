@@ -99,7 +99,7 @@ func (n *Node) handle(from peers.ServerID, m *message) {
 			o.hear(from, r)
 		}
 		if m.Sync != 0 {
-			n.send(from, &message{Synced: &synced{m.Sync, o.head.Revision}})
+			n.answerSync(from, synced{m.Sync, o.head.Revision})
 		}
 	}
 	n.hearJoining(from, m)

@@ -3,6 +3,7 @@ package metagroup
 import (
 	"time"
 
+	"peregrine/internal/peers"
 	"peregrine/raft"
 )
 
@@ -54,6 +55,20 @@ func (n *Node) requestSync() {
 		s.served, s.next = append(s.served, s.next...), nil
 		s.round, s.answered = s.round+1, false
 		n.send(n.view.Meta().Leader, &message{Sync: s.round})
+	}
+}
+
+// answerSync waits for a majority, because a leader that was cut off may not know its successor's changes yet.
+func (n *Node) answerSync(to peers.ServerID, answer synced) {
+	send := func() {
+		if !n.stopped.Load() {
+			n.send(to, &message{Synced: &answer})
+		}
+	}
+	if g, ok := n.config.Group.(interface{ Confirm(done func()) }); ok {
+		g.Confirm(send)
+	} else {
+		send()
 	}
 }
 
