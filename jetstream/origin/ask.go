@@ -123,7 +123,10 @@ func (l *Link) startSource(c *api.ConsumerConfig) {
 		c.DeliverPolicy, c.OptStartSeq = api.DeliverByStartSequence, s.OptStartSeq
 		return
 	}
-	st := l.o.Port.State()
+	st := l.before
+	if l.recreated || l.o.Seq != 0 {
+		st = l.o.Port.State()
+	}
 	from := s.OptStartTime
 	if !st.LastTime.IsZero() && (from != nil && from.Before(st.LastTime) || from == nil && st.FirstSeq > 1 && !l.recreated) {
 		from = &st.LastTime

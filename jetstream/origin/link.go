@@ -76,6 +76,8 @@ type Link struct {
 	o          Options
 	transforms []*transform.Transform
 	index      string // name of the source in headers, see IndexName
+	// before is the stream's state when a source without a position began. Other sources may add messages before its request.
+	before api.StreamState
 
 	stage  stage
 	at     int64 // while resting: time of the next request; while asking: time at which the answer is late
@@ -128,6 +130,9 @@ func New(o Options, now int64) (*Link, error) {
 			return nil, err
 		}
 		l.transforms = append(l.transforms, tr)
+	}
+	if !o.Mirror && o.Seq == 0 {
+		l.before = o.Port.State()
 	}
 	l.rest(now)
 	return l, nil
