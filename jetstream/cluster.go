@@ -82,7 +82,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 	id, log, shards := file.Identity(), js.engine.Log(), js.engine.Shards()
 	m.fabric, err = fabric.New(fabric.Options{
 		Network: cluster.Network, Name: js.options.ServerName, Cluster: id.Cluster, Shards: len(shards), Known: id.Known,
-		Identity: raft.Identity{Server: id.Server, Start: id.Start, Run: js.run.Random() | 1, Position: uint64(log.Synced())},
+		Identity: raft.Identity{Server: id.Server, Start: id.Start, Run: js.run.Random() | 1, Position: uint64(max(log.Synced(), log.Oldest()))},
 		Raft:     js.raftOptions(),
 		Clock:    js.run.monotonic, After: js.run.After,
 		Ring:     func(shard int) { shards[shard].Ring() },

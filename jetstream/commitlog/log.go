@@ -156,6 +156,14 @@ func (l *Log) Committed() Position { return Position(l.committed.Load()) }
 // below Committed.
 func (l *Log) Synced() Position { return Position(l.synced.Load()) }
 
+// Oldest returns the beginning of the oldest segment. In a log that has opened without any batch, Synced is 0 and
+// Oldest is beyond all positions of earlier runs.
+func (l *Log) Oldest() Position {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return at(l.core.first(), 0)
+}
+
 // Alone returns the only writer with records in the batch that the disk is writing. It
 // returns nil if there is no such writer, or if the next batch has begun. The writer will
 // receive Events.Committed or Events.Stopped after this call, and no record that it appends
