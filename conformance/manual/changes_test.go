@@ -71,6 +71,13 @@ func TestRecipesForChangesOfACluster(t *testing.T) {
 	avoid("n0", "n4")
 	p.Retry("server cluster evacuate")
 	rests("n1 n2", "n3")
+	harness.Poll(t, "another meta leader than n3", func() bool {
+		leader := harness.Page(t, cluster.Servers[1], "/jsz")["meta_cluster"].(map[string]any)["leader"]
+		if leader == "n3" {
+			_, _ = p.execute("nats --user admin --password admin server cluster step-down --force") // the next round sees the result
+		}
+		return leader != nil && leader != "n3"
+	})
 	p.Retry("server cluster peer-remove")
 	cluster.Stop(3)
 	avoid("n3", "n4")
