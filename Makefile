@@ -183,7 +183,7 @@ bench-full: build reference ## every scenario, with reports under bin/bench
 
 .PHONY: bench-compare
 bench-compare: ## compare with another revision, whole and by micro-benchmarks (BASE=revision, needs git), or with a report (BASE=FILE.json)
-	@if [ -z "$(BASE)" ]; then echo "say with what: make bench-compare BASE=main, or BASE=benchmarks/results/quick-2-cores.json"; exit 1; fi
+	@if [ -z "$(BASE)" ]; then echo "say with what: make bench-compare BASE=main, or BASE=benchmarks/results/run-2-cores.json"; exit 1; fi
 	cd benchmarks && $(GO) run ./cmd/compare $(if $(filter %.json,$(BASE)),-base "$(abspath $(BASE))",-base "$(BASE)" -micro $(ROUNDS)) \
 		--scenario $(SCENARIO) --pairs $(PAIRS) $(ARGS)
 

@@ -232,7 +232,7 @@ func TestYardstick(t *testing.T) {
 		{"-scenario", "rr1-64", "-clients", "goroutines"},
 	} {
 		args := append(more, "-a", binaries.peregrine, "-b", binaries.reference, "-pairs", "1", "-seconds", "0.01",
-			"-report", "results/quick-2-cores.json")
+			"-report", "results/run-2-cores.json")
 		out, err := exec.Command(yardstick, args...).CombinedOutput()
 		if rows := strings.Count(string(out), more[1]); err != nil || rows == 0 || strings.Count(string(out), "%") != rows {
 			t.Errorf("%v: %v, %d rows:\n%s", more, err, rows, out)
