@@ -121,6 +121,11 @@ func TestRepairFromPeers(t *testing.T) {
 			cluster.AwaitHealth(cluster.All()...)
 			c = c.via(0)
 			advisories, repaired := c.listen("$JS.EVENT.ADVISORY.STREAM.REPAIR.§", ""), map[string]bool{}
+			for i, s := range cluster.Servers { // the first leader may have been repaired before the subscription
+				if s.Log.Count("has repaired") > 0 {
+					repaired[fmt.Sprint("n", i)] = true
+				}
+			}
 			c.onEach(func() { c.equalBodies(want, readAll(c, len(want))) })
 			for _, s := range cluster.Servers {
 				c.await("a repair", func() error { return c.differs("true", s.Log.Count(`has repaired \d+ damaged messages`) > 0) })
