@@ -142,7 +142,7 @@ func FindScenarios(list string) ([]*Scenario, error) {
 	case "replicated":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupReplicated && s.Name != replicatedMany }), nil
 	case "full", "all":
-		return selectScenarios(func(s *Scenario) bool { return s.Name != replicatedMany }), nil
+		return selectScenarios(func(s *Scenario) bool { return s.Group != groupReplicated }), nil
 	}
 	var found []*Scenario
 	for name := range strings.SplitSeq(list, ",") {
