@@ -47,6 +47,9 @@ func (p *pushState) rest(cfg *Config, now int64) {
 }
 
 func (p *pushState) update(c *Consumer, old *Config, now int64) {
+	if old.RateBits != c.cfg.RateBits { // the wait that the old rate has caused may last for days
+		p.free = 0
+	}
 	if old.DeliverSubject != c.cfg.DeliverSubject {
 		p.init(c.cfg, now)
 		p.active = c.cfg.Push() && c.port.Listening(c.cfg.DeliverSubject)

@@ -68,6 +68,20 @@ func TestRateLimit(t *testing.T) {
 	}
 }
 
+func TestHigherRateLimitCountsAtOnce(t *testing.T) {
+	cfg := Config{Ack: AckNone, DeliverSubject: "d", RateBits: 1, BurstBytes: 10}
+	b := newBench(t, cfg, subjects(3)...)
+	b.c.Interest(true, 0, b.now)
+	b.run()
+	before, faster := len(b.got), *b.c.cfg
+	faster.RateBits = 1 << 20
+	b.c.Update(&faster, b.c.Start(), b.now)
+	b.run()
+	if b.pass(time.Second); before != 1 || len(b.got) != 3 {
+		t.Fatalf("%d messages before the update, and %d after it", before, len(b.got))
+	}
+}
+
 func TestReplayOriginal(t *testing.T) {
 	b := newBench(t, Config{}, subjects(1)...)
 	b.now += int64(3 * time.Second)
