@@ -95,6 +95,23 @@ func TestStart(t *testing.T) {
 	first(api.StreamSource{OptStartSeq: 7}, true, 20, fmt.Sprintln(api.DeliverByStartSequence, 21, (*time.Time)(nil)))
 }
 
+// Another source may copy a message between the start of a source and its request. The start time still counts. A
+// message from before the source began moves the start, because older messages may have been copied and removed.
+func TestStartTimeBesideAnotherSource(t *testing.T) {
+	at := time.Unix(0, 5e17).UTC()
+	source := &api.StreamSource{Name: "O", OptStartTime: &at}
+	w := newWorld(t, 1, source, false)
+	w.end, w.newest = 1, at.Add(time.Hour)
+	for _, want := range []time.Time{at, w.newest} {
+		w.requests = nil
+		w.run(time.Second)
+		if got := w.requests[0].body.Config.OptStartTime; got == nil || !got.Equal(want) {
+			t.Errorf("the consumer starts at %v, want %v", got, want)
+		}
+		w.begin(Options{Source: source})
+	}
+}
+
 // An origin that has fewer levels of the API is asked for less.
 func TestOldOrigin(t *testing.T) {
 	w := newWorld(t, 1, &api.StreamSource{Name: "O"}, false)

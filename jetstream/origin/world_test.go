@@ -34,7 +34,8 @@ type world struct {
 	// The stream that copies.
 	mirror   bool
 	copies   []stored
-	end      uint64 // its last sequence
+	end      uint64    // its last sequence
+	newest   time.Time // of its last message
 	full     bool
 	listens  string
 	requests []request
@@ -88,7 +89,7 @@ func (w *world) Send(subject string, header []byte) {
 func (w *world) Advance(seq uint64) { w.end = max(w.end, seq) }
 
 func (w *world) State() api.StreamState {
-	return api.StreamState{Msgs: uint64(len(w.copies)), FirstSeq: min(w.end, 1), LastSeq: w.end}
+	return api.StreamState{Msgs: uint64(len(w.copies)), FirstSeq: min(w.end, 1), LastSeq: w.end, LastTime: w.newest}
 }
 
 func (w *world) Copy(c *Copy) Result {
