@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine"
+	"peregrine/conformance/harness"
 )
 
 const apiAccounts = `system_account: SYS
@@ -350,34 +351,21 @@ func TestEachRequestIsAnsweredWhileLeadersMove(t *testing.T) {
 
 // Only the server of the client has looked the account up when the first request comes.
 func TestLeadersLoadAnAccountOfOperatorMode(t *testing.T) {
-	must := func(text string, err error) string {
-		if err != nil {
-			t.Fatal(err)
-		}
-		return text
-	}
-	newKey := func(prefix nkeys.PrefixByte) (nkeys.KeyPair, string) {
-		key, err := nkeys.CreatePair(prefix)
-		must("", err)
-		return key, must(key.PublicKey())
-	}
-	operator, operatorID := newKey(nkeys.PrefixByteOperator)
-	account, accountID := newKey(nkeys.PrefixByteAccount)
-	_, systemID := newKey(nkeys.PrefixByteAccount)
-	client, clientID := newKey(nkeys.PrefixByteUser)
-	claims := jwt.NewAccountClaims(accountID)
+	operator := harness.NewKey(t, nkeys.PrefixByteOperator)
+	system, account := harness.NewKey(t, nkeys.PrefixByteAccount), harness.NewKey(t, nkeys.PrefixByteAccount)
+	claims := jwt.NewAccountClaims(account.ID)
 	claims.Limits.JetStreamLimits = jwt.JetStreamLimits{DiskStorage: -1, Streams: -1, Consumer: -1}
 	config := fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload { %s: %s, %s: %s }",
-		must(jwt.NewOperatorClaims(operatorID).Encode(operator)), systemID,
-		accountID, must(claims.Encode(operator)), systemID, must(jwt.NewAccountClaims(systemID).Encode(operator)))
-	seed, err := client.Seed()
-	login := nats.UserJWTAndSeed(must(jwt.NewUserClaims(clientID).Encode(account)), must(string(seed), err))
+		operator.Issue(jwt.NewOperatorClaims(operator.ID)), system.ID,
+		account.ID, operator.Issue(claims), system.ID, operator.Issue(jwt.NewAccountClaims(system.ID)))
 
 	c := newTrio(t)
 	c.extra = [3]string{config, config, config}
 	c.start(0, 1, 2)
-	nc, err := nats.Connect("", nats.InProcessServer(c.servers[0]), login)
-	must("", err)
+	nc, err := nats.Connect("", nats.InProcessServer(c.servers[0]), account.NewUser())
+	if err != nil {
+		t.Fatal(err)
+	}
 	defer nc.Close()
 	u := user{t, nc}
 	c.eventually(u, "$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3}`, succeeds)

@@ -149,49 +149,31 @@ var settingRules = []clusterRule{
 }
 
 func tieredAccount(t *testing.T) {
-	must := func(text string, err error) string {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return text
-	}
-	newKey := func(prefix nkeys.PrefixByte) (nkeys.KeyPair, string) {
-		key, err := nkeys.CreatePair(prefix)
-		must("", err)
-		return key, must(key.PublicKey())
-	}
-	login := func(account nkeys.KeyPair) nats.Option {
-		user, id := newKey(nkeys.PrefixByteUser)
-		seed, err := user.Seed()
-		return nats.UserJWTAndSeed(must(jwt.NewUserClaims(id).Encode(account)), must(string(seed), err))
-	}
-	operator, operatorID := newKey(nkeys.PrefixByteOperator)
-	system, systemID := newKey(nkeys.PrefixByteAccount)
-	account, accountID := newKey(nkeys.PrefixByteAccount)
+	operator := harness.NewKey(t, nkeys.PrefixByteOperator)
+	system, account := harness.NewKey(t, nkeys.PrefixByteAccount), harness.NewKey(t, nkeys.PrefixByteAccount)
 	o, tokens := options(3), t.TempDir()
 	o.Config = fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver_preload { %[2]s: %s }",
-		must(jwt.NewOperatorClaims(operatorID).Encode(operator)), systemID, must(jwt.NewAccountClaims(systemID).Encode(operator)))
+		operator.Issue(jwt.NewOperatorClaims(operator.ID)), system.ID, operator.Issue(jwt.NewAccountClaims(system.ID)))
 	o.Edit = func(i int, config string) string {
 		return config + fmt.Sprintf("resolver { type: full, dir: \"%s/%d\" }\n", tokens, i)
 	}
 	cluster := harness.StartCluster(t, o)
-	admin := probeWith(t, cluster, login(system), 0)
+	admin := probeWith(t, cluster, system.NewUser(), 0)
 	admin.awaitMembers(0, 1, 2)
 	push := func(replicated int64) {
-		claims := jwt.NewAccountClaims(accountID)
+		claims := jwt.NewAccountClaims(account.ID)
 		claims.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{
 			"R1": {DiskStorage: 1000, Streams: 1, Consumer: -1}, "R3": {DiskStorage: replicated, Streams: -1, Consumer: -1},
 		}
 		for _, a := range admin.everywhere() {
-			a.expect(0, a.message("$SYS.REQ.ACCOUNT."+accountID+".CLAIMS.UPDATE", must(claims.Encode(operator))))
+			a.expect(0, a.message("$SYS.REQ.ACCOUNT."+account.ID+".CLAIMS.UPDATE", operator.Issue(claims)))
 		}
-		for _, p := range probeWith(t, cluster, login(account), 0).everywhere() {
+		for _, p := range probeWith(t, cluster, account.NewUser(), 0).everywhere() {
 			p.answers("INFO", "", fmt.Sprint(replicated), "tiers.R3.limits.max_storage")
 		}
 	}
 	push(10_000)
-	p := probeWith(t, cluster, login(account), 0)
+	p := probeWith(t, cluster, account.NewUser(), 0)
 	p.expect(10120, p.stream("CREATE", `"num_replicas":2`))
 	p.expect(10047, p.stream("CREATE", `"max_bytes":10001`))
 	p.create(`"max_bytes":10000`)
