@@ -44,12 +44,14 @@ func (s *Links) ListenLeafNodes(o LeafOptions, group *loop.Group) (*LeafNodes, e
 }
 
 // Peers returns the connections of replicated JetStream, and a function that closes them. It is only for package
-// server. A server with routes or gateways calls it once, before it opens their ports.
+// server. A server with routes or gateways first calls it before it opens their ports, and again only after stop.
 func (s *Links) Peers(group *loop.Group, at peers.Place) (c *peers.Cluster, stop func()) {
 	near := peer.New(s.registry, group)
 	all := peer.NewDomain(near, s.registry.Router().NewNetwork(relay.Endpoint{ClusterName: at.Cluster, Domain: at.Domain, Routed: at.Routes}), at.Joined)
 	c = &peers.Cluster{Network: all, Census: near.Census}
-	if !at.Routes {
+	if at.Routes {
+		s.useRoutes(c, near)
+	} else {
 		c.Census = func() peers.Census { return peers.Census{Configured: 1, Routed: 1, Alone: true} }
 	}
 	if at.Gateways {
@@ -64,6 +66,27 @@ func (s *Links) Peers(group *loop.Group, at peers.Place) (c *peers.Cluster, stop
 		all.Close()
 		if !at.Routes && !at.Gateways { // the server may go on as a single server
 			s.registry.SetLanes(nil)
+		}
+	}
+}
+
+// useRoutes gives c the functions that need routes. The port for routes may open later.
+func (s *Links) useRoutes(c *peers.Cluster, lanes *peer.Network) {
+	if routes, open := s.registry.Cluster().(link.LaneRoutes); open {
+		lanes.UseRoutes(routes)
+	}
+	c.Announce = func(account string, done func()) {
+		if routes := s.registry.Cluster(); routes != nil {
+			routes.Announce(account, done)
+		} else {
+			done()
+		}
+	}
+	c.CheckRoutes = func(servers []string, done func(bool)) {
+		if routes := s.registry.Cluster(); routes != nil {
+			routes.CheckRoutes(servers, done)
+		} else {
+			done(false)
 		}
 	}
 }

@@ -39,6 +39,7 @@ type member struct {
 	metaGroup *host.MetaGroup
 	started   time.Time
 	cache     reportCache
+	routes    routeCheck
 }
 
 // clusterOf returns nil for a single server.
@@ -105,11 +106,12 @@ func (m *member) start(stored []*replica.Stored) {
 	m.host = host.NewCluster(host.ClusterConfig{
 		Shards: js.shards, Directory: js.directory, View: view, Receivers: js.front, Peer: m.fabric.Peer,
 		SendSnapshot: m.mover.Send, Place: m.fabric.Place, Network: m.fabric, BalanceDelay: m.BalanceDelay,
+		Stopped: func(id assignment.ID, reason string) { m.node.SetStopped(id, reason) },
 	}, stored)
 	m.metaGroup = m.host.MetaGroup()
 	m.node = metagroup.New(metagroup.Config{
 		Env: js.env, Clock: js.run.monotonic, Do: js.controller.Do, Network: m.fabric, Cluster: m.Cluster, File: m.identity, View: view,
-		Belongings: m.host, Imported: m.imported, Reserve: js.controller.Reserve,
+		Belongings: m.host, Imported: m.imported, Reserve: js.controller.Reserve, Advise: js.controller.Advise,
 		Group: m.metaGroup, Host: m.host, LoadAccount: m.LoadAccount, UniqueTag: js.options.UniqueTag,
 		MaxHAAssets: func() int { return int(js.maxHAAssets.Load()) },
 	})
@@ -185,11 +187,16 @@ func (m *member) rememberPeers() {
 // outdated handles a data directory that is older than a peer remembers. The fabric has left all groups. With another
 // server id, no later start can use the old replicas.
 func (m *member) outdated(reason error) {
-	advice := "restart this server, which then copies its replicas from the other servers"
+	advice, restart := "JetStream restarts, and copies its replicas from the other servers", m.Restart
 	if err := m.update(func(id *founding.Identity) { id.Renew(m.js.run.Random) }); err != nil {
-		advice = fmt.Sprintf("give this server an empty store_dir (cannot %v)", err)
+		advice, restart = fmt.Sprintf("give this server an empty store_dir (cannot %v)", err), nil
+	} else if restart == nil {
+		advice = "restart this server, which then copies its replicas from the other servers"
 	}
 	m.js.health.Fail(fmt.Errorf("the data directory is outdated, perhaps it comes from a backup (%w); %s", reason, advice))
+	if restart != nil {
+		restart()
+	}
 }
 
 // standAside makes a server that can store nothing a server without JetStream: its peers count it as down, and answer

@@ -77,6 +77,9 @@ func (m *member) MetaTrouble() string {
 	if reason := ask(m.js, func(answer func(string)) { answer(m.node.Joining()) }); reason != "" {
 		return "JetStream " + reason
 	}
+	if !m.routed() {
+		return "JetStream is waiting for the routes to the other servers"
+	}
 	return ""
 }
 

@@ -33,3 +33,22 @@ func TestFollowerThatFallsBehindIsNotHealthy(t *testing.T) {
 	status.Term++
 	check(0, behind, false)
 }
+
+func TestMissingRoutesFailTheHealthCheckOnlyAtTheStart(t *testing.T) {
+	var c *routeCheck
+	check := func(at time.Duration, complete, wantPassed, wantGaveUp bool) {
+		t.Helper()
+		if passed, gaveUp := c.note(complete, time.Hour+at); passed != wantPassed || gaveUp != wantGaveUp {
+			t.Fatalf("passed is %t, and gaveUp is %t", passed, gaveUp)
+		}
+	}
+	c = new(routeCheck)
+	check(0, false, false, false)
+	check(time.Second, true, true, false)
+	check(time.Minute, false, true, false)
+	c = new(routeCheck)
+	check(0, false, false, false)
+	check(routePatience-1, false, false, false)
+	check(routePatience, false, true, true)
+	check(routePatience, false, true, false)
+}

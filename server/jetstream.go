@@ -30,6 +30,7 @@ type jetStream struct {
 
 	cluster    *peers.Cluster // nil: a single server
 	closeLanes func()
+	stopped    atomic.Bool
 	loading    sync.Map // the names of the accounts that loadAccount looks for
 
 	mu    sync.Mutex         // guards held, and changes of rooms
@@ -88,6 +89,8 @@ func (s *Server) reloadJetStream() error {
 		s.stopJetStream()
 		s.jetStream.Store(nil)
 		return nil
+	case j.stopped.Load(): // a restart has failed
+		return s.startJetStream()
 	}
 	j.js.Reload(o.JetStream)
 	return j.enableAll()
@@ -97,7 +100,7 @@ func (s *Server) reloadJetStream() error {
 // them.
 func (s *Server) stopJetStream() {
 	j := s.jetStream.Load()
-	if j == nil {
+	if j == nil || j.stopped.Swap(true) {
 		return
 	}
 	s.log.Noticef("Initiating JetStream Shutdown...")

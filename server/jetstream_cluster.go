@@ -35,7 +35,10 @@ func (j *jetStream) joinCluster() error {
 	j.cluster, j.closeLanes = s.links.Peers(s.group, peers.Place{
 		Cluster: o.memberCluster(), Domain: o.domain(), Routes: o.routed(), Gateways: o.Gateway.used(), Joined: s.extension.joined,
 	})
-	j.cluster.Leaf = s.extension.leaf
+	j.cluster.Leaf, j.cluster.Restart = s.extension.leaf, func() { go j.restart() }
+	if announce := j.cluster.Announce; announce != nil { // the links get a subscription in a turn of its account's loop
+		j.cluster.Announce = func(account string, done func()) { s.afterTurns(func() { announce(account, done) }) }
+	}
 	j.cluster.Tags = func() []string { return s.options().Tags }
 	if !o.NoLeaderBalancing {
 		j.cluster.BalanceDelay = cmp.Or(max(o.LeaderBalancingDelay, 0), defaultBalancingDelay)
@@ -64,6 +67,23 @@ func (j *jetStream) open(settings jetstream.Options) (err error) {
 	}
 	j.closeLanes()
 	return fmt.Errorf("Can't start JetStream: %w", err) //nolint:staticcheck // the text is the reference's
+}
+
+// restart implements peers.Cluster.Restart. The closed JetStream stays in its place until the new one is open, so that
+// health checks go on failing with its reason.
+func (j *jetStream) restart() {
+	s := j.srv
+	<-s.prepared
+	s.extension.switching.Lock()
+	defer s.extension.switching.Unlock()
+	if s.leaving.Load() || s.jetStream.Load() != j {
+		return
+	}
+	s.stopJetStream()
+	j.Room()
+	if err := s.startJetStream(); err != nil {
+		s.log.Errorf("JetStream has not restarted; remove the cause, and restart the server: %v", err)
+	}
 }
 
 // loadAccount asks the resolver for an account, unless such a question is open.

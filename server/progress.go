@@ -18,7 +18,7 @@ func (s *Server) watched() []*watchdog.Part {
 			})
 		}
 	}
-	if j := s.jetStream.Load(); j != nil {
+	if j := s.jetStream.Load(); j != nil && !j.stopped.Load() {
 		return slices.Concat(s.loopParts, j.js.Watched())
 	}
 	return s.loopParts

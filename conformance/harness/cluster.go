@@ -74,7 +74,9 @@ func StartCluster(t *testing.T, o ClusterOptions) *Cluster {
 	t.Helper()
 	c := NewCluster(t, o)
 	c.Start(c.All()...)
-	c.AwaitHealth(c.All()...)
+	if c.AwaitHealth(c.All()...); c.Seat == Reference {
+		c.awaitRoutes()
+	}
 	return c
 }
 
@@ -228,9 +230,8 @@ func (c *Cluster) AwaitHealth(servers ...int) {
 	}
 }
 
-// AwaitRoutes waits until the servers have all routes of the default pool. A server is healthy before that, but its
-// messages may not reach all others yet.
-func (c *Cluster) AwaitRoutes() {
+// awaitRoutes waits until the servers have all routes of the default pool. A nats-server is healthy before that.
+func (c *Cluster) awaitRoutes() {
 	c.t.Helper()
 	const perPeer = 4 // the pool, and the route of the system account
 	for _, s := range c.Servers {

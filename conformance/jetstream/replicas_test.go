@@ -51,7 +51,6 @@ func (s setup) start(t *testing.T, config, jetStream string) *harness.Server {
 		o.Seat = harness.Reference
 	}
 	cluster := harness.StartCluster(t, o)
-	cluster.AwaitRoutes()
 	return cluster.Servers[0]
 }
 

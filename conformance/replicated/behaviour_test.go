@@ -34,7 +34,6 @@ func together(t *testing.T, n int, subtest func(i int) (name string, run func(t 
 func TestBehaviour(t *testing.T) {
 	t.Parallel()
 	cluster := harness.StartCluster(t, options(3))
-	cluster.AwaitRoutes()
 	all := slices.Concat(managing, publishing, consuming, retaining, stockClients)
 	together(t, 2*len(all), func(i int) (string, func(*testing.T)) {
 		storage := []string{"file", "memory"}[i%2]

@@ -30,7 +30,7 @@ func TestRollingWipe(t *testing.T) {
 	t.Parallel()
 	cluster := harness.StartCluster(t, options(3))
 	c := connect(t, cluster)
-	const streams = 20
+	streams := sized(20, 50)
 	for i := range streams {
 		s := c.sibling(fmt.Sprint("n", i))
 		s.storage = []string{"file", "memory"}[i%2]

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats.go"
+
+	"peregrine/conformance/harness"
 )
 
 // batch sends n messages of an atomic batch, from its message number first on, without a commit.
@@ -42,6 +44,18 @@ var publishing = []behaviour{
 		c.move(theStream)
 		c.equal("1", c.publish("a", "", "Nats-Msg-Id: one").Seq)
 		c.agree("1 1 1")
+	}},
+	{"5 a status line alone is not stored as a header", func(c *client) {
+		c.create("")
+		raw := harness.Dial(c.T, c.cluster.Servers[0].Addr) // the client library sends no status
+		const header = "NATS/1.0 100 Text\r\n\r\n"
+		raw.Send(`CONNECT {"verbose":false,"headers":true}` + "\r\n")
+		c.await("the message", func() error {
+			raw.Send("HPUB %s.a %d %d\r\n%sx\r\nPING\r\n", c.name, len(header), len(header)+1, header)
+			raw.Await("PONG")
+			return c.differs("true", c.info().State.Msgs > 0)
+		})
+		c.onEach(func() { c.equal("x 0", string(c.messageAt(1).Message.Data), len(c.messageAt(1).Message.Hdrs)) })
 	}},
 	{"5 one create of a key wins", func(c *client) {
 		c.create("")

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -26,7 +25,7 @@ func TestRulesOfTheAPI(t *testing.T) {
 	t.Parallel()
 	var cases []apiRule
 	accounts := map[string]string{"A": ""}
-	for _, r := range slices.Concat(creationRules, answerRules, advisoryRules) {
+	for _, r := range slices.Concat(creationRules, answerRules, advisoryRules, loadRules) {
 		for _, storage := range []string{"file", "memory"} {
 			if c := r; storage == "file" || r.both {
 				c.name += " in " + storage
@@ -192,24 +191,12 @@ var creationRules = []apiRule{
 			})
 		}
 	}},
-	{"2 the first message finds a new stream or subject beside a subscriber of all subjects", "", false, func(p probe) {
+	{"2 the first message finds a new stream or subject beside other subscribers", "", false, func(p probe) {
 		harness.Subscribe(p.T, p.nc, ">", "")
 		for i := range 6 {
 			p.undisturbed(func(p probe) error {
-				for _, verb := range []string{"CREATE", "UPDATE"} {
-					begun := time.Now()
-					_, err := p.pipeline(p.stream(verb, p.onServer(i%3)+`,"subjects":["§.`+verb+`"]`))
-					gaveUp := time.Since(begun) >= time.Second // the server waits no longer for the subscriptions
-					if err != nil {
-						return err
-					}
-					if _, err = p.once(p.entry(verb, ""), 2*attempt); err != nil && gaveUp {
-						return err
-					} else if err != nil {
-						p.Fatalf("the first message after %s: %v", verb, err)
-					}
-				}
-				return nil
+				harness.Subscribe(p.T, p.nc, p.expand("§.UPDATE"), "")
+				return p.findsNewSubjects(i % 3)
 			})
 		}
 	}},

@@ -69,12 +69,7 @@ var diskRules = []clusterRule{
 			func() { p.spoil(replica()+"/messages/*.blk", truncated) },
 			func() { p.spoil(meta[0]+"/messages/*", scrambled(0)) },
 			func() { p.spoil(log, scrambled(8192)) },
-			func() {
-				p.spoil(log, truncated) // the peers remember a longer log
-				cluster.Start(2)
-				p.unhealthy(2, "restart this server")
-				cluster.Stop(2)
-			},
+			func() { p.spoil(log, truncated) }, // the peers remember a longer log
 		} {
 			p.publish("a", strings.Repeat("text ", 1000))
 			p.take("C", 1)
@@ -135,10 +130,10 @@ var diskRules = []clusterRule{
 		cluster.Wipe(2)
 		p.must(os.Rename(backup, cluster.Dir(2)))
 		cluster.Start(2)
-		p.unhealthy(2, "the data directory is outdated")
-		cluster.Stop(2)
-		cluster.Start(2)
+		local := p.at(2)
 		p.awaitMembers(0, 1, 2)
+		p.equal("1 1", cluster.Servers[2].Log.Count(`ERR.* the data directory is outdated`), cluster.Servers[2].Log.Count("Initiating JetStream Shutdown"))
+		p.equal("2 0", local.info().State.Msgs, local.nc.Stats().Reconnects)
 		p.agree("2 1 2")
 		old.expect(10059, old.call("STREAM.INFO.§", ""))
 		old.shows(2, "/jsz", "[map[account:A stream:§]]", "meta_cluster.unassigned")

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -23,7 +22,7 @@ type clusterRule struct {
 // TestRulesWithOwnClusters runs its cases at the same time, because they mostly wait.
 func TestRulesWithOwnClusters(t *testing.T) {
 	t.Parallel()
-	all := slices.Concat(outageRules, diskRules, failingDiskRules, settingRules)
+	all := slices.Concat(outageRules, diskRules, failingDiskRules, settingRules, versionRules, routeRules)
 	together(t, len(all), func(i int) (string, func(*testing.T)) { return all[i].name, all[i].run })
 }
 
@@ -104,6 +103,12 @@ var outageRules = []clusterRule{
 			s.current()
 		}
 		single.fill(1, "a")
+		volatile := p.other("volatile")
+		volatile.create(p.onServer(2) + `,"storage":"memory"`)
+		volatile.durable("GONE", "")
+		volatile.durable("C", "")
+		volatile.durable("C", `"description":"updated"`)
+		volatile.api("CONSUMER.DELETE.§.GONE", "")
 		p.activeServers(3)
 		cluster.Stop(2)
 		p.activeServers(2)
@@ -115,7 +120,9 @@ var outageRules = []clusterRule{
 		p.other("b").answers("STREAM.CREATE.§", `{"name":"§",`+p.onServer(2)+`}`, "10005", "error.err_code")
 		// 2: a repeated create changes nothing. 10: lists name the offline stream.
 		single.once(single.stream("CREATE", p.onServer(2)), attempt)
-		single.answers("STREAM.LIST", "", "[§]", "missing")
+		p.answers("STREAM.LIST", "", "[§single §volatile]", "missing")
+		p.timed("a list with offline streams", func() { p.ask("STREAM.LIST", "") })
+		single.answers("STREAM.UPDATE.§", `{"name":"§",`+p.onServer(2)+`}`, "10118", "error.err_code")
 		single.answers("STREAM.INFO.§", "", "10118", "error.err_code")
 		single.answers("CONSUMER.LIST.§", "", "10118", "error.err_code")
 		deleted.remove()
@@ -133,6 +140,10 @@ var outageRules = []clusterRule{
 		if m, err := audits.NextMsg(harness.Quiet); err == nil {
 			t.Fatalf("the restart has caused the audit %s", m.Data)
 		}
+		// 6: a stream in memory with one replica comes back with its consumers.
+		volatile.answers("CONSUMER.LIST.§", "", "1 C updated", "total", "consumers.0.name", "consumers.0.config.description")
+		volatile.equal("1 [1]", volatile.publish("a", "").Seq, volatile.take("C", 1))
+		volatile.remove()
 		p.awaitFolders(2, 3) // only the meta group and two streams in files
 		single.holds("1 1 1")
 		single.equal("true", single.info().Created.Equal(created))
@@ -243,72 +254,40 @@ var outageRules = []clusterRule{
 		p.other("b").expect(10005, p.other("b").stream("CREATE", `"placement":{"cluster":"C"}`))
 		p.equal("D", p.other("b").create(`"placement":{"cluster":"D"}`).Cluster.Name)
 	}},
-	{"9 streams and consumers of a later version", laterAssets},
-}
+	{"1 a stream needs a majority of its servers, and 11 an update mends a replica that cannot be opened", func(t *testing.T) {
+		cluster := harness.StartCluster(t, probeOptions(5, map[string]string{"A": ""}))
+		p := newProbe(t, cluster, "A", 0)
+		p.awaitMembers(cluster.All()...)
+		const lastThree = `"placement":{"tags":["!n0","!n1"]}`
+		meta := p.awaitFolders(4, 1)[0]
+		p.create(lastThree)
+		p.fill(1, "a")
+		p.current()
+		folder := slices.DeleteFunc(p.awaitFolders(4, 2), func(f string) bool { return f == meta })[0]
+		cluster.Stop(3, 4)
+		other := p.other("b")
+		p.await("the refusal", func() error {
+			other.remove() // the meta leader may not have missed the two servers yet
+			a, _ := other.once(other.stream("CREATE", lastThree), attempt)
+			return p.differs("10005 no suitable peers for placement, peer offline, tags excluded ['n0', 'n1']", a.Error.Code, a.Error.Description)
+		})
 
-// laterProgram returns a copy of the server that stores the API level in a client's metadata as it is. The copy has
-// another name for that key, so it can create assets that look like those of a later version.
-func laterProgram(t *testing.T, seat harness.Seat) string {
-	program, err := os.ReadFile(harness.Binary(t, seat))
-	path := t.TempDir() + "/later"
-	if err == nil {
-		err = os.WriteFile(path, []byte(strings.ReplaceAll(string(program), "_nats.req.level", "_nats.req.later")), 0o700)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
-func laterAssets(t *testing.T) {
-	const level, reason = `"metadata":{"_nats.req.level":"99"}`, "unsupported - required API level: 99, current API level: 5"
-	const stopped = `stopped - unsupported consumer "C"`
-	later, runsLater := laterProgram(t, options(3).Seat), [3]bool{true, true, true}
-	cluster, p := startProbed(t, func(o *harness.ClusterOptions) {
-		o.Command = func(i int) []string {
-			if runsLater[i] {
-				return []string{later}
-			}
-			return []string{harness.Binary(t, o.Seat)}
+		for _, name := range []string{"state.a", "state.b"} { // they cannot be read, which is no proof of damage
+			p.must(os.RemoveAll(folder + "/messages/" + name))
+			p.must(os.Symlink(name, folder+"/messages/"+name))
 		}
-	})
-	restart := func(which [3]bool) {
-		cluster.Stop(0, 1, 2)
-		runsLater = which
-		cluster.Start(0, 1, 2)
-		p.awaitMembers(0, 1, 2)
-	}
-	newer, holder, single := p.other("a"), p.other("b"), p.other("c")
-	newer.create(level)
-	holder.create("")
-	single.create(p.onServer(0))
-	all := []probe{newer, holder, single}
-	for _, s := range all {
-		s.fill(1, "a")
-		s.durable("C", level)
-		s.current()
-	}
+		cluster.Start(3, 4)
+		p.unhealthy(4, "JetStream stream 'A > §' is not current: node write error")
+		p.update(`"placement":{"tags":["!n0","!n4"]}`)
+		p.awaitMembers(cluster.All()...)
+		p.equal("2", p.publish("a", "").Seq)
+	}},
+}
 
-	restart([3]bool{})
-	p.answers("STREAM.LIST", "", "[§a §b §c] 0 "+reason+" "+stopped+" "+stopped, "missing", "streams.#", p.expand("offline.§a"), p.expand("offline.§b"), p.expand("offline.§c"))
-	p.answers("STREAM.NAMES", "", "[§a §b §c]", "streams")
-	newer.says(newer.expect(10194, newer.call("STREAM.INFO.§", "")), reason)
-	newer.expect(10194, newer.stream("UPDATE", ""))
-	for _, s := range all[1:] {
-		s.says(s.expect(10194, s.call("STREAM.INFO.§", "")), stopped)
-	}
-	single.says(single.expect(10195, single.call("CONSUMER.INFO.§.C", "")), reason)
-	single.equal("[C] [C] "+reason, single.ask("CONSUMER.NAMES.§", "").get("consumers"), single.ask("CONSUMER.LIST.§", "").get("missing", "offline.C"))
-
-	// One server of the later version serves all of them, whichever server wins the elections.
-	restart([3]bool{true})
-	for _, s := range all {
-		s.equal("2 [1]", s.publish("a", "").Seq, s.take("C", 1))
-	}
-
-	restart([3]bool{})
-	for _, s := range all {
-		s.remove()
-	}
-	p.awaitFolders(0, 1) // only the meta group
+// timed logs the time that f takes.
+func (p probe) timed(what string, f func()) {
+	p.Helper()
+	begun := time.Now()
+	f()
+	p.Logf("%s: %v", what, time.Since(begun).Round(10*time.Microsecond))
 }

@@ -39,7 +39,6 @@ func TestStreamsAndConsumers(t *testing.T) {
 	o := options(3)
 	o.Config, o.JetStream = partners, o.JetStream+`, limits { batch { max_inflight_per_stream: 2, max_msgs: 20 } }`
 	cluster := harness.StartCluster(t, o)
-	cluster.AwaitRoutes()
 	var wg sync.WaitGroup
 	for _, list := range [][]behaviour{slices.Concat(storing, batching), slices.Concat(delivering, releasing), copying} {
 		wg.Go(func() {

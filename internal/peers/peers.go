@@ -118,6 +118,14 @@ type Cluster struct {
 	// LoadAccount makes the server look for an account that it does not know yet, and enable its JetStream. It does
 	// not block. It is nil if the server knows all its accounts.
 	LoadAccount func(name string)
+	// Announce calls done when the routed servers know the subscriptions that an account has so far. It waits for at most
+	// a second, and not at all for a server that has hung for that long.
+	Announce func(account string, done func())
+	// CheckRoutes reports whether all routes to the named servers exist, and have made a round trip within a second.
+	// Any goroutine may call it and Announce, and done runs on any goroutine. Both are nil without a port for routes.
+	CheckRoutes func(servers []string, done func(complete bool))
+	// Restart closes JetStream and opens it again. It does not block, and may be nil.
+	Restart func()
 	// BalanceDelay is the time from the last coming or going of a server until the leaders are spread evenly. 0: never.
 	BalanceDelay time.Duration
 

@@ -1,5 +1,7 @@
 package link
 
+import "time"
+
 // flushState matches the PONGs of the other server with those who wait for them.
 type flushState struct {
 	pings, pongs uint64
@@ -8,6 +10,7 @@ type flushState struct {
 
 type flushWaiter struct {
 	ping uint64 // its number
+	at   int64  // loop time
 	done func()
 }
 
@@ -20,8 +23,14 @@ func (l *Link) Flush(done func()) {
 	}
 	f := &l.flush
 	f.pings++
-	f.waiting = append(f.waiting, flushWaiter{f.pings, done})
+	f.waiting = append(f.waiting, flushWaiter{f.pings, l.Dispatcher.Loop.Now(), done})
 	l.Send([]byte("PING\r\n"))
+}
+
+// Stalled reports whether a Flush has waited for longer than patience. It runs on the link's loop.
+func (l *Link) Stalled(patience time.Duration) bool {
+	waiting := l.flush.waiting
+	return len(waiting) > 0 && l.Dispatcher.Loop.Now()-waiting[0].at >= int64(patience)
 }
 
 // answered counts a PONG. The handshake sends PINGs that are not counted.

@@ -11,7 +11,7 @@ import (
 // Lanes are the connections of replicated JetStream. They use the port, the TLS and the logins of routes. Package
 // peer implements the interface.
 type Lanes interface {
-	// UseRoutes is called once, before the first route opens.
+	// UseRoutes is called once, before the first route opens or the lanes are attached.
 	UseRoutes(r LaneRoutes)
 	// Accept takes over a connection whose CONNECT asks for a lane and has a valid login. It runs on the connection's loop.
 	Accept(c *loop.Conn, from netip.AddrPort, login *wire.Connect, arg []byte)

@@ -20,6 +20,10 @@ type Cluster interface {
 	LinkTo(server []byte, account string) *Link
 	// ShareInterest adds the present remote interest of the cluster to the interest tables. It returns before they have all of it.
 	ShareInterest()
+	// Announce is peers.Cluster.Announce for the interest that the links have got so far.
+	Announce(account string, done func())
+	// CheckRoutes is peers.Cluster.CheckRoutes.
+	CheckRoutes(servers []string, done func(complete bool))
 }
 
 // Supercluster gives access to other clusters. Gateways implement it.

@@ -8,6 +8,7 @@
 //	dialect.go             interest and messages on one route
 //	cluster.go             link.Cluster, for the other kinds of links
 //	lanes.go               logins and addresses for the connections of replicated JetStream
+//	round_trip.go          waits until other servers know the interest of this one
 //	sim*_test.go           servers with routes, gateways and leaf nodes in virtual time
 //
 // # Ownership

@@ -50,7 +50,6 @@ func start(t *testing.T, seat harness.Seat) (*harness.Server, *nats.Conn) {
 	t.Helper()
 	if clustered(t) {
 		cluster := harness.StartCluster(t, harness.ClusterOptions{Seat: seat, Size: 3})
-		cluster.AwaitRoutes()
 		return cluster.Servers[0], connect(t, cluster.Servers[0])
 	}
 	server := harness.Start(t, seat, "-js", "-sd", t.TempDir())

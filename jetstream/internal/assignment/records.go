@@ -69,6 +69,9 @@ type Stream struct {
 	// Offer is set for a stream that a server had before it joined the cluster.
 	Offer *Offer `json:"offer,omitempty"`
 
+	// Notice is that of the last creation or update, or nil.
+	Notice *Notice `json:"notice,omitempty"`
+
 	// Restoring marks a stream whose leader still receives an archive. It serves nothing and is in no list.
 	Restoring bool `json:"restoring,omitempty"`
 
@@ -169,6 +172,16 @@ func (s *Stream) Clone() *Stream {
 type Tombstone struct {
 	ID      ID               `json:"id"`
 	Servers []peers.ServerID `json:"servers"` // those that may have data at the time of the deletion
+	Notice  *Notice          `json:"notice,omitempty"`
+}
+
+// A Notice says that a change is to cause an advisory, and which run of which server has proposed the change.
+type Notice struct {
+	Number uint64         `json:"number"` // random
+	Action string         `json:"action"` // as in the advisory
+	Server peers.ServerID `json:"server"`
+	Start  uint64         `json:"start"`
+	Time   int64          `json:"time"` // Unix nanoseconds
 }
 
 // Server is a member of the meta group.

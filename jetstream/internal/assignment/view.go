@@ -27,6 +27,7 @@ type View struct {
 	up         map[peers.ServerID]bool
 	draining   map[peers.ServerID]bool
 	avoided    map[peers.ServerID][]string
+	stopped    map[peers.ServerID]map[ID]string
 	meta       MetaStatus
 }
 
@@ -50,7 +51,7 @@ func NewView(self peers.ServerID) *View {
 	return &View{self: self, servers: map[peers.ServerID]*Server{}, streams: map[ID]*Stream{}, names: map[string]map[string]*Stream{},
 		removed: map[peers.ServerID]*Server{}, mirrors: map[origin]map[ID]*Stream{},
 		tombstones: map[ID]*Tombstone{}, leaders: map[ID]leadership{}, up: map[peers.ServerID]bool{self: true},
-		draining: map[peers.ServerID]bool{}, avoided: map[peers.ServerID][]string{}}
+		draining: map[peers.ServerID]bool{}, avoided: map[peers.ServerID][]string{}, stopped: map[peers.ServerID]map[ID]string{}}
 }
 
 // Self returns the id of this server.

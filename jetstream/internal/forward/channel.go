@@ -30,7 +30,7 @@ const (
 func (r *Router) Connected(p peers.Peer) {
 	r.post(func() {
 		if p.Cluster != 0 && r.channels[p.Server] == nil {
-			r.channels[p.Server], r.changed = &channel{peer: p.Server}, true
+			r.channels[p.Server], r.changed, r.linkedAt = &channel{peer: p.Server}, true, r.now
 		}
 	})
 }
@@ -39,7 +39,7 @@ func (r *Router) Connected(p peers.Peer) {
 func (r *Router) Closed(peer peers.ServerID) {
 	r.post(func() {
 		delete(r.channels, peer)
-		r.changed = true
+		r.changed, r.linkedAt = true, r.now
 	})
 }
 

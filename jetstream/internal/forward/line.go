@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/peers"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/endpoint"
 )
@@ -31,6 +32,9 @@ type line struct {
 	sent    []*request
 	leaving int // answers on their way to the client
 	last    uint64
+
+	answeredAt time.Duration // the last answer of a leader
+	stalled    bool          // some waiting requests have found no leader
 }
 
 // request is a call on its origin.
@@ -47,8 +51,10 @@ type request struct {
 	stalled  time.Duration // since then it has found no leader; 0: it has not looked for one
 	retryAt  time.Duration
 	attempt  *attempt
+	attempts int
+	sentAt   time.Duration
 	term     uint64        // of the leader at the time of the attempt
-	absent   bool          // the attempt asks this server for the reason why the stream is not served
+	absent   bool          // the attempt asks for the reason why the stream is not served
 	orphaned time.Duration // since then the server of the attempt is not the leader; 0: it is
 	list     *list
 }
@@ -111,7 +117,7 @@ func (l *line) advance() {
 	}
 	for len(l.waiting) > 0 {
 		q := l.waiting[0]
-		if l.router.now-q.arrived >= answerTime {
+		if l.router.now-max(q.arrived, l.answeredAt) >= answerTime {
 			q.refuse(api.ErrClusterNotAvail)
 		} else if len(l.sent)+l.leaving >= room || !q.start() {
 			break
@@ -182,8 +188,10 @@ func (q *request) startWithoutLeader() bool {
 	if q.sync == syncUnknown {
 		l.startSync()
 	}
-	absent := s == nil || s.Restoring || s.Unsupported != "" ||
-		r.now-q.stalled >= unsupportedTime && r.config.Local.Unsupported(l.key.account, l.key.stream) != ""
+	absent := s == nil || s.Restoring || s.Unsupported != ""
+	if !absent && q.askStopped(s) {
+		return true
+	}
 	switch {
 	case q.sync == syncRunning:
 		return false
@@ -195,13 +203,31 @@ func (q *request) startWithoutLeader() bool {
 		q.startList()
 	case absent:
 		q.send(r.view.Self(), true)
-	case r.now-q.stalled < offlineTime:
+	case r.now-q.stalled < offlineTime && r.mayReturn(s):
 		return false
 	case len(q.Args) > 1 && !q.createsConsumer():
 		q.refuse(api.ErrConsumerOffline)
 	default:
 		q.refuse(api.ErrStreamOffline)
 	}
+	return true
+}
+
+// mayReturn reports whether a server of an offline stream may be up in a moment: it is connected, or connections are changing.
+func (r *Router) mayReturn(s *assignment.Stream) bool {
+	return r.now-r.linkedAt < offlineTime || slices.ContainsFunc(s.Servers(), r.reaches)
+}
+
+// askStopped sends the request to a member that is stopped by a consumer of a later version, unless another member may
+// still take the stream over. Each attempt goes to the next such member, because only one of them can delete the consumer.
+func (q *request) askStopped(s *assignment.Stream) bool {
+	r := q.line.router
+	servers, _, all := r.view.Stopped(s)
+	servers = slices.DeleteFunc(servers, func(server peers.ServerID) bool { return !r.reaches(server) })
+	if len(servers) == 0 || !all && r.now-q.stalled < unsupportedTime {
+		return false
+	}
+	q.send(servers[q.attempts%len(servers)], true)
 	return true
 }
 
@@ -213,9 +239,23 @@ func (q *request) createsConsumer() bool {
 // stall notes that the waiting requests find no leader. New requests are at the end of the line.
 func (l *line) stall() {
 	now := max(l.router.now, 1)
+	l.stalled = true
 	l.waiting[0].stalled = cmp.Or(l.waiting[0].stalled, now)
 	for i := len(l.waiting) - 1; i > 0 && l.waiting[i].stalled == 0; i-- {
 		l.waiting[i].stalled = now
+	}
+}
+
+// proceed notes an answer of the leader. The waiting requests now wait only for their turn, so their time limits begin again.
+func (l *line) proceed() {
+	if l.answeredAt = l.router.now; !l.stalled {
+		return
+	}
+	l.stalled = false
+	for _, q := range l.waiting {
+		if q.attempts == 0 {
+			q.stalled = 0
+		}
 	}
 }
 
@@ -254,6 +294,7 @@ func (q *request) send(server peers.ServerID, absent bool) {
 		m.Clusters = q.line.router.nearest()
 	}
 	q.line.sent, q.absent, q.orphaned, q.term = append(q.line.sent, q), absent, 0, q.line.term()
+	q.attempts, q.sentAt = q.attempts+1, q.line.router.now
 	q.attempt = q.line.router.ask(server, m, func(answer *message) {
 		q.hear(answer)
 		q.line.advance()
@@ -267,6 +308,7 @@ func (q *request) hear(answer *message) {
 	switch o := answer.outcome; {
 	case o == call.Succeeded || o == call.Failed:
 		l.leaving++
+		l.proceed()
 		r.leave(q, answer)
 	case o == call.Muted:
 		q.end()
@@ -312,7 +354,7 @@ func (l *line) checkSent() {
 		} else if q.orphaned == 0 {
 			q.orphaned = max(r.now, 1)
 		}
-		if !r.open(q.attempt.channel) || q.orphaned != 0 && r.now-q.orphaned >= formerTime || r.now-q.arrived >= answerTime {
+		if !r.open(q.attempt.channel) || q.orphaned != 0 && r.now-q.orphaned >= formerTime || r.now-q.sentAt >= answerTime {
 			r.forget(q.attempt)
 			q.hear(&message{outcome: call.Lost})
 		}

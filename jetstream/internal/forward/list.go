@@ -65,7 +65,7 @@ func (q *request) continueList() {
 	}
 }
 
-// mayHaveLeader reports whether a stream still exists, and a majority of its members is up.
+// mayHaveLeader reports whether a stream still exists, a majority of its members is up, and one of them can serve it.
 func (r *Router) mayHaveLeader(s *assignment.Stream) bool {
 	up := 0
 	for _, m := range s.Members {
@@ -73,7 +73,8 @@ func (r *Router) mayHaveLeader(s *assignment.Stream) bool {
 			up++
 		}
 	}
-	return up > len(s.Members)/2 && s.Unsupported == "" && r.view.ByID(s.ID) != nil
+	_, _, stopped := r.view.Stopped(s)
+	return up > len(s.Members)/2 && s.Unsupported == "" && !stopped && r.view.ByID(s.ID) != nil
 }
 
 func (q *request) askForInfos(server peers.ServerID, names []string) {
@@ -102,8 +103,8 @@ func (q *request) finishList() {
 	}
 	response := &listResponse{api.StreamListResponse{Response: q.Response(), Paged: l.paged}, []json.RawMessage{}}
 	for _, s := range l.streams {
-		unsupported := cmp.Or(s.Unsupported, r.config.Local.Unsupported(s.Account, s.Name()))
-		switch info := l.infos[s.Name()]; {
+		_, stopped, _ := r.view.Stopped(s)
+		switch info, unsupported := l.infos[s.Name()], cmp.Or(s.Unsupported, stopped); {
 		case info != nil:
 			response.Streams = append(response.Streams, info)
 		case r.view.ByID(s.ID) == nil: // deleted meanwhile
@@ -121,6 +122,7 @@ func (q *request) finishList() {
 		}
 	}
 	q.line.removeSent(q)
+	q.line.proceed()
 	q.Answer(response)
 	q.end()
 }

@@ -51,16 +51,15 @@ type Local interface {
 	Serve(account string, system bool, request call.Forwarded, relay func(call.Result))
 	// Describe returns the list entries of those streams that this server leads. Some entries may be nil.
 	Describe(account string, names []string, done func([]*api.StreamInfo))
-	// Unsupported returns the reason why this version cannot serve the local data of a stream, or "".
-	Unsupported(account, stream string) string
 }
 
 const (
 	// leaderTime bounds the wait for a leader. It is shorter than the usual time limit of clients.
 	leaderTime = 4 * time.Second
 	// offlineTime lets a server that has just started connect to its peers before it reports a stream as offline.
+	// A stream whose servers have been gone for longer is reported at once.
 	offlineTime = 500 * time.Millisecond
-	// unsupportedTime lets a server of a later version take over a stream that this server cannot serve.
+	// unsupportedTime lets a server of a later version take over a stream that some members cannot serve.
 	unsupportedTime = 3 * time.Second
 	// formerTime is the time that a former leader has for its last answers.
 	formerTime = time.Second
@@ -68,7 +67,7 @@ const (
 	listTime = 2 * time.Second
 	// settleTime bounds the wait of an answer for the view and the interest of its origin.
 	settleTime = time.Second
-	// answerTime bounds the whole life of a request. A purge of a large stream may take that long.
+	// answerTime bounds the wait for an answer, and the wait in a line that gets no answers. A purge of a large stream may take that long.
 	answerTime = time.Minute
 
 	// pollInterval is the time between checks of the pending requests, and between the attempts of one request.
@@ -94,6 +93,7 @@ type Router struct {
 	// Owned by Step.
 	now      time.Duration
 	channels map[peers.ServerID]*channel
+	linkedAt time.Duration // the last change of channels
 	lines    map[lineKey]*line
 	ordered  []*line         // the lines by age, and some that have ended
 	changing map[lineKey]int // the pending requests to the meta leader, by the line of their stream

@@ -148,6 +148,48 @@ func TestSilentLeaderEndsInAnError(t *testing.T) {
 	w.idle()
 }
 
+// The time limits are for a leader that is missing or silent. A request that only waits for its turn is served.
+func TestLongLineIsServed(t *testing.T) {
+	w, origin, _ := withStream(t)
+	leader := w.servers[3]
+	leader.serve = func(f call.Forwarded, relay func(call.Result)) {
+		leader.After(answerTime*2/3, func() { leader.echo(f, relay) })
+	}
+	election := func() {
+		origin.view.SetMeta(assignment.MetaStatus{Since: origin.Now()})
+		w.run(moment)
+		origin.view.SetMeta(assignment.MetaStatus{Leader: 3})
+	}
+	origin.view.SetMeta(assignment.MetaStatus{Since: origin.Now()})
+	for range 3 * window {
+		origin.ask("STREAM.UPDATE.S", "a")
+	}
+	election()
+	w.run(answerTime*4/3 - moment/2) // the second election ends after the second window
+	election()
+	origin.expect(answerTime, slices.Repeat([]string{"3:a"}, 3*window)...)
+	w.idle()
+}
+
+func TestRequestForAStoppedStreamGoesToItsMembersInTurn(t *testing.T) {
+	w, origin, first := withStream(t)
+	w.assign(3, "T", 2, 3)
+	w.elect(3, 0, 1)
+	origin.view.SetStopped(3, 2, "why")
+	origin.ask("CONSUMER.INFO.T.C", "a")
+	origin.expect(unsupportedTime - moment) // the other member may take the stream over
+	origin.expect(2*moment, "2:a")
+
+	origin.view.SetStopped(3, 3, "why")
+	first.say(call.NotLeader)
+	origin.ask("CONSUMER.DELETE.T.C", "b")
+	origin.expect(moment, "3:b")
+	if got := origin.list(0, ""); got != "2 [S@n2] [T]" {
+		t.Errorf("the list is %s", got)
+	}
+	w.idle()
+}
+
 // I3.
 func TestUnknownStreamNeedsASync(t *testing.T) {
 	w := newWorld(t)
@@ -178,6 +220,10 @@ func TestOfflineStream(t *testing.T) {
 		origin.ask(subject, "")
 	}
 	origin.expect(offlineTime+moment, "10118", "10119", "10118", "10119")
+	origin.ask("STREAM.INFO.S", "")
+	origin.expect(0, "10118")
+	w.link(1, 3, false)
+	w.link(1, 3, true) // as after a start
 	origin.ask("STREAM.INFO.S", "a")
 	w.link(1, 2, true)
 	origin.expect(0, "2:a")

@@ -12,7 +12,8 @@ import (
 )
 
 // The answer of the meta leader can overtake the commit of its change, and the subscriptions that the stream's leader
-// announces on its routes. So the answer waits for both, see I4.
+// announces on its routes. So the answer waits for both, see I4. The stream's leader has already waited for a round trip
+// on its own routes, unless it runs the first release with replication. The wait here also covers gateways and leaf nodes.
 
 // settling is an answer that waits.
 type settling struct {

@@ -179,8 +179,6 @@ func (s *server) Describe(_ string, names []string, done func([]*api.StreamInfo)
 	}
 }
 
-func (s *server) Unsupported(_, _ string) string { return "" }
-
 func (s *server) current(server string, done func([]assignment.ID)) {
 	if !s.mute && server == "n1" {
 		done([]assignment.ID{assignment.ID(10 * s.id)})

@@ -107,16 +107,6 @@ func (l *localLeaders) Describe(account string, names []string, done func([]*api
 	host.Gather(streams, (*leader.Stream).ListEntry, done)
 }
 
-// Unsupported implements forward.Local.
-func (l *localLeaders) Unsupported(account, stream string) string {
-	if a := l.accounts.Account(account); a != nil {
-		if stored := meta.Unsupported(a, stream); stored != nil {
-			return stored.Offline
-		}
-	}
-	return ""
-}
-
 // enabled returns an account if it has JetStream on this server.
 func (l *localLeaders) enabled(name string) *directory.Account {
 	if a := l.accounts.Account(name); a != nil && a.Enabled() {

@@ -34,6 +34,8 @@ type ClusterConfig struct {
 	// SendSnapshot is raft.Machine.SendSnapshot for all groups. It runs on the shard of the group.
 	SendSnapshot func(g *engine.Group, to raft.ReplicaID)
 	Network      peers.Sender
+	// Stopped is metagroup.Node.SetStopped.
+	Stopped func(id assignment.ID, reason string)
 	// BalanceDelay is that of peers.Cluster.
 	BalanceDelay time.Duration
 }
@@ -68,7 +70,7 @@ type Cluster struct {
 // NewCluster returns the host for the members on these shards. stored has the streams of earlier runs.
 func NewCluster(config ClusterConfig, stored []*replica.Stored) *Cluster {
 	c := &Cluster{config: config, shards: map[assignment.ID]*Shard{}, replicas: map[assignment.ID]*Replica{}}
-	for _, found := range stored {
+	for _, found := range slices.DeleteFunc(slices.Clone(stored), isCompanion) {
 		if found.Entry.ID == 0 {
 			c.keepUnoffered(found)
 			continue
@@ -96,6 +98,7 @@ func NewCluster(config ClusterConfig, stored []*replica.Stored) *Cluster {
 			c.stored = append(c.stored, assignment.Stored{ID: id, Account: found.Entry.Account, Name: found.Entry.Config.Name})
 		}
 	}
+	c.takeCompanions(stored)
 	return c
 }
 
@@ -145,8 +148,7 @@ func (r *Replica) Assign(a *assignment.Stream) {
 	switch r.wanted = a; {
 	case m == nil:
 	case stays && (is.Replica != was.Replica || a.Group != old.Group && old.Group != 0):
-		r.stop()
-		r.open()
+		r.reopen()
 	default:
 		m.shard.post(func() { m.assign(a) })
 	}
@@ -178,6 +180,12 @@ func (r *Replica) Close() {
 	}
 }
 
+// reopen replaces the member by a new one with the same data.
+func (r *Replica) reopen() {
+	r.stop()
+	r.open()
+}
+
 // stop ends the member, and keeps its data.
 func (r *Replica) stop() {
 	m := r.detach()
@@ -188,6 +196,7 @@ func (r *Replica) stop() {
 func (r *Replica) detach() *member {
 	m := r.member
 	r.member = nil
+	r.cluster.config.Stopped(r.wanted.ID, "")
 	m.stream.handle.Account.RemoveHandle(m.stream.handle)
 	return m
 }

@@ -19,6 +19,10 @@ type streamData struct {
 	stored *replica.Stored     // as the start has found it; nil after the first use
 	office *office             // of the open member of a group; may be nil
 
+	unserved    *unserved    // the last one; nil without a group
+	stopped     *member      // see stopped.go; may be nil
+	definitions *definitions // may be nil
+
 	doubted  bool            // see openGroup
 	former   []*engine.Group // see former.go; oldest first
 	salvaged bool            // the group has begun with a damaged replica, so the former ones may have more
@@ -66,6 +70,7 @@ func (d *streamData) add(found *replica.Stored, self raft.ServerID) bool {
 // delete deletes the data, if there is any. No member may use it.
 func (d *streamData) delete() {
 	d.dropFormer(false)
+	d.dropDefinitions()
 	d.deletePresent()
 }
 

@@ -110,7 +110,7 @@ func (d *streamData) makeRoom() {
 func (d *streamData) formerConsumers() (list []*replica.ConsumerEntry) {
 	for i := len(d.former) - 1; i >= 0 && list == nil; i-- {
 		for _, c := range replica.ReadConsumers(d.former[i].Stream(), d.shard.config.Env) {
-			if c.Err == nil && c.Entry.Source == nil && !c.Entry.Config.Direct {
+			if c.Served() && c.Entry.Source == nil && !c.Entry.Config.Direct {
 				list = append(list, c.Entry)
 			}
 		}

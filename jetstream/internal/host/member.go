@@ -8,6 +8,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/timers"
@@ -36,11 +37,12 @@ type member struct {
 	refused     uint64 // the last revision that could not be applied
 	reported    uint64 // the last revision that the controller was told
 	configuring bool
-	founding    bool      // it has written the first entry of the stream
-	since       int64     // start of the leadership, in Unix nanoseconds
-	receiving   bool      // the stream waits for an archive, so it has no leader yet
-	cancels     []*func() // see untilEnd
-	mirrored    string    // see AnswerFor
+	founding    bool       // it has written the first entry of the stream
+	since       int64      // start of the leadership, in Unix nanoseconds
+	receiving   bool       // the stream waits for an archive, so it has no leader yet
+	cancels     []*func()  // see untilEnd
+	mirrored    string     // see AnswerFor
+	answering   *call.Call // see answerWhenSafe
 	groupState
 	changeState
 
@@ -61,9 +63,14 @@ func newMember(r *Replica, s *Shard) *member {
 
 // report calls f on the controller, unless the member was closed by then.
 func (m *member) report(f func(assignment.ReplicaEvents)) {
+	m.reportToController(func() { f(m.replica.events) })
+}
+
+// reportToController is report for a function that needs no events.
+func (m *member) reportToController(f func()) {
 	m.shard.config.Controller(func() {
 		if m.replica.member == m {
-			f(m.replica.events)
+			f()
 		}
 	})
 }
@@ -86,11 +93,8 @@ func (m *member) foundingEntry() *replica.StreamEntry {
 func (m *member) open(d *streamData) {
 	st, a := m.stream, m.wanted
 	switch m.data = d; {
-	case m.closed:
+	case m.closed || m.stopsAtOpening():
 	case d.stored != nil && d.stored.Offline != "":
-		if d.stored.Consumers != nil {
-			st.unsupported.Store(d.stored)
-		}
 		m.fail(errors.New(d.stored.Offline), api.ErrStreamOfflineReason.With(d.stored.Offline))
 	case a.Group != 0 && (d.asset == nil || d.asset.Group() != nil || !m.foundsAlone()):
 		st.grouped = true
@@ -148,6 +152,8 @@ func (m *member) complete(o *leader.Options) {
 	if o.Cluster = m; m.group != nil {
 		o.Journal, o.IDs = &groupJournal{Journal: m.stream.journal, group: m.group, log: m.log, lane: m.lane}, m.group
 		o.Activity = m.group
+	} else if m.stream.inMemory {
+		o.Journal = memoryJournal{m.stream.journal, m}
 	}
 }
 
@@ -189,7 +195,7 @@ func (m *member) recover(entry *replica.StreamEntry, fromArchive bool, done func
 				m.readChoice()
 				m.damagedStarts = 0
 			}
-			if m.standby != nil {
+			if m.recallConsumers(fromArchive); m.standby != nil {
 				m.standby.takeOver()
 			}
 			st.leader.AnnounceConsumers()
@@ -225,6 +231,10 @@ func (m *member) leaderEntry() (*replica.StreamEntry, error) {
 
 // abdicate gives up a stream whose leader cannot start.
 func (m *member) abdicate(err error) {
+	if errors.Is(err, replica.ErrUnsupported) {
+		m.stopForConsumer()
+		return
+	}
 	if m.group != nil && errors.Is(err, store.ErrCorrupt) {
 		if m.damagedStarts++; m.damagedStarts < damagedStartsMax {
 			m.group.Damaged(err) // the replica reloads, and its next start waits for the repair

@@ -63,6 +63,7 @@ func (m *member) grow() {
 		default:
 			m.group, d.office, m.lane = g, &m.office, s.output.NewLane(committedLog{})
 			st.replicated.Store(true)
+			d.dropDefinitions()
 			m.tellLiving()
 			g.SetApp(m)
 		}

@@ -290,6 +290,7 @@ func (m *member) Applied(c engine.Change) {
 		m.hear(note)
 	}
 	if m.measure(); c.Meta {
+		m.data.dropDefinitions() // another server has founded the group
 		m.readEntry()
 		m.Changed()
 	} else if len(m.held) > 0 {

@@ -174,6 +174,10 @@ func (st *Stream) serveCall(r *request) {
 	r.call.AnswerThrough(st.out)
 	switch {
 	case !r.call.Prepare(st.shard.config.Health):
+	case st.Leads() && st.member != nil:
+		st.member.answering = r.call
+		st.leader.Serve(r.call, r.handler)
+		st.member.answering = nil
 	case st.Leads():
 		st.leader.Serve(r.call, r.handler)
 	case st.member != nil:

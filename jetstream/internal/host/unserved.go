@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/raft"
 )
@@ -17,6 +17,9 @@ type unserved struct {
 	office
 	data     *streamData
 	attempts int
+
+	deletions []consumerDeletion // oldest first
+	led       bool               // since the last applied change
 }
 
 // The first wait lets a server that has just started hear the assignments.
@@ -24,16 +27,17 @@ const unservedWaitMin, unservedWaitMax = time.Second, 32 * time.Second
 
 // leaveUnserved makes unserved the application of the stream's group, if it has one.
 func (d *streamData) leaveUnserved(c *Cluster) {
-	if d.office = nil; d.asset == nil || d.asset.Group() == nil {
+	if d.office, d.unserved = nil, nil; d.asset == nil || d.asset.Group() == nil {
 		return
 	}
 	u := &unserved{office: office{cluster: c, shard: d.shard, group: d.asset.Group()}, data: d}
-	u.retry = timers.New(u)
+	u.retry, d.unserved = timers.New(u), u
 	u.group.SetApp(u)
 }
 
 // Lead implements engine.GroupApp.
 func (u *unserved) Lead(raft.Term) {
+	u.led = true
 	u.shard.armIn(&u.retry, min(unservedWaitMin<<min(u.attempts, 8), unservedWaitMax))
 }
 
@@ -58,15 +62,35 @@ func (u *unserved) Fire() (more bool) {
 }
 
 // Follow implements engine.GroupApp.
-func (u *unserved) Follow() { u.shard.timers.Disarm(&u.retry) }
+func (u *unserved) Follow() {
+	u.shard.timers.Disarm(&u.retry)
+	deletions := u.deletions
+	u.deletions = nil
+	for _, d := range deletions {
+		d.done(api.ErrClusterNotAvail.Err())
+	}
+}
 
-func (u *unserved) Release(engine.Mark, raft.Round) {}
-func (u *unserved) Proceed()                        {}
-func (u *unserved) Applied(engine.Change)           {}
-func (u *unserved) Replaced()                       {}
-func (u *unserved) Changed()                        {}
-func (u *unserved) Stopped(error)                   {}
+// Release implements engine.GroupApp.
+func (u *unserved) Release(safe engine.Mark, _ raft.Round) {
+	for len(u.deletions) > 0 && u.deletions[0].mark <= safe {
+		d := u.deletions[0]
+		u.deletions = u.deletions[1:]
+		d.done(nil)
+	}
+}
 
-// Unsupported describes a stream of a cluster whose data has a consumer that this version cannot serve. It returns nil
-// for other streams. The result is immutable. Any goroutine may call Unsupported.
-func (st *Stream) Unsupported() *replica.Stored { return st.unsupported.Load() }
+// Applied implements engine.GroupApp. A former leader gets an empty change for its own deletions.
+func (u *unserved) Applied(c engine.Change) {
+	if c.Consumers || u.led {
+		u.led = false
+		u.data.reviewStopped()
+	}
+}
+
+// Replaced implements engine.GroupApp.
+func (u *unserved) Replaced() { u.data.reviewStopped() }
+
+func (u *unserved) Proceed()      {}
+func (u *unserved) Changed()      {}
+func (u *unserved) Stopped(error) { u.Follow() }

@@ -36,9 +36,7 @@ func (c clustered) create(a *Account, r *Request, cfg *api.StreamConfig) {
 	s := c.begin(a, r, cfg.Name)
 	a.reserve(cfg, time.Time{}, "")
 	c.node.Create(a.shared.Name, cfg, r.Clusters, func(info *api.StreamInfo, err *api.Error) {
-		if answerCreated(r, info, err); err == nil {
-			s.advise(api.ActionCreated)
-		}
+		answerCreated(r, info, err)
 		c.end(s, r)
 	})
 }
@@ -83,7 +81,6 @@ func (c clustered) update(a *Account, r *Request, cfg *api.StreamConfig) {
 		if err != nil {
 			r.Fail(err)
 		} else {
-			s.advise(api.ActionModified)
 			r.Answer(&api.StreamUpdateResponse{Response: r.Response(), StreamInfo: info})
 		}
 		c.end(s, r)
@@ -97,13 +94,17 @@ func (c clustered) delete(a *Account, r *Request, name string) {
 		return
 	}
 	s := c.begin(a, r, name)
-	c.node.Delete(assigned.ID, func(err *api.Error) {
-		if err == nil {
-			s.advise(api.ActionDeleted)
-		}
+	c.node.DeleteAndAdvise(assigned.ID, func(err *api.Error) {
 		r.finish(err)
 		c.end(s, r)
 	})
+}
+
+// Advise implements metagroup.Config.Advise.
+func (m *Controller) Advise(account, stream, action string) {
+	if a := m.accounts[account]; a != nil {
+		a.advise(stream, action)
+	}
 }
 
 // begin marks a stream as changing. Its request counts as waiting, which bounds the proposals in flight.

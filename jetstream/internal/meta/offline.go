@@ -72,8 +72,8 @@ func (a *Account) answerUnsupported(r *Request, name string) bool {
 	if stored == nil {
 		return false
 	}
-	if _, lists := r.Request.(*api.ConsumersRequest); lists {
-		r.handlers.Offline(a, r, stored)
+	if answer := r.handlers.Offline; answer != nil {
+		answer(a, r, stored)
 	} else {
 		refuseOffline(r, stored)
 	}
@@ -153,6 +153,10 @@ func DeleteOfflineConsumer(a *Account, r *Request, stored *replica.Stored) {
 	}
 	if _, found := stored.Consumers[r.Args[1]]; !found || stored.Asset == nil {
 		refuseOffline(r, stored)
+		return
+	}
+	if a.m.node != nil {
+		host.Of(a.shared.Stream([]byte(r.Args[0]))).DeleteStoppedConsumer(r.Args[1], r.finish)
 		return
 	}
 	s := a.streamFor(stored)

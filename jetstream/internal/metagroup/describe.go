@@ -109,11 +109,23 @@ func (l *localStream) answerAskers() {
 					n.local.askers[l.id] = append(n.local.askers[l.id], a)
 					return
 				}
-				n.send(a.from, &message{Answer: &answer{Number: a.Number, Info: info}})
+				l.answerAnnounced(a.from, &answer{Number: a.Number, Info: info})
 			})
 		default:
 			waiting = append(waiting, a)
 		}
 	}
 	n.keepAskers(l.id, waiting)
+}
+
+// answerAnnounced sends an answer when the routed servers know the subscriptions of the stream. So the first message of
+// the client finds the stream, also through a server without JetStream.
+func (l *localStream) answerAnnounced(to peers.ServerID, a *answer) {
+	n := l.node
+	send := func() { n.send(to, &message{Answer: a}) }
+	if announce := n.config.Cluster.Announce; announce != nil {
+		announce(l.account, func() { n.do(send) })
+	} else {
+		send()
+	}
 }

@@ -21,7 +21,7 @@
 //	each member                                 commit ─▶ Host.Open ─▶ leads ─▶ Describe ─┘
 //
 // scale.go changes the servers of a stream, remove.go takes servers away, and rescue.go and refound.go deal with groups
-// that have lost their majority or all replicas.
+// that have lost their majority or all replicas. advise.go sends the advisories about changes of streams.
 //
 // # Invariants
 //

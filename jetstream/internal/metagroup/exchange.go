@@ -93,13 +93,15 @@ func (n *Node) handle(from peers.ServerID, m *message) {
 	if !p.member {
 		return
 	}
+	n.hearAdvised(m.Advised)
 	n.hearState(from, p, m)
+	n.hearStopped(from, m)
 	if o := n.office; o != nil {
 		for _, r := range m.Reports {
 			o.hear(from, r)
 		}
 		if m.Sync != 0 {
-			n.answerSync(from, synced{m.Sync, o.head.Revision})
+			n.answerSync(from, synced{m.Sync, o.head.Revision, n.upIn(p.facts.Cluster)})
 		}
 	}
 	n.hearJoining(from, m)
@@ -229,6 +231,10 @@ func (n *Node) greet(id peers.ServerID) {
 	}
 	m.Greeting, m.Facts = true, new(n.ownFacts())
 	n.transmit(m, id)
+	for numbers := range slices.Chunk(n.notices.recent, itemsMax) {
+		n.transmit(&message{Advised: numbers}, id)
+	}
+	n.repeatStopped(id)
 	for leads := range slices.Chunk(n.leaderships(), itemsMax) {
 		n.transmit(&message{Leads: leads}, id)
 	}

@@ -24,12 +24,15 @@ const (
 // message is the content of a frame. Everything but Statement is only for members.
 type message struct {
 	Statement *founding.Statement `json:"statement,omitempty"`
-	// Greeting says that all leaderships and all usage of the sender follow.
+	// Greeting says that all leaderships, stoppages and usage of the sender follow.
 	Greeting bool             `json:"greeting,omitempty"`
 	Facts    *facts           `json:"facts,omitempty"`
 	Usage    map[string]Usage `json:"usage,omitempty"`
 	Leads    []leadership     `json:"leads,omitempty"`
 	Follows  assignment.ID    `json:"follows,omitempty"`
+	Stopped  []stoppage       `json:"stopped,omitempty"`
+	// Advised has the numbers of notices that are dealt with.
+	Advised []uint64 `json:"advised,omitempty"`
 
 	Reports []report `json:"reports,omitempty"` // for the meta leader
 	Sync    uint64   `json:"sync,omitempty"`    // for the meta leader: the number of a round
@@ -89,6 +92,8 @@ type report struct {
 type synced struct {
 	Round    uint64 `json:"round"`
 	Revision uint64 `json:"revision"`
+	// Up has the servers of the receiver's cluster that the meta leader hears.
+	Up []peers.ServerID `json:"up,omitempty"`
 }
 
 // ask asks for the info of a stream, as soon as the receiver leads it with that revision.
@@ -128,7 +133,7 @@ func readFrame(from peers.ServerID, frame []byte) (*message, error) {
 		return nil, fmt.Errorf("message of the meta group: %w", err)
 	}
 	if m.Statement != nil && !m.Statement.Valid() || m.Facts != nil && m.Facts.Replica.Server() != from ||
-		max(len(m.Usage), len(m.Leads), len(m.Reports)) > itemsMax {
+		max(len(m.Usage), len(m.Leads), len(m.Reports), len(m.Stopped), len(m.Advised)) > itemsMax {
 		return nil, errors.New("a message of the meta group is invalid")
 	}
 	return m, nil

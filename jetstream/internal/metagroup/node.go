@@ -32,7 +32,7 @@ type Config struct {
 	// Do runs f on the controller, in the order of the calls. Any goroutine may call it.
 	Do      func(f func())
 	Network Network
-	Cluster *peers.Cluster // for tags and the census
+	Cluster *peers.Cluster // for tags, the census and Announce
 	File    *founding.File
 	View    *assignment.View // nil: a new one
 	Group   assignment.Group
@@ -45,6 +45,8 @@ type Config struct {
 	// LoadAccount makes the server look for an account that has streams here and no JetStream yet. It must not
 	// block, and may be nil.
 	LoadAccount func(name string)
+	// Advise publishes the advisory about the creation, update or deletion of a stream. It may be nil.
+	Advise func(account, stream, action string)
 
 	UniqueTag   string
 	MaxHAAssets func() int // a reload can change it; may be nil
@@ -106,7 +108,8 @@ type Node struct {
 	local localStreams
 	own   belongings
 
-	rescue rescueState
+	notices notices
+	rescue  rescueState
 }
 
 const (
@@ -122,6 +125,7 @@ func New(config Config) *Node {
 		peers: map[peers.ServerID]*peer{}, asked: asked{open: map[uint64]*question{}}}
 	n.view.SetMeta(assignment.MetaStatus{Since: n.env.Now()})
 	n.local.init()
+	n.notices = notices{owed: map[uint64]*owedNotice{}, answered: map[uint64]bool{}}
 	n.findBelongings()
 	n.founder = founding.NewFounder(founding.Options{
 		Identity: id, Name: n.env.ServerName, Random: n.env.Random, Census: config.Cluster.Census,
@@ -192,6 +196,7 @@ func (n *Node) tick() {
 	n.expireSyncs(now)
 	n.expireQuestions(now)
 	n.retryFailed(now)
+	n.tendNotices()
 	if n.office != nil {
 		n.office.tick(now)
 	}
@@ -317,6 +322,7 @@ func (n *Node) apply(d assignment.Delta) {
 			touched = append(touched, s)
 		}
 	}
+	n.noteNotices(d)
 	floor := n.floor()
 	if n.view.Apply(d); n.floor() != floor {
 		n.fenceLost()
@@ -358,6 +364,7 @@ func (n *Node) serversChanged() {
 	if elected || term != n.syncs.term {
 		n.syncs.term = term
 		n.addressLeader()
+		n.tendNotices()
 	}
 	n.notify()
 }

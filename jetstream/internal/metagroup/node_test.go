@@ -365,7 +365,7 @@ func TestCostIsProportional(t *testing.T) {
 	for _, o := range all {
 		w.await(o, 0)
 	}
-	if frames, batches = w.frames-frames, len(w.log)-batches; frames > 5*streams || batches != streams {
+	if frames, batches = w.frames-frames, len(w.log)-batches; frames > 7*streams || batches != streams {
 		t.Errorf("%d frames and %d batches for %d streams", frames, batches, streams)
 	}
 	frames, batches = w.frames, len(w.log)

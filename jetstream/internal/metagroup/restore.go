@@ -51,7 +51,7 @@ func (l *localStream) beginRestore(a asker) {
 		r.subject, reply.Error = l.node.owner.BeginRestore(l.assigned, l.replica, a.Restore.Client)
 	}
 	reply.Subject = l.restore.subject
-	l.node.send(a.from, &message{Answer: reply})
+	l.answerAnnounced(a.from, reply)
 }
 
 // EndRestore reports the end of a restore that Owner.BeginRestore has started. done gets the assignment when the stream is

@@ -34,8 +34,9 @@ func (n *Node) Create(account string, cfg *api.StreamConfig, near []string, done
 		done(nil, err)
 		return
 	}
+	s.Notice = n.newNotice(api.ActionCreated)
 	n.office.putAndAsk(s, nil, func(a *answer) {
-		if a.Empty {
+		if n.endRequest(s.Notice, s, a.Error); a.Empty {
 			n.Delete(s.ID, func(*api.Error) { done(nil, a.Error) })
 		} else {
 			done(a.Info, a.Error)
@@ -86,12 +87,24 @@ func (o *office) putAndAsk(s *assignment.Stream, restore *restoreRequest, done f
 // Update changes the configuration of a stream, and returns its info when its leader has applied that. Another number of
 // replicas or another placement begins a transition, which goes on after the answer.
 func (n *Node) Update(id assignment.ID, cfg *api.StreamConfig, done func(*api.StreamInfo, *api.Error)) {
-	n.change(id, done, func(o *office, s *assignment.Stream) (*assignment.Stream, *api.Error) {
+	var proposed *assignment.Stream
+	answer := func(info *api.StreamInfo, err *api.Error) {
+		if proposed != nil {
+			n.endRequest(proposed.Notice, proposed, err)
+		}
+		done(info, err)
+	}
+	n.change(id, answer, func(o *office, s *assignment.Stream) (*assignment.Stream, *api.Error) {
 		next, err := o.updated(s, cfg)
+		if err == nil {
+			err = o.checkGrowth(s, next)
+		}
 		if err != nil {
 			return nil, err
 		}
-		return next, o.checkGrowth(s, next)
+		proposed = next.Clone()
+		proposed.Notice = n.newNotice(api.ActionModified)
+		return proposed, nil
 	})
 }
 
@@ -180,13 +193,29 @@ func (d *deletion) finish() {
 
 // Delete deletes a stream. done runs when the members that are up have deleted their data. The others do that when they
 // return.
-func (n *Node) Delete(id assignment.ID, done func(*api.Error)) {
+func (n *Node) Delete(id assignment.ID, done func(*api.Error)) { n.delete(id, nil, done) }
+
+// DeleteAndAdvise is Delete with an advisory. Create and Update always cause one.
+func (n *Node) DeleteAndAdvise(id assignment.ID, done func(*api.Error)) {
 	s, err := n.planned(id)
 	if err != nil {
 		done(err)
 		return
 	}
-	o, d := n.office, newDeletion(&assignment.Tombstone{ID: id, Servers: append(s.Servers(), s.Released...)})
+	notice := n.newNotice(api.ActionDeleted)
+	n.delete(id, notice, func(err *api.Error) {
+		n.endRequest(notice, s, err)
+		done(err)
+	})
+}
+
+func (n *Node) delete(id assignment.ID, notice *assignment.Notice, done func(*api.Error)) {
+	s, err := n.planned(id)
+	if err != nil {
+		done(err)
+		return
+	}
+	o, d := n.office, newDeletion(&assignment.Tombstone{ID: id, Servers: append(s.Servers(), s.Released...), Notice: notice})
 	o.deletions[id] = d
 	b := batch{changes: []assignment.Change{d.tombstone.Put()}}
 	o.plan(&b, id, nil, s.Delete())

@@ -1,6 +1,7 @@
 package metagroup
 
 import (
+	"slices"
 	"time"
 
 	"peregrine/internal/peers"
@@ -14,7 +15,8 @@ type syncs struct {
 	round    uint64
 	running  bool
 	answered bool
-	revision uint64 // the answer
+	revision uint64           // the answer
+	up       []peers.ServerID // of the last answer
 	served   []syncCaller
 	next     []syncCaller
 }
@@ -74,7 +76,7 @@ func (n *Node) answerSync(to peers.ServerID, answer synced) {
 
 func (n *Node) hearSynced(answer synced) {
 	if s := &n.syncs; s.running && answer.Round == s.round {
-		s.answered, s.revision = true, answer.Revision
+		s.answered, s.revision, s.up = true, answer.Revision, answer.Up
 		n.finishSyncs()
 	}
 }
@@ -105,4 +107,24 @@ func (n *Node) expireSyncs(now time.Duration) {
 			c.done(false)
 		}
 	}
+}
+
+// upIn returns the members in a cluster that are up.
+func (n *Node) upIn(cluster string) []peers.ServerID {
+	return slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool {
+		p := n.peers[id]
+		return !p.member || !n.view.Up(id) || p.facts.Cluster != cluster
+	})
+}
+
+// LiveNeighbours returns the names of the other members in this server's cluster that are up. It includes those that only
+// the meta leader has heard at the last Sync.
+func (n *Node) LiveNeighbours() (names []string) {
+	up := append(n.upIn(n.env.ClusterName), n.syncs.up...)
+	for _, s := range n.view.Servers() {
+		if s.ID() != n.self && slices.Contains(up, s.ID()) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
 }

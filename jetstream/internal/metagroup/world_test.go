@@ -37,6 +37,7 @@ type world struct {
 	elect     bool      // a replica has opened or closed
 	elections raft.Term // of all streams
 	frames    int
+	advised   []string
 }
 
 type timer struct {
@@ -116,6 +117,7 @@ func (w *world) start(s *server) {
 		Clock: func() time.Duration { return w.now }, Do: r.do, Network: r, File: file, Group: group{r}, Host: r,
 		Cluster: &peers.Cluster{Tags: func() []string { return r.tags },
 			Census: func() peers.Census { return peers.Census{Configured: len(w.servers), Routed: len(w.runs())} }},
+		Advise:      func(_, stream, action string) { w.advised = append(w.advised, action+" "+stream) },
 		LoadAccount: func(name string) { r.loaded = append(r.loaded, name) },
 	})
 	r.node.SetOwner(r)

@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -60,11 +61,17 @@ func ReadConsumers(asset *engine.StreamAsset, rt port.Runtime) (list []StoredCon
 	return list
 }
 
+// Served reports whether this version can read and serve the consumer.
+func (c *StoredConsumer) Served() bool { return c.Err == nil && c.unsupported == "" }
+
+// ErrUnsupported is the error of CheckSupported.
+var ErrUnsupported = errors.New("a consumer needs a later version")
+
 // CheckSupported fails if this version cannot serve one of the consumers.
 func CheckSupported(consumers []StoredConsumer) error {
 	for _, c := range consumers {
 		if c.Err == nil && c.unsupported != "" {
-			return fmt.Errorf("consumer %q: %s", c.Entry.Config.Name, c.unsupported)
+			return fmt.Errorf("%w: %q: %s", ErrUnsupported, c.Entry.Config.Name, c.unsupported)
 		}
 	}
 	return nil
