@@ -14,7 +14,7 @@ func (r *Replica) Resume() {
 
 // apply passes the committed entries to the machine, and tells the library how far that has come.
 func (r *Replica) apply() {
-	from := r.window.applied
+	from, ahead := r.window.applied, r.Ahead()
 	for r.finishCheckpoint(); r.mayApply(); r.finishCheckpoint() {
 		if r.shard.budget <= 0 && r.window.applied > from {
 			r.postponed = true
@@ -25,6 +25,9 @@ func (r *Replica) apply() {
 			break
 		}
 		r.window.advance()
+	}
+	if ahead && !r.leads && !r.Ahead() {
+		r.changeDue = true
 	}
 	if r.node != nil && !r.installing && r.window.applied > from {
 		if err := r.reportApplied(from); err != nil {

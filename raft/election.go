@@ -34,6 +34,7 @@ func (r *Replica) setLeader(leader ReplicaID, oldTerm Term) {
 	}
 	r.changeDue = r.changeDue || leader != r.leader
 	r.leader = leader
+	r.window.setLeaderless(leader == 0)
 }
 
 // forgetLeader lets a follower vote and campaign again. Followers are never ticked, so without this call they

@@ -32,7 +32,7 @@ func (r *Replica) receiveNotice(b *body) {
 	f := r.office.follower(b.from)
 	switch b.kind {
 	case kindLeading:
-		r.raiseGoal(b.commit)
+		r.raiseGoal(b.term, b.commit)
 		if b.term != r.term || b.from != r.leader || b.commit > r.commit {
 			r.tell(b.from, kindWake, r.term)
 		} else {

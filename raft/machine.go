@@ -32,7 +32,7 @@ type Machine interface {
 	// before Lead, and it replaces an earlier call for the same member.
 	SendSnapshot(to ReplicaID)
 
-	// Changed reports another Status.Leader, Status.Members or Status.Settled.
+	// Changed reports another Status.Leader, Status.Members or Status.Settled, or that a former leader is no longer ahead.
 	Changed()
 	// Stopped reports that the replica takes no part in its group any more. It is the last call. After ErrLostState,
 	// a new generation has to replace the replica. After any other error, Shard.Recover may open it again.

@@ -35,7 +35,7 @@ type Options struct {
 	// bounds the entries in flight to one member. The default is 4 MiB.
 	GroupBytes int
 	// ShardBytes is the size of all unapplied entries at which MayPropose returns ErrBusy for each group that
-	// has some. The default is 64 MiB.
+	// has some. Groups without a leader do not count. The default is 64 MiB.
 	ShardBytes int
 	// StepBytes is the size of the entries that one Step applies before it yields. Each replica still applies one
 	// entry. The default is 1 MiB.

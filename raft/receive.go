@@ -46,9 +46,9 @@ func (r *Replica) receive(b *body) {
 	}
 	switch b.kind {
 	case kindAppend:
-		r.raiseGoal(b.commit)
+		r.raiseGoal(b.term, b.commit)
 	case kindBeat:
-		r.raiseGoal(b.index)
+		r.raiseGoal(b.term, b.index)
 	}
 	if !r.accepts(b) {
 		r.shard.stats.Dropped++
@@ -88,11 +88,36 @@ func (r *Replica) receive(b *body) {
 	s.repairing, s.unanswered = false, false
 }
 
-// raiseGoal notes a commit index of the leader, also if the replica cannot take the entries.
-func (r *Replica) raiseGoal(commit Index) {
-	if commit > r.goal {
-		r.goal = commit
-		r.touch()
+// heard holds the commit indexes that leaders have named. The entries may not have arrived.
+type heard struct {
+	term   Term // of the newest of these leaders
+	commit Index
+	older  Index // of the leaders before it
+}
+
+// raiseGoal notes a commit index of a leader, also if the replica cannot take the entries.
+func (r *Replica) raiseGoal(term Term, commit Index) {
+	switch h := &r.heard; {
+	case term > h.term:
+		*h = heard{term: term, commit: commit, older: r.goal()}
+	case term == h.term && commit > h.commit:
+		h.commit = commit
+	default:
+		return
+	}
+	r.touch()
+}
+
+// goal returns the newest entry that is known to be committed. A leader's word ends with the first applied entry of a later
+// term: the entries that it has committed are before that one, or a rescue has lost them.
+func (r *Replica) goal() Index {
+	switch h, applied := &r.heard, r.window.term(r.window.applied); {
+	case applied > h.term:
+		return 0
+	case applied == h.term:
+		return h.commit
+	default:
+		return max(h.commit, h.older)
 	}
 }
 

@@ -30,7 +30,7 @@ type Replica struct {
 	office    *office // nil unless role is Leader
 	roster    *roster // nil until SetLiving
 	appliable Index   // the entries up to this one are committed and synced
-	goal      Index   // a leader has committed the entries up to this one; they may not have arrived
+	heard     heard   // see goal
 	floor     Index   // all members have the entries up to this one
 
 	// The machine.
@@ -145,7 +145,7 @@ func (s *Shard) open(spec Spec, state durable) (*Replica, error) {
 		return nil, err
 	}
 	own := r.window.own
-	r.window.own, r.window.total = usage{}, &s.usage
+	r.window.own, r.window.total, r.window.leaderless = usage{}, &s.usage, true
 	r.window.count(own.kept, own.open)
 	if spec.Borrows {
 		r.window.spares = &s.spares

@@ -360,3 +360,33 @@ func TestInvalidArguments(t *testing.T) {
 		t.Error("an id is out of range")
 	}
 }
+
+// A new leader may name a lower commit index than the one before it. The follower still knows that it lags.
+func TestFollowerRemembersTheCommitIndexOfAFormerLeader(t *testing.T) {
+	w := led(t, 1, Options{})
+	m := w.at(2, 1)
+	r := m.replica
+	m.inject(w.at(0, 1), body{kind: kindLeading, term: r.term, commit: r.commit + 5})
+	m.inject(w.at(1, 1), body{kind: kindBeat, term: r.term + 1, index: r.commit})
+	if r.Leader() != w.at(1, 1).stored.id || r.Current() || r.Horizon() != r.commit+5 {
+		t.Errorf("horizon %d: %s", r.Horizon(), w.groups[0].describe())
+	}
+}
+
+func TestGroupWithoutALeaderDoesNotLimitOthers(t *testing.T) {
+	w := led(t, 2, Options{GroupBytes: 6000, ShardBytes: 4000})
+	stuck := w.found(false, w.servers[:2]...)
+	stuck.write(t, 1)
+	w.servers[1].crash(true)
+	for range 10 {
+		w.at(0, stuck.id).request(opWrite, 1000)
+	}
+	w.run(5 * time.Second)
+	w.filter = func(_, _ *server, b *body) bool { return b.kind != kindAppendAnswer }
+	for range 10 {
+		w.at(0, 1).request(opWrite, 1000)
+	}
+	if w.run(50 * ms); len(w.at(0, 1).values) != 4 || len(w.at(0, stuck.id).values) != 5 {
+		t.Errorf("the groups have proposed %d and %d entries", len(w.at(0, 1).values), len(w.at(0, stuck.id).values))
+	}
+}

@@ -239,3 +239,31 @@ func (g *group) hasCopyBeside(victim *server) bool {
 		return s != victim && other.index > 0 && (other.term > own.term || other.term == own.term && other.index >= own.index)
 	})
 }
+
+// The survivor has heard of entries that the rescue loses. It is current without them.
+func TestSurvivorForgetsTheLostCommitIndex(t *testing.T) {
+	g := rescuable(3)
+	g.write(t, 2)
+	g.mustConverge(t, 2)
+	survivor := g.servers[1]
+	g.filter = func(_, to *server, b *body) bool { return to != survivor || b.kind != kindAppend }
+	g.write(t, 30)
+	g.run(time.Second)
+	m := survivor.registers[1]
+	if r := m.replica; r.Horizon() < r.window.last()+30 {
+		t.Fatal(g.describe())
+	}
+	g.renew(g.servers[0])
+	g.renew(g.servers[2])
+	g.filter = nil
+	g.mustAwait(t, g.converged)
+	survivor.do(func() { g.must(m.replica.Transfer(0)) })
+	g.mustAwait(t, func() bool { return m.replica.Current() && m.replica.Horizon() == m.replica.Tip() })
+}
+
+func (g *group) mustAwait(t *testing.T, done func() bool) {
+	t.Helper()
+	if !g.await(convergeTime, done) {
+		t.Fatalf("%v\n%s", g.violation, g.describe())
+	}
+}

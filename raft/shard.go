@@ -215,8 +215,11 @@ func (s *Shard) next() time.Duration {
 	return next
 }
 
-// crowded reports whether the shard as a whole limits proposals.
-func (s *Shard) crowded() bool { return s.full || s.usage.open >= s.options.ShardBytes }
+// crowded reports whether the shard as a whole limits proposals. The entries of a group without a leader do not count:
+// they stay for as long as its quorum is down, and they do not grow.
+func (s *Shard) crowded() bool {
+	return s.full || s.usage.open-s.usage.leaderless >= s.options.ShardBytes
+}
 
 // send adds a message to the frame for its server. It drops the message if that server is down.
 func (s *Shard) send(group GroupID, b *body) {

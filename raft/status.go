@@ -102,11 +102,11 @@ func (r *Replica) Ahead() bool { return r.tip.index > r.window.applied }
 // Current reports whether a follower may answer reads that tolerate a lag: it has a leader, and its machine holds
 // all entries that it knows to be committed, and nothing else.
 func (r *Replica) Current() bool {
-	return r.role == Follower && r.leader != 0 && r.commit > 0 && r.window.applied >= max(r.commit, r.goal) && !r.Ahead() && !r.reloading && !r.installing
+	return r.role == Follower && r.leader != 0 && r.commit > 0 && r.window.applied >= max(r.commit, r.goal()) && !r.Ahead() && !r.reloading && !r.installing
 }
 
 // Horizon returns the newest entry that the replica has stored or has heard of, committed or not.
-func (r *Replica) Horizon() Index { return max(r.window.last(), r.goal) }
+func (r *Replica) Horizon() Index { return max(r.window.last(), r.goal()) }
 
 // Machine returns the machine of the replica's Spec.
 func (r *Replica) Machine() Machine { return r.machine }

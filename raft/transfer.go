@@ -9,13 +9,13 @@ import (
 
 // Transfer hands the leadership to another voter. With 0 it chooses the reachable voter that has the most entries.
 // The leader first commits its proposals and releases their output, so it needs no reload. Machine.Follow reports
-// success. After 10 to 20 heartbeats without success, the leader goes on.
+// success. After 10 to 20 heartbeats without success, the leader goes on. A leader may also hand over while it reloads.
 //
 // Errors: ErrNotLeader; ErrBusy during another transfer or if no such voter is reachable; ErrInvalid if to is not
 // another voter.
 func (r *Replica) Transfer(to ReplicaID) error {
 	switch {
-	case !r.serving():
+	case !r.serving() && (r.office == nil || !r.reloading):
 		return ErrNotLeader
 	case to == 0:
 		to = r.bestSuccessor()
@@ -45,7 +45,10 @@ func (r *Replica) bestSuccessor() (best ReplicaID) {
 // handOver passes a transfer to the library when the leader has drained.
 func (r *Replica) handOver() {
 	o := r.office
-	if o == nil || o.successor == 0 || o.handing || o.released < r.window.last() || o.reported < r.round {
+	if o == nil || o.successor == 0 || o.handing {
+		return
+	}
+	if !r.reloading && (o.released < r.window.last() || o.reported < r.round) { // a machine that reloads holds no output
 		return
 	}
 	if f := o.follower(o.successor); f != nil && f.match == r.window.last() {

@@ -16,6 +16,8 @@ type position struct {
 type usage struct {
 	kept int // applied entries
 	open int // unapplied entries
+
+	leaderless int // the part of a shard's open entries whose replicas know no leader
 }
 
 // A window holds the entries of a replica that are in memory.
@@ -31,6 +33,8 @@ type window struct {
 	own     usage
 	total   *usage  // of the shard; includes own
 	spares  *spares // takes the data of removed entries, which are applied and synced; may be nil
+
+	leaderless bool
 }
 
 // entryOverhead is the memory of an entry apart from its data.
@@ -63,6 +67,17 @@ func (w *window) count(kept, open int) {
 	w.own.open += open
 	w.total.kept += kept
 	w.total.open += open
+	if w.leaderless {
+		w.total.leaderless += open
+	}
+}
+
+// setLeaderless changes the way in which the open entries count for the shard.
+func (w *window) setLeaderless(leaderless bool) {
+	open := w.own.open
+	w.count(0, -open)
+	w.leaderless = leaderless
+	w.count(0, open)
 }
 
 // put adds an entry after applied, at most at last+1. The entries from its index on are removed first.
