@@ -276,6 +276,9 @@ func (s *Messages) checkBlocks() error {
 // The fixed length matters: a file that keeps its length can be synced without the
 // file system's journal.
 func (d *disk) encodeState(body []byte, generation uint64) ([]byte, error) {
+	if len(body) > stateMax-vfs.BlockSize { // no opening could read it
+		return nil, fmt.Errorf("store: a checkpoint of %d bytes is too large", len(body))
+	}
 	out := make([]byte, stateHead, stateHead+len(body)+64)
 	little.PutUint32(out, magicState)
 	little.PutUint16(out[4:], stateVersion)

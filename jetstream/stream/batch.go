@@ -68,11 +68,15 @@ const (
 	batchIDMost     = 64 // bytes
 	atomicPerStream = 50
 	fastPerStream   = 1000
+	// replicatedBatchBytes bounds the open atomic batches of a stream with replicas. They may all commit at once, and
+	// then travel as one change, which each replica holds in memory and perhaps in a checkpoint.
+	replicatedBatchBytes = 256 << 20
 )
 
 // batches holds the open batches.
 type batches struct {
 	atomic  []*atomicBatch
+	bytes   int // of the messages in atomic
 	fast    map[string]*fastBatch
 	unsaved []*fastBatch // see SaveBatches
 	due     int64        // lower bound of all deadlines; 0: no batches
@@ -160,7 +164,7 @@ func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck,
 		err = s.dropBatch(b, "incomplete", out, api.ErrAtomicPublishIncompleteBatch.Err())
 	case size > uint64(s.options.Batches.MaxMsgs):
 		err = s.dropBatch(b, "large", out, s.tooLarge())
-	case !end && !s.stage(b, m):
+	case !end && !s.stage(b, m), s.options.IDs != nil && s.batches.bytes > replicatedBatchBytes:
 		err = s.dropBatch(b, "large", out, api.ErrAtomicPublishTooManyInflight.Err())
 	}
 	if err != nil {
@@ -224,9 +228,11 @@ func (s *Stream) stage(b *atomicBatch, m *Message) bool {
 		s.buffer.header = api.AppendStored(s.buffer.header[:0], m.Header, api.SetOf(api.HeaderRequiredAPILevel))
 		header = s.buffer.header
 	}
-	if !s.options.Batches.Memory.take(int64(len(m.Subject) + len(header) + len(m.Payload) + batchMessageBytes)) {
+	size := len(m.Subject) + len(header) + len(m.Payload) + batchMessageBytes
+	if !s.options.Batches.Memory.take(int64(size)) {
 		return false
 	}
+	s.batches.bytes += size
 	r.bytes = append(append(append(r.bytes, m.Subject...), header...), m.Payload...)
 	r.messages = append(r.messages, batchMessage{
 		uint32(len(m.Subject)), uint32(len(header)), uint32(len(m.Payload)), h.Set, !h.Status && !h.Set.Any(^batchHeaders),
@@ -241,7 +247,9 @@ func (s *Stream) dropBatch(b *atomicBatch, reason string, out *Effects, err *api
 	i := slices.Index(s.batches.atomic, b)
 	s.batches.atomic = slices.Delete(s.batches.atomic, i, i+1)
 	s.options.Batches.AtomicSlots.give(1)
-	s.options.Batches.Memory.give(int64(len(b.room.bytes) + len(b.room.messages)*batchMessageBytes))
+	size := len(b.room.bytes) + len(b.room.messages)*batchMessageBytes
+	s.options.Batches.Memory.give(int64(size))
+	s.batches.bytes -= size
 	out.reuse(b.room)
 	b.room = nil
 	if reason != "" {

@@ -74,27 +74,35 @@ func (s *Stream) recallIDs() {
 	}
 	_, last := s.messages.Bounds()
 	s.options.IDs.KeptIDs(func(id []byte, seq store.Seq, at int64) {
-		if s.ids.add(id, seq, at); seq == last {
+		if learnt, ok := s.ids.find(id, at); !ok || learnt != seq {
+			s.ids.add(id, seq, at)
+		}
+		if seq == last {
 			s.lastID = append(s.lastID[:0], id...)
 		}
 	})
 }
 
-// Replicate sets Options.IDs of a stream that has had none. The keeper gets the open fast batches, and the ids that no
-// message has any more.
+// idsHandedOver bounds the bytes of ids that Replicate passes on. A checkpoint of a replica has no room for more.
+const idsHandedOver = 32 << 20
+
+// Replicate sets Options.IDs of a stream that has had none. The keeper gets the open fast batches, and the newest ids.
+// The next leader cannot rely on their messages, which may be gone by then.
 func (s *Stream) Replicate(k IDKeeper) {
 	s.options.IDs = k
 	d := &s.ids
-	for i, chunk := range d.chunks {
+	oldest := len(d.chunks)
+	for size := 0; oldest > 0 && size < idsHandedOver; oldest-- {
+		size += len(d.chunks[oldest-1])
+	}
+	for i := oldest; i < len(d.chunks); i++ {
 		from := 0
 		if i == 0 {
 			from = d.read
 		}
-		for from < len(chunk) {
+		for from < len(d.chunks[i]) {
 			at, seq, id, next := d.entry(place(uint64(d.first)+uint64(i))<<32 | place(from))
-			if found, err := s.messages.NextHeader(seq); err != nil || found != seq {
-				k.KeepID(id, seq, at, nanos.Add(at, d.window))
-			}
+			k.KeepID(id, seq, at, nanos.Add(at, d.window))
 			from = next
 		}
 	}
