@@ -51,6 +51,7 @@ type Group struct {
 	reloading bool       // the content is invalid, and will be replaced
 	reloadDue bool       // raft has named the index, and no worker has begun
 	reloadTo  raft.Index // that index
+	retry     reloadRetry
 	intake    *Intake
 	long      *longReplay
 	replayed  bool // long has applied the entry that raft offers next
@@ -372,8 +373,14 @@ func (m *groupMachine) Apply(e raft.Entry) (done bool) {
 
 func (m *groupMachine) Proceed()                       { m.app.Proceed() }
 func (m *groupMachine) SendSnapshot(to raft.ReplicaID) { m.app.SendSnapshot(to) }
-func (m *groupMachine) Changed()                       { m.app.Changed() }
 func (m *groupMachine) Stopped(err error)              { (*Group)(m).Stop(err) }
+
+func (m *groupMachine) Changed() {
+	if m.ahead {
+		(*Group)(m).touch()
+	}
+	m.app.Changed()
+}
 
 // wrote counts records of a group's stream, as asset.Append does without a group.
 func (st *StreamAsset) wrote(bytes int, retimed bool) {

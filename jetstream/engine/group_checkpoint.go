@@ -19,7 +19,7 @@ import (
 type checkpoints struct {
 	captured  *groupCheckpoint // waits until raft has committed its index; nil: none
 	next      *groupCheckpoint // has begun and is not durable; nil: none
-	fullSince int64            // time since which captured waits while the log is full; 0: not
+	fullSince int64            // time since which captured waits while the log needs it; 0: not
 	snapshots []*Snapshot      // wait for a capture
 
 	// Only for a stream in memory.
@@ -39,7 +39,7 @@ const (
 	attachmentVersion = 1
 	attachmentMax     = 1 << 30
 
-	// fullPatience is the time for which a checkpoint waits for its commit while the log is full. The
+	// fullPatience is the time for which a checkpoint waits for its commit while the log needs it. The
 	// group then gives up its uncommitted changes, so that other groups can go on.
 	fullPatience = int64(2e9)
 
@@ -233,11 +233,19 @@ func (g *Group) heldMax() int {
 	return heldLeast + int(bytes/16) + consumerBytes*len(g.content.consumers)
 }
 
-// watchCheckpoint ends the wait for a commit that may never come, if the log has no room meanwhile.
+// logWaits reports whether the log has no room, and may need the group's records to go. Only a shard that writes learns
+// of a full log by a refusal. An idle shard has to look, and it runs a step for each of raft's exchanges.
+func (g *Group) logWaits() bool {
+	st, s := g.stream, g.stream.shard
+	return st.owner != nil && (s.refused || s.relief || st.keepsLog() && s.engine.log.Full())
+}
+
+// watchCheckpoint ends the wait for a commit that may never come, if the log has no room meanwhile. A replica without a
+// leader does not let the log fill up first.
 func (g *Group) watchCheckpoint(now int64) {
 	s := g.stream.shard
 	switch {
-	case g.stream.owner == nil || !s.refused && !s.relief:
+	case !g.logWaits() && (g.raft.Leader() != 0 || !g.stream.keepsLog()):
 		g.fullSince = 0
 	case g.fullSince == 0 || now < g.fullSince:
 		g.fullSince = now

@@ -28,7 +28,9 @@ const (
 	entryLong      = 8 // the series has cost the leader much work, see longReplay
 
 	entryBytes = 2 << 20 // of a series in one entry
-	runMax     = 1 << 30
+	runMax     = 1 << 30 // of a series that a replica reads
+	// seriesMax bounds a series that a leader proposes. A checkpoint may have to hold it beside other state.
+	seriesMax = runMax / 2
 )
 
 const (

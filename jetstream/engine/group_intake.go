@@ -134,6 +134,8 @@ func (in *Intake) due() bool {
 	switch {
 	case g.reloading || g.long != nil || st.paused():
 		return false
+	case g.replayed && in.stage < intakeReceiving: // raft must first count the entry as applied
+		return false
 	case in.stage == intakeFreeing:
 		return !st.want && g.next == nil && g.captured == nil && !st.Messages.Pending()
 	case in.stage == intakeReceiving:
@@ -247,7 +249,7 @@ func (in *Intake) install() {
 		return
 	}
 	g.content.adopt(in.content)
-	in.stage, in.content, g.stalled = intakeInstalling, nil, false
+	in.stage, in.content, g.stalled, g.replayed = intakeInstalling, nil, false, false
 	g.next = &groupCheckpoint{raft: state, content: g.content.freeze()}
 	if st.owner != nil {
 		g.wantCheckpoint()

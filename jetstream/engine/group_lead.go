@@ -125,6 +125,11 @@ func (g *Group) propose() {
 		g.Stop(failure(err))
 		return
 	}
+	if len(g.open) > seriesMax {
+		g.stream.shard.engine.options.Logf("engine: group %d gives up a change of %d bytes, which is too large", g.spec.Group, len(g.open))
+		g.reload()
+		return
+	}
 	steps := g.content.messages.Steps()
 	if steps-g.steps > longSteps {
 		g.flags |= entryLong
@@ -202,7 +207,5 @@ func (g *Group) follow() {
 	if g.commitConsumers(); g.open != nil {
 		g.reload()
 	}
-	if g.ahead = g.content.live && g.raft.Ahead(); g.ahead {
-		g.touch()
-	}
+	g.ahead = g.content.live && g.raft.Ahead()
 }

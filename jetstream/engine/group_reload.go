@@ -165,23 +165,67 @@ func (j *reloadJob) finish() {
 	st.shard.enqueue(&st.asset)
 	if g.err == nil && j.err == nil {
 		j.err = g.raft.Reloaded(j.recovery)
+	} else if g.err == nil {
+		g.planRetry(j.err)
 	}
-	if j.err != nil {
+	if j.err != nil && !g.retry.waits {
 		g.Stop(failure(fmt.Errorf("reload: %w", j.err)))
 	}
-	if g.err != nil {
+	if g.err != nil || g.retry.waits {
 		if j.content != nil && j.content.messages != nil {
 			j.content.messages.Close()
 		}
 		return
 	}
-	g.reloading = false
+	g.reloading, g.retry = false, reloadRetry{}
 	g.install(j.content)
 	st.want = st.want || st.keepsLog()
 	st.space.known = false
 	st.shard.wipeStream(st)
 	st.Measure()
 	g.app.Replaced()
+}
+
+// reloadRetry repeats a reload that has failed without damage, as when the server lacks file descriptors. Raft goes on
+// storing entries and voting meanwhile.
+type reloadRetry struct {
+	at       int64 // of the next attempt; 0: advance has not set it yet
+	failures uint8 // in a row
+	waits    bool
+}
+
+const (
+	retryPause = int64(1e9)
+	retriesMax = 60
+)
+
+// planRetry schedules another reload, unless the replica has to stop. Only a replica that has stopped can free the log
+// without a checkpoint.
+func (g *Group) planRetry(err error) {
+	r, e := &g.retry, g.stream.shard.engine
+	if errors.Is(failure(err), raft.ErrLostState) || errors.Is(err, ErrVersion) || r.failures == retriesMax || g.stream.keepsLog() && g.logWaits() {
+		return
+	}
+	if r.failures == 0 {
+		e.options.Logf("engine: group %d cannot reload, and tries again: %v", g.spec.Group, err)
+	}
+	*r = reloadRetry{failures: r.failures + 1, waits: true}
+	_ = g.raft.Transfer(0) // it may not lead, or have no successor
+	g.touch()
+}
+
+// awaitRetry ends the pause before the next attempt.
+func (g *Group) awaitRetry(now int64) {
+	r := &g.retry
+	if r.at == 0 || r.at > now+retryPause {
+		r.at = now + retryPause
+	}
+	if now >= r.at {
+		r.waits, g.reloadDue = false, true
+		return
+	}
+	g.stream.shard.Wake(r.at)
+	g.touch()
 }
 
 // openContent opens the checkpoint of a group in files. After an error, the content has its messages

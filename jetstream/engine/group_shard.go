@@ -106,6 +106,9 @@ func (g *Group) advance(now int64) {
 	if g.err != nil {
 		return
 	}
+	if g.retry.waits {
+		g.awaitRetry(now)
+	}
 	if g.reloadDue && !st.shard.closing {
 		g.startReload()
 	}
@@ -132,7 +135,7 @@ func (g *Group) advance(now int64) {
 	if len(g.examining.suspects) > 0 {
 		g.examine()
 	}
-	if len(g.examining.suspects) > 0 || g.stalled || g.ahead || g.captured != nil || g.wanted || len(g.snapshots) > 0 || g.intake != nil {
+	if len(g.examining.suspects) > 0 || g.stalled || g.captured != nil || g.wanted || len(g.snapshots) > 0 || g.intake != nil {
 		g.touch()
 	}
 }
