@@ -27,9 +27,9 @@ type Intake struct {
 	done  func(error)
 	stage intakeStage
 
-	waiting []byte // from Write
-	fresh   bool   // waiting has bytes that replay has not seen
-	input   []byte // is being replayed
+	input   []byte // for replay
+	waiting []byte // follows input; it has arrived during a replay
+	fresh   bool   // there are bytes that replay has not seen
 	changed bool   // the store no longer has the old state
 
 	identity uint64
@@ -82,10 +82,16 @@ func (in *Intake) wake() {
 
 // Write takes the next bytes of the snapshot, which are borrowed.
 func (in *Intake) Write(piece []byte) {
-	if in.stage == intakeReceiving {
-		in.waiting, in.fresh = append(in.waiting, piece...), true
-		in.wake()
+	switch {
+	case in.stage != intakeReceiving:
+		return
+	case in.group.long == nil && len(in.waiting) == 0:
+		in.input = append(in.input, piece...)
+	default:
+		in.waiting = append(in.waiting, piece...)
 	}
+	in.fresh = true
+	in.wake()
 }
 
 // Room reports whether the intake has dealt with all bytes so far, and the disk keeps up. The shard runs
@@ -176,12 +182,7 @@ func (in *Intake) advance() {
 	case st.keepsLog():
 		in.fail(errIntakeLog)
 	default:
-		if len(in.input) == 0 {
-			in.input, in.waiting = in.waiting, in.input
-		} else {
-			in.input = append(in.input, in.waiting...)
-		}
-		in.waiting, in.fresh = in.waiting[:0], false
+		in.input, in.waiting, in.fresh = append(in.input, in.waiting...), in.waiting[:0], false
 		g.beginLong(in.replay, st.shard.bell.ring)
 	}
 }

@@ -2,16 +2,16 @@ package engine
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"io"
-	"slices"
 
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )
 
 // A Snapshot is a group at one committed index, as a stream of bytes for a replica that lags. It belongs
-// to the group's shard. Files that it reads stay on disk until Close.
+// to the group's shard. Files that it has not read yet stay on disk until Close.
 //
 // The bytes are records, see entryVersion:
 //
@@ -29,8 +29,8 @@ type Snapshot struct {
 	// Owned by a worker while reading is set.
 	content *frozenContent // nil when out has the last record
 	out     []byte
-	sent    int // bytes of out that Next has returned
-	record  []byte
+	sent    int    // bytes of out that Next has returned
+	before  []byte // the memory of out before the last read; the caller may still use it
 }
 
 const (
@@ -90,8 +90,9 @@ func (sn *Snapshot) fail(err error) {
 	sn.ready(nil, err)
 }
 
-// Next reads at most size bytes on a worker. done gets them on the shard; they are borrowed until the next
-// call, which must wait for done. With the last bytes, err is io.EOF. done does not run after Close.
+// Next reads at most size bytes on a worker. done gets them on the shard; they are borrowed until the call
+// after the next one. A call must wait for the done before it. With the last bytes, err is io.EOF.
+// done does not run after Close.
 func (sn *Snapshot) Next(size int, done func(piece []byte, err error)) {
 	var err error
 	sn.reading = true
@@ -126,20 +127,34 @@ func (sn *Snapshot) fill(size int) error {
 	if len(sn.out)-sn.sent >= size {
 		return nil
 	}
-	sn.out, sn.sent = slices.Delete(sn.out, 0, sn.sent), 0
+	sn.out, sn.before, sn.sent = append(sn.before[:0], sn.out[sn.sent:]...), sn.out, 0
 	for sn.content != nil && len(sn.out) < size {
-		kind, record, err := sn.pin.Next(sn.record[:0])
-		switch sn.record = record; {
+		at := len(sn.out)
+		kind, out, err := sn.pin.Next(append(sn.out, make([]byte, wideHead)...))
+		switch {
 		case err == io.EOF:
 			sn.out = appendRecord(appendRecord(sn.out, 0, recordContent, nil, sn.content.records()), 0, recordEnd, nil, nil)
 			sn.content = nil
 		case err != nil:
 			return err
-		case len(record) > 0:
-			sn.out = appendRecord(sn.out, 0, kind, nil, record)
+		case len(out) > at+wideHead:
+			putWideHead(out[at:], kind)
+			sn.out = out
 		}
 	}
 	return nil
+}
+
+// wideHead is the size of a record's head whose length has five bytes. The data can then be written before its length is known.
+const wideHead = 2 + binary.MaxVarintLen32
+
+// putWideHead completes a record without an owner.
+func putWideHead(record []byte, kind uint8) {
+	record[0], record[1] = 0, kind
+	for i, n := 2, len(record)-wideHead; i < wideHead; i, n = i+1, n>>7 {
+		record[i] = byte(n) | 0x80
+	}
+	record[wideHead-1] &^= 0x80
 }
 
 // Close ends a snapshot at any time.

@@ -61,6 +61,7 @@ type chunk struct {
 
 	popular bool  // in memory because of Keep
 	misses  uint8 // see Missed
+	private bool  // no reader has seen mem, see reusing
 
 	direct *Direct // set if the log writes this chunk; nil otherwise
 }
@@ -203,6 +204,9 @@ func (b *block) fill(seq Seq) {
 // place writes a message's record at the end of a block and returns the record.
 func (s *Messages) place(b *block, m *Message, size int) []byte {
 	c := b.openChunk(size, s.options.ChunkBytes)
+	if c.mem == nil && s.disk != nil && s.reusing.on {
+		s.reuse(b, c, size)
+	}
 	if c.mem == nil && len(b.chunks) > 1 {
 		c.mem = vfs.DirtyBuffer(chunkRoom(size, int(b.chunks[len(b.chunks)-2].size), s.options.ChunkBytes))[:0] // uninitialised, because records will fill it
 	}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"peregrine/vfs"
 )
@@ -30,8 +31,9 @@ func (s *Messages) checkpointJob() *Job {
 		s.closeChunk(b)
 	}
 	c := &checkpoint{garbage: len(s.garbage), freed: s.garbageBytes}
-	if s.pins > 0 {
-		c.garbage, c.freed = 0, 0
+	if pinned, bytes := s.pinnedGarbage(); len(pinned) > 0 {
+		s.garbage = append(slices.DeleteFunc(s.garbage, func(g garbage) bool { return slices.Contains(pinned, g) }), pinned...)
+		c.garbage, c.freed = c.garbage-len(pinned), c.freed-bytes
 	}
 	if s.options.Log != nil {
 		c.position = s.options.Log.End()
@@ -131,7 +133,9 @@ func (s *Messages) stateJob(c *checkpoint) *Job {
 // Stale reports that the files should be written again although the stream has
 // not changed, because they have an old key or damage was found. It returns false
 // after one or more checkpoints, and after the jobs of Work between them.
-func (s *Messages) Stale() bool { return s.disk != nil && s.stopped == nil && s.stale && s.pins == 0 }
+func (s *Messages) Stale() bool {
+	return s.disk != nil && s.stopped == nil && s.stale && len(s.pins) == 0
+}
 
 // unsound reports whether there are still files to rewrite or to remove.
 func (s *Messages) unsound() bool {

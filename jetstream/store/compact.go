@@ -379,7 +379,7 @@ func (s *Messages) compacted(c *compaction) {
 	}
 	i := s.blockOf(b.first)
 	for k, p := range c.parts {
-		s.garbage = append(s.garbage, garbage{blockName(p.id, p.generation), c.wipe, c.evidence})
+		s.garbage = append(s.garbage, garbage{blockName(p.id, p.generation), c.wipe, c.evidence, p.b.size})
 		s.garbageBytes += p.b.size
 		for _, chunk := range p.b.chunks {
 			s.cached -= len(chunk.mem)

@@ -91,15 +91,17 @@ type disk struct {
 	evicted    Seq             // blocks that begin before it have no such chunks
 	read       bool            // messages were looked up since the last call of Read
 	saved      Seq             // blocks that begin before it have nothing to write or sync
+	handed     Seq             // blocks that begin before it have nothing to write
 	pending    []pendingChunk
 	initial    []byte // the state of a stream from New, without identity and position
-	pins       int    // garbage stays while there are some, see Pin
+	pins       []*Pin // the garbage that they still have to read stays
 	attached   []byte // see Report.Attachment; only during Open
 	roomy      int64  // bytes that may be written directly before the free space is checked
 
 	cache
 	reclaiming
 	patching
+	reusing reusing
 }
 
 // blockFile holds the fields of a block that concern its file.
@@ -127,8 +129,9 @@ type blockFile struct {
 // durable.
 type garbage struct {
 	name     string
-	wipe     bool // it contains erased messages, so it must be overwritten first
-	evidence bool // it is evidence of damage, so it goes to quarantine
+	wipe     bool  // it contains erased messages, so it must be overwritten first
+	evidence bool  // it is evidence of damage, so it goes to quarantine
+	size     int64 // its part of garbageBytes; 0 for a file that an earlier run has left
 }
 
 func (d *disk) path(name string) string { return path.Join(d.files.Dir, name) }
@@ -182,7 +185,7 @@ func (s *Messages) discard(b *block) {
 	}
 	s.closeFiles(b)
 	if b.size > 0 || s.busy != nil {
-		s.garbage = append(s.garbage, garbage{b.fileName(), s.tainted(b), b.heal})
+		s.garbage = append(s.garbage, garbage{b.fileName(), s.tainted(b), b.heal, b.size})
 		s.garbageBytes += b.size
 	}
 	delete(s.erasing, b)
@@ -290,7 +293,7 @@ func (s *Messages) chunkBytes(b *block, c *chunk) ([]byte, error) {
 // due records that a block has data to write.
 func (s *Messages) due(b *block) {
 	if s.disk != nil {
-		s.saved = min(s.saved, b.first)
+		s.saved, s.handed = min(s.saved, b.first), min(s.handed, b.first)
 	}
 }
 

@@ -154,12 +154,20 @@ type item struct {
 // makes them and all earlier data durable.
 func (s *Messages) writeJob(sync bool) *Job {
 	var targets []*target
-	saved := true // true while all blocks so far are written
-	for _, b := range s.blocks[max(s.blockOf(s.saved), 0):] {
-		if t := s.targetOf(b, sync); t != nil {
+	from := s.saved
+	if !sync { // a replica that catches up has thousands of blocks that only wait for their sync
+		from = max(from, s.handed)
+	}
+	handed, saved := true, from == s.saved // true while all blocks so far are written; and synced
+	for _, b := range s.blocks[max(s.blockOf(from), 0):] {
+		t := s.targetOf(b, sync)
+		if t != nil {
 			targets = append(targets, t)
-			saved = false
-		} else if saved = saved && b.sealed && !b.dirty && !b.indexDue; saved {
+		}
+		if handed = handed && t == nil && b.sealed && !b.indexDue; handed {
+			s.handed = b.next()
+		}
+		if saved = saved && handed && !b.dirty; saved {
 			s.saved = b.next()
 		}
 	}
@@ -370,7 +378,7 @@ func (s *Messages) written(t *target, sync bool) {
 	for i := range t.items {
 		it := &t.items[i]
 		it.c.place = it.place
-		if !b.gone {
+		if s.recycle(it.c); !b.gone {
 			s.cached += len(it.c.mem)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync/atomic"
 
 	"peregrine/jetstream/store/seqset"
 	"peregrine/vfs"
@@ -19,7 +20,8 @@ const (
 
 // A Pin reads a stream as it was at one moment, for a replica that has an earlier state of the same
 // stream. A stored message never changes and a removed one never returns, so the replica needs only the
-// removals among its own messages, and the messages after them. The stream keeps its files until Release.
+// removals among its own messages, and the messages after them. The stream keeps each file until the
+// pin has read it.
 type Pin struct {
 	stream      *Messages
 	after       Seq
@@ -28,13 +30,20 @@ type Pin struct {
 	begin, end  []byte // nil once Next has returned them
 	missingFrom Seq
 	blocks      []pinnedBlock
+	order       map[string]int64 // the number of each block's file; it never changes
+	passed      atomic.Int64     // the number of files that were read
 	files       Files
 	format      func() (*format, error)
 
 	codec *format
-	file  vfs.File // of blocks[0]
-	buf   []byte   // the chunk that was read last
+	file  vfs.File   // of blocks[0]
+	ahead []byte     // the bytes of the file from the next chunk on, as far as they were read
+	pages *vfs.Pages // the memory of large reads
 }
+
+// pinReadBytes bounds a read of several chunks. A pin reads past the page cache: each byte is needed once, and a copy of
+// a whole stream would displace the pages that clients need.
+const pinReadBytes = 1 << 20
 
 type pinnedBlock struct {
 	first          Seq
@@ -66,7 +75,10 @@ func (s *Messages) Pin(after Seq) *Pin {
 	}
 	if s.disk != nil {
 		p.files, p.format = s.files, (&disk{files: s.files, bind: s.bind, key: s.key}).newFormat
-		s.pins++
+		s.pins, p.order = append(s.pins, p), make(map[string]int64, len(p.blocks))
+		for i, b := range p.blocks {
+			p.order[blockName(b.id, b.generation)] = int64(i)
+		}
 	}
 	return p
 }
@@ -83,7 +95,7 @@ func (b *block) pinned(from Seq) pinnedBlock {
 		case c.place.written():
 			p.chunks = append(p.chunks, pinnedChunk{place: c.place, size: c.size})
 		default:
-			p.chunks = append(p.chunks, pinnedChunk{mem: slices.Clip(c.mem), size: c.size})
+			p.chunks, c.private = append(p.chunks, pinnedChunk{mem: slices.Clip(c.mem), size: c.size}), false
 		}
 	}
 	return p
@@ -99,16 +111,35 @@ func (p *Pin) Suspect() Seq {
 
 // Release ends a pin. The stream's owner calls it once, while no call of Next is running.
 func (p *Pin) Release() {
-	p.closeFile()
-	if p.stream.disk != nil {
-		p.stream.pins--
+	if p.closeFile(); p.pages != nil {
+		spareWrites.Put(p.pages)
+		p.pages = nil
 	}
+	if s := p.stream; s.disk != nil {
+		s.pins = slices.DeleteFunc(s.pins, func(other *Pin) bool { return other == p })
+	}
+}
+
+// pinnedGarbage returns the garbage that pins still have to read, and its size.
+func (s *Messages) pinnedGarbage() (list []garbage, bytes int64) {
+	if len(s.pins) == 0 {
+		return nil, 0
+	}
+	for _, g := range s.garbage {
+		if slices.ContainsFunc(s.pins, func(p *Pin) bool {
+			i, known := p.order[g.name]
+			return known && i >= p.passed.Load()
+		}) {
+			list, bytes = append(list, g), bytes+g.size
+		}
+	}
+	return list, bytes
 }
 
 func (p *Pin) closeFile() {
 	if p.file != nil {
 		p.file.Close() // it was only read
-		p.file = nil
+		p.file, p.ahead = nil, nil
 	}
 }
 
@@ -155,9 +186,10 @@ func (p *Pin) appendChunk(dst []byte) ([]byte, error) {
 	if len(b.chunks) == 0 {
 		p.closeFile()
 		p.blocks = p.blocks[1:]
+		p.passed.Add(1)
 		return dst, nil
 	}
-	records, err := p.read(b, b.chunks[0])
+	records, err := p.read(b)
 	if err != nil {
 		return dst, err
 	}
@@ -175,8 +207,9 @@ func (p *Pin) appendChunk(dst []byte) ([]byte, error) {
 	return dst, nil
 }
 
-// read returns the records of a chunk. They are borrowed until the next call.
-func (p *Pin) read(b *pinnedBlock, c pinnedChunk) (records []byte, err error) {
+// read returns the records of a block's next chunk. They are borrowed until the next call.
+func (p *Pin) read(b *pinnedBlock) (records []byte, err error) {
+	c := b.chunks[0]
 	if !c.place.written() {
 		return c.mem, nil
 	}
@@ -185,14 +218,13 @@ func (p *Pin) read(b *pinnedBlock, c pinnedChunk) (records []byte, err error) {
 			return nil, err
 		}
 	}
-	if p.file == nil {
-		if p.file, err = p.files.FS.Open((&disk{files: p.files}).path(blockName(b.id, b.generation)), 0); err != nil {
-			return nil, fmt.Errorf("store: open block %d: %w", b.id, err)
+	if len(p.ahead) == 0 {
+		if err := p.readAhead(b); err != nil {
+			return nil, fmt.Errorf("store: read block %d.%d at %d: %w", b.id, b.generation, c.place.off, err)
 		}
 	}
-	size := chunkHead + int(c.place.stored)
-	p.buf = slices.Grow(p.buf[:0], size)[:size]
-	records, err = readInto(nil, p.buf, p.file, p.codec, kindRecords, address{b.id, b.generation, c.place.off}, c.place)
+	records, _, err = p.codec.openInPlace(nil, p.ahead, kindRecords, address{b.id, b.generation, c.place.off}, c.place)
+	p.ahead = p.ahead[min(int(c.place.room()), len(p.ahead)):]
 	if err == nil && len(records) < int(c.size) {
 		err = fmt.Errorf("store: block %d at %d: short chunk: %w", b.id, c.place.off, ErrCorrupt)
 	}
@@ -202,10 +234,41 @@ func (p *Pin) read(b *pinnedBlock, c pinnedChunk) (records []byte, err error) {
 	return records[:c.size], nil
 }
 
+// readAhead reads the next chunk of a block, and those that directly follow it in the file. A short file gives fewer bytes.
+func (p *Pin) readAhead(b *pinnedBlock) (err error) {
+	if p.file == nil {
+		if p.file, err = p.files.FS.Open((&disk{files: p.files}).path(blockName(b.id, b.generation)), vfs.Direct); err != nil {
+			return err
+		}
+	}
+	from, size := b.chunks[0].place.off, b.chunks[0].place.room()
+	for _, c := range b.chunks[1:] {
+		if !c.place.written() || c.place.off != from+size || size+c.place.room() > pinReadBytes {
+			break
+		}
+		size += c.place.room()
+	}
+	var buf []byte
+	if size <= bareBytes || size > writeBytes {
+		buf = vfs.Buffer(int(size))
+	} else {
+		if p.pages == nil {
+			p.pages = writePages(writeBytes)
+		}
+		buf = p.pages.Bytes()[:size]
+	}
+	n, err := p.file.ReadAt(buf, from)
+	if err != nil && err != io.EOF {
+		return err
+	}
+	p.ahead = buf[:n]
+	return nil
+}
+
 // CatchUp applies the next record of a Pin, as ReplayFrom does. After the first record and before the
 // last one the stream has no limits, and its state is that of no replica. erased means that removed
-// messages may have been erased, so the next Wipe overwrites them. Errors: ErrCorrupt if the record
-// does not fit, and those of ReplayFrom.
+// messages may have been erased, so the next Wipe overwrites them. A message that Load returns in between
+// is valid only until the next call. Errors: ErrCorrupt if the record does not fit, and those of ReplayFrom.
 func (s *Messages) CatchUp(from Origin, kind uint8, record []byte, erased bool) error {
 	if kind == logMessage {
 		return s.ReplayFrom(from, kind, record)
@@ -222,6 +285,7 @@ func (s *Messages) CatchUp(from Origin, kind uint8, record []byte, erased bool) 
 		if r.bad || after != s.last || last < s.last || first > last+1 {
 			return ErrCorrupt
 		}
+		s.setReusing(true)
 		if s.options.Limits = (Limits{}); first <= s.first {
 			return nil
 		}
@@ -243,6 +307,7 @@ func (s *Messages) CatchUp(from Origin, kind uint8, record []byte, erased bool) 
 			return ErrCorrupt
 		}
 		s.pass(last)
+		s.setReusing(false)
 		s.options.Limits, s.lastTime, s.started, s.ageFrom = limits, lastTime, started, s.first
 	default:
 		return ErrCorrupt

@@ -32,12 +32,13 @@ func (s *Messages) Usage() (u Usage) {
 	return u
 }
 
-// Garbage returns Usage.Garbage at a constant cost.
+// Garbage returns Usage.Garbage. Its cost is constant while the stream has no Pin.
 func (s *Messages) Garbage() int64 {
-	if s.disk == nil || s.pins > 0 {
+	if s.disk == nil {
 		return 0
 	}
-	return s.garbageBytes
+	_, pinned := s.pinnedGarbage()
+	return s.garbageBytes - pinned
 }
 
 // spaceOf estimates the size of a block's file, and the part that compaction would free. The

@@ -43,3 +43,36 @@ func DropSpare() {
 	defer spareWrites.mu.Unlock()
 	spareWrites.free = nil
 }
+
+// reusing is the part of disk that lets CatchUp fill the memory of written chunks again. A copy of a whole stream would
+// otherwise leave all its bytes to the garbage collector, which then takes a quarter of the processor time.
+type reusing struct {
+	on   bool
+	free [][]byte
+}
+
+func (s *Messages) setReusing(on bool) {
+	if s.disk != nil {
+		s.reusing = reusing{on: on}
+	}
+}
+
+// reuse gives memory to a new chunk, whose first record has size bytes. A small stream gets none, so that it stays small.
+func (s *Messages) reuse(b *block, c *chunk, size int) {
+	r, limit := &s.reusing, s.options.ChunkBytes
+	switch n := len(r.free) - 1; {
+	case size > limit:
+	case n >= 0:
+		c.mem, c.private, r.free = r.free[n], true, r.free[:n]
+	case len(b.chunks) > 2:
+		c.mem, c.private = vfs.DirtyBuffer(limit)[:0], true
+	}
+}
+
+// recycle takes the memory of a chunk that was just written, unless a reader may have it.
+func (s *Messages) recycle(c *chunk) {
+	if r := &s.reusing; r.on && c.private && cap(c.mem) == s.options.ChunkBytes {
+		r.free, c.mem = append(r.free, c.mem[:0]), nil
+	}
+	c.private = false
+}

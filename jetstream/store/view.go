@@ -106,7 +106,7 @@ func (s *Messages) view(b *block, slot int) View {
 		s.recall(b, c)
 	}
 	if c.mem != nil {
-		v.record = c.mem[v.from:v.to:v.to]
+		v.record, c.private = c.mem[v.from:v.to:v.to], false
 		return v
 	}
 	if v.record = s.patch(b, slot); v.record != nil {

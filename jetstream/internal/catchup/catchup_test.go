@@ -63,6 +63,7 @@ type toyIntake struct {
 type toySnapshot struct {
 	w      *world
 	rest   []byte
+	lent   [2][]byte
 	closed bool
 }
 
@@ -142,7 +143,9 @@ func (in *toyIntake) end(err error) {
 
 func (sn *toySnapshot) Next(size int, done func([]byte, error)) {
 	sn.w.later(func() {
-		piece := sn.rest[:min(size, len(sn.rest))]
+		clear(sn.lent[0]) // see engine.Snapshot.Next
+		piece := slices.Clone(sn.rest[:min(size, len(sn.rest))])
+		sn.lent = [2][]byte{sn.lent[1], piece}
 		switch sn.rest = sn.rest[len(piece):]; {
 		case sn.closed:
 		case len(sn.rest) == 0:
@@ -341,6 +344,25 @@ func TestInterruptedTransferIsRepeated(t *testing.T) {
 				w.expect(2, false, true)
 			}
 		})
+	}
+}
+
+func TestLongTransferSurvivesAShortSilence(t *testing.T) {
+	for silence, want := range map[time.Duration]bool{downPatience / 2: true, downPatience + time.Second: false} {
+		w := newWorld(t, 64<<20)
+		_, follower := w.add(2, farBytes+windowBytes)
+		for follower.intake == nil || len(follower.intake.got) < farBytes {
+			w.run(10 * time.Millisecond)
+		}
+		w.cut = true
+		for _, s := range w.servers[1:] {
+			s.post(event{from: 3 - s.id, change: changeDown})
+		}
+		w.run(silence)
+		w.cut = false
+		w.run(time.Second)
+		w.expect(2, want)
+		w.expectClean()
 	}
 }
 

@@ -25,10 +25,12 @@
 // # Limits and what full means
 //
 //	intakes of a shard        2 large and 32 small ones: further leaders wait in order; the meta group never waits
-//	bytes that are not taken  2 MiB of one transfer, and a shard's share of max_outstanding_catchup: no more is read
+//	bytes that are not taken  2 MiB of one transfer: no more is sent
+//	with those that are read  2 MiB more, and a shard's share of max_outstanding_catchup: no more is read
 //	the lane                  frames wait until it has room
 //	inbox of a shard          16 MiB: the lane is not read
 //	a minute without news     the transfer fails
+//	the peer is down          the transfer fails; after its first 8 MiB, only if 10 s bring no news
 //
 // Raft hears of a failure after a pause that doubles from 100 ms to 12.8 s, and then asks for another snapshot.
 //

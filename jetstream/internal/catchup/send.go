@@ -48,7 +48,7 @@ type sending struct {
 	failures int           // in a row
 
 	snapshot    snapshot
-	piece       []byte // waits for the lane
+	unsent      [2][]byte // results of the last two reads that wait for the window or the lane; the older one first
 	reading     bool
 	complete    bool // the last piece was read
 	sent, taken uint64
@@ -143,23 +143,44 @@ func (x *sending) charge(bytes int) {
 	x.shard.outstanding += bytes
 }
 
-// stepSendings passes pieces to the lanes and reads the next ones. Transfers take turns at the budget.
+// stepSendings passes pieces to the lanes, while workers read the next ones. Transfers take turns at the budget.
 func (s *shard) stepSendings() {
 	s.flowing = slices.DeleteFunc(s.flowing, func(x *sending) bool { return x.stage != sendFlowing })
 	served := 0
 	for i, x := range s.flowing {
-		if len(x.piece) > 0 && s.transmit(x.to.Server(), &message{kind: kindPiece, group: x.group, transfer: x.number, offset: x.sent, data: x.piece}) {
-			x.sent, x.piece = x.sent+uint64(len(x.piece)), nil
-		}
-		size := min(pieceBytes, s.budget)
-		if !x.reading && !x.complete && len(x.piece) == 0 && x.charged+size <= windowBytes && s.outstanding+size <= s.budget {
+		if size := x.readSize(); !x.reading && !x.complete && len(x.unsent[1]) == 0 && s.outstanding+size <= s.budget {
 			x.read(size)
 			served = i + 1
 		}
+		x.sendPiece()
 	}
 	if served > 0 && served < len(s.flowing) {
 		s.flowing = slices.Concat(s.flowing[served:], s.flowing[:served])
 	}
+}
+
+// readSize begins with one piece, so that small snapshots take little of the budget. Later reads are larger, because
+// each one wakes a worker and the shard.
+func (x *sending) readSize() int {
+	budget := x.shard.budget
+	if x.sent == 0 {
+		return min(pieceBytes, budget)
+	}
+	return min(max(budget/4/pieceBytes, 1)*pieceBytes, readBytes, budget)
+}
+
+// sendPiece sends one piece in a step, so that the clients of the shard wait for one short write at most.
+func (x *sending) sendPiece() {
+	piece := x.unsent[0][:min(len(x.unsent[0]), pieceBytes)]
+	if len(piece) == 0 || x.sent-x.taken+uint64(len(piece)) > windowBytes ||
+		!x.shard.transmit(x.to.Server(), &message{kind: kindPiece, group: x.group, transfer: x.number, offset: x.sent, data: piece}) {
+		return
+	}
+	x.sent += uint64(len(piece))
+	if x.unsent[0] = x.unsent[0][len(piece):]; len(x.unsent[0]) == 0 {
+		x.unsent = [2][]byte{x.unsent[1]}
+	}
+	x.shard.ring()
 }
 
 func (x *sending) read(size int) {
@@ -170,7 +191,7 @@ func (x *sending) read(size int) {
 			x.fail(err)
 			return
 		}
-		x.piece = piece
+		x.unsent[min(len(x.unsent[0]), 1)] = piece
 		x.charge(len(piece) - size)
 	})
 }
@@ -227,7 +248,7 @@ func (x *sending) release() {
 	if x.snapshot != nil {
 		x.snapshot.Close()
 	}
-	x.snapshot, x.piece = nil, nil
+	x.snapshot, x.unsent = nil, [2][]byte{}
 	x.charge(-x.charged)
 	delete(x.shard.numbered, x.number)
 }

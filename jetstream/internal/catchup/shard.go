@@ -17,17 +17,20 @@ import (
 
 const (
 	pieceBytes  = 256 << 10
-	windowBytes = 2 << 20 // of one transfer
+	readBytes   = 1 << 20 // of one call of snapshot.Next
+	windowBytes = 2 << 20 // sent by one transfer, and not taken yet
 	inboxBytes  = 16 << 20
 	eventBytes  = 128 // the memory of an event
+	farBytes    = 8 << 20
 
-	patience  = time.Minute
-	sweepTime = 100 * time.Millisecond
+	patience     = time.Minute
+	downPatience = 10 * time.Second
+	sweepTime    = 100 * time.Millisecond
 )
 
 var (
 	errPeerGone = errors.New("the other server is not reachable")
-	errSilent   = errors.New("the other server has sent nothing for a minute")
+	errSilent   = errors.New("the other server has sent nothing for too long")
 	errProtocol = errors.New("a frame of a snapshot is out of order")
 )
 
@@ -174,18 +177,27 @@ func (s *shard) receive() {
 	}
 }
 
-// peerGone ends the transfers with a peer. The peer is told, because it may see no failure.
+// peerGone ends the transfers with a peer. The peer is told, because it may see no failure. A transfer that has come far
+// would begin from nothing, so it gets some time while the connection lasts.
 func (s *shard) peerGone(peer peers.ServerID, closed bool) {
 	if closed {
 		delete(s.unsent, peer)
 	}
 	for _, x := range s.all {
-		if x.to.Server() == peer {
+		switch {
+		case x.to.Server() != peer:
+		case !closed && x.stage == sendFlowing && x.sent >= farBytes:
+			x.deadline = min(x.deadline, s.clock()+downPatience)
+		default:
 			x.fail(errPeerGone)
 		}
 	}
 	for _, x := range s.listReceivings() {
-		if x.from == peer {
+		switch {
+		case x.from != peer:
+		case !closed && x.written >= farBytes:
+			x.deadline = min(x.deadline, s.clock()+downPatience)
+		default:
 			x.refuse(errPeerGone)
 		}
 	}
