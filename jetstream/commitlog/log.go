@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"peregrine/vfs"
 )
@@ -34,7 +35,7 @@ type Log struct {
 	stop     chan struct{} // closed by Close
 	join     func()        // waits for the end of committer and preparer; nil before Start
 	timer    timer         // with mu
-	armed    bool          // with mu: the timer runs
+	armed    time.Duration // with mu: the setting of the running timer; 0: none runs
 	batches  uint64        // with mu: number of batches when the timer was armed
 	events   []event       // belongs to the caller of Step
 	again    *transfer     // with mu: a transfer that found no disk space

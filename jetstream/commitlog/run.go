@@ -67,14 +67,14 @@ func (l *Log) Tick() {
 	l.wake()
 }
 
-// arm starts the timer if it is needed and not running. The caller holds the
-// lock.
+// arm starts the timer if it is needed and not running. A sync interval replaces the longer
+// wait of an idle log. The caller holds the lock.
 func (l *Log) arm() {
-	if l.timer == nil || l.armed || l.closing {
+	if l.timer == nil || l.closing {
 		return
 	}
-	if after := l.core.tickAfter(); after > 0 {
-		l.armed = true
+	if after := l.core.tickAfter(); after > 0 && (l.armed == 0 || after < l.armed && l.core.unsynced()) {
+		l.armed = after
 		l.batches = l.core.stats.Batches
 		l.timer.Reset(after)
 	}
@@ -84,7 +84,7 @@ func (l *Log) onTimer() {
 	l.Tick()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.armed = false
+	l.armed = 0
 	l.arm()
 }
 
