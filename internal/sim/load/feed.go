@@ -189,12 +189,24 @@ func (f *feed) verify() {
 	})
 }
 
+// setBack reports whether a fault has rightly undone acknowledgements of a finished consumer.
+func (f *feed) setBack(c *client) bool {
+	for _, k := range f.consumers {
+		if !k.servers.Kept(k.finished, k.storage) {
+			if text, _ := k.unfinished(c); text != "" {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // verifyStream checks that the stream has the messages that must stay, and no others.
 func (f *feed) verifyStream(c *client) (all []stored, err error) {
 	err = c.eventually(virtual.Remains, func() (string, error) {
 		if !f.limits() {
 			state, err := c.streamState(f.name)
-			if state.Msgs > 0 {
+			if state.Msgs > 0 && !f.setBack(c) {
 				return fmt.Sprintf("%s has %d messages from sequence %d on that no consumer needs", f.name, state.Msgs, state.FirstSeq), nil
 			}
 			return "", err
