@@ -124,5 +124,15 @@ func (rec *Recovery) Finish() error {
 	return rec.err
 }
 
+// Salvage applies the entries that are not known to be committed. A replica hears of a commit only with a later entry, so
+// these may have been acknowledged. Salvage is for the remains of a replica that never takes part in its group again. It
+// follows Finish, also after an error.
+func (rec *Recovery) Salvage() {
+	if rec.begun && !rec.reload {
+		_ = rec.applyTo(rec.window.last()) // the entries before a damaged one are all that can be had
+		rec.err = fmt.Errorf("%w: it has applied entries that may not be committed", ErrLostState)
+	}
+}
+
 // Replica returns the ids that the stored state has. They are 0 until a checkpoint or a record has been read.
 func (rec *Recovery) Replica() (GroupID, ReplicaID) { return rec.group, rec.id }

@@ -61,6 +61,7 @@
 //	streams/<id>/consumers/<id>.a .b  its consumers, .tail      package store
 //	streams/<id>.gone/                a deleted stream that is being removed
 //	quarantine/                       files that the catalog does not know
+//	quarantine/<id>/entries.tail      the former entries of a stream there, see quarantine.go
 //
 // An id has 16 hexadecimal digits. With keys, the catalog is encrypted with the
 // operator's key, log records with a secret in the catalog, and each store with a key of

@@ -304,7 +304,7 @@ func (g *Group) Stop(err error) {
 func (g *Group) close(err error) {
 	g.err, g.recovery, g.reloadDue = err, nil, false
 	g.discard(err)
-	g.journal = journal{}
+	g.journal = journal{positions: g.journal.positions} // see keepGroup
 	if g.raft != nil {
 		g.raft.Close()
 	}

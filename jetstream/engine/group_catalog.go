@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"time"
 
 	"peregrine/jetstream/store"
@@ -80,8 +81,8 @@ func (e *Engine) raiseVersion() {
 	}
 }
 
-// DeleteGroup is DeleteStream for the replica of a group. With keep, the files of its last checkpoint
-// move to quarantine instead of being removed.
+// DeleteGroup is DeleteStream for the replica of a group. With keep, its files and its log
+// records move to quarantine instead of being removed.
 func (s *Shard) DeleteGroup(g *Group, keep bool) {
 	st := g.stream
 	if g.leads = false; g.err == nil {
@@ -98,7 +99,7 @@ func (s *Shard) DeleteGroup(g *Group, keep bool) {
 	case !keep:
 		s.remove(&st.asset, nil, func() error { return s.engine.removeStream(st.id) })
 	default:
-		s.disown(&st.asset, nil, func() error { return s.engine.setAside(st.id) })
+		s.keepGroup(g)
 	}
 }
 
@@ -117,6 +118,7 @@ func (s *Shard) SetAside(st *StreamAsset) bool {
 	if s.bell.ring(); !complete {
 		return false
 	}
+	entries := s.entriesOf(st)
 	stay := func() error { return nil } // the files of consumers move together with the folder
 	for c := range byID(st.consumers) {
 		if c.owner == nil {
@@ -129,7 +131,7 @@ func (s *Shard) SetAside(st *StreamAsset) bool {
 		s.disown(&c.asset, st, stay)
 	}
 	s.leave(st)
-	s.disown(&st.asset, nil, func() error { return s.engine.setAside(st.id) })
+	s.disown(&st.asset, nil, func() error { return errors.Join(s.engine.writeEntries(st.id, entries), s.engine.setAside(st.id)) })
 	return true
 }
 

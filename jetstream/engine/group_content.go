@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,6 +29,10 @@ type groupContent struct {
 
 	applied appliedEntry
 	err     error // of the first entry that could not be applied
+
+	// An opening is tolerant: it notes the first damage and goes on, because an operator may rescue the stream from this replica.
+	tolerant bool
+	damage   error
 }
 
 // appliedEntry describes the last entry that was applied.
@@ -283,8 +288,23 @@ func (c *groupContent) replay(from store.Origin, records []byte) (last uint8, er
 			}
 			err = c.messages.ReplayFrom(from, kind, data)
 		}
+		if err != nil && !f.bad {
+			err = c.tolerate(err)
+		}
 	}
 	return last, err
+}
+
+// tolerate returns nil for damage during an opening, and err otherwise.
+func (c *groupContent) tolerate(err error) error {
+	if !c.tolerant || !errors.Is(failure(err), raft.ErrLostState) {
+		return err
+	}
+	if c.damage == nil {
+		c.damage = err
+		c.messages.LogDamaged()
+	}
+	return nil
 }
 
 func (c *groupContent) replayConsumer(key uint64, kind uint8, data []byte) error {

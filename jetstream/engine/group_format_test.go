@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,16 +28,7 @@ func TestSavedDirectoryOfVersion2(t *testing.T) {
 	if *saveFormat {
 		saveVersion2(t)
 	}
-	archive, err := zip.OpenReader("testdata/v2.zip")
-	must(t, err)
-	defer archive.Close()
-	disk := vfs.NewMem()
-	for _, f := range archive.File {
-		data, err := fs.ReadFile(archive, f.Name)
-		must(t, err)
-		must(t, disk.MkdirAll(path.Dir(f.Name)))
-		must(t, vfs.WriteFile(disk, f.Name, data))
-	}
+	disk := unpack(t, "testdata/v2.zip", ".")
 	c := newCluster(t, 1, func(c *cluster) { c.history = nil })
 	n := c.nodes[0]
 	n.disk = disk
@@ -93,8 +85,29 @@ func saveVersion2(t *testing.T) {
 	must(t, os.MkdirAll("testdata", 0o755))
 	must(t, os.WriteFile("testdata/v2.txt", []byte(describeSaved(t, n)), 0o644))
 	n.crash(0)
+	pack(t, "testdata/v2.zip", contents(t, n.disk, "."))
+}
+
+// unpack returns a disk with the files below a folder of an archive.
+func unpack(t *testing.T, name, folder string) *vfs.Mem {
+	archive, err := zip.OpenReader(name)
+	must(t, err)
+	defer archive.Close()
+	disk := vfs.NewMem()
+	for _, f := range archive.File {
+		if inner, ok := strings.CutPrefix(f.Name, folder+"/"); ok || folder == "." {
+			data, err := fs.ReadFile(archive, f.Name)
+			must(t, err)
+			must(t, disk.MkdirAll(path.Dir(inner)))
+			must(t, vfs.WriteFile(disk, inner, data))
+		}
+	}
+	return disk
+}
+
+func pack(t *testing.T, to string, files map[string]string) {
 	var out bytes.Buffer
-	archive, files := zip.NewWriter(&out), contents(t, n.disk, ".")
+	archive := zip.NewWriter(&out)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		w, err := archive.Create(path.Clean(name))
 		must(t, err)
@@ -102,5 +115,5 @@ func saveVersion2(t *testing.T) {
 		must(t, err)
 	}
 	must(t, archive.Close())
-	must(t, os.WriteFile("testdata/v2.zip", out.Bytes(), 0o644))
+	must(t, os.WriteFile(to, out.Bytes(), 0o644))
 }

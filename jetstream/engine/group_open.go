@@ -30,7 +30,7 @@ func (p *opening) openGroup(x *entry, logged commitlog.Position) {
 		c, _ = g.emptyContent()
 		err = lostState(errors.New("it was in the memory of an earlier run"))
 	case there:
-		c, report, raftState, err = g.openContent()
+		c, report, raftState, err = g.openContent(true)
 	default:
 		c, err = g.newContent()
 		report = &store.Report{Position: uint64(logged)}
@@ -54,7 +54,7 @@ func (p *opening) openGroup(x *entry, logged commitlog.Position) {
 			p.report.Stores[x.id] = report
 		}
 	}
-	g.content, st.Messages, c.err = c, c.messages, err
+	g.content, st.Messages, c.err, c.tolerant = c, c.messages, err, true
 	g.recovery = raft.NewRecovery(raftState, c.apply)
 	s.join(st)
 	p.report.Streams++
@@ -115,6 +115,10 @@ func (p *opening) finishGroups() (lost bool) {
 			if x.lost && !errors.Is(err, raft.ErrLostState) {
 				err = lostState(errors.New("an earlier run has noticed that"))
 			}
+			if errors.Is(err, raft.ErrLostState) || p.e.options.Salvage {
+				g.recovery.Salvage()
+			}
+			g.content.tolerant = false
 			if g.content.err = err; errors.Is(err, raft.ErrLostState) && !x.lost {
 				x.lost, lost = true, true
 				p.e.catalog.put(&x)
@@ -127,11 +131,13 @@ func (p *opening) finishGroups() (lost bool) {
 // recovered applies the last committed entries, and returns the reason why the replica cannot start.
 func (g *Group) recovered() error {
 	c := g.content
-	if c.err != nil && !errors.Is(failure(c.err), raft.ErrLostState) {
+	if c.err != nil && c.damage == nil && !errors.Is(failure(c.err), raft.ErrLostState) {
 		return c.err
 	}
 	err := g.recovery.Finish()
 	switch {
+	case c.damage != nil:
+		return lostState(fmt.Errorf("engine: group %d: %w", g.spec.Group, c.damage))
 	case c.err != nil:
 		return failure(c.err)
 	case errors.Is(err, raft.ErrNoState):

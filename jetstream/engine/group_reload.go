@@ -140,7 +140,7 @@ func (j *reloadJob) run() {
 	var raftState []byte
 	switch g := j.group; {
 	case j.filed:
-		j.content, _, raftState, j.err = g.openContent()
+		j.content, _, raftState, j.err = g.openContent(false)
 	case j.last != nil:
 		c, o := g.emptyContent()
 		c.messages = j.last.thaw(o.Options)
@@ -230,7 +230,7 @@ func (g *Group) awaitRetry(now int64) {
 
 // openContent opens the checkpoint of a group in files. After an error, the content has its messages
 // only if these could be opened. Any goroutine may call it.
-func (g *Group) openContent() (c *groupContent, report *store.Report, raftState []byte, err error) {
+func (g *Group) openContent(tolerant bool) (c *groupContent, report *store.Report, raftState []byte, err error) {
 	c, o := g.emptyContent()
 	files := g.stream.shard.engine.files(g.stream.id, &o)
 	if there, err := store.Exists(files); err != nil {
@@ -242,11 +242,12 @@ func (g *Group) openContent() (c *groupContent, report *store.Report, raftState 
 	if err != nil {
 		return c, nil, nil, err
 	}
-	c.messages = messages
+	c.messages, c.tolerant = messages, tolerant
 	attachment := report.Attachment
 	if report.Attachment = nil; len(report.Lost) > 0 {
-		_, _ = c.restore(attachment) // an operator may salvage the consumers; the figures differ in any case
-		return c, report, nil, fmt.Errorf("engine: messages in %s are damaged: %w", files.Dir, ErrCorrupt)
+		if err := c.tolerate(fmt.Errorf("engine: messages in %s are damaged: %w", files.Dir, ErrCorrupt)); err != nil {
+			return c, report, nil, err
+		}
 	}
 	raftState, err = c.restore(attachment)
 	return c, report, raftState, err

@@ -239,9 +239,8 @@ func (g *Group) due() bool {
 func (r *groups) place(b *commitlog.Batch, handed Mark) {
 	n := 0
 	for ; n < len(r.unplaced) && r.unplaced[n].mark <= handed+Mark(b.Len()); n++ {
-		if u := r.unplaced[n]; u.group.err == nil {
-			u.group.journal.positions = append(u.group.journal.positions, b.Position(int(u.mark-handed-1)))
-		}
+		u := r.unplaced[n]
+		u.group.journal.positions = append(u.group.journal.positions, b.Position(int(u.mark-handed-1)))
 	}
 	if b.Urgent {
 		r.overdraft += vfs.BlockSize // its padding

@@ -349,7 +349,7 @@ func TestDeletedGroupCanBeKept(t *testing.T) {
 		m.n.open()
 		n, g := m.n, m.n.replicas[1].g
 		n.do(func() { n.s.DeleteGroup(g, true) })
-		for !g.Stream().removed || n.s.synced < n.s.mark {
+		for n.e.catalog.find(g.Stream().id) != nil || n.s.synced < n.s.mark {
 			c.step()
 		}
 		if crash {

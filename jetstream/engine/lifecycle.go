@@ -230,6 +230,10 @@ type removal struct {
 	mark  Mark // mark of the records of the deletion
 	files func() error
 	of    *StreamAsset // stream of a consumer
+
+	// prepare is set for a group that is still in the catalog, see keepGroup. failed means that it has returned an error.
+	prepare func() error
+	failed  bool
 }
 
 // clean removes the files of assets whose deletion is durable.
@@ -238,6 +242,10 @@ func (s *Shard) clean() {
 	for _, r := range s.removals {
 		if r.a.busy || s.synced < r.mark || s.failed != nil || (r.a.stream != nil && r.a.stream.leaving > 0) {
 			left = append(left, r)
+			continue
+		}
+		if r.prepare != nil {
+			s.prepareRemoval(r)
 			continue
 		}
 		r.a.store.close()

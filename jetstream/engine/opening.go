@@ -102,6 +102,11 @@ func (p *opening) run() error {
 	}
 	p.flush()
 	p.doomTakenConsumers()
+	if e.options.Salvage {
+		if err := p.revive(); err != nil {
+			return err
+		}
+	}
 	for _, n := range p.unknown {
 		p.report.Unknown += n
 	}

@@ -85,6 +85,10 @@ type Options struct {
 	// clock: Start adds actors to the scheduler, and Close waits in it. With the same Random
 	// and the same order of steps, the engine then writes the same bytes.
 	Scheduler step.Scheduler
+	// Salvage is for tools that only read, on a vfs.Overlay, and never start the engine. Groups
+	// then also apply the entries that they do not know to be committed, and the streams in
+	// quarantine are opened, too.
+	Salvage bool
 	// Logf, if set, receives messages for operators.
 	Logf func(format string, args ...any)
 }
@@ -180,4 +184,6 @@ type Report struct {
 	// Quarantined names the folders that are not in the catalog and were moved to
 	// quarantine.
 	Quarantined []string
+	// Revived names the streams that Options.Salvage has found in quarantine.
+	Revived []ID
 }

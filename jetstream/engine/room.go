@@ -25,6 +25,8 @@ type diskWatch struct {
 	running bool
 	patient int // steps for which a closing shard has waited for the log
 	fresh   newStreams
+	// unprepared has the removals that wait for another attempt.
+	unprepared []removal
 	reclaimer
 }
 
@@ -111,6 +113,7 @@ func (s *Shard) watch(now int64) {
 	if s.closing && s.giveUp() {
 		return
 	}
+	s.retryRemovals()
 	if len(s.starved) > 0 {
 		s.wake() // some assets there may wait for space too
 	}
