@@ -81,7 +81,7 @@ func (n *Node) ExpectRemoval() { n.removed = true }
 // checkStop fails the run if a replica in files has lost state without a wiped or damaged disk.
 func (p *process) checkStop(g *engine.Group) {
 	n := p.node
-	replaced := n.removed && strings.Contains(g.Err().Error(), "the cluster has replaced it")
+	replaced := n.removed && (strings.Contains(g.Err().Error(), "the cluster has replaced it") || strings.Contains(g.Err().Error(), "an earlier run has noticed"))
 	if errors.Is(g.Err(), raft.ErrLostState) && !g.InMemory() && !n.damaged && !replaced {
 		n.s.Fail(virtual.Diverged, "%s, group %d: %v", n.name, g.Spec().Group, g.Err())
 	}

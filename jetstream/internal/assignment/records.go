@@ -61,7 +61,8 @@ type Stream struct {
 	Leaving []Member `json:"leaving,omitempty"`
 	// Released servers have left the group, and must delete their replicas. Each stays here until it has confirmed that.
 	Released []peers.ServerID `json:"released,omitempty"`
-	// Avoided servers do not fill a stream that has too few members, because an operator has taken it off them.
+	// Avoided servers do not fill a stream that has too few members, because an operator has taken it off them. That
+	// ends with their next start.
 	Avoided []peers.ServerID `json:"avoided,omitempty"`
 	// Salvaged means that the single founder begins with the readable part of its damaged replica.
 	Salvaged bool `json:"salvaged,omitempty"`

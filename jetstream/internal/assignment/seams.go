@@ -63,6 +63,9 @@ type Host interface {
 	// Delete deletes the data of a stream, and ends its Replica if one is open. done runs when the deletion is durable,
 	// or soon if there is no such data.
 	Delete(id ID, done func())
+	// Release is Delete for a closed replica that has left its group. Data that the group may not have got moves to
+	// quarantine instead. removal is Stream.Removal.
+	Release(id ID, removal uint32, done func())
 	// Retire makes a closed replica leave its group for good, unless its generation is higher. Its data stays.
 	Retire(id ID, generation uint32)
 }

@@ -28,6 +28,7 @@ type View struct {
 	draining   map[peers.ServerID]bool
 	avoided    map[peers.ServerID][]string
 	stopped    map[peers.ServerID]map[ID]string
+	obstacles  obstacles
 	meta       MetaStatus
 }
 

@@ -207,17 +207,31 @@ func (c *Cluster) Delete(id assignment.ID, done func()) {
 	if r := c.replicas[id]; r != nil {
 		m = r.detach()
 	}
+	c.forget(id, done, func(d *streamData, gone func()) {
+		if m != nil {
+			m.end(true)
+		}
+		d.delete()
+		gone()
+	})
+}
+
+// Release implements assignment.Host.
+func (c *Cluster) Release(id assignment.ID, removal uint32, done func()) {
+	c.forget(id, done, func(d *streamData, gone func()) { d.release(removal, gone) })
+}
+
+// forget lets end dispose of the data of a stream on its shard. done runs on the controller when the result is durable.
+func (c *Cluster) forget(id assignment.ID, done func(), end func(d *streamData, gone func())) {
 	s := cmp.Or(c.shards[id], c.shardOf(id))
 	delete(c.replicas, id)
 	delete(c.shards, id)
 	s.post(func() {
 		s.withData(id, func(d *streamData) {
-			if m != nil {
-				m.end(true)
-			}
-			d.delete()
-			delete(s.data, id)
-			s.AfterSafe(func() { s.config.Controller(done) })
+			end(d, func() {
+				delete(s.data, id)
+				s.AfterSafe(func() { s.config.Controller(done) })
+			})
 		})
 	})
 }

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -26,7 +27,7 @@ type streamData struct {
 	doubted  bool            // see openGroup
 	former   []*engine.Group // see former.go; oldest first
 	salvaged bool            // the group has begun with a damaged replica, so the former ones may have more
-	removal  uint32          // assignment.Stream.Removal
+	removal  uint32          // assignment.Stream.Removal, as the last member has known it
 	measured bool            // makeRoom has looked at the disk
 
 	creating bool
@@ -72,6 +73,26 @@ func (d *streamData) delete() {
 	d.dropFormer(false)
 	d.dropDefinitions()
 	d.deletePresent()
+}
+
+// release disposes of the data of a server that has left its stream. The group is known to have all that a working member
+// had. Other data may be the last copy of some messages, so it is kept. No member may use the data.
+func (d *streamData) release(removal uint32, gone func()) {
+	switch {
+	case d.asset == nil: // files that the engine could not open stay, and the next start reports them
+	case d.asset.Group() == nil: // a member leaves only after it has become a group
+		d.setAside(func() {
+			gone()
+			d.created()
+		})
+		return
+	case errors.Is(d.asset.Group().Err(), raft.ErrLostState) || max(d.asset.Group().Spec().Replica.Generation(), d.removal) < removal:
+		d.retire(d.asset.Group())
+	default:
+		d.deletePresent()
+	}
+	d.dropFormer(true)
+	gone()
 }
 
 func (d *streamData) deletePresent() {
@@ -129,7 +150,7 @@ const asideRetry = 10 * time.Millisecond
 type aside struct {
 	data  *streamData
 	timer timers.Timer
-	then  func() // begins a creation
+	then  func() // begins a creation, or calls created
 }
 
 func (d *streamData) setAside(then func()) {

@@ -17,6 +17,7 @@ import (
 //	the group has kept its quorum   the data is deleted
 //	the group was rescued           the files move to quarantine, because the survivor may have lagged
 //	an operator has removed one     the files move to quarantine, because the group may have gone on without them
+//	the server is released before   the files move to quarantine, because nothing tells which of these has happened
 //	all members are empty           a stream in memory begins again with the consumers of a former replica;
 //	                                a stream in files stays offline, or is salvaged: see salvage.go
 

@@ -172,6 +172,18 @@ func (m *member) desired(status *raft.Status) *api.DesiredCluster {
 	return d
 }
 
+// pending reports whether a wanted replica has no vote yet. A replica without state knows only the assignment.
+func (m *member) pending(id raft.ReplicaID, status *raft.Status) bool {
+	t := m.wanted.Transition
+	switch {
+	case !slices.Contains(m.wanted.Voters(), id):
+		return false
+	case status.Last > 0:
+		return !slices.Contains(status.Members.Voters, id)
+	}
+	return t != nil && !slices.Contains(t.Servers, id.Server())
+}
+
 // awaited tells what a change waits for. Only the leader knows the progress of new replicas.
 func (m *member) awaited(status *raft.Status) *api.DesiredStatus {
 	view := m.cluster.config.View
@@ -180,7 +192,7 @@ func (m *member) awaited(status *raft.Status) *api.DesiredStatus {
 		return &api.DesiredStatus{Type: "blocked", Description: "waiting to switch to replicated writes", Err: m.obstacle.Error()}
 	case m.stream.Leads() && (m.group == nil || m.growing):
 		return &api.DesiredStatus{Type: "snapshot", Description: "waiting to switch to replicated writes"}
-	case status.Leader == 0:
+	case status.Leader == 0 && (status.Last > 0 || view.Leader(m.wanted.ID) == 0): // a new replica may not have heard the leader
 		return &api.DesiredStatus{Type: "quorum", Description: "waiting for a leader"}
 	}
 	var result *api.DesiredStatus
@@ -188,9 +200,11 @@ func (m *member) awaited(status *raft.Status) *api.DesiredStatus {
 		name := view.Peer(id.Server()).Name
 		i := slices.IndexFunc(status.Followers, func(f raft.FollowerStatus) bool { return f.Replica == id })
 		switch {
-		case slices.Contains(status.Members.Voters, id):
+		case !m.pending(id, status):
 		case !view.Up(id.Server()):
 			return &api.DesiredStatus{Type: "unavailable", Description: fmt.Sprintf("waiting for peer '%s' to come online", name)}
+		case view.Obstacle(m.wanted, id.Server()) != "":
+			return &api.DesiredStatus{Type: "catchup", Description: fmt.Sprintf("waiting for peer '%s' to catch up", name), Err: view.Obstacle(m.wanted, id.Server())}
 		case i >= 0 && !status.Followers[i].Reachable:
 			result = &api.DesiredStatus{Type: "unavailable", Description: fmt.Sprintf("waiting for peer '%s' to start its replica", name)}
 		case result == nil:

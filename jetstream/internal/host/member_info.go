@@ -39,7 +39,7 @@ func (m *member) Info() *api.ClusterInfo {
 		info.Leader = c.serverName(status.Leader.Server())
 	}
 	if info.Desired = m.desired(&status); m.stream.Leads() && (m.group == nil || m.growing) {
-		status.Replica, status.Leader, status.Members.Voters = m.self.Replica, m.self.Replica, m.wanted.Founders
+		status = raft.Status{Replica: m.self.Replica, Leader: m.self.Replica}
 	}
 	if m.stream.Leads() && status.Leader == m.self.Replica {
 		info.Leader, info.LeaderSince = env.ServerName, new(time.Unix(0, m.since).UTC())
@@ -74,18 +74,17 @@ func Progress(leader *raft.Status, f raft.FollowerStatus) (lag uint64, current b
 
 func (m *member) peerInfo(id raft.ReplicaID, status *raft.Status) *api.PeerInfo {
 	name := m.cluster.serverName(id.Server())
-	info := &api.PeerInfo{Name: name, Peer: api.Hash(name)}
+	info := &api.PeerInfo{Name: name, Peer: api.Hash(name), Pending: m.pending(id, status)}
 	if name == "" {
 		info.Peer = api.Hash(id.String())
 		info.Name = fmt.Sprintf("Server name unknown at this time (peerID: %s)", info.Peer)
 	}
 	if id == m.self.Replica {
-		info.Current = m.group != nil && m.group.Readable()
+		info.Current = m.group != nil && m.group.Readable() && !info.Pending
 		return info
 	}
 	peer, seen := m.cluster.config.Peer(id.Server())
 	info.Offline, info.Active = !peer.Up, peer.Silent
-	info.Pending = status.Replica != 0 && len(status.Members.Voters) > 0 && !slices.Contains(status.Members.Voters, id)
 	for _, f := range status.Followers {
 		if f.Replica == id && seen {
 			info.Lag, info.Current = Progress(status, f)

@@ -127,6 +127,7 @@ func (n *Node) admit(id peers.ServerID) {
 func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 	if m.Greeting {
 		n.view.SetIdle(from)
+		n.view.ForgetFailures(from)
 		n.forgetUsage(p)
 		for _, other := range n.peers { // a wiped server has lost its data
 			if other != p && !other.connected && other.statement.Name == p.statement.Name {
@@ -144,6 +145,9 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 			n.owner.Led(s)
 		}
 	}
+	for id, text := range m.Failures {
+		n.view.SetFailure(id, from, text)
+	}
 	if m.Follows != 0 {
 		n.view.SetFollower(m.Follows, from)
 	}
@@ -152,6 +156,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 		p.facts = *m.Facts
 		n.heedRescues()
 		n.view.SetDraining(from, p.facts.Draining)
+		n.view.SetDiskFull(from, p.facts.DiskFull)
 		n.view.SetAvoided(from, p.facts.Avoids)
 		n.serversChanged()
 	case m.Greeting || len(m.Leads) > 0 || m.Follows != 0:
@@ -238,6 +243,13 @@ func (n *Node) greet(id peers.ServerID) {
 	for leads := range slices.Chunk(n.leaderships(), itemsMax) {
 		n.transmit(&message{Leads: leads}, id)
 	}
+	for ids := range slices.Chunk(sortedKeys(n.local.failures), itemsMax) {
+		m := &message{Failures: map[assignment.ID]string{}}
+		for _, stream := range ids {
+			m.Failures[stream] = n.local.failures[stream]
+		}
+		n.transmit(m, id)
+	}
 	n.sendUsage(sortedKeys(own.usage), func(m *message) { n.transmit(m, id) })
 	n.repeatQuestions(id)
 	if id == n.view.Meta().Leader {
@@ -253,7 +265,7 @@ func (n *Node) ownFacts() facts {
 		f.MaxHAAssets = most()
 	}
 	f.Avoids, f.Leaf = n.avoids, n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()
-	f.Joining = n.joiningFacts()
+	f.Joining, f.DiskFull = n.joiningFacts(), n.config.DiskFull != nil && n.config.DiskFull()
 	if f.Rescue = n.view.Head().Rescue; n.office != nil {
 		f.Leads = n.office.term
 	}
@@ -264,12 +276,13 @@ func (n *Node) ownFacts() facts {
 func (n *Node) shareFacts() {
 	own, f := n.peers[n.self], n.ownFacts()
 	if old := own.facts; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining && slices.Equal(old.Avoids, f.Avoids) &&
-		old.Joining == f.Joining &&
+		old.Joining == f.Joining && old.DiskFull == f.DiskFull &&
 		(old.Rescue == nil) == (f.Rescue == nil) && (f.Rescue == nil || old.Rescue.Floor == f.Rescue.Floor) &&
 		old.Memory == f.Memory && old.Storage == f.Storage && old.Equal(f.Resources) {
 		return
 	}
 	own.facts, own.statement.Name = f, n.env.ServerName
+	n.view.SetDiskFull(n.self, f.DiskFull)
 	n.broadcast(&message{Facts: &f})
 	n.serversChanged()
 }

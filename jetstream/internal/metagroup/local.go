@@ -2,6 +2,7 @@ package metagroup
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -19,6 +20,8 @@ type localStreams struct {
 	loading  map[string]time.Duration // when an account without JetStream is looked for again
 	retries  []retry                  // streams to create again, oldest first
 	restores []retry                  // streams that may wait for an archive in vain, oldest first
+	failures map[assignment.ID]string // of members of groups, as the other servers were told
+	returned map[assignment.ID]bool   // streams that an earlier run has left, and that still avoid this server
 }
 
 type streamName struct{ account, name string }
@@ -59,6 +62,7 @@ type localStream struct {
 
 func (s *localStreams) init() {
 	s.streams, s.askers = map[assignment.ID]*localStream{}, map[assignment.ID][]asker{}
+	s.failures = map[assignment.ID]string{}
 	s.deleting, s.loading = map[streamName]int{}, map[string]time.Duration{}
 }
 
@@ -114,6 +118,7 @@ func (n *Node) AccountChanged(account string) {
 
 // matchAll runs when the view has become current. Deletions come first, because they may free names.
 func (n *Node) matchAll() {
+	n.findReturns()
 	for _, t := range n.view.Tombstones() {
 		n.match(t.ID)
 	}
@@ -133,6 +138,9 @@ func (n *Node) match(id assignment.ID) {
 	s, tombstone, l := n.view.ByID(id), n.view.Tombstone(id), n.local.streams[id]
 	member := s != nil && slices.Contains(s.Servers(), n.self)
 	released := s != nil && slices.Contains(s.Released, n.self)
+	if s == nil || !slices.Contains(s.Avoided, n.self) {
+		delete(n.local.returned, id)
+	}
 	if l == nil && (member || released || tombstone != nil && slices.Contains(tombstone.Servers, n.self)) {
 		l = &localStream{node: n, id: id}
 		if n.local.streams[id] = l; s != nil {
@@ -150,8 +158,9 @@ func (n *Node) match(id assignment.ID) {
 		l.delete()
 	case released:
 		l.close()
-		l.delete()
+		l.dispose(func(done func()) { n.config.Host.Release(id, s.Removal, done) })
 	case !member:
+		l.tellFailure("")
 		if l.keepUnassigned(); s != nil {
 			n.config.Host.Retire(id, s.Generation)
 		}
@@ -159,9 +168,12 @@ func (n *Node) match(id assignment.ID) {
 		l.close()
 		n.env.Log.Warnf("JetStream stream '%s > %s' is offline: %s", s.Account, s.Name(), s.Unsupported)
 	case !n.owner.Enabled(s.Account):
-		l.close()
+		if l.close(); s.Group != 0 {
+			l.tellFailure(fmt.Sprintf("account %q has no JetStream on that server", s.Account))
+		}
 		n.loadAccount(s.Account)
 	case l.replica == nil:
+		l.tellFailure("")
 		l.open(s)
 	case l.assigned != s:
 		before := l.assigned
@@ -226,6 +238,7 @@ func (l *localStream) close() {
 // detach forgets the open replica, and ignores its further events.
 func (l *localStream) detach() {
 	l.follow()
+	l.tellFailure("")
 	l.finishRestore(nil)
 	*l = localStream{node: l.node, id: l.id, streamName: l.streamName, hasData: l.hasData}
 }
@@ -242,13 +255,22 @@ func (l *localStream) keepUnassigned() {
 
 func (l *localStream) delete() { l.deleteThen(func() {}) }
 
-func (l *localStream) deleteThen(done func()) {
+func (l *localStream) deleteThen(then func()) {
+	l.dispose(func(done func()) {
+		l.node.config.Host.Delete(l.id, func() {
+			done()
+			then()
+		})
+	})
+}
+
+// dispose gets rid of the data with a call of the host.
+func (l *localStream) dispose(call func(done func())) {
 	n := l.node
 	l.detach()
 	l.deleting = true
 	n.local.deleting[l.streamName]++
-	n.config.Host.Delete(l.id, func() {
-		defer done()
+	call(func() {
 		l.deleting, l.deleted = false, true
 		n.match(l.id)
 		if n.local.deleting[l.streamName]--; n.local.deleting[l.streamName] > 0 {
@@ -269,6 +291,22 @@ func (l *localStream) follow() {
 		n.owner.Followed(l.assigned)
 		n.notify()
 	}
+}
+
+// failureBytesMax bounds the text of a failure in a message.
+const failureBytesMax = 512
+
+// tellFailure tells all servers why the local member of a group does not work, or with "" that it may work again.
+func (l *localStream) tellFailure(text string) {
+	n := l.node
+	if text = text[:min(len(text), failureBytesMax)]; n.local.failures[l.id] == text {
+		return
+	}
+	if n.local.failures[l.id] = text; text == "" {
+		delete(n.local.failures, l.id)
+	}
+	n.view.SetFailure(l.id, n.self, text)
+	n.broadcast(&message{Failures: map[assignment.ID]string{l.id: text}})
 }
 
 func (l *localStream) leadership() leadership { return leadership{l.id, l.assigned.Founding(), l.term} }
@@ -316,8 +354,24 @@ func (l *localStream) sendReport() {
 	}
 }
 
+// findReturns ends the evacuations that were complete before this start. The work on the server is done by then.
+func (n *Node) findReturns() {
+	n.local.returned = map[assignment.ID]bool{}
+	for _, s := range n.view.All() {
+		if _, member := s.On(n.self); !member && n.local.streams[s.ID] == nil && slices.Contains(s.Avoided, n.self) {
+			n.local.returned[s.ID] = true
+		}
+	}
+	if len(n.local.returned) > 0 {
+		n.repeatReports()
+	}
+}
+
 func (n *Node) repeatReports() {
 	var all []report
+	for _, id := range sortedKeys(n.local.returned) {
+		all = append(all, report{ID: id, Returned: true})
+	}
 	for _, id := range sortedKeys(n.local.streams) {
 		if r, ok := n.local.streams[id].report(); ok && r.Kept != nil { // it may be large
 			n.local.streams[id].sendReport()
@@ -368,7 +422,9 @@ func (e *replicaEvents) Failed(err *api.Error) {
 	}
 	n := e.node
 	n.env.Log.Errorf("JetStream stream '%s > %s' is offline on this server: %s", e.account, e.name, err.Description)
-	e.follow()
+	if e.follow(); e.assigned.Group != 0 {
+		e.tellFailure(err.Description)
+	}
 	e.watchRestore()
 	if e.failure = err; !e.hasData {
 		n.local.retries = append(n.local.retries, retry{e.id, n.config.Clock() + retryTime})

@@ -33,6 +33,8 @@ type message struct {
 	Stopped  []stoppage       `json:"stopped,omitempty"`
 	// Advised has the numbers of notices that are dealt with.
 	Advised []uint64 `json:"advised,omitempty"`
+	// Failures tell the other members of streams why the sender does not serve them. An empty text ends a failure.
+	Failures map[assignment.ID]string `json:"failures,omitempty"`
 
 	Reports []report `json:"reports,omitempty"` // for the meta leader
 	Sync    uint64   `json:"sync,omitempty"`    // for the meta leader: the number of a round
@@ -55,6 +57,7 @@ type facts struct {
 	Avoids   []string       `json:"avoids,omitempty"`  // accounts whose streams it should not lead
 	Memory   int64          `json:"memory,omitempty"`  // used bytes
 	Storage  int64          `json:"storage,omitempty"` // used bytes
+	DiskFull bool           `json:"disk_full,omitempty"`
 	Joining  joiningFacts   `json:"joining,omitzero"`
 	// Rescue is that of the sender's view.
 	Rescue *assignment.Rescue `json:"rescue,omitempty"`
@@ -75,10 +78,12 @@ type leadership struct {
 
 // report is about the sender's member of one stream.
 type report struct {
-	ID      assignment.ID        `json:"id"`
-	Deleted bool                 `json:"deleted,omitempty"`
-	Lost    raft.ReplicaID       `json:"lost,omitempty"`
-	Empty   assignment.Emptiness `json:"empty,omitzero"`
+	ID      assignment.ID  `json:"id"`
+	Deleted bool           `json:"deleted,omitempty"`
+	Lost    raft.ReplicaID `json:"lost,omitempty"`
+	// Returned says that the sender has started again after its evacuation, so the stream need not avoid it.
+	Returned bool                 `json:"returned,omitempty"`
+	Empty    assignment.Emptiness `json:"empty,omitzero"`
 	// Settled is a revision whose members are the voters of the group.
 	Settled uint64 `json:"settled,omitempty"`
 	// Restored and Abandoned end a restore.
@@ -133,7 +138,7 @@ func readFrame(from peers.ServerID, frame []byte) (*message, error) {
 		return nil, fmt.Errorf("message of the meta group: %w", err)
 	}
 	if m.Statement != nil && !m.Statement.Valid() || m.Facts != nil && m.Facts.Replica.Server() != from ||
-		max(len(m.Usage), len(m.Leads), len(m.Reports), len(m.Stopped), len(m.Advised)) > itemsMax {
+		max(len(m.Usage), len(m.Leads), len(m.Reports), len(m.Stopped), len(m.Advised), len(m.Failures)) > itemsMax {
 		return nil, errors.New("a message of the meta group is invalid")
 	}
 	return m, nil

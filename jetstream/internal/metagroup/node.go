@@ -49,7 +49,8 @@ type Config struct {
 	Advise func(account, stream, action string)
 
 	UniqueTag   string
-	MaxHAAssets func() int // a reload can change it; may be nil
+	MaxHAAssets func() int  // a reload can change it; may be nil
+	DiskFull    func() bool // may be nil
 }
 
 // Owner is the controller. All calls run on it.

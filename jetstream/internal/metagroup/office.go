@@ -199,6 +199,11 @@ func (o *office) hear(from peers.ServerID, r report) {
 		s.Released = without(s.Released, from)
 		o.put(s, nil)
 	}
+	if r.Returned && slices.Contains(s.Avoided, from) {
+		s = s.Clone()
+		s.Avoided, o.tendAt = without(s.Avoided, from), 0
+		o.put(s, nil)
+	}
 	m, member := s.On(from)
 	if member && s.Group != 0 && r.Lost == m.Replica {
 		s = o.withMember(s, from, from)

@@ -63,7 +63,7 @@ func (n *Node) RemovePeer(id assignment.ID, peer string, evacuate bool, done fun
 		done("", api.ErrClusterPeerNotMember.Err())
 		return
 	}
-	from, servers := server.ID(), o.successors(s, server.ID())
+	from, servers := server.ID(), o.replacements(s, server.ID())
 	if len(servers) < len(s.Members) {
 		done("", api.ErrPeerRemap.Err())
 		return
@@ -86,6 +86,18 @@ func (o *office) successors(s *assignment.Stream, from peers.ServerID) []peers.S
 	except := slices.Concat(o.down(kept), without(s.Servers(), kept...), without(s.Avoided, kept...))
 	servers, _ := o.candidates(except...).Complete(o.home(s, s.Config.Placement), s.Config, kept, nil) // the caller counts them
 	return servers[:min(len(servers), len(kept)+assignment.ReplicasMax-len(s.Servers()))]
+}
+
+// replacements is successors for a removal, or for a request about one stream. It takes a server that was evacuated earlier if
+// the stream would lose a member otherwise.
+func (o *office) replacements(s *assignment.Stream, from peers.ServerID) []peers.ServerID {
+	servers := o.successors(s, from)
+	if len(servers) < len(s.Members) && len(s.Avoided) > 0 {
+		s = s.Clone()
+		s.Avoided = nil
+		servers = o.successors(s, from)
+	}
+	return servers
 }
 
 // evacuated returns a copy of s whose replica on a server leaves.
@@ -242,7 +254,11 @@ func (o *office) tend(id assignment.ID) (warnings []string) {
 		if o.removed[from] == nil && !evacuates {
 			continue
 		}
-		switch servers := o.successors(s, from); {
+		choose := o.replacements
+		if evacuates {
+			choose = o.successors
+		}
+		switch servers := choose(s, from); {
 		case len(servers) == 0 && evacuates:
 			warnings = append(warnings, fmt.Sprintf("stream '%s > %s' stays, because no other server suits it", s.Account, s.Name()))
 		case len(servers) == 0:

@@ -49,7 +49,7 @@ func (o *office) retarget(old *assignment.Stream, servers []peers.ServerID) *ass
 		s.Members = append(s.Members, m)
 		s.Leaving = slices.DeleteFunc(s.Leaving, func(other assignment.Member) bool { return other == m })
 	}
-	s.Released = without(s.Released, servers...)
+	s.Released, s.Avoided = without(s.Released, servers...), without(s.Avoided, servers...)
 	return s
 }
 

@@ -381,6 +381,8 @@ func (r *run) Delete(id assignment.ID, done func()) {
 	})
 }
 
+func (r *run) Release(id assignment.ID, _ uint32, done func()) { r.Delete(id, done) }
+
 type fakeReplica struct {
 	*run
 	assigned *assignment.Stream
