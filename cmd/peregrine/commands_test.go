@@ -49,7 +49,7 @@ func TestCommandsCalledWrongly(t *testing.T) {
 		{"config|show|--nosuch", 1, "flag provided but not defined: -nosuch"},
 		{"healthcheck|", 1, "healthcheck: the URL is empty"},
 		{"healthcheck| ", 1, "healthcheck: the URL is empty"},
-		{"store", 3, "store: say check, stats, dump, repair, import or bench"},
+		{"store", 3, "store: say check, stats, dump, repair, import, export or bench"},
 		{"store|", 3, `store: unrecognized command: ""`},
 		{"store|check", 3, "store: say which directory"},
 		{"store|check|", 3, "store: say which directory"},

@@ -26,6 +26,7 @@ Usage: peregrine store check  [options] <directory>
        peregrine store dump   [options] <directory>
        peregrine store repair --dry-run [options] <directory>
        peregrine store import [options] -c <file>
+       peregrine store export [options] -c <file> <new store_dir>
        peregrine store bench  [options] <directory>
 
 Looks at the data directory of a server that is not running, and changes nothing.
@@ -40,6 +41,8 @@ repair   With --dry-run: what the next start of a server would put right, file b
          file. It does so by itself; this command never does.
 import   Something else: converts the data of a stopped nats-server. Its options:
          peregrine store import --help.
+export   Something else: copies the streams of a stopped member of a cluster for a
+         single server. Its options: peregrine store export --help.
 bench    Something else: measures the storage engine on the disk of a directory. Its
          options: peregrine store bench --help.
 
@@ -99,8 +102,11 @@ func storeCommand(args []string, stdout, stderr io.Writer) int {
 	if len(args) > 0 && args[0] == "import" {
 		return storeImport(args[1:], stdout, stderr)
 	}
+	if len(args) > 0 && args[0] == "export" {
+		return storeExport(args[1:], stdout, stderr)
+	}
 	if len(args) == 0 {
-		return misused(stderr, "store", storeUsage, errors.New("say check, stats, dump, repair, import or bench"), storeFailed)
+		return misused(stderr, "store", storeUsage, errors.New("say check, stats, dump, repair, import, export or bench"), storeFailed)
 	}
 	err := flag.ErrHelp
 	if !isHelp(args[0]) {

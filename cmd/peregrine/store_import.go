@@ -76,16 +76,7 @@ func storeImport(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "%s: %v\n", programName, err)
 		return storeFailed
 	}
-	progress := newProgress(stderr, r.noProgress)
-	r.Progress = func(done, total int64, doing string) { progress.show(done, total, printable(doing)) }
-	r.Found = func(f natsstore.Finding) {
-		progress.end()
-		kind := "note"
-		if f.Loss {
-			kind = "LOST"
-		}
-		fmt.Fprintf(stdout, "%s: %s: %s\n", kind, printable(f.Path), printable(f.Text))
-	}
+	progress := r.show(stdout, stderr)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	begun := time.Now()
@@ -108,40 +99,59 @@ func storeImport(args []string, stdout, stderr io.Writer) int {
 	return status
 }
 
+// show makes the run print its findings and its progress.
+func (r *importRun) show(stdout, stderr io.Writer) *progress {
+	p := newProgress(stderr, r.noProgress)
+	r.Progress = func(done, total int64, doing string) { p.show(done, total, printable(doing)) }
+	r.Found = func(f natsstore.Finding) {
+		p.end()
+		kind := "note"
+		if f.Loss {
+			kind = "LOST"
+		}
+		fmt.Fprintf(stdout, "%s: %s: %s\n", kind, printable(f.Path), printable(f.Text))
+	}
+	return p
+}
+
 func (r *importRun) parse(args []string) error {
 	set := flag.NewFlagSet("store import", flag.ContinueOnError)
-	set.SetOutput(io.Discard)
-	set.StringVar(&r.config, "c", "", "")
-	set.StringVar(&r.config, "config", "", "")
-	set.BoolVar(&r.DryRun, "dry-run", false, "")
-	set.BoolVar(&r.AcceptLoss, "accept-loss", false, "")
 	set.BoolVar(&r.Again, "again", false, "")
 	set.BoolVar(&r.Alone, "alone", false, "")
 	set.Func("without", "", func(name string) error {
 		r.Without = append(r.Without, name)
 		return nil
 	})
+	dirs, err := r.parseWith(set, args)
+	if err == nil && (len(dirs) > 0 || r.config == "") {
+		r.dir, err = only(dirs, "the store_dir")
+	}
+	return err
+}
+
+// parseWith adds the options that import and export share to set, and returns the other arguments.
+func (r *importRun) parseWith(set *flag.FlagSet, args []string) (dirs []string, err error) {
+	set.SetOutput(io.Discard)
+	set.StringVar(&r.config, "c", "", "")
+	set.StringVar(&r.config, "config", "", "")
+	set.BoolVar(&r.DryRun, "dry-run", false, "")
+	set.BoolVar(&r.AcceptLoss, "accept-loss", false, "")
 	set.BoolVar(&r.noProgress, "no-progress", false, "")
-	var dirs []string
 	for rest := args; ; rest = rest[1:] { // options may also follow the directory
 		if err := set.Parse(rest); err != nil {
-			return err
+			return nil, err
 		}
 		if rest = set.Args(); len(rest) == 0 {
 			break
 		}
 		dirs = append(dirs, rest[0])
 	}
-	var err error
 	set.Visit(func(f *flag.Flag) {
 		if (f.Name == "c" || f.Name == "config") && r.config == "" {
 			err = errors.New("the file of --config is empty: is a variable not set?")
 		}
 	})
-	if err == nil && (len(dirs) > 0 || r.config == "") {
-		r.dir, err = only(dirs, "the store_dir")
-	}
-	return err
+	return dirs, err
 }
 
 // serverOptions returns the options of a server with the same configuration and store_dir.
@@ -183,17 +193,7 @@ func (r *importRun) print(w io.Writer, report *storeimport.Report, took time.Dur
 	if report.Amended {
 		return
 	}
-	var all storeimport.Summary
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	if len(report.Streams) > 0 {
-		fmt.Fprintln(table, "ACCOUNT\tSTREAM\tMESSAGES\tSIZE\tLAST SEQUENCE\tCONSUMERS")
-	}
-	for _, s := range report.Streams {
-		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%d\t%d\n", printable(s.Account), printable(s.Name), s.Msgs, bytesText(int64(s.Bytes)), s.Last, s.Consumers)
-		all.Msgs, all.Bytes, all.Consumers = all.Msgs+s.Msgs, all.Bytes+s.Bytes, all.Consumers+s.Consumers
-	}
-	table.Flush()
-	totals := fmt.Sprintf("streams: %d, consumers: %d, messages: %d (%s)", len(report.Streams), all.Consumers, all.Msgs, bytesText(int64(all.Bytes)))
+	totals := printStreams(w, report.Streams)
 	if r.DryRun {
 		fmt.Fprintf(w, "Dry run, nothing was written. To import: %s.\nThe import needs up to %s in %s; %s are free.\n",
 			totals, bytesText(report.Needed), report.Data, bytesText(report.Free))
@@ -215,6 +215,21 @@ func (r *importRun) print(w io.Writer, report *storeimport.Report, took time.Dur
 			"Move it away before you go back to nats-server, whose health check takes it for an account.")
 	}
 	fmt.Fprintln(w, "Streams and consumers in memory have no files, so they are not included.")
+}
+
+// printStreams prints a table of streams, and returns their totals.
+func printStreams(w io.Writer, streams []storeimport.Summary) (totals string) {
+	var all storeimport.Summary
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	if len(streams) > 0 {
+		fmt.Fprintln(table, "ACCOUNT\tSTREAM\tMESSAGES\tSIZE\tLAST SEQUENCE\tCONSUMERS")
+	}
+	for _, s := range streams {
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%d\t%d\n", printable(s.Account), printable(s.Name), s.Msgs, bytesText(int64(s.Bytes)), s.Last, s.Consumers)
+		all.Msgs, all.Bytes, all.Consumers = all.Msgs+s.Msgs, all.Bytes+s.Bytes, all.Consumers+s.Consumers
+	}
+	table.Flush()
+	return fmt.Sprintf("streams: %d, consumers: %d, messages: %d (%s)", len(streams), all.Consumers, all.Msgs, bytesText(int64(all.Bytes)))
 }
 
 // printable quotes a text from a file if it has characters that a terminal would interpret.

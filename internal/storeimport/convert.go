@@ -57,6 +57,11 @@ func (c *conversion) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	return c.building(func() error { return c.convert(ctx) })
+}
+
+// building calls build with an empty and locked folder storedir.Importing, and removes that folder after an error.
+func (c *conversion) building(build func() error) error {
 	if err := c.disk.MkdirAll(storedir.Importing); err != nil {
 		return err
 	}
@@ -66,7 +71,7 @@ func (c *conversion) run(ctx context.Context) (err error) {
 	}
 	defer lock.Close()
 	if err = c.clear(); err == nil {
-		err = c.convert(ctx)
+		err = build()
 	}
 	if err != nil {
 		_ = vfs.RemoveAll(c.disk, storedir.Importing) // the next import clears what stays

@@ -27,7 +27,7 @@ type plan struct {
 	offline   bool // this version keeps the stream and does not serve it
 	entry     []byte
 	consumers []*consumerPlan
-	// produce, if set, makes the messages of a stream that nats-server does not have.
+	// produce, if set, makes the messages of a stream that has no files of nats-server.
 	produce func(context.Context, func(*store.Message) error) error
 
 	id     engine.ID
@@ -37,7 +37,7 @@ type plan struct {
 
 // consumerPlan is a consumer, or the position of a source, which the engine stores in the same way.
 type consumerPlan struct {
-	config *api.ConsumerConfig // nil for a source
+	config *api.ConsumerConfig // nil for a source, and in an export
 	entry  consumerEntry
 	state  store.ConsumerChange // Pending is sorted
 	// unplaced means that nats-server has not stored a position.
@@ -50,7 +50,7 @@ func (p *plan) title() string { return p.Account + " > " + p.Name }
 func (p *plan) summary() Summary {
 	s := Summary{Account: p.Account, Name: p.Name, Msgs: p.result.Msgs, Bytes: p.result.Bytes, Last: uint64(p.result.Last)}
 	for _, c := range p.consumers {
-		if c.config != nil {
+		if c.entry.Source == nil {
 			s.Consumers++
 		}
 	}

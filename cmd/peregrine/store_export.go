@@ -1,0 +1,129 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+
+	"peregrine/internal/storeimport"
+	"peregrine/jetstream/inspect"
+	"peregrine/vfs"
+)
+
+const exportUsage = `
+Usage: peregrine store export [options] -c <file> <new store_dir>
+       peregrine store export [options] <store_dir> <new store_dir>
+
+Copies the streams and consumers of a stopped member of a cluster to a store_dir
+for a single server. The member's files are only read. The result lacks the streams
+of which this member has no replica, and the changes that have not reached it.
+
+Options:
+  -c, --config FILE
+                 configuration of the member: its store_dir and its encryption keys.
+                 The single server needs the same keys.
+  --dry-run      read and check everything, write nothing
+  --accept-loss  if data is damaged, export the rest
+  --quarantine   export the streams in the folder quarantine instead
+  --no-progress  do not show progress on the standard error
+
+Status: 0 exported; 2 data is damaged, and nothing was exported; 3 the export failed
+or was interrupted; 4 a server uses the folder.
+
+`
+
+// exportRun is one run of the command store export.
+type exportRun struct {
+	importRun
+	target     string
+	quarantine bool
+}
+
+// storeExport runs the sub-command store export.
+func storeExport(args []string, stdout, stderr io.Writer) int {
+	r := new(exportRun)
+	if err := r.parse(args); errors.Is(err, flag.ErrHelp) {
+		io.WriteString(stdout, exportUsage)
+		return storeSound
+	} else if err != nil {
+		return misused(stderr, "store export", exportUsage, err, storeFailed)
+	}
+	var err error
+	if r.Server, err = r.serverOptions(); err != nil {
+		fmt.Fprintf(stderr, "%s: %v\n", programName, err)
+		return storeFailed
+	}
+	progress := r.show(stdout, stderr)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	report, err := r.run(ctx)
+	progress.end()
+	status := storeFailed
+	switch {
+	case err == nil:
+		r.print(stdout, report)
+		return storeSound
+	case errors.Is(err, storeimport.ErrLoss):
+		status, err = storeDamaged, errors.New("a part of the data is damaged, see the lines with LOST. Nothing was exported; --accept-loss exports the rest")
+	case errors.Is(err, storeimport.ErrInUse):
+		status = storeHeld
+	case errors.Is(err, vfs.ErrLocked):
+		status, err = storeHeld, fmt.Errorf("the folder is in use: stop its server first (%w)", err)
+	case ctx.Err() != nil:
+		err = errors.New("interrupted. Nothing was exported; run the command again")
+	}
+	fmt.Fprintf(stderr, "%s: %s: %v\n", programName, r.Server.Dir, err)
+	return status
+}
+
+func (r *exportRun) parse(args []string) error {
+	set := flag.NewFlagSet("store export", flag.ContinueOnError)
+	set.BoolVar(&r.quarantine, "quarantine", false, "")
+	dirs, err := r.parseWith(set, args)
+	switch {
+	case err != nil:
+		return err
+	case slices.Contains(dirs, ""):
+		return errors.New("the name of a directory is empty: is a variable not set?")
+	case len(dirs) == 2:
+		r.dir, r.target = dirs[0], dirs[1]
+	case len(dirs) == 1 && r.config != "":
+		r.target = dirs[0]
+	default:
+		return errors.New("name the member's configuration or store_dir, and then the new store_dir")
+	}
+	return nil
+}
+
+func (r *exportRun) run(ctx context.Context) (*storeimport.Report, error) {
+	source := dataDirectory(r.Server.Dir)
+	disk, err := vfs.OpenDisk(source, vfs.DiskOptions{ReadOnly: true})
+	if err != nil {
+		return nil, err
+	}
+	locked, err := inspect.Open(disk)
+	if err != nil {
+		return nil, err
+	}
+	defer locked.Close()
+	return storeimport.Export(ctx, storeimport.ExportOptions{Options: r.Options, Source: disk, SourcePath: source, Target: r.target, Quarantine: r.quarantine})
+}
+
+func (r *exportRun) print(w io.Writer, report *storeimport.Report) {
+	if totals := printStreams(w, report.Streams); r.DryRun {
+		fmt.Fprintf(w, "Dry run, nothing was written. To export: %s.\n", totals)
+	} else {
+		fmt.Fprintf(w, "Exported and verified: %s.\nThe data for a single server is in %s. The member's files are unchanged.\n", totals, report.Data)
+	}
+	if report.Losses > 0 {
+		fmt.Fprintln(w, "The data in the lines with LOST is left out.")
+	}
+	fmt.Fprintln(w, "These are the replicas of one member. Other members may have later messages and acknowledgements, which the copy lacks. "+
+		"The copy may also end with messages that were never acknowledged. Nothing that the single server stores returns to the cluster.")
+}
