@@ -227,6 +227,8 @@ soak: ## the long variants of the load tests, and ten times the usual streams an
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./load -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./durability -run 'TestManyAssets|TestTooMuch|TestCycles' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestRulesWithOwnClusters/9_no_direct_get' -timeout 1h
+	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -parallel 1 -run 'OfManyStreams|WithManyConsumers|LongRoundTrip' -timeout 1h
+	SOAK=1 $(GO) test -count=1 ./internal/sim -run TestCrashWhileASingleServerJoins -runs 3 -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./mqtt -run 'TestKill|TestReader|TestReconnect|TestCluster' -timeout 1h
 	SOAK=1 $(GO) test -count=1 ./internal/mqtt/broker -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream -run 'TestThree' -timeout 1h

@@ -92,9 +92,26 @@ func TestRecipesForChangesOfACluster(t *testing.T) {
 		p.Retry("server cluster peer-remove")
 	}
 	rests("n1", "n2", "n4")
-	p.Retry("STREAM.RESCUE", "sound or down") // the simulation has a stream whose replicas are all damaged
+	p.Retry("STREAM.RESCUE", "sound or down") // package replicated has a stream whose replicas are all damaged
 	p.Retry("STREAM.RESCUE", "sound or down")
 	p.Retry("UNASSIGNED.LIST", `"streams":[]`)
 	p.Retry("UNASSIGNED.DELETE", "stream not found")
+	p.Done()
+}
+
+func TestRecipeForAMemberThatBecomesASingleServer(t *testing.T) {
+	t.Parallel()
+	p := Open(t, "docs/clustering.md", "From a member to a single server")
+	cluster := harness.StartCluster(t, harness.ClusterOptions{Size: 3})
+	p.Shell("export NATS_URL=" + cluster.URL(0) + "; until nats stream add ORDERS --subjects 'orders.>' --replicas 3 --defaults; do sleep 1; done; " +
+		"until nats pub --jetstream orders.new first; do sleep 1; done")
+	harness.Poll(t, "the message on server 0", func() bool { return harness.Page(t, cluster.Servers[0], "/jsz")["messages"] == 1.0 })
+	cluster.Kill(cluster.All()...)
+	p.Replace("member.conf", cluster.Dir(0)+".conf")
+	p.Run("--dry-run")
+	p.Run("store export")
+	p.Start("--store_dir")
+	p.Run("stream get")
+	p.Run("--quarantine")
 	p.Done()
 }

@@ -32,14 +32,7 @@ func TestSavedMembersOfFormat2(t *testing.T) {
 	if *saveMembers {
 		writeSavedMembers(t, o)
 	}
-	cluster := harness.NewCluster(t, o)
-	archive, err := zip.OpenReader(savedMembersFile)
-	if err == nil {
-		err = errors.Join(os.CopyFS(filepath.Dir(cluster.Dir(0)), archive), archive.Close())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	cluster := unpackMembers(t, o, savedMembersFile)
 	cluster.Start(0, 1, 2)
 	p := newProbe(t, cluster, "A", 0)
 	p.name = "SAVED"
@@ -105,12 +98,65 @@ func writeSavedMembers(t *testing.T, o harness.ClusterOptions) {
 	}
 	cluster.Kill(1, 2)
 	cluster.Stop(0)
+	p.packMembers(savedMembersFile)
+}
 
+// unpackMembers returns a cluster with saved directories, and starts no server.
+func unpackMembers(t *testing.T, o harness.ClusterOptions, name string) *harness.Cluster {
+	cluster := harness.NewCluster(t, o)
+	archive, err := zip.OpenReader(name)
+	if err == nil {
+		err = errors.Join(os.CopyFS(filepath.Dir(cluster.Dir(0)), archive), archive.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cluster
+}
+
+// packMembers saves the directories of three servers that have ended.
+func (c *client) packMembers(name string) {
+	cluster := c.cluster
 	for i := range 3 {
-		p.must(os.Remove(cluster.Dir(i) + ".conf"))
+		c.must(os.Remove(cluster.Dir(i) + ".conf"))
 	}
 	var saved bytes.Buffer
 	w := zip.NewWriter(&saved)
-	p.must(errors.Join(w.AddFS(os.DirFS(filepath.Dir(cluster.Dir(0)))), w.Close(), os.MkdirAll("testdata", 0o755)))
-	p.must(os.WriteFile(savedMembersFile, saved.Bytes(), 0o644))
+	c.must(errors.Join(w.AddFS(os.DirFS(filepath.Dir(cluster.Dir(0)))), w.Close(), os.MkdirAll("testdata", 0o755)))
+	c.must(os.WriteFile(name, saved.Bytes(), 0o644))
+}
+
+var saveGrowing = flag.Bool("save-growing", false, "write testdata/format2-growing.zip; never after its release")
+
+// The servers were killed while a stream grew from one replica to three. Server 1 had its copy, and server 2 was down.
+func TestSavedMembersWithAGrowingStream(t *testing.T) {
+	t.Parallel()
+	const name = "testdata/format2-growing.zip"
+	if *saveGrowing {
+		cluster := harness.StartCluster(t, tagged(3))
+		c := connect(t, cluster, 0)
+		c.name = "SAVED"
+		c.create(`"num_replicas":1,` + placed("n0"))
+		c.durable("C", `"ack_wait":3000000000000000000`)
+		c.fill(3, "a")
+		c.equal("[1] 2", c.take("C", 1), c.next("C").seq)
+		cluster.Stop(2)
+		c.update("")
+		cluster.Servers[1].Await("SAVED' has caught up")
+		c.fill(1, "a")
+		cluster.Kill(0, 1)
+		c.packMembers(name)
+	}
+	cluster := unpackMembers(t, tagged(3), name)
+	cluster.Start(0, 1)
+	c := connect(t, cluster, 0)
+	c.name = "SAVED"
+	c.holds("4 1 4")
+	c.equal("1", c.whereabouts().Desired.Origin.Replicas)
+	cluster.Start(2)
+	c.rests(3)
+	c.leadEach(func() {
+		c.holds("4 1 4")
+		c.stands("C", "2 1 1 2")
+	})
 }

@@ -91,18 +91,25 @@ func TestChangeWaitsForItsTarget(t *testing.T) {
 		return resume
 	}
 
+	vias := []*client{c, c.via(1), c.via(2)}
 	resume := stall()
 	c.fill(1, "a")
 	c.await("the state of the move in infos and in /jsz", func() (err error) {
 		w := c.whereabouts()
 		err = c.differs("[n0 n1 n2 n3] 2 2 unavailable", w.servers(), len(w.Desired.Replicas), w.Desired.Origin.Replicas, w.Desired.Status.Type)
 		err = errors.Join(err, c.differs("true true", w.Replicas[2].Pending, w.Leader == origin[0] || w.Leader == origin[1]))
-		for _, s := range cluster.Servers[:3] {
+		for i, s := range cluster.Servers[:3] {
+			err = errors.Join(err, c.differs(fmt.Sprint(w.servers(), true), vias[i].whereabouts().servers(), vias[i].whereabouts().Desired != nil))
 			d := c.detail(s)
 			if d == nil || d.Cluster.Desired == nil {
 				return errors.New("a server shows no move")
 			}
 			err = errors.Join(err, c.differs(fmt.Sprintf("n3 map[tags:[!%s !%s]]", origin[0], origin[1]), d.Cluster.Desired.Replicas[1].Name, d.Config["placement"]))
+			last := d.Cluster.Replicas[len(d.Cluster.Replicas)-1]
+			err = errors.Join(err, c.differs("n3 true unavailable", last.Name, last.Pending, d.Cluster.Desired.Status.Type))
+			for _, r := range d.Cluster.Replicas {
+				err = errors.Join(err, c.differs("false", r.Pending && (r.Name == origin[0] || r.Name == origin[1])))
+			}
 		}
 		return err
 	})
