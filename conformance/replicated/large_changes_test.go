@@ -96,7 +96,8 @@ func TestGrowthOfAStreamWithManyConsumers(t *testing.T) {
 	t.Parallel()
 	cluster := harness.StartCluster(t, options(3))
 	c, consumers := connect(t, cluster, 0), sizeOfChange(100, 10_000)
-	c.create(`"num_replicas":1`)
+	const unlimited = `"max_consumers":1000000`
+	c.create(`"num_replicas":1,` + unlimited)
 	c.inParallel(consumers, func(i int) *nats.Msg {
 		return c.consumer(fmt.Sprint("C", i), fmt.Sprintf(`"filter_subject":"§.%d"`, i))
 	})
@@ -104,7 +105,7 @@ func TestGrowthOfAStreamWithManyConsumers(t *testing.T) {
 	c.take("C0", 1)
 	var longest time.Duration
 	c.measure(fmt.Sprint("growing with ", consumers, " consumers"), func() {
-		c.must(c.nc.PublishMsg(c.stream("UPDATE", "")))
+		c.must(c.nc.PublishMsg(c.stream("UPDATE", unlimited)))
 		for deadline := time.Now().Add(*patience); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
 			begun := time.Now()
 			c.publish("other", "")
@@ -113,7 +114,7 @@ func TestGrowthOfAStreamWithManyConsumers(t *testing.T) {
 				break
 			}
 		}
-		c.scale(3, "") // repeats a request that was lost
+		c.scale(3, unlimited) // repeats a request that was lost
 	})
 	t.Logf("the longest wait of a publisher: %v", longest.Round(time.Millisecond))
 	c.move(theStream)

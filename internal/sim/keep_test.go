@@ -10,12 +10,11 @@ import (
 	"peregrine/internal/sim/node"
 	"peregrine/internal/sim/virtual"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/store"
 )
 
 // searchable lets a scene find messages in files, and keeps the newest ones in the log.
 func searchable(s *node.Settings) {
-	s.Cipher, s.SyncInterval, s.LogSegments, s.Block, s.Chunk = store.NoCipher, 0, 64, 8<<10, 2<<10
+	s.Cipher, s.SyncInterval, s.LogSegments, s.Block, s.Chunk = 0, 0, 64, 8<<10, 2<<10
 }
 
 // removeOnlyReplica gives a new stream some messages, and lets the operator remove its only replica. It returns that node.
