@@ -92,10 +92,37 @@ func (r *Replica) approach(m, wanted Members) {
 	}
 }
 
-// caughtUp reports whether a member has everything that was committed at the last tick.
+// caughtUp reports whether a member has everything that was committed at the last tick, or keeps pace at a distance.
 func (r *Replica) caughtUp(id ReplicaID) bool {
 	f := r.office.follower(id)
-	return f == nil || r.reachable(id) && f.state == tracker.StateReplicate && f.match >= max(r.office.tickCommit, r.office.change)
+	return f == nil || r.reachable(id) && f.state == tracker.StateReplicate && f.match >= r.office.change &&
+		(f.match >= r.office.tickCommit || f.pace.kept)
+}
+
+// pace tells whether a follower is only behind by its distance. While a group is busy, a follower whose round trip is longer than
+// a tick never has the commit index of the last tick. So the leader times how long the follower takes to reach a commit
+// index, round after round, as in section 4.2.1 of the raft thesis.
+type pace struct {
+	goal  Index // the commit index at the beginning of the round; 0: no round has begun
+	ticks int   // since then
+	kept  bool  // the last round was short, and so is this one until now
+}
+
+// paceTicks is the length of a short round, in addition to two round trips.
+const paceTicks = 4
+
+// timePace runs at each tick.
+func (r *Replica) timePace(f *follower) {
+	p, limit := &f.pace, paceTicks
+	if server := r.shard.peers[f.id.Server()]; server != nil {
+		limit += int(2 * server.roundTrip / r.shard.options.Heartbeat)
+	}
+	p.ticks++
+	if short := p.ticks <= limit; f.match >= p.goal {
+		*p = pace{goal: r.commit, kept: short && p.goal != 0}
+	} else if !short {
+		p.kept = false
+	}
 }
 
 func (r *Replica) proposeChange(change *pb.ConfChangeV2) {

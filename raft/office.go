@@ -45,6 +45,7 @@ type follower struct {
 	commit        Index             // the commit index that it has reported; 0 makes the leader ask
 	absent        bool              // its server does not run it
 	wantsSnapshot bool              // Machine.SendSnapshot is due
+	pace          pace
 }
 
 func (r *Replica) takeOffice() {
@@ -149,6 +150,9 @@ func (r *Replica) tick() {
 		o.stalled = 0
 	}
 	o.olderCommit, o.tickCommit, o.rest = o.tickCommit, r.commit, max(o.rest-1, 0)
+	for i := range o.followers {
+		r.timePace(&o.followers[i])
+	}
 	o.asked = o.confirmed // asks again, because a change of members can leave the library's question open
 	if r.keepQuorum(); !r.do((*etcd.RawNode).Tick) || r.office == nil {
 		return
