@@ -76,11 +76,13 @@ func (s *Links) useRoutes(c *peers.Cluster, lanes *peer.Network) {
 		lanes.UseRoutes(routes)
 	}
 	c.Announce = func(account string, done func()) {
-		if routes := s.registry.Cluster(); routes != nil {
-			routes.Announce(account, done)
-		} else {
-			done()
-		}
+		s.registry.AfterTurns(func() { // the links get a subscription in a turn of its account's loop
+			if routes := s.registry.Cluster(); routes != nil {
+				routes.Announce(account, done)
+			} else {
+				done()
+			}
+		})
 	}
 	c.CheckRoutes = func(servers []string, done func(bool)) {
 		if routes := s.registry.Cluster(); routes != nil {
@@ -94,6 +96,23 @@ func (s *Links) useRoutes(c *peers.Cluster, lanes *peer.Network) {
 // Extensions names the remotes that may extend the JetStream of their hubs. It is only for package server.
 func (s *Links) Extensions(remotes []*LeafRemote) []string {
 	return leaf.Extensions(remotes, s.registry.SystemAccount())
+}
+
+// Flush calls done when the routed servers know the subscriptions of an account so far, and all messages that were published
+// before they knew them have been delivered here. With away, that holds for the servers behind gateways and behind the leaf
+// links of an extended domain, too. routes may be nil. It is only for package server.
+func (s *Links) Flush(routes *Routes, account string, away bool, done func()) {
+	r := s.registry
+	r.AfterTurns(func() {
+		b := link.NewBarrier(func() { r.AfterTurns(done) })
+		if routes != nil {
+			route.Flush(routes, account, away, b.Add())
+		}
+		if away {
+			r.FlushAway(account, b.Add())
+		}
+		b.End()
+	})
 }
 
 // NewLedger makes the interest table of a new account, for delivery.HubConfig.

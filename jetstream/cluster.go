@@ -105,7 +105,7 @@ func (m *member) start(stored []*replica.Stored) {
 	view := assignment.NewView(m.fabric.Identity().Server)
 	m.host = host.NewCluster(host.ClusterConfig{
 		Shards: js.shards, Directory: js.directory, View: view, Receivers: js.front, Peer: m.fabric.Peer,
-		SendSnapshot: m.mover.Send, Place: m.fabric.Place, Network: m.fabric, BalanceDelay: m.BalanceDelay,
+		SendSnapshot: m.mover.Send, Place: m.fabric.Place, Network: m.fabric, BalanceDelay: m.BalanceDelay, SystemAccount: m.SystemAccount,
 		Stopped: func(id assignment.ID, reason string) { m.node.SetStopped(id, reason) },
 	}, stored)
 	m.metaGroup = m.host.MetaGroup()

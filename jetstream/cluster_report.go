@@ -40,6 +40,7 @@ func (m *member) Meta() *survey.Meta {
 	status, view := m.metaStatus(), m.node.View()
 	now, pending := view.Meta(), m.router.Pending()
 	meta := &survey.Meta{Name: m.js.env.ClusterName, Pending: pending, PendingRequests: pending, Term: uint64(status.Term)}
+	meta.Snapshot = ask(m.js, m.metaGroup.LastCheckpoint)
 	meta.Rescue = ask(m.js, func(answer func(bool)) { answer(m.node.Rescuing()) })
 	for _, s := range ask(m.js, func(answer func([]assignment.Stored)) { answer(m.node.Unassigned()) }) {
 		meta.Unassigned = append(meta.Unassigned, survey.Unassigned{Account: s.Account, Stream: s.Name, Reason: s.Reason})
@@ -183,7 +184,7 @@ func (m *member) describeGroup(s raft.Status) *survey.Group {
 	g := &survey.Group{
 		ID: api.Hash(m.js.env.ServerName), State: roleNames[s.Role], Size: len(voters), Quorum: len(voters)/2 + 1,
 		Observer: !slices.Contains(voters, s.Replica), CatchingUp: s.Installing || s.Reloading, EverHadLeader: s.Leader != 0 || s.Commit > 0,
-		Term: uint64(s.Term), Committed: uint64(s.Commit), Applied: uint64(s.Applied), LastIndex: uint64(s.Last), SystemAccount: true,
+		Term: uint64(s.Term), Committed: uint64(s.Commit), Applied: uint64(s.Applied), LastIndex: uint64(s.Last), SystemAccount: true, TrafficAccount: m.SystemAccount,
 		Window: survey.Window{Entries: uint64(s.Last + 1 - s.First), First: uint64(s.First), Last: uint64(s.Last)},
 		Peers:  map[string]survey.GroupPeer{},
 	}

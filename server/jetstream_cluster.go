@@ -36,9 +36,7 @@ func (j *jetStream) joinCluster() error {
 		Cluster: o.memberCluster(), Domain: o.domain(), Routes: o.routed(), Gateways: o.Gateway.used(), Joined: s.extension.joined,
 	})
 	j.cluster.Leaf, j.cluster.Restart = s.extension.leaf, func() { go j.restart() }
-	if announce := j.cluster.Announce; announce != nil { // the links get a subscription in a turn of its account's loop
-		j.cluster.Announce = func(account string, done func()) { s.afterTurns(func() { announce(account, done) }) }
-	}
+	j.cluster.SystemAccount = o.Directory.System()
 	j.cluster.Tags = func() []string { return s.options().Tags }
 	if !o.NoLeaderBalancing {
 		j.cluster.BalanceDelay = cmp.Or(max(o.LeaderBalancingDelay, 0), defaultBalancingDelay)

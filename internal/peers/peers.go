@@ -126,6 +126,8 @@ type Cluster struct {
 	CheckRoutes func(servers []string, done func(complete bool))
 	// Restart closes JetStream and opens it again. It does not block, and may be nil.
 	Restart func()
+	// SystemAccount is the name of that account. Infos show it as the account of replication.
+	SystemAccount string
 	// BalanceDelay is the time from the last coming or going of a server until the leaders are spread evenly. 0: never.
 	BalanceDelay time.Duration
 

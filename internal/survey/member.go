@@ -31,10 +31,19 @@ type Meta struct {
 	PendingRequests int       `json:"pending_requests"`
 	PendingInfos    int       `json:"pending_infos"` // always 0: all requests wait in the same queues
 
+	Snapshot *Snapshot `json:"snapshot,omitempty"`
+
 	// Unassigned lists the data on this server that belongs to no stream of the cluster.
 	Unassigned []Unassigned `json:"unassigned,omitempty"`
 
 	Term uint64 `json:"-"`
+}
+
+// Snapshot is the last checkpoint of the meta group on this server.
+type Snapshot struct {
+	Pending int           `json:"pending_entries"` // the records in the log since then
+	Time    time.Time     `json:"last_time"`       // zero before the first one since the start
+	Took    time.Duration `json:"last_duration,omitempty"`
 }
 
 // Unassigned is the data of a stream that a server keeps and does not serve.
@@ -57,23 +66,24 @@ type Replica struct {
 
 // Group is the local replica of a raft group as /raftz shows it.
 type Group struct {
-	ID            string               `json:"id"`
-	State         string               `json:"state"`
-	Size          int                  `json:"size"`
-	Quorum        int                  `json:"quorum_needed"`
-	Observer      bool                 `json:"observer,omitempty"` // the replica does not vote
-	Committed     uint64               `json:"committed"`
-	Applied       uint64               `json:"applied"`
-	CatchingUp    bool                 `json:"catching_up,omitempty"`
-	Leader        string               `json:"leader,omitempty"`
-	LeaderSince   *time.Time           `json:"leader_since,omitempty"`
-	EverHadLeader bool                 `json:"ever_had_leader"`
-	Term          uint64               `json:"term"`
-	LastIndex     uint64               `json:"pindex"`
-	SystemAccount bool                 `json:"system_account"`
-	Window        Window               `json:"wal"`
-	Error         string               `json:"wal_error,omitempty"`
-	Peers         map[string]GroupPeer `json:"peers"` // by id, without the local replica
+	ID             string               `json:"id"`
+	State          string               `json:"state"`
+	Size           int                  `json:"size"`
+	Quorum         int                  `json:"quorum_needed"`
+	Observer       bool                 `json:"observer,omitempty"` // the replica does not vote
+	Committed      uint64               `json:"committed"`
+	Applied        uint64               `json:"applied"`
+	CatchingUp     bool                 `json:"catching_up,omitempty"`
+	Leader         string               `json:"leader,omitempty"`
+	LeaderSince    *time.Time           `json:"leader_since,omitempty"`
+	EverHadLeader  bool                 `json:"ever_had_leader"`
+	Term           uint64               `json:"term"`
+	LastIndex      uint64               `json:"pindex"`
+	SystemAccount  bool                 `json:"system_account"`
+	TrafficAccount string               `json:"traffic_account,omitempty"`
+	Window         Window               `json:"wal"`
+	Error          string               `json:"wal_error,omitempty"`
+	Peers          map[string]GroupPeer `json:"peers"` // by id, without the local replica
 }
 
 // Window describes the entries of a group that are in memory.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 
 	"github.com/klauspost/compress/s2"
@@ -22,6 +23,8 @@ type checkpoints struct {
 	fullSince int64            // time since which captured waits while the log needs it; 0: not
 	snapshots []*Snapshot      // wait for a capture
 
+	written struct{ begun, ended int64 } // the times of the last checkpoint that has become durable
+
 	// Only for a stream in memory.
 	wanted bool
 	last   *groupCheckpoint
@@ -30,6 +33,7 @@ type checkpoints struct {
 // groupCheckpoint is a group at one index.
 type groupCheckpoint struct {
 	raft      raft.Checkpoint
+	begun     int64
 	content   *frozenContent
 	thaw      func(store.Options) *store.Messages // only for a stream in memory
 	snapshots []*Snapshot                         // if there are some, it is not stored
@@ -137,7 +141,7 @@ func (g *Group) capture() *groupCheckpoint {
 		g.reload()
 		return nil
 	}
-	g.captured = &groupCheckpoint{content: g.content.freeze()}
+	g.captured = &groupCheckpoint{begun: g.stream.shard.stepped, content: g.content.freeze()}
 	g.touch()
 	g.stream.shard.bell.ring() // raft has work
 	return g.captured
@@ -210,9 +214,16 @@ func (c *groupContent) Need(position uint64) {
 		s.put(&x)
 		s.bell.ring()
 	}
+	g.written.begun, g.written.ended = cmp.Or(g.next.begun, s.stepped), s.stepped
 	if g.next = nil; g.installing() {
 		g.intake.installed()
 	}
+}
+
+// LastCheckpoint returns the times at which the last checkpoint of a group in files has begun and ended, and the number of
+// records that the log has of the group since then. The times are 0 before the first checkpoint since the opening.
+func (g *Group) LastCheckpoint() (begun, ended int64, records int) {
+	return g.written.begun, g.written.ended, len(g.journal.positions)
 }
 
 // checkpointInMemory begins the checkpoint of a stream in memory.

@@ -82,6 +82,7 @@ type Shard struct {
 	running       int // number of jobs on workers
 	timers        expiryHeap
 	wakeAt        int64 // see Wake; 0: never
+	stepped       int64 // time of the last step
 	sleepsUntil   int64 // time of the next step without a Ring
 	trimAt        int64
 	steps         int       // number of steps since the last tick, see trim
@@ -212,7 +213,7 @@ func (s *Shard) batch() *commitlog.Batch {
 // application, passes the records to the log and starts jobs. more means that it
 // should be called again at once.
 func (s *Shard) Step(now int64) (more bool) {
-	if s.wakeAt <= now {
+	if s.stepped = now; s.wakeAt <= now {
 		s.wakeAt = 0
 	}
 	s.rung.Store(false)

@@ -1,7 +1,6 @@
 package leaf
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,7 +58,11 @@ func (t *dialect) decide(l *link.Link, c *Connect, id *account.Identity, acc *de
 	case p != nil && !(allowsRelay(p.Publish) && allowsRelay(p.Subscribe)):
 		done(answerOf(fmt.Errorf("the login of the leaf node lacks the permissions for %q", raftSubjects)))
 	case !o.Self.JetStream && !t.n.routedStreams():
-		done(answerOf(errors.New("the hub runs no JetStream")))
+		if c.Offer.Cluster == 0 && t.n.expectsRoutes() { // after a refusal, the leaf node would found a JetStream of its own for good
+			l.Refuse(notExtended, undecidedText)
+			return
+		}
+		done(&answer{Refusal: noStreamsText})
 	case !o.Self.JetStream:
 		done(answerOf(nil))
 	case o.Extender.Cluster() == 0 && t.refusesEarly(l, c, acc):
@@ -73,6 +76,42 @@ func (t *dialect) decide(l *link.Link, c *Connect, id *account.Identity, acc *de
 				}
 			})
 		}()
+	}
+}
+
+const (
+	noStreamsText = "the hub runs no JetStream"
+	undecidedText = "The hub cannot tell yet whether its cluster runs JetStream: start the other servers of the hub, " +
+		"or set extension_hint: no_extend on the leaf node"
+)
+
+// expectsRoutes reports whether a server with JetStream may be among the configured routes that are not connected. Without a
+// domain, nothing hints at such a server, so a majority is enough.
+func (n *Nodes) expectsRoutes() bool {
+	routes, ok := n.registry.Cluster().(link.LaneRoutes)
+	if !ok {
+		return false
+	}
+	c := routes.Census()
+	return c.Routed <= c.Configured/2 || c.Routed < c.Configured && n.o().Self.Domain != ""
+}
+
+// renewRefused ends the links that a hub without JetStream has answered before it had a route to a server with JetStream.
+// Their leaf nodes dial again, and repeat their offers.
+func (n *Nodes) renewRefused() {
+	if n.o().Self.JetStream || !n.routedStreams() {
+		return
+	}
+	for l, t := range n.conns.All() {
+		l.Dispatcher.Loop.Post(func() {
+			j := t.joined.Load()
+			if j == nil || j.offer == nil || t.dial != nil {
+				return
+			}
+			if j.answer.Refusal == noStreamsText || !n.system(j.acc) && !j.answer.Shared && n.shares(j.offer) {
+				l.Close(sharingChanged)
+			}
+		})
 	}
 }
 

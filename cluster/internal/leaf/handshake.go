@@ -415,7 +415,7 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 	}
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindLeafNode, Name: j.name, Traces: j.proto >= wire.ProtoTracing}
 	l.Cluster, l.Source, l.Who, l.Account = j.cluster, j.source(), t.handshake.identity, j.acc
-	l.OnMessage = t.handleMessage
+	l.OnMessage, l.Shared = t.handleMessage, j.answer.Shared
 	maxPayload := t.n.o().MaxPayload(j.acc)
 	l.SetMaxPayload(maxPayload)
 	if t.frames != nil {

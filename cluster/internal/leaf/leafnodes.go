@@ -403,7 +403,10 @@ func (n *Nodes) discovered(r *Remote, i *Info) {
 type memberWatcher struct{ n *Nodes }
 
 // MembersChanged implements link.MemberWatcher.
-func (w memberWatcher) MembersChanged(m link.Members) { w.n.members(m.LeafNodes, m.WebSocket) }
+func (w memberWatcher) MembersChanged(m link.Members) {
+	w.n.members(m.LeafNodes, m.WebSocket)
+	w.n.renewRefused()
+}
 
 // members takes the addresses of the other servers of this cluster. Leaf nodes get an INFO line after a change.
 func (n *Nodes) members(urls, web []string) {

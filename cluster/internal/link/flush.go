@@ -1,6 +1,11 @@
 package link
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+
+	"peregrine/loop"
+)
 
 // flushState matches the PONGs of the other server with those who wait for them.
 type flushState struct {
@@ -49,4 +54,64 @@ func (f *flushState) end() {
 	for _, w := range waiting {
 		w.done()
 	}
+}
+
+// A Barrier calls a function when all its parts have ended. Any goroutine may end a part.
+type Barrier struct {
+	left atomic.Int32
+	done func()
+}
+
+// NewBarrier returns a barrier with one part, which the caller ends after it has added the others.
+func NewBarrier(done func()) *Barrier {
+	b := &Barrier{done: done}
+	b.left.Store(1)
+	return b
+}
+
+// Add adds a part, and returns the function that ends it.
+func (b *Barrier) Add() (end func()) {
+	b.left.Add(1)
+	return b.End
+}
+
+// End ends one part.
+func (b *Barrier) End() {
+	if b.left.Add(-1) == 0 {
+		b.done()
+	}
+}
+
+// Post adds a part that begins on a loop. If the loop has stopped, the part ends at once.
+func (b *Barrier) Post(on *loop.Loop, part func(end func())) {
+	if end := b.Add(); !on.Post(func() { part(end) }) {
+		end()
+	}
+}
+
+// AfterTurns calls done when each loop has finished a turn that began after the call.
+func (s *Registry) AfterTurns(done func()) {
+	b := NewBarrier(done)
+	for _, d := range s.Config.Hub.Dispatchers() {
+		b.Post(d.Loop, d.Loop.AfterFlush)
+	}
+	b.End()
+}
+
+// FlushAway calls done when each link that brings the messages of an account from another cluster of the domain has made a
+// round trip or has ended. Any goroutine may call it, and done may run on any goroutine.
+func (s *Registry) FlushAway(account string, done func()) {
+	var away []*Link
+	s.mu.Lock()
+	for l := range s.all {
+		if (l.Traits.Type == TypeGateway || l.Shared) && l.dialect.Carries(l, account) {
+			away = append(away, l)
+		}
+	}
+	s.mu.Unlock()
+	b := NewBarrier(done)
+	for _, l := range away {
+		b.Post(l.Dispatcher.Loop, l.Flush)
+	}
+	b.End()
 }

@@ -25,6 +25,8 @@ type Link struct {
 
 	// Cluster is the cluster behind a leaf node. It is set before the link is ready.
 	Cluster string
+	// Shared is set if the leaf node and its hub have one JetStream. It is set before the link is ready.
+	Shared bool
 	// Source identifies the remote that has dialled. If two links have the same Source, the newer link replaces
 	// the older one. It is set before the link is ready, and is empty if the remote cannot be recognised.
 	Source string

@@ -24,6 +24,7 @@ type dialect struct {
 	spoke  bool       // the other server has sent the CONNECT of a route; owned by the loop
 	// weights has the queue groups of the other server with more than one member, until the interest tables have them. Owned by the loop.
 	weights map[remoteGroup]int32
+	flushes awayFlushes
 	joined  atomic.Pointer[Joined] // nil until the handshake is over
 }
 
@@ -39,6 +40,9 @@ func (t *dialect) Line(l *link.Link, f *codec.LinkFrame) {
 	case codec.LinkConnect:
 		t.connect(l, f.Arg)
 	case codec.LinkInfo:
+		if t.flushes.take(l, f.Arg) {
+			return
+		}
 		t.r.step(l, func(m *Mesh, out []Effect) []Effect { return m.Info(l.ID(), f.Arg, out) })
 	}
 }
@@ -96,6 +100,7 @@ func (t *dialect) InterestChanged(l *link.Link, acc *delivery.Account, i link.In
 
 // Closed implements link.Dialect.
 func (t *dialect) Closed(l *link.Link, why link.Reason) {
+	t.flushes.end()
 	t.r.closed(l, t, why)
 }
 

@@ -9,6 +9,7 @@
 //	cluster.go             link.Cluster, for the other kinds of links
 //	lanes.go               logins and addresses for the connections of replicated JetStream
 //	round_trip.go          waits until other servers know the interest of this one
+//	flush.go               the same for the hand-over of a leader, also across gateways
 //	sim*_test.go           servers with routes, gateways and leaf nodes in virtual time
 //
 // # Ownership

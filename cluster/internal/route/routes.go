@@ -130,32 +130,6 @@ func (r *Routes) Start() error {
 	return err
 }
 
-// Flush calls done when each route of an account has made a round trip or has ended. Any goroutine may call it, and done
-// may run on any goroutine.
-func (r *Routes) Flush(account string, done func()) {
-	left := new(atomic.Int32)
-	finish := func() {
-		if left.Add(-1) == 0 {
-			done()
-		}
-	}
-	left.Add(1)
-	for l, t := range r.conns.All() {
-		left.Add(1)
-		posted := l.Dispatcher.Loop.Post(func() {
-			if l.IsReady() && t.Carries(l, account) {
-				l.Flush(finish)
-			} else {
-				finish()
-			}
-		})
-		if !posted {
-			finish()
-		}
-	}
-	finish()
-}
-
 // adopt opens a link on a loop.
 func (r *Routes) adopt(fd int, peer netip.AddrPort, d *Dial) {
 	ok := r.group.AdoptLink(fd, r.group.NextID(), func(c *loop.Conn) loop.Handler {

@@ -31,7 +31,10 @@ const (
 )
 
 // PeerChanged is a function for Fabric.Watch. Any goroutine may call it.
-func (c *Cluster) PeerChanged(raft.PeerState) {
+func (c *Cluster) PeerChanged(peer raft.PeerState) {
+	if peer.Up { // it may have the origins of mirrors and sources
+		c.config.Shards[0].config.Controller(func() { c.wakeCopies(func(string) bool { return true }) })
+	}
 	if c.config.BalanceDelay > 0 {
 		c.config.Shards[0].config.Controller(func() {
 			c.balancer.epoch++

@@ -36,8 +36,9 @@ type ClusterConfig struct {
 	Network      peers.Sender
 	// Stopped is metagroup.Node.SetStopped.
 	Stopped func(id assignment.ID, reason string)
-	// BalanceDelay is that of peers.Cluster.
-	BalanceDelay time.Duration
+	// BalanceDelay and SystemAccount are those of peers.Cluster.
+	BalanceDelay  time.Duration
+	SystemAccount string
 }
 
 // Receivers take the messages of the subjects that a member subscribes to.
@@ -239,9 +240,14 @@ func (c *Cluster) forget(id assignment.ID, done func(), end func(d *streamData, 
 // Linked tells the mirrors and sources of an account that the server has a new link to another server, which
 // may have their origins.
 func (c *Cluster) Linked(account string) {
+	c.wakeCopies(func(name string) bool { return name == account })
+}
+
+// wakeCopies is Linked for some accounts.
+func (c *Cluster) wakeCopies(of func(account string) bool) {
 	for _, id := range slices.Sorted(maps.Keys(c.replicas)) {
 		r := c.replicas[id]
-		if cfg := r.wanted.Config; r.wanted.Account == account && (cfg.Mirror != nil || len(cfg.Sources) > 0) {
+		if cfg := r.wanted.Config; of(r.wanted.Account) && (cfg.Mirror != nil || len(cfg.Sources) > 0) {
 			r.member.stream.Linked()
 		}
 	}

@@ -20,12 +20,14 @@ import (
 //	leader      note: stand by ─▶ works, notes its messages ─▶ flush ─▶ raft's transfer ─▶ unsubscribes
 //	successor                  └─▶ subscribes ─▶ flush ─▶ ready ─┘      └─▶ leads ─▶ takes the rest ─▶ flush
 //
-// The successor shows that it is ready by a subscription. A flush waits for a round trip on all routes.
+// The successor shows that it is ready by a subscription. A flush waits for a round trip on all routes. If the two
+// servers are in different clusters, each of these round trips includes the links to other clusters.
 
 // handing is a hand-over on the leader.
 type handing struct {
 	*member
 	to        raft.ReplicaID
+	far       bool   // the successor is in another cluster
 	noting    bool   // the successor was told to stand by
 	flushing  bool   // the successor is ready
 	begun     bool   // raft has the transfer
@@ -36,6 +38,8 @@ type handing struct {
 const (
 	// readyPatience is the time after which a transfer begins although the successor is not ready.
 	readyPatience = time.Second
+	// farPatience replaces it for a successor in another cluster, which needs three round trips between clusters.
+	farPatience = 3 * time.Second
 	// transferPatience is longer than raft tries a transfer.
 	transferPatience = 3 * time.Second
 )
@@ -69,11 +73,25 @@ func (m *member) planHandOver(to raft.ReplicaID) error {
 	case !m.stream.Leads(): // it has no subscriptions yet
 		return m.group.Raft().Transfer(to)
 	}
-	h := &handing{member: m, to: to}
+	h := &handing{member: m, to: to, far: m.isFar(to)}
 	m.handing, h.timeout = h, timers.New(h)
-	m.shard.armIn(&h.timeout, readyPatience)
+	m.shard.armIn(&h.timeout, patienceFor(h.far))
 	m.stream.Do(h.callSuccessor)
 	return nil
+}
+
+// isFar reports whether a replica is in another cluster.
+func (m *member) isFar(other raft.ReplicaID) bool {
+	view := m.cluster.config.View
+	return view.ClusterOf(other.Server()) != view.ClusterOf(m.self.Replica.Server())
+}
+
+// patienceFor returns the time for which a leader waits until its successor is ready.
+func patienceFor(far bool) time.Duration {
+	if far {
+		return farPatience
+	}
+	return readyPatience
 }
 
 // callSuccessor runs as a task.
@@ -95,7 +113,7 @@ func (h *handing) callSuccessor() {
 func (h *handing) successorReady() {
 	if h.handing == h && !h.flushing {
 		h.flushing = true
-		h.afterFlush(h.transfer)
+		h.afterFlush(h.far, h.transfer)
 	}
 }
 
@@ -173,7 +191,7 @@ func (m *member) endOverlap() {
 	}
 	m.resubscribe()
 	m.unflushed++
-	m.afterFlush(func() {
+	m.afterFlush(h != nil && h.far || s != nil && s.far, func() {
 		if m.unflushed--; m.standby != nil {
 			m.standby.subscribe()
 		}
@@ -181,11 +199,13 @@ func (m *member) endOverlap() {
 }
 
 // afterFlush runs f as a task when all routed servers know the member's subscriptions, and the stream has had the
-// messages that they have sent before.
-func (m *member) afterFlush(f func()) {
+// messages that they have sent before. With far, that holds for the servers of other clusters, too.
+func (m *member) afterFlush(far bool, f func()) {
 	st := m.stream
 	queue := func() { st.shard.post(func() { st.shard.afterItems(func() { st.submit(task{do: f}) }) }) }
-	if place, ok := st.handle.Account.Place.(port.RoutedPlace); ok {
+	if place, ok := st.handle.Account.Place.(port.GatewayPlace); ok && far {
+		place.FlushAway(queue)
+	} else if place, ok := st.handle.Account.Place.(port.RoutedPlace); ok {
 		place.Flush(queue)
 	} else {
 		queue()

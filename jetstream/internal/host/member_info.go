@@ -34,7 +34,7 @@ func (m *member) Info() *api.ClusterInfo {
 	if m.group != nil && m.group.Raft() != nil {
 		status = m.group.Raft().Status()
 	}
-	info.RaftGroup, info.SystemAccount = m.groupName(), true
+	info.RaftGroup, info.SystemAccount, info.TrafficAccount = m.groupName(), true, c.config.SystemAccount
 	if status.Leader != 0 {
 		info.Leader = c.serverName(status.Leader.Server())
 	}

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"peregrine/internal/survey"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
@@ -140,6 +142,21 @@ func (g *MetaGroup) Status(done func(raft.Status)) {
 			status = r.group.Raft().Status()
 		}
 		g.shard.config.Controller(func() { done(status) })
+	})
+}
+
+// LastCheckpoint describes the last checkpoint of the local replica, for monitoring. done gets nil if there is no replica, and
+// runs on the controller.
+func (g *MetaGroup) LastCheckpoint(done func(*survey.Snapshot)) {
+	g.shard.post(func() {
+		var last *survey.Snapshot
+		if r := g.replica; r != nil && r.group != nil {
+			begun, ended, records := r.group.LastCheckpoint()
+			if last = (&survey.Snapshot{Pending: records, Took: time.Duration(max(ended-begun, 0))}); ended != 0 {
+				last.Time = time.Unix(0, ended).UTC()
+			}
+		}
+		g.shard.config.Controller(func() { done(last) })
 	})
 }
 

@@ -18,6 +18,7 @@ type standby struct {
 	*member
 	from       raft.ReplicaID // the leader that hands over
 	fromTerm   raft.Term
+	far        bool // that leader is in another cluster
 	subscribed bool
 	unready    func() // ends the subscription to readySubject; may be nil
 
@@ -34,8 +35,8 @@ type heldItem struct {
 }
 
 const (
-	// standbyPatience is the time for which a follower stands by. It outlasts the leader's attempt.
-	standbyPatience = readyPatience + transferPatience + time.Second
+	// standbyPatience is the time for which a follower stands by beyond patienceFor. It outlasts the leader's attempt.
+	standbyPatience = transferPatience + time.Second
 	// standbyRest is the time for which a new leader expects copies after its flush.
 	standbyRest = time.Second
 	// A follower gives up if it holds more than these, and then its leader's messages are lost as in a crash.
@@ -66,9 +67,9 @@ func (m *member) hear(note []byte) {
 }
 
 func (m *member) standBy(leader raft.ReplicaID, term raft.Term) {
-	s := &standby{member: m, from: leader, fromTerm: term, taken: map[uint64]int{}, pulls: map[string]bool{}}
+	s := &standby{member: m, from: leader, fromTerm: term, far: leader != 0 && m.isFar(leader), taken: map[uint64]int{}, pulls: map[string]bool{}}
 	m.standby, s.expiry = s, timers.New(s)
-	m.shard.armIn(&s.expiry, standbyPatience)
+	m.shard.armIn(&s.expiry, patienceFor(s.far)+standbyPatience)
 	s.subscribe()
 }
 
@@ -80,7 +81,7 @@ func (s *standby) subscribe() {
 	s.subscribed = true
 	s.stream.standsBy.Store(true)
 	s.resubscribe()
-	s.afterFlush(func() {
+	s.afterFlush(s.far, func() {
 		if s.standby == s && s.term == 0 {
 			s.unready, _ = s.stream.handle.Account.Place.Join(s.readySubject(s.fromTerm), deaf{}) // after an error the leader's patience ends
 		}
@@ -179,7 +180,7 @@ func (s *standby) takeOver() {
 	}
 	s.held, s.heldBytes = nil, 0
 	s.stream.serveFirst(items)
-	s.afterFlush(func() {
+	s.afterFlush(s.far, func() {
 		if s.standby == s {
 			s.shard.armIn(&s.expiry, standbyRest)
 		}

@@ -67,6 +67,13 @@ type RoutedPlace interface {
 	Flush(done func())
 }
 
+// GatewayPlace is the Place of a server that may have links to other clusters.
+type GatewayPlace interface {
+	RoutedPlace
+	// FlushAway is Flush for the servers of the neighbouring clusters, too.
+	FlushAway(done func())
+}
+
 // Receiver takes messages on the loops of their publishers.
 type Receiver interface {
 	Take(in *Incoming) Verdict

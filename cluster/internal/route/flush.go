@@ -1,0 +1,99 @@
+package route
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"peregrine/cluster/internal/link"
+	"peregrine/cluster/internal/wire"
+)
+
+// The messages of other clusters enter a cluster at any of its servers. So a flush that covers them asks each routed server
+// for a round trip on its links to other clusters. The request follows the interest on the account's route, and the answer
+// follows the messages. Both are INFO lines, and only servers that announce RouteInfo.FlushesAway get the request.
+
+// awayFlush is a request, or the answer with the same number.
+type awayFlush struct {
+	Number  uint64 `json:"peregrine_flush"`
+	Account string `json:"account,omitempty"` // "": the answer
+}
+
+var awayFlushPrefix = []byte(`{"peregrine_flush":`)
+
+// awayFlushesMax bounds the requests of one route that this server works on. It answers further ones at once.
+const awayFlushesMax = 1 << 14
+
+// awayFlushes are those of one route. The route's loop owns them.
+type awayFlushes struct {
+	last    uint64
+	waiting map[uint64]func() // the requests of this server
+	serving int               // counts the open requests of the other server
+}
+
+// Flush calls done when each route of an account has made a round trip or has ended. Any goroutine may call it, and done
+// may run on any goroutine.
+func (r *Routes) Flush(account string, done func()) { Flush(r, account, false, done) }
+
+// Flush is Routes.Flush. With away, each round trip includes link.Registry.FlushAway on the other server, if that server can do it.
+func Flush(r *Routes, account string, away bool, done func()) {
+	b := link.NewBarrier(done)
+	for l, t := range r.conns.All() {
+		b.Post(l.Dispatcher.Loop, func(end func()) {
+			switch {
+			case !l.IsReady() || l.IsClosing() || !t.Carries(l, account):
+				end()
+			case away && t.joined.Load().Peer.FlushesAway:
+				t.flushes.ask(l, account, end)
+			default:
+				l.Flush(end)
+			}
+		})
+	}
+	b.End()
+}
+
+func (f *awayFlushes) ask(l *link.Link, account string, done func()) {
+	if f.waiting == nil {
+		f.waiting = map[uint64]func(){}
+	}
+	f.last++
+	f.waiting[f.last] = done
+	l.Send(wire.InfoLine(awayFlush{f.last, account}))
+}
+
+// take handles the JSON of an INFO line. It returns false if that is no request and no answer.
+func (f *awayFlushes) take(l *link.Link, arg []byte) bool {
+	var line awayFlush
+	if !l.IsReady() || !bytes.HasPrefix(arg, awayFlushPrefix) || json.Unmarshal(arg, &line) != nil {
+		return false
+	}
+	if line.Account == "" {
+		if done := f.waiting[line.Number]; done != nil {
+			delete(f.waiting, line.Number)
+			done()
+		}
+		return true
+	}
+	answer := func() {
+		f.serving--
+		l.Send(wire.InfoLine(awayFlush{Number: line.Number}))
+	}
+	if f.serving++; f.serving > awayFlushesMax {
+		answer()
+		return true
+	}
+	s := l.Registry
+	s.AfterTurns(func() {
+		s.FlushAway(line.Account, func() { s.AfterTurns(func() { l.Dispatcher.Loop.Post(answer) }) })
+	})
+	return true
+}
+
+// end is called when the route has ended.
+func (f *awayFlushes) end() {
+	waiting := f.waiting
+	f.waiting = nil
+	for _, done := range waiting {
+		done()
+	}
+}
