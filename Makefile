@@ -199,9 +199,9 @@ bench-store: build ## the storage engine against the disk of DIR (default bin/be
 	$(PEREGRINE) store bench $(ARGS) $(or $(DIR),$(BIN)/bench)
 
 .PHONY: kill
-kill: ## kill the server KILLS times (100) under load, break its disk, and compare what is left; then the same with three servers (SEED=n repeats a run)
+kill: ## kill the server KILLS times (100) under load, break its disk, and compare what is left; then the same with a cluster, and Jepsen's faults (SEED=n repeats a run)
 	cd conformance && KILLS=$(KILLS) $(GO) test -count=1 -v ./durability -run 'TestKill|TestFaultsInTurn' -timeout 2h
-	cd conformance && KILLS=$(KILLS) SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestKill|CausesNoElection' -timeout 2h
+	cd conformance && KILLS=$(KILLS) SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestKill|TestJepsen|CausesNoElection' -timeout 2h
 
 .PHONY: sim
 sim: ## simulate SERVERS (1, or a list such as 3,3,3,5) servers on all processors, with faults for MINUTES (10), from SEED (1) on, at most SEQUENCES runs (TRACE=file traces SEED alone)

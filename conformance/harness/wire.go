@@ -95,30 +95,60 @@ func (w *Wire) copy(e *wireEnds, to, from net.Conn) {
 		defer w.mu.Unlock()
 		w.open = slices.DeleteFunc(w.open, func(other *wireEnds) bool { return other == e })
 	}()
+	late := make(chan lateBytes, 1024)
+	var underWay sync.WaitGroup // counts the elements of late
+	defer underWay.Wait()
+	defer close(late)
+	size := 0
+	go func() {
+		for l := range late {
+			time.Sleep(time.Until(l.due))
+			if w.write(to, l.bytes, &size) != nil {
+				e.close()
+			}
+			underWay.Done()
+		}
+	}()
 	b := make([]byte, 32<<10)
-	for size, broken := 0, false; ; {
+	for broken := false; ; {
 		n, err := from.Read(b)
 		if broken = broken || w.Drops.Load(); broken {
 			n = 0
 		}
 		w.Bytes.Add(int64(n))
-		time.Sleep(time.Duration(w.Delay.Load())) // the way is longer
-		w.await()
-		for rest := b[:n]; len(rest) > 0; {
-			part := len(rest)
-			if w.pieces {
-				size = size%7 + 1
-				part = min(size, len(rest))
-			}
-			if _, err := to.Write(rest[:part]); err != nil {
-				return
-			}
-			rest = rest[part:]
+		if delay := time.Duration(w.Delay.Load()); delay > 0 {
+			underWay.Add(1)
+			late <- lateBytes{slices.Clone(b[:n]), time.Now().Add(delay)}
+		} else if underWay.Wait(); w.write(to, b[:n], &size) != nil {
+			return
 		}
 		if err != nil {
 			return
 		}
 	}
+}
+
+// lateBytes are on their way through a wire with a delay.
+type lateBytes struct {
+	bytes []byte
+	due   time.Time
+}
+
+// write passes bytes on when the wire allows it. size is that of the last piece.
+func (w *Wire) write(to net.Conn, rest []byte, size *int) error {
+	w.await()
+	for len(rest) > 0 {
+		part := len(rest)
+		if w.pieces {
+			*size = *size%7 + 1
+			part = min(*size, len(rest))
+		}
+		if _, err := to.Write(rest[:part]); err != nil {
+			return err
+		}
+		rest = rest[part:]
+	}
+	return nil
 }
 
 // await returns when bytes may pass.

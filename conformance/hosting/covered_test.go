@@ -39,6 +39,10 @@ var elsewhere = map[string]string{
 	"Y2":  "jetstream/offline_test.go TestAdvisoriesNeedListeners",
 	"Z9":  "conformance/leafnodes/streams_test.go TestEqualNames",
 
+	"jsz2":  "conformance/replicated/pages_test.go TestPagesOfACluster",
+	"jsz7":  "conformance/replicated/pages_test.go TestPagesOfACluster",
+	"jsz10": "conformance/replicated/pages_test.go TestPagesOfACluster",
+
 	"healthz4": "conformance/leafnodes/streams_test.go TestHealthOfStreams",
 	"healthz5": "monitor/monitor_test.go TestHealthz",
 
@@ -50,16 +54,9 @@ var elsewhere = map[string]string{
 	"trace6": "conformance/clients/trace_test.go TestTraces",
 }
 
-// replicated are behaviours of servers that keep streams together, which do not exist yet: the page
-// /jsz names the leader and the other members, and tells of snapshots.
-var replicated = []string{"jsz2", "jsz7", "jsz10"}
-
 // TestAllBehavioursAreCovered finds a test for each behaviour.
 func TestAllBehavioursAreCovered(t *testing.T) {
 	shown := map[string]bool{}
-	for _, n := range replicated {
-		shown[n] = true
-	}
 	files, err := filepath.Glob("*_test.go")
 	if err != nil {
 		t.Fatal(err)

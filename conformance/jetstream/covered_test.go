@@ -55,6 +55,7 @@ var elsewhere = map[string]string{
 	"R4-16": "jetstream/origin/link_test.go TestFlowControl",
 
 	"R5-2": "jetstream/consumer/push_test.go TestRateLimit",
+	"R5-8": "conformance/replicated/pages_test.go TestPagesOfACluster",
 	"R5-9": "jetstream/consumer/many_test.go TestManyRedeliveries",
 
 	"C17": "jetstream/jetstream_test.go TestPublishersWait",
@@ -73,15 +74,9 @@ var elsewhere = map[string]string{
 	"W8":  "conformance/jetstream/clients/objects_test.go TestObjectListing",
 }
 
-// replicated are behaviours of consumers that several servers have, which do not exist yet.
-var replicated = []string{"R5-8"}
-
 // TestAllBehavioursAreCovered finds a test for each behaviour.
 func TestAllBehavioursAreCovered(t *testing.T) {
 	shown := map[string]bool{}
-	for _, n := range replicated {
-		shown[n] = true
-	}
 	files, err := filepath.Glob("testdata/*/*.txt")
 	if err != nil {
 		t.Fatal(err)

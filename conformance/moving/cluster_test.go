@@ -3,6 +3,7 @@ package moving
 import (
 	"archive/zip"
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -112,7 +113,9 @@ func writeCluster(t *testing.T, version, keys string) {
 	away.Close()
 	sender.publish(1, 0, "house/door", "early")
 	c.await("INTEREST", 7)
-	time.Sleep(3 * time.Second) // nothing tells when the server has written its files
+	for _, stream := range []string{"ORDERS", "INTEREST"} {
+		c.awaitWritten(m.Dir(2), stream, "only2")
+	}
 	onN2 := func(path string) bool { return strings.Contains(path, "2") }
 	want := reportPart(t, m.Servers[0], func(path string) bool { return !strings.Contains(path, "MQTT") })
 	maps.DeleteFunc(want, func(at, _ string) bool {
@@ -137,7 +140,7 @@ func writeCluster(t *testing.T, version, keys string) {
 		})
 	})
 	sender.publish(1, 1, "house/window", "late")
-	time.Sleep(time.Second) // the retained message has no acknowledgement
+	c.await("$MQTT_rmsgs", 1) // the retained message has no acknowledgement
 	maps.Copy(want, reportPart(t, m.Servers[0], func(path string) bool {
 		return !onN2(path) && !strings.Contains(path, "MQTT") && !strings.Contains(path, "CACHE")
 	}))
@@ -157,6 +160,23 @@ func writeCluster(t *testing.T, version, keys string) {
 	must(t, archive.AddFS(os.DirFS(root)))
 	must(t, archive.Close())
 	must(t, os.WriteFile(savedCluster(version), out.Bytes(), 0o644))
+}
+
+// awaitWritten waits until a nats-server has written the positions of a consumer to its directory.
+func (c *client) awaitWritten(dir, stream, consumer string) {
+	c.t.Helper()
+	harness.Poll(c.t, "the file of "+consumer, func() bool {
+		info, want := c.api("CONSUMER.INFO."+stream+"."+consumer, ""), []byte{22, 2} // the magic number and the version
+		for _, position := range []string{"ack_floor", "delivered"} {
+			for _, kind := range []string{"consumer_seq", "stream_seq"} {
+				want = binary.AppendUvarint(want, uint64(number(info[position].(object)[kind])))
+			}
+		}
+		want = binary.AppendUvarint(want, uint64(number(info["num_ack_pending"])))
+		path := filepath.Join(dir, "jetstream", accounts[0], "streams", stream, "obs", consumer, "o.dat")
+		state, _ := os.ReadFile(path) // the file may not exist yet
+		return bytes.HasPrefix(state, want)
+	})
 }
 
 // remove deletes a stream, or a consumer of a stream. The answer may be lost with its leader.

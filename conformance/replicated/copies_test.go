@@ -94,6 +94,32 @@ var copying = []behaviour{
 		target.agree("1 4 4")
 		c.equal("new", string(target.messageAt(4).Message.Data))
 	}},
+	{"8 a target that scales up copies nothing twice and misses nothing", func(c *client) {
+		c.create("")
+		target, mirror := c.sibling("s"), c.sibling("m")
+		copies := map[*client]string{target: c.expand(`"sources":[{"name":"§"}]`), mirror: c.expand(`"subjects":null,"mirror":{"name":"§"}`)}
+		for s, config := range copies {
+			s.create(config + `,"num_replicas":1`)
+		}
+		c.fill(3, "a")
+		target.holds("3 1 3")
+		target.api("STREAM.PURGE.§", "") // no message tells the position of the source any more
+		for s, config := range copies {
+			s.update(config)
+			c.fill(5, "a")
+			s.rests(3)
+		}
+		last := 13
+		target.leadEach(func() {
+			c.publish("a", "")
+			last++
+			target.holds(fmt.Sprint(last-3, 4, last))
+		})
+		mirror.agree("16 1 16")
+		for seq := range 13 {
+			c.equal(string(c.messageAt(4+seq).Message.Data), string(target.messageAt(4+seq).Message.Data))
+		}
+	}},
 	{"8 a broken source leaves the others alone", func(c *client) {
 		c.create("")
 		target, late := c.sibling("s"), c.sibling("late")

@@ -5,7 +5,6 @@
 //
 //	go test ./replicated -run Behaviour/5                   some cases
 //	KILLS=100 go test ./replicated -run TestKill -v         a long run with faults under load
+//	KILLS=100 go test ./replicated -run TestJepsen -v       the same with the faults of Jepsen's analysis
 //	go test ./replicated -reference                         the same tests against nats-servers, to check the tests
-//
-// REPLICATION_BIN names a program that was built with the tag replication. Without it, the tests build one.
 package replicated

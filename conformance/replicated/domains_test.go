@@ -197,6 +197,11 @@ func (w *world) administersDomains(t *testing.T) {
 	// The server n3 is in the domain hub.
 	admin.expect(10005, c.message("$JS.shop.API.META.LEADER.STEPDOWN", `{"placement":{"preferred":"n3"}}`))
 	c.as("SYS", 1).expect(10005, c.call("META.LEADER.STEPDOWN", `{"placement":{"preferred":"n3"}}`))
+	admin.expect(10044, c.message("$JS.shop.API.SERVER.REMOVE", peer("n3")))
+	c.as("SYS", 1).expect(10044, c.call("SERVER.REMOVE", peer("n3")))
+	if !w.site("hub").reference {
+		admin.expect(10044, c.call("SERVER.REMOVE", peer("n1")))
+	}
 }
 
 func (w *world) migratesLeaders(t *testing.T) {
@@ -253,6 +258,14 @@ func (w *world) migratesLeaders(t *testing.T) {
 	c.lead(theStream, 1)
 	c.via(1).hears(outside)
 	w.pullsOnce(outside, "C", 4)
+
+	// After a delay that is short, the leader leaves.
+	w.Stop(1)
+	shop.remote = `jetstream_cluster_migrate { leader_migrate_delay: "300ms" }`
+	w.Start(1)
+	c.lead(theStream, 1)
+	cut(1)
+	leaves(1)
 }
 
 // A cluster of leaf nodes with the domain of its hub has no JetStream until the link is up.

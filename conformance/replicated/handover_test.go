@@ -34,11 +34,11 @@ type sender struct {
 	longest time.Duration
 }
 
-// run publishes three messages every 2 ms until ctx ends.
-func (s *sender) run(ctx context.Context) {
+// run publishes three messages in each period until ctx ends.
+func (s *sender) run(ctx context.Context, period time.Duration) {
 	inbox := nats.NewInbox()
 	_, err := s.nc.Subscribe(inbox+".*", s.answered)
-	for tick := time.Tick(2 * time.Millisecond); ctx.Err() == nil && err == nil; <-tick {
+	for tick := time.Tick(period); ctx.Err() == nil && err == nil; <-tick {
 		for range 3 {
 			m := s.message("§."+s.subject, strconv.Itoa(s.sent))
 			if s.replies {
@@ -84,6 +84,11 @@ type arrival struct{ subject, body string }
 // startTraffic uses each of the servers for one sender with acknowledgements and one without. The first one also has a consumer.
 func startTraffic(c *client, servers ...int) *traffic {
 	c.Helper()
+	return startTrafficEvery(2*time.Millisecond, c, servers...)
+}
+
+func startTrafficEvery(period time.Duration, c *client, servers ...int) *traffic {
+	c.Helper()
 	c.durable("C", `"ack_wait":2000000000`)
 	w := &traffic{client: c, received: map[uint64]*arrival{}, ignored: crashes(c)}
 	ctx, cancel := context.WithCancel(c.Context())
@@ -93,7 +98,7 @@ func startTraffic(c *client, servers ...int) *traffic {
 			s := &sender{client: c.via(i), subject: fmt.Sprintf("%d.%v", i, replies), replies: replies, open: map[int]time.Time{}}
 			s.publish("first", "") // the server knows the leader's subscriptions
 			w.senders = append(w.senders, s)
-			running.Go(func() { s.run(ctx) })
+			running.Go(func() { s.run(ctx, period) })
 		}
 	}
 	w.stop = func() { cancel(); running.Wait() }

@@ -207,7 +207,7 @@ func (l *load) verifyLog() {
 		return err
 	})
 	defer messages.Stop()
-	var next [publishers]int
+	var next [publishers + 1]int // a test may be one more publisher
 	found := 0
 	for seq := range c.info().State.LastSeq {
 		m, err := messages.Next(jetstream.NextMaxWait(*patience))
@@ -242,16 +242,23 @@ var faults = []struct {
 	{"stop", func(c *harness.Cluster, i int) func() { c.Stop(i); return func() { c.Start(i) } }},
 }
 
+// kills returns the variable KILLS, or else usual.
+func kills(t *testing.T, usual int) int {
+	text := os.Getenv("KILLS")
+	if text == "" {
+		return usual
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil {
+		t.Fatalf("KILLS: %v", err)
+	}
+	return n
+}
+
 // TestKill causes KILLS faults under load, mostly of a leader. Without that variable it causes each kind once.
 func TestKill(t *testing.T) {
 	t.Parallel()
-	rounds := len(faults)
-	if text := os.Getenv("KILLS"); text != "" {
-		var err error
-		if rounds, err = strconv.Atoi(text); err != nil {
-			t.Fatalf("KILLS: %v", err)
-		}
-	}
+	rounds := kills(t, len(faults))
 	random := rand.New(rand.NewPCG(harness.Seed(t), 0))
 	o := options(3)
 	o.Cuttable = true

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -28,7 +29,8 @@ type site struct {
 	accounts  string // the accounts with a remote, separated by spaces
 	remote    string // is added to each remote
 	config    string
-	lends     bool // the account C has JetStream here
+	scheme    string // of its remotes: "tls", "ws" or "wss"; "" is plain TCP. All leaf nodes of a hub need the same one
+	lends     bool   // the account C has JetStream here
 
 	servers []int
 }
@@ -42,6 +44,7 @@ type world struct {
 	routes, gateways, hubs []string        // the addresses of each server
 	inbound                []*harness.Wire // to its gateway port
 	uplinks                []*harness.Wire // to its hub
+	cert, key              string          // of all hubs with TLS
 }
 
 // Clients without a login are in the account A. The account B has no JetStream, and imports the API and the deliveries of A.
@@ -90,6 +93,7 @@ func newWorld(t *testing.T, sites ...*site) *world {
 		}
 	}
 	o.Edit = w.configure
+	w.cert, w.key = harness.Certificate(t)
 	w.Cluster = harness.NewCluster(t, o)
 	for _, ln := range taken {
 		ln.Close()
@@ -139,16 +143,34 @@ func (w *world) configure(i int, usual string) string {
 		}
 		text += "] }\n"
 	}
-	text += "leafnodes { no_advertise: true\n"
-	if slices.ContainsFunc(w.sites, func(leaf *site) bool { return leaf.hub == s.name }) {
-		text += fmt.Sprintf("listen: %q\n", w.hubs[i])
+	return text + w.leafNodes(i)
+}
+
+// leafNodes returns the blocks for the leaf links of a server.
+func (w *world) leafNodes(i int) (text string) {
+	s, listen := w.siteOf(i), ""
+	if k := slices.IndexFunc(w.sites, func(leaf *site) bool { return leaf.hub == s.name }); k >= 0 {
+		scheme := w.sites[k].scheme
+		if listen = fmt.Sprintf("listen: %q\n", w.hubs[i]); secure(scheme) {
+			listen += fmt.Sprintf("tls { cert_file: %q, key_file: %q, timeout: 30 }\n", w.cert, w.key)
+		}
+		if strings.HasPrefix(scheme, "ws") {
+			text = fmt.Sprintf("websocket { compression: true, no_tls: %v, %s }\n", !secure(scheme), listen)
+			listen = `listen: "127.0.0.1:-1"`
+		}
 	}
-	text += "remotes: [\n"
+	text += "leafnodes { no_advertise: true\n" + listen + "\nremotes: [\n"
+	more := s.remote
+	if secure(s.scheme) {
+		more += fmt.Sprintf("\ntls { ca_file: %q, timeout: 30 }", w.cert)
+	}
 	for name := range strings.FieldsSeq(s.accounts) {
-		text += fmt.Sprintf("{url: \"nats://%s:x@%s\", account: %[1]s, first_info_timeout: 30s\n%[3]s }\n", name, w.uplinks[i].Addr, s.remote)
+		text += fmt.Sprintf("{url: \"%s://%s:x@%s\", account: %[2]s, first_info_timeout: 30s\n%[4]s }\n", cmp.Or(s.scheme, "nats"), name, w.uplinks[i].Addr, more)
 	}
 	return text + "] }\n"
 }
+
+func secure(scheme string) bool { return scheme == "tls" || scheme == "wss" }
 
 // run starts the servers of sites, and waits until they are healthy.
 func (w *world) run(names ...string) {
@@ -206,12 +228,18 @@ func (c *client) names(prefix, want string) {
 // answers sends a request once, and returns the number of its answers up to that of a second request.
 func (c *client) answers(subject, body string) (n int) {
 	c.Helper()
+	return c.answersWith(0, subject, body)
+}
+
+// answersWith is answers for a request with an error code.
+func (c *client) answersWith(code int, subject, body string) (n int) {
+	c.Helper()
 	sub := harness.Subscribe(c.T, c.nc, nats.NewInbox(), "")
 	defer sub.Unsubscribe()
-	c.expect(0, c.message(subject, body))
+	c.expect(code, c.message(subject, body))
 	c.must(c.nc.PublishRequest(c.expand(subject), sub.Subject, []byte(c.expand(body))))
 	c.receive(sub)
-	c.expect(0, c.message(subject, body))
+	c.expect(code, c.message(subject, body))
 	for n = 1; ; n++ {
 		if _, err := sub.NextMsg(harness.Quiet); err != nil {
 			return n

@@ -34,6 +34,7 @@ func TestSupercluster(t *testing.T) {
 			"a create lands in the cluster of its client, or in the one that it names":   (*world).placesByCluster,
 			"a stream without room goes to another cluster, unless it names one":         (*world).overflows,
 			"pull and push across gateways keep subject, reply and headers":              (*world).consumesAcrossGateways,
+			"a subscriber behind a gateway binds a push consumer, plain or in a queue":   (*world).bindsAcrossGateways,
 			"an account without JetStream uses the imported API from any server":         (*world).importsAPI,
 			"an imported deliver subject shows the stream's subject, and its ack counts": (*world).importsDeliveries,
 			"alternates list origin and mirrors, and the local mirror answers gets":      (*world).listsAlternates,
@@ -48,9 +49,10 @@ func TestSupercluster(t *testing.T) {
 	})
 	t.Run("a step-down by cluster works from the leaf node, which never leads", w.stepsDownByCluster)
 	t.Run("150 ms between clusters cause no election", w.toleratesDistance)
-	t.Run("a stream moves behind a gateway under load, and it and its mirror lose nothing", w.movesUnderLoad)
+	t.Run("a step-down loses nothing of a publisher that is 150 ms away", w.stepsDownAtADistance)
+	t.Run("a stream moves behind a gateway of 150 ms under load, and it and its mirror lose nothing", w.movesUnderLoad)
 	t.Run("the streams of a dead cluster are offline, and can be deleted", w.losesCluster)
-	t.Run("a removed leaf node leaves the meta group", w.removesLeaf)
+	t.Run("the leaf node removes a server of the domain, and is removed itself", w.removesLeaf)
 }
 
 func (w *world) placesByCluster(t *testing.T) {
@@ -112,6 +114,32 @@ func (w *world) consumesAcrossGateways(t *testing.T) {
 		c.settle(delivery{Msg: m}, "+ACK")
 		c.stands(name, "1 1 0 0")
 		c.equal("true", c.about(name).PushBound)
+	}
+}
+
+func (w *world) bindsAcrossGateways(t *testing.T) {
+	c := w.at(t, "east")
+	c.create("")
+	far := c.via(4)
+	bound := func(name, want string) {
+		c.Helper()
+		c.await("push_bound of "+name, func() error { return c.differs(want, c.about(name).PushBound) })
+	}
+	for name, group := range map[string]string{"plain": "", "queue": "workers"} {
+		subject := c.expand("to.§.") + name
+		config := fmt.Sprintf(`"deliver_subject":%q,"deliver_group":%q,"filter_subject":"§.%s","ack_wait":1000000000`, subject, group, name)
+		c.equal("false", c.durable(name, config).PushBound)
+		c.publish(name, "waits")
+		stays, leaves := harness.Subscribe(t, far.nc, subject, group), harness.Subscribe(t, c.via(6).nc, subject, group)
+		bound(name, "true")
+		c.must(leaves.Unsubscribe()) // a delivery to it fails
+		m := c.receive(stays)
+		c.equal("waits", string(m.Data))
+		far.settle(delivery{Msg: m}, "+ACK")
+		c.lead(theStream, (c.leader(theStream)+1)%3)
+		bound(name, "true")
+		c.must(stays.Unsubscribe())
+		bound(name, "false")
 	}
 }
 
@@ -197,9 +225,12 @@ func (w *world) answersOnce(t *testing.T) {
 	}
 	for _, server := range []int{2, 6, 7} {
 		other := c.via(server)
-		for _, subject := range []string{"$JS.API.INFO", "$JS.all.API.STREAM.INFO.§west"} {
+		for _, subject := range []string{"$JS.API.INFO", "$JS.all.API.STREAM.INFO.§west", "$JS.API.STREAM.LIST"} {
 			c.equal("1", other.answers(subject, ""))
 		}
+		const update = `{"name":"§west","subjects":["§.west"],"num_replicas":%d,"placement":{"cluster":"west"}}`
+		c.equal("1 1 1", other.answers("$JS.API.STREAM.UPDATE.§west", fmt.Sprintf(update, 1)),
+			other.answersWith(10005, "$JS.API.STREAM.UPDATE.§west", fmt.Sprintf(update, 5)), other.answersWith(10059, "$JS.API.STREAM.INFO.§nowhere", ""))
 		var list struct{ Streams []answer }
 		other.ask("$JS.API.STREAM.LIST", `{"subject":"§.*"}`, &list, func() error {
 			var homes []string
@@ -369,8 +400,24 @@ func TestGatewayToOtherDomainIsRefused(t *testing.T) {
 	w.Servers[0].Await(`Rejecting gateway, server "n1" has the JetStream domain "w".*give both clusters the same domain`)
 }
 
+func (w *world) stepsDownAtADistance(t *testing.T) {
+	defer w.delayGateways(0)
+	undisturbed(t, func() bool {
+		c := w.at(t, "east")
+		c.create("")
+		load := startTrafficEvery(10*time.Millisecond, c, 0, 6)
+		w.delayGateways(75 * time.Millisecond)
+		for range 3 {
+			load.flows()
+			c.lead(theStream, (c.leader(theStream)+1)%3)
+		}
+		load.flows()
+		return load.verify()
+	})
+}
+
+// The publishers are in the old cluster, in the new one, and in a third one.
 func (w *world) movesUnderLoad(t *testing.T) {
-	w.delayGateways(10 * time.Millisecond)
 	defer w.delayGateways(0)
 	for _, replicas := range []int{3, 1} {
 		undisturbed(t, func() bool {
@@ -379,11 +426,13 @@ func (w *world) movesUnderLoad(t *testing.T) {
 			c.create(size)
 			mirror := c.sibling("copy")
 			mirror.create(fmt.Sprintf(`"subjects":null,"num_replicas":1,"mirror":{"name":%q},"placement":{"cluster":"far"}`, c.name))
-			load := startTraffic(c, 0, 4)
+			load := startTrafficEvery(10*time.Millisecond, c, 0, 4, 6)
+			w.delayGateways(75 * time.Millisecond)
 			load.flows()
 			c.update(size + `,"placement":{"cluster":"west"}`)
 			c.rests(replicas)
 			w.wantHome(c, c.info(), "west")
+			w.delayGateways(0)
 			load.flows()
 			if !load.verify() {
 				return false
@@ -418,11 +467,11 @@ func (w *world) replacesWithinCluster(t *testing.T) {
 
 func (w *world) removesLeaf(t *testing.T) {
 	admin := w.at(t, "east").as("SYS", 0)
-	w.Stop(7)
-	if a, err := admin.request(admin.call("SERVER.REMOVE", `{"peer":"n7"}`)); err != nil || a.Error.Code != 0 && a.Error.Code != 10044 { // 10044 answers a repetition
-		t.Fatalf("%+v, %v", a.Error, err)
+	for i, from := range []*client{admin.as("SYS", 7), admin} {
+		w.Stop(6 + i)
+		from.order("SERVER.REMOVE", peer(fmt.Sprint("n", 6+i)))
+		admin.await("a smaller meta group", func() error { return admin.differs(fmt.Sprint(7-i), w.meta(t, 3).Size) })
 	}
-	admin.await("a smaller meta group", func() error { return admin.differs("7", w.meta(t, 3).Size) })
 }
 
 // The streams of a cluster with a new name go on. A placement that names the old one fits no further server.

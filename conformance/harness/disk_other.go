@@ -1,0 +1,7 @@
+//go:build !linux
+
+package harness
+
+import "errors"
+
+func shutDown(string) error { return errors.ErrUnsupported }
