@@ -365,6 +365,7 @@ var edges = map[string]string{
 	"monitor → " + jwt:                            "the limits in the claims of accounts",
 	"server → internal/survey":                    "adds the names of accounts to a survey of streams",
 	"jetstream/internal/leader → internal/survey": "describes a stream for a survey",
+	"jetstream/internal/host → internal/survey":   "the last checkpoint of the meta group",
 	"jetstream → internal/survey":                 "a survey of streams and consumers",
 
 	"monitor/internal/metrics → internal/survey":            "the figures",
