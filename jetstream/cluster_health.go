@@ -67,6 +67,8 @@ func (m *member) MetaTrouble() string {
 		return "JetStream meta layer write error: " + status.Err.Error()
 	case m.node.Malformed() != nil:
 		return "JetStream meta layer apply error: " + m.node.Malformed().Error()
+	case view.Server(view.Self()) == nil && ask(m.js, func(answer func(bool)) { answer(m.node.HasNamesake()) }):
+		return "JetStream has another server with this server_name"
 	case group.Leader == 0:
 		return "JetStream has not established contact with a meta leader"
 	case !group.Current || status.Installing || view.Server(view.Self()) == nil,

@@ -19,6 +19,9 @@ type peer struct {
 	statement founding.Statement
 	facts     facts // Replica is 0 until the first ones
 	usage     map[string]Usage
+
+	beside    int  // ticks in which it had no record, and the recorded server with its name was up
+	duplicate bool // it must not replace that server
 }
 
 // Connected implements peers.Handler.

@@ -185,6 +185,7 @@ func (n *Node) tick() {
 	now := n.config.Clock()
 	n.founder.Step(now)
 	n.watchRescue(now)
+	n.watchNamesakes()
 	n.renewReplica()
 	n.tendBelongings(now)
 	n.shareFacts()

@@ -40,8 +40,11 @@ func (o *office) record(id peers.ServerID, p *peer) {
 		return
 	case old != nil:
 		s.Joined, s.Former, s.Evacuating = old.Joined, old.Former, old.Evacuating
+	case namesake != nil && (p.duplicate || namesake.Cluster != s.Cluster):
+		o.node.refuseDuplicate(p)
+		return
 	case namesake != nil && o.node.view.Up(namesake.ID()):
-		return // two running servers have one name
+		return // the namesake may have ended a moment ago, see watchNamesakes
 	case namesake != nil:
 		o.replace(namesake, s)
 		return
