@@ -132,11 +132,6 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 		n.view.SetIdle(from)
 		n.view.ForgetFailures(from)
 		n.forgetUsage(p)
-		for _, other := range n.peers { // a wiped server has lost its data
-			if other != p && !other.connected && other.statement.Name == p.statement.Name {
-				n.forgetUsage(other)
-			}
-		}
 	}
 	for _, account := range sortedKeys(m.Usage) {
 		p.usage[account] = m.Usage[account]
@@ -181,10 +176,21 @@ func (n *Node) forgetUsage(p *peer) {
 	}
 }
 
-// RemoteUsage returns the last known usage of an account on all other servers.
+// recountUsage runs after a change of the records of servers, which decide whose usage counts.
+func (n *Node) recountUsage(changed map[peers.ServerID]*assignment.Server) {
+	for _, id := range sortedKeys(changed) {
+		if p := n.peers[id]; p != nil {
+			for _, account := range sortedKeys(p.usage) {
+				n.owner.UsageChanged(account)
+			}
+		}
+	}
+}
+
+// RemoteUsage returns the last known usage of an account on all other servers, except for removed and replaced ones.
 func (n *Node) RemoteUsage(account string) (sum Usage) {
 	for id, p := range n.peers {
-		if id != n.self {
+		if id != n.self && n.view.Server(id) != nil {
 			sum.Add(p.usage[account])
 		}
 	}

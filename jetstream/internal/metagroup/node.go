@@ -330,6 +330,7 @@ func (n *Node) apply(d assignment.Delta) {
 		n.fenceLost()
 	}
 	n.noteRemoval(d)
+	n.recountUsage(d.Servers)
 	for _, id := range append(sortedKeys(d.Tombstones), ids...) {
 		n.match(id)
 	}
