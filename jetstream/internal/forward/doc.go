@@ -4,7 +4,7 @@
 // # Words
 //
 //	origin   the server that has taken the request from its client
-//	line     the pending requests of one origin for one stream, for the meta leader, or for the lists of one account
+//	line     the pending requests of one origin and one account: for one stream, for the meta leader, or for lists
 //	window   the requests of a line that are sent, and whose answers have not reached the client's connection
 //
 // # Ownership

@@ -21,7 +21,7 @@ const listWindow = 4
 
 type lineKey struct {
 	role            endpoint.Role
-	account, stream string // both are empty for the meta leader
+	account, stream string // stream is empty for the meta leader and for lists
 }
 
 // line holds the pending requests for one leader.
@@ -70,12 +70,12 @@ const (
 )
 
 func (r *Router) enter(c *call.Call, role endpoint.Role) {
-	key := lineKey{role: role}
+	key := lineKey{role: role, account: c.Account.Name}
 	switch role {
 	case endpoint.StreamLeader:
-		key.account, key.stream = c.Account.Name, c.Args[0]
+		key.stream = c.Args[0]
 	case endpoint.AllLeaders:
-		if key.account = c.Account.Name; !r.config.Prepare(c) {
+		if !r.config.Prepare(c) {
 			r.release(c)
 			return
 		}

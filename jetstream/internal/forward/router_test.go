@@ -13,6 +13,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/port"
 )
 
@@ -279,6 +280,27 @@ func TestSlowStreamFillsOnlyItsOwnLine(t *testing.T) {
 	}
 	w.idle()
 }
+
+// I5.
+func TestSlowChangesFillOnlyTheLineOfTheirAccount(t *testing.T) {
+	w, origin, _ := withStream(t)
+	metaLeader := w.servers[3]
+	answer := metaLeader.hold()
+	for range window {
+		origin.ask("STREAM.UPDATE.S", "a")
+	}
+	metaLeader.serve = metaLeader.echo
+	origin.account = directory.New("", nil).NewAccount(otherAccount{origin})
+	origin.ask("STREAM.UPDATE.S", "b")
+	origin.expect(settleTime+moment, "3:b")
+	answer()
+	origin.expect(0, slices.Repeat([]string{"3:a"}, window)...)
+	w.idle()
+}
+
+type otherAccount struct{ *server }
+
+func (otherAccount) Name() string { return "B" }
 
 func TestLargeMessagesPassAFullLane(t *testing.T) {
 	w, origin, leader := withStream(t)

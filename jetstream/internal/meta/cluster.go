@@ -2,6 +2,7 @@ package meta
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"peregrine/jetstream/api"
@@ -80,10 +81,30 @@ func (c clustered) update(a *Account, r *Request, cfg *api.StreamConfig) {
 	c.node.Update(assigned.ID, cfg, func(info *api.StreamInfo, err *api.Error) {
 		if err != nil {
 			r.Fail(err)
+			c.refuseStale(s, err)
 		} else {
 			r.Answer(&api.StreamUpdateResponse{Response: r.Response(), StreamInfo: info})
 		}
 		c.end(s, r)
+	})
+}
+
+// clientPatience is the usual time limit of clients.
+const clientPatience = 5 * time.Second
+
+// refuseStale runs after a failed update. If the stream has given no answer, it refuses the deferred configurations whose
+// clients have probably sent them again. Each of them would hold up the later requests for as long as that update.
+func (c clustered) refuseStale(s *stream, err *api.Error) {
+	if err.Code != api.ErrClusterNotAvail {
+		return
+	}
+	s.deferred = slices.DeleteFunc(s.deferred, func(r *Request) bool {
+		if _, configures := r.Request.(*api.StreamConfigRequest); !configures || c.env.Now()-r.deferredAt < int64(clientPatience) {
+			return false
+		}
+		c.countDeferred(r, -1)
+		r.Fail(api.ErrClusterNotAvail.Err())
+		return true
 	})
 }
 

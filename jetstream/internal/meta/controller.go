@@ -84,7 +84,8 @@ type Handlers struct {
 // Request is a call that the controller owns.
 type Request struct {
 	*call.Call
-	handlers *Handlers
+	handlers   *Handlers
+	deferredAt int64 // when it began to wait for a change of its stream, in Unix nanoseconds
 }
 
 // New returns a controller. The caller must call Attach before the first Step.
@@ -109,7 +110,7 @@ func (m *Controller) Attach(shards []*host.Shard, receivers Receivers, stored []
 func (m *Controller) Take(c *call.Call, h *Handlers) port.Verdict {
 	q := &m.queue
 	q.mu.Lock()
-	q.requests = append(q.requests, &Request{c, h})
+	q.requests = append(q.requests, &Request{Call: c, handlers: h})
 	q.bytes += int64(c.Size())
 	full := len(q.requests)+q.deferred >= m.config.RequestsMax || q.bytes >= m.config.BytesMax
 	q.full = q.full || full

@@ -139,7 +139,7 @@ func (a *Account) deferIfChanging(r *Request, name string) bool {
 }
 
 func (s *stream) deferRequest(r *Request) {
-	s.deferred = append(s.deferred, r)
+	s.deferred, r.deferredAt = append(s.deferred, r), s.account.m.env.Now()
 	s.account.m.countDeferred(r, 1)
 }
 

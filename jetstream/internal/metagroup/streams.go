@@ -78,10 +78,17 @@ func (o *office) putAndAsk(s *assignment.Stream, restore *restoreRequest, done f
 	o.put(s, func(err *api.Error) {
 		if err != nil {
 			done(&answer{Error: err})
+		} else if s.Revision > 1 && o.lacksMajority(s) { // the next change of the stream need not wait for an answer in vain
+			done(&answer{Error: api.ErrClusterNotAvail.Err()})
 		} else {
 			o.node.ask(s, restore, done)
 		}
 	})
+}
+
+// lacksMajority reports whether a stream has no leader, and too few servers up for an election.
+func (o *office) lacksMajority(s *assignment.Stream) bool {
+	return o.node.view.Leader(s.ID) == 0 && 2*len(slices.DeleteFunc(s.Servers(), o.node.view.Up)) >= len(s.Servers())
 }
 
 // Update changes the configuration of a stream, and returns its info when its leader has applied that. Another number of
