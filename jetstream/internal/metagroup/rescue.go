@@ -63,9 +63,12 @@ func (n *Node) Rescue(quorum int, done func(before int, err error)) {
 }
 
 // livingReplicas returns the replicas of the meta group whose servers are up. Servers on leaf nodes never vote.
+// A voter is no such server: it only waits for the answer of a hub with another domain.
 func (n *Node) livingReplicas() (living []raft.ReplicaID) {
+	voters := slices.Concat(n.members.Voters, n.members.Outgoing)
 	for _, id := range sortedKeys(n.peers) {
-		if p := n.peers[id]; p.member && n.view.Up(id) && p.facts.Replica != 0 && !p.facts.Leaf {
+		votes := slices.ContainsFunc(voters, func(r raft.ReplicaID) bool { return r.Server() == id })
+		if p := n.peers[id]; p.member && n.view.Up(id) && p.facts.Replica != 0 && (votes || !p.facts.Leaf) {
 			living = append(living, p.facts.Replica)
 		}
 	}
