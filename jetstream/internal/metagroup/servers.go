@@ -103,7 +103,8 @@ func (o *office) voterOn(server peers.ServerID) raft.ReplicaID {
 }
 
 // wantedMembers lets the oldest servers vote. A replica becomes a voter only while its server is up, because the change
-// waits for it. A founder that has not been heard yet stays a voter.
+// waits for it. A founder that has not been heard yet stays a voter until other servers make up the number of founders. It
+// may have lost its directory, and no record ties its old id to its name.
 func (o *office) wantedMembers() (voters, learners []raft.ReplicaID) {
 	servers := slices.SortedFunc(maps.Values(o.servers), func(a, b *assignment.Server) int {
 		return cmp.Or(cmp.Compare(a.Joined, b.Joined), cmp.Compare(a.ID(), b.ID()))
@@ -116,6 +117,9 @@ func (o *office) wantedMembers() (voters, learners []raft.ReplicaID) {
 		}
 	}
 	servers, leaves := o.spreadVoters(servers)
+	if len(servers) >= len(o.node.identity.Founders) {
+		voters = slices.DeleteFunc(voters, func(id raft.ReplicaID) bool { return !o.node.view.Up(id.Server()) })
+	}
 	for _, s := range leaves[:min(len(leaves), max(raft.LearnersMax-len(servers), 0))] {
 		learners = append(learners, s.Replica)
 	}
