@@ -33,6 +33,7 @@ type office struct {
 	tendAt   time.Duration
 	resumeAt time.Duration // then the work of the last leader goes on; 0: it has
 	removal  *removal      // may be nil
+	warnedOf int           // tombstones, see watchTombstones
 
 	voters, learners []raft.ReplicaID // the last arguments of SetMembers
 	handingOver      bool

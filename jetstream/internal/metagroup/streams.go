@@ -224,6 +224,7 @@ func (n *Node) delete(id assignment.ID, notice *assignment.Notice, done func(*ap
 	}
 	o, d := n.office, newDeletion(&assignment.Tombstone{ID: id, Servers: append(s.Servers(), s.Released...), Notice: notice})
 	o.deletions[id] = d
+	o.watchTombstones()
 	b := batch{changes: []assignment.Change{d.tombstone.Put()}}
 	o.plan(&b, id, nil, s.Delete())
 	o.propose(b, func(err *api.Error) {
@@ -235,6 +236,27 @@ func (n *Node) delete(id assignment.ID, notice *assignment.Notice, done func(*ap
 		o.waiting = append(o.waiting, d)
 		o.confirm(d, 0)
 	})
+}
+
+// tombstonesWarned is the number of tombstones that causes the first warning. Each doubling causes another one.
+const tombstonesWarned = 1000
+
+// watchTombstones warns of servers that are down while many streams are deleted.
+func (o *office) watchTombstones() {
+	if len(o.deletions) < max(tombstonesWarned, 2*o.warnedOf) {
+		return
+	}
+	o.warnedOf = len(o.deletions)
+	awaited := map[peers.ServerID]bool{}
+	for _, d := range o.deletions {
+		for _, server := range d.left {
+			awaited[server] = true
+		}
+	}
+	if down := slices.DeleteFunc(sortedKeys(awaited), o.node.view.Up); len(down) > 0 {
+		o.node.env.Log.Warnf("JetStream remembers %d deleted streams for servers that have not confirmed the deletion: %s. Start or remove these servers",
+			len(o.deletions), o.names(down))
+	}
 }
 
 // forgetDeletions stops waiting for the confirmations of a server that is gone.
