@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -337,6 +338,42 @@ func TestGroupInMemoryKeepsOnlyItsConsumers(t *testing.T) {
 		if n.open(); n.e.catalog.len() != 0 {
 			t.Fatalf("%d entries after the deletion", n.e.catalog.len())
 		}
+	}
+}
+
+// The first attempts to write the tail find no room. Options.Salvage then finds the messages that were only in the log.
+func TestGroupInQuarantineCanBeOpened(t *testing.T) {
+	full := true
+	c := newCluster(t, 1, func(c *cluster) {
+		c.hook = func(*node) vfs.Hook {
+			return func(call vfs.Call) vfs.Fault {
+				if full && call.Op == vfs.OpWrite && strings.Contains(call.Name, tailEnding) {
+					return vfs.Fault{Err: syscall.ENOSPC}
+				}
+				return vfs.Fault{}
+			}
+		}
+	})
+	c.create(1)
+	m := c.commit(1, c.publish(3, 100))
+	n, want := m.n, dumpGroup(t, m.g)
+	n.do(func() { n.s.DeleteGroup(m.g, true) })
+	if c.run(5 * time.Second); n.e.catalog.len() != 1 {
+		t.Fatal("the group has left the catalog without its tail")
+	}
+	full = false
+	c.until("the move", func() bool { return n.e.catalog.len() == 0 })
+	c.run(time.Second)
+	n.crash(0)
+	o := c.options
+	o.Salvage = true
+	e, report, err := Open(n.disk, o)
+	must(t, err)
+	if len(report.Revived) != 1 {
+		t.Fatalf("%+v", report)
+	}
+	if got := dumpGroup(t, e.shards[0].Stream(report.Revived[0]).Group()); got != want {
+		t.Fatal(difference(want, got))
 	}
 }
 

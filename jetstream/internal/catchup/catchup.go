@@ -47,7 +47,7 @@ func New(o Options) *Mover {
 			}
 			return nil
 		}
-		env := environment{network: o.Fabric, up: up, find: find, clock: o.Clock, ring: e.Ring, log: o.Log}
+		env := environment{network: o.Fabric, up: up, roundTrip: o.Fabric.RoundTrip, find: find, clock: o.Clock, ring: e.Ring, log: o.Log}
 		m.shards = append(m.shards, newShard(env, int(budget), o.Fabric.Identity().Run))
 	}
 	o.Fabric.Handle(peers.PartCatchUp, (*handler)(m))

@@ -19,6 +19,7 @@ import (
 
 // world is a leader's server (1) and a receiver's server (2), each with one shard.
 type world struct {
+	roundTrip time.Duration // as the servers have measured it
 	t         testing.TB
 	now       time.Duration
 	servers   [3]*server
@@ -78,7 +79,8 @@ func newWorld(t testing.TB, budget int) *world {
 			return nil
 		}
 		s.shard = newShard(environment{network: s, up: func(peers.ServerID) bool { return true }, find: find,
-			clock: func() time.Duration { return w.now }, ring: func() {}, log: w}, budget, 0)
+			roundTrip: func(peers.ServerID) time.Duration { return w.roundTrip },
+			clock:     func() time.Duration { return w.now }, ring: func() {}, log: w}, budget, 0)
 		w.servers[id] = s
 	}
 	return w
@@ -280,6 +282,20 @@ func TestSlowDiskStopsTheSender(t *testing.T) {
 	w.run(5 * time.Second)
 	w.expect(2, true)
 	w.expect(3, true)
+	w.expectClean()
+}
+
+func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
+	w := newWorld(t, 64<<20)
+	w.roundTrip = 3 * windowTime
+	_, follower := w.add(2, 5*windowBytes)
+	follower.slow = true
+	if w.run(5 * time.Second); len(follower.intake.got) != 4*windowBytes {
+		t.Fatalf("%d bytes have arrived", len(follower.intake.got))
+	}
+	follower.slow = false
+	w.run(5 * time.Second)
+	w.expect(2, true)
 	w.expectClean()
 }
 

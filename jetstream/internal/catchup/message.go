@@ -17,7 +17,7 @@ const (
 	kindAsk    kind = 1 // replica, term, extent
 	kindPiece  kind = 2 // offset, data
 	kindCancel kind = 3
-	kindReady  kind = 4 // extent.last
+	kindReady  kind = 4 // extent.last; offset is the window, and 0 stands for windowBytes
 	kindTaken  kind = 5 // offset
 	kindDone   kind = 6
 	kindRefuse kind = 7 // data is the reason

@@ -54,6 +54,7 @@ type receiving struct {
 	ready           bool
 	began, deadline time.Duration
 	written, taken  uint64
+	window          uint64
 }
 
 // fromLeader handles a message of a sender. Messages of transfers that have ended are normal.
@@ -64,7 +65,7 @@ func (s *shard) fromLeader(from peers.ServerID, m *message) {
 	case x == nil || x.from != from || x.ask.transfer != m.transfer:
 	case m.kind == kindCancel:
 		x.end()
-	case !x.ready || m.offset != x.written || x.written-x.taken+uint64(len(m.data)) > windowBytes:
+	case !x.ready || m.offset != x.written || x.written-x.taken+uint64(len(m.data)) > x.window:
 		x.refuse(errProtocol)
 	default:
 		x.written, x.deadline = x.written+uint64(len(m.data)), s.clock()+patience
@@ -158,7 +159,8 @@ func (x *receiving) begin() {
 
 func (x *receiving) prepared(after store.Seq) {
 	x.ready, x.deadline = true, x.shard.clock()+patience
-	x.tell(message{kind: kindReady, extent: extent{last: after}})
+	x.window = min(windowBytes*uint64(1+x.shard.roundTrip(x.from)/windowTime), windowBytesMax)
+	x.tell(message{kind: kindReady, extent: extent{last: after}, offset: x.window})
 }
 
 // finished handles the end of the intake. An intake that was installing finishes even after its transfer has ended.

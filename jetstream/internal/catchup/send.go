@@ -52,7 +52,8 @@ type sending struct {
 	reading     bool
 	complete    bool // the last piece was read
 	sent, taken uint64
-	charged     int // its part of sender.outstanding
+	window      uint64 // of the receiver
+	charged     int    // its part of sender.outstanding
 }
 
 type sendStage uint8
@@ -100,6 +101,7 @@ func (s *shard) fromReceiver(from raft.ServerID, m *message) {
 	case m.kind == kindRefuse:
 		x.pause(fmt.Errorf("the receiver has answered %q", m.data))
 	case m.kind == kindReady && x.stage == sendAsking:
+		x.window = min(max(m.offset, windowBytes), windowBytesMax)
 		x.open(m.last)
 	case m.kind == kindTaken && x.stage == sendFlowing && m.offset >= x.taken && m.offset <= x.sent:
 		x.charge(-int(m.offset - x.taken))
@@ -172,7 +174,7 @@ func (x *sending) readSize() int {
 // sendPiece sends one piece in a step, so that the clients of the shard wait for one short write at most.
 func (x *sending) sendPiece() {
 	piece := x.unsent[0][:min(len(x.unsent[0]), pieceBytes)]
-	if len(piece) == 0 || x.sent-x.taken+uint64(len(piece)) > windowBytes ||
+	if len(piece) == 0 || x.sent-x.taken+uint64(len(piece)) > x.window ||
 		!x.shard.transmit(x.to.Server(), &message{kind: kindPiece, group: x.group, transfer: x.number, offset: x.sent, data: piece}) {
 		return
 	}

@@ -19,9 +19,12 @@ const (
 	pieceBytes  = 256 << 10
 	readBytes   = 1 << 20 // of one call of snapshot.Next
 	windowBytes = 2 << 20 // sent by one transfer, and not taken yet
-	inboxBytes  = 16 << 20
-	eventBytes  = 128 // the memory of an event
-	farBytes    = 8 << 20
+	// A receiver allows a further windowBytes for each windowTime of the round trip, up to windowBytesMax.
+	windowTime     = 20 * time.Millisecond
+	windowBytesMax = 16 << 20
+	inboxBytes     = 16 << 20
+	eventBytes     = 128 // the memory of an event
+	farBytes       = 8 << 20
 
 	patience     = time.Minute
 	downPatience = 10 * time.Second
@@ -67,12 +70,13 @@ type network interface {
 
 // environment is everything outside of a shard.
 type environment struct {
-	network network
-	up      func(peers.ServerID) bool
-	find    func(raft.GroupID) replica // nil: the group does not run here
-	clock   func() time.Duration
-	ring    func()
-	log     logging.DebugLog
+	network   network
+	up        func(peers.ServerID) bool
+	roundTrip func(peers.ServerID) time.Duration
+	find      func(raft.GroupID) replica // nil: the group does not run here
+	clock     func() time.Duration
+	ring      func()
+	log       logging.DebugLog
 }
 
 // shard has the transfers of one shard of the engine.

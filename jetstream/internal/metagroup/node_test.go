@@ -304,6 +304,20 @@ func TestAccountWithoutJetStreamKeepsItsData(t *testing.T) {
 	w.checkSettled()
 }
 
+func TestAllServersKnowWhyAMemberIsNotServed(t *testing.T) {
+	w := newWorld(t, 1, 3)
+	w.await(w.create(streamConfig("S", 3)), 0)
+	r := w.follower().run
+	for _, disabled := range []bool{true, false} {
+		r.disabled = disabled
+		r.node.AccountChanged(w.stream("S").Account)
+		w.run(time.Second)
+		if got := w.leader.node.view.Obstacle(w.stream("S"), r.node.self); (got != "") != disabled {
+			t.Fatalf("account disabled: %v, obstacle: %q", disabled, got)
+		}
+	}
+}
+
 func TestUsageReachesAllServersAfterAFullLane(t *testing.T) {
 	w := newWorld(t, 1, 3)
 	for _, r := range w.runs() {
