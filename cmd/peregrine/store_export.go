@@ -48,16 +48,8 @@ type exportRun struct {
 // storeExport runs the sub-command store export.
 func storeExport(args []string, stdout, stderr io.Writer) int {
 	r := new(exportRun)
-	if err := r.parse(args); errors.Is(err, flag.ErrHelp) {
-		io.WriteString(stdout, exportUsage)
-		return storeSound
-	} else if err != nil {
-		return misused(stderr, "store export", exportUsage, err, storeFailed)
-	}
-	var err error
-	if r.Server, err = r.serverOptions(); err != nil {
-		fmt.Fprintf(stderr, "%s: %v\n", programName, err)
-		return storeFailed
+	if status, ok := r.prepare(r.parse(args), "store export", exportUsage, stdout, stderr); !ok {
+		return status
 	}
 	progress := r.show(stdout, stderr)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

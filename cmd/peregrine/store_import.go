@@ -65,16 +65,8 @@ type importRun struct {
 // storeImport runs the sub-command store import.
 func storeImport(args []string, stdout, stderr io.Writer) int {
 	r := new(importRun)
-	if err := r.parse(args); errors.Is(err, flag.ErrHelp) {
-		io.WriteString(stdout, importUsage)
-		return storeSound
-	} else if err != nil {
-		return misused(stderr, "store import", importUsage, err, storeFailed)
-	}
-	var err error
-	if r.Server, err = r.serverOptions(); err != nil {
-		fmt.Fprintf(stderr, "%s: %v\n", programName, err)
-		return storeFailed
+	if status, ok := r.prepare(r.parse(args), "store import", importUsage, stdout, stderr); !ok {
+		return status
 	}
 	progress := r.show(stdout, stderr)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -97,6 +89,21 @@ func storeImport(args []string, stdout, stderr io.Writer) int {
 	}
 	fmt.Fprintf(stderr, "%s: %s: %v\n", programName, r.Server.Dir, err)
 	return status
+}
+
+// prepare handles the result of parsing the arguments, and reads the configuration. Unless ok is set, the command ends with status.
+func (r *importRun) prepare(err error, command, usage string, stdout, stderr io.Writer) (status int, ok bool) {
+	if errors.Is(err, flag.ErrHelp) {
+		io.WriteString(stdout, usage)
+		return storeSound, false
+	} else if err != nil {
+		return misused(stderr, command, usage, err, storeFailed), false
+	}
+	if r.Server, err = r.serverOptions(); err != nil {
+		fmt.Fprintf(stderr, "%s: %v\n", programName, err)
+		return storeFailed, false
+	}
+	return storeSound, true
 }
 
 // show makes the run print its findings and its progress.
