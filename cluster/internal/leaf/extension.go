@@ -36,6 +36,11 @@ func allowsRelay(p *account.SubjectPermission) bool {
 	return p == nil || !slices.ContainsFunc(p.Deny, covers) && (p.Allow == nil || slices.ContainsFunc(p.Allow, covers))
 }
 
+func mayRelay(id *account.Identity) bool {
+	p := id.Permissions
+	return p == nil || allowsRelay(p.Publish) && allowsRelay(p.Subscribe)
+}
+
 // Extensions returns the keys of the remotes that may extend the JetStream of their hubs, as in peers.Extender.Answered.
 func Extensions(remotes []*Remote, system string) (keys []string) {
 	for _, r := range remotes {
@@ -50,12 +55,12 @@ func Extensions(remotes []*Remote, system string) (keys []string) {
 // If decide refuses the link, it does not call done.
 func (t *dialect) decide(l *link.Link, c *Connect, id *account.Identity, acc *delivery.Account, done func(*answer)) {
 	o := t.n.o()
-	switch p := id.Permissions; {
+	switch {
 	case c.Offer == nil || o.Extender == nil || c.Domain != o.Self.Domain:
 		done(nil)
 	case !t.n.system(acc) || !c.Offer.System:
 		done(&answer{Shared: t.n.shares(c.Offer)})
-	case p != nil && !(allowsRelay(p.Publish) && allowsRelay(p.Subscribe)):
+	case !mayRelay(id):
 		done(answerOf(fmt.Errorf("the login of the leaf node lacks the permissions for %q", raftSubjects)))
 	case !o.Self.JetStream && !t.n.routedStreams():
 		if c.Offer.Cluster == 0 && t.n.expectsRoutes() { // after a refusal, the leaf node would found a JetStream of its own for good
@@ -163,12 +168,31 @@ func (t *dialect) extend(l *link.Link, j *session, domain string, streams bool) 
 	case a.Extends:
 		l.Noticef("Extending JetStream domain %q as System Account connected %s server %s", domain, map[bool]string{true: "to", false: "from"}[t.dial != nil], j.name)
 		l.StartRelay(link.CostLeafNode, true)
+		t.recheckExtension(l) // a reload may have overtaken the handshake
 	case a.Refusal != "":
 		l.Warnf("JetStream is not extended between this server and %q: %.400s", j.name, a.Refusal)
 	case t.n.sharesDomain(domain, streams):
 		l.Warnf("JetStream is not extended: this server and %q share the system account and the domain %q, but each keeps its own streams. "+
 			"Give each server a domain of its own. Or, if both run Peregrine, set extension_hint: will_extend on both", j.name, domain)
 	}
+}
+
+// recheckExtension ends the link of a leaf node that extends JetStream, if a reload has made its login invalid for that.
+// As for clients, an auth callout service is not asked again.
+func (t *dialect) recheckExtension(l *link.Link) {
+	s, j, o := &t.handshake, t.joined.Load(), t.n.o()
+	if s.client == nil || j == nil || !j.answer.Extends || s.checked == o || s.identity.ByService || l.IsClosing() {
+		return
+	}
+	s.checked = o
+	o.Authenticate(l.Conn, s.client, func(id *account.Identity, err error) {
+		l.Dispatcher.Loop.Post(func() {
+			if !l.IsClosing() && (err != nil || t.n.account(id.Account) != j.acc || !mayRelay(id)) {
+				l.Warnf("The login of leaf node %q may no longer extend JetStream", j.name)
+				l.Close(notExtended)
+			}
+		})
+	})
 }
 
 // RenewSharing is called when this server has joined a JetStream cluster, or has become a single server again. The links

@@ -38,6 +38,8 @@ type handshake struct {
 	compression string // mode of compression that both servers have agreed on; "": none yet
 	sent        bool   // CONNECT was sent or has arrived
 	identity    *account.Identity
+	client      *account.Client // the login of a leaf node that offers to extend JetStream, for recheckExtension
+	checked     *Options        // the options at the last check of that login
 }
 
 // connectInfoWait is how long a leaf node waits for the answer to its CONNECT.
@@ -303,6 +305,9 @@ func (t *dialect) connect(l *link.Link, arg []byte) {
 	if state, ok := l.Conn.TLSState(); ok {
 		client.TLS = &state
 	}
+	if c.Offer != nil && c.Offer.System {
+		t.handshake.client, t.handshake.checked = client, t.n.o()
+	}
 	l.Hold()
 	t.n.o().Authenticate(l.Conn, client, func(id *account.Identity, err error) {
 		l.Dispatcher.Loop.Post(func() {
@@ -378,8 +383,10 @@ func (t *dialect) join(l *link.Link, i *Info) {
 		return
 	}
 	name, offer, a := i.RemoteAccount, t.dial.offer, i.Answer
-	if a == nil || offer == nil {
+	if a == nil || offer == nil || hello.Domain != t.n.o().Self.Domain { // the hub makes the same checks, but may be a stranger's
 		offer, a = nil, new(answer)
+	} else if !offer.System {
+		a.Extends = false
 	}
 	t.ready(l, &session{
 		leafPeer: leafPeer{account: acc.Name, name: hello.Name, cluster: hello.Cluster, remoteAccount: name, dialled: true},

@@ -236,6 +236,7 @@ func (n *Nodes) Reload(o Options) {
 			}
 			if t.dial == nil {
 				l.RecheckCertificate(o.TLS)
+				t.recheckExtension(l)
 			}
 			t.sendExtras(l)
 		})
