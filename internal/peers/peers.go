@@ -142,12 +142,14 @@ type Cluster struct {
 // A Census counts the servers of a cluster, for its founding. Each number is 0 until the port for routes is open.
 type Census struct {
 	// Configured counts this server and the different routes of the configuration that do not lead to it. It is too
-	// high by one until the server has dialled its own address.
+	// high by one until the server has dialled its own address. It is at least the number of servers behind any one name.
 	Configured int
 	// Routed counts this server and the servers to which it has a route.
 	Routed int
 	// WithoutJetStream counts the routed servers that run no JetStream.
 	WithoutJetStream int
+	// Unlisted counts those of them to which no route of the configuration has led. They are no part of Configured.
+	Unlisted int
 	// Alone is set for a server without a port for routes.
 	Alone bool
 }

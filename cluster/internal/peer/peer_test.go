@@ -81,7 +81,7 @@ func TestServersThatDialEachOther(t *testing.T) {
 	}
 	meet(a, b, c)
 	plain := start(t, setup{noLanes: true, change: to("", a)})
-	want := peers.Census{Configured: 3, Routed: 4, WithoutJetStream: 1}
+	want := peers.Census{Configured: 3, Routed: 4, WithoutJetStream: 1, Unlisted: 1}
 	for deadline := time.Now().Add(patience); b.network.Census() != want; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("census %+v, want %+v", b.network.Census(), want)

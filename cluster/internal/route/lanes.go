@@ -112,20 +112,7 @@ func (c clusterView) LaneTargets() (all []link.LaneTarget) {
 func (c clusterView) Census() peers.Census {
 	c.r.conns.Mu.Lock()
 	defer c.r.conns.Mu.Unlock()
-	m := c.r.mesh
-	others := map[string]bool{}
-	for _, u := range m.o.Routes {
-		if !m.itself[u.Host] && !slices.ContainsFunc(m.addressesOf(u.Host), func(at string) bool { return m.itself[at] }) {
-			others[u.Host] = true
-		}
-	}
-	census := peers.Census{Configured: 1 + len(others), Routed: 1 + len(m.peers)}
-	for _, p := range m.peers {
-		if p.info.PeerProtocol == 0 {
-			census.WithoutJetStream++
-		}
-	}
-	return census
+	return c.r.mesh.census()
 }
 
 // clientTLS returns the settings for a connection that this server dials, or nil without TLS.

@@ -36,6 +36,7 @@ type Mesh struct {
 	// dialling has the attempts under way, so that a server is not dialled twice at a time.
 	dialling map[dialKey]bool
 	itself   map[string]bool       // "ip:port" of the addresses that lead to this server
+	found    map[string]string     // id of the server that has last answered at an address of the configuration
 	names    map[string]*routeName // routes of the configuration with a host name, by "host:port"
 	down     bool
 }
@@ -203,7 +204,7 @@ const dialsMax = 1000
 func NewMesh(o MeshOptions, seed uint64) *Mesh {
 	m := &Mesh{
 		rng: rand.New(rand.NewPCG(seed, 0)), links: make(map[link.ID]*conn), peers: make(map[string]*peer),
-		dialling: make(map[dialKey]bool), itself: make(map[string]bool), names: make(map[string]*routeName),
+		dialling: make(map[dialKey]bool), itself: make(map[string]bool), names: make(map[string]*routeName), found: make(map[string]string),
 	}
 	m.setOptions(o)
 	return m

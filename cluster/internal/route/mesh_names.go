@@ -71,6 +71,7 @@ func (m *Mesh) resolved(address string, addresses []string, answered bool, out [
 	for _, at := range before {
 		if !slices.Contains(n.addresses, at) {
 			delete(n.failed, at)
+			delete(m.found, at)
 		}
 	}
 	// If two addresses lead to one server, its routes remember only one of them. So a loss makes the other one due again.
@@ -150,7 +151,9 @@ func (m *Mesh) spare(d *Dial) bool {
 
 // answered records which server is at the address of d.
 func (m *Mesh) answered(d *Dial, server string) {
-	d.server = server
+	if d.server = server; d.Explicit {
+		m.found[d.target()] = server
+	}
 	if n := m.nameOf(d); n != nil {
 		delete(n.failed, d.at)
 	}

@@ -166,7 +166,7 @@ func (f *Founder) decide(others []peers.ServerID) {
 // count decides whether the server is ready, and returns the sites.
 func (f *Founder) count(others []peers.ServerID) sites {
 	c := f.options.Census()
-	if f.expected = max(2, max(c.Configured, c.Routed)-c.WithoutJetStream); c.Alone {
+	if f.expected = max(2, max(c.Configured+c.Unlisted, c.Routed)-c.WithoutJetStream); c.Alone {
 		f.expected = 1
 	}
 	f.leaf = f.options.Leaf != nil && f.options.Leaf()

@@ -172,6 +172,14 @@ func TestServersWithoutJetStreamDoNotCount(t *testing.T) {
 	w.want(3, 3)
 }
 
+func TestUnlistedServersWithoutJetStreamDoNotLowerTheMajority(t *testing.T) {
+	w := newWorld(t, 1, 5)
+	w.census = peers.Census{Configured: 5, Routed: 5, WithoutJetStream: 3, Unlisted: 3}
+	w.connect(0, 1)
+	w.run(15 * time.Second)
+	w.want(0, 0)
+}
+
 func TestOnlySevenServersFound(t *testing.T) {
 	w := newWorld(t, 1, 9)
 	w.connect(0, 1, 2, 3, 4, 5, 6, 7, 8)

@@ -1,0 +1,52 @@
+package route
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"peregrine/internal/peers"
+)
+
+// census counts the servers of the cluster. A count that is too low lets a minority found a JetStream cluster, and one that
+// is too high prevents the founding. So the addresses of several names are not added up: a host often has several.
+func (m *Mesh) census() peers.Census {
+	c := peers.Census{Routed: 1 + len(m.peers)}
+	others, listed := map[string]bool{}, map[string]bool{}
+	for _, u := range m.o.Routes {
+		addresses := m.addressesOf(u.Host)
+		if !m.itself[u.Host] && !slices.ContainsFunc(addresses, func(at string) bool { return m.itself[at] }) {
+			others[u.Host] = true
+		}
+		for _, at := range addresses {
+			listed[m.found[cmp.Or(at, u.Host)]] = true
+		}
+		c.Configured = max(c.Configured, m.serversAt(addresses))
+	}
+	c.Configured = max(c.Configured, 1+len(others))
+	for id, p := range m.peers {
+		if p.info.PeerProtocol == 0 {
+			if c.WithoutJetStream++; !listed[id] {
+				c.Unlisted++
+			}
+		}
+	}
+	return c
+}
+
+// serversAt counts the servers at the addresses of one name. A server may have an IPv4 and an IPv6 address.
+func (m *Mesh) serversAt(addresses []string) int {
+	ipv4, ipv6 := map[string]bool{}, map[string]bool{}
+	for _, at := range addresses {
+		server := cmp.Or(m.found[at], at)
+		if m.itself[at] {
+			server = m.self.ID
+		}
+		if strings.HasPrefix(at, "[") {
+			ipv6[server] = true
+		} else {
+			ipv4[server] = true
+		}
+	}
+	return max(len(ipv4), len(ipv6))
+}

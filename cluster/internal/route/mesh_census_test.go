@@ -1,0 +1,52 @@
+package route
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/internal/seeds"
+)
+
+// The servers of these worlds run no JetStream.
+func TestCensusCountsTheServersBehindAName(t *testing.T) {
+	check := func(running int, want peers.Census, addresses func(all []*simServer) []string) {
+		t.Helper()
+		w := named(t, rand.New(rand.NewPCG(1, 2)), 5, 5)
+		w.servers[1].second = "127.0.0.2:1"
+		w.always(addresses(w.servers)...)
+		for _, s := range w.servers[:running] {
+			s.start()
+		}
+		if w.run(10 * time.Second); w.servers[0].mesh.census() != want {
+			t.Errorf("got %+v, want %+v", w.servers[0].mesh.census(), want)
+		}
+	}
+	check(2, peers.Census{Configured: 5, Routed: 2, WithoutJetStream: 1}, func(all []*simServer) []string {
+		return []string{all[0].address, all[1].address, all[2].address, all[3].address, all[4].address}
+	})
+	check(2, peers.Census{Configured: 2, Routed: 2, WithoutJetStream: 1}, func(all []*simServer) []string {
+		return []string{all[0].address, all[1].address, all[1].second, "[::1]:1", "[::2]:1"}
+	})
+	check(3, peers.Census{Configured: 2, Routed: 3, WithoutJetStream: 2, Unlisted: 1}, func(all []*simServer) []string {
+		return []string{all[0].address, all[1].address}
+	})
+}
+
+// A listed server is known as such, whichever side has dialled the route that stays.
+func TestCensusKnowsTheListedServers(t *testing.T) {
+	seeds.Each(t, 50, func(t *testing.T, seed uint64) {
+		rng := rand.New(rand.NewPCG(seed, 2))
+		w := newWorld(t, rng, 4, func(_, to int) bool { return to < 3 })
+		for _, s := range w.servers {
+			w.at(time.Duration(rng.Int64N(int64(3*time.Second))), s.start)
+		}
+		w.run(time.Minute)
+		for _, s := range w.servers[:3] {
+			if c := s.mesh.census(); c != (peers.Census{Configured: 3, Routed: 4, WithoutJetStream: 3, Unlisted: 1}) {
+				t.Fatalf("%+v", c)
+			}
+		}
+	})
+}
