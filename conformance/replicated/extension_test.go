@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
@@ -38,18 +39,9 @@ func (w *world) sharesStreams(home, away *client, from, to string) {
 	home.publish("a", large)
 
 	away.update(fmt.Sprintf(`%s,"placement":{"cluster":%q}`, single, to))
-	away.await("the stream in "+to, func() error {
-		away.rests(1)
-		return away.differs(to, away.info().Cluster.Name)
-	})
+	away.restsIn(to)
 	home.equal("4 [2] true", home.publish("a", "").Seq, home.take("C", 1), string(home.next("C").Data) == large)
 	away.holds("4 1 4")
-}
-
-// shareBothWays is sharesStreams for two sites in both directions.
-func (w *world) shareBothWays(at func(site string) *client, a, b string) {
-	w.sharesStreams(at(a), at(b), a, b)
-	w.sharesStreams(at(b), at(a), b, a)
 }
 
 // named gives a single server a cluster name, so that a placement can name its site.
@@ -131,7 +123,8 @@ func TestExtensionThroughAServerWithoutJetStream(t *testing.T) {
 	w.members(3)
 	w.AwaitHealth(0, 1, 3)
 	at := func(site string) *client { return w.at(t, site) }
-	w.shareBothWays(at, "edge", "hub")
+	w.sharesStreams(at("hub"), at("edge"), "hub", "edge")
+	w.movesOverALeafLink(w.uplinks[3])
 
 	w.Stop(w.All()...)
 	w.Start(2, 3)
@@ -139,6 +132,33 @@ func TestExtensionThroughAServerWithoutJetStream(t *testing.T) {
 	w.Start(0, 1)
 	w.AwaitHealth(0, 1, 3)
 	w.sharesStreams(at("edge"), connect(t, w.Cluster, 2), "edge", "hub")
+}
+
+// movesOverALeafLink moves a stream from the hub (n0) to the leaf node (n3) and back. Both sides publish, and the link takes 100 ms.
+func (w *world) movesOverALeafLink(link *harness.Wire) {
+	defer link.Delay.Store(0)
+	undisturbed(w.t, func() bool {
+		c := w.at(w.t, "hub")
+		c.create(`"num_replicas":1`)
+		load := startTrafficEvery(10*time.Millisecond, c, 0, 3)
+		link.Delay.Store(int64(50 * time.Millisecond))
+		for _, to := range []string{"edge", "hub"} {
+			load.flows()
+			c.update(fmt.Sprintf(`"num_replicas":1,"placement":{"cluster":%q}`, to))
+			c.restsIn(to)
+		}
+		link.Delay.Store(0)
+		return load.verify()
+	})
+}
+
+// restsIn waits until a stream with one replica has moved to a site.
+func (c *client) restsIn(site string) {
+	c.Helper()
+	c.await("the stream in "+site, func() error {
+		c.rests(1)
+		return c.differs(site, c.info().Cluster.Name)
+	})
 }
 
 // trust is an operator with a system account and an account with JetStream.
@@ -191,7 +211,8 @@ func TestExtensionInOperatorMode(t *testing.T) {
 	at := func(site string) *client {
 		return probeWith(t, w.Cluster, nats.UserCredentials(o.creds["A"]), w.site(site).servers[0]).client
 	}
-	w.shareBothWays(at, "edge", "hub")
+	w.sharesStreams(at("edge"), at("hub"), "edge", "hub")
+	w.sharesStreams(at("hub"), at("edge"), "hub", "edge")
 
 	w.Stop(2)
 	w.run("edge")

@@ -16,7 +16,7 @@ import (
 // announceLanes adds the protocol of replicated JetStream to the INFO of a server that has lanes.
 func (r *Routes) announceLanes(o *Options) {
 	if r.registry.Lanes() != nil {
-		o.Self.JetStream, o.Self.PeerProtocol, o.Self.FlushesAway = true, wire.PeerProtocol, true
+		o.Self.JetStream, o.Self.PeerProtocol = true, wire.PeerProtocol
 	}
 }
 
