@@ -31,7 +31,7 @@ func (o *Options) CatalogKeys() []store.Key { return o.derive("catalog", "") }
 
 // KeysOf returns the keys of a stream or consumer. meta is what the catalog has of it.
 func (o *Options) KeysOf(meta []byte) []store.Key {
-	if m, _, err := replica.ReadStream(meta); err == nil && m.Account != "" {
+	if m, _, err := replica.ReadStream(meta); err == nil && (m.Account != "" || m.ID != 0) { // the meta group has no account
 		return o.derive(m.Account, m.Config.Name)
 	}
 	if m, _, err := replica.ReadConsumer(meta); err == nil {

@@ -165,4 +165,6 @@ func TestExportOfAMember(t *testing.T) {
 	cluster.Start(cluster.All()...) // the member is still a member
 	cluster.AwaitHealth(cluster.All()...)
 	c.agree("4 1 5")
+	cluster.Stop(0) // the meta state gets encrypted files
+	c.export(0, 0, "§elsewhere: not included", "--dry-run", dir+"3")
 }

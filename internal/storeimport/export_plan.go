@@ -105,9 +105,13 @@ func (c *conversion) planReplicas(e *engine.Engine, report *engine.Report, quara
 		revived := slices.Contains(report.Revived, asset.ID())
 		switch l, err := readCopy(asset); {
 		case err == nil && l.entry.ID == metaGroup:
-			if !revived {
-				readMetaState(asset.Messages, meta)
+			if revived {
+				return
 			}
+			if g := asset.Group(); g != nil && g.Err() != nil {
+				c.note(folderOf(asset.ID()), "the meta state is damaged, so the export may lack streams that are not named here: %v", g.Err())
+			}
+			readMetaState(asset.Messages, meta)
 		case revived != quarantine:
 		case err != nil:
 			c.loss(folderOf(asset.ID()), "the configuration of the stream cannot be used: %v", err)
