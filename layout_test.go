@@ -567,11 +567,12 @@ var edges = map[string]string{
 	"internal/drive → jetstream/engine": "a simulation opens and steps the engine",
 	"internal/drive → vfs":              "a simulation provides the disk",
 
-	"jetstream/inspect → jetstream/commitlog":    "checks log files",
-	"jetstream/inspect → jetstream/engine":       "tries to open a directory without changing it",
-	"jetstream/inspect → jetstream/store":        "checks the files of streams and consumers",
-	"jetstream/inspect → jetstream/store/seqset": "ranges of lost messages",
-	"jetstream/inspect → vfs":                    "reads files, and keeps trial changes in memory",
+	"jetstream/inspect → jetstream/commitlog":         "checks log files",
+	"jetstream/inspect → jetstream/engine":            "tries to open a directory without changing it",
+	"jetstream/inspect → jetstream/internal/founding": "checks the identity of a member",
+	"jetstream/inspect → jetstream/store":             "checks the files of streams and consumers",
+	"jetstream/inspect → jetstream/store/seqset":      "ranges of lost messages",
+	"jetstream/inspect → vfs":                         "reads files, and keeps trial changes in memory",
 
 	"jetstream/stream → codec":                     "headers that the server adds",
 	"jetstream/stream → jetstream/api":             "requests, answers and headers",

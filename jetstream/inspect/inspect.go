@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/founding"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
@@ -49,6 +50,7 @@ type Directory struct {
 	tails       []string // files with log records that were moved out of the log
 	quarantines []string // quarantine folders
 	total       int64    // size of all files
+	member      bool     // it has the identity of a member of a cluster
 }
 
 // consumer locates the files of one consumer.
@@ -142,6 +144,7 @@ type folder struct {
 	stream    bool
 	log       bool
 	catalog   bool
+	identity  bool
 	consumers []string // base names, in order
 	others    []string
 	tails     []string
@@ -156,6 +159,8 @@ func (f *folder) take(name string) {
 		f.stream = true
 	case twin && base == "catalog":
 		f.catalog = true
+	case twin && base == "identity":
+		f.identity = true
 	case name == "meta" || name == "staging" || strings.HasPrefix(name, "seg-") && (end == ".log" || end == ".new"):
 		f.log = true
 	case twin && len(f.consumers) > 0 && f.consumers[len(f.consumers)-1] == base:
@@ -183,6 +188,7 @@ func (d *Directory) note(dir string, f *folder) {
 		return // the check of that part knows its files
 	}
 	d.catalog = d.catalog || f.catalog && dir == "."
+	d.member = d.member || f.identity && dir == "."
 	for _, name := range f.consumers {
 		d.consumers = append(d.consumers, consumer{dir, name})
 	}
@@ -294,6 +300,11 @@ func (d *Directory) Check(o Options) (*Report, error) {
 	}
 	for _, name := range d.unknown {
 		l.report.add(finding(store.Note, name, -1, "is not a file of the engine"))
+	}
+	if d.member && l.Only == nil {
+		if _, err := founding.Read(d.fs); err != nil { // each start writes both copies again, so one is enough
+			l.report.add(finding(store.Damage, "identity.a", -1, err.Error()))
+		}
 	}
 	if d.catalog && l.Only == nil {
 		if err := l.rehearse(); err != nil {

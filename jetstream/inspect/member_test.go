@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/jetstream/internal/founding"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
@@ -28,6 +29,8 @@ func TestMember(t *testing.T) {
 			segment, at = f.Name, i
 		}
 	}
+	_, err = founding.Open(disk, false, func() uint64 { return 7 })
+	must(t, err)
 	r := check(t, disk, Options{})
 	if o := r.Opened; r.Severity() > store.Note || o.Replicas != 3 || o.Consumers < 3 || o.Messages < 6 {
 		t.Fatalf("%+v, findings %+v", o, r.Findings)
@@ -36,5 +39,10 @@ func TestMember(t *testing.T) {
 	r = check(t, disk, Options{})
 	if !slices.ContainsFunc(r.Findings, func(f Finding) bool { return strings.Contains(f.Text, "cannot take part in its group") }) {
 		t.Fatalf("after damage of the log: %+v", r.Findings)
+	}
+	must(t, disk.FlipBit("identity.a", 100))
+	must(t, disk.FlipBit("identity.b", 100))
+	if r = check(t, disk, Options{}); !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Text == founding.ErrDamaged.Error() }) {
+		t.Fatalf("after damage of the identity: %+v", r.Findings)
 	}
 }
