@@ -114,7 +114,9 @@ func TestExportOfAMember(t *testing.T) {
 	c.create(placed("left") + `,"compression":"s2"`)
 	one.create(`"num_replicas":1,` + placed("n0"))
 	elsewhere.create(`"num_replicas":1,` + placed("n1"))
-	memory.create("")
+	memory.create(`"num_replicas":1,` + placed("n0"))
+	memory.durable("C", "") // only its definition is on disk
+	c.sibling("volatile").create(`"storage":"memory"`)
 	copied.create(fmt.Sprintf(`"sources":[{"name":%q}]`, one.name))
 	removed.create(`"num_replicas":1,` + placed("n0"))
 	for _, s := range []*client{c, one, removed} {
@@ -144,7 +146,7 @@ func TestExportOfAMember(t *testing.T) {
 	c.export(0, 0, "Dry run|streams: 4", "--dry-run", dir)
 	c.export(0, 3, "exists already", cluster.Dir(1))
 	c.export(0, 3, "lies within", filepath.Join(cluster.Dir(0), "jetstream", "inner"))
-	c.export(0, 0, "§elsewhere: not included|§memory: not included|Other members may have later messages", dir)
+	c.export(0, 0, "§elsewhere: not included|§memory: not included|§volatile: not included|Other members may have later messages", dir)
 	c.export(0, 3, "exists already", dir)
 	c.export(0, 0, "§removed|streams: 1", "--quarantine", dir+"2")
 	c.equal(before, files(cluster.Dir(0)))

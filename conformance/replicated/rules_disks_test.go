@@ -110,6 +110,22 @@ var diskRules = []clusterRule{
 		p.agree("3 1 3")
 		later.agree("3 1 3")
 	}},
+	{"9 a server behind gateways whose log is cut short joins again by itself", func(t *testing.T) {
+		w := newWorld(t, &site{name: "east", size: 2, gateway: true}, &site{name: "west", size: 1, gateway: true})
+		w.run("east", "west")
+		p := probe{client: w.at(t, "west")}
+		p.create(`"num_replicas":1`)
+		p.fill(1, "a")
+		for _, i := range w.All() {
+			p.shows(i, "/jsz", "3", "meta_cluster.cluster_size")
+		}
+		w.Stop(2)
+		p.spoil(w.Dir(2)+"/jetstream/log/seg-*", truncated)
+		w.Start(2)
+		w.AwaitHealth(w.All()...)
+		w.Servers[2].Await("JetStream restarts")
+		p.equal("2", p.via(0).publish("a", "").Seq)
+	}},
 	{"9 a directory from a backup, and one without its identity", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		old := p.other("old")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"testing"
 	"time"
@@ -112,6 +113,9 @@ var outageRules = []clusterRule{
 		p.activeServers(3)
 		cluster.Stop(2)
 		p.activeServers(2)
+		if output, err := exec.Command(harness.Binary(t, harness.Peregrine), "store", "check", cluster.Dir(2)).CombinedOutput(); err != nil {
+			t.Fatalf("the check of a member's directory: %v\n%s", err, output)
+		}
 
 		// 1: unnamed consumers succeed, and a stream for the absent server does not.
 		p.equal("0:10", p.atOnce(10, func(int) *nats.Msg {

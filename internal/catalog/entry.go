@@ -25,6 +25,10 @@ type Stream[Config any] struct {
 	Revision uint64 `json:"revision,omitempty"`
 }
 
+// Companion is set in the ID of an empty stream in files that keeps the consumers of a stream in memory. The other bits are
+// the id of that stream. No assignment has such an id, so a version without companions keeps the files as unassigned data.
+const Companion = 1 << 63
+
 // Consumer is the entry of a consumer, or of the position of a source.
 type Consumer[Config any] struct {
 	Created time.Time      `json:"created"`

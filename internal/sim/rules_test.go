@@ -175,6 +175,27 @@ func TestFiveReplicasWaitForTheOnlyOneWithData(t *testing.T) {
 	}
 }
 
+// The catch-up fails, because both other servers end. The meta group has further servers.
+func TestReplicaWhoseCatchUpHasFailedDoesNotLead(t *testing.T) {
+	play(t, 5, 2, func(c *scene) {
+		c.create("S", "file", 3)
+		_, members := c.settle("S")
+		late := members[2]
+		late.Outage(node.Kill, 20*time.Second)
+		c.via = members[0]
+		c.publish("S", 1, 300)
+		c.await(func() string { return map[bool]string{false: "the server is down"}[late.Serving()] })
+		late.SlowDisk(5 * time.Second)
+		c.Sleep(c.Random("script").Duration(time.Millisecond, 500*time.Millisecond))
+		members[0].Outage(node.Kill, 50*time.Second)
+		members[1].Outage(node.Kill, 10*time.Second)
+		c.via = late
+		c.publish("S", 301, 301) // a leader without all messages would give it a lower sequence
+		c.Sleep(50 * time.Second)
+		c.expect("S", 1, 301)
+	})
+}
+
 func TestPauseAndStartOfAConsumerSurviveARestartOfAll(t *testing.T) {
 	play(t, 3, 1, func(c *scene) {
 		c.create("S", "file", 3)

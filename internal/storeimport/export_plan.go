@@ -115,7 +115,7 @@ func (c *conversion) planReplicas(e *engine.Engine, report *engine.Report, quara
 		case revived != quarantine:
 		case err != nil:
 			c.loss(folderOf(asset.ID()), "the configuration of the stream cannot be used: %v", err)
-		case l.config.Storage == api.StorageMemory || l.entry.Restoring:
+		case l.config.Storage == api.StorageMemory || l.entry.ID&catalog.Companion != 0 || l.entry.Restoring:
 		case l.entry.ID != 0 && l.entry.Revision == 0 && l.stopped == nil: // a new replica that has no data yet
 		case l.entry.ID != 0 && l.entry.Revision == 0:
 			c.loss(l.title(), "the replica in %s cannot be read: %v", folderOf(asset.ID()), l.stopped)

@@ -19,11 +19,7 @@ type definitions struct {
 	byName map[string]*engine.ConsumerAsset
 }
 
-// companionBit marks the id in the entry of a companion. No assignment has such an id, so a version without companions keeps
-// their files as unassigned data.
-const companionBit = 1 << 63
-
-func isCompanion(found *replica.Stored) bool { return found.Entry.ID&companionBit != 0 }
+func isCompanion(found *replica.Stored) bool { return found.Entry.ID&replica.Companion != 0 }
 
 // takeCompanions gives the companions that the start has found to their streams. Other data of these streams is known.
 func (c *Cluster) takeCompanions(stored []*replica.Stored) {
@@ -31,7 +27,7 @@ func (c *Cluster) takeCompanions(stored []*replica.Stored) {
 		if !isCompanion(found) {
 			continue
 		}
-		id, s := assignment.ID(found.Entry.ID&^companionBit), c.config.Shards[found.Shard]
+		id, s := assignment.ID(found.Entry.ID&^replica.Companion), c.config.Shards[found.Shard]
 		if c.shards[id] == nil {
 			c.shards[id] = s
 			c.stored = append(c.stored, assignment.Stored{ID: id, Account: found.Entry.Account, Name: found.Entry.Config.Name})
@@ -120,7 +116,7 @@ func (m *member) keepDefinition(e *replica.ConsumerEntry, text []byte) {
 
 func (m *member) createCompanion() (err error) {
 	a := m.wanted
-	entry := &replica.StreamEntry{Account: a.Account, Created: a.Created, ID: uint64(a.ID) | companionBit, Revision: 1,
+	entry := &replica.StreamEntry{Account: a.Account, Created: a.Created, ID: uint64(a.ID) | replica.Companion, Revision: 1,
 		Config: api.StreamConfig{Name: a.Name(), Storage: api.StorageFile}}
 	replica.Create(m.shard.engine, entry, m.shard.config.Keys(a.Account, a.Name()), func(asset *engine.StreamAsset, failure error) {
 		if err = failure; err == nil {

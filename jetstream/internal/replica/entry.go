@@ -15,6 +15,9 @@ import (
 // EntryVersion is the first byte of an entry.
 const EntryVersion = catalog.Version
 
+// Companion is catalog.Companion.
+const Companion = catalog.Companion
+
 // StreamEntry is the entry of a stream.
 type StreamEntry catalog.Stream[api.StreamConfig]
 
