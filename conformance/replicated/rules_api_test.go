@@ -191,13 +191,10 @@ var creationRules = []apiRule{
 			})
 		}
 	}},
-	{"2 the first message finds a new stream or subject beside other subscribers", "", false, func(p probe) {
+	{"2 the first message finds a new stream or subject beside a subscriber of all subjects", "", false, func(p probe) {
 		harness.Subscribe(p.T, p.nc, ">", "")
 		for i := range 6 {
-			p.undisturbed(func(p probe) error {
-				harness.Subscribe(p.T, p.nc, p.expand("§.UPDATE"), "")
-				return p.findsNewSubjects(i % 3)
-			})
+			p.undisturbed(func(p probe) error { return p.findsNewSubjects(i % 3) })
 		}
 	}},
 	{"2 a refused consumer leaves no trace", "", true, func(p probe) {

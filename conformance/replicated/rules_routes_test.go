@@ -33,9 +33,9 @@ var routeRules = []clusterRule{
 		edge, slow := p.edge(1)
 		edge.ask("STREAM.NAMES", "")
 		slow.Delay.Store(int64(100 * time.Millisecond))
-		for range 4 { // any server may take a request
-			edge.undisturbed(func(p probe) error {
-				harness.Subscribe(t, p.nc, p.expand("§.UPDATE"), "")
+		for _, via := range []probe{edge, edge, edge, edge, p} { // any member may take a request of the edge
+			via.undisturbed(func(p probe) error {
+				harness.Subscribe(t, p.nc, p.expand("§.UPDATE"), "") // it must not be taken for the stream's subscription
 				return p.findsNewSubjects(1)
 			})
 		}
@@ -75,6 +75,7 @@ func (p probe) findsNewSubjects(server int) error {
 			return err
 		}
 		if _, err = p.once(p.entry(verb, ""), 2*attempt); err != nil && gaveUp {
+			p.publish(verb, "") // the next run needs routes that are not late
 			return err
 		} else if err != nil {
 			p.Fatalf("the first message after %s: %v", verb, err)

@@ -70,7 +70,7 @@ type Stream struct {
 	// Offer is set for a stream that a server had before it joined the cluster.
 	Offer *Offer `json:"offer,omitempty"`
 
-	// Notice is that of the last creation or update, or nil.
+	// Notice belongs to the last creation or update. It may be nil.
 	Notice *Notice `json:"notice,omitempty"`
 
 	// Restoring marks a stream whose leader still receives an archive. It serves nothing and is in no list.

@@ -42,7 +42,7 @@ type member struct {
 	receiving   bool       // the stream waits for an archive, so it has no leader yet
 	cancels     []*func()  // see untilEnd
 	mirrored    string     // see AnswerFor
-	answering   *call.Call // see answerWhenSafe
+	answering   *call.Call // the request that the leader serves now, see answerWhenSafe
 	groupState
 	changeState
 
