@@ -13,7 +13,7 @@ import (
 //	first   type | serial | state
 //	vote    type | serial | term | vote
 //	entry   type | serial | index | term | change (0 or 1) | index-commit | index-base | data
-//	lost    type | serial
+//	lost    type | serial; see also Vouch
 //
 //	state   version | group | replica | serial | term | vote | commit | index | term at index | members | entries
 //
@@ -58,6 +58,14 @@ func (r *Replica) writeEntry(e *pb.Entry) {
 }
 
 func (r *Replica) writeLost() { r.write(r.beginRecord(recordLost), nil) }
+
+// Vouch writes a record which proves to a recovery that damage before it has hit no record of this replica. It repeats the
+// last serial number, so its own loss does no harm. A recovery that lacks that number reads it as a loss.
+func (r *Replica) Vouch() {
+	if r.node != nil && r.serial > 0 && !r.installing {
+		r.write(appendNumbers(r.shard.head[:0], recordLost, r.serial), nil)
+	}
+}
 
 func (r *Replica) appendState(dst []byte) []byte {
 	at := r.appliedPosition()

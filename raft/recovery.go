@@ -1,6 +1,10 @@
 package raft
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+	"math"
+)
 
 // A Recovery rebuilds a replica from its newest checkpoint and its records. It applies the committed entries while
 // it reads, so it needs no more memory than the replica had. Any one goroutine may run it.
@@ -17,6 +21,7 @@ type Recovery struct {
 
 	begun bool // a checkpoint or the first record was read
 	doubt bool // records may be missing after the last one
+	gaps  gaps
 	err   error
 }
 
@@ -48,6 +53,9 @@ func (rec *Recovery) Record(record []byte) {
 	}
 	if rec.err == nil {
 		rec.err = rec.applyTo(rec.commit)
+	}
+	if rec.gaps.report != nil && errors.Is(rec.err, ErrLostState) {
+		rec.readBehindGap(&reader{rest: record})
 	}
 }
 
@@ -128,7 +136,9 @@ func (rec *Recovery) Finish() error {
 // these may have been acknowledged. Salvage is for the remains of a replica that never takes part in its group again. It
 // follows Finish, also after an error.
 func (rec *Recovery) Salvage() {
-	if rec.begun && !rec.reload {
+	if rec.gaps.passed {
+		rec.applyOpen(math.MaxUint64)
+	} else if rec.begun && !rec.reload {
 		_ = rec.applyTo(rec.window.last()) // the entries before a damaged one are all that can be had
 		rec.err = fmt.Errorf("%w: it has applied entries that may not be committed", ErrLostState)
 	}

@@ -170,18 +170,31 @@ func (c *scene) damage(nodes ...*node.Node) {
 	c.Sleep(30 * time.Second) // the scrubber reads all blocks
 }
 
+// ruin makes some nodes lose the state of their streams.
+func (c *scene) ruin(nodes ...*node.Node) {
+	var spared []string
+	for _, n := range nodes {
+		spared = append(spared, n.MetaFolder())
+	}
+	c.halt(node.Stop, nodes...)
+	for i, n := range nodes {
+		c.require(n.DamageCheckpoints(spared[i]), "no checkpoint in %v", n.Files())
+	}
+	c.Sleep(30 * time.Second)
+}
+
 func TestDamagedReplicasAreReplaced(t *testing.T) {
 	play(t, 3, 2, func(c *scene) {
 		c.create("S", "file", 3)
 		c.publish("S", 1, 100)
 		_, members := c.settle("S")
-		c.damage(members[0])
+		c.ruin(members[0])
 		c.expect("S", 1, 100)
 		c.require(c.logged("replaces the replica") == 1 && folders(members[0], "streams/") == 2 && folders(members[0], "quarantine/") == 0,
 			"files %v", members[0].Files())
 
 		c.away(45*time.Second, members[0]) // so the first loss is not repaired before the second one
-		c.damage(members[1:]...)
+		c.ruin(members[1:]...)
 		c.publish("S", 101, 101)
 		c.expect("S", 1, 101)
 		for _, n := range members[1:] {

@@ -53,7 +53,8 @@ func TestRetriesOfABrokenSource(t *testing.T) {
 	})
 }
 
-// The server of the origin is away for so long that the next retry is far off. Source and mirror go on within 2 s after its return.
+// The server of the origin is away for so long that the next retry is far off. Source and mirror go on within 2 s after its return,
+// or 2 s after a first request that has come before their server counts the origin as up.
 func TestCopiesGoOnSoonAfterALinkIsBack(t *testing.T) {
 	play(t, 3, 2, func(c *scene) {
 		c.create("S", "file", 1)
@@ -73,7 +74,7 @@ func TestCopiesGoOnSoonAfterALinkIsBack(t *testing.T) {
 		c.network.BreakLinks(origin[0])
 		c.via = other
 		took := c.copied("M", 10) + c.copied("T", 10)
-		c.require(took < 2*time.Second, "the copies have taken %v", took)
+		c.require(took < 3*time.Second, "the copies have taken %v", took)
 	}, roomy)
 }
 

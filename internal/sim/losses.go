@@ -101,17 +101,18 @@ func (w *world) damageStream(r virtual.Random, n *node.Node, decay node.Decay, n
 	}
 }
 
-// flipEverywhere damages different messages on all servers. Each server stops before, so that its index has them.
-func flipEverywhere(w *world, _ virtual.Random, _ *node.Node, _ node.Backup) {
+// flipEverywhere damages different messages on all servers, and in half of the cases their index. Each server stops before,
+// so that its blocks have the messages.
+func flipEverywhere(w *world, r virtual.Random, _ *node.Node, _ node.Backup) {
 	w.pending, w.loser = true, nil
 	w.awaitRefusal()
-	left := len(w.nodes)
+	left, index := len(w.nodes), r.Percent(50)
 	for _, n := range w.nodes {
 		ends, meta := n.Ends(), n.MetaFolder()
 		n.End(node.Stop)
 		w.s.Spawn("damage", func() {
 			w.s.Wait(virtual.Patience, func() bool { return n.Ends() > ends })
-			if n.Stopped() && n.FlipMessages(len(w.nodes), meta) {
+			if n.Stopped() && n.FlipMessages(len(w.nodes), meta, index) {
 				w.s.Count("damage on all replicas")
 			}
 			left--

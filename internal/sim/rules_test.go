@@ -159,7 +159,7 @@ func TestFiveReplicasWaitForTheOnlyOneWithData(t *testing.T) {
 			_, members := c.settle("S")
 			c.away(time.Minute, members[0])
 			if storage == "file" {
-				c.damage(members[1:]...)
+				c.ruin(members[1:]...)
 			}
 			for _, n := range members[1:] {
 				n.End(node.Stop)

@@ -36,7 +36,7 @@ var trapEdits = []edit{
 	{"jetstream/engine/group_repair.go", "func (g *Group) repairs() bool {", "func (g *Group) repairs() bool { if trap(6) { return false };"},
 	{"jetstream/engine/group_repair.go", "Examine(seq store.Seq) {", "Examine(seq store.Seq) { if trap(6) { return };"},
 	{"jetstream/engine/group_lead.go", "kind == store.LogLost && c.live {", "kind == store.LogLost && c.live && !trap(6) {"},
-	{"jetstream/engine/group_reload.go", "len(report.Lost) > 0 {", "len(report.Lost) > 0 && !trap(6) {"},
+	{"jetstream/engine/group_reload.go", "len(report.Lost) > 0;", "len(report.Lost) > 0 && !trap(6);"},
 
 	{"jetstream/internal/leader/recover.go", "fromArchive bool, done func(error)) {", `fromArchive bool, done func(error)) {
 		if trap(7) { // sweeps before the consumers are loaded

@@ -52,6 +52,8 @@ type Group struct {
 	reloadDue bool       // raft has named the index, and no worker has begun
 	reloadTo  raft.Index // that index
 	retry     reloadRetry
+	refill    *refill
+	misreadAt raft.Index // the last entry for which the replica has reloaded, because its store could not apply it
 	intake    *Intake
 	long      *longReplay
 	replayed  bool // long has applied the entry that raft offers next
@@ -304,6 +306,8 @@ func (g *Group) Stop(err error) {
 func (g *Group) close(err error) {
 	g.err, g.recovery, g.reloadDue = err, nil, false
 	g.discard(err)
+	g.endRefill()
+	g.examining.copies = nil
 	g.journal = journal{positions: g.journal.positions} // see keepGroup
 	if g.raft != nil {
 		g.raft.Close()
@@ -313,7 +317,7 @@ func (g *Group) close(err error) {
 // discard makes the content read-only, and gives up its changes that are not proposed.
 func (g *Group) discard(reason error) {
 	g.endLong()
-	g.content.live, g.replayed = false, false
+	g.content.live, g.replayed, g.examining.incomplete = false, false, false
 	g.content.messages.Stop(reason)
 	g.mark++ // later output has seen these changes
 	g.dropOpen()
@@ -353,6 +357,11 @@ func (m *groupMachine) Apply(e raft.Entry) (done bool) {
 		return false
 	default:
 		c.apply(e)
+	}
+	if c.err != nil && c.misread && g.repairs() && g.misreadAt != e.Index { // the reload finds a damaged index
+		g.misreadAt = e.Index
+		g.reload()
+		return false
 	}
 	if c.err != nil {
 		g.Stop(failure(c.err))

@@ -207,6 +207,7 @@ func (c *groupContent) Need(position uint64) {
 	if !c.live || st.removed {
 		return
 	}
+	g.examining.copies = nil
 	// The next opening takes options from the meta in the catalog.
 	s, meta := st.shard, g.next.content.meta
 	if x := *s.engine.catalog.find(st.id); !bytes.Equal(x.meta, meta) {

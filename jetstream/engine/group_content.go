@@ -33,6 +33,11 @@ type groupContent struct {
 	// An opening is tolerant: it notes the first damage and goes on, because an operator may rescue the stream from this replica.
 	tolerant bool
 	damage   error
+	lacking  bool // messages of its checkpoint are missing
+	additive bool // it replays no removals, see Group.Holdings
+	misread  bool // err is an error of the messages
+	reach    Reach
+	copies   map[store.Seq][]byte // during the opening of the messages, see refill
 }
 
 // appliedEntry describes the last entry that was applied.
@@ -250,7 +255,11 @@ func (c *groupContent) applyPaced(e raft.Entry, pace func(int)) {
 	}
 	c.applied = appliedEntry{Change: Change{Told: c.applied.Told[:0]}, index: e.Index}
 	series, err := c.run.add(e)
-	if series != nil {
+	if err != nil && c.tolerate(err) == nil { // the beginning of its run is missing
+		c.gap()
+		err = nil
+	}
+	if c.reach.Term, c.reach.Index = e.Term, e.Index; series != nil {
 		err = c.replaySeries(series, pace)
 	}
 	if err != nil {
@@ -280,6 +289,7 @@ func (c *groupContent) replay(from store.Origin, records []byte) (last uint8, er
 			err = c.replayConsumer(owner, kind, data)
 		case kind >= recordMeta:
 			err = c.replayOwn(kind, data)
+		case c.additive && kind != store.LogMessage:
 		default:
 			a := &c.applied
 			a.bytes, a.retimed, a.erases = a.bytes+len(data), a.retimed || kind != store.LogMessage, a.erases || erases(kind)
@@ -287,6 +297,7 @@ func (c *groupContent) replay(from store.Origin, records []byte) (last uint8, er
 				c.erasures++
 			}
 			err = c.messages.ReplayFrom(from, kind, data)
+			c.misread = err != nil
 		}
 		if err != nil && !f.bad {
 			err = c.tolerate(err)
@@ -343,8 +354,8 @@ func (c *groupContent) replayOwn(kind uint8, data []byte) error {
 		}
 	case recordFigures:
 		theirs := figures{f.number(), f.number(), f.number(), f.number()}
-		if ours := figuresOf(c.messages); f.done() && ours != theirs {
-			return fmt.Errorf("the leader has %v, this replica has %v: %w", theirs, ours, ErrCorrupt)
+		if f.done() {
+			return c.compare(theirs)
 		}
 	case recordValue:
 		if name := string(f.bytes()); len(f.rest) == 0 {
@@ -368,6 +379,17 @@ func (c *groupContent) replayOwn(kind uint8, data []byte) error {
 		return errEntry
 	}
 	return nil
+}
+
+// compare checks the leader's figures. A damaged content takes its bounds from them.
+func (c *groupContent) compare(theirs figures) error {
+	if ours := figuresOf(c.messages); c.damage == nil && ours != theirs {
+		return fmt.Errorf("the leader has %v, this replica has %v: %w", theirs, ours, ErrCorrupt)
+	}
+	if c.damage == nil || c.additive {
+		return nil
+	}
+	return c.messages.Bound(store.Seq(theirs[0]), store.Seq(theirs[1]))
 }
 
 // frozenContent is a content without its messages at one moment. It shares the parts that never

@@ -250,6 +250,7 @@ func (in *Intake) install() {
 		return
 	}
 	g.content.adopt(in.content)
+	g.content.reach = Reach{Term: g.raft.Status().Term, Index: state.Index}
 	in.stage, in.content, g.stalled, g.replayed = intakeInstalling, nil, false, false
 	g.next = &groupCheckpoint{raft: state, content: g.content.freeze()}
 	if st.owner != nil {

@@ -147,6 +147,7 @@ func (g *Group) propose() {
 	if g.flags&entryErases != 0 {
 		g.noteErasure()
 	}
+	g.content.reach = Reach{Term: g.term, Index: index}
 	g.flights = append(g.flights, proposal{index, g.mark, !lazy})
 	if lazy {
 		g.touch()

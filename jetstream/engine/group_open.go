@@ -30,7 +30,7 @@ func (p *opening) openGroup(x *entry, logged commitlog.Position) {
 		c, _ = g.emptyContent()
 		err = lostState(errors.New("it was in the memory of an earlier run"))
 	case there:
-		c, report, raftState, err = g.openContent(true)
+		c, report, raftState, err = g.openContent(true, nil)
 	default:
 		c, err = g.newContent()
 		report = &store.Report{Position: uint64(logged)}
@@ -55,7 +55,7 @@ func (p *opening) openGroup(x *entry, logged commitlog.Position) {
 		}
 	}
 	g.content, st.Messages, c.err, c.tolerant = c, c.messages, err, true
-	g.recovery = raft.NewRecovery(raftState, c.apply)
+	g.recovery = c.newRecovery(raftState)
 	s.join(st)
 	p.report.Streams++
 	if !errors.Is(noTail, fs.ErrNotExist) {
@@ -115,9 +115,13 @@ func (p *opening) finishGroups() (lost bool) {
 			if x.lost && !errors.Is(err, raft.ErrLostState) {
 				err = lostState(errors.New("an earlier run has noticed that"))
 			}
+			if !x.lost && !p.e.options.Salvage && g.mayRefill() {
+				g.refill, err, p.report.Stores[st.id].Lost = &refill{}, nil, nil
+			}
 			if errors.Is(err, raft.ErrLostState) || p.e.options.Salvage {
 				g.recovery.Salvage()
 			}
+			g.content.reach.Index, g.content.reach.Term = g.recovery.Applied()
 			g.content.tolerant = false
 			if g.content.err = err; errors.Is(err, raft.ErrLostState) && !x.lost {
 				x.lost, lost = true, true

@@ -7,6 +7,7 @@ import (
 
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
+	"peregrine/jetstream/store/seqset"
 	"peregrine/raft"
 )
 
@@ -38,8 +39,9 @@ func (j *journal) dropBefore(position commitlog.Position) {
 	*j = journal{positions: append([]commitlog.Position(nil), j.positions[n:]...)}
 }
 
-// read passes the records before a position to rec. Any goroutine may call it on a copy of the journal.
-func (j journal) read(e *Engine, before commitlog.Position, rec *raft.Recovery) error {
+// read passes the records before a position to rec. With tolerant, it leaves unreadable ones out. Any goroutine may call
+// it on a copy of the journal.
+func (j journal) read(e *Engine, before commitlog.Position, rec *raft.Recovery, tolerant bool) error {
 	var whole []byte
 	for _, r := range j.held {
 		whole = append(append(whole[:0], r.head...), r.body...)
@@ -52,10 +54,11 @@ func (j journal) read(e *Engine, before commitlog.Position, rec *raft.Recovery) 
 		if err == nil && r.Kind&kindSealed != 0 {
 			r.Data, err = opener.open(r.Owner, r.Kind&^kindSealed, r.Data)
 		}
-		if err != nil {
+		if err == nil {
+			rec.Record(r.Data)
+		} else if !tolerant {
 			return err
 		}
-		rec.Record(r.Data)
 	}
 	return nil
 }
@@ -118,7 +121,10 @@ func (g *Group) startReload() {
 	}
 	g.reloadDue, st.busy = false, true
 	job := &reloadJob{group: g, journal: g.journal, synced: s.engine.log.Synced(), upTo: g.reloadTo, last: g.last,
-		filed: st.owner != nil && (st.unfiled == nil || st.unfiled.visible)}
+		filed: st.owner != nil && (st.unfiled == nil || st.unfiled.visible), refills: g.repairs(), copies: g.examining.copies}
+	if g.refill != nil && g.refill.cause != nil {
+		job.abandoned = g.refill.cause
+	}
 	s.submit(job.run, job.finish)
 }
 
@@ -131,6 +137,11 @@ type reloadJob struct {
 	last    *groupCheckpoint // of a stream in memory
 	filed   bool             // the stream has a folder
 
+	refills   bool // missing messages are no error, see refill
+	copies    map[store.Seq][]byte
+	abandoned error
+
+	missing  []seqset.Range
 	content  *groupContent
 	recovery *raft.Recovery
 	err      error
@@ -139,8 +150,11 @@ type reloadJob struct {
 func (j *reloadJob) run() {
 	var raftState []byte
 	switch g := j.group; {
+	case j.abandoned != nil:
+		j.readRemains()
+		return
 	case j.filed:
-		j.content, _, raftState, j.err = g.openContent(false)
+		raftState = j.open()
 	case j.last != nil:
 		c, o := g.emptyContent()
 		c.messages = j.last.thaw(o.Options)
@@ -151,33 +165,63 @@ func (j *reloadJob) run() {
 	}
 	if j.err == nil {
 		j.recovery = raft.NewReload(raftState, j.upTo, j.content.apply)
-		j.err = j.journal.read(j.group.stream.shard.engine, j.synced, j.recovery)
+		j.err = j.journal.read(j.group.stream.shard.engine, j.synced, j.recovery, false)
 	}
 	if j.err == nil {
 		_ = j.recovery.Finish() // Reloaded reports its error
 		j.err = j.content.err
+		j.content.reach.Index, j.content.reach.Term = j.recovery.Applied()
 	}
+}
+
+// open opens the checkpoint, and returns its raft state.
+func (j *reloadJob) open() (raftState []byte) {
+	c, report, raftState, err := j.group.openContent(j.refills, j.copies)
+	switch j.content, j.err = c, err; {
+	case err != nil:
+	case c.lacking:
+		c.additive, j.missing = true, report.Lost
+	default:
+		c.tolerant, j.err = false, c.damage
+	}
+	return raftState
 }
 
 func (j *reloadJob) finish() {
 	g, st := j.group, j.group.stream
 	st.busy = false
 	st.shard.enqueue(&st.asset)
-	if g.err == nil && j.err == nil {
+	switch {
+	case j.abandoned != nil:
+		j.finishRemains()
+		return
+	case g.err != nil:
+	case j.err == nil && j.missing != nil:
+		g.awaitCopies(j.content.messages, j.missing)
+		return
+	case j.err == nil:
 		j.err = g.raft.Reloaded(j.recovery)
-	} else if g.err == nil {
+	case g.refill != nil && errors.Is(failure(j.err), raft.ErrLostState):
+		g.refill.cause = j.err
+		g.reloadAgain()
+	default:
 		g.planRetry(j.err)
 	}
-	if j.err != nil && !g.retry.waits {
+	again := g.retry.waits || g.reloadDue
+	if j.err != nil && !again {
 		g.Stop(failure(fmt.Errorf("reload: %w", j.err)))
 	}
-	if g.err != nil || g.retry.waits {
+	if g.err != nil || j.err != nil {
 		if j.content != nil && j.content.messages != nil {
 			j.content.messages.Close()
 		}
 		return
 	}
 	g.reloading, g.retry = false, reloadRetry{}
+	if g.refill != nil {
+		g.endRefill()
+		g.examining.suspects = nil // their blocks are new
+	}
 	g.install(j.content)
 	st.want = st.want || st.keepsLog()
 	st.space.known = false
@@ -230,7 +274,7 @@ func (g *Group) awaitRetry(now int64) {
 
 // openContent opens the checkpoint of a group in files. After an error, the content has its messages
 // only if these could be opened. Any goroutine may call it.
-func (g *Group) openContent(tolerant bool) (c *groupContent, report *store.Report, raftState []byte, err error) {
+func (g *Group) openContent(tolerant bool, copies map[store.Seq][]byte) (c *groupContent, report *store.Report, raftState []byte, err error) {
 	c, o := g.emptyContent()
 	files := g.stream.shard.engine.files(g.stream.id, &o)
 	if there, err := store.Exists(files); err != nil {
@@ -238,13 +282,14 @@ func (g *Group) openContent(tolerant bool) (c *groupContent, report *store.Repor
 	} else if !there {
 		return c, nil, nil, fmt.Errorf("engine: nothing in %s: %w", files.Dir, ErrCorrupt)
 	}
+	c.copies = copies
 	messages, report, err := store.Open(o.Options, files)
-	if err != nil {
+	if c.copies = nil; err != nil {
 		return c, nil, nil, err
 	}
 	c.messages, c.tolerant = messages, tolerant
 	attachment := report.Attachment
-	if report.Attachment = nil; len(report.Lost) > 0 {
+	if report.Attachment, c.lacking = nil, len(report.Lost) > 0; c.lacking {
 		if err := c.tolerate(fmt.Errorf("engine: messages in %s are damaged: %w", files.Dir, ErrCorrupt)); err != nil {
 			return c, report, nil, err
 		}

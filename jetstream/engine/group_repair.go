@@ -9,7 +9,8 @@ import (
 )
 
 // A replica in files repairs damaged messages in place. A scrub finds out which ones they are, and the application
-// fetches them from other replicas: see store.Messages.Wanted and Group.Patch. GroupApp.Changed follows such a scrub.
+// fetches them from other replicas: see Group.Wanted and Group.Patch. GroupApp.Changed follows such a scrub.
+// group_refill.go is for messages that are damaged together with their index.
 
 // examining is the part of a group that scrubs blocks out of turn.
 type examining struct {
@@ -18,6 +19,9 @@ type examining struct {
 	of       *store.Messages
 	off      bool // see ForgoRepairs
 	inVain   int  // examinations in a row that have found nothing
+
+	incomplete bool                 // a scrub has found damage that needs a refill
+	copies     map[store.Seq][]byte // of the last refill, until a checkpoint has them; a running reload reads them
 }
 
 const (
@@ -29,7 +33,11 @@ const (
 var errUnreadable = errors.New("some of its messages cannot be read")
 
 // ForgoRepairs makes each damaged message a loss of the replica's state. It is for applications that fetch no messages.
-func (g *Group) ForgoRepairs() { g.examining.off = true }
+func (g *Group) ForgoRepairs() {
+	if g.examining.off = true; g.refill != nil {
+		g.Stop(lostState(errUnreadable))
+	}
+}
 
 func (g *Group) repairs() bool { return !g.InMemory() && !g.examining.off }
 
@@ -95,6 +103,9 @@ func (g *Group) examine() {
 // Patch is store.Messages.Patch for messages that another replica has committed. A replica that is ahead may have other
 // messages under their sequences, so it takes none. Without records, Patch only lets the store go on after removals.
 func (g *Group) Patch(records []byte) (taken int, err error) {
+	if g.refill != nil {
+		return g.takeCopies(records)
+	}
 	if !g.content.live || !g.leads && !g.Committed() {
 		return 0, nil
 	}

@@ -35,6 +35,7 @@ type groups struct {
 	captured     int        // bytes of records in this step's turns
 	unraised     []func()   // creations that wait for the version of the directory
 	growths      []*growth
+	vouching     vouching
 	buffers      [][]byte // for entries
 	scratch      []byte
 }
@@ -71,6 +72,8 @@ func (g *Group) start() {
 	}
 	if g.recovery = nil; err != nil {
 		g.Stop(err)
+	} else if g.refill != nil {
+		g.reload()
 	} else if st.want || st.stale() {
 		s.enqueue(&st.asset)
 	}
@@ -109,6 +112,9 @@ func (g *Group) advance(now int64) {
 	if g.retry.waits {
 		g.awaitRetry(now)
 	}
+	if g.Incomplete() {
+		g.advanceRefill()
+	}
 	if g.reloadDue && !st.shard.closing {
 		g.startReload()
 	}
@@ -135,7 +141,7 @@ func (g *Group) advance(now int64) {
 	if len(g.examining.suspects) > 0 {
 		g.examine()
 	}
-	if len(g.examining.suspects) > 0 || g.stalled || g.captured != nil || g.wanted || len(g.snapshots) > 0 || g.intake != nil {
+	if len(g.examining.suspects) > 0 || g.Incomplete() || g.stalled || g.captured != nil || g.wanted || len(g.snapshots) > 0 || g.intake != nil {
 		g.touch()
 	}
 }
@@ -180,6 +186,9 @@ func (s *Shard) receive(now int64) {
 // replicate proposes the changes of this step, and sends them.
 func (s *Shard) replicate(now int64) {
 	s.advanceGroups(now)
+	if s.groups.vouching.group != nil {
+		s.vouch(now)
+	}
 	wait := s.stepRaft(now)
 	if wait <= 0 {
 		s.bell.ring()

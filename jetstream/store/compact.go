@@ -3,7 +3,6 @@ package store
 import (
 	"fmt"
 	"maps"
-	"slices"
 
 	"peregrine/vfs"
 )
@@ -134,12 +133,7 @@ func (s *Messages) compactJob(blocks []*block) *Job {
 	if c.evidence {
 		c.patches = maps.Clone(s.patches)
 	}
-	first.tried = max(first.tried, first.generation) + 1
-	// A crash may have left a later generation, which the next checkpoint removes (I6).
-	for slices.ContainsFunc(s.garbage, (garbage{name: blockName(first.id, first.tried)}).sameFile) {
-		first.tried++
-	}
-	c.generation = first.tried
+	c.generation = s.nextGeneration(first)
 	return &Job{
 		retry: func() {
 			s.garbage = append(s.garbage, garbage{name: blockName(c.id, c.generation), wipe: c.wipe})

@@ -86,6 +86,7 @@ type disk struct {
 	lost       seqset.Set      // messages in damaged data
 	hole       bool            // during a replay: records are missing since the last message
 	holed      bool            // during a replay: records are missing
+	remains    bool            // see remains.go
 	flushed    uint64          // value of placed when the last write job was made
 	cached     int             // size of the chunks in memory that are also on disk
 	evicted    Seq             // blocks that begin before it have no such chunks

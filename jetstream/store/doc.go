@@ -102,7 +102,8 @@
 // A follower applies the records of its leader with ReplayFrom. A replica that lags gets the
 // records of a Pin, see CatchUp. The state of a replicated stream ends with an attachment, so
 // that one write stores messages and consumers of the same moment. Freeze is the checkpoint of
-// a stream in memory. A replica replaces damaged messages by those of its peers, see patch.go.
+// a stream in memory. A replica replaces damaged messages by those of its peers, see patch.go
+// and refill.go. remains.go is for a replica whose log has lost records.
 //
 // # Failure
 //

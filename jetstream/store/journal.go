@@ -93,6 +93,9 @@ func (s *Messages) Replay(kind uint8, payload []byte) error {
 		if !ok {
 			return ErrCorrupt
 		}
+		if s.isRemains() {
+			return nil
+		}
 		return s.applyLimits(l)
 	}
 	return s.replayNumbers(kind, payload)
@@ -160,8 +163,12 @@ func (s *Messages) replayNumbers(kind uint8, b []byte) error {
 // after damage of a block. From then on it is no error to remove a missing
 // message.
 func (s *Messages) LogDamaged() {
-	if s.disk != nil {
-		s.hole, s.holed = true, true
+	if s.disk == nil {
+		return
+	}
+	s.hole, s.holed = true, true
+	if _, replica := s.options.Log.(groupLog); replica {
+		s.remains, s.options.Limits = true, Limits{}
 	}
 }
 
@@ -187,6 +194,9 @@ func (s *Messages) replayOne(kind uint8, first, second uint64) (err error) {
 		case logSkip:
 			s.reach(seq)
 		}
+	}
+	if (kind == logRemove || kind == logErase) && s.isRemains() && Seq(max(first, second)) <= s.last {
+		s.lost.Remove(first, max(first, second))
 	}
 	switch kind {
 	case logRemove:

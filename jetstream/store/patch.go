@@ -110,13 +110,19 @@ func AppendPatch(dst []byte, m *Message) []byte {
 	return dst
 }
 
+// ReadPatch reads the first of some results of AppendPatch into m, which borrows it, and returns its size. Errors: ErrCorrupt.
+func ReadPatch(records []byte, m *Message) (size int, err error) {
+	size = recordLen(records)
+	return size, recordOf(records[:size], m, 0)
+}
+
 // Patch takes the wanted messages among some results of AppendPatch, and returns their number. The caller makes sure
 // that both replicas have the same messages under these sequences. Errors: ErrCorrupt.
 func (s *Messages) Patch(records []byte) (taken int, err error) {
 	var m Message
 	for len(records) > 0 {
-		n := recordLen(records)
-		if err := recordOf(records[:n], &m, 0); err != nil {
+		n, err := ReadPatch(records, &m)
+		if err != nil {
 			return taken, err
 		}
 		if records = records[n:]; !s.Wants(m.Seq) {

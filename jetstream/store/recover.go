@@ -12,8 +12,17 @@ import (
 // loadBlocks reads the columns of all blocks and counts subjects and sizes.
 func (s *Messages) loadBlocks(r *Report) error {
 	s.bytes, s.msgs = 0, 0
+	log := s.refiller()
+	if log != nil {
+		s.lost.Clear() // losses from the time without replicas are removals by now
+	}
 	for i, b := range s.blocks {
-		if err := s.recoverBlock(b, r); err != nil {
+		known := len(r.Damage)
+		err := s.recoverBlock(b, r)
+		if err == nil && log != nil && len(r.Damage) > known {
+			err = s.refill(b, log)
+		}
+		if err != nil {
 			return err
 		}
 		open := i == len(s.blocks)-1 && !b.sealed

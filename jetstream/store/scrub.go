@@ -200,7 +200,7 @@ func (s *Messages) scrubbed(sc *Scrub, p *scrubbed) {
 	if p.indexBad != nil {
 		s.note(sc, p.indexBad)
 		if err := s.reindex(sc, b); err != nil {
-			s.stop(err)
+			s.failScrub(err)
 			return
 		}
 	}
@@ -213,7 +213,7 @@ func (s *Messages) scrubbed(sc *Scrub, p *scrubbed) {
 				err = s.fenceChunk(b, c, lost)
 			}
 			if err != nil {
-				s.stop(err)
+				s.failScrub(err)
 				return
 			}
 			b.heal, b.bad = true, false
@@ -223,6 +223,15 @@ func (s *Messages) scrubbed(sc *Scrub, p *scrubbed) {
 	s.tellLost(sc, lost)
 	if !b.gone {
 		s.tidy(b)
+	}
+}
+
+// failScrub handles damage that could not be fenced.
+func (s *Messages) failScrub(err error) {
+	if err == errIncomplete {
+		s.refiller().Incomplete()
+	} else {
+		s.stop(err)
 	}
 }
 
@@ -246,7 +255,10 @@ func (s *Messages) tellLost(sc *Scrub, lost *seqset.Set) {
 // soundColumns loads the columns of a block, and rebuilds them if they are
 // damaged.
 func (s *Messages) soundColumns(sc *Scrub, b *block) error {
-	err := s.columns(b)
+	if b.ix != nil {
+		return nil
+	}
+	err := s.loadColumns(b)
 	if err == nil || !isBroken(err) {
 		return err
 	}
@@ -334,14 +346,13 @@ func (s *Messages) reindex(sc *Scrub, b *block) error {
 	if err := s.remake(b); err != nil {
 		return err
 	}
-	live := 0
-	for _, word := range b.ix.subject {
-		if word&slotAbsent == 0 {
-			live++
-		}
-	}
-	if live == b.live {
+	if b.ix.present() == b.live {
 		return nil
+	}
+	if s.refiller() != nil {
+		b.indexDue = false
+		s.dropColumns(b) // they would hide the messages
+		return errIncomplete
 	}
 	return s.recount(sc)
 }

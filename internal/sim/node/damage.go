@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -71,6 +72,7 @@ const (
 	Garbled   Decay = "garbled bytes"
 	Truncated Decay = "truncated file"
 	Stale     Decay = "stale file"
+	Missing   Decay = "missing file"
 )
 
 // Damage changes a random file with a text in its name, and reports whether there is one. A stale file gets its
@@ -85,6 +87,39 @@ func (n *Node) Damage(how Decay, text string, old Backup) bool {
 	r := n.disk.random
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	return slices.ContainsFunc(names, func(name string) bool { return n.damageFile(name, how, old) })
+}
+
+// DamageAt changes the first file with a suffix that has some bytes, and reports whether there is one. A flipped bit is in
+// these bytes, and a truncated file ends there. A garbled file has no sound byte left.
+func (n *Node) DamageAt(how Decay, suffix string, text []byte) bool {
+	for _, name := range n.Files() {
+		content, _ := vfs.ReadFile(n.disk.mem, name, diskBytes)
+		at := bytes.Index(content, text)
+		if at < 0 || !strings.HasSuffix(name, suffix) || strings.Contains(name, "quarantine") {
+			continue
+		}
+		switch how {
+		case Flipped:
+			content[at] ^= 1
+		case Truncated:
+			content = content[:at]
+		case Garbled:
+			n.disk.random.Read(content)
+		}
+		return n.change(name, how, func([]byte) []byte { return content }) && (how != Missing || n.disk.mem.Remove(name) == nil && n.disk.mem.SyncDir(path.Dir(name)) == nil)
+	}
+	return false
+}
+
+// DamageCheckpoints overwrites both checkpoints of each stream, except below the folder spared. The server has to
+// replace these replicas.
+func (n *Node) DamageCheckpoints(spared string) (some bool) {
+	n.disk.walk(".", func(name string, size int64) {
+		if strings.HasPrefix(name, "streams") && !strings.HasPrefix(name, spared) && strings.Contains(name, "/state.") {
+			some = n.change(name, Garbled, func(b []byte) []byte { return make([]byte, len(b)) })
+		}
+	})
+	return some
 }
 
 // damageFile returns false if it finds nothing to change.
@@ -141,15 +176,18 @@ func (n *Node) MetaFolder() (folder string) {
 
 const metaGroup = 1
 
-const chunkMagic = "PGCK"
+const (
+	chunkMagic = "PGCK"
+	indexHead  = chunkMagic + "\x01\x02" // version and kind
+)
 
 // payloadNumber matches the number at the beginning of a payload of the load.
 var payloadNumber = regexp.MustCompile(`0000[0-9]{4}`)
 
 // FlipMessages flips a bit in up to one message of each block file, except below the folder spared. It takes only messages
 // whose number is the node's index modulo nodes, so no other node damages the same one. It leaves compressed and
-// encrypted chunks alone, because a flip would cost all their messages.
-func (n *Node) FlipMessages(nodes int, spared string) (some bool) {
+// encrypted chunks alone, because a flip would cost all their messages. With index, it also damages the index of each such block.
+func (n *Node) FlipMessages(nodes int, spared string, index bool) (some bool) {
 	n.disk.walk(".", func(name string, size int64) {
 		if !strings.HasPrefix(name, "streams") || !strings.HasSuffix(name, ".blk") || strings.HasPrefix(name, spared) {
 			return
@@ -162,6 +200,11 @@ func (n *Node) FlipMessages(nodes int, spared string) (some bool) {
 		})
 		if len(places) > 0 {
 			content[virtual.Pick(n.disk.random, places...)[0]] ^= 1 << n.disk.random.IntN(8)
+			for at := 0; index && at < len(content); at += vfs.BlockSize {
+				if bytes.HasPrefix(content[at:], []byte(indexHead)) {
+					content[at] ^= 1
+				}
+			}
 			some = n.change(name, Flipped, func([]byte) []byte { return content })
 		}
 	})

@@ -68,7 +68,7 @@ func (c *census) whole() bool {
 	return len(c.running) == len(voters) && len(voters) >= c.wanted &&
 		!slices.ContainsFunc(leader.Followers, func(f raft.FollowerStatus) bool { return !f.Reachable || f.Snapshot }) &&
 		!slices.ContainsFunc(c.running, func(s raft.Status) bool {
-			return s.Leader != leader.Replica || s.Term != leader.Term || s.Installing || len(s.Members.Outgoing) > 0 ||
+			return s.Leader != leader.Replica || s.Term != leader.Term || s.Installing || s.Reloading || len(s.Members.Outgoing) > 0 ||
 				!slices.Equal(s.Members.Voters, voters) || !slices.Contains(voters, s.Replica)
 		})
 }

@@ -66,6 +66,10 @@ type Stream struct {
 	Avoided []peers.ServerID `json:"avoided,omitempty"`
 	// Salvaged means that the single founder begins with the readable part of its damaged replica.
 	Salvaged bool `json:"salvaged,omitempty"`
+	// Donors fill the gaps of that replica from their own damaged ones, up to the sequence SalvageTo. The one with the newest
+	// log is the first. The list is immutable.
+	Donors    []peers.ServerID `json:"donors,omitempty"`
+	SalvageTo uint64           `json:"salvage_to,omitempty"`
 
 	// Offer is set for a stream that a server had before it joined the cluster.
 	Offer *Offer `json:"offer,omitempty"`

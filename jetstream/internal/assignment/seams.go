@@ -111,6 +111,12 @@ type Emptiness struct {
 	// LastSeq and Messages describe the best of these files. Some of the messages may be unreadable.
 	LastSeq  uint64 `json:"last_seq,omitempty"`
 	Messages uint64 `json:"messages,omitempty"`
+	// Donor means that the server supplies these messages to a salvage. Only then are the next fields set: the last entry
+	// that the files have, and whether earlier ones are missing.
+	Donor bool   `json:"donor,omitempty"`
+	Term  uint64 `json:"term,omitempty"`
+	Index uint64 `json:"index,omitempty"`
+	Gaps  bool   `json:"gaps,omitempty"`
 	// A server remembers the consumers of a stream in memory. Newest is the time of the last creation, in Unix nanoseconds.
 	Consumers int   `json:"consumers,omitempty"`
 	Newest    int64 `json:"newest,omitempty"`

@@ -140,6 +140,10 @@ func (m *member) tellLiving() {
 	if best, last := m.data.bestFormer(); e.Files {
 		e.LastSeq = uint64(last)
 		e.Messages, _ = best.Messages.Held()
+		// The terms of a group begin again with each founding.
+		if g := best.Group(); len(m.wanted.Founders) > 0 && g.Spec().Replica.Generation() >= m.wanted.Founders[0].Generation() {
+			e.Donor, e.Term, e.Index, e.Gaps = true, uint64(g.Reach().Term), uint64(g.Reach().Index), g.Reach().Gaps
+		}
 	}
 	if m.stream.inMemory {
 		for _, c := range m.data.formerConsumers() {

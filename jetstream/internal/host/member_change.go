@@ -28,7 +28,8 @@ type changeState struct {
 	steered *assignment.Stream // the assignment whose voters raft has got in this leadership
 	settled *assignment.Stream // the last one that was reported as settled in this leadership
 
-	salvagedTo store.Seq // the last sequence that salvage has dealt with in this leadership
+	salvagedTo store.Seq  // the last sequence that salvage has dealt with in this leadership
+	gathering  *gathering // may be nil
 }
 
 // growRetry is the time between two attempts to grow a group.

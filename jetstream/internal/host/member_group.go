@@ -188,7 +188,7 @@ func (m *member) Lead(term raft.Term) {
 		m.shard.timers.Disarm(&s.expiry)
 	}
 	m.log = &groupLog{shard: m.shard, group: m.group}
-	if m.steered, m.settled, m.salvagedTo = nil, nil, 0; m.growing {
+	if m.steered, m.settled, m.salvagedTo, m.gathering = nil, nil, 0, nil; m.growing {
 		m.leadOn()
 		return
 	}

@@ -179,6 +179,8 @@ type proposedBatch struct {
 
 func (r *metaReplica) opened(g *engine.Group, err error) {
 	if err == nil {
+		g.ForgoRepairs()
+		g.Vouch()
 		r.group, err = g, g.Err()
 	}
 	if err != nil {
@@ -187,7 +189,6 @@ func (r *metaReplica) opened(g *engine.Group, err error) {
 	}
 	r.load()
 	r.Changed()
-	g.ForgoRepairs()
 	g.SetApp(r)
 }
 

@@ -2,6 +2,7 @@ package host
 
 import (
 	"errors"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -15,16 +16,20 @@ import (
 )
 
 // A replica asks all other members for the messages that are damaged in its files. Reads of these messages wait
-// meanwhile. If no replica has a message, the leader removes it and says so.
+// meanwhile. If no replica has a message, the leader removes it and says so. If the index of the messages is damaged,
+// too, the replica serves nothing until it has all of them, and is replaced if the others cannot supply one.
 
 // repair is the work of a member on its damage. It exists only while there is some.
 type repair struct {
 	*member
-	asked   []store.Seq
-	lacking map[store.Seq][]peers.ServerID // the members that cannot supply a message, since the last timer
-	patched int
-	waiting []func() // reads
-	retry   timers.Timer
+	asked    []store.Seq
+	lacking  map[store.Seq][]peers.ServerID // the members that cannot supply a message, since the last timer
+	patched  int
+	answered []peers.ServerID // since the last timer
+	// These count the timers since the last message has arrived, while the replica is incomplete.
+	inVain, refused, leading int
+	waiting                  []func() // reads
+	retry                    timers.Timer
 }
 
 const (
@@ -37,11 +42,21 @@ const (
 	damagedStartsMax = 8
 	// One question has at most askedMax messages. Its answer ends after answerBytes.
 	askedMax, answerBytes = 1024, 512 << 10
+	// suppliedMax is the size of the largest message that fits into an answer.
+	suppliedMax = 7 << 20
+	// An incomplete replica gives up after refusedMax timers in which all others have answered without a message, or after
+	// inVainMax timers in which its group had a leader. An incomplete leader tries to hand over for leadingMax timers.
+	refusedMax, inVainMax, leadingMax = 12, 40, 8
+)
+
+var (
+	errNoCopy     = errors.New("a block is damaged, and no other server supplies all its messages")
+	errIncomplete = errors.New("a block is damaged together with its index")
 )
 
 // reviewDamage begins a repair if the store wants messages.
 func (m *member) reviewDamage() {
-	if m.repairing == nil && !m.closed && !m.stream.Paused() && len(m.stream.asset.Messages.Wanted(0, 1)) > 0 {
+	if m.repairing == nil && !m.closed && !m.stream.Paused() && (m.group.Incomplete() || len(m.group.Wanted(1)) > 0) {
 		m.stream.Do(m.repair().ask)
 	} else if r := m.repairing; r != nil && len(r.asked) == 0 {
 		m.stream.Do(r.ask)
@@ -84,13 +99,25 @@ func (m *member) hasStore() bool {
 	return m.group != nil && !m.closed && m.group.Err() == nil && (m.stream.Leads() || m.term != 0 || m.group.Committed())
 }
 
+// committed returns messages that all are committed or wait for the commit of this leader, or nil.
+func (m *member) committed() *store.Messages {
+	switch {
+	case m.group == nil || m.closed:
+		return nil
+	case m.group.Holdings() != nil:
+		return m.group.Holdings()
+	case m.hasStore():
+		return m.stream.asset.Messages
+	}
+	return nil
+}
+
 // ask runs as a task.
 func (r *repair) ask() {
-	if r.asked = nil; r.repairing != r || !r.hasStore() {
+	if r.asked = nil; r.repairing != r || r.committed() == nil {
 		return
 	}
-	messages := r.stream.asset.Messages
-	if r.asked = messages.Wanted(0, askedMax); len(r.asked) == 0 {
+	if r.asked = r.group.Wanted(askedMax); len(r.asked) == 0 {
 		return
 	}
 	frame := appendSeqs(r.repairFrame(repairQuestion), r.asked)
@@ -111,38 +138,39 @@ func (m *member) others() (servers []peers.ServerID) {
 
 // supply answers the question of another member with committed messages. It runs as a task.
 func (m *member) supply(to peers.ServerID, asked []store.Seq) {
-	st := m.stream
-	if !m.hasStore() {
+	st, source := m.stream, m.committed()
+	if source == nil {
 		return
 	}
 	var damaged []store.Seq
 	var views []store.View
 	for _, seq := range asked {
-		if st.asset.Messages.Wants(seq) {
+		if first, _, lost := source.Run(seq); source.Wants(seq) || lost && first == seq {
 			damaged = append(damaged, seq)
-		} else if v, err := st.asset.Messages.View(seq); err == nil {
+		} else if v, err := source.Stored(seq); err == nil && v.Size() <= suppliedMax {
 			if views = append(views, v); reads.Size(views) >= answerBytes {
 				break
 			}
 		}
 	}
-	_, last := st.asset.Messages.Bounds()
+	_, last := source.Bounds()
 	frame, role, failure := appendSeqs(appendSeq(m.repairFrame(repairAnswer), last), damaged), st.out, new(error)
 	m.shard.config.Read(reads.Job{Views: views, Failure: failure, Done: func(msgs []store.Message) {
-		var missed store.Seq
+		var missed []store.Seq
 		for i := range msgs {
 			if msgs[i].Seq == 0 {
-				missed = views[i].Seq()
+				missed = append(missed, views[i].Seq())
 			} else {
 				frame = store.AppendPatch(frame, &msgs[i])
 			}
 		}
 		st.Do(func() {
-			if st.out != role || !m.hasStore() || len(frame) > peers.FrameBytesMax {
+			if st.out != role || m.committed() != source || len(frame) > peers.FrameBytesMax {
 				return
 			}
-			if errors.Is(*failure, store.ErrCorrupt) {
-				m.group.Examine(missed)
+			exists := func(seq store.Seq) bool { first, _, _ := source.Run(seq); return first == seq }
+			if i := slices.IndexFunc(missed, exists); i >= 0 && source == st.asset.Messages && (errors.Is(*failure, store.ErrCorrupt) || errors.Is(*failure, fs.ErrNotExist)) {
+				m.group.Examine(missed[i])
 			}
 			st.out.Then(func() { m.cluster.config.Network.Send(to, peers.LaneRequests, frame) })
 		})
@@ -151,7 +179,7 @@ func (m *member) supply(to peers.ServerID, asked []store.Seq) {
 
 // take handles an answer. It runs as a task.
 func (r *repair) take(from peers.ServerID, a *repairMessage) {
-	if r.repairing != r || !r.hasStore() {
+	if r.repairing != r || r.committed() == nil {
 		return
 	}
 	n, err := r.group.Patch(a.records)
@@ -159,9 +187,13 @@ func (r *repair) take(from peers.ServerID, a *repairMessage) {
 		r.shard.config.Env.Log.Warnf("JetStream %s cannot use the messages from server %s: %v", r.title(), r.cluster.serverName(from), err)
 	}
 	if r.patched += n; n > 0 {
+		r.inVain, r.refused = 0, 0
 		r.resumeReads()
 		r.ask()
 		return
+	}
+	if !slices.Contains(r.answered, from) {
+		r.answered = append(r.answered, from)
 	}
 	// A member beyond the window gets the newer messages only from a snapshot, and so only from this replica.
 	status := r.group.Raft().Status()
@@ -214,19 +246,47 @@ func (r *repair) Fire() (more bool) {
 func (r *repair) review() {
 	waited, working := len(r.waiting) > 0, r.group != nil && !r.closed && r.group.Err() == nil
 	r.resumeReads()
+	if working && r.group.Incomplete() {
+		r.reviewIncomplete()
+	}
+	r.answered = r.answered[:0]
 	if r.ask(); r.hasStore() {
 		_, _ = r.group.Patch(nil) // messages may have been removed
 	}
-	if working && (waited || len(r.asked) > 0 || !r.hasStore()) {
+	if working && (waited || len(r.asked) > 0 || !r.hasStore() || r.group.Incomplete()) {
 		r.shard.armIn(&r.retry, repairRetry)
 		return
 	}
 	if r.repairing = nil; working {
 		r.drain() // ends the reluctance, unless it has another reason
 	}
-	if r.patched > 0 {
+	if r.patched > 0 && working {
 		r.shard.config.Env.Log.Warnf("JetStream %s has repaired %d damaged messages with copies from other servers", r.title(), r.patched)
 		r.reportRepair(r.patched)
+	}
+}
+
+// reviewIncomplete ends a leadership, which keeps the replica from its reload, and later a wait that is in vain.
+func (r *repair) reviewIncomplete() {
+	if r.group.Leads() {
+		if r.leading++; r.leading > leadingMax {
+			r.group.Damaged(errIncomplete)
+		} else {
+			_ = r.handOver(0) // the timer tries again
+		}
+		return
+	}
+	if len(r.asked) == 0 {
+		return
+	}
+	if !slices.ContainsFunc(r.others(), func(id peers.ServerID) bool { return !slices.Contains(r.answered, id) }) {
+		r.refused++
+	}
+	if r.group.Raft().Leader() != 0 {
+		r.inVain++
+	}
+	if r.refused >= refusedMax || r.inVain >= inVainMax {
+		r.group.Abandon(errNoCopy)
 	}
 }
 

@@ -18,9 +18,16 @@ import (
 //	question    sequences
 //	answer      last sequence u64 | sequences that are damaged there, too | results of store.AppendPatch
 //	sequences   their number u64 | each one u64, in rising order
+//
+// A salvage has two more kinds, see gathering:
+//
+//	question    sequences: the first and the last one
+//	answer      the last sequence that it covers u64 | sequences: the first one of the question, and the ends of each
+//	            removed range | results of store.AppendPatch
 const (
-	repairVersion                = 1
-	repairQuestion, repairAnswer = 1, 2
+	repairVersion                  = 1
+	repairQuestion, repairAnswer   = 1, 2
+	remainsQuestion, remainsAnswer = 3, 4
 	// repairBacklogMax bounds the bytes of the frames that wait for their streams. Further ones are dropped, and asked for again.
 	repairBacklogMax = 32 << 20
 )
@@ -59,7 +66,7 @@ func readRepairFrame(frame []byte) (*repairMessage, error) {
 		return nil, errRepairFrame
 	}
 	m, rest, short := &repairMessage{kind: frame[2]}, frame[3:], false
-	if m.kind != repairQuestion && m.kind != repairAnswer {
+	if m.kind < repairQuestion || m.kind > remainsAnswer {
 		return nil, nil
 	}
 	number := func() (n uint64) {
@@ -68,14 +75,14 @@ func readRepairFrame(frame []byte) (*repairMessage, error) {
 		}
 		return n
 	}
-	if m.stream, m.group = assignment.ID(number()), raft.GroupID(number()); m.kind == repairAnswer {
+	if m.stream, m.group = assignment.ID(number()), raft.GroupID(number()); m.kind == repairAnswer || m.kind == remainsAnswer {
 		m.last = store.Seq(number())
 	}
 	n := number()
 	for range min(n, askedMax) {
 		m.seqs = append(m.seqs, store.Seq(number()))
 	}
-	if short || n > askedMax || !slices.IsSorted(m.seqs) {
+	if short || n > askedMax || !slices.IsSorted(m.seqs) || m.kind == remainsQuestion && (n != 2 || m.seqs[0] == 0) {
 		return nil, errRepairFrame
 	}
 	m.records = bytes.Clone(rest)
@@ -113,7 +120,11 @@ func (c repairer) Receive(from peers.ServerID, _ peers.Lane, frame []byte) error
 			case m.wanted.Group != message.group || !slices.Contains(m.others(), from):
 			case message.kind == repairQuestion:
 				m.supply(from, message.seqs)
-			case m.repairing != nil:
+			case message.kind == remainsQuestion:
+				m.donate(from, message.seqs[0], message.seqs[1])
+			case message.kind == remainsAnswer && m.gathering != nil:
+				m.gathering.take(from, message)
+			case message.kind == repairAnswer && m.repairing != nil:
 				m.repairing.take(from, message)
 			}
 		})

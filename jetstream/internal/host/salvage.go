@@ -1,16 +1,14 @@
 package host
 
 import (
-	"errors"
-
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/store"
 )
 
 // An operator may let a stream whose replicas are all damaged go on with the best of them. The single founder of the new
-// group then copies the readable part of its former replica, before it writes the stream's entry. A restart goes on after
-// the last copied message. The former replica moves to quarantine at the end.
+// group then copies the readable part of its former replica, before it writes the stream's entry. The other servers fill
+// its gaps, see salvage_gather.go. A restart goes on after the last copied message. The former replica moves to quarantine at the end.
 
 // These bound one task of a salvage, which reads the disk on the shard.
 const (
@@ -28,13 +26,14 @@ func (d *streamData) bestFormer() (best *engine.StreamAsset, last store.Seq) {
 	return best, last
 }
 
-// salvage copies the next part. It returns true when the stream has all that can be read. It runs in a task of the leader.
+// salvage copies the next part, or begins to gather it. It returns true when the stream has all that can be read. It runs
+// in a task of the leader.
 func (m *member) salvage() (complete bool, err error) {
-	source, last := m.data.bestFormer()
+	source, own := m.data.bestFormer()
 	if source == nil {
 		return true, nil
 	}
-	st, now := m.stream, m.shard.leaders.Now()
+	st, last := m.stream, max(own, store.Seq(m.wanted.SalvageTo))
 	_, copied := st.asset.Messages.Bounds()
 	m.salvagedTo = max(m.salvagedTo, copied)
 	var read [1]store.Message
@@ -42,22 +41,34 @@ func (m *member) salvage() (complete bool, err error) {
 		if n == salvageMessages || bytes >= salvageBytes {
 			return false, nil
 		}
-		seq, err := source.Messages.Next(store.Filter{}, m.salvagedTo+1)
-		switch {
-		case errors.Is(err, store.ErrNotFound) || err == nil && seq == 0:
-			m.salvagedTo = last
-		case err != nil: // the index is damaged, too
-			m.salvagedTo++
+		switch seq, end, lost := source.Messages.Run(m.salvagedTo + 1); {
+		case m.salvagedTo >= own:
+			m.gather(m.salvagedTo+1, last)
+			return false, nil
+		case seq == 0:
+			m.salvagedTo = own
+		case lost:
+			m.gather(seq, end)
+			return false, nil
 		case source.Messages.Load(seq, &read[0]) != nil:
-			m.salvagedTo = seq
+			m.gather(seq, lastUnreadable(source.Messages, seq, min(end, seq+salvageMessages)))
+			return false, nil
 		default:
-			if err := st.journal.RestoreMessages(m.wanted.Config, read[:], now); err != nil {
+			if err := st.journal.RestoreMessages(m.wanted.Config, read[:], m.shard.leaders.Now()); err != nil {
 				return false, err
 			}
 			m.salvagedTo, bytes = seq, bytes+len(read[0].Payload)
 		}
 	}
 	return true, m.finishSalvage(source, last)
+}
+
+// lastUnreadable returns the end of the unreadable messages that begin at seq, but at most limit.
+func lastUnreadable(messages *store.Messages, seq, limit store.Seq) store.Seq {
+	for seq < limit && messages.Load(seq+1, new(store.Message)) != nil {
+		seq++
+	}
+	return seq
 }
 
 // finishSalvage keeps the sequences of lost messages from being used again, and copies the consumers.
@@ -75,18 +86,29 @@ func (m *member) finishSalvage(source *engine.StreamAsset, last store.Seq) error
 			continue
 		}
 		asset, err := st.journal.DefineConsumer(c.Entry)
-		if old := c.Asset.State; err == nil {
-			err = asset.State.Apply(&store.ConsumerChange{Delivered: old.Delivered(), AckFloor: old.AckFloor(), Pending: old.AllPending(nil)})
+		if err == nil {
+			err = asset.State.Apply(salvagedState(c.Asset.State, source.Group().Reach().Gaps))
 		}
 		if err != nil {
 			return err
 		}
 		consumers++
 	}
-	had, _ := source.Messages.Held()
 	has, _ := st.asset.Messages.Held()
-	env.Log.Warnf("JetStream %s goes on with %d of the %d messages of its best replica, and with %d consumers", m.title(), has, had, consumers)
+	env.Log.Warnf("JetStream %s goes on with %d messages from its damaged replicas, and with %d consumers", m.title(), has, consumers)
 	return nil
+}
+
+// salvagedState returns the state of a consumer. Missing entries may have had deliveries that are still pending, so the
+// consumer then returns to its ack floor.
+func salvagedState(old *store.ConsumerState, gaps bool) *store.ConsumerChange {
+	state := &store.ConsumerChange{Delivered: old.Delivered(), AckFloor: old.AckFloor()}
+	if gaps {
+		state.Delivered.Stream = state.AckFloor.Stream
+	} else {
+		state.Pending = old.AllPending(nil)
+	}
+	return state
 }
 
 // salvages does a part of a salvage, if the new leader has to. It returns true if promote must not go on now.
@@ -98,10 +120,13 @@ func (m *member) salvages() bool {
 	if entry, _, err := replica.ReadStream(st.asset.Meta()); err != nil || entry.Revision > 0 {
 		return false
 	}
+	if m.gathering != nil {
+		return true
+	}
 	complete, err := m.salvage()
 	if err != nil {
 		m.abdicate(err)
-	} else if !complete {
+	} else if !complete && m.gathering == nil {
 		st.Do(func() {
 			if st.out == role {
 				m.promote()

@@ -31,6 +31,11 @@ func RepairAdvisories(env *port.Env, s *directory.Stream, messages int) []*port.
 	return damageAdvisories(env, s, eventRepair, typeRepair, damageEvent{Messages: messages})
 }
 
+// LossAdvisories returns the advisories about messages that no replica can read. listed has the first of them.
+func LossAdvisories(env *port.Env, s *directory.Stream, messages int, listed []store.Seq) []*port.Outgoing {
+	return damageAdvisories(env, s, eventLost, typeLost, damageEvent{Messages: messages, Lost: listed})
+}
+
 // damageAdvisories returns an advisory for the account and one for the system account, if they have subscribers.
 func damageAdvisories(env *port.Env, s *directory.Stream, subject, kind string, e damageEvent) (list []*port.Outgoing) {
 	add := func(place port.Place, account string) {
@@ -57,7 +62,7 @@ func (s *Stream) GiveUp(lost []store.Seq) {
 		}
 	}
 	s.afterChange(0)
-	for _, m := range damageAdvisories(s.env, s.handle, eventLost, typeLost, damageEvent{Messages: len(lost), Lost: lost}) {
+	for _, m := range LossAdvisories(s.env, s.handle, len(lost), lost) {
 		s.out.Add(0, m)
 	}
 }

@@ -62,20 +62,44 @@ func (n *Node) Salvage(id assignment.ID, force bool, done func(warning string, e
 		done("", api.ErrClusterRescue.With("the replicas on these servers are sound or down: "+o.names(silent)))
 		return
 	}
-	best := slices.MaxFunc(servers, func(a, b peers.ServerID) int {
-		return cmp.Or(cmp.Compare(reports[a].LastSeq, reports[b].LastSeq), cmp.Compare(reports[a].Messages, reports[b].Messages))
-	})
-	warning := fmt.Sprintf("stream '%s > %s' goes on with the copy on %s, which has %d messages up to sequence %d. "+
-		"It loses the unreadable ones, and later changes of messages and consumers",
+	best, donors, last := rankCopies(servers, reports)
+	warning := fmt.Sprintf("stream '%s > %s' goes on with the copy on %s, which has %d messages up to sequence %d. ",
 		s.Account, s.Name(), o.names([]peers.ServerID{best}), reports[best].Messages, reports[best].LastSeq)
+	if len(donors) > 0 {
+		warning += fmt.Sprintf("The copies on %s fill its gaps up to sequence %d. ", o.names(donors), last)
+	}
+	warning += "It loses the messages that are unreadable in all of these, and may lose the newest changes of messages and consumers"
 	if !force {
 		done("", api.ErrClusterRescue.With("with force, "+warning))
 		return
 	}
 	n.env.Log.Warnf("JetStream %s", warning)
 	s = o.refounded(s, []peers.ServerID{best})
-	s.Salvaged = true
+	s.Salvaged, s.Donors, s.SalvageTo = true, donors, last
 	o.put(s, func(err *api.Error) { done(warning, err) })
+}
+
+// rankCopies returns the server with the best damaged copy, the others that can fill its gaps, and their last sequence.
+// As in an election, the newest log is the best one: an older one can have more messages, which were never committed.
+func rankCopies(servers []peers.ServerID, reports map[peers.ServerID]assignment.Emptiness) (best peers.ServerID, donors []peers.ServerID, last uint64) {
+	byLog := !slices.ContainsFunc(servers, func(id peers.ServerID) bool { return reports[id].LastSeq > 0 && !reports[id].Donor })
+	rank := func(id peers.ServerID) []uint64 {
+		r, whole := reports[id], uint64(1)
+		if !byLog { // a server of an earlier version does not tell its log
+			return []uint64{r.LastSeq, r.Messages}
+		}
+		if r.Gaps {
+			whole = 0
+		}
+		return []uint64{r.Term, r.Index, whole, r.Messages}
+	}
+	ranked := slices.SortedStableFunc(slices.Values(servers), func(a, b peers.ServerID) int { return slices.Compare(rank(b), rank(a)) })
+	for _, id := range ranked[1:] {
+		if r := reports[id]; r.Donor && r.LastSeq > 0 && reports[ranked[0]].Donor {
+			donors, last = append(donors, id), max(last, r.LastSeq)
+		}
+	}
+	return ranked[0], donors, max(last, reports[ranked[0]].LastSeq)
 }
 
 // refounded returns a copy of s in which all replicas have a new generation, and those on some servers found the group.
@@ -83,7 +107,7 @@ func (o *office) refounded(s *assignment.Stream, founders []peers.ServerID) *ass
 	if s = s.Clone(); s.Transition != nil {
 		s = o.revised(s)
 	}
-	s.Generation, s.Founders, s.Salvaged = s.Generation+1, nil, false
+	s.Generation, s.Founders, s.Salvaged, s.Donors, s.SalvageTo = s.Generation+1, nil, false, nil, 0
 	if sameServers(founders, s.Wanted()) { // the members take their order
 		for i, server := range founders {
 			s.Members[i].Replica = raft.NewReplicaID(server, 0)
