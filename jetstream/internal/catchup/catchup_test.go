@@ -269,12 +269,33 @@ func TestSnapshotsArriveWithAnyBudgetAndLane(t *testing.T) {
 	}
 }
 
+func TestWindowFollowsTheShortestRoundTrip(t *testing.T) {
+	w := newWindow(0)
+	var offset uint64
+	f := func(trip time.Duration, times int, want uint64) {
+		t.Helper()
+		for range times {
+			offset += pieceBytes
+			w.sent(offset, time.Hour)
+			w.taken(offset, time.Hour+trip)
+		}
+		if w.bytes() != want {
+			t.Fatalf("%d bytes after round trips of %v, want %d", w.bytes(), trip, want)
+		}
+	}
+	f(150*time.Millisecond, 1, windowLeast+pieceBytes)
+	f(150*time.Millisecond, 10, windowBytes)
+	f(time.Millisecond, 1, 1<<20)
+	f(0, 1, windowLeast)
+	f(time.Second, 10, windowLeast) // a slow disk
+}
+
 func TestSlowDiskStopsTheSender(t *testing.T) {
 	w := newWorld(t, 64<<20)
 	_, large := w.add(2, 5*windowBytes)
 	_, small := w.add(3, 100)
 	large.slow, small.slow = true, true
-	if w.run(5 * time.Second); len(large.intake.got) != windowBytes || len(small.intake.got) != 100 {
+	if w.run(5 * time.Second); len(large.intake.got) != windowLeast || len(small.intake.got) != 100 {
 		t.Fatalf("%d and %d bytes have arrived", len(large.intake.got), len(small.intake.got))
 	}
 	w.expect(3) // I1

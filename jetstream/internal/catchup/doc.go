@@ -25,7 +25,7 @@
 // # Limits and what full means
 //
 //	intakes of a shard        2 large and 32 small ones: further leaders wait in order; the meta group never waits
-//	bytes that are not taken  2 MiB of one transfer, and up to 16 MiB with a long round trip: no more is sent
+//	bytes that are not taken  0.5 to 16 MiB of one transfer, by its round trip: no more is sent
 //	with those that are read  2 MiB more, and a shard's share of max_outstanding_catchup: no more is read
 //	the lane                  frames wait until it has room
 //	inbox of a shard          16 MiB: the lane is not read

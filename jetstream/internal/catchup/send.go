@@ -52,8 +52,8 @@ type sending struct {
 	reading     bool
 	complete    bool // the last piece was read
 	sent, taken uint64
-	window      uint64 // of the receiver
-	charged     int    // its part of sender.outstanding
+	window      window
+	charged     int // its part of sender.outstanding
 }
 
 type sendStage uint8
@@ -101,11 +101,12 @@ func (s *shard) fromReceiver(from raft.ServerID, m *message) {
 	case m.kind == kindRefuse:
 		x.pause(fmt.Errorf("the receiver has answered %q", m.data))
 	case m.kind == kindReady && x.stage == sendAsking:
-		x.window = min(max(m.offset, windowBytes), windowBytesMax)
+		x.window = newWindow(m.offset)
 		x.open(m.last)
 	case m.kind == kindTaken && x.stage == sendFlowing && m.offset >= x.taken && m.offset <= x.sent:
 		x.charge(-int(m.offset - x.taken))
 		x.taken = m.offset
+		x.window.taken(x.taken, s.clock())
 	case m.kind == kindDone && x.stage == sendFlowing && x.complete:
 		x.end()
 		x.replica.SnapshotSent(x.to, true)
@@ -174,11 +175,12 @@ func (x *sending) readSize() int {
 // sendPiece sends one piece in a step, so that the clients of the shard wait for one short write at most.
 func (x *sending) sendPiece() {
 	piece := x.unsent[0][:min(len(x.unsent[0]), pieceBytes)]
-	if len(piece) == 0 || x.sent-x.taken+uint64(len(piece)) > x.window ||
+	if len(piece) == 0 || x.sent-x.taken+uint64(len(piece)) > x.window.bytes() ||
 		!x.shard.transmit(x.to.Server(), &message{kind: kindPiece, group: x.group, transfer: x.number, offset: x.sent, data: piece}) {
 		return
 	}
 	x.sent += uint64(len(piece))
+	x.window.sent(x.sent, x.shard.clock())
 	if x.unsent[0] = x.unsent[0][len(piece):]; len(x.unsent[0]) == 0 {
 		x.unsent = [2][]byte{x.unsent[1]}
 	}

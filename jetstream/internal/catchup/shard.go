@@ -18,7 +18,7 @@ import (
 const (
 	pieceBytes  = 256 << 10
 	readBytes   = 1 << 20 // of one call of snapshot.Next
-	windowBytes = 2 << 20 // sent by one transfer, and not taken yet
+	windowBytes = 2 << 20 // the receiver's limit for the bytes that are sent and not taken, see window
 	// A receiver allows a further windowBytes for each windowTime of the round trip, up to windowBytesMax.
 	windowTime     = 20 * time.Millisecond
 	windowBytesMax = 16 << 20
