@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"peregrine/conformance/harness"
@@ -71,15 +70,7 @@ func TestRescueMergesTheLogsOfAllReplicas(t *testing.T) {
 	}
 	cluster.Start(cluster.All()...)
 	c = c.via(0)
-	c.await("the offer of a rescue", func() error {
-		a, _ := c.once(c.call("STREAM.RESCUE.§", "{}"), attempt)
-		return c.differs("10224 true", a.Error.Code, strings.Contains(a.Error.Description, "fill its gaps up to sequence 60"))
-	})
-	c.await("the rescue", func() error {
-		c.once(c.call("STREAM.RESCUE.§", `{"force":true}`), attempt) // the next request shows the result
-		_, err := c.once(c.call("STREAM.INFO.§", ""), attempt)
-		return err
-	})
+	c.forceRescue("fill its gaps up to sequence 60")
 	c.rests(3)
 	c.onEach(func() { c.equalBodies(want, readAll(c, len(want))) })
 	for _, s := range cluster.Servers {

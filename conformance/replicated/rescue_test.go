@@ -26,6 +26,20 @@ func damageBlocksWith(c *client, server int, text string, change func(path strin
 	c.equal("true", damaged > 0)
 }
 
+// forceRescue waits until the offer of a rescue has a text, and takes it.
+func (c *client) forceRescue(offer string) {
+	c.Helper()
+	c.await("the offer of a rescue", func() error {
+		a, _ := c.once(c.call("STREAM.RESCUE.§", "{}"), attempt)
+		return c.differs("10224 true", a.Error.Code, strings.Contains(a.Error.Description, offer))
+	})
+	c.await("the rescue", func() error {
+		c.once(c.call("STREAM.RESCUE.§", `{"force":true}`), attempt) // the next request shows the result
+		_, err := c.once(c.call("STREAM.INFO.§", ""), attempt)
+		return err
+	})
+}
+
 // export runs peregrine store export for a server, and checks its status and its output.
 func (c *client) export(server, status int, want string, args ...string) {
 	c.Helper()
@@ -75,15 +89,7 @@ func TestRescueOfAStreamWhoseReplicasAreAllDamaged(t *testing.T) {
 	c.export(0, 0, "LOST is left out", "--accept-loss", rest)
 
 	cluster.Start(cluster.All()...)
-	c.await("the offer of a rescue", func() error {
-		a, _ := c.once(c.call("STREAM.RESCUE.§", "{}"), attempt)
-		return c.differs("10224 true", a.Error.Code, strings.Contains(a.Error.Description, "3 messages up to sequence 6"))
-	})
-	c.await("the rescue", func() error {
-		c.once(c.call("STREAM.RESCUE.§", `{"force":true}`), attempt) // the next request shows the result
-		_, err := c.once(c.call("STREAM.INFO.§", ""), attempt)
-		return err
-	})
+	c.forceRescue("3 messages up to sequence 6")
 	c.rests(3)
 	c.agree("3 4 6")
 	c.equal("6 [5 6] 7", c.expect(0, last).Seq, c.take("C", 2), c.publish("a", "").Seq)

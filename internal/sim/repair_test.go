@@ -97,7 +97,7 @@ func TestDifferentBlocksOfAllReplicasAreFetchedAgain(t *testing.T) {
 				c.halt(how, c.nodes...)
 			}
 			for i, n := range c.nodes {
-				how := virtual.Pick(r, node.Missing, node.Truncated, node.Garbled)
+				how := virtual.Pick(r, node.Missing, node.Truncated, node.Garbled, node.Stale)
 				c.require(n.DamageAt(how, ".blk", numbered("S", 20+50*i).Payload), "files %v", n.Files())
 			}
 			c.cutSoon(r)

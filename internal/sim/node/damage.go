@@ -90,7 +90,7 @@ func (n *Node) Damage(how Decay, text string, old Backup) bool {
 }
 
 // DamageAt changes the first file with a suffix that has some bytes, and reports whether there is one. A flipped bit is in
-// these bytes, and a truncated file ends there. A garbled file has no sound byte left.
+// these bytes, and a truncated file ends there. A garbled file has no sound byte left, and a stale one lacks the writes from there on.
 func (n *Node) DamageAt(how Decay, suffix string, text []byte) bool {
 	for _, name := range n.Files() {
 		content, _ := vfs.ReadFile(n.disk.mem, name, diskBytes)
@@ -105,6 +105,8 @@ func (n *Node) DamageAt(how Decay, suffix string, text []byte) bool {
 			content = content[:at]
 		case Garbled:
 			n.disk.random.Read(content)
+		case Stale:
+			clear(content[vfs.AlignDown(int64(at)):])
 		}
 		return n.change(name, how, func([]byte) []byte { return content }) && (how != Missing || n.disk.mem.Remove(name) == nil && n.disk.mem.SyncDir(path.Dir(name)) == nil)
 	}
