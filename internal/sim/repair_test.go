@@ -215,7 +215,7 @@ func TestRescuePrefersTheNewestLog(t *testing.T) {
 		for _, n := range c.nodes {
 			c.require(n.DamageAt(node.Missing, ".blk", numbered("S", 50).Payload), "no block")
 		}
-		members[0].DamageAt(node.Flipped, ".log", numbered("S", 1009).Payload) // so it cannot learn of the new leader
+		c.require(members[0].Holds("log", numbered("S", 1005).Payload), "the former leader has no further messages")
 		c.via = nil
 		c.rescue("S")
 		c.settle("S")
