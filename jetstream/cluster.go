@@ -29,6 +29,7 @@ type member struct {
 	js       *JetStream
 	identity *founding.File
 	imported *storedir.Member // nil unless the directory comes from a member of a nats-server cluster
+	damaged  bool             // this start has found the commit log cut short or damaged
 	fabric   *fabric.Fabric
 	mover    *catchup.Mover
 	host     *host.Cluster
@@ -80,6 +81,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 		return nil, err
 	}
 	m := &member{Cluster: cluster, js: js, identity: file, imported: imported, started: js.env.Time()}
+	m.damaged = len(report.Log.Damages) > 0 || len(report.Log.Quarantined) > 0
 	id, log, shards := file.Identity(), js.engine.Log(), js.engine.Shards()
 	m.fabric, err = fabric.New(fabric.Options{
 		Network: cluster.Network, Name: js.options.ServerName, Cluster: id.Cluster, Shards: len(shards), Known: id.Known,
@@ -185,13 +187,15 @@ func (m *member) rememberPeers() {
 }
 
 // outdated handles a data directory that is older than a peer remembers. The fabric has left all groups. With another
-// server id, no later start can use the old replicas.
+// server id, no later start can use the old replicas. JetStream restarts by itself only if damage explains the age. A sound
+// directory may be the wrong volume, and its streams with one replica would reuse acknowledged sequences.
 func (m *member) outdated(reason error) {
 	advice, restart := "JetStream restarts, and copies its replicas from the other servers", m.Restart
 	if err := m.update(func(id *founding.Identity) { id.Renew(m.js.run.Random) }); err != nil {
 		advice, restart = fmt.Sprintf("give this server an empty store_dir (cannot %v)", err), nil
-	} else if restart == nil {
-		advice = "restart this server, which then copies its replicas from the other servers"
+	} else if restart == nil || !m.damaged {
+		advice, restart = "restart this server, which then copies its replicas from the other servers. "+
+			"If a newer directory exists, use that one, or streams with one replica lose their newer messages", nil
 	}
 	m.js.health.Fail(fmt.Errorf("the data directory is outdated, perhaps it comes from a backup (%w); %s", reason, advice))
 	if restart != nil {

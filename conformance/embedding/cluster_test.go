@@ -235,6 +235,8 @@ func TestDirectoryFromABackupIsRefused(t *testing.T) {
 		return nil
 	})
 	c.publish(0, 3)
+	c.stop(2)
+	c.start(2)
 	c.awaitReplicas(0)
 	c.stop(1) // so the refused server must have a new replica
 	c.publish(2, 4)

@@ -126,6 +126,34 @@ var diskRules = []clusterRule{
 		w.Servers[2].Await("JetStream restarts")
 		p.equal("2", p.via(0).publish("a", "").Seq)
 	}},
+	{"9 a server on the wrong volume waits for the right one", func(t *testing.T) {
+		w := newWorld(t, &site{name: "east", size: 2, gateway: true}, &site{name: "west", size: 1, gateway: true})
+		w.run("east", "west")
+		for _, i := range w.All() {
+			probe{client: w.at(t, "east")}.shows(i, "/jsz", "3", "meta_cluster.cluster_size")
+		}
+		w.Stop(2)
+		older, right := t.TempDir()+"/older", t.TempDir()+"/right"
+		if err := os.CopyFS(older, os.DirFS(w.Dir(2))); err != nil {
+			t.Fatal(err)
+		}
+		w.Start(2)
+		w.AwaitHealth(w.All()...)
+		p := probe{client: w.at(t, "west")}
+		p.create(`"num_replicas":1`) // the older copy does not know this stream
+		p.fill(2, "a")
+		w.Stop(2)
+		p.must(os.Rename(w.Dir(2), right))
+		p.must(os.Rename(older, w.Dir(2)))
+		w.Start(2)
+		p.unhealthy(2, "restart this server")
+		w.Stop(2)
+		w.Wipe(2)
+		p.must(os.Rename(right, w.Dir(2)))
+		w.Start(2)
+		w.AwaitHealth(w.All()...)
+		p.equal("3", p.via(0).publish("a", "").Seq)
+	}},
 	{"9 a directory from a backup, and one without its identity", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		old := p.other("old")
@@ -146,10 +174,10 @@ var diskRules = []clusterRule{
 		cluster.Wipe(2)
 		p.must(os.Rename(backup, cluster.Dir(2)))
 		cluster.Start(2)
-		local := p.at(2)
+		p.unhealthy(2, "restart this server")
+		cluster.Stop(2)
+		cluster.Start(2)
 		p.awaitMembers(0, 1, 2)
-		p.equal("1 1", cluster.Servers[2].Log.Count(`ERR.* the data directory is outdated`), cluster.Servers[2].Log.Count("Initiating JetStream Shutdown"))
-		p.equal("2 0", local.info().State.Msgs, local.nc.Stats().Reconnects)
 		p.agree("2 1 2")
 		old.expect(10059, old.call("STREAM.INFO.§", ""))
 		old.shows(2, "/jsz", "[map[account:A stream:§]]", "meta_cluster.unassigned")
