@@ -143,6 +143,7 @@ type Cluster struct {
 type Census struct {
 	// Configured counts this server and the different routes of the configuration that do not lead to it. It is too
 	// high by one until the server has dialled its own address. It is at least the number of servers behind any one name.
+	// An address of a name that has never answered counts only for a while after the start.
 	Configured int
 	// Routed counts this server and the servers to which it has a route.
 	Routed int

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"peregrine/account"
 	"peregrine/cluster/internal/link"
@@ -90,11 +91,14 @@ const (
 		"or set extension_hint: no_extend on the leaf node"
 )
 
-// expectsRoutes reports whether a server with JetStream may be among the configured routes that are not connected. Without a
+// routesPatience is the time after its start for which a hub without JetStream waits for its routes.
+const routesPatience = time.Minute
+
+// expectsRoutes reports whether a server with JetStream may be among the configured routes that are not connected yet. Without a
 // domain, nothing hints at such a server, so a majority is enough.
 func (n *Nodes) expectsRoutes() bool {
 	routes, ok := n.registry.Cluster().(link.LaneRoutes)
-	if !ok {
+	if !ok || time.Since(n.started) >= routesPatience {
 		return false
 	}
 	c := routes.Census()

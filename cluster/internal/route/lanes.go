@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"time"
 
 	"peregrine/account"
 	"peregrine/cluster/internal/link"
@@ -110,9 +111,16 @@ func (c clusterView) LaneTargets() (all []link.LaneTarget) {
 
 // Census implements link.LaneRoutes.
 func (c clusterView) Census() peers.Census {
-	c.r.conns.Mu.Lock()
-	defer c.r.conns.Mu.Unlock()
-	return c.r.mesh.census()
+	r := c.r
+	r.conns.Mu.Lock()
+	census, silent := r.mesh.census(time.Since(r.started))
+	news := slices.ContainsFunc(silent, func(at string) bool { return !slices.Contains(r.silent, at) })
+	r.silent = silent
+	r.conns.Mu.Unlock()
+	if news {
+		r.registry.Config.Log.Warnf("These addresses of routes have never answered, and no longer count as servers of the cluster: %v", silent)
+	}
+	return census
 }
 
 // clientTLS returns the settings for a connection that this server dials, or nil without TLS.

@@ -4,14 +4,21 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"peregrine/internal/peers"
 )
 
+// addressPatience is the time after the start for which an address of a name counts as a server without having answered.
+// It may be a stale record, or a host's address on which no server listens.
+const addressPatience = 30 * time.Second
+
 // census counts the servers of the cluster. A count that is too low lets a minority found a JetStream cluster, and one that
 // is too high prevents the founding. So the addresses of several names are not added up: a host often has several.
-func (m *Mesh) census() peers.Census {
-	c := peers.Census{Routed: 1 + len(m.peers)}
+// age is the time since the start. silent has the addresses that no longer count, if the count is lower without them.
+func (m *Mesh) census(age time.Duration) (c peers.Census, silent []string) {
+	c.Routed = 1 + len(m.peers)
+	withSilent := 0
 	others, listed := map[string]bool{}, map[string]bool{}
 	for _, u := range m.o.Routes {
 		addresses := m.addressesOf(u.Host)
@@ -21,9 +28,19 @@ func (m *Mesh) census() peers.Census {
 		for _, at := range addresses {
 			listed[m.found[cmp.Or(at, u.Host)]] = true
 		}
+		withSilent = max(withSilent, m.serversAt(addresses))
+		addresses = slices.DeleteFunc(addresses, func(at string) bool {
+			expired := age >= addressPatience && at != "" && m.found[at] == "" && !m.itself[at]
+			if expired {
+				silent = append(silent, at)
+			}
+			return expired
+		})
 		c.Configured = max(c.Configured, m.serversAt(addresses))
 	}
-	c.Configured = max(c.Configured, 1+len(others))
+	if c.Configured = max(c.Configured, 1+len(others)); withSilent <= c.Configured {
+		silent = nil
+	}
 	for id, p := range m.peers {
 		if p.info.PeerProtocol == 0 {
 			if c.WithoutJetStream++; !listed[id] {
@@ -31,7 +48,7 @@ func (m *Mesh) census() peers.Census {
 			}
 		}
 	}
-	return c
+	return c, silent
 }
 
 // serversAt counts the servers at the addresses of one name. A server may have an IPv4 and an IPv6 address.

@@ -2,6 +2,7 @@ package route
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -19,8 +20,9 @@ func TestCensusCountsTheServersBehindAName(t *testing.T) {
 		for _, s := range w.servers[:running] {
 			s.start()
 		}
-		if w.run(10 * time.Second); w.servers[0].mesh.census() != want {
-			t.Errorf("got %+v, want %+v", w.servers[0].mesh.census(), want)
+		w.run(10 * time.Second)
+		if got, _ := w.servers[0].mesh.census(10 * time.Second); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
 	check(2, peers.Census{Configured: 5, Routed: 2, WithoutJetStream: 1}, func(all []*simServer) []string {
@@ -34,6 +36,28 @@ func TestCensusCountsTheServersBehindAName(t *testing.T) {
 	})
 }
 
+// Three servers are no majority of six addresses, so they could never found a cluster.
+func TestCensusGivesUpAddressesThatNeverAnswer(t *testing.T) {
+	w := named(t, rand.New(rand.NewPCG(1, 2)), 6, 6)
+	var addresses []string
+	for _, s := range w.servers {
+		addresses = append(addresses, s.address)
+	}
+	w.always(addresses...)
+	for _, s := range w.servers[:3] {
+		s.start()
+	}
+	w.run(addressPatience)
+	for _, s := range w.servers[:3] {
+		if c, silent := s.mesh.census(addressPatience - 1); c.Configured != 6 || silent != nil {
+			t.Errorf("early: %+v without %v", c, silent)
+		}
+		if c, silent := s.mesh.census(addressPatience); c.Configured != 3 || !slices.Equal(silent, slices.Sorted(slices.Values(addresses[3:]))) {
+			t.Errorf("late: %+v without %v", c, silent)
+		}
+	}
+}
+
 // A listed server is known as such, whichever side has dialled the route that stays.
 func TestCensusKnowsTheListedServers(t *testing.T) {
 	seeds.Each(t, 50, func(t *testing.T, seed uint64) {
@@ -44,7 +68,7 @@ func TestCensusKnowsTheListedServers(t *testing.T) {
 		}
 		w.run(time.Minute)
 		for _, s := range w.servers[:3] {
-			if c := s.mesh.census(); c != (peers.Census{Configured: 3, Routed: 4, WithoutJetStream: 3, Unlisted: 1}) {
+			if c, _ := s.mesh.census(time.Minute); c != (peers.Census{Configured: 3, Routed: 4, WithoutJetStream: 3, Unlisted: 1}) {
 				t.Fatalf("%+v", c)
 			}
 		}

@@ -53,7 +53,7 @@ type Options struct {
 
 // Routes connects the servers of a cluster. It applies the effects of its Mesh.
 type Routes struct {
-	conns            link.Set[*dialect] // conns.Mu guards mesh, too
+	conns            link.Set[*dialect] // conns.Mu guards the last group, too
 	registry         *link.Registry
 	group            *loop.Group
 	current          atomic.Pointer[Options] // see o
@@ -61,7 +61,9 @@ type Routes struct {
 	listener         *loop.Listener
 	imports, exports atomic.Pointer[rule]
 
-	mesh *Mesh
+	mesh    *Mesh
+	started time.Time // of the mesh; zero before Start
+	silent  []string  // of the last census
 }
 
 // o returns the present options, which do not change.
@@ -125,7 +127,10 @@ func (r *Routes) Start() error {
 		})
 	r.registry.WarnInsecure(nil, r.o().TLS, "routes")
 	if err == nil {
-		r.step(nil, func(m *Mesh, out []Effect) []Effect { return m.Start(out) })
+		r.step(nil, func(m *Mesh, out []Effect) []Effect {
+			r.started = time.Now()
+			return m.Start(out)
+		})
 	}
 	return err
 }
