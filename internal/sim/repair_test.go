@@ -225,3 +225,27 @@ func TestRescuePrefersTheNewestLog(t *testing.T) {
 		}
 	}, readableFiles)
 }
+
+// The only copy of a block is on a server that is down. The others wait for it, and keep what they have acknowledged meanwhile.
+func TestReplicasWaitForTheServerWithTheirBlock(t *testing.T) {
+	play(t, 3, 2, func(c *scene) {
+		c.createReadable("S", 3)
+		c.publish("S", 1, 100)
+		c.checkpoint("S")
+		_, members := c.settle("S")
+		c.via = members[0]
+		c.Sleep(time.Minute) // the indexes leave the memory
+		away := 2*node.ScrubTime + time.Minute
+		members[2].Outage(node.Stop, away)
+		c.Sleep(5 * time.Second)
+		c.publish("S", 101, 103)
+		for _, n := range members[:2] {
+			c.require(n.DamageAt(node.Missing, ".blk", numbered("S", 20).Payload), "no block")
+		}
+		c.via = members[1] // the follower finds its damage first, so the leader cannot hand over
+		c.try(node.Message{To: "$JS.API.DIRECT.GET.S", Payload: []byte(`{"seq":20}`)}, nil)
+		c.Sleep(away + node.RecoveryTime)
+		c.require(c.logged("whose block is damaged") >= 2 && c.logged("no other server supplies") == 0, "a replica has not waited")
+		c.expectEach("S", 103)
+	}, readableFiles)
+}

@@ -24,6 +24,7 @@ type repair struct {
 	*member
 	asked    []store.Seq
 	lacking  map[store.Seq][]peers.ServerID // the members that cannot supply a message, since the last timer
+	sound    map[peers.ServerID]bool        // the members whose last answer has named no damage
 	patched  int
 	answered []peers.ServerID // since the last timer
 	// These count the timers since the last message has arrived, while the replica is incomplete.
@@ -65,7 +66,7 @@ func (m *member) reviewDamage() {
 
 func (m *member) repair() *repair {
 	if m.repairing == nil {
-		r := &repair{member: m, lacking: map[store.Seq][]peers.ServerID{}}
+		r := &repair{member: m, lacking: map[store.Seq][]peers.ServerID{}, sound: map[peers.ServerID]bool{}}
 		m.repairing, r.retry = r, timers.New(r)
 		m.group.Raft().SetReluctant(true) // a sound replica makes the better leader
 		m.shard.armIn(&r.retry, repairRetry)
@@ -182,6 +183,7 @@ func (r *repair) take(from peers.ServerID, a *repairMessage) {
 	if r.repairing != r || r.committed() == nil {
 		return
 	}
+	r.sound[from] = len(a.seqs) == 0
 	n, err := r.group.Patch(a.records)
 	if err != nil {
 		r.shard.config.Env.Log.Warnf("JetStream %s cannot use the messages from server %s: %v", r.title(), r.cluster.serverName(from), err)
@@ -282,7 +284,11 @@ func (r *repair) reviewIncomplete() {
 	if !slices.ContainsFunc(r.others(), func(id peers.ServerID) bool { return !slices.Contains(r.answered, id) }) {
 		r.refused++
 	}
-	if r.group.Raft().Leader() != 0 {
+	// A member that is down may have the only copy. Raft's leader may be waiting for that copy itself, and then sends no snapshot.
+	down := slices.ContainsFunc(r.others(), func(id peers.ServerID) bool { return !r.cluster.config.View.Up(id) })
+	if leader := r.group.Raft().Leader(); down && !r.sound[leader.Server()] {
+		r.inVain = 0
+	} else if leader != 0 {
 		r.inVain++
 	}
 	if r.refused >= refusedMax || r.inVain >= inVainMax {
