@@ -23,6 +23,7 @@ type streamData struct {
 	unserved    *unserved    // the last one; nil without a group
 	stopped     *member      // see stopped.go; may be nil
 	definitions *definitions // may be nil
+	unopened    []engine.ID  // companions that the engine could not open this time
 
 	doubted  bool            // see openGroup
 	former   []*engine.Group // see former.go; oldest first
@@ -78,6 +79,7 @@ func (d *streamData) delete() {
 // release disposes of the data of a server that has left its stream. The group is known to have all that a working member
 // had. Other data may be the last copy of some messages, so it is kept. No member may use the data.
 func (d *streamData) release(removal uint32, gone func()) {
+	d.dropDefinitions()
 	switch {
 	case d.asset == nil: // files that the engine could not open stay, and the next start reports them
 	case d.asset.Group() == nil: // a member leaves only after it has become a group

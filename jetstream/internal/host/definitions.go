@@ -2,11 +2,13 @@ package host
 
 import (
 	"bytes"
+	"errors"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/store"
 )
 
 // In a cluster, a stream in memory comes back after a restart, and its consumers must come back with it. A group keeps
@@ -32,18 +34,50 @@ func (c *Cluster) takeCompanions(stored []*replica.Stored) {
 			c.shards[id] = s
 			c.stored = append(c.stored, assignment.Stored{ID: id, Account: found.Entry.Account, Name: found.Entry.Config.Name})
 		}
-		if found.Asset == nil || c.shards[id] != s { // it is damaged, or a group has taken the consumers over
+		damaged := errors.Is(found.Err, store.ErrCorrupt) || errors.Is(found.Err, engine.ErrCorrupt)
+		if damaged {
+			s.config.Env.Log.Errorf("JetStream stream '%s > %s' has lost its consumers: %v", found.Entry.Account, found.Entry.Config.Name, found.Err)
+		}
+		if damaged || c.shards[id] != s { // on another shard, a group has taken the consumers over
 			s.post(func() { s.clearHealth(found.ID) })
 			s.DeleteStored(found, func() {})
 			continue
 		}
 		s.post(func() {
 			s.withData(id, func(d *streamData) {
-				d.dropDefinitions()
-				d.definitions = readDefinitions(found.Asset, s)
+				if found.Asset == nil { // the health check reports it, and the next start tries again
+					d.unopened = append(d.unopened, found.ID)
+				} else {
+					d.addDefinitions(readDefinitions(found.Asset, s))
+				}
 			})
 		})
 	}
+}
+
+// addDefinitions takes a companion. A stream has several if a run could not open one. The newest then gets the consumers that it lacks.
+func (d *streamData) addDefinitions(other *definitions) {
+	if d.definitions == nil || d.definitions.asset.ID() < other.asset.ID() {
+		d.definitions, other = other, d.definitions
+	}
+	if other == nil {
+		return
+	}
+	kept, s := d.definitions, d.shard
+	for _, c := range replica.ReadConsumers(other.asset, s.config.Env) {
+		if c.Err != nil || kept.byName[c.Entry.Config.Name] != nil {
+			continue
+		}
+		asset, err := s.engine.CreateConsumer(kept.asset, c.Asset.Meta())
+		if err != nil {
+			s.config.Env.Log.Warnf("JetStream cannot bring consumer %q back before the next start: %v", c.Entry.Config.Name, err)
+			return
+		}
+		kept.byName[c.Entry.Config.Name] = asset
+	}
+	s.clearHealth(other.asset.ID())
+	s.engine.DeleteStream(other.asset)
+	s.engine.Ring()
 }
 
 func readDefinitions(asset *engine.StreamAsset, s *Shard) *definitions {
@@ -57,6 +91,12 @@ func readDefinitions(asset *engine.StreamAsset, s *Shard) *definitions {
 }
 
 func (d *streamData) dropDefinitions() {
+	for _, id := range d.unopened {
+		d.shard.clearHealth(id)
+		d.shard.engine.Forget(id)
+		d.shard.engine.Ring()
+	}
+	d.unopened = nil
 	if kept := d.definitions; kept != nil {
 		d.definitions = nil
 		d.shard.clearHealth(kept.asset.ID())

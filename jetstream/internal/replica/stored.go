@@ -20,6 +20,7 @@ type Stored struct {
 	ID    engine.ID
 	Asset *engine.StreamAsset // nil if the engine could not open the stream
 	Entry *StreamEntry
+	Err   error // the reason why Asset is nil
 
 	// Offline is the reason why the stream cannot be served, or empty. Consumers then has the
 	// names of all consumers, each with its own reason or ""; it is nil if they are unknown.
@@ -172,7 +173,7 @@ func Broken(e *engine.Engine, errs map[engine.ID]error) (list []*Stored) {
 			continue
 		}
 		if entry, _, err := ReadStream(text); err == nil && !entry.Restoring {
-			s := &Stored{Shard: int(uint64(id) % uint64(len(e.Shards()))), ID: id, Entry: entry}
+			s := &Stored{Shard: int(uint64(id) % uint64(len(e.Shards()))), ID: id, Entry: entry, Err: errs[id]}
 			s.Fail(errs[id])
 			list = append(list, s)
 		}
