@@ -249,3 +249,36 @@ func TestReplicasWaitForTheServerWithTheirBlock(t *testing.T) {
 		c.expectEach("S", 103)
 	}, readableFiles)
 }
+
+// A former leader has an uncommitted message at a sequence that is damaged in the other logs. That message must not fill the gap.
+func TestRescueFillsNoGapWithAReplacedMessage(t *testing.T) {
+	play(t, 3, 2, func(c *scene) {
+		c.createReadable("S", 3)
+		slowly := func(first, last int) { // the meta group vouches for its records meanwhile
+			for number := first; number <= last; number++ {
+				c.Sleep(150 * time.Millisecond)
+				c.publish("S", number, number)
+			}
+		}
+		_, members := c.settle("S")
+		c.via = members[0]
+		slowly(1, 15)
+		c.away(10*time.Second, members[0])
+		for number := range 5 {
+			c.conns[members[0]].Publish(numbered("S", 1000+number))
+		}
+		c.Sleep(100 * time.Millisecond)
+		members[0].Outage(node.Kill, 30*time.Second)
+		slowly(16, 30)
+		c.halt(node.Kill, members[1:]...)
+		c.require(members[0].Holds("log", numbered("S", 1002).Payload), "the former leader has no further messages")
+		for i, number := range []int{3, 18, 18} {
+			c.require(members[i].DamageAt(node.Flipped, ".log", numbered("S", number).Payload), "message %d is not in the log", number)
+		}
+		c.via = nil
+		c.Sleep(30 * time.Second)
+		c.rescue("S")
+		c.expectEach("S", 30, 18)
+		c.require(c.logged("has lost 1 messages between the sequences 18 and 18") > 0, "the loss is not reported")
+	}, readableFiles)
+}

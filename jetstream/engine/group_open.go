@@ -119,7 +119,7 @@ func (p *opening) finishGroups() (lost bool) {
 				g.refill, err, p.report.Stores[st.id].Lost = &refill{}, nil, nil
 			}
 			if errors.Is(err, raft.ErrLostState) || p.e.options.Salvage {
-				g.recovery.Salvage()
+				g.content.salvage(g.recovery)
 			}
 			g.content.reach.Index, g.content.reach.Term = g.recovery.Applied()
 			g.content.tolerant = false

@@ -164,7 +164,7 @@ func (j *reloadJob) readRemains() {
 	rec := c.newRecovery(raftState)
 	_ = j.journal.read(j.group.stream.shard.engine, j.synced, rec, true) // it leaves unreadable records out
 	_ = rec.Finish()
-	rec.Salvage()
+	c.salvage(rec)
 	c.reach.Index, c.reach.Term = rec.Applied()
 }
 
@@ -184,6 +184,16 @@ type Reach struct {
 	Term  raft.Term
 	Index raft.Index
 	Gaps  bool // entries before that one are missing
+	// Doubtful is the first sequence that a recovery has not seen committed, or 0. A later leader may have given this one and
+	// the following ones to other messages.
+	Doubtful store.Seq
+}
+
+// salvage applies the entries that are not known to be committed.
+func (c *groupContent) salvage(rec *raft.Recovery) {
+	_, last := c.messages.Bounds()
+	c.reach.Doubtful = last + 1
+	rec.Salvage()
 }
 
 // Reach is for a rescue, which compares the replicas that have lost state.

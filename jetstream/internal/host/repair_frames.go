@@ -21,7 +21,7 @@ import (
 //
 // A salvage has two more kinds, see gathering:
 //
-//	question    sequences: the first and the last one
+//	question    sequences: the first and the last one | the term of the founder's log u64, if they are a gap in its copy
 //	answer      the last sequence that it covers u64 | sequences: the first one of the question, and the ends of each
 //	            removed range | results of store.AppendPatch
 const (
@@ -39,6 +39,14 @@ type repairMessage struct {
 	last    store.Seq
 	seqs    []store.Seq
 	records []byte
+}
+
+// founderTerm returns the term in the question of a salvage, or 0.
+func (m *repairMessage) founderTerm() raft.Term {
+	if len(m.records) < 8 {
+		return 0
+	}
+	return raft.Term(binary.LittleEndian.Uint64(m.records))
 }
 
 func (m *member) repairFrame(kind byte) []byte {
@@ -121,7 +129,7 @@ func (c repairer) Receive(from peers.ServerID, _ peers.Lane, frame []byte) error
 			case message.kind == repairQuestion:
 				m.supply(from, message.seqs)
 			case message.kind == remainsQuestion:
-				m.donate(from, message.seqs[0], message.seqs[1])
+				m.donate(from, message.seqs[0], message.seqs[1], message.founderTerm())
 			case message.kind == remainsAnswer && m.gathering != nil:
 				m.gathering.take(from, message)
 			case message.kind == repairAnswer && m.repairing != nil:

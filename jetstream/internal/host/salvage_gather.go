@@ -1,6 +1,7 @@
 package host
 
 import (
+	"encoding/binary"
 	"maps"
 	"math"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"
+	"peregrine/raft"
 )
 
 // The founder of a salvaged group asks the former replicas of the other servers, the donors, for each range of sequences
@@ -55,6 +57,9 @@ func (g *gathering) ask() {
 		return
 	}
 	frame := appendSeqs(g.repairFrame(remainsQuestion), []store.Seq{g.first, g.last})
+	if source, own := g.data.bestFormer(); g.first <= own {
+		frame = binary.LittleEndian.AppendUint64(frame, uint64(source.Group().Reach().Term))
+	}
 	for _, server := range g.silent() {
 		if g.cluster.config.Network.Send(server, peers.LaneRequests, frame); g.waited == gatherQuiet {
 			g.shard.config.Env.Log.Warnf("JetStream %s waits for the messages of server %s. Start that server, or remove it", g.title(), g.cluster.serverName(server))
@@ -152,9 +157,15 @@ func (m *member) reportLost(lost *seqset.Set) {
 	}
 }
 
-// donate answers a founder from the former replica. It runs as a task, and reads the disk on the shard.
-func (m *member) donate(to peers.ServerID, first, last store.Seq) {
+// donate answers a founder from the former replica. It runs as a task, and reads the disk on the shard. A replica whose
+// log ends before the founder's term supplies only committed messages, because that term may have replaced the others.
+func (m *member) donate(to peers.ServerID, first, last store.Seq, term raft.Term) {
 	source, has := m.data.bestFormer()
+	if source != nil {
+		if reach := source.Group().Reach(); reach.Term < term && reach.Doubtful != 0 {
+			has = min(has, reach.Doubtful-1)
+		}
+	}
 	upTo, seqs := first-1, []store.Seq{first}
 	var records []byte
 	var read store.Message
@@ -162,7 +173,7 @@ func (m *member) donate(to peers.ServerID, first, last store.Seq) {
 		switch seq, end, lost := source.Messages.Run(upTo + 1); {
 		case seq != upTo+1:
 			if end = has; seq != 0 {
-				end = seq - 1
+				end = min(seq-1, has)
 			}
 			seqs, upTo = append(seqs, upTo+1, end), end
 		case lost:
