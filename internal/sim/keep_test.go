@@ -228,3 +228,28 @@ func TestEvacuatedServerFillsAShortStreamAgain(t *testing.T) {
 		})
 	})
 }
+
+// One start cannot read the files that keep the consumers of a stream in memory. The next start has them again, and the newer ones.
+func TestConsumersOfAStreamInMemoryOutliveAFailedRead(t *testing.T) {
+	play(t, 3, 2, func(c *scene) {
+		c.create("S", "memory", 1)
+		home := c.rest("S")[0]
+		meta := home.MetaFolder()
+		c.halt(node.Stop, home)
+		files := home.Files()
+		i := slices.IndexFunc(files, func(name string) bool { return strings.HasPrefix(name, "streams/") && !strings.Contains(name, meta) })
+		c.require(i >= 0, "files %v", files)
+		state := strings.Split(files[i], "/")[1] + "/messages/state"
+		c.require(home.Damage(node.Garbled, state+".b", home.Backup()), "files %v", files) // else this copy takes the place of the other
+		home.FailAt(node.Trigger{Nth: 1, Name: state + ".a", Reads: true}, node.Stop, 20*time.Second)
+		c.Sleep(10 * time.Second)
+		c.require(len(c.consumers("S")) == 0, "no read has failed")
+		c.addConsumer("S", "E")
+		c.Sleep(30 * time.Second)
+		for range 2 {
+			c.require(len(c.consumers("S")) == 2, "the stream has the consumers %v", c.consumers("S"))
+			c.halt(node.Stop, home)
+			c.Sleep(10 * time.Second)
+		}
+	})
+}

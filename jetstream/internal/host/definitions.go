@@ -3,6 +3,7 @@ package host
 import (
 	"bytes"
 	"errors"
+	"syscall"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
@@ -34,7 +35,8 @@ func (c *Cluster) takeCompanions(stored []*replica.Stored) {
 			c.shards[id] = s
 			c.stored = append(c.stored, assignment.Stored{ID: id, Account: found.Entry.Account, Name: found.Entry.Config.Name})
 		}
-		damaged := errors.Is(found.Err, store.ErrCorrupt) || errors.Is(found.Err, engine.ErrCorrupt)
+		// If one copy of a file is damaged and the system has refused the other, the next start may read that one.
+		damaged := (errors.Is(found.Err, store.ErrCorrupt) || errors.Is(found.Err, engine.ErrCorrupt)) && !errors.As(found.Err, new(syscall.Errno))
 		if damaged {
 			s.config.Env.Log.Errorf("JetStream stream '%s > %s' has lost its consumers: %v", found.Entry.Account, found.Entry.Config.Name, found.Err)
 		}
