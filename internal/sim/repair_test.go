@@ -228,7 +228,7 @@ func TestRescuePrefersTheNewestLog(t *testing.T) {
 
 // The only copy of a block is on a server that is down. The others wait for it, and keep what they have acknowledged meanwhile.
 func TestReplicasWaitForTheServerWithTheirBlock(t *testing.T) {
-	play(t, 3, 2, func(c *scene) {
+	play(t, 3, 4, func(c *scene) {
 		c.createReadable("S", 3)
 		c.publish("S", 1, 100)
 		c.checkpoint("S")
@@ -242,7 +242,7 @@ func TestReplicasWaitForTheServerWithTheirBlock(t *testing.T) {
 		for _, n := range members[:2] {
 			c.require(n.DamageAt(node.Missing, ".blk", numbered("S", 20).Payload), "no block")
 		}
-		c.via = members[1] // the follower finds its damage first, so the leader cannot hand over
+		c.via = virtual.Pick(c.Random("script"), members[:2]...) // it finds its damage first; a leader then hands over to the other one
 		c.try(node.Message{To: "$JS.API.DIRECT.GET.S", Payload: []byte(`{"seq":20}`)}, nil)
 		c.Sleep(away + node.RecoveryTime)
 		c.require(c.logged("whose block is damaged") >= 2 && c.logged("no other server supplies") == 0, "a replica has not waited")

@@ -3,6 +3,7 @@ package host
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"peregrine/jetstream/api"
@@ -235,7 +236,7 @@ func (m *member) abdicate(err error) {
 		m.stopForConsumer()
 		return
 	}
-	if m.group != nil && errors.Is(err, store.ErrCorrupt) {
+	if m.group != nil && (errors.Is(err, store.ErrCorrupt) || errors.Is(err, fs.ErrNotExist)) {
 		if m.damagedStarts++; m.damagedStarts < damagedStartsMax {
 			m.group.Damaged(err) // the replica reloads, and its next start waits for the repair
 			return
