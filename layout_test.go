@@ -893,6 +893,15 @@ func TestImportsFollowTheOrder(t *testing.T) {
 	}
 }
 
+// Templates call methods by name. With them the linker keeps all exported methods, and the program is an eighth larger.
+func TestProgramUsesNoTemplates(t *testing.T) {
+	for _, s := range sources(t) {
+		if !s.test && (slices.Contains(s.imports, "text/template") || slices.Contains(s.imports, "html/template")) {
+			t.Errorf("%s imports a template package", s.file)
+		}
+	}
+}
+
 // Packages must not import each other in a circle.
 func TestLatticeHasNoCircles(t *testing.T) {
 	next := map[string][]string{}

@@ -1,19 +1,23 @@
 package monitor
 
 import (
-	"html/template"
+	"fmt"
+	"html"
+	"io"
 	"net/http"
+	"net/url"
 	"path"
 	"runtime/pprof"
+	"strings"
 )
 
-// rootPage is the index page for browsers.
-var rootPage = template.Must(template.New("root").Parse(`<!DOCTYPE html>
+// rootHead begins the index page for browsers. Its values are the server's name and its two versions.
+const rootHead = `<!DOCTYPE html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
-<title>{{.Name}}</title>
+<title>%[1]s</title>
 <style>
 body { font-family: system-ui, sans-serif; margin: 2rem; color: #223; }
 a { display: block; padding: .2rem 0; color: #1a5fb4; text-decoration: none; }
@@ -22,39 +26,40 @@ small { color: #667; }
 </style>
 </head>
 <body>
-<h1>{{.Name}}</h1>
-<p><small>Peregrine {{.OwnVersion}}, speaking NATS {{.Version}}</small></p>
-{{if not .Options.NoDashboard}}<a href="./{{.Base}}dashboard/">Dashboard</a>
-{{end}}{{if not .Options.NoMetrics}}<a href="./{{.Base}}metrics">Metrics for Prometheus</a>
-{{end}}<a href="./{{.Base}}varz">General</a>
-<a href="./{{.Base}}connz">Connections</a>
-<a href="./{{.Base}}connz?state=closed">Closed connections</a>
-<a href="./{{.Base}}accountz">Accounts</a>
-<a href="./{{.Base}}accstatz">Account statistics</a>
-<a href="./{{.Base}}subsz">Subscriptions</a>
-<a href="./{{.Base}}routez">Routes</a>
-<a href="./{{.Base}}leafz">Leaf nodes</a>
-<a href="./{{.Base}}gatewayz">Gateways</a>
-<a href="./{{.Base}}jsz">JetStream</a>
-<a href="./{{.Base}}raftz">Raft groups</a>
-<a href="./{{.Base}}healthz">Health probe</a>
-<a href="./{{.Base}}stacksz">Goroutines</a>
-<a href="./{{.Base}}debug/vars">Variables of the program</a>
-</body>
-</html>
-`))
+<h1>%[1]s</h1>
+<p><small>Peregrine %[2]s, speaking NATS %[3]s</small></p>
+`
 
 func (m *Monitor) serveRoot(w http.ResponseWriter, _ *http.Request) error {
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	page := struct {
-		Identity
-		Options Options
-		Base    string // prefix of the links on this page: "" or "…/"
-	}{m.source.Identity(), m.options, ""}
+	var page strings.Builder
+	id, prefix := m.source.Identity(), ""
 	if base := m.basePath(); base != "/" {
-		page.Base = path.Base(base) + "/"
+		prefix = html.EscapeString(url.PathEscape(path.Base(base))) + "/"
 	}
-	_ = rootPage.Execute(w, page) // fails only if the client has disconnected
+	link := func(target, text string) { fmt.Fprintf(&page, "<a href=\"./%s%s\">%s</a>\n", prefix, target, text) }
+	fmt.Fprintf(&page, rootHead, html.EscapeString(id.Name), html.EscapeString(id.OwnVersion), html.EscapeString(id.Version))
+	if !m.options.NoDashboard {
+		link("dashboard/", "Dashboard")
+	}
+	if !m.options.NoMetrics {
+		link("metrics", "Metrics for Prometheus")
+	}
+	link("varz", "General")
+	link("connz", "Connections")
+	link("connz?state=closed", "Closed connections")
+	link("accountz", "Accounts")
+	link("accstatz", "Account statistics")
+	link("subsz", "Subscriptions")
+	link("routez", "Routes")
+	link("leafz", "Leaf nodes")
+	link("gatewayz", "Gateways")
+	link("jsz", "JetStream")
+	link("raftz", "Raft groups")
+	link("healthz", "Health probe")
+	link("stacksz", "Goroutines")
+	link("debug/vars", "Variables of the program")
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	_, _ = io.WriteString(w, page.String()+"</body>\n</html>\n") // fails only if the client has disconnected
 	return nil
 }
 
