@@ -223,8 +223,9 @@ func (m *member) close() {
 	m.identity.Close()
 }
 
-// started is the origin of the monotonic clock.
-var started = time.Now()
+// started is the origin of the monotonic clock. It is a full second of the wall clock. So servers with synchronized clocks
+// send their heartbeats at the same time, and an idle server wakes up once for all of them.
+var started = func(now time.Time) time.Time { return now.Add(-time.Duration(now.Nanosecond())) }(time.Now())
 
 func (native) monotonic() time.Duration { return time.Since(started) }
 

@@ -1,5 +1,10 @@
 package raft
 
+import "time"
+
+// nextMultiple returns the first multiple of period after now. Timers that use it fire together, which saves wake-ups.
+func nextMultiple(now, period time.Duration) time.Duration { return now - now%period + period }
+
 // exchange does one step of the slow exchange. An idle group sends nothing by itself, so a lost resignation or a
 // replica that has vanished would go unnoticed. Leaders and followers therefore tell each other their term and commit
 // index in turn. A step visits a fixed number of replicas, and calls neither the library nor a machine.
@@ -7,7 +12,7 @@ func (s *Shard) exchange() {
 	if s.now < s.exchangeAt {
 		return
 	}
-	s.exchangeAt = s.now + s.options.Exchange
+	s.exchangeAt = nextMultiple(s.now, s.options.Exchange)
 	s.spares.age()
 	for range min(len(s.list), exchangeReplicas) {
 		if s.exchanged >= len(s.list) {

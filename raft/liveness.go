@@ -217,7 +217,7 @@ func (l *Liveness) Step(now time.Duration) (next time.Duration) {
 	deaf := !slices.ContainsFunc(l.peers, func(c *contact) bool { return now-c.heardAt <= l.options.Silence/2 })
 	all := now >= l.beatAt
 	if all {
-		l.beatAt = now + l.options.Heartbeat
+		l.beatAt = nextMultiple(now, l.options.Heartbeat)
 	}
 	next = l.beatAt
 	for _, c := range l.peers {

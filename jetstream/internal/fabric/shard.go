@@ -43,8 +43,8 @@ type item struct {
 
 const (
 	inboxBytes = 16 << 20
-	itemBytes  = 80        // the memory of an item
-	spareBytes = 256 << 10 // a larger batch is kept only while it is needed
+	itemBytes  = 80       // the memory of an item
+	spareBytes = 64 << 10 // a larger batch is kept only while it is needed
 )
 
 func (f *Fabric) receiveMessages(from peers.ServerID, lane peers.Lane, frame []byte) error {
@@ -109,5 +109,5 @@ func (s *Shard) Step() (wait time.Duration) {
 		s.synced = synced
 		s.progressAt.Store(int64(now))
 	}
-	return min(s.Raft.Step(now)-now, time.Second)
+	return min(s.Raft.Step(now)-now, time.Second-now%time.Second) // together with the heartbeats
 }

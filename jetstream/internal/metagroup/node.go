@@ -202,7 +202,7 @@ func (n *Node) tick() {
 	if n.office != nil {
 		n.office.tick(now)
 	}
-	n.env.After(tickInterval, func() { n.do(n.tick) })
+	n.env.After(tickInterval-now%tickInterval, func() { n.do(n.tick) }) // together with the heartbeats
 }
 
 // store changes the identity file beside the controller.
