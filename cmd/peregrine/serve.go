@@ -13,6 +13,7 @@ import (
 	"peregrine/config"
 	"peregrine/internal/assembly"
 	"peregrine/internal/logging"
+	"peregrine/internal/machine"
 	"peregrine/monitor"
 	"peregrine/server"
 )
@@ -69,6 +70,7 @@ func serve(s *settings, stderr io.Writer) int {
 		p.server.Wait()
 		close(p.stopped)
 	}()
+	go machine.ReturnGarbage(p.stopped)
 	for _, a := range p.later {
 		p.answer(a)
 	}

@@ -1,4 +1,4 @@
-// Package machine tells how much of the machine this process may use.
+// Package machine tells how much of the machine this process may use, and gives back memory that it does not need.
 //
 // # Words
 //
