@@ -13,7 +13,7 @@ const (
 // pages than with 4 KiB each.
 type Pages struct{ b []byte }
 
-// NewPages returns at least n bytes with any content. The memory goes back to the system
+// NewPages returns at least n bytes of zeros. The memory goes back to the system
 // when the Pages are no longer reachable.
 func NewPages(n int) *Pages {
 	if n < pagesMin {

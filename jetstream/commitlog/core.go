@@ -244,12 +244,15 @@ func (c *core) beginBatch(s *segment) {
 	c.end = at(s.number, s.next+batchHead)
 }
 
+// batchMemoryMin is the first size of the memory of a batch.
+const batchMemoryMin = 64 << 10
+
 // grow enlarges the memory to at least n bytes, by doubling it up to bound.
 func (o *batchBuffer) grow(n, bound int) {
 	if n <= len(o.memory) {
 		return
 	}
-	pages := vfs.NewPages(max(int(vfs.AlignUp(int64(n))), min(2*len(o.memory), bound), 64<<10))
+	pages := vfs.NewPages(max(int(vfs.AlignUp(int64(n))), min(2*len(o.memory), bound), batchMemoryMin))
 	copy(pages.Bytes(), o.memory[:o.used])
 	o.memory, o.pages = pages.Bytes(), pages
 }

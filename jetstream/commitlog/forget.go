@@ -104,8 +104,7 @@ func (f *files) wipe(s *segment) error {
 func (f *files) zero(file vfs.File, from, to int64, hurried bool) (whole bool, err error) {
 	if size := min(to-from, prewriteBytes); int64(len(f.zeros)) < size {
 		f.pages = vfs.NewPages(int(size))
-		f.zeros = f.pages.Bytes()[:size]
-		clear(f.zeros)
+		f.zeros = f.pages.Bytes()[:size] // never written, so that it takes no memory
 	}
 	for from < to {
 		if hurried && f.hurry.Load() {

@@ -396,3 +396,18 @@ func (l *Log) Unclaimed() []OwnerID {
 	slices.Sort(ids)
 	return ids
 }
+
+// Shrink leaves the memory of large batches to the garbage collector, unless it is in use. It is for a log at rest.
+func (l *Log) Shrink() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := l.core
+	if c.busy || c.open.used > 0 {
+		return
+	}
+	for _, o := range [...]*batchBuffer{&c.open, &c.flight} {
+		if o.used == 0 && len(o.memory) > batchMemoryMin {
+			o.memory, o.pages = nil, nil
+		}
+	}
+}

@@ -24,8 +24,10 @@ type Engine struct {
 
 	catalogOwner *commitlog.Owner
 
-	snapshotWaits atomic.Bool // writing the catalog's files waits until the log has its changes
-	erased        atomic.Bool // files contain erased messages, see erasures
+	unpacked      atomic.Int64 // calls of pack since its last collection
+	packing       atomic.Bool  // that collection runs
+	snapshotWaits atomic.Bool  // writing the catalog's files waits until the log has its changes
+	erased        atomic.Bool  // files contain erased messages, see erasures
 	room          diskRoom
 	memory        memoryTotals
 	guard         *guard       // nil before Start, and on other file systems than vfs.Disk

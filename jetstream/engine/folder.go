@@ -148,6 +148,9 @@ func (s *Shard) makeFolder(st *StreamAsset) {
 			s.needsNoFolder(st)
 			s.enqueue(a)
 			s.wake()
+			if st.group != nil {
+				e.pack()
+			}
 		}
 	})
 }

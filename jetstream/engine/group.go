@@ -163,6 +163,7 @@ func (s *Shard) createGroup(spec GroupSpec, meta []byte, o StreamOptions) (*Grou
 		s.DeleteStream(st)
 		return nil, err
 	}
+	s.engine.pack()
 	return g, nil
 }
 

@@ -260,6 +260,9 @@ func (s *Shard) returnMemory() {
 	if t.recent.Load() == 0 {
 		store.DropSpare()
 	}
+	if s.rested >= restAfter {
+		s.engine.log.Shrink()
+	}
 	if peak-sum < returnMin || sum > peak/2 {
 		return
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"runtime"
 	"runtime/debug"
 
 	"peregrine/jetstream/store"
@@ -239,7 +240,28 @@ func (s *Shard) lean() {
 		return
 	}
 	s.leaned = n
-	s.submit(debug.FreeOSMemory, func() {})
+	s.engine.log.Shrink()
+	store.DropSpare()
+	s.submit(func() {
+		runtime.GC() // a sync.Pool frees its content at the second collection
+		debug.FreeOSMemory()
+	}, func() {})
+}
+
+// packLeast is the least number of calls of pack between two of its collections.
+const packLeast = 100
+
+// pack is called for each new replica and for its folder. It collects garbage each time that there are an eighth more of them.
+// A new replica leaves many small pieces of garbage between the pieces that stay. The next replicas fill these holes,
+// which no release could give back. The collection is no job, because it would wait behind the jobs for the folders.
+func (e *Engine) pack() {
+	if e.unpacked.Add(1) >= int64(max(packLeast, e.catalog.len()/8)) && e.guard != nil && e.packing.CompareAndSwap(false, true) {
+		go func() {
+			runtime.GC()
+			e.unpacked.Store(0)
+			e.packing.Store(false)
+		}()
+	}
 }
 
 const (
@@ -262,13 +284,21 @@ func (s *Shard) pause() int64 {
 	return trimEvery
 }
 
+// restingSteps returns the most steps between two ticks of a shard at rest. Raft causes some in each second.
+func (s *Shard) restingSteps() int {
+	if s.groups.Raft == nil {
+		return restSteps
+	}
+	return restSteps + restSteps*int(s.pause()/trimEvery)
+}
+
 // trim releases memory of some streams, a different part each time.
 func (s *Shard) trim(now int64) {
 	s.steps++
 	if now < s.trimAt {
 		return
 	}
-	if s.rested++; s.steps > restSteps {
+	if s.rested++; s.steps > s.restingSteps() {
 		s.rested, s.tidied = 0, 0
 	}
 	s.steps = 0

@@ -5,8 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/timers"
+	"peregrine/jetstream/store"
+	"peregrine/jetstream/stream"
 	"peregrine/raft"
 )
 
@@ -210,4 +213,25 @@ func (m getTimer) Fire() (more bool) {
 		m.watchGets()
 	}
 	return false
+}
+
+// followerFinder answers the direct gets of a follower. Most followers never see one, so the first get makes the finder.
+type followerFinder struct {
+	messages *store.Messages
+	made     *stream.Stream
+}
+
+func (f *followerFinder) finder() *stream.Stream {
+	if f.made == nil {
+		f.made = stream.ReadOnly(f.messages)
+	}
+	return f.made
+}
+
+func (f *followerFinder) Direct(r *api.MsgGetRequest, maxBytes int) (*stream.Get, string) {
+	return f.finder().Direct(r, maxBytes)
+}
+
+func (f *followerFinder) Next(g *stream.Get, out []stream.Found) ([]stream.Found, bool) {
+	return f.finder().Next(g, out)
 }

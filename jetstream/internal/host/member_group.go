@@ -13,7 +13,6 @@ import (
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/store"
-	"peregrine/jetstream/stream"
 	"peregrine/raft"
 )
 
@@ -236,7 +235,7 @@ func (m *member) becomeFollower() {
 	if m.closed {
 		return
 	}
-	st.finder = stream.ReadOnly(st.asset.Messages)
+	st.finder = &followerFinder{messages: st.asset.Messages}
 	st.allowPauses()
 	m.readEntry()
 	m.measure()

@@ -59,7 +59,7 @@ func (m *member) wantedSubscriptions() (list []subscription) {
 	scoped := string(st.handle.Account.Scope) + name
 	for _, subject := range [...]string{
 		pullPrefix + name + ".*",
-		api.AckPrefix + name + ".*.*.*.*.*.*", api.AckPrefix + scoped + ".*.*.*.*.*.>",
+		api.AckPrefix + name + ".*.*.*.*.*.*", api.AckPrefix + scoped + ".>",
 		"$JS.FC." + name + ".*.*", "$JS.FC." + scoped + ".*.*",
 	} {
 		list = append(list, subscription{subject, forConsumers})

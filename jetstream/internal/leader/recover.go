@@ -67,7 +67,8 @@ func (s *Stream) learn(done func(error)) {
 			}
 		}
 	}
-	views, err := s.rules.Unlearnt(make([]store.View, 0, 1024))
+	held, _ := s.journal.Messages().Held()
+	views, err := s.rules.Unlearnt(make([]store.View, 0, min(1024, held+1)))
 	if err != nil || len(views) == 0 {
 		s.set.timers.Arm(&s.timer, s.rules.NextTick(), s.set.now) // for the schedules
 		done(err)
