@@ -228,7 +228,14 @@ func literal(text string) *grammar.Value {
 // rows returns the options of the block and the options inside them. at returns
 // the block's struct, or nil if the block is absent; at is nil inside lists.
 func (b *block[T]) rows(prefix string, at func(*Options) *T) []Option {
-	var all []Option
+	insides, size := make([][]Option, len(b.entries)), len(b.entries)
+	for i := range b.entries {
+		if e := &b.entries[i]; e.rows != nil {
+			insides[i] = e.rows(prefix+e.name, at)
+			size += len(insides[i])
+		}
+	}
+	all := make([]Option, 0, size) // growing it would leave megabytes of garbage at each start
 	for i := range b.entries {
 		e := &b.entries[i]
 		o := Option{Path: prefix + e.name, Type: e.kind, Spec: e.Spec, owner: reflect.TypeFor[T]().Name()}
@@ -243,12 +250,8 @@ func (b *block[T]) rows(prefix string, at func(*Options) *T) []Option {
 		if at != nil && e.set != nil {
 			o.set = func(opts *Options, text string) error { return e.set(at(opts), text) }
 		}
-		var inside []Option
-		if e.rows != nil {
-			inside = e.rows(o.Path, at)
-		}
-		o.keys = len(inside)
-		all = append(append(all, o), inside...)
+		o.keys = len(insides[i])
+		all = append(append(all, o), insides[i]...)
 	}
 	return all
 }

@@ -17,7 +17,7 @@ import (
 type HandlerQueue struct {
 	hub      *Hub
 	name     string // in the log
-	in       chan waitingMessage
+	in       chan *waitingMessage
 	bytes    atomic.Int64
 	bytesMax int64
 	dropped  atomic.Int64
@@ -45,7 +45,7 @@ func (h *Hub) NewQueue(name string, msgsMax int, bytesMax int64) *HandlerQueue {
 // one account wait at a time.
 func (h *Hub) NewSharedQueue(name string, msgsMax int, bytesMax int64, share int) *HandlerQueue {
 	q := &HandlerQueue{
-		hub: h, name: name, in: make(chan waitingMessage, msgsMax), bytesMax: bytesMax,
+		hub: h, name: name, in: make(chan *waitingMessage, msgsMax), bytesMax: bytesMax,
 		share: share, waiting: make(map[*Account]int),
 	}
 	h.queuesMu.Lock()
@@ -173,7 +173,7 @@ func (h *handler) Receive(_ *Dispatcher, m *Message, sub *Subscription) bool {
 		return q.full(size, m)
 	}
 	select {
-	case q.in <- waitingMessage{msg: m.copyFor(acc), h: h, size: size, of: of}:
+	case q.in <- &waitingMessage{msg: m.copyFor(acc), h: h, size: size, of: of}:
 		return true
 	default:
 		q.leave(of)

@@ -39,14 +39,14 @@ type Config struct {
 type Account struct {
 	c       Config
 	seq     atomic.Uint64
-	events  chan notice
-	answers chan notice
+	events  chan *notice
+	answers chan *notice
 	dropped atomic.Int64 // events
 }
 
 // New returns an Account. The caller starts Run.
 func New(c Config) *Account {
-	return &Account{c: c, events: make(chan notice, OutboxSize), answers: make(chan notice)}
+	return &Account{c: c, events: make(chan *notice, OutboxSize), answers: make(chan *notice)}
 }
 
 // Waiting returns the number of events that wait for publication.
@@ -71,7 +71,7 @@ type notice struct {
 // waiting, the event is dropped and the log says so.
 func (a *Account) Tell(acc *delivery.Account, subject string, build func(*ServerInfo) any) {
 	select {
-	case a.events <- notice{acc: acc, subject: subject, build: build}:
+	case a.events <- &notice{acc: acc, subject: subject, build: build}:
 	default:
 		if n := a.dropped.Add(1); n&(n-1) == 0 {
 			a.c.Log.Warnf("Too many system messages at once, %d dropped so far, the last on %q", n, subject)
@@ -83,7 +83,7 @@ func (a *Account) Tell(acc *delivery.Account, subject string, build func(*Server
 // it must not be called on a loop.
 func (a *Account) TellAsker(acc *delivery.Account, subject string, build func(*ServerInfo) any) {
 	select {
-	case a.answers <- notice{acc: acc, subject: subject, build: build}:
+	case a.answers <- &notice{acc: acc, subject: subject, build: build}:
 	case <-a.c.Quit:
 	}
 }
@@ -114,7 +114,7 @@ func (a *Account) Run() {
 	}
 }
 
-func (a *Account) publish(n notice) {
+func (a *Account) publish(n *notice) {
 	b, err := json.Marshal(n.build(a.Info()))
 	if err == nil {
 		err = a.c.Hub.Publish(n.acc, &delivery.OwnedMessage{Subject: n.subject, Payload: b}, func(bool) { n.done() })
@@ -140,7 +140,7 @@ func (a *Account) Farewell(subject string, patience time.Duration) {
 	}
 	late := time.After(patience)
 	told := make(chan struct{})
-	last := notice{
+	last := &notice{
 		acc: sys, subject: subject, build: func(i *ServerInfo) any { return i }, told: func() { close(told) },
 	}
 	select {
