@@ -15,11 +15,11 @@ func TestGarbageGoesBackOnlyWhenItIsMuchAndTheProcessIsCalm(t *testing.T) {
 		live, unused uint64
 		want         []time.Duration
 	}{
-		"after work":       {true, 6 * time.Second, 40 << 20, 200 << 20, []time.Duration{8 * time.Second}},
-		"still at work":    {true, time.Hour, 40 << 20, 200 << 20, nil},
-		"little garbage":   {true, 0, 4 << 20, 8 << 20, nil},
-		"a large heap":     {true, 0, 1 << 30, 200 << 20, nil},
-		"no collection": {false, 0, 40 << 20, 200 << 20, nil},
+		"after work":     {true, 6 * time.Second, 40 << 20, 200 << 20, []time.Duration{8 * time.Second}},
+		"still at work":  {true, time.Hour, 40 << 20, 200 << 20, nil},
+		"little garbage": {true, 0, 4 << 20, 8 << 20, nil},
+		"a large heap":   {true, 0, 1 << 30, 200 << 20, nil},
+		"no collection":  {false, 0, 40 << 20, 200 << 20, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
