@@ -136,7 +136,12 @@ func (s *Messages) strike(b *block, slot int) error {
 // stopTimer removes a message with a TTL from the timer wheel.
 func (s *Messages) stopTimer(b *block, slot int) error {
 	var m Message
-	if err := s.load(b, slot, &m); err != nil {
+	switch err := s.load(b, slot, &m); {
+	case err != nil && s.options.Log == nil && isBroken(err): // a replay needs nothing else of a damaged message
+		seq := uint64(b.first + Seq(slot))
+		s.wheel.Forget(seq, seq)
+		return nil
+	case err != nil:
 		return err
 	}
 	if deadline, ok := m.deadline(); ok {
