@@ -103,8 +103,8 @@ func TestRecipeForAMemberThatBecomesASingleServer(t *testing.T) {
 	t.Parallel()
 	p := Open(t, "docs/clustering.md", "From a member to a single server")
 	cluster := harness.StartCluster(t, harness.ClusterOptions{Size: 3})
-	p.Shell("export NATS_URL=" + cluster.URL(0) + "; until nats stream add ORDERS --subjects 'orders.>' --replicas 3 --defaults; do sleep 1; done; " +
-		"until nats pub --jetstream orders.new first; do sleep 1; done")
+	p.Shell("until nats -s " + cluster.URL(0) + " stream add ORDERS --subjects 'orders.>' --replicas 3 --defaults; do sleep 1; done; " +
+		"until nats -s " + cluster.URL(0) + " pub --jetstream orders.new first; do sleep 1; done")
 	harness.Poll(t, "the message on server 0", func() bool { return harness.Page(t, cluster.Servers[0], "/jsz")["messages"] == 1.0 })
 	cluster.Kill(cluster.All()...)
 	p.Replace("member.conf", cluster.Dir(0)+".conf")

@@ -177,7 +177,7 @@ func TestWebSocket(t *testing.T) {
 			x.web().denied(login{user: "w", password: "p"})
 			c := x.web().login(login{id: "c", keep: true, user: "m", password: "p"}, "CONNACK 00")
 			c.send(c.subscribePacket(1, nil, "a", 2), pingReq)
-			c.expect("SUBACK 02", "PINGRESP")
+			c.expectAny("SUBACK 02", "PINGRESP") // MQTT gives them no order
 			for qos := range 3 {
 				payload := strings.Repeat("x", 1+qos*50_000)
 				x.web().login(login{user: "m", password: "p"}, "CONNACK 00").pub("a", qos, payload)

@@ -125,7 +125,8 @@ var _ = add(
 	script{name: "packets behind CONNECT", play: func(x *stage) {
 		c := x.dial()
 		c.send(c.connectPacket(login{id: "a"}), c.subscribePacket(1, nil, "~/a", 1), pingReq)
-		c.expect("CONNACK 00", "SUBACK 01", "PINGRESP")
+		c.expect("CONNACK 00")
+		c.expectAny("SUBACK 01", "PINGRESP")
 		refused := x.dial()
 		refused.send(rawConnect(refused, "MQTT", x.version, 3, str("b")), refused.publishPacket(msg{topic: "~/a", payload: "no"}))
 		x.closed(refused, "CONNACK 81")
