@@ -18,7 +18,7 @@ import (
 // The filter's text is the sid of its subscription.
 type filter struct {
 	conn    *Conn
-	options atomic.Pointer[broker.Subscription] // replaced by the connection's loop
+	options atomic.Pointer[broker.Subscription] // replaced by the connection's loop, or for it by the broker
 }
 
 // parentSuffix follows the text of "a/#" in the sid of its second subscription, the one to "a". No filter contains a tab.
@@ -92,12 +92,39 @@ func (c *Conn) onSubscribe(p *mqtt.Packet) {
 			changes, j.Cost = append(changes, broker.Change{Subscription: sub, SendRetained: retained}), j.Cost+sub.Cost()
 		}
 	}
-	c.post(event{call: func(b *broker.Broker) { b.Subscribe(j, changes) }}, j.Cost)
 	// The broker has to know of a higher QoS first. Otherwise a message could be left to it before it wants the message.
+	// The new options must also hold before the SUBACK leaves, and the broker may send that before this loop goes on.
+	replace := c.replacements(changes)
+	c.post(event{call: func(b *broker.Broker) { replace(); b.Subscribe(j, changes) }}, j.Cost)
+	replace()
+}
+
+// replacements counts the new options of existing filters, and returns a function that sets them. Any goroutine may call
+// that function. Only its first call has an effect, so it undoes no later SUBSCRIBE.
+func (c *Conn) replacements(changes []broker.Change) func() {
+	type replacement struct{ from, to *broker.Subscription }
+	var all map[*filter]replacement
 	for _, change := range changes {
-		if f := c.filterOf(change.Filter); f != nil && *f.options.Load() != change.Subscription {
-			sub := change.Subscription
-			c.filterBytes += sub.Cost() - f.options.Swap(&sub).Cost()
+		f, sub := c.filterOf(change.Filter), change.Subscription
+		if f == nil {
+			continue
+		}
+		r, again := all[f]
+		if !again {
+			if r.from = f.options.Load(); *r.from == sub {
+				continue
+			}
+			r.to = r.from
+		}
+		if all == nil {
+			all = map[*filter]replacement{}
+		}
+		c.filterBytes += sub.Cost() - r.to.Cost()
+		all[f] = replacement{r.from, &sub}
+	}
+	return func() {
+		for f, r := range all {
+			f.options.CompareAndSwap(r.from, r.to)
 		}
 	}
 }
