@@ -533,6 +533,7 @@ var edges = map[string]string{
 	"jetstream/internal/timers → internal/minheap":         "the earliest timer comes first",
 	"jetstream/internal/timers → jetstream/internal/nanos": "times that do not overflow",
 
+	"jetstream/internal/port → internal/peers":   "the feature levels of the servers",
 	"jetstream/internal/port → internal/base62":  "the digits of ids",
 	"jetstream/internal/port → internal/logging": "the interface of the log",
 	"jetstream/internal/port → jetstream/api":    "requests, answers and their rules",

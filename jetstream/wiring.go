@@ -36,6 +36,9 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 	js.jobs = transfer.NewJobs(js.env)
 
 	cluster := clusterOf(core)
+	if cluster != nil {
+		js.env.Levels = &cluster.Levels
+	}
 	known, err := checkMembership(disk, cluster)
 	if err != nil {
 		return nil, err

@@ -106,6 +106,8 @@ type Provider interface {
 // Cluster describes the cluster of a server as far as its configuration knows it.
 type Cluster struct {
 	Network Network
+	// Levels has the feature levels of the members. JetStream writes it.
+	Levels Levels
 	// Tags returns the server_tags, which a reload can change. Any goroutine may call it.
 	Tags func() []string
 	// Census counts the servers as they are now. Any goroutine may call it, but not from within a Handler.

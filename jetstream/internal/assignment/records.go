@@ -204,6 +204,9 @@ type Server struct {
 	// RemovedIn.
 	Removed   bool   `json:"removed,omitempty"`
 	RemovedIn uint64 `json:"removed_in,omitempty"`
+	// Level is the feature level that the server has announced in its start LevelIn. A release without levels drops both.
+	Level   peers.Level `json:"level,omitempty"`
+	LevelIn uint64      `json:"level_in,omitempty"`
 	// Resources are stored so that a stream can be placed on a server that is down.
 	Resources
 }

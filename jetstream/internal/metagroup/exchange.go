@@ -42,6 +42,7 @@ func (n *Node) Closed(id peers.ServerID) {
 	n.do(func() {
 		if p := n.peers[id]; p != nil {
 			p.connected, p.member, p.missed, p.facts.Leads = false, false, false, 0
+			n.env.Levels.SetPeer(id, peers.LevelBase)
 			n.founder.Closed(id)
 			n.view.SetIdle(id)
 			n.serversChanged()
@@ -152,6 +153,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 	switch {
 	case m.Facts != nil:
 		p.facts = *m.Facts
+		n.env.Levels.SetPeer(from, p.facts.Level)
 		n.heedRescues()
 		n.view.SetDraining(from, p.facts.Draining)
 		n.view.SetDiskFull(from, p.facts.DiskFull)
@@ -268,7 +270,7 @@ func (n *Node) greet(id peers.ServerID) {
 
 func (n *Node) ownFacts() facts {
 	c := n.owner.Capacity()
-	f := facts{Replica: n.identity.Replica(), Start: n.identity.Start, Draining: n.draining, Memory: c.Memory, Storage: c.Storage,
+	f := facts{Replica: n.identity.Replica(), Start: n.identity.Start, Level: n.level, Draining: n.draining, Memory: c.Memory, Storage: c.Storage,
 		Resources: assignment.Resources{Cluster: n.env.ClusterName, Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory, MaxStorage: c.MaxStorage}}
 	if most := n.config.MaxHAAssets; most != nil {
 		f.MaxHAAssets = most()

@@ -52,6 +52,7 @@ type message struct {
 type facts struct {
 	Replica  raft.ReplicaID `json:"replica"` // in the meta group
 	Start    uint64         `json:"start"`
+	Level    peers.Level    `json:"level,omitempty"`
 	Leads    raft.Term      `json:"leads,omitempty"` // the term in which it is the meta leader
 	Draining bool           `json:"draining,omitempty"`
 	Avoids   []string       `json:"avoids,omitempty"`  // accounts whose streams it should not lead

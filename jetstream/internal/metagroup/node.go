@@ -83,6 +83,7 @@ type Node struct {
 	config   Config
 	env      *port.Env
 	self     peers.ServerID
+	level    peers.Level // of this server
 	view     *assignment.View
 	backlog  atomic.Int64 // bytes of the frames that wait for the controller
 	stopped  atomic.Bool
@@ -96,6 +97,7 @@ type Node struct {
 	founder  *founding.Founder
 	members  raft.Members // of the meta group
 	current  bool
+	lagging  string  // the last logged names of the members with a lower level
 	office   *office // nil unless this server is the meta leader
 	draining bool
 	avoids   []string // see facts
@@ -125,6 +127,8 @@ func New(config Config) *Node {
 	n := &Node{config: config, env: config.Env, self: id.Server, view: cmp.Or(config.View, assignment.NewView(id.Server)), identity: id,
 		peers: map[peers.ServerID]*peer{}, asked: asked{open: map[uint64]*question{}}}
 	n.view.SetMeta(assignment.MetaStatus{Since: n.env.Now()})
+	n.level = ownLevel(n.env)
+	n.env.Levels.Reset()
 	n.local.init()
 	n.notices = notices{owed: map[uint64]*owedNotice{}, answered: map[uint64]bool{}}
 	n.findBelongings()
@@ -331,6 +335,9 @@ func (n *Node) apply(d assignment.Delta) {
 	}
 	n.noteRemoval(d)
 	n.recountUsage(d.Servers)
+	if len(d.Servers) > 0 {
+		n.updateLevels()
+	}
 	for _, id := range append(sortedKeys(d.Tombstones), ids...) {
 		n.match(id)
 	}
@@ -361,6 +368,7 @@ func (n *Node) serversChanged() {
 	}
 	meta.Members, meta.Current = n.members, n.current
 	n.view.SetMeta(meta)
+	n.updateLevels()
 	if n.office != nil {
 		n.office.reviewServers()
 	}

@@ -31,12 +31,15 @@ func (o *office) reviewServers() {
 // record makes the record of a server agree with its facts.
 func (o *office) record(id peers.ServerID, p *peer) {
 	s := &assignment.Server{Replica: p.facts.Replica, Name: p.statement.Name, Joined: o.head.Revision + 1, Resources: p.facts.Resources}
+	if p.facts.Level != peers.LevelBase {
+		s.Level, s.LevelIn = p.facts.Level, p.facts.Start
+	}
 	if removed := o.removed[id]; removed != nil && p.facts.Start <= removed.RemovedIn {
 		return
 	}
 	old, namesake := o.servers[id], o.named(s.Name)
 	switch {
-	case old != nil && old.Replica == s.Replica && old.Name == s.Name && old.Equal(s.Resources):
+	case old != nil && old.Replica == s.Replica && old.Name == s.Name && old.Level == s.Level && old.LevelIn == s.LevelIn && old.Equal(s.Resources):
 		return
 	case old != nil:
 		s.Joined, s.Former, s.Evacuating = old.Joined, old.Former, old.Evacuating

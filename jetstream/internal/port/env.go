@@ -7,6 +7,7 @@ import (
 
 	"peregrine/internal/base62"
 	"peregrine/internal/logging"
+	"peregrine/internal/peers"
 	"peregrine/jetstream/api"
 )
 
@@ -45,6 +46,8 @@ type Env struct {
 	Runtime
 	Core Core
 	Log  logging.DebugLog
+	// Levels tells which frames and records all servers understand. It is nil on a single server, and allows everything then.
+	Levels *peers.Levels
 }
 
 // Time returns the present time in UTC.

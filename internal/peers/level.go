@@ -1,0 +1,123 @@
+package peers
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"sync/atomic"
+)
+
+// A Level is a feature level: it says which frames and records a release understands. A release understands its own level
+// and all lower ones. docs/decisions/0023-feature-levels.md has the rules.
+type Level uint32
+
+// The feature levels. Their numbers are part of the protocol and of the stored state.
+const (
+	// LevelBase is the level of a release that announces none.
+	LevelBase Level = 0
+	// LevelFailover adds frames between servers, and no record.
+	LevelFailover Level = 1
+
+	// LevelLatest is the level of this program.
+	LevelLatest = LevelFailover
+)
+
+// Levels tells which frames and records a server may use now. The meta group writes it, and any goroutine may read it. A nil
+// Levels belongs to a single server, which may use everything.
+type Levels struct {
+	lowest  atomic.Uint32
+	members atomic.Pointer[[]MemberLevel]
+	peers   atomic.Pointer[map[ServerID]Level] // replaced under mu
+	mu      sync.Mutex
+}
+
+// AllHave reports whether all members have a level, also those that are down. It is false until this server knows the members.
+// It becomes false again when a member returns with an older release.
+func (l *Levels) AllHave(level Level) bool { return l == nil || Level(l.lowest.Load()) >= level }
+
+// MaySend reports whether a frame that needs a level may go to a peer: all members have the level, and the peer has announced it
+// on its present connection.
+func (l *Levels) MaySend(to ServerID, level Level) bool {
+	if l == nil || level == LevelBase {
+		return true
+	}
+	peers := l.peers.Load()
+	return l.AllHave(level) && peers != nil && (*peers)[to] >= level
+}
+
+// Require returns nil if all members have a level. Otherwise the error names the servers that lack it. It is the answer to a
+// request that needs the level, and feature says what the request has asked for.
+func (l *Levels) Require(level Level, feature string) error {
+	if l.AllHave(level) {
+		return nil
+	}
+	var old []string
+	if members := l.members.Load(); members != nil {
+		for _, m := range *members {
+			if m.Level < level {
+				old = append(old, m.Name)
+			}
+		}
+	}
+	if len(old) == 0 {
+		return fmt.Errorf("%s needs feature level %d on all servers, and this server does not know their levels yet", feature, level)
+	}
+	return fmt.Errorf("%s needs feature level %d on all servers: update or remove %s", feature, level, strings.Join(old, ", "))
+}
+
+// Lowest returns the lowest level of all members.
+func (l *Levels) Lowest() Level {
+	if l == nil {
+		return LevelLatest
+	}
+	return Level(l.lowest.Load())
+}
+
+// A MemberLevel is the level of one member.
+type MemberLevel struct {
+	Name  string
+	Level Level
+}
+
+// SetMembers sets the levels of all members, this server included. The caller must not change the list afterwards.
+func (l *Levels) SetMembers(members []MemberLevel) {
+	if l == nil || len(members) == 0 {
+		return
+	}
+	lowest := members[0].Level
+	for _, m := range members {
+		lowest = min(lowest, m.Level)
+	}
+	l.members.Store(&members)
+	l.lowest.Store(uint32(lowest))
+}
+
+// Reset forgets all levels, for a new start of JetStream.
+func (l *Levels) Reset() {
+	if l != nil {
+		l.lowest.Store(uint32(LevelBase))
+		l.members.Store(nil)
+		l.peers.Store(nil)
+	}
+}
+
+// SetPeer sets the level that a peer has announced. The end of its connection sets LevelBase.
+func (l *Levels) SetPeer(peer ServerID, level Level) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	peers := map[ServerID]Level{}
+	if old := l.peers.Load(); old != nil {
+		if (*old)[peer] == level {
+			return
+		}
+		maps.Copy(peers, *old)
+	}
+	if peers[peer] = level; level == LevelBase {
+		delete(peers, peer)
+	}
+	l.peers.Store(&peers)
+}

@@ -1,0 +1,84 @@
+package metagroup
+
+import (
+	"slices"
+	"strings"
+
+	"peregrine/internal/peers"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/port"
+	"peregrine/raft"
+)
+
+// ownLevel returns the feature level that this server announces. A simulation may lower it, to stand for an older release.
+func ownLevel(env *port.Env) peers.Level {
+	if core, ok := env.Core.(interface{ FeatureLevel() peers.Level }); ok {
+		return core.FeatureLevel()
+	}
+	return peers.LevelLatest
+}
+
+// updateLevels publishes the feature levels of the members. An outdated view may lack a member, so it waits for a current one.
+func (n *Node) updateLevels() {
+	if !n.current {
+		return
+	}
+	members := n.memberLevels()
+	n.env.Levels.SetMembers(members)
+
+	var names []string
+	for _, m := range members {
+		if m.Level < n.level && m.Name != unknownFounder {
+			names = append(names, m.Name)
+		}
+	}
+	switch lagging := strings.Join(names, ", "); {
+	case lagging == n.lagging:
+	case lagging == "":
+		n.lagging = ""
+		n.env.Log.Noticef("JetStream cluster has no server below feature level %d any more", n.level)
+	default:
+		n.lagging = lagging
+		n.env.Log.Noticef("JetStream cluster does not use feature level %d until these servers have announced it: %s", n.level, lagging)
+	}
+}
+
+const unknownFounder = "a founding server that has not returned"
+
+// memberLevels lists this server, the recorded servers, the connected ones that wait for their record, and the voters that
+// have never had one.
+func (n *Node) memberLevels() []peers.MemberLevel {
+	members := []peers.MemberLevel{{Name: n.env.ServerName, Level: n.level}}
+	known := []peers.ServerID{n.self}
+	for _, s := range n.view.Servers() {
+		known = append(append(known, s.ID()), s.Former...)
+		if s.ID() != n.self {
+			members = append(members, peers.MemberLevel{Name: s.Name, Level: n.levelOf(s)})
+		}
+	}
+	for _, s := range n.view.Removed() {
+		known = append(append(known, s.ID()), s.Former...)
+	}
+	for _, id := range sortedKeys(n.peers) {
+		if p := n.peers[id]; p.member && p.facts.Replica != 0 && !slices.Contains(known, id) {
+			known = append(known, id)
+			members = append(members, peers.MemberLevel{Name: p.statement.Name, Level: p.facts.Level})
+		}
+	}
+	if slices.ContainsFunc(n.members.Voters, func(r raft.ReplicaID) bool { return !slices.Contains(known, r.Server()) }) {
+		members = append(members, peers.MemberLevel{Name: unknownFounder})
+	}
+	return members
+}
+
+// levelOf returns the level of a recorded server in its last known start. A meta leader without levels does not update the
+// record, so the record says nothing about a later start: the server may have gone back to an older release.
+func (n *Node) levelOf(s *assignment.Server) peers.Level {
+	if p := n.peers[s.ID()]; p != nil && p.facts.Replica != 0 && p.facts.Start >= s.LevelIn {
+		return p.facts.Level
+	}
+	if n.identity.Known[s.ID()].Start > s.LevelIn {
+		return peers.LevelBase
+	}
+	return s.Level
+}
