@@ -25,8 +25,11 @@ const (
 	catalogAlone   = 1          // version of a directory that has never had a group
 	catalogHead    = 32
 	catalogMax     = 1 << 30
+	catalogFull    = catalogMax / 4 * 3 // from this size on, no entry is added
 	metaMax        = 16 << 20
 )
+
+var errCatalogFull = fmt.Errorf("the configurations of the streams and consumers on this server have reached their limit of %d MiB", catalogFull>>20)
 
 var catalogNames = [2]string{"catalog.a", "catalog.b"}
 
@@ -44,6 +47,7 @@ const (
 type catalog struct {
 	mu       sync.Mutex // guards all fields below; every shard changes the catalog
 	entries  map[ID]*entry
+	bytes    int    // about the size of the encoded entries
 	next     ID     // smallest number that was never used
 	identity uint64 // identity of the log to which positions refer
 
@@ -123,8 +127,29 @@ func (c *catalog) put(e *entry) {
 		e.lost = true // a replay may bring an older entry
 	}
 	c.entries[e.id] = e
+	c.bytes += e.size() - old.size()
 	c.next = max(c.next, e.id+1)
 	c.dirty = true
+}
+
+// size returns about the size of the encoded entry. e may be nil.
+func (e *entry) size() int {
+	if e == nil {
+		return 0
+	}
+	return entryHead + len(e.meta)
+}
+
+// CheckCatalog returns an error if the list of streams and consumers is so large that it must not grow: an opening reads at
+// most 1 GiB of it. Any goroutine may call it.
+func (e *Engine) CheckCatalog() error {
+	c := e.catalog
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bytes >= catalogFull {
+		return errCatalogFull
+	}
+	return nil
 }
 
 // logged records the mark of a change by a shard. It is called before the
@@ -154,6 +179,7 @@ func (c *catalog) doom(id ID) {
 func (c *catalog) gone(id ID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.bytes -= c.entries[id].size()
 	delete(c.entries, id)
 	c.dirty = true
 }
@@ -350,6 +376,9 @@ func (c *catalog) encode(generation uint64, position commitlog.Position, keys *k
 	for _, e := range all {
 		body = appendEntry(body, e)
 	}
+	if len(body) > catalogMax-vfs.BlockSize { // no opening could read it
+		return nil, fmt.Errorf("engine: the catalog has %d bytes, and the limit is %d", len(body), catalogMax)
+	}
 	out, err := keys.sealCatalog(body)
 	if err != nil {
 		return nil, err
@@ -389,6 +418,7 @@ func (c *catalog) decode(b []byte, keys *keyring) error {
 			return ErrCorrupt
 		}
 		c.entries[e.id] = e
+		c.bytes += e.size()
 		c.next = max(c.next, e.id+1)
 	}
 	return nil

@@ -297,7 +297,7 @@ func (c *groupContent) replay(from store.Origin, records []byte) (last uint8, er
 				c.erasures++
 			}
 			err = c.messages.ReplayFrom(from, kind, data)
-			c.misread = err != nil
+			c.misread = err != nil && !errors.Is(err, ErrVersion)
 		}
 		if err != nil && !f.bad {
 			err = c.tolerate(err)
@@ -321,6 +321,11 @@ func (c *groupContent) tolerate(err error) error {
 func (c *groupContent) replayConsumer(key uint64, kind uint8, data []byte) error {
 	i, found := c.find(key)
 	switch {
+	case !found && kind != recordMeta && kind != recordDelete && kind != recordActivity: // the store knows whether its kind exists
+		if err := store.NewMemoryConsumer(nil).Replay(kind, data); errors.Is(err, ErrVersion) {
+			return err
+		}
+		return errEntry
 	case !found && (kind != recordMeta || key < c.nextKey || key >= 1<<63):
 		return errEntry
 	case !found:

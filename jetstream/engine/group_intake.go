@@ -209,6 +209,8 @@ func (in *Intake) replay(pace func(int)) {
 func (in *Intake) take(kind uint8, data []byte, pace func(int)) error {
 	g, st := in.group, in.group.stream
 	switch {
+	case kind > recordEnd:
+		return fmt.Errorf("%w: a record of kind %d in a snapshot", ErrVersion, kind)
 	case in.complete || (in.offer == nil) != (kind == recordOffer) || (in.content != nil) != (kind == recordEnd):
 		return errEntry
 	case kind == recordOffer:

@@ -21,6 +21,10 @@ func (s *Shard) CreateStream(meta []byte, o StreamOptions, done func(*StreamAsse
 		done(nil, err)
 		return
 	}
+	if err := s.engine.CheckCatalog(); err != nil && !o.Memory {
+		done(nil, err)
+		return
+	}
 	st := s.newStream(s.newID(), meta, o)
 	o.Options.Log = &st.asset
 	if o.Memory {

@@ -27,8 +27,8 @@ var (
 	// ErrKey means that none of the given keys can decrypt the directory.
 	ErrKey = errors.New("engine: wrong encryption key")
 	// ErrVersion means that a later version of the engine has written the
-	// directory.
-	ErrVersion = errors.New("engine: written by a later version")
+	// directory, or a record. It is never damage.
+	ErrVersion = store.ErrVersion
 	// ErrClosing refuses new work while the engine closes.
 	ErrClosing = errors.New("engine: closing")
 )

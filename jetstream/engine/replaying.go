@@ -115,6 +115,9 @@ func (p *opening) change(at commitlog.Position, kind commitlog.Kind, data []byte
 	if at < p.e.catalog.position {
 		return nil
 	}
+	if kind < catalogPut || kind > catalogGone {
+		return fmt.Errorf("engine: change of the catalog at %v: %w: a record of kind %d", at, ErrVersion, kind)
+	}
 	fresh, ok := p.e.catalog.replay(kind, data)
 	if !ok {
 		return fmt.Errorf("engine: change of the catalog at %v: %w", at, ErrCorrupt)

@@ -93,7 +93,7 @@ func NewMemoryConsumer(log Log) *ConsumerState {
 // OpenConsumer opens the files name.a and name.b in f.Dir, which must exist. If
 // there are no files, the consumer is new. The caller then replays the log from
 // the returned position, which must not be older than the last position given to
-// Log.Need. f is kept and must not change. Errors: ErrCorrupt if neither file is valid, ErrKey.
+// Log.Need. f is kept and must not change. Errors: ErrCorrupt if neither file is valid, ErrKey, ErrVersion.
 func OpenConsumer(log Log, f *Files, name string) (*ConsumerState, uint64, error) {
 	c := NewMemoryConsumer(log)
 	c.files, c.name = f, name
@@ -109,6 +109,9 @@ func OpenConsumer(log Log, f *Files, name string) (*ConsumerState, uint64, error
 		try.files = c.files
 		if err == nil {
 			raw[i], err = b, try.decode(b)
+		}
+		if errors.Is(err, ErrVersion) { // the other file may be older
+			return c, 0, fmt.Errorf("store: %s: %w", file, err)
 		}
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("store: %s: %w", file, err))
@@ -203,12 +206,15 @@ func (c *ConsumerState) apply(ch *ConsumerChange) {
 	c.pending.tidy()
 }
 
-// Replay applies a record of the log. Errors: ErrCorrupt.
+// Replay applies a record of the log. Errors: ErrCorrupt, ErrVersion.
 func (c *ConsumerState) Replay(kind uint8, payload []byte) error {
+	if kind != logConsumer && kind != logConsumerAnew {
+		return unknownRecord(kind)
+	}
 	e := spareEdits.Get().(*consumerEdits)
 	defer e.release()
 	ch := &e.change
-	if kind != logConsumer && kind != logConsumerAnew || !ch.decode(payload) {
+	if !ch.decode(payload) {
 		return ErrCorrupt
 	}
 	if kind == logConsumerAnew {
@@ -262,6 +268,9 @@ func (ch *ConsumerChange) decode(b []byte) bool {
 // u64 | position u64 | the whole state as a change, encrypted if there is a key |
 // sum u64, the xxh64 of all before it.
 func (c *ConsumerState) encode(cp *consumerCheckpoint, generation uint64) ([]byte, error) {
+	if len(cp.body) > consumerMax-vfs.BlockSize { // no opening could read it
+		return nil, fmt.Errorf("store: the state of consumer %s has %d bytes, and the limit is %d", c.name, len(cp.body), consumerMax)
+	}
 	out := little.AppendUint32(nil, magicConsumer)
 	out = little.AppendUint16(out, consumerVersion)
 	out = append(out, 0, 0)
@@ -284,9 +293,11 @@ func (c *ConsumerState) encode(cp *consumerCheckpoint, generation uint64) ([]byt
 
 func (c *ConsumerState) decode(b []byte) error {
 	end := len(b) - 8
-	if end < consumerHead || little.Uint32(b) != magicConsumer || little.Uint16(b[4:]) != consumerVersion ||
-		xxhash.Sum64(b[:end]) != little.Uint64(b[end:]) {
+	if end < consumerHead || little.Uint32(b) != magicConsumer || xxhash.Sum64(b[:end]) != little.Uint64(b[end:]) {
 		return ErrCorrupt
+	}
+	if version := little.Uint16(b[4:]); version != consumerVersion {
+		return fmt.Errorf("%w: format %d", ErrVersion, version)
 	}
 	c.generation, c.position = little.Uint64(b[8:]), little.Uint64(b[16:])
 	body := b[consumerHead:end]

@@ -173,6 +173,8 @@ func (in *inspection) states() (bool, error) {
 		case errors.Is(err, ErrKey):
 			in.Locked = true
 			in.find(Note, full, -1, "cannot be opened with the keys given: only sums are checked")
+		case errors.Is(err, ErrVersion):
+			return false, fmt.Errorf("%s: %w", full, err)
 		case err != nil:
 			in.find(Repairable, full, 0, "this copy of the state is not valid")
 		default:

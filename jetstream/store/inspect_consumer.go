@@ -46,6 +46,8 @@ func InspectConsumer(f Files, name string) (*ConsumerInspection, error) {
 		if err = c.decode(b); errors.Is(err, ErrKey) {
 			in.Locked = true
 			find(Note, file, "cannot be opened with the keys given: only its sum is checked")
+		} else if errors.Is(err, ErrVersion) {
+			return nil, fmt.Errorf("%s: %w", file, err)
 		} else if err != nil {
 			find(Repairable, file, "this copy of the consumer's state is not valid")
 		} else {

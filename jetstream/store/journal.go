@@ -3,6 +3,7 @@ package store
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"time"
 
 	"peregrine/jetstream/store/seqset"
@@ -72,8 +73,11 @@ func (s *Messages) logSet(set *seqset.Set) {
 // Replay applies a log record to a stream that was opened from its checkpoint.
 // The records must come in order, before any other call. Replay calls neither Log
 // nor Removed. payload is borrowed. Errors: ErrCorrupt if the record does not fit
-// the state, and those of the change.
+// the state, ErrVersion, and those of the change.
 func (s *Messages) Replay(kind uint8, payload []byte) error {
+	if kind < logMessage || kind > logBatch {
+		return unknownRecord(kind)
+	}
 	log, removed := s.options.Log, s.options.Removed
 	s.options.Log, s.options.Removed = nil, nil
 	defer func() { s.options.Log, s.options.Removed = log, removed }()
@@ -91,7 +95,7 @@ func (s *Messages) Replay(kind uint8, payload []byte) error {
 	if kind == logLimits {
 		l, ok := limitsOf(payload)
 		if !ok {
-			return ErrCorrupt
+			return badLimits(payload)
 		}
 		if s.isRemains() {
 			return nil
@@ -100,6 +104,8 @@ func (s *Messages) Replay(kind uint8, payload []byte) error {
 	}
 	return s.replayNumbers(kind, payload)
 }
+
+func unknownRecord(kind uint8) error { return fmt.Errorf("%w: a record of kind %d", ErrVersion, kind) }
 
 // replayMessages replays the messages in one log record.
 func (s *Messages) replayMessages(b []byte) error {
@@ -241,8 +247,18 @@ func (s *Messages) replayOne(kind uint8, first, second uint64) (err error) {
 	return err
 }
 
+const limitsBytes = 34
+
+// badLimits returns the error for limits that limitsOf has refused. Further bytes and unknown values are later limits.
+func badLimits(b []byte) error {
+	if len(b) < limitsBytes {
+		return ErrCorrupt
+	}
+	return fmt.Errorf("%w: unknown limits", ErrVersion)
+}
+
 func limitsOf(b []byte) (l Limits, ok bool) {
-	if len(b) != 34 || b[32] > uint8(DiscardNew) || b[33] > limitPerSubject|limitIgnoreTTL {
+	if len(b) != limitsBytes || b[32] > uint8(DiscardNew) || b[33] > limitPerSubject|limitIgnoreTTL {
 		return l, false
 	}
 	l.MaxMsgs = int64(little.Uint64(b))

@@ -303,14 +303,17 @@ func (s *Messages) CatchUp(from Origin, kind uint8, record []byte, erased bool) 
 	case pinEnd:
 		last, lastTime, started := seq(), int64(r.number(1<<64-1)), r.flag()
 		limits, ok := limitsOf(r.b)
-		if !ok || last < s.last {
+		if r.bad || last < s.last {
 			return ErrCorrupt
+		}
+		if !ok {
+			return badLimits(r.b)
 		}
 		s.pass(last)
 		s.setReusing(false)
 		s.options.Limits, s.lastTime, s.started, s.ageFrom = limits, lastTime, started, s.first
 	default:
-		return ErrCorrupt
+		return unknownRecord(kind)
 	}
 	if r.bad {
 		return ErrCorrupt

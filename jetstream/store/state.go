@@ -306,14 +306,17 @@ func (d *disk) encodeState(body []byte, generation uint64) ([]byte, error) {
 }
 
 // openState checks a state file and returns its generation and body. It also
-// sets key and codec. Errors: ErrCorrupt, ErrKey.
+// sets key and codec. Errors: ErrCorrupt, ErrKey, ErrVersion.
 func (d *disk) openState(b []byte) (body []byte, generation uint64, err error) {
-	if len(b) < stateHead+stateSum || little.Uint32(b) != magicState || little.Uint16(b[4:]) != stateVersion {
+	if len(b) < stateHead+stateSum || little.Uint32(b) != magicState {
 		return nil, 0, ErrCorrupt
 	}
 	end := stateHead + uint64(little.Uint32(b[16:]))
 	if vfs.AlignUp(int64(end)+stateSum) != int64(len(b)) || xxhash.Sum64(b[:end]) != little.Uint64(b[end:]) || !allZero(b[end+stateSum:]) {
 		return nil, 0, ErrCorrupt
+	}
+	if version := little.Uint16(b[4:]); version != stateVersion {
+		return nil, 0, fmt.Errorf("%w: format %d", ErrVersion, version)
 	}
 	generation, body = little.Uint64(b[8:]), b[stateHead:end]
 	if b[6] == uint8(NoCipher) {
@@ -380,6 +383,9 @@ func (d *disk) readState() (body []byte, found bool, err error) {
 			text, try.generation, err = try.openState(b)
 		} else if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, vfs.ErrTooLong) {
 			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
+		}
+		if errors.Is(err, ErrVersion) { // the other file may be older
+			return nil, true, fmt.Errorf("store: %s: %w", d.path(name), err)
 		}
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("store: %s: %w", d.path(name), err))

@@ -45,6 +45,9 @@ var (
 	// ErrInvalid means that the bytes of a snapshot or a state are not in the
 	// expected format.
 	ErrInvalid = errors.New("store: invalid encoding")
+	// ErrVersion means that a record or a file is intact, but has a kind or a version that this program does not know. It is
+	// never damage.
+	ErrVersion = errors.New("written by a later version of Peregrine")
 	// ErrKey means that none of the given keys opens the store.
 	ErrKey = errors.New("store: wrong encryption key")
 )
