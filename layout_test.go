@@ -179,6 +179,7 @@ var edges = map[string]string{
 	"internal/mqtt/message → internal/mqtt/topic":  "topics of subjects",
 	"internal/mqtt/topic → codec/mqtt":             "checks strings",
 
+	"internal/sim → internal/peers":            "tests check the feature levels",
 	"internal/sim → internal/sim/load":         "the clients of a run",
 	"internal/sim → internal/sim/node":         "the machines of a run",
 	"internal/sim → internal/sim/virtual":      "time and randomness",

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"time"
 
+	"peregrine/internal/drive"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/budget"
 	"peregrine/jetstream/internal/directory"
@@ -104,7 +105,7 @@ func (js *JetStream) findStored(opening *replica.Opening) (list []*replica.Store
 func (js *JetStream) startShards(report *engine.Report) {
 	o := &js.options
 	config := &host.Config{
-		Shared: leader.Shared{Env: js.env, Budget: js.budget, Health: js.health, Jobs: js.jobs, Meta: js.controller, Batches: o.batchLimits()},
+		Shared: leader.Shared{Env: js.env, Budget: js.budget, Health: js.health, Jobs: js.jobs, Meta: js.controller, Batches: o.batchLimits(), State: js.stateLimits()},
 		Engine: js.engine, Controller: js.controller.Do, Keys: o.derive, SourceReceiver: js.front.Source,
 		BufferedBytes: o.BufferedBytes, BufferedMsgs: o.BufferedMsgs,
 	}
@@ -134,6 +135,14 @@ func (o *Options) settings() port.Settings {
 		Domain: o.Domain, ServerName: o.ServerName, ClusterName: o.ClusterName, Version: o.Version, Strict: o.Strict,
 		ScopedAcks: o.ScopedAcks, ScopedReplies: o.ScopedReplies, MaxPayload: o.MaxPayload, MaxPending: o.MaxPending,
 	}
+}
+
+func (js *JetStream) stateLimits() leader.StateLimits {
+	limits := leader.DefaultStateLimits(js.engine.CheckCatalog)
+	if driver, ok := js.env.Core.(drive.StateLimiter); ok {
+		driver.AdjustStateLimits(&limits.Pending, &limits.ReplicatedPending, &limits.ReplicatedDefinitions)
+	}
+	return limits
 }
 
 // batchLimits returns the limits on the atomic and fast batches of all streams.

@@ -58,6 +58,7 @@ type Consumer struct {
 	lastActive int64 // time of the last delivery
 	lastAck    int64
 	closed     bool
+	throttled  bool
 }
 
 // ledger has the pending messages in several orders.

@@ -13,7 +13,7 @@ type outcome uint8
 const (
 	found   outcome = iota
 	nothing         // there are no messages left
-	gated           // MaxAckPending is reached
+	gated           // MaxAckPending is reached, or the consumer is throttled
 	reading         // the message is being read from disk
 )
 
@@ -76,6 +76,9 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 	return budget == 0
 }
 
+// Throttle lets the consumer deliver a new message only while none is pending, or ends that. Redeliveries go on.
+func (c *Consumer) Throttle(on bool) { c.throttled = on }
+
 // halted reports whether the consumer is paused.
 func (c *Consumer) halted(now int64) bool { return c.paused > now }
 
@@ -117,6 +120,9 @@ func (c *Consumer) find() (candidate, outcome) {
 		c.settle(p)
 	}
 	if c.cfg.MaxAckPending > 0 && c.cfg.Ack != AckNone && c.pending >= c.cfg.MaxAckPending {
+		return candidate{}, gated
+	}
+	if c.throttled && c.pending+c.spent > 0 {
 		return candidate{}, gated
 	}
 	if next, result := c.newest(); result != nothing {

@@ -28,6 +28,10 @@ type Settings struct {
 	Block, Chunk, Cache    int   // of streams that were opened from disk
 	Direct                 int   // size from which a message of such a stream skips the log
 	Memory                 int64 // for streams in files
+	// Pending, ReplicatedPending and Definitions limit the state of a stream's consumers. 0 keeps the limit of a real server.
+	Pending, ReplicatedPending, Definitions int
+	// OldRelease reports whether a server announces no feature level in its next start. It may be nil.
+	OldRelease func(server string) bool
 }
 
 // Draw returns random settings.

@@ -52,6 +52,10 @@ func (m *member) grow() {
 		m.failGrowth(errLostConsumers)
 		return
 	}
+	if err := st.leader.CheckReplicable(); err != nil {
+		m.failGrowth(err)
+		return
+	}
 	m.growing, st.grouped, d.creating = true, true, true
 	m.cluster.config.Place(m.wanted.Group, s.Index())
 	o := m.entry(m.revision).Options(s.config.Keys(m.wanted.Account, st.handle.Name))

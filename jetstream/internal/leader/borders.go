@@ -100,4 +100,5 @@ type Shared struct {
 	Jobs    *transfer.Jobs
 	Meta    Meta
 	Batches stream.BatchLimits
+	State   StateLimits
 }

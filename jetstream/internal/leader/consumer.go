@@ -30,6 +30,7 @@ type Consumer struct {
 	config  *api.ConsumerConfig
 	created time.Time
 	timer   timers.Timer
+	size    stateSize // at the last recount
 
 	gone     bool
 	inactive bool // the consumer was unused for too long and must be deleted
@@ -174,6 +175,7 @@ func (c *Consumer) afterChange() {
 			break
 		}
 	}
+	c.recount()
 	if at := c.rules.NextTick(c.set.now); at != 0 {
 		c.set.timers.Arm(&c.timer, at, c.set.now)
 	}
@@ -186,6 +188,7 @@ func (c *Consumer) run(budget int) (more bool) {
 		return false
 	}
 	c.set.warmUp(c)
+	c.rules.Throttle(c.stream.tooManyPending())
 	if more = c.rules.Run(c.set.now, budget); more {
 		c.wake()
 	}
@@ -280,6 +283,7 @@ func (c *Consumer) owe(to string, loop int) {
 
 // commit stores the consumer's changes.
 func (c *Consumer) commit() error {
+	c.recount()
 	if a := c.stream.activity; a != nil {
 		delivery, ack := c.rules.Activity()
 		a.KeepActivity(c.asset, delivery, ack)

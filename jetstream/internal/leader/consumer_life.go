@@ -18,9 +18,15 @@ import (
 func (s *Stream) putConsumer(name string, cfg *api.ConsumerConfig) (*Consumer, *api.Error) {
 	c := s.consumers[name]
 	if c == nil {
+		if err := s.checkDefinitions(cfg, nil); err != nil {
+			return nil, err
+		}
 		return s.createConsumer(cfg)
 	}
 	if !c.config.Equal(cfg) {
+		if err := s.checkDefinitions(cfg, c.config); err != nil {
+			return nil, err
+		}
 		if err := c.update(cfg); err != nil {
 			return nil, err
 		}
@@ -97,6 +103,7 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 	}
 	s.consumers[cfg.Name], s.visible = c, nil
 	s.handle.AddConsumer(c.handle)
+	c.recount()
 	c.watch()
 	c.markDirty()
 	c.wake()
@@ -211,6 +218,7 @@ func (c *Consumer) delete() {
 func (c *Consumer) end(text string) {
 	c.rules.Close(409, text, text == textShutdown)
 	c.gone = true
+	c.recount()
 	c.dropFetch()
 	c.set.timers.Disarm(&c.timer)
 	if c.unwatch != nil {

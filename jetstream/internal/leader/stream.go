@@ -40,8 +40,11 @@ type Stream struct {
 	ackHead string // beginning of the stream's acknowledgements; empty until the first one
 	quiet   int64  // refused messages are not logged before this time
 
+	warnedOfPending bool // see tooManyPending
+
 	consumers map[string]*Consumer
 	lost      []*lostConsumer
+	size      stateSize        // of all consumers
 	common    *consumer.Config // settings of the newest consumer
 	configs   *api.StreamSet   // in a cluster: for the rules; nil until they are needed
 	visible   []*Consumer      // see listed; nil after a change
