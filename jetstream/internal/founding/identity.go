@@ -25,6 +25,10 @@ type Identity struct {
 	Cluster  peers.ClusterID  `json:"cluster,omitempty"`
 	Founders []peers.ServerID `json:"founders,omitempty"` // the founder first
 	Promise  Promise          `json:"promise,omitzero"`
+	// Left is the last cluster that the directory has left, and Outside means that it has joined none since. The file then
+	// still names Left as its cluster, and so does Read, because a directory with a replica and without a cluster is refused.
+	Left    peers.ClusterID `json:"left,omitempty"`
+	Outside bool            `json:"outside,omitempty"`
 	// Generation is the generation of this server's replica of the meta group.
 	Generation uint32 `json:"generation,omitempty"`
 	// Gathered means that all members of an imported cluster have brought their streams, or were left out.
@@ -136,7 +140,11 @@ func validFounders(list []peers.ServerID) bool {
 }
 
 func encode(id *Identity) []byte {
-	text, err := json.Marshal(id)
+	stored := *id
+	if id.Outside {
+		stored.Cluster = id.Left
+	}
+	text, err := json.Marshal(&stored)
 	if err != nil {
 		panic("founding: an identity is no JSON: " + err.Error())
 	}
@@ -160,6 +168,9 @@ func Open(disk vfs.FS, fresh bool, random func() uint64) (*File, error) {
 	id, err := Read(disk)
 	if err != nil {
 		return nil, err
+	}
+	if id.Outside {
+		id.Cluster = 0
 	}
 	f := &File{disk: disk, id: id}
 	_, err = f.Update(func(id *Identity) {
