@@ -42,7 +42,7 @@ func (r *Replica) SetMembers(voters, learners []ReplicaID) error {
 	if !r.serving() {
 		return ErrNotLeader
 	}
-	r.office.wanted, r.office.settled = &wanted, false
+	r.office.wanted, r.office.settled, r.office.lenient = &wanted, false, false
 	r.touch()
 	return nil
 }
@@ -87,9 +87,19 @@ func (r *Replica) approach(m, wanted Members) {
 	case slices.Equal(m.Voters, wanted.Voters):
 		r.settle()
 	case majority(wanted.Voters, r.caughtUp) && !slices.ContainsFunc(promoted, func(id ReplicaID) bool { return !r.caughtUp(id) }):
-		r.proposeChange(&pb.ConfChangeV2{Transition: pb.ConfChangeTransitionJointExplicit.Enum(),
-			Changes: append(changes(pb.ConfChangeAddNode, promoted), changes(pb.ConfChangeRemoveNode, without(m.Voters, wanted.Voters))...)})
+		r.replaceVoters(wanted.Voters)
+	default:
+		if voters := r.votersWithoutAbsent(wanted.Voters); voters != nil && majority(voters, r.caughtUp) {
+			r.replaceVoters(voters)
+		}
 	}
+}
+
+// replaceVoters begins a joint change.
+func (r *Replica) replaceVoters(voters []ReplicaID) {
+	promoted, removed := without(voters, r.members.Voters), without(r.members.Voters, voters)
+	r.proposeChange(&pb.ConfChangeV2{Transition: pb.ConfChangeTransitionJointExplicit.Enum(),
+		Changes: append(changes(pb.ConfChangeAddNode, promoted), changes(pb.ConfChangeRemoveNode, removed)...)})
 }
 
 // caughtUp reports whether a member has everything that was committed at the last tick, or keeps pace at a distance.

@@ -30,6 +30,7 @@ type office struct {
 	rest      int       // ticks until a joint change tries another transfer
 
 	wanted  *Members // or nil
+	lenient bool     // see SetVotersByMajority
 	change  Index    // the last change of members that this office has proposed
 	barrier Index    // an entry that was proposed after the last change was applied, or 0
 	settled bool

@@ -129,7 +129,11 @@ func (m *member) setVoters() {
 	if m.leaves() { // see passOnIfLeaving
 		voters = append(voters, m.self.Replica)
 	}
-	if err := m.group.Raft().SetVoters(voters); err == nil {
+	steer := m.group.Raft().SetVoters
+	if len(m.wanted.Leaving) == 0 { // no copy goes, so nothing needs to wait for a new server that is down
+		steer = m.group.Raft().SetVotersByMajority
+	}
+	if err := steer(voters); err == nil {
 		m.steered = m.wanted
 	} else if !errors.Is(err, raft.ErrNotLeader) {
 		m.shard.config.Env.Log.Errorf("JetStream %s cannot change its members: %v", m.title(), err)
