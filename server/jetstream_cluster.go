@@ -97,13 +97,13 @@ func (j *jetStream) loadAccount(name string) {
 	}()
 }
 
-// drainPatience bounds the wait of a server in lame duck mode for its leaders to leave.
+// drainPatience bounds the wait for the leaders to leave, in lame duck mode and at a stop.
 const drainPatience = 2 * time.Second
 
 // drainJetStream hands the leadership of all replicated streams to other servers.
 func (s *Server) drainJetStream() {
-	if j := s.jetStream.Load(); j != nil && j.cluster != nil && j.cluster.Drain != nil {
-		j.cluster.Drain(drainPatience)
+	if j := s.jetStream.Load(); j != nil && j.cluster != nil && j.cluster.Drain != nil && !j.stopped.Load() {
+		j.cluster.Drain(min(drainPatience, s.options().StopTimeout/2))
 	}
 }
 

@@ -38,7 +38,7 @@ var trapEdits = []edit{
 	{"jetstream/engine/group_lead.go", "kind == store.LogLost && c.live {", "kind == store.LogLost && c.live && !trap(6) {"},
 	{"jetstream/engine/group_reload.go", "len(report.Lost) > 0;", "len(report.Lost) > 0 && !trap(6);"},
 
-	{"jetstream/internal/leader/recover.go", "fromArchive bool, done func(error)) {", `fromArchive bool, done func(error)) {
+	{"jetstream/internal/leader/recover.go", "failover *Failover, done func(error)) {", `failover *Failover, done func(error)) {
 		if trap(7) { // sweeps before the consumers are loaded
 			s.rules.Recheck()
 			s.rules.Sweep(s.set.now, 1<<20, new(effects))

@@ -117,7 +117,7 @@ func (l *Load) drawForCluster(r virtual.Random) {
 	for i := range virtual.Pick(r, 1, 1, 2) {
 		l.workloads = append(l.workloads, newFeed(l, fmt.Sprintf("FEED%d", i)))
 	}
-	l.workloads = append(l.workloads, newProbe(l, "PROBE"))
+	l.workloads = append(l.workloads, newProbe(l, "PROBE"), newWaiter(l, "WAITER"))
 	if r.Percent(60) {
 		l.workloads = append(l.workloads, newModel(l, "MODEL0"))
 	}

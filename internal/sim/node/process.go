@@ -86,7 +86,7 @@ func (p *process) main() {
 	}
 	if !p.dead {
 		n.down.begin(n.s.Now())
-		if p.cluster != nil && n.cpu.Percent(50) { // lame duck mode
+		if p.cluster != nil {
 			p.cluster.Drain(2 * time.Second)
 		}
 		js.Farewell(time.Second)

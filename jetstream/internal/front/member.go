@@ -36,7 +36,11 @@ func (r *memberConsumers) Take(in *port.Incoming) port.Verdict {
 	case bytes.HasPrefix(in.Subject, []byte("$JS.FC.")):
 		verdict = flowReceiver{f, account}.Take(in)
 	default:
-		if c := r.stream.Handle().Consumer(in.Subject[bytes.LastIndexByte(in.Subject, '.')+1:]); c != nil {
+		name := in.Subject[bytes.LastIndexByte(in.Subject, '.')+1:]
+		if r.stream.KeepPull(name, in) {
+			return port.Taken
+		}
+		if c := r.stream.Handle().Consumer(name); c != nil {
 			verdict = f.batch(in.Loop, r.stream).AddPull(r.stream, c, in)
 		}
 	}

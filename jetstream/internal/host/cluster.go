@@ -64,6 +64,7 @@ type Cluster struct {
 	elections     atomic.Uint64 // that it has won
 	repairs       atomic.Uint64
 	repairBacklog atomic.Int64 // bytes of frames
+	copyBytes     atomic.Int64 // of all pullCopies
 	draining      atomic.Bool
 	drained       atomic.Pointer[func()]
 }
@@ -251,15 +252,6 @@ func (c *Cluster) wakeCopies(of func(account string) bool) {
 			r.member.stream.Linked()
 		}
 	}
-}
-
-// Drain moves all leaders of groups to other servers, and does the same with later ones. done is called
-// once, on any goroutine, when this server leads no group. Any goroutine may call Drain.
-func (c *Cluster) Drain(done func()) {
-	c.draining.Store(true)
-	c.drained.Store(&done)
-	c.Reconsider()
-	c.countLeaders(0)
 }
 
 func (c *Cluster) countLeaders(by int64) {

@@ -33,6 +33,7 @@
 //	   group or log refuses the messages that wait, so it never holds a route for long.
 //	I5 Each role of a member has an output lane of its own, which is closed when the role ends. So nothing
 //	   that a former leader has not committed can leave.
-//	I6 Only the leader and its successor (handover.go) subscribe to a stream and its consumers. A follower answers direct
-//	   gets only from a committed state, after it has applied the entries that it has heard of.
+//	I6 Only the leader and its successor (handover.go) subscribe to a stream and its consumers, but all members get the pull
+//	   requests (pull_copies.go). A follower answers direct gets only from a committed state, after it has applied the
+//	   entries that it has heard of.
 package host

@@ -46,6 +46,7 @@ type member struct {
 	answering   *call.Call // the request that the leader serves now, see answerWhenSafe
 	groupState
 	changeState
+	succession
 
 	subscriptions map[subscription]func()
 }
@@ -56,6 +57,7 @@ func newMember(r *Replica, s *Shard) *member {
 	m.self, _ = a.On(c.config.View.Self())
 	m.timer, m.plan = timers.New(memberTimer{m}), m.planHandOver
 	m.getTimer = timers.New(getTimer{m})
+	m.initSuccession()
 	m.stream = s.NewStream(c.config.Directory.Account(a.Account), a.Config)
 	m.stream.member = m
 	m.stream.out = new(s.output.Queue(nil)) // refusals need not wait while the stream has no store
@@ -195,6 +197,7 @@ func (m *member) recover(entry *replica.StreamEntry, fromArchive bool, done func
 				m.begun()
 				m.readChoice()
 				m.damagedStarts = 0
+				m.succeed()
 			}
 			if m.recallConsumers(fromArchive); m.standby != nil {
 				m.standby.takeOver()
@@ -352,6 +355,7 @@ func (m *member) end(deleted bool) {
 	st.endPause()
 	m.closed, m.current, m.growing = true, false, false
 	m.shard.timers.Disarm(&m.timer)
+	m.endSuccession()
 	if m.group != nil {
 		m.leaveGroup(deleted)
 	} else if st.led() && deleted {

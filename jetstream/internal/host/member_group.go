@@ -306,6 +306,7 @@ func (m *member) Replaced() {
 
 // Changed implements engine.GroupApp.
 func (m *member) Changed() {
+	m.watchLeader()
 	m.data.reviewFormer(m.group)
 	m.reviewStandby()
 	m.reviewDamage()

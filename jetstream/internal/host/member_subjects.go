@@ -11,7 +11,7 @@ import (
 
 // Only the leader subscribes to the subjects of a stream and of its consumers, so the interest of the cluster
 // leads each message to the right server. During a hand-over its successor subscribes, too. All members that answer
-// direct gets form a queue group.
+// direct gets form a queue group. All members of a group get the pull requests, see pull_copies.go.
 
 // subscription is one subject of a member.
 type subscription struct {
@@ -47,6 +47,9 @@ func (m *member) wantedSubscriptions() (list []subscription) {
 	if cfg.AllowDirect && (st.Leads() || m.current && !st.linearizable()) {
 		gets(name)
 	}
+	if st.Leads() || m.group != nil && m.err == nil && !m.closed {
+		list = append(list, subscription{pullPrefix + name + ".*", forConsumers})
+	}
 	if !st.Leads() && !m.standsBy() {
 		return list
 	}
@@ -58,7 +61,6 @@ func (m *member) wantedSubscriptions() (list []subscription) {
 	}
 	scoped := string(st.handle.Account.Scope) + name
 	for _, subject := range [...]string{
-		pullPrefix + name + ".*",
 		api.AckPrefix + name + ".*.*.*.*.*.*", api.AckPrefix + scoped + ".>",
 		"$JS.FC." + name + ".*.*", "$JS.FC." + scoped + ".*.*",
 	} {

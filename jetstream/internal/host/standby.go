@@ -168,10 +168,14 @@ func (s *standby) hold(i *item, sum uint64) {
 	}
 }
 
+// handed reports whether the member leads because the former leader has completed the hand-over.
+func (s *standby) handed() bool {
+	return s.term == s.fromTerm+1 && s.group.Raft().Status().Cause == raft.CauseTransfer
+}
+
 // takeOver passes the held messages to the new leader, before all later ones.
 func (s *standby) takeOver() {
-	// After an election, the former leader may have refused a message and taken later ones.
-	handed := s.term == s.fromTerm+1 && s.group.Raft().Status().Cause == raft.CauseTransfer
+	handed := s.handed() // after an election, the former leader may have refused a message and taken later ones
 	var items []item
 	for _, h := range s.held {
 		if handed || h.kind != itemPublish {

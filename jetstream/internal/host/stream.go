@@ -1,6 +1,7 @@
 package host
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"sync/atomic"
@@ -127,7 +128,11 @@ func (st *Stream) recover(entry *replica.StreamEntry, consumers []replica.Stored
 			consumers = append(consumers, replica.ReadStoredConsumer(id, nil, text))
 		}
 	}
-	st.leader.Recover(consumers, fromArchive, done)
+	var failover *leader.Failover
+	if st.member != nil {
+		failover = st.member.failover
+	}
+	st.leader.Recover(consumers, fromArchive, failover, done)
 }
 
 // resign stops serving the stream, which stays as it is.
@@ -194,9 +199,9 @@ var noResponders = []byte("NATS/1.0 503\r\n\r\n")
 // way. The client gets the same answer as a moment later.
 func (st *Stream) answerAbsent(i *item) {
 	subject, reply, _, _ := i.parts()
-	header := noResponders
+	header, pull := noResponders, i.kind == itemPull || i.kind == itemAbsent && bytes.HasPrefix(subject, []byte(pullPrefix))
 	switch {
-	case i.kind == itemPull && st.grouped && !st.Leads() && !st.member.closed:
+	case pull && st.grouped && !st.Leads() && !st.member.closed:
 		header = []byte(api.StatusLeadershipChange)
 	case i.kind == itemAbsent:
 		header = codec.AppendNoResponders(nil, subject)

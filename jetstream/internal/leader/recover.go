@@ -8,10 +8,10 @@ import (
 )
 
 // Recover starts the consumers and sources of a stream that has data. fromArchive means that the data
-// comes from a backup. done runs on the shard when the stream can accept messages.
-func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, done func(error)) {
+// comes from a backup. failover may be nil. done runs on the shard when the stream can accept messages.
+func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, failover *Failover, done func(error)) {
 	for i := range consumers {
-		s.recoverConsumer(&consumers[i])
+		s.recoverConsumer(&consumers[i], failover)
 	}
 	if !fromArchive || len(s.consumers) > 0 { // a backup may leave the consumers out
 		s.rules.Recheck()
@@ -30,7 +30,7 @@ func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, d
 	})
 }
 
-func (s *Stream) recoverConsumer(c *replica.StoredConsumer) {
+func (s *Stream) recoverConsumer(c *replica.StoredConsumer, failover *Failover) {
 	err := c.Err
 	switch {
 	case c.Asset == nil: // the health registry has this error already
@@ -40,7 +40,10 @@ func (s *Stream) recoverConsumer(c *replica.StoredConsumer) {
 	case c.Entry.Source != nil:
 		s.keepPosition(c.Entry.Source.Index, c.Asset)
 	default:
-		_, err = s.startConsumer(c.Asset, c.Entry, &c.Entry.Config, false)
+		var started *Consumer
+		if started, err = s.startConsumer(c.Asset, c.Entry, &c.Entry.Config, false); err == nil && failover != nil {
+			started.takeOver(failover)
+		}
 	}
 	if err != nil {
 		s.set.shared.Health.Lost(c.ID, err)

@@ -1,0 +1,158 @@
+package host
+
+import (
+	"maps"
+	"time"
+
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/timers"
+	"peregrine/jetstream/store"
+	"peregrine/raft"
+)
+
+// A leader that fails leaves its readers waiting. The next leader makes up for that:
+//
+//	lost with the leader                  the next leader
+//	pull requests                         answers its copies of them, see pull_copies.go
+//	deliveries that awaited their commit  repeats the deliveries of the entries that it has to commit itself
+//	acknowledgements                      repeats the last deliveries of a consumer that stays at its MaxAckPending
+
+// succession is what a member knows of the leaders before it.
+type succession struct {
+	known  raft.ReplicaID // the present leader, as of the last call of watchLeader
+	former raft.ReplicaID // the last leader before that; 0: none since the member was opened
+	lostAt int64          // the last sign of life of former, in Unix nanoseconds
+
+	failover *leader.Failover // from an election until the leader has started; may be nil
+	review   func()           // runs as a task when reviewTimer fires; may be nil
+	pulls    pullCopies
+	pullLister
+	reviewTimer timers.Timer
+}
+
+const (
+	// reviewDelay is the time that clients and the former leader get to answer a new leader.
+	reviewDelay = 400 * time.Millisecond
+	// expirySlack covers the difference between the expiry of a request and that of its copy.
+	expirySlack = int64(time.Second)
+	// isolationTime is longer than an election. A follower that knows no leader for so long was probably cut off.
+	isolationTime = int64(2 * time.Second)
+)
+
+func (m *member) initSuccession() {
+	m.pulls.timer, m.listTimer, m.reviewTimer = timers.New(copyTimer{m}), timers.New(listTimer{m}), timers.New(reviewTimer{m})
+}
+
+func (m *member) endSuccession() {
+	for _, t := range []*timers.Timer{&m.pulls.timer, &m.listTimer, &m.reviewTimer} {
+		m.shard.timers.Disarm(t)
+	}
+	m.dropCopies()
+}
+
+// watchLeader follows a change of raft's status.
+func (m *member) watchLeader() {
+	r := m.group.Raft()
+	if r == nil {
+		return
+	}
+	was, is, now := m.known, r.Leader(), m.shard.config.Env.Now()
+	if is == was {
+		m.listPulls() // the members may have changed
+		return
+	}
+	if m.known, m.failover, m.review = is, nil, nil; was != 0 {
+		m.former, m.lostAt = was, now
+		if peer, ok := m.cluster.config.Peer(was.Server()); ok && peer.Connected && !peer.Up {
+			m.lostAt -= int64(peer.Silent)
+		}
+	}
+	switch {
+	case is == 0:
+		return
+	case is == m.self.Replica:
+		m.noteSent(r.Status())
+	case m.former != 0 && was == 0 && now-m.lostAt > isolationTime:
+		// The leader has not seen the requests that the clients of this server have sent meanwhile.
+		m.reviewLater(func() { m.answerCopies(m.lostAt-expirySlack, nil) })
+	}
+	if m.hasCopies() {
+		m.watchCopies()
+	}
+}
+
+// noteSent runs when the member has won an election. A delivery leaves after the commit of its entry, and the leader sends the commit
+// index at the same time. So the deliveries in the entries after the known commit index have probably not left.
+func (m *member) noteSent(status raft.Status) {
+	if m.former == 0 || m.former == m.self.Replica || status.Cause == raft.CauseTransfer {
+		return
+	}
+	m.failover = new(leader.Failover)
+	const ownEntries = 1 // raft begins a term with an empty entry
+	if status.Applied < status.Commit || status.Last <= status.Commit+ownEntries || !m.group.Committed() {
+		return
+	}
+	m.failover.Sent = map[engine.ID]store.Position{}
+	m.stream.asset.Consumers(func(c *engine.ConsumerAsset) { m.failover.Sent[c.ID()] = c.State.Delivered() })
+}
+
+// succeed runs as a task when the leader of a group has started, before standby.takeOver.
+func (m *member) succeed() {
+	failed, begun, status := m.failover != nil, m.shard.leaders.Now(), m.group.Raft().Status()
+	m.failover = nil
+	m.readPulls()
+	var held map[string]bool
+	if s := m.standby; s != nil {
+		held = s.pulls
+		if s.handed() && s.unready != nil {
+			answered := maps.Clone(held)
+			m.reviewLater(func() { m.reviewHandOver(s.from, status.Commit, answered) })
+			return
+		}
+	}
+	if m.answerCopies(m.lostAt-expirySlack, held); failed && m.stream.leader.HasConsumers() {
+		m.reviewLater(func() { m.stream.leader.Unblock(m.lostAt, begun) })
+	}
+}
+
+// reviewHandOver ends the copies after a hand-over. The former leader has answered the requests itself if it has an entry
+// of this leader. Otherwise it may have failed in the last moment, and the clients that have not asked again get a status.
+func (m *member) reviewHandOver(from raft.ReplicaID, own raft.Index, answered map[string]bool) {
+	for _, f := range m.group.Raft().Status().Followers {
+		if f.Replica == from && f.Match < own {
+			for _, p := range m.stream.leader.WaitingPulls() {
+				answered[string(p.Reply)] = true
+			}
+			m.answerCopies(m.lostAt-expirySlack, answered)
+		}
+	}
+	m.dropCopies()
+}
+
+// reviewLater runs f as a task after reviewDelay, unless the leader or the member's role changes before.
+func (m *member) reviewLater(f func()) {
+	role := m.stream.out
+	m.review = func() {
+		if m.stream.out == role && !m.closed && m.err == nil {
+			f()
+		}
+	}
+	m.shard.timers.Disarm(&m.reviewTimer)
+	m.shard.armIn(&m.reviewTimer, reviewDelay)
+}
+
+// reviewTimer is a member as the owner of the timer of its succession.
+type reviewTimer struct{ *member }
+
+// Title implements timers.Owner.
+func (m reviewTimer) Title() string { return m.title() }
+
+// Fire implements timers.Owner.
+func (m reviewTimer) Fire() (more bool) {
+	if f := m.review; f != nil {
+		m.review = nil
+		m.stream.Do(f)
+	}
+	return false
+}

@@ -1,0 +1,225 @@
+package host
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/nanos"
+	"peregrine/jetstream/internal/output"
+	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/timers"
+)
+
+// A pull request waits only in the leader's memory, and may be sent to a leader that has already failed. So all members of a group
+// subscribe to pull requests, and a follower keeps the reply subject of each one. If it becomes the leader, it answers them with
+// "409 Leadership Change", and the clients ask again. That costs no entry and no sync.
+//
+// A follower does not hear that a request is complete. It forgets a request that has expired or whose client no longer listens.
+
+// pullCopies are the pull requests that a follower has seen.
+type pullCopies struct {
+	mu         sync.Mutex // guards the next fields, because loops add copies without waking the shard
+	byConsumer map[string]*pullList
+	bytes      int64
+	watched    bool // the timer is armed, or will be
+
+	timer timers.Timer // owned by the shard
+}
+
+// pullList has the copies for one consumer, oldest first. A reply subject may appear several times.
+type pullList struct {
+	copies []pullCopy
+	kept   int // number of copies after the last pruning
+}
+
+type pullCopy struct {
+	reply   string
+	expires int64 // Unix nanoseconds; nanos.Never without an expiry
+}
+
+const (
+	// consumerCopiesMax is the number of reply subjects that pruning leaves to a consumer. It drops the oldest ones.
+	consumerCopiesMax = 4096
+	// A further request is not kept while the copies of its stream or of the server have these sizes. After a failure
+	// of the leader, its client waits for its own timeout.
+	streamCopyBytesMax, serverCopyBytesMax = 32 << 20, 128 << 20
+	// copyBytes and listBytes are the sizes of a copy and of a list without their strings.
+	copyBytes, listBytes = 48, 96
+	// copyMargin is the time for which a copy outlasts its request. A follower may need that long to notice a silent leader.
+	copyMargin = 4 * time.Second
+	// pruneEvery is the longest time between two prunings of copies that can expire.
+	pruneEvery = time.Minute
+)
+
+// KeepPull takes a pull request for a replicated stream that this server does not lead. It returns false if the
+// request has to go to the shard. A loop calls it.
+func (st *Stream) KeepPull(consumer []byte, in *port.Incoming) (done bool) {
+	if st.Leads() || !st.replicated.Load() {
+		return false
+	}
+	m := st.member
+	expires := int64(nanos.Never)
+	if r, err := api.ParsePull(in.Payload); err != nil || r.NoWait || r.Expires > 0 {
+		expires = nanos.Add(m.shard.config.Env.Now(), max(r.Expires, 0))
+	}
+	m.pulls.mu.Lock()
+	defer m.pulls.mu.Unlock()
+	if st.Leads() { // the leader may have answered the copies already
+		return false
+	}
+	if len(in.Reply) > 0 {
+		m.addCopy(consumer, in.Reply, expires)
+	}
+	return !st.StandsBy()
+}
+
+// addCopy needs the lock. Its arguments are borrowed.
+func (m *member) addCopy(consumer, reply []byte, expires int64) {
+	p := &m.pulls
+	if !p.watched {
+		p.watched = true
+		m.shard.post(m.watchCopies)
+	}
+	l := p.byConsumer[string(consumer)]
+	if l != nil && len(l.copies) > 0 {
+		if last := &l.copies[len(l.copies)-1]; last.reply == string(reply) {
+			last.expires = max(last.expires, expires)
+			return
+		}
+	}
+	if p.bytes >= streamCopyBytesMax || m.cluster.copyBytes.Load() >= serverCopyBytesMax {
+		return
+	}
+	if l == nil {
+		if l = new(pullList); p.byConsumer == nil {
+			p.byConsumer = map[string]*pullList{}
+		}
+		p.byConsumer[string(consumer)] = l
+		m.countCopies(listBytes + len(consumer))
+	}
+	if len(l.copies) >= 2*l.kept+8 {
+		m.prune(l, 0)
+	}
+	l.copies = append(l.copies, pullCopy{string(reply), expires})
+	m.countCopies(copyBytes + len(reply))
+}
+
+func (m *member) countCopies(bytes int) {
+	m.pulls.bytes += int64(bytes)
+	m.cluster.copyBytes.Add(int64(bytes))
+}
+
+// prune leaves one copy for each reply subject that has a subscriber and had not expired at a time. It needs the lock.
+func (m *member) prune(l *pullList, at int64) {
+	place, seen, first := m.stream.handle.Account.Place, map[string]int{}, len(l.copies)
+	for _, c := range slices.Backward(l.copies) {
+		if i, ok := seen[c.reply]; ok {
+			l.copies[i].expires = max(l.copies[i].expires, c.expires)
+		} else if c.expires >= at && len(seen) < consumerCopiesMax && place.Listening(c.reply) {
+			first--
+			l.copies[first], seen[c.reply] = c, first
+			continue
+		}
+		m.countCopies(-copyBytes - len(c.reply))
+	}
+	l.copies = slices.Delete(l.copies, 0, first)
+	l.kept = len(l.copies)
+}
+
+// eachList calls visit with the lock for the list of each consumer, and removes the list if it is empty then. A loop waits
+// for one list at most.
+func (m *member) eachList(visit func(*pullList)) {
+	p := &m.pulls
+	p.mu.Lock()
+	names := slices.Collect(maps.Keys(p.byConsumer))
+	p.mu.Unlock()
+	slices.Sort(names)
+	for _, name := range names {
+		p.mu.Lock()
+		if visit(p.byConsumer[name]); len(p.byConsumer[name].copies) == 0 {
+			delete(p.byConsumer, name)
+			m.countCopies(-listBytes - len(name))
+		}
+		if len(p.byConsumer) == 0 {
+			p.byConsumer = nil
+		}
+		p.mu.Unlock()
+	}
+}
+
+// answerCopies ends the requests that had not expired at a time, and forgets all copies. It leaves out the reply subjects in answered.
+func (m *member) answerCopies(at int64, answered map[string]bool) {
+	st := m.stream
+	m.eachList(func(l *pullList) {
+		m.prune(l, at)
+		for _, c := range l.copies {
+			if !answered[c.reply] {
+				w := output.Waiter{To: c.reply, Loop: m.shard.config.Env.LoopOf(c.reply)}
+				st.out.Add(w.Loop, &port.Outgoing{Place: st.handle.Account.Place, To: []byte(w.To), Header: []byte(api.StatusLeadershipChange)})
+				st.out.Owe(w)
+			}
+		}
+		m.empty(l)
+	})
+}
+
+// dropCopies forgets all copies.
+func (m *member) dropCopies() { m.eachList(m.empty) }
+
+func (m *member) empty(l *pullList) {
+	for _, c := range l.copies {
+		m.countCopies(-copyBytes - len(c.reply))
+	}
+	l.copies = nil
+}
+
+// watchCopies schedules the next pruning.
+func (m *member) watchCopies() {
+	if m.closed {
+		copyTimer{m}.Fire()
+		return
+	}
+	m.shard.armIn(&m.pulls.timer, copyMargin)
+}
+
+// copyTimer is a member as the owner of the timer of its copies.
+type copyTimer struct{ *member }
+
+// Title implements timers.Owner.
+func (m copyTimer) Title() string { return m.title() }
+
+// Fire implements timers.Owner. Copies do not expire without a leader, because their clients get no "408 Request Timeout" then.
+func (m copyTimer) Fire() (more bool) {
+	m.pulls.mu.Lock()
+	m.pulls.watched = false
+	m.pulls.mu.Unlock()
+	if m.closed || m.err != nil {
+		m.dropCopies()
+		return false
+	}
+	now, before, latest := m.shard.config.Env.Now(), int64(0), int64(0)
+	if m.known != 0 {
+		before = now - int64(copyMargin)
+	}
+	m.eachList(func(l *pullList) {
+		m.prune(l, before)
+		for _, c := range l.copies {
+			if c.expires != nanos.Never {
+				latest = max(latest, c.expires)
+			}
+		}
+	})
+	if latest != 0 && m.known != 0 {
+		m.shard.armIn(&m.pulls.timer, min(time.Duration(latest-now), pruneEvery)+2*copyMargin)
+	}
+	return false
+}
+
+func (m *member) hasCopies() bool {
+	m.pulls.mu.Lock()
+	defer m.pulls.mu.Unlock()
+	return len(m.pulls.byConsumer) > 0
+}

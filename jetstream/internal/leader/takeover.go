@@ -1,0 +1,57 @@
+package leader
+
+import (
+	"cmp"
+	"slices"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/store"
+)
+
+// Failover describes the end of a leader that has not handed its stream over.
+type Failover struct {
+	// Sent has the last delivery that the former leader is known to have sent, for consumers that may have later ones.
+	Sent map[engine.ID]store.Position
+}
+
+// takeOver lets a consumer that has just started make up for the deliveries that the former leader has not sent.
+func (c *Consumer) takeOver(f *Failover) {
+	sent, ok := f.Sent[c.asset.ID()]
+	if !ok {
+		sent = c.asset.State.Delivered()
+	}
+	rewind := c.stream.rules.Config().Retention == api.RetentionLimits
+	if c.rules.TakeOver(sent, rewind, c.set.now); rewind {
+		c.stream.rules.Moved(c.member)
+	}
+}
+
+// Unblock lets the consumers go on whose acknowledgements were lost with the former leader, see consumer.Consumer.Unblock.
+func (s *Stream) Unblock(failed, takenOver int64) {
+	for _, c := range s.byName() {
+		if c.asset.State.NumPending() > 0 {
+			c.rules.Unblock(failed, takenOver, s.set.now)
+			c.afterEvent()
+		}
+	}
+}
+
+// Pull is a pull request that may still wait.
+type Pull struct {
+	Consumer string `json:"consumer"`
+	Reply    []byte `json:"reply"`
+	Expires  int64  `json:"expires,omitempty"` // Unix nanoseconds; 0: never
+}
+
+// HasConsumers reports whether the stream has a consumer.
+func (s *Stream) HasConsumers() bool { return len(s.consumers) > 0 }
+
+// WaitingPulls returns the waiting pull requests, ordered by consumer.
+func (s *Stream) WaitingPulls() (list []Pull) {
+	for name, c := range s.consumers {
+		c.rules.Waiting(func(to string, expires int64) { list = append(list, Pull{name, []byte(to), expires}) })
+	}
+	slices.SortStableFunc(list, func(a, b Pull) int { return cmp.Compare(a.Consumer, b.Consumer) })
+	return list
+}
