@@ -21,6 +21,13 @@ const savedMembersFile = "testdata/format2.zip"
 // stopped. The others were killed, so their newest changes are only in the log. Server 2 is encrypted.
 func TestSavedMembersOfFormat2(t *testing.T) {
 	t.Parallel()
+	if *saveMembers {
+		writeSavedMembers(t, savedOptions(), savedMembersFile)
+	}
+	checkSavedMembers(t, unpackMembers(t, savedOptions(), savedMembersFile))
+}
+
+func savedOptions() harness.ClusterOptions {
 	o := probeOptions(3, map[string]string{"A": ""})
 	tagged := o.Edit
 	o.Edit = func(i int, config string) string {
@@ -29,10 +36,10 @@ func TestSavedMembersOfFormat2(t *testing.T) {
 		}
 		return tagged(i, config)
 	}
-	if *saveMembers {
-		writeSavedMembers(t, o)
-	}
-	cluster := unpackMembers(t, o, savedMembersFile)
+	return o
+}
+
+func checkSavedMembers(t *testing.T, cluster *harness.Cluster) {
 	cluster.Start(0, 1, 2)
 	p := newProbe(t, cluster, "A", 0)
 	p.name = "SAVED"
@@ -63,7 +70,7 @@ func TestSavedMembersOfFormat2(t *testing.T) {
 	}
 }
 
-func writeSavedMembers(t *testing.T, o harness.ClusterOptions) {
+func writeSavedMembers(t *testing.T, o harness.ClusterOptions, name string) {
 	cluster := harness.StartCluster(t, o)
 	p := newProbe(t, cluster, "A", 0)
 	p.name = "SAVED"
@@ -98,7 +105,7 @@ func writeSavedMembers(t *testing.T, o harness.ClusterOptions) {
 	}
 	cluster.Kill(1, 2)
 	cluster.Stop(0)
-	p.packMembers(savedMembersFile)
+	p.packMembers(name)
 }
 
 // unpackMembers returns a cluster with saved directories, and starts no server.

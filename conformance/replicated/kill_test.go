@@ -225,11 +225,13 @@ func (l *load) verifyLog() {
 	c.equal(fmt.Sprint(len(l.stored)), found)
 }
 
-// faults begin a fault of server i, and return the function that ends it.
-var faults = []struct {
+// A serverFault begins a fault of server i, and returns the function that ends it.
+type serverFault struct {
 	name  string
 	begin func(c *harness.Cluster, i int) (end func())
-}{
+}
+
+var faults = []serverFault{
 	{"kill", func(c *harness.Cluster, i int) func() { c.Kill(i); return func() { c.Start(i) } }},
 	{"pause", func(c *harness.Cluster, i int) func() { return c.Pause(i) }},
 	{"cut", func(c *harness.Cluster, i int) func() { return c.Cut(i) }},
@@ -274,18 +276,24 @@ func TestKill(t *testing.T) {
 			victim = []*client{l.log, l.queue, l.key}[k].leader(theStream)
 		}
 		t.Logf("round %d: %s n%d", round+1, fault.name, victim)
-		probe := l.log.via(cluster.All(victim)...)
-		l.hurry.Store(true)
-		l.progressOf(0, 10)
-		end := fault.begin(cluster, victim)
-		l.hurry.Store(false)
-		l.servedBy(probe, round)
-		probe.nc.Close()
-		end()
-		cluster.AwaitHealth(cluster.All()...)
-		l.goesOn(2, "after "+fault.name)
+		l.survive(fault, victim, round)
 	}
 	l.verify()
+}
+
+// survive causes a fault while requests are under way, and waits until all work goes on after it.
+func (l *load) survive(fault serverFault, victim, round int) {
+	cluster := l.log.cluster
+	probe := l.log.via(cluster.All(victim)...)
+	l.hurry.Store(true)
+	l.progressOf(0, 10)
+	end := fault.begin(cluster, victim)
+	l.hurry.Store(false)
+	l.servedBy(probe, round)
+	probe.nc.Close()
+	end()
+	cluster.AwaitHealth(cluster.All()...)
+	l.goesOn(2, "after "+fault.name)
 }
 
 // servedBy waits until the other servers have leaders for all streams. Workers at the failed server may stand still.
