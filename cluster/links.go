@@ -48,7 +48,7 @@ func (s *Links) ListenLeafNodes(o LeafOptions, group *loop.Group) (*LeafNodes, e
 func (s *Links) Peers(group *loop.Group, at peers.Place) (c *peers.Cluster, stop func()) {
 	near := peer.New(s.registry, group)
 	all := peer.NewDomain(near, s.registry.Router().NewNetwork(relay.Endpoint{ClusterName: at.Cluster, Domain: at.Domain, Routed: at.Routes}), at.Joined)
-	c = &peers.Cluster{Network: all, Census: near.Census}
+	c = &peers.Cluster{Network: all, Census: near.Census, Suspect: s.registry.Suspect}
 	if at.Routes {
 		s.useRoutes(c, near)
 	} else {

@@ -42,6 +42,8 @@ type Message struct {
 	// whole is the reply subject for other servers, if it leads back to another cluster; else nil.
 	whole    []byte
 	returned bool // see Anew
+	// See offerToGroup.
+	avoided, lastResort bool
 }
 
 // Shown returns the subject that clients see. It differs from Subject for messages that a
@@ -94,9 +96,9 @@ func (d *Dispatcher) deliverAll(m *Message, r *Receivers) (reached bool) {
 
 func (d *Dispatcher) deliverGroup(m *Message, g *sublist.Group[Subscription]) bool {
 	if d.Groups != nil {
-		return d.Groups(m, g, (*Dispatcher).offerToMembers)
+		return d.Groups(m, g, (*Dispatcher).offerToGroup)
 	}
-	return d.offerToMembers(m, g)
+	return d.offerToGroup(m, g)
 }
 
 // offerToMembers offers the message to the members of a queue group, beginning with a
@@ -210,7 +212,7 @@ func (d *Dispatcher) deliverToCluster(m *Message, g *sublist.Group[Subscription]
 func (d *Dispatcher) deliver(m *Message, sub *Subscription) bool {
 	to := sub.Client
 	if to == nil {
-		return sub.Via.Receive(d, m, sub)
+		return d.receive(m, sub)
 	}
 	if &to.Origin == m.From && !to.Echo {
 		return false

@@ -61,6 +61,8 @@ type Hub struct {
 	dispatchers []*Dispatcher // by loop; complete before the first message
 	counters    []account.Counters
 
+	silentLinks atomic.Int32 // see Origin.SetSilent
+
 	running atomic.Bool  // the loops run
 	msgs    atomic.Int64 // published by the server, not delivered yet
 	bytes   atomic.Int64

@@ -33,6 +33,8 @@ type Origin struct {
 	RTT     atomic.Int64 // round trip time in nanoseconds, 0 until it is known
 	Ident   atomic.Pointer[Ident]
 
+	silent atomic.Bool // see SetSilent
+
 	// Owned by the loop.
 	Account *Account          // account in which the origin publishes
 	Who     *account.Identity // nil until a login has succeeded

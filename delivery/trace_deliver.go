@@ -20,7 +20,7 @@ func (d *Dispatcher) deliverAllTraced(m *Message, r *Receivers) (reached bool) {
 // deliverTraced is deliver for a traced message. A Receiver handles the trace itself.
 func (d *Dispatcher) deliverTraced(m *Message, sub *Subscription) bool {
 	if sub.Client == nil {
-		return sub.Via.Receive(d, m, sub)
+		return d.receive(m, sub)
 	}
 	return d.deliverNoted(m, sub, sub)
 }

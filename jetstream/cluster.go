@@ -91,6 +91,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 		Ring:     func(shard int) { shards[shard].Ring() },
 		Synced:   func() uint64 { return uint64(log.Synced()) },
 		Remember: func() { js.run.Go(m.rememberPeers) },
+		Suspect:  cluster.Suspect,
 		Outdated: func(err error) { js.run.Go(func() { m.outdated(err) }) },
 	})
 	if err != nil {

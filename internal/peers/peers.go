@@ -126,6 +126,10 @@ type Cluster struct {
 	// CheckRoutes reports whether all routes to the named servers exist, and have made a round trip within a second.
 	// Any goroutine may call it and Announce, and done runs on any goroutine. Both are nil without a port for routes.
 	CheckRoutes func(servers []string, done func(complete bool))
+	// Suspect reports a server that has gone down. Each link to a server of that name is silent until it answers: it gets no requests
+	// to JetStream, queue groups avoid it, and nobody waits for it. The links are watched for as long as down returns true. Any
+	// goroutine may call Suspect and down, and neither blocks. Suspect may be nil.
+	Suspect func(server string, down func() bool)
 	// Restart closes JetStream and opens it again. It does not block, and may be nil.
 	Restart func()
 	// SystemAccount is the name of that account. Infos show it as the account of replication.

@@ -11,6 +11,8 @@ import (
 type flushState struct {
 	pings, pongs uint64
 	waiting      []flushWaiter
+	watch        watch
+	abandon      func() // see OnAbandon; may be nil
 }
 
 type flushWaiter struct {
@@ -19,10 +21,10 @@ type flushWaiter struct {
 	done func()
 }
 
-// Flush calls done when the other server has handled all earlier output, or when the link has ended. All that the other
-// server has sent before is then handled, too. Flush and done run on the link's loop.
+// Flush calls done when the other server has handled all earlier output; all that it has sent before is then handled, too.
+// It also calls done when the link has ended or is silent. Flush and done run on the link's loop.
 func (l *Link) Flush(done func()) {
-	if !l.ready || l.closing {
+	if !l.ready || l.closing || l.Silent() {
 		done()
 		return
 	}
@@ -31,6 +33,9 @@ func (l *Link) Flush(done func()) {
 	f.waiting = append(f.waiting, flushWaiter{f.pings, l.Dispatcher.Loop.Now(), done})
 	l.Send([]byte("PING\r\n"))
 }
+
+// OnAbandon has f called whenever the link stops waiting for the other server. It runs on the link's loop.
+func (l *Link) OnAbandon(f func()) { l.flush.abandon = f }
 
 // Stalled reports whether a Flush has waited for longer than patience. It runs on the link's loop.
 func (l *Link) Stalled(patience time.Duration) bool {
@@ -41,6 +46,10 @@ func (l *Link) Stalled(patience time.Duration) bool {
 // answered counts a PONG. The handshake sends PINGs that are not counted.
 func (f *flushState) answered() {
 	f.pongs = min(f.pongs+1, f.pings)
+	if w := &f.watch; w.ping != 0 && w.ping <= f.pongs {
+		w.ping = 0
+		w.pong()
+	}
 	for len(f.waiting) > 0 && f.waiting[0].ping <= f.pongs {
 		done := f.waiting[0].done
 		f.waiting[0], f.waiting = flushWaiter{}, f.waiting[1:]
@@ -48,9 +57,13 @@ func (f *flushState) answered() {
 	}
 }
 
+// end releases all who wait for the other server.
 func (f *flushState) end() {
 	waiting := f.waiting
 	f.waiting = nil
+	if f.abandon != nil {
+		f.abandon()
+	}
 	for _, w := range waiting {
 		w.done()
 	}

@@ -30,7 +30,7 @@ type awayFlushes struct {
 	serving int               // counts the open requests of the other server
 }
 
-// Flush calls done when each route of an account has made a round trip or has ended. Any goroutine may call it, and done
+// Flush calls done when each route of an account has made a round trip, has ended or is silent. Any goroutine may call it, and done
 // may run on any goroutine.
 func (r *Routes) Flush(account string, done func()) { Flush(r, account, false, done) }
 
@@ -40,7 +40,7 @@ func Flush(r *Routes, account string, away bool, done func()) {
 	for l, t := range r.conns.All() {
 		b.Post(l.Dispatcher.Loop, func(end func()) {
 			switch {
-			case !l.IsReady() || l.IsClosing() || !t.Carries(l, account):
+			case !l.IsReady() || l.IsClosing() || l.Silent() || !t.Carries(l, account):
 				end()
 			case away && t.joined.Load().Peer.FlushesAway:
 				t.flushes.ask(l, account, end)
@@ -55,6 +55,7 @@ func Flush(r *Routes, account string, away bool, done func()) {
 func (f *awayFlushes) ask(l *link.Link, account string, done func()) {
 	if f.waiting == nil {
 		f.waiting = map[uint64]func(){}
+		l.OnAbandon(f.end)
 	}
 	f.last++
 	f.waiting[f.last] = done
@@ -89,7 +90,7 @@ func (f *awayFlushes) take(l *link.Link, arg []byte) bool {
 	return true
 }
 
-// end is called when the route has ended.
+// end is called when the route has ended or is silent.
 func (f *awayFlushes) end() {
 	waiting := f.waiting
 	f.waiting = nil

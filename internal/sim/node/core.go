@@ -133,6 +133,7 @@ func (c *core) deliver(l *loop, m *Message, from source) (taken bool) {
 	for _, s := range c.account.subscriptions {
 		switch {
 		case s.system != m.system || !s.matches(m.To):
+		case s.route != nil && s.route.avoids(m):
 		case s.route != nil:
 			remote = append(remote, s)
 		case s.conn != nil:

@@ -47,6 +47,7 @@ func (p *process) newCluster() *peers.Cluster {
 	}
 	return &peers.Cluster{
 		Network:      p.lanes,
+		Suspect:      p.account.routes.suspect,
 		BalanceDelay: p.node.settings.BalanceDelay,
 		Tags:         func() []string { return nil },
 		Gateways:     func() []peers.Gateway { return gateways },

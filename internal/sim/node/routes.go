@@ -1,6 +1,9 @@
 package node
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // routes carry interest and messages between the processes of a cluster.
 type routes struct {
@@ -29,9 +32,9 @@ type flush struct {
 // Flush implements the routed place of JetStream.
 func (a *account) Flush(done func()) {
 	r := a.routes
-	f := &flush{slices.Clone(r.ends), done}
+	f := &flush{slices.DeleteFunc(slices.Clone(r.ends), (*end).silent), done}
 	r.flushes = append(r.flushes, f)
-	for _, e := range r.ends {
+	for _, e := range f.left {
 		e.send(0, packet{routed: routed{ping: f}})
 	}
 	r.answered(f, nil)
@@ -39,6 +42,9 @@ func (a *account) Flush(done func()) {
 
 // answered notes that a route has answered or ended.
 func (r *routes) answered(f *flush, e *end) {
+	if !slices.Contains(r.flushes, f) {
+		return
+	}
 	if f.left = slices.DeleteFunc(f.left, func(o *end) bool { return o == e }); len(f.left) == 0 {
 		r.flushes = slices.DeleteFunc(r.flushes, func(o *flush) bool { return o == f })
 		r.core.process.actors.After(0, func() {
@@ -48,6 +54,27 @@ func (r *routes) answered(f *flush, e *end) {
 			f.done()
 		})
 	}
+}
+
+// suspect implements peers.Cluster.Suspect.
+func (r *routes) suspect(server string, _ func() bool) {
+	for _, e := range r.ends {
+		if e.other.process.node.name != server {
+			continue
+		}
+		e.probe = new(flush)
+		e.send(0, packet{routed: routed{ping: e.probe}})
+		for _, f := range slices.Clone(r.flushes) {
+			r.answered(f, e)
+		}
+	}
+}
+
+func (e *end) silent() bool { return e.probe != nil }
+
+// avoids reports whether a message must not take a route, because it is a request to JetStream and the route is silent.
+func (e *end) avoids(m *Message) bool {
+	return e.silent() && m.Reply != "" && (strings.HasPrefix(m.To, "$JS.API.") || strings.HasPrefix(m.To, "$JS.ACK."))
 }
 
 // announce tells all other servers that a local subscription has begun or ended.
@@ -77,6 +104,8 @@ func (r *routes) received(e *end, _ int, p *packet) bool {
 		return false
 	case p.ping != nil:
 		e.send(0, packet{routed: routed{pong: p.ping}})
+	case p.pong != nil && p.pong == e.probe:
+		e.probe = nil
 	case p.pong != nil:
 		r.answered(p.pong, e)
 	case p.gone:

@@ -38,6 +38,8 @@ type Options struct {
 	Remember func()
 	// Outdated is called once if a peer proves that the data directory is older than it was, see raft.Liveness.Err.
 	Outdated func(err error)
+	// Suspect is peers.Cluster.Suspect. It may be nil.
+	Suspect func(server string, down func() bool)
 }
 
 // A Fabric is the peers.Handler of a server.

@@ -66,7 +66,10 @@ func (f *Fabric) receiveHeartbeat(from peers.ServerID, frame []byte) error {
 // changed passes a report of the liveness on. The caller holds the lock, so all shards see the same order.
 func (f *Fabric) changed(state raft.PeerState) {
 	if c := f.contact(state.Server); c != nil {
-		c.up.Store(state.Up)
+		if wasUp := c.up.Swap(state.Up); wasUp && !state.Up && f.running && f.options.Suspect != nil {
+			name := c.peer.Load().Name
+			f.options.Suspect(name, func() bool { return f.misses(name) })
+		}
 	}
 	for _, s := range f.shards {
 		s.post(item{state: state}, nil)
@@ -74,4 +77,16 @@ func (f *Fabric) changed(state raft.PeerState) {
 	for _, watch := range f.watchers {
 		watch(state)
 	}
+}
+
+// misses reports whether the fabric runs, and no server with that name is up.
+func (f *Fabric) misses(name string) bool {
+	for _, c := range *f.contacts.Load() {
+		if c.up.Load() && c.peer.Load().Name == name {
+			return false
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.running
 }

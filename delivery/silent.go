@@ -1,0 +1,86 @@
+package delivery
+
+import (
+	"bytes"
+
+	"peregrine/sublist"
+)
+
+// A server is silent if its link is open and nothing answers on it: the machine hangs or is cut off. The link keeps its
+// interest, because the server may return at any moment.
+//
+//	a request to JetStream     does not take the link; if no other server takes it, the client gets "no responders"
+//	an acknowledgement         takes the link until silentBacklog is reached, unless it asks for an answer
+//	a queue group              uses the link only if no other member takes the message
+//	other messages             wait in the link
+
+// silentBacklog is the output of a silent link, in bytes, from which the link gets no more messages that are meant for JetStream.
+// It is below the size at which a link slows its publishers down.
+const silentBacklog = 4 << 20
+
+// linked is implemented by receivers that forward messages to another server.
+type linked interface {
+	// Link returns the connection to that server.
+	Link() *Origin
+}
+
+// linkOf returns the link behind a subscription, or nil.
+func linkOf(sub *Subscription) *Origin {
+	if l, ok := sub.Via.(linked); ok {
+		return l.Link()
+	}
+	return nil
+}
+
+// SetSilent records whether the server behind a link is silent. The last call before the link's end must pass false. Any
+// goroutine may call it.
+func (o *Origin) SetSilent(silent bool) {
+	switch h := o.Dispatcher.hub; {
+	case o.silent.Swap(silent) == silent:
+	case silent:
+		h.silentLinks.Add(1)
+	default:
+		h.silentLinks.Add(-1)
+	}
+}
+
+// Silent returns the last value of SetSilent. Any goroutine may call it.
+func (o *Origin) Silent() bool { return o.silent.Load() }
+
+// receive passes a message to a subscription that has no client.
+func (d *Dispatcher) receive(m *Message, sub *Subscription) bool {
+	if sub.Remote && d.hub.silentLinks.Load() > 0 && m.avoids(sub) {
+		return false
+	}
+	return sub.Via.Receive(d, m, sub)
+}
+
+// avoids reports whether the message must not go to a remote subscription because its server is silent.
+func (m *Message) avoids(sub *Subscription) bool {
+	link := linkOf(sub)
+	if link == nil || !link.Silent() {
+		return false
+	}
+	if acts, _ := jetStreamSubject(m.Subject); acts && !bytes.HasPrefix(m.Subject, eventSubject) {
+		return len(m.Reply) > 0 || sub.Queue != "" || link.Conn.Pending() > silentBacklog
+	}
+	if sub.Queue == "" || m.lastResort {
+		return false
+	}
+	m.avoided = true
+	return true
+}
+
+var eventSubject = []byte("$JS.EVENT.")
+
+// offerToGroup offers the message to the members of a queue group, and to those on silent servers last.
+func (d *Dispatcher) offerToGroup(m *Message, g *sublist.Group[Subscription]) bool {
+	m.avoided = false
+	taken := d.offerToMembers(m, g)
+	if !taken && m.avoided {
+		m.lastResort = true
+		taken = d.offerToMembers(m, g)
+		m.lastResort = false
+	}
+	return taken
+}
