@@ -44,7 +44,7 @@ var order = []string{
 	"internal/catalog", "internal/feed",
 	"jetstream/stream", "jetstream/stream/schedule", "jetstream/consumer", "jetstream/origin", "jetstream/backup", "internal/natsstore", "jetstream/api",
 	"jetstream/engine", "jetstream/store", "jetstream/store/seqset", "jetstream/store/subjecttree", "jetstream/store/timewheel",
-	"jetstream/commitlog", "jetstream/internal/nanos",
+	"jetstream/commitlog", "jetstream/internal/nanos", "jetstream/internal/bookmark",
 	// Messages: from a publisher to its receivers.
 	"delivery", "delivery/internal/latency", "delivery/internal/tracing", "account/claimstore", "account/operator", "account",
 	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/mqtt", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
@@ -592,6 +592,9 @@ var edges = map[string]string{
 	"jetstream/consumer → jetstream/store/seqset": "sets of sequences",
 	"jetstream/consumer → jetstream/api":          "reply subjects for acknowledgements",
 	"jetstream/consumer → jetstream/store":        "reads messages and stores the consumer's state",
+
+	"jetstream/origin → jetstream/internal/bookmark":          "tells the origin the last copied message",
+	"jetstream/internal/leader → jetstream/internal/bookmark": "checks the last copied message of a mirror or source",
 
 	"jetstream/origin → codec":             "headers of requests and copies",
 	"jetstream/origin → jetstream/api":     "requests to the API of the origin",

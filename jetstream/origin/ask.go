@@ -8,6 +8,7 @@ import (
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/bookmark"
 )
 
 // These are API levels that a request to the origin may require. If the origin has a lower
@@ -39,6 +40,9 @@ func (l *Link) send(now int64) {
 		if l.level >= levelSource {
 			header = codec.AppendHeaderAdd(nil, header, headerStream, l.identity)
 		}
+	}
+	if l.bookmark.Seq > 0 && l.level > 0 {
+		header = codec.AppendHeaderAdd(nil, header, bookmark.Header, l.bookmark.String())
 	}
 	if c := l.o.Source.Consumer; c != nil {
 		l.at = now + resetLate
@@ -115,7 +119,7 @@ func (l *Link) startMirror(c *api.ConsumerConfig) {
 // newest message, because older messages may have been copied and removed.
 func (l *Link) startSource(c *api.ConsumerConfig) {
 	s := l.o.Source
-	if l.seq > 0 {
+	if l.seq > 0 || l.bookmark.Time != 0 { // the origin may have gone back to its beginning
 		c.DeliverPolicy, c.OptStartSeq = api.DeliverByStartSequence, l.seq+1
 		return
 	}
@@ -159,6 +163,7 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 		return
 	}
 	switch {
+	case r.Error != nil && l.rewind(header, now):
 	case r.Error != nil && r.Error.Code == api.ErrConsumerStreamIdentityMismatch:
 		l.changed(now)
 	case r.Error != nil && l.level > 0 && (r.Error.Code == api.ErrRequiredApiLevel || r.Error.Code == api.ErrInvalidJSON):
@@ -192,7 +197,8 @@ func (l *Link) begin(c *api.ConsumerInfo, identity string, now int64) {
 	} else if start > l.seq {
 		l.o.Port.Advance(start)
 	}
-	l.stage, l.problem, l.fails = following, nil, 0
+	l.stage, l.problem, l.fails, l.diverged = following, nil, 0, false
+	l.noteSkipped(c, start)
 	l.seq = max(l.seq, start)
 	l.consumer, l.delivered, l.counted, l.heard = c.Name, 0, start, now
 	l.stalled, l.stalls, l.lag = "", 0, c.NumPending

@@ -30,6 +30,7 @@
 //	I3 An answer to flow control names only messages that were given to the Port.
 //	I4 A source keeps its position under a new identity of its origin only if the origin still has
 //	   the message that was copied last.
+//	I5 A link does not keep its position if the origin says that it has gone back behind it, see rewind.go.
 //
 // # Sources
 //

@@ -6,6 +6,7 @@ import (
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/bookmark"
 )
 
 // A Message is a message from the origin's consumer. Its bytes are borrowed.
@@ -36,6 +37,10 @@ func (l *Link) Received(m *Message, now int64) {
 	}
 	l.heard = now
 	next := ack.ConsumerSeq == l.delivered+1
+	if l.doubts(&ack) {
+		l.again(now)
+		return
+	}
 	if ack.StreamSeq <= l.seq {
 		if next && ack.StreamSeq > l.counted {
 			l.delivered, l.counted = ack.ConsumerSeq, ack.StreamSeq
@@ -51,6 +56,7 @@ func (l *Link) Received(m *Message, now int64) {
 		return
 	}
 	l.seq, l.delivered, l.counted = ack.StreamSeq, ack.ConsumerSeq, ack.StreamSeq
+	l.bookmark = bookmark.Bookmark{Seq: ack.StreamSeq, Time: max(ack.Time, 0)}
 	l.lag = max(ack.Pending, 1) - 1
 	l.unstalled()
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/bookmark"
 )
 
 // A stream gets a new identity when it is restored from a backup, although it keeps its messages.
@@ -68,5 +69,5 @@ func (l *Link) forget() {
 	if h, ok := l.o.Port.(Historian); ok && l.seq > 0 {
 		h.Recreated()
 	}
-	l.seq = 0
+	l.seq, l.bookmark = 0, bookmark.Bookmark{}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/bookmark"
 	"peregrine/sublist/transform"
 )
 
@@ -57,8 +58,11 @@ type Options struct {
 	// Seq and Identity are the position of a source before a restart.
 	Seq      uint64
 	Identity string
-	Port     Port
-	Random   func() uint64
+	// BookmarkSeq and BookmarkTime are the result of Link.Bookmark before a restart. Either may be 0 if it is unknown.
+	BookmarkSeq  uint64
+	BookmarkTime int64
+	Port         Port
+	Random       func() uint64
 }
 
 type stage uint8
@@ -101,6 +105,9 @@ type Link struct {
 	stalled   string // the flow control subject for whose answer the consumer waits
 	stalls    int    // number of heartbeats that have reported this wait
 
+	bookmark, doubted bookmark.Bookmark // see rewind.go
+	diverged          bool              // the origin of a mirror has refused the bookmark
+
 	buffer struct{ plain, value, header, subject []byte } // memory for the copy
 }
 
@@ -120,7 +127,7 @@ const (
 // New returns a link. It will send its first request soon after now. Errors: invalid
 // transforms.
 func New(o Options, now int64) (*Link, error) {
-	l := &Link{o: o, index: IndexName(o.Source), seq: o.Seq, identity: o.Identity}
+	l := &Link{o: o, index: IndexName(o.Source), seq: o.Seq, identity: o.Identity, bookmark: bookmark.Bookmark{Seq: o.BookmarkSeq, Time: o.BookmarkTime}}
 	for _, t := range o.Source.SubjectTransforms {
 		if t.Destination == "" { // only a filter; the subjects stay the same
 			continue

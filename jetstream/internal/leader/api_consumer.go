@@ -23,7 +23,11 @@ func (s *Stream) identityHeader() []byte {
 // old is the configuration that the controller had before, or nil.
 func PutConsumer(d api.ConsumerDecision, old *api.ConsumerConfig) Handler {
 	return func(s *Stream, c *call.Call) {
-		consumer, err := s.putConsumer(d.Name, d.Config)
+		var consumer *Consumer
+		err := s.checkBookmark(c)
+		if err == nil {
+			consumer, err = s.putConsumer(d.Name, d.Config)
+		}
 		if err != nil {
 			s.consumerChanged(d.Name, old)
 			c.Fail(err)
@@ -134,6 +138,9 @@ func ResetConsumer(s *Stream, c *call.Call) {
 		r, err := api.DecodeReset(c.Body)
 		if err == nil {
 			err = consumer.checkReset(&r)
+		}
+		if err == nil {
+			err = s.checkBookmark(c)
 		}
 		if err != nil {
 			c.Fail(err)

@@ -34,6 +34,7 @@ type Source struct {
 	// none, because its last message is its position.
 	position *engine.ConsumerAsset
 	reached  store.Position // after the last complete copy, because the stream may be paused in the next one
+	bookmark store.Position // of the same moment, see storedBookmark
 	identity string         // of the origin, as the entry of position has it
 
 	answers, messages subscription
@@ -131,6 +132,8 @@ func (src *Source) start(index string, shared bool) (err error) {
 		}
 		delete(s.scanned, index)
 	}
+	b := src.storedBookmark(options.Seq)
+	options.BookmarkSeq, options.BookmarkTime = b.Seq, b.Time
 	if src.link, err = origin.New(options, s.set.now); err != nil {
 		return err
 	}
@@ -187,13 +190,21 @@ func (src *Source) afterChange() {
 	s.set.timers.Arm(&src.timer, src.link.NextTick(), s.set.now)
 	_, last := s.rules.Messages().Bounds()
 	src.reached = store.Position{Delivery: store.DeliverySeq(last), Stream: store.Seq(src.link.Seq())}
-	if src.position != nil && !src.moved && (src.position.State.Delivered().Stream != src.reached.Stream || src.identity != src.link.Identity()) {
+	seq, time := src.link.Bookmark()
+	src.bookmark = store.Position{Delivery: store.DeliverySeq(time), Stream: store.Seq(seq)}
+	if src.position != nil && !src.moved && src.unsaved() {
 		src.moved = true
 		s.set.moved = append(s.set.moved, src)
 	}
 	if answers := src.mirror && s.rules.Config().MirrorDirect && (src.direct || src.link.Caught()); answers != src.direct {
 		src.setDirect(answers)
 	}
+}
+
+// unsaved reports whether the link differs from the stored position.
+func (src *Source) unsaved() bool {
+	state := src.position.State
+	return state.Delivered().Stream != src.reached.Stream || state.AckFloor() != src.bookmark || src.identity != src.link.Identity()
 }
 
 // savePositions stores the positions of sources, after the messages that they have copied. The field
@@ -204,7 +215,7 @@ func (s *Set) savePositions() {
 		if src.moved = false; src.gone || src.stream.gone {
 			continue
 		}
-		src.position.State.Stand(src.reached, store.Position{})
+		src.position.State.Stand(src.reached, src.bookmark)
 		_ = src.position.State.Commit() // the engine reports a consumer that has stopped
 		if src.identity != src.link.Identity() {
 			src.identity = src.link.Identity()

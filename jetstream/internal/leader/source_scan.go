@@ -23,21 +23,25 @@ func (s *Stream) scanPositions(done func(error)) {
 	}
 	from := store.Seq(math.MaxUint64)
 	for _, cfg := range s.rules.Config().Sources {
-		last := store.Seq(0)
-		if stored := s.positions[origin.IndexName(cfg)]; stored != nil {
-			last = store.Seq(stored.State.Delivered().Delivery)
-		}
-		from = min(from, last+1)
+		from = min(from, s.covered(cfg)+1)
 	}
 	s.scanned = make(map[string]origin.Position)
-	s.scanCopies(from, new(store.Reader), func(p origin.Position, _ *store.Message) bool {
+	s.scanCopies(from, new(store.Reader), func(p origin.Position, m *store.Message) bool {
 		for _, cfg := range s.rules.Config().Sources {
-			if p.Is(cfg) {
+			if p.Is(cfg) && m.Seq > s.covered(cfg) { // an older header may be from before the origin went back
 				s.scanned[origin.IndexName(cfg)] = p
 			}
 		}
 		return true
 	}, done)
+}
+
+// covered returns the last message of the stream that the stored position of a source takes into account.
+func (s *Stream) covered(cfg *api.StreamSource) store.Seq {
+	if stored := s.positions[origin.IndexName(cfg)]; stored != nil {
+		return store.Seq(stored.State.Delivered().Delivery)
+	}
+	return 0
 }
 
 // scanNewPositions is like scanPositions, but reads nothing if the positions of all sources are known. A new source
