@@ -136,7 +136,7 @@ func (r *Rules) addConsumer(stream *StreamConfig, all Consumers, c *ConsumerConf
 		return ErrConsumerDoesNotExist.Err()
 	}
 	if !c.Direct && !c.Sourcing {
-		if limit := r.maxConsumers(stream, c); limit > 0 && all.Count() >= limit {
+		if r.isFull(stream, all, c) {
 			return ErrMaximumConsumersLimit.Err()
 		}
 		if err := checkQueue(stream, all, c); err != nil {
@@ -154,17 +154,19 @@ func (r *Rules) addConsumer(stream *StreamConfig, all Consumers, c *ConsumerConf
 	return nil
 }
 
-// maxConsumers returns the limit of consumers of the stream. 0 or less is none.
-func (r *Rules) maxConsumers(stream *StreamConfig, c *ConsumerConfig) int {
-	l, _, _ := r.limits(c.ReplicasOn(stream))
-	n := stream.MaxConsumers
-	if n <= 0 || l.MaxConsumers > 0 && l.MaxConsumers < n {
-		n = l.MaxConsumers
+// isFull reports whether a stream has no room for the new consumer c. The limit of the stream counts all its consumers. The
+// limit of a tier counts only the stream's consumers in that tier.
+func (r *Rules) isFull(stream *StreamConfig, all Consumers, c *ConsumerConfig) bool {
+	replicas := min(max(c.ReplicasOn(stream), 1), MaxReplicas)
+	l, tier, _ := r.limits(replicas)
+	limit, inTier := stream.MaxConsumers, all.Count()
+	if limit <= 0 && l.MaxConsumers <= 0 {
+		limit = r.Server.MaxConsumers
 	}
-	if n <= 0 {
-		n = r.Server.MaxConsumers
+	if set, ok := all.(*ConsumerSet); ok && tier != "" {
+		inTier = set.CountByReplicas(stream)[replicas-1]
 	}
-	return n
+	return limit > 0 && all.Count() >= limit || l.MaxConsumers > 0 && inTier >= l.MaxConsumers
 }
 
 // checkQueue refuses a consumer of a work queue that could take messages of another consumer.

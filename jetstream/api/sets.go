@@ -146,6 +146,9 @@ type ConsumerSet struct {
 	consumers map[string]*ConsumerConfig
 	offline   map[string]string // reason by name
 	counted   int
+	// asking has the counted consumers by their num_replicas. ephemeral has those with neither num_replicas nor a durable name.
+	asking    [MaxReplicas + 1]int
+	ephemeral int
 
 	// The first call of Collides builds the index.
 	indexed    bool
@@ -168,12 +171,20 @@ func (s *ConsumerSet) Put(c *ConsumerConfig, offline string) {
 		s.offline[c.Name] = offline
 	}
 	if counts(c) {
-		s.counted++
+		s.count(c, 1)
 		s.insert(c)
 	}
 }
 
 func counts(c *ConsumerConfig) bool { return !c.Direct && !c.Sourcing }
+
+func (s *ConsumerSet) count(c *ConsumerConfig, sign int) {
+	if s.counted += sign; c.Replicas == 0 && c.Durable == "" {
+		s.ephemeral += sign
+	} else {
+		s.asking[min(max(c.Replicas, 0), MaxReplicas)] += sign
+	}
+}
 
 func (s *ConsumerSet) insert(c *ConsumerConfig) {
 	if !s.indexed {
@@ -199,7 +210,7 @@ func (s *ConsumerSet) Remove(name string) {
 	if !counts(c) {
 		return
 	}
-	s.counted--
+	s.count(c, -1)
 	if s.indexed {
 		filters := c.Filters()
 		if len(filters) == 0 {
@@ -217,6 +228,17 @@ func (s *ConsumerSet) Names() []string { return slices.Sorted(maps.Keys(s.consum
 func (s *ConsumerSet) Consumer(name string) *ConsumerConfig { return s.consumers[name] }
 
 func (s *ConsumerSet) Count() int { return s.counted }
+
+// CountByReplicas splits Count by the number of replicas that the consumers have on a stream, which is their tier. The
+// first element counts those with one replica.
+func (s *ConsumerSet) CountByReplicas(stream *StreamConfig) (counts [MaxReplicas]int) {
+	add := func(c ConsumerConfig, n int) { counts[min(max(c.ReplicasOn(stream), 1), MaxReplicas)-1] += n }
+	add(ConsumerConfig{}, s.ephemeral)
+	for replicas, n := range s.asking {
+		add(ConsumerConfig{Durable: "any", Replicas: replicas}, n)
+	}
+	return counts
+}
 
 func (s *ConsumerSet) Collides(filters []string, except string) bool {
 	if !s.indexed {

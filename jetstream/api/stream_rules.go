@@ -134,6 +134,9 @@ func (r *Rules) UpdateStream(name string, req *StreamConfigRequest) (*StreamConf
 	if err := r.checkGrowth(old, c); err != nil {
 		return nil, err
 	}
+	if err := r.checkScaling(old, c); err != nil {
+		return nil, err
+	}
 	if err := r.checkConsumerLimits(old, c); err != nil {
 		return nil, err
 	}
@@ -192,6 +195,16 @@ func (r *Rules) checkGrowth(old, c *StreamConfig) *Error {
 	_, taken := r.reserved(tier, c)
 	taken = plus(taken, footprint(tier, c.Replicas, c.MaxBytes-growth))
 	return r.checkRoom(&l, tier, c, growth, taken)
+}
+
+// checkScaling refuses another number of replicas that the account cannot have. A stream that grows must fit like a new one. A
+// stream that shrinks needs only its tier, as in nats-server: fewer replicas are the way out when servers are lost.
+func (r *Rules) checkScaling(old, c *StreamConfig) *Error {
+	if c.Replicas > max(old.Replicas, 1) {
+		return r.checkSpace(c)
+	}
+	_, _, ok := r.limits(c.Replicas)
+	return judge(rule{!ok, ErrNoLimits, ""})
 }
 
 // checkConsumerLimits refuses new limits if a consumer exceeds them.

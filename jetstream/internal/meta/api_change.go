@@ -89,9 +89,34 @@ func (m *Controller) operated(r *Request) *assignment.Stream {
 
 // MoveStream answers ACCOUNT.STREAM.MOVE of the system account.
 func MoveStream(m *Controller, r *Request) {
-	if s := m.operated(r); s != nil {
-		m.node.Move(s.ID, r.Request.(*api.StreamMoveRequest), r.finishUpdate)
+	s := m.operated(r)
+	if s == nil {
+		return
 	}
+	if err := m.exceededLimit(s); err != nil {
+		r.Fail(err)
+		return
+	}
+	m.node.Move(s.ID, r.Request.(*api.StreamMoveRequest), r.finishUpdate)
+}
+
+// exceededLimit returns the error that an update of a stream would get for a limit of its account, or nil. The stream of an
+// account without JetStream exceeds none.
+func (m *Controller) exceededLimit(s *assignment.Stream) *api.Error {
+	a := m.accounts[s.Account]
+	if a == nil || !a.shared.Enabled() {
+		return nil
+	}
+	_, err := a.rules().UpdateStream(s.Name(), &api.StreamConfigRequest{StreamConfig: *s.Config.Clone()})
+	if err == nil {
+		return nil
+	}
+	switch err.Code {
+	case api.ErrNoLimits, api.ErrMemoryResourcesExceeded, api.ErrStorageResourcesExceeded, api.ErrMaximumConsumersLimit,
+		api.ErrStreamMaxBytesRequired, api.ErrStreamMaxStreamBytesExceeded:
+		return err
+	}
+	return nil
 }
 
 // CancelStreamMove answers ACCOUNT.STREAM.CANCEL_MOVE of the system account.

@@ -3,6 +3,7 @@ package meta
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"time"
 
@@ -108,6 +109,12 @@ func (r *restoration) check(done func(error), f func(*api.Rules) error) {
 // CheckSize implements transfer.Admission.
 func (r *restoration) CheckSize(bytes uint64, done func(error)) {
 	r.check(done, func(rules *api.Rules) error {
+		// The limit of a stream's bytes is for max_bytes alone. Its refusal would hide the lack of room.
+		rules.Account = maps.Clone(rules.Account)
+		for name, l := range rules.Account {
+			l.MemoryMaxStreamBytes, l.StorageMaxStreamBytes = -1, -1
+			rules.Account[name] = l
+		}
 		larger := api.StreamConfigRequest{StreamConfig: *r.config}
 		larger.MaxBytes = int64(min(bytes, math.MaxInt64))
 		if _, err := rules.UpdateStream(r.config.Name, &larger); err != nil &&
