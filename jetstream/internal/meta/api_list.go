@@ -36,11 +36,13 @@ func (a *Account) info() *api.AccountInfo {
 		return info
 	}
 	info.Tiers = make(map[string]api.Tier, len(limits.Tiers))
-	for name, l := range limits.Tiers {
-		var tier api.Tier
-		if i := slices.Index(directory.TierNames[:], name); i >= 0 {
-			tier = tiers[i]
+	for i, tier := range tiers {
+		if tier != (api.Tier{}) { // also in a tier that the account has lost
+			info.Tiers[directory.TierNames[i]] = tier
 		}
+	}
+	for name, l := range limits.Tiers {
+		tier := info.Tiers[name]
 		tier.Limits = l
 		info.Tiers[name] = tier
 	}
@@ -49,10 +51,8 @@ func (a *Account) info() *api.AccountInfo {
 
 // usage returns the usage of the account on all servers.
 func (a *Account) usage() directory.Usage {
-	if node := a.m.node; node != nil {
-		u := node.RemoteUsage(a.shared.Name)
-		u.Add(a.localUsage())
-		return u
+	if a.m.node != nil {
+		return a.clusterUsage()
 	}
 	u := a.shared.LocalUsage()
 	for _, s := range a.streams {

@@ -148,7 +148,7 @@ func (a *Account) adopt(name string) {
 	old, s := a.configs.Stream(name), a.m.node.Decided(a.shared.Name, name)
 	switch {
 	case s != nil && old != nil:
-		if a.reserveSize(old, -1); old.Replicas != s.Config.Replicas {
+		if a.reserveSize(old, -1); old.Replicas != s.Config.Replicas || old.Retention != s.Config.Retention {
 			a.consumers.change(name) // they count in another tier
 		}
 		fallthrough
@@ -253,6 +253,9 @@ func (c clustered) StreamChanged(account, name string) {
 // Led implements metagroup.Owner. Mirrors and sources that have missed the stream try again at once.
 func (c clustered) Led(s *assignment.Stream) {
 	if a := c.accounts[s.Account]; a != nil {
+		if c.node.Leads(s.ID) {
+			a.consumers.change(s.Name()) // the count replaces that of the former leader, even if it is 0
+		}
 		for _, f := range a.shared.Followers(s.Name()) {
 			f.OriginCreated()
 		}

@@ -1,18 +1,16 @@
 package meta
 
 import (
-	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/metagroup"
 )
 
 // consumerCount counts the consumers of the streams of one account that this server leads.
 type consumerCount struct {
-	tiers   [api.MaxReplicas]int
-	streams map[string]countedStream // the parts of tiers, by stream
-	changed map[string]bool          // streams that must be counted again
+	tiers   metagroup.ConsumerCount
+	streams map[string]metagroup.ConsumerCount // the parts of tiers, by stream
+	changed map[string]bool                    // streams that must be counted again
 }
-
-type countedStream struct{ tier, consumers int }
 
 func (c *consumerCount) change(stream string) {
 	if c.changed == nil {
@@ -21,29 +19,51 @@ func (c *consumerCount) change(stream string) {
 	c.changed[stream] = true
 }
 
-// update counts the changed streams again.
-func (c *consumerCount) update(configs *api.StreamSet) {
-	if c.streams == nil && c.changed != nil {
-		c.streams = map[string]countedStream{}
+// set replaces the count of a stream.
+func (c *consumerCount) set(stream string, count metagroup.ConsumerCount) {
+	for tier, old := range c.streams[stream] {
+		c.tiers[tier] += count[tier] - old
 	}
-	for name := range c.changed {
-		old := c.streams[name]
-		c.tiers[old.tier] -= old.consumers
-		delete(c.streams, name)
-		if cfg := configs.Stream(name); cfg != nil {
-			now := countedStream{directory.TierOf(cfg.Replicas), configs.ConsumerSet(name).Count()}
-			c.tiers[now.tier] += now.consumers
-			c.streams[name] = now
+	if count == (metagroup.ConsumerCount{}) {
+		delete(c.streams, stream)
+		return
+	}
+	if c.streams == nil {
+		c.streams = map[string]metagroup.ConsumerCount{}
+	}
+	c.streams[stream] = count
+}
+
+// recountConsumers counts the changed streams again, and tells the meta group.
+func (a *Account) recountConsumers() {
+	for name := range a.consumers.changed {
+		var count metagroup.ConsumerCount
+		if cfg := a.configs.Stream(name); cfg != nil {
+			count = a.configs.ConsumerSet(name).CountByReplicas(cfg)
+		}
+		a.consumers.set(name, count)
+		if s := a.m.node.View().Stream(a.shared.Name, []byte(name)); s != nil {
+			a.m.node.SetConsumers(s.ID, count)
 		}
 	}
-	c.changed = nil
+	a.consumers.changed = nil
 }
 
 // localUsage returns the part of the account's usage that this member of a cluster has.
 func (a *Account) localUsage() directory.Usage {
-	a.consumers.update(&a.configs)
+	a.recountConsumers()
 	u := a.shared.LocalUsage()
 	for i, n := range a.consumers.tiers {
+		u.Tiers[i].Consumers = n
+	}
+	return u
+}
+
+// clusterUsage returns the usage of the account on all servers of the cluster.
+func (a *Account) clusterUsage() directory.Usage {
+	u := a.m.node.RemoteUsage(a.shared.Name)
+	u.Add(a.localUsage())
+	for i, n := range a.m.node.Consumers(a.shared.Name) { // the last sum of an absent server has consumers that others lead now
 		u.Tiers[i].Consumers = n
 	}
 	return u

@@ -100,6 +100,7 @@ func (n *Node) handle(from peers.ServerID, m *message) {
 	n.hearAdvised(m.Advised)
 	n.hearState(from, p, m)
 	n.hearStopped(from, m)
+	n.hearConsumers(m.Consumers)
 	if o := n.office; o != nil {
 		for _, r := range m.Reports {
 			o.hear(from, r)
@@ -262,6 +263,7 @@ func (n *Node) greet(id peers.ServerID) {
 		n.transmit(m, id)
 	}
 	n.sendUsage(sortedKeys(own.usage), func(m *message) { n.transmit(m, id) })
+	n.repeatConsumers(id)
 	n.repeatQuestions(id)
 	if id == n.view.Meta().Leader {
 		n.addressLeader()
@@ -310,6 +312,7 @@ func (n *Node) shareUsage() {
 	})
 	slices.Sort(changed)
 	n.sendUsage(changed, n.broadcast)
+	n.shareConsumers()
 }
 
 func (n *Node) sendUsage(accounts []string, send func(*message)) {

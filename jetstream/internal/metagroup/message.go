@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"peregrine/internal/peers"
 	"peregrine/jetstream/api"
@@ -31,6 +32,8 @@ type message struct {
 	Leads    []leadership     `json:"leads,omitempty"`
 	Follows  assignment.ID    `json:"follows,omitempty"`
 	Stopped  []stoppage       `json:"stopped,omitempty"`
+	// Consumers has the numbers of consumers of streams.
+	Consumers []streamConsumers `json:"consumers,omitempty"`
 	// Advised has the numbers of notices that are dealt with.
 	Advised []uint64 `json:"advised,omitempty"`
 	// Failures tell the other members of streams why the sender does not serve them. An empty text ends a failure.
@@ -139,7 +142,8 @@ func readFrame(from peers.ServerID, frame []byte) (*message, error) {
 		return nil, fmt.Errorf("message of the meta group: %w", err)
 	}
 	if m.Statement != nil && !m.Statement.Valid() || m.Facts != nil && m.Facts.Replica.Server() != from ||
-		max(len(m.Usage), len(m.Leads), len(m.Reports), len(m.Stopped), len(m.Advised), len(m.Failures)) > itemsMax {
+		slices.ContainsFunc(m.Consumers, streamConsumers.invalid) ||
+		max(len(m.Consumers), len(m.Usage), len(m.Leads), len(m.Reports), len(m.Stopped), len(m.Advised), len(m.Failures)) > itemsMax {
 		return nil, errors.New("a message of the meta group is invalid")
 	}
 	return m, nil

@@ -111,6 +111,8 @@ type Node struct {
 	local localStreams
 	own   belongings
 
+	consumers consumerCounts
+
 	notices notices
 	rescue  rescueState
 }

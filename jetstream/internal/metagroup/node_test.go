@@ -455,6 +455,7 @@ func FuzzFrames(f *testing.F) {
 		`{"statement":{"name":"n1","cluster":5,"founders":[1]}}`, `{"greeting":true,"usage":{"A":{"tiers":[{"memory":1}]}},"leads":[{"id":2,"term":9}],"follows":2}`,
 		`{"reports":[{"id":2,"deleted":true,"refused":1,"kept":{"name":"S"},"abandoned":true}],"sync":1}`, `{"synced":{"round":1,"revision":99}}`,
 		`{"ask":{"number":1,"id":2,"restore":{}},"answer":{"number":1}}`, `{"facts":{"replica":1}}`, `[`,
+		`{"consumers":[{"id":2,"term":9,"count":[1,0,3],"relayed":true},{"id":99,"count":[-1]}]}`,
 	} {
 		f.Add([]byte(text))
 	}
