@@ -212,7 +212,7 @@ func (f *File) Update(change func(*Identity)) (Identity, error) {
 	id := f.id
 	id.Founders, id.Known = slices.Clone(id.Founders), maps.Clone(id.Known)
 	change(&id)
-	if err := vfs.WriteTwice(f.disk, fileNames, encode(&id), false); err != nil {
+	if err := f.write(encode(&id)); err != nil {
 		return f.id, fmt.Errorf("store the identity of the server: %w", err)
 	}
 	f.id = id
