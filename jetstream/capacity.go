@@ -11,13 +11,18 @@ import (
 
 // Reload applies new limits of the server. Negative sizes leave a limit unchanged.
 func (js *JetStream) Reload(o *Options) {
+	js.room.limit.Lock()
+	defer js.room.limit.Unlock()
 	c := *js.directory.Capacity()
 	c.Limits = o.Limits
 	if o.MaxMemory >= 0 {
 		c.MaxMemory = o.MaxMemory
 	}
 	if o.MaxStorage >= 0 {
-		c.MaxStorage = o.MaxStorage
+		if o.MaxStorage != c.MaxStorage {
+			js.checkVolume(o.MaxStorage)
+		}
+		c.MaxStorage, js.room.derived = o.MaxStorage, false
 	}
 	js.directory.SetCapacity(c)
 	js.maxHAAssets.Store(int64(o.MaxHAAssets))
@@ -79,8 +84,10 @@ func (o *Options) choose(disk vfs.FS) {
 // setCapacity applies the limits of the server at the start. It adds the bytes that are already stored to
 // a limit that was derived from the free space. Otherwise each restart would lower the limit.
 func (js *JetStream) setCapacity(bytes uint64) {
-	if js.options.measured {
+	if js.room.derived = js.options.measured; js.room.derived {
 		js.options.MaxStorage += int64(bytes / 4 * 3)
+	} else {
+		js.checkVolume(js.options.MaxStorage)
 	}
 	o := &js.options
 	js.directory.SetCapacity(directory.Capacity{Limits: o.Limits, MaxMemory: o.MaxMemory, MaxStorage: o.MaxStorage, MemoryGuessed: o.guessed})

@@ -31,6 +31,7 @@ type JetStream struct {
 
 	maxHAAssets atomic.Int64 // with the changes by reloads
 
+	room       roomWatch
 	engine     *engine.Engine
 	budget     *budget.Budget
 	directory  *directory.Directory

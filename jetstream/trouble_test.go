@@ -28,7 +28,7 @@ func newTestDisk(below vfs.FS) *testDisk {
 		if part := d.fails.Load(); part != nil && writes && strings.Contains(c.Name, *part) {
 			return vfs.Fault{Err: syscall.EIO}
 		}
-		if d.full.Load() && c.Op == vfs.OpRemove && c.Name == "spare" {
+		if d.full.Load() && c.Op == vfs.OpTruncate && c.Name == "spare" {
 			d.spare.Store(true)
 		}
 		if d.full.Load() && grows && !d.spare.Load() {

@@ -140,7 +140,7 @@ func (r *Replica) accepts(b *body) bool {
 			}
 		}
 	}
-	return true
+	return r.ration(b)
 }
 
 // peerDown handles a server that is unreachable, stuck or restarted.

@@ -33,6 +33,8 @@ type Replica struct {
 	heard     heard   // see goal
 	floor     Index   // all members have the entries up to this one
 
+	declined *declined // may be nil
+
 	// The machine.
 	tip        position // its newest proposal; the machine is ahead while this is after window.applied
 	round      Round    // the newest round that it has asked for
@@ -235,7 +237,9 @@ func (r *Replica) trim() {
 	if r.office != nil {
 		r.floor = r.commit
 		for i := range r.office.followers {
-			r.floor = min(r.floor, r.office.followers[i].match)
+			if f := &r.office.followers[i]; !r.awaitsSnapshot(f) {
+				r.floor = min(r.floor, f.match)
+			}
 		}
 	}
 	r.window.trim(r.floor)

@@ -26,6 +26,8 @@ type Shard struct {
 	unsent   []*peer // peers with a frame that has begun
 	lingering
 
+	fullDisks []ServerID // see SetDiskFull
+
 	written Mark
 	synced  Mark
 	full    bool

@@ -55,6 +55,7 @@ type Group struct {
 	refill    *refill
 	misreadAt raft.Index // the last entry for which the replica has reloaded, because its store could not apply it
 	intake    *Intake
+	room      *snapshotRoom // nil before the first snapshot
 	long      *longReplay
 	replayed  bool // long has applied the entry that raft offers next
 	stalled   bool // raft waits for Resume

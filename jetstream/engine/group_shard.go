@@ -36,6 +36,7 @@ type groups struct {
 	unraised     []func()   // creations that wait for the version of the directory
 	growths      []*growth
 	vouching     vouching
+	handOverAt   int64    // see leaveFullLog; 0: the log has space
 	buffers      [][]byte // for entries
 	scratch      []byte
 }
@@ -174,6 +175,7 @@ func (s *Shard) receive(now int64) {
 	s.advanceGroups(now)
 	r.Raft.Synced(raft.Mark(s.synced))
 	r.Raft.SetFull(s.fullForGroups())
+	s.leaveFullLog(now)
 	if r.Receive != nil && !s.closing {
 		before := s.mark
 		if r.Receive(); before == s.handed { // the disk then works while older entries are applied

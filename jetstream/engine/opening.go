@@ -77,7 +77,7 @@ func (p *opening) run() error {
 		}
 	}
 	p.report.Fresh = !p.found
-	if err := e.dropSpare(); err != nil {
+	if err := e.openSpare(); err != nil {
 		return fmt.Errorf("engine: remove %s: %w", spareName, err)
 	}
 	if err := p.openAll(); err != nil {

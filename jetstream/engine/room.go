@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"errors"
-	"io/fs"
 	"math"
 	"sync/atomic"
 
@@ -13,11 +11,11 @@ import (
 // The engine recovers from a full disk. While less than Options.DiskReserve is free, the
 // application refuses new messages (Shard.DiskFull), and the rest of the disk is for
 // deletions, acknowledgements and checkpoints. If something else fills the disk completely,
-// the spare file is deleted, which gives deletions the space that they need. Jobs without
+// the spare file shrinks, which gives deletions the space that they need. Jobs without
 // space wait and are tried again; their data are in the log. If the log has no space for its
 // next segment, it accepts no records until there is some.
 //
-//	free ≥ 1.5 reserve ──free < reserve──▶ refuse messages ──a write finds no room──▶ remove spare
+//	free ≥ 1.5 reserve ──free < reserve──▶ refuse messages ──a write finds no room──▶ shrink spare
 //	        ▲                                   │ free ≥ 1.5 reserve                     │
 //	        └── make spare again ◀──────────────┴────────────────────────────────────────┘
 type diskWatch struct {
@@ -35,11 +33,16 @@ type diskRoom struct {
 	crowded atomic.Bool   // see Shard.DiskFull
 	pressed atomic.Bool   // less than three times the reserve is free, or will be; until it is four times
 	short   atomic.Bool   // a write failed for lack of space since the last measurement
+	urgent  atomic.Bool   // that write would have freed space
+	free    atomic.Int64  // bytes at the last measurement
+	reserve atomic.Int64  // bytes
 	left    atomic.Int64  // bytes that may be written before the next measurement
 	bytes   atomic.Int64  // see Options.RoomBytes
 	dead    atomic.Int64  // dead bytes of all streams at their last surveys
 	runs    atomic.Int32  // see store.SelectiveLog
 	alarms  atomic.Uint64 // number of measurements that have found the disk pressed
+
+	watcher atomic.Pointer[func(free int64)] // see OnMeasured
 
 	log   commitlog.Options // as the caller has set them; immutable
 	spare int64             // size of the spare file, 0 without one; owned by the running measurement
@@ -87,7 +90,6 @@ const (
 	reserveLeast = 4 << 20 // for what is on its way when the disk is measured
 	reservePart  = 20
 	noBound      = math.MaxInt64 // diskRoom.bytes without Options.RoomBytes
-	spareName    = "spare"       // a file of Options.SpareBytes that only reserves space
 )
 
 // DiskFull reports that at most the reserve of the disk is free. The application should
@@ -143,7 +145,17 @@ func (s *Shard) watch(now int64) {
 		if freed {
 			w.at = 0
 		}
+		if watcher := e.room.watcher.Load(); watcher != nil {
+			(*watcher)(e.room.free.Load())
+		}
 	})
+}
+
+// OnMeasured makes the first shard call f after each measurement of the free space, which is in bytes. A measurement
+// follows at once, and after each change of DiskFull. f must not block. Any goroutine may call OnMeasured.
+func (e *Engine) OnMeasured(f func(free int64)) {
+	e.room.watcher.Store(&f)
+	e.lookSoon()
 }
 
 // giveUp ends the wait of a closing shard for a log without space, or for a full log whose
@@ -167,8 +179,7 @@ func (s *Shard) giveUp() bool {
 // Space measures the disk of the data directory. It may wait for the file system.
 func (e *Engine) Space() (vfs.Space, error) { return e.fs.Space() }
 
-// look measures the free space, and creates or removes the spare file. It reports whether
-// removing the file has freed space.
+// look measures the free space, and tends the spare file. It reports whether that has freed space.
 func (e *Engine) look() (freed bool) {
 	space, err := e.fs.Space()
 	if err != nil {
@@ -179,6 +190,8 @@ func (e *Engine) look() (freed bool) {
 	if reserve <= 0 {
 		reserve = min(reserveDisk, max(space.Total/reservePart, min(reserveLeast, space.Total/8)))
 	}
+	e.room.free.Store(space.Free)
+	e.room.reserve.Store(reserve)
 	e.measured(space.Free, reserve, short)
 	soon := space.Free - e.log.Stats().LiveBytes // blocks may lack all that is in the log
 	// The next measurement comes after a quarter of the room: each byte is written twice.
@@ -191,37 +204,7 @@ func (e *Engine) look() (freed bool) {
 			s.bell.ring()
 		}
 	}
-	spare := vfs.AlignDown(min(e.options.SpareBytes, e.room.bytes.Load()/reservePart))
-	switch {
-	case e.room.spare > 0 && (short || e.room.spare != spare):
-		e.room.spare = 0
-		return e.dropSpare() == nil
-	case spare > 0 && e.room.spare == 0 && !short && space.Free >= reserve+reserve/2+spare:
-		if e.makeSpare(spare) == nil {
-			e.room.spare = spare
-		}
-	}
-	return false
-}
-
-// makeSpare creates the spare file. On an error it removes the incomplete file.
-func (e *Engine) makeSpare(size int64) error {
-	f, err := e.fs.Open(spareName, vfs.Write|vfs.Create)
-	if err != nil {
-		return err
-	}
-	if err = errors.Join(vfs.Reserve(f, size), f.Close()); err != nil {
-		return errors.Join(err, e.dropSpare())
-	}
-	return nil
-}
-
-// dropSpare removes the spare file. An opening does that first, too.
-func (e *Engine) dropSpare() error {
-	if err := e.fs.Remove(spareName); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return e.tendSpare(space.Free, reserve, short)
 }
 
 // measured records the number of free bytes. The disk counts as full until one and a half
@@ -266,6 +249,9 @@ func (e *Engine) noRoom(err error) {
 // noRoom makes an asset wait for space. A closing shard does not wait, because the data
 // that its files lack are in the log.
 func (s *Shard) noRoom(a *asset, err error) {
+	if !s.closing && (s.refused && a.keepsLog() || a.stream != nil && a.stream.Messages.Garbage() > 0) {
+		s.engine.room.urgent.Store(true)
+	}
 	s.engine.noRoom(err)
 	if s.closing {
 		a.store.stop(err)

@@ -27,7 +27,7 @@ func newSmallDisk(below vfs.FS) *smallDisk {
 	d := &smallDisk{}
 	d.Faulty = vfs.NewFaulty(below, func(c vfs.Call) vfs.Fault {
 		grows := c.Op == vfs.OpAllocate || c.Op == vfs.OpWrite && path.Dir(c.Name) != logDir
-		if d.full && c.Op == vfs.OpRemove && c.Name == spareName {
+		if d.full && c.Op == vfs.OpTruncate && c.Name == spareName {
 			d.spared = true
 		}
 		if !d.full || !grows || d.spared {
@@ -199,7 +199,7 @@ func TestSpareFile(t *testing.T) {
 	must(t, w.settle())
 	fill(t, w, st, 10)
 	must(t, w.pass(2e9))
-	there := func() bool { _, err := mem.Stat(spareName); return err == nil }
+	there := func() bool { file, err := mem.Stat(spareName); return err == nil && file.Size == 1<<20 }
 	if !there() {
 		t.Fatal("there is no spare file")
 	}
@@ -234,7 +234,7 @@ func TestLogWriteWithoutSpace(t *testing.T) {
 	must(t, w.e.Close())
 	w.options.SpareBytes, w.options.Log.SyncInterval, w.options.Log.StagingBytes = 1<<20, time.Minute, -1 // its writes have no sync
 	_, err := w.open(vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
-		if full = full && (c.Op != vfs.OpRemove || c.Name != spareName); full && (c.Op == vfs.OpWrite || c.Op == vfs.OpAllocate) {
+		if full = full && (c.Op != vfs.OpTruncate || c.Name != spareName); full && (c.Op == vfs.OpWrite || c.Op == vfs.OpAllocate) {
 			return vfs.Fault{Err: syscall.ENOSPC}
 		}
 		return vfs.Fault{}

@@ -91,24 +91,6 @@ func (n *Node) endAfter(d time.Duration, how Ending) {
 	})
 }
 
-// FillDisk lets another program take the disk for a time. That program leaves a part of the
-// server's reserve, in percent.
-func (n *Node) FillDisk(left int, d time.Duration) {
-	if n.disk.foreign > 0 {
-		return
-	}
-	n.record("disk full")
-	n.s.Count("full disk")
-	n.disk.foreign = diskBytes - n.disk.used() - reserveBytes*int64(left)/100
-	n.fullDisk.begin(n.s.Now())
-	n.lastFault = n.s.Now()
-	n.s.After(d, func() {
-		n.record("disk has room")
-		n.disk.foreign = 0
-		n.fullDisk.end(n.s.Now() + int64(RecoveryTime))
-	})
-}
-
 // SlowDisk makes calls of the disk take long, for a time.
 func (n *Node) SlowDisk(d time.Duration) {
 	n.record("slow disk")

@@ -10,6 +10,7 @@ type obstacles map[peers.ServerID]*serverObstacles
 
 type serverObstacles struct {
 	diskFull bool
+	room     Room
 	failures map[ID]string
 }
 

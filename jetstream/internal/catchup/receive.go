@@ -70,6 +70,7 @@ func (s *shard) fromLeader(from peers.ServerID, m *message) {
 	default:
 		x.written, x.deadline = x.written+uint64(len(m.data)), s.clock()+patience
 		x.intake.Write(m.data)
+		x.watchRoom()
 	}
 }
 
@@ -78,6 +79,9 @@ func (s *shard) asked(x, old *receiving) {
 	r, err := x.replica()
 	if err == nil && old != nil && old.ask.term > x.ask.term {
 		err = raft.ErrNotLeader
+	}
+	if err == nil {
+		err = x.admit(r)
 	}
 	if err != nil {
 		x.tellRefusal(err)

@@ -98,6 +98,8 @@ func (s *shard) fromReceiver(from raft.ServerID, m *message) {
 	}
 	x.deadline = s.clock() + patience
 	switch {
+	case m.lacksRoom():
+		x.awaitRoom()
 	case m.kind == kindRefuse:
 		x.pause(fmt.Errorf("the receiver has answered %q", m.data))
 	case m.kind == kindReady && x.stage == sendAsking:

@@ -9,7 +9,8 @@ import (
 // A leaf node that has lost its hub cannot serve the clients there. With jetstream_cluster_migrate it avoids the leadership
 // of the account's streams. It keeps a leadership that no other voter wants, so the clients of its own cluster go on.
 
-// Reconsider acts on lame duck mode, and on a change of the accounts that this server avoids. Any goroutine may call it.
+// Reconsider acts on lame duck mode, and on a change of the accounts that this server avoids or of a server's room. Any
+// goroutine may call it.
 func (c *Cluster) Reconsider() {
 	for _, s := range c.config.Shards {
 		s.post(func() {

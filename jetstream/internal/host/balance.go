@@ -103,7 +103,8 @@ func (c *Cluster) balance() bool {
 func (c *Cluster) idlestMember(s *assignment.Stream, led map[peers.ServerID]int) (best raft.ReplicaID) {
 	view := c.config.View
 	for _, id := range s.Voters() {
-		if server := id.Server(); server != view.Self() && view.Up(server) && !view.Unwilling(server, s.Account) && (best == 0 || led[server] < led[best.Server()]) {
+		if server := id.Server(); server != view.Self() && view.Up(server) && !view.Unwilling(server, s.Account) && hasRoomFor(view, server, s) &&
+			(best == 0 || led[server] < led[best.Server()]) {
 			best = id
 		}
 	}

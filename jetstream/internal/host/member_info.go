@@ -126,7 +126,7 @@ func (m *member) successor(p *api.Placement) (raft.ReplicaID, *api.Error) {
 		}
 		known = true
 		fits := p.Preferred != "" || (p.Cluster == "" || p.Cluster == server.Cluster) && hasTags(server.Tags, p.Tags)
-		if fits && f.Reachable && !m.cluster.config.View.Unwilling(server.ID(), m.account) && slices.Contains(status.Members.Voters, f.Replica) && (best.Replica == 0 || f.Match > best.Match) {
+		if fits && !m.losesRoom(server.ID()) && f.Reachable && !m.cluster.config.View.Unwilling(server.ID(), m.account) && slices.Contains(status.Members.Voters, f.Replica) && (best.Replica == 0 || f.Match > best.Match) {
 			best = f
 		}
 	}

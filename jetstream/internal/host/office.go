@@ -31,7 +31,7 @@ func (o *office) begin(term raft.Term) {
 	o.term, o.retry, o.retries = term, timers.New(o), 0
 	o.cluster.countLeaders(1)
 	o.cluster.elections.Add(1)
-	if o.unwilling() {
+	if o.unwilling() || o.lacksRoom(o.cluster.config.View.Self()) {
 		o.shard.armIn(&o.retry, drainRetry)
 	}
 }
@@ -55,8 +55,12 @@ func (o *office) handOver(to raft.ReplicaID) error {
 	return o.group.Raft().Transfer(to)
 }
 
-// bestSuccessor returns the reachable voter with the most entries whose server is willing to lead, or 0.
+// bestSuccessor returns the reachable voter with the most entries whose server is willing to lead, or 0. It prefers
+// servers with room.
 func (o *office) bestSuccessor() raft.ReplicaID {
+	if to := o.roomySuccessor(); to != 0 {
+		return to
+	}
 	status := o.group.Raft().Status()
 	var best raft.FollowerStatus
 	for _, f := range status.Followers {
@@ -67,16 +71,19 @@ func (o *office) bestSuccessor() raft.ReplicaID {
 	return best.Replica
 }
 
-// drain hands the leadership over and delays campaigns, for as long as this server is unwilling.
+// drain hands the leadership over and delays campaigns, for as long as this server is unwilling or lacks room.
 func (o *office) drain() {
-	unwilling := o.unwilling()
+	unwilling, full := o.unwilling(), o.lacksRoom(o.cluster.config.View.Self())
 	if o.group != nil && o.group.Raft() != nil {
-		o.group.Raft().SetReluctant(unwilling)
+		o.group.Raft().SetReluctant(unwilling || full)
 	}
-	if o.term != 0 && unwilling {
+	if o.term == 0 || !unwilling && !full {
+		return
+	}
+	if unwilling || o.roomySuccessor() != 0 {
 		_ = o.handOver(0) // no other voter may be reachable at the moment
-		o.shard.armIn(&o.retry, o.nextRetry())
 	}
+	o.shard.armIn(&o.retry, o.nextRetry())
 }
 
 // Fire implements timers.Owner.

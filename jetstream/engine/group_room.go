@@ -1,0 +1,157 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+
+	"peregrine/jetstream/store"
+	"peregrine/raft"
+)
+
+// A follower on a full disk takes no more messages, see raft.Shard.SetDiskFull. Removals reach it as entries while it
+// is current, and in a snapshot when it lags. A snapshot frees space only at its end, so its new messages have to fit
+// beside the old ones:
+//
+//	the snapshot has no new messages                        it is taken
+//	they fit, and the stream shrinks or needs this replica  it is taken from the reserve
+//	the stream would fit without the old replica            that is given up, and a new one copies the stream
+//	anything else                                           the replica waits for space
+
+// ErrNoRoom means that the disk has no space for the messages of a snapshot.
+var ErrNoRoom = errors.New("the disk has no room for the messages")
+
+// snapshotRoom is what a lagging follower knows about the space for its snapshots.
+type snapshotRoom struct {
+	last      store.Seq // of the leader, when it announced the present snapshot
+	allowance uint64    // bytes that the present snapshot may bring to a full disk
+	free      int64     // bytes of the disk at its beginning
+	outgrown  int64     // value of free for the last snapshot that has filled the disk; 0: there was none
+
+	refusedSince int64 // time of the first refusal in a row, Unix nanoseconds; 0: none
+}
+
+const (
+	// giveUpPatience is the time for which a replica refuses snapshots before it makes room by giving itself up.
+	giveUpPatience = int64(5e9)
+	// handOverEvery is the time between two attempts to get rid of leaderships while the log has no space.
+	handOverEvery = int64(2e9)
+)
+
+// usesReserve is a GroupApp whose changes are small, and are needed to free space.
+type usesReserve interface{ UsesReserve() }
+
+// rationed reports whether the group takes no messages on a full disk.
+func (g *Group) rationed() bool {
+	_, exempt := g.app.(usesReserve)
+	return !exempt && !g.options.Memory
+}
+
+// Grows tells raft whether an entry adds messages. A piece of a run cannot be read alone, and is large in any case.
+func (m *groupMachine) Grows(data []byte) bool {
+	const head = pieceHead + 8
+	switch {
+	case !(*Group)(m).rationed():
+		return false
+	case hasFlag(data, entryMore|entryContinues):
+		return true
+	}
+	for f := (fields{rest: data[min(head, len(data)):]}); len(f.rest) > 0; {
+		if owner, kind, _ := f.record(); owner == 0 && kind == store.LogMessage {
+			return true
+		}
+	}
+	return false
+}
+
+// AdmitSnapshot decides whether the disk has space for a snapshot. The leader has messages up to last, with total bytes.
+// About incoming bytes of them are new to this replica. Errors: ErrNoRoom.
+func (g *Group) AdmitSnapshot(last store.Seq, incoming, total uint64) error {
+	if !g.rationed() || g.raft == nil {
+		return nil
+	}
+	s := g.stream.shard
+	e := s.engine
+	if g.room == nil {
+		g.room = &snapshotRoom{}
+	}
+	r, free, reserve := g.room, e.room.free.Load(), e.room.reserve.Load()
+	_, held := g.stream.Messages.Held()
+	allowance := uint64(max(free, reserve/4) / 2)
+	switch hasRoom := !e.DiskFull() && !s.groups.Raft.DiskFull(g.spec.Replica.Server()); {
+	case incoming == 0, incoming <= allowance && (total < held-held/16 || g.raft.Needed()):
+	case hasRoom && (r.outgrown == 0 || free > r.outgrown+r.outgrown/4 || incoming+incoming/8 < uint64(max(free-reserve, 0))):
+		allowance = 0 // incoming is only an estimate, so the first attempt is free
+	default:
+		g.refuseSnapshot(total, held)
+		return ErrNoRoom
+	}
+	r.last, r.allowance, r.free, r.refusedSince = last, allowance, free, 0
+	return nil
+}
+
+// refuseSnapshot gives the replica up if only its own outdated messages keep it from catching up.
+func (g *Group) refuseSnapshot(total, held uint64) {
+	s, r := g.stream.shard, g.room
+	e := s.engine
+	if r.refusedSince == 0 {
+		e.options.Logf("engine: group %d lags until its disk has room", g.spec.Group)
+	}
+	if r.refusedSince == 0 || r.refusedSince > s.stepped {
+		r.refusedSince = s.stepped
+	}
+	if s.stepped-r.refusedSince < giveUpPatience || !g.Committed() || g.stream.paused() || !g.raft.Superseded() {
+		return
+	}
+	free, reserve, usage := e.room.free.Load(), e.room.reserve.Load(), g.stream.Messages.Usage()
+	needed := float64(total) * 1.125 * float64(usage.Live) / float64(max(held, 1)) // its files may be compressed
+	outdated := needed+1.5*float64(reserve) <= float64(free+usage.Live+usage.Dead)
+	if outdated && uint64(free) < 2*held && (e.DiskFull() || r.outgrown != 0) {
+		g.Stop(lostState(fmt.Errorf("%w that it lacks, beside those that the stream has removed", ErrNoRoom)))
+	}
+}
+
+// SnapshotFits reports whether an admitted snapshot may go on after written bytes. Errors: ErrNoRoom.
+func (g *Group) SnapshotFits(written uint64) error {
+	r := g.room
+	if r == nil || !g.stream.shard.DiskFull() || written <= r.allowance || !g.rationed() {
+		return nil
+	}
+	if _, last := g.stream.Messages.Bounds(); last == r.last { // the rest has the consumers
+		return nil
+	}
+	if r.allowance == 0 {
+		r.outgrown = max(r.free, 1)
+	}
+	return ErrNoRoom
+}
+
+// leaveFullLog hands leaderships to servers with space if the disk has none even for the log. The application gets no
+// turn then, so it cannot do that itself.
+func (s *Shard) leaveFullLog(now int64) {
+	r := &s.groups
+	if !s.refused || !s.DiskFull() {
+		r.handOverAt = 0
+		return
+	}
+	if r.handOverAt == 0 || r.handOverAt > now+handOverEvery {
+		r.handOverAt = now + handOverEvery/4
+	}
+	if now < r.handOverAt {
+		return
+	}
+	r.handOverAt = now + handOverEvery
+	for _, st := range s.list {
+		if g := st.group; g != nil && g.leads {
+			g.handToRoom(r.Raft)
+		}
+	}
+}
+
+func (g *Group) handToRoom(shard *raft.Shard) {
+	status := g.raft.Status()
+	for _, f := range status.Followers {
+		if f.Match >= status.Commit && !shard.DiskFull(f.Replica.Server()) && g.raft.Transfer(f.Replica) == nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,46 @@
+package catchup
+
+import (
+	"time"
+
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/store"
+)
+
+// roomPause is the time after which a leader asks a receiver with a full disk again. The question costs little, and
+// the answer changes as soon as the stream has removed enough.
+const roomPause = time.Second
+
+// rationed is a replica whose disk may lack space. Its methods are those of engine.Group.
+type rationed interface {
+	AdmitSnapshot(last store.Seq, incoming, total uint64) error
+	SnapshotFits(written uint64) error
+}
+
+// admit asks the replica whether its disk has space for the transfer.
+func (x *receiving) admit(r replica) error {
+	if disk, ok := r.(rationed); ok {
+		return disk.AdmitSnapshot(x.ask.last, x.ask.beyond(r.Extent().last), x.ask.bytes)
+	}
+	return nil
+}
+
+// watchRoom ends a transfer that has filled the disk.
+func (x *receiving) watchRoom() {
+	if disk, ok := x.shard.find(x.ask.group).(rationed); ok && !x.ended {
+		if err := disk.SnapshotFits(x.written); err != nil {
+			x.refuse(err)
+		}
+	}
+}
+
+// lacksRoom reports whether a message is the refusal of a receiver with a full disk.
+func (m *message) lacksRoom() bool {
+	return m.kind == kindRefuse && string(m.data) == engine.ErrNoRoom.Error()
+}
+
+// awaitRoom is pause for a receiver with a full disk, which logs that itself.
+func (x *sending) awaitRoom() {
+	x.release()
+	x.stage, x.deadline, x.failures = sendPausing, x.shard.clock()+roomPause, 0
+}
