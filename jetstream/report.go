@@ -77,6 +77,12 @@ func (js *JetStream) Names() []string {
 	return names
 }
 
+// Serves reports whether this server has an open replica of a stream of the account. It does not wait.
+func (js *JetStream) Serves(account string) bool {
+	a := js.directory.Account(account)
+	return a != nil && a.HasStreams()
+}
+
 // Totals returns the figures of the whole server. It waits for each shard, so it must
 // not be called on a loop or a shard.
 func (js *JetStream) Totals() Totals {

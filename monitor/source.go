@@ -159,7 +159,7 @@ type Totals struct {
 	Clients          Traffic // messages of clients alone
 	SlowLinks        LinkCounts
 	StaleLinks       LinkCounts
-	ActiveAccounts   int // with connections
+	ActiveAccounts   int // with connections or streams, and the system account
 }
 
 // LinkCounts counts links to other servers.

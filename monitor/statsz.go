@@ -39,11 +39,15 @@ func (*statszRequest) read(*params) {}
 
 func (*statszRequest) answer(m *Monitor) (any, error) {
 	t, process := m.source.Totals(), m.process.sample(time.Now())
+	id := m.source.Identity()
 	var streams *jetStreamVarz
 	if js := m.jetStream(false); js.Stats != nil {
 		streams = &js
+		if meta := js.Meta; meta != nil && meta.Leader != id.Name {
+			// Only the leader knows whether the others are current. The name is that of nats-server's followers.
+			meta.Name, meta.Replicas = "_meta_", nil
+		}
 	}
-	id := m.source.Identity()
 	routes, servers := m.routeStats()
 	return &statsz{
 		Start: id.Start.UTC(), Mem: process.resident, CPU: process.cpu,

@@ -37,7 +37,7 @@ type subsz struct {
 	Total  int       `json:"total"`
 	Offset int       `json:"offset"`
 	Limit  int       `json:"limit"`
-	List   []subInfo `json:"subscriptions_list,omitempty"`
+	List   []subInfo `json:"subscriptions_list,omitzero"` // nil unless it was asked for
 }
 
 // subszRequest selects subscriptions. The figures are those of one account or
@@ -62,6 +62,9 @@ func (r *subszRequest) answer(m *Monitor) (any, error) {
 		return nil, fmt.Errorf("invalid test subject, must be valid publish subject: %s", r.Test)
 	}
 	body := &subsz{ServerID: m.source.Identity().ID, Now: time.Now().UTC(), Offset: r.Offset, Limit: r.Limit}
+	if r.List { // tools expect the list, because with nats-server it has at least the server's own subscriptions
+		body.List = []subInfo{}
+	}
 	if interest, known := m.source.Interest(r.Account); known {
 		body.set(interest)
 		if r.List {
@@ -94,7 +97,7 @@ func (b *subsz) setList(conns []Conn, r *subszRequest) {
 		return cmp.Or(cmp.Compare(x.CID, y.CID), cmp.Compare(x.SID, y.SID), cmp.Compare(x.Subject, y.Subject))
 	})
 	from, to := r.bounds(len(all))
-	b.List, b.Total = all[from:to], len(all)
+	b.List, b.Total = append(b.List, all[from:to]...), len(all)
 }
 
 // isLiteral reports whether clients may publish to subject: no token is empty

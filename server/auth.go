@@ -85,10 +85,10 @@ func (c *session) authRequired() bool {
 	return o.login().Required(c.directoryOf(o))
 }
 
-// AuthRequired reports whether clients have to log in.
+// AuthRequired reports whether clients have to log in. A no_auth_user counts as a login.
 func (s *Server) AuthRequired() bool {
 	o := s.options()
-	return o.login().External() || o.Directory.Announced()
+	return o.login().Required(o.Directory)
 }
 
 // authAnnounced is the value of auth_required in the first INFO, which may

@@ -184,7 +184,7 @@ type Stats struct {
 	StaleConnections int64
 	FailedLogins     int64
 	MQTTSessions     int    // that this server owns, with or without a connection
-	ActiveAccounts   int    // accounts with connections
+	ActiveAccounts   int    // accounts with connections or streams, and the system account
 	NotPinned        int64  // users whose account is not pinned
 	Inserts, Removes uint64 // subscriptions since the start
 	account.Totals
@@ -230,8 +230,10 @@ func (s *Server) Stats() Stats {
 	}
 	st.Clients, st.MQTTSessions = s.ofClients(st.Totals), s.mqtt.sessions()
 	st.SlowLinks, st.StaleLinks = linkCounts(s.links.Slow), linkCounts(s.links.Stale)
+	j := s.jetStream.Load()
 	for _, a := range s.accounts.all() {
-		if a.Connections() > 0 {
+		// nats-server counts its internal clients, which serve streams and the system account.
+		if a.Connections() > 0 || s.system(a) || j != nil && j.js.Serves(a.Name) {
 			st.ActiveAccounts++
 		}
 		interest := delivery.InterestStats(a)

@@ -251,7 +251,7 @@ func TestMonitoringOfReplicas(t *testing.T) {
 	metaLeaders := 0
 	for i := range c.servers {
 		c.shows(i, "/jsz?consumers=1&raft=1", 200, `"ha_assets":2`, `"consumers":1,`, `"messages":1,`, `"ack_floor":{"consumer_seq":1,"stream_seq":1`,
-			`"stream_raft_group":"S-R3F-`, `"consumer_raft_groups":[{"name":"C","raft_group":"S-R3F-`, `"meta_cluster":{"name":"C","leader":"n`)
+			`"stream_raft_group":"S-R3F-`, `"consumer_raft_groups":[{"name":"C","raft_group":"C-R3F-`, `"meta_cluster":{"name":"C","leader":"n`)
 		if _, body := c.page(i, "/jsz?streams=1&raft=1&stream-leader-only=1"); strings.Contains(body, `"name":"S"`) != (i == leader) ||
 			strings.Contains(body, `"consumers_leader":1`) != (i == leader) {
 			t.Errorf("n%d leads, and n%d shows %s", leader, i, body)

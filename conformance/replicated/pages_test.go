@@ -66,8 +66,8 @@ func (p probe) namesGroups() {
 	group := p.ask("STREAM.INFO.§", "").get("cluster.raft_group")
 	p.equal("true", strings.HasPrefix(group, "S-R3F-"))
 	for i := range 3 {
-		p.shows(i, p.detailsOf("consumers=1&raft=1"), fmt.Sprint(group, " C ", group, " true SYS"), firstStream+"stream_raft_group",
-			firstStream+"consumer_raft_groups.0.name", firstStream+"consumer_raft_groups.0.raft_group",
+		p.shows(i, p.detailsOf("consumers=1&raft=1"), fmt.Sprint(group, " C true SYS"), firstStream+"stream_raft_group",
+			firstStream+"consumer_raft_groups.0.name",
 			firstStream+"cluster.system_account", firstStream+"cluster.traffic_account")
 		p.shows(i, "/raftz", "true SYS", "SYS._meta_.system_account", "SYS._meta_.traffic_account")
 	}

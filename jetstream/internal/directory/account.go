@@ -86,6 +86,13 @@ func (a *Account) Stream(name []byte) *Stream {
 	return s
 }
 
+// HasStreams reports whether a stream is served.
+func (a *Account) HasStreams() bool {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	return len(a.streams) > 0 && a.Enabled()
+}
+
 // AddStream makes a stream visible.
 func (a *Account) AddStream(s *Stream) {
 	a.mu.Lock()
