@@ -182,6 +182,9 @@ func TestFindings(t *testing.T) {
 	})
 	finds("", func(s *source) { s.server.Links[1] = route(serverID(t)) }) // a restart without a server_name
 	finds("Server b has left the cluster;", func(s *source) { s.server.Links = s.server.Links[1:] })
+	finds("Server a has left the cluster;", func(s *source) { // before the first request; b only hangs
+		s.js.Replication = &survey.Replication{Meta: &survey.Meta{Replicas: []survey.Replica{{Name: "a", Offline: true}, {Name: "b", Offline: true}, {Name: "c"}}}}
+	})
 	finds("The cluster has 3 of the 5 servers in its configured routes;", func(s *source) { s.server.RouteURLs = 5 })
 	finds("!The disk hangs;JetStream does not answer;", func(s *source) { s.server.Health.Errors, s.hang = []string{"The disk hangs"}, make(chan struct{}) })
 	finds("The disk is 95 % full;", func(s *source) { s.js.Disk = &survey.Disk{Size: 100, Free: 5} })

@@ -43,7 +43,8 @@ type peer struct {
 	Routes  int           `json:"routes"` // 0: the server is lost
 	RTT     time.Duration `json:"rtt"`
 	Pending int64         `json:"pending"`
-	Seen    time.Time     `json:"seen"`
+	Seen    time.Time     `json:"seen,omitzero"` // zero: not since this server's start
+	Offline bool          `json:"offline"`       // for JetStream, which may be so although its routes are open
 	survey.Traffic
 }
 
@@ -82,6 +83,31 @@ func busiest(now, before []survey.Worker, span time.Duration) (use float64) {
 		use = max(use, float64(now[i].Turns.Sum-before[i].Turns.Sum)/float64(span))
 	}
 	return use
+}
+
+// withOffline adds the members that JetStream counts as down. The observer knows only the servers that it has seen connected.
+// known is borrowed, and meta may be nil.
+func withOffline(known []peer, meta *survey.Meta, now time.Time) []peer {
+	if meta == nil {
+		return known
+	}
+	peers := slices.Clone(known)
+	for _, r := range meta.Replicas {
+		if !r.Offline {
+			continue
+		}
+		name := sample.Text(r.Name)
+		i, found := slices.BinarySearchFunc(peers, name, func(p peer, name string) int { return cmp.Compare(p.Name, name) })
+		if !found {
+			p := peer{Name: name}
+			if r.Active > 0 {
+				p.Seen = now.Add(-r.Active)
+			}
+			peers = slices.Insert(peers, i, p)
+		}
+		peers[i].Offline = true
+	}
+	return peers
 }
 
 // nextPeers returns the connected servers, and the known ones that were lost recently.

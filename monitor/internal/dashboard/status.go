@@ -96,5 +96,8 @@ func (h *handler) status(ctx context.Context) *status {
 	server := h.sampler.Server()
 	c := &checkup{server: server, conns: open.Value, jetStream: sumUp(js), loopsOverdue: open.Overdue, shardsOverdue: js.Overdue}
 	c.changes = h.observer.observe(server)
+	if js := c.jetStream; js != nil {
+		c.peers = withOffline(c.peers, js.Meta, js.At)
+	}
 	return &status{Server: server, JetStream: c.jetStream, Peers: c.peers, Links: len(server.Links), Findings: c.run()}
 }

@@ -43,7 +43,7 @@
  * @property {Record<string, number>} [leaders] Streams of the cluster by the name of their leader.
  */
 
-/** @typedef {Traffic & {name: string, routes: number, rtt: number, pending: number, seen: string}} Peer */
+/** @typedef {Traffic & {name: string, routes: number, rtt: number, pending: number, seen?: string, offline: boolean}} Peer */
 /** @typedef {{leader?: string, cluster_size: number, quorum_needed: number, replicas?: {name: string, offline?: boolean}[]}} Meta */
 /** @typedef {{critical: boolean, title: string, advice: string, link: string}} Finding */
 /** @typedef {{server: Server, jetstream: JetStream | null, peers: Peer[], links: number, findings: Finding[]}} Status */

@@ -49,8 +49,11 @@ function self(server, js) {
  * @param {JetStream | null} js
  */
 function other(peer, js) {
-  if (peer.routes === 0) return member(peer.name, badge('critical', 'lost'), [['Last seen', `${age(now() - Date.parse(peer.seen))} ago`]]);
-  return member(peer.name, badge('good', plural(peer.routes, 'route')), [
+  if (peer.routes === 0) {
+    const seen = peer.seen ? `${age(now() - Date.parse(peer.seen))} ago` : 'not since this start';
+    return member(peer.name, badge('critical', 'lost'), [['Last seen', seen]]);
+  }
+  return member(peer.name, peer.offline ? badge('critical', 'JetStream offline') : badge('good', plural(peer.routes, 'route')), [
     ['Round trip', duration(peer.rtt)], ['Waiting', bytes(peer.pending)], ['Received', bytes(peer.in_bytes)], ['Sent', bytes(peer.out_bytes)],
     ...leads(peer.name, js),
   ]);
