@@ -21,6 +21,8 @@
 //	                                        ◀──  LANE {hello}, or -ERR '…'
 //	length u32, little-endian | frame       ◀─▶  …
 //
+// A server of another cluster gets both answers, so both sides know the other's standing.
+//
 // Frames of part 0 belong to this package: a sign of life, and the cluster that a server has joined.
 //
 // # Ownership

@@ -23,6 +23,7 @@ type hello struct {
 	Name     string          `json:"name"`
 	Session  uint64          `json:"session"`
 	Lane     peers.Lane      `json:"lane"`
+	Standing peers.Standing  `json:"standing,omitempty"`
 }
 
 // connect is the JSON of a lane's CONNECT.
@@ -46,7 +47,7 @@ var errCrossed = errors.New("both servers have dialled")
 func (n *Network) hello(s *session, lane peers.Lane) hello {
 	process, _ := n.routes.Process()
 	return hello{Protocol: wire.PeerProtocol, Process: process, To: s.process, Server: n.self.Server, Cluster: peers.ClusterID(n.cluster.Load()),
-		Name: n.self.Name, Session: s.number, Lane: lane}
+		Name: n.self.Name, Session: s.number, Lane: lane, Standing: peers.Standing(n.standing.Load())}
 }
 
 // check returns why this server cannot have a lane with the sender of h. The caller holds the lock.
@@ -62,7 +63,7 @@ func (n *Network) check(h *hello) error {
 	case h.Server == n.self.Server:
 		return fmt.Errorf("servers %q and %q have copies of one store_dir: stop one of them and give it an empty one", h.Name, n.self.Name)
 	}
-	return n.checkCluster(h.Cluster)
+	return n.checkRival(h)
 }
 
 func (n *Network) checkCluster(id peers.ClusterID) error {
@@ -95,6 +96,9 @@ func (n *Network) accept(l *lane, login *wire.Connect, h *hello) error {
 		return errors.New("JetStream is not running")
 	}
 	if err := n.check(h); err != nil {
+		if _, rival := n.rivals[h.Process]; rival && h.Standing != peers.StandingUnknown { // the dialler needs this server's standing
+			l.answer(n.hello(&session{process: h.Process, number: h.Session}, h.Lane))
+		}
 		return err
 	}
 	s := n.sessions[h.Process]
@@ -114,10 +118,12 @@ func (n *Network) accept(l *lane, login *wire.Connect, h *hello) error {
 	}
 	l.attach(s, h.Lane)
 	l.greeted = true
-	l.write(append(append([]byte(answerVerb), encode(n.hello(s, h.Lane))...), "\r\n"...))
+	l.answer(n.hello(s, h.Lane))
 	n.join(l, h)
 	return nil
 }
+
+func (l *lane) answer(h hello) { l.write(append(append([]byte(answerVerb), encode(h)...), "\r\n"...)) }
 
 // greeting reads the lines that a dialled server sends before its frames.
 func (l *lane) greeting(b []byte) (consumed int, err error) {

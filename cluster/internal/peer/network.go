@@ -23,16 +23,18 @@ type Network struct {
 	endLife  context.CancelFunc
 	dials    sync.WaitGroup
 
-	cluster atomic.Uint64
-	active  atomic.Pointer[map[peers.ServerID]*session] // the complete sessions; replaced under mu
+	cluster  atomic.Uint64
+	standing atomic.Uint32
+	active   atomic.Pointer[map[peers.ServerID]*session] // the complete sessions; replaced under mu
 
 	mu       sync.RWMutex // guards the rest, and the state of all sessions
 	routes   link.LaneRoutes
 	self     peers.Peer    // without the cluster
 	handler  peers.Handler // nil before Attach
 	sessions map[string]*session
-	dialling map[string]bool // by process, like sessions
-	dialled  uint64          // number of sessions that this server has begun
+	dialling map[string]bool  // by process, like sessions
+	rivals   map[string]rival // by process
+	dialled  uint64           // number of sessions that this server has begun
 	stopped  bool
 }
 
@@ -60,6 +62,8 @@ var (
 // New returns a network without a connection. It must be called before the port for routes opens.
 func New(registry *link.Registry, group *loop.Group) *Network {
 	n := &Network{registry: registry, group: group, timing: usualTiming, sessions: map[string]*session{}, dialling: map[string]bool{}}
+	n.rivals = map[string]rival{}
+	n.SetStanding(peers.StandingStarting)
 	n.life, n.endLife = context.WithCancel(context.Background())
 	n.active.Store(&map[peers.ServerID]*session{})
 	registry.SetLanes(n)

@@ -20,7 +20,8 @@ type Endpoint struct {
 	ClusterName string          `json:"cluster"`
 	Domain      string          `json:"domain,omitempty"`
 	// Routed is set if the server has routes. The servers of one cluster then need no relay.
-	Routed bool `json:"routed,omitempty"`
+	Routed   bool           `json:"routed,omitempty"`
+	Standing peers.Standing `json:"standing,omitempty"`
 }
 
 func (e *Endpoint) peer() peers.Peer {
@@ -31,6 +32,7 @@ func (e *Endpoint) peer() peers.Peer {
 type Network struct {
 	router *Router
 	active atomic.Pointer[map[peers.ServerID]*session] // the open sessions; replaced under the router's lock
+	rivals atomic.Pointer[[]peers.Rival]               // replaced under the router's lock
 
 	queueMu sync.Mutex // guards queued
 	queued  []func()   // for the next step
@@ -49,11 +51,13 @@ var (
 	errSilent   = errors.New("the server is silent")
 	errRestart  = errors.New("the server has ended the connection")
 	errReplaced = errors.New("a newer connection replaces it")
+	errRival    = errors.New("the data directories belong to the different JetStream clusters")
 	errStopped  = errors.New("this server shuts down")
 )
 
 // NewNetwork returns the network of an endpoint. Attach completes self. A router has one attached network at a time.
 func (r *Router) NewNetwork(self Endpoint) *Network {
+	self.Standing = peers.StandingStarting
 	n := &Network{router: r, self: &self, sessions: map[nodeID]*session{}, refusals: map[nodeID]string{}}
 	n.active.Store(&map[peers.ServerID]*session{})
 	return n
@@ -142,9 +146,13 @@ func (n *Network) runQueued() {
 func (n *Network) matchSessions() {
 	r := n.router
 	maps.DeleteFunc(n.refusals, func(node nodeID, _ string) bool { return r.paths[node] == nil })
+	var rivals []peers.Rival
 	for _, node := range slices.Sorted(maps.Keys(r.adverts)) {
 		e, s := r.adverts[node].Endpoint, n.sessions[node]
 		wanted, reason := n.wants(node, e)
+		if errors.Is(reason, errRival) {
+			rivals = append(rivals, peers.Rival{Name: e.Name, Cluster: e.Cluster, Standing: e.Standing})
+		}
 		if s != nil && (!wanted || s.peer.Server != e.Server) {
 			n.end(s, reason)
 			delete(n.sessions, node)
@@ -161,6 +169,7 @@ func (n *Network) matchSessions() {
 		}
 	}
 	n.order = slices.Sorted(maps.Keys(n.sessions))
+	n.rivals.Store(&rivals)
 }
 
 // wants reports whether there should be a session with a node. reason is for a session that ends.
@@ -175,8 +184,8 @@ func (n *Network) wants(node nodeID, e *Endpoint) (_ bool, reason error) {
 	case e.Domain != own.Domain:
 		reason = fmt.Errorf("it has the domain %q, and this server has %q", e.Domain, own.Domain)
 	case e.Cluster != 0 && own.Cluster != 0 && e.Cluster != own.Cluster:
-		reason = fmt.Errorf("the data directories belong to the different JetStream clusters %016x and %016x, which never merge: "+
-			"give the servers of one side empty directories, or a domain of their own and leaf nodes instead of gateways", e.Cluster, own.Cluster)
+		reason = fmt.Errorf("%w %016x and %016x, which never merge: "+
+			"give the servers of one side empty directories, or a domain of their own and leaf nodes instead of gateways", errRival, e.Cluster, own.Cluster)
 	default:
 		return true, errRestart
 	}

@@ -15,10 +15,11 @@ var pipesOf = [linkKinds]int{peerLink: int(peers.Lanes), routeLink: 1}
 
 // lanes are the connections of a process to its peers. It implements peers.Network.
 type lanes struct {
-	process *process
-	self    peers.Peer
-	handler peers.Handler // nil before Attach
-	ends    []*end        // open ones
+	process  *process
+	self     peers.Peer
+	handler  peers.Handler // nil before Attach
+	standing peers.Standing
+	ends     []*end // open ones
 }
 
 var _ peers.Network = (*lanes)(nil)
@@ -48,6 +49,7 @@ func (p *process) newCluster() *peers.Cluster {
 	return &peers.Cluster{
 		Network:      p.lanes,
 		Suspect:      p.account.routes.suspect,
+		Restart:      p.restart,
 		BalanceDelay: p.node.settings.BalanceDelay,
 		Tags:         func() []string { return nil },
 		Gateways:     func() []peers.Gateway { return gateways },
@@ -78,10 +80,14 @@ func (l *lanes) SetCluster(id peers.ClusterID) {
 	l.self.Cluster = id
 	for _, e := range l.ends {
 		other := e.other.process.lanes
-		if !l.accepts(other) {
+		switch {
+		case l.accepts(other):
+			e.send(int(peers.LaneControl), packet{})
+		case e.network.mayBeSplit():
+			e.network.sever(e.link, closeNotice)
+		default:
 			l.process.node.s.Fail(virtual.Diverged, "%s and %s have founded two clusters", l.self.Name, other.self.Name)
 		}
-		e.send(int(peers.LaneControl), packet{})
 	}
 }
 

@@ -46,6 +46,8 @@ type Call struct {
 	// Clusters is set in the meta leader's copy of a request. It has the cluster of the client, followed by the clusters
 	// behind its gateways, the nearest first.
 	Clusters []string
+	// Number is the same in all attempts of a change that the server of the client may send again. It is 0 otherwise.
+	Number uint64
 
 	env          *port.Env
 	reply        []byte

@@ -16,6 +16,7 @@ type Forwarded struct {
 	Header, Body []byte
 	Client       json.RawMessage // may be nil
 	Clusters     []string        // see Call.Clusters
+	Number       uint64          // see Call.Number
 	// Absent is set if this server is to say why the stream of the request is not served. It is never sent.
 	Absent bool
 }
@@ -43,13 +44,14 @@ type Result struct {
 
 // Forward returns the request for the leader.
 func (c *Call) Forward() Forwarded {
-	return Forwarded{Subject: c.Subject, Header: c.Header, Body: c.Body, Client: c.client}
+	return Forwarded{Subject: c.Subject, Header: c.Header, Body: c.Body, Client: c.client, Number: c.Number}
 }
 
 // NewRelayed returns the leader's copy of a request. relay gets the result at most once, on any goroutine. It is not
 // called if the leadership ends while the answer waits for a commit.
 func NewRelayed(env *port.Env, kind *Kind, account *directory.Account, f Forwarded, args []string, relay func(Result)) *Call {
-	return &Call{Kind: kind, Account: account, Subject: f.Subject, Args: args, Header: f.Header, Body: f.Body, Clusters: f.Clusters, env: env, client: f.Client, relay: relay}
+	return &Call{Kind: kind, Account: account, Subject: f.Subject, Args: args, Header: f.Header, Body: f.Body, Clusters: f.Clusters,
+		Number: f.Number, env: env, client: f.Client, relay: relay}
 }
 
 // Deliver publishes the response of the leader. done runs on a loop when the client's connection has the response.
@@ -62,6 +64,9 @@ func (c *Call) Deliver(r Result, done func()) {
 	b.Add(port.Outgoing{Place: c.Account.Place, To: c.reply, Header: r.Header, Payload: r.Body})
 	b.Send(c.Loop, done)
 }
+
+// Lose ends the leader's copy of a request whose result this server will not learn.
+func (c *Call) Lose() { c.passBack(Result{Outcome: Lost}) }
 
 // passBack gives the result to the relay, at the moment when an answer would leave.
 func (c *Call) passBack(r Result) {

@@ -19,7 +19,7 @@
 // # Invariants
 //
 //	I1 Each request gets exactly one answer, unless its endpoint is mute or the origin stops.
-//	I2 A request with an effect is sent again only after the answer that nothing was done.
+//	I2 A request with an effect is sent again only after the answer that nothing was done, or with a number: see repeat.go.
 //	I3 "Not found" and "offline" are said only when the view has all that the meta leader had decided, and
 //	   "not found" only when no request of the origin may still create the stream.
 //	I4 The answer to a change of the streams leaves when the origin knows the change and the stream's subscriptions.
@@ -32,7 +32,7 @@
 //	a line gets no answer for answerTime         10008; as long as answers come, its requests wait for their turn
 //	a consumer of a later version                a stopped member answers, at once if all members are stopped
 //	all members of the stream are down           10118, or 10119 for a request about a consumer
-//	the leadership ends before the answer        a request without an effect is sent again, others get 10008
+//	the leadership ends before the answer        reads and changes of streams are sent again, others get 10008
 //	a leader gives no part of a list             the list names its streams as missing
 //	too many pending requests                    their clients are not read
 //	too many answers for a peer that is slow     the origin treats these like the end of a leadership
@@ -42,8 +42,8 @@
 // Frames travel on peers.LaneRequests. A message is cut into pieces, which follow each other without a gap.
 //
 //	frame     peers.PartForward | version 1 | size of the message u32 | offset of the piece u32 | piece
-//	message   kind u8 | outcome u8 | id u64 | revision u64 | account | subject | client | header | body | clusters
+//	message   kind u8 | outcome u8 | id u64 | revision u64 | account | subject | client | header | body | clusters | [number u64]
 //
-// Numbers are little-endian. Each of the last six fields begins with its size as u32. Spaces separate the names of clusters.
+// Numbers are little-endian. Each of the six fields from account on begins with its size as u32. Spaces separate the names of clusters.
 // Further bytes are ignored, and so are messages of an unknown kind.
 package forward

@@ -55,6 +55,7 @@ type request struct {
 	sentAt   time.Duration
 	term     uint64        // of the leader at the time of the attempt
 	absent   bool          // the attempt asks for the reason why the stream is not served
+	lost     bool          // an attempt may have had its effect
 	orphaned time.Duration // since then the server of the attempt is not the leader; 0: it is
 	list     *list
 }
@@ -138,6 +139,10 @@ func (q *request) start() bool {
 	server := l.leader()
 	switch {
 	case q.stalled != 0 && r.now-q.stalled >= leaderTime && (server == 0 || q.retryAt != 0):
+		q.refuse(api.ErrClusterNotAvail)
+	case server != 0 && l.overtakes(server):
+		return false
+	case server != 0 && q.lost && !r.knowsNumbers(server):
 		q.refuse(api.ErrClusterNotAvail)
 	case server != 0:
 		q.send(server, false)
@@ -286,6 +291,7 @@ func (q *request) refuse(code api.Code) {
 }
 
 func (q *request) send(server peers.ServerID, absent bool) {
+	q.numberFor(server)
 	m := &message{kind: kindRequest, account: q.Account.Name, Forwarded: q.Forward()}
 	if m.Absent = absent; q.Kind.System {
 		m.kind = kindSystemRequest
@@ -312,7 +318,8 @@ func (q *request) hear(answer *message) {
 		r.leave(q, answer)
 	case o == call.Muted:
 		q.end()
-	case o == call.NotLeader || q.Kind.Reads:
+	case o == call.NotLeader || q.Kind.Reads || q.mayRepeat():
+		q.lost = q.lost || q.Number != 0 && o != call.NotLeader
 		q.stalled, q.retryAt = cmp.Or(q.stalled, max(r.now, 1)), r.now+pollInterval
 		if q.sync != syncRunning {
 			q.sync = syncUnknown
@@ -354,7 +361,8 @@ func (l *line) checkSent() {
 		} else if q.orphaned == 0 {
 			q.orphaned = max(r.now, 1)
 		}
-		if !r.open(q.attempt.channel) || q.orphaned != 0 && r.now-q.orphaned >= formerTime || r.now-q.sentAt >= answerTime {
+		silent := q.orphaned != 0 && q.Number != 0 && !r.view.Up(q.attempt.server)
+		if silent || !r.open(q.attempt.channel) || q.orphaned != 0 && r.now-q.orphaned >= formerTime || r.now-q.sentAt >= answerTime {
 			r.forget(q.attempt)
 			q.hear(&message{outcome: call.Lost})
 		}

@@ -48,6 +48,9 @@ func (m *message) encode() []byte {
 	for _, field := range [...][]byte{[]byte(m.account), []byte(m.Subject), m.Client, m.Header, m.Body, []byte(strings.Join(m.Clusters, " "))} {
 		b = append(le.AppendUint32(b, uint32(len(field))), field...)
 	}
+	if m.Number != 0 {
+		b = le.AppendUint64(b, m.Number)
+	}
 	return b
 }
 
@@ -71,6 +74,9 @@ func decode(b []byte) (*message, error) {
 			fields[i] = b[4:end:end]
 		}
 		b = b[end:]
+	}
+	if len(b) >= 8 {
+		m.Number = le.Uint64(b)
 	}
 	m.account, m.Subject, m.Client, m.Header, m.Body = string(fields[0]), string(fields[1]), fields[2], fields[3], fields[4]
 	if len(fields[5]) > clustersBytesMax {

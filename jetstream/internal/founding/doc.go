@@ -10,7 +10,8 @@
 //
 // # Protocol
 //
-// A server without a cluster joins the cluster of the first peer that has one. If no peer has one:
+// A server without a cluster joins the cluster of the first peer that has one, unless that peer has no state. It then
+// waits, because the cluster may have lost its state on all servers. If no peer has a cluster:
 //
 //  1. A server is ready when it hears all expected servers, or has heard a majority of them for two seconds.
 //  2. The ready server with the lowest id starts an attempt.
@@ -30,7 +31,7 @@
 // # Invariants
 //
 //	I1 A server states only what it has stored.
-//	I2 The cluster of a data directory never changes.
+//	I2 The cluster of a data directory changes only together with its server id, see Identity.Leave.
 //	I3 Two attempts that succeed have no server in common.
 //
 // # Format

@@ -1,6 +1,7 @@
 package founding
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -14,11 +15,14 @@ type Statement struct {
 	Name     string           `json:"name"`
 	Cluster  peers.ClusterID  `json:"cluster,omitempty"`
 	Founders []peers.ServerID `json:"founders,omitempty"`
+	Standing peers.Standing   `json:"standing,omitempty"` // of the server itself; set only with a cluster
+
+	// An earlier release sets these only without a cluster.
+	Site     string `json:"site,omitempty"`     // the name in the server's cluster block
+	Expected int    `json:"expected,omitempty"` // the servers with JetStream in that site
+	Leaf     bool   `json:"leaf,omitempty"`     // see peers.Cluster.Leaf
 
 	// The rest is set only without a cluster.
-	Site     string          `json:"site,omitempty"`     // the name in the server's cluster block
-	Expected int             `json:"expected,omitempty"` // the servers with JetStream in that site
-	Leaf     bool            `json:"leaf,omitempty"`     // see peers.Cluster.Leaf
 	Ready    bool            `json:"ready,omitempty"`    // the server could start an attempt
 	Attempt  peers.ClusterID `json:"attempt,omitempty"`  // its own open attempt
 	Promised peers.ClusterID `json:"promised,omitempty"` // the attempt of its promise
@@ -55,6 +59,10 @@ type Founder struct {
 	heard   map[peers.ServerID]Statement // of connected peers
 	now     time.Duration
 
+	startedAt time.Duration
+	standing  peers.Standing
+	waiting   string // see Waiting
+
 	expected   int // see Statement
 	leaf       bool
 	ready      bool
@@ -79,13 +87,15 @@ const (
 
 // NewFounder returns the founder of a server.
 func NewFounder(o Options, now time.Duration) *Founder {
-	return &Founder{options: o, id: o.Identity, leaf: o.Leaf != nil && o.Leaf(), heard: map[peers.ServerID]Statement{}, now: now, loggedAt: now + patience - logInterval}
+	return &Founder{options: o, id: o.Identity, leaf: o.Leaf != nil && o.Leaf(), heard: map[peers.ServerID]Statement{},
+		standing: peers.StandingStarting, now: now, startedAt: now, loggedAt: now + patience - logInterval}
 }
 
 // Statement returns what the server says to its peers.
 func (f *Founder) Statement() Statement {
 	if f.id.Cluster != 0 {
-		return Statement{Name: f.options.Name, Cluster: f.id.Cluster, Founders: f.id.Founders}
+		return Statement{Name: f.options.Name, Cluster: f.id.Cluster, Founders: f.id.Founders, Standing: f.standing,
+			Site: f.options.Site, Expected: f.expected, Leaf: f.leaf}
 	}
 	return Statement{Name: f.options.Name, Site: f.options.Site, Expected: f.expected, Leaf: f.leaf, Ready: f.ready, Attempt: f.attempt, Promised: f.id.Promise.Attempt}
 }
@@ -119,7 +129,8 @@ func (f *Founder) Step(now time.Duration) {
 // stored ends a write. A failed write may be durable, so the same change is repeated until it succeeds.
 func (f *Founder) stored(id Identity, err error) {
 	if f.storing = false; err != nil {
-		f.options.Logf("JetStream cannot join a cluster: %v", err)
+		f.waiting = fmt.Sprintf("cannot join a cluster: %v", err)
+		f.options.Logf("JetStream %s", f.waiting)
 		f.retryAt = f.now + time.Second
 		return
 	}
@@ -132,18 +143,22 @@ func (f *Founder) stored(id Identity, err error) {
 }
 
 func (f *Founder) decide(others []peers.ServerID) {
+	var member string // a server whose cluster may still have its state elsewhere
 	for _, peer := range others {
-		if s := f.heard[peer]; s.Cluster != 0 {
+		if s := f.heard[peer]; f.invites(s) {
 			f.join(s.Cluster, s.Founders)
 			return
+		} else if s.Cluster != 0 && !s.Leaf {
+			member = s.Name
 		}
 	}
-	all := f.count(others)
+	others = slices.DeleteFunc(others, func(peer peers.ServerID) bool { return f.heard[peer].Cluster != 0 })
+	all := f.count(others, member)
 	if f.id.Promise.Attempt != 0 {
 		f.reviewPromise(others)
 		return
 	}
-	if all[f.options.Site] == nil {
+	if all[f.options.Site] == nil || member != "" {
 		f.attempt = 0
 		return
 	}
@@ -163,16 +178,22 @@ func (f *Founder) decide(others []peers.ServerID) {
 	}
 }
 
-// count decides whether the server is ready, and returns the sites.
-func (f *Founder) count(others []peers.ServerID) sites {
+// expect reads how many servers the own site has.
+func (f *Founder) expect() peers.Census {
 	c := f.options.Census()
 	if f.expected = max(2, max(c.Configured+c.Unlisted, c.Routed)-c.WithoutJetStream); c.Alone {
 		f.expected = 1
 	}
 	f.leaf = f.options.Leaf != nil && f.options.Leaf()
+	return c
+}
+
+// count decides whether the server is ready, and returns the sites. member names a peer that has a cluster, or is empty.
+func (f *Founder) count(others []peers.ServerID, member string) sites {
+	c := f.expect()
 	all, sure := f.survey(others)
 	founds := all[f.options.Site] != nil
-	majority := founds && c.Routed > 0 && all.quorum(func(peers.ServerID) bool { return true })
+	majority := founds && member == "" && c.Routed > 0 && all.quorum(func(peers.ServerID) bool { return true })
 	if majority && !f.majority {
 		f.majorityAt = f.now
 	}
@@ -183,17 +204,23 @@ func (f *Founder) count(others []peers.ServerID) sites {
 		wait = 0
 	}
 	f.majority = majority
-	f.ready = majority && f.id.Promise.Attempt == 0 && f.now-f.majorityAt >= wait
-	if f.now-f.loggedAt >= logInterval {
+	f.ready = majority && f.id.Promise.Attempt == 0 && f.now-f.majorityAt >= wait && (all.complete() || !f.returning())
+	switch p := f.id.Promise; {
+	case p.Attempt != 0:
+		f.waiting = fmt.Sprintf("waits for server %q, which has begun to found the cluster", p.Name)
+	case !founds:
+		f.waiting = "waits for the hub whose domain it extends. With extension_hint: no_extend, it would not wait"
+	case member != "":
+		f.waiting = fmt.Sprintf("waits for a server that has the state of the cluster, because %q is a member without state. "+
+			"Start all servers. If none of them has any state, they begin again", member)
+	case !majority:
+		f.waiting = "waits for other servers: " + all.lack()
+	default:
+		f.waiting = ""
+	}
+	if f.waiting != "" && f.now-f.loggedAt >= logInterval {
 		f.loggedAt = f.now
-		switch p := f.id.Promise; {
-		case p.Attempt != 0:
-			f.options.Logf("JetStream waits for server %q, which has begun to found the cluster", p.Name)
-		case !founds:
-			f.options.Logf("JetStream waits for the hub whose domain it extends. With extension_hint: no_extend, it would not wait")
-		case !majority:
-			f.options.Logf("JetStream waits for other servers: %s", all.lack())
-		}
+		f.options.Logf("JetStream %s", f.waiting)
 	}
 	return all
 }
@@ -225,5 +252,7 @@ func (f *Founder) reviewAttempt(all sites) {
 }
 
 func (f *Founder) join(cluster peers.ClusterID, founders []peers.ServerID) {
-	f.change = func(id *Identity) { id.Cluster, id.Founders, id.Promise = cluster, founders, Promise{} }
+	f.change = func(id *Identity) {
+		id.Cluster, id.Founders, id.Promise, id.Outside = cluster, founders, Promise{}, false
+	}
 }

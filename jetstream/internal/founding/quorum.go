@@ -85,18 +85,31 @@ func (all sites) servers() (list []peers.ServerID) {
 	return list
 }
 
-// lack says for the log which servers are missing.
+// lack says for the log which servers a new cluster lacks.
 func (all sites) lack() string {
+	if len(all) == 1 {
+		for _, s := range all {
+			return fmt.Sprintf("%s, and a new cluster needs %d", all.attendance(), s.expected/2+1)
+		}
+	}
+	return all.attendance() + ". The first start needs most servers of most clusters"
+}
+
+// attendance says for the log how many servers are connected.
+func (all sites) attendance() string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		switch s := all[name]; {
 		case len(all) == 1:
-			return fmt.Sprintf("%d of %d are connected, and a new cluster needs %d", len(s.servers), s.expected, s.expected/2+1)
+			return fmt.Sprintf("%d of %d are connected", len(s.servers), s.expected)
 		case s.expected == 0:
 			parts = append(parts, fmt.Sprintf("none in %q", name))
 		default:
 			parts = append(parts, fmt.Sprintf("%d of %d in %q", len(s.servers), s.expected, name))
 		}
 	}
-	return "connected are " + strings.Join(parts, ", ") + ". The first start needs most servers of most clusters"
+	if len(parts) == 0 {
+		return "no server of the hub is connected"
+	}
+	return "connected are " + strings.Join(parts, ", ")
 }

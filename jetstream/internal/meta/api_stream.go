@@ -9,7 +9,7 @@ import (
 
 // CreateStream answers STREAM.CREATE.
 func CreateStream(a *Account, r *Request) {
-	if !a.mayChange(r) {
+	if !a.mayChange(r) || a.m.answerRepeated(r, answerCreated) {
 		return
 	}
 	cfg, exists, err := a.rules().CreateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))
@@ -95,7 +95,7 @@ func (alone) create(a *Account, r *Request, cfg *api.StreamConfig) {
 
 // UpdateStream answers STREAM.UPDATE.
 func UpdateStream(a *Account, r *Request) {
-	if !a.mayChange(r) {
+	if !a.mayChange(r) || a.m.answerRepeated(r, answerUpdated) {
 		return
 	}
 	cfg, err := a.rules().UpdateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))
@@ -139,7 +139,7 @@ func (s *stream) update(r *Request, cfg *api.StreamConfig) {
 
 // DeleteStream answers STREAM.DELETE.
 func DeleteStream(a *Account, r *Request) {
-	if a.mayChange(r) {
+	if a.mayChange(r) && !a.m.answerRepeated(r, answerDeleted) {
 		a.m.executor.delete(a, r, r.Args[0])
 	}
 }

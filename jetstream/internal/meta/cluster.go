@@ -36,8 +36,10 @@ type clustered struct{ *Controller }
 func (c clustered) create(a *Account, r *Request, cfg *api.StreamConfig) {
 	s := c.begin(a, r, cfg.Name)
 	a.reserve(cfg, time.Time{}, "")
-	c.node.Create(a.shared.Name, cfg, r.Clusters, func(info *api.StreamInfo, err *api.Error) {
-		answerCreated(r, info, err)
+	c.node.Create(a.shared.Name, cfg, r.Clusters, r.Number, func(info *api.StreamInfo, err *api.Error) {
+		if !c.passOn(r, err) {
+			answerCreated(r, info, err)
+		}
 		c.end(s, r)
 	})
 }
@@ -78,12 +80,10 @@ func (c clustered) update(a *Account, r *Request, cfg *api.StreamConfig) {
 	a.reserveSize(a.configs.Stream(cfg.Name), -1)
 	a.consumers.change(cfg.Name) // they may count in another tier
 	a.reserve(cfg, assigned.Created, "")
-	c.node.Update(assigned.ID, cfg, func(info *api.StreamInfo, err *api.Error) {
-		if err != nil {
-			r.Fail(err)
+	c.node.Update(assigned.ID, cfg, r.Number, func(info *api.StreamInfo, err *api.Error) {
+		if !c.passOn(r, err) {
+			answerUpdated(r, info, err)
 			c.refuseStale(s, err)
-		} else {
-			r.Answer(&api.StreamUpdateResponse{Response: r.Response(), StreamInfo: info})
 		}
 		c.end(s, r)
 	})
@@ -92,10 +92,10 @@ func (c clustered) update(a *Account, r *Request, cfg *api.StreamConfig) {
 // clientPatience is the usual time limit of clients.
 const clientPatience = 5 * time.Second
 
-// refuseStale runs after a failed update. If the stream has given no answer, it refuses the deferred configurations whose
+// refuseStale runs after an update. If the stream has given no answer, it refuses the deferred configurations whose
 // clients have probably sent them again. Each of them would hold up the later requests for as long as that update.
 func (c clustered) refuseStale(s *stream, err *api.Error) {
-	if err.Code != api.ErrClusterNotAvail {
+	if err == nil || err.Code != api.ErrClusterNotAvail {
 		return
 	}
 	s.deferred = slices.DeleteFunc(s.deferred, func(r *Request) bool {
@@ -115,8 +115,10 @@ func (c clustered) delete(a *Account, r *Request, name string) {
 		return
 	}
 	s := c.begin(a, r, name)
-	c.node.DeleteAndAdvise(assigned.ID, func(err *api.Error) {
-		r.finish(err)
+	c.node.DeleteAndAdvise(assigned.ID, r.Number, func(err *api.Error) {
+		if !c.passOn(r, err) {
+			r.finish(err)
+		}
 		c.end(s, r)
 	})
 }

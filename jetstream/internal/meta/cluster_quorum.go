@@ -16,6 +16,9 @@ import (
 // every second one. So its advisories are at least 10 s apart, as in nats-server.
 const quorumCheck = 5 * time.Second
 
+// quorumLogChecks is the number of checks between two lines of the log about one stream. The first line comes at the second check.
+const quorumLogChecks = 12
+
 // quorumEvent is the advisory about a stream without a quorum.
 type quorumEvent struct {
 	api.Event
@@ -35,17 +38,32 @@ func (c clustered) checkQuorums(before map[assignment.ID]int) map[assignment.ID]
 	if !view.Meta().Current { // the server has just started
 		return missed
 	}
+	var stalled []*assignment.Stream
 	for _, s := range view.All() {
 		if s.Group == 0 || s.Restoring || s.Unsupported != "" || view.Leader(s.ID) != 0 || !c.Enabled(s.Account) {
 			continue
 		}
 		n, servers := before[s.ID]+1, s.Servers()
-		missed[s.ID] = n
+		if missed[s.ID] = n; n%quorumLogChecks == 2 {
+			stalled = append(stalled, s)
+		}
 		if first := slices.IndexFunc(servers, view.Up); n >= 3 && n%2 == 1 && first >= 0 && servers[first] == view.Self() {
 			c.adviseQuorumLost(s)
 		}
 	}
+	c.logStalled(stalled)
 	return missed
+}
+
+// logStalled says what the first few streams wait for.
+func (c clustered) logStalled(streams []*assignment.Stream) {
+	const named = 3
+	for _, s := range streams[:min(len(streams), named)] {
+		c.env.Log.Warnf("JetStream stream '%s > %s' has no quorum: %s", s.Account, s.Name(), c.node.View().Awaited(s))
+	}
+	if len(streams) > named {
+		c.env.Log.Warnf("JetStream has %d more streams without a quorum", len(streams)-named)
+	}
 }
 
 // adviseQuorumLost sends one advisory to the account, and one to the system account.

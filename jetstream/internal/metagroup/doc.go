@@ -21,7 +21,8 @@
 //	each member                                 commit ─▶ Host.Open ─▶ leads ─▶ Describe ─┘
 //
 // scale.go changes the servers of a stream, remove.go takes servers away, and rescue.go and refound.go deal with groups
-// that have lost their majority or all replicas. advise.go sends the advisories about changes of streams.
+// that have lost their majority or all replicas. stall.go finds out what a server without a meta leader waits for, and
+// rivals.go decides between two clusters. advise.go sends the advisories about changes of streams.
 //
 // # Invariants
 //

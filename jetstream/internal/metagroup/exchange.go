@@ -279,6 +279,7 @@ func (n *Node) ownFacts() facts {
 	}
 	f.Avoids, f.Leaf = n.avoids, n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()
 	f.Joining, f.DiskFull = n.joiningFacts(), n.config.DiskFull != nil && n.config.DiskFull()
+	f.Stall = n.stalled.stall
 	if f.Rescue = n.view.Head().Rescue; n.office != nil {
 		f.Leads = n.office.term
 	}
@@ -289,7 +290,7 @@ func (n *Node) ownFacts() facts {
 func (n *Node) shareFacts() {
 	own, f := n.peers[n.self], n.ownFacts()
 	if old := own.facts; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining && slices.Equal(old.Avoids, f.Avoids) &&
-		old.Joining == f.Joining && old.DiskFull == f.DiskFull &&
+		old.Joining == f.Joining && old.Stall == f.Stall && old.DiskFull == f.DiskFull &&
 		(old.Rescue == nil) == (f.Rescue == nil) && (f.Rescue == nil || old.Rescue.Floor == f.Rescue.Floor) &&
 		old.Memory == f.Memory && old.Storage == f.Storage && old.Equal(f.Resources) {
 		return

@@ -63,6 +63,7 @@ type facts struct {
 	Storage  int64          `json:"storage,omitempty"` // used bytes
 	DiskFull bool           `json:"disk_full,omitempty"`
 	Joining  joiningFacts   `json:"joining,omitzero"`
+	Stall    stall          `json:"stall,omitzero"`
 	// Rescue is that of the sender's view.
 	Rescue *assignment.Rescue `json:"rescue,omitempty"`
 	assignment.Resources

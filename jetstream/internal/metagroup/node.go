@@ -89,7 +89,8 @@ type Node struct {
 	stopped  atomic.Bool
 	watchers []func() // fixed at Start
 
-	malformed atomic.Pointer[error]
+	malformed      atomic.Pointer[error]
+	waiting, unfit atomic.Pointer[string] // see Waiting and Unfit
 
 	// Owned by the controller.
 	owner    Owner
@@ -114,7 +115,10 @@ type Node struct {
 	consumers consumerCounts
 
 	notices notices
+	effects effects
 	rescue  rescueState
+	stalled stallState
+	rivalry rivalry
 }
 
 const (
@@ -192,6 +196,8 @@ func (n *Node) tick() {
 	n.founder.Step(now)
 	n.watchRescue(now)
 	n.watchNamesakes()
+	n.watchRivals(now)
+	n.watchStall(now)
 	n.renewReplica()
 	n.tendBelongings(now)
 	n.shareFacts()
@@ -205,6 +211,7 @@ func (n *Node) tick() {
 	n.expireQuestions(now)
 	n.retryFailed(now)
 	n.tendNotices()
+	n.effects.forget(now)
 	if n.office != nil {
 		n.office.tick(now)
 	}
@@ -276,7 +283,7 @@ func (n groupEvents) Loaded(all []assignment.Change) {
 func (n groupEvents) Committed(batch []assignment.Change) { n.apply(n.decode(batch)) }
 
 func (n groupEvents) Changed(status raft.Status, leading bool) {
-	n.members = status.Members
+	n.members, n.rivalry.opened = status.Members, true
 	if o := n.office; o != nil && (!leading || o.term != status.Term) {
 		n.office = nil
 		n.env.Log.Noticef("JetStream cluster: this server is no longer the metadata leader: %v", status.Cause)
@@ -318,7 +325,7 @@ func (n *Node) Malformed() error {
 
 // apply acts on committed changes. A replica that has joined again may report older state than the view has.
 func (n *Node) apply(d assignment.Delta) {
-	if d.Head == nil || d.Head.Revision <= n.view.Head().Revision {
+	if d.Head == nil || d.Head.Revision <= n.view.Head().Revision || n.rivalry.leaving != "" {
 		return
 	}
 	ids := sortedKeys(d.Streams)
@@ -331,6 +338,7 @@ func (n *Node) apply(d assignment.Delta) {
 		}
 	}
 	n.noteNotices(d)
+	n.noteEffects(d)
 	floor := n.floor()
 	if n.view.Apply(d); n.floor() != floor {
 		n.fenceLost()

@@ -66,7 +66,7 @@ func TestRefusedUpdateIsTakenBack(t *testing.T) {
 	bad := streamConfig("S", 3)
 	bad.Description = "refuse"
 	o := new(outcome)
-	w.leader.node.Update(w.stream("S").ID, bad, func(info *api.StreamInfo, err *api.Error) {
+	w.leader.node.Update(w.stream("S").ID, bad, 0, func(info *api.StreamInfo, err *api.Error) {
 		if o.set(info, err); w.stream("S").Config.Description != "" {
 			t.Error("the answer leaves before the old configuration is back")
 		}

@@ -12,7 +12,7 @@ import (
 
 // The methods of Node in this file are for the meta leader. The controller has checked their arguments against the rules,
 // and allows one change of a stream at a time. done may run before they return. Errors: api.ErrClusterNotLeader if
-// nothing was done, and api.ErrClusterNotAvail if the change may still happen.
+// nothing was done, and api.ErrClusterNotAvail if the change may still happen. request is call.Call.Number.
 
 // Leading reports whether this server decides for the cluster.
 func (n *Node) Leading() bool { return n.office != nil }
@@ -28,20 +28,27 @@ func (n *Node) Decided(account, name string) *assignment.Stream {
 
 // Create places a new stream, and returns its info when it has a leader. cfg must not change any more. near is
 // call.Call.Clusters.
-func (n *Node) Create(account string, cfg *api.StreamConfig, near []string, done func(*api.StreamInfo, *api.Error)) {
+func (n *Node) Create(account string, cfg *api.StreamConfig, near []string, request uint64, done func(*api.StreamInfo, *api.Error)) {
 	s, err := n.newStream(account, cfg, near)
 	if err != nil {
 		done(nil, err)
 		return
 	}
-	s.Notice = n.newNotice(api.ActionCreated)
+	c := n.beginChange(api.ActionCreated, request)
+	s.Notice = c.notice
 	n.office.putAndAsk(s, nil, func(a *answer) {
-		if n.endRequest(s.Notice, s, a.Error); a.Empty {
-			n.Delete(s.ID, func(*api.Error) { done(nil, a.Error) })
-		} else {
-			done(a.Info, a.Error)
-		}
+		c.end(s, a.Error)
+		n.answerCreation(s, a, done)
 	})
+}
+
+// answerCreation passes the answer of a stream on. A new stream that could not be created is deleted first.
+func (n *Node) answerCreation(s *assignment.Stream, a *answer, done func(*api.StreamInfo, *api.Error)) {
+	if a.Empty && s.Revision == 1 {
+		n.Delete(s.ID, func(*api.Error) { done(nil, a.Error) })
+	} else {
+		done(a.Info, a.Error)
+	}
 }
 
 func (n *Node) newStream(account string, cfg *api.StreamConfig, near []string) (*assignment.Stream, *api.Error) {
@@ -78,12 +85,19 @@ func (o *office) putAndAsk(s *assignment.Stream, restore *restoreRequest, done f
 	o.put(s, func(err *api.Error) {
 		if err != nil {
 			done(&answer{Error: err})
-		} else if s.Revision > 1 && o.lacksMajority(s) { // the next change of the stream need not wait for an answer in vain
-			done(&answer{Error: api.ErrClusterNotAvail.Err()})
 		} else {
-			o.node.ask(s, restore, done)
+			o.await(s, restore, done)
 		}
 	})
+}
+
+// await asks the leader of a stream about a committed change.
+func (o *office) await(s *assignment.Stream, restore *restoreRequest, done func(*answer)) {
+	if s.Revision > 1 && o.lacksMajority(s) { // the next change of the stream need not wait for an answer in vain
+		done(&answer{Error: api.ErrClusterNotAvail.Err()})
+	} else {
+		o.node.ask(s, restore, done)
+	}
 }
 
 // lacksMajority reports whether a stream has no leader, and too few servers up for an election.
@@ -93,11 +107,12 @@ func (o *office) lacksMajority(s *assignment.Stream) bool {
 
 // Update changes the configuration of a stream, and returns its info when its leader has applied that. Another number of
 // replicas or another placement begins a transition, which goes on after the answer.
-func (n *Node) Update(id assignment.ID, cfg *api.StreamConfig, done func(*api.StreamInfo, *api.Error)) {
+func (n *Node) Update(id assignment.ID, cfg *api.StreamConfig, request uint64, done func(*api.StreamInfo, *api.Error)) {
 	var proposed *assignment.Stream
+	var c change
 	answer := func(info *api.StreamInfo, err *api.Error) {
 		if proposed != nil {
-			n.endRequest(proposed.Notice, proposed, err)
+			c.end(proposed, err)
 		}
 		done(info, err)
 	}
@@ -109,8 +124,8 @@ func (n *Node) Update(id assignment.ID, cfg *api.StreamConfig, done func(*api.St
 		if err != nil {
 			return nil, err
 		}
-		proposed = next.Clone()
-		proposed.Notice = n.newNotice(api.ActionModified)
+		proposed, c = next.Clone(), n.beginChange(api.ActionModified, request)
+		proposed.Notice = c.notice
 		return proposed, nil
 	})
 }
@@ -203,15 +218,15 @@ func (d *deletion) finish() {
 func (n *Node) Delete(id assignment.ID, done func(*api.Error)) { n.delete(id, nil, done) }
 
 // DeleteAndAdvise is Delete with an advisory. Create and Update always cause one.
-func (n *Node) DeleteAndAdvise(id assignment.ID, done func(*api.Error)) {
+func (n *Node) DeleteAndAdvise(id assignment.ID, request uint64, done func(*api.Error)) {
 	s, err := n.planned(id)
 	if err != nil {
 		done(err)
 		return
 	}
-	notice := n.newNotice(api.ActionDeleted)
-	n.delete(id, notice, func(err *api.Error) {
-		n.endRequest(notice, s, err)
+	c := n.beginChange(api.ActionDeleted, request)
+	n.delete(id, c.notice, func(err *api.Error) {
+		c.end(s, err)
 		done(err)
 	})
 }

@@ -439,13 +439,13 @@ func streamConfig(name string, replicas int) *api.StreamConfig {
 
 func (w *world) create(cfg *api.StreamConfig) *outcome {
 	o := new(outcome)
-	w.leader.node.Create("A", cfg, nil, o.set)
+	w.leader.node.Create("A", cfg, nil, 0, o.set)
 	return o
 }
 
 func (w *world) update(cfg *api.StreamConfig) *outcome {
 	o := new(outcome)
-	w.leader.node.Update(w.stream(cfg.Name).ID, cfg, o.set)
+	w.leader.node.Update(w.stream(cfg.Name).ID, cfg, 0, o.set)
 	return o
 }
 

@@ -1,0 +1,114 @@
+package metagroup
+
+import (
+	"time"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
+)
+
+// The server of a client sends a create, update or delete again if the meta leader changes before the answer. All attempts have
+// the same request number, and the notice of the change takes that number. A new leader has all committed changes before it
+// decides, so it knows whether an earlier attempt has had its effect. It then only answers.
+
+// change is a create, update or delete on the meta leader, until its answer.
+type change struct {
+	node   *Node
+	notice *assignment.Notice
+	begun  time.Duration
+}
+
+// swiftTime is shorter than the silence after which the others elect another leader.
+const swiftTime = 500 * time.Millisecond
+
+// beginChange gives a request its notice. change.end must follow.
+func (n *Node) beginChange(action string, request uint64) change {
+	notice := n.newNotice(action)
+	if request != 0 {
+		delete(n.notices.answered, notice.Number)
+		notice.Number, n.notices.answered[request] = request, false
+	}
+	return change{n, notice, n.config.Clock()}
+}
+
+// end sends the advisory. If the change has taken long, this server may have been paused or cut off, and another leader may
+// have advised in its place. That leader says so before it answers a sync.
+func (c change) end(s *assignment.Stream, err *api.Error) {
+	n := c.node
+	if err != nil || n.config.Clock()-c.begun < swiftTime {
+		n.endRequest(c.notice, s, err)
+		return
+	}
+	n.sync(func(ok bool) {
+		if !ok {
+			err = api.ErrClusterNotAvail.Err()
+		}
+		n.endRequest(c.notice, s, err)
+	})
+}
+
+// effects holds the committed changes of the last noticeTime, at most recentMax.
+type effects struct {
+	byNumber map[uint64]*assignment.Stream // with the change; nil for a deletion
+	order    []effect                      // oldest first
+}
+
+type effect struct {
+	number uint64
+	end    time.Duration
+}
+
+// noteEffects runs for each committed batch, and for a loaded state. That state has only the last change of each stream.
+func (n *Node) noteEffects(d assignment.Delta) {
+	e, now := &n.effects, n.config.Clock()
+	note := func(notice *assignment.Notice, s *assignment.Stream) {
+		if notice == nil {
+			return
+		}
+		if _, known := e.byNumber[notice.Number]; known {
+			return
+		}
+		if e.byNumber == nil {
+			e.byNumber = map[uint64]*assignment.Stream{}
+		}
+		e.byNumber[notice.Number], e.order = s, append(e.order, effect{notice.Number, now + noticeTime})
+	}
+	for _, id := range sortedKeys(d.Streams) {
+		if s := d.Streams[id]; s != nil {
+			note(s.Notice, s)
+		}
+	}
+	for _, id := range sortedKeys(d.Tombstones) {
+		if t := d.Tombstones[id]; t != nil {
+			note(t.Notice, nil)
+		}
+	}
+	e.forget(now)
+}
+
+func (e *effects) forget(now time.Duration) {
+	for len(e.order) > recentMax || len(e.order) > 0 && e.order[0].end <= now {
+		delete(e.byNumber, e.order[0].number)
+		e.order = e.order[1:]
+	}
+	if len(e.order) == 0 {
+		*e = effects{}
+	}
+}
+
+// Repeated reports whether the change of a request is committed. done then gets the answer to that request, which has no info
+// for a deletion. It is for the meta leader.
+func (n *Node) Repeated(request uint64, done func(*api.StreamInfo, *api.Error)) bool {
+	s, committed := n.effects.byNumber[request]
+	switch {
+	case !committed || request == 0:
+		return false
+	case s == nil:
+		done(nil, nil)
+	case n.view.ByID(s.ID) == nil: // nobody knows any more whether the change had worked
+		done(nil, api.ErrClusterNotAvail.Err())
+	default:
+		n.office.await(s, nil, func(a *answer) { n.answerCreation(s, a, done) })
+	}
+	return true
+}

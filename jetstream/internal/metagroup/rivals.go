@@ -1,0 +1,158 @@
+package metagroup
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/jetstream/internal/founding"
+)
+
+// Servers with empty directories found a second cluster if they start before the one with the state. Clusters never merge,
+// so one of them must go:
+//
+//	one side has streams     the servers of the other side leave their cluster, restart JetStream, and join that side
+//	no side has streams      the side with the lower peers.Standing gives way, or else the one with the higher id
+//	both sides have streams  nobody gives way, and all servers report the split until an operator decides
+//
+// A server leaves only if it has no stream and knows of none, so leaving deletes nothing.
+
+// rivalry is the state of a Node for this file.
+type rivalry struct {
+	opened    bool           // the replica of the meta group has reported its stored state
+	announced peers.Standing // to the network
+	outranked int            // ticks in a row in which a rival had the higher standing
+	split     repeatedLine
+	leaving   string // the reason why the server leaves its cluster, or ""
+	storing   bool
+}
+
+// outrankedTicks lets a server that has just started hear the standing of the other members.
+const outrankedTicks = 3
+
+// standing returns the standing of this server.
+func (n *Node) standing() peers.Standing {
+	switch {
+	case n.identity.Cluster == 0:
+		return peers.StandingStarting
+	case len(n.local.streams) > 0 || n.view.HasStreams():
+		return peers.StandingStreams
+	case !n.rivalry.opened:
+		return peers.StandingStarting
+	case len(n.members.Voters) == 0:
+		return peers.StandingBlank
+	case n.view.Meta().Leader == 0:
+		return peers.StandingVacant
+	}
+	return peers.StandingLed
+}
+
+// shareStatement tells all peers the statement of this server.
+func (n *Node) shareStatement() {
+	connected := slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool { return id == n.self || !n.peers[id].connected })
+	n.transmit(&message{Statement: new(n.founder.Statement())}, connected...)
+}
+
+// shareStanding tells the peers the standing of this server, and the rivals that of its cluster. It returns the latter.
+func (n *Node) shareStanding() peers.Standing {
+	own := n.standing()
+	if n.founder.SetStanding(own) {
+		n.shareStatement()
+	}
+	side := own
+	for _, p := range n.peers {
+		if p.member && own != peers.StandingStarting {
+			side = max(side, p.statement.Standing)
+		}
+	}
+	if network, ok := n.config.Cluster.Network.(peers.Rivalry); ok && side != n.rivalry.announced {
+		n.rivalry.announced = side
+		network.SetStanding(side)
+	}
+	return side
+}
+
+// watchRivals runs in each tick.
+func (n *Node) watchRivals(now time.Duration) {
+	r, network := &n.rivalry, n.config.Cluster.Network
+	if r.leaving != "" {
+		n.leave(r.leaving)
+		return
+	}
+	if n.identity.Cluster == 0 {
+		return
+	}
+	var rivals []peers.Rival
+	if network, ok := network.(peers.Rivalry); ok {
+		rivals = network.Rivals()
+	}
+	side := n.shareStanding()
+	var stronger, equal []string
+	for _, rival := range rivals {
+		if side == peers.StandingStreams && (rival.Standing == peers.StandingUnknown || rival.Standing >= side) {
+			equal = append(equal, rival.Name)
+		} else if n.givesWay(side, rival) {
+			stronger = append(stronger, rival.Name)
+		}
+	}
+	var text string
+	if len(equal) > 0 {
+		text = fmt.Sprintf("is split into two clusters that both have streams, and clusters never merge. The other one has %s. Choose one side. "+
+			"Delete all its streams; or stop its servers, save what you need with `peregrine store export`, and start them with empty directories", listNames(equal))
+	}
+	if r.split.due(text, now) {
+		n.env.Log.Errorf("JetStream %s", text)
+	}
+	if r.outranked++; len(stronger) == 0 {
+		r.outranked = 0
+	} else {
+		text = fmt.Sprintf("leaves its cluster, which has no streams, and gives way to the cluster of %s", listNames(stronger))
+	}
+	if publish(&n.unfit, text); r.outranked >= outrankedTicks {
+		n.leave(text)
+	}
+}
+
+// givesWay reports whether a cluster with that standing gives way to the cluster of a rival.
+func (n *Node) givesWay(side peers.Standing, rival peers.Rival) bool {
+	switch {
+	case side == peers.StandingStarting || side >= peers.StandingStreams:
+		return false
+	case rival.Standing == peers.StandingUnknown: // it may have streams; the server does not go back and forth between such rivals
+		return rival.Cluster != n.identity.Left
+	}
+	return rival.Standing > side || rival.Standing == side && rival.Cluster < n.identity.Cluster
+}
+
+// leave takes this server out of its cluster, and restarts JetStream. The server applies no change from now on, so it gets no
+// stream any more. A failed write may be durable, so each tick repeats it.
+func (n *Node) leave(reason string) {
+	r := &n.rivalry
+	if r.leaving == "" {
+		r.leaving = reason
+		publish(&n.unfit, reason)
+		n.env.Log.Warnf("JetStream %s", reason)
+	}
+	if r.storing {
+		return
+	}
+	r.storing = true
+	n.store(func(id *founding.Identity) { id.Leave(n.env.Random) }, func(_ founding.Identity, err error) {
+		switch restart := n.config.Cluster.Restart; {
+		case err != nil:
+			r.storing = false
+			if r.split.due(err.Error(), n.config.Clock()) {
+				n.env.Log.Errorf("JetStream cannot leave its cluster: %v", err)
+			}
+		case restart == nil:
+			n.env.Log.Errorf("JetStream has left its cluster. Restart this server")
+		default:
+			restart()
+		}
+	})
+}
+
+// Unfit says why this server must get no clients even if it has a meta leader, or returns "". The subject of the sentence is
+// left out. Any goroutine may call Unfit.
+func (n *Node) Unfit() string { return published(&n.unfit) }
