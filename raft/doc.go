@@ -93,6 +93,7 @@
 //	directory from a backup         Peers remember its start counter and log position: Liveness.Err.
 //	damaged log                     A gap in the serial numbers, or Recovery.Damage after the last record.
 //	restart of a replica in memory  Spec.OnlyInStart.
+//	backup that no peer has refused A replica with the forgotten entries stops: ErrDiverged.
 //	anything else                   The leader's commit index is beyond the log: Machine.Stopped.
 //
 // The remedy is always a new generation that joins and replaces the old one. A peer that has never seen the later

@@ -44,6 +44,9 @@ func (r *Replica) receive(b *body) {
 		r.receiveNotice(b)
 		return
 	}
+	if r.diverges(b) {
+		return
+	}
 	switch b.kind {
 	case kindAppend:
 		r.raiseGoal(b.term, b.commit)

@@ -13,7 +13,7 @@ import (
 //	first   type | serial | state
 //	vote    type | serial | term | vote
 //	entry   type | serial | index | term | change (0 or 1) | index-commit | index-base | data
-//	lost    type | serial; see also Vouch
+//	lost    type | serial | lostDiverged, or nothing; see also Vouch
 //
 //	state   version | group | replica | serial | term | vote | commit | index | term at index | members | entries
 //

@@ -88,6 +88,9 @@ func (rec *Recovery) read(r *reader) error {
 	case recordEntry:
 		return rec.readEntry(r)
 	case recordLost:
+		if r.number() == lostDiverged {
+			return fmt.Errorf("%w: an earlier run has noticed that", ErrDiverged)
+		}
 		return fmt.Errorf("%w: an earlier run has noticed that", ErrLostState)
 	}
 	return damaged("a second first record")

@@ -58,6 +58,7 @@
 //	log/                              the commit log            package commitlog
 //	streams/<id>/messages/            a stream                  package store
 //	streams/<id>/messages.tail        its log records, if it could not be opened
+//	streams/<id>/messages.partial     the progress of a snapshot that it receives
 //	streams/<id>/consumers/<id>.a .b  its consumers, .tail      package store
 //	streams/<id>.gone/                a deleted stream that is being removed
 //	quarantine/                       files that the catalog does not know

@@ -25,6 +25,8 @@ type checkpoints struct {
 
 	written struct{ begun, ended int64 } // the times of the last checkpoint that has become durable
 
+	partialState
+
 	// Only for a stream in memory.
 	wanted bool
 	last   *groupCheckpoint
@@ -126,6 +128,7 @@ func (g *Group) mayWork() bool {
 	case g.captured != nil || g.replayed:
 		return false
 	}
+	g.reviewPartial()
 	return !s.closing || g.next != nil || !g.raft.Ahead()
 }
 
@@ -207,7 +210,7 @@ func (c *groupContent) Need(position uint64) {
 	if !c.live || st.removed {
 		return
 	}
-	g.examining.copies = nil
+	g.examining.copies, g.savedIndex = nil, g.next.raft.Index
 	// The next opening takes options from the meta in the catalog.
 	s, meta := st.shard, g.next.content.meta
 	if x := *s.engine.catalog.find(st.id); !bytes.Equal(x.meta, meta) {
@@ -233,6 +236,7 @@ func (g *Group) checkpointInMemory() {
 		return
 	}
 	g.wanted = false
+	g.reviewPartial()
 	if k := g.capture(); k != nil {
 		k.thaw = g.stream.Messages.Freeze()
 	}

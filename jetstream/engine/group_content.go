@@ -28,7 +28,8 @@ type groupContent struct {
 	erasures  uint64 // number of erased messages so far
 
 	applied appliedEntry
-	err     error // of the first entry that could not be applied
+	author  author // of the last entry
+	err     error  // of the first entry that could not be applied
 
 	// An opening is tolerant: it notes the first damage and goes on, because an operator may rescue the stream from this replica.
 	tolerant bool
@@ -259,8 +260,17 @@ func (c *groupContent) applyPaced(e raft.Entry, pace func(int)) {
 		c.gap()
 		err = nil
 	}
+	if c.live && c.group.hasPartial() {
+		c.group.dropPartial()
+	}
 	if c.reach.Term, c.reach.Index = e.Term, e.Index; series != nil {
+		err = c.checkAuthor(e.Term, series)
+	}
+	if series != nil && err == nil {
 		err = c.replaySeries(series, pace)
+	}
+	if err != nil && c.live && contradicts(err) {
+		err, c.misread = c.group.diverge(err), false
 	}
 	if err != nil {
 		c.err = fmt.Errorf("engine: entry %d of group %d: %w", e.Index, c.group.spec.Group, err)
@@ -389,7 +399,7 @@ func (c *groupContent) replayOwn(kind uint8, data []byte) error {
 // compare checks the leader's figures. A damaged content takes its bounds from them.
 func (c *groupContent) compare(theirs figures) error {
 	if ours := figuresOf(c.messages); c.damage == nil && ours != theirs {
-		return fmt.Errorf("the leader has %v, this replica has %v: %w", theirs, ours, ErrCorrupt)
+		return fmt.Errorf("the leader has %v, this replica has %v: %w", theirs, ours, errFigures)
 	}
 	if c.damage == nil || c.additive {
 		return nil

@@ -16,7 +16,8 @@ import (
 //
 // The intake changes the group's store in place and logs nothing. The last checkpoint and the files
 // that it names stay as they are, so a crash or a reload returns to the old state. One new checkpoint
-// then switches to the snapshot, and only after that does the leader get an answer.
+// then switches to the snapshot, and only after that does the leader get an answer. An intake that
+// does not get so far leaves its messages to the next one, see group_partial.go.
 //
 //	reload if ahead ─▶ checkpoint ─▶ ready ─▶ Write … ─▶ raft takes the offer ─▶ checkpoint ─▶ done
 //	                   frees the log          └─ error or Abort: reload
@@ -32,6 +33,8 @@ type Intake struct {
 	fresh   bool   // there are bytes that replay has not seen
 	changed bool   // the store no longer has the old state
 
+	progress
+	overlap  *store.Overlap
 	identity uint64
 	erased   bool
 	offer    []byte
@@ -83,7 +86,7 @@ func (in *Intake) wake() {
 // Write takes the next bytes of the snapshot, which are borrowed.
 func (in *Intake) Write(piece []byte) {
 	switch {
-	case in.stage != intakeReceiving:
+	case in.stage != intakeReceiving || in.overlap == nil:
 		return
 	case in.group.long == nil && len(in.waiting) == 0:
 		in.input = append(in.input, piece...)
@@ -98,7 +101,8 @@ func (in *Intake) Write(piece []byte) {
 // a step after the answer has changed.
 func (in *Intake) Room() bool {
 	g := in.group
-	return in.stage == intakeReceiving && !in.fresh && g.long == nil && g.stream.Messages.Footprint().Recent < intakeBytes+g.stream.cache
+	return in.stage == intakeReceiving && !in.fresh && g.long == nil && in.unsaved < in.unsavedMax() &&
+		g.stream.Messages.Footprint().Recent < intakeBytes+g.stream.cache
 }
 
 // Abort ends the intake with an error, unless all bytes were taken already.
@@ -114,7 +118,11 @@ func (in *Intake) fail(err error) {
 	if g.intake = nil; in.stage == intakeReceiving {
 		g.endLong()
 	}
-	if in.changed {
+	if contradicts(err) && in.base > 0 && !in.resumed {
+		err = g.diverge(err)
+		g.Stop(err)
+	} else if in.changed {
+		in.leavePartial(err)
 		g.reload()
 	}
 	in.end(err)
@@ -122,7 +130,7 @@ func (in *Intake) fail(err error) {
 
 func (in *Intake) end(err error) {
 	g := in.group
-	g.intake, in.stage, in.waiting, in.input, in.content = nil, intakeEnded, nil, nil, nil
+	g.intake, in.stage, in.waiting, in.input, in.content, in.overlap = nil, intakeEnded, nil, nil, nil, nil
 	g.stream.shard.enqueue(&g.stream.asset)
 	in.wake()
 	in.done(err)
@@ -143,7 +151,8 @@ func (in *Intake) due() bool {
 	case g.replayed && in.stage < intakeReceiving: // raft must first count the entry as applied
 		return false
 	case in.stage == intakeFreeing:
-		return !st.want && g.next == nil && g.captured == nil && !st.Messages.Pending()
+		told := !g.hasPartial() || g.app != (unserved{}) && !st.busy // the application names the living replicas
+		return told && !st.want && g.next == nil && g.captured == nil && !st.Messages.Pending()
 	case in.stage == intakeReceiving:
 		return in.fresh || in.complete && !st.busy || in.err != nil || st.shard.closing || st.keepsLog()
 	}
@@ -161,6 +170,7 @@ func (a *asset) keepsLog() bool {
 
 func (in *Intake) advance() {
 	g, st := in.group, in.group.stream
+	in.saveProgress()
 	switch {
 	case !in.due():
 	case g.leads || st.shard.closing:
@@ -168,13 +178,18 @@ func (in *Intake) advance() {
 	case in.stage < intakeReceiving && g.raft.Ahead():
 		g.reload()
 	case in.stage == intakeNew:
-		if in.stage = intakeFreeing; st.owner != nil && (st.marked > st.saved || st.owner.Oldest() != 0) {
+		in.stage, g.spoiled = intakeFreeing, g.spoiled || st.owner != nil && st.shard.engine.DiskFull()
+		g.reviewPartial()
+		if st.owner != nil && (st.marked > st.saved || st.owner.Oldest() != 0 || g.content.applied.index > g.savedIndex) {
 			g.wantCheckpoint()
 		}
 	case in.stage == intakeFreeing:
 		in.stage = intakeReceiving
-		_, last := st.Messages.Bounds()
-		in.ready(last)
+		if _, in.base = st.Messages.Bounds(); g.hasPartial() {
+			in.resume()
+		} else {
+			in.begin()
+		}
 	case in.err != nil:
 		in.fail(in.err)
 	case in.complete:
@@ -185,6 +200,15 @@ func (in *Intake) advance() {
 		in.input, in.waiting, in.fresh = append(in.input, in.waiting...), in.waiting[:0], false
 		g.beginLong(in.replay, st.shard.bell.ring)
 	}
+}
+
+// begin asks for the bytes of the snapshot.
+func (in *Intake) begin() {
+	st := in.group.stream
+	overlap, after := st.Messages.Overlap()
+	in.overlap, in.savedAt = overlap, st.shard.stepped
+	in.wake()
+	in.ready(after)
 }
 
 // replay applies the complete records in input.
@@ -235,10 +259,12 @@ func (in *Intake) take(kind uint8, data []byte, pace func(int)) error {
 		in.complete = true
 	default:
 		in.changed = true
-		if err := st.Messages.CatchUp(store.Origin{Identity: in.identity, Pace: pace}, kind, data, in.erased); err != nil {
+		if err := in.overlap.CatchUp(store.Origin{Identity: in.identity, Pace: pace}, kind, data, in.erased); err != nil {
 			return fmt.Errorf("engine: snapshot of group %d: %w", g.spec.Group, err)
 		}
-		st.wrote(len(data), kind != store.LogMessage)
+		if st.wrote(len(data), kind != store.LogMessage); st.owner != nil && kind == store.LogMessage {
+			in.unsaved += len(data)
+		}
 	}
 	return nil
 }
@@ -252,6 +278,7 @@ func (in *Intake) install() {
 		return
 	}
 	g.content.adopt(in.content)
+	g.dropPartial()
 	g.content.reach = Reach{Term: g.raft.Status().Term, Index: state.Index}
 	in.stage, in.content, g.stalled, g.replayed = intakeInstalling, nil, false, false
 	g.next = &groupCheckpoint{raft: state, content: g.content.freeze()}

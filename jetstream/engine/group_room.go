@@ -71,6 +71,10 @@ func (g *Group) AdmitSnapshot(last store.Seq, incoming, total uint64) error {
 	}
 	s := g.stream.shard
 	e := s.engine
+	if g.intake == nil && e.DiskFull() {
+		g.spoiled = true
+		g.reviewPartial()
+	}
 	if g.room == nil {
 		g.room = &snapshotRoom{}
 	}

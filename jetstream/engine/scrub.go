@@ -117,6 +117,9 @@ func (s *Shard) runScrub(a *asset, j *store.Job, sc *store.Scrub, done func()) {
 			return
 		}
 		s.enqueue(a) // its files should be written again
+		if a.groupOf() != nil {
+			lost = len(sc.Lost) // other replicas have these messages
+		}
 		s.engine.options.Damaged(Damage{a.id, sc.Damage[damage:], sc.Lost[lost:]})
 		if g := a.groupOf(); g != nil && g.err == nil {
 			g.app.Changed()

@@ -22,21 +22,29 @@ type checkpoint struct {
 	sizes    []uint32 // sizes of their chunks
 	garbage  int      // number of files that it no longer needs
 	freed    int64    // their size
+	partial  bool     // the file of a partial state goes, too
 }
 
 // checkpointJob starts a checkpoint.
 func (s *Messages) checkpointJob() *Job {
 	s.want = false
-	for _, b := range s.blocks {
-		s.closeChunk(b)
-	}
-	c := &checkpoint{garbage: len(s.garbage), freed: s.garbageBytes}
-	if pinned, bytes := s.pinnedGarbage(); len(pinned) > 0 {
+	c := &checkpoint{garbage: len(s.garbage), freed: s.garbageBytes, partial: s.partial.filed}
+	if pinned, bytes := s.pinnedGarbage(); s.partial.held {
+		c = &checkpoint{}
+	} else if len(pinned) > 0 {
 		s.garbage = append(slices.DeleteFunc(s.garbage, func(g garbage) bool { return slices.Contains(pinned, g) }), pinned...)
 		c.garbage, c.freed = c.garbage-len(pinned), c.freed-bytes
 	}
 	if s.options.Log != nil {
 		c.position = s.options.Log.End()
+	}
+	return s.blocksJob(c, func() { s.next = c })
+}
+
+// blocksJob captures the present state in c, and returns the job that syncs its blocks. complete runs when c has all places.
+func (s *Messages) blocksJob(c *checkpoint, complete func()) *Job {
+	for _, b := range s.blocks {
+		s.closeChunk(b)
 	}
 	c.state = s.freeze(c.position)
 	for _, b := range s.blocks {
@@ -60,7 +68,7 @@ func (s *Messages) checkpointJob() *Job {
 	j.finish = func(j *Job) {
 		done(j)
 		c.addBlocks(s, erase)
-		s.next = c
+		complete()
 	}
 	return j
 }
@@ -115,13 +123,18 @@ func (s *Messages) stateJob(c *checkpoint) *Job {
 			if err := j.writeState(content, proven); err != nil {
 				return err
 			}
+			if c.partial {
+				if err := j.removePartial(); err != nil {
+					return err
+				}
+			}
 			return j.remove(list)
 		},
 		finish: func(j *Job) {
 			s.generation, s.position, s.proven = generation, c.position, true
 			s.garbage = append([]garbage{}, s.garbage[c.garbage:]...)
 			s.garbageBytes -= c.freed
-			s.next = nil
+			s.next, s.partial.filed = nil, s.partial.held || s.partial.filed && !c.partial
 			s.stale = s.stale && s.unsound()
 			if s.options.Log != nil {
 				s.options.Log.Need(c.position)
@@ -149,7 +162,7 @@ func (s *Messages) unsound() bool {
 			return true
 		}
 	}
-	return len(s.garbage) > 0
+	return !s.partial.held && (len(s.garbage) > 0 || s.partial.filed)
 }
 
 // writeState writes both copies such that one of them is valid at any time. proven

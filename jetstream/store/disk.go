@@ -84,6 +84,7 @@ type disk struct {
 	erasing    map[*block]bool // blocks with erased messages that are to be rewritten
 	erased     map[*block]bool // blocks with erased messages that wait for Wipe
 	lost       seqset.Set      // messages in damaged data
+	lostBefore uint64          // size of lost in the checkpoint that Open has read
 	hole       bool            // during a replay: records are missing since the last message
 	holed      bool            // during a replay: records are missing
 	remains    bool            // see remains.go
@@ -103,6 +104,7 @@ type disk struct {
 	reclaiming
 	patching
 	reusing reusing
+	partial partial
 }
 
 // blockFile holds the fields of a block that concern its file.

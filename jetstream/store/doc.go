@@ -70,6 +70,7 @@
 //
 //	<stream>/state.a, state.b      checkpoint, twice       appendState
 //	<stream>/<block>.<gen>.blk     chunks of one block     appendChunk
+//	<stream>.partial               progress of a catch-up  partial.go
 //	<stream>/quarantine/           unknown files, and evidence of damage
 //	<folder>/<consumer>.a, .b      consumer, twice         ConsumerState.encode
 //
@@ -100,7 +101,7 @@
 // # Replicas
 //
 // A follower applies the records of its leader with ReplayFrom. A replica that lags gets the
-// records of a Pin, see CatchUp. The state of a replicated stream ends with an attachment, so
+// records of a Pin, see CatchUp and Overlap. The state of a replicated stream ends with an attachment, so
 // that one write stores messages and consumers of the same moment. Freeze is the checkpoint of
 // a stream in memory. A replica replaces damaged messages by those of its peers, see patch.go
 // and refill.go. remains.go is for a replica whose log has lost records.

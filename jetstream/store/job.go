@@ -60,6 +60,8 @@ func (s *Messages) Work() *Job {
 		}
 	case s.want:
 		j = s.checkpointJob()
+	case s.SavingPartial():
+		j = s.partialJob()
 	case s.unsettled:
 		s.unsettled = false
 		j = s.writeJob(false) // only written blocks can be compacted

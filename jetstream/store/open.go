@@ -60,6 +60,12 @@ func Open(o Options, f Files) (*Messages, *Report, error) {
 		return nil, nil, err
 	}
 	r.Position, r.Attachment, s.attached = s.position, s.attached, nil
+	s.lostBefore = s.lost.Len()
+	if s.findPartial(); s.partial.filed {
+		if err := s.claimStrays(); err != nil {
+			return nil, nil, err
+		}
+	}
 	if err := s.tidyFolder(r); err != nil {
 		return nil, nil, err
 	}
@@ -70,6 +76,14 @@ func Open(o Options, f Files) (*Messages, *Report, error) {
 	s.setDirect()
 	s.ageFrom = s.first
 	return s, r, nil
+}
+
+// LostSinceOpen returns the number of lost messages that the checkpoint did not know when the stream was opened.
+func (s *Messages) LostSinceOpen() uint64 {
+	if s.disk == nil {
+		return 0
+	}
+	return max(s.lost.Len(), s.lostBefore) - s.lostBefore
 }
 
 func newOnDisk(o Options, f Files) *Messages {

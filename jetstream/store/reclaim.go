@@ -34,7 +34,7 @@ func (s *Messages) Usage() (u Usage) {
 
 // Garbage returns Usage.Garbage. Its cost is constant while the stream has no Pin.
 func (s *Messages) Garbage() int64 {
-	if s.disk == nil {
+	if s.disk == nil || s.partial.held {
 		return 0
 	}
 	_, pinned := s.pinnedGarbage()

@@ -8,7 +8,8 @@
 //	     ◀──────────── taken … ───────────── when the store and the disk have kept up
 //	SnapshotSent ◀──── done ──────────────── when the snapshot is durable
 //
-// The leader may send cancel at any time, and the receiver may send refuse.
+// The leader may send cancel at any time, and the receiver may send refuse. The engine keeps the messages of a transfer
+// that ends early, so the next ready names a later sequence.
 //
 // # Ownership
 //

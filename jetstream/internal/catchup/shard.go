@@ -182,7 +182,7 @@ func (s *shard) receive() {
 }
 
 // peerGone ends the transfers with a peer. The peer is told, because it may see no failure. A transfer that has come far
-// would begin from nothing, so it gets some time while the connection lasts.
+// would cost the receiver a reload, so it gets some time while the connection lasts.
 func (s *shard) peerGone(peer peers.ServerID, closed bool) {
 	if closed {
 		delete(s.unsent, peer)

@@ -2,6 +2,7 @@ package host
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -17,6 +18,7 @@ import (
 //	the group has kept its quorum   the data is deleted
 //	the group was rescued           the files move to quarantine, because the survivor may have lagged
 //	an operator has removed one     the files move to quarantine, because the group may have gone on without them
+//	its leader has contradicted it  the files move to quarantine, because the group has forgotten committed entries
 //	the server is released before   the files move to quarantine, because nothing tells which of these has happened
 //	all members are empty           a stream in memory begins again with the consumers of a former replica;
 //	                                a stream in files stays offline, or is salvaged: see salvage.go
@@ -40,11 +42,28 @@ func (d *streamData) retire(g *engine.Group) {
 		s.engine.DeleteGroup(g, false)
 		return
 	}
+	if diverged(g) {
+		d.reportDiverged(g)
+	}
 	g.Stop(errReplaced)
 	d.former, d.measured = append(d.former, g), false
 	slices.SortStableFunc(d.former, func(a, b *engine.Group) int {
 		return cmp.Compare(a.Spec().Replica.Generation(), b.Spec().Replica.Generation())
 	})
+}
+
+func diverged(g *engine.Group) bool { return errors.Is(g.Err(), raft.ErrDiverged) }
+
+func (d *streamData) reportDiverged(g *engine.Group) {
+	env, title := d.shard.config.Env, "the meta group"
+	if entry, _, err := replica.ReadStream(g.Stream().Meta()); err == nil && g.Spec().Group != assignment.MetaGroup {
+		title = fmt.Sprintf("stream '%s > %s'", entry.Account, entry.Config.Name)
+	}
+	fate := "Its files move to quarantine, because they may be the last copy"
+	if g.InMemory() {
+		fate = "It was in memory, so these are lost"
+	}
+	env.Log.Errorf("JetStream replica of %s has committed changes that its leader contradicts, perhaps because a server has returned on a backup. %s", title, fate)
 }
 
 // dropFormer ends the former replicas. With keep, their files move to quarantine.
@@ -76,7 +95,7 @@ func (d *streamData) reviewFormer(g *engine.Group) {
 
 // mayBeLast reports whether the former replicas may have messages that their group has given up.
 func (d *streamData) mayBeLast() bool {
-	return d.salvaged || d.former[0].Spec().Replica.Generation() < d.removal
+	return d.salvaged || slices.ContainsFunc(d.former, diverged) || d.former[0].Spec().Replica.Generation() < d.removal
 }
 
 // makeRoom deletes the former replicas early if the disk has no room for a second copy. The caller has heard a leader.

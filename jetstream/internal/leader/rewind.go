@@ -42,7 +42,7 @@ func (s *Stream) keptOf(b bookmark.Bookmark) (store.Seq, error) {
 	if err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrCorrupt) {
 		return 0, err
 	}
-	reused := err == nil && b.Time != 0 && m.Time > b.Time
+	reused := err == nil && b.Time != 0 && m.Time > b.Time && (m.Seq == seq || m.Time <= s.set.now) // else a clock was ahead
 	_, last := messages.Bounds()
 	switch {
 	case !reused && last >= seq:

@@ -1,0 +1,150 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+
+	"peregrine/jetstream/store"
+	"peregrine/raft"
+)
+
+// An intake that fails, or whose server ends, leaves a partial state: the messages that it has received. They are
+// committed, so the next intake goes on behind them, also with another leader. The replica itself never uses them.
+//
+// The partial state is dropped when the replica applies an entry or leads, when the disk is full, when a snapshot
+// contradicts it, and when the living replicas change, because a rescue may give committed messages up.
+
+// partialState is the part of a group for that.
+type partialState struct {
+	spoiled    bool       // the partial state must not be used
+	savedIndex raft.Index // of the last checkpoint that this process has written
+
+	// Only for a stream in memory.
+	thawPartial   func(store.Options) *store.Messages
+	partialRoster uint64
+}
+
+// progress is the part of an intake that leaves the partial state.
+type progress struct {
+	base    store.Seq // the last sequence of the old state
+	resumed bool      // the store is that of a partial state
+	unsaved int       // bytes of records
+	savedAt int64
+}
+
+const (
+	// A partial state is saved after partialBytes or partialTime. Its size grows with the stream, and so do both.
+	partialBytes = 16 << 20
+	partialTime  = int64(1e9)
+)
+
+func (g *Group) hasPartial() bool { return g.thawPartial != nil || g.content.messages.HasPartial() }
+
+func (g *Group) dropPartial() {
+	g.thawPartial = nil
+	if g.content.messages.HasPartial() {
+		g.content.messages.DropPartial()
+		g.wantCheckpoint()
+	}
+}
+
+// reviewPartial drops a partial state that is of no use. The store must be that of the old state.
+func (g *Group) reviewPartial() {
+	if g.content.live && (g.spoiled || g.leads) {
+		g.spoiled = false
+		g.dropPartial()
+	}
+}
+
+// unsavedMax returns the bytes after which an intake saves its progress. It waits for the disk at twice as many.
+func (in *Intake) unsavedMax() int {
+	st := in.group.stream
+	_, held := st.Messages.Held()
+	return int(min(cmp.Or(st.shard.engine.options.Log.SegmentBytesMax, partialBytes), partialBytes)) + int(held/256)
+}
+
+// saveProgress requests a partial state, if one is due.
+func (in *Intake) saveProgress() {
+	g, st := in.group, in.group.stream
+	if in.unsaved == 0 || in.stage != intakeReceiving || in.complete || in.err != nil || g.long != nil || st.paused() || st.Messages.SavingPartial() {
+		return
+	}
+	_, held := st.Messages.Held()
+	if now := st.shard.stepped; in.unsaved >= in.unsavedMax() || now-in.savedAt >= partialTime+int64(held/16) {
+		in.unsaved, in.savedAt = 0, now
+		st.Messages.SavePartial(in.base, g.raft.Roster())
+		st.shard.enqueue(&st.asset)
+		in.wake()
+	}
+}
+
+// leavePartial decides on the partial state of an intake that fails after it has changed the store.
+func (in *Intake) leavePartial(err error) {
+	g, st := in.group, in.group.stream
+	if errors.Is(failure(err), raft.ErrLostState) || st.Messages.Full() || st.owner != nil && st.shard.engine.DiskFull() {
+		g.spoiled = true
+	} else if st.owner == nil {
+		g.thawPartial, g.partialRoster = st.Messages.Freeze(), g.raft.Roster()
+	}
+}
+
+// resume lets a worker open the partial state, which then replaces the store.
+func (in *Intake) resume() {
+	g, st := in.group, in.group.stream
+	var opened *store.Messages
+	var err error
+	var finish func()
+	finish = func() {
+		if st.paused() {
+			st.shard.postpone(st, finish)
+			return
+		}
+		st.busy = false
+		st.shard.enqueue(&st.asset)
+		in.opened(opened, err)
+	}
+	open := g.partialOpener()
+	st.busy = true
+	st.shard.submit(func() { opened, err = open() }, finish)
+}
+
+var errPartialOutdated = errors.New("the stream or its replicas have changed since")
+
+func (g *Group) partialOpener() func() (*store.Messages, error) {
+	if !g.InMemory() {
+		return g.stream.Messages.OpenPartial(g.raft.Roster())
+	}
+	thaw, fits, o := g.thawPartial, g.partialRoster == g.raft.Roster(), g.options.Options
+	_, base := g.stream.Messages.Bounds()
+	o.Log = g.content
+	return func() (*store.Messages, error) {
+		messages := thaw(o)
+		if _, last := messages.Bounds(); !fits || last <= base {
+			return nil, errPartialOutdated
+		}
+		return messages, nil
+	}
+}
+
+// opened handles the result of resume.
+func (in *Intake) opened(messages *store.Messages, err error) {
+	g, st := in.group, in.group.stream
+	e := st.shard.engine
+	switch {
+	case in.stage != intakeReceiving:
+		if messages != nil {
+			messages.Close()
+		}
+	case err != nil:
+		e.options.Logf("engine: replica %v of group %d cannot go on with its last snapshot: %v", g.spec.Replica, g.spec.Group, err)
+		g.dropPartial()
+		in.stage = intakeNew
+		in.wake()
+	default:
+		st.Messages.Close()
+		g.content.messages, st.Messages, g.thawPartial = messages, messages, nil
+		messages.LimitBlocks(e.blockMax())
+		in.changed, in.resumed = true, true
+		in.begin()
+	}
+}

@@ -1,0 +1,84 @@
+package store
+
+import (
+	"encoding/binary"
+	"fmt"
+)
+
+// ErrDiverged means that a replica and the source of a Pin disagree about a message. It is an ErrCorrupt.
+var ErrDiverged = fmt.Errorf("the replicas have different messages: %w", ErrCorrupt)
+
+// An Overlap is CatchUp for a Pin that sends the newest message of the replica again. A Pin only adds to the messages
+// of a replica, so without that comparison two different histories would be joined.
+type Overlap struct {
+	stream *Messages
+	after  Seq
+	last   Seq // of the stream at the beginning
+	seq    Seq // of the message, until the pin has passed it; 0: none
+	time   int64
+}
+
+// Overlap returns the receiver for a Pin, and the sequence with which that has to be made. It may read the disk. If the
+// stream has no message that can be read, nothing is compared.
+func (s *Messages) Overlap() (o *Overlap, after Seq) {
+	defer s.restore(s.replayFor(Origin{}))
+	o = &Overlap{stream: s, after: s.last, last: s.last}
+	seq, err := s.scanLast(Filter{}, s.last, s.first)
+	if err == nil {
+		o.time, err = s.timeOf(seq)
+	}
+	if err == nil {
+		o.seq, o.after = seq, seq-1
+	}
+	return o, o.after
+}
+
+// CatchUp is like that of Messages. Errors: ErrDiverged, and those of Messages.CatchUp.
+func (o *Overlap) CatchUp(from Origin, kind uint8, record []byte, erased bool) (err error) {
+	switch kind {
+	case pinBegin:
+		record, err = o.begin(record)
+	case logMessage:
+		record, err = o.compare(from, record)
+	}
+	if err != nil || kind == logMessage && len(record) == 0 {
+		return err
+	}
+	if o.seq != 0 && (kind == logMessage || kind == pinEnd) { // the pin has passed the message, so it is removed
+		removed := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(o.seq)), uint64(o.seq))
+		o.seq = 0
+		if err := o.stream.CatchUp(from, pinMissing, removed, erased); err != nil {
+			return err
+		}
+	}
+	return o.stream.CatchUp(from, kind, record, erased)
+}
+
+// begin returns the first record of a pin as it would be without an overlap.
+func (o *Overlap) begin(record []byte) ([]byte, error) {
+	r := &reader{b: record}
+	if after := Seq(r.number(uint64(firstStale))); r.bad || after != o.after {
+		return nil, ErrCorrupt
+	}
+	record = append(binary.AppendUvarint(nil, uint64(o.last)), r.b...)
+	r.number(uint64(firstStale))
+	if last := Seq(r.number(uint64(firstStale))); !r.bad && last < o.last {
+		return nil, fmt.Errorf("%w: the other one ends at sequence %d, this one at %d", ErrDiverged, last, o.last)
+	}
+	return record, nil
+}
+
+// compare checks the records of the messages that the stream has had, and returns the others.
+func (o *Overlap) compare(from Origin, records []byte) (rest []byte, err error) {
+	for n := recordLen(records); n > 0 && Seq(little.Uint64(records[16:])) <= o.last; n = recordLen(records) {
+		var m Message
+		if err := recordOf(records[:n], &m, from.Identity); err != nil {
+			return nil, err
+		}
+		if m.Seq != o.seq || m.Time != o.time {
+			return nil, fmt.Errorf("%w: sequence %d", ErrDiverged, m.Seq)
+		}
+		o.seq, records = 0, records[n:]
+	}
+	return records, nil
+}

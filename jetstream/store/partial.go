@@ -1,0 +1,212 @@
+package store
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"slices"
+
+	"peregrine/vfs"
+)
+
+// A replica that catches up changes its stream without a checkpoint, so a crash or a reload returns to the old state. To
+// keep its progress, it saves a partial state beside its folder. For the old state, the blocks of the partial state are
+// garbage, and stay only as long as the partial state does.
+//
+//	CatchUp … ─▶ SavePartial … ─▶ crash, Open ─▶ OpenPartial ─▶ CatchUp … ─▶ DropPartial ─▶ checkpoint
+//
+// The file has the format of a state. Its body begins with three uvarints: the last sequence of the old state, its own last
+// sequence, and the owner's label. A program that does not know the file removes the garbage, and OpenPartial then fails.
+
+const partialEnding = ".partial"
+
+// partial is the part of a stream for its partial state.
+type partial struct {
+	held    bool        // the partial state may be of use, so no garbage is removed
+	filed   bool        // its file may exist
+	request []byte      // the beginning of the body of a state to save; nil: none
+	saving  *checkpoint // its blocks are on disk
+}
+
+var errPartial = fmt.Errorf("the partial state does not continue this stream: %w", ErrCorrupt)
+
+// SavePartial requests a partial state. Work returns the jobs for it. base is the last sequence of the last checkpoint.
+func (s *Messages) SavePartial(base Seq, label uint64) {
+	if s.disk != nil && !s.SavingPartial() {
+		p := &s.partial
+		p.held, p.filed = true, true
+		p.request = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(nil, uint64(base)), uint64(s.last)), label)
+	}
+}
+
+// SavingPartial reports whether a requested partial state is not on disk yet.
+func (s *Messages) SavingPartial() bool { return s.disk != nil && s.partial.request != nil }
+
+// HasPartial reports whether the stream keeps the files of a partial state.
+func (s *Messages) HasPartial() bool { return s.disk != nil && s.partial.held }
+
+// DropPartial gives the partial state up. The next checkpoint removes its files, unless the stream uses them.
+func (s *Messages) DropPartial() {
+	if s.HasPartial() {
+		s.partial, s.stale = partial{filed: true}, true
+	}
+}
+
+// partialJob returns the next of the two jobs that save a partial state.
+func (s *Messages) partialJob() *Job {
+	p := &s.partial
+	c, head, key := p.saving, slices.Clone(p.request), s.key
+	if c == nil {
+		c = &checkpoint{position: s.position}
+		return s.blocksJob(c, func() {
+			if p.request != nil {
+				p.saving = c
+			}
+		})
+	}
+	return &Job{
+		retry: func() {},
+		run: func(j *Job) error {
+			d := disk{files: j.files, key: key, codec: j.codec}
+			content, err := d.encodeState(append(c.state.append(head), c.head...), 0)
+			if err != nil {
+				return err
+			}
+			return vfs.WriteFile(j.files.FS, j.files.Dir+partialEnding, content)
+		},
+		finish: func(*Job) { p.request, p.saving = nil, nil },
+	}
+}
+
+// removePartial removes the file of a partial state. One that a power cut brings back no longer fits.
+func (j *Job) removePartial() error {
+	name := j.files.Dir + partialEnding
+	for _, name := range []string{name, vfs.Unfinished(name)} {
+		if err := j.files.FS.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("store: remove %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// readPartial returns the label and the state in the file, if that continues a stream with this key and last sequence.
+func readPartial(files Files, key Key, base Seq) (label uint64, state []byte, err error) {
+	content, err := vfs.ReadFile(files.FS, files.Dir+partialEnding, stateMax)
+	if err != nil {
+		return 0, nil, err
+	}
+	d := disk{files: files}
+	body, _, err := d.openState(content)
+	if err != nil {
+		return 0, nil, err
+	}
+	r := &reader{b: body}
+	begun, reached, label := Seq(r.number(math.MaxUint64)), Seq(r.number(math.MaxUint64)), r.number(math.MaxUint64)
+	if r.bad || d.key != key || begun != base || reached <= base {
+		return 0, nil, errPartial
+	}
+	return label, r.b, nil
+}
+
+// findPartial looks for a partial state while a replica opens.
+func (s *Messages) findPartial() {
+	if _, replica := s.options.Log.(groupLog); !replica {
+		return
+	}
+	_, _, err := readPartial(s.files, s.key, s.last)
+	if errors.Is(err, fs.ErrNotExist) {
+		_, err := s.files.FS.Stat(vfs.Unfinished(s.files.Dir + partialEnding))
+		s.partial.filed = err == nil
+	} else {
+		s.partial = partial{held: err == nil, filed: true}
+	}
+	s.stale = s.stale || s.partial.filed && !s.partial.held
+}
+
+// claimStrays makes each file of a block that the stream does not use garbage, and keeps new files from getting its name.
+// The old and the partial state share a folder, and neither knows all files of the other.
+func (s *Messages) claimStrays() error {
+	entries, err := s.files.FS.List(s.files.Dir)
+	if err != nil {
+		return fmt.Errorf("store: list %s: %w", s.files.Dir, err)
+	}
+	blocks, listed := map[uint32]*block{}, map[string]bool{}
+	for _, b := range s.blocks {
+		blocks[b.id], listed[b.fileName()] = b, true
+	}
+	for _, g := range s.garbage {
+		listed[g.name] = true
+	}
+	for _, e := range entries {
+		id, generation, ok := blockOfName(e.Name)
+		if !ok || id == math.MaxUint32 {
+			continue
+		}
+		s.nextBlock = max(s.nextBlock, id+1)
+		if b := blocks[id]; b != nil && generation > b.generation {
+			b.tried = max(b.tried, generation)
+		}
+		if !listed[e.Name] {
+			s.garbage = append(s.garbage, garbage{name: e.Name, wipe: true})
+		}
+	}
+	return nil
+}
+
+// OpenPartial returns a function that opens the partial state, if that has the label. Any goroutine may call the function
+// while this stream has no job. The result takes the place of this stream, and needs the rest of a Pin before its first
+// checkpoint. Errors: ErrCorrupt if the state does not fit or a file is damaged, and those of the file system.
+func (s *Messages) OpenPartial(label uint64) func() (*Messages, error) {
+	p, base, identity, nextBlock := newOnDisk(s.options, s.files), s.last, s.identity, s.nextBlock
+	p.key, p.generation, p.stale, p.partial = s.key, s.generation, s.stale, s.partial
+	log, position := s.options.Log, s.position
+	p.options.Log = nil // damage in these files is no damage of the replica
+	return func() (*Messages, error) {
+		found, state, err := readPartial(p.files, p.key, base)
+		if err == nil {
+			err = p.decodeState(state)
+		}
+		if err == nil && (found != label || p.identity != identity) {
+			err = errPartial
+		}
+		if err == nil {
+			p.nextBlock = max(p.nextBlock, nextBlock)
+			err = p.loadPartial(base)
+		}
+		if err != nil {
+			p.Close()
+			return nil, err
+		}
+		p.options.Log, p.position, p.ageFrom = log, position, p.first
+		return p, nil
+	}
+}
+
+// loadPartial reads the columns of all blocks. It reads the records of the one block to which the old state may have
+// written since.
+func (s *Messages) loadPartial(base Seq) error {
+	var r Report
+	if err := s.setKeys(); err != nil {
+		return err
+	}
+	if err := s.claimStrays(); err != nil {
+		return err
+	}
+	if err := s.loadBlocks(&r); err != nil || len(r.Damage) > 0 {
+		return errors.Join(err, errors.Join(r.Damage...))
+	}
+	i := s.blockOf(base)
+	if i < 0 {
+		return nil
+	}
+	b := s.blocks[i]
+	defer s.closeFiles(b)
+	for _, c := range b.chunks {
+		if _, err := s.readChunk(nil, b, kindRecords, c.place); err != nil {
+			return err
+		}
+	}
+	return nil
+}
