@@ -170,7 +170,11 @@ func (s *Stream) directMulti(g *Get, r *api.MsgGetRequest) (*Get, string) {
 	if g.UpTo == 0 {
 		g.UpTo = last
 	}
-	seqs, err := s.messages.MultiLast(store.NewFilter(r.MultiLast...), g.UpTo, multiMost, nil)
+	subjects := slices.DeleteFunc(slices.Clone(r.MultiLast), func(subject string) bool { return subject == "" }) // a filter takes "" for ">"
+	if len(subjects) == 0 {
+		return nil, api.StatusNoResults
+	}
+	seqs, err := s.messages.MultiLast(store.NewFilter(subjects...), g.UpTo, multiMost, nil)
 	switch {
 	case errors.Is(err, store.ErrTooMany):
 		return nil, api.StatusTooManyResults
