@@ -42,6 +42,7 @@ type Message struct {
 	// whole is the reply subject for other servers, if it leads back to another cluster; else nil.
 	whole    []byte
 	returned bool // see Anew
+	stamped  bool // see offerGet
 	// See offerToGroup.
 	avoided, lastResort bool
 }
@@ -95,6 +96,9 @@ func (d *Dispatcher) deliverAll(m *Message, r *Receivers) (reached bool) {
 }
 
 func (d *Dispatcher) deliverGroup(m *Message, g *sublist.Group[Subscription]) bool {
+	if g.Name == peers.GetQueue && d.offerGet(m, g) {
+		return true
+	}
 	if d.Groups != nil {
 		return d.Groups(m, g, (*Dispatcher).offerToGroup)
 	}

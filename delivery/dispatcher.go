@@ -43,7 +43,8 @@ type Dispatcher struct {
 	run        Run
 	series     series
 	parts      inParts
-	head       []byte // memory for the head of a message
+	head       []byte   // memory for the head of a message
+	stamps     [][]byte // by depth: the header of a message that is stamped, see offerGet
 	tally      tally
 	across     [account.LinkKinds]across
 	fetched    int64 // see fetch

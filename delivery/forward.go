@@ -76,6 +76,9 @@ func (d *Dispatcher) forwardTail(q *loop.Queue, m *Message, e *Envelope) {
 // forwardWhole writes the line from its parts. It returns the size of the message.
 func (d *Dispatcher) forwardWhole(q *loop.Queue, m *Message, e *Envelope, names int) int {
 	header, body := m.Content()
+	if m.stamped {
+		header = d.stamps[d.depth]
+	}
 	if e.Plain {
 		header = nil
 	}

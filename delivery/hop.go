@@ -20,6 +20,7 @@ type hop struct {
 	subject, mapped, reply, headers []byte
 
 	export  *account.ServiceExport // the export that the message passed through, nil for a stream import
+	into    *Account               // of a request; nil for other messages
 	crossed bool                   // a request or an answer, which stream imports do not pass on
 	info    requestInfo            // how much the request tells about the client that asks
 	head    []byte                 // the header block with info; built when the first receiver needs it
@@ -54,7 +55,7 @@ const roomMax = 4 << 10
 // leave frees h, which must be the hop entered last.
 func (d *Dispatcher) leave(h *hop) {
 	d.depth--
-	h.msg, h.export, h.head, h.asker = Message{}, nil, nil, nil
+	h.msg, h.export, h.into, h.head, h.asker = Message{}, nil, nil, nil, nil
 	for _, room := range [...]*[]byte{&h.subject, &h.mapped, &h.reply, &h.headers} {
 		if cap(*room) > roomMax {
 			*room = nil

@@ -8,6 +8,7 @@ import (
 	"peregrine/account"
 	"peregrine/delivery/internal/tracing"
 	"peregrine/internal/logging"
+	"peregrine/internal/peers"
 	"peregrine/loop"
 	"peregrine/sublist"
 )
@@ -57,6 +58,7 @@ type Hub struct {
 	returning  atomic.Int64 // requests of other clusters that accounts remember
 	node       string       // hash of the server's name, for subjects that belong to this server
 	opts       atomic.Pointer[HubOptions]
+	writes     atomic.Pointer[peers.Writes] // see WatchWrites
 
 	dispatchers []*Dispatcher // by loop; complete before the first message
 	counters    []account.Counters

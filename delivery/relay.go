@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"peregrine/codec"
+	"peregrine/internal/peers"
 	"peregrine/loop"
 	"peregrine/sublist"
 )
@@ -15,7 +16,7 @@ import (
 // in is the input that begins with the frame of f. Relay also delivers the following frames that
 // repeat its control line, and returns their length.
 func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec.Names, sh *loop.Shared, in []byte) (more int) {
-	d.count(o, acc, f)
+	acknowledges := d.count(o, acc, f)
 	r := d.cache.MatchInto(acc.Interest, f.Subject, &d.scratch)
 	m := &d.msg
 	*m = Message{Frame: f, From: o, shared: sh}
@@ -28,7 +29,7 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	if sh == nil && f.Tail == nil && len(f.Payload) >= shareMin && len(r.Plain)+len(r.Groups) > 1 {
 		m.share()
 	}
-	if m.Trace == nil && m.Tail != nil && sh == nil && len(f.Payload) <= copyMax && len(f.Reply) == 0 && len(groups) == 0 && onlyClients(r) {
+	if m.Trace == nil && m.Tail != nil && sh == nil && len(f.Payload) <= copyMax && len(f.Reply) == 0 && len(groups) == 0 && !acknowledges && onlyClients(r) {
 		if repeats := d.repeats(m, in); repeats > 0 {
 			d.publishRun(m, r, in, repeats+1)
 			return d.countRepeats(m, repeats)
@@ -86,8 +87,8 @@ func (d *Dispatcher) RelayMapped(o *Origin, acc *Account, f *codec.Frame, sh *lo
 	return true
 }
 
-// count counts a message that another server has sent in an account.
-func (d *Dispatcher) count(o *Origin, acc *Account, f *codec.Frame) {
+// count counts a message that another server has sent in an account. It reports whether the message acknowledges a publish.
+func (d *Dispatcher) count(o *Origin, acc *Account, f *codec.Frame) (acknowledges bool) {
 	if o.Account != acc {
 		if o.Account != nil {
 			d.PublishTally(o)
@@ -95,6 +96,7 @@ func (d *Dispatcher) count(o *Origin, acc *Account, f *codec.Frame) {
 		o.Account = acc
 	}
 	d.Count(f)
+	return peers.LooksAcknowledged(f.Payload) && d.noteAcknowledgement(acc, f)
 }
 
 // fairTries is how often relayGroup looks for a member of this server by chance.

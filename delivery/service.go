@@ -83,7 +83,7 @@ func (s *serviceImport) enter(d *Dispatcher, m *Message, t *serviceTarget) *hop 
 		return nil
 	}
 	h.frame.Subject, h.frame.Tail = h.subject, nil
-	h.info = nextInfo(m, s.from, t)
+	h.info, h.into = nextInfo(m, s.from, t), t.to.Account
 	if m.hop != nil {
 		h.traceDest = m.hop.traceDest
 	}

@@ -19,6 +19,7 @@ import (
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/metagroup"
 	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/internal/written"
 	"peregrine/raft"
 	"peregrine/vfs"
 )
@@ -106,8 +107,10 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 func (m *member) start(stored []*replica.Stored) {
 	js := m.js
 	view := assignment.NewView(m.fabric.Identity().Server)
+	writes := written.New(view.Stream, js.run.monotonic)
+	m.Writes = writes
 	m.host = host.NewCluster(host.ClusterConfig{
-		Shards: js.shards, Directory: js.directory, View: view, Receivers: js.front, Peer: m.fabric.Peer,
+		Shards: js.shards, Directory: js.directory, View: view, Writes: writes, Receivers: js.front, Peer: m.fabric.Peer,
 		SendSnapshot: m.mover.Send, Place: m.fabric.Place, Network: m.fabric, BalanceDelay: m.BalanceDelay, SystemAccount: m.SystemAccount,
 		Stopped: func(id assignment.ID, reason string) { m.node.SetStopped(id, reason) },
 	}, stored)
@@ -124,7 +127,7 @@ func (m *member) start(stored []*replica.Stored) {
 	m.fabric.Watch(m.node.PeerChanged)
 	m.fabric.Watch(m.host.PeerChanged)
 	m.fabric.Handle(peers.PartRepair, m.host.Repairer())
-	m.startRouter(view)
+	m.startRouter(view, writes)
 	m.Drain = m.drain
 	m.Avoid = func(accounts []string) { m.node.Avoid(accounts, m.host.Reconsider) }
 	m.fabric.Start()
@@ -132,10 +135,11 @@ func (m *member) start(stored []*replica.Stored) {
 }
 
 // startRouter connects the part that forwards requests to their leaders.
-func (m *member) startRouter(view *assignment.View) {
+func (m *member) startRouter(view *assignment.View, writes *written.Table) {
 	js := m.js
 	m.router = js.front.Join(forward.Config{
 		Env: js.env, Clock: js.run.monotonic, Network: m.fabric, View: view, Sync: m.node.Sync, Current: m.currentOn, RoundTrip: m.fabric.RoundTrip,
+		Changed: writes.Changed,
 		Prepare: func(c *call.Call) bool { return c.Prepare(js.health) },
 		Wake:    func() { m.routing.wake() }, RequestsMax: js.options.RequestsMax, BytesMax: js.requestBytes(),
 	}, js.directory, m.LoadAccount)

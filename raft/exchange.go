@@ -31,8 +31,8 @@ func (s *Shard) exchange() {
 	}
 }
 
-// receiveNotice handles the messages that the library does not know. They only wake a leader or end the trust in one,
-// so a late or false notice costs time and never safety.
+// receiveNotice handles the messages that the library does not know. They wake a leader, end the trust in one, or
+// delay reads (question.go), so a late notice costs time and never safety.
 func (r *Replica) receiveNotice(b *body) {
 	f := r.office.follower(b.from)
 	switch b.kind {
@@ -58,6 +58,12 @@ func (r *Replica) receiveNotice(b *body) {
 		if r.wake(b.from); (r.founder || r.stranded()) && r.role != Candidate {
 			r.hastenCampaign() // another replica has been created
 		}
+	case kindAskCommit:
+		if f != nil && b.term == r.term {
+			r.takeQuestion(&f.question, b.from, b.extra)
+		}
+	case kindCommit:
+		r.hearCommit(b)
 	case kindAbsent:
 		if b.from == r.leader {
 			r.forgetLeader(CauseResigned)

@@ -19,6 +19,7 @@ type office struct {
 	reported Round
 
 	asked, confirmed Round
+	question         question // the leader's own
 
 	tickCommit  Index // the commit index at the last tick
 	olderCommit Index // the same at the tick before
@@ -47,6 +48,7 @@ type follower struct {
 	absent        bool              // its server does not run it
 	wantsSnapshot bool              // Machine.SendSnapshot is due
 	pace          pace
+	question      question
 }
 
 func (r *Replica) takeOffice() {
@@ -92,7 +94,7 @@ func (r *Replica) reachable(id ReplicaID) bool {
 // wake keeps a leader busy until a member has answered.
 func (r *Replica) wake(id ReplicaID) {
 	if f := r.office.follower(id); f != nil {
-		f.commit, f.absent = 0, false
+		f.commit, f.absent, f.question = 0, false, question{} // a new run of its server counts its questions anew
 		r.shard.markBusy(r)
 	}
 }

@@ -49,6 +49,8 @@ type Replica struct {
 	installing bool // it stores a snapshot; installed waits for that
 	refused    bool // MayPropose has returned ErrBusy
 
+	asked, answered uint64 // see AskCommit
+
 	// Calls of the machine that are due.
 	reloadDue, changeDue, stopDue bool
 
@@ -205,7 +207,7 @@ func (r *Replica) touch() {
 var phases = [...]func(*Replica){
 	(*Replica).deliver, (*Replica).demote, (*Replica).apply, (*Replica).requestReload, (*Replica).rescue, (*Replica).promote,
 	(*Replica).release, (*Replica).requestSnapshots, (*Replica).changeMembers, (*Replica).handOver, (*Replica).proceed,
-	(*Replica).askForConfirmation, (*Replica).planCampaign, (*Replica).trim, (*Replica).announce,
+	(*Replica).answerQuestions, (*Replica).askForConfirmation, (*Replica).planCampaign, (*Replica).trim, (*Replica).announce,
 }
 
 // advance does all work of the replica that needs no further event.

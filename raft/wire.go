@@ -52,7 +52,9 @@ const (
 	kindResign       kind = 13 // the sender does not lead in term or before
 	kindWake         kind = 14 // the sender wants to hear from its leader
 	kindAbsent       kind = 15 // the server does not run the replica that is named as the sender
-	kindMax               = kindAbsent
+	kindAskCommit    kind = 16 // extra: the number of the question; needs peers.LevelFailover
+	kindCommit       kind = 17 // commit: the answer; extra: the number of the question
+	kindMax               = kindCommit
 )
 
 // libraryTypes has the library's type for each kind that the library handles.

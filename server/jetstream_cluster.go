@@ -57,6 +57,7 @@ func (j *jetStream) open(settings jetstream.Options) (err error) {
 		settings.ClusterName = s.options().memberCluster()
 	}
 	if j.js, err = jetstream.Open(settings, j, s.log); err == nil {
+		j.watchWrites()
 		return nil
 	}
 	if errors.Is(err, peers.ErrMember) && j.cluster == nil && s.mayRejoin() { // an earlier run has extended a domain

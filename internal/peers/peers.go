@@ -137,6 +137,8 @@ type Cluster struct {
 	// BalanceDelay is the time from the last coming or going of a server until the leaders are spread evenly. 0: never.
 	BalanceDelay time.Duration
 
+	// Writes is set by jetstream.Open.
+	Writes Writes
 	// Drain is set by jetstream.Open. It moves all leaders away from this server, and keeps new ones away. It returns
 	// when the leaders have gone, or after patience.
 	Drain func(patience time.Duration)

@@ -100,7 +100,7 @@ func TestClusterSeeds(t *testing.T) {
 		"equal replica state", "compared replica", "linearized operation", "mirrored message", "restore", "long outage", "failed read",
 		"outdated disk", "restart of an outdated server", "loss after a loss", "damaged block", "damaged log", "damaged state", "flipped bit",
 		"truncated file", "stale file", "joining server", "step-down of the meta leader", "work of a majority", "increment", "ordered delivery",
-		"fired schedule", "scaling", "move", "cancelled change", "evacuation of a peer", "removal of a server", "move to a cluster"} {
+		"get after an own write", "fired schedule", "scaling", "move", "cancelled change", "evacuation of a peer", "removal of a server", "move to a cluster"} {
 		if !t.Failed() && counts[name] == 0 {
 			t.Errorf("no run has any %q", name)
 		}

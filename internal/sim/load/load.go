@@ -130,6 +130,9 @@ func (l *Load) drawForCluster(r virtual.Random) {
 	if r.Percent(35) {
 		l.workloads = append(l.workloads, newSchedules(l, "SCHEDULES"))
 	}
+	if r.Percent(50) {
+		l.workloads = append(l.workloads, newOwnWrites(l, "OWN"))
+	}
 }
 
 func (l *Load) clustered() bool { return l.plan.Servers > 1 }

@@ -128,6 +128,9 @@ type source struct {
 // deliver passes a message to all subscriptions and to one member of each queue group, a local one
 // if possible. It reports whether anybody has taken the message. A message crosses one route at most.
 func (c *core) deliver(l *loop, m *Message, from source) (taken bool) {
+	if from.route != nil {
+		c.noteAcknowledgement(m)
+	}
 	var served []string // queue groups
 	var remote []*subscription
 	for _, s := range c.account.subscriptions {
@@ -143,6 +146,9 @@ func (c *core) deliver(l *loop, m *Message, from source) (taken bool) {
 		case c.take(l, s, m, from):
 			served, taken = append(served, s.queue), true
 		}
+	}
+	if from.conn != nil {
+		m = c.stamped(m, served)
 	}
 	return from.route == nil && c.forward(m, remote, served) || taken
 }
@@ -179,6 +185,9 @@ func (c *core) take(l *loop, s *subscription, m *Message, from source) bool {
 		subject = m.To
 	}
 	in := jetstream.Incoming{Loop: l.index, Subject: []byte(subject), Reply: []byte(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)}
+	if from.conn != nil {
+		in.Client = ownClient{}
+	}
 	borrowed, rooms := in, c.rooms
 	verdict := s.receiver.Take(&in)
 	for _, b := range [][]byte{borrowed.Subject, borrowed.Reply, borrowed.Header, borrowed.Payload} {

@@ -29,6 +29,8 @@ type Config struct {
 	Current func(server string, done func([]assignment.ID))
 	// RoundTrip returns the usual round trip to a peer. It may be nil.
 	RoundTrip func(peers.ServerID) time.Duration
+	// Changed is written.Table.Changed. It may be nil.
+	Changed func(account, stream string)
 	// Prepare is call.Call.Prepare for this server.
 	Prepare func(*call.Call) bool
 	// Wake has Step called until it returns false. Any goroutine may call it.

@@ -42,7 +42,9 @@ const (
 type item struct {
 	kind     itemKind
 	trial    bool // the message is only checked, not stored
-	held     bool // the get has waited for a follower
+	held     bool // the get has waited for a member, or need not wait
+	own      bool // the get comes from a client of this server
+	declined bool // the member may lack a write that the get has to show
 	loop     int32
 	stream   *Stream
 	consumer *directory.Consumer // for itemAck, itemFlow and itemPull
@@ -125,7 +127,7 @@ func (b *Batch) AddAbsent(st *Stream, in *port.Incoming) port.Verdict {
 
 // AddDirectGet adds a direct get.
 func (b *Batch) AddDirectGet(st *Stream, in *port.Incoming) port.Verdict {
-	b.add(itemDirect, st, in)
+	b.add(itemDirect, st, in).own = ownGet(in)
 	b.forFollower = b.forFollower || st.replicated.Load() && !st.Leads()
 	return st.getVerdict()
 }

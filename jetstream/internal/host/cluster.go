@@ -16,6 +16,7 @@ import (
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/transfer"
+	"peregrine/jetstream/internal/written"
 	"peregrine/raft"
 )
 
@@ -26,6 +27,7 @@ type ClusterConfig struct {
 	Shards    []*Shard
 	Directory *directory.Directory
 	View      *assignment.View
+	Writes    *written.Table
 	Receivers Receivers
 	// Peer describes another server. Any goroutine may call it.
 	Peer func(peers.ServerID) (fabric.PeerStatus, bool)

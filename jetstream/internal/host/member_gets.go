@@ -8,42 +8,57 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/timers"
+	"peregrine/jetstream/internal/written"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
 	"peregrine/raft"
 )
 
-// A client that has written a key expects its value from the next get, and a follower may answer that get. The leader
-// sends an entry before it acknowledges the entry. So the follower holds a get until it has applied all entries that
-// it has heard of. That costs nothing while the stream is not written.
+// A member holds a direct get until it has applied all entries that it has heard of, and has what the get needs
+// (member_reads.go). That costs nothing while the stream is not written.
 //
-//	get ─▶ entries to apply, or an election? ─ no ─▶ answer
+//	get ─▶ entries to apply, an open need, or an election? ─ no ─▶ answer
 //	             │ yes
 //	             ▼
 //	           held ─ applied ─▶ answer
 //	             └─ too long ─▶ the follower leaves the queue group, and passes the get on
 
-// getState is the part of a member that decides about direct gets while it does not lead.
+// getState is the part of a member that decides about direct gets. Its times are those of member.now.
 type getState struct {
-	current    bool       // the follower has caught up, so it answers direct gets
-	missed     raft.Index // it must apply this entry before it is current again
-	leaderless int64      // since then it knows no leader; 0: it knows one
-	alone      bool       // it goes on answering without a leader
-	held       []heldGet  // oldest first
+	current    bool          // the follower has caught up, so it answers direct gets
+	missed     raft.Index    // it must apply this entry before it is current again
+	leaderless time.Duration // since then it knows no leader; 0: it knows one
+	alone      bool          // it goes on answering without a leader
+	held       []heldGet     // oldest first
 	getTimer   timers.Timer
+	readState
 }
 
 type heldGet struct {
 	item
-	index raft.Index // the newest entry that the follower had heard of
-	since int64
+	index   raft.Index // the newest entry that the follower had heard of
+	need    written.Need
+	since   time.Duration
+	lagging time.Duration // since then it waits for committed entries; 0: not yet
 }
+
+// A getVerdict says what becomes of a direct get now.
+type getVerdict uint8
+
+const (
+	getAnswered getVerdict = iota
+	getDeclined            // the member passes it on, or refuses it
+	getWaits               // for entries or for a leader
+	getAsks                // it waits for the leader's commit index
+)
 
 const (
 	// currentRetry is the time between two looks at a follower that catches up.
 	currentRetry = 20 * time.Millisecond
 	// lagPatience is the time for which a get waits for a follower that has a leader.
 	lagPatience = 250 * time.Millisecond
+	// getPatience is the time for which any get is held at most.
+	getPatience = 2 * electionPatience
 	// electionPatience is the time for which gets wait for a new leader.
 	electionPatience = 2 * time.Second
 	// getsHeldMax is the size of the held gets of a shard, in bytes, at which no further get is held.
@@ -59,20 +74,35 @@ func (m *member) readable() bool {
 	return m.current && !m.replaying()
 }
 
-// fresh reports whether a direct get that arrives now need not wait.
-func (m *member) fresh() bool {
-	return m.group == nil || m.stream.Leads() || len(m.held) == 0 && m.decides(^raft.Index(0))
+// fresh reports whether a direct get that arrives now can be answered at once.
+func (m *member) fresh(in *port.Incoming) bool {
+	return m.group == nil || len(m.held) == 0 && m.judge(m.needOf(in.Subject, in.Header, ownGet(in)), ^raft.Index(0)) == getAnswered
+}
+
+// judge decides about a get that has a need, and has to show the entries up to index.
+func (m *member) judge(need written.Need, index raft.Index) getVerdict {
+	switch {
+	case !m.decides(index) || m.current && m.replaying():
+		return getWaits
+	case !m.stream.Leads() && !m.current:
+		return getDeclined
+	case need == written.Need{} || m.shows(need):
+		return getAnswered
+	case m.alone:
+		return getDeclined
+	}
+	return getAsks
 }
 
 // decides reports whether the member can answer, pass on or refuse a get that has to show the entries up to index.
 func (m *member) decides(index raft.Index) bool {
 	switch r := m.group.Raft(); {
-	case m.stream.Leads() || m.closed || m.err != nil:
+	case m.stream.Leads() || m.closed || m.err != nil || r == nil:
 		return true
 	case m.log != nil: // its leader is starting
 		return false
 	case r.Leader() == 0:
-		return m.alone || !m.current && m.leaderless != 0 && m.shard.config.Env.Now() >= m.leaderless+int64(electionPatience)
+		return m.alone || !m.current && m.leaderless != 0 && m.now() >= m.leaderless+electionPatience
 	case r.Leader() == m.self.Replica: // Lead follows
 		return false
 	default:
@@ -80,20 +110,43 @@ func (m *member) decides(index raft.Index) bool {
 	}
 }
 
-// hold keeps a direct get that the member cannot decide yet. i is borrowed.
+// hold keeps a direct get that the member cannot decide yet. Otherwise it marks a get that the member must not answer.
+// i is borrowed.
 func (m *member) hold(i *item) bool {
-	if i.held || m.fresh() {
+	if i.held {
 		return false
 	}
-	if m.shard.gets.held >= getsHeldMax {
+	if m.group == nil {
+		i.declined = !m.stream.Leads()
+		return false
+	}
+	subject, _, header, _ := i.parts()
+	need, verdict := m.needOf(subject, header, i.own), getWaits
+	if len(m.held) == 0 {
+		verdict = m.judge(need, ^raft.Index(0))
+	}
+	if verdict == getAnswered || verdict == getDeclined || m.group.Raft() == nil {
+		i.declined = verdict != getAnswered
+		return false
+	}
+	if i.declined = m.shard.gets.held >= getsHeldMax; i.declined {
 		m.fallBehind(m.group.Raft().Horizon())
 		return false
 	}
-	h := heldGet{item: *i, index: m.group.Raft().Horizon(), since: m.shard.leaders.Now()}
+	h := heldGet{item: *i, index: m.group.Raft().Horizon(), need: need, since: m.now()}
 	h.data, h.held = bytes.Clone(i.data), true
 	m.held, m.shard.gets.held = append(m.held, h), m.shard.gets.held+h.size()
-	m.shard.timers.Arm(&m.getTimer, h.since+int64(currentRetry), h.since)
+	if verdict == getAsks {
+		m.ask(h.since)
+	}
+	m.lookAgain()
 	return true
+}
+
+// lookAgain arms the timer for the held gets, within a turn.
+func (m *member) lookAgain() {
+	now := m.shard.leaders.Now()
+	m.shard.timers.Arm(&m.getTimer, now+int64(currentRetry), now)
 }
 
 // fallBehind makes a follower answer no get until it has applied an entry.
@@ -108,11 +161,12 @@ func (m *member) watchGets() {
 	if m.group == nil || m.group.Raft() == nil {
 		return
 	}
+	m.hearAnswer()
 	leaderless := m.group.Raft().Leader() == 0
 	if !leaderless {
 		m.leaderless, m.alone = 0, false
 	} else if m.leaderless == 0 {
-		m.leaderless = m.shard.config.Env.Now()
+		m.leaderless = m.now()
 	}
 	switch {
 	case len(m.held) > 0:
@@ -121,17 +175,17 @@ func (m *member) watchGets() {
 	case !m.current && !leaderless:
 		m.shard.armIn(&m.getTimer, currentRetry)
 	case m.current && leaderless && !m.alone:
-		m.shard.armIn(&m.getTimer, max(electionPatience-time.Duration(m.shard.config.Env.Now()-m.leaderless), currentRetry))
+		m.shard.armIn(&m.getTimer, max(electionPatience-(m.now()-m.leaderless), currentRetry))
 	}
 }
 
 // reviewCurrent decides whether a follower answers direct gets.
-func (m *member) reviewCurrent(now int64) {
+func (m *member) reviewCurrent(now time.Duration) {
 	was := m.current
 	switch r := m.group.Raft(); {
 	case !m.current:
 		m.current = m.group.Readable() && r.Tip() >= min(m.missed, r.Horizon())
-	case m.leaderless != 0 && !m.alone && now >= m.leaderless+int64(electionPatience):
+	case m.leaderless != 0 && !m.alone && now >= m.leaderless+electionPatience:
 		m.alone = !m.cutOff()
 		m.current = m.alone
 	}
@@ -148,21 +202,10 @@ func (m *member) cutOff() bool {
 }
 
 // releaseGets serves the held gets that need not wait any longer.
-func (m *member) releaseGets(now int64) {
+func (m *member) releaseGets(now time.Duration) {
 	n := 0
-	for ; n < len(m.held); n++ {
-		h, r := &m.held[n], m.group.Raft()
-		if m.decides(h.index) {
-			continue
-		}
-		patience := lagPatience
-		if r.Leader() == 0 || r.Leader() == m.self.Replica {
-			patience = 2 * electionPatience
-		}
-		if now < h.since+int64(patience) {
-			break
-		}
-		m.fallBehind(h.index)
+	for n < len(m.held) && m.settle(&m.held[n], now) {
+		n++
 	}
 	if n == 0 {
 		return
@@ -176,6 +219,36 @@ func (m *member) releaseGets(now int64) {
 		m.held = nil
 	}
 	m.stream.submit(task{items: items})
+}
+
+// settle reports whether a held get is answered or declined now.
+func (m *member) settle(h *heldGet, now time.Duration) bool {
+	verdict := getDeclined
+	if m.group.Raft() != nil {
+		verdict = m.judge(h.need, h.index)
+	}
+	if verdict == getAnswered || verdict == getDeclined {
+		h.declined = verdict == getDeclined
+		return true
+	}
+	if verdict == getAsks {
+		m.ask(now)
+	}
+	if h.lagging == 0 && m.lags(verdict, now) {
+		h.lagging = now
+	}
+	if now < h.since+getPatience && (h.lagging == 0 || now < h.lagging+lagPatience || !m.lags(verdict, now)) {
+		return false
+	}
+	m.fallBehind(h.index)
+	h.declined = true
+	return true
+}
+
+// lags reports whether a get waits because of this follower. If its leader is slow or silent, no other member is faster.
+func (m *member) lags(verdict getVerdict, now time.Duration) bool {
+	return m.follows() && m.group.Raft().Leader() != m.self.Replica && m.inContact(now) &&
+		(!m.group.Readable() || verdict == getAsks && !m.mayAsk())
 }
 
 // passOn publishes a direct get again that this member took and cannot answer, so that another member gets it. It
@@ -203,12 +276,12 @@ func (m getTimer) Title() string { return m.title() }
 
 // Fire implements timers.Owner.
 func (m getTimer) Fire() (more bool) {
-	now := m.shard.leaders.Now()
+	now := m.now()
 	if m.follows() {
 		m.reviewCurrent(now)
 	}
 	if m.releaseGets(now); len(m.held) > 0 {
-		m.shard.timers.Arm(&m.getTimer, now+int64(currentRetry), now)
+		m.lookAgain()
 	} else {
 		m.watchGets()
 	}

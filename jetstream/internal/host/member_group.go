@@ -216,6 +216,7 @@ func (m *member) Follow() {
 // demote drops the held output and ends the leader, if there is one.
 func (m *member) demote() {
 	st := m.stream
+	m.noteLed()
 	m.lane.Close()
 	st.endPause() // its changes are not proposed any more, so the group reloads
 	if st.led() {

@@ -6,6 +6,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/reads"
+	"peregrine/jetstream/internal/written"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
 )
@@ -74,7 +75,7 @@ func (i *item) light() bool {
 // answer. The calling loop must have no batch for this shard, because the get would overtake it.
 func (st *Stream) GetNow(in *port.Incoming) bool {
 	s := st.shard
-	if len(in.Header) > 0 || in.Trace != nil {
+	if len(in.Header) > 0 && !written.OnlyStamp(in.Header) || in.Trace != nil {
 		return false
 	}
 	key, seq, ok := parseSimpleGet(in)
@@ -85,7 +86,7 @@ func (st *Stream) GetNow(in *port.Incoming) bool {
 	if !st.readable() || !s.atRest() || !st.out.Idle() || !s.roomForGets() {
 		return false
 	}
-	if st.grouped && !st.Leads() && (s.engine.Rung() || !st.member.fresh()) { // an entry may have arrived
+	if st.grouped && (!st.Leads() && s.engine.Rung() || !st.member.fresh(in)) { // an entry may have arrived
 		return false
 	}
 	if key != nil {
@@ -127,8 +128,8 @@ func (st *Stream) readNow(in *port.Incoming, seq store.Seq) bool {
 			st.answerNow(&request, &msgs[0], nil)
 			return
 		}
-		b := s.NewBatch() // the shard knows whether the message has moved
-		b.add(itemDirect, st, &request)
+		b := s.NewBatch()                           // the shard knows whether the message has moved
+		b.add(itemDirect, st, &request).held = true // its need is met
 		b.Post()
 	}})
 	return true

@@ -150,10 +150,10 @@ func (st *Stream) serve(i *item) {
 		st.serveCall(i.request)
 	case i.kind == itemSource:
 		i.source.Receive(&origin.Message{Subject: subject, Reply: reply, Header: header, Payload: payload})
-	case i.kind == itemDirect && st.readable():
+	case i.kind == itemDirect && !i.declined && st.readable():
 		st.serveDirect(i)
 	case i.kind == itemDirect && st.member != nil && st.member.passOn(i):
-	case !st.Leads() || i.kind == itemAbsent:
+	case !st.Leads() || i.kind == itemAbsent || i.kind == itemDirect:
 		st.answerAbsent(i)
 	case i.kind == itemPublish:
 		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial}

@@ -1,0 +1,95 @@
+package written
+
+import (
+	"bytes"
+	"strconv"
+	"time"
+
+	"peregrine/codec"
+)
+
+// A Need is what a replica must have before it answers a get. Its times are those of Table.Now, and 0 is "never". The
+// zero value needs nothing.
+type Need struct {
+	Seq     uint64        // the highest acknowledged sequence
+	Acked   time.Duration // no publish was acknowledged later
+	Changed time.Duration // no other write was acknowledged later
+}
+
+// After returns the part of the need that is left for a replica with all writes up to a time.
+func (n Need) After(verified time.Duration) Need {
+	if n.Acked <= verified {
+		n.Seq, n.Acked = 0, 0
+	}
+	if n.Changed <= verified {
+		n.Changed = 0
+	}
+	return n
+}
+
+const (
+	stampKey  = "Peregrine-Written"
+	stampHead = "NATS/1.0\r\n" + stampKey + ": "
+	// ageShare makes an age shorter by this fraction, which covers clocks that run at different speeds.
+	ageShare = 64
+)
+
+// appendStamp appends a header block with the stamp of a need and the lines of header, which may be empty.
+func appendStamp(dst, header []byte, n Need, now time.Duration) []byte {
+	dst = strconv.AppendUint(append(dst, stampHead...), n.Seq, 10)
+	for _, at := range [...]time.Duration{n.Acked, n.Changed} {
+		var age int64
+		if at != 0 {
+			age = max(now-at, 0).Microseconds() + 1
+		}
+		dst = strconv.AppendInt(append(dst, ' '), age, 10)
+	}
+	if _, lines, _ := bytes.Cut(header, []byte("\r\n")); len(lines) > 0 {
+		return append(append(dst, "\r\n"...), lines...)
+	}
+	return codec.AppendHeaderEnd(append(dst, "\r\n"...))
+}
+
+// OnlyStamp reports whether a header block has a stamp and no other line.
+func OnlyStamp(header []byte) bool {
+	return bytes.HasPrefix(header, []byte(stampHead)) && bytes.Count(header, []byte{'\n'}) == 3
+}
+
+// Stamped returns the need of a get that has come from another server at the time now. Without a valid stamp, ok is
+// false, and the get needs all writes so far.
+func Stamped(header []byte, now time.Duration) (_ Need, ok bool) {
+	everything := Need{Changed: now}
+	rest, ok := bytes.CutPrefix(header, []byte(stampHead))
+	if !ok {
+		return everything, false
+	}
+	var numbers [3]uint64
+	for i, end := range [...]byte{' ', ' ', '\r'} {
+		if numbers[i], rest = cutNumber(rest); len(rest) == 0 || rest[0] != end {
+			return everything, false
+		}
+		rest = rest[1:]
+	}
+	return Need{numbers[0], timeOf(numbers[1], now), timeOf(numbers[2], now)}, true
+}
+
+// timeOf returns the time for an age in a stamp. The way of the get only makes that time later than the true one.
+func timeOf(age uint64, now time.Duration) time.Duration {
+	if age == 0 {
+		return 0
+	}
+	age--
+	if age -= age / ageShare; age >= uint64(now.Microseconds()) {
+		return 1 // before this server's start
+	}
+	return now - time.Duration(age)*time.Microsecond
+}
+
+// cutNumber reads the decimal digits at the beginning of b, at most 20. A number beyond 64 bits wraps around.
+func cutNumber(b []byte) (n uint64, rest []byte) {
+	i := 0
+	for ; i < min(len(b), 20) && '0' <= b[i] && b[i] <= '9'; i++ {
+		n = n*10 + uint64(b[i]-'0')
+	}
+	return n, b[i:]
+}

@@ -1,0 +1,85 @@
+package raft
+
+// A replica that must show all writes up to a moment asks its leader for the commit index (the read index of the raft
+// thesis, section 6.4). The leader answers when a quorum has confirmed it after the question.
+
+// question is the open question of one member to its leader.
+type question struct {
+	number uint64 // 0: none is open
+	round  Round  // confirms the leader; 0: it is not asked for yet
+}
+
+// AskCommit asks the leader, which may be this replica, for its commit index. number must exceed that of any earlier
+// question. A question may be lost, and the leader ignores it while an earlier one is open. Machine.Changed reports the
+// answer. A release that announces no feature level takes the question for a malformed message.
+func (r *Replica) AskCommit(number uint64) {
+	switch r.asked = number; {
+	case r.node == nil:
+	case r.office != nil:
+		r.takeQuestion(&r.office.question, r.id, number)
+	case r.leader != 0:
+		r.shard.send(r.group, &body{kind: kindAskCommit, from: r.id, to: r.leader, term: r.term, extra: number})
+	}
+}
+
+// Answered returns the number of the last question that has an answer. Horizon covers each entry that was committed
+// before that question.
+func (r *Replica) Answered() uint64 { return r.answered }
+
+// Quorum reports whether the voters on this server and on the servers for which heard is true are a quorum.
+func (r *Replica) Quorum(heard func(ServerID) bool) bool {
+	return r.members.quorum(func(id ReplicaID) bool { return id == r.id || heard(id.Server()) })
+}
+
+// takeQuestion notes the question of a member that was in the leader's term when it asked.
+func (r *Replica) takeQuestion(q *question, from ReplicaID, number uint64) {
+	switch {
+	case r.serving() && r.members.quorum(func(id ReplicaID) bool { return id == r.id || id == from }):
+		r.tellCommit(from, number) // a later leader would have needed the vote of one of the two
+	case q.number == 0:
+		q.number = number
+		r.touch()
+	}
+}
+
+// answerQuestions asks for the confirmation of new questions, and answers those that have it.
+func (r *Replica) answerQuestions() {
+	if !r.serving() {
+		return
+	}
+	o := r.office
+	r.answerQuestion(&o.question, r.id)
+	for i := range o.followers {
+		r.answerQuestion(&o.followers[i].question, o.followers[i].id)
+	}
+}
+
+func (r *Replica) answerQuestion(q *question, from ReplicaID) {
+	switch o := r.office; {
+	case q.number == 0:
+	case q.round == 0 && o.successor == 0: // a transfer waits for the last round
+		q.round, _ = r.Confirm() // the replica serves
+	case q.round != 0 && q.round <= o.confirmed:
+		r.tellCommit(from, q.number)
+		*q = question{}
+	}
+}
+
+func (r *Replica) tellCommit(to ReplicaID, number uint64) {
+	answer := body{kind: kindCommit, from: r.id, to: to, term: r.term, commit: r.commit, extra: number}
+	if to == r.id {
+		r.hearCommit(&answer)
+	} else {
+		r.shard.send(r.group, &answer)
+	}
+}
+
+// hearCommit takes the answer to a question. The word of a leader is lost if a later one has spoken, see raiseGoal.
+func (r *Replica) hearCommit(b *body) {
+	if b.extra <= r.answered || b.extra > r.asked || b.term < r.heard.term {
+		return
+	}
+	r.raiseGoal(b.term, b.commit)
+	r.answered, r.changeDue = b.extra, true
+	r.touch()
+}
