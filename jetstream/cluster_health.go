@@ -142,7 +142,7 @@ func (m *member) troubles(account, stream string) (list []Trouble) {
 	confirmed := m.confirm(streams, account == "")
 	for _, s := range streams {
 		a, reason := m.js.directory.Account(s.Account), s.trouble(confirmed[s.ID])
-		young := s.Created.After(m.started) && m.js.env.Time().Sub(s.Created) < creationGrace
+		young := s.Created.After(m.started) && m.js.env.Time().Sub(s.Created).Abs() < creationGrace
 		switch {
 		case reason == "" || a != nil && !a.Enabled(): // the operator has turned JetStream off for the account
 		case s.Unsupported != "" || a != nil && meta.Unsupported(a, s.Name()) != nil: // the operator has gone back to an older version

@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/drive"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/clock"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/reads"
 	"peregrine/vfs"
@@ -20,6 +21,8 @@ type runner interface {
 	StartEngine(e *engine.Engine, app func(*engine.Shard) engine.App)
 	// monotonic returns the time of a clock that never jumps.
 	monotonic() time.Duration
+	// clocks reads the steady time and the wall clock.
+	clocks() (steady, wall int64)
 	// waitEither is Wait that also returns when closed is closed.
 	waitEither(done, closed <-chan struct{})
 	// newStepper returns a stepper that calls step. The first call follows the first wake.
@@ -47,11 +50,13 @@ func runnerFor(core Core) runner {
 // native uses goroutines, the clock of the system and its random source.
 type native struct{}
 
-func (native) Now() int64                { return time.Now().UnixNano() }
+func (native) Now() int64                { return clock.Steady(time.Now()) }
 func (native) Random() uint64            { return rand.Uint64() }
 func (native) Go(f func())               { go f() }
 func (native) Wait(done <-chan struct{}) { <-done }
 func (native) Yield()                    { runtime.Gosched() }
+
+func (native) clocks() (steady, wall int64) { return clock.System() }
 
 func (native) After(d time.Duration, f func()) (stop func()) {
 	t := time.AfterFunc(d, f)
@@ -130,6 +135,15 @@ type driven struct{ drive.Driver }
 
 func (driven) Yield()                            {}
 func (driven) Split(n int, f func(from, to int)) { f(0, n) }
+
+// clocks uses the driver's method Wall if it has one.
+func (d driven) clocks() (steady, wall int64) {
+	if jumping, ok := d.Driver.(interface{ Wall() int64 }); ok {
+		return d.Now(), jumping.Wall()
+	}
+	now := d.Now()
+	return now, now
+}
 
 func (d driven) waitEither(done, closed <-chan struct{}) {
 	select {

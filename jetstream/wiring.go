@@ -3,11 +3,11 @@ package jetstream
 import (
 	"errors"
 	"runtime"
-	"time"
 
 	"peregrine/internal/drive"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/budget"
+	"peregrine/jetstream/internal/clock"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/founding"
 	"peregrine/jetstream/internal/front"
@@ -31,7 +31,7 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 	o.complete()
 	js := &JetStream{options: o, run: runnerFor(core), closed: make(chan struct{})}
 	js.maxHAAssets.Store(int64(o.MaxHAAssets))
-	js.env = &port.Env{Settings: o.settings(), Runtime: js.run, Core: core, Log: log}
+	js.env = &port.Env{Settings: o.settings(), Runtime: js.run, Clock: clock.New(js.run.clocks), Core: core, Log: log}
 	js.budget = budget.New(o.heap, o.Shards, js.wakeShards)
 	js.directory = directory.New(o.Domain, js.budget)
 	js.jobs = transfer.NewJobs(js.env)
@@ -110,7 +110,7 @@ func (js *JetStream) startShards(report *engine.Report) {
 		BufferedBytes: o.BufferedBytes, BufferedMsgs: o.BufferedMsgs,
 	}
 	if report.Clustered && len(report.Log.Damages) > 0 {
-		config.LogDamaged = time.Unix(0, js.env.Now())
+		config.LogDamaged = js.env.Time()
 	}
 	config.Read, js.stopReaders = js.run.newReaders(min(2*o.Shards, o.ReadersMax))
 	js.run.StartEngine(js.engine, func(e *engine.Shard) engine.App {

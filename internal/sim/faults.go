@@ -127,6 +127,9 @@ func (w *world) drawFaults(r virtual.Random) []fault {
 	if w.plan.Skew > 0 {
 		enabled = append(enabled, jumpClock, jumpClock)
 	}
+	if w.clustered() && w.plan.Skew == 0 && !w.plan.Wipes && !w.plan.Changes {
+		enabled = append(enabled, spoilClock, spoilClock)
+	}
 	if w.clustered() && r.Percent(20) {
 		enabled = append(enabled, joinServer)
 	}

@@ -17,7 +17,7 @@ import (
 // shells are the only files below the root of jetstream/ with goroutines, clocks or system
 // randomness. They serve exported functions, such as Engine.Start, that have to work without a
 // scheduler. A simulation runs none of their goroutines.
-var shells = []string{"commitlog/shell.go", "engine/shell.go", "store/shell.go"}
+var shells = []string{"commitlog/shell.go", "engine/shell.go", "internal/clock/shell.go", "store/shell.go"}
 
 // forbidden lists the names of other packages whose results a seed does not determine. A nil list
 // forbids all names.

@@ -149,6 +149,7 @@ func New(o Options, now int64) *Consumer {
 // resume restores the fields that are only in memory from the stored state.
 func (c *Consumer) resume(now int64) {
 	c.setBack()
+	c.leaveFuture(now)
 	delivered := c.state.Delivered().Stream
 	c.next = max(delivered+1, c.start.Next)
 	c.findSkipped(delivered)

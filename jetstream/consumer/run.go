@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/clock"
 	"peregrine/jetstream/store"
 )
 
@@ -167,7 +168,7 @@ func (c *Consumer) timely(m *store.Message, now int64) bool {
 		return true
 	}
 	if r.stored != 0 {
-		if at := r.sent + m.Time - r.stored; at > now {
+		if at := r.sent + m.Time - r.stored; at > now && m.Time <= now+clock.Future {
 			r.wake = at
 			return false
 		}

@@ -1,6 +1,9 @@
 package engine
 
-import "peregrine/internal/minheap"
+import (
+	"peregrine/internal/minheap"
+	"peregrine/jetstream/internal/nanos"
+)
 
 // expiryHeap holds the streams with messages that will expire, the earliest
 // first.
@@ -32,6 +35,17 @@ const (
 	expireRest  = 250e6
 )
 
+// SetClockOffset sets the difference between the clock of message times and the clock of steps, which never jumps. now is
+// the time of this step. Only the shard's goroutine may call it.
+func (s *Shard) SetClockOffset(offset, now int64) {
+	s.offset = offset
+	for _, st := range s.list {
+		if st.expiry != 0 && !st.paused() {
+			s.reschedule(st, now)
+		}
+	}
+}
+
 // schedule finds the next expiry time of a changed stream. That may require
 // reading the first message from disk, so it is done only if necessary.
 func (s *Shard) schedule(st *StreamAsset, now int64) {
@@ -43,6 +57,7 @@ func (s *Shard) schedule(st *StreamAsset, now int64) {
 		return
 	}
 	ttl, some := st.Messages.NextTTL()
+	ttl = nanos.Add(ttl, -s.offset)
 	if st.expiry != 0 && !st.retimed {
 		if some && ttl < st.expiry {
 			s.timers.set(st, max(ttl, 1))
@@ -57,7 +72,7 @@ func (s *Shard) schedule(st *StreamAsset, now int64) {
 }
 
 func (s *Shard) reschedule(st *StreamAsset, now int64) {
-	at, some, err := st.Messages.NextExpiry()
+	at, some, err := st.Messages.NextExpiryAt(now + s.offset)
 	switch {
 	case !st.expires():
 		at = 0
@@ -66,7 +81,7 @@ func (s *Shard) reschedule(st *StreamAsset, now int64) {
 	case !some:
 		at = 0
 	default:
-		at = max(at, 1)
+		at = max(nanos.Add(at, -s.offset), 1)
 	}
 	s.timers.set(st, at)
 }
@@ -89,7 +104,7 @@ func (s *Shard) expire(now int64) (more bool) {
 			continue
 		}
 		before, _ := st.Messages.Held()
-		left, err := st.Messages.Expire(now, expireBatch)
+		left, err := st.Messages.Expire(now+s.offset, expireBatch)
 		st.expiring = left
 		if after, _ := st.Messages.Held(); after < before && s.app != nil {
 			s.app.Expired(st, now)

@@ -99,11 +99,13 @@ func (k *keptIDs) add(encoded []byte, seq store.Seq, at, until int64) {
 	chunk.until, chunk.last, chunk.ids = max(chunk.until, until), seq, append(chunk.ids, encoded...)
 }
 
-// expire drops the chunks whose ids have all expired.
+// expire drops the chunks whose ids have all expired. A chunk from a clock that was ahead goes with a later one.
 func (k *keptIDs) expire(now int64) {
 	n := 0
-	for ; n < len(k.chunks) && k.chunks[n].until < now; n++ {
-		k.from = max(k.from, k.chunks[n].last+1)
+	for i, chunk := range k.chunks {
+		if chunk.until < now {
+			n, k.from = i+1, max(k.from, chunk.last+1)
+		}
 	}
 	if k.chunks = slices.Delete(k.chunks, 0, n); len(k.chunks) == 0 {
 		k.chunks = nil

@@ -333,7 +333,7 @@ func (r *groups) recycle(b []byte) {
 
 // age frees memory of a group when trim visits its stream.
 func (g *Group) age(now int64) {
-	g.content.ids.expire(now)
+	g.content.ids.expire(now + g.stream.shard.offset)
 	if !g.leads && g.long == nil {
 		for _, c := range g.content.consumers {
 			c.State.Shrink()

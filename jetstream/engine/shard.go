@@ -56,6 +56,7 @@ type Shard struct {
 	writer    *commitlog.Writer
 	sealer    *recordSealer // nil: records are not encrypted
 	scratch   []byte
+	offset    int64 // see SetClockOffset
 	streams   map[ID]*StreamAsset
 	consumers map[ID]*ConsumerAsset
 	list      []*StreamAsset // all streams, for visiting them in turn

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"peregrine/jetstream/internal/clock"
 	"peregrine/vfs"
 )
 
@@ -49,7 +50,7 @@ func (s *Shard) loop() {
 	for {
 		s.step.Lock()
 		begun := time.Now()
-		now := begun.UnixNano()
+		now := clock.Steady(begun)
 		more := s.round(now)
 		s.turns.record(time.Since(begun))
 		idle, sleep := s.idle, time.Duration(s.sleepsUntil-now)

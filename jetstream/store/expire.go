@@ -1,6 +1,7 @@
 package store
 
 import (
+	"peregrine/jetstream/internal/clock"
 	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/jetstream/store/timewheel"
@@ -49,7 +50,7 @@ func (s *Messages) Expire(now int64, limit int) (more bool, err error) {
 	defer func() { s.removing = nil }()
 	n, more, err := s.expireTTL(now, max(limit, ttlBatch))
 	if err == nil && !more && s.options.Limits.MaxAge > 0 {
-		more, err = s.expireAge(now-int64(s.options.Limits.MaxAge), limit-n)
+		more, err = s.expireAges(now, limit-n)
 	}
 	if s.removing.Len() > 0 {
 		s.logSet(s.removing)
@@ -76,12 +77,26 @@ func (s *Messages) expireTTL(now int64, most int) (n int, more bool, err error) 
 	return n, more, err
 }
 
-// expireAge removes messages in order, up to the first one that is younger than
-// cutoff. Messages with TTLNever stay, and ageFrom moves past them.
-func (s *Messages) expireAge(cutoff int64, limit int) (more bool, err error) {
-	s.ageFrom = max(s.ageFrom, s.first)
+// expireAges removes the messages that have reached MaxAge.
+func (s *Messages) expireAges(now int64, limit int) (more bool, err error) {
+	cutoff := now - int64(s.options.Limits.MaxAge)
+	if more, err = s.expireAge(&s.ageFrom, cutoff, nanos.Never, limit); more || err != nil {
+		return more, err
+	}
+	oldest, found, err := s.timeFromSeq(s.ageFrom)
+	if !found || !s.passes(oldest, now) {
+		return false, err
+	}
+	s.ageAhead = max(s.ageAhead, s.ageFrom)
+	return s.expireAge(&s.ageAhead, cutoff, now+clock.Future, limit)
+}
+
+// expireAge removes messages in order, up to the first one that is younger than cutoff. Messages
+// with TTLNever or with a time after future stay, and from moves past them.
+func (s *Messages) expireAge(from *Seq, cutoff, future int64, limit int) (more bool, err error) {
+	*from = max(*from, s.first)
 	for {
-		seq, err := s.nextMatch(Filter{}, s.ageFrom)
+		seq, err := s.nextMatch(Filter{}, *from)
 		if err == ErrNotFound {
 			return false, nil
 		}
@@ -96,10 +111,13 @@ func (s *Messages) expireAge(cutoff int64, limit int) (more bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		if recordTime(raw) > cutoff {
+		if at := recordTime(raw); at > future {
+			if limit--; limit < 0 {
+				return true, nil
+			}
+		} else if at > cutoff {
 			return false, nil
-		}
-		if s.options.Limits.IgnoreTTL || little.Uint32(raw[12:]) != TTLNever {
+		} else if s.options.Limits.IgnoreTTL || little.Uint32(raw[12:]) != TTLNever {
 			if limit <= 0 {
 				return true, nil
 			}
@@ -108,6 +126,6 @@ func (s *Messages) expireAge(cutoff int64, limit int) (more bool, err error) {
 				return false, err
 			}
 		}
-		s.ageFrom = seq + 1
+		*from = seq + 1
 	}
 }

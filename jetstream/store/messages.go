@@ -29,6 +29,7 @@ type Messages struct {
 	deleted   seqset.Set // missing sequences between first and last
 	wheel     timewheel.Wheel
 	ageFrom   Seq // MaxAge does not remove messages before it
+	ageAhead  Seq // the same for its second search, see expire_ahead.go
 
 	batch    batch       // the batch that is being stored or replayed
 	removing *seqset.Set // messages that the current change has removed, for the log

@@ -8,6 +8,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
+	"peregrine/jetstream/stream/schedule"
 )
 
 // learning is the state of reading stored messages after a restart. The headers of
@@ -25,8 +26,13 @@ type learning struct {
 	window     store.Seq // first sequence of the duplicate window
 	now        int64
 
-	schedules map[string]dueAt // by subject
-	fired     map[string]int64 // next times of schedules that have fired, by their subjects
+	schedules map[string]learntSchedule // by subject
+	fired     map[string]int64          // next times of schedules that have fired, by their subjects
+}
+
+type learntSchedule struct {
+	dueAt
+	schedule schedule.Schedule
 }
 
 type learningStage uint8
@@ -68,14 +74,14 @@ func (s *Stream) startLearning(now int64) error {
 }
 
 // recallIDs adds the ids of Options.IDs, after the older ones were learnt from messages.
-func (s *Stream) recallIDs() {
+func (s *Stream) recallIDs(now int64) {
 	if s.options.IDs == nil {
 		return
 	}
 	_, last := s.messages.Bounds()
 	s.options.IDs.KeptIDs(func(id []byte, seq store.Seq, at int64) {
 		if learnt, ok := s.ids.find(id, at); !ok || learnt != seq {
-			s.ids.add(id, seq, at)
+			s.ids.add(id, seq, min(at, now)) // an id from the future would keep all later ones
 		}
 		if seq == last {
 			s.lastID = append(s.lastID[:0], id...)
@@ -152,18 +158,18 @@ func (s *Stream) Unlearnt(out []store.View) ([]store.View, error) {
 func (s *Stream) nextStage() {
 	l := &s.learning
 	if l.stage == learnWindow {
-		s.recallIDs()
+		s.recallIDs(l.now)
 	}
 	if l.stage == learnWindow && s.config.AllowMsgSchedules {
 		first, _ := s.messages.Bounds()
 		l.stage, l.next, l.last = learnRest, first, l.window-1
 		return
 	}
-	for subject, due := range l.schedules {
+	for subject, learnt := range l.schedules {
 		if at, ok := l.fired[subject]; ok {
-			due.at = at
+			learnt.at = at
 		}
-		s.schedules.add(due) // the order does not matter for a heap
+		s.schedules.add(dueAt{soonEnough(learnt.schedule, learnt.at, l.now), learnt.seq}) // the order does not matter for a heap
 	}
 	*l = learning{}
 }
@@ -176,7 +182,7 @@ func (s *Stream) Learn(m *store.Message) error {
 	h.Parse(m.Header)
 	if id := h.Value(m.Header, api.HeaderMsgID); id != nil && l.stage == learnWindow {
 		if k := s.options.IDs; k == nil || m.Seq < k.KeptFrom() {
-			s.ids.add(id, m.Seq, m.Time)
+			s.ids.add(id, m.Seq, min(m.Time, l.now))
 		}
 		if _, last := s.messages.Bounds(); m.Seq == last {
 			s.lastID = append(s.lastID[:0], id...)
@@ -191,7 +197,7 @@ func (s *Stream) Learn(m *store.Message) error {
 func (s *Stream) learnSchedule(m *store.Message, h *api.Headers) {
 	l := &s.learning
 	if l.schedules == nil {
-		l.schedules, l.fired = make(map[string]dueAt), make(map[string]int64)
+		l.schedules, l.fired = make(map[string]learntSchedule), make(map[string]int64)
 	}
 	if scheduler := h.Value(m.Header, api.HeaderScheduler); scheduler != nil {
 		at, err := time.Parse(time.RFC3339Nano, string(h.Value(m.Header, api.HeaderScheduleNext)))
@@ -204,6 +210,6 @@ func (s *Stream) learnSchedule(m *store.Message, h *api.Headers) {
 		return
 	}
 	if next, ok := sch.Next(time.Unix(0, m.Time), time.Unix(0, l.now)); ok {
-		l.schedules[string(m.Subject)] = dueAt{nanos.Of(next), m.Seq}
+		l.schedules[string(m.Subject)] = learntSchedule{dueAt{nanos.Of(next), m.Seq}, sch}
 	}
 }

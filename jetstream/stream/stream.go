@@ -85,7 +85,7 @@ func New(o Options, now int64) (*Stream, error) {
 	s.recallBatches(now)
 	err := s.startLearning(now)
 	if !s.Learning() {
-		s.recallIDs()
+		s.recallIDs(now)
 	}
 	return s, err
 }

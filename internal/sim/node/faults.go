@@ -122,10 +122,8 @@ const SkewMax = 1500 * time.Millisecond
 func (n *Node) SetClock(skew time.Duration) {
 	n.record("clock " + skew.String())
 	n.s.Count("clock jump")
-	n.disturb(2 * SkewMax) // timers of the server follow its clock
-	if n.skew = skew; n.process != nil {
-		n.process.actors.SetSkew(skew)
-	}
+	n.disturb(2 * SkewMax) // the times of messages differ between leaders
+	n.skew = skew
 }
 
 func (n *Node) record(fault string) { n.s.Record("fault", n.name+" "+fault) }

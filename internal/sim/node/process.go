@@ -27,6 +27,9 @@ type process struct {
 
 	compared map[*engine.Group]groupIndex
 
+	clockError time.Duration // see SpoilClock
+	knowsTime  bool          // see KnowsTime
+
 	serving  bool
 	stopping bool
 	dead     bool // killed or without power
@@ -241,7 +244,10 @@ func (p *process) log(level, format string, args []any) {
 }
 
 // Debugf implements jetstream.Log.
-func (p *process) Debugf(format string, args ...any) { p.log("debug", format, args) }
+func (p *process) Debugf(format string, args ...any) {
+	p.knowsTime = p.knowsTime || strings.Contains(format, "agree on the time")
+	p.log("debug", format, args)
+}
 
 // Noticef implements jetstream.Log.
 func (p *process) Noticef(format string, args ...any) { p.log("notice", format, args) }

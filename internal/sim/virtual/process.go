@@ -48,7 +48,7 @@ func (s *Scheduler) NewProcess(name string, delay func() time.Duration) *Process
 // Now implements step.Scheduler.
 func (p *Process) Now() int64 { return p.s.now + p.skew }
 
-// SetSkew makes the clock of the process jump. Timers that are running keep their duration.
+// SetSkew sets the distance of the clock of the process from the true time. Timers that are running keep their duration.
 func (p *Process) SetSkew(skew time.Duration) { p.skew = int64(skew) }
 
 // nextStep returns the result of Due in the time of the scheduler.

@@ -40,7 +40,7 @@ func (st *Stream) Create(done func(created time.Time, err error)) {
 
 // newEntry returns the entry of a stream that is created now.
 func (st *Stream) newEntry() *replica.StreamEntry {
-	return &replica.StreamEntry{Account: st.handle.Account.Name, Created: time.Unix(0, st.shard.leaders.Now()).UTC(), Config: *st.handle.Config()}
+	return &replica.StreamEntry{Account: st.handle.Account.Name, Created: time.Unix(0, st.shard.leaders.Wall()).UTC(), Config: *st.handle.Config()}
 }
 
 // createStore creates and attaches an empty store. done runs on the shard.

@@ -42,7 +42,7 @@ func (m *member) Info() *api.ClusterInfo {
 		status = raft.Status{Replica: m.self.Replica, Leader: m.self.Replica}
 	}
 	if m.stream.Leads() && status.Leader == m.self.Replica {
-		info.Leader, info.LeaderSince = env.ServerName, new(time.Unix(0, m.since).UTC())
+		info.Leader, info.LeaderSince = env.ServerName, new(time.Unix(0, m.since+m.shard.leaders.Offset()).UTC())
 	}
 	for _, id := range m.wanted.Replicas() {
 		if id != status.Leader {

@@ -90,6 +90,9 @@ func newCoroutine() *coroutine {
 
 // execute does a task. more is the result of its work.
 func (st *Stream) execute(t *task) (more bool) {
+	if st.leader != nil {
+		st.leader.FollowClock()
+	}
 	if t.do != nil {
 		t.do()
 	}

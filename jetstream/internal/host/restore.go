@@ -86,7 +86,7 @@ func (r *Restore) AddMessages(msgs []store.Message, done func(error)) {
 
 func (r *Restore) addMessages(msgs []store.Message) error {
 	st := r.stream
-	if err := st.journal.RestoreMessages(&r.entry.Config, msgs, st.shard.leaders.Now()); err != nil {
+	if err := st.journal.RestoreMessages(&r.entry.Config, msgs, st.shard.leaders.Wall()); err != nil {
 		return err
 	}
 	_, bytes := st.asset.Messages.Held()

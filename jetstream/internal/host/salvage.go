@@ -54,7 +54,7 @@ func (m *member) salvage() (complete bool, err error) {
 			m.gather(seq, lastUnreadable(source.Messages, seq, min(end, seq+salvageMessages)))
 			return false, nil
 		default:
-			if err := st.journal.RestoreMessages(m.wanted.Config, read[:], m.shard.leaders.Now()); err != nil {
+			if err := st.journal.RestoreMessages(m.wanted.Config, read[:], m.shard.leaders.Wall()); err != nil {
 				return false, err
 			}
 			m.salvagedTo, bytes = seq, bytes+len(read[0].Payload)
@@ -75,7 +75,7 @@ func lastUnreadable(messages *store.Messages, seq, limit store.Seq) store.Seq {
 func (m *member) finishSalvage(source *engine.StreamAsset, last store.Seq) error {
 	st, env := m.stream, m.shard.config.Env
 	if _, copied := st.asset.Messages.Bounds(); copied < last {
-		if err := st.asset.Messages.Skip(last, m.shard.leaders.Now()); err != nil {
+		if err := st.asset.Messages.Skip(last, m.shard.leaders.Wall()); err != nil {
 			return err
 		}
 	}

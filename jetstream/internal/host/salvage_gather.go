@@ -94,7 +94,7 @@ func (g *gathering) complete() bool {
 	g.gathering = nil
 	g.shard.timers.Disarm(&g.retry)
 	msgs, upTo, lost := g.merge()
-	if err := g.stream.journal.RestoreMessages(g.wanted.Config, msgs, g.shard.leaders.Now()); err != nil {
+	if err := g.stream.journal.RestoreMessages(g.wanted.Config, msgs, g.shard.leaders.Wall()); err != nil {
 		g.abdicate(err)
 		return true
 	}

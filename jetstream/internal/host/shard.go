@@ -86,6 +86,7 @@ func (s *Shard) AfterSafe(f func()) { s.queue.Then(f) }
 // Turn implements engine.App.
 func (s *Shard) Turn(now int64) (more bool) {
 	s.leaders.BeginTurn(now)
+	s.followClock()
 	funcs := s.collect()
 	more = s.timers.Fire(now)
 	more = s.serveBacklogs() || more

@@ -64,7 +64,7 @@ const lightConsumers = 256
 
 // Light reports whether Publish of m uses only memory and takes little time.
 func (s *Stream) Light(m *stream.Message) bool {
-	return len(s.consumers) <= lightConsumers && s.rules.Light(m)
+	return len(s.consumers) <= lightConsumers && s.offset == s.set.offset && s.rules.Light(m)
 }
 
 // refusedEvery is the time between two log lines about messages that one stream refuses.

@@ -3,6 +3,7 @@ package leader
 import (
 	"slices"
 
+	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/stream"
@@ -13,7 +14,8 @@ type Set struct {
 	shared Shared
 	output *output.Set
 
-	now     int64  // Unix nanoseconds
+	now     int64  // wall time, in Unix nanoseconds
+	offset  int64  // now minus the steady time, see clock.go
 	turn    uint64 // number of this turn
 	timers  timers.Heap
 	effects stream.Effects
@@ -37,20 +39,20 @@ func NewSet(shared Shared, out *output.Set) *Set {
 	return &Set{shared: shared, output: out, now: shared.Env.Now(), timers: timers.NewHeap(shared.Env.Log)}
 }
 
-// BeginTurn starts a turn of the shard at that time.
+// BeginTurn starts a turn of the shard at that steady time.
 func (s *Set) BeginTurn(now int64) {
-	s.now = now
+	s.SetNow(now)
 	s.turn++
 }
 
 // Turn returns the number of the present turn.
 func (s *Set) Turn() uint64 { return s.turn }
 
-// Now returns the time that leaders see, in Unix nanoseconds.
-func (s *Set) Now() int64 { return s.now }
+// Now returns the steady time of the running work.
+func (s *Set) Now() int64 { return s.now - s.offset }
 
 // SetNow changes the time for work outside a turn, or for work that has waited.
-func (s *Set) SetNow(now int64) { s.now = now }
+func (s *Set) SetNow(now int64) { s.now = now + s.offset }
 
 // SwapEffects exchanges the effects of the running operation. A task takes its effects along
 // when it pauses, and brings them back when it goes on.
@@ -59,13 +61,13 @@ func (s *Set) SwapEffects(other *stream.Effects) { s.effects, *other = *other, s
 // FireTimers runs the timers that are due. more means that some have work for the next turn.
 func (s *Set) FireTimers() (more bool) { return s.timers.Fire(s.now) }
 
-// NextWake returns the time at which the leaders need a turn. ok is false if they need none.
+// NextWake returns the steady time at which the leaders need a turn. ok is false if they need none.
 func (s *Set) NextWake() (at int64, ok bool) {
 	at, ok = s.timers.Next()
 	if len(s.warm) > 0 && (!ok || s.coolAt < at) {
-		return s.coolAt, true
+		return s.coolAt - s.offset, true
 	}
-	return at, ok
+	return nanos.Add(at, -s.offset), ok
 }
 
 // HasReady reports whether a consumer waits for Deliver.

@@ -35,6 +35,7 @@ type Stream struct {
 	created time.Time
 	id      uint64 // of the assignment
 	floor   int64  // messages get no earlier time than this
+	offset  int64  // of the wall time for its timeouts, see FollowClock
 	gone    bool
 	timer   timers.Timer
 	ackHead string // beginning of the stream's acknowledgements; empty until the first one
@@ -75,7 +76,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 		set: s, env: s.shared.Env, handle: o.Handle, host: o.Host, journal: o.Journal, out: o.Output, meter: o.Meter,
 		cluster: o.Cluster, activity: o.Activity, created: o.Entry.Created, id: o.Entry.ID, consumers: map[string]*Consumer{},
 	}
-	st.timer = timers.New(st)
+	st.timer, st.offset = timers.New(st), s.offset
 	var err error
 	st.rules, err = stream.New(stream.Options{
 		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
@@ -85,9 +86,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 		return nil, err
 	}
 	if o.IDs != nil { // the clock of the last leader may be ahead of this server's
-		if state, err := st.rules.Messages().State(); err == nil {
-			st.floor = state.LastTime
-		}
+		st.setFloor(st.rules.Messages().LastTime())
 	}
 	st.afterChange(0)
 	return st, nil

@@ -43,7 +43,7 @@ const (
 func (n *Node) newNotice(action string) *assignment.Notice {
 	number := n.env.Random() >> 12
 	n.notices.answered[number] = false
-	return &assignment.Notice{Number: number, Action: action, Server: n.self, Start: n.identity.Start, Time: n.env.Now()}
+	return &assignment.Notice{Number: number, Action: action, Server: n.self, Start: n.identity.Start, Time: n.env.Time().UnixNano()}
 }
 
 // endRequest handles the result of a request with a notice.
@@ -107,7 +107,7 @@ func (n *Node) noteNotices(d assignment.Delta) {
 }
 
 func (n *Node) tooOld(notice *assignment.Notice) bool {
-	return n.env.Now()-notice.Time >= int64(noticeTime)
+	return n.env.Time().UnixNano()-notice.Time >= int64(noticeTime)
 }
 
 // tendNotices begins the work on the notices that are left to this server, in the order of their changes.

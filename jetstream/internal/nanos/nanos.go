@@ -20,6 +20,15 @@ func Add[D ~int64](at int64, d D) int64 {
 	return sum
 }
 
+// Shift adds d to each of the times, except for 0 and Never, which stand for no time.
+func Shift(d int64, times ...*int64) {
+	for _, at := range times {
+		if *at != 0 && *at != Never {
+			*at = max(Add(*at, d), 1)
+		}
+	}
+}
+
 // Of returns t in Unix nanoseconds, or the nearest end of the range.
 func Of(t time.Time) int64 { return int64(t.Sub(time.Unix(0, 0))) }
 

@@ -9,11 +9,13 @@ import (
 	"peregrine/internal/logging"
 	"peregrine/internal/peers"
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/clock"
 )
 
 // Runtime provides time, randomness and concurrency. A simulation replaces all three.
 type Runtime interface {
-	// Now returns the time in Unix nanoseconds.
+	// Now returns the steady time, which never jumps, see package clock. It is for timeouts. A time that is stored,
+	// sent or shown comes from Env.Time.
 	Now() int64
 	// Random returns 64 random bits.
 	Random() uint64
@@ -44,14 +46,15 @@ type Settings struct {
 type Env struct {
 	Settings
 	Runtime
-	Core Core
-	Log  logging.DebugLog
+	Clock *clock.Clock // nil: the wall time is the steady time
+	Core  Core
+	Log   logging.DebugLog
 	// Levels tells which frames and records all servers understand. It is nil on a single server, and allows everything then.
 	Levels *peers.Levels
 }
 
-// Time returns the present time in UTC.
-func (e *Env) Time() time.Time { return time.Unix(0, e.Now()).UTC() }
+// Time returns the wall time in UTC.
+func (e *Env) Time() time.Time { return time.Unix(0, e.Now()+e.Clock.Offset()).UTC() }
 
 // RandomBelow returns a random number below n.
 func (e *Env) RandomBelow(n uint32) uint32 { return uint32((e.Random() >> 32) * uint64(n) >> 32) }

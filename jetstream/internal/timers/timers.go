@@ -78,6 +78,13 @@ func (h *Heap) set(t *Timer, at int64) {
 	}
 }
 
+// Shift moves all timers along with a clock that has jumped.
+func (h *Heap) Shift(by int64) {
+	for _, t := range h.armed {
+		nanos.Shift(by, &t.at, &t.rest)
+	}
+}
+
 // Disarm stops t.
 func (h *Heap) Disarm(t *Timer) {
 	if t.at != 0 {

@@ -1,0 +1,42 @@
+package consumer
+
+import (
+	"peregrine/jetstream/internal/clock"
+	"peregrine/jetstream/internal/nanos"
+)
+
+// Shift reports that the clock has jumped by so many nanoseconds. All timeouts keep their durations, and a pause keeps its
+// end. Call Commit afterwards.
+func (c *Consumer) Shift(by int64) {
+	nanos.Shift(by, &c.used, &c.lastActive, &c.lastAck, &c.requests.soonest)
+	c.requests.each(func(r *request) { nanos.Shift(by, &r.expires, &r.beat) })
+	if c.special != &noSpecial {
+		nanos.Shift(by, &c.push.since, &c.push.beat, &c.push.free, &c.pin.at, &c.pin.until, &c.replay.wake, &c.replay.sent)
+	}
+	if c.pending == 0 {
+		return
+	}
+	for _, p := range c.state.AllPending(nil) {
+		if c.msgs.Spend(2); p.Time != spentTime {
+			p.Time = min(nanos.Add(p.Time, by), spentTime-1)
+			c.state.Put(p)
+		}
+	}
+	c.rebuildDue()
+}
+
+// leaveFuture corrects the stored times if a clock that was ahead has written them. The time of a pending message proves
+// nothing, because a delay of a NAK moves it to the future, too. The times of the last delivery and of the last message do.
+func (c *Consumer) leaveFuture(now int64) {
+	ahead := max(c.lastActive, c.lastAck, c.msgs.LastTime()) - now
+	if ahead <= clock.Future {
+		return
+	}
+	c.lastActive, c.lastAck = min(c.lastActive, now), min(c.lastAck, now)
+	for _, p := range c.state.AllPending(nil) {
+		if p.Time > now && p.Time != spentTime {
+			p.Time = max(p.Time-ahead, now)
+			c.state.Put(p)
+		}
+	}
+}

@@ -1,0 +1,6 @@
+package origin
+
+import "peregrine/jetstream/internal/nanos"
+
+// Shift reports that the clock has jumped by so many nanoseconds. All timeouts keep their durations.
+func (l *Link) Shift(by int64) { nanos.Shift(by, &l.at, &l.asked, &l.heard, &l.linked) }

@@ -1,0 +1,53 @@
+package store
+
+import (
+	"time"
+
+	"peregrine/jetstream/internal/clock"
+	"peregrine/jetstream/internal/nanos"
+)
+
+// MaxAge removes messages in order. A message from a clock that was ahead would keep all later ones until its own time has
+// come. So a second search passes such messages. They stay until their own times, because the present clock may be the
+// wrong one.
+
+// LastTime returns the time of the last stored message in Unix nanoseconds, or 0.
+func (s *Messages) LastTime() int64 { return s.lastTime }
+
+// NextExpiryAt is NextExpiry for a caller that knows the present time. It also finds the messages behind one from the future.
+func (s *Messages) NextExpiryAt(now int64) (int64, bool, error) {
+	at, some, err := s.NextExpiry()
+	age := int64(s.options.Limits.MaxAge)
+	if err != nil || age <= 0 {
+		return at, some, err
+	}
+	oldest, found, err := s.timeFromSeq(s.ageFrom)
+	if err != nil || !found || !s.passes(oldest, now) {
+		return at, some, err
+	}
+	stored, found, err := s.timeFromSeq(max(s.ageAhead, s.ageFrom))
+	switch {
+	case !found: // a new message sets no timer
+		stored = now + max(int64(time.Second)-age, 0)
+	case stored > now+clock.Future: // Expire passes it
+		return now, true, err
+	}
+	return min(at, nanos.Add(stored, age)), true, err
+}
+
+// passes reports whether the second search is in use. oldest is the time of the first message that may expire.
+func (s *Messages) passes(oldest, now int64) bool {
+	return oldest > now+clock.Future || s.ageAhead > s.ageFrom
+}
+
+// timeFromSeq returns the time of the first message at or after a sequence.
+func (s *Messages) timeFromSeq(from Seq) (at int64, found bool, err error) {
+	seq, err := s.nextMatch(Filter{}, from)
+	if err == nil {
+		at, err = s.timeOf(seq)
+	}
+	if err == ErrNotFound {
+		return 0, false, nil
+	}
+	return at, err == nil, err
+}

@@ -1,0 +1,75 @@
+package stream
+
+import (
+	"encoding/binary"
+	"time"
+
+	"peregrine/internal/minheap"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/clock"
+	"peregrine/jetstream/internal/nanos"
+	"peregrine/jetstream/store"
+	"peregrine/jetstream/stream/schedule"
+)
+
+// Shift reports that the clock has jumped by so many nanoseconds, and shows now. The duplicate window and the timeouts of
+// batches keep their durations. A schedule that repeats does not wait for a time that the wrong clock has chosen.
+func (s *Stream) Shift(by, now int64) {
+	s.ids.shift(by)
+	nanos.Shift(by, &s.batches.due, &s.schedules.rest, &s.learning.now)
+	for _, b := range s.batches.atomic {
+		nanos.Shift(by, &b.deadline)
+	}
+	for _, b := range s.batches.fast {
+		nanos.Shift(by, &b.deadline)
+	}
+	if by < -clock.Future {
+		s.hastenSchedules(now)
+	}
+}
+
+// shift moves the times of all entries.
+func (d *ids) shift(by int64) {
+	for i, chunk := range d.chunks {
+		from := 0
+		if i == 0 {
+			from = d.read
+		}
+		for from < len(chunk) {
+			at, _, _, next := d.entry(place(uint64(d.first)+uint64(i))<<32 | place(from))
+			binary.LittleEndian.PutUint64(chunk[from:], uint64(nanos.Add(at, by)))
+			from = next
+		}
+	}
+}
+
+func (s *Stream) hastenSchedules(now int64) {
+	var sooner minheap.Heap[dueAt]
+	for _, due := range s.schedules.heap {
+		var m store.Message
+		if s.messages.Spend(4); s.messages.Load(due.seq, &m) == nil {
+			var h api.Headers
+			h.Parse(m.Header)
+			if sch, some, _ := scheduleOf(m.Header, &h); some {
+				due.at = soonEnough(sch, due.at, now)
+			}
+		}
+		sooner.Push(due)
+	}
+	s.schedules.heap = sooner
+}
+
+// soonEnough returns at, unless a schedule repeats and only a clock that was ahead can have chosen this time for it.
+func soonEnough(sch schedule.Schedule, at, now int64) int64 {
+	if !sch.Repeats() {
+		return at
+	}
+	present, latest := time.Unix(0, now), time.Unix(0, now+clock.Future)
+	if bound, ok := sch.Next(latest, latest); !ok || at <= nanos.Of(bound) {
+		return at
+	}
+	if next, ok := sch.Next(present, present); ok {
+		return nanos.Of(next)
+	}
+	return at
+}
