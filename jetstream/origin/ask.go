@@ -171,6 +171,9 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 			l.level, l.plain = 0, true
 		}
 		l.send(now)
+	case r.Error != nil && r.Error.Code == api.ErrClusterNotAvail && l.mayHurry(now):
+		l.problem = r.Error
+		l.interrupted(now)
 	case r.Error != nil:
 		l.failed(r.Error, now)
 	case r.ConsumerInfo == nil || r.Config == nil:

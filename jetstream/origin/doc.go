@@ -26,7 +26,8 @@
 //
 //	I1 Messages are copied in the order of the origin, each once, and none is left out: a
 //	   gap in the deliveries begins the link again behind the last copy.
-//	I2 Requests are two seconds apart at least, however often the link fails.
+//	I2 Requests are two seconds apart at least, however often the link fails. The exception is a gap or a
+//	   missing leader: the link then asks at once, twice in a row and then every ten seconds at most.
 //	I3 An answer to flow control names only messages that were given to the Port.
 //	I4 A source keeps its position under a new identity of its origin only if the origin still has
 //	   the message that was copied last.

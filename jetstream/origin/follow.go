@@ -48,7 +48,7 @@ func (l *Link) Received(m *Message, now int64) {
 		return
 	}
 	if !next && !(l.o.Mirror && ack.StreamSeq == l.seq+1) {
-		l.again(now) // a message is missing
+		l.interrupted(now) // a message is missing
 		return
 	}
 	if l.o.Port.Copy(l.copyOf(m, &ack)) == Refused {
@@ -98,7 +98,7 @@ func (l *Link) control(m *Message, now int64) {
 	}
 	last, err := strconv.ParseUint(string(codec.HeaderGet(m.Header, "Nats-Last-Consumer")), 10, 64)
 	if err == nil && last > 0 && last != l.delivered {
-		l.again(now)
+		l.interrupted(now)
 		return
 	}
 	stalled := codec.HeaderGet(m.Header, "Nats-Consumer-Stalled")

@@ -98,6 +98,7 @@ type Link struct {
 	counted   uint64 // sequence in the origin of the last delivery
 	heard     int64
 	linked    int64 // time of the last call of Linked
+	hurried   int64 // see mayHurry
 	lag       uint64
 	problem   *api.Error
 	identity  string
@@ -120,6 +121,8 @@ const (
 	silenceLinked = int64(3 * time.Second)  // after Linked
 	failureRest   = int64(10 * time.Second) // added for each failure in a row
 	failureMost   = int64(2 * time.Minute)
+	hurryRest     = int64(10 * time.Second)
+	hurrySpread   = 20 * time.Millisecond
 	heartbeat     = time.Second
 	ackWaitForced = 22 * time.Hour
 )
@@ -163,6 +166,18 @@ func (l *Link) again(now int64) {
 	l.consumer, l.deliver = "", ""
 	l.rest(now)
 }
+
+// interrupted is like again, after a loss that a change of the origin's leader can cause. The next leader is there
+// by then, so the link asks at once unless that has happened too often.
+func (l *Link) interrupted(now int64) {
+	if l.again(now); l.stage == resting && l.mayHurry(now) {
+		l.hurried = max(l.hurried, now) + hurryRest
+		l.at = now + 1 + int64(l.o.Random()%uint64(hurrySpread))
+	}
+}
+
+// mayHurry allows two early requests in a row, and then one for each hurryRest.
+func (l *Link) mayHurry(now int64) bool { return l.hurried <= now+hurryRest }
 
 // failed is like again, after a failed request.
 func (l *Link) failed(problem *api.Error, now int64) {

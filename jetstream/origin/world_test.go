@@ -29,6 +29,7 @@ type world struct {
 	identity string
 	level    int
 	missing  bool
+	electing int // so many requests find no leader
 	consumer *consumer
 
 	// The stream that copies.
@@ -105,8 +106,8 @@ func (w *world) Copy(c *Copy) Result {
 }
 
 func (w *world) Ask(number int, subject string, header, body []byte) {
-	if n := len(w.asked); number > 0 && w.level == 5 && n > 0 && w.now-w.asked[n-1] < requestRest {
-		w.t.Fatalf("%v between two requests", time.Duration(w.now-w.asked[n-1]))
+	if n := len(w.asked); number > 0 && w.level == 5 && n > 2 && w.now-w.asked[n-3] < requestRest {
+		w.t.Fatalf("four requests within %v", time.Duration(w.now-w.asked[n-3]))
 	}
 	r := request{number: number, subject: subject, header: string(header)}
 	if len(body) > 0 {
@@ -136,6 +137,9 @@ func (w *world) answer(r request) {
 		asked = int(r.header[i+7] - '0')
 	}
 	switch {
+	case w.electing > 0:
+		w.electing--
+		a.Error = api.ErrClusterNotAvail.Err()
 	case w.missing:
 		a.Error = api.ErrStreamNotFound.Err()
 	case asked > w.level:
