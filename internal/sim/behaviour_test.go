@@ -143,6 +143,7 @@ func TestPullWhoseDeliveryIsDroppedGetsAStatus(t *testing.T) {
 		e.hears(5*time.Second, "409 Leadership Change")
 		_, err := e.Next(time.Second)
 		c.require(err != nil, "a second status")
+		e.Close() // the copies of its request are still on their way to the other servers
 		m := c.call("CONSUMER.MSG.NEXT.S.D", `{"batch":1,"no_wait":true}`, nil)
 		c.require(strings.HasPrefix(m.Reply, "$JS.ACK.S.D.3."), "the third delivery is %s", m.Reply)
 		c.expect("S", 1, 1)

@@ -96,6 +96,26 @@ func (c *scene) without(nodes []*node.Node) (others []*node.Node) {
 	return others
 }
 
+func TestPullThatIsOlderThanAllFollowersGetsAStatus(t *testing.T) {
+	play(t, 4, 2, func(c *scene) {
+		c.create("S", "file", 3)
+		_, members := c.settle("S")
+		c.via = c.without(members)[0]
+		e := c.ear(c.via, "answers")
+		e.pull("D", "answers", "1")
+		for _, n := range members[1:] {
+			c.Sleep(time.Second)
+			n.End(node.Kill)
+			c.Sleep(5 * time.Second)
+			c.settle("S")
+		}
+		_, err := e.Next(time.Second)
+		c.require(err != nil, "the leader has changed too early")
+		members[0].Outage(node.Kill, 10*time.Second)
+		e.hears(time.Second, "409 Leadership Change")
+	}, roomy)
+}
+
 func TestPullOnAServerThatWasCutOffGetsAStatus(t *testing.T) {
 	play(t, 3, 1, func(c *scene) {
 		c.create("S", "file", 3)
@@ -174,6 +194,26 @@ func TestConsumerGoesOnWhoseAcknowledgementsWereLost(t *testing.T) {
 		e.Publish(node.Message{To: second.Reply})
 		e.Publish(node.Message{To: e.delivers(limit, 2, nil).Reply})
 		e.delivers(time.Second, 3, nil)
+	})
+}
+
+// The client drops the second message, as if its route had lost it.
+func TestDeliveryThatWasLostOnItsWayIsRepeated(t *testing.T) {
+	playFaults(t, 3, func(c *scene, fail func(*node.Node), limit time.Duration) {
+		c.create("S", "file", 3)
+		c.publish("S", 1, 3)
+		_, members := c.settle("S")
+		c.via = members[1]
+		e := c.ear(c.via, "answers")
+		c.consume("S", 1)
+		c.call("CONSUMER.MSG.NEXT.S.D", "1", nil)
+		c.Sleep(20 * time.Millisecond)
+		fail(members[0])
+		pull := func() { e.pull("D", "answers", longPull) }
+		pull()
+		e.Publish(node.Message{To: e.delivers(limit, 3, pull).Reply})
+		pull()
+		e.delivers(time.Second, 2, pull)
 	})
 }
 

@@ -14,7 +14,7 @@ const (
 	// firstBeat is the time after TakeOver at which an idle push consumer sends a heartbeat. The heartbeat shows
 	// its client that the last deliveries are missing.
 	firstBeat = 20 * time.Millisecond
-	// briskTime is the longest time between the last acknowledgement, the last delivery and a failure for Unblock.
+	// briskTime is the longest time between the last acknowledgement, the last delivery and a failure for RepeatLost.
 	briskTime = int64(250 * time.Millisecond)
 )
 
@@ -25,8 +25,8 @@ func (c *Consumer) Waiting(visit func(to string, expires int64)) {
 
 // TakeOver follows New on a server that replaces a failed one. The failed server has sent the deliveries up to sent, and
 // probably no later one, so the consumer repeats the later ones. With rewind, a consumer without acknowledgements returns
-// to sent; the stream must keep delivered messages then.
-func (c *Consumer) TakeOver(sent store.Position, rewind bool, now int64) {
+// to sent; the stream must keep delivered messages then. The result has the fields that RepeatLost needs.
+func (c *Consumer) TakeOver(sent store.Position, rewind bool, now int64) Info {
 	if c.push.beat != 0 {
 		c.push.beat = min(c.push.beat, nanos.Add(now, firstBeat))
 	}
@@ -39,17 +39,40 @@ func (c *Consumer) TakeOver(sent store.Position, rewind bool, now int64) {
 		c.state.Stand(sent, sent)
 		c.resume(now)
 	}
+	return Info{Delivered: c.state.Delivered(), LastDelivery: c.lastActive, LastAck: c.lastAck}
 }
 
-// Unblock is called a moment after TakeOver. failed is the time at which the former server has failed. A consumer may be
-// at MaxAckPending only because the acknowledgements went to that server. That is likely if its clients have acknowledged
-// until the failure, and not since. Unblock then repeats the last deliveries. Call Run afterwards.
-func (c *Consumer) Unblock(failed, takenOver, now int64) {
+// RepeatLost is called a moment after TakeOver, with its result. failed is the time at which the former server has failed. If
+// the clients have acknowledged until then, RepeatLost repeats the last deliveries of that server in two cases:
+//
+//   - The consumer is at MaxAckPending, and no acknowledgement has come since. They probably went to the failed server.
+//   - A later delivery is acknowledged already. The messages were probably lost on their way.
+//
+// Call Run afterwards.
+func (c *Consumer) RepeatLost(before Info, failed, now int64) {
 	from := failed - briskTime
-	if c.cfg.MaxAckPending <= 0 || c.pending < c.cfg.MaxAckPending || c.lastAck < from || c.lastAck >= takenOver {
+	switch {
+	case before.LastAck < from:
+		return
+	case c.lastAck == before.LastAck && c.cfg.MaxAckPending > 0 && c.pending >= c.cfg.MaxAckPending:
+	case c.settledAfter(before):
+		from = before.LastAck // an acknowledgement shows that the way to the client worked until then
+	default:
 		return
 	}
-	c.repeatNow(now, func(p store.PendingMessage) bool { return p.Time >= from && p.Time < takenOver })
+	c.repeatNow(now, func(p store.PendingMessage) bool { return p.Time >= from && p.Time <= before.LastDelivery })
+}
+
+// settledAfter reports whether a delivery since an earlier state is settled.
+func (c *Consumer) settledAfter(before Info) bool {
+	open := before.Delivered.Delivery
+	c.state.Each(func(p store.PendingMessage) bool {
+		if p.Delivery > before.Delivered.Delivery || p.Time > before.LastDelivery {
+			open++
+		}
+		return true
+	})
+	return c.state.Delivered().Delivery > open
 }
 
 // repeatNow ends the wait of the chosen pending messages, unless that would use up their deliveries.

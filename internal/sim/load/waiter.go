@@ -42,8 +42,8 @@ func (w *waiter) start() {
 		if err := c.ensure(&w.consumer, "CONSUMER", request); err != nil {
 			return err
 		}
-		for created := w.s.Now(); w.goesOn(); w.s.Sleep(c.random.Duration(10*time.Millisecond, 300*time.Millisecond)) {
-			since := max(w.s.Now()-int64(node.RecoveryTime), created)
+		for ; w.goesOn(); w.s.Sleep(c.random.Duration(10*time.Millisecond, 300*time.Millisecond)) {
+			since := w.s.Now()
 			if sound, _ := w.servers.Majority(since); sound != nil {
 				w.try(c, virtual.Pick(c.random, sound...), since)
 			}

@@ -34,6 +34,7 @@ const (
 func (c *Cluster) PeerChanged(peer raft.PeerState) {
 	if peer.Up { // it may have the origins of mirrors and sources
 		c.config.Shards[0].config.Controller(func() { c.wakeCopies(func(string) bool { return true }) })
+		c.listPulls()
 	}
 	if c.config.BalanceDelay > 0 {
 		c.config.Shards[0].config.Controller(func() {

@@ -16,6 +16,7 @@ import (
 //	lost with the leader                  the next leader
 //	pull requests                         answers its copies of them, see pull_copies.go
 //	deliveries that awaited their commit  repeats the deliveries of the entries that it has to commit itself
+//	deliveries on a route                 repeats the last deliveries when later ones are acknowledged first
 //	acknowledgements                      repeats the last deliveries of a consumer that stays at its MaxAckPending
 
 // succession is what a member knows of the leaders before it.
@@ -99,7 +100,7 @@ func (m *member) noteSent(status raft.Status) {
 
 // succeed runs as a task when the leader of a group has started, before standby.takeOver.
 func (m *member) succeed() {
-	failed, begun, status := m.failover != nil, m.shard.leaders.Now(), m.group.Raft().Status()
+	failover, status := m.failover, m.group.Raft().Status()
 	m.failover = nil
 	m.readPulls()
 	var held map[string]bool
@@ -111,8 +112,8 @@ func (m *member) succeed() {
 			return
 		}
 	}
-	if m.answerCopies(m.lostAt-expirySlack, held); failed && m.stream.leader.HasConsumers() {
-		m.reviewLater(func() { m.stream.leader.Unblock(m.lostAt, begun) })
+	if m.answerCopies(m.lostAt-expirySlack, held); failover != nil && failover.Unsettled() {
+		m.reviewLater(func() { failover.RepeatLost(m.lostAt) })
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 )
@@ -13,6 +14,14 @@ import (
 type Failover struct {
 	// Sent has the last delivery that the former leader is known to have sent, for consumers that may have later ones.
 	Sent map[engine.ID]store.Position
+
+	unsettled []unsettled
+}
+
+// unsettled is a consumer that has taken pending messages over.
+type unsettled struct {
+	consumer *Consumer
+	before   consumer.Info
 }
 
 // takeOver lets a consumer that has just started make up for the deliveries that the former leader has not sent.
@@ -22,16 +31,23 @@ func (c *Consumer) takeOver(f *Failover) {
 		sent = c.asset.State.Delivered()
 	}
 	rewind := c.stream.rules.Config().Retention == api.RetentionLimits
-	if c.rules.TakeOver(sent, rewind, c.set.now); rewind {
+	before := c.rules.TakeOver(sent, rewind, c.set.now)
+	if rewind {
 		c.stream.rules.Moved(c.member)
+	}
+	if c.asset.State.NumPending() > 0 {
+		f.unsettled = append(f.unsettled, unsettled{c, before})
 	}
 }
 
-// Unblock lets the consumers go on whose acknowledgements were lost with the former leader, see consumer.Consumer.Unblock.
-func (s *Stream) Unblock(failed, takenOver int64) {
-	for _, c := range s.byName() {
-		if c.asset.State.NumPending() > 0 {
-			c.rules.Unblock(failed, takenOver, s.set.now)
+// Unsettled reports whether RepeatLost may have work.
+func (f *Failover) Unsettled() bool { return len(f.unsettled) > 0 }
+
+// RepeatLost lets the consumers go on whose messages were lost with the former leader, see consumer.Consumer.RepeatLost.
+func (f *Failover) RepeatLost(failed int64) {
+	for _, u := range f.unsettled {
+		if c := u.consumer; !c.gone {
+			c.rules.RepeatLost(u.before, failed, c.set.now)
 			c.afterEvent()
 		}
 	}
