@@ -92,8 +92,13 @@ func (n *Node) watchStall(now time.Duration) {
 	publish(&n.waiting, text)
 }
 
-// hasFiles reports whether the cluster has a stream in files.
+// hasFiles reports whether the cluster may have a stream in files. After a start, the view may lack the newest streams.
 func (n *Node) hasFiles() bool {
+	for id := range n.local.streams {
+		if n.view.ByID(id) == nil {
+			return true
+		}
+	}
 	return slices.ContainsFunc(n.view.All(), func(s *assignment.Stream) bool { return s.Config.Storage != api.StorageMemory })
 }
 
