@@ -34,6 +34,27 @@ func eachJump(t *testing.T, servers int, script func(c *scene, jump time.Duratio
 	}
 }
 
+func TestOneWrongClockInAClusterOnlyCausesWarnings(t *testing.T) {
+	eachJump(t, 3, func(c *scene, jump time.Duration) {
+		c.createLocks(3)
+		_, members := c.settle("L")
+		c.publish("L", 1, 1)
+		c.require(c.delivers() && c.logged("clock") == 0, "no delivery, or a warning")
+		members[0].SpoilClock(jump)
+		c.Sleep(2 * time.Second)
+		c.require(!c.delivers(), "the message is repeated early")
+		c.Sleep(2 * time.Second)
+		c.require(c.delivers(), "the message is not repeated")
+		c.require(c.logged("the clock of this server is 1h0m0s") == 5, "%d warnings", c.logged("the clock of this server"))
+		c.publish("L", 2, 2)
+		state := c.locks()
+		c.require(state.Msgs == 2 && state.LastTime.Sub(time.Unix(0, c.Now())).Abs() < time.Second, "the state is %+v", state)
+		members[0].SpoilClock(0)
+		c.Sleep(21 * time.Second)
+		c.require(c.locks().Msgs == 0 && c.logged("agree again") == 4, "%+v, %d notices", c.locks(), c.logged("agree again"))
+	})
+}
+
 func TestTimeoutsOfASingleServerIgnoreAJumpOfItsClock(t *testing.T) {
 	eachJump(t, 1, func(c *scene, jump time.Duration) {
 		c.create("S", "file", 1)

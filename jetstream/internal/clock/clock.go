@@ -12,8 +12,8 @@ const (
 	// Future is the distance from the present, in nanoseconds, above which a stored time comes from a wrong clock. Two
 	// clocks that are not corrected can be twice the Tolerance apart.
 	Future = 2*Tolerance + int64(time.Second)
-	// Noise is the change of an offset, in nanoseconds, that is ignored. Two clocks are never read at the same moment.
-	Noise = int64(20 * time.Millisecond)
+	// noise is the change of an offset, in nanoseconds, that is ignored. Two clocks are never read at the same moment.
+	noise = int64(20 * time.Millisecond)
 )
 
 // A Clock knows the offsets of a server. A nil Clock has the offset 0.
@@ -34,7 +34,7 @@ func (c *Clock) Own() int64 {
 	known, offset := c.own.Load(), int64(0)
 	for range 2 { // the thread may have been stopped within the first reading
 		steady, wall := c.read()
-		if offset = wall - steady; !Apart(offset, known, Noise) {
+		if offset = wall - steady; !apart(offset, known, noise) {
 			return known
 		}
 	}
@@ -48,11 +48,14 @@ func (c *Clock) Offset() int64 {
 		return 0
 	}
 	own, agreed := c.Own(), c.agreed.Load()
-	if agreed != nil && Apart(own, *agreed, Tolerance) {
+	if agreed != nil && apart(own, *agreed, Tolerance) {
 		return *agreed
 	}
 	return own
 }
+
+// Contradicts reports whether this server's wall clock is more than Tolerance from a clock with that offset.
+func (c *Clock) Contradicts(offset int64) bool { return apart(c.Own(), offset, Tolerance) }
 
 // SetOthers takes the offsets of the other servers' wall clocks from this server's steady time. It sorts the list.
 // agreed reports whether they alone are a majority that agrees on the time.
@@ -63,7 +66,7 @@ func (c *Clock) SetOthers(offsets []int64) (agreed bool) {
 	slices.Sort(offsets)
 	majority := (len(offsets)+1)/2 + 1 // this server counts, too
 	for i := 0; i+majority <= len(offsets); i++ {
-		if group := offsets[i : i+majority]; !Apart(group[0], group[majority-1], Tolerance) {
+		if group := offsets[i : i+majority]; !apart(group[0], group[majority-1], Tolerance) {
 			c.agreed.Store(new(group[majority/2]))
 			return true
 		}
@@ -72,5 +75,5 @@ func (c *Clock) SetOthers(offsets []int64) (agreed bool) {
 	return false
 }
 
-// Apart reports whether two times or offsets differ by more than a distance.
-func Apart(a, b, distance int64) bool { return uint64(max(a, b)-min(a, b)) > uint64(distance) }
+// apart reports whether two times or offsets differ by more than a distance.
+func apart(a, b, distance int64) bool { return uint64(max(a, b)-min(a, b)) > uint64(distance) }

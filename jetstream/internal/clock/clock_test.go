@@ -14,7 +14,7 @@ func TestOnlyAMajorityCorrectsTheWallClock(t *testing.T) {
 			t.Errorf("the offset is %v, want %v", time.Duration(c.Offset()), time.Duration(want))
 		}
 	}
-	f(Noise, 0)
+	f(noise, 0)
 	f(h, h)
 	f(h, h, 0)
 	f(h, 0, 0, 0)

@@ -19,6 +19,7 @@ type peer struct {
 	statement founding.Statement
 	facts     facts // Replica is 0 until the first ones
 	usage     map[string]Usage
+	clock     peerClock
 
 	beside    int  // ticks in which it had no record, and the recorded server with its name was up
 	duplicate bool // it must not replace that server
@@ -110,6 +111,9 @@ func (n *Node) handle(from peers.ServerID, m *message) {
 		}
 	}
 	n.hearJoining(from, m)
+	if m.Clock != nil {
+		n.hearClock(from, m.Clock)
+	}
 	if m.Synced != nil {
 		n.hearSynced(*m.Synced)
 	}
@@ -167,6 +171,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 		n.requestSync()
 	}
 	if m.Greeting {
+		n.askClock(from, false)
 		n.repeatQuestions(from)
 	}
 }

@@ -45,6 +45,8 @@ type message struct {
 	Ask     *ask     `json:"ask,omitempty"` // for the members of a stream
 	Answer  *answer  `json:"answer,omitempty"`
 
+	Clock *clockMessage `json:"clock,omitempty"`
+
 	Offer     *offer      `json:"offer,omitempty"` // for the meta leader
 	Refusal   *refusal    `json:"refusal,omitempty"`
 	AskReport *reportPart `json:"ask_report,omitempty"`

@@ -114,6 +114,7 @@ type Node struct {
 
 	consumers consumerCounts
 
+	clock   clockState
 	notices notices
 	effects effects
 	rescue  rescueState
@@ -196,6 +197,7 @@ func (n *Node) tick() {
 	n.founder.Step(now)
 	n.watchRescue(now)
 	n.watchNamesakes()
+	n.watchClocks()
 	n.watchRivals(now)
 	n.watchStall(now)
 	n.renewReplica()

@@ -1,0 +1,129 @@
+package metagroup
+
+import (
+	"time"
+
+	"peregrine/internal/peers"
+)
+
+// Each server measures the wall clocks of its peers with a round trip: when a peer connects, when a clock is set, and once a
+// minute. It warns of clocks that are too far apart, and passes the measurements to its clock.Clock. A release without
+// feature levels ignores the question.
+
+// clockMessage is a question or its answer.
+type clockMessage struct {
+	Ask  int64 `json:"ask,omitempty"`  // the steady time of the sender
+	Set  bool  `json:"set,omitempty"`  // the sender's clock has been set, so the receiver should measure it again
+	Echo int64 `json:"echo,omitempty"` // Ask of the question
+	Wall int64 `json:"wall,omitempty"` // the sender's own wall clock
+}
+
+// peerClock is what a server knows about the wall clock of a peer. It stays when the connection ends.
+type peerClock struct {
+	offset   int64 // from this server's steady time
+	measured bool
+	warned   bool
+	asked    int64 // steady time of the open question; 0: none
+	askAt    int64 // of the next one
+}
+
+// clockState is what a server has last seen of its own clock.
+type clockState struct {
+	own               int64 // see clock.Clock.Own
+	agreed, corrected bool
+}
+
+const (
+	clockInterval = int64(time.Minute)
+	// clockTripMax is the longest round trip that gives a measurement. Its error is at most half of that.
+	clockTripMax = int64(time.Second)
+	// clockDrift is the change beyond that error from which a measurement replaces the last one.
+	clockDrift = int64(20 * time.Millisecond)
+	// wallMax bounds the time that a peer names, so that differences do not overflow.
+	wallMax = 1<<63 - 1<<56
+)
+
+// watchClocks asks the peers whose time has come.
+func (n *Node) watchClocks() {
+	own, now := n.env.Clock.Own(), n.env.Now()
+	set := own != n.clock.own
+	n.clock.own = own
+	for _, id := range sortedKeys(n.peers) {
+		if set || now >= n.peers[id].clock.askAt {
+			n.askClock(id, set)
+		}
+	}
+}
+
+func (n *Node) askClock(id peers.ServerID, set bool) {
+	if p := n.peers[id]; p.member && id != n.self && n.env.Clock != nil {
+		p.clock.asked = n.env.Now()
+		p.clock.askAt = p.clock.asked + clockInterval
+		n.send(id, &message{Clock: &clockMessage{Ask: p.clock.asked, Set: set}})
+	}
+}
+
+func (n *Node) hearClock(from peers.ServerID, m *clockMessage) {
+	c, now := &n.peers[from].clock, n.env.Now()
+	if m.Ask != 0 {
+		n.send(from, &message{Clock: &clockMessage{Echo: m.Ask, Wall: now + n.env.Clock.Own()}})
+	}
+	if m.Set {
+		n.askClock(from, false)
+	}
+	if m.Echo == 0 || m.Echo != c.asked || m.Wall <= 0 || m.Wall > wallMax {
+		return
+	}
+	trip := now - c.asked
+	if c.asked = 0; trip > clockTripMax {
+		c.askAt = now + clockTripMax
+		return
+	}
+	if offset := m.Wall - (now - trip/2); !c.measured || max(offset-c.offset, c.offset-offset) > trip/2+clockDrift {
+		c.offset, c.measured = offset, true
+	}
+	n.compareClock(from)
+	n.passClocksOn()
+}
+
+// compareClock logs when the clock of a peer leaves that of this server, and when it returns.
+func (n *Node) compareClock(id peers.ServerID) {
+	p, own := n.peers[id], n.env.Clock.Own()
+	far := n.env.Clock.Contradicts(p.clock.offset)
+	switch {
+	case far && !p.clock.warned:
+		n.env.Log.Warnf("JetStream cluster: the clock of this server is %s the clock of server %q. Synchronize the clocks of all servers", distance(own-p.clock.offset), p.statement.Name)
+	case !far && p.clock.warned:
+		n.env.Log.Noticef("JetStream cluster: the clocks of this server and of server %q agree again", p.statement.Name)
+	}
+	p.clock.warned = far
+}
+
+// passClocksOn gives the measurements of the members to the clock.
+func (n *Node) passClocksOn() {
+	var offsets []int64
+	for id, p := range n.peers { // SetOthers sorts them
+		if p.clock.measured && (p.member || n.view.Server(id) != nil) {
+			offsets = append(offsets, p.clock.offset)
+		}
+	}
+	c := n.env.Clock
+	agreed := c.SetOthers(offsets)
+	if agreed && !n.clock.agreed {
+		n.env.Log.Debugf("JetStream cluster: most servers agree on the time")
+	}
+	corrected := c.Contradicts(c.Offset())
+	if corrected && !n.clock.corrected {
+		n.env.Log.Warnf("JetStream cluster: the clock of this server is %s the clocks of most servers. JetStream uses their time until the clock is right", distance(c.Own()-c.Offset()))
+	}
+	n.clock.agreed, n.clock.corrected = agreed, corrected
+}
+
+// distance describes by how much a clock is ahead of another one.
+func distance(ahead int64) string {
+	d := time.Duration(ahead).Round(100 * time.Millisecond)
+	if d < 0 {
+		return (-d).String() + " behind"
+	}
+	return d.String() + " ahead of"
+}
