@@ -30,8 +30,8 @@ func (c *client) bucket() (kv jetstream.KeyValue) {
 	return kv
 }
 
-// TestGetAfterPut counts the gets that miss the client's own put, on each server. The simulation has the exact rules;
-// real connections may overtake each other now and then. With -reference the test shows the figures of nats-server.
+// TestGetAfterPut counts the gets that miss the client's own put, on each server.
+// With -reference the test shows the figures of nats-server.
 func TestGetAfterPut(t *testing.T) {
 	t.Parallel()
 	cluster := harness.StartCluster(t, options(3))
@@ -60,7 +60,7 @@ func TestGetAfterPut(t *testing.T) {
 		}
 		t.Logf("n%d: %d of %d gets are stale; n%d leads", i, stale-before, rounds, c.leader(theStream))
 	}
-	if stale > 3*rounds/50 {
+	if stale > 0 {
 		t.Errorf("%d of %d gets are stale", stale, 3*rounds)
 	}
 }

@@ -83,7 +83,7 @@ func TestDirectGetShowsTheLastPublish(t *testing.T) {
 				answered++
 			}
 		}
-		c.require(answered > 10 && stale <= 4, "followers have answered %d gets, and %d were stale", answered, stale)
+		c.require(answered > 10 && stale == 0, "followers have answered %d gets, and %d were stale", answered, stale)
 	}, roomy)
 }
 

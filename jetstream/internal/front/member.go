@@ -61,5 +61,8 @@ func (r *memberGets) Take(in *port.Incoming) port.Verdict {
 	if in.Trial {
 		return port.Taken
 	}
+	if r.stream.LeavesGet(in) {
+		return port.Passed
+	}
 	return r.front.takeGet(r.stream, in)
 }

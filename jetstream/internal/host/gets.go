@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/store"
 )
@@ -23,7 +24,9 @@ type gets struct {
 	reading int      // bytes that reads from disk need now
 	held    int64    // bytes of the gets that followers hold, see member.hold
 
-	bytes atomic.Int64 // of waiting; loops read it
+	// Written by the shard, read by loops.
+	bytes   atomic.Int64 // of waiting
+	stalled atomic.Bool  // the log is full, so no turn runs
 }
 
 const (
@@ -33,6 +36,12 @@ const (
 	readBytes      = 8 << 10   // memory of a read beside its messages
 	chunkBytes     = 128 << 10 // more memory of a read that keeps a whole chunk
 )
+
+// LeavesGet reports whether a follower leaves a direct get of its server's client to the other replicas, because its shard
+// runs no turn. It runs on a loop.
+func (st *Stream) LeavesGet(in *port.Incoming) bool {
+	return st.shard.gets.stalled.Load() && st.replicated.Load() && !st.Leads() && ownGet(in)
+}
 
 // get answers i, which is borrowed, or lets it wait.
 func (s *Shard) get(i *item) {

@@ -359,6 +359,7 @@ func (s *Shard) Proceed(now int64, closing bool) (more bool) {
 	}
 	if !closing {
 		s.watchFullLog(now)
+		s.gets.stalled.Store(s.fullAt != 0)
 	}
 	if closing && p.idle != nil {
 		p.idle.stop()
