@@ -15,7 +15,7 @@ func TestTimeoutsKeepTheirDurationsWhenTheClockJumps(t *testing.T) {
 			b.c.Interest(true, 0, b.now)
 			b.run()
 		} else {
-			b.pull("in", Request{Batch: 10, Expires: int64(20 * time.Second), Heartbeat: int64(3 * time.Second)})
+			b.pull("in", Request{Batch: 10, Expires: 20 * time.Second, Heartbeat: 3 * time.Second})
 		}
 		b.answer(Ack{Kind: Naked, Seq: 2, Delivery: 2, Delay: int64(12 * time.Second)})
 		b.pass(time.Second)
