@@ -132,20 +132,43 @@ func (r *Rules) DeniesPublish(subject []byte) bool {
 }
 
 // MaySubscribe reports whether a client may subscribe to subject, in queue if that is
-// not empty. Wildcards in subject are matched like ordinary tokens.
+// not empty. One allowed entry must cover all that subject matches, and no denied entry may.
+// A subscription that is wider than a denied entry is allowed; see Filters.
 func (r *Rules) MaySubscribe(subject, queue string) bool {
 	if r.subAllow != nil {
-		var found sublist.Result[choice]
-		r.subAllow.Match([]byte(subject), &found)
-		allowed := len(found.Plain) > 0
-		if queue != "" && len(found.Groups) > 0 {
-			allowed = inGroups(queue, found.Groups)
+		plain, queues := covering(r.subAllow, subject)
+		allowed := plain
+		if queue != "" && len(queues) > 0 {
+			allowed = inQueues(queue, queues)
 		}
 		if !allowed {
 			return false
 		}
 	}
-	return r.subDeny == nil || !r.denies([]byte(subject), queue)
+	if r.subDeny == nil {
+		return true
+	}
+	plain, queues := covering(r.subDeny, subject)
+	return !plain && (queue == "" || !inQueues(queue, queues))
+}
+
+// covering finds the entries of l that match every subject that filter matches. plain is set
+// if one of them has no queue group; queues are the groups of the others.
+func covering(l *subjects, filter string) (plain bool, queues []string) {
+	// Match takes the wildcards of filter for ordinary tokens, so it also finds "a.*" for "a.>".
+	covers := func(c *choice) bool { return !endsInFullWildcard(filter) || endsInFullWildcard(c.subject) }
+	var found sublist.Result[choice]
+	l.Match([]byte(filter), &found)
+	for _, g := range found.Groups {
+		if slices.ContainsFunc(g.Members, covers) {
+			queues = append(queues, g.Name)
+		}
+	}
+	return slices.ContainsFunc(found.Plain, covers), queues
+}
+
+func endsInFullWildcard(subject string) bool {
+	return subject == ">" || strings.HasSuffix(subject, ".>")
 }
 
 // denies reports whether the deny list contains subject for that queue.
@@ -156,15 +179,17 @@ func (r *Rules) denies(subject []byte, queue string) bool {
 	}
 	var found sublist.Result[choice]
 	r.subDeny.Match(subject, &found)
-	return len(found.Plain) > 0 || len(found.Groups) > 0 && inGroups(queue, found.Groups)
+	return len(found.Plain) > 0 || slices.ContainsFunc(found.Groups, func(g sublist.Group[choice]) bool { return isQueue(queue, g.Name) })
 }
 
-// inGroups reports whether queue matches one of the group names, which may have
-// wildcards.
-func inGroups(queue string, groups []sublist.Group[choice]) bool {
-	return slices.ContainsFunc(groups, func(g sublist.Group[choice]) bool {
-		return g.Name == queue || sublist.HasWildcard(g.Name) && sublist.SubsetMatch(queue, g.Name)
-	})
+// inQueues reports whether queue matches one of the names of a list's entries.
+func inQueues(queue string, names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return isQueue(queue, name) })
+}
+
+// isQueue reports whether queue matches the name in an entry, which may have wildcards.
+func isQueue(queue, name string) bool {
+	return name == queue || sublist.HasWildcard(name) && sublist.SubsetMatch(queue, name)
 }
 
 // Filters reports whether each message for an allowed subscription has to be checked,

@@ -17,7 +17,7 @@ func modelMatch(pattern, subject string) bool {
 		switch {
 		case token == ">" && i == len(p)-1:
 			return len(s) > i
-		case i >= len(s) || token != "*" && token != s[i]:
+		case i >= len(s) || s[i] == ">" || token != "*" && token != s[i]:
 			return false
 		}
 	}
@@ -170,6 +170,9 @@ func checkRules(t *testing.T, c *bytesChooser) {
 		}
 		if !may || !modelMatch(pattern, subject) || p.Subscribe == nil {
 			continue
+		}
+		if plain, named, _ := modelHas(p.Subscribe.Allow, subject, queue); len(p.Subscribe.Allow) > 0 && !plain && !named {
+			t.Fatalf("%s: subscription to %q in %q matches %q, which is not allowed", shown(), pattern, queue, subject)
 		}
 		denied := modelDenied(p.Subscribe, subject, queue)
 		if got := !r.Filters(pattern, queue) || r.MayReceive([]byte(subject), queue); got == denied {

@@ -9,13 +9,15 @@ package codec
 //	A- account                           nobody has interest in the account
 //	RMSG account subject [reply ]size
 //	HMSG account subject [reply ]header total
+//	LMSG origin account subject [reply ]header total   from a leaf node; only between servers of Peregrine
 var gatewayVerbs = []linkVerb{
-	{"RMSG", LinkMsg, gatewayMsg(1)},
-	{"HMSG", LinkMsg, gatewayMsg(2)},
+	{"RMSG", LinkMsg, gatewayMsg(shape{sizes: 1})},
+	{"HMSG", LinkMsg, gatewayMsg(shape{sizes: 2})},
 	{"RS+", LinkSub, gatewayInterest(true)},
 	{"RS-", LinkUnsub, gatewayInterest(false)},
 	{"PING", LinkPing, nil},
 	{"PONG", LinkPong, nil},
+	{"LMSG", LinkMsg, gatewayMsg(shape{origin: true, sizes: 2})},
 	{"A+", LinkAccountOn, gatewayAccount},
 	{"A-", LinkAccountOff, gatewayAccount},
 	{"INFO", LinkInfo, nil},
@@ -24,8 +26,8 @@ var gatewayVerbs = []linkVerb{
 	{"-ERR", LinkErr, nil},
 }
 
-func gatewayMsg(sizes int) func(*LinkParser, []byte, span, *LinkFrame) bool {
-	s := shape{account: true, sizes: sizes}
+func gatewayMsg(s shape) func(*LinkParser, []byte, span, *LinkFrame) bool {
+	s.account = true
 	return func(_ *LinkParser, b []byte, a span, f *LinkFrame) bool { return s.message(b, a, f) }
 }
 

@@ -90,6 +90,8 @@ var linkTranscripts = []struct {
 		want: []string{"sub subject=foo queue=q weight=1", "msg subject=foo reply=r body=x canonical", "sub origin=LC subject=foo"}},
 	{name: "gateway", parser: LinkParser{Dialect: Gateway}, in: "A+ ACC\r\nA- ACC\r\nRS+ ACC foo q 1\r\nRS- ACC foo\r\nHMSG ACC bar | q 12 13\r\nNATS/1.0\r\n\r\nx\r\n",
 		want: []string{"on account=ACC", "off account=ACC", "sub account=ACC subject=foo queue=q weight=1", "unsub account=ACC subject=foo", "msg account=ACC subject=bar group=q header=NATS/1.0\r\n\r\n body=x"}},
+	{name: "gateway, from a leaf node", parser: LinkParser{Dialect: Gateway}, in: "LMSG _ ACC up + r.1 q 0 1\r\nx\r\n",
+		want: []string{"msg origin=_ account=ACC subject=up reply=r.1 group=q body=x"}},
 	{name: "leaf node", parser: LinkParser{Dialect: LeafNode}, in: "LS+ foo\r\nLS+ foo q 2\r\nLS- foo q\r\nLMSG bar + r.3 q 1\r\nx\r\nHMSG bar 12 12\r\nNATS/1.0\r\n\r\n\r\n",
 		want: []string{"sub subject=foo", "sub subject=foo queue=q weight=2", "unsub subject=foo queue=q", "msg subject=bar reply=r.3 group=q body=x", "msg subject=bar header=NATS/1.0\r\n\r\n body= canonical"}},
 	{name: "group without weight", in: "RS+ ACC foo q\r\n", refused: true},

@@ -63,6 +63,13 @@ func (h resolverHost) Mode() *resolver.Mode  { return h.srv.options().Operator }
 func (h resolverHost) SystemAccount() string { return h.srv.directory().System() }
 func (h resolverHost) OtherServers() int     { return h.srv.elsewhere.servers() }
 
+func (h resolverHost) GatewayCluster() string {
+	if o := h.srv.options(); o.Gateway.used() {
+		return o.ClusterName
+	}
+	return ""
+}
+
 func (h resolverHost) Queues() resolver.Queues {
 	q := &h.srv.queues
 	return resolver.Queues{Updates: q.claims, Lookups: q.lookups, Answers: q.answers}

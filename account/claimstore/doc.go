@@ -20,12 +20,17 @@
 //	I3  Nothing outside of the folder is read or written, whatever is in it.
 //	I4  When Save or Delete returns no error, the change is on disk, also if an earlier
 //	    process failed to sync the same change.
+//	I5  Update, SaveIfNewer and Merge never go back to a token that was issued before a
+//	    trusted one, or up to the time of a deletion. A cache forgets evicted tokens.
 //
 // # Format
 //
 // <dir>/<key>.jwt contains the token and nothing else. With Deletion Rename, a
 // deleted token is kept as <key>.jwt.deleted. nats-server reads and writes the
-// same files.
+// same files. <key>.jwt.tombstone contains the newest signed request that has
+// deleted the account, and <key>.jwt.expired its last expired token. Earlier
+// releases and nats-server ignore these two. nats-server 2.15.4 keeps the request
+// in <key>.jwt.deleted, where the store finds it too.
 //
 // # Failure
 //

@@ -38,6 +38,8 @@ type Options struct {
 	TTL      time.Duration
 	Deletion Deletion
 	Now      func() time.Time // nil: time.Now
+	// Trusts reports whether the server accepts the tokens of an issuer. nil: of every issuer.
+	Trusts func(issuer string) bool
 
 	sync func(*os.File) error // nil: (*os.File).Sync; tests replace it
 }
@@ -75,6 +77,9 @@ type item struct {
 func Open(o Options) (*Store, error) {
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.Trusts == nil {
+		o.Trusts = func(string) bool { return true }
 	}
 	if o.sync == nil {
 		o.sync = (*os.File).Sync
@@ -142,7 +147,13 @@ func (s *Store) clear() {
 	s.items, s.used, s.hash = make(map[string]*item), list.New(), [sha256.Size]byte{}
 }
 
-const suffix = ".jwt"
+// The names of an account's files are its key and one of these suffixes.
+const (
+	suffix          = ".jwt"
+	deletedSuffix   = ".jwt.deleted"
+	expiredSuffix   = ".jwt.expired"
+	tombstoneSuffix = ".jwt.tombstone"
+)
 
 // keyLen is the length of a key. The nkeys library also accepts longer keys.
 const keyLen = 56
@@ -171,10 +182,15 @@ func (s *Store) scan() (keys []string, err error) {
 		if !ok || fileOf(key) == "" || !e.Type().IsRegular() {
 			continue
 		}
-		if token, err := s.read(e.Name()); err == nil && token != "" {
-			s.track(key, token)
-			keys = append(keys, key)
+		token, err := s.read(e.Name())
+		if err != nil || token == "" {
+			continue
 		}
+		if s.o.Deletion != NoDeletion && s.outlived(key, token) && s.discard(key) == nil {
+			continue // a crash has interrupted the deletion, or an earlier release has taken the token back
+		}
+		s.track(key, token)
+		keys = append(keys, key)
 	}
 	return keys, nil
 }
@@ -198,6 +214,13 @@ func (s *Store) Keys() []string {
 	return keys
 }
 
+// Has reports whether an account has a token. It does not count as a use.
+func (s *Store) Has(key string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.items[key] != nil
+}
+
 // Load returns the token of an account. The error is fs.ErrNotExist if there is
 // none.
 func (s *Store) Load(key string) (string, error) {
@@ -216,37 +239,11 @@ func (s *Store) Load(key string) (string, error) {
 	return token, nil
 }
 
-// Save stores a token and reports whether that changed anything. If it returns no
-// error, the token is on disk.
+// Save stores a token, however old, and reports whether that changed anything. If it
+// returns no error, the token is on disk.
 func (s *Store) Save(key, token string) (changed bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.save(key, token)
-}
-
-// SaveIfNewer is Save for tokens from other servers. It refuses a token that
-// belongs to another account, and ignores one that is older than the stored
-// token.
-func (s *Store) SaveIfNewer(key, token string) (changed bool, err error) {
-	name := fileOf(key)
-	if name == "" {
-		return false, errKey
-	}
-	c, err := operator.DecodeGeneric(token)
-	switch {
-	case err != nil:
-		return false, err
-	case c.Subject != key:
-		return false, errors.New("jwt subject nkey and provided nkey do not match")
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if existing, err := s.read(name); err == nil {
-		old, err := operator.DecodeGeneric(existing)
-		if err == nil && (old.ID == c.ID || old.IssuedAt > c.IssuedAt) {
-			return false, nil
-		}
-	}
 	return s.save(key, token)
 }
 
@@ -300,18 +297,26 @@ func (s *Store) makeRoom() error {
 func (s *Store) Delete(key string) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.delete(key)
+}
+
+// discard renames or removes the file of a deleted token.
+func (s *Store) discard(key string) error {
 	name := fileOf(key)
-	var err error
 	switch {
 	case name == "":
-		return false, errKey
+		return errKey
 	case s.o.Deletion == Rename:
-		err = s.root.Rename(name, name+".deleted")
+		return s.root.Rename(name, key+deletedSuffix)
 	case s.o.Deletion == Remove:
-		err = s.root.Remove(name)
-	default:
-		return false, errDelete
+		return s.root.Remove(name)
 	}
+	return errDelete
+}
+
+// delete is Delete for callers that hold the lock.
+func (s *Store) delete(key string) (bool, error) {
+	err := s.discard(key)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, s.syncDir() // an earlier attempt may have come this far
 	}
@@ -369,7 +374,8 @@ func (s *Store) Merge(pack string) (changed []string, err error) {
 	return changed, nil
 }
 
-// Expire removes expired tokens and returns their number.
+// Expire removes expired tokens and returns their number. A store that is no cache keeps their
+// files under another name, so that no older token takes their place.
 func (s *Store) Expire() (removed int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -378,7 +384,13 @@ func (s *Store) Expire() (removed int) {
 		if it.expires.IsZero() || it.expires.After(now) {
 			continue
 		}
-		if err := s.root.Remove(it.key + suffix); err == nil || errors.Is(err, fs.ErrNotExist) {
+		var err error
+		if s.o.Evict || s.o.TTL > 0 {
+			err = s.root.Remove(it.key + suffix)
+		} else {
+			err = s.root.Rename(it.key+suffix, it.key+expiredSuffix)
+		}
+		if err == nil || errors.Is(err, fs.ErrNotExist) {
 			s.untrack(it)
 			removed++
 		}

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -36,13 +37,11 @@ func (a *Account) Activates(ex *account.Export, importer *Account, im *account.I
 }
 
 // signedActivation reports whether c was signed by the account, or in its name
-// by one of its signing keys.
+// by one of its signing keys. A key with a scope may only sign users, and with a
+// strict operator the account's own key signs nothing.
 func (a *Account) signedActivation(c *jwt.ActivationClaims) bool {
-	if c.IssuerAccount == "" {
-		return c.Issuer == a.Name
-	}
-	_, ok := a.signers[c.Issuer]
-	return ok && c.IssuerAccount == a.Name
+	scope, ok := a.signers[c.Issuer]
+	return ok && scope == nil && cmp.Or(c.IssuerAccount, c.Issuer) == a.Name
 }
 
 // ActivationsEnd returns the first time after now at which an activation token

@@ -65,6 +65,9 @@ func encode(t *testing.T, c jwt.Claims, kp nkeys.KeyPair) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if _, ok := c.(*jwt.AccountClaims); ok {
+		return harness.IssuedAt(t, token, kp, accountsIssued)
+	}
 	return token
 }
 
@@ -266,7 +269,11 @@ func TestOperatorFullResolver(t *testing.T) {
 		fmt.Fprintln(&out, "after:", outcome(s, customer))
 		ask("lookup", of(r.accKey, "LOOKUP"), "")
 		ask("list", "$SYS.REQ.CLAIMS.LIST", "")
-		ask("foreign", "$SYS.REQ.CLAIMS.UPDATE", foreign)
+		want := "account JWT issuer is not trusted"
+		if seat == harness.Reference { // before 2.15.4, it replaces the trusted token
+			want = "jwt updated"
+		}
+		expectAnswer(t, nc, "$SYS.REQ.CLAIMS.UPDATE", foreign, want)
 		ask("delete by a stranger", "$SYS.REQ.CLAIMS.DELETE", badDelete)
 		ask("delete garbage", "$SYS.REQ.CLAIMS.DELETE", "x")
 		ask("delete system", "$SYS.REQ.CLAIMS.DELETE", sysDelete)
@@ -294,3 +301,7 @@ func sortList(text string) string {
 	}
 	return strings.Join(lines, "\n")
 }
+
+// accountsIssued is the time of issue of all account tokens. Peregrine refuses an older token, so the order in which
+// a test has made its tokens must not count.
+var accountsIssued = time.Now().Unix() - 1000

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"sort"
 	"strings"
 	"sync"
@@ -197,13 +198,16 @@ func TestURLResolverPassword(t *testing.T) {
 	})
 }
 
-// jwtFiles lists the folder of a resolver.
+// jwtFiles lists the folder of a resolver, without the tombstones and expired tokens that the reference server does not have.
 func jwtFiles(t *testing.T, dir string) string {
 	t.Helper()
 	all, err := filepath.Glob(filepath.Join(dir, "*"))
 	if err != nil {
 		t.Fatal(err)
 	}
+	all = slices.DeleteFunc(all, func(name string) bool {
+		return strings.HasSuffix(name, ".tombstone") || strings.HasSuffix(name, ".expired")
+	})
 	for i := range all {
 		all[i] = filepath.Base(all[i])
 	}
@@ -285,7 +289,7 @@ func TestFullResolverFolder(t *testing.T) {
 		{"delete nobody", "$SYS.REQ.CLAIMS.DELETE", deletion(keys[2])},
 		{"delete two", "$SYS.REQ.CLAIMS.DELETE", deletion(keys[0], keys[2])},
 		{"delete none", "$SYS.REQ.CLAIMS.DELETE", deletion()},
-		{"room", "$SYS.REQ.CLAIMS.UPDATE", tokens[2]},
+		{"room", "$SYS.REQ.CLAIMS.UPDATE", harness.IssuedAt(t, tokens[2], r.op, soon(1000))}, // after its deletion
 		{"list", "$SYS.REQ.CLAIMS.LIST", ""},
 	}
 	for _, how := range []string{"allow_delete: true", "allow_delete: true, hard_delete: true", "allow_delete: false"} {

@@ -74,9 +74,7 @@ func shape(t *testing.T, line string) string {
 	}
 	var all []string
 	for name := range fields {
-		if name != "ln" { // about leaf nodes of old versions
-			all = append(all, name)
-		}
+		all = append(all, name)
 	}
 	slices.Sort(all)
 	return fmt.Sprint(verb, " ", all)

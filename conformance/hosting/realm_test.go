@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
@@ -102,6 +103,7 @@ func (p *player) drop(account string) {
 	if m := p.request("sys", "$SYS.REQ.CLAIMS.DELETE", p.signed(g, nkeys.PrefixByteOperator, "O")); !strings.Contains(string(m.Data), `"code":200`) {
 		p.t.Fatalf("deletion of %s: %s", account, m.Data)
 	}
+	harness.Poll(p.t, "a new token is newer than the deletion", func() bool { return time.Now().Unix() > g.IssuedAt })
 }
 
 // eventually repeats a request until its answer has a text, and notes the answer. From then on, the counts of requests are left out.

@@ -175,16 +175,19 @@ func TestIsolation(t *testing.T) {
 				subs = append(subs, harness.Subscribe(t, y, "news", ""))
 				settled(t, []*nats.Conn{atHub, y})
 				out := ""
-				for _, from := range []*nats.Conn{atHub, x, y} {
+				for i, from := range []*nats.Conn{atHub, x, y} {
 					if err := from.Publish("news", nil); err != nil {
 						t.Fatal(err)
 					}
 					harness.Heard(t, from, atHub)
 					harness.Heard(t, atHub, x)
 					harness.Heard(t, atHub, y)
-					for _, sub := range subs {
-						n, _, _ := sub.Pending()
-						out += fmt.Sprint(n, " ")
+					for k, sub := range subs {
+						if n := drain(t, sub); name != "none" && i > 0 && k > 0 && i != k {
+							checkIsolated(t, seat(0), n)
+						} else {
+							out += fmt.Sprint(n, " ")
+						}
 					}
 				}
 				isolated := map[string]int{}
@@ -225,11 +228,31 @@ func TestIsolation(t *testing.T) {
 			harness.Heard(t, clients[2], clients[0])
 			harness.Heard(t, clients[0], clients[3])
 			harness.Heard(t, clients[0], clients[1])
-			for _, sub := range subs {
-				n, _, _ := sub.Pending()
-				out += fmt.Sprint(n, " ")
+			for _, sub := range subs[:3] {
+				out += fmt.Sprint(pending(sub), " ")
 			}
+			checkIsolated(t, seat(3), pending(subs[3]))
 			return out
 		})
 	})
+}
+
+// checkIsolated checks how often an isolated leaf node has got a message of another one, in which the hub was interested too.
+// nats-server stops such a message from 2.15.4 on.
+func checkIsolated(t *testing.T, hub harness.Seat, got int) {
+	t.Helper()
+	if want := map[harness.Seat]int{harness.Reference: 1, harness.Peregrine: 0}[hub]; got != want {
+		t.Errorf("an isolated leaf node of %s has got %d messages, expected are %d", hub, got, want)
+	}
+}
+
+// drain takes the messages that have arrived, and returns their number.
+func drain(t *testing.T, sub *nats.Subscription) (n int) {
+	t.Helper()
+	for ; pending(sub) > 0; n++ {
+		if _, err := sub.NextMsg(harness.Patience); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return n
 }

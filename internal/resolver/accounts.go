@@ -8,9 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
 	"peregrine/account"
+	"peregrine/account/claimstore"
 	"peregrine/account/operator"
 	"peregrine/delivery"
 	"peregrine/internal/logging"
@@ -48,6 +50,7 @@ type entry struct {
 	current *operator.Account
 	updated time.Time
 	expired bool // the token has expired, or the account was deleted
+	removed bool // the account was deleted
 	expiry  *time.Timer
 	// activations fires when the first activation token of the account's
 	// imports expires.
@@ -191,7 +194,7 @@ func (c *Accounts) fetch(name string) (string, error) {
 }
 
 // take makes token the current token of account name. It returns an error if
-// the token is invalid or belongs to another account.
+// the token is invalid, belongs to another account, or is out of date.
 func (c *Accounts) take(name, token string) error {
 	a, err := c.trust().Account(token, time.Now())
 	if err != nil {
@@ -200,8 +203,36 @@ func (c *Accounts) take(name, token string) error {
 	if a.Name != name {
 		return operator.ErrValidation
 	}
-	c.commit(append([]*operator.Account{a}, c.exporters(a)...))
+	return c.commit(append([]*operator.Account{a}, c.exporters(a)...))
+}
+
+// checkOrder returns an error if a token is older than the one that the server uses or has used until its expiry,
+// or is not newer than the deletion of its account (I4).
+func (c *Accounts) checkOrder(claims *jwt.AccountClaims) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.checkOrderLocked(claims)
+}
+
+func (c *Accounts) checkOrderLocked(claims *jwt.AccountClaims) error {
+	if r, ok := c.source().(*folderSource); ok {
+		if request, issued := r.folder.Tombstone(claims.Subject); request != "" && claims.IssuedAt <= issued {
+			return claimstore.ErrDeleted
+		}
+	}
+	k := c.accounts[claims.Subject]
+	if k != nil && !k.removed && claims.IssuedAt < k.current.Claims.IssuedAt && c.trust().Trusts(k.current.Claims.Issuer) {
+		return claimstore.ErrOlder
+	}
 	return nil
+}
+
+// isRemoved reports whether the account was deleted, and has had no token since.
+func (c *Accounts) isRemoved(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k := c.accounts[name]
+	return k != nil && k.removed
 }
 
 // push makes token the current token of an account that is loaded. For any
@@ -261,14 +292,21 @@ func (c *Accounts) fetchValid(name string) (*operator.Account, error) {
 }
 
 // commit puts accounts in use. It defines new accounts, redefines those whose
-// token has changed, and informs the sessions of the latter.
-func (c *Accounts) commit(all []*operator.Account) {
+// token has changed, and informs the sessions of the latter. It leaves out tokens that
+// are out of date; if the first one is, it changes nothing and returns an error.
+func (c *Accounts) commit(all []*operator.Account) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	type change struct{ from, to *operator.Account }
 	var changes []change
 	definitions := make([]*account.Definition, 0, len(all))
-	for _, a := range all {
+	for i, a := range all {
+		if err := c.checkOrderLocked(a.Claims); err != nil {
+			if i == 0 {
+				return err
+			}
+			continue
+		}
 		k := c.accounts[a.Name]
 		var old *operator.Account
 		switch {
@@ -281,7 +319,7 @@ func (c *Accounts) commit(all []*operator.Account) {
 			old = k.current
 		}
 		c.log.Debugf("Updating account claims: %s/%s", a.Name, a.Claims.Name)
-		k.current, k.updated, k.expired = a, time.Now(), false
+		k.current, k.updated, k.expired, k.removed = a, time.Now(), false, false
 		c.now.Store(a.Name, a)
 		c.armExpiry(k)
 		c.armActivations(k)
@@ -294,6 +332,7 @@ func (c *Accounts) commit(all []*operator.Account) {
 			c.host.Changed(ch.from, ch.to)
 		}
 	}
+	return nil
 }
 
 // define defines accounts on the server and logs the parts that do not take
@@ -358,11 +397,11 @@ func (c *Accounts) remove(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := c.accounts[name]
-	if k == nil {
+	if k == nil || k.removed {
 		return
 	}
 	c.log.Debugf("Disable account %s due to remove", name)
-	k.expired, k.updated = true, time.Now()
+	k.expired, k.removed, k.updated = true, true, time.Now()
 	c.now.Delete(name)
 	stop(&k.expiry)
 	stop(&k.activations)

@@ -19,6 +19,7 @@
 //	I1  The Host learns the changes of one account in the order in which they happened.
 //	I2  A token takes effect only if a trusted operator has signed it, whatever its source.
 //	I3  A folder answers a push only after all sessions have followed the new token.
+//	I4  An account never goes back to a token with an earlier time of issue, or to one from before its deletion.
 //
 // # Format
 //
@@ -26,5 +27,5 @@
 //
 // # Sources
 //
-// nats-server 2.15.3 for the subjects, answers and log lines.
+// nats-server 2.15.3 for the subjects, answers and log lines; 2.15.4 for the order of tokens and for tombstones.
 package resolver

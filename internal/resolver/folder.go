@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"peregrine/account/claimstore"
@@ -36,11 +37,16 @@ type folderSource struct {
 	cache   bool
 	timeout time.Duration
 	every   time.Duration // between comparisons with other servers; for a full resolver
+
+	compared atomic.Bool // another server has answered a comparison since the start
+	// missed has the tombstones of accounts that another server has just sent. Owned by the queue of updates.
+	missed map[string]struct{}
 }
 
 func newFolderSource(c *Accounts, o Options) (*folderSource, error) {
-	r := &folderSource{c: c, cache: o.Kind == Cache, timeout: o.Timeout, every: o.Interval}
+	r := &folderSource{c: c, cache: o.Kind == Cache, timeout: o.Timeout, every: o.Interval, missed: make(map[string]struct{})}
 	so := claimstore.Options{Dir: o.Dir, Limit: o.Limit, Deletion: o.Deletion}
+	so.Trusts = func(issuer string) bool { return c.trust().Trusts(issuer) }
 	if r.cache {
 		so.Evict, so.TTL, so.Deletion = true, o.TTL, claimstore.Remove
 		if so.Limit <= 0 {
@@ -104,11 +110,18 @@ func (r *folderSource) fetch(name string) (string, error) {
 		return "", err
 	}
 	// The caller of fetch checks the token.
-	if _, err := r.folder.SaveIfNewer(name, token); err != nil {
+	switch taken, err := r.folder.SaveIfNewer(name, token); {
+	case err != nil:
 		return "", err
+	case taken:
+		return token, nil
+	case !r.folder.Has(name): // the other server has missed a deletion or a newer token
+		return "", errNotFound
 	}
-	return token, nil
+	return r.folder.Load(name)
 }
+
+var errNotFound = errors.New("account jwt not found")
 
 // askOthers asks the servers with full resolvers. An empty answer means that a server does not know the account; all
 // of them have to say so.
@@ -137,7 +150,7 @@ func (r *folderSource) askOthers(sys *delivery.Account, name string) (string, er
 	select {
 	case token := <-got:
 		if token == "" {
-			return "", errors.New("account jwt not found")
+			return "", errNotFound
 		}
 		return token, nil
 	case <-late.C:
@@ -166,51 +179,61 @@ func (r *folderSource) start() error {
 		_, err := c.host.Queues().Lookups.ListenToOthers(sys, subject, group, handle)
 		return err
 	}
+	inbox := delivery.NewInbox()
 	err := errors.Join(
 		listen(updates, claimsUpdateOf, "", r.onUpdateOf),
 		listen(updates, claimsUpdateOfOld, "", r.onUpdateOf),
 		listen(updates, claimsUpdate, "", r.onUpdate),
 		listen(updates, claimsList, "", r.onList),
 		listen(updates, claimsDelete, "", r.onDelete),
+		listen(updates, inbox, "", r.onMerge),
 	)
 	if r.cache {
 		c.log.Noticef("Managing some jwt in exclusive directory %s", r.folder.Dir())
-		c.hub.Go(func() { r.keep(nil, "") })
+		c.hub.Go(func() { r.keep(sys, inbox) })
 		return err
 	}
-	inbox := delivery.NewInbox()
 	err = errors.Join(err,
 		answer(claimsLookup, "", r.onLookup),
 		answer(claimsPack, "responder", r.onPack),
-		listen(updates, inbox, "", r.onMerge),
 	)
+	// The member of a queue group is always found in the own cluster. With a group for each cluster, all clusters answer.
+	if cluster := c.host.GatewayCluster(); cluster != "" {
+		err = errors.Join(err, answer(claimsPack, "responder."+cluster, r.onPack))
+	}
 	c.log.Noticef("Managing all jwt in exclusive directory %s", r.folder.Dir())
 	c.hub.Go(func() { r.keep(sys, inbox) })
 	return err
 }
 
-// keep removes expired tokens. For a full resolver it also compares the tokens with
-// those of other servers.
+// firstComparison is the time from the start to the first comparison. It doubles until another server answers.
+const firstComparison = time.Second
+
+// keep removes expired tokens, and compares the tokens with those of other servers. The first comparison comes early,
+// because the server may have missed deletions and revocations while it was down. A cache makes only that one.
 func (r *folderSource) keep(sys *delivery.Account, inbox string) {
-	c := r.c
 	expire := time.NewTicker(r.folder.Interval())
 	defer expire.Stop()
-	var compare <-chan time.Time
-	if sys != nil {
-		t := time.NewTicker(r.every)
-		defer t.Stop()
-		compare = t.C
-	}
+	early := min(firstComparison, r.every)
+	compare := time.NewTimer(early)
+	defer compare.Stop()
 	for {
 		select {
-		case <-c.quit:
+		case <-r.c.quit:
 			return
 		case <-expire.C:
 			r.folder.Expire()
-		case <-compare:
-			hash := r.folder.Hash()
-			c.log.Debugf("DirResolver - Checking store state: %x", hash)
-			_ = c.hub.Publish(sys, &delivery.OwnedMessage{Subject: claimsPack, Reply: inbox, Payload: hash[:]}, nil)
+		case <-compare.C:
+			if r.cache && r.compared.Load() {
+				continue
+			}
+			if r.c.host.OtherServers() > 0 || early == r.every {
+				r.compare(sys, inbox)
+			}
+			if early = min(2*early, r.every); r.compared.Load() {
+				early = r.every
+			}
+			compare.Reset(early)
 		}
 	}
 }

@@ -1,17 +1,13 @@
 package resolver
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 
 	"github.com/nats-io/jwt/v2"
-	"github.com/nats-io/nkeys"
 
-	"peregrine/account/claimstore"
 	"peregrine/account/operator"
 	"peregrine/delivery"
 	"peregrine/system"
@@ -105,7 +101,11 @@ func (r *folderSource) update(m *delivery.OwnedMessage, claims *jwt.AccountClaim
 		c.answer(m, name, invalid, err)
 		return
 	}
-	changed, err := r.folder.Save(name, token)
+	if err := c.checkOrder(claims); err != nil { // a cache may have dropped the token that is in use
+		c.answer(m, name, failed, err)
+		return
+	}
+	changed, err := r.folder.Update(name, token)
 	if err != nil {
 		c.answer(m, name, failed, err)
 		return
@@ -140,48 +140,6 @@ func (r *folderSource) tell(m *delivery.OwnedMessage, body []byte) {
 	}
 }
 
-// onPack sends all tokens to another server, if that has different ones. An empty
-// message ends the list.
-func (r *folderSource) onPack(m *delivery.OwnedMessage) {
-	if m.Reply == "" {
-		return
-	}
-	c, hash := r.c, r.folder.Hash()
-	if bytes.Equal(m.Payload, hash[:]) {
-		r.tell(m, nil)
-		c.log.Debugf("DirResolver - Pack request matches hash %x", hash)
-		return
-	}
-	r.folder.Each(func(key, token string) bool {
-		r.tell(m, []byte(key+"|"+token))
-		return true
-	})
-	c.log.Debugf("DirResolver - Pack request hash %x - finished responding with hash %x", theirHash(m.Payload), hash)
-	r.tell(m, nil)
-}
-
-// theirHash returns the part of a received hash that is logged.
-func theirHash(b []byte) []byte { return b[:min(len(b), 32)] }
-
-// onMerge receives the tokens of another server.
-func (r *folderSource) onMerge(m *delivery.OwnedMessage) {
-	log := r.c.log
-	if len(m.Payload) == 0 {
-		log.Debugf("DirResolver - Merging finished and resulting in: %x", r.folder.Hash())
-		return
-	}
-	before := r.folder.Hash()
-	changed, err := r.folder.Merge(string(m.Payload))
-	for _, name := range changed {
-		r.changed(name)
-	}
-	if err != nil {
-		log.Errorf("DirResolver - Merging resulted in error: %v", err)
-		return
-	}
-	log.Debugf("DirResolver - Merging succeeded and changed %x to %x", before, r.folder.Hash())
-}
-
 // onList answers with the names of all accounts in the folder.
 func (r *folderSource) onList(m *delivery.OwnedMessage) {
 	if m.Reply == "" {
@@ -200,67 +158,6 @@ func (r *folderSource) onList(m *delivery.OwnedMessage) {
 			Server *system.ServerInfo `json:"server"`
 		}{names, i}
 	})
-}
-
-// onDelete deletes accounts if an operator has signed the request.
-func (r *folderSource) onDelete(m *delivery.OwnedMessage) {
-	c := r.c
-	by, names, err := r.deletion(string(m.Payload))
-	if err != nil {
-		c.answer(m, "", fmt.Sprintf("delete accounts request by %s failed", by), err)
-		return
-	}
-	done := 0
-	var failed []string
-	for _, name := range names {
-		was, err := r.folder.Delete(name)
-		if was {
-			r.c.remove(name)
-		}
-		if err != nil {
-			failed = append(failed, err.Error())
-			continue
-		}
-		done++
-	}
-	if len(failed) > 0 {
-		c.answer(m, "", fmt.Sprintf("deleted %d accounts, failed for %d", done, len(failed)), errors.New(strings.Join(failed, "\n")))
-		return
-	}
-	c.answer(m, "", fmt.Sprintf("deleted %d accounts", done), nil)
-}
-
-// deletion parses a request to delete accounts. It returns the operator and the
-// accounts.
-func (r *folderSource) deletion(token string) (by string, names []string, err error) {
-	claims, err := operator.DecodeGeneric(token)
-	if err != nil {
-		return "", nil, err
-	}
-	by = claims.Subject
-	switch {
-	case r.folder.Deletes() == claimstore.NoDeletion:
-		return by, nil, errors.New("delete must be enabled in server config")
-	case claims.Subject != claims.Issuer:
-		return by, nil, errors.New("not self signed")
-	case !r.c.trust().MayDelete(claims.Issuer):
-		return by, nil, errors.New("not trusted")
-	}
-	list, ok := claims.Data["accounts"].([]any)
-	if !ok {
-		return by, nil, errors.New("malformed request")
-	}
-	for _, one := range list {
-		name, ok := one.(string)
-		switch {
-		case !ok || !nkeys.IsValidPublicAccountKey(name):
-			return by, nil, errors.New("malformed request")
-		case name == r.c.host.SystemAccount():
-			return by, nil, errors.New("not allowed to delete system account")
-		}
-		names = append(names, name)
-	}
-	return by, names, nil
 }
 
 // listenForUpdates receives tokens for accounts in use if no folder stores them.
@@ -291,6 +188,10 @@ func (c *Accounts) onUpdateOf(m *delivery.OwnedMessage) {
 		return
 	case claims.Subject != name:
 		c.answer(m, name, failed, errSubject)
+		return
+	}
+	if c.isRemoved(name) {
+		c.answer(m, name, "jwt update skipped", nil)
 		return
 	}
 	known, err := c.push(name, token)

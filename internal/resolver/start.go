@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"peregrine/account"
+	"peregrine/account/claimstore"
 	"peregrine/account/operator"
 	"peregrine/delivery"
 	"peregrine/internal/logging"
@@ -20,6 +21,8 @@ type Host interface {
 	SystemAccount() string
 	// OtherServers returns the number of servers that may answer a look-up.
 	OtherServers() int
+	// GatewayCluster returns the name of the server's cluster if it has gateways, and otherwise "".
+	GatewayCluster() string
 	// Queues returns the queues for messages about tokens. They exist when the hub runs.
 	Queues() Queues
 
@@ -178,7 +181,10 @@ func (c *Accounts) Reload() {
 			c.remove(name)
 			continue
 		}
-		if _, err := c.push(name, token); err != nil {
+		switch _, err := c.push(name, token); {
+		case errors.Is(err, claimstore.ErrOlder):
+			c.log.Noticef("Reloaded: keeping newer claims for account %q; preload in config is stale", name)
+		case err != nil:
 			c.log.Errorf("Error updating account %q: %v", name, err)
 		}
 	}

@@ -49,6 +49,7 @@ type session struct {
 	id          string // of the other server
 	headers     bool
 	replicates  bool   // the other server runs replicated JetStream; only set for an outbound link
+	leafOrigin  bool   // see Info.LeafOrigin; only set for an outbound link
 	replyPrefix []byte // see delivery.ForwardAway; nil for an inbound link
 }
 
@@ -281,7 +282,7 @@ func (t *dialect) handleFirstInfo(l *link.Link, i *Info) {
 	own := t.g.info()
 	l.Send(append(c.Line(), own.Line()...))
 	l.Debugf("Gateway connect protocol sent to %q", d.name)
-	t.joined.Store(&session{name: d.name, id: i.ID, headers: i.Headers, replicates: i.PeerProtocol != 0, replyPrefix: t.g.replyPrefix})
+	t.joined.Store(&session{name: d.name, id: i.ID, headers: i.Headers, replicates: i.PeerProtocol != 0, leafOrigin: i.LeafOrigin, replyPrefix: t.g.replyPrefix})
 	t.modes, t.optimisticAccounts = make(map[string]string), make(map[*delivery.Account]*optimisticAccount)
 	l.Neighbour = &delivery.Neighbour{Kind: delivery.KindGateway, Name: i.Name, Traces: i.Proto >= wire.ProtoTracing}
 	l.OnMessage = t.refuseMessage
@@ -346,9 +347,15 @@ func (*dialect) Passes(_ *link.Link, m *delivery.Message) bool {
 	return from == nil || from.Traits.Type == link.TypeLeafNode
 }
 
-// Forwarding implements link.Dialect.
-func (t *dialect) Forwarding(*link.Link, string) link.Forwarding {
-	return link.Forwarding{ReplyPrefix: t.joined.Load().replyPrefix}
+// Forwarding implements link.Dialect. Another cluster learns that a message comes from a leaf node, but not from which one.
+func (t *dialect) Forwarding(_ *link.Link, name string) link.Forwarding {
+	j := t.joined.Load()
+	f := link.Forwarding{ReplyPrefix: j.replyPrefix}
+	if j.leafOrigin {
+		prefix := "LMSG " + link.Unnamed + " " + name + " "
+		f.LeafPrefix = func(string) string { return prefix }
+	}
+	return f
 }
 
 // Envelope implements link.Dialect.

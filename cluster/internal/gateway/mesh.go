@@ -176,7 +176,7 @@ func (m *Mesh) NumInbound() int { return len(m.in) }
 // Info describes this server.
 func (m *Mesh) Info() Info {
 	i := m.o.Self
-	i.URLs = slices.Clone(m.urls)
+	i.URLs, i.LeafOrigin = slices.Clone(m.urls), true
 	return i
 }
 

@@ -15,6 +15,8 @@ type Info struct {
 
 	PeerProtocol int    `json:"peregrine_lanes,omitempty"` // 0: the sender replicates no streams
 	Domain       string `json:"domain,omitempty"`          // of JetStream; set only with PeerProtocol
+
+	LeafOrigin bool `json:"peregrine_leaf_origin,omitempty"` // the sender understands LMSG, which marks the messages of leaf nodes
 }
 
 // Commands in INFO lines.

@@ -49,7 +49,7 @@ type session struct {
 	rules    *leafRules
 	answers  *delivery.Answers // replies that the other server may send beyond the rules; nil: none
 	hub      bool              // this server is the hub
-	isolated bool              // the other server does not get the interest of other leaf nodes
+	isolated bool              // the other server gets neither the interest nor the messages of other leaf nodes
 	headers  bool              // the other server understands headers
 	proto    int               // protocol level of the other server
 	version  string
@@ -107,7 +107,7 @@ func (t *dialect) InterestChanged(l *link.Link, acc *delivery.Account, i link.In
 	if i.Subject == link.ReplySubjects {
 		t.answers.Store(weight > 0)
 	}
-	link.TableOf(acc).SetBehind(l.Dispatcher, i, link.Behind{Link: l, Cluster: l.Cluster, Weight: weight})
+	link.TableOf(acc).SetBehind(l.Dispatcher, i, link.Behind{Link: l, Cluster: l.LeafOrigin(), Weight: weight})
 	if !isServerSubject(i.Subject) {
 		t.bridge.Set(l.Dispatcher, i.Subject, i.Queue, weight)
 	}
@@ -141,7 +141,7 @@ func (j *session) receivesInterest(l *link.Link, b *link.Behind) bool {
 		return false
 	}
 	if from.Traits.Type != link.TypeLeafNode {
-		return j.hub
+		return j.hub && (!j.isolated || b.Cluster == "")
 	}
 	// The interest of a replaced link stays for some turns. Its leaf node would take it for a loop.
 	return !j.isolated && (j.hub || !from.Traits.ToHub) && (l.Source == "" || l.Source != from.Source)
@@ -164,7 +164,7 @@ func (t *dialect) AppendInterest(dst []byte, _ *link.Link, _ string, i link.Inte
 // Passes implements link.Dialect. A message that came from the cluster of a leaf node does not return to it.
 func (t *dialect) Passes(l *link.Link, m *delivery.Message) bool {
 	j := t.joined.Load()
-	if !j.rules.sends(m.Subject) {
+	if !j.rules.sends(m.Subject) || j.isolated && link.WithholdFromIsolated(m) {
 		return false
 	}
 	if m.From == nil || m.From == &l.Origin {

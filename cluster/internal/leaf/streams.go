@@ -13,7 +13,7 @@ import (
 func (t *dialect) importStreams(l *link.Link) {
 	j := t.joined.Load()
 	t.bridge = delivery.NewBridge(l.Dispatcher, j.acc, l.Forwarder(j.acc), func(acc *delivery.Account, subject, queue string, weight int32) {
-		link.TableOf(acc).SetBehind(l.Dispatcher, link.Interest{Subject: subject, Queue: queue}, link.Behind{Link: l, Cluster: l.Cluster, Weight: weight})
+		link.TableOf(acc).SetBehind(l.Dispatcher, link.Interest{Subject: subject, Queue: queue}, link.Behind{Link: l, Cluster: l.LeafOrigin(), Weight: weight})
 	})
 	t.renewStreams(l)
 }

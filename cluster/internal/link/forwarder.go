@@ -29,7 +29,7 @@ func (l *Link) message(f *codec.LinkFrame, sh *loop.Shared, in []byte) (more int
 	if f.HeaderLen > 0 && !l.dialect.MayTrace(l, f) {
 		return 0
 	}
-	l.origin = f.Origin
+	l.origin, l.withheld = f.Origin, false
 	if l.OnMessage != nil && l.OnMessage(l, acc, f, sh) {
 		return 0
 	}
@@ -103,7 +103,7 @@ func (fw *Forwarder) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *d
 	t := &fw.loops[d.Index]
 	n := len(t.waiting)
 	begins := n == 0 || t.waiting[n-1].m != m
-	if fw.l.Conn.Gone() || !fw.l.dialect.Passes(fw.l, m) || comesFrom(m, sub.SID) ||
+	if fw.l.Conn.Gone() || !fw.l.dialect.Passes(fw.l, m) || avoids(m, sub.SID) ||
 		fw.rules.DeniedGroups != nil && sub.Queue != "" && !fw.rules.DeniedGroups.MayReceive(m.Subject, sub.Queue) {
 		t.skipped = begins
 		return false
@@ -137,15 +137,6 @@ func Of(o *delivery.Origin) *Link {
 	return l
 }
 
-// comesFrom reports whether a leaf node of a cluster has sent the message.
-func comesFrom(m *delivery.Message, cluster string) bool {
-	if cluster == "" {
-		return false
-	}
-	from := Of(m.From)
-	return from != nil && from.FromCluster(cluster)
-}
-
 // send sends the last waiting message.
 func (fw *Forwarder) send(d *delivery.Dispatcher, t *forwarderTurn) {
 	w := &t.waiting[len(t.waiting)-1]
@@ -155,35 +146,20 @@ func (fw *Forwarder) send(d *delivery.Dispatcher, t *forwarderTurn) {
 		fw.rules.Answers.Note(w.m.Reply, d.Loop.Now())
 		t.alone = false
 	}
+	env := &t.env
+	if fw.rules.LeafPrefix != nil {
+		env = fw.envelopeFor(w.m, t)
+	}
 	switch {
 	case w.m.Trace != nil:
-		d.ForwardTraced(fw.l.Conn, fw.acc, w.m, fw.rules.ReplyPrefix, fw.l.Neighbour, &t.env)
+		d.ForwardTraced(fw.l.Conn, fw.acc, w.m, fw.rules.ReplyPrefix, fw.l.Neighbour, env)
 	case fw.rules.ReplyPrefix != nil:
-		d.ForwardAway(fw.l.Conn, fw.acc, w.m, nil, fw.rules.ReplyPrefix, &t.env)
+		d.ForwardAway(fw.l.Conn, fw.acc, w.m, nil, fw.rules.ReplyPrefix, env)
 	default:
-		env := &t.env
-		if fw.rules.LeafPrefix != nil {
-			env = fw.envelopeFor(w.m, t)
-		}
 		d.Forward(fw.l.Conn, w.m, env)
 	}
 	w.m = nil
 	t.waiting = t.waiting[:len(t.waiting)-1]
-}
-
-// envelopeFor returns the envelope of a message. The other server must know which cluster of leaf nodes the message
-// comes from, so that the message does not return there by another way. t keeps the result for the next message.
-func (fw *Forwarder) envelopeFor(m *delivery.Message, t *forwarderTurn) *delivery.Envelope {
-	from := Of(m.From)
-	if from == nil || from.Cluster == "" {
-		return &t.env
-	}
-	if t.cluster != from.Cluster {
-		prefix := fw.rules.LeafPrefix(from.Cluster)
-		t.cluster, t.origin = from.Cluster, delivery.Envelope{Msg: prefix, HMsg: prefix, Sized: true, Plain: t.env.Plain, Account: t.env.Account, Kind: t.env.Kind}
-	}
-	t.origin.Groups = t.env.Groups
-	return &t.origin
 }
 
 // Admits implements delivery.Passage.
@@ -207,8 +183,3 @@ func (fw *Forwarder) ReceiveRun(d *delivery.Dispatcher, r *delivery.Run) {
 
 // RoundTrip implements delivery.Distanced.
 func (fw *Forwarder) RoundTrip() int64 { return fw.l.RTT.Load() }
-
-// FromCluster reports whether the present message of l comes from a leaf node of the cluster behind to.
-func (l *Link) FromCluster(to string) bool {
-	return to != "" && (l.Cluster == to || string(l.origin) == to)
-}

@@ -30,8 +30,10 @@ type Link struct {
 	// Source identifies the remote that has dialled. If two links have the same Source, the newer link replaces
 	// the older one. It is set before the link is ready, and is empty if the remote cannot be recognised.
 	Source string
-	// origin is the cluster of the leaf node that the present message of a route comes from. Owned by the loop.
+	// origin is the cluster of the leaf node that the present message of a route or gateway comes from. Owned by the loop.
 	origin []byte
+	// withheld is set if an isolated leaf node did not get the present message. Owned by the loop.
+	withheld bool
 
 	lastSeen atomic.Int64 // loop time of the last line
 	numSubs  atomic.Int64

@@ -81,7 +81,7 @@ func (t *dialect) Accepts(_ *link.Link, _ *delivery.Account, f *codec.LinkFrame)
 
 // MayTrace reports whether the other server may publish to the subject for the events of a message, if it is traced.
 func (t *dialect) MayTrace(l *link.Link, f *codec.LinkFrame) bool {
-	if dest := delivery.TraceDest(&f.Frame); dest != "" && !t.r.imports.Load().allows(dest) {
+	if dest := delivery.TraceDest(&f.Frame); dest != "" && !t.r.imports.Load().asks(dest) {
 		l.Errorf("Publish Violation - Subject %q", dest)
 		return false
 	}
@@ -112,7 +112,7 @@ func (t *dialect) Carries(_ *link.Link, name string) bool {
 
 // Weight implements link.Dialect.
 func (t *dialect) Weight(l *link.Link, cluster string, e *link.Entry) (n int32) {
-	if !t.joined.Load().Peer.LeafOrigin {
+	if !t.understands(cluster) {
 		cluster = ""
 	}
 	if cluster == "" {
@@ -129,12 +129,18 @@ func (t *dialect) Weight(l *link.Link, cluster string, e *link.Entry) (n int32) 
 
 // Apart implements link.Dialect.
 func (t *dialect) Apart(_ *link.Link, b *link.Behind) bool {
-	return b.Link.Traits.Near && b.Cluster != "" && t.joined.Load().Peer.LeafOrigin
+	return b.Link.Traits.Near && b.Cluster != "" && t.understands(b.Cluster)
+}
+
+// understands reports whether lines for the other server may name a cluster of leaf nodes.
+func (t *dialect) understands(cluster string) bool {
+	peer := &t.joined.Load().Peer
+	return peer.LeafOrigin && (cluster != link.Unnamed || peer.LeafOriginUnnamed)
 }
 
 // AppendInterest implements link.Dialect.
 func (t *dialect) AppendInterest(dst []byte, l *link.Link, name string, i link.Interest, cluster string, weight int32) []byte {
-	if !t.r.imports.Load().allows(i.Subject) {
+	if !t.r.imports.Load().asks(i.Subject) {
 		return dst
 	}
 	return t.interestLine(dst, name, i, cluster, weight)
@@ -146,7 +152,7 @@ func (t *dialect) interestLine(dst []byte, name string, i link.Interest, origin 
 	if j.Account != "" {
 		name = ""
 	}
-	if !j.Peer.LeafOrigin {
+	if !t.understands(origin) {
 		origin = ""
 	}
 	if weight > 0 {
@@ -162,6 +168,9 @@ func (t *dialect) interestLine(dst []byte, name string, i link.Interest, origin 
 // all connected. Answers to requests between accounts begin a new way, and so do messages for a queue group whose last
 // member has just left.
 func (t *dialect) Passes(_ *link.Link, m *delivery.Message) bool {
+	if !t.r.exports.Load().passes(m.Subject) {
+		return false
+	}
 	if m.From == nil || m.Anew() || m.Stray() {
 		return true
 	}
@@ -180,7 +189,10 @@ func (t *dialect) Forwarding(_ *link.Link, name string) link.Forwarding {
 		return link.Forwarding{}
 	}
 	return link.Forwarding{LeafPrefix: func(cluster string) string {
-		if j.Account != "" {
+		switch {
+		case !t.understands(cluster):
+			return ""
+		case j.Account != "":
 			return "LMSG " + cluster + " "
 		}
 		return "LMSG " + cluster + " " + name + " "

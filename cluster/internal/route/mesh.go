@@ -214,6 +214,7 @@ func (m *Mesh) setOptions(o MeshOptions) {
 	m.o, m.self = o, o.Self
 	m.self.Cluster, m.self.Dynamic = o.Name, o.Dynamic
 	m.self.AuthRequired = o.User != ""
+	m.self.LeafOriginUnnamed = m.self.LeafOrigin
 	m.self.PoolSize = max(o.PoolSize, 0)
 	m.self.Compression = o.Compression
 	if host, port, err := net.SplitHostPort(o.Advertise); err == nil {
@@ -344,7 +345,7 @@ func (m *Mesh) Opened(id link.ID, d *Dial, from string, out []Effect) []Effect {
 	r.account = d.Account
 	c := wire.Connect{
 		Echo: true, User: d.User, Password: d.Password, TLSRequired: m.self.TLSRequired, Headers: m.self.Headers,
-		Name: m.self.ID, Cluster: m.o.Name, Dynamic: m.o.Dynamic, LeafOrigin: m.self.LeafOrigin,
+		Name: m.self.ID, Cluster: m.o.Name, Dynamic: m.o.Dynamic, LeafOrigin: m.self.LeafOrigin, LeafOriginUnnamed: m.self.LeafOriginUnnamed,
 	}
 	return append(out, Effect{Do: Send, Link: id, Bytes: c.Line()})
 }

@@ -81,7 +81,7 @@ func (r *Routes) setRules(in, out *account.SubjectPermission) {
 		}
 		for _, acc := range l.Registry.Config.Accounts() {
 			if t.Carries(l, acc.Name) {
-				l.SendFilterChange(link.TableOf(acc), before.allows, now.allows, t.interestLine)
+				l.SendFilterChange(link.TableOf(acc), before.asks, now.asks, t.interestLine)
 			}
 		}
 		l.DropInterest(func(subject string) bool { return !r.exports.Load().allows(subject) })

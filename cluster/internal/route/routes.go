@@ -84,7 +84,17 @@ func newRule(p *account.SubjectPermission) *rule {
 	return &rule{(&account.Permissions{Subscribe: p}).Rules()}
 }
 
+// allows reports whether the interest of the other server counts. passes then decides about each message.
 func (r *rule) allows(subject string) bool { return r.r == nil || r.r.MaySubscribe(subject, "") }
+
+// passes reports whether a message may go to an interest that the rule allows.
+func (r *rule) passes(subject []byte) bool { return r.r == nil || r.r.MayReceive(subject, "") }
+
+// asks reports whether the other server gets an interest of this one. The other server does not filter its messages
+// by this rule, so a denied "a.*" also keeps "a.>" back.
+func (r *rule) asks(subject string) bool {
+	return r.r == nil || r.allows(subject) && r.passes([]byte(subject))
+}
 
 // Listen opens the port for routes. Start serves it.
 func Listen(s *link.Registry, o Options, group *loop.Group) (*Routes, error) {

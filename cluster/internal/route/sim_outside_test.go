@@ -42,6 +42,7 @@ var simInterest = link.Interest{Subject: "news"}
 func joinedRoute(j *Joined) link.Dialect {
 	t := &dialect{r: new(Routes)}
 	t.r.imports.Store(newRule(nil))
+	t.r.exports.Store(newRule(nil))
 	t.joined.Store(j)
 	return t
 }

@@ -23,13 +23,17 @@ type RouteInfo struct {
 	Export         *SubjectRule `json:"export,omitempty"`
 	LeafOrigin     bool         `json:"lnoc,omitempty"`
 	LeafOriginEnds bool         `json:"lnocu,omitempty"`
-	PoolSize       int          `json:"route_pool_size,omitempty"`
-	PoolIndex      int          `json:"route_pool_idx,omitempty"`
-	Account        string       `json:"route_account,omitempty"`
-	AccountRequest string       `json:"route_acc_add_reqid,omitempty"`
-	GossipMode     byte         `json:"gossip_mode,omitempty"`
-	PeerProtocol   int          `json:"peregrine_lanes,omitempty"`   // 0: the server replicates no streams
-	FlushesAway    bool         `json:"peregrine_flushes,omitempty"` // the server flushes its links to other clusters on request
+
+	// LeafOriginUnnamed is set if the sender understands the origin "_" for leaf nodes without a cluster name.
+	LeafOriginUnnamed bool `json:"ln,omitempty"`
+
+	PoolSize       int    `json:"route_pool_size,omitempty"`
+	PoolIndex      int    `json:"route_pool_idx,omitempty"`
+	Account        string `json:"route_account,omitempty"`
+	AccountRequest string `json:"route_acc_add_reqid,omitempty"`
+	GossipMode     byte   `json:"gossip_mode,omitempty"`
+	PeerProtocol   int    `json:"peregrine_lanes,omitempty"`   // 0: the server replicates no streams
+	FlushesAway    bool   `json:"peregrine_flushes,omitempty"` // the server flushes its links to other clusters on request
 
 	// These fields belong to gateways and leaf nodes of the sender's cluster.
 	GatewayURL     string   `json:"gateway_url,omitempty"`
@@ -59,6 +63,8 @@ type Connect struct {
 	LeafOrigin  bool   `json:"lnoc,omitempty"`
 	Gateway     string `json:"gateway,omitempty"`
 	Lang        string `json:"lang,omitempty"`
+
+	LeafOriginUnnamed bool `json:"ln,omitempty"` // see RouteInfo
 }
 
 // Line returns the CONNECT line.

@@ -1,0 +1,75 @@
+package link
+
+import (
+	"cmp"
+
+	"peregrine/delivery"
+)
+
+// Interest and messages of leaf nodes carry their origin over routes, and messages also over gateways. With the origin, a
+// message does not return to its cluster of leaf nodes, and reaches no isolated leaf node.
+
+// Unnamed is the origin of leaf nodes without a cluster name. No cluster may have this name.
+const Unnamed = "_"
+
+// LeafOrigin returns the origin for the interest and the messages of a leaf link.
+func (l *Link) LeafOrigin() string { return cmp.Or(l.Cluster, Unnamed) }
+
+// FromCluster reports whether the present message of l comes from a leaf node of the cluster behind to.
+func (l *Link) FromCluster(to string) bool {
+	return to != "" && to != Unnamed && (l.Cluster == to || string(l.origin) == to)
+}
+
+// leafSource returns the link that has brought m, if m comes from a leaf node. Otherwise it returns nil.
+// A request or an answer that has passed a service import counts as a message of this server.
+func leafSource(m *delivery.Message) *Link {
+	from := Of(m.From)
+	if from == nil || from.Traits.Type != TypeLeafNode && len(from.origin) == 0 || m.Anew() && !m.Returned() {
+		return nil
+	}
+	return from
+}
+
+// WithholdFromIsolated reports whether an isolated leaf node must not get m, and records that for avoids.
+func WithholdFromIsolated(m *delivery.Message) bool {
+	from := leafSource(m)
+	if from != nil && from.Traits.Type != TypeLeafNode {
+		from.withheld = true
+	}
+	return from != nil
+}
+
+// avoids reports whether m must not go to the leaf nodes of a cluster, which another server has announced. They may
+// have sent m. Or the members of a queue group here are isolated: if those of the other server are too, m would circle for ever.
+func avoids(m *delivery.Message, cluster string) bool {
+	if cluster == "" {
+		return false
+	}
+	from := Of(m.From)
+	return from != nil && (from.FromCluster(cluster) || from.withheld && m.Stray())
+}
+
+// envelopeFor returns the envelope of a message, with its origin if it has one. t keeps the result for the next message.
+func (fw *Forwarder) envelopeFor(m *delivery.Message, t *forwarderTurn) *delivery.Envelope {
+	from := leafSource(m)
+	switch {
+	case from == nil:
+		return &t.env
+	case from.Traits.Type == TypeLeafNode:
+		if t.cluster != from.LeafOrigin() {
+			fw.setOrigin(t, from.LeafOrigin())
+		}
+	case t.cluster != string(from.origin):
+		fw.setOrigin(t, string(from.origin))
+	}
+	if t.origin.Msg == "" {
+		return &t.env
+	}
+	t.origin.Groups, t.alone = t.env.Groups, false // a run has the usual envelope
+	return &t.origin
+}
+
+func (fw *Forwarder) setOrigin(t *forwarderTurn, cluster string) {
+	prefix := fw.rules.LeafPrefix(cluster)
+	t.cluster, t.origin = cluster, delivery.Envelope{Msg: prefix, HMsg: prefix, Sized: true, Plain: t.env.Plain, Account: t.env.Account, Kind: t.env.Kind}
+}
