@@ -99,12 +99,12 @@ func statusText(status int) string {
 	return "unknown"
 }
 
-// inTime returns an error if an answer is not valid at the given time.
-func inTime(answer *ocsp.Response, now time.Time) error {
+// inTime returns an error if an answer is not valid at the given time. The responder's clock may be ahead by skew.
+func inTime(answer *ocsp.Response, now time.Time, skew time.Duration) error {
 	if !answer.NextUpdate.IsZero() && answer.NextUpdate.Before(now) {
 		return fmt.Errorf("invalid ocsp NextUpdate, is past time: %s", answer.NextUpdate.Format(time.RFC3339Nano))
 	}
-	if answer.ThisUpdate.After(now) {
+	if answer.ThisUpdate.After(now.Add(skew)) {
 		return fmt.Errorf("invalid ocsp ThisUpdate, is future time: %s", answer.ThisUpdate.Format(time.RFC3339Nano))
 	}
 	return nil

@@ -28,8 +28,17 @@ type StapleOptions struct {
 	// Revoked is called if a certificate was revoked and Mode demands that the
 	// server ends.
 	Revoked func()
+	// ClockSkew is the time by which the clock of a responder may be ahead; nil: 30 seconds.
+	ClockSkew *time.Duration
 
 	transport http.RoundTripper // for requests to responders; nil: the default
+}
+
+func (s *StapleOptions) skew() time.Duration {
+	if s.ClockSkew == nil {
+		return 30 * time.Second
+	}
+	return *s.ClockSkew
 }
 
 const (
@@ -115,7 +124,7 @@ func (st *Stapler) stapled(i int) (*tls.Certificate, error) {
 	cert := st.certs[i]
 	if m := st.monitors[i]; m != nil {
 		staple := m.staple.Load()
-		if err := inTime(staple.answer, time.Now()); err != nil {
+		if err := inTime(staple.answer, time.Now(), m.options.skew()); err != nil {
 			select {
 			case m.hurry <- struct{}{}:
 			default:
@@ -231,7 +240,7 @@ func (m *monitor) parse(raw []byte) (*staple, error) {
 	if !delegated(m.issuer, answer) {
 		return nil, errDelegation
 	}
-	if err := inTime(answer, time.Now()); err != nil {
+	if err := inTime(answer, time.Now(), m.options.skew()); err != nil {
 		return nil, err
 	}
 	return &staple{raw, answer}, nil
@@ -374,7 +383,7 @@ func (m *monitor) run(quit <-chan struct{}) {
 		}
 		// "Unknown" is no revocation: an earlier staple stays in use until it expires.
 		old := m.staple.Load()
-		if got.answer.Status != ocsp.Unknown || inTime(old.answer, time.Now()) != nil {
+		if got.answer.Status != ocsp.Unknown || inTime(old.answer, time.Now(), m.options.skew()) != nil {
 			m.staple.Store(got)
 		}
 		if got.answer.Status != ocsp.Good {

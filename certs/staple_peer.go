@@ -12,6 +12,12 @@ import (
 // StapledPeer returns a check for the end of a handshake. It only accepts another server that sends a valid OCSP staple with
 // the status "good". kind names the connections in errors: "Router".
 func StapledPeer(kind string) func(tls.ConnectionState) error {
+	return new(StapleOptions).StapledPeer(kind)
+}
+
+// StapledPeer is the function StapledPeer with the ClockSkew of s.
+func (s *StapleOptions) StapledPeer(kind string) func(tls.ConnectionState) error {
+	skew := s.skew()
 	return func(state tls.ConnectionState) error {
 		if len(state.OCSPResponse) == 0 {
 			return fmt.Errorf("%s peer missing OCSP Staple", kind)
@@ -30,7 +36,7 @@ func StapledPeer(kind string) func(tls.ConnectionState) error {
 		if !delegated(chain[1], answer) {
 			return errDelegation
 		}
-		if err := inTime(answer, time.Now()); err != nil {
+		if err := inTime(answer, time.Now(), skew); err != nil {
 			return err
 		}
 		if answer.Status != ocsp.Good {

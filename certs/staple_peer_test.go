@@ -36,3 +36,16 @@ func TestStapledPeer(t *testing.T) {
 		}
 	}
 }
+
+func TestStapledPeerClockSkew(t *testing.T) {
+	a := newAuthority(t, "authority")
+	leaf := a.issue("server", asked).Leaf
+	staple := a.sign(&ocsp.Response{Status: ocsp.Good, SerialNumber: leaf.SerialNumber, ThisUpdate: time.Now().Add(3 * time.Minute)}, a)
+	state := tls.ConnectionState{OCSPResponse: staple, VerifiedChains: [][]*x509.Certificate{{leaf, a.cert}}}
+	if err := StapledPeer("Router")(state); err == nil {
+		t.Error("the default accepts a staple that is three minutes early")
+	}
+	if err := (&StapleOptions{ClockSkew: new(5 * time.Minute)}).StapledPeer("Router")(state); err != nil {
+		t.Error(err)
+	}
+}

@@ -29,6 +29,8 @@ type Parser struct {
 	// MaxControlLine bounds the arguments of a line, in bytes; 0 or less means the
 	// default.
 	MaxControlLine int32
+	// MaxConnectLine replaces MaxControlLine for CONNECT if it is above 0.
+	MaxConnectLine int32
 	// MaxPayload bounds headers and payload together, in bytes; a negative value means
 	// no limit.
 	MaxPayload int32
@@ -66,7 +68,7 @@ type line struct {
 // again, followed by more; Next does not examine the old ones again. If the
 // frame has a payload and its line is complete, f holds the line (Payload and
 // Tail are nil) and Need returns the frame's length. The caller never has to
-// keep more than MaxControlLine + 1 KiB, or Need() bytes. When the payload is
+// keep more than the limit of a line + 1 KiB, or Need() bytes. When the payload is
 // complete, the caller should offer each further byte at once, because a wrong
 // byte in place of CRLF is an error immediately.
 //
@@ -196,7 +198,11 @@ func (p *Parser) args(b []byte) (whole bool, err *Error) {
 	if p.cr {
 		end--
 	}
-	if end-int(p.line.arg.lo) > p.controlLineMax() {
+	most := p.controlLineMax()
+	if p.MaxConnectLine > 0 && p.verb.op == OpConnect {
+		most = int(p.MaxConnectLine)
+	}
+	if end-int(p.line.arg.lo) > most {
 		return false, &Error{Kind: ControlLine, Op: p.verb.op, text: ControlLine.Reply()}
 	}
 	if i < 0 {

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/nats-io/nkeys"
+
+	"peregrine/internal/postquantum"
 )
 
 // jwtVersion is the newest version of JWTs that this server understands.
@@ -28,6 +30,8 @@ type OperatorJWT struct {
 	SystemAccount    string
 	ServerVersion    string // oldest version that the operator allows
 	StrictSigning    bool   // the operator's own key signs no accounts
+
+	version1 bool
 }
 
 // claims has the fields of a JWT that a configuration needs.
@@ -56,6 +60,9 @@ type claims struct {
 func decodeJWT(token, kind string, issuers ...nkeyKind) (*claims, error) {
 	if len(token) > tokenMax {
 		return nil, fmt.Errorf("token size %d exceeds maximum of %d bytes: token too large", len(token), tokenMax)
+	}
+	if postquantum.IsToken(token) {
+		return nil, postquantum.Err
 	}
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
@@ -156,7 +163,7 @@ func (e Env) operatorJWT(text string) (*OperatorJWT, error) {
 		return nil, err
 	}
 	o := &OperatorJWT{Token: token, Shown: shown, Subject: c.Subject, Name: c.Name, AccountServerURL: c.Nats.AccountServerURL,
-		SystemAccount: c.Nats.SystemAccount, ServerVersion: c.Nats.ServerVersion, StrictSigning: c.Nats.StrictSigning}
+		SystemAccount: c.Nats.SystemAccount, ServerVersion: c.Nats.ServerVersion, StrictSigning: c.Nats.StrictSigning, version1: c.Nats.Version <= 1}
 	if len(c.Nats.SigningKeys) > 0 {
 		if err := json.Unmarshal(c.Nats.SigningKeys, &o.SigningKeys); err != nil {
 			return nil, err

@@ -10,6 +10,10 @@ var limitOptions = []entry[Options]{
 	checked(size("max_control_line", func(o *Options) *int32 { return &o.MaxControlLine },
 		Spec{Default: "4096", Range: "up to 2147483647 bytes", Reload: Live, Log: "max_control_line = %d", Varz: "max_control_line",
 			Doc: "Longest protocol line, without the payload."}), tooBig),
+	checked(size("max_connect_line", func(o *Options) *int32 { return &o.MaxConnectLine },
+		Spec{Unset: "`max_control_line`; with operators or an auth callout at least 64KB, unless `max_control_line` is below its default",
+			Range: "up to 2147483647 bytes", Reload: Live, Log: "max_connect_line = %d", Varz: "max_connect_line",
+			Doc: "Longest CONNECT line of a client."}), lineLength),
 	checked(size("max_payload", func(o *Options) *int32 { return &o.MaxPayload },
 		Spec{Default: "1MB", Range: "up to 2147483647 bytes and `max_pending`", Reload: Live, Log: "max_payload = %d", Varz: "max_payload",
 			Doc: "Largest payload of a message, headers included."}), tooBig),
@@ -101,6 +105,13 @@ func tooBig(n int64) string {
 		return "is too big"
 	}
 	return ""
+}
+
+func lineLength(n int64) string {
+	if n < 0 {
+		return "cannot be negative"
+	}
+	return tooBig(n)
 }
 
 func tokenCount(n int64) string {

@@ -84,6 +84,10 @@ func (o *Options) fromTree(tree *grammar.Table, path string, env Env) (*Options,
 			return nil, nil, &r.Problems
 		}
 	}
+	r.refusePostQuantum(&grammar.Value{Kind: grammar.Map, Map: tree})
+	if len(r.Errors) > 0 {
+		return nil, nil, &r.Problems
+	}
 	topBlock.read(r, tree, ".", o)
 	for _, f := range r.later {
 		f()

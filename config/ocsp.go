@@ -13,6 +13,8 @@ import (
 type OCSP struct {
 	Mode string   // "auto", "always", "must" or "never"
 	URLs []string // responders instead of those of the certificates
+	// ClockSkew is the time by which the clock of a responder may be ahead; nil: the default.
+	ClockSkew *time.Duration
 }
 
 func readOCSP(r *reader, k key, o *Options) {
@@ -60,7 +62,32 @@ var ocspBlock = block[OCSP]{entries: []entry[OCSP]{
 		// refuses every value.
 		r.mismatch(k.Value, "[]string")
 	}, nil, Spec{Unset: "those of the certificates", Range: "none: nats-server refuses every value, and so does this server", Reload: Live, Use: "URLs", Doc: "Responders to ask."}),
+	custom("allowed_clockskew", kindDuration, readStapleSkew, nil, Spec{Standard: `"30s"`, Range: "0s to 5m, or whole seconds", Reload: Live, Use: "ClockSkew",
+		Doc: "Time by which the clock of a responder may be ahead, for the server's own staples and those of other servers."}),
 }}
+
+func readStapleSkew(r *reader, k key, o *OCSP) {
+	const prefix, most = "error parsing ocsp allowed_clockskew: ", 5 * time.Minute
+	var skew time.Duration
+	switch k.Kind {
+	case grammar.Int:
+		skew = time.Duration(min(max(k.Int, -1<<32), 1<<32)) * time.Second
+	case grammar.String:
+		var err error
+		if skew, err = time.ParseDuration(k.Str); err != nil {
+			r.errorf(k.Value, prefix+"%v", err)
+			return
+		}
+	default:
+		r.errorf(k.Value, prefix+"unsupported type %s", k.Kind)
+		return
+	}
+	if skew < 0 || skew > most {
+		r.errorf(k.Value, prefix+"%v is not between 0 and %v", skew, most)
+		return
+	}
+	o.ClockSkew = &skew
+}
 
 // OCSPCache has the options for caching OCSP responses.
 type OCSPCache struct {

@@ -55,6 +55,7 @@ type Options struct {
 
 	// Limits.
 	MaxControlLine      int32 // bytes
+	MaxConnectLine      int32 // bytes; 0: see the option
 	MaxPayload          int32 // bytes
 	MaxPending          int64 // bytes
 	MaxConn             int   // a negative value refuses all
@@ -76,12 +77,14 @@ type Options struct {
 	NoAuthUser      string
 	SystemAccount   string
 	NoSystemAccount bool
-	DefaultSentinel string
-	TLS             *TLS
-	AllowNonTLS     bool
-	OCSP            *OCSP
-	OCSPCache       *OCSPCache
-	Proxies         *Proxies
+	// AllowedAlgorithms are the algorithms of tokens that the file allows and the server knows; nil: all.
+	AllowedAlgorithms []string
+	DefaultSentinel   string
+	TLS               *TLS
+	AllowNonTLS       bool
+	OCSP              *OCSP
+	OCSPCache         *OCSPCache
+	Proxies           *Proxies
 
 	// Operator mode.
 	Operators      []*OperatorJWT

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"reflect"
 	"slices"
@@ -64,6 +65,7 @@ var reloadRules = map[string]func(*differ) error{
 	"resolver":               (*differ).resolver,
 	"proxies":                (*differ).proxies,
 	"no_fast_producer_stall": (*differ).stall,
+	"feature_flags":          (*differ).featureFlags,
 	"cluster":                (*differ).cluster,
 	"gateway":                func(d *differ) error { return d.protocol("gateway", "Gateway") },
 	"leafnodes":              (*differ).leafNode,
@@ -151,6 +153,27 @@ func (d *differ) plain(row *Option) error {
 		return unsupported(row, old, new)
 	default:
 		d.add(row.Path, row.Log, new)
+	}
+	return nil
+}
+
+// featureFlags logs each flag whose effective value changes.
+func (d *differ) featureFlags() error {
+	if maps.Equal(d.old.FeatureFlags, d.new.FeatureFlags) {
+		return nil
+	}
+	before, old, new := len(d.changes), d.old.Features(), d.new.Features()
+	for _, name := range slices.Sorted(maps.Keys(new)) {
+		if old[name] != new[name] {
+			d.add("feature_flags", "feature_flags "+name+" = %v", new[name])
+		}
+	}
+	unknown := slices.DeleteFunc(slices.Sorted(maps.Keys(d.new.FeatureFlags)), func(name string) bool { _, known := new[name]; return known })
+	if len(unknown) > 0 {
+		d.add("feature_flags", "feature_flags, unsupported: %s", strings.Join(unknown, ", "))
+	}
+	if len(d.changes) == before {
+		d.add("feature_flags", "feature_flags", nil)
 	}
 	return nil
 }

@@ -190,6 +190,9 @@ var operatorOptions = []entry[Options]{
 		Spec{Unset: "none", Range: "account JWTs", Reload: Live, Log: "accounts", Use: "Preload", Doc: "Account JWTs known from the start."}),
 	custom("resolver_pinned_accounts", kindTexts, readPinnedAccounts, func(o *Options) any { return o.PinnedAccounts },
 		Spec{Unset: "all accounts", Range: "public account keys", Reload: Live, Log: "accounts", Use: "PinnedAccounts", Doc: "Accept only these accounts and the system account."}),
+	custom("allowed_algorithms", kindTexts, readAllowedAlgorithms, func(o *Options) any { return o.AllowedAlgorithms },
+		Spec{Unset: "both versions of tokens", Range: "`ed25519-nkey`, or `ed25519` for tokens of version 1 too; `ML-DSA-44`, `ML-DSA-65` and `ML-DSA-87` have no effect",
+			Field: "AllowedAlgorithms", Use: "AllowsVersion1", Varz: "allowed_algorithms", Doc: "Algorithms with which JWTs may be signed."}),
 	text("default_sentinel", func(o *Options) *string { return &o.DefaultSentinel },
 		Spec{Unset: "none", Range: "a bearer user JWT", Reload: Live, Log: "default_sentinel = %s", Secret: true,
 			Doc: "User JWT of clients that send none."}),
@@ -216,7 +219,7 @@ var partOptions = []entry[Options]{
 	nested("mqtt", "Expected mqtt to be a map, got %s", func(o *Options) **MQTT { return &o.MQTT }, &mqttBlock,
 		Spec{Unset: "no MQTT", Reload: Partly, ReloadNote: "see the keys", Part: PartMQTT, Varz: "mqtt", Doc: "Listener for MQTT clients."}),
 	custom("feature_flags", "map of booleans", readFeatureFlags, func(o *Options) any { return o.FeatureFlags },
-		Spec{Unset: "js_raft_delete_range alone is on", Range: "true or false for any name; unknown names are logged and change nothing", Field: "FeatureFlags", Use: "Features",
+		Spec{Unset: "js_raft_delete_range alone is on", Range: "true or false for any name; unknown names are logged and change nothing", Reload: Live, Use: "Features",
 			Aside: true, Part: PartJetStream, Doc: "Turns certain behaviour on or off: js_ack_fc_v2, js_api_reply_v2, js_raft_delete_range, js_snapshot_sources."}),
 }
 

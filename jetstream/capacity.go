@@ -26,6 +26,7 @@ func (js *JetStream) Reload(o *Options) {
 	}
 	js.directory.SetCapacity(c)
 	js.maxHAAssets.Store(int64(o.MaxHAAssets))
+	js.setFeatureFlags(o)
 	js.budget.Resize(heapOf(o.MemoryLimit))
 	js.engine.SetRoom(js.options.room(c.MaxStorage))
 }

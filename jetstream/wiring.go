@@ -32,6 +32,7 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 	js := &JetStream{options: o, run: runnerFor(core), closed: make(chan struct{})}
 	js.maxHAAssets.Store(int64(o.MaxHAAssets))
 	js.env = &port.Env{Settings: o.settings(), Runtime: js.run, Clock: clock.New(js.run.clocks), Core: core, Log: log}
+	js.setFeatureFlags(&o)
 	js.budget = budget.New(o.heap, o.Shards, js.wakeShards)
 	js.directory = directory.New(o.Domain, js.budget)
 	js.jobs = transfer.NewJobs(js.env)
@@ -133,7 +134,7 @@ func (js *JetStream) wakeShards() {
 func (o *Options) settings() port.Settings {
 	return port.Settings{
 		Domain: o.Domain, ServerName: o.ServerName, ClusterName: o.ClusterName, Version: o.Version, Strict: o.Strict,
-		ScopedAcks: o.ScopedAcks, ScopedReplies: o.ScopedReplies, MaxPayload: o.MaxPayload, MaxPending: o.MaxPending,
+		MaxPayload: o.MaxPayload, MaxPending: o.MaxPending,
 	}
 }
 
@@ -156,4 +157,9 @@ func (o *Options) batchLimits() stream.BatchLimits {
 		l.AtomicSlots.Most, l.FastSlots.Most = n, n
 	}
 	return l
+}
+
+func (js *JetStream) setFeatureFlags(o *Options) {
+	js.env.ScopedAcks.Store(o.ScopedAcks)
+	js.env.ScopedReplies.Store(o.ScopedReplies)
 }

@@ -3,6 +3,7 @@ package monitor
 import (
 	"encoding/json"
 	"net/http"
+	"time"
 )
 
 // health is the body of /healthz. Unlike all other bodies it is compact JSON.
@@ -48,6 +49,7 @@ type healthzRequest struct {
 	Consumer    string `json:"consumer"`
 	Details     bool   `json:"details"`
 	Remotes     bool   `json:"leaf-remotes-connected"`
+	Operators   bool   `json:"operators-valid"`
 }
 
 func (r *healthzRequest) read(p *params) {
@@ -55,6 +57,7 @@ func (r *healthzRequest) read(p *params) {
 	r.ServerOnly, r.MetaOnly = p.boolean("js-server-only"), p.boolean("js-meta-only")
 	r.Account, r.Stream, r.Consumer = p.values.Get("account"), p.values.Get("stream"), p.values.Get("consumer")
 	r.Remotes, r.Details = p.boolean("leaf-remotes-connected"), p.boolean("details")
+	r.Operators = p.boolean("operators-valid")
 }
 
 func (r *healthzRequest) answer(m *Monitor) (any, error) { return r.health(m), nil }
@@ -137,6 +140,11 @@ func (m *Monitor) health(r *healthzRequest) (code int, errs []healthError) {
 		}
 		if len(errs) > 0 {
 			return http.StatusServiceUnavailable, errs
+		}
+	}
+	if r.Operators {
+		if text := operatorsTrouble(m.source.Identity().OperatorClaims, time.Now()); text != "" {
+			return one(http.StatusServiceUnavailable, healthConnection, text)
 		}
 	}
 	js := m.source.JetStream()

@@ -77,6 +77,7 @@ type varz struct {
 	HTTPSPort        int           `json:"https_port"`
 	AuthTimeout      float64       `json:"auth_timeout"`
 	MaxControlLine   int32         `json:"max_control_line"`
+	MaxConnectLine   int32         `json:"max_connect_line,omitempty"`
 	MaxPayload       int32         `json:"max_payload"`
 	MaxPending       int64         `json:"max_pending"`
 
@@ -122,6 +123,7 @@ type varz struct {
 	Tags             []string          `json:"tags,omitempty"`
 	Metadata         map[string]string `json:"metadata,omitempty"`
 	FeatureFlags     map[string]bool   `json:"feature_flags,omitempty"`
+	Algorithms       []string          `json:"allowed_algorithms,omitempty"`
 	OperatorJWTs     []string          `json:"trusted_operators_jwt,omitempty"`
 	OperatorClaims   []any             `json:"trusted_operators_claim,omitempty"`
 	SystemAccount    string            `json:"system_account,omitempty"`

@@ -227,7 +227,7 @@ func (c *session) denied(err error) (acc *liveAccount, reason string) {
 	} else {
 		c.errorf("authentication error")
 	}
-	c.sendErr(errAuthorization)
+	c.sendErr(login.Refusal(d))
 	r := AuthenticationFailure
 	switch d.Kind {
 	case account.ProxyNotTrusted:

@@ -73,7 +73,7 @@ func (s *Server) prepareLink(o *Options, t *TLSOptions, kind string) (*listenerT
 			return nil, err
 		}
 		if c.stapler != nil {
-			config.VerifyConnection = certs.StapledPeer(kind)
+			config.VerifyConnection = o.Staple.StapledPeer(kind)
 		}
 	} else if p := t.OCSPPeer; p != nil {
 		if t.asksInVain() {

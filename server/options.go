@@ -68,6 +68,7 @@ type Options struct {
 
 	MaxPayload     int32 `option:"max_payload"`       // bytes of headers and payload
 	MaxControlLine int32 `option:"max_control_line"`  // bytes of a line's arguments
+	MaxConnectLine int32 `option:"max_connect_line"`  // the same for CONNECT; 0 follows MaxControlLine and the kind of logins
 	MaxPending     int64 `option:"max_pending"`       // bytes of output that may wait for one client
 	MaxConn        int   `option:"max_connections"`   // connections; 0 is DefaultMaxConn, a negative value refuses all
 	MaxSubs        int   `option:"max_subscriptions"` // subscriptions per connection; 0 is no limit

@@ -11,7 +11,7 @@ import (
 )
 
 // Reload applies new options while the server runs. These may change: debug, trace
-// and its form, max_connections, max_control_line (not beyond the part of a cut
+// and its form, max_connections, max_control_line and max_connect_line (not beyond the part of a cut
 // line that the loops can keep), max_payload, max_pending, max_subscriptions and
 // max_sub_tokens, pings, users, accounts with their permissions and limits,
 // write_deadline, lame duck times, the stalling of producers, client_advertise,
@@ -148,7 +148,7 @@ func (w *worker) reload(old, new *Options) {
 	o, limits := w.srv.options(), w.srv.clientLimits.Load()
 	w.Dispatcher.Reload()
 	w.each(func(c *session) {
-		c.parser.MaxControlLine = o.MaxControlLine
+		c.parser.MaxControlLine, c.parser.MaxConnectLine = o.MaxControlLine, o.connectLine()
 		c.Conn.SetLimits(limits)
 		c.auth.told = false
 		c.reviewIdentity(old, new)

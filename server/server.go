@@ -246,7 +246,7 @@ func gitCommit() string {
 
 func (s *Server) startLoops() (*loop.Group, error) {
 	s.workers = make([]*worker, s.options().allLoops())
-	partial := int(codec.LinkControlLineFor(s.options().MaxControlLine)) // a reload may add the first link
+	partial := int(max(codec.LinkControlLineFor(s.options().MaxControlLine), s.options().MaxConnectLine)) // a reload may add the first link
 	return loop.NewGroup(loop.Config{
 		Loops: s.options().allLoops(), LinkLoops: s.options().LinkLoops, PinCPUs: s.options().PinCPUs, NewEngine: s.options().NewEngine,
 		PartialMax: partial + 1<<10,

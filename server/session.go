@@ -85,7 +85,7 @@ func (w *worker) newSession(c *loop.Conn, peer netip.AddrPort, kind account.Conn
 	s.Door = door
 	s.Dispatcher, s.Conn, s.Peer, s.Opened, s.Account = w.Dispatcher, c, peer, time.Now(), w.srv.global
 	o := w.srv.options()
-	s.parser = codec.Parser{MaxControlLine: o.MaxControlLine, MaxPayload: o.MaxPayload, Side: codec.ServerSide}
+	s.parser = codec.Parser{MaxControlLine: o.MaxControlLine, MaxConnectLine: o.connectLine(), MaxPayload: o.MaxPayload, Side: codec.ServerSide}
 	s.setConnect(&defaultConnect)
 	c.SetLimits(w.srv.clientLimits.Load())
 	w.link(s)

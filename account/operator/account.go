@@ -24,6 +24,8 @@ type Account struct {
 	Definition *account.Definition
 
 	signers map[string]*jwt.UserScope // keys that may sign users, with their scopes; nil: no scope
+
+	onlyVersion2 bool // see Trust.OnlyVersion2
 }
 
 func compile(token string, c *jwt.AccountClaims, strict bool) *Account {
@@ -32,7 +34,9 @@ func compile(token string, c *jwt.AccountClaims, strict bool) *Account {
 		s, _ := scope.(*jwt.UserScope)
 		a.signers[key] = s
 	}
-	if !strict {
+	if strict {
+		delete(a.signers, c.Subject) // also if the account lists it as a signing key
+	} else {
 		a.signers[c.Subject] = nil
 	}
 	a.Definition = define(c)

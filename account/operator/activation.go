@@ -26,7 +26,7 @@ func (a *Account) Activates(ex *account.Export, importer *Account, im *account.I
 	switch {
 	case len(issues(c, now)) > 0, !until.IsZero() && !until.After(now):
 	case c.Subject != importer.Name:
-	case !a.signedActivation(c):
+	case !a.signedActivation(c), a.onlyVersion2 && isVersion1(im.Token):
 	case (c.ImportType == jwt.Service) != im.Service:
 	case !jwt.Subject(im.Subject).IsContainedIn(c.ImportSubject):
 	case revoked(ex.Revocations, c.Subject, c.IssuedAt):

@@ -163,8 +163,7 @@ func (s *Callout) open(q *Question, body []byte, now time.Time) (*jwt.UserClaims
 	if len(body) == 0 {
 		return nil, fmt.Errorf("auth callout violation: %q on account %q", "no reason supplied", s.Account)
 	}
-	sealed := s.XKey != "" && !bytes.HasPrefix(body, []byte("eyJ"))
-	if sealed {
+	if s.XKey != "" && !bytes.HasPrefix(body, []byte("eyJ")) {
 		var err error
 		if body, err = s.CurveKey.Open(body, s.XKey); err != nil {
 			return nil, fmt.Errorf("error decrypting auth callout response on account %q: %w", s.Account, err)
@@ -183,12 +182,8 @@ func (s *Callout) open(q *Question, body []byte, now time.Time) (*jwt.UserClaims
 	case r.Audience != s.Server.ID:
 		return nil, errors.New("auth callout violation: auth callout response is not for server")
 	}
-	// An answer that could be decrypted with the service's key comes from the
-	// service.
-	if !sealed {
-		if err := s.signer(r); err != nil {
-			return nil, err
-		}
+	if err := s.signer(r); err != nil {
+		return nil, err
 	}
 	if r.Error != "" {
 		return nil, fmt.Errorf("auth callout service returned an error: %s", r.Error)
@@ -207,10 +202,8 @@ func (s *Callout) signer(r *jwt.AuthorizationResponseClaims) error {
 	if r.IssuerAccount != "" && r.IssuerAccount != s.Account {
 		return fmt.Errorf("auth callout response issuer account %q is not the callout account", r.IssuerAccount)
 	}
-	if r.Issuer != s.Account {
-		if _, ok := s.Claims.Signer(r.Issuer); !ok {
-			return errors.New("auth callout signing key is unknown")
-		}
+	if scope, ok := s.Claims.Signer(r.Issuer); !ok || scope != nil { // a key with a scope signs only users
+		return errors.New("auth callout signing key is unknown")
 	}
 	return nil
 }

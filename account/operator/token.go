@@ -2,12 +2,15 @@ package operator
 
 import (
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+
+	"peregrine/internal/postquantum"
 )
 
 // TokenMax is the size limit of a token in bytes.
@@ -19,10 +22,13 @@ var errSpelling = errors.New("token is not in its canonical form")
 func trimmed(token string) string { return strings.TrimRight(token, "\r\n") }
 
 // canonical refuses a token that differs from the issued one but would still
-// verify.
+// verify, and one whose keys this server cannot check.
 func canonical(token string) error {
 	if len(token) > TokenMax {
 		return fmt.Errorf("token size %d exceeds maximum of %d bytes: %w", len(token), TokenMax, jwt.ErrTokenTooLarge)
+	}
+	if postquantum.IsToken(token) {
+		return postquantum.Err
 	}
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
@@ -57,6 +63,36 @@ func decode[C jwt.Claims](token, what string) (C, error) {
 		return none, errors.New("not " + what + " claim")
 	}
 	return c, nil
+}
+
+// errVersion1 refuses a token that allowed_algorithms leaves out.
+var errVersion1 = errors.New(`algorithm "ed25519" is not allowed`)
+
+// part reads the header (0) or the claims (1) of a token that has been decoded before.
+func part(token string, index int, into any) {
+	if parts := strings.SplitN(token, ".", 3); len(parts) == 3 {
+		if b, err := base64.RawURLEncoding.DecodeString(parts[index]); err == nil {
+			_ = json.Unmarshal(b, into)
+		}
+	}
+}
+
+// isVersion1 reports whether a token names the algorithm of the first version of tokens.
+func isVersion1(token string) bool {
+	var header jwt.Header
+	part(token, 0, &header)
+	return strings.EqualFold(header.Algorithm, jwt.AlgorithmNkeyOld)
+}
+
+// asksForStrictSigning reports whether an account forbids its own key to sign. The library knows that claim from 2.9 on.
+func asksForStrictSigning(token string) bool {
+	var claims struct {
+		Nats struct {
+			Strict bool `json:"strict_signing_key_usage"`
+		}
+	}
+	part(token, 1, &claims)
+	return claims.Nats.Strict
 }
 
 // DecodeAccount parses an account's token and verifies its signature.

@@ -30,6 +30,8 @@ type Trust struct {
 	keys   map[string]bool // operator keys and signing keys
 	strict map[string]bool // signing keys of strict operators
 	first  Operator
+
+	onlyVersion2 bool
 }
 
 // NewTrust returns a Trust in keys. operators describe some of these keys in
@@ -51,6 +53,13 @@ func NewTrust(keys []string, operators []Operator) *Trust {
 		}
 	}
 	return t
+}
+
+// OnlyVersion2 returns a Trust that also refuses accounts, users and activations with the algorithm "ed25519" of version 1.
+func (t *Trust) OnlyVersion2() *Trust {
+	only := *t
+	only.onlyVersion2 = true
+	return &only
 }
 
 // Trusts reports whether the server accepts accounts that issuer has signed.
@@ -98,7 +107,12 @@ func (t *Trust) Account(token string, now time.Time) (*Account, error) {
 	if !t.Trusts(c.Issuer) || len(issues(c, now)) > 0 {
 		return nil, ErrValidation
 	}
-	return compile(token, c, t.strict[c.Issuer]), nil
+	if t.onlyVersion2 && isVersion1(token) {
+		return nil, errVersion1
+	}
+	a := compile(token, c, t.strict[c.Issuer] || asksForStrictSigning(token))
+	a.onlyVersion2 = t.onlyVersion2
+	return a, nil
 }
 
 // Bootstrap returns an account that has no token yet. Only the account's own

@@ -107,6 +107,8 @@ func (u *User) judge(c *account.Client, proxied bool, now time.Time) error {
 	switch {
 	case claims.ProxyRequired && !proxied:
 		return &account.Denial{Kind: account.ProxyRequired}
+	case u.Account.onlyVersion2 && isVersion1(u.Token):
+		return account.Denied("User JWT not valid: " + errVersion1.Error())
 	case expired(u.Account.Claims, now):
 		return account.Denied("Account JWT has expired")
 	case claims.BearerToken && u.Account.Claims.Limits.DisallowBearer:

@@ -324,6 +324,30 @@ func TestPermissions(t *testing.T) {
 	})
 }
 
+// "foo/#" is wider than the allowed "foo.*". The reference server, 2.15.3, grants it.
+func TestFilterWiderThanAllowed(t *testing.T) {
+	const users = `authorization { ` + slowLogin + `, users: [
+		{user: all, password: p}
+		{user: narrow, password: p, permissions { subscribe: ["foo", "foo.*"] }}
+		{user: holed, password: p, permissions { subscribe { deny: "foo.*" } }}
+	]}`
+	ours(t, "", users, func(t *testing.T, x *stage) {
+		all, kept := x.as("all"), login{id: "s", keep: true, user: "all", password: "p"}
+		narrow := x.as("narrow")
+		narrow.subscribe(narrow.by("SUBACK 80 80 01", "SUBACK 87 87 01"), "foo/#", 1, "$share/g/foo/#", 0, "foo/+", 1)
+
+		x.connect(kept).sub("foo/#", 1).sub("foo/+", 1).disconnect()
+		all.retain("foo/old", 1, "no")
+		holed := x.as("holed").sub("foo/#", 0)
+		all.pub("foo/a/secret", 1, "deep")
+		all.pub("foo/a", 1, "m")
+		all.pub("foo/b/c", 1, "deep")
+		holed.receive("foo/a/secret q0: deep", "foo/b/c q0: deep")
+		kept.user = "narrow"
+		x.try(kept, "CONNACK 00 present").receive("foo/old q1: no", "foo/a q1: m")
+	})
+}
+
 func TestPermissionsOfSessions(t *testing.T) {
 	ours(t, "", restricted, func(t *testing.T, x *stage) {
 		all, kept := x.as("all"), login{id: "s", keep: true, user: "all", password: "p"}

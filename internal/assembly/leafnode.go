@@ -13,6 +13,7 @@ import (
 	"peregrine/certs"
 	"peregrine/cluster"
 	"peregrine/config"
+	"peregrine/internal/postquantum"
 	"peregrine/server"
 )
 
@@ -171,6 +172,9 @@ func credentials(file string) (string, nkeys.KeyPair, error) {
 	token, err := jwt.ParseDecoratedJWT(content)
 	if err != nil {
 		return "", nil, err
+	}
+	if postquantum.IsToken(token) {
+		return "", nil, postquantum.Err
 	}
 	key, err := jwt.ParseDecoratedUserNKey(content)
 	return token, key, err

@@ -36,6 +36,9 @@ func operatorMode(o *config.Options) (*server.OperatorMode, error) {
 		mode.Banner = append([]string{"Trusted Operators"}, mode.Banner...)
 	}
 	mode.Trust = operator.NewTrust(o.TrustedKeys, operators)
+	if !o.AllowsVersion1() {
+		mode.Trust = mode.Trust.OnlyVersion2()
+	}
 	return mode, nil
 }
 

@@ -43,7 +43,7 @@ func peerOptions(t *config.TLS) *certs.PeerOptions {
 func setTLS(s *server.Options, o *config.Options) error {
 	s.Staple.Folder = o.StoreDir
 	if p := o.OCSP; p != nil {
-		s.Staple.Mode, s.Staple.Responders = p.Mode, p.URLs
+		s.Staple.Mode, s.Staple.Responders, s.Staple.ClockSkew = p.Mode, p.URLs, p.ClockSkew
 	}
 	switch c := o.OCSPCache; {
 	case c == nil:

@@ -10,6 +10,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/account/operator"
+	"peregrine/internal/postquantum"
 	"peregrine/internal/resolver"
 	"peregrine/loop"
 )
@@ -43,7 +44,20 @@ func (l *decision) done(id *account.Identity, err error) {
 	if d, ok := errors.AsType[*account.Denial](err); !ok || !d.Unjudged {
 		l.service.failures.note(l.client.Peer.Addr(), l.claimed(), err != nil)
 	}
+	if c := l.client; err != nil && (postquantum.IsKey(c.Nkey) || postquantum.IsToken(c.JWT)) {
+		err = &account.Denial{Detail: postquantum.Err.Error(), Loud: true}
+	}
 	l.answer(id, err)
+}
+
+// Refusal returns the text of the error line for a refused login. It gives a reason only if that tells nothing about the
+// server's users.
+func Refusal(err error) string {
+	const text = "Authorization Violation"
+	if d, ok := errors.AsType[*account.Denial](err); ok && d.Detail == postquantum.Err.Error() {
+		return text + ": " + d.Detail
+	}
+	return text
 }
 
 // claimed returns the key or the user name that the client sent.

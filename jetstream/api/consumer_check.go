@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -131,7 +132,7 @@ func (k *consumerCheck) defaults() *Error {
 		c.PinnedTTL = DefaultPinnedTTL
 	}
 	if c.AckPolicy == AckFlowControl && !k.pedantic {
-		c.FlowControl, c.Heartbeat = true, SourceHeartbeat
+		c.FlowControl, c.Heartbeat = true, cmp.Or(c.Heartbeat, SourceHeartbeat)
 	}
 	return nil
 }
@@ -172,7 +173,7 @@ func (k *consumerCheck) flowControl() *Error {
 		if err := judge(
 			rule{!c.IsPush(), ErrConsumerAckFCRequiresPush, ""},
 			rule{!c.FlowControl, ErrConsumerAckFCRequiresFC, ""},
-			rule{c.Heartbeat != SourceHeartbeat, ErrStreamInvalidConfig, "flow control ack policy heartbeat needs to be 1s"},
+			rule{c.Heartbeat < SourceHeartbeat || c.Heartbeat > time.Minute, ErrStreamInvalidConfig, "flow control ack policy heartbeat needs to be between 1s and 1m0s"},
 			rule{c.MaxAckPending <= 0, ErrConsumerAckFCRequiresMaxAckPending, ""},
 			rule{c.AckWait != 0 || len(c.Backoff) > 0, ErrConsumerAckFCRequiresNoAckWait, ""},
 			rule{c.MaxDeliver > 0, ErrConsumerAckFCRequiresNoMaxDeliver, ""},

@@ -189,8 +189,13 @@ func (r *Rules) changeConsumer(stream *StreamConfig, all Consumers, old, c *Cons
 	if action == ActionCreate && !same {
 		return ErrConsumerAlreadyExists.Err()
 	}
-	if stream.Retention == RetentionWorkQueue && len(c.Filters()) > 0 && all.Collides(c.Filters(), c.Name) {
-		return ErrConsumerWQConsumerNotUnique.Err()
+	if stream.Retention == RetentionWorkQueue && counts(c) && counts(old) { // Count includes old
+		if err := judge(
+			rule{len(c.Filters()) == 0 && all.Count() > 1, ErrConsumerWQMultipleUnfiltered, ""},
+			rule{len(c.Filters()) > 0 && all.Collides(c.Filters(), c.Name), ErrConsumerWQConsumerNotUnique, ""},
+		); err != nil {
+			return err
+		}
 	}
 	if same {
 		return nil

@@ -304,6 +304,14 @@ func checkFilters(c *StreamConfig) *Error {
 	return nil
 }
 
+// checkChangedFilters is checkFilters for an update, which has another error and cannot change a mirror.
+func checkChangedFilters(c *StreamConfig) *Error {
+	if i := slices.IndexFunc(c.Sources, func(s *StreamSource) bool { return !validFilter(s) }); i >= 0 {
+		return ErrSourceInvalidSubjectFilter.With("invalid subject " + c.Sources[i].FilterSubject)
+	}
+	return nil
+}
+
 func validFilter(s *StreamSource) bool {
 	return s.FilterSubject == "" || sublist.IsValidSubject(s.FilterSubject)
 }

@@ -122,7 +122,7 @@ func (r *Rules) UpdateStream(name string, req *StreamConfigRequest) (*StreamConf
 	if err := r.CheckStream(c, req.Pedantic); err != nil {
 		return nil, err
 	}
-	for _, err := range []*Error{r.checkChange(old, c), checkEndless(c)} {
+	for _, err := range []*Error{r.checkChange(old, c), checkEndless(c), checkChangedFilters(c)} {
 		if err != nil {
 			return nil, err
 		}

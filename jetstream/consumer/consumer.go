@@ -402,6 +402,9 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	c.start.Next = max(c.start.Next, c.next)
 	c.specialize()
 	c.push.update(c, old, now)
+	if old.AccountHash != cfg.AccountHash {
+		c.desk = nil // it has the beginning of the reply subjects
+	}
 	if old.AckWait != cfg.AckWait || len(old.Backoff)+len(cfg.Backoff) > 0 {
 		c.rebuildDue()
 	}

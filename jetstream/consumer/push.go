@@ -46,6 +46,18 @@ func (p *pushState) rest(cfg *Config, now int64) {
 	}
 }
 
+// burstPause is the time without a delivery after which a burst counts as over.
+const burstPause = time.Second
+
+// burstEnd returns the time at which a consumer with AckFlow asks for the acknowledgement of its last
+// messages, or 0 if the next heartbeat is early enough for that.
+func (p *pushState) burstEnd(c *Consumer) int64 {
+	if c.cfg.Ack != AckFlow || c.cfg.Heartbeat <= burstPause || c.pending == 0 || !p.active || p.asked != "" {
+		return 0
+	}
+	return p.beat - int64(c.cfg.Heartbeat-burstPause)
+}
+
 func (p *pushState) update(c *Consumer, old *Config, now int64) {
 	if old.RateBits != c.cfg.RateBits { // the wait that the old rate has caused may last for days
 		p.free = 0

@@ -54,6 +54,21 @@ func TestAcknowledgedByFlowControl(t *testing.T) {
 	b.want("d: 100 Idle Heartbeat last=3,3", "d: 100 FlowControl Request reply=$JS.FC.S.C.id2")
 }
 
+// With a long heartbeat, the last messages of a burst are acknowledged after a second all the same.
+func TestEndOfBurstIsAcknowledged(t *testing.T) {
+	b := newBench(t, Config{Ack: AckFlow, DeliverSubject: "d", Heartbeat: time.Minute, FlowControl: true, MaxAckPending: 9}, "s")
+	b.c.Interest(true, 0, b.now)
+	b.run()
+	b.want("d: 1 s #1 rest=0")
+	b.pass(time.Second)
+	b.want("d: 100 FlowControl Request reply=$JS.FC.S.C.id1")
+	b.c.FlowControl("$JS.FC.S.C.id1", 1, b.now)
+	b.pass(59 * time.Second)
+	b.want()
+	b.pass(time.Second)
+	b.want("d: 100 Idle Heartbeat last=1,1")
+}
+
 func TestRateLimit(t *testing.T) {
 	b := newBench(t, Config{Ack: AckNone, DeliverSubject: "d", RateBits: 8 * 400, BurstBytes: 100}, subjects(100)...)
 	b.c.Interest(true, 0, b.now)

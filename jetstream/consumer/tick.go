@@ -33,6 +33,10 @@ func (c *Consumer) Tick(now int64) {
 		}
 		p.rest(c.cfg, now)
 	}
+	if at := c.push.burstEnd(c); at != 0 && at <= now {
+		c.push.ask(c)
+		c.push.rest(c.cfg, now)
+	}
 	if at := c.endsAt(now); at != 0 && at <= now {
 		c.port.Advise(&Advisory{Event: Ended})
 		c.used = now // in case the port does not delete the consumer
@@ -54,6 +58,7 @@ func (c *Consumer) NextTick(now int64) int64 {
 	sooner(c.paused)
 	sooner(c.requests.soonest)
 	sooner(c.push.beat)
+	sooner(c.push.burstEnd(c))
 	sooner(c.pin.until)
 	sooner(c.replay.wake)
 	sooner(c.endsAt(now))

@@ -205,6 +205,7 @@ func (l *Link) begin(c *api.ConsumerInfo, identity string, now int64) {
 	l.seq = max(l.seq, start)
 	l.consumer, l.delivered, l.counted, l.heard = c.Name, 0, start, now
 	l.stalled, l.stalls, l.lag = "", 0, c.NumPending
+	l.beat = int64(min(c.Config.Heartbeat, time.Minute))
 	if l.deliver = c.Config.DeliverSubject; l.o.Source.Consumer != nil {
 		l.deliver = l.o.Source.Consumer.DeliverSubject
 	}

@@ -104,6 +104,7 @@ type Link struct {
 	identity  string
 	recreated bool   // the origin is a new stream with the old name
 	stalled   string // the flow control subject for whose answer the consumer waits
+	beat      int64  // time between the heartbeats of the consumer
 	stalls    int    // number of heartbeats that have reported this wait
 
 	bookmark, doubted bookmark.Bookmark // see rewind.go
@@ -248,6 +249,10 @@ func (l *Link) Tick(now int64) {
 	}
 }
 
+// silence returns the time without a message after which the consumer counts as lost. A consumer that an
+// operator has created may have a heartbeat of up to a minute.
+func (l *Link) silence() int64 { return max(silenceMost, 3*l.beat) }
+
 // NextTick returns the time of the next call of Tick, or math.MaxInt64 for
 // never.
 func (l *Link) NextTick() int64 {
@@ -261,9 +266,9 @@ func (l *Link) NextTick() int64 {
 		return l.at
 	case following:
 		if l.heard < l.linked {
-			return min(l.heard+silenceMost, l.linked+silenceLinked)
+			return min(l.heard+l.silence(), l.linked+silenceLinked)
 		}
-		return l.heard + silenceMost
+		return l.heard + l.silence()
 	}
 	return math.MaxInt64
 }

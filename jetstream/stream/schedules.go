@@ -209,7 +209,7 @@ func (s *Stream) runSchedules(now int64, most int, out *Effects) (more bool) {
 // the schedule's next time. It returns false if the server or the account has no room now.
 func (s *Stream) fire(due dueAt, now int64, out *Effects) bool {
 	var m store.Message
-	if s.messages.Load(due.seq, &m) != nil || s.cancelled(m.Subject, due.seq) {
+	if s.messages.Load(due.seq, &m) != nil || s.messages.LastOf(m.Subject) != due.seq {
 		return true
 	}
 	var h api.Headers
@@ -244,28 +244,6 @@ func (s *Stream) fire(due dueAt, now int64, out *Effects) bool {
 		s.schedules.add(dueAt{max(nanos.Of(again), now+1), due.seq})
 	}
 	return true
-}
-
-// cancelled reports whether a client has published on the subject of a schedule since.
-// Messages that schedules have published there do not count. subject is borrowed from the
-// schedule.
-func (s *Stream) cancelled(subject []byte, seq store.Seq) bool {
-	last := s.messages.LastOf(subject)
-	if last == seq {
-		return false
-	}
-	filter := store.NewFilter(string(subject))
-	for {
-		next, err := s.messages.Next(filter, seq+1)
-		if err != nil {
-			return false
-		}
-		var m store.Message
-		if s.messages.Load(next, &m) == nil && codec.HeaderGet(m.Header, api.HeaderScheduler.String()) == nil {
-			return true
-		}
-		seq = next
-	}
 }
 
 // producedHeader returns the header of a message that a schedule publishes: the header

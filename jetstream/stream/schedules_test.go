@@ -88,14 +88,14 @@ func TestScheduleEnds(t *testing.T) {
 			t.Errorf("%s does not end a schedule: %v", name, h.stored())
 		}
 	}
-	// A message that a schedule publishes on the subject of another schedule does not end that
-	// other schedule.
+	// A message that a schedule publishes on the subject of another schedule replaces that
+	// other schedule, as in nats-server 2.15.4.
 	h := begin(t, scheduling)
 	h.pub("", "s", "", toTarget, "Nats-Schedule: @every 5s")
-	h.pub("", "s2", "", "Nats-Schedule-Target: s", "Nats-Schedule: @every 2s")
-	h.pass(10*time.Second, time.Second)
-	if n := h.count("target"); n != 2 {
-		t.Errorf("%d messages, want 2: %v", n, h.stored())
+	h.pub("", "s2", "", "Nats-Schedule-Target: s", h.at(7*time.Second))
+	h.pass(20*time.Second, time.Second)
+	if n := h.count("target"); n != 1 {
+		t.Errorf("%d messages, want 1: %v", n, h.stored())
 	}
 }
 

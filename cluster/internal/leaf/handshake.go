@@ -14,6 +14,7 @@ import (
 	"peregrine/codec"
 	"peregrine/delivery"
 	"peregrine/internal/nonce"
+	"peregrine/internal/postquantum"
 	"peregrine/loop"
 )
 
@@ -330,7 +331,12 @@ func (t *dialect) admit(l *link.Link, c *Connect, id *account.Identity, err erro
 	if err != nil {
 		l.Errorf("authentication error")
 		l.Debugf("%v", err)
-		l.Refuse(link.AuthenticationFailure, "Authorization Violation")
+		text := "Authorization Violation"
+		if postquantum.IsKey(c.Nkey) || postquantum.IsToken(c.JWT) {
+			text += ": " + postquantum.Err.Error()
+			l.Errorf("%v", postquantum.Err)
+		}
+		l.Refuse(link.AuthenticationFailure, text)
 		return
 	}
 	t.decide(l, c, id, acc, func(a *answer) { t.welcome(l, c, id, acc, a) })

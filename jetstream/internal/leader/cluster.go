@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"peregrine/codec"
+	"peregrine/internal/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/port"
@@ -99,6 +100,13 @@ func CreateConsumer(s *Stream, c *call.Call) {
 		return
 	}
 	old := s.configs.ConsumerSet(s.handle.Name).Consumer(d.Name)
+	// An earlier release refuses each update of such a consumer, and its sources take the silence for a loss.
+	if old == nil && d.Config.AckPolicy == api.AckFlowControl && d.Config.Heartbeat > api.SourceHeartbeat {
+		if err := s.env.Levels.Require(peers.LevelFailover, "a flow_control heartbeat above 1s"); err != nil {
+			c.Fail(api.ErrConsumerCreate.WithError(err))
+			return
+		}
+	}
 	PutConsumer(d, old)(s, c)
 }
 

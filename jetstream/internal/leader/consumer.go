@@ -33,6 +33,7 @@ type Consumer struct {
 	size    stateSize // at the last recount
 
 	gone     bool
+	scoped   bool // port.Env.ScopedAcks when the rules got their settings
 	inactive bool // the consumer was unused for too long and must be deleted
 	ready    bool // in Set.ready, or in the backlog of its stream
 	warm     bool // in Set.warm
@@ -188,6 +189,7 @@ func (c *Consumer) run(budget int) (more bool) {
 		return false
 	}
 	c.set.warmUp(c)
+	c.followFeatureFlags()
 	c.rules.Throttle(c.stream.tooManyPending())
 	if more = c.rules.Run(c.set.now, budget); more {
 		c.wake()

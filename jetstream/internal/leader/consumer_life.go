@@ -87,6 +87,7 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 	c := &Consumer{set: s.set, stream: s, asset: asset, config: cfg, created: entry.Created}
 	c.handle = &directory.Consumer{Name: cfg.Name, Hidden: cfg.Direct, Acks: cfg.AckPolicy != api.AckNone, State: c}
 	c.timer = timers.New(c)
+	c.scoped = s.env.ScopedAcks.Load()
 	o := consumer.Options{
 		Name: cfg.Name, Config: s.settings(cfg), Start: entry.Start, Messages: s.rules.Messages(), State: asset.State, Port: c, Fresh: isNew,
 	}
@@ -156,6 +157,7 @@ func (c *Consumer) update(cfg *api.ConsumerConfig) *api.Error {
 	}
 	old := c.config
 	c.config = cfg
+	c.scoped = s.env.ScopedAcks.Load()
 	c.rules.Update(s.settings(cfg), c.rules.Start(), c.set.now)
 	if cfg.DeliverSubject != old.DeliverSubject || cfg.DeliverGroup != old.DeliverGroup {
 		c.watch()

@@ -26,7 +26,7 @@ func (s *Stream) settings(c *api.ConsumerConfig) *consumer.Config {
 		MaxWaiting: c.MaxWaiting, MaxRequestBatch: c.MaxRequestBatch, MaxRequestExpires: c.MaxRequestExpires, MaxRequestMaxBytes: c.MaxRequestMaxBytes,
 		Groups: c.PriorityGroups, PriorityTimeout: c.PinnedTTL,
 	}
-	if s.env.ScopedAcks { // the permissions of a leaf node can then name one consumer
+	if s.env.ScopedAcks.Load() { // the permissions of a leaf node can then name one consumer
 		out.Domain, out.AccountHash = s.env.Domain, api.Hash(s.handle.Account.Name)
 	}
 	switch c.AckPolicy {
@@ -50,6 +50,14 @@ func (s *Stream) settings(c *api.ConsumerConfig) *consumer.Config {
 		s.common = out
 	}
 	return s.common
+}
+
+// followFeatureFlags gives the consumer the subjects for acknowledgements that a reload has chosen.
+func (c *Consumer) followFeatureFlags() {
+	if scoped := c.stream.env.ScopedAcks.Load(); scoped != c.scoped {
+		c.scoped = scoped
+		c.rules.Update(c.stream.settings(c.config), c.rules.Start(), c.set.now)
+	}
 }
 
 // inactiveThreshold returns the time after which an unused consumer is deleted. For a pull consumer

@@ -285,7 +285,7 @@ func (src *Source) Ask(number int, subject string, header, body []byte) {
 // The permissions of a leaf node can then name one consumer.
 func (src *Source) replyPrefix(request []byte) string {
 	const prefix = "$JSC.R."
-	if !src.stream.env.ScopedReplies {
+	if !src.stream.env.ScopedReplies.Load() {
 		return prefix
 	}
 	var create struct{ Config struct{ Name string } }

@@ -3,6 +3,7 @@ package port
 import (
 	"encoding/json"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"peregrine/internal/base62"
@@ -37,12 +38,10 @@ type Settings struct {
 	Domain, ServerName, ClusterName string
 	Version                         string // of the API, for answers
 	Strict                          bool   // requests with unknown fields are refused
-	// ScopedAcks and ScopedReplies put the domain and the account into subjects.
-	ScopedAcks, ScopedReplies bool
-	MaxPayload, MaxPending    int // bytes
+	MaxPayload, MaxPending          int    // bytes
 }
 
-// Env is the environment that all parts of one server share. It is immutable.
+// Env is the environment that all parts of one server share. Its fields are immutable, or safe for any goroutine.
 type Env struct {
 	Settings
 	Runtime
@@ -51,6 +50,8 @@ type Env struct {
 	Log   logging.DebugLog
 	// Levels tells which frames and records all servers understand. It is nil on a single server, and allows everything then.
 	Levels *peers.Levels
+	// ScopedAcks and ScopedReplies put the domain and the account into subjects. A reload changes them.
+	ScopedAcks, ScopedReplies atomic.Bool
 }
 
 // Time returns the wall time in UTC.

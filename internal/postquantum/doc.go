@@ -1,0 +1,7 @@
+// Package postquantum recognises the post-quantum keys and tokens of nats-server 2.15.4, so that they are refused
+// with a clear message. The libraries that verify them need Go 1.27.
+//
+// # Sources
+//
+// The README of nkeys 0.5.1 for the keys, jwt 2.9.1 for the tokens.
+package postquantum
