@@ -311,8 +311,9 @@ func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack 
 	}
 	for _, list := range [][]Op{ops.list, purges} {
 		for i := range list {
-			if _, _, err := s.change(&list[i], out); err != nil {
-				return refuse(api.ErrStreamStoreFailed.WithError(err))
+			seq, _, err := s.change(&list[i], out)
+			if ack.Seq = max(ack.Seq, uint64(seq)); err != nil {
+				return api.PubAck{Error: api.ErrStreamStoreFailed.WithError(err), Seq: ack.Seq} // see inDoubt
 			}
 		}
 	}

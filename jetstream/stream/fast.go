@@ -163,6 +163,9 @@ func (s *Stream) storeFast(b *fastBatch, r *fastReply, m *Message, now int64, ou
 	commit := r.op == fastCommit
 	first := !b.gapOK && b.last == 1
 	switch {
+	case inDoubt(&ack):
+		s.dropFast(b)
+		return ack, AnswerNone
 	case ack.Duplicate:
 		s.pace(b, m.Reply, out)
 		if commit && first {

@@ -67,7 +67,7 @@ func (s *Stream) Publish(m *Message, now int64, out *Effects) (ack api.PubAck, a
 			s.carryOut(&ack, out)
 		}
 	}
-	if s.config.NoAck {
+	if s.config.NoAck || inDoubt(&ack) {
 		answer = AnswerNone
 	}
 	s.forget(m)
@@ -95,9 +95,14 @@ func (s *Stream) carryOut(ack *api.PubAck, out *Effects) {
 	seq, _, err := s.change(&s.op, out)
 	if err != nil {
 		*ack = refuse(api.ErrStreamStoreFailed.WithError(err))
-		return
 	}
 	ack.Seq = uint64(seq)
+}
+
+// inDoubt reports whether the store has failed after it has taken a message. The message may survive, so its publisher must not
+// get the error.
+func inDoubt(ack *api.PubAck) bool {
+	return ack.Error != nil && ack.Seq != 0 && ack.Error.Code == api.ErrStreamStoreFailed
 }
 
 func refuse(err *api.Error) api.PubAck { return api.PubAck{Error: err} }
