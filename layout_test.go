@@ -36,7 +36,7 @@ var order = []string{
 	// Streams: rules, requests, storage.
 	"jetstream", "jetstream/inspect",
 	"internal/drive",
-	"jetstream/internal/front", "jetstream/internal/forward", "jetstream/internal/endpoint", "jetstream/internal/meta", "jetstream/internal/host",
+	"jetstream/internal/front", "jetstream/internal/gate", "jetstream/internal/gate", "jetstream/internal/forward", "jetstream/internal/endpoint", "jetstream/internal/meta", "jetstream/internal/host",
 	"jetstream/internal/leader", "jetstream/internal/transfer", "jetstream/internal/call",
 	"jetstream/internal/written", "jetstream/internal/catchup", "jetstream/internal/metagroup", "jetstream/internal/joining", "jetstream/internal/founding", "jetstream/internal/placement", "jetstream/internal/assignment",
 	"jetstream/internal/directory", "jetstream/internal/health", "jetstream/internal/replica", "jetstream/internal/reads",
@@ -646,6 +646,18 @@ var edges = map[string]string{
 	"jetstream/commitlog → vfs":             "all access to files",
 	"jetstream/commitlog → internal/survey": "histograms of the times of the disk",
 	"jetstream/commitlog → " + xxhash:       "checksums of records",
+
+	"jetstream → jetstream/internal/gate":                     "carries publishes over a change of their leader",
+	"jetstream/internal/gate → internal/peers":                "the seam to the messaging core",
+	"jetstream/internal/gate → jetstream/internal/assignment": "the subjects and servers of streams",
+	"jetstream/internal/gate → jetstream/internal/port":       "timers, random numbers and feature levels",
+	"jetstream/internal/gate → sublist":                       "finds the stream of a subject",
+
+	"jetstream → jetstream/internal/gate":                     "carries publishes over a change of their leader",
+	"jetstream/internal/gate → internal/peers":                "the seam to the messaging core",
+	"jetstream/internal/gate → jetstream/internal/assignment": "the subjects and servers of streams",
+	"jetstream/internal/gate → jetstream/internal/port":       "timers, random numbers and feature levels",
+	"jetstream/internal/gate → sublist":                       "finds the stream of a subject",
 
 	"jetstream/internal/assignment → internal/peers": "ids of servers",
 	"jetstream/internal/assignment → raft":           "ids of groups and replicas",

@@ -39,11 +39,14 @@ func (c *Client) Publish(f *codec.Frame, sh *loop.Shared, t *Trace, in []byte) (
 	if d.hub.returning.Load() > 0 && d.sendBack(c.Account, m) {
 		return 0, false
 	}
+	if g := d.hub.gate.Load(); g != nil && d.admit(g, c.Account, m, c.NoResponders) {
+		in = nil // the gate decides about each message
+	}
 	if sh == nil && f.Tail == nil && len(f.Payload) >= shareMin && len(r.Plain)+len(r.Groups) > 1 {
 		m.share()
 	}
 	plain = in != nil && c.repeatable(m, r)
-	if len(r.Plain) > partsMin {
+	if len(r.Plain) > partsMin && m.marking == nil { // a marking does not outlive this call
 		if repeats, wide := d.wide(m, r, in, plain); wide {
 			c.publishInParts(m, r, in, repeats)
 			return d.countRepeats(m, repeats), false
@@ -56,7 +59,7 @@ func (c *Client) Publish(f *codec.Frame, sh *loop.Shared, t *Trace, in []byte) (
 			return d.countRepeats(m, repeats), true
 		}
 	}
-	reached := d.deliverAll(m, r)
+	reached := d.deliverAll(m, r) || d.rescue(c.Account, m, c.NoResponders)
 	if m.own {
 		m.shared.Release()
 	}

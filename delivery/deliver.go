@@ -45,6 +45,7 @@ type Message struct {
 	stamped  bool // see offerGet
 	// See offerToGroup.
 	avoided, lastResort bool
+	marking             *marking // nil: streams treat the message as usual
 }
 
 // Shown returns the subject that clients see. It differs from Subject for messages that a

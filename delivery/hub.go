@@ -63,7 +63,8 @@ type Hub struct {
 	dispatchers []*Dispatcher // by loop; complete before the first message
 	counters    []account.Counters
 
-	silentLinks atomic.Int32 // see Origin.SetSilent
+	silentLinks atomic.Int32           // see Origin.SetSilent
+	gate        atomic.Pointer[gating] // nil: none
 
 	running atomic.Bool  // the loops run
 	msgs    atomic.Int64 // published by the server, not delivered yet

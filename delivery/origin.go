@@ -41,6 +41,9 @@ type Origin struct {
 	Echo    bool              // the origin receives its own messages
 	asked   *infoCache        // nil until a request crosses accounts
 	holds   int               // see Hold
+
+	budgetTurn  uint32 // see spendBudget
+	budgetSpent uint8
 }
 
 // Door is the way by which a connection came in. It is shared and does not change.

@@ -23,6 +23,9 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	if len(m.Reply) > 0 {
 		d.arrived(m, acc, r)
 	}
+	if g := d.hub.gate.Load(); g != nil && !d.arrives(g, m, groups, r) {
+		return 0
+	}
 	if m.HeaderLen > 0 && AsksForTrace(f.Header()) {
 		m.Trace = d.traceRelayed(o, acc, f)
 	}

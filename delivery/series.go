@@ -59,7 +59,7 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 		return 0
 	}
 	d := c.Dispatcher
-	if d.hub.returning.Load() > 0 { // a message may be an answer to another cluster
+	if d.hub.returning.Load() > 0 || d.hub.alerted() { // a message may be an answer to another cluster, or have to wait
 		return 0
 	}
 	s := &d.series

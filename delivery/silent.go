@@ -3,6 +3,7 @@ package delivery
 import (
 	"bytes"
 
+	"peregrine/account"
 	"peregrine/sublist"
 )
 
@@ -11,6 +12,8 @@ import (
 //
 //	a request to JetStream     does not take the link; if no other server takes it, the client gets "no responders"
 //	an acknowledgement         takes the link until silentBacklog is reached, unless it asks for an answer
+//	a publish to a stream      takes the link until silentBacklog is reached, but only for the subscribers there; a stream with
+//	                           one replica has no other leader, so its publishes count as other messages
 //	a queue group              uses the link only if no other member takes the message
 //	other messages             wait in the link
 
@@ -22,6 +25,8 @@ const silentBacklog = 4 << 20
 type linked interface {
 	// Link returns the connection to that server.
 	Link() *Origin
+	// Account returns the account of the messages.
+	Account() *Account
 }
 
 // linkOf returns the link behind a subscription, or nil.
@@ -49,18 +54,39 @@ func (o *Origin) Silent() bool { return o.silent.Load() }
 
 // receive passes a message to a subscription that has no client.
 func (d *Dispatcher) receive(m *Message, sub *Subscription) bool {
-	if sub.Remote && d.hub.silentLinks.Load() > 0 && m.avoids(sub) {
-		return false
+	switch {
+	case m.marking != nil:
+		return d.receiveMarked(m, sub)
+	case sub.Remote && (sub.Queue != "" || d.hub.silentLinks.Load() > 0):
+		return d.forward(m, sub)
 	}
 	return sub.Via.Receive(d, m, sub)
 }
 
-// avoids reports whether the message must not go to a remote subscription because its server is silent.
-func (m *Message) avoids(sub *Subscription) bool {
-	link := linkOf(sub)
-	if link == nil || !link.Silent() {
+// forward passes a message to a subscription of another server, which may be silent.
+func (d *Dispatcher) forward(m *Message, sub *Subscription) bool {
+	if isMark(sub.Queue) {
 		return false
 	}
+	link := linkOf(sub)
+	switch {
+	case link == nil || !link.Silent():
+	case m.avoids(sub, link):
+		return false
+	case sub.Queue == "" && link.Kind == account.Routes && d.guarded(m, sub):
+		return d.forwardSkipped(m, sub, link)
+	}
+	return sub.Via.Receive(d, m, sub)
+}
+
+// guarded reports whether the message is for a stream that can get another leader.
+func (d *Dispatcher) guarded(m *Message, sub *Subscription) bool {
+	g := d.hub.gate.Load()
+	return g != nil && m.as == nil && g.Guards(d.Index, sub.Via.(linked).Account().Name, m.Subject)
+}
+
+// avoids reports whether the message must not go to a subscription behind a silent link.
+func (m *Message) avoids(sub *Subscription, link *Origin) bool {
 	if acts, _ := jetStreamSubject(m.Subject); acts && !bytes.HasPrefix(m.Subject, eventSubject) {
 		return len(m.Reply) > 0 || sub.Queue != "" || link.Conn.Pending() > silentBacklog
 	}

@@ -16,6 +16,7 @@ import (
 	"peregrine/jetstream/internal/fabric"
 	"peregrine/jetstream/internal/forward"
 	"peregrine/jetstream/internal/founding"
+	"peregrine/jetstream/internal/gate"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/metagroup"
 	"peregrine/jetstream/internal/replica"
@@ -107,6 +108,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 func (m *member) start(stored []*replica.Stored) {
 	js := m.js
 	view := assignment.NewView(m.fabric.Identity().Server)
+	m.startGate(view)
 	writes := written.New(view.Stream, js.run.monotonic)
 	m.Writes = writes
 	m.host = host.NewCluster(host.ClusterConfig{
@@ -132,6 +134,17 @@ func (m *member) start(stored []*replica.Stored) {
 	m.Avoid = func(accounts []string) { m.node.Avoid(accounts, m.host.Reconsider) }
 	m.fabric.Start()
 	m.node.Start()
+}
+
+// startGate connects the part that carries publishes over a change of their leader.
+func (m *member) startGate(view *assignment.View) {
+	g := gate.New(m.js.env, m.js.run.monotonic, view)
+	m.Gate = g
+	m.fabric.Watch(func(peer raft.PeerState) {
+		if !peer.Up {
+			g.PeerLost()
+		}
+	})
 }
 
 // startRouter connects the part that forwards requests to their leaders.

@@ -63,6 +63,9 @@ func (s *Server) startJetStream() error {
 	if err := j.open(settings); err != nil {
 		return err
 	}
+	if j.cluster != nil {
+		s.hub.SetGate(j.cluster.Gate)
+	}
 	s.jetStream.Store(j)
 	j.findStored()
 	err := j.enableAll()
@@ -108,6 +111,7 @@ func (s *Server) stopJetStream() {
 	if err := j.js.Close(); err != nil {
 		s.log.Errorf("JetStream: %v", err)
 	}
+	s.hub.SetGate(nil)
 	s.log.Noticef("JetStream Shutdown")
 }
 
@@ -312,6 +316,7 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 	}
 	*in = jetstream.Incoming{}
 	in.Loop, in.Subject, in.Reply, in.Header, in.Payload, in.Trial = d.Index, subject, m.Reply, m.Kept(header), payload, m.TraceOnly()
+	in.Ticket = m.Ticket()
 	if m.Trace != nil {
 		in.Trace = &streamTrace{m.Trace, j.srv.directory().System(), in.Subject}
 	}
@@ -332,6 +337,9 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 	}
 	return true
 }
+
+// IsStream tells package delivery that marks concern this receiver.
+func (r *streamReceiver) IsStream() {}
 
 // Repeats implements delivery.RunReceiver. A stream stores every message. Requests are different
 // from each other, and a publisher that is held sends no more than it has to.

@@ -142,6 +142,8 @@ type Cluster struct {
 	// Drain is set by jetstream.Open. It moves all leaders away from this server, and keeps new ones away. It returns
 	// when the leaders have gone, or after patience.
 	Drain func(patience time.Duration)
+	// Gate is set by jetstream.Open.
+	Gate Gate
 	// Avoid is set by jetstream.Open. It keeps the leaders of these accounts away from this server, and ends that for all
 	// other accounts. It does not block.
 	Avoid func(accounts []string)

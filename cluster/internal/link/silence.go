@@ -77,3 +77,6 @@ func (l *Link) watch(down func() bool) {
 
 // Link returns the connection that the forwarder writes to, so that package delivery can avoid a silent one.
 func (fw *Forwarder) Link() *delivery.Origin { return &fw.l.Origin }
+
+// Account returns the account whose messages the forwarder sends.
+func (fw *Forwarder) Account() *delivery.Account { return fw.acc }

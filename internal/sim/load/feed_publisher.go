@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/sim/node"
 	"peregrine/internal/sim/virtual"
+	"peregrine/jetstream/api"
 )
 
 // publisher sends single messages, atomic batches and fast batches to a feed.
@@ -72,7 +73,7 @@ func (p *publisher) headerOf(c *client, m *message, withID bool) []byte {
 func (p *publisher) pipeline(c *client, list []*message, ids bool) (err error) {
 	first := c.requests + 1
 	for _, m := range list {
-		m.tries++
+		m.tries, m.refused = m.tries+1, false
 		c.send(subjectOf(p.name, m.subject), p.headerOf(c, m, ids), p.payload(m.number, m.size))
 	}
 	answered := make([]bool, len(list))
@@ -109,6 +110,7 @@ func (p *publisher) answered(c *client, m *message, answer node.Message) error {
 		m.refused = m.tries == 1 && !p.clustered() // a former leader may have got it too
 		return nil
 	case err != nil:
+		m.refused = m.tries == 1 && (status(answer) == 503 || is(err, api.ErrStreamTooManyRequests))
 		return err
 	case ack.Duplicate && m.tries == 1:
 		c.fail(virtual.Twice, "%v counts as a duplicate at its first attempt", m)

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -14,12 +15,17 @@ import (
 // includes the three seconds for which servers tolerate the silence of a peer that was late before.
 const FailoverTime = 4 * time.Second
 
+// electionWait is the time for which a publish waits for a leader before it gets "no responders".
+const electionWait = 2 * time.Second
+
 // probe checks that a majority goes on while the fault of a minority lasts.
 type probe struct {
 	*Load
 	config api.StreamConfig
 	stream *asset
 	sent   int
+	// unserved is the time of the first publish since the last acknowledgement, or 0.
+	unserved int64
 }
 
 func newProbe(l *Load, name string) *probe {
@@ -60,12 +66,20 @@ func (p *probe) try(c *client, server int, since int64) {
 		{To: api.Prefix + ".STREAM.NAMES"},
 	} {
 		for m.Reply = fmt.Sprint(inbox, i); ; {
+			if i == 0 && p.unserved == 0 {
+				p.unserved = p.s.Now()
+			}
 			problem := p.ask(c, conn, m)
 			sound, lastFault := p.servers.Majority(since)
 			if !slices.Contains(sound, server) {
 				return
 			}
+			var r *refusal
+			if i == 0 && errors.As(problem, &r) && r.nobody && r.at < p.unserved+int64(electionWait) {
+				c.fail(virtual.Refused, "%s through n%d has not waited for a leader: %v", m.To, server+1, problem)
+			}
 			if problem == nil {
+				p.unserved = 0
 				break
 			}
 			if from := max(begun, lastFault); p.s.Now() > from+int64(FailoverTime) {

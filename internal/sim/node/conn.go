@@ -25,6 +25,7 @@ type Conn struct {
 	// The server's side.
 	unread   []Message
 	held     bool  // JetStream has no room, so the loop does not read
+	stopped  bool  // the gate has no room, so the loop does not read
 	inbounds int64 // time at which the last message reaches the server
 
 	// The client's side.

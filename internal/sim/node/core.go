@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"peregrine/internal/peers"
 	"peregrine/internal/step"
 	"peregrine/jetstream"
 )
@@ -18,6 +19,8 @@ type Message struct {
 	Reply   string
 	Header  []byte
 	Payload []byte
+	mark    mark
+	ticket  peers.Ticket
 	system  bool  // it travels in the system account
 	Sent    int64 // time at which JetStream has released the message
 	From    int   // index of the node that has released it
@@ -101,7 +104,7 @@ func (c *core) turn(l *loop) {
 
 // read handles what a client has sent. It reports whether there was anything.
 func (c *core) read(conn *Conn) bool {
-	if conn.held || len(conn.unread) == 0 {
+	if conn.held || conn.stopped || len(conn.unread) == 0 {
 		return false
 	}
 	messages := conn.unread
@@ -111,7 +114,7 @@ func (c *core) read(conn *Conn) bool {
 	}
 	for i := range messages {
 		m := &messages[i]
-		if !c.deliver(conn.loop, m, source{conn: conn}) && m.Reply != "" {
+		if !c.publish(conn, m, i) && m.Reply != "" {
 			conn.send(Message{To: m.Reply, Header: []byte("NATS/1.0 503\r\n\r\n"), Sent: c.process.node.s.Now()})
 		}
 	}
@@ -139,6 +142,7 @@ func (c *core) deliver(l *loop, m *Message, from source) (taken bool) {
 		case s.route != nil && s.route.avoids(m):
 		case s.route != nil:
 			remote = append(remote, s)
+		case m.excludes(s):
 		case s.conn != nil:
 			s.conn.send(*m)
 			taken = true
@@ -150,12 +154,12 @@ func (c *core) deliver(l *loop, m *Message, from source) (taken bool) {
 	if from.conn != nil {
 		m = c.stamped(m, served)
 	}
-	return from.route == nil && c.forward(m, remote, served) || taken
+	return from.route == nil && c.forward(l, m, remote, served) || taken
 }
 
 // forward sends a message once to each server with interest. It leaves out the queue groups that
 // are served, and reports whether it has sent anything.
-func (c *core) forward(m *Message, interest []*subscription, served []string) (sent bool) {
+func (c *core) forward(l *loop, m *Message, interest []*subscription, served []string) (sent bool) {
 	if len(interest) == 0 {
 		return false
 	}
@@ -171,8 +175,9 @@ func (c *core) forward(m *Message, interest []*subscription, served []string) (s
 			wanted = wanted || s.route == e && (chosen || s.queue == "")
 		}
 		if wanted {
+			p.message = c.forRoute(l, e, m)
 			e.send(0, packet{routed: p})
-			sent = true
+			sent = sent || p.message.mark != markSkip
 		}
 	}
 	return sent
@@ -187,6 +192,9 @@ func (c *core) take(l *loop, s *subscription, m *Message, from source) bool {
 	in := jetstream.Incoming{Loop: l.index, Subject: []byte(subject), Reply: []byte(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)}
 	if from.conn != nil {
 		in.Client = ownClient{}
+	}
+	if m.ticket.Number != 0 {
+		in.Ticket = new(m.ticket)
 	}
 	borrowed, rooms := in, c.rooms
 	verdict := s.receiver.Take(&in)

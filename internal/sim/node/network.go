@@ -69,6 +69,7 @@ type end struct {
 	open    bool            // the process has heard of the link, and not yet of its end
 	over    bool            // the process has heard of its end, or has ended
 	told    peers.ClusterID // of the other end, as this end heard it at the opening
+	id      peers.LinkID    // of an open route
 	probe   *flush          // on a silent route: the ping whose answer ends the silence
 	pipes   []pipe          // towards the other end
 }

@@ -3,6 +3,8 @@ package node
 import (
 	"slices"
 	"strings"
+
+	"peregrine/internal/peers"
 )
 
 // routes carry interest and messages between the processes of a cluster.
@@ -10,6 +12,7 @@ type routes struct {
 	core    *core
 	ends    []*end   // open ones
 	flushes []*flush // not done
+	lastID  peers.LinkID
 }
 
 // routed is the content of a packet on a route: a message, or the begin or end of a subscription.
@@ -89,7 +92,8 @@ func (r *routes) accepts(other endpoint) bool {
 }
 
 func (r *routes) opened(e *end) {
-	r.ends = append(r.ends, e)
+	r.lastID++
+	r.ends, e.id = append(r.ends, e), r.lastID
 	for _, s := range r.core.account.subscriptions {
 		if s.route == nil {
 			e.send(0, packet{routed: routed{subscription: s}})
@@ -112,6 +116,7 @@ func (r *routes) received(e *end, _ int, p *packet) bool {
 		c.account.remove(func(s *subscription) bool { return s.route == e && s.theirs == theirs })
 	case theirs != nil:
 		c.account.add(&subscription{pattern: theirs.pattern, queue: theirs.queue, system: theirs.system, route: e, theirs: theirs})
+	case c.outdated(e, p.message):
 	default:
 		l := c.loops[e.other.process.node.index%len(c.loops)]
 		if c.deliver(l, p.message, source{route: e, queues: p.queues}) {

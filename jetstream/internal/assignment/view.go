@@ -13,7 +13,8 @@ import (
 // View is the committed meta state, together with what this server has heard about leaders and servers. Any goroutine
 // may read it. Only the controller calls Apply and the methods that begin with Set.
 type View struct {
-	self peers.ServerID
+	self     peers.ServerID
+	observer func(ID, *Stream) // see Observe; may be nil
 
 	mu         sync.RWMutex // guards the rest
 	head       Head
@@ -241,8 +242,21 @@ func addDeletions[K comparable, R any](content, old map[K]*R) {
 	}
 }
 
+// Observe has f called on the controller with each assignment that has changed, and with nil for one that is deleted. It must be
+// called before the first Apply.
+func (v *View) Observe(f func(ID, *Stream)) { v.observer = f }
+
 // Apply applies committed changes. Readers see all of them at once.
 func (v *View) Apply(d Delta) {
+	if v.apply(d); v.observer == nil {
+		return
+	}
+	for _, id := range slices.Sorted(maps.Keys(d.Streams)) {
+		v.observer(id, d.Streams[id])
+	}
+}
+
+func (v *View) apply(d Delta) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if d.Head != nil {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"sync"
 
+	"peregrine/internal/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/directory"
@@ -51,6 +52,7 @@ type item struct {
 	request  *request            // for itemCall
 	source   *leader.Source      // for itemSource
 	traced   func(port.Traced)   // for itemPublish; nil if nobody asked
+	ticket   peers.Ticket        // for itemPublish
 
 	data                   []byte // subject, reply, header and payload, one after the other
 	subject, reply, header uint32 // their lengths
@@ -83,6 +85,9 @@ func (b *Batch) Len() int { return len(b.items) }
 // AddPublish adds a message for a subject of the stream.
 func (b *Batch) AddPublish(st *Stream, in *port.Incoming) port.Verdict {
 	i := b.add(itemPublish, st, in)
+	if in.Ticket != nil {
+		i.ticket = *in.Ticket
+	}
 	if in.Trace != nil {
 		i.traced = in.Trace.Stores(st.handle.Name)
 	}

@@ -24,6 +24,7 @@ type groupState struct {
 	timer  timers.Timer // for the next look at busyAt
 	getState
 
+	ledger        *ledger     // see tickets.go
 	handing       *handing    // may be nil
 	standby       *standby    // may be nil
 	repairing     *repair     // may be nil
@@ -151,6 +152,7 @@ func (m *member) groupOpened(g *engine.Group, err error) {
 	default:
 		m.group, m.data.office = g, &m.office
 		m.stream.attach(g.Stream())
+		m.resetLedger()
 		m.tellLiving()
 		m.becomeFollower()
 		g.SetApp(m)
@@ -288,6 +290,7 @@ func (m *member) Proceed() { m.shard.engine.Ring() }
 func (m *member) Applied(c engine.Change) {
 	for _, note := range c.Told {
 		m.hear(note)
+		m.hearTicket(note)
 	}
 	if m.measure(); c.Meta {
 		m.data.dropDefinitions() // another server has founded the group
@@ -300,6 +303,7 @@ func (m *member) Applied(c engine.Change) {
 
 // Replaced implements engine.GroupApp.
 func (m *member) Replaced() {
+	m.resetLedger()
 	m.abortGrowth()
 	m.becomeFollower()
 	m.endOverlap()

@@ -24,6 +24,7 @@ func refuse(items []item, out *output.Queue) {
 			i.request.call.Fail(api.ErrClusterNotAvail.Err())
 		case len(reply) == 0:
 		case i.kind != itemDirect && st.grouped && st.member.overlaps(): // the other server may take the message
+		case i.kind == itemPublish && (i.ticket.Again || st.grouped && !st.member.onlyLeader()): // another leader may have stored it
 		case i.kind == itemPublish:
 			body := api.AppendPubAck(st.shard.scratch.Take(), &refusal)
 			out.Answer(int(i.loop), st.handle.Account.Place, reply, body)
@@ -89,3 +90,23 @@ func (s *Shard) watchFullLog(now int64) {
 
 // overlaps reports whether another server may have a copy of each message, see handover.go.
 func (m *member) overlaps() bool { return m.handing != nil || m.standby != nil || m.unflushed > 0 }
+
+// onlyLeader reports whether the member leads and reaches a majority, so that no other member has taken over.
+func (m *member) onlyLeader() bool {
+	if m.growing {
+		return true
+	}
+	if !m.stream.Leads() || m.group == nil || m.group.Raft() == nil {
+		return false
+	}
+	status, reached := m.group.Raft().Status(), 1
+	for _, f := range status.Followers {
+		if f.Reachable && slices.Contains(status.Members.Voters, f.Replica) {
+			reached++
+		}
+	}
+	return 2*reached >= len(status.Members.Voters) // the other half alone elects nobody
+}
+
+// exists reports whether the cluster still has the member's stream.
+func (m *member) exists() bool { return m.cluster.config.View.ByID(m.wanted.ID) != nil }

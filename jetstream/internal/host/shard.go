@@ -54,9 +54,10 @@ type Shard struct {
 	scratch output.Scratch
 
 	// In a cluster.
-	data   map[assignment.ID]*streamData
-	timers timers.Heap // of members
-	fullAt int64       // since then the local log is full; 0: it is not
+	receipts receipts
+	data     map[assignment.ID]*streamData
+	timers   timers.Heap // of members
+	fullAt   int64       // since then the local log is full; 0: it is not
 }
 
 // These limit the items of one turn. The log writes their records while the next turn works.
@@ -158,6 +159,10 @@ func (st *Stream) serve(i *item) {
 		st.answerAbsent(i)
 	case i.kind == itemPublish:
 		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial}
+		if i.ticket.Number != 0 && st.member != nil && st.member.group != nil {
+			st.member.publishOnce(i, &m)
+			return
+		}
 		st.leader.Publish(&m, int(i.loop), i.traced)
 	case i.consumer == nil: // see AddEarlyAck
 		if i.consumer = st.handle.Consumer(header); i.consumer == nil || !i.consumer.Acks {

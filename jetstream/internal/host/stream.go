@@ -201,6 +201,8 @@ func (st *Stream) answerAbsent(i *item) {
 	subject, reply, _, _ := i.parts()
 	header, pull := noResponders, i.kind == itemPull || i.kind == itemAbsent && bytes.HasPrefix(subject, []byte(pullPrefix))
 	switch {
+	case (i.kind == itemPublish || i.kind == itemAck) && st.grouped && !st.Leads() && st.member.exists():
+		return // the next leader may have this message, too
 	case pull && st.grouped && !st.Leads() && !st.member.closed:
 		header = []byte(api.StatusLeadershipChange)
 	case i.kind == itemAbsent:

@@ -11,8 +11,8 @@ import (
 )
 
 // Publish stores a message and answers its publisher, who is on loop. m is borrowed. traced, if not
-// nil, receives the decision when the answer leaves.
-func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) {
+// nil, receives the decision when the answer leaves. The result has a sequence if the stream has the message.
+func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) api.PubAck {
 	reply := m.Reply
 	if traced != nil {
 		m.Decision = new(stream.Decision)
@@ -35,6 +35,14 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 		s.set.scratch.Return(body)
 	}
 	s.afterChange(loop)
+	return ack
+}
+
+// Acknowledge answers a publisher whose message a former leader has stored.
+func (s *Stream) Acknowledge(reply []byte, loop int, seq uint64, duplicate bool) {
+	body := s.appendAck(s.set.scratch.Take(), &api.PubAck{Seq: seq, Duplicate: duplicate})
+	s.out.Answer(loop, s.handle.Account.Place, reply, body)
+	s.set.scratch.Return(body)
 }
 
 // EndPublishes follows a run of calls of Publish, within the same task.

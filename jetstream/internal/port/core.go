@@ -1,5 +1,7 @@
 package port
 
+import "peregrine/internal/peers"
+
 // Core is the part of the messaging core that JetStream uses. Its methods never
 // wait, and any goroutine may call them.
 type Core interface {
@@ -93,6 +95,8 @@ type Incoming struct {
 	Trace Tracer
 	// Client published the message; nil for the server itself.
 	Client Client
+	// Ticket is set if the server of the client may send the message again.
+	Ticket *peers.Ticket
 }
 
 // Verdict is the result of Take.

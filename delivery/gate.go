@@ -1,0 +1,194 @@
+package delivery
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"peregrine/account"
+	"peregrine/codec"
+	"peregrine/internal/peers"
+)
+
+// In a JetStream cluster, the publishes of clients pass a peers.Gate before any receiver has them. The gate may keep a publish
+// for its stream. All other receivers get the publish at once, and a mark tells the streams to leave it alone, see marks.go.
+
+// gating is the gate of a hub.
+type gating struct {
+	peers.Gate
+	alert *atomic.Int32
+	loops []gateLoop
+}
+
+// gateLoop is the state of the gating on one loop, which owns it. It implements peers.Loop.
+type gateLoop struct {
+	d        *Dispatcher
+	publish  peers.Publish
+	marked   Subscription // stands for a remote subscription, and names a mark as its queue group
+	markings []*marking   // by depth
+	subs     []*Subscription
+	stopped  []*Origin // see peers.KeptFull
+	batch    Batch
+	_        [64]byte // keeps different loops in different cache lines
+}
+
+// gateBudget is the number of requests that a connection shows to a gate without an alert in one turn. Each gateBytes of payload
+// count as one more. So a publisher that awaits its answers shows all, and a bulk load costs nearly nothing.
+const gateBudget, gateBytes = 64, 4 << 10
+
+// SetGate shows the publishes of clients to g from now on. nil ends that. Any goroutine may call it.
+func (h *Hub) SetGate(g peers.Gate) {
+	if g == nil {
+		h.gate.Store(nil)
+		return
+	}
+	next := &gating{Gate: g, alert: g.Alert(), loops: make([]gateLoop, len(h.dispatchers))}
+	h.gate.Store(next)
+}
+
+func (g *gating) on(d *Dispatcher) *gateLoop {
+	l := &g.loops[d.Index]
+	if l.d == nil {
+		l.d = d
+	}
+	return l
+}
+
+// alerted reports whether the gate has to see each publish.
+func (h *Hub) alerted() bool {
+	g := h.gate.Load()
+	return g != nil && (g.alert.Load() > 0 || h.silentLinks.Load() > 0)
+}
+
+// admit shows a message to the gate, if that needs to see it. It reports whether the message is for a replicated stream.
+// noResponders says whether the publisher understands that status.
+func (d *Dispatcher) admit(g *gating, acc *Account, m *Message, noResponders bool) (related bool) {
+	return m.gated() && (len(m.Reply) > 0 && m.From.spendBudget(m.Size) || d.hub.alerted()) && d.ask(g, acc, m, noResponders)
+}
+
+// gated reports whether the gate is responsible for a message.
+func (m *Message) gated() bool {
+	return m.From != nil && !m.From.Relays && m.From.Conn != nil && m.Trace == nil && m.as == nil
+}
+
+// spendBudget reports whether gateBudget has room for a request.
+func (o *Origin) spendBudget(size int) bool {
+	if turn := uint32(o.Dispatcher.Loop.Now()); o.budgetTurn != turn {
+		o.budgetTurn, o.budgetSpent = turn, 0
+	}
+	if o.budgetSpent >= gateBudget {
+		return false
+	}
+	o.budgetSpent += uint8(min(1+size/gateBytes, gateBudget))
+	return true
+}
+
+// ask marks a message as the gate decides.
+func (d *Dispatcher) ask(g *gating, acc *Account, m *Message, noResponders bool) (related bool) {
+	l := g.on(d)
+	p := &l.publish
+	*p = peers.Publish{Account: acc.Name, Place: acc, Subject: m.Subject, Reply: m.Reply, NoResponders: noResponders}
+	p.Header, p.Payload = m.Content()
+	admission := g.Admit(d.Index, l, p)
+	switch admission {
+	case peers.Admitted:
+		if p.Ticket.Number != 0 {
+			m.marking = l.newMarking(markTicket, p.Ticket)
+		}
+	case peers.KeptFull:
+		m.From.Hold()
+		l.stopped = append(l.stopped, m.From)
+		m.marking = keptMarking
+	case peers.Kept:
+		m.marking = keptMarking
+	case peers.Refused:
+		m.marking = refusedMarking
+	case peers.Unrelated:
+	}
+	*p = peers.Publish{}
+	return admission != peers.Unrelated
+}
+
+// rescue handles a message of a client that no receiver has taken, and reports whether the gate has it. The leader may have
+// gone a moment ago.
+func (d *Dispatcher) rescue(acc *Account, m *Message, noResponders bool) bool {
+	g := d.hub.gate.Load()
+	switch {
+	case m.marking == keptMarking:
+		return true
+	case g == nil || m.marking == refusedMarking || len(m.Reply) == 0 || !m.gated():
+		return false
+	case m.marking != nil:
+		g.Answered(peers.OwnServer, m.Reply)
+	}
+	m.marking = nil
+	if d.ask(g, acc, m, noResponders); m.marking != nil && m.marking.mark == markTicket {
+		g.Answered(peers.OwnServer, m.Reply) // "no responders" is its answer
+	}
+	return m.marking == keptMarking
+}
+
+// Post implements peers.Loop.
+func (l *gateLoop) Post(f func()) { l.d.Loop.PostTask(f) }
+
+// Resume implements peers.Loop.
+func (l *gateLoop) Resume() {
+	for _, o := range l.stopped {
+		l.d.Loop.Post(o.Release)
+	}
+	l.stopped = nil
+}
+
+// Leaders implements peers.Loop.
+func (l *gateLoop) Leaders(dst []peers.LinkID, place any, pattern string) []peers.LinkID {
+	l.subs = place.(*Account).Interest.AppendExact(l.subs[:0], pattern)
+	for _, sub := range l.subs {
+		if id, ok := serverOf(sub); ok && !slices.Contains(dst, id) {
+			dst = append(dst, id)
+		}
+	}
+	clear(l.subs)
+	return dst
+}
+
+// serverOf returns the server whose JetStream a subscription may belong to, unless that server is silent or gone.
+func serverOf(sub *Subscription) (id peers.LinkID, ok bool) {
+	switch link := linkOf(sub); {
+	case link == nil:
+		return peers.OwnServer, isStream(sub)
+	case link.Silent() || link.Conn.Gone():
+		return 0, false
+	case link.Kind != account.Routes || sub.Distance != Near:
+		return peers.FarServer, true
+	default:
+		return peers.LinkID(link.Conn.ID()), true
+	}
+}
+
+// Replay implements peers.Loop. It runs as a task, so d.msg and d.scratch are free.
+func (l *gateLoop) Replay(p *peers.Publish, pattern string) {
+	d, acc := l.d, p.Place.(*Account)
+	if (pattern == "" || !l.replay(p, l.Leaders(nil, acc, pattern))) && p.NoResponders && len(p.Reply) > 0 {
+		l.batch.Reset()
+		l.batch.Add(&Outgoing{Account: acc, Subject: p.Reply, Header: codec.AppendNoResponders(nil, p.Subject)})
+		d.deliverItem(&l.batch.items[0])
+	}
+	d.flushTally(acc)
+	d.msg, d.mapFrame = Message{}, codec.Frame{}
+	l.batch.Reset()
+}
+
+// replay reports whether one of the servers has taken the publish.
+func (l *gateLoop) replay(p *peers.Publish, servers []peers.LinkID) (reached bool) {
+	d, acc := l.d, p.Place.(*Account)
+	l.batch.Add(&Outgoing{Account: acc, Subject: p.Subject, Reply: p.Reply, Header: p.Header, Payload: p.Payload})
+	item := &l.batch.items[0]
+	item.frame(&d.mapFrame)
+	d.msg = Message{Frame: &d.mapFrame, shared: item.shared, marking: l.newMarking(markReplay, p.Ticket)}
+	for _, sub := range d.cache.MatchInto(acc.Interest, p.Subject, &d.scratch).Plain {
+		if id, ok := serverOf(sub); ok && id != peers.FarServer && slices.Contains(servers, id) && d.receive(&d.msg, sub) {
+			reached = true
+		}
+	}
+	d.endMessage(&d.msg)
+	return reached
+}

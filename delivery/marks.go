@@ -1,0 +1,162 @@
+package delivery
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/hex"
+	"strings"
+	"unsafe"
+
+	"peregrine/account"
+	"peregrine/codec"
+	"peregrine/internal/peers"
+)
+
+// A mark tells what a stream has to do with a message. On a route it is the name of a queue group that nobody can join, so a
+// server that does not know marks delivers the message as usual.
+//
+//	$JS.MARK.s           for all receivers except streams
+//	$JS.MARK.t<ticket>   for all receivers; the stream notes the ticket
+//	$JS.MARK.r<ticket>   for streams alone
+//
+// A ticket is in hexadecimal digits: origin u64 | number u64 | term u64 | again u8, little-endian.
+const markPrefix = "$JS.MARK."
+
+const (
+	markSkip   = 's'
+	markTicket = 't'
+	markReplay = 'r'
+
+	ticketBytes = 25
+)
+
+// marking is the mark of a message with its ticket.
+type marking struct {
+	mark   byte
+	ticket peers.Ticket
+	name   string // on a route; it may point into room
+	room   [len(markPrefix) + 1 + 2*ticketBytes]byte
+}
+
+// These markings differ only in the reason.
+var keptMarking, refusedMarking = &marking{mark: markSkip, name: skipName}, &marking{mark: markSkip, name: skipName}
+
+const skipName = markPrefix + string(markSkip)
+
+// stream is implemented by the receivers of JetStream.
+type stream interface{ IsStream() }
+
+func isStream(sub *Subscription) bool {
+	_, ok := sub.Via.(stream)
+	return ok
+}
+
+// isMark reports whether the name of a queue group is reserved for marks.
+func isMark(queue string) bool { return strings.HasPrefix(queue, markPrefix) }
+
+// Ticket returns the ticket that a stream has to note, or nil. The result is borrowed like the message.
+func (m *Message) Ticket() *peers.Ticket {
+	if m.marking == nil || m.marking.ticket.Number == 0 {
+		return nil
+	}
+	return &m.marking.ticket
+}
+
+// newMarking returns a marking that is valid until the end of the present message.
+func (l *gateLoop) newMarking(mark byte, t peers.Ticket) *marking {
+	for len(l.markings) <= l.d.depth {
+		l.markings = append(l.markings, new(marking))
+	}
+	s := l.markings[l.d.depth]
+	s.set(mark, t)
+	return s
+}
+
+func (s *marking) set(mark byte, t peers.Ticket) {
+	var raw [ticketBytes]byte
+	for i, n := range [...]uint64{t.Origin, t.Number, t.Term} {
+		binary.LittleEndian.PutUint64(raw[8*i:], n)
+	}
+	if t.Again {
+		raw[ticketBytes-1] = 1
+	}
+	name := hex.AppendEncode(append(append(s.room[:0], markPrefix...), mark), raw[:])
+	s.mark, s.ticket, s.name = mark, t, unsafe.String(&name[0], len(name))
+}
+
+// findMark returns the first mark among the queue groups of a message, or 0.
+func findMark(groups codec.Names) (mark byte, t peers.Ticket) {
+	for len(groups) > 0 {
+		var name []byte
+		name, groups = groups.Next()
+		rest, ok := bytes.CutPrefix(name, []byte(markPrefix))
+		switch {
+		case !ok || len(rest) == 0:
+		case rest[0] == markSkip:
+			return markSkip, t
+		case (rest[0] == markTicket || rest[0] == markReplay) && len(rest) == 1+2*ticketBytes:
+			var raw [ticketBytes]byte
+			if _, err := hex.Decode(raw[:], rest[1:]); err == nil {
+				le := binary.LittleEndian
+				return rest[0], peers.Ticket{Origin: le.Uint64(raw[:]), Number: le.Uint64(raw[8:]), Term: le.Uint64(raw[16:]), Again: raw[24] != 0}
+			}
+		}
+	}
+	return 0, t
+}
+
+// arrives looks at a message from a route before any receiver has it. It returns false if nothing is left to do.
+func (d *Dispatcher) arrives(g *gating, m *Message, groups codec.Names, r *Receivers) bool {
+	switch {
+	case m.From.Kind != account.Routes || m.From.Conn == nil:
+		return true
+	case len(groups) == 0:
+		return len(m.Reply) > 0 || !peers.LooksAnswered(m.Payload) || !g.Answered(peers.LinkID(m.From.Conn.ID()), m.Subject)
+	}
+	mark, ticket := findMark(groups)
+	if mark != 0 {
+		m.marking = g.on(d).newMarking(mark, ticket)
+	}
+	if mark != markReplay {
+		return true
+	}
+	for _, sub := range r.Plain {
+		if isStream(sub) {
+			sub.Via.Receive(d, m, sub)
+		}
+	}
+	return false
+}
+
+// receiveMarked is receive for a message with a marking.
+func (d *Dispatcher) receiveMarked(m *Message, sub *Subscription) bool {
+	switch link := linkOf(sub); {
+	case link == nil:
+		return (m.marking.mark != markSkip || !isStream(sub)) && sub.Via.Receive(d, m, sub)
+	case sub.Queue != "" || link.Kind != account.Routes || m.From != nil && m.From.Relays:
+		return d.forward(m, sub)
+	case m.marking.mark != markSkip:
+		return d.forwardMarked(m, sub, m.marking.name)
+	default:
+		return d.forwardSkipped(m, sub, link)
+	}
+}
+
+// forwardSkipped sends a message over a route for the subscribers there. It returns false, because a stream may be the only one.
+func (d *Dispatcher) forwardSkipped(m *Message, sub *Subscription, link *Origin) bool {
+	if !link.Silent() || link.Conn.Pending() <= silentBacklog {
+		d.forwardMarked(m, sub, skipName)
+	}
+	return false
+}
+
+// forwardMarked sends a message with a mark to the route of a plain subscription.
+func (d *Dispatcher) forwardMarked(m *Message, sub *Subscription, name string) bool {
+	g := d.hub.gate.Load()
+	if g == nil {
+		return false
+	}
+	as := &g.on(d).marked
+	as.Via, as.Remote, as.Distance, as.SID, as.Queue = sub.Via, true, sub.Distance, sub.SID, name
+	return sub.Via.Receive(d, m, as)
+}

@@ -1,0 +1,81 @@
+package peers
+
+import "sync/atomic"
+
+// A Gate sees the publishes of a server's own clients on their way to a replicated stream. It keeps them while the stream has
+// no leader. JetStream implements it, and the messaging core calls it.
+type Gate interface {
+	// Admit decides about a publish before any receiver has it. It runs on the loop with that index, which core stands for. p is
+	// borrowed, and Admit may set its ticket. The core may leave out publishes while Alert is 0.
+	Admit(loop int, core Loop, p *Publish) Admission
+	// Alert returns a counter that is positive while a stream may lack a leader.
+	Alert() *atomic.Int32
+	// Guards reports whether a subject belongs to a stream for which Admit keeps publishes. It runs on that loop.
+	Guards(loop int, account string, subject []byte) bool
+	// Answered reports an answer to a publish, before any receiver has it. The core drops the answer if it is outdated.
+	// Any loop may call it.
+	Answered(from LinkID, reply []byte) (outdated bool)
+}
+
+// A Loop is an event loop of the messaging core. Only Post may be called elsewhere than on that loop.
+type Loop interface {
+	// Post runs f on the loop, outside of any delivery.
+	Post(f func())
+	// Leaders appends the servers whose JetStream subscribes to exactly pattern, except for silent ones.
+	Leaders(dst []LinkID, place any, pattern string) []LinkID
+	// Replay passes a publish to the streams on the servers that Leaders returns, and to no other receiver. If no stream takes
+	// it, or if pattern is empty, the publisher gets "no responders" if it has asked for that. Only a function of Post may call it.
+	Replay(p *Publish, pattern string)
+	// Resume reads on from the publishers that KeptFull has stopped.
+	Resume()
+}
+
+// A LinkID names the route to a server. No two routes of a process have the same id.
+type LinkID uint64
+
+const (
+	// OwnServer stands for this server.
+	OwnServer LinkID = 1<<64 - 1
+	// FarServer stands for a server behind a gateway or a leaf link.
+	FarServer LinkID = 1<<64 - 2
+)
+
+// A Publish is a message of a client.
+type Publish struct {
+	Account                         string
+	Place                           any // the account as the core knows it
+	Subject, Reply, Header, Payload []byte
+	NoResponders                    bool // the publisher understands that status
+	Ticket                          Ticket
+}
+
+// An Admission is the decision of a Gate.
+type Admission uint8
+
+const (
+	// Unrelated means that the publish is for no replicated stream.
+	Unrelated Admission = iota
+	// Admitted lets the publish go to all receivers. It has to carry its ticket to the stream, if it has one.
+	Admitted
+	// Kept means that the gate passes the publish to its stream later. Only the other receivers get it now.
+	Kept
+	// KeptFull is Kept, and the publisher must not be read until Loop.Resume.
+	KeptFull
+	// Refused means that only the receivers that are no streams get the publish.
+	Refused
+)
+
+// A Ticket lets a stream recognise a publish that the server of the client sends again. The zero value is no ticket.
+type Ticket struct {
+	Origin uint64 // a random number for one loop of one run of a server
+	Number uint64 // rises with each ticket of the origin, from 1
+	// Again is set if a former leader may have stored the publish. That leader's term was Term or a later one.
+	Again bool
+	Term  uint64
+}
+
+// LooksAnswered reports whether a payload begins like the answer to a publish.
+func LooksAnswered(payload []byte) bool {
+	const stored, refused = `{"stream"`, `{"error":`
+	return len(payload) > len(stored) && (string(payload[:len(stored)]) == stored || string(payload[:len(refused)]) == refused)
+}

@@ -1,0 +1,33 @@
+// Package gate carries the publishes of a server's clients over a change of a stream's leader. It keeps those that find no
+// leader, and sends those again that a failed leader has not answered. docs/decisions/0026-publishes-wait.md has the reasons.
+//
+// # Words
+//
+//	leader   a server that subscribes to the flow control of the stream, and is not silent; a hand-over has two
+//	queue    the state of one stream on one loop; it exists only while that loop has publishes for the stream
+//	ticket   the number of a publish to another server, by which the next leader knows whether it is stored
+//
+// # States of a queue
+//
+//	passing ── no leader ──▶ waiting ── waitMax ──▶ refusing ── a leader ──▶ passing
+//	   ▲                        │
+//	   └──────── a leader ──────┘ gets the unanswered publishes, and then the kept ones
+//
+// # Ownership
+//
+// Each loop owns its queues. The controller writes the index of subjects, and all loops read it. The table of awaited answers
+// is atomic, because an answer arrives on the loop of its route.
+//
+// # Invariants
+//
+//	I1 The publishes of one loop reach a stream in their order.
+//	I2 No stream gets a kept publish before its replay, so "no responders" for it is true.
+//	I3 A publish is sent again only with its ticket, and only while it has no answer.
+//	I4 Only the stream gets a replay. All other receivers have had the publish when it came.
+//
+// # Limits and what full means
+//
+//	the wait               waitMax: the publishes get "no responders", and so do later ones until there is a leader
+//	kept publishes         keptBytesMax, keptMax for each loop: publishers are not read; at twice as much, the stream misses the publish
+//	copies for tickets     copyBytesMax for each loop, copyMax for one, for at most ticketLife: the publish gets no ticket
+package gate

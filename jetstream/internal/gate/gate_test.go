@@ -1,0 +1,129 @@
+package gate
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/port"
+)
+
+// bench is a server with one loop and the replicated stream S. The test runs its timers.
+type bench struct {
+	port.Runtime
+	port.Core
+	*Gate
+	now      time.Duration
+	due      []func()
+	leaders  []peers.LinkID
+	replayed []string
+	resumed  bool
+}
+
+func newBench(leaders ...peers.LinkID) *bench {
+	b := &bench{leaders: leaders}
+	view := assignment.NewView(1)
+	b.Gate = New(&port.Env{Runtime: b, Core: b}, func() time.Duration { return b.now }, view)
+	view.SetUp(0, true) // the server of the members
+	view.Apply(assignment.Delta{Streams: map[assignment.ID]*assignment.Stream{
+		2: {ID: 2, Account: "A", Config: &api.StreamConfig{Name: "S", Subjects: []string{"s.*"}}, Members: make([]assignment.Member, 3)},
+	}})
+	return b
+}
+
+func (b *bench) Loops() int     { return 1 }
+func (b *bench) Random() uint64 { return 7 }
+func (b *bench) Post(f func())  { b.due = append(b.due, f) }
+func (b *bench) Resume()        { b.resumed = true }
+
+func (b *bench) After(_ time.Duration, f func()) func() {
+	b.Post(f)
+	return nil
+}
+
+func (b *bench) Leaders(dst []peers.LinkID, _ any, _ string) []peers.LinkID {
+	return append(dst, b.leaders...)
+}
+
+func (b *bench) Replay(p *peers.Publish, pattern string) {
+	b.replayed = append(b.replayed, fmt.Sprintf("%s again=%v stream=%v", p.Reply, p.Ticket.Again, pattern != ""))
+}
+
+func (b *bench) publish(reply string, size int) peers.Admission {
+	return b.Admit(0, b, &peers.Publish{Account: "A", Subject: []byte("s.a"), Reply: []byte(reply), Payload: make([]byte, size)})
+}
+
+// pass runs the timers for a time.
+func (b *bench) pass(d time.Duration) {
+	for end := b.now + d; b.now < end; b.now += time.Millisecond {
+		due := b.due
+		b.due = nil
+		for _, f := range due {
+			f()
+		}
+	}
+}
+
+func (b *bench) expect(t *testing.T, want ...string) {
+	t.Helper()
+	if b.pass(2 * ticketLife); !slices.Equal(b.replayed, want) {
+		t.Errorf("replayed %q, want %q", b.replayed, want)
+	}
+	if l := &b.loops[0]; len(b.due) > 0 || len(l.queues) > 0 || l.kept+l.keptBytes+l.copyBytes != 0 || b.alert.Load() != 0 {
+		t.Errorf("the gate does not rest: %d timers, %d queues, %d + %d bytes", len(b.due), len(l.queues), l.keptBytes, l.copyBytes)
+	}
+}
+
+func TestOnlyUnansweredPublishesAreSentAgain(t *testing.T) {
+	b := newBench(1)
+	b.publish("first", 1)
+	b.publish("second", 1)
+	b.Answered(1, []byte("first"))
+	b.leaders = nil
+	b.publish("third", 1)
+	b.leaders = []peers.LinkID{2}
+	b.publish("fourth", 1)
+	b.expect(t, "second again=true stream=true", "third again=false stream=true", "fourth again=false stream=true")
+	if b.Answered(2, []byte("second")) || !b.Answered(1, []byte("second")) {
+		t.Error("only the answer of the former leader is outdated")
+	}
+}
+
+func TestNothingIsSentAgainBehindLaterPublishes(t *testing.T) {
+	b := newBench(1)
+	b.publish("first", 1)
+	b.leaders = []peers.LinkID{1, 2}
+	b.publish("second", 1)
+	b.leaders = nil
+	b.pass(time.Second)
+	b.leaders = []peers.LinkID{2}
+	b.expect(t)
+}
+
+func TestPublishWithOpenFateGetsNoRefusal(t *testing.T) {
+	b := newBench(1)
+	b.publish("sent", 1)
+	b.leaders = nil
+	b.publish("kept", 1)
+	b.expect(t, "kept again=false stream=false")
+}
+
+func TestFullGateStopsPublishers(t *testing.T) {
+	for _, size := range []int{0, 1 << 20} {
+		b, counts := newBench(), map[peers.Admission]int{}
+		for counts[peers.Refused] == 0 {
+			counts[b.publish("", size)]++
+		}
+		if counts[peers.Kept] >= keptMax || counts[peers.Kept]*size >= keptBytesMax || counts[peers.KeptFull] == 0 {
+			t.Fatalf("publishes of %d bytes: %v", size, counts)
+		}
+		b.leaders = []peers.LinkID{peers.OwnServer}
+		if b.pass(time.Second); !b.resumed || len(b.replayed) != counts[peers.Kept]+counts[peers.KeptFull] {
+			t.Fatalf("publishes of %d bytes: %v, %d are replayed, resumed: %v", size, counts, len(b.replayed), b.resumed)
+		}
+	}
+}

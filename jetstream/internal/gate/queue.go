@@ -1,0 +1,224 @@
+package gate
+
+import (
+	"bytes"
+	"slices"
+	"sync"
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/jetstream/internal/assignment"
+)
+
+type state uint8
+
+const (
+	passing  state = iota
+	waiting        // until the queue is empty again
+	refusing       // the wait is over, and there is still no leader
+)
+
+// queue is the state of one stream on one loop.
+type queue struct {
+	*loop
+	id      assignment.ID
+	pattern string
+	place   any
+
+	state  state
+	since  time.Duration // the beginning of the wait
+	usedAt time.Duration // the last publish
+	held   []*message    // kept publishes, oldest first
+
+	leader  peers.LinkID // has got the publishes in sent
+	term    uint64       // of that leader, or an earlier one
+	sent    []*message   // publishes with a ticket, oldest first; some may have their answer
+	pruneAt int          // the length of sent at which all answered publishes leave it
+}
+
+// message is the copy of a publish.
+type message struct {
+	peers.Publish
+	data   []byte
+	sentAt time.Duration
+	answer awaited
+}
+
+const (
+	// messageBytes is the size of a message without its data, for limits.
+	messageBytes = 256
+	// spareMax bounds the data that a free message keeps.
+	spareMax = 64 << 10
+)
+
+var messages = sync.Pool{New: func() any { return new(message) }}
+
+func sizeOf(p *peers.Publish) int {
+	return messageBytes + len(p.Subject) + len(p.Reply) + len(p.Header) + len(p.Payload)
+}
+
+func newMessage(p *peers.Publish) *message {
+	m := messages.Get().(*message)
+	m.Publish, m.data = *p, slices.Grow(m.data[:0], sizeOf(p)-messageBytes)
+	for _, part := range [...]*[]byte{&m.Subject, &m.Reply, &m.Header, &m.Payload} {
+		from := len(m.data)
+		m.data = append(m.data, *part...)
+		*part = m.data[from:]
+	}
+	return m
+}
+
+func (m *message) free() {
+	if cap(m.data) <= spareMax {
+		*m = message{data: m.data}
+		messages.Put(m)
+	}
+}
+
+// repeatable reports whether a publish has exactly one answer, which the next leader can give from its sequence alone.
+func repeatable(s *stream, p *peers.Publish) bool {
+	return len(p.Reply) > 0 && !s.Config.NoAck && !s.Config.AllowMsgCounter && sizeOf(p) <= copyMax &&
+		!bytes.HasSuffix(p.Reply, []byte(".$FI")) && !bytes.Contains(p.Header, []byte("Nats-Batch-"))
+}
+
+func (q *queue) enter(next state) {
+	if q.state == waiting {
+		q.alert.Add(-1)
+	}
+	if q.state = next; next == waiting {
+		q.alert.Add(1)
+	}
+}
+
+// observe follows the leaders of a queue that does not wait.
+func (q *queue) observe(leaders []peers.LinkID, now time.Duration) {
+	switch {
+	case q.state == waiting, q.state == refusing && len(leaders) == 0:
+	case len(leaders) == 0 && q.expectsLeader(q.id):
+		q.enter(waiting)
+		q.since = now
+	case len(leaders) == 0:
+		q.forgetSent()
+		q.enter(refusing)
+	default:
+		// Without a wait in between, the new leader may have later publishes already.
+		if q.enter(passing); len(leaders) > 1 || leaders[0] != q.leader {
+			q.forgetSent()
+			q.leader, q.term = leaders[0], uint64(q.view.Term(q.id))
+		}
+	}
+}
+
+// keep takes a publish that has to wait.
+func (q *queue) keep(s *stream, p *peers.Publish) peers.Admission {
+	if q.kept >= 2*keptMax || q.keptBytes >= 2*keptBytesMax {
+		return peers.Refused
+	}
+	m := newMessage(p)
+	m.NoResponders = p.NoResponders && !s.Config.NoAck // else the publisher awaits the answer of a subscriber
+	q.held = append(q.held, m)
+	q.kept, q.keptBytes = q.kept+1, q.keptBytes+sizeOf(p)
+	if q.kept < keptMax && q.keptBytes < keptBytesMax {
+		return peers.Kept
+	}
+	q.full = true
+	return peers.KeptFull
+}
+
+// issueTicket gives a publish a ticket and copies it, if there is room.
+func (q *queue) issueTicket(p *peers.Publish, now time.Duration) {
+	if len(q.sent) >= q.pruneAt || !q.sent[len(q.sent)-1].answer.open() {
+		q.prune(now)
+	}
+	if q.copyBytes+sizeOf(p) > copyBytesMax {
+		return
+	}
+	answer, ok := q.answers.await(p.Reply, q.lastNumber+1)
+	if !ok {
+		return
+	}
+	q.lastNumber++
+	p.Ticket = peers.Ticket{Origin: q.origin, Number: q.lastNumber}
+	m := newMessage(p)
+	m.sentAt, m.answer = now, answer
+	q.sent, q.copyBytes = append(q.sent, m), q.copyBytes+sizeOf(p)
+}
+
+// prune drops the copies that have their answer or are too old.
+func (q *queue) prune(now time.Duration) {
+	q.sent = slices.DeleteFunc(q.sent, func(m *message) bool {
+		over := !m.answer.open() || now-m.sentAt > ticketLife
+		if over {
+			q.dropCopy(m)
+		}
+		return over
+	})
+	q.pruneAt = 2 * len(q.sent)
+}
+
+func (q *queue) dropCopy(m *message) {
+	m.answer.forget()
+	q.copyBytes -= sizeOf(&m.Publish)
+	m.free()
+}
+
+func (q *queue) forgetSent() {
+	for _, m := range q.sent {
+		q.dropCopy(m)
+	}
+	q.sent, q.pruneAt = nil, 0
+}
+
+// review ends a wait if it can. It replays at most budget kept publishes, and returns the rest of the budget.
+func (q *queue) review(leaders []peers.LinkID, now time.Duration, budget int) int {
+	q.prune(now)
+	if q.observe(leaders, now); q.state != waiting {
+		return budget
+	}
+	pattern, next := q.pattern, passing
+	switch {
+	case len(leaders) > 0:
+		// A leader that was only silent still has the publishes in its route.
+		if !slices.Contains(leaders, q.leader) && q.env.Levels.AllHave(peers.LevelFailover) {
+			budget -= q.sendAgain()
+		}
+	case now-q.since < waitMax && q.expectsLeader(q.id):
+		return budget
+	default:
+		pattern, next = "", refusing
+	}
+	q.forgetSent()
+	n := min(len(q.held), max(budget, 0))
+	for _, m := range q.held[:n] {
+		q.core.Replay(&m.Publish, pattern)
+		q.kept, q.keptBytes = q.kept-1, q.keptBytes-sizeOf(&m.Publish)
+		m.free()
+	}
+	clear(q.held[:n])
+	if q.held = q.held[n:]; len(q.held) == 0 {
+		q.held, q.usedAt = nil, now
+		q.enter(next)
+	}
+	return budget - n
+}
+
+// sendAgain passes the publishes without an answer to the new leader, and returns their number.
+func (q *queue) sendAgain() (n int) {
+	for _, m := range q.sent {
+		if m.answer.repeat(q.leader) {
+			m.Ticket.Again, m.Ticket.Term = true, q.term
+			m.NoResponders = false // the former leader may have stored it
+			q.core.Replay(&m.Publish, q.pattern)
+			n++
+		}
+	}
+	return n
+}
+
+// idle reports whether the queue may end. A refusing queue stays while publishes come, so that they do not wait again.
+func (q *queue) idle(now time.Duration) bool {
+	if q.state == refusing {
+		return now-q.usedAt > waitMax
+	}
+	return q.state == passing && len(q.sent) == 0 && now-q.usedAt > passInterval
+}

@@ -1,0 +1,27 @@
+package sublist
+
+// AppendExact appends the plain subscriptions to exactly pattern, which must have a wildcard. Like Match, it takes no lock.
+func (l *List[T]) AppendExact(dst []*T, pattern string) []*T {
+	sh, ok := analyse(pattern)
+	w := l.wild.Load()
+	if !ok || !sh.wild || w == nil {
+		return dst
+	}
+	n, field := w.descend(w.place(pattern, sh), pattern, false)
+	if n == nil {
+		return dst
+	}
+	e := field.Load()
+	if e == nil {
+		return dst
+	}
+	if s := e.set.Load(); s != nil {
+		s.each(func(queue string, sub *T) bool {
+			if queue == "" {
+				dst = append(dst, sub)
+			}
+			return true
+		})
+	}
+	return dst
+}
