@@ -16,7 +16,7 @@ import (
 //	the member may have missed the note   nothing happens, and the publish gets no answer
 
 // noteTicket is the first byte of a note: origin u64 | number u64 | sequence u64 | duplicate u8, little-endian.
-const noteTicket, noteTicketBytes = 16, 26
+const noteTicket, noteTicketBytes = 32, 26
 
 const (
 	// originsMax bounds the origins of a ledger. A full ledger begins again.
