@@ -51,7 +51,7 @@ var order = []string{
 	// Replication.
 	"jetstream/internal/fabric", "raft", "internal/peers",
 	// Helpers.
-	"internal/fair", "internal/step", "internal/survey", "internal/watchdog", "internal/logging", "internal/machine", "internal/storedir", "internal/base62", "internal/minheap", "internal/nonce", "vfs",
+	"internal/fair", "internal/step", "internal/survey", "internal/watchdog", "internal/logging", "internal/machine", "internal/storedir", "internal/base62", "internal/minheap", "internal/nonce", "internal/postquantum", "vfs",
 }
 
 // edges lists all imports between packages of this module, and of other modules, each
@@ -210,25 +210,26 @@ var edges = map[string]string{
 	"internal/storebench → vfs":                 "measures the disk alone",
 	"internal/storebench → " + unix:             "empties the page cache",
 
-	"internal/assembly → account":            "creates the directory of users and accounts",
-	"internal/assembly → account/claimstore": "the options for deleted accounts",
-	"internal/assembly → account/operator":   "the operators whose signatures are trusted",
-	"internal/assembly → config":             "what it converts",
-	"internal/assembly → internal/logging":   "options of the log",
-	"internal/assembly → loop":               "the type of the chosen engine",
-	"internal/assembly → loop/epoll":         "one of the engines to choose from",
-	"internal/assembly → loop/gnet":          "one of the engines to choose from",
-	"internal/assembly → loop/uring":         "one of the engines to choose from",
-	"internal/assembly → monitor":            "shows a server to it",
-	"internal/assembly → server":             "options of a server",
-	"internal/assembly → certs":              "the settings of TLS blocks",
-	"internal/assembly → cluster":            "the hubs of a leaf node",
-	"internal/assembly → " + jwt:             "credentials of leaf nodes",
-	"internal/assembly → " + nkeys:           "keys of leaf nodes",
-	"internal/assembly → sublist/transform":  "destinations of mappings",
-	"internal/assembly → jetstream":          "the settings of JetStream",
-	"internal/assembly → jetstream/api":      "limits for the requests of clients",
-	"internal/assembly → jetstream/store":    "keys and messages of a data directory",
+	"internal/assembly → account":              "creates the directory of users and accounts",
+	"internal/assembly → internal/postquantum": "refuses such credentials of a remote",
+	"internal/assembly → account/claimstore":   "the options for deleted accounts",
+	"internal/assembly → account/operator":     "the operators whose signatures are trusted",
+	"internal/assembly → config":               "what it converts",
+	"internal/assembly → internal/logging":     "options of the log",
+	"internal/assembly → loop":                 "the type of the chosen engine",
+	"internal/assembly → loop/epoll":           "one of the engines to choose from",
+	"internal/assembly → loop/gnet":            "one of the engines to choose from",
+	"internal/assembly → loop/uring":           "one of the engines to choose from",
+	"internal/assembly → monitor":              "shows a server to it",
+	"internal/assembly → server":               "options of a server",
+	"internal/assembly → certs":                "the settings of TLS blocks",
+	"internal/assembly → cluster":              "the hubs of a leaf node",
+	"internal/assembly → " + jwt:               "credentials of leaf nodes",
+	"internal/assembly → " + nkeys:             "keys of leaf nodes",
+	"internal/assembly → sublist/transform":    "destinations of mappings",
+	"internal/assembly → jetstream":            "the settings of JetStream",
+	"internal/assembly → jetstream/api":        "limits for the requests of clients",
+	"internal/assembly → jetstream/store":      "keys and messages of a data directory",
 
 	"server → account":           "each session belongs to an account",
 	"server → account/operator":  "sessions follow the tokens of their accounts",
@@ -255,14 +256,15 @@ var edges = map[string]string{
 	"server → internal/resolver": "the accounts of operator mode",
 	"server → internal/nonce":    "texts that clients sign",
 
-	"internal/login → account":           "directories, identities and denials",
-	"internal/login → account/operator":  "checks the tokens of users and the answers of auth callout services",
-	"internal/login → internal/resolver": "finds the account of a token",
-	"internal/login → internal/fair":     "signatures take turns",
-	"internal/login → internal/logging":  "the interface of the log",
-	"internal/login → loop":              "answers on the loop of the connection",
-	"internal/login → " + jwt:            "questions to auth callout services",
-	"internal/login → " + nkeys:          "curve keys; signatures of proxies",
+	"internal/login → account":              "directories, identities and denials",
+	"internal/login → account/operator":     "checks the tokens of users and the answers of auth callout services",
+	"internal/login → internal/resolver":    "finds the account of a token",
+	"internal/login → internal/postquantum": "says why such a client is refused",
+	"internal/login → internal/fair":        "signatures take turns",
+	"internal/login → internal/logging":     "the interface of the log",
+	"internal/login → loop":                 "answers on the loop of the connection",
+	"internal/login → " + jwt:               "questions to auth callout services",
+	"internal/login → " + nkeys:             "curve keys; signatures of proxies",
 
 	"internal/resolver → account":            "the definitions that tokens become",
 	"internal/resolver → account/claimstore": "stores tokens in folders",
@@ -304,6 +306,7 @@ var edges = map[string]string{
 	"cluster/internal/gateway → sublist":               "compares subjects of interest",
 
 	"cluster/internal/leaf → " + nkeys:                  "leaf nodes sign nonces of their hub",
+	"cluster/internal/leaf → internal/postquantum":      "says why such a leaf node is refused",
 	"cluster/internal/leaf → account":                   "permissions and passwords of links",
 	"cluster/internal/leaf → cluster/internal/compress": "links may be compressed",
 	"cluster/internal/leaf → cluster/internal/dial":     "connects to other servers",
@@ -382,9 +385,10 @@ var edges = map[string]string{
 	"monitor/internal/sample → internal/survey":             "the figures",
 	"monitor/internal/gzipped → " + compress:                "fast gzip",
 
-	"config → config/grammar":    "options are read from the parsed tree",
-	"config → " + nkeys:          "checks the public keys of users, accounts and operators",
-	"config → sublist/transform": "evaluates mapping functions while reading a file",
+	"config → internal/postquantum": "refuses such keys and tokens",
+	"config → config/grammar":       "options are read from the parsed tree",
+	"config → " + nkeys:             "checks the public keys of users, accounts and operators",
+	"config → sublist/transform":    "evaluates mapping functions while reading a file",
 
 	"certs → " + compress: "stores OCSP answers in the format of the reference server",
 	"certs → " + xcrypto:  "OCSP",
@@ -472,6 +476,7 @@ var edges = map[string]string{
 	"jetstream/internal/host → jetstream/stream":              "the rules of streams",
 
 	"jetstream/internal/leader → codec":                        "header blocks",
+	"jetstream/internal/leader → internal/peers":               "some consumers need a feature level",
 	"jetstream/internal/leader → jetstream/api":                "requests, answers and their rules",
 	"jetstream/internal/leader → jetstream/backup":             "archives of streams",
 	"jetstream/internal/leader → jetstream/consumer":           "the rules of consumers",
@@ -653,12 +658,6 @@ var edges = map[string]string{
 	"jetstream/internal/gate → jetstream/internal/port":       "timers, random numbers and feature levels",
 	"jetstream/internal/gate → sublist":                       "finds the stream of a subject",
 
-	"jetstream → jetstream/internal/gate":                     "carries publishes over a change of their leader",
-	"jetstream/internal/gate → internal/peers":                "the seam to the messaging core",
-	"jetstream/internal/gate → jetstream/internal/assignment": "the subjects and servers of streams",
-	"jetstream/internal/gate → jetstream/internal/port":       "timers, random numbers and feature levels",
-	"jetstream/internal/gate → sublist":                       "finds the stream of a subject",
-
 	"jetstream/internal/assignment → internal/peers": "ids of servers",
 	"jetstream/internal/assignment → raft":           "ids of groups and replicas",
 	"jetstream/internal/assignment → jetstream/api":  "configurations of streams",
@@ -706,11 +705,12 @@ var edges = map[string]string{
 	"account/claimstore → vfs":              "creates a folder that survives a power cut",
 	"account/claimstore → " + nkeys:         "file names are public keys",
 
-	"account/operator → account":           "converts claims into account definitions",
-	"account/operator → sublist":           "checks the subjects that permission templates produce",
-	"account/operator → sublist/transform": "subject mappings in claims",
-	"account/operator → " + jwt:            "claims of accounts and users in operator mode",
-	"account/operator → " + nkeys:          "requests and answers of auth callouts are signed and encrypted",
+	"account/operator → internal/postquantum": "refuses tokens with such keys",
+	"account/operator → account":              "converts claims into account definitions",
+	"account/operator → sublist":              "checks the subjects that permission templates produce",
+	"account/operator → sublist/transform":    "subject mappings in claims",
+	"account/operator → " + jwt:               "claims of accounts and users in operator mode",
+	"account/operator → " + nkeys:             "requests and answers of auth callouts are signed and encrypted",
 
 	"account → sublist":           "the subscriptions of an account are a subject list",
 	"account → sublist/transform": "imports and mappings change subjects",
@@ -771,6 +771,8 @@ var testEdges = map[string]string{
 	"cmd/peregrine → jetstream/engine": "creates directories for the tests of the sub-command store",
 
 	"account/claimstore → " + jwt: "creates the tokens to store",
+
+	"jetstream/internal/gate → jetstream/api": "configurations of the streams in the tests",
 
 	"jetstream/internal/placement → raft":           "ids of founders",
 	"jetstream/internal/metagroup → internal/seeds": "repeatable random tests",
