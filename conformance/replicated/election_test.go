@@ -17,10 +17,12 @@ import (
 // Publishes without ids are under way when the leader fails, and more come during the election. Nobody repeats one. Each is
 // acknowledged, stored once and in order, and reaches each subscriber once.
 func TestPublishesOutliveTheirLeader(t *testing.T) {
-	for _, fault := range []string{"kill", "freeze"} {
+	for _, fault := range []string{"kill", "freeze", "cut"} {
 		t.Run(fault, func(t *testing.T) {
 			t.Parallel()
-			cluster := harness.StartCluster(t, options(4))
+			o := options(4)
+			o.Cuttable = fault == "cut"
+			cluster := harness.StartCluster(t, o)
 			c := connect(t, cluster)
 			c.create(`"num_replicas":3`)
 			c.current()
@@ -30,7 +32,7 @@ func TestPublishesOutliveTheirLeader(t *testing.T) {
 			var senders []*sender
 			var subscribers []*nats.Subscription
 			listening := cluster.All(leader)
-			if fault == "freeze" {
+			if fault != "kill" {
 				listening = cluster.All()
 			}
 			for _, i := range others {
@@ -55,12 +57,15 @@ func TestPublishesOutliveTheirLeader(t *testing.T) {
 			}
 			grows()
 			resume := func() {}
-			if fault == "kill" {
+			switch fault {
+			case "kill":
 				cluster.Kill(leader)
-			} else {
+			case "freeze":
 				resume = cluster.Pause(leader)
-				defer resume()
+			case "cut":
+				resume = cluster.Cut(leader)
 			}
+			defer resume()
 			grows()
 			resume()
 			cancel()
