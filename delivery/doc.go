@@ -29,6 +29,8 @@
 //	run.go           the same for a run
 //	series.go        Client.PublishSeries: the same for a series
 //	parts.go         the same for very many receivers, in several turns
+//	silent.go        what a server gets that hangs or is cut off
+//	gate.go          publishes that wait for the leader of a stream; marks.go tells other servers
 //
 //	frame ─▶ Client.Publish ─▶ match cache ─▶ deliver ─▶ loop.Queue of each client
 //	                                             └─▶ Receiver.Receive
