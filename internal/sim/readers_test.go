@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"peregrine/internal/sim/node"
+	"peregrine/internal/sim/virtual"
 	"peregrine/jetstream/api"
 )
 
@@ -230,6 +231,31 @@ func TestIdlePushConsumerGetsAHeartbeatFromTheNextLeader(t *testing.T) {
 	})
 }
 
+// The stream that copies has its leader on the failing server, too, or on another one.
+func TestMirrorsAndSourcesGoOnAfterTheLeaderFails(t *testing.T) {
+	playFaults(t, 3, func(c *scene, fail func(*node.Node), limit time.Duration) {
+		c.create("S", "file", 3)
+		_, members := c.settle("S")
+		c.via = members[1]
+		for i, origin := range []string{`"mirror":{"name":"S"}`, `"sources":[{"name":"S"}]`, `"mirror":{"name":"S"}`, `"sources":[{"name":"S"}]`} {
+			name := fmt.Sprint("COPY", i)
+			c.call("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"num_replicas":3,%s,"republish":{"src":"S","dest":"copied.%[1]s"}}`, name, origin), nil)
+			c.lead(name, members[i/2])
+		}
+		e := c.ear(c.via, "copied.*")
+		fail(members[0])
+		begun, copied := c.Now(), map[string]bool{}
+		for len(copied) < 4 {
+			c.require(c.Now() < begun+int64(limit), "only %v have a new message after %v", copied, limit)
+			e.Publish(node.Message{To: "S"})
+			for m, err := e.Next(20 * time.Millisecond); err == nil; m, err = e.Next(0) {
+				copied[m.To] = true
+			}
+		}
+		t.Logf("all copies go on after %v", time.Duration(c.Now()-begun))
+	})
+}
+
 func TestStopHandsStreamsOver(t *testing.T) {
 	play(t, 3, 2, func(c *scene) {
 		c.create("S", "file", 3)
@@ -264,4 +290,18 @@ func TestServersThatStopTogetherDoNotWaitForEachOther(t *testing.T) {
 		c.require(ended, "a server still runs")
 		c.settle("A")
 	}, roomy)
+}
+
+// The waiter of the random load checks only between servers without a recent fault, so these runs have one fault at a time.
+func TestWaitingPullsUnderRandomFaults(t *testing.T) {
+	alone := func(f fault) fault {
+		return func(w *world, r virtual.Random, n *node.Node) {
+			if !slices.ContainsFunc(w.nodes, func(n *node.Node) bool { return n.Impaired(w.s.Now()) }) {
+				f(w, r, n)
+			}
+		}
+	}
+	end := func(_ *world, r virtual.Random, n *node.Node) { n.End(drawEnding(r)) }
+	freeze := func(_ *world, r virtual.Random, n *node.Node) { n.Pause(drawOutage(r)) }
+	focus(t, "pull answered after a change of the leader", Options{Servers: 3, faults: []fault{alone(end), alone(freeze), alone(isolate), stepDown}})
 }
