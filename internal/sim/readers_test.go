@@ -117,6 +117,24 @@ func TestPullThatIsOlderThanAllFollowersGetsAStatus(t *testing.T) {
 	}, roomy)
 }
 
+// The leader's server is back before the others miss it, and may lead again.
+func TestPullGetsAStatusAfterAQuickRestartOfTheLeader(t *testing.T) {
+	play(t, 3, 2, func(c *scene) {
+		c.create("S", "file", 3)
+		for range 3 {
+			_, members := c.settle("S")
+			c.via = members[1]
+			e := c.ear(c.via, "answers")
+			e.pull("D", "answers", "1")
+			c.Sleep(100 * time.Millisecond)
+			members[0].End(node.PowerCut)
+			e.hears(4*time.Second, "409 Leadership Change")
+			e.Close()
+			c.Sleep(5 * time.Second)
+		}
+	}, roomy)
+}
+
 func TestPullOnAServerThatWasCutOffGetsAStatus(t *testing.T) {
 	play(t, 3, 1, func(c *scene) {
 		c.create("S", "file", 3)

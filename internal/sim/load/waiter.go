@@ -84,36 +84,41 @@ func (w *waiter) try(c *client, server int, since int64) {
 		// The next leader may have been quick enough to take the last request.
 		w.collect(conn, open, answerTime, "")
 		var info api.ConsumerInfoResponse
-		if !w.info(conn, inbox, open, &info) || serverOf(info.Cluster.Leader) != now || !sound(server, now) {
+		if !w.info(conn, inbox, open, &info) || leadershipOf(info.Cluster) != now || !sound(server, now.server) {
 			return
 		}
 		if len(open) > info.NumWaiting {
-			c.fail(virtual.Stalled, "%d pull requests through n%d have no answer after n%d has replaced n%d, where %d wait", len(open), server+1, now+1, first+1, info.NumWaiting)
+			c.fail(virtual.Stalled, "%d pull requests through n%d have no answer after n%d has replaced n%d, where %d wait", len(open), server+1, now.server+1, first.server+1, info.NumWaiting)
 		}
 		w.s.Count("pull answered after a change of the leader")
 	}
 }
 
-// leader returns the server that leads the stream. ok is false if no leader answers.
-func (w *waiter) leader(conn *node.Conn, inbox string, open map[string]bool) (server int, ok bool) {
+// leader returns the present leadership of the stream. ok is false if no leader answers.
+func (w *waiter) leader(conn *node.Conn, inbox string, open map[string]bool) (l leadership, ok bool) {
 	var info api.ConsumerInfoResponse
 	if !w.info(conn, inbox, open, &info) {
-		return 0, false
+		return l, false
 	}
-	return serverOf(info.Cluster.Leader), true
+	return leadershipOf(info.Cluster), true
 }
 
-// serverOf returns the index of the server with a name.
-func serverOf(name string) int {
-	number, _ := strconv.Atoi(strings.TrimPrefix(name, "n"))
-	return number - 1
+// A leadership ends also if the same server is elected again.
+type leadership struct {
+	server int // its index
+	since  int64
+}
+
+func leadershipOf(info *api.ClusterInfo) leadership {
+	number, _ := strconv.Atoi(strings.TrimPrefix(info.Leader, "n"))
+	return leadership{number - 1, info.LeaderSince.UnixNano()}
 }
 
 func (w *waiter) info(conn *node.Conn, inbox string, open map[string]bool, info *api.ConsumerInfoResponse) (ok bool) {
 	reply := fmt.Sprint(inbox, "info.", w.s.Now())
 	conn.Publish(node.Message{To: api.Prefix + ".CONSUMER.INFO." + w.consumer.path, Reply: reply})
 	answer := w.collect(conn, open, 250*time.Millisecond, reply)
-	return json.Unmarshal(answer, info) == nil && info.ConsumerInfo != nil && info.Cluster != nil && info.Cluster.Leader != ""
+	return json.Unmarshal(answer, info) == nil && info.ConsumerInfo != nil && info.Cluster != nil && info.Cluster.LeaderSince != nil
 }
 
 // collect removes the answered requests from open for a time, or until a message to a subject comes. It returns the payload of that message.

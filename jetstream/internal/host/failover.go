@@ -1,6 +1,7 @@
 package host
 
 import (
+	"encoding/binary"
 	"maps"
 	"time"
 
@@ -103,6 +104,7 @@ func (m *member) succeed() {
 	failover, status := m.failover, m.group.Raft().Status()
 	m.failover = nil
 	m.readPulls()
+	m.askForAnswers()
 	var held map[string]bool
 	if s := m.standby; s != nil {
 		held = s.pulls
@@ -115,6 +117,37 @@ func (m *member) succeed() {
 	if m.answerCopies(m.lostAt-expirySlack, held); failover != nil && failover.Unsettled() {
 		m.reviewLater(func() { failover.RepeatLost(m.lostAt) })
 	}
+}
+
+// noteNoCopies is a note of a leader like those in handover.go: follower u64 | term u64. That follower answers its copies.
+const noteNoCopies = 16
+
+// askForAnswers is for a leader that has not followed its predecessor, as after a quick restart. It lacks copies.
+func (m *member) askForAnswers() {
+	if m.former != 0 && m.former != m.self.Replica || !m.stream.leader.HasConsumers() {
+		return
+	}
+	var best raft.FollowerStatus
+	for _, f := range m.group.Raft().Status().Followers {
+		if f.Reachable && f.Match > best.Match {
+			best = f
+		}
+	}
+	if le := binary.LittleEndian; best.Replica != 0 {
+		m.group.Tell(le.AppendUint64(le.AppendUint64([]byte{noteNoCopies}, uint64(best.Replica)), uint64(m.term)))
+	}
+}
+
+// answerForLeader handles a noteNoCopies.
+func (m *member) answerForLeader(follower raft.ReplicaID, term raft.Term) {
+	if follower != m.self.Replica || term != m.group.Raft().Status().Term {
+		return
+	}
+	m.stream.Do(func() {
+		if m.follows() {
+			m.answerCopies(m.lostAt-expirySlack, nil)
+		}
+	})
 }
 
 // reviewHandOver ends the copies after a hand-over. The former leader has answered the requests itself if it has an entry

@@ -53,6 +53,8 @@ func (m *member) hear(note []byte) {
 		if status := m.group.Raft().Status(); raft.ReplicaID(le.Uint64(note[1:])) == m.self.Replica && raft.Term(le.Uint64(note[9:])) == status.Term {
 			m.standBy(status.Leader, status.Term)
 		}
+	case note[0] == noteNoCopies && len(note) >= 17:
+		m.answerForLeader(raft.ReplicaID(le.Uint64(note[1:])), raft.Term(le.Uint64(note[9:])))
 	case s == nil:
 	case note[0] == noteCancel:
 		m.endOverlap()
