@@ -86,6 +86,7 @@ var edges = map[string]string{
 	"internal/bench → codec/websocket": "clients over WebSocket",
 	"internal/bench → " + hdrhistogram: "latency distributions",
 	"internal/bench → " + unix:         "epoll and processor affinity of the generator",
+	"internal/bench → " + natsgo:       "the stock client of the failover scenarios",
 	"internal/bench → vfs":             "measures the disk beside backups",
 
 	"cmd/peregrine → internal/natsstore":    "prints the findings of an import",

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
 	"time"
@@ -50,6 +51,9 @@ func (c *mqttClient) subscribe(patience time.Duration, filter string, qos byte) 
 	return c.ask(patience, mqttPacket(mqttSubscribe, []byte{0, 1}, mqttString(filter), []byte{qos}), mqttSubAck, 0, 1, qos)
 }
 
+// errSessionPresent comes with a working connection.
+var errSessionPresent = errors.New("the MQTT server has an earlier session")
+
 // ask sends a packet, and expects an answer with that first byte and body.
 func (c *mqttClient) ask(patience time.Duration, packet []byte, first byte, body ...byte) error {
 	_ = c.SetDeadline(time.Now().Add(patience))
@@ -58,6 +62,9 @@ func (c *mqttClient) ask(patience time.Duration, packet []byte, first byte, body
 		return err
 	}
 	gotFirst, got, err := c.next()
+	if err == nil && gotFirst == mqttConnAck && bytes.Equal(got, []byte{1, 0}) {
+		return errSessionPresent
+	}
 	if err == nil && (gotFirst != first || !bytes.Equal(got, body)) {
 		err = fmt.Errorf("the MQTT server answers %02x % x, not %02x % x", gotFirst, got, first, body)
 	}

@@ -163,7 +163,7 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 	if s.Group == groupMQTT {
 		return b.onceMQTT(ctx, s, c, o)
 	}
-	if s.Group == groupReplicated {
+	if s.Group == groupReplicated || s.Group == groupFailover {
 		return b.onceReplicated(ctx, s, c, o)
 	}
 	if s.Loops > 0 {

@@ -60,15 +60,25 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 		return Result{}, err
 	}
 	defer os.RemoveAll(dir)
-	var routes, pages [clusterSize]string
+	var routes, pages, mqtt [clusterSize]string
 	for i := range clusterSize {
-		for _, address := range []*string{&routes[i], &pages[i]} {
+		for _, address := range []*string{&routes[i], &pages[i], &mqtt[i]} {
 			port, err := freePort()
 			if err != nil {
 				return Result{}, err
 			}
 			*address = webAddress(port)
 		}
+	}
+	var between *proxies
+	advertised := routes[:]
+	if s.fault != nil && s.fault.signal == 0 {
+		ctx, stop := context.WithCancel(ctx)
+		defer stop()
+		if between, err = startProxies(ctx, routes[:]); err != nil {
+			return Result{}, err
+		}
+		advertised = between.addresses
 	}
 	var members []*process
 	start := func(ctx context.Context, i int) (*process, error) {
@@ -84,7 +94,11 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 			settings = "sync_interval: always"
 		}
 		text := fmt.Sprintf("server_name: n%d\nhttp: %q\njetstream { store_dir: %q, max_file_store: 64GB\n%s }\n"+
-			"cluster { name: bench, listen: %q, routes: [\"nats://%s\"] }\n", i, pages[i], path, settings, routes[i], strings.Join(routes[:], `", "nats://`))
+			"cluster { name: bench, listen: %q, advertise: %q, routes: [\"nats://%s\"] }\n",
+			i, pages[i], path, settings, routes[i], advertised[i], strings.Join(advertised, `", "nats://`))
+		if s.fault != nil {
+			text += s.fault.config(mqtt[i])
+		}
 		if err := os.WriteFile(path+".conf", []byte(text), 0o600); err != nil {
 			return Result{}, err
 		}
@@ -104,6 +118,9 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 	}
 	first := members[0].Target
 	first.Dir, first.members, first.restart = dir, members, start
+	if s.fault != nil {
+		first.mqtt, first.proxies = mqtt[0], between
+	}
 	o.Patience = max(o.Patience, clusterPatience)
 	if _, err := runScenario(ctx, &Scenario{Name: s.Name, run: awaitPlacement}, &first, o); err != nil {
 		return Result{}, err

@@ -24,7 +24,7 @@ type Metric struct {
 }
 
 // Metrics are all figures that runs can have, in the order of reports.
-var Metrics = []Metric{
+var Metrics = append(failoverMetrics(), []Metric{
 	{Name: "watcher_factor", Title: "CPU of a put beside a watcher, against none", Unit: "×", Lower: true, Difference: true},
 	{Name: "put_watched_us", Title: "· beside the watcher", Unit: "µs", Lower: true},
 	{Name: "put_alone_us", Title: "· without a watcher", Unit: "µs", Lower: true},
@@ -87,7 +87,7 @@ var Metrics = []Metric{
 	{Name: "generator_cores", Title: "generator's share", Unit: "cores", Neutral: true},
 	{Name: othersCores, Title: "everybody else's share", Unit: "cores", Neutral: true, Difference: true},
 	{Name: stolenPct, Title: "time taken by the host", Unit: "%", Neutral: true, Difference: true},
-}
+}...)
 
 // othersCores is the metric for the CPU use of other processes.
 const othersCores = "others_cores"
@@ -117,6 +117,7 @@ type Scenario struct {
 	// before, when set, runs on an earlier server that leaves its data to the server of the run.
 	before func(*run) error
 
+	fault       *fault        // of a failover scenario
 	memoryLimit int64         // bytes that the server is told to keep to; 0: no limit
 	smallDisk   bool          // the streams are on a file system of smallDiskBytes
 	pinned      bool          // the server has one CPU, the generator another one
@@ -129,7 +130,7 @@ type Scenario struct {
 
 // FindScenarios returns the scenarios of a comma-separated list. "quick" is the
 // short set, "real" the scenarios of real work, "mqtt" those of MQTT, "replicated" those of three servers,
-// "full" all except the largest one. The
+// "failover" those of stock clients beside a fault, "full" all except the largest one. The
 // error for an unknown name lists the known ones.
 func FindScenarios(list string) ([]*Scenario, error) {
 	switch list {
@@ -141,8 +142,10 @@ func FindScenarios(list string) ([]*Scenario, error) {
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupMQTT }), nil
 	case "replicated":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupReplicated && s.Name != replicatedMany }), nil
+	case "failover":
+		return selectScenarios(func(s *Scenario) bool { return s.Group == groupFailover }), nil
 	case "full", "all":
-		return selectScenarios(func(s *Scenario) bool { return s.Group != groupReplicated }), nil
+		return selectScenarios(func(s *Scenario) bool { return s.Group != groupReplicated && s.Group != groupFailover }), nil
 	}
 	var found []*Scenario
 	for name := range strings.SplitSeq(list, ",") {

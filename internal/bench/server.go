@@ -33,6 +33,7 @@ type Target struct {
 	routes  string                                                       // host:port for the other servers of the cluster; "": there is none
 	members []*process                                                   // all servers with replicated streams, this one first; nil: there is no such cluster
 	restart func(ctx context.Context, member int) (*process, error)      // starts a member that has ended; the caller ends the new process
+	proxies *proxies                                                     // carry the connections between the members; nil: there are none
 	// Wire marks the relay. It does not look at messages, so stamps have no
 	// meaning.
 	Wire  bool
