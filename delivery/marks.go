@@ -43,11 +43,11 @@ var keptMarking, refusedMarking = &marking{mark: markSkip, name: skipName}, &mar
 
 const skipName = markPrefix + string(markSkip)
 
-// stream is implemented by the receivers of JetStream.
-type stream interface{ IsStream() }
+// streamReceiver is implemented by the receivers of JetStream.
+type streamReceiver interface{ IsStream() }
 
 func isStream(sub *Subscription) bool {
-	_, ok := sub.Via.(stream)
+	_, ok := sub.Via.(streamReceiver)
 	return ok
 }
 
