@@ -13,6 +13,7 @@ type office struct {
 	skipped int // ticks since the last one, see tickDue
 
 	followers []follower // all other members
+	trimmed   Index      // see Status.Trimmed
 
 	serving  bool  // the machine's current leadership belongs to this office
 	released Index // the values of the last Machine.Release
@@ -52,7 +53,7 @@ type follower struct {
 }
 
 func (r *Replica) takeOffice() {
-	r.office = &office{asked: r.round, confirmed: r.round, reported: r.round, tickCommit: r.commit}
+	r.office = &office{asked: r.round, confirmed: r.round, reported: r.round, tickCommit: r.commit, trimmed: r.window.base.index}
 	r.roundOpen = false
 	r.listFollowers()
 }

@@ -69,6 +69,9 @@ type Status struct {
 	Settled   bool
 	Rescued   bool // the leadership has begun with a rescue, so committed entries may be lost
 	Followers []FollowerStatus
+	// Trimmed is the last entry that had left memory at the election. Usually all members had it, so it estimates the position of
+	// a follower that has not answered this leader. The estimate is too high if a lack of memory has removed entries.
+	Trimmed Index
 }
 
 // FollowerStatus is the leader's view of another member.
@@ -85,7 +88,7 @@ func (r *Replica) Status() Status {
 		First: r.window.base.index + 1, Applied: r.window.applied, Commit: r.commit, Last: r.window.last(),
 		Stranded: r.stranded(), Ahead: r.Ahead(), Reloading: r.reloading, Installing: r.installing, Err: r.err}
 	if o := r.office; o != nil {
-		s.Settled, s.Rescued = o.settled, o.rescued
+		s.Settled, s.Rescued, s.Trimmed = o.settled, o.rescued, o.trimmed
 		for _, f := range o.followers {
 			s.Followers = append(s.Followers, FollowerStatus{f.id, f.match, r.reachable(f.id), f.state == tracker.StateSnapshot})
 		}

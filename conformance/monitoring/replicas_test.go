@@ -93,6 +93,10 @@ func testReplicas(t *testing.T, b *browser, _ *region) {
 	measures(1, "peregrine_replicated_streams_degraded")
 	measures(1, "peregrine_meta_servers_offline")
 
+	b.open(dashboardOf(c.Servers[1]) + "#/cluster") // nobody has looked at this one while n2 was up
+	shows(".member", "n2", "lost", "ago")
+	b.open(dashboardOf(c.Servers[0]))
+
 	c.Kill(1)
 	b.awaitText(".findings", "has no leader, and 1 more")
 	c.Start(1, 2)

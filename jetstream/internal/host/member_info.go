@@ -68,7 +68,11 @@ const currentLag = 64
 
 // Progress returns the number of committed entries that a follower lacks, and whether it has caught up.
 func Progress(leader *raft.Status, f raft.FollowerStatus) (lag uint64, current bool) {
-	lag = uint64(leader.Commit - min(f.Match, leader.Commit))
+	has := f.Match
+	if has == 0 && !f.Reachable { // it has been absent since the election
+		has = leader.Trimmed
+	}
+	lag = uint64(leader.Commit - min(has, leader.Commit))
 	return lag, f.Reachable && !f.Snapshot && f.Match > 0 && lag <= currentLag
 }
 
