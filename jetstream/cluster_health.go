@@ -144,10 +144,10 @@ func (m *member) troubles(account, stream string) (list []Trouble) {
 		a, reason := m.js.directory.Account(s.Account), s.trouble(confirmed[s.ID])
 		young := s.Created.After(m.started) && m.js.env.Time().Sub(s.Created).Abs() < creationGrace
 		switch {
-		case reason == "" || a != nil && !a.Enabled(): // the operator has turned JetStream off for the account
+		case reason == "" || m.withdrawn(s.Account):
 		case s.Unsupported != "" || a != nil && meta.Unsupported(a, s.Name()) != nil: // the operator has gone back to an older version
 		case young && (s.status == nil || s.status.Err == nil):
-		case a == nil:
+		case a == nil: // the resolver has not answered yet
 			list = append(list, Trouble{Account: s.Account, Text: fmt.Sprintf("JetStream can not lookup account %q: account missing", s.Account)})
 		default:
 			text := fmt.Sprintf("JetStream stream '%s > %s' is not current: %s", s.Account, s.Name(), reason)
@@ -155,6 +155,15 @@ func (m *member) troubles(account, stream string) (list []Trouble) {
 		}
 	}
 	return slices.Compact(list)
+}
+
+// withdrawn reports whether the operator has removed an account, or has turned its JetStream off. Its streams are then no
+// fault of this server.
+func (m *member) withdrawn(account string) bool {
+	if a := m.js.directory.Account(account); a != nil {
+		return !a.Enabled()
+	}
+	return m.node.AccountUnknown(account)
 }
 
 // trouble returns the reason why the replica is not current, or "".

@@ -223,7 +223,7 @@ func (m *member) completeSurvey(s *survey.JetStream) {
 	for _, a := range view.All() {
 		if leader := view.Server(view.Leader(a.ID)); leader != nil {
 			r.Led[leader.Name]++
-		} else if account := m.js.directory.Account(a.Account); !a.Restoring && (account == nil || account.Enabled()) {
+		} else if !a.Restoring && !m.withdrawn(a.Account) {
 			r.Leaderless = append(r.Leaderless, a.Account+" > "+a.Name())
 		}
 	}

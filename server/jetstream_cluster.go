@@ -85,17 +85,33 @@ func (j *jetStream) restart() {
 	}
 }
 
+// lookupState is a value of jetStream.loading. An account that was found has none.
+type lookupState struct {
+	open   bool // the resolver has not answered yet
+	failed bool // the last answer was an error
+}
+
 // loadAccount asks the resolver for an account, unless such a question is open.
 func (j *jetStream) loadAccount(name string) {
-	if _, open := j.loading.LoadOrStore(name, true); open {
+	_, known := j.loading.LoadOrStore(name, lookupState{open: true})
+	if known && !j.loading.CompareAndSwap(name, lookupState{failed: true}, lookupState{open: true, failed: true}) {
 		return
 	}
 	go func() {
-		defer j.loading.Delete(name)
 		if _, err := j.srv.tokens.Lookup(name); err != nil {
 			j.srv.log.Warnf("JetStream account %q could not be resolved, its streams are not served: %v", name, err)
+			j.loading.Store(name, lookupState{failed: true})
+			return
 		}
+		j.loading.Delete(name)
 	}()
+}
+
+// AccountUnknown reports whether the server lacks an account, and its resolver, if any, has failed to find it. Any goroutine may call it.
+func (j *jetStream) AccountUnknown(name string) bool {
+	value, _ := j.loading.Load(name)
+	last, _ := value.(lookupState)
+	return j.srv.accounts.find(name) == nil && (j.srv.tokens == nil || last.failed)
 }
 
 // drainPatience bounds the wait for the leaders to leave, in lame duck mode and at a stop.

@@ -125,3 +125,39 @@ func TestAccountCountsConsumers(t *testing.T) {
 	a.setLimits(limits)
 	a.answers("INFO", "", "0 1", "tiers.R3.limits.max_storage", "tiers.R3.streams")
 }
+
+// TestMemberWithStreamsOfAGoneAccountIsHealthy restarts the servers one by one, as after the removal of an account.
+func TestMemberWithStreamsOfAGoneAccountIsHealthy(t *testing.T) {
+	t.Parallel()
+	createBoth := func(p probe) {
+		p.create("")
+		p.other("single").create(p.onServer(1))
+		p.nc.Close()
+	}
+	restart := func(t *testing.T, c *harness.Cluster, account string) {
+		for i := range c.Size {
+			c.Stop(i)
+			c.Start(i)
+			c.AwaitHealth(i)
+			c.Servers[i].Await("JetStream account ." + account + ".* not served")
+		}
+	}
+	t.Run("configuration", func(t *testing.T) {
+		c := harness.StartCluster(t, probeOptions(3, map[string]string{"A": ""}))
+		createBoth(newProbe(t, c, "A", 0))
+		c.Config = probeAccounts(nil)
+		restart(t, c, "A")
+		newProbe(t, c, "admin", 0).shows(0, "/dashboard/api/status", "0", "findings.#")
+	})
+	t.Run("operator", func(t *testing.T) {
+		c := startOperated(t, harness.Peregrine)
+		a := c.newTenant(t, roomyLimits(false))
+		createBoth(a.probe)
+		deletion := jwt.NewGenericClaims(c.operator.ID)
+		deletion.Data["accounts"] = []string{a.account.ID}
+		for _, answer := range a.admin.askAll("$SYS.REQ.CLAIMS.DELETE", c.operator.Issue(deletion)) {
+			a.equal("-", answer.get("error"))
+		}
+		restart(t, c.Cluster, a.account.ID)
+	})
+}

@@ -18,6 +18,7 @@ type localStreams struct {
 	// deleting counts the deletions under way. A new stream of the same name waits for them.
 	deleting map[streamName]int
 	loading  map[string]time.Duration // when an account without JetStream is looked for again
+	warned   map[string]bool          // the unknown accounts that the log has named
 	retries  []retry                  // streams to create again, oldest first
 	restores []retry                  // streams that may wait for an archive in vain, oldest first
 	failures map[assignment.ID]string // of members of groups, as the other servers were told
@@ -64,6 +65,7 @@ func (s *localStreams) init() {
 	s.streams, s.askers = map[assignment.ID]*localStream{}, map[assignment.ID][]asker{}
 	s.failures = map[assignment.ID]string{}
 	s.deleting, s.loading = map[streamName]int{}, map[string]time.Duration{}
+	s.warned = map[string]bool{}
 }
 
 func (n *Node) findStored() {
@@ -172,6 +174,7 @@ func (n *Node) match(id assignment.ID) {
 			l.tellFailure(fmt.Sprintf("account %q has no JetStream on that server", s.Account))
 		}
 		n.loadAccount(s.Account)
+		n.warnUnknown(s.Account)
 	case l.replica == nil:
 		l.tellFailure("")
 		l.open(s)
