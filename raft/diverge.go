@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 )
@@ -44,11 +45,21 @@ func (r *Replica) diverges(b *body) bool {
 	case b.kind == kindAppend:
 		met := r.meets(b.from, position{b.index, b.logTerm})
 		for i := 0; !met && i < len(b.entries) && b.index+Index(i) < r.commit; i++ {
-			met = r.meets(b.from, position{b.index + Index(i) + 1, Term(b.entries[i].GetTerm())})
+			index, e := b.index+Index(i)+1, b.entries[i]
+			met = r.meets(b.from, position{index, Term(e.GetTerm())}) || r.differs(b.from, index, e.Data)
 		}
 		return met
 	}
 	return false
+}
+
+// differs stops the replica if it has committed other data than its leader sends. A leader from a backup can win a term twice.
+func (r *Replica) differs(leader ReplicaID, index Index, data []byte) (stopped bool) {
+	if index <= r.window.base.index || bytes.Equal(r.window.at(index).Data, data) || !slices.Contains(r.members.all(), leader) {
+		return false
+	}
+	r.Diverge(fmt.Sprintf("%v has other data in the committed entry %d", leader, index))
+	return true
 }
 
 // meets stops the replica if an entry of its leader cannot be in one log with the committed entries.
