@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"peregrine/internal/peers"
@@ -43,6 +44,7 @@ type member struct {
 	started   time.Time
 	cache     reportCache
 	routes    routeCheck
+	forgetful atomic.Bool // the last call of rememberPeers has failed
 }
 
 // clusterOf returns nil for a single server.
@@ -199,9 +201,11 @@ func (m *member) update(change func(*founding.Identity)) error {
 
 // rememberPeers stores how far the data directories of the peers have come, so that an older copy of one is refused.
 func (m *member) rememberPeers() {
-	if err := m.update(func(id *founding.Identity) { id.Known = m.fabric.Known() }); err != nil {
+	err := m.update(func(id *founding.Identity) { id.Known = m.fabric.Known() })
+	if failed := m.forgetful.Swap(err != nil); err != nil && !failed {
 		m.js.env.Log.Warnf("JetStream cannot %v", err)
 	}
+	m.fabric.Remembered(err == nil)
 }
 
 // outdated handles a data directory that is older than a peer remembers. The fabric has left all groups. With another

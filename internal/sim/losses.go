@@ -70,6 +70,8 @@ func anyLoss(w *world, r virtual.Random, n *node.Node, backup node.Backup) {
 		removeMember(w, r, n, backup)
 	case kind < 5:
 		n.Wipe()
+	case kind == 7:
+		restoreAfterCrash(w, r, n, backup)
 	case kind < 8:
 		w.awaitRefusal()
 		n.Restore(backup)

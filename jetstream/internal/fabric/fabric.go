@@ -34,7 +34,8 @@ type Options struct {
 
 	// Known is the stored result of Fabric.Known. It may be nil.
 	Known map[peers.ServerID]raft.Known
-	// Remember is called when a peer has started again. The caller should store Fabric.Known soon, on another goroutine.
+	// Remember is called when a peer has started again, and every few seconds while its log grows. The caller should store
+	// Fabric.Known on another goroutine, and then call Fabric.Remembered.
 	Remember func()
 	// Outdated is called once if a peer proves that the data directory is older than it was, see raft.Liveness.Err.
 	Outdated func(err error)
@@ -52,12 +53,13 @@ type Fabric struct {
 	placed   placedGroups
 	contacts atomic.Pointer[map[peers.ServerID]*contact] // replaced under mu
 
-	mu        sync.Mutex // guards the rest
-	liveness  *raft.Liveness
-	known     map[peers.ServerID]raft.Known
-	stopTimer func()
-	running   bool
-	outdated  bool
+	mu          sync.Mutex // guards the rest
+	liveness    *raft.Liveness
+	known       map[peers.ServerID]raft.Known
+	remembering remembering
+	stopTimer   func()
+	running     bool
+	outdated    bool
 }
 
 // contact is a server that has been connected in this run.

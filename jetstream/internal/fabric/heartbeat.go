@@ -29,6 +29,7 @@ func (f *Fabric) step() time.Duration {
 	for _, s := range f.shards {
 		progressAt = min(progressAt, time.Duration(s.progressAt.Load()))
 	}
+	f.remember(now)
 	f.liveness.Progress(progressAt, f.options.Synced())
 	return f.liveness.Step(now) - now
 }
@@ -51,11 +52,12 @@ func (f *Fabric) receiveHeartbeat(from peers.ServerID, frame []byte) error {
 	if err := f.liveness.Receive(now, from, frame); err != nil {
 		return err
 	}
-	f.step()
 	old, known := f.known[from], f.liveness.Known(from)
-	if f.known[from] = known; known.Run != old.Run {
-		f.options.Remember()
+	f.known[from], f.remembering.due = known, f.remembering.due || known != old
+	if known.Run != old.Run {
+		f.remembering.at = now
 	}
+	f.step()
 	if err := f.liveness.Err(); err != nil && !f.outdated {
 		f.outdated = true
 		f.options.Outdated(err)
