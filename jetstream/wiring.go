@@ -50,7 +50,7 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 		Shards: o.Shards, Workers: o.workers(), Memory: js.budget.Free, Log: o.log(),
 		RoomBytes: new(o.room(o.MaxStorage)), SpareBytes: o.spare(), Keys: o.CatalogKeys(),
 		Stream: opening.Options, Consumer: js.options.consumerKeys, Logf: log.Warnf,
-		Damaged: func(d engine.Damage) { js.health.Damaged(d) }, // only running shards call it
+		Damaged: js.damaged, // only running shards call it
 	})
 	if err != nil {
 		return nil, err
@@ -62,6 +62,7 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 		return nil, errors.Join(founding.ErrMissing, e.Close())
 	}
 	js.engine, js.health = e, health.New(e, report, log)
+	js.countOpeningLosses(report)
 	if cluster != nil {
 		if js.member, err = js.newMember(cluster, disk, report); err != nil {
 			return nil, errors.Join(err, e.Close())

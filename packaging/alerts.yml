@@ -124,8 +124,21 @@ groups:
         expr: increase(peregrine_repairs_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has fetched damaged data from its peers"
-          description: "Nothing is lost, and the log names the streams. Check the disk of this server, and replace it if the damage recurs."
+          summary: "{{ $labels.instance }} has needed data from its peers because of damage"
+          description: "The log names the streams. Check the disk of this server, and replace it if the damage recurs."
+      # A start can find losses before the first scrape, so these two also fire for a new series above 0.
+      - alert: PeregrineMessagesLost
+        expr: increase(peregrine_messages_lost_total[1h]) > 0 or (peregrine_messages_lost_total > 0 unless peregrine_messages_lost_total offset 1h)
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has lost stored messages"
+          description: "The log names the streams and sequences. Check the disks, and restore the messages from a backup or publish them again."
+      - alert: PeregrineRescue
+        expr: increase(peregrine_rescues_total[1h]) > 0 or (peregrine_rescues_total > 0 unless peregrine_rescues_total offset 1h)
+        labels: {severity: critical}
+        annotations:
+          summary: "A stream on {{ $labels.instance }} goes on without a part of its data"
+          description: "Acknowledged messages may be missing. The log names the streams. Keep the folder quarantine of all servers, because it may have the last copies."
       - alert: PeregrineCertificateExpires
         expr: peregrine_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

@@ -14,6 +14,9 @@ type JetStream struct {
 	APILevel                             int
 	APIRequests, APIErrors               uint64
 
+	// LostMessages and Rescues count the data that the server has given up since its start.
+	LostMessages, Rescues uint64
+
 	Disk     *Disk // nil if the file system does not tell
 	Log      Log
 	Accounts []JetStreamAccount // ordered by ID

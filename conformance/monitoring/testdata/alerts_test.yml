@@ -21,6 +21,10 @@ tests:
       - {series: 'peregrine_replicated_streams_degraded{instance="b"}', values: 0x10 1x20}
       - {series: 'peregrine_repairs_total{instance="a"}', values: 0x10 1x20}
       - {series: 'peregrine_repairs_total{instance="b"}', values: 3x30}
+      - {series: 'peregrine_messages_lost_total{instance="a"}', values: 0x10 4x20}
+      - {series: 'peregrine_messages_lost_total{instance="b"}', values: 0x30}
+      - {series: 'peregrine_rescues_total{instance="a"}', values: _x10 1x20}
+      - {series: 'peregrine_rescues_total{instance="b"}', values: 0x30}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -31,3 +35,5 @@ tests:
           - {labels: '{alertname="PeregrineNoLeader", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineReplicaBehind", instance="a"}', value: 1}
           - {labels: '{alertname="PeregrineRepairs", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineMessagesLost", instance="a"}', value: 1}
+          - {labels: '{alertname="PeregrineRescue", instance="a"}', value: 1}

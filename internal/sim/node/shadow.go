@@ -78,6 +78,9 @@ func (p *process) compareReplicas(shard int) {
 // ExpectRemoval says that the cluster may give up sound replicas of the node, because an operator removes them.
 func (n *Node) ExpectRemoval() { n.removed = true }
 
+// ExpectTwoHistories ends the comparison of replicas, because a group is about to forget committed entries.
+func (n *Network) ExpectTwoHistories() { n.shadows = nil }
+
 // checkStop fails the run if a replica in files has lost state without a wiped or damaged disk.
 func (p *process) checkStop(g *engine.Group) {
 	n := p.node
@@ -96,7 +99,7 @@ func (p *process) compareReplica(g *engine.Group) {
 	if g.InMemory() || n.removed { // its term and index begin again when all replicas are lost
 		at.founder = status.Leader
 	}
-	if p.compared[g] == at || g.Leads() && edited(g.Stream()) {
+	if n.links.shadows == nil || p.compared[g] == at || g.Leads() && edited(g.Stream()) {
 		return
 	}
 	p.compared[g] = at

@@ -63,6 +63,7 @@ func (d *streamData) reportDiverged(g *engine.Group) {
 	if g.InMemory() {
 		fate = "It was in memory, so these are lost"
 	}
+	env.Losses.Rescues.Add(1)
 	env.Log.Errorf("JetStream replica of %s has committed changes that its leader contradicts, perhaps because a server has returned on a backup. %s", title, fate)
 }
 
@@ -176,6 +177,7 @@ func (m *member) tellLiving() {
 func (m *member) begun() {
 	st := m.stream
 	if m.group.Raft().Status().Rescued {
+		m.shard.config.Env.Losses.Rescues.Add(1)
 		m.shard.config.Env.Log.Warnf("JetStream %s had lost the majority of its replicas. It goes on with the best one that was left, which may lack the newest changes", m.title())
 		st.leader.AdviseQuorumLost()
 	}

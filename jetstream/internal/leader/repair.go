@@ -31,8 +31,9 @@ func RepairAdvisories(env *port.Env, s *directory.Stream, messages int) []*port.
 	return damageAdvisories(env, s, eventRepair, typeRepair, damageEvent{Messages: messages})
 }
 
-// LossAdvisories returns the advisories about messages that no replica can read. listed has the first of them.
+// LossAdvisories counts messages that no replica can read, and returns the advisories about them. listed has the first of them.
 func LossAdvisories(env *port.Env, s *directory.Stream, messages int, listed []store.Seq) []*port.Outgoing {
+	env.Losses.Messages.Add(uint64(messages))
 	return damageAdvisories(env, s, eventLost, typeLost, damageEvent{Messages: messages, Lost: listed})
 }
 

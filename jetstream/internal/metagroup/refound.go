@@ -41,6 +41,7 @@ func (o *office) hearEmpty(s *assignment.Stream, from peers.ServerID, e assignme
 		return
 	}
 	log.Warnf("JetStream stream '%s > %s' has lost the messages of all its replicas, and begins again without messages", s.Account, s.Name())
+	o.node.env.Losses.Rescues.Add(1)
 	// The preferred leader knows the newest consumer, and then the most deletions.
 	slices.SortStableFunc(servers, func(a, b peers.ServerID) int {
 		return cmp.Or(cmp.Compare(reports[b].Newest, reports[a].Newest), cmp.Compare(reports[a].Consumers, reports[b].Consumers))
@@ -74,6 +75,7 @@ func (n *Node) Salvage(id assignment.ID, force bool, done func(warning string, e
 		return
 	}
 	n.env.Log.Warnf("JetStream %s", warning)
+	n.env.Losses.Rescues.Add(1)
 	s = o.refounded(s, []peers.ServerID{best})
 	s.Salvaged, s.Donors, s.SalvageTo = true, donors, last
 	o.put(s, func(err *api.Error) { done(warning, err) })

@@ -127,6 +127,7 @@ func (o *office) dropped(s *assignment.Stream, from peers.ServerID, servers []pe
 	if warning != "" {
 		warning = fmt.Sprintf("stream '%s > %s' %s", s.Account, s.Name(), warning)
 		o.node.env.Log.Warnf("JetStream %s. The data on the removed server is kept", warning)
+		o.node.env.Losses.Rescues.Add(1)
 	}
 	if s.Group == 0 {
 		return o.withMember(s, from, servers[0]), warning

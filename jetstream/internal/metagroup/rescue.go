@@ -162,6 +162,7 @@ func (o *office) completeRescue() {
 	floor := max(uint64(o.head.LastID), o.head.Revision, uint64(max(o.node.env.Time().Unix(), 0))<<16) + margin
 	o.head = assignment.Head{Revision: floor, LastID: assignment.ID(floor), Rescue: &assignment.Rescue{Floor: floor, Living: r.Living, Lost: r.Lost}}
 	o.node.env.Log.Warnf("JetStream meta group is rescued. Remove the servers that will not return")
+	o.node.env.Losses.Rescues.Add(1)
 	o.propose(batch{}, nil)
 }
 

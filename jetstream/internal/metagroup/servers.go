@@ -80,6 +80,7 @@ func (o *office) replace(old, s *assignment.Server) {
 		}
 		if stream.Group == 0 {
 			n.env.Log.Warnf("JetStream stream '%s > %s' had its only replica in the former directory of server %q", stream.Account, stream.Name(), s.Name)
+			n.env.Losses.Rescues.Add(1)
 		}
 		o.put(o.withMember(stream, old.ID(), s.ID()), nil)
 	}

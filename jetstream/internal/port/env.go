@@ -52,6 +52,7 @@ type Env struct {
 	Levels *peers.Levels
 	// ScopedAcks and ScopedReplies put the domain and the account into subjects. A reload changes them.
 	ScopedAcks, ScopedReplies atomic.Bool
+	Losses                    Losses
 }
 
 // Time returns the wall time in UTC.

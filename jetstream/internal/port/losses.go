@@ -1,0 +1,11 @@
+package port
+
+import "sync/atomic"
+
+// Losses counts the data that a server has given up since its start. Any goroutine may use it.
+type Losses struct {
+	// Messages counts the stored messages that no copy can supply any more.
+	Messages atomic.Uint64
+	// Rescues counts the times that a stream or the meta group has gone on without an unknown part of its data.
+	Rescues atomic.Uint64
+}
