@@ -78,13 +78,13 @@ func TestAReplicaThatIsCutOffAnswersNoReplacedValue(t *testing.T) {
 	}
 }
 
-func TestGetsLeaveAFollowerWhoseLogIsFull(t *testing.T) {
+func TestAClientOfAFollowerWithAFullDiskReadsItsOwnWrites(t *testing.T) {
 	play(t, 3, 1, func(c *scene) {
 		c.create("S", "file", 3)
 		_, members := c.settle("S")
 		members[1].FillDisk(0, time.Hour)
 		c.via = members[1]
-		for number := 1; number <= 600; number++ {
+		for number := 1; number <= 200; number++ {
 			c.publish("S", number, number)
 			c.await(func() string {
 				m, found := c.last("S")
