@@ -1,10 +1,12 @@
 package jetstream
 
 import (
+	"errors"
 	"fmt"
 
 	"peregrine/jetstream/internal/health"
 	"peregrine/jetstream/internal/host"
+	"peregrine/raft"
 )
 
 // Trouble is a health error of JetStream, or the report that something does not exist.
@@ -20,7 +22,7 @@ func (js *JetStream) Troubles(account, stream, consumer string) (list []Trouble)
 	if failure := js.health.Failure(); failure != "" {
 		return []Trouble{{Text: failure}}
 	}
-	if js.member != nil {
+	if js.member != nil && !js.engine.DiskFull() { // shards get no turns while the log has no space, so they could not answer
 		list = js.member.troubles(account, stream)
 	}
 	for _, e := range js.health.Errors(health.Name{Account: account, Stream: stream, Consumer: consumer}) {
@@ -36,6 +38,15 @@ func (js *JetStream) Troubles(account, stream, consumer string) (list []Trouble)
 		return []Trouble{{Missing: true, Account: account, Stream: stream, Consumer: consumer, Text: text}}
 	}
 	return nil
+}
+
+// Halted returns the reason why a supervisor should restart the server, or "". It does not wait. An outdated directory is no
+// such reason: a restart accepts it and sets its streams with one replica back, which an operator has to decide.
+func (js *JetStream) Halted() string {
+	if reason := js.health.Halted(); reason != nil && !errors.Is(reason, raft.ErrLostState) {
+		return reason.Error()
+	}
+	return ""
 }
 
 // missing says which of the names does not exist, or returns "".

@@ -38,6 +38,12 @@ type progressSource interface {
 	Stuck() []string
 }
 
+// haltingJetStream is a JetStream that can stop until the server restarts.
+type haltingJetStream interface {
+	// Halted returns the reason why a restart is needed, or "".
+	Halted() string
+}
+
 // healthzRequest says which checks are made.
 type healthzRequest struct {
 	Enabled     bool   `json:"js-enabled"`
@@ -148,6 +154,9 @@ func (m *Monitor) health(r *healthzRequest) (code int, errs []healthError) {
 		}
 	}
 	js := m.source.JetStream()
+	if halting, ok := js.(haltingJetStream); ok && !r.ServerOnly && (r.Enabled || r.EnabledOnly) && halting.Halted() != "" {
+		return one(http.StatusServiceUnavailable, healthJetStream, halting.Halted())
+	}
 	if r.ServerOnly || js == nil || r.Enabled || r.EnabledOnly {
 		return http.StatusOK, nil
 	}

@@ -24,6 +24,12 @@ podTemplate:
 config:
   jetstream:
     enabled: true
+    fileStore:
+      # Change both together. Streams may take three quarters of the volume; the rest is for the log, for removed
+      # messages and for a reserve. Without maxSize, the chart allows the whole volume.
+      maxSize: 7680Mi
+      pvc:
+        size: 10Gi
   cluster:
     enabled: true
     replicas: 3

@@ -74,6 +74,9 @@ func (m streamMonitor) Troubles(account, stream, consumer string) []monitor.Trou
 	return all
 }
 
+// Halted tells the liveness check why JetStream needs a restart, or returns "".
+func (m streamMonitor) Halted() string { return m.j.js.Halted() }
+
 // jetStreamConfig is the part of the configuration that /varz and /jsz show.
 type jetStreamConfig struct {
 	MaxMemory    int64         `json:"max_memory"`

@@ -3,8 +3,10 @@
 package durability
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -45,6 +47,17 @@ func next(t *testing.T, s *harness.Server, n int) (pid int) {
 
 const insufficientResources = 10023
 
+// liveness returns the status of /healthz with a parameter.
+func liveness(t *testing.T, s *harness.Server, parameter string) string {
+	t.Helper()
+	r, err := http.Get("http://" + s.Monitor + "/healthz?" + parameter + "=true")
+	must(t, err)
+	defer r.Body.Close()
+	var body struct{ Status string }
+	must(t, json.NewDecoder(r.Body).Decode(&body))
+	return body.Status
+}
+
 // TestFullDisk fills the disk of a server: by messages, then to the last byte from outside.
 // Publishers get an error, acknowledgements, deletions and purges go on, and after a purge
 // publishing goes on by itself. A kill on a full disk loses nothing.
@@ -78,6 +91,10 @@ func TestFullDisk(t *testing.T) {
 	}
 	if code, text := healthz(t, s); code != 503 || !strings.Contains(text, "disk is almost full") {
 		t.Errorf("healthz on a full disk: %d %s", code, text)
+	}
+
+	if got := liveness(t, s, "js-enabled-only"); got != "ok" {
+		t.Errorf("a full disk needs no restart, but the liveness check is %q", got)
 	}
 
 	// Something else takes the rest. The file system is seen through the process.
@@ -157,6 +174,11 @@ func TestFailingDisk(t *testing.T) {
 		code, text := healthz(t, s)
 		return code == 503 && strings.Contains(text, "JetStream stores nothing any more")
 	})
+	for query, want := range map[string]string{"js-enabled-only": "unavailable", "js-enabled": "unavailable", "js-server-only": "ok"} {
+		if got := liveness(t, s, query); got != want {
+			t.Errorf("healthz with %s is %q, want %q", query, got, want)
+		}
+	}
 	if n, _, _ := sub.Pending(); n > 0 {
 		t.Error("a message that could not be written was acknowledged")
 	}

@@ -57,6 +57,7 @@ type Registry struct {
 	errors map[engine.ID]Error
 
 	failure atomic.Pointer[string]
+	halted  atomic.Pointer[error] // see Halt
 
 	// OnFailure is called once, by the first Fail. It must not block. It may be nil, and is set before the shards start.
 	OnFailure func()
@@ -99,7 +100,11 @@ func (r *Registry) name(id engine.ID) (n Name) {
 // Stopped records that a stream or consumer accepts no more changes.
 func (r *Registry) Stopped(id engine.ID, err error) {
 	n := r.name(id)
-	r.record(id, Error{Name: n, Text: fmt.Sprintf("JetStream %s write error: %v", n.Title(), err)}, "stopped", err)
+	text := fmt.Sprintf("JetStream %s write error: %v", n.Title(), err)
+	if concernsAll(err) {
+		r.Halt(errors.New(text))
+	}
+	r.record(id, Error{Name: n, Text: text}, "stopped", err)
 }
 
 // Lost records that a stream or consumer could not be opened.
@@ -135,6 +140,7 @@ func (r *Registry) Damaged(d engine.Damage) {
 // Fail records that the server can store nothing any more.
 func (r *Registry) Fail(err error) {
 	text := "JetStream stores nothing any more: " + err.Error()
+	r.Halt(fmt.Errorf("JetStream stores nothing any more: %w", err))
 	if r.failure.Swap(&text) != nil { // each shard reports it, but one line is enough
 		return
 	}

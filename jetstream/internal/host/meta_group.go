@@ -320,6 +320,9 @@ func (r *metaReplica) Stopped(err error) {
 	if !errors.Is(err, engine.ErrClosing) {
 		r.shard.config.Env.Log.Errorf("JetStream meta layer write error: %v", err)
 	}
+	if !errors.Is(err, engine.ErrClosing) && !errors.Is(err, engine.ErrVersion) { // a restart reads no later version either
+		r.shard.config.Health.Halt(fmt.Errorf("JetStream meta layer write error: %w", err))
+	}
 	if r.group != nil && r.group.Raft() != nil {
 		r.Changed()
 	}
