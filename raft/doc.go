@@ -104,6 +104,7 @@
 //
 //	unapplied entries   MayPropose returns ErrBusy; a follower drops appends, which the leader repeats
 //	the log is full     the same
+//	the disk is full    a follower declines entries that make its machine grow, see room.go
 //	the windows         the largest ones are cut, and members that lag get snapshots
 //	many busy groups    ticks and campaigns are slower by one heartbeat for each 512 groups of a shard that wait
 //	a lane is full      the frame is lost, and the leader repeats it after a tick

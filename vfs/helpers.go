@@ -1,6 +1,8 @@
 package vfs
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -53,10 +55,17 @@ func WriteFile(fsys FS, name string, data []byte) error { return replace(fsys, d
 // With inPlace it overwrites the files, which is cheapest. This process must have
 // replaced them before. Without inPlace it replaces them as WriteFile does. Then the
 // result does not depend on data that an earlier process failed to sync but that the
-// page cache still shows.
+// page cache still shows. A full disk has no space for new files, so two equal files
+// are overwritten then, if the data fit into their blocks.
 func WriteTwice(fsys FS, names [2]string, data []byte, inPlace bool) error {
 	if !inPlace {
-		return replace(fsys, data, names[:]...)
+		err := replace(fsys, data, names[:]...)
+		if !NoRoom(err) {
+			return err
+		}
+		if ok, failure := secureTwins(fsys, names, int64(len(data))); !ok {
+			return cmp.Or(failure, err)
+		}
 	}
 	for _, name := range names {
 		if err := overwrite(fsys, name, data); err != nil {
@@ -65,6 +74,29 @@ func WriteTwice(fsys FS, names [2]string, data []byte, inPlace bool) error {
 	}
 	return nil
 }
+
+// secureTwins prepares overwriting two files with size bytes after replace has found no space. It reports whether the
+// files are equal and large enough. The second one is then durable, whatever the page cache had of it.
+func secureTwins(fsys FS, names [2]string, size int64) (ok bool, err error) {
+	var contents [2][]byte
+	for i, name := range names {
+		_ = fsys.Remove(name + freshSuffix) // returns its space; the next replace tries again
+		if contents[i], err = ReadFile(fsys, name, twinBytesMax); err != nil {
+			contents[i] = nil
+		}
+	}
+	if contents[0] == nil || !bytes.Equal(contents[0], contents[1]) || size > AlignUp(int64(len(contents[0]))) {
+		return false, nil
+	}
+	if err := fsys.SyncDir(path.Dir(names[0])); err != nil {
+		return false, err
+	}
+	err = overwrite(fsys, names[1], contents[1])
+	return err == nil, err
+}
+
+// twinBytesMax bounds the files that secureTwins compares.
+const twinBytesMax = 64 << 20
 
 // replace replaces the content of files in one directory.
 func replace(fsys FS, data []byte, names ...string) error {

@@ -69,6 +69,7 @@ var clusterFaults = []fault{
 	},
 	func(w *world, r virtual.Random, _ *node.Node) { w.network.Slow(drawOutage(r)) },
 	stepDown, stepDown,
+	fillDisks,
 	func(w *world, r virtual.Random, _ *node.Node) { // all at once
 		how := drawEnding(r)
 		for _, n := range w.nodes {

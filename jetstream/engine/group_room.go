@@ -33,6 +33,8 @@ type snapshotRoom struct {
 const (
 	// giveUpPatience is the time for which a replica refuses snapshots before it makes room by giving itself up.
 	giveUpPatience = int64(5e9)
+	// installPatience is the same for a snapshot whose last write finds no space.
+	installPatience = int64(30e9)
 	// handOverEvery is the time between two attempts to get rid of leaderships while the log has no space.
 	handOverEvery = int64(2e9)
 )
@@ -82,6 +84,9 @@ func (g *Group) AdmitSnapshot(last store.Seq, incoming, total uint64) error {
 	_, held := g.stream.Messages.Held()
 	allowance := uint64(max(free, reserve/4) / 2)
 	switch hasRoom := !e.DiskFull() && !s.groups.Raft.DiskFull(g.spec.Replica.Server()); {
+	case g.stream.Messages.Full() && e.DiskFull(): // an intake begins with a checkpoint of the old state
+		g.refuseSnapshot(total, held)
+		return ErrNoRoom
 	case incoming == 0, incoming <= allowance && (total < held-held/16 || g.raft.Needed()):
 	case hasRoom && (r.outgrown == 0 || free > r.outgrown+r.outgrown/4 || incoming+incoming/8 < uint64(max(free-reserve, 0))):
 		allowance = 0 // incoming is only an estimate, so the first attempt is free
@@ -127,6 +132,22 @@ func (g *Group) SnapshotFits(written uint64) error {
 		r.outgrown = max(r.free, 1)
 	}
 	return ErrNoRoom
+}
+
+// starveIntake runs when a write of the store has found no space. It ends an intake, and AdmitSnapshot decides on the
+// next one. A snapshot that raft has taken cannot be undone, and keeps the replica out of its group. So the replica is
+// given up if that lasts.
+func (g *Group) starveIntake() {
+	in, r, now := g.intake, g.room, g.stream.shard.stepped
+	switch {
+	case in == nil || r == nil:
+	case in.stage < intakeInstalling && !in.complete:
+		in.fail(ErrNoRoom)
+	case r.refusedSince == 0 || r.refusedSince > now:
+		r.refusedSince = now
+	case now-r.refusedSince >= installPatience && g.raft.Superseded():
+		g.Stop(lostState(fmt.Errorf("%w of a snapshot", ErrNoRoom)))
+	}
 }
 
 // leaveFullLog hands leaderships to servers with space if the disk has none even for the log. The application gets no

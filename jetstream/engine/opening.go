@@ -120,7 +120,7 @@ func (p *opening) run() error {
 		return err
 	}
 	p.report.Clustered = e.catalog.raised
-	if err := p.renewCatalog(p.finishGroups()); err != nil {
+	if err := p.noteLost(p.finishGroups()); err != nil {
 		return err
 	}
 	if err := p.tidy(); err != nil {
@@ -167,6 +167,20 @@ func (p *opening) checkLog() error {
 	}
 	p.e.catalog.identity = log.Identity
 	return nil
+}
+
+// noteLost is renewCatalog after finishGroups. Each start loses the replicas in memory, and must work on a full disk.
+// Only damage of the log is forgotten, so the next start would notice any other loss again.
+func (p *opening) noteLost(lost bool) error {
+	if err := p.renewCatalog(false); err != nil || !lost {
+		return err
+	}
+	err := p.renewCatalog(true)
+	if log := p.report.Log; vfs.NoRoom(err) && len(log.Damages)+len(log.Quarantined) == 0 {
+		p.e.catalog.touch()
+		return nil
+	}
+	return err
 }
 
 // renewCatalog writes the catalog's files if they are new or if the key has

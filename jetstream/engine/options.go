@@ -63,7 +63,7 @@ type Options struct {
 	// shrinks; see Engine.SetRoom.
 	RoomBytes *int64
 	// SpareBytes is the size of a file that only reserves disk space. If something else has
-	// filled the disk, the file is deleted to make room for deletions and acknowledgements.
+	// filled the disk, the file shrinks to make room for deletions and acknowledgements.
 	// The file takes at most a twentieth of RoomBytes. The default is no such file.
 	SpareBytes int64
 	// Memory returns the bytes of memory of which the streams in files may use about a

@@ -64,6 +64,7 @@ func (p *process) main() {
 	js, err := jetstream.Open(n.settings.options(n.name), p, p)
 	if err != nil {
 		p.unexpected("Open: %v", err)
+		p.checkFullStart(err)
 		if n.damaged && !p.dead && !n.Troubled(n.s.Now()) { // the operator follows the advice in the error
 			n.s.Count("refused directory")
 			n.Wipe()

@@ -3,6 +3,9 @@ package node
 import (
 	"strings"
 	"time"
+
+	"peregrine/internal/sim/virtual"
+	"peregrine/vfs"
 )
 
 // ReserveBytes is the space that a server keeps free on its disk.
@@ -39,6 +42,14 @@ func (n *Node) FreeDisk() {
 	n.record("disk has room")
 	n.disk.foreign = 0
 	n.fullDisk.end(n.s.Now() + int64(RecoveryTime))
+}
+
+// checkFullStart fails the run if a sound directory that has been in use does not open for lack of space.
+func (p *process) checkFullStart(err error) {
+	n := p.node
+	if vfs.NoRoom(err) && len(n.down) > 1 && !n.damaged && !p.dead {
+		n.s.Fail(virtual.Refused, "%s does not start on a full disk: %v", n.name, err)
+	}
 }
 
 // Free returns the free space of the disk in bytes.

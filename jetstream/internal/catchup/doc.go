@@ -30,6 +30,7 @@
 //	with those that are read  2 MiB more, and a shard's share of max_outstanding_catchup: no more is read
 //	the lane                  frames wait until it has room
 //	inbox of a shard          16 MiB: the lane is not read
+//	the receiver's disk       it refuses messages that do not fit, and the leader asks again each second
 //	a minute without news     the transfer fails
 //	the peer is down          the transfer fails; after its first 8 MiB, only if 10 s bring no news
 //

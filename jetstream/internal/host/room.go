@@ -44,10 +44,15 @@ func (o *office) roomySuccessor() raft.ReplicaID {
 
 // Admit implements leader.Journal. A message also needs room on a majority of the replicas.
 func (j *groupJournal) Admit() *api.Error {
-	if j.group.Raft().LacksRoom() && !j.group.InMemory() {
+	if j.PeersLackRoom() {
 		return api.ErrInsufficientResources.Err()
 	}
 	return j.Journal.Admit()
+}
+
+// PeersLackRoom reports whether this server could store a message, and no majority could.
+func (j *groupJournal) PeersLackRoom() bool {
+	return j.group.Raft().LacksRoom() && !j.group.InMemory() && j.Journal.Admit() == nil
 }
 
 // UsesReserve makes the engine store the changes of the meta group on a full disk, too. They delete streams.

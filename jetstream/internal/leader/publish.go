@@ -78,6 +78,12 @@ func (s *Stream) Light(m *stream.Message) bool {
 // refusedEvery is the time between two log lines about messages that one stream refuses.
 const refusedEvery = time.Second
 
+// replicatedJournal is a Journal whose messages need room on other servers, too.
+type replicatedJournal interface {
+	// PeersLackRoom reports whether Admit fails only because of these servers.
+	PeersLackRoom() bool
+}
+
 // logRefused logs that a message did not fit into its account or into the server. The texts are those
 // of nats-server, because operators search for them.
 func (s *Stream) logRefused(err *api.Error) {
@@ -89,6 +95,10 @@ func (s *Stream) logRefused(err *api.Error) {
 	kind := "file"
 	if s.inMemory() {
 		kind = "memory"
+	}
+	if j, ok := s.journal.(replicatedJournal); ok && code == api.ErrInsufficientResources && j.PeersLackRoom() {
+		s.env.Log.Warnf("JetStream stream '%s > %s' refuses messages: too many of its other servers are full", s.handle.Account.Name, s.handle.Name)
+		return
 	}
 	if code == api.ErrInsufficientResources {
 		s.env.Log.Errorf("JetStream %s resource limits exceeded for server", kind)
