@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"peregrine/jetstream/api"
@@ -60,6 +61,9 @@ func (m *member) MetaTrouble() string {
 	if failure := m.js.health.Failure(); failure != "" {
 		return failure
 	}
+	if reason := m.node.Unfit(); reason != "" {
+		return "JetStream " + reason
+	}
 	status, view := m.metaStatus(), m.node.View()
 	group := view.Meta()
 	switch voters := status.Members.Voters; {
@@ -70,7 +74,7 @@ func (m *member) MetaTrouble() string {
 	case view.Server(view.Self()) == nil && ask(m.js, func(answer func(bool)) { answer(m.node.HasNamesake()) }):
 		return "JetStream has another server with this server_name"
 	case group.Leader == 0:
-		return "JetStream has not established contact with a meta leader"
+		return strings.TrimSuffix("JetStream has not established contact with a meta leader: "+m.node.Waiting(), ": ")
 	case !group.Current || status.Installing || view.Server(view.Self()) == nil,
 		!slices.Contains(voters, status.Replica) && len(voters) < raft.VotersMax && !view.AmongLeaves(view.Self()),
 		!ask(m.js, func(answer func(bool)) { m.node.Sync(answer) }):
@@ -141,7 +145,7 @@ func (m *member) troubles(account, stream string) (list []Trouble) {
 	streams := m.findPlaced(account, stream)
 	confirmed := m.confirm(streams, account == "")
 	for _, s := range streams {
-		a, reason := m.js.directory.Account(s.Account), s.trouble(confirmed[s.ID])
+		a, reason := m.js.directory.Account(s.Account), s.trouble(m.node.View(), confirmed[s.ID])
 		young := s.Created.After(m.started) && m.js.env.Time().Sub(s.Created).Abs() < creationGrace
 		switch {
 		case reason == "" || m.withdrawn(s.Account):
@@ -167,7 +171,7 @@ func (m *member) withdrawn(account string) bool {
 }
 
 // trouble returns the reason why the replica is not current, or "".
-func (p placed) trouble(confirmed bool) string {
+func (p placed) trouble(view *assignment.View, confirmed bool) string {
 	switch s := p.status; {
 	case s == nil:
 		return p.reason
@@ -178,7 +182,7 @@ func (p placed) trouble(confirmed bool) string {
 	case s.Leads:
 		return ""
 	case p.Group != 0 && s.Raft.Leader == 0:
-		return "group node unhealthy"
+		return "group node unhealthy: " + view.Awaited(p.Stream)
 	case !confirmed || s.Raft.Installing || s.Raft.Reloading:
 		return "stream catching up"
 	}
@@ -224,13 +228,33 @@ func (m *member) currentOn(server string, done func([]assignment.ID)) {
 		m.host.Survey(func(all []host.MemberStatus) {
 			var ids []assignment.ID
 			for _, s := range all {
-				if s.Leads && slices.ContainsFunc(s.Cluster.Replicas, func(p *api.PeerInfo) bool { return p.Name == server && p.Current }) {
+				current := func(p *api.PeerInfo) bool { return p.Name == server && p.Current }
+				if s.Leads && (slices.ContainsFunc(s.Cluster.Replicas, current) || m.awaitsOthers(&s, server)) {
 					ids = append(ids, s.ID)
 				}
 			}
 			done(ids)
 		})
 	})
+}
+
+// awaitsOthers reports whether the named server has caught up in a stream that this server leads, while a new server has not.
+// It then has no vote only because of that other server. The stream does not need its vote either, unless a voter is lost.
+func (m *member) awaitsOthers(s *host.MemberStatus, server string) bool {
+	view := m.node.View()
+	a := view.ByID(s.ID)
+	if a == nil || a.Transition == nil || slices.ContainsFunc(s.Raft.Members.Voters, func(id raft.ReplicaID) bool { return !slices.Contains(a.Replicas(), id) }) {
+		return false
+	}
+	var ready, others bool
+	for _, f := range s.Raft.Followers {
+		if slices.Contains(s.Raft.Members.Voters, f.Replica) || !slices.Contains(a.Voters(), f.Replica) {
+			continue
+		}
+		_, current := host.Progress(&s.Raft, f)
+		ready, others = ready || current && view.Peer(f.Replica.Server()).Name == server, others || !current
+	}
+	return ready && others
 }
 
 // hasCopied reports whether this server follows a stream that has the consumer. m may be nil.

@@ -55,7 +55,8 @@ func TestScalingWaitsOnlyForAMajority(t *testing.T) {
 	}
 }
 
-// A move keeps its old replicas while a new server is down. That does not hold up the successor of a lost replica.
+// A move keeps its old replicas while a new server is down. That does not hold up the successor of a lost replica, and is no
+// fault of the other new server.
 func TestLostReplicaIsReplacedWhileAMoveWaits(t *testing.T) {
 	play(t, 5, 2, func(c *scene) {
 		c.create("S", "file", 3)
@@ -76,12 +77,15 @@ func TestLostReplicaIsReplacedWhileAMoveWaits(t *testing.T) {
 			}
 		}
 		c.Sleep(node.RecoveryTime)
+		c.insist(node.Message{To: "$JS.API.STREAM.PEER.EVACUATE.S", Payload: []byte(peer(members[0].Name()))})
 		members[2].Wipe()
 		c.Sleep(3 * node.RecoveryTime)
 		answer := c.call("STREAM.INFO.S", "", nil)
 		c.require(strings.Contains(string(answer.Payload), "to come online"), "the move has not waited: %s", answer.Payload)
-		for _, n := range members {
-			c.require(len(n.Health()) == 0, "%s says %q", n.Name(), n.Health())
+		for _, n := range c.nodes {
+			if !n.Unwell() {
+				c.require(len(n.Health()) == 0, "%s says %q", n.Name(), n.Health())
+			}
 		}
 		c.rest("S")
 		c.expect("S", 1, 10)

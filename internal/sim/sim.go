@@ -29,11 +29,12 @@ type Options struct {
 	// calls it on its own goroutine. The default is two minutes.
 	StepLimit func() time.Duration
 
-	faults  []fault // if set, the run has only these
-	remote  bool    // with changes: a second cluster joins
-	single  bool    // with changes and without loss: streams begin with one replica
-	changes bool    // with faults: an operator scales and moves streams
-	loss    loss    // with faults: the way in which disks lose data; nil: they do not
+	faults   []fault // if set, the run has only these
+	remote   bool    // with changes: a second cluster joins
+	single   bool    // with changes and without loss: streams begin with one replica
+	changes  bool    // with faults: an operator scales and moves streams
+	majority bool    // with loss: most disks are wiped at the end
+	loss     loss    // with faults: the way in which disks lose data; nil: they do not
 }
 
 // A Result describes a run.
@@ -114,6 +115,11 @@ func (w *world) run() {
 	}
 	w.heal()
 	clients.Verify()
+	r := w.s.Random("majority")
+	lost := w.options.majority || w.plan.Wipes && w.options.faults == nil && len(w.nodes) == w.plan.Servers && r.Percent(20)
+	if lost && w.loseMajority(r) {
+		clients.Verify()
+	}
 	for _, n := range w.nodes {
 		n.ShutDown()
 	}

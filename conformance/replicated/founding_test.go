@@ -1,0 +1,52 @@
+package replicated
+
+import (
+	"strings"
+	"testing"
+
+	"peregrine/conformance/harness"
+)
+
+// healthSays waits until the error of /healthz has a text on each of some servers.
+func (c *client) healthSays(text string, servers ...int) {
+	c.Helper()
+	for _, i := range servers {
+		c.await("the reason in /healthz", func() error {
+			got, _ := harness.Page(c.T, c.cluster.Servers[i], "/healthz")["error"].(string)
+			if strings.Contains(got, text) {
+				return nil
+			}
+			return c.differs(text, got)
+		})
+	}
+}
+
+// Two empty servers start before the one with the data, and get a stream of their own.
+func TestSecondClusterGivesWay(t *testing.T) {
+	t.Parallel()
+	cluster := harness.StartCluster(t, options(3))
+	c := connect(t, cluster, 0)
+	c.create("")
+	c.fill(3, "a")
+	c.current()
+	cluster.Stop(0, 1, 2)
+	cluster.Wipe(1)
+	cluster.Wipe(2)
+	cluster.Start(1, 2)
+	cluster.AwaitHealth(1, 2)
+	second := c.via(1).sibling("b")
+	second.create(`"num_replicas":2`)
+
+	cluster.Start(0)
+	c.healthSays("split into two clusters", 0, 1, 2)
+	for _, s := range cluster.Servers {
+		s.Await(`split into two clusters that both have streams.*start them with empty directories`)
+	}
+
+	second.api("STREAM.DELETE.§", "")
+	c.healthSays("a majority has lost its data: n1, n2. The state is still on n0", 0, 1, 2)
+	c = c.via(0)
+	c.operator(0).allSay(3, "META.RESCUE", `{"quorum_needed":1}`, `"new_quorum":1`)
+	cluster.AwaitHealth(0, 1, 2)
+	c.equal("4", c.publish("a", "").Seq)
+}
