@@ -35,5 +35,5 @@
 //	   that a former leader has not committed can leave.
 //	I6 Only the leader and its successor (handover.go) subscribe to a stream and its consumers, but all members get the pull
 //	   requests (pull_copies.go). A follower answers direct gets only from a committed state, after it has applied the
-//	   entries that it has heard of.
+//	   entries that it has heard of. Each answer shows the writes that its client's server has acknowledged (member_reads.go).
 package host
