@@ -1,0 +1,139 @@
+package replicated
+
+import (
+	"flag"
+	"math/rand/v2"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+
+	"peregrine/conformance/harness"
+)
+
+var saveRelease = flag.Bool("save-release", false, "write the directories of the previous release to testdata")
+
+// The directories that the previous release has written open with all their content. This needs no history.
+func TestUpdateFromSavedDirectories(t *testing.T) {
+	t.Parallel()
+	name, o := "testdata/"+harness.PreviousRelease+".zip", savedOptions()
+	if *saveRelease {
+		previous, ok := harness.PreviousBinary(t)
+		if !ok {
+			t.Fatal("this checkout has no history")
+		}
+		old := o
+		old.Command = func(int) []string { return []string{previous} }
+		writeSavedMembers(t, old, name)
+	}
+	checkSavedMembers(t, unpackMembers(t, o, name))
+}
+
+// An update is a cluster whose servers run either the previous release or this one.
+type update struct {
+	*testing.T
+	cluster *harness.Cluster
+	load    *load
+	random  *rand.Rand
+	isNew   [3]bool
+	ended   []*harness.Server // the earlier processes
+	rounds  int
+}
+
+// A cluster under load goes from the previous release to this one and back, one server at a time. A fault follows each step.
+// KILLS sets the number of all faults.
+func TestUpdateFromThePreviousRelease(t *testing.T) {
+	t.Parallel()
+	previous, ok := harness.PreviousBinary(t)
+	if !ok {
+		t.Skip("git does not have the previous release, and PREVIOUS_BIN is not set: only TestUpdateFromSavedDirectories tests the update")
+	}
+	u := &update{T: t, random: rand.New(rand.NewPCG(harness.Seed(t), 0))}
+	o := options(3)
+	o.Cuttable = true
+	o.Config += "\nperegrine { no_leader_balancing: true }"
+	o.Command = func(i int) []string {
+		if s := u.cluster.Servers[i]; s != nil {
+			u.ended = append(u.ended, s)
+		}
+		if u.isNew[i] {
+			return []string{harness.Binary(t, harness.Peregrine)}
+		}
+		return []string{previous}
+	}
+	u.cluster = harness.NewCluster(t, o)
+	u.cluster.Start(0, 1, 2)
+	u.cluster.AwaitHealth(0, 1, 2)
+	u.load = startLoad(connect(t, u.cluster))
+	u.load.goesOn(2, "at the start")
+	u.rounds = u.random.IntN(len(faults))
+
+	u.install(0, true)
+	u.install(1, true)
+	u.refusesNewFeature(0, "n2")
+	u.install(2, true)
+	u.install(1, false)
+	u.refusesNewFeature(2, "n1")
+	u.install(0, false)
+	u.install(2, false)
+	u.load.verify()
+	u.checkLogs()
+}
+
+// install restarts a server with another release, and then causes faults. The previous release gets the directory after a
+// crash too, so it replays the log of this one.
+func (u *update) install(i int, isNew bool) {
+	u.Helper()
+	if isNew || u.random.IntN(2) == 0 {
+		u.cluster.Stop(i)
+	} else {
+		u.cluster.Kill(i)
+	}
+	u.isNew[i] = isNew
+	u.cluster.Start(i)
+	u.cluster.AwaitHealth(0, 1, 2)
+	u.load.goesOn(2, "after the installation")
+	u.noReplicaIsLost(i)
+	for range max(kills(u.T, 0)/6, 1) {
+		u.rounds++
+		fault, victim := faults[u.rounds%len(faults)], u.random.IntN(3)
+		u.Logf("new: %v, %s n%d", u.isNew, fault.name, victim)
+		u.load.survive(fault, victim, u.rounds)
+	}
+}
+
+// noReplicaIsLost checks that a server has started with the data that the other release has left.
+func (u *update) noReplicaIsLost(i int) {
+	u.Helper()
+	kept, err := filepath.Glob(filepath.Join(u.cluster.Dir(i), "jetstream", "quarantine", "*"))
+	s := u.cluster.Servers[i]
+	if len(kept) > 0 || err != nil || s.Log.Count(`replaces the replica|copies the meta state|is not started|is not opened`) > 0 {
+		u.Fatalf("n%d has lost data: %v %v\n%s", i, kept, err, s.Log.Tail(40))
+	}
+}
+
+// refusesNewFeature asks a new server for something that the previous release would get wrong.
+func (u *update) refusesNewFeature(leader int, old string) {
+	u.Helper()
+	c := u.load.log.sibling("new").via(leader)
+	c.create("")
+	c.lead(theStream, leader)
+	const config = `"ack_policy":"flow_control","flow_control":true,"deliver_subject":"d","idle_heartbeat":5000000000,"ack_wait":0`
+	a, err := c.request(c.consumer("C", config))
+	if c.must(err); !regexp.MustCompile(`needs feature level 1 on all servers: update or remove ` + old + `$`).MatchString(a.Error.Description) {
+		u.Fatalf("the answer does not name %s: %+v", old, a.Error)
+	}
+	c.api("STREAM.DELETE.§", "")
+}
+
+// checkLogs fails if a server has received a frame or a record that it does not know.
+func (u *update) checkLogs() {
+	unknown := regexp.MustCompile(`(?i)JetStream.*(unknown|malformed|invalid|later version)`)
+	for _, s := range slices.Concat(u.ended, u.cluster.Servers) {
+		for _, line := range s.Log.Lines() {
+			if unknown.MatchString(line) {
+				u.Error(line)
+			}
+		}
+	}
+}
