@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"slices"
 
 	"peregrine/account"
 	"peregrine/sublist"
@@ -51,6 +52,18 @@ func (o *Origin) SetSilent(silent bool) {
 
 // Silent returns the last value of SetSilent. Any goroutine may call it.
 func (o *Origin) Silent() bool { return o.silent.Load() }
+
+// Subscribed reports whether anybody subscribes to exactly pattern. For a pattern with a wildcard, silent servers do not count,
+// because they cannot withdraw their interest. Any goroutine may call it.
+func Subscribed(acc *Account, pattern string) bool {
+	if ExchangeOf(acc).hub.silentLinks.Load() == 0 || !sublist.HasWildcard(pattern) {
+		return acc.Interest.HasSubject(pattern)
+	}
+	return slices.ContainsFunc(acc.Interest.AppendExact(nil, pattern), func(sub *Subscription) bool {
+		link := linkOf(sub)
+		return link == nil || !link.Silent()
+	})
+}
 
 // receive passes a message to a subscription that has no client.
 func (d *Dispatcher) receive(m *Message, sub *Subscription) bool {

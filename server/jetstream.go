@@ -219,7 +219,7 @@ func (p *place) Name() string { return p.acc.Name }
 func (p *place) Listening(subject string) bool { return delivery.Interested(p.acc, []byte(subject)) }
 
 // Subscribed reports whether anybody subscribes to exactly this pattern.
-func (p *place) Subscribed(pattern string) bool { return p.acc.Interest.HasSubject(pattern) }
+func (p *place) Subscribed(pattern string) bool { return delivery.Subscribed(p.acc, pattern) }
 
 // Imports implements jetstream.Place.
 func (p *place) Imports(subject string) bool {
