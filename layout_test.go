@@ -520,6 +520,7 @@ var edges = map[string]string{
 	"jetstream/internal/health → internal/logging":           "the interface of the log",
 	"jetstream/internal/health → jetstream/engine":           "shards and assets of the engine",
 	"jetstream/internal/health → jetstream/internal/replica": "the stored state of streams",
+	"jetstream/internal/health → vfs":                        "tests open an engine on a disk in memory",
 
 	"jetstream/internal/replica → jetstream/api":             "requests, answers and their rules",
 	"jetstream/internal/replica → jetstream/backup":          "archives of streams",
