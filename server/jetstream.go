@@ -31,7 +31,7 @@ type jetStream struct {
 	cluster    *peers.Cluster // nil: a single server
 	closeLanes func()
 	stopped    atomic.Bool
-	loading    sync.Map // the names of the accounts that loadAccount looks for
+	loading    sync.Map // by account name, see lookupState
 
 	mu    sync.Mutex         // guards held, and changes of rooms
 	rooms atomic.Uint64      // number of calls of Room

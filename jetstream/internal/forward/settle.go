@@ -72,11 +72,14 @@ func (r *Router) settled(s settling) bool {
 		}
 		return json.Unmarshal(s.answer.Body, &response) != nil || response.Subject == "" || place.Listening(response.Subject)
 	}
-	return subscribed(place, pullPattern(stream.Name())) &&
+	return subscribed(place, ackPattern(stream.Name())) &&
 		!slices.ContainsFunc(stream.Config.Subjects, func(subject string) bool { return !subscribed(place, subject) })
 }
 
-// pullPattern returns a pattern to which only the leader of a stream subscribes.
+// ackPattern returns a pattern to which only the leader of a stream subscribes, after its subscription to pull requests.
+func ackPattern(stream string) string { return "$JS.ACK." + stream + ".*.*.*.*.*.*" }
+
+// pullPattern returns a pattern to which all members of a stream subscribe.
 func pullPattern(stream string) string { return "$JS.API.CONSUMER.MSG.NEXT." + stream + ".*" }
 
 // exactPlace is a place that can tell a subscription from a wider one, such as a client's subscription to ">".
