@@ -33,7 +33,9 @@ func (d *Dispatcher) offerGet(m *Message, g *sublist.Group[Subscription]) bool {
 	if w == nil || m.From == nil || m.From.Owner != nil || !bytes.HasPrefix(m.Subject, []byte(peers.GetPrefix)) {
 		return false
 	}
-	for _, sub := range g.Members {
+	first := g.Pick(d.Random()) // this server may have a replica and a mirror
+	for i := range g.Members {
+		sub := g.Members[(first+i)%len(g.Members)]
 		if sub.Client == nil && !sub.Remote && d.offer(m, sub) {
 			return true
 		}

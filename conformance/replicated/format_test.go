@@ -159,7 +159,7 @@ func TestSavedMembersWithAGrowingStream(t *testing.T) {
 	c := connect(t, cluster, 0)
 	c.name = "SAVED"
 	c.holds("4 1 4")
-	c.equal("1", c.whereabouts().Desired.Origin.Replicas)
+	c.await("the end of the growth without server 2", func() error { return c.differs("true", c.whereabouts().Desired == nil) })
 	cluster.Start(2)
 	c.rests(3)
 	c.leadEach(func() {

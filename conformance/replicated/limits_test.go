@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -328,8 +329,14 @@ func (c *limitCell) restored() string {
 	subject := a.get("deliver_subject")
 	for _, chunk := range [][]byte{c.archive, nil} {
 		if a.get("error") == "-" {
-			m, err := c.nc.Request(subject, chunk, *patience)
-			c.must(err)
+			var m *nats.Msg
+			c.await("an answer to a chunk", func() (err error) {
+				// A nats-server may name the subject before the client's server knows it.
+				if m, err = c.nc.Request(subject, chunk, *patience); !errors.Is(err, nats.ErrNoResponders) {
+					c.must(err)
+				}
+				return err
+			})
 			if len(m.Data) > 0 {
 				a = m.Data
 			}
