@@ -153,7 +153,8 @@ func TestReplicaFromBeforeAScaleDownBringsNothingBack(t *testing.T) {
 		c.publish("S", 21, 25)
 		var info api.StreamInfo
 		c.call("STREAM.INFO.S", "", &info)
-		c.require(info.Cluster.Desired != nil && info.Cluster.Desired.Status.Type == "unavailable", "%+v", info.Cluster)
+		absent := func(p *api.PeerInfo) bool { return p.Name == lagging.Name() && p.Offline && !p.Current }
+		c.require(slices.ContainsFunc(info.Cluster.Replicas, absent), "%+v", info.Cluster)
 		c.rest("S")
 		c.lead("S", lagging)
 		c.expect("S", 16, 25)

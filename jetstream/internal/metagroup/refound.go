@@ -42,11 +42,13 @@ func (o *office) hearEmpty(s *assignment.Stream, from peers.ServerID, e assignme
 	}
 	log.Warnf("JetStream stream '%s > %s' has lost the messages of all its replicas, and begins again without messages", s.Account, s.Name())
 	o.node.env.Losses.Rescues.Add(1)
-	// The preferred leader knows the newest consumer, and then the most deletions.
-	slices.SortStableFunc(servers, func(a, b peers.ServerID) int {
+	// Any founder may win the first election. So each one must know the newest consumer, and then the most deletions.
+	behind := func(a, b peers.ServerID) int {
 		return cmp.Or(cmp.Compare(reports[b].Newest, reports[a].Newest), cmp.Compare(reports[a].Consumers, reports[b].Consumers))
-	})
-	o.put(o.refounded(s, without(servers, without(servers, s.Wanted()...)...)), nil)
+	}
+	founders := s.Wanted()
+	best := slices.MinFunc(founders, behind)
+	o.put(o.refounded(s, slices.DeleteFunc(founders, func(id peers.ServerID) bool { return behind(id, best) > 0 })), nil)
 }
 
 // Salvage lets a stream whose replicas are all damaged go on with the best of them. Without force it changes nothing, and
