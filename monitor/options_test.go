@@ -14,6 +14,7 @@ func TestVarzHasTheOptions(t *testing.T) {
 	body := make(map[string]any)
 	text, err := json.Marshal(varz{
 		// These are left out when they are empty.
+		MaxConnectLine: 1, Algorithms: []string{"a"},
 		MaxSubscriptions: 1, WriteTimeout: "retry", Tags: []string{"a"}, Metadata: map[string]string{"a": "b"},
 	})
 	if err != nil {

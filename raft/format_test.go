@@ -103,7 +103,7 @@ func TestSavedFrames(t *testing.T) {
 	for _, b := range everyKind() {
 		frame = appendMessage(frame, 1000, &b)
 	}
-	if want := saved(t, "frame")[0]; !bytes.Equal(frame, want) {
+	if want := append(saved(t, "frame")[0], saved(t, "questions")[0]...); !bytes.Equal(frame, want) {
 		t.Errorf("got %x, want %x", frame, want)
 	}
 	again := slices.Clone(frame[:frameHead])

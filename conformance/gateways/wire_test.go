@@ -195,6 +195,7 @@ func TestAnswers(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := harness.Take(t, all)
+			slices.Sort(got) // the messages have two publishers, so they have no order
 			fmt.Fprintln(&out, slices.DeleteFunc(got, func(s string) bool { return strings.HasPrefix(s, "probe") || strings.HasPrefix(s, "_INBOX") }))
 			fmt.Fprintln(&out, harness.Take(t, same))
 			asker.Close()

@@ -427,6 +427,26 @@ func compactScenario(skip func(vfs.Call) bool) (failed error) {
 	return failed
 }
 
+// partialScenario saves the progress of a copy, which a power cut must then leave readable.
+func partialScenario(skip func(vfs.Call) bool) error {
+	disk, log := vfs.NewMem(), &memoryLog{}
+	faulty := vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
+	s, _, err := Open(Options{Log: log}, Files{FS: faulty, Dir: "s"})
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	if _, err := s.Append(message(100, 1)); err != nil {
+		return err
+	}
+	log.committed = log.End()
+	s.SavePartial(0, 7)
+	for runJob(s) {
+	}
+	_, _, err = readPartial(Files{FS: disk.Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{}), Dir: "s"}, Key{}, 0)
+	return err
+}
+
 // reopenScenario writes the first checkpoint after an opening, which replaces the files of the state.
 // The log may then forget the message, so a crash must not bring the old files back.
 func reopenScenario(skip func(vfs.Call) bool) error {
@@ -473,6 +493,7 @@ func TestMutants(t *testing.T) {
 	scenarios := []func(func(vfs.Call) bool) error{
 		compactScenario,
 		reopenScenario,
+		partialScenario,
 		func(skip func(vfs.Call) bool) error { return mendScenario(t, false, skip) },
 		func(skip func(vfs.Call) bool) error { return mendScenario(t, true, skip) },
 		func(skip func(vfs.Call) bool) error { return consumerScenario(false, skip) },
