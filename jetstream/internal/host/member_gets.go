@@ -198,7 +198,7 @@ func (m *member) reviewCurrent(now time.Duration) {
 // its subscriptions end with them. Those of a silent server stay.
 func (m *member) cutOff() bool {
 	handle := m.stream.handle
-	return handle.Account.Place.Listening(pullPrefix + handle.Name + "._")
+	return handle.Account.Place.Listening(api.AckPrefix + handle.Name + "._._._._._._") // only a leader subscribes to acknowledgements
 }
 
 // releaseGets serves the held gets that need not wait any longer.
