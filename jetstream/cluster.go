@@ -164,11 +164,11 @@ func (m *member) startRouter(view *assignment.View, writes *written.Table) {
 }
 
 // drain implements peers.Cluster.Drain.
-func (m *member) drain(patience time.Duration) {
+func (m *member) drain(patience time.Duration, stopping bool) {
 	done := make(chan struct{})
 	finish := sync.OnceFunc(func() { close(done) })
 	m.node.Drain()
-	m.host.Drain(finish)
+	m.host.Drain(stopping, finish)
 	stop := m.js.run.After(patience, finish)
 	defer stop()
 	m.js.run.Wait(done)

@@ -118,9 +118,9 @@ func (j *jetStream) AccountUnknown(name string) bool {
 const drainPatience = 2 * time.Second
 
 // drainJetStream hands the leadership of all replicated streams to other servers.
-func (s *Server) drainJetStream() {
+func (s *Server) drainJetStream(stopping bool) {
 	if j := s.jetStream.Load(); j != nil && j.cluster != nil && j.cluster.Drain != nil && !j.stopped.Load() {
-		j.cluster.Drain(min(drainPatience, s.options().StopTimeout/2))
+		j.cluster.Drain(min(drainPatience, s.options().StopTimeout/2), stopping)
 	}
 }
 

@@ -28,7 +28,7 @@ func (s *Server) LameDuck() {
 	late := time.AfterFunc(s.options().LameDuckDuration+lameDuckLate, s.Shutdown)
 	defer late.Stop()
 	<-s.prepared
-	s.drainJetStream()
+	s.drainJetStream(false)
 	s.sys.Farewell(system.Subject(lameDuckEventOf, s.id), shutdownFlush)
 	if r := s.routes.Load(); r != nil {
 		r.LameDuck()

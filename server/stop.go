@@ -47,7 +47,7 @@ func (s *Server) Abandoned() bool { return s.abandoned.Load() }
 func (s *Server) stopParts(running bool) {
 	if running {
 		<-s.prepared
-		s.drainJetStream()
+		s.drainJetStream(true)
 		s.stopMQTT()
 		s.sys.Farewell(system.Subject(shutdownEventOf, s.id), shutdownFlush)
 	}

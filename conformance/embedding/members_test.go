@@ -112,30 +112,33 @@ func TestLeaderMoves(t *testing.T) {
 	m.expect("$JS.API.DIRECT.GET.S.s.b", "", "two")
 }
 
-// A group without a quorum soon refuses its publishers, instead of holding their connection.
+// A group without a quorum soon drops what its publishers send, instead of holding their connection. It answers only when it
+// knows that no other leader can have the message.
 func TestFullGroupRefuses(t *testing.T) {
 	c := newTrio(t)
 	c.start(0, 1, 2)
 	c.create(0)
 	m := c.member(0)
 	answers, large := m.subscribe("answers"), make([]byte, 512<<10)
-	c.await("a refusal", func() error { // on a slow machine the leader may step down before it refuses
-		m.lead("S", 0)
-		c.stop(1, 2)
-		defer c.start(1, 2)
-		for range 16 {
-			m.nc.PublishRequest("s", answers.Subject, large)
+	m.lead("S", 0)
+	c.stop(1, 2)
+	for range 32 {
+		m.nc.PublishRequest("s", answers.Subject, large)
+	}
+	if err := m.nc.FlushTimeout(time.Minute); err != nil {
+		t.Fatalf("the connection is held: %v", err)
+	}
+	c.await("a refusal", func() error {
+		if _, err := m.nc.Request("s", nil, 5*time.Second); !errors.Is(err, nats.ErrNoResponders) {
+			return fmt.Errorf("a publisher without a quorum gets %v", err)
 		}
-		first, err := answers.NextMsg(time.Minute)
-		if err == nil && strings.Contains(string(first.Data), `"err_code":10167`) {
-			return nil
-		} else if !errors.Is(err, nats.ErrNoResponders) {
-			t.Fatalf("a publisher without a quorum gets %v, %v", first, err)
-		}
-		for _, err := answers.NextMsg(0); !errors.Is(err, nats.ErrTimeout); _, err = answers.NextMsg(time.Second) {
-		}
-		return errors.New("no responders")
+		return nil
 	})
+	for a, err := answers.NextMsg(0); !errors.Is(err, nats.ErrTimeout); a, err = answers.NextMsg(0) {
+		if !errors.Is(err, nats.ErrNoResponders) && (err != nil || !strings.Contains(string(a.Data), `"err_code":10167`)) {
+			t.Fatalf("a publisher without a quorum gets %v, %v", a, err)
+		}
+	}
 }
 
 // A pull that waits through another server ends when the server of its stream stops.

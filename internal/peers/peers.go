@@ -140,8 +140,8 @@ type Cluster struct {
 	// Writes is set by jetstream.Open.
 	Writes Writes
 	// Drain is set by jetstream.Open. It moves all leaders away from this server, and keeps new ones away. It returns
-	// when the leaders have gone, or after patience.
-	Drain func(patience time.Duration)
+	// when the leaders have gone, or after patience. If the server is stopping, a group that has no majority without it keeps its leader.
+	Drain func(patience time.Duration, stopping bool)
 	// Gate is set by jetstream.Open.
 	Gate Gate
 	// Avoid is set by jetstream.Open. It keeps the leaders of these accounts away from this server, and ends that for all

@@ -91,7 +91,7 @@ func (p *process) main() {
 	if !p.dead {
 		n.down.begin(n.s.Now())
 		if p.cluster != nil {
-			p.cluster.Drain(2 * time.Second)
+			p.cluster.Drain(2*time.Second, true)
 		}
 		js.Farewell(time.Second)
 	}

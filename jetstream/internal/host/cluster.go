@@ -68,6 +68,7 @@ type Cluster struct {
 	repairBacklog atomic.Int64 // bytes of frames
 	copyBytes     atomic.Int64 // of all pullCopies
 	draining      atomic.Bool
+	stopping      atomic.Bool // see Drain
 	drained       atomic.Pointer[func()]
 }
 

@@ -11,7 +11,8 @@ import (
 // Drain moves all leaders of groups to other servers, and does the same with later ones. done is called once, on any
 // goroutine, when this server leads no group that another server could take. So servers that stop together do not wait
 // for each other. Any goroutine may call Drain.
-func (c *Cluster) Drain(done func()) {
+func (c *Cluster) Drain(stopping bool, done func()) {
+	c.stopping.Store(stopping)
 	c.draining.Store(true)
 	c.drained.Store(&done)
 	c.Reconsider()
@@ -50,7 +51,7 @@ func (c *Cluster) watchDrain(done *func()) {
 func (s *Shard) canHandOver() bool {
 	for _, d := range s.data {
 		o := d.office
-		if o == nil || o.term == 0 {
+		if o == nil || o.term == 0 || o.endsWithServer() {
 			continue
 		}
 		status := o.group.Raft().Status()
@@ -61,4 +62,19 @@ func (s *Shard) canHandOver() bool {
 		}
 	}
 	return false
+}
+
+// endsWithServer reports whether this server stops, and leaves the group without a majority. A successor could then not commit its
+// first entry, and would answer no gets. As a follower it answers them from its copy.
+func (o *office) endsWithServer() bool {
+	if !o.cluster.stopping.Load() {
+		return false
+	}
+	status, others := o.group.Raft().Status(), 0
+	for _, f := range status.Followers {
+		if f.Reachable && slices.Contains(status.Members.Voters, f.Replica) {
+			others++
+		}
+	}
+	return 2*others <= len(status.Members.Voters)
 }

@@ -80,7 +80,7 @@ func (o *office) drain() {
 	if o.term == 0 || !unwilling && !full {
 		return
 	}
-	if unwilling || o.roomySuccessor() != 0 {
+	if (unwilling || o.roomySuccessor() != 0) && !o.endsWithServer() {
 		_ = o.handOver(0) // no other voter may be reachable at the moment
 	}
 	o.shard.armIn(&o.retry, o.nextRetry())
