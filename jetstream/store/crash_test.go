@@ -447,6 +447,48 @@ func partialScenario(skip func(vfs.Call) bool) error {
 	return err
 }
 
+// replicaLog is the log of a stream with replicas.
+type replicaLog struct{ memoryLog }
+
+func (*replicaLog) Attachment() func() []byte { return func() []byte { return nil } }
+func (*replicaLog) Unreadable(error, bool)    {}
+
+// onlyCopyScenario opens a replica whose newest state is only in the page cache. A power cut must not take that state away.
+func onlyCopyScenario(skip func(vfs.Call) bool) error {
+	mem := vfs.NewMem()
+	s, _, err := Open(Options{Log: &memoryLog{}}, Files{FS: mem, Dir: "s"})
+	if err != nil {
+		return err
+	}
+	body, _, err := s.readState()
+	if s.Close(); err != nil {
+		return err
+	}
+	const generation = 9
+	content, err := s.encodeState(body, generation)
+	if err != nil {
+		return err
+	}
+	f, err := mem.Open(s.path(stateNames[0]), vfs.Write)
+	if err == nil {
+		_, err = f.WriteAt(content, 0)
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		return err
+	}
+	faulty := vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && skip(c)} })
+	if s, _, err = Open(Options{Log: &replicaLog{}}, Files{FS: faulty, Dir: "s"}); err != nil {
+		return err
+	}
+	defer s.Close()
+	after := newOnDisk(Options{}, Files{FS: mem.Clone().Crash(rand.New(rand.NewPCG(1, 1)), vfs.CrashOptions{}), Dir: "s"})
+	if _, _, err = after.readState(); err == nil && after.generation != generation {
+		return fmt.Errorf("generation %d is back", after.generation)
+	}
+	return err
+}
+
 // reopenScenario writes the first checkpoint after an opening, which replaces the files of the state.
 // The log may then forget the message, so a crash must not bring the old files back.
 func reopenScenario(skip func(vfs.Call) bool) error {
@@ -494,6 +536,7 @@ func TestMutants(t *testing.T) {
 		compactScenario,
 		reopenScenario,
 		partialScenario,
+		onlyCopyScenario,
 		func(skip func(vfs.Call) bool) error { return mendScenario(t, false, skip) },
 		func(skip func(vfs.Call) bool) error { return mendScenario(t, true, skip) },
 		func(skip func(vfs.Call) bool) error { return consumerScenario(false, skip) },

@@ -64,6 +64,8 @@ func (f *Files) logf(format string, args ...any) {
 
 // disk holds the additional fields of a stream in files.
 type disk struct {
+	onlyCopy string // the state file that the opening has used, if its twin differed
+
 	files Files
 	bind  uint64 // the stream's identity
 	key   Key    // random; encrypts all data

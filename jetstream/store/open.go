@@ -59,6 +59,11 @@ func Open(o Options, f Files) (*Messages, *Report, error) {
 	if err := s.setKeys(); err != nil {
 		return nil, nil, err
 	}
+	if _, replica := o.Log.(groupLog); replica && s.onlyCopy != "" {
+		if err := s.syncOnlyCopy(); err != nil { // the state is stale, so a checkpoint follows
+			s.files.Logf("store: %s: %v", s.path(s.onlyCopy), err)
+		}
+	}
 	r.Position, r.Attachment, s.attached = s.position, s.attached, nil
 	s.lostBefore = s.lost.Len()
 	if s.findPartial(); s.partial.filed {

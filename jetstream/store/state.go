@@ -404,9 +404,19 @@ func (d *disk) readState() (body []byte, found bool, err error) {
 	d.generation, d.key, d.stale = best.generation, best.key, best.stale
 	if !bytes.Equal(raw[0], raw[1]) {
 		d.files.Logf("store: %s: using %s: %v", d.files.Dir, stateNames[from], failed)
-		d.stale = true
+		d.stale, d.onlyCopy = true, stateNames[from]
 	}
 	return body, true, nil
+}
+
+// syncOnlyCopy syncs a state whose checkpoint was interrupted. A replica's next records continue that state, and do not fit the
+// older one that a power cut would bring back. On a full disk, the next checkpoint may be far away.
+func (d *disk) syncOnlyCopy() error {
+	f, err := d.files.FS.Open(d.path(d.onlyCopy), vfs.Write)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.SyncData(), f.Close())
 }
 
 // Exists reports whether there is a state file, intact or damaged, in a
