@@ -238,7 +238,7 @@ func TestGroupIsFoundedAgainOnlyIfAllAreEmpty(t *testing.T) {
 	}
 	w.depose()
 	report(0, assignment.Emptiness{Generation: 3}, 4)
-	if a := w.stream("S"); !slices.Equal(a.Founders, a.Voters()) || a.Founders[0].Server() != w.servers[2].node.self {
+	if a := w.stream("S"); len(a.Members) != 3 || len(a.Founders) != 1 || a.Founders[0].Server() != w.servers[2].node.self {
 		t.Fatalf("%+v", a)
 	}
 }
