@@ -169,6 +169,14 @@ func (c *Cluster) Kill(servers ...int) { c.end(syscall.SIGKILL, servers) }
 // Stop shuts servers down, all at once.
 func (c *Cluster) Stop(servers ...int) { c.end(os.Interrupt, servers) }
 
+// StopInTurn shuts all servers down, one after the other, so that each one writes its checkpoints. If they stop at once, a leader
+// may begin a hand-over that nobody commits, and then leaves its newest changes in the log.
+func (c *Cluster) StopInTurn() {
+	for _, i := range c.All() {
+		c.Stop(i)
+	}
+}
+
 func (c *Cluster) end(sig os.Signal, servers []int) {
 	for _, i := range servers {
 		select {

@@ -89,7 +89,7 @@ func writeSavedMembers(t *testing.T, o harness.ClusterOptions, name string) {
 	single.take("C", 1)
 	p.next("C")
 	p.take("C", 1)
-	cluster.Stop(0, 1, 2) // writes checkpoints
+	cluster.StopInTurn() // writes checkpoints
 	cluster.Start(0, 1, 2)
 	p.awaitMembers(0, 1, 2)
 	p.fill(4, "a", "b")

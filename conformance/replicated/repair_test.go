@@ -106,7 +106,7 @@ func TestRepairFromPeers(t *testing.T) {
 			c := connect(t, cluster)
 			c.create(config[1])
 			want := fillNoise(c)
-			cluster.Stop(cluster.All()...)
+			cluster.StopInTurn()
 			for _, i := range cluster.All() {
 				if config[0] == "" {
 					flipBlock(c, i, inMessage(10+i)) // neighbours, so the damaged chunks overlap
@@ -137,7 +137,7 @@ func TestRepairFromPeers(t *testing.T) {
 			}
 			c.holds(fmt.Sprint(len(want), 1, len(want)))
 
-			cluster.Stop(cluster.All()...)
+			cluster.StopInTurn()
 			cluster.Start(cluster.All()...)
 			c = c.via(0)
 			c.onEach(func() { c.equalBodies(want, readAll(c, len(want))) })
@@ -155,7 +155,7 @@ func TestMessageLostEverywhere(t *testing.T) {
 	c := connect(t, cluster)
 	c.create(`"deny_delete":true`)
 	want := fillNoise(c)
-	cluster.Stop(cluster.All()...)
+	cluster.StopInTurn()
 	for _, i := range cluster.All() {
 		flipBlock(c, i, inMessage(20))
 	}

@@ -71,7 +71,7 @@ func TestRescueOfAStreamWhoseReplicasAreAllDamaged(t *testing.T) {
 	c.publish("a", "an early message")
 	c.fill(2, "a")
 	c.current()
-	cluster.Stop(cluster.All()...) // writes the blocks
+	cluster.StopInTurn() // writes the blocks
 	cluster.Start(cluster.All()...)
 	cluster.AwaitHealth(cluster.All()...)
 	c.says(c.expect(10224, c.call("STREAM.RESCUE.§", `{"force":true}`)), "sound or down")
