@@ -147,6 +147,28 @@ func TestPullOnAServerThatWasCutOffGetsAStatus(t *testing.T) {
 	}, roomy)
 }
 
+// The status comes reviewDelay after the server has found its leader again. The pulls of that time have reached the leader.
+func TestPullAfterTheEndOfACutGetsNoStatus(t *testing.T) {
+	play(t, 3, 1, func(c *scene) {
+		c.create("S", "file", 3)
+		_, members := c.settle("S")
+		e := c.ear(members[1], "answers.*")
+		c.away(5*time.Second, members[1])
+		c.Sleep(2 * time.Second)
+		for last := 0; ; last++ {
+			c.require(last < 100, "no pull has got a status")
+			e.pull("D", fmt.Sprint("answers.", last), longPull)
+			if _, err := e.Next(100 * time.Millisecond); err != nil {
+				continue
+			}
+			for m, err := e.Next(time.Second); err == nil; m, err = e.Next(time.Second) {
+				c.require(m.To != fmt.Sprint("answers.", last), "the last pull has got %q", m.Header)
+			}
+			return
+		}
+	}, roomy)
+}
+
 // The leader fails at each moment of the way of a message, so also between the replication of a delivery and its commit.
 func TestDeliveryThatTheLeaderHasNotSentIsRepeated(t *testing.T) {
 	for _, policy := range []string{"explicit", "none"} {

@@ -77,7 +77,8 @@ func (m *member) watchLeader() {
 		m.noteSent(r.Status())
 	case m.former != 0 && was == 0 && now-m.lostAt > isolationTime:
 		// The leader has not seen the requests that the clients of this server have sent meanwhile.
-		m.reviewLater(func() { m.answerCopies(m.lostAt-expirySlack, nil) })
+		m.markMissed()
+		m.reviewLater(func() { m.answerMissed(m.lostAt - expirySlack) })
 	}
 	if m.hasCopies() {
 		m.watchCopies()
@@ -110,7 +111,7 @@ func (m *member) succeed() {
 		held = s.pulls
 		if s.handed() && s.unready != nil {
 			answered := maps.Clone(held)
-			m.reviewLater(func() { m.reviewHandOver(s.from, status.Commit, answered) })
+			m.reviewLater(func() { m.reviewHandOver(s.from, status.Commit, answered, handOverReviews) })
 			return
 		}
 	}
@@ -150,16 +151,24 @@ func (m *member) answerForLeader(follower raft.ReplicaID, term raft.Term) {
 	})
 }
 
+// handOverReviews bounds the wait for a former leader that is up but slow, in units of reviewDelay.
+const handOverReviews = 5
+
 // reviewHandOver ends the copies after a hand-over. The former leader has answered the requests itself if it has an entry
 // of this leader. Otherwise it may have failed in the last moment, and the clients that have not asked again get a status.
-func (m *member) reviewHandOver(from raft.ReplicaID, own raft.Index, answered map[string]bool) {
+func (m *member) reviewHandOver(from raft.ReplicaID, own raft.Index, answered map[string]bool, reviews int) {
 	for _, f := range m.group.Raft().Status().Followers {
-		if f.Replica == from && f.Match < own {
-			for _, p := range m.stream.leader.WaitingPulls() {
-				answered[string(p.Reply)] = true
-			}
-			m.answerCopies(m.lostAt-expirySlack, answered)
+		if f.Replica != from || f.Match >= own {
+			continue
 		}
+		if f.Reachable && reviews > 1 {
+			m.reviewLater(func() { m.reviewHandOver(from, own, answered, reviews-1) })
+			return
+		}
+		for _, p := range m.stream.leader.WaitingPulls() {
+			answered[string(p.Reply)] = true
+		}
+		m.answerCopies(m.lostAt-expirySlack, answered)
 	}
 	m.dropCopies()
 }

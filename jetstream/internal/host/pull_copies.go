@@ -38,6 +38,7 @@ type pullList struct {
 type pullCopy struct {
 	reply   string
 	expires int64 // Unix nanoseconds; nanos.Never without an expiry
+	missed  bool  // see markMissed
 }
 
 const (
@@ -103,7 +104,7 @@ func (m *member) addCopy(consumer, reply []byte, expires int64) {
 	if len(l.copies) >= 2*l.kept+8 {
 		m.prune(l, 0)
 	}
-	l.copies = append(l.copies, pullCopy{string(reply), expires})
+	l.copies = append(l.copies, pullCopy{reply: string(reply), expires: expires})
 	m.countCopies(copyBytes + len(reply))
 }
 
@@ -117,7 +118,7 @@ func (m *member) prune(l *pullList, at int64) {
 	place, seen, first := m.stream.handle.Account.Place, map[string]int{}, len(l.copies)
 	for _, c := range slices.Backward(l.copies) {
 		if i, ok := seen[c.reply]; ok {
-			l.copies[i].expires = max(l.copies[i].expires, c.expires)
+			l.copies[i].expires, l.copies[i].missed = max(l.copies[i].expires, c.expires), l.copies[i].missed || c.missed
 		} else if c.expires >= at && len(seen) < consumerCopiesMax && place.Listening(c.reply) {
 			first--
 			l.copies[first], seen[c.reply] = c, first
@@ -152,17 +153,45 @@ func (m *member) eachList(visit func(*pullList)) {
 
 // answerCopies ends the requests that had not expired at a time, and forgets all copies. It leaves out the reply subjects in answered.
 func (m *member) answerCopies(at int64, answered map[string]bool) {
-	st := m.stream
 	m.eachList(func(l *pullList) {
 		m.prune(l, at)
 		for _, c := range l.copies {
 			if !answered[c.reply] {
-				w := output.Waiter{To: c.reply, Loop: m.shard.config.Env.LoopOf(c.reply)}
-				st.out.Add(w.Loop, &port.Outgoing{Place: st.handle.Account.Place, To: []byte(w.To), Header: []byte(api.StatusLeadershipChange)})
-				st.out.Owe(w)
+				m.answerCopy(c)
 			}
 		}
 		m.empty(l)
+	})
+}
+
+func (m *member) answerCopy(c pullCopy) {
+	st := m.stream
+	w := output.Waiter{To: c.reply, Loop: m.shard.config.Env.LoopOf(c.reply)}
+	st.out.Add(w.Loop, &port.Outgoing{Place: st.handle.Account.Place, To: []byte(w.To), Header: []byte(api.StatusLeadershipChange)})
+	st.out.Owe(w)
+}
+
+// markMissed marks the present copies as requests that the leader has not seen.
+func (m *member) markMissed() {
+	m.eachList(func(l *pullList) {
+		for i := range l.copies {
+			l.copies[i].missed = true
+		}
+	})
+}
+
+// answerMissed ends the marked requests that had not expired at a time. Later requests have reached the leader: with a status, their
+// clients would leave while the leader delivers to them.
+func (m *member) answerMissed(at int64) {
+	m.eachList(func(l *pullList) {
+		m.prune(l, at)
+		l.copies = slices.DeleteFunc(l.copies, func(c pullCopy) bool {
+			if c.missed {
+				m.answerCopy(c)
+				m.countCopies(-copyBytes - len(c.reply))
+			}
+			return c.missed
+		})
 	})
 }
 
