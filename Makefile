@@ -78,11 +78,15 @@ package: build ## build packages for Linux, with checksums, in bin/packages (ARC
 	$(BIN)/stage/package -program $(PEREGRINE) -release "$(RELEASE)" -formats "$(FORMATS)" -out $(BIN)/packages $(ARCHES:%=$(BIN)/stage/%)
 	@rm -rf $(BIN)/stage
 
+# With the settings of `make build`, all steps share one compilation of each package, and so do all checkouts.
+test vet lint: export CGO_ENABLED := 0
+test vet lint: export GOFLAGS += -trimpath
+
 .PHONY: test
 test: browser mosquitto format vet lint ## formatting, vet, staticcheck and all tests of all modules
-	$(GO) test -timeout 20m ./...
-	GO=$(GO) conformance/run -timeout 20m
-	cd benchmarks && $(GO) test -count=1 ./...
+	$(GO) test -vet=off -timeout 20m ./...
+	GO=$(GO) conformance/run -vet=off -timeout 20m
+	cd benchmarks && $(GO) test -vet=off -count=1 ./...
 
 # Without Chromium, the test that needs it fails and names what to install.
 .PHONY: browser
@@ -234,6 +238,7 @@ soak: ## the long variants of the load tests, and ten times the usual streams an
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream -run 'TestThree' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream/clients -run '/three' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestStreamsAndConsumers|TestGetAfterPut|TestUsersWork' -timeout 1h
+	cd benchmarks && SOAK=1 $(GO) test -count=1 -v -run TestEveryScenario -timeout 1h .
 
 .PHONY: prometheus
 prometheus: ## let Prometheus scrape servers, and promtool check metrics and alert rules (needs Debian's prometheus)

@@ -68,7 +68,10 @@ func TestEveryScenario(t *testing.T) {
 	}
 	// Each of these takes seconds, and combines parts that other scenarios cover.
 	if os.Getenv("SOAK") == "" {
-		for _, name := range []string{"neighbour-tls", "neighbour-ws", "js-async-always", "ws-idle5k", "mqtt-qos0"} {
+		for _, name := range []string{
+			"neighbour-tls", "neighbour-ws", "js-async-always", "ws-idle5k", "mqtt-qos0",
+			"route-subs1m", "js-ordered", "js-push", "js-consumers1000", "leafs-idle1k",
+		} {
 			skipped[name] = "SOAK=1 runs it"
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // The script run gives a second chance only to a few failed comparisons, and names them.
 func TestSecondChance(t *testing.T) {
 	tool := filepath.Join(t.TempDir(), "go")
-	const text = "#!/bin/sh\n[ $2 = -count=1 ] && { printf %s \"$FIRST\"; printf %s \"$RUNS\" >$REFERENCE_RUNS; exit 1; }\n[ \"$*\" = \"$PASSES\" ]\n"
+	const text = "#!/bin/sh\n[ \"$3\" = ./replicated ] && exit\n[ $2 = -count=1 ] && { printf %s \"$FIRST\"; printf %s \"$RUNS\" >$REFERENCE_RUNS; exit 1; }\n[ \"$*\" = \"$PASSES\" ]\n"
 	if err := os.WriteFile(tool, []byte(text), 0o700); err != nil {
 		t.Fatal(err)
 	}

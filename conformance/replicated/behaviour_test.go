@@ -30,9 +30,9 @@ func together(t *testing.T, n int, subtest func(i int) (name string, run func(t 
 	wg.Wait()
 }
 
-// TestBehaviour runs each case with a stream in files and with one in memory.
+// TestBehaviour runs each case with a stream in files and with one in memory. It keeps the processors busy by itself, and its cases
+// expect no change of a leader that they have not asked for. So no other test runs beside it.
 func TestBehaviour(t *testing.T) {
-	t.Parallel()
 	cluster := harness.StartCluster(t, options(3))
 	all := slices.Concat(managing, publishing, consuming, retaining, stockClients)
 	together(t, 2*len(all), func(i int) (string, func(*testing.T)) {

@@ -34,8 +34,8 @@ accounts {
 }`
 
 // TestStreamsAndConsumers is like TestBehaviour, on a cluster with several accounts and small limits for batches.
+// No other test runs beside it, for the reason of TestBehaviour.
 func TestStreamsAndConsumers(t *testing.T) {
-	t.Parallel()
 	o := options(3)
 	o.Config, o.JetStream = partners, o.JetStream+`, limits { batch { max_inflight_per_stream: 2, max_msgs: 20 } }`
 	cluster := harness.StartCluster(t, o)

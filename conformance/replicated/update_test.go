@@ -43,8 +43,8 @@ type update struct {
 // A cluster under load goes from the previous release to this one and back, one server at a time. A fault follows each step.
 // KILLS sets the number of all faults.
 func TestUpdateFromThePreviousRelease(t *testing.T) {
+	previous, ok := harness.PreviousBinary(t) // first, because the compiler would starve the servers of other tests
 	t.Parallel()
-	previous, ok := harness.PreviousBinary(t)
 	if !ok {
 		t.Skip("git does not have the previous release, and PREVIOUS_BIN is not set: only TestUpdateFromSavedDirectories tests the update")
 	}
