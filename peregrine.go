@@ -48,6 +48,7 @@ type Server struct {
 	monitor   *monitor.Monitor
 	log       *logging.Logger
 	effective atomic.Pointer[assembly.Effective]
+	watching  sync.WaitGroup // the files of certificates
 	shutdown  sync.Once
 }
 
@@ -75,11 +76,13 @@ func Start(o Options) (*Server, error) {
 		s.log.Close()
 		return nil, err
 	}
-	s.monitor = monitor.New(assembly.Source{Server: s.server, Effective: &s.effective}, s.log)
+	source := assembly.Source{Server: s.server, Effective: &s.effective}
+	s.monitor = monitor.New(source, s.log)
 	if err = s.server.Start(); err != nil {
 		s.Shutdown()
 		return nil, err
 	}
+	s.watching.Go(func() { source.WatchCertificates(new(sync.Mutex), s.log) })
 	return s, nil
 }
 
@@ -202,6 +205,7 @@ func (s *Server) InProcessConn() (net.Conn, error) { return s.server.InProcessCo
 func (s *Server) Shutdown() {
 	s.shutdown.Do(func() {
 		s.server.Shutdown()
+		s.watching.Wait()
 		s.monitor.Close()
 		s.log.Close()
 	})

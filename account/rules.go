@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"peregrine/internal/share"
 	"peregrine/sublist"
 )
 
@@ -187,8 +188,9 @@ func inQueues(queue string, names []string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return isQueue(queue, name) })
 }
 
-// isQueue reports whether queue matches the name in an entry, which may have wildcards.
+// isQueue reports whether queue matches the name in an entry, which may have wildcards. A shared subscription of MQTT counts by its share name.
 func isQueue(queue, name string) bool {
+	queue = share.Name(queue)
 	return name == queue || sublist.HasWildcard(name) && sublist.SubsetMatch(queue, name)
 }
 

@@ -62,7 +62,7 @@ func TestEveryScenario(t *testing.T) {
 	}
 	// These need a minute or more of a quiet machine. nats-server does not finish all of them on a slow one.
 	for _, name := range []string{
-		"stalled", "js-idle-streams", "js-idle-consumers", "js-idle-expiring", "js-idle-scheduled", "js-mirror", "js-backup", "js-backup-restore", "js-restart", "mqtt-idle",
+		"stalled", "js-idle-streams", "js-idle-consumers", "js-idle-expiring", "js-idle-scheduled", "js-mirror", "js-backup", "js-backup-restore", "js-restart", "mqtt-idle", "mqtt-wills", "mqtt-retained-cluster",
 	} {
 		skipped[name] = "takes too long; make bench-full runs it"
 	}
@@ -70,7 +70,7 @@ func TestEveryScenario(t *testing.T) {
 	if os.Getenv("SOAK") == "" {
 		for _, name := range []string{
 			"neighbour-tls", "neighbour-ws", "js-async-always", "ws-idle5k", "mqtt-qos0",
-			"route-subs1m", "js-ordered", "js-push", "js-consumers1000", "leafs-idle1k",
+			"route-subs1m", "js-ordered", "js-push", "js-consumers1000", "leafs-idle1k", "js-streams1000", "ws-idle1k-packed", "neighbour-js",
 		} {
 			skipped[name] = "SOAK=1 runs it"
 		}

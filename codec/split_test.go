@@ -30,7 +30,7 @@ func (r *reader) feed(chunk []byte) {
 	for r.err == nil && len(r.kept) > 0 {
 		f := Frame{Op: OpSub, Reply: []byte("stale"), Tail: []byte("stale"), Queue: []byte("stale"), HasMax: true}
 		var ahead Ahead
-		if r.p.phase == phaseVerb {
+		if r.p.phase == phaseVerb && r.p.Side == ServerSide { // only a server looks ahead
 			ahead = r.p.Ahead(r.kept)
 		}
 		n, err := r.p.Next(r.kept, &f)

@@ -127,7 +127,7 @@ func (o *Options) completeCluster(c *Cluster) {
 func (o *Options) Check() error {
 	for _, check := range []func() error{
 		o.checkLimits, o.checkPorts, o.checkOperators, o.checkLeafNode, o.checkAuth, o.checkGateway,
-		o.checkCluster, o.checkMQTT, o.checkJetStream, o.checkWebSocket,
+		o.checkCluster, o.checkMQTT, o.checkJetStream, o.checkWebSocket, o.checkHTTPAPI,
 	} {
 		if err := check(); err != nil {
 			return err
@@ -255,6 +255,9 @@ func (o *Options) listeners() []listener {
 	}
 	if m := o.MQTT; m != nil {
 		all = append(all, listener{"mqtt", &m.Host, &m.Port})
+	}
+	if h := o.peregrine().HTTPAPI; h != nil {
+		all = append(all, listener{"peregrine.http_api", &h.Host, &h.Port})
 	}
 	return all
 }

@@ -11,7 +11,7 @@ var limitOptions = []entry[Options]{
 		Spec{Default: "4096", Range: "up to 2147483647 bytes", Reload: Live, Log: "max_control_line = %d", Varz: "max_control_line",
 			Doc: "Longest protocol line, without the payload."}), tooBig),
 	checked(size("max_connect_line", func(o *Options) *int32 { return &o.MaxConnectLine },
-		Spec{Unset: "`max_control_line`; with operators or an auth callout at least 64KB, unless `max_control_line` is below its default",
+		Spec{Unset: "`max_control_line`; with operators, an auth callout or `oidc` at least 64KB, unless `max_control_line` is below its default",
 			Range: "up to 2147483647 bytes", Reload: Live, Log: "max_connect_line = %d", Varz: "max_connect_line",
 			Doc: "Longest CONNECT line of a client."}), lineLength),
 	checked(size("max_payload", func(o *Options) *int32 { return &o.MaxPayload },

@@ -76,5 +76,5 @@ func (o *Options) asked(paths ...string) (pos grammar.Pos, ok bool) {
 func (o *Options) open() bool {
 	a := o.Authorization
 	return (a == nil || a.User == "" && a.Token == "" && a.Callout == nil) && len(o.AllUsers()) == 0 &&
-		len(o.Operators) == 0 && len(o.TrustedKeys) == 0
+		!o.hasOperators() && len(o.peregrine().OIDC) == 0
 }

@@ -179,6 +179,8 @@ type Peregrine struct {
 	CalloutHeaders []string
 	// MQTTWillOnTakeover publishes the will of a client of MQTT 3.1.1 whose session another connection takes.
 	MQTTWillOnTakeover bool
+	// MQTTMaxQueuedMessages and MQTTMaxQueuedBytes limit the queue of each MQTT session. 0 or less is no limit.
+	MQTTMaxQueuedMessages, MQTTMaxQueuedBytes int64
 	// MQTTWithoutJetStream serves MQTT clients with QoS 0 and stores nothing.
 	MQTTWithoutJetStream bool
 
@@ -190,4 +192,10 @@ type Peregrine struct {
 	MetricsLimit       int
 	MetricsPrefix      string
 	MetricsConnections bool
+
+	HTTPAPI           *HTTPAPI
+	OIDC              []*OIDC
+	RateLimits        []*RateLimit
+	SenderInfo        []*SenderInfo
+	WatchCertificates bool
 }

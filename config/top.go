@@ -316,6 +316,12 @@ var peregrineBlock = block[Peregrine]{entries: []entry[Peregrine]{
 	texts("callout_headers", "callout headers", func(p *Peregrine) *[]string { return &p.CalloutHeaders },
 		Spec{Unset: "none", Range: "names of headers, such as `Cookie`", Reload: Live, Log: "callout_headers = %v",
 			Use: "CalloutHeaders", Doc: "Headers of the requests of WebSocket clients that are part of the requests to auth callout services."}),
+	integer("mqtt_max_queued_messages", func(p *Peregrine) *int64 { return &p.MQTTMaxQueuedMessages },
+		Spec{Unset: "no limit", Range: "a number; 0 or less is no limit", Reload: Live, Part: PartMQTT, Log: "mqtt_max_queued_messages = %v",
+			Doc: "Messages that may wait for one MQTT session. Beyond them the oldest ones are dropped, logged and counted."}),
+	size("mqtt_max_queued_bytes", func(p *Peregrine) *int64 { return &p.MQTTMaxQueuedBytes },
+		Spec{Unset: "no limit", Reload: Live, Part: PartMQTT, Log: "mqtt_max_queued_bytes = %v",
+			Doc: "The same limit in bytes, with topics and properties. The newest message always stays."}),
 	boolean("mqtt_will_on_takeover", func(p *Peregrine) *bool { return &p.MQTTWillOnTakeover },
 		Spec{Default: "false", Reload: Live, Part: PartMQTT, Log: "mqtt_will_on_takeover = %v",
 			Doc: "Publish the will of a client of MQTT 3.1.1 when another connection takes its client id, as the standard asks. nats-server does not. For MQTT 5 the standard always applies."}),
@@ -336,6 +342,9 @@ var peregrineBlock = block[Peregrine]{entries: []entry[Peregrine]{
 	metricsPrefixOption,
 	boolean("metrics_connections", func(p *Peregrine) *bool { return &p.MetricsConnections },
 		Spec{Default: "false", Doc: "Adds series for single connections to `/metrics`, like `-connz_detailed` of prometheus-nats-exporter."}),
+	boolean("watch_certificates", func(p *Peregrine) *bool { return &p.WatchCertificates },
+		Spec{Default: "false", Doc: "Reads the files of the TLS blocks every two seconds, and uses renewed ones for new connections."}),
+	httpAPIOption, oidcOption, rateLimitsOption, senderInfoOption,
 }}
 
 func readProxyAddresses(r *reader, k key, p *Peregrine) {

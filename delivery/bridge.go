@@ -174,6 +174,9 @@ func (s *span) enter(d *Dispatcher, m *Message) *hop {
 	if h != nil {
 		h.subject = s.source.im.AppendLocal(h.subject[:0], m.Subject)
 		h.frame.Subject = h.subject
+		if d.senders != nil {
+			h.nameAccount(d, s.source.from.Account, s.b.into)
+		}
 	}
 	return h
 }

@@ -82,10 +82,8 @@ func (d *Dispatcher) deliverAll(m *Message, r *Receivers) (reached bool) {
 				reached = true
 			}
 		}
-		for i := range r.Groups {
-			if d.deliverGroup(m, &r.Groups[i]) {
-				reached = true
-			}
+		if len(r.Groups) > 0 && d.deliverGroups(m, r.Groups) {
+			reached = true
 		}
 	}
 	d.fan = fan

@@ -18,13 +18,15 @@ type Dispatcher struct {
 	// Sender is the connection that has sent Frame, or the last line of a link. See Current.
 	Sender *Origin
 	// Groups, if not nil, is called for each queue group of a message. It calls deliver to offer the message to the members, or
-	// serves the group in another way. Both report whether the message was taken.
+	// serves the group in another way. Both report whether the message was taken. deliver is nil for a shared subscription
+	// of MQTT whose turn a NATS group has had.
 	Groups func(m *Message, g *sublist.Group[Subscription], deliver func(*Dispatcher, *Message, *sublist.Group[Subscription]) bool) bool
 	// These fields select what is logged; see HubOptions.
 	Debug, Trace bool
 
 	hub        *Hub
-	noBodies   bool // traces show only headers
+	noBodies   bool           // traces show only headers
+	senders    senderSubjects // nil: none
 	counters   *account.Counters
 	cache      *sublist.Cache[Subscription]
 	sweeper    sweeper
@@ -66,6 +68,7 @@ func (d *Dispatcher) Current() *Origin {
 func (d *Dispatcher) Reload() {
 	o := d.hub.options()
 	d.Debug, d.Trace, d.noBodies = o.Debug, o.Trace, o.TraceHeaders
+	d.senders = *d.hub.senders.Load()
 }
 
 // Random returns 64 random bits for queue groups and timers. They are not

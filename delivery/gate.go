@@ -91,8 +91,9 @@ func (d *Dispatcher) ask(g *gating, acc *Account, m *Message, noResponders bool)
 	admission := g.Admit(d.Index, l, p)
 	switch admission {
 	case peers.Admitted:
-		if p.Ticket.Number != 0 {
+		if p.Ticket.Number != 0 || p.Leader != 0 {
 			m.marking = l.newMarking(markTicket, p.Ticket)
+			m.marking.leader = p.Leader
 		}
 	case peers.KeptFull:
 		m.From.Hold()
@@ -117,11 +118,11 @@ func (d *Dispatcher) rescue(acc *Account, m *Message, noResponders bool) bool {
 		return true
 	case g == nil || m.marking == refusedMarking || len(m.Reply) == 0 || !m.gated():
 		return false
-	case m.marking != nil:
+	case m.Ticket() != nil:
 		g.Answered(peers.OwnServer, m.Reply)
 	}
 	m.marking = nil
-	if d.ask(g, acc, m, noResponders); m.marking != nil && m.marking.mark == markTicket {
+	if d.ask(g, acc, m, noResponders); m.Ticket() != nil {
 		g.Answered(peers.OwnServer, m.Reply) // "no responders" is its answer
 	}
 	return m.marking == keptMarking

@@ -58,6 +58,7 @@ type Hub struct {
 	returning  atomic.Int64 // requests of other clusters that accounts remember
 	node       string       // hash of the server's name, for subjects that belong to this server
 	opts       atomic.Pointer[HubOptions]
+	senders    atomic.Pointer[senderSubjects]
 	writes     atomic.Pointer[peers.Writes] // see WatchWrites
 
 	dispatchers []*Dispatcher // by loop; complete before the first message
@@ -86,6 +87,7 @@ func NewHub(c HubConfig) *Hub {
 	}
 	h.dormant.Store(c.Dormant)
 	h.SetOptions(c.Options)
+	h.SetSenderInfo(nil)
 	return h
 }
 

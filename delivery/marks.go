@@ -34,7 +34,8 @@ const (
 type marking struct {
 	mark   byte
 	ticket peers.Ticket
-	name   string // on a route; it may point into room
+	leader peers.LinkID // if not 0, the mark is markSkip for all other servers
+	name   string       // on a route; it may point into room
 	room   [len(markPrefix) + 1 + 2*ticketBytes]byte
 }
 
@@ -81,7 +82,12 @@ func (s *marking) set(mark byte, t peers.Ticket) {
 		raw[ticketBytes-1] = 1
 	}
 	name := hex.AppendEncode(append(append(s.room[:0], markPrefix...), mark), raw[:])
-	s.mark, s.ticket, s.name = mark, t, unsafe.String(&name[0], len(name))
+	s.mark, s.ticket, s.leader, s.name = mark, t, 0, unsafe.String(&name[0], len(name))
+}
+
+// skips reports whether the streams of a server must leave the message alone.
+func (s *marking) skips(server peers.LinkID) bool {
+	return s.mark == markSkip || s.leader != 0 && s.leader != server
 }
 
 // findMark returns the first mark among the queue groups of a message, or 0.
@@ -132,10 +138,10 @@ func (d *Dispatcher) arrives(g *gating, m *Message, groups codec.Names, r *Recei
 func (d *Dispatcher) receiveMarked(m *Message, sub *Subscription) bool {
 	switch link := linkOf(sub); {
 	case link == nil:
-		return (m.marking.mark != markSkip || !isStream(sub)) && sub.Via.Receive(d, m, sub)
+		return (!m.marking.skips(peers.OwnServer) || !isStream(sub)) && sub.Via.Receive(d, m, sub)
 	case sub.Queue != "" || link.Kind != account.Routes || m.From != nil && m.From.Relays:
 		return d.forward(m, sub)
-	case m.marking.mark != markSkip:
+	case !m.marking.skips(peers.LinkID(link.Conn.ID())):
 		return d.forwardMarked(m, sub, m.marking.name)
 	default:
 		return d.forwardSkipped(m, sub, link)

@@ -3,6 +3,7 @@ package delivery
 import (
 	"bytes"
 
+	"peregrine/account"
 	"peregrine/codec"
 	"peregrine/internal/peers"
 	"peregrine/loop"
@@ -86,6 +87,11 @@ func (d *Dispatcher) RelayMapped(o *Origin, acc *Account, f *codec.Frame, sh *lo
 	d.mapFrame.Subject = subject
 	m := &d.msg
 	*m = Message{Frame: &d.mapFrame, From: o, shared: sh}
+	if d.senders != nil && o.Kind == account.LeafNodes {
+		if told, _ := o.WithSender(acc, m.Frame, subject); told != m.Frame {
+			m.Frame, m.shared = told, nil
+		}
+	}
 	d.deliverAll(m, d.cache.MatchInto(acc.Interest, subject, &d.scratch))
 	return true
 }

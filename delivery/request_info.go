@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strconv"
 
+	"peregrine/account"
 	"peregrine/codec"
 	"peregrine/delivery/internal/tracing"
 	"peregrine/loop"
@@ -78,6 +79,12 @@ func (c *Origin) infoBlock(info requestInfo) (block, value []byte) {
 func (c *Origin) newInfoBlock(info requestInfo) (block, value []byte) {
 	v := c.Info(info.detailed)
 	v.Service = info.service
+	if info.detailed && c.Owner != nil && c.Kind == account.LeafNodes {
+		v.Kind, v.ClientType = "Leafnode", ""
+		if c.Who != nil {
+			v.User = c.Who.User
+		}
+	}
 	if info.server {
 		v.Server = c.Dispatcher.hub.options().ServerName
 		v.Cluster = c.Dispatcher.hub.options().ClusterName

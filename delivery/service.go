@@ -84,6 +84,9 @@ func (s *serviceImport) enter(d *Dispatcher, m *Message, t *serviceTarget) *hop 
 	}
 	h.frame.Subject, h.frame.Tail = h.subject, nil
 	h.info, h.into = nextInfo(m, s.from, t), t.to.Account
+	if d.senders != nil {
+		h.hideStoredSender(d, s.from.Account)
+	}
 	if m.hop != nil {
 		h.traceDest = m.hop.traceDest
 	}
@@ -157,6 +160,9 @@ func (d *Dispatcher) cross(h *hop, to *Exchange) bool {
 			}
 			m.Subject = h.mapped
 		}
+	}
+	if d.senders != nil && !h.info.asked && m.From != nil {
+		h.nameAccount(d, m.From.Account, to.Account)
 	}
 	t := m.Trace
 	if t != nil && !h.crossTraced(d, to) {

@@ -5,6 +5,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
+	"peregrine/internal/share"
 	"peregrine/sublist"
 )
 
@@ -77,7 +78,7 @@ func newSubscription(c *Client, f *codec.Frame) *Subscription {
 // Subscribe adds a subscription to the account's interest, unless its sid is in use. If
 // the subject is invalid or the queue group is reserved, Subscribe returns false and changes nothing.
 func (c *Client) Subscribe(f *codec.Frame) bool {
-	return c.Subs[string(f.SID)] != nil || !isMark(string(f.Queue)) && c.add(newSubscription(c, f))
+	return c.Subs[string(f.SID)] != nil || !isMark(string(f.Queue)) && !share.IsSubgroup(string(f.Queue)) && c.add(newSubscription(c, f))
 }
 
 // add adds a subscription with a new sid. It returns false if the subject is invalid.

@@ -9,12 +9,7 @@ func (d *Dispatcher) deliverAllTraced(m *Message, r *Receivers) (reached bool) {
 			reached = true
 		}
 	}
-	for i := range r.Groups {
-		if d.deliverGroup(m, &r.Groups[i]) {
-			reached = true
-		}
-	}
-	return reached
+	return d.deliverGroups(m, r.Groups) || reached
 }
 
 // deliverTraced is deliver for a traced message. A Receiver handles the trace itself.

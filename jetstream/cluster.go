@@ -35,6 +35,7 @@ type member struct {
 	damaged  bool             // this start has found the commit log cut short or damaged
 	fabric   *fabric.Fabric
 	mover    *catchup.Mover
+	view     *assignment.View
 	host     *host.Cluster
 	node     *metagroup.Node
 	router   *forward.Router
@@ -110,6 +111,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 func (m *member) start(stored []*replica.Stored) {
 	js := m.js
 	view := assignment.NewView(m.fabric.Identity().Server)
+	m.view = view
 	m.startGate(view)
 	writes := written.New(view.Stream, js.run.monotonic)
 	m.Writes = writes

@@ -4,9 +4,11 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"peregrine/internal/drive"
+	"peregrine/internal/park"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/clock"
 	"peregrine/jetstream/internal/port"
@@ -98,35 +100,32 @@ func (native) newReaders(n int) (read func(reads.Job), stop func()) {
 
 // goroutine is a stepper with a goroutine of its own.
 type goroutine struct {
-	bell, stopping, ended chan struct{}
+	bell     *park.Bell
+	stopping atomic.Bool
+	ended    chan struct{}
 }
 
 func (native) newStepper(step func() bool) stepper {
-	g := &goroutine{bell: make(chan struct{}, 1), stopping: make(chan struct{}), ended: make(chan struct{})}
+	g := &goroutine{bell: park.NewBell(), ended: make(chan struct{})}
 	go func() {
 		defer close(g.ended)
+		g.bell.Open(false)
+		defer g.bell.Close()
 		for last := false; !last; {
-			select {
-			case <-g.bell:
-			case <-g.stopping:
-				last = true
-			}
-			for step() {
+			g.bell.Wait()
+			for last = g.stopping.Load(); step(); {
+				g.bell.Continues()
 			}
 		}
 	}()
 	return g
 }
 
-func (g *goroutine) wake() {
-	select {
-	case g.bell <- struct{}{}:
-	default:
-	}
-}
+func (g *goroutine) wake() { g.bell.Ring() }
 
 func (g *goroutine) stop() {
-	close(g.stopping)
+	g.stopping.Store(true)
+	g.bell.Ring()
 	<-g.ended
 }
 

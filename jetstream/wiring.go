@@ -78,6 +78,7 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 	js.stepper = js.run.newStepper(js.controller.Step)
 	js.front = front.New(js.env, js.controller, o.Shards)
 	js.startShards(report)
+	js.tellWrites()
 	if stored = append(stored, replica.Broken(e, report.Broken)...); js.member != nil {
 		js.member.start(stored)
 	} else {
@@ -107,7 +108,10 @@ func (js *JetStream) findStored(opening *replica.Opening) (list []*replica.Store
 func (js *JetStream) startShards(report *engine.Report) {
 	o := &js.options
 	config := &host.Config{
-		Shared: leader.Shared{Env: js.env, Budget: js.budget, Health: js.health, Jobs: js.jobs, Meta: js.controller, Batches: o.batchLimits(), State: js.stateLimits()},
+		Shared: leader.Shared{
+			Env: js.env, Budget: js.budget, Health: js.health, Jobs: js.jobs, Meta: js.controller, Streams: allStreams{js},
+			Batches: o.batchLimits(), State: js.stateLimits(),
+		},
 		Engine: js.engine, Controller: js.controller.Do, Keys: o.derive, SourceReceiver: js.front.Source,
 		BufferedBytes: o.BufferedBytes, BufferedMsgs: o.BufferedMsgs,
 	}
@@ -124,6 +128,15 @@ func (js *JetStream) startShards(report *engine.Report) {
 		js.shards = append(js.shards, s)
 		return s
 	})
+}
+
+// tellWrites logs how the commit log writes.
+func (js *JetStream) tellWrites() {
+	if reason := js.engine.Log().Blocking(); reason != nil {
+		js.env.Log.Noticef("The commit log writes on a thread of its own: %v", reason)
+	} else {
+		js.env.Log.Noticef("The commit log writes small batches asynchronously")
+	}
 }
 
 func (js *JetStream) wakeShards() {

@@ -4,6 +4,8 @@ import (
 	"math"
 	"runtime"
 	"time"
+
+	"peregrine/internal/machine"
 )
 
 // PollAlways is the value of Config.BusyPoll with which loops never sleep.
@@ -22,7 +24,7 @@ func (l *Loop) busyPoll(look func() bool) bool {
 			l.yield()
 		}
 		if l.group.pollsOnAllCPUs { // other threads would wait for the end of the loop's time slice
-			yieldThread()
+			machine.YieldThread()
 		}
 	}
 	return true

@@ -1,6 +1,10 @@
 package loop
 
-import "time"
+import (
+	"time"
+
+	"peregrine/internal/machine"
+)
 
 // In request/reply between two clients, the loop that has passed on a message receives the next
 // one a moment later: the reply, or the next request. So the loop polls for such a pair too:
@@ -94,7 +98,7 @@ func (r *relaying) endedAfter(took time.Duration, found bool) {
 func (l *Loop) relayPoll(look func() bool) (found bool) {
 	start, took := l.now(), time.Duration(0)
 	for !found && took < relayTime {
-		yieldThread()
+		machine.YieldThread()
 		found, took = look(), time.Duration(l.now()-start)
 	}
 	l.relaying.endedAfter(took, found)

@@ -36,6 +36,3 @@ func threadWaits() (tid int, waited int64) {
 	}
 	return unix.Gettid(), waited
 }
-
-// yieldThread lets a thread run that waits for the caller's CPU.
-func yieldThread() { _, _, _ = unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }

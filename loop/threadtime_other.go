@@ -11,6 +11,3 @@ func threadTime() (tid int, used int64) { return 0, int64(time.Since(processStar
 
 // threadWaits returns 0 because the system does not tell how long threads wait.
 func threadWaits() (tid int, waited int64) { return 0, 0 }
-
-// yieldThread does nothing, because only the engines for Linux poll.
-func yieldThread() {}

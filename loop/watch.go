@@ -77,6 +77,12 @@ func (l *Loop) releaseThread() {
 	}
 }
 
+// Pinned reports whether the loop has a thread and a CPU of its own.
+func (l *Loop) Pinned() bool { return l.cpu >= 0 }
+
+// Rescheduled tells the loop that its engine has waited in Go's scheduler, which is as good as a yield.
+func (l *Loop) Rescheduled() { l.watch.slice = l.now() }
+
 // read reads the thread's clock.
 func (w *watch) read() {
 	w.tid, w.cpu = threadTime()

@@ -20,6 +20,12 @@ type surveyedJetStream interface {
 	Survey() *survey.JetStream
 }
 
+// surveyedDoors is a Source that has these figures.
+type surveyedDoors interface{ Doors() survey.Doors }
+
+// surveyedMQTT is a Source that has these figures.
+type surveyedMQTT interface{ MQTTQueues() survey.MQTTQueues }
+
 func (s surveyor) Server() *survey.Server {
 	source := s.m.source
 	id, totals, figures := source.Identity(), source.Totals(), source.Figures()
@@ -38,6 +44,14 @@ func (s surveyor) Server() *survey.Server {
 		RouteURLs: len(slices.Compact(slices.Sorted(slices.Values(id.Cluster.URLs)))),
 	}
 	out.CPUTime, out.Memory = processUsage()
+	if q, ok := source.(surveyedMQTT); ok {
+		out.MQTTQueues = q.MQTTQueues()
+	}
+	if d, ok := source.(surveyedDoors); ok {
+		if out.Doors = d.Doors(); !out.Doors.HTTPCertificate.IsZero() {
+			out.Certificates = append(out.Certificates, survey.Certificate{Listener: "http", NotAfter: out.Doors.HTTPCertificate})
+		}
+	}
 	for _, l := range figures.Loops {
 		out.Loops = append(out.Loops, survey.Worker{
 			ID: l.ID, Longest: l.LongestTurn, Turns: turnHistogram(l.TurnTimes, l.Busy), CPU: l.CPU, Connections: l.Connections, Stalls: l.Stalls, Stalled: l.StalledTime,

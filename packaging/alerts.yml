@@ -106,6 +106,25 @@ groups:
         annotations:
           summary: "Consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} is falling behind"
           description: "Add workers to the consumer, or raise its max_ack_pending if it is at that limit."
+      - alert: PeregrineKeyStuck
+        expr: peregrine_consumer_key_stuck_seconds > 900
+        labels: {severity: warning}
+        annotations:
+          summary: "A key of consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} is stuck"
+          description: "The dashboard names the key. Look at the worker that has its message, or set max_deliver and dead letters."
+      - alert: PeregrineDeadLettersRefused
+        expr: peregrine_consumer_dead_letters_refused == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The dead letters of consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} are not stored"
+          description: "The log and the dashboard say why. Make room in the target, or create it again, before the consumer stops at max_ack_pending."
+      - alert: PeregrineDeadLettersLost
+        expr: increase(peregrine_consumer_dead_letters_lost_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Stream {{ $labels.stream_name }} has removed messages that waited to become dead letters"
+          description: "Make the target take letters, and raise the limits of the stream."
       - alert: PeregrineNoLeader
         expr: peregrine_meta_has_leader == 0 or peregrine_streams_leaderless > 0
         for: 1m

@@ -47,7 +47,7 @@
 //	}
 //	hold(output, r.Tip())              // until Machine.Release; dropped by Machine.Follow
 //
-// An answer without an entry also waits for Replica.Confirm if it must be linearizable. A turn that exceeds
+// An answer without an entry also waits for Replica.Confirm if it must be linearizable, unless it has a Witness. A turn that exceeds
 // EntryBytesMax proposes a run of entries. A new leader may cut that run, so a follower applies only complete runs,
 // drops an open run when Entry.Term changes, and begins no checkpoint within a run. Replica.ProposeLazily lets an entry
 // share the frame and the syncs of the next one.

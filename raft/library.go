@@ -103,6 +103,9 @@ func (r *Replica) observe(ready *etcd.Ready) {
 		r.role = roles[s.RaftState]
 		r.setLeader(ReplicaID(s.Lead), oldTerm)
 	}
+	if ready.HardState != nil || ready.SoftState != nil {
+		r.showTerm()
+	}
 	if r.office != nil {
 		for _, read := range ready.ReadStates {
 			r.office.confirm(read.RequestCtx)
@@ -198,6 +201,9 @@ func (r *Replica) send(m *pb.Message) {
 	case kindAppendAnswer, kindBeatAnswer:
 		b.commit = r.commit
 	case kindBeat:
+		if r.spares(r.office.follower(b.to)) {
+			return
+		}
 		b.logTerm, b.index = r.window.term(b.commit), r.commit
 		if f := r.office.follower(b.to); f != nil && f.state == tracker.StateReplicate {
 			b.index = r.office.olderCommit // the beat can overtake newer entries

@@ -20,7 +20,9 @@ type office struct {
 	reported Round
 
 	asked, confirmed Round
-	question         question // the leader's own
+	askedAllAt       time.Duration // the last round that went to all followers
+	sparing          bool          // the library begins a round for the fastest quorum now
+	question         question      // the leader's own
 
 	tickCommit  Index // the commit index at the last tick
 	olderCommit Index // the same at the tick before
@@ -46,6 +48,7 @@ type follower struct {
 	match         Index             // a copy from the library
 	state         tracker.StateType // a copy from the library
 	commit        Index             // the commit index that it has reported; 0 makes the leader ask
+	reads         uint64            // the highest count of reads in its answers to beats
 	absent        bool              // its server does not run it
 	wantsSnapshot bool              // Machine.SendSnapshot is due
 	pace          pace

@@ -3,6 +3,7 @@ package raft
 import (
 	"encoding/binary"
 	"fmt"
+	"time"
 
 	etcd "go.etcd.io/raft/v3"
 )
@@ -79,12 +80,29 @@ func (r *Replica) Confirm() (Round, error) {
 	return r.round, nil
 }
 
+// askAllEvery is the time for which further rounds go only to the followers that have answered best. If one of those fails, a
+// later round or the next tick reaches the others.
+const askAllEvery = 2 * time.Millisecond
+
 func (r *Replica) askForConfirmation() {
 	r.roundOpen = false
 	if o := r.office; o != nil && o.asked < r.round {
 		o.asked = r.round
+		if o.sparing = o.askedAllAt != 0 && r.shard.now < o.askedAllAt+askAllEvery; !o.sparing {
+			o.askedAllAt = r.shard.now
+		}
 		r.do(func(n *etcd.RawNode) { n.ReadIndex(binary.LittleEndian.AppendUint64(nil, uint64(r.round))) })
+		o.sparing = false
 	}
+}
+
+// spares reports whether a round leaves a follower out, because those that have answered later rounds make a quorum.
+func (r *Replica) spares(f *follower) bool {
+	o := r.office
+	return f != nil && o.sparing && r.members.quorum(func(id ReplicaID) bool {
+		other := o.follower(id)
+		return id == r.id || other != nil && (other.reads > f.reads || other.reads == f.reads && id < f.id)
+	})
 }
 
 // confirm takes the library's answer to askForConfirmation.

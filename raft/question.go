@@ -34,7 +34,7 @@ func (r *Replica) Quorum(heard func(ServerID) bool) bool {
 // takeQuestion notes the question of a member that was in the leader's term when it asked.
 func (r *Replica) takeQuestion(q *question, from ReplicaID, number uint64) {
 	switch {
-	case r.serving() && r.members.quorum(func(id ReplicaID) bool { return id == r.id || id == from }):
+	case r.serving() && r.quorumWith(from):
 		r.tellCommit(from, number) // a later leader would have needed the vote of one of the two
 	case q.number == 0:
 		q.number = number

@@ -70,6 +70,9 @@ func (r *Replica) receive(b *body) {
 	case kindAppendAnswer, kindBeatAnswer:
 		if f := r.office.follower(b.from); f != nil && b.term == r.term {
 			f.absent, f.commit = false, max(f.commit, b.commit)
+			if b.kind == kindBeatAnswer {
+				f.reads = max(f.reads, b.extra)
+			}
 		}
 	case kindPreVote, kindVote:
 		r.askedForVote(b)

@@ -3,6 +3,7 @@ package raft
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	etcd "go.etcd.io/raft/v3"
@@ -49,7 +50,8 @@ type Replica struct {
 	installing bool // it stores a snapshot; installed waits for that
 	refused    bool // MayPropose has returned ErrBusy
 
-	asked, answered uint64 // see AskCommit
+	asked, answered uint64        // see AskCommit
+	witnessed       atomic.Uint64 // see Witness
 
 	// Calls of the machine that are due.
 	reloadDue, changeDue, stopDue bool
@@ -183,6 +185,7 @@ func (r *Replica) stop(err error) {
 	}
 	r.node, r.office, r.held, r.installed = nil, nil, nil, nil
 	r.err, r.stopDue, r.role, r.leader = err, true, Stopped, 0
+	r.showTerm()
 	r.window.reset(r.appliedPosition())
 	r.cancelCampaign()
 	r.touch()

@@ -66,7 +66,7 @@ func (c *session) authTimeLimit() time.Duration {
 }
 
 // overWeb reports whether the client came in by the listener for WebSocket.
-func (c *session) overWeb() bool { return c.kind == account.WebSocket }
+func (c *session) overWeb() bool { return c.kind == account.WebSocket && c.pipe() == nil }
 
 // directoryOf returns the directory in o that decides about c.
 func (c *session) directoryOf(o *Options) *account.Directory {
@@ -75,6 +75,8 @@ func (c *session) directoryOf(o *Options) *account.Directory {
 		return o.WebSocket.directory
 	case c.overMQTT():
 		return o.MQTT.directory
+	case c.pipe() != nil:
+		return o.HTTP.directory
 	}
 	return o.Directory
 }
@@ -95,7 +97,8 @@ func (s *Server) AuthRequired() bool {
 // differ from authRequired.
 func (c *session) authAnnounced() bool {
 	o := c.w.srv.options()
-	return o.login().External() || c.directoryOf(o).Announced() || c.overWeb() && c.authRequired()
+	return o.login().External() || c.directoryOf(o).Announced() || len(o.OIDC) > 0 && c.directoryOf(o).Contents().NoAuthUser == "" ||
+		c.overWeb() && c.authRequired()
 }
 
 func (o *Options) nonceNeeded() bool {
@@ -186,7 +189,7 @@ func (c *session) become(id *account.Identity) error {
 	if err := c.w.srv.logins.Check(id); err != nil {
 		return err
 	}
-	if !c.moveTo(a) {
+	if !c.joinRates(a, id.User) || !c.moveTo(a) {
 		return &account.Denial{Kind: account.TooManyConnections}
 	}
 	c.tellJWT(id)
@@ -278,6 +281,9 @@ func (c *session) applyLimits() {
 	}
 	c.auth.maxSubs = subs
 	c.parser.MaxPayload = int32(payload)
+	if p := c.pipe(); p != nil {
+		p.maxPayload.Store(int32(payload))
+	}
 }
 
 // tighter returns the lower of two limits. A negative value is no limit.

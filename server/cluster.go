@@ -84,7 +84,7 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 		ServerInfo: s.linkInfo(), LeafOrigin: true, LeafOriginEnds: true, ConnectURLs: s.clientURLs(s.info.Load()), WSConnectURLs: s.webSocketURLs(),
 		Import: infoRule(c.Import), Export: infoRule(c.Export),
 	}
-	info.Host, info.FlushesAway = c.Host, o.Gateway.used() || o.LeafNode != nil
+	info.Host, info.FlushesAway = c.Host, o.Gateway.used() || o.LeafNode != nil || o.MQTT != nil
 	if o.replicates() {
 		info.Domain = o.domain()
 	}

@@ -8,7 +8,7 @@ func (o *Options) connectLine() int32 {
 	switch {
 	case o.MaxConnectLine > 0:
 		return o.MaxConnectLine
-	case o.MaxControlLine >= DefaultMaxControlLine && (o.Operator != nil || o.Callout != nil):
+	case o.MaxControlLine >= DefaultMaxControlLine && (o.Operator != nil || o.Callout != nil || len(o.OIDC) > 0):
 		return max(o.MaxControlLine, tokenLine)
 	}
 	return o.MaxControlLine

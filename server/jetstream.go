@@ -218,6 +218,9 @@ func (p *place) Name() string { return p.acc.Name }
 // Listening implements jetstream.Place.
 func (p *place) Listening(subject string) bool { return delivery.Interested(p.acc, []byte(subject)) }
 
+// TellsSender lets streams keep the verified sender.
+func (p *place) TellsSender(subject []byte) bool { return p.j.srv.hub.TellsSender(p.acc, subject) }
+
 // Subscribed reports whether anybody subscribes to exactly this pattern.
 func (p *place) Subscribed(pattern string) bool { return delivery.Subscribed(p.acc, pattern) }
 

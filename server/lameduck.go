@@ -39,6 +39,7 @@ func (s *Server) LameDuck() {
 	s.closeClientPort()
 	s.closeWebSocket()
 	s.mqtt.close()
+	s.http.leave()
 	s.log.Debugf("Client accept loop exiting..")
 	if s.connections.Load() == 0 {
 		s.Shutdown()

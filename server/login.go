@@ -36,7 +36,7 @@ type CalloutOptions = login.CalloutOptions
 func (o *Options) login() login.Settings {
 	return login.Settings{
 		Directory: o.Directory, Authenticator: o.Authenticator, Operator: o.Operator, Callout: o.Callout,
-		TrustedProxies: o.TrustedProxies, CalloutTimeout: o.AuthTimeout, Debug: o.Debug,
+		Issuers: o.OIDC, TrustedProxies: o.TrustedProxies, CalloutTimeout: o.AuthTimeout, Debug: o.Debug,
 		Tags: o.Tags, VerifiesCertificates: o.TLS.verifies(),
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"peregrine/config"
 	"peregrine/internal/mqtt"
 	"peregrine/internal/mqtt/broker"
+	"peregrine/internal/peers"
+	"peregrine/internal/survey"
 	"peregrine/jetstream/api"
 	"peregrine/loop"
 )
@@ -37,6 +39,8 @@ type MQTTOptions struct {
 	RejectQoS2        bool          `option:"mqtt.reject_qos2_publish"`
 	DowngradeQoS2     bool          `option:"mqtt.downgrade_qos2_subscribe"`
 	WillOnTakeover    bool          `option:"peregrine.mqtt_will_on_takeover"`
+	MaxQueuedMessages int64         `option:"peregrine.mqtt_max_queued_messages"` // of each session; 0: no limit
+	MaxQueuedBytes    int64         `option:"peregrine.mqtt_max_queued_bytes"`
 	WithoutJetStream  bool          `option:"peregrine.mqtt_without_jetstream"`
 
 	Domain         string        `option:"mqtt.js_domain"`
@@ -108,7 +112,11 @@ func (s *Server) startMQTT() error {
 		return fmt.Errorf("Unable to listen for MQTT connections: %w", err) //nolint:staticcheck // the text is the reference's
 	}
 	s.mqtt.listener.Store(ln)
-	s.mqtt.service.Store(mqtt.New(mqtt.Config{Hub: s.hub, Log: s.log, Settings: s.mqttSettings, Replicas: s.mqttReplicas}))
+	s.mqtt.service.Store(mqtt.New(mqtt.Config{
+		Hub: s.hub, Log: s.log, Version: "peregrine (nats-server " + Version + ")", Settings: s.mqttSettings, Replicas: s.mqttReplicas,
+		Flush:       func(a *liveAccount, done func()) { s.links.FlushRetained(s.routes.Load(), a.Name, done) },
+		StoresWills: s.mqttStoresWills,
+	}))
 	scheme := "mqtt"
 	if o.TLS != nil {
 		scheme = "tls"
@@ -154,6 +162,7 @@ func (s *Server) mqttSettings(a *liveAccount) *broker.Settings {
 		Account: a.Name, Origin: api.Hash(o.ServerName), APIPrefix: api.Prefix + ".", Linked: o.linked(), Local: s.streamsIn(a),
 		Replicated: o.replicates(), Replicas: m.StreamReplicas,
 		Timeout: m.APITimeout, AckWait: m.AckWait, MaxAckPending: m.MaxAckPending, Inactive: m.InactiveThreshold, WillOnTakeover: m.WillOnTakeover,
+		QueueMessages: max(m.MaxQueuedMessages, 0), QueueBytes: max(m.MaxQueuedBytes, 0),
 	}
 	if o.ServerName != s.id {
 		b.ServerName = o.ServerName
@@ -168,6 +177,29 @@ func (s *Server) mqttSettings(a *liveAccount) *broker.Settings {
 		b.StoredMax = max(int(o.MaxPayload)-mqttStoredRoom, mqttStoredRoom)
 	}
 	return b
+}
+
+// mqttStoresWills reports whether all servers that share this JetStream know the records of wills.
+func (s *Server) mqttStoresWills() bool {
+	j := s.jetStream.Load()
+	return j == nil || j.cluster == nil || j.cluster.Levels.AllHave(peers.LevelWills)
+}
+
+// awaitRetained implements cluster.Config.AwaitRetained.
+func (s *Server) awaitRetained(account string, done func()) {
+	if service := s.mqtt.service.Load(); service != nil {
+		service.AwaitRetained(s.accounts.find(account), done)
+	} else {
+		done()
+	}
+}
+
+// MQTTQueues describes the queues of the MQTT sessions. It is only for the monitor.
+func (s *Server) MQTTQueues() survey.MQTTQueues {
+	if service := s.mqtt.service.Load(); service != nil {
+		return service.Queues()
+	}
+	return survey.MQTTQueues{}
 }
 
 // mqttReplicasMax bounds the number of replicas that the server chooses.

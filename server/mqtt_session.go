@@ -104,9 +104,13 @@ func (c mqttSession) Limits() mqtt.Limits {
 	o := c.w.srv.options()
 	return mqtt.Limits{
 		Payload: int(c.parser.MaxPayload), Subscriptions: c.auth.maxSubs, Tokens: o.MaxSubTokens,
-		RejectQoS2: o.MQTT.RejectQoS2, DowngradeQoS2: o.MQTT.DowngradeQoS2, Streamless: o.MQTT.WithoutJetStream,
+		ServerPayload: int(tighter(int64(o.MaxPayload), c.Account.Definition.Load().Limits.Payload)),
+		RejectQoS2:    o.MQTT.RejectQoS2, DowngradeQoS2: o.MQTT.DowngradeQoS2, Streamless: o.MQTT.WithoutJetStream,
 	}
 }
+
+// Spend implements mqtt.Session.
+func (c mqttSession) Spend(size int) { c.spend(size) }
 
 // Close implements mqtt.Session.
 func (c mqttSession) Close(code packet.Code) {

@@ -13,6 +13,8 @@ import (
 	"peregrine/certs"
 	"peregrine/config"
 	"peregrine/internal/machine"
+	"peregrine/internal/oidc"
+	"peregrine/internal/ratelimit"
 	"peregrine/jetstream"
 	"peregrine/loop"
 )
@@ -144,6 +146,15 @@ type Options struct {
 	// MQTT describes the listener for MQTT clients; nil is none.
 	MQTT *MQTTOptions
 
+	// HTTP describes the listener of the HTTP API; nil is none.
+	HTTP *HTTPOptions
+	// OIDC are the issuers of OpenID Connect tokens with which clients may log in.
+	OIDC []*oidc.Issuer
+	// RateLimits limit how fast clients publish.
+	RateLimits []ratelimit.Rule
+	// SenderInfo has the subjects, by account, whose messages tell their sender.
+	SenderInfo map[string][]string
+
 	// JetStream configures the storage of streams; nil turns JetStream off.
 	JetStream *jetstream.Options
 
@@ -224,6 +235,12 @@ func (o *Options) complete() error {
 		own := *o.MQTT
 		o.MQTT = &own
 		if err := own.complete(o); err != nil {
+			return err
+		}
+	}
+	if o.HTTP != nil {
+		o.HTTP = new(*o.HTTP)
+		if err := o.HTTP.complete(o); err != nil {
 			return err
 		}
 	}

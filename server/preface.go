@@ -228,6 +228,7 @@ func (c *session) begin() {
 	if c.authRequired() || c.mqtt != nil {
 		c.startAwaiting()
 	}
+	c.reviewRates()
 	c.startPing()
 }
 

@@ -23,6 +23,11 @@ func (c *session) publish(f *codec.Frame, sh *loop.Shared, in []byte) (more int,
 // the results are those of delivery.Client.Publish.
 func (c *session) accept(f *codec.Frame, sh *loop.Shared, t *delivery.Trace, in []byte) (more int, plain bool) {
 	d := c.Dispatcher
+	if c.throttle != nil {
+		if in = nil; !c.admitRate(f) { // each message has to be counted
+			return 0, false
+		}
+	}
 	d.Count(f)
 	if d.Trace {
 		c.tracePublish(f)
@@ -30,6 +35,7 @@ func (c *session) accept(f *codec.Frame, sh *loop.Shared, t *delivery.Trace, in 
 	if c.connect.Pedantic && !sublist.IsValidLiteral(f.Subject) {
 		c.sendErr(errInvalidPublish)
 	}
+	original := f.Subject
 	f = c.Mapped(f, t)
 	if !c.MayPublish(f.Subject) {
 		c.refusePublish(f.Subject, t)
@@ -42,6 +48,35 @@ func (c *session) accept(f *codec.Frame, sh *loop.Shared, t *delivery.Trace, in 
 		c.errorf("Publish Violation - Reply %q", f.Reply)
 		return 0, false
 	}
+	if d.TellsSenders() {
+		return c.acceptWithSender(f, original, sh, t, in)
+	}
+	return c.pass(f, sh, t, in)
+}
+
+// acceptWithSender is the end of accept on a server with the option sender_info.
+func (c *session) acceptWithSender(f *codec.Frame, original []byte, sh *loop.Shared, t *delivery.Trace, in []byte) (more int, plain bool) {
+	told, concerned := c.WithSender(c.Account, f, original)
+	if concerned {
+		in = nil // the subject of each message has to be examined
+	}
+	if told == f {
+		return c.pass(f, sh, t, in)
+	}
+	// A leaf node closes its link when it gets a larger message.
+	if limit := tighter(int64(c.w.srv.options().MaxPayload), c.Account.Definition.Load().Limits.Payload); limit >= 0 && int64(told.Size) > limit {
+		c.sendErr(codec.PayloadTooBig.Reply())
+		c.errorf("maximum payload exceeded: %d with the header of sender_info vs %d", told.Size, limit)
+		if c.pipe() == nil {
+			c.close(MaxPayloadExceeded)
+		}
+		return 0, false
+	}
+	return c.pass(told, nil, t, in)
+}
+
+// pass publishes a message that has passed all checks.
+func (c *session) pass(f *codec.Frame, sh *loop.Shared, t *delivery.Trace, in []byte) (more int, plain bool) {
 	if c.connect.Verbose {
 		c.ok()
 	}

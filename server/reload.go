@@ -51,6 +51,9 @@ func (s *Server) Reload(o Options) error {
 	}
 	o.Directory.Follow(old.Directory)
 	s.accounts.follow(o.Directory, s.tokens.Known)
+	if running {
+		s.configureDoors(&o) // first, so that a login with the new directory does not meet the old issuers
+	}
 	s.opts.Store(&o)
 	s.hub.SetOptions(hubOptions(&o))
 	s.clientLimits.Store(clientLimits(&o))
@@ -82,6 +85,7 @@ func (s *Server) Reload(o Options) error {
 	}
 	s.startWatchingHubs()
 	s.recheckPinned(account.Standard, old.TLS, o.TLS)
+	s.recheckPinned(account.WebSocket, old.HTTP.tls(), o.HTTP.tls())
 	s.reloadMQTT(old, &o)
 	s.evict(o.MaxConn)
 	s.evictFrom()
@@ -137,6 +141,9 @@ func fixed(old, o *Options) error {
 	if err := checkMQTTReload(old.MQTT, o.MQTT); err != nil {
 		return err
 	}
+	if err := checkHTTPReload(old.HTTP, o.HTTP); err != nil {
+		return err
+	}
 	if o.ServerName != "" && o.ServerName != old.ServerName {
 		return fmt.Errorf("config reload not supported for ServerName: old=%v, new=%v", old.ServerName, o.ServerName)
 	}
@@ -152,6 +159,7 @@ func (w *worker) reload(old, new *Options) {
 		c.Conn.SetLimits(limits)
 		c.auth.told = false
 		c.reviewIdentity(old, new)
+		c.reviewRates()
 		if !o.login().TrustsProxyOf(c.Who) {
 			c.violation(ProxyNotTrusted)
 		}

@@ -7,10 +7,11 @@ import (
 	"peregrine/codec/websocket"
 )
 
-// request is the part of a WebSocket client's request that counts for its login. It does not change.
+// request is the part of a WebSocket or HTTP client's request that counts for its login. It does not change.
 type request struct {
 	jwt, user, pass, token string              // cookies that stand for what a CONNECT leaves out
 	headers                map[string][]string // for auth callout services; nil: none
+	http                   *httpPipe           // nil unless the session belongs to the HTTP API
 }
 
 // readRequest returns nil if nothing in the request counts.

@@ -19,6 +19,7 @@ import (
 	"peregrine/delivery"
 	"peregrine/internal/logging"
 	"peregrine/internal/login"
+	"peregrine/internal/ratelimit"
 	"peregrine/internal/resolver"
 	"peregrine/internal/watchdog"
 	"peregrine/jetstream/api"
@@ -50,6 +51,8 @@ type Server struct {
 	linkTLS       atomic.Pointer[linkSides]   // for new links
 	webSocket     webSocketListener
 	mqtt          mqttListener
+	http          httpListener
+	rates         ratelimit.Table
 	handshakes    rateLimit
 	peerCache     peerCache
 	info          atomic.Pointer[Info] // the part of INFO that is the same for all clients
@@ -59,6 +62,7 @@ type Server struct {
 	slowConsumers atomic.Int64
 	staleConns    atomic.Int64
 	failedLogins  atomic.Int64
+	slowedClients atomic.Int64
 
 	ready     atomic.Bool // Start has succeeded
 	leaving   atomic.Bool // LameDuck or Shutdown has begun: no new clients
@@ -137,7 +141,7 @@ func New(o Options, log Logger) (*Server, error) {
 	s.links.Set(cluster.Config{
 		Hub: s.hub, Log: log, Account: s.accounts.named, Accounts: s.accounts.all, CheckPassword: s.logins.CheckLinkPassword,
 		WriteDeadline: o.WriteDeadline, MaxControlLine: codec.LinkControlLineFor(o.MaxControlLine),
-		System: func() string { return s.directory().System() },
+		System: func() string { return s.directory().System() }, AwaitRetained: s.awaitRetained,
 	})
 	s.accounts.setLearned(s.links.Learned)
 	s.linkAll(book)
@@ -297,12 +301,17 @@ func (s *Server) accept(fd int, peer netip.AddrPort) { s.adopt(fd, peer, account
 // adopt starts a session for a socket. It returns false, with the socket closed, if the
 // server has stopped. Any goroutine.
 func (s *Server) adopt(fd int, peer netip.AddrPort, kind account.ConnectionTypes) bool {
+	return s.adoptWith(fd, func(w *worker, c *loop.Conn, full bool) loop.Handler { return w.open(c, peer, kind, full) })
+}
+
+// adoptWith is adopt with the function that opens the session. full tells it that the server has too many connections.
+func (s *Server) adoptWith(fd int, open func(w *worker, c *loop.Conn, full bool) loop.Handler) bool {
 	n := s.connections.Add(1)
 	s.totalConns.Add(1)
 	full := s.options().MaxConn < 0 || n > int64(s.options().MaxConn)
 	id := s.group.NextID()
 	ok := s.group.Adopt(fd, id, func(c *loop.Conn) loop.Handler {
-		return c.Loop().Local.(*worker).open(c, peer, kind, full)
+		return open(c.Loop().Local.(*worker), c, full)
 	})
 	if !ok {
 		s.connections.Add(-1)

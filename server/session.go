@@ -24,17 +24,18 @@ type session struct {
 	lastSeen atomic.Int64            // loop time of the last verb except PONG; other loops read it
 
 	// Owned by the loop.
-	auth    authState
-	parser  codec.Parser
-	connect *connectOptions // shared, so it never changes
-	preface preface
-	stage   stage
-	late    bool // the client has passed its last write deadline
-	pinging pinging
-	request *request   // of a WebSocket client; nil: nothing in it counts for the login
-	mqtt    *mqtt.Conn // nil: the client speaks NATS
-	prev    *session
-	next    *session
+	auth     authState
+	parser   codec.Parser
+	connect  *connectOptions // shared, so it never changes
+	preface  preface
+	stage    stage
+	late     bool // the client has passed its last write deadline
+	pinging  pinging
+	request  *request   // of a WebSocket client; nil: nothing in it counts for the login
+	mqtt     *mqtt.Conn // nil: the client speaks NATS
+	throttle *throttle  // nil: no limit of rate
+	prev     *session
+	next     *session
 }
 
 // stage is the progress of a session's start.
@@ -224,6 +225,7 @@ func (c *session) Closed(_ *loop.Conn, err error) {
 	w.Loop.Cancel(&c.pinging.timer)
 	w.Loop.Cancel(&c.auth.timer)
 	c.auth.attempt.Abandon()
+	c.leaveRates()
 	if r == SlowConsumerPendingBytes || r == SlowConsumerWriteDeadline {
 		c.slowConsumer(r, err)
 	}

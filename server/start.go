@@ -19,6 +19,7 @@ func (s *Server) Start() error {
 			return err
 		}
 	}
+	s.hub.SetSenderInfo(s.options().SenderInfo) // the loops take it over when they start
 	group, err := s.startLoops()
 	if err != nil {
 		return err
@@ -32,6 +33,7 @@ func (s *Server) Start() error {
 	s.group, s.running = group, true
 	s.mu.Unlock()
 	s.hub.Start()
+	s.configureDoors(s.options())
 	s.refreshInfo() // the first event of the system account may leave before the client port is chosen
 	s.startQueues()
 	s.hub.Go(func() { s.watchdog.Run(s.quit) })
@@ -50,8 +52,8 @@ func (s *Server) Start() error {
 // never joins a cluster.
 func (s *Server) startParts() error {
 	for _, step := range []func() error{
-		s.chooseClientPort, s.startResolver, s.startJetStream, s.awaitHub, s.startWebSocket, s.startMQTT, s.startGateways, s.startLeafNodes, s.startCluster,
-		s.openClientPort, s.serveWebSocket, s.serveLinks, s.serveMQTT, s.serveClients,
+		s.chooseClientPort, s.startResolver, s.startJetStream, s.awaitHub, s.startWebSocket, s.startMQTT, s.startHTTP, s.startGateways, s.startLeafNodes, s.startCluster,
+		s.openClientPort, s.serveWebSocket, s.serveLinks, s.serveMQTT, s.serveHTTP, s.serveClients,
 	} {
 		if err := step(); err != nil {
 			return err

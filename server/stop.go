@@ -55,6 +55,7 @@ func (s *Server) stopParts(running bool) {
 	if running {
 		s.closeClientPort()
 		s.closeWebSocket()
+		s.http.leave()
 		if j := s.jetStream.Load(); j != nil {
 			j.js.Farewell(shutdownFlush) // before the links end, because pulls also wait on other servers
 		}
@@ -69,6 +70,7 @@ func (s *Server) stopParts(running bool) {
 		}
 		s.log.Debugf("Client accept loop exiting..")
 		s.closeAll()
+		s.http.close()
 		s.extension.switching.Lock()
 		s.stopJetStream()
 		s.extension.switching.Unlock()
@@ -76,6 +78,7 @@ func (s *Server) stopParts(running bool) {
 	}
 	s.hub.Wait()
 	s.tokens.Close()
+	s.logins.ConfigureIssuers(nil)
 	s.closeTLS()
 }
 

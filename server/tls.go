@@ -69,11 +69,16 @@ func (s *Server) setTLS(o *Options, running bool) error {
 		web.close()
 		return err
 	}
-	links, err := s.prepareLinks(o)
+	api, err := s.prepareHTTPTLS(o)
+	var links *linkSides
+	if err == nil {
+		links, err = s.prepareLinks(o)
+	}
 	if err != nil {
 		next.close()
 		web.close()
 		devices.close()
+		api.close()
 		return err
 	}
 	old := s.linkTLS.Swap(links)
@@ -81,7 +86,7 @@ func (s *Server) setTLS(o *Options, running bool) error {
 	if running {
 		links.run()
 	}
-	for at, c := range map[*atomic.Pointer[listenerTLS]]*listenerTLS{&s.tls: next, &s.webSocket.tls: web, &s.mqtt.tls: devices} {
+	for at, c := range map[*atomic.Pointer[listenerTLS]]*listenerTLS{&s.tls: next, &s.webSocket.tls: web, &s.mqtt.tls: devices, &s.http.tls: api} {
 		if old := at.Swap(c); old != nil {
 			go old.close()
 		}
@@ -152,6 +157,7 @@ func (s *Server) closeTLS() {
 	s.tls.Load().close()
 	s.webSocket.tls.Load().close()
 	s.mqtt.tls.Load().close()
+	s.http.tls.Load().close()
 	s.linkTLS.Load().close()
 	s.peerCache.close()
 }
@@ -366,11 +372,11 @@ type PeerCert = monitor.PeerCert
 // describeTLS returns nil for a connection without TLS. It must run on the
 // session's loop.
 func (c *session) describeTLS() *ConnTLS {
-	state, ok := c.Conn.TLSState()
-	if !ok {
+	state := c.tlsState()
+	if state == nil {
 		return nil
 	}
-	return describeTLS(&state, c.preface.first)
+	return describeTLS(state, c.preface.first)
 }
 
 // describeTLS converts the result of a handshake. first tells that it came before INFO.
@@ -395,22 +401,30 @@ func (s *Server) recheckPinned(kind account.ConnectionTypes, old, new *TLSOption
 	for _, w := range s.workers {
 		w.Loop.Post(func() {
 			w.each(func(c *session) {
-				state, ok := c.Conn.TLSState()
-				if !ok || c.stage.closing || c.kind != kind {
-					return
-				}
-				if note, err := new.CheckPinned(state.PeerCertificates); err != nil {
-					c.debugf("%s", note)
-					c.close(TLSHandshakeError)
+				if state := c.tlsState(); state != nil && !c.stage.closing && c.kind == kind && !c.overWeb() {
+					c.isPinned(new, state)
 				}
 			})
 		})
 	}
 }
 
+// isPinned closes the session unless t accepts its key.
+func (c *session) isPinned(t *TLSOptions, state *tls.ConnectionState) bool {
+	note, err := t.CheckPinned(state.PeerCertificates)
+	if err != nil {
+		c.debugf("%s", note)
+		c.close(TLSHandshakeError)
+	}
+	return err == nil
+}
+
 // tlsState returns the result of the handshake, or nil without TLS. It must run
 // on the session's loop.
 func (c *session) tlsState() *tls.ConnectionState {
+	if p := c.pipe(); p != nil {
+		return p.tls
+	}
 	state, ok := c.Conn.TLSState()
 	if !ok {
 		return nil
@@ -439,6 +453,7 @@ func (s *Server) startTLS() {
 	s.tls.Load().run()
 	s.webSocket.tls.Load().run()
 	s.mqtt.tls.Load().run()
+	s.http.tls.Load().run()
 	s.linkTLS.Load().run()
 	t := s.options().TLS
 	if t == nil {

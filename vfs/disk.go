@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"syscall"
+
+	"peregrine/internal/park"
 )
 
 // DiskOptions configures a Disk.
@@ -54,6 +56,7 @@ func OpenDisk(root string, options DiskOptions) (*Disk, error) {
 func (d *Disk) Root() string { return d.root }
 
 func (d *Disk) path(op, name string) (string, error) {
+	park.Share() // the caller will wait for the disk
 	if err := checkName(op, name); err != nil {
 		return "", err
 	}

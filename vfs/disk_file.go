@@ -6,6 +6,8 @@ import (
 	"os"
 	"sync/atomic"
 	"syscall"
+
+	"peregrine/internal/park"
 )
 
 // diskFile is an open file of a Disk.
@@ -28,6 +30,9 @@ func newDiskFile(d *Disk, name string, f *os.File, aligned, direct bool) *diskFi
 // Name implements File.
 func (f *diskFile) Name() string { return f.name }
 
+// Fd returns the descriptor. Unlike the method of os.File, it makes no system call.
+func (f *diskFile) Fd() uintptr { return uintptr(f.fd) }
+
 // Close implements File.
 func (f *diskFile) Close() error {
 	f.closed.Store(true)
@@ -39,6 +44,7 @@ func (f *diskFile) Direct() bool { return f.direct.Load() }
 
 // ReadAt implements File.
 func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
+	park.Share()
 	if f.aligned {
 		if err := checkAligned("read", f.name, p, off); err != nil {
 			return 0, err

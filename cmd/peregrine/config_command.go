@@ -119,6 +119,9 @@ func checkPorts(o *config.Options) error {
 	if m := o.MQTT; m != nil {
 		all = append(all, listener{"MQTT", m.Host, m.Port})
 	}
+	if h := o.Peregrine.HTTPAPI; h != nil {
+		all = append(all, listener{"the HTTP API", h.Host, h.Port})
+	}
 	everywhere := []string{"", "0.0.0.0", "::"}
 	for i, a := range all {
 		for _, b := range all[:i] {

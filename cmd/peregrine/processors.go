@@ -5,6 +5,7 @@ import (
 	"runtime"
 
 	"peregrine/internal/machine"
+	"peregrine/internal/park"
 )
 
 // reserveProcessors raises GOMAXPROCS for the loops, unless the environment sets it.
@@ -30,4 +31,12 @@ func processorsNeeded(loops, linkLoops int, streams bool, quota float64) int {
 		return loops + linkLoops + 3
 	}
 	return loops + linkLoops + 1
+}
+
+// shareThreads lets loops, shards and the log share a thread while they have little work. Only loops on epoll can take part.
+// Busy loops must leave a processor to the others, or nobody would watch the poller.
+func shareThreads(engine string, loops int) {
+	if engine == "epoll" && runtime.GOMAXPROCS(0) > loops {
+		park.Enable()
+	}
 }

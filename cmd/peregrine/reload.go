@@ -27,6 +27,8 @@ func (p *process) reload() error {
 	if p.settings.configFile == "" {
 		return errNoConfigFile
 	}
+	p.reloading.Lock()
+	defer p.reloading.Unlock()
 	next, warnings, err := p.settings.load()
 	if err != nil {
 		return err

@@ -37,6 +37,9 @@ func serve(s *settings, stderr io.Writer) int {
 	p.use(o)
 	p.memory = findMemoryLimits()
 	p.limitMemory(o)
+	if os.Getenv("GOGC") == "" {
+		machine.AllowBursts()
+	}
 	options, err := assembly.ServerOptions(o)
 	if err != nil {
 		return refuse(stderr, err)
@@ -53,10 +56,12 @@ func serve(s *settings, stderr io.Writer) int {
 		log.Close() // writes the log, so that the reason is the last line
 		return refuse(stderr, err)
 	}
-	p.monitor = monitor.New(assembly.Source{Server: p.server, Effective: &p.effective}, log)
+	source := assembly.Source{Server: p.server, Effective: &p.effective}
+	p.monitor = monitor.New(source, log)
 	trapSignals(signals)
 	defer p.guardStop()()
 	reserveProcessors(p.server.Options().Loops, p.server.Options().LinkLoops, options.JetStream != nil)
+	shareThreads(options.Engine, p.server.Options().Loops)
 	if err := p.start(signals); err != nil {
 		if p.pidFile != nil {
 			p.pidFile.restore()
@@ -70,7 +75,9 @@ func serve(s *settings, stderr io.Writer) int {
 		p.server.Wait()
 		close(p.stopped)
 	}()
+	machine.ReturnProgramPages()
 	go machine.ReturnGarbage(p.stopped)
+	go source.WatchCertificates(&p.reloading, log)
 	for _, a := range p.later {
 		p.answer(a)
 	}
@@ -94,6 +101,7 @@ type process struct {
 	memory   memoryLimits
 	// effective is a copy of options for other goroutines.
 	effective atomic.Pointer[assembly.Effective]
+	reloading sync.Mutex // held while a reload or a renewed certificate changes the server's options
 
 	// Owned by the goroutine that runs attend.
 	options   *config.Options // in effect, replaced by a reload

@@ -11,8 +11,14 @@ const (
 	flagUser       = 1 << 7
 )
 
+const (
+	level31 = 3
+	// levelBridge is added to the level by a broker that connects as a bridge.
+	levelBridge = 0x80
+)
+
 var (
-	errName      = &Error{MalformedPacket, "protocol name is not MQTT; versions before 3.1.1 are not supported"}
+	errName      = &Error{MalformedPacket, "protocol name is neither MQTT nor MQIsdp"}
 	errLevel     = &Error{UnsupportedVersion, "unacceptable protocol version"}
 	errReserved  = &Error{MalformedPacket, "the reserved flag of CONNECT is set"}
 	errWillFlags = &Error{MalformedPacket, "CONNECT has a will QoS or will retain flag without a will"}
@@ -24,16 +30,26 @@ var (
 func (ps *Parser) connect(r *reader, p *Packet) {
 	l := &p.Login
 	*l = Login{}
-	if string(r.binary()) != "MQTT" {
+	name := r.binary()
+	if l.V31 = string(name) == "MQIsdp"; !l.V31 && string(name) != "MQTT" {
 		r.fail(errName)
 	}
 	level := Version(r.uint8())
-	if level != V311 && level != V5 {
+	l.Bridge = level&levelBridge != 0
+	switch {
+	case l.V31 && level&^levelBridge == level31, !l.V31 && level&^levelBridge == V311:
+		level = V311
+	case l.V31 || level != V5:
 		r.fail(errLevel)
 		return
 	}
-	ps.Version = level
+	ps.Version, ps.v31 = level, l.V31
 	flags := r.uint8()
+	if l.V31 { // it ignores the flags that do not apply
+		if flags &^= flagReserved; flags&flagWill == 0 {
+			flags &^= flagWillQoS | flagWillRetain
+		}
+	}
 	l.CleanStart, l.WillQoS, l.WillRetain = flags&flagClean != 0, flags&flagWillQoS>>3, flags&flagWillRetain != 0
 	switch {
 	case flags&flagReserved != 0:
@@ -51,10 +67,11 @@ func (ps *Parser) connect(r *reader, p *Packet) {
 	if flags&flagWill != 0 {
 		l.WillProperties, l.WillTopic, l.WillPayload = ps.properties(r, inWill), r.text(), r.binary()
 	}
-	if flags&flagUser != 0 {
+	// In version 3.1, the packet may end before a field that its flags announce.
+	if flags&flagUser != 0 && !(l.V31 && len(r.rest) == 0) {
 		l.User = r.textOr(errUser)
 	}
-	if flags&flagPassword != 0 {
+	if flags&flagPassword != 0 && !(l.V31 && len(r.rest) == 0) {
 		l.Password = r.binary()
 	}
 }

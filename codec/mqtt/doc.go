@@ -1,5 +1,5 @@
 // Package mqtt parses the packets that MQTT clients send, and encodes the packets that a server sends.
-// It knows the versions 3.1.1 and 5. It does no I/O, and it does not allocate for valid input.
+// It knows the versions 3.1, 3.1.1 and 5. It does no I/O, and it does not allocate for valid input.
 //
 // # Shape
 //
@@ -20,4 +20,5 @@
 // # Sources
 //
 // OASIS MQTT Version 3.1.1 and MQTT Version 5.0, chapters 1.5, 2 and 3.
+// MQTT V3.1 Protocol Specification, chapters 2 and 3.
 package mqtt

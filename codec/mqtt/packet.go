@@ -107,6 +107,8 @@ type Packet struct {
 
 // Login contains the fields of a CONNECT.
 type Login struct {
+	V31        bool // the client speaks version 3.1, whose further packets are parsed and encoded as those of V311
+	Bridge     bool // the client is a broker. It wants no echo of its own messages, and all others with their RETAIN flag
 	CleanStart bool
 	KeepAlive  uint16 // seconds; 0: no limit
 	ClientID   []byte

@@ -6,6 +6,8 @@ type Parser struct {
 	MaxSize int
 	// Version is 0 until Next has read the level of a CONNECT. It is set even if the rest of that packet is wrong.
 	Version Version
+
+	v31 bool
 }
 
 var (
@@ -74,7 +76,9 @@ func (ps *Parser) checkFirstByte(first byte) *Error {
 			return errSecond
 		}
 	case PubRel, Subscribe, Unsubscribe:
-		want = 2
+		if want = 2; ps.v31 {
+			flags &^= 8 // a repeated packet has DUP
+		}
 	case PubAck, PubRec, PubComp, PingReq, Disconnect:
 	default:
 		if t != Auth || ps.Version != V5 {

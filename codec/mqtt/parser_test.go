@@ -99,7 +99,9 @@ var cases = []struct {
 	{V311, wire("f0"), "error 82"}, {V5, wire("20"), "error 82"}, {V5, wire("36"), "error 81"}, {V5, wire("80"), "error 81"},
 	{V311, wire("30 ff ff ff ff"), "error 81"}, {V311, wire("40 03"), "error 81"}, {V311, wire("e0 01"), "error 81"}, {V5, wire("c0 80 00"), "error 81"},
 
-	{0, packet("10 'MQIsdp' 03 02 0000 'id'"), "error 81"}, {0, packet("10 'MQTT' 06"), "error 84"}, {0, packet("10 'MQTT'"), "error 81"},
+	{0, packet("10 'MQIsdp' 04 02 0000 'id'"), "error 84"}, {0, packet("10 'MQTT' 03 02 0000 'id'"), "error 84"},
+	{0, packet("10 'MQTT' 85 02 0000 00 'id'"), "error 84"}, {0, packet("10 'MQ' 03 02 0000 'id'"), "error 81"}, {V311, packet("8a 0001 'a' 00"), "error 81"},
+	{0, packet("10 'MQTT' 06"), "error 84"}, {0, packet("10 'MQTT'"), "error 81"},
 	{0, packet("10 'MQTT' 04 42 0000 'id' 'p'"), "error 81"}, {0, packet("10 'MQTT' 04 02 0000 0001 ff"), "error 85"},
 	{0, packet("10 'MQTT' 04 82 0000 'id' 0001 00"), "error 86"}, {0, packet("10 'MQTT' 04 02 0000 'id' 00"), "error 81"},
 	{V311, packet("32 'a' 0000"), "error 82"}, {V311, packet("30 0005 61"), "error 81"}, {V311, packet("82 0001 'a' 04"), "error 81"},

@@ -3,6 +3,7 @@ package websocket
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/fips140"
 	"crypto/sha1"
 	"encoding/base64"
@@ -30,7 +31,7 @@ const (
 // Kind says which protocol a client speaks in its frames.
 type Kind uint8
 
-// The protocols, chosen by the path of the request.
+// The protocols, chosen by the path of the request. A client may also ask for MQTT by its subprotocol.
 const (
 	NATS Kind = iota
 	Leaf
@@ -137,7 +138,7 @@ func (t *Terms) agree(r *http.Request) (*Peer, int, error) {
 	switch where := r.URL.EscapedPath(); {
 	case strings.HasSuffix(where, "/leafnode"):
 		p.Kind = Leaf
-	case strings.HasSuffix(where, "/mqtt"):
+	case strings.HasSuffix(where, "/mqtt"), t.MQTT && mqttProtocol(r.Header) != "":
 		p.Kind = MQTT
 	}
 	bad := func(text string) (*Peer, int, error) {
@@ -186,6 +187,16 @@ func hasToken(h http.Header, name, token string) bool {
 		}
 	}
 	return false
+}
+
+// mqttProtocol returns the subprotocol for MQTT that a client offers, or "".
+func mqttProtocol(h http.Header) string {
+	for _, name := range [...]string{"mqtt", "mqttv3.1"} {
+		if hasToken(h, "Sec-Websocket-Protocol", name) {
+			return name
+		}
+	}
+	return ""
 }
 
 // origin is where a page comes from.
@@ -270,7 +281,7 @@ func (t *Terms) accept(r *http.Request, p *Peer) []byte {
 		b = append(b, "Nats-No-Masking: true\r\n"...)
 	}
 	if p.Kind == MQTT {
-		b = append(b, "Sec-Websocket-Protocol: mqtt\r\n"...)
+		b = fmt.Appendf(b, "Sec-Websocket-Protocol: %s\r\n", cmp.Or(mqttProtocol(r.Header), "mqtt"))
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.Headers)) {
 		b = fmt.Appendf(b, "%s: %s\r\n", name, t.Headers[name])

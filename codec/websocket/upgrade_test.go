@@ -55,6 +55,9 @@ func TestAccepted(t *testing.T) {
 			"Sec-WebSocket-Extensions: permessage-deflate; server_no_context_takeover; client_no_context_takeover\r\n", Peer{Packs: true}},
 		{request("GET /leafnode HTTP/1.1", "Nats-No-Masking: true"), "Nats-No-Masking: true\r\n", Peer{Kind: Leaf, Unmasked: true}},
 		{request("GET /mqtt HTTP/1.1"), "Sec-Websocket-Protocol: mqtt\r\n", Peer{Kind: MQTT}},
+		{request(get, "Sec-WebSocket-Protocol: mqttv3.1, mqtt"), "Sec-Websocket-Protocol: mqtt\r\n", Peer{Kind: MQTT}},
+		{request("GET /mqtt HTTP/1.1", "Sec-WebSocket-Protocol: mqttv3.1"), "Sec-Websocket-Protocol: mqttv3.1\r\n", Peer{Kind: MQTT}},
+		{request(get, "Sec-WebSocket-Protocol: nats"), "", Peer{}},
 	} {
 		for cut := 1; cut < len(c.in); cut++ {
 			if r := terms.Answer([]byte(c.in[:cut]), now); r.Used != 0 || r.Answer != nil || r.Close {

@@ -223,8 +223,19 @@ func TestInterestOfNewServers(t *testing.T) {
 		harness.Flush(t, a)
 		harness.Flush(t, b)
 		x, y := visit(t, n, "NX", ""), visit(t, n, "NY", "")
-		lines := x.told(a)
-		y.told(a)
+		// Peregrine sends much interest in parts, and the mark of told may come between them.
+		whole := func(v *visitor) (lines []string) {
+			for len(v.last) < 1004 {
+				line := v.next()
+				verb, about, _ := strings.Cut(line, " ")
+				if lines, v.last[about] = append(lines, line), verb; verb != "RS+" {
+					t.Fatalf("%s after %d lines", line, len(lines)-1)
+				}
+			}
+			return append(lines, v.told(a)...)
+		}
+		lines := whole(x)
+		whole(y)
 		slices.Sort(lines)
 		out := fmt.Sprintln(len(lines), slices.Compact(lines), "\n", len(lines))
 		x.Send("RS+ A news\r\nRS+ A both\r\n")

@@ -17,6 +17,7 @@ func TestNewFolders(t *testing.T) {
 	disk := newSyncs(t)
 	server := harness.Run(t, harness.Peregrine, append(disk.launcher(t), harness.Binary(t, harness.Peregrine), "-a", "127.0.0.1", "-p", "-1", "-js", "-sd", store)...)
 	next(t, server, 1)
+	server.Await(`The commit log writes on a thread of its own: (io_setup|the file system)`) // it has tried the other way, which the launcher forbids
 	nc := open(t, server)
 	must(t, api(nc, "STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}}, nil))
 	must(t, ask(nc, "s", []byte("hello"), nil))

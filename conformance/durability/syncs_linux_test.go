@@ -29,7 +29,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// launch runs command in this process. The kernel asks the listener about each of its syncs.
+// launch runs command in this process. The kernel asks the listener about each of its syncs. Asynchronous
+// writes would sync without asking, so the filter refuses them, and the log has to use its other way.
 func launch(socket string, command []string) error {
 	runtime.LockOSThread() // the filter belongs to the thread that installs it
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socket, Net: "unix"})
@@ -39,6 +40,8 @@ func launch(socket string, command []string) error {
 	const load, equal, result = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
 	filter := []unix.SockFilter{
 		{Code: load, K: 0}, // the number of the system call
+		{Code: equal, K: unix.SYS_IO_SETUP, Jf: 1},
+		{Code: result, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)},
 		{Code: equal, K: unix.SYS_FDATASYNC, Jt: 2},
 		{Code: equal, K: unix.SYS_FSYNC, Jt: 1},
 		{Code: result, K: unix.SECCOMP_RET_ALLOW},

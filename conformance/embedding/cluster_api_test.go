@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"slices"
 	"strconv"
@@ -38,21 +37,9 @@ type watchedTrio struct {
 // newWatchedTrio returns when all servers are healthy.
 func newWatchedTrio(t *testing.T) watchedTrio {
 	c := watchedTrio{trio: newTrio(t)}
-	var listeners []net.Listener
 	for i := range c.servers {
-		for c.pages[i] == "" {
-			ln, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			if listeners = append(listeners, ln); !slices.Contains(c.ports[:], ln.Addr().(*net.TCPAddr).Port) {
-				c.pages[i] = ln.Addr().String()
-			}
-		}
+		c.pages[i] = harness.FreeAddress(t, "127.0.0.1")
 		c.extra[i], c.settings[i] = fmt.Sprintf("%sserver_tags: [n%d]\nhttp: %s", apiAccounts, i, c.pages[i]), "domain: hub"
-	}
-	for _, ln := range listeners {
-		ln.Close()
 	}
 	c.start(0, 1, 2)
 	c.awaitHealth(0, 1, 2)

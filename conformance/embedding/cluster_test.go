@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"peregrine"
+	"peregrine/conformance/harness"
 )
 
 // A trio is three embedded servers with replicated JetStream.
@@ -35,12 +35,7 @@ type trio struct {
 func newTrio(t *testing.T) *trio {
 	c := &trio{t: t}
 	for i := range c.ports {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer ln.Close()
-		c.ports[i], c.dirs[i] = ln.Addr().(*net.TCPAddr).Port, t.TempDir()
+		c.ports[i], c.dirs[i] = harness.FreePort(t), t.TempDir()
 	}
 	t.Cleanup(func() {
 		for i := range c.servers {

@@ -2,11 +2,11 @@ package embedding
 
 import (
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 
 	"peregrine"
+	"peregrine/conformance/harness"
 )
 
 // startOther starts a server beside the trio, with a route to its first server. port may be -1.
@@ -39,16 +39,8 @@ func TestServerJoinsLater(t *testing.T) {
 func TestThreeOfSevenServersHaveJetStream(t *testing.T) {
 	c := newTrio(t)
 	var ports []int
-	var listeners []net.Listener
-	for range 4 {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		listeners, ports = append(listeners, ln), append(ports, ln.Addr().(*net.TCPAddr).Port)
-	}
-	for i, ln := range listeners {
-		ln.Close()
+	for i := range 4 {
+		ports = append(ports, harness.FreePort(t))
 		c.routes += strings.Repeat(fmt.Sprintf("nats://127.0.0.1:%d, ", ports[i]), 2)
 	}
 	c.extra = [3]string{metaAccounts, metaAccounts, metaAccounts}

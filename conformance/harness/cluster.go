@@ -2,7 +2,6 @@ package harness
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -48,23 +47,12 @@ func NewCluster(t *testing.T, o ClusterOptions) *Cluster {
 	t.Helper()
 	c := &Cluster{ClusterOptions: o, Servers: make([]*Server, o.Size), t: t, dir: t.TempDir()}
 	host := OwnAddress()
-	var taken []net.Listener // stay open until all ports are chosen
-	free := func() string {
-		ln, err := net.Listen("tcp", host+":0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		taken = append(taken, ln)
-		return ln.Addr().String()
-	}
+	free := func() string { return FreeAddress(t, host) }
 	for range o.Size {
 		c.clients, c.routes, c.pages = append(c.clients, free()), append(c.routes, free()), append(c.pages, free())
 	}
 	if o.Cuttable {
 		c.links = newLinks(t, host, c.routes)
-	}
-	for _, ln := range taken {
-		ln.Close()
 	}
 	return c
 }

@@ -84,7 +84,7 @@ func playBoth(t *testing.T, cases []stepCase) {
 		var again []stepCase
 		for i, c := range cases {
 			want, got := outcomes[harness.Reference][i], outcomes[harness.Peregrine][i]
-			if want != got && attempt < attempts {
+			if (want != got || strings.Contains(want, broken)) && attempt < attempts { // a pause of the machine can break a script on both
 				again = append(again, c)
 				continue
 			}

@@ -1,12 +1,11 @@
 package manual
 
 import (
-	"math/rand/v2"
-	"net"
 	"regexp"
 	"strconv"
 	"strings"
-	"testing"
+
+	"peregrine/conformance/harness"
 )
 
 // clientPort is the port that servers and clients use by default.
@@ -18,36 +17,10 @@ var (
 	number    = regexp.MustCompile(`\b\d{4}\b`)
 )
 
-// reserve returns a free TCP port that stays reserved until the test ends. The port is below the range from which
-// Linux and macOS assign ports, so no other test gets it while its server is stopped. Other users of this package see
-// the reservation as a bound UDP port of the same number.
-func reserve(t *testing.T) int {
-	t.Helper()
-	const first, count = 12000, 18000
-	for range 1000 {
-		port := first + rand.IntN(count)
-		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-		reservation, err := net.ListenPacket("udp", address)
-		if err != nil {
-			continue
-		}
-		listener, err := net.Listen("tcp", address)
-		if err != nil {
-			reservation.Close()
-			continue
-		}
-		listener.Close()
-		t.Cleanup(func() { reservation.Close() })
-		return port
-	}
-	t.Fatal("no port is free")
-	return 0
-}
-
 // Port returns the free port that replaces a port of the page. Later commands and files also use the replacement.
 func (p *Page) Port(fixed int) int {
 	if p.ports[fixed] == 0 {
-		p.ports[fixed] = reserve(p.t)
+		p.ports[fixed] = harness.FreePort(p.t)
 	}
 	return p.ports[fixed]
 }

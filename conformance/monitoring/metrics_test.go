@@ -211,7 +211,7 @@ func TestMetricsOfTheExporter(t *testing.T) {
 
 // startExporter starts the exporter with all its collectors, and returns its address.
 func startExporter(t *testing.T, s *harness.Server) string {
-	address := freeAddress(t)
+	address := harness.FreeAddress(t, "127.0.0.1")
 	host, port, _ := net.SplitHostPort(address)
 	harness.Run(t, harness.Peregrine, harness.Tool(t, "github.com/nats-io/prometheus-nats-exporter"), "-addr", host, "-port", port, "-use_internal_server_id",
 		"-varz", "-subz", "-routez", "-connz_detailed", "-gatewayz", "-leafz", "-accstatz", "-accountz", "-jsz", "all",

@@ -56,7 +56,7 @@ func TestPrometheus(t *testing.T) {
 	trio := startTrio(t)
 	rules, err := filepath.Abs("../../packaging/alerts.yml")
 	check(t, err)
-	address, config := freeAddress(t), harness.File(t, "prometheus", fmt.Sprintf(
+	address, config := harness.FreeAddress(t, "127.0.0.1"), harness.File(t, "prometheus", fmt.Sprintf(
 		"global: {scrape_interval: 1s}\nrule_files: [%q]\nscrape_configs: [{job_name: peregrine, static_configs: [{targets: [%q, %q, %q, %q]}]}]",
 		rules, r.store.Monitor, r.east[0].Monitor, limited.Monitor, trio.Servers[0].Monitor))
 	harness.Run(t, harness.Peregrine, program(t, "prometheus"), "--config.file", config, "--storage.tsdb.path", t.TempDir(), "--web.listen-address", address).Await("Server is ready")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"sync"
 	"testing"
@@ -80,14 +79,6 @@ func get(t *testing.T, url string) []byte {
 		t.Fatalf("%s: %s: %s", url, r.Status, body)
 	}
 	return body
-}
-
-// freeAddress returns an address for a program that cannot choose a port and tell it.
-func freeAddress(t *testing.T) string {
-	l, err := net.Listen("tcp", harness.OwnAddress()+":0")
-	check(t, err)
-	defer l.Close()
-	return l.Addr().String()
 }
 
 // streams is a client of JetStream whose requests must succeed.

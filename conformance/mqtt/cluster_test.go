@@ -263,6 +263,7 @@ var clusterScripts = map[string]func(x []*stage){
 		c.pub("~/end", 1, "")
 		w.receive("~/end q1: ")
 	},
+	"one share name with two filters on two servers": overlappingShares,
 	"shared subscriptions": func(x []*stage) {
 		for _, clean := range []bool{false, true} {
 			group := fmt.Sprint("$share/~", clean, "/~/", clean)

@@ -45,25 +45,35 @@ func TestSave(t *testing.T) {
 	p.send(p.publishPacket(msg{topic: "a b/c", qos: 2, id: 9, payload: "queued", retain: true, props: allProps}))
 	p.expect("PUBREC 9")
 	p.disconnect()
-	if x.Stop(); *save != "" {
+	x.Stop()
+	saveDirectory(t, dir)
+	checkSaved(startIn(t, dir))
+}
+
+// saveDirectory writes the file of the flag -save, if that is given.
+func saveDirectory(t *testing.T, dir string) {
+	if *save != "" {
 		file := must(os.Create(*save))
 		w := zip.NewWriter(file)
 		if w.AddFS(os.DirFS(dir)) != nil || w.Close() != nil || file.Close() != nil {
 			t.Fatal("the directory cannot be saved")
 		}
 	}
-	checkSaved(startIn(t, dir))
 }
 
 // TestLayout1 opens the directory that TestSave has made with the first version that had MQTT.
 func TestLayout1(t *testing.T) {
 	t.Parallel()
-	dir, saved := t.TempDir(), must(zip.OpenReader("testdata/layout1.zip"))
+	checkSaved(startSaved(t, "layout1.zip"))
+}
+
+func startSaved(t *testing.T, name string) *stage {
+	dir, saved := t.TempDir(), must(zip.OpenReader("testdata/"+name))
 	defer saved.Close()
 	if err := os.CopyFS(dir, saved); err != nil {
 		t.Fatal(err)
 	}
-	checkSaved(startIn(t, dir))
+	return startIn(t, dir)
 }
 
 func checkSaved(x *stage) {

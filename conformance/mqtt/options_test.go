@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -40,6 +41,35 @@ func TestAckWait(t *testing.T) {
 			c.expect(release)
 		})
 	})
+}
+
+// A subscriber needs longer than ack_wait for its messages, but keeps acknowledging them.
+func TestSlowSubscriberGetsNoRepetitions(t *testing.T) {
+	t.Parallel()
+	const ackWait = 2500 * time.Millisecond
+	s := start(t, harness.Peregrine, fmt.Sprintf("ack_wait: %q", ackWait), "")
+	x, clock := s.plain(t, 4), s.plain(t, 5)
+	c, p, last := x.kept("c").sub("a", 1), x.clean("p"), time.Now()
+	var ids []int
+	for range 5 {
+		p.pub("a", 1, "m")
+		ids = append(ids, c.expect("PUBLISH a q1: m").id)
+	}
+	for _, id := range ids[:4] {
+		clock.await(1)
+		sent := time.Now()
+		c.send(pubAck(id), pingReq)
+		if got := c.read().text; got != "PINGRESP" {
+			if pause := time.Since(last); pause < ackWait { // on a busy machine a repetition can be right
+				t.Fatalf("got %q after a pause of %v", got, pause)
+			}
+			return
+		}
+		last = sent
+	}
+	if c.expect("PUBLISH a q1 dup: m").id != ids[4] {
+		t.Error("the last message is not repeated when the acknowledgements end")
+	}
 }
 
 func TestMaxAckPending(t *testing.T) {
@@ -223,7 +253,7 @@ func TestMonitoring(t *testing.T) {
 	})
 }
 
-// TestStop checks that wills are stored when the server stops, also delayed ones.
+// TestStop checks that wills are published when the server stops. A delayed one waits for its time, or for the end of its session.
 func TestStop(t *testing.T) {
 	ours(t, "", `lame_duck_grace_period: "10ms"`, func(t *testing.T, x *stage) {
 		x.kept("w").sub("will", 1).disconnect()
@@ -236,6 +266,11 @@ func TestStop(t *testing.T) {
 			}
 			x = x.at(x.again(t))
 			w := x.resume("w")
+			if x.version == 5 {
+				x.clean("p").pub("will", 1, "first")
+				w.receive("will q1: first")
+				x.clean(signal.String())
+			}
 			w.receive("will q1: m")
 			w.disconnect()
 		}

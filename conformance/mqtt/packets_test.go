@@ -35,7 +35,11 @@ var _ = add(
 		x.refuses("DISCONNECT 82", func(c *client) [][]byte { return [][]byte{c.connectPacket(login{id: "b"})} })
 	}},
 	script{name: "protocol name and level", only: 4, play: func(x *stage) {
-		for _, name := range []string{"MQIsdp", "mqtt", ""} {
+		names := []string{"mqtt", ""}
+		if !x.ours() { // see TestVersion31
+			names = append(names, "MQIsdp")
+		}
+		for _, name := range names {
 			c := x.dial()
 			c.send(rawConnect(c, name, 3, 2, str("a")))
 			c.expect("EOF")

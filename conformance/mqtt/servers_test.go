@@ -65,19 +65,13 @@ func program(t *testing.T, name, pkg string) string {
 	return ""
 }
 
-func startMosquitto(t *testing.T) *server {
+// startMosquitto adds the lines of more to the configuration.
+func startMosquitto(t *testing.T, more ...string) *server {
 	t.Helper()
-	// mosquitto cannot choose a port itself. Nobody else uses this address.
-	host := harness.OwnAddress()
-	probe, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := probe.Addr().(*net.TCPAddr)
-	probe.Close()
+	addr := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: harness.FreePort(t)} // mosquitto cannot choose a port itself
 	// As root, mosquitto would change its user, and then it would not end with a test process that is killed.
-	text := fmt.Sprintf("listener %d %s\nallow_anonymous true\nset_tcp_nodelay true\nmax_inflight_messages 1024\nuser root\n", addr.Port, host)
-	s := harness.Run(t, harness.Reference, program(t, "mosquitto", "mosquitto"), "-c", harness.File(t, "mosquitto.conf", text))
+	text := fmt.Sprintf("listener %d %s\nallow_anonymous true\nset_tcp_nodelay true\nmax_inflight_messages 1024\nuser root\n", addr.Port, addr.IP)
+	s := harness.Run(t, harness.Reference, program(t, "mosquitto", "mosquitto"), "-c", harness.File(t, "mosquitto.conf", text+strings.Join(more, "\n")+"\n"))
 	s.Await(`mosquitto version \S+ running`)
 	return &server{Server: s, mqtt: addr.String(), mosquitto: true}
 }

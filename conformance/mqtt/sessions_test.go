@@ -3,6 +3,7 @@ package mqtt
 import (
 	"fmt"
 	"strings"
+	"testing"
 	"time"
 )
 
@@ -215,3 +216,19 @@ var _ = add(
 		}
 	}},
 )
+
+// A device says "online" right after its CONNACK, while the server still has its former connection.
+func TestWillOfAReplacedConnectionComesFirst(t *testing.T) {
+	ours(t, "", "peregrine { mqtt_will_on_takeover: true }", func(t *testing.T, x *stage) {
+		for i := range 60 {
+			topic, qos := fmt.Sprint("state/", i), i%2
+			device := login{id: topic, keep: i%3 == 0, will: &msg{topic: topic, payload: "offline", qos: qos, retain: true}}
+			watcher := x.clean("").sub(topic, qos)
+			x.connect(device)
+			next := x.dial()
+			next.send(next.connectPacket(device), next.publishPacket(msg{topic: topic, payload: "online", qos: qos, id: 1, retain: true}))
+			watcher.receive(fmt.Sprintf("%s q%d: offline", topic, qos), fmt.Sprintf("%s q%d: online", topic, qos))
+			watcher.sub(topic, 0).receive(topic + " q0 retain: online")
+		}
+	})
+}

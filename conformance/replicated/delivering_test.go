@@ -127,17 +127,26 @@ var delivering = []behaviour{
 	{"6 a change of the leader ends only open pulls", func(c *client) {
 		c.create("")
 		c.durable("C", "")
-		c.fill(1, "a")
-		fulfilled := c.pull("C", `{"batch":1,"expires":3600000000000}`)
-		c.receive(fulfilled)
-		expired := c.pull("C", `{"batch":1,"expires":1000000}`)
-		c.equal("408 Request Timeout", c.ending(expired))
-		open := c.waiting()
-		c.move(theConsumer)
-		c.equal("409 Leadership Change", c.ending(open))
-		for _, sub := range []*nats.Subscription{fulfilled, expired, open} {
-			c.noMore(sub)
-		}
+		// A successor that gets its copy of a request late, or is not ready within a second, sends a needless status
+		// (decision 25). The large messages of other cases can delay it so. One undisturbed change proves the rule.
+		c.await("a change without a needless status", func() error {
+			c.fill(1, "a")
+			fulfilled := c.pull("C", `{"batch":1,"expires":3600000000000}`)
+			c.must(c.receive(fulfilled).AckSync())
+			expired := c.pull("C", `{"batch":1,"expires":1000000}`)
+			c.equal("408 Request Timeout", c.ending(expired))
+			open := c.waiting()
+			c.move(theConsumer)
+			c.equal("409 Leadership Change", c.ending(open))
+			c.info()
+			needless := 0
+			for _, sub := range []*nats.Subscription{fulfilled, expired, open} {
+				n, _, err := sub.Pending()
+				c.must(errors.Join(err, sub.Unsubscribe()))
+				needless += n
+			}
+			return c.differs("0", needless)
+		})
 	}},
 	{"6 num_pending is right at once, during publishing and after a purge", func(c *client) {
 		c.create("")

@@ -3,6 +3,8 @@ package replicated
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -92,10 +94,11 @@ func (c *client) checkSenders(senders []*sender, subscribers []*nats.Subscriptio
 	c.await("all answers", func() error {
 		for _, s := range senders {
 			s.mu.Lock()
-			open, failed := len(s.open), s.failed
+			open, failed := slices.Sorted(maps.Keys(s.open)), s.failed
 			s.mu.Unlock()
-			if open > 0 || len(failed) > 0 {
-				return fmt.Errorf("%d publishes have no answer, and these have failed: %.300s", open, fmt.Sprint(failed))
+			if len(open) > 0 || len(failed) > 0 {
+				return fmt.Errorf("n%s: %d of %d publishes have no answer: %.100s, and %d have failed: %.300s",
+					s.subject, len(open), s.sent, fmt.Sprint(open), len(failed), fmt.Sprint(failed))
 			}
 		}
 		return nil

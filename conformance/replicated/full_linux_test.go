@@ -101,7 +101,7 @@ func fullDisks(t *testing.T, size, small int, foreign, restart bool) {
 	gone.create(replicas)
 	aged.create(replicas)
 	for _, s := range []*client{work, gone, aged} {
-		s.durable("C", "")
+		s.durable("C", `"ack_wait":5000000000`) // a route that is still being set up may lose a delivery
 		s.fill(4, "a")
 	}
 	if c.awaitRoom(120); size > 1 {
@@ -146,7 +146,9 @@ func fullDisks(t *testing.T, size, small int, foreign, restart bool) {
 		work.nc, gone.nc, aged.nc = c.nc, c.nc, c.nc
 	}
 
-	work.take("C", 4)
+	for taken := map[uint64]bool{}; len(taken) < 4; {
+		taken[work.take("C", 1)[0]] = true
+	}
 	work.holds("0 5 4")
 	gone.api("STREAM.MSG.DELETE.§", `{"seq":2}`)
 	gone.api("CONSUMER.DELETE.§.C", "")

@@ -169,7 +169,10 @@ func (w *traffic) verify() bool {
 		if w.disturbed() {
 			return nil
 		}
-		return w.differs(fmt.Sprint(total, total, 0), w.info().State.Msgs, n, open)
+		if err := w.differs(fmt.Sprint(total, total, 0), w.info().State.Msgs, n, open); err != nil {
+			return fmt.Errorf("%w%s", err, w.losses())
+		}
+		return nil
 	})
 	if w.disturbed() {
 		return false
@@ -191,6 +194,30 @@ func (w *traffic) verify() bool {
 	}
 	w.Logf("%d messages; the longest wait for an acknowledgement was %v", total, longest)
 	return true
+}
+
+// losses describes the messages of each sender that the consumer has not got.
+func (w *traffic) losses() (text string) {
+	got := map[arrival]bool{}
+	w.mu.Lock()
+	for _, m := range w.received {
+		got[*m] = true
+	}
+	w.mu.Unlock()
+	for _, s := range w.senders {
+		var lost []int
+		for n := range s.sent {
+			if !got[arrival{w.expand("§." + s.subject), strconv.Itoa(n)}] {
+				lost = append(lost, n)
+			}
+		}
+		if len(lost) > 0 {
+			s.mu.Lock()
+			text += fmt.Sprintf("\n%s: %d of %d are missing, from %d to %d; first refusal: %s", s.subject, len(lost), s.sent, lost[0], lost[len(lost)-1], s.failed[:min(1, len(s.failed))])
+			s.mu.Unlock()
+		}
+	}
+	return text
 }
 
 // A step-down loses, doubles, refuses and reorders no message, whichever server the publisher uses. Consumers go on.

@@ -51,6 +51,9 @@ var failingDiskRules = []clusterRule{
 		p.unhealthy(2, "permission denied")
 		p.equal("2 1", p.publish("a", "").Seq, late.publish("a", "").Seq)
 		p.answers("STREAM.INFO.§", "", "n2 true", "cluster.replicas.1.name", "cluster.replicas.1.offline")
+		p.await("the meta leader, which places streams, finds n2 silent too", func() error {
+			return p.differs("n2 true", p.page(p.metaLeader(), "/jsz").get("meta_cluster.replicas.1.name", "meta_cluster.replicas.1.offline"))
+		})
 		p.other("single").create(`"num_replicas":1`)
 
 		cluster.Kill(2)

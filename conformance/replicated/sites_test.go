@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"net"
 	"regexp"
 	"slices"
 	"strconv"
@@ -65,15 +64,7 @@ accounts {
 // newWorld prepares the sites and starts no server. A test may change a site before each start.
 func newWorld(t *testing.T, sites ...*site) *world {
 	w, o := &world{t: t, sites: sites}, harness.ClusterOptions{}
-	var taken []net.Listener
-	free := func() string {
-		ln, err := net.Listen("tcp", harness.OwnAddress()+":0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		taken = append(taken, ln)
-		return ln.Addr().String()
-	}
+	free := func() string { return harness.FreeAddress(t, harness.OwnAddress()) }
 	for _, s := range sites {
 		for range s.size {
 			if s.servers = append(s.servers, o.Size); s.reference {
@@ -95,9 +86,6 @@ func newWorld(t *testing.T, sites ...*site) *world {
 	o.Edit = w.configure
 	w.cert, w.key = harness.Certificate(t)
 	w.Cluster = harness.NewCluster(t, o)
-	for _, ln := range taken {
-		ln.Close()
-	}
 	return w
 }
 

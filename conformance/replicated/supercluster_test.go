@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -51,6 +52,7 @@ func TestSupercluster(t *testing.T) {
 	t.Run("150 ms between clusters cause no election", w.toleratesDistance)
 	t.Run("a step-down loses nothing of a publisher that is 150 ms away", w.stepsDownAtADistance)
 	t.Run("a stream moves behind a gateway of 150 ms under load, and it and its mirror lose nothing", w.movesUnderLoad)
+	t.Run("a stream moves behind a gateway of 600 ms, and refuses no publish and no pull", w.movesFarAway)
 	t.Run("the streams of a dead cluster are offline, and can be deleted", w.losesCluster)
 	t.Run("the leaf node removes a server of the domain, and is removed itself", w.removesLeaf)
 }
@@ -442,6 +444,26 @@ func (w *world) movesUnderLoad(t *testing.T) {
 			return true
 		})
 	}
+}
+
+// Each step of the move stops the stream for longer than a busy stream lets its clients wait.
+func (w *world) movesFarAway(t *testing.T) {
+	if os.Getenv("SOAK") == "" {
+		t.Skip("the delay uses much of the 4 s that clients may wait, so a busy machine could fail a correct server; make soak runs it")
+	}
+	defer w.delayGateways(0)
+	undisturbed(t, func() bool {
+		c := w.at(t, "east")
+		c.create(`"num_replicas":1`)
+		load := startTrafficEvery(20*time.Millisecond, c, 0)
+		w.delayGateways(300 * time.Millisecond)
+		c.update(`"num_replicas":1,"placement":{"cluster":"west"}`)
+		c.rests(1)
+		w.wantHome(c, c.info(), "west")
+		w.delayGateways(0)
+		load.flows()
+		return load.verify()
+	})
 }
 
 func (w *world) replacesWithinCluster(t *testing.T) {

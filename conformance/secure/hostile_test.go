@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/tls"
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -197,7 +196,7 @@ func TestUnreadUpdates(t *testing.T) {
 	other := s.try("other", a.client(), "")
 	f := s.forge(with(a.client(), func(c *tls.Config) { c.MinVersion = tls.VersionTLS13 }))
 	s.note("%s", f.session(""))
-	check(t, f.raw.(*net.TCPConn).SetReadBuffer(4096))
+	// The read buffer keeps its size. A smaller one would take back a window that TCP has offered, which can stall both directions.
 	var b []byte
 	for i := range 1 << 20 {
 		b = append(b, f.update(true)...)

@@ -10,7 +10,7 @@ import (
 func directory(o *config.Options) (*account.Directory, error) {
 	c := account.Contents{
 		System: o.SystemAccount, NoSystem: o.NoSystemAccount, NoAuthUser: o.NoAuthUser,
-		AuthorizationGiven: o.Authorization != nil,
+		AuthorizationGiven: o.Authorization != nil || len(o.Peregrine.OIDC) > 0,
 		CertificateMap:     o.TLS != nil && o.TLS.Map,
 	}
 	if a := o.Authorization; a != nil {

@@ -2,6 +2,7 @@ package assembly
 
 import (
 	"peregrine/config"
+	"peregrine/internal/survey"
 	"peregrine/monitor"
 	"peregrine/server"
 )
@@ -51,3 +52,6 @@ func (s Source) mqtt(o *config.Options) (v monitor.MQTT) {
 	}
 	return v
 }
+
+// MQTTQueues returns the figures of the sessions' queues.
+func (s Source) MQTTQueues() survey.MQTTQueues { return s.Server.MQTTQueues() }

@@ -23,10 +23,14 @@ type Effective struct {
 	Options *config.Options
 	Varz    map[string]any // values of options for /varz
 	Since   time.Time
+
+	certificateEnds map[string]time.Time // by file
 }
 
 // NewEffective returns o, which takes effect now.
-func NewEffective(o *config.Options) *Effective { return &Effective{o, o.Varz(), time.Now()} }
+func NewEffective(o *config.Options) *Effective {
+	return &Effective{o, o.Varz(), time.Now(), o.CertificateEnds()}
+}
 
 func (s Source) Identity() monitor.Identity {
 	o, config := s.Server.Options(), s.Effective.Load()

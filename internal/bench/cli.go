@@ -50,6 +50,9 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	if len(args) > 0 && args[0] == relayVerb {
 		return relayMain(args[1:], stderr)
 	}
+	if len(args) > 0 && args[0] == bareVerb {
+		return bareMain(args[1:], stderr)
+	}
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
 	s, err := parse(ctx, args, stderr)
@@ -89,7 +92,7 @@ type texts struct {
 func (s *settings) define(f *flag.FlagSet) *texts {
 	x, o := &texts{}, &s.bench.Options
 	f.BoolVar(&s.list, "list", false, "list the scenarios and exit")
-	f.StringVar(&x.scenario, "scenario", "quick", "`names` separated by commas, or quick, real, mqtt, replicated, failover or full")
+	f.StringVar(&x.scenario, "scenario", "quick", "`names` separated by commas, or quick, real, mqtt, replicated, failover, doors, queues, everyday or full")
 	f.IntVar(&s.bench.Pairs, "pairs", 5, "runs of each server, interleaved")
 	f.DurationVar(&o.Duration, "duration", 700*time.Millisecond, "measured part of a run")
 	f.DurationVar(&o.Warmup, "warmup", 200*time.Millisecond, "unmeasured start of a run")

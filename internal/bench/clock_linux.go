@@ -22,3 +22,9 @@ func sleepUntil(at int64) {
 		unix.Nanosleep(&ts, nil)
 	}
 }
+
+// giveWay lets every other thread preempt that of the calling goroutine. The thread ends with the goroutine.
+func giveWay() {
+	runtime.LockOSThread()
+	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_IDLE}, 0) // without it the figures are only worse
+}

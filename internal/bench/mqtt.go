@@ -17,7 +17,13 @@ var mqttScenarios = []*Scenario{
 	{Name: "mqtt-qos1", Title: "MQTT, QoS 1 to a kept session, 128 B", Main: ofFaster, Group: groupMQTT, Sync: syncDefaults, AtLeast: 2 * time.Second,
 		Doc: "One publisher with up to 1,000 unacknowledged messages, and one subscriber that acknowledges each. mosquitto stores nothing.", run: mqttFlood{1}.run},
 	{Name: "mqtt-idle", Title: "MQTT, 9,000 kept sessions", Main: "kib_per_conn", Group: groupMQTT, Sync: syncDefaults, takes: 15 * time.Second,
-		Doc: "Clients connect, 64 at a time, subscribe to one filter with QoS 1, and stay silent for 3 s.", run: mqttIdle{9000}.run},
+		Doc: "Clients connect, 64 at a time, subscribe to one filter with QoS 1, and stay silent for 3 s.", run: mqttIdle{clients: 9000}.run},
+	{Name: "mqtt-wills", Title: "MQTT, 9,000 kept sessions with wills", Main: "time_s", Group: groupMQTT, Sync: syncDefaults, takes: 15 * time.Second,
+		Doc: "As mqtt-idle, and each client has a retained will.", run: mqttIdle{clients: 9000, wills: true}.run},
+	{Name: "mqtt-retained", Title: "MQTT, retained values for 5,000 exact filters", Main: "time_s", Group: groupMQTT, Sync: syncDefaults, takes: 5 * time.Second,
+		Doc: "A clean session subscribes with QoS 0, 500 filters in a packet, and gets one value of 128 B for each. The mean of five such clients.", run: mqttRetained{5000}.run},
+	{Name: "mqtt-retained-cluster", Title: "MQTT, the same with three replicas", Main: "time_s", Group: groupMQTT, Sync: syncDefaults, takes: 15 * time.Second,
+		Doc: "As mqtt-retained, on one of three servers. mosquitto is a single server.", replicas: true, run: mqttRetained{5000}.run},
 }
 
 // mqttFlood measures messages from one publisher to one subscriber.
@@ -134,7 +140,10 @@ func countAcks(c *mqttClient, acknowledged *flow) error {
 }
 
 // mqttIdle measures the time in which clients with kept sessions connect and subscribe, and their memory afterwards.
-type mqttIdle struct{ clients int }
+type mqttIdle struct {
+	clients int
+	wills   bool
+}
 
 // mqttCalm is the time for which the clients are idle before their memory is measured.
 const mqttCalm = 3 * time.Second
@@ -149,14 +158,14 @@ func (m mqttIdle) run(r *run) error {
 	}
 	r.Patience *= realPatience
 	// The first client is not measured, because the server creates its streams for it.
-	if err := r.device(0); err != nil {
+	if err := m.device(r, 0); err != nil {
 		return err
 	}
 	before, err := r.settledMemory()
 	if err != nil {
 		return err
 	}
-	seen, err := r.across(func() error { return r.devices(n) })
+	seen, err := r.across(func() error { return m.devices(r, n) })
 	if err != nil {
 		return err
 	}
@@ -172,13 +181,13 @@ func (m mqttIdle) run(r *run) error {
 }
 
 // devices connects the clients from 1 to n.
-func (r *run) devices(n int) error {
+func (m mqttIdle) devices(r *run, n int) error {
 	var next atomic.Int64
 	var all sync.WaitGroup
 	for range mqttDialers {
 		all.Go(func() {
 			for k := int(next.Add(1)); k <= n && r.ctx.Err() == nil; k = int(next.Add(1)) {
-				if err := r.device(k); err != nil {
+				if err := m.device(r, k); err != nil {
 					r.fail(fmt.Errorf("client %d of %d: %w", k, n, err))
 				}
 			}
@@ -188,8 +197,12 @@ func (r *run) devices(n int) error {
 	return context.Cause(r.ctx)
 }
 
-func (r *run) device(k int) error {
-	c, err := r.dialMQTT(fmt.Sprint("device-", k), true, 16)
+func (m mqttIdle) device(r *run, k int) error {
+	will := ""
+	if m.wills {
+		will = fmt.Sprintf("devices/%d/status", k)
+	}
+	c, err := r.dialWithWill(fmt.Sprint("device-", k), will, true, 16)
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ const (
 	mqttConnect, mqttConnAck  = 0x10, 0x20
 	mqttPublish, mqttPubAck   = 0x30, 0x40
 	mqttSubscribe, mqttSubAck = 0x82, 0x90
+	mqttQoS1, mqttRetain      = 2, 1 // flags of a PUBLISH
 )
 
 func mqttPacket(first byte, parts ...[]byte) []byte {
@@ -35,6 +36,11 @@ func mqttString(s string) []byte {
 
 // dialMQTT connects a client until the run ends. buffer is the size of its reads in bytes.
 func (r *run) dialMQTT(id string, kept bool, buffer int) (*mqttClient, error) {
+	return r.dialWithWill(id, "", kept, buffer)
+}
+
+// dialWithWill is dialMQTT with the retained will "offline" of QoS 1 on a topic, unless that is "".
+func (r *run) dialWithWill(id, topic string, kept bool, buffer int) (*mqttClient, error) {
 	conn, err := net.DialTimeout("tcp", r.target.mqtt, r.Patience)
 	if err != nil {
 		return nil, err
@@ -44,7 +50,11 @@ func (r *run) dialMQTT(id string, kept bool, buffer int) (*mqttClient, error) {
 	if kept {
 		flags = 0
 	}
-	return c, c.ask(r.Patience, mqttPacket(mqttConnect, mqttString("MQTT"), []byte{4, flags, 0, 0}, mqttString(id)), mqttConnAck, 0, 0)
+	var will []byte
+	if topic != "" {
+		flags, will = flags|0x2c, append(mqttString(topic), mqttString("offline")...)
+	}
+	return c, c.ask(r.Patience, mqttPacket(mqttConnect, mqttString("MQTT"), []byte{4, flags, 0, 0}, mqttString(id), will), mqttConnAck, 0, 0)
 }
 
 func (c *mqttClient) subscribe(patience time.Duration, filter string, qos byte) error {

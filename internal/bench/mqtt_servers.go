@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 )
 
 // In the scenarios of MQTT, seat B runs the reference server and then mosquitto. These metrics repeat a figure of seat A,
@@ -17,7 +18,11 @@ const (
 
 // onceMQTT runs a scenario of MQTT for one seat.
 func (b *Bench) onceMQTT(ctx context.Context, s *Scenario, c Command, o Options) (Result, error) {
-	res, err := b.onNATSServer(ctx, s, c, o)
+	on := b.onNATSServer
+	if s.replicas {
+		on = b.onceReplicated
+	}
+	res, err := on(ctx, s, c, o)
 	if err != nil {
 		return res, err
 	}
@@ -84,7 +89,11 @@ func onMosquitto(ctx context.Context, s *Scenario, c Command, o Options) (Result
 	if err != nil {
 		return Result{}, err
 	}
-	path, err := writeConfig(fmt.Sprintf(mosquittoConfig, port))
+	text := fmt.Sprintf(mosquittoConfig, port)
+	if strings.HasPrefix(s.Name, "mqtt-retained") { // otherwise its last packet may wait for a delayed ACK
+		text += "set_tcp_nodelay true\n"
+	}
+	path, err := writeConfig(text)
 	if err != nil {
 		return Result{}, err
 	}

@@ -41,6 +41,11 @@ func (b *Bench) Compare(ctx context.Context, s *Scenario) (c Comparison) {
 	if c.Err = b.feasible(s); c.Err != nil {
 		return c
 	}
+	if s.ownOnly() && !b.B.Peregrine {
+		alone := *b
+		alone.B = Command{}
+		b = &alone
+	}
 	if b.Ceiling && s.Wire {
 		c.Err = b.aroundCeilings(ctx, &c)
 	} else {
@@ -136,9 +141,11 @@ func (b *Bench) feasible(s *Scenario) error {
 	switch {
 	case s.Loops > runtime.NumCPU():
 		return fmt.Errorf("%w: %d loops want %d cores, this machine has %d", ErrSkipped, s.Loops, s.Loops, runtime.NumCPU())
+	case s.ownOnly() && (b.URL != nil || !b.A.Peregrine), s.Group == groupQueues && b.URL != nil:
+		return fmt.Errorf("%w: the scenario starts a server with options that only Peregrine has", ErrSkipped)
 	case b.URL == nil:
 		return nil
-	case s.Loops > 0 || s.TLS || s.Web != webNothing || s.Linked != nil || s.Leafs || s.Config != "" || s.Sync != syncNothing || s.Group == groupReal:
+	case s.Loops > 0 || s.TLS || s.Web != webNothing || s.Linked != nil || s.Leafs || s.Config != "" || s.Sync != syncNothing || s.Group == groupReal || s.Group == groupEveryday:
 		return fmt.Errorf("%w: the scenario decides how the server is started, and --url names one that runs already", ErrSkipped)
 	case s.Process && b.URL.PID == 0:
 		return ErrNeedsProcess
@@ -159,6 +166,12 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 	}
 	if b.URL != nil {
 		return runScenario(ctx, s, b.URL, o)
+	}
+	if s.Group == groupDoors {
+		return onceDoors(ctx, s, c, o)
+	}
+	if s.Group == groupQueues || s.Group == groupEveryday {
+		return b.onceQueues(ctx, s, c, o)
 	}
 	if s.Group == groupMQTT {
 		return b.onceMQTT(ctx, s, c, o)

@@ -1,32 +1,39 @@
 package bench
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"net"
 	"slices"
+	"strconv"
 	"sync"
 )
 
-// givenPorts are the latest results of freePort, more than one run needs. A port is free for the system
-// until the server listens on it, so the system may name it again for the server's next listener.
+// givenPorts are the latest results of freePort, more than one run needs. A port looks free
+// until the server listens on it.
 var givenPorts struct {
 	mu   sync.Mutex // guards last
 	last [16]int
 }
 
-// freePort returns a loopback port that nobody listens on, and that it has not returned lately.
+// freePort returns a loopback port that nobody listens on, and that it has not returned lately. The port is below the range from
+// which the system assigns ports, so no other socket gets it by chance before the server listens.
 func freePort() (int, error) {
 	givenPorts.mu.Lock()
 	defer givenPorts.mu.Unlock()
-	for last := givenPorts.last[:]; ; {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return 0, err
+	const first, count, tries = 26000, 6000, 1000
+	last, problem := givenPorts.last[:], error(nil)
+	for range tries {
+		port := first + rand.IntN(count)
+		if slices.Contains(last, port) {
+			continue
 		}
-		defer l.Close() // not earlier, so that the next try gets another port
-		if port := l.Addr().(*net.TCPAddr).Port; !slices.Contains(last, port) {
+		l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
+		if problem = err; err == nil {
 			copy(last[1:], last)
 			last[0] = port
-			return port, nil
+			return port, l.Close()
 		}
 	}
+	return 0, fmt.Errorf("no free port from %d to %d: %w", first, first+count-1, problem)
 }

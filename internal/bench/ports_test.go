@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestFreePortsDiffer: the listeners of one run never get the same port. Linux alone would name
-// one of the last eight again about once in a thousand calls.
+// TestFreePortsDiffer: the listeners of one run never get the same port.
 func TestFreePortsDiffer(t *testing.T) {
 	var ports []int
 	for i := range 10_000 {

@@ -86,6 +86,18 @@ func readWritten(pid int) (int64, error) {
 	return n, nil
 }
 
+// readSwitches returns how often the present threads of pid have got a processor.
+func readSwitches(pid int) (switches int64) {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
+	for _, name := range threads {
+		var ran, waited, slices int64
+		text, _ := os.ReadFile(name) // the thread may have ended
+		_, _ = fmt.Sscan(string(text), &ran, &waited, &slices)
+		switches += slices
+	}
+	return switches
+}
+
 // deletedSpace returns the disk space of files below dir that are deleted, but that pid keeps open.
 func deletedSpace(pid int, dir string) (space int64) {
 	dir, err := filepath.EvalSymlinks(dir)

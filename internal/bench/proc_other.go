@@ -24,3 +24,5 @@ func readWritten(int) (int64, error) { return 0, errNoProc }
 func deletedSpace(int, string) int64 { return 0 }
 
 func readPrivateMemory(int) int64 { return 0 }
+
+func readSwitches(int) int64 { return 0 }

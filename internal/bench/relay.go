@@ -49,12 +49,23 @@ func (c *relayConn) send(b []byte) error {
 func serveRelay(l net.Listener, threads int) error {
 	r := &relay{subs: map[string][]relaySub{}}
 	var readers []*reader
+	var conns []*conn // they stay open until the end, because routes may refer to them
+	defer func() {
+		for _, c := range conns {
+			c.hangUp()
+		}
+		for _, rd := range readers { // before the descriptors are free: a reader could take the input of their next user
+			rd.close()
+		}
+		for _, c := range conns {
+			c.close()
+		}
+	}()
 	for range threads {
 		rd, err := newReader(func(error) {}) // the end of a connection is no failure
 		if err != nil {
 			return err
 		}
-		defer rd.close()
 		readers = append(readers, rd)
 	}
 	for i := 0; ; i++ {
@@ -66,7 +77,7 @@ func serveRelay(l net.Listener, threads int) error {
 		if err != nil {
 			continue
 		}
-		defer raw.close() // only when the relay ends, because routes may refer to it
+		conns = append(conns, raw)
 		c := &relayConn{conn: raw, relay: r}
 		if c.send([]byte(relayInfo)) == nil {
 			readers[i%threads].watch(raw, c)

@@ -98,6 +98,8 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 			i, pages[i], path, settings, routes[i], advertised[i], strings.Join(advertised, `", "nats://`))
 		if s.fault != nil {
 			text += s.fault.config(mqtt[i])
+		} else if s.Group == groupMQTT {
+			text += fmt.Sprintf("mqtt { listen: %q, stream_replicas: 3, js_api_timeout: \"1m\" }\n", mqtt[i])
 		}
 		if err := os.WriteFile(path+".conf", []byte(text), 0o600); err != nil {
 			return Result{}, err
@@ -118,7 +120,7 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 	}
 	first := members[0].Target
 	first.Dir, first.members, first.restart = dir, members, start
-	if s.fault != nil {
+	if s.fault != nil || s.Group == groupMQTT {
 		first.mqtt, first.proxies = mqtt[0], between
 	}
 	o.Patience = max(o.Patience, clusterPatience)

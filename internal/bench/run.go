@@ -206,10 +206,15 @@ func (r *run) dialTo(t *Target) (*conn, error) {
 	if c.raw == nil {
 		c.setTimeouts(r.Patience)
 	}
-	r.mu.Lock()
-	r.conns = append(r.conns, c)
-	r.mu.Unlock()
+	r.own(c)
 	return c, nil
+}
+
+// own closes c at the end of the run.
+func (r *run) own(c *conn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.conns = append(r.conns, c)
 }
 
 // watch gives c to a reader thread.

@@ -25,6 +25,20 @@ type Metric struct {
 
 // Metrics are all figures that runs can have, in the order of reports.
 var Metrics = append(failoverMetrics(), []Metric{
+	{Name: "of_plain", Title: "rate against the plain case", Short: "against the plain case", Unit: "×", Difference: true},
+	{Name: "letters_of_plain", Title: "· until all messages have failed", Unit: "×", Difference: true},
+	{Name: "redrive_of_plain", Title: "· from then until all are acknowledged", Unit: "×", Difference: true},
+	{Name: "whole_of_plain", Title: "· both steps together", Unit: "×", Difference: true},
+	{Name: "plain_per_s", Title: "· messages in the plain case", Unit: "msg/s", Neutral: true},
+	{Name: "plain_cpu_us", Title: "· server CPU per message in the plain case", Unit: "µs", Neutral: true},
+	{Name: "consumer_mb", Title: "further live heap of the consumer", Unit: "MiB", Lower: true, Difference: true},
+	{Name: "resume_ms", Title: "fault until the next delivery", Short: "next delivery", Unit: "ms", Lower: true},
+	{Name: "of_bare", Title: "requests against a bare handler", Short: "against a bare handler", Unit: "×", Difference: true},
+	{Name: "bare_per_s", Title: "· requests of the bare handler", Unit: "req/s", Neutral: true},
+	{Name: "rate_error_pct", Title: "distance from the limit of rate", Short: "error of the rate", Unit: "%", Lower: true, Difference: true},
+	{Name: "beside_p50_factor", Title: "latency p50 beside the load, against none", Short: "p50 against calm", Unit: "×", Lower: true, Difference: true},
+	{Name: "beside_p99_factor", Title: "latency p99 beside the load, against none", Short: "p99 against calm", Unit: "×", Lower: true, Difference: true},
+	{Name: "password_p99_factor", Title: "· against as many logins with a password", Short: "p99 against passwords", Unit: "×", Lower: true, Difference: true},
 	{Name: "watcher_factor", Title: "CPU of a put beside a watcher, against none", Unit: "×", Lower: true, Difference: true},
 	{Name: "put_watched_us", Title: "· beside the watcher", Unit: "µs", Lower: true},
 	{Name: "put_alone_us", Title: "· without a watcher", Unit: "µs", Lower: true},
@@ -51,6 +65,10 @@ var Metrics = append(failoverMetrics(), []Metric{
 	{Name: "mb_per_s", Title: "payload and frames", Unit: "MB/s"},
 	{Name: "conns_per_s", Title: "connections", Unit: "conn/s"},
 	{Name: "cpu_us_per_msg", Title: "server CPU per message", Short: "CPU per message", Unit: "µs", Lower: true},
+	{Name: "machine_us_per_msg", Title: "CPU of the whole machine per message, with the clients", Short: "machine's CPU per message", Unit: "µs", Lower: true},
+	{Name: "switches_per_msg", Title: "context switches per message", Short: "switches per message", Unit: "switches", Lower: true},
+	{Name: "written_kib_per_msg", Title: "bytes written per message", Short: "written per message", Unit: "KiB", Lower: true},
+	{Name: "rss_all_mb", Title: "resident memory of all servers", Short: "memory of all servers", Unit: "MiB", Lower: true},
 	{Name: "cpu_user_us_per_msg", Title: "· user", Unit: "µs", Lower: true},
 	{Name: "cpu_sys_us_per_msg", Title: "· system", Unit: "µs", Lower: true},
 	{Name: "msgs_per_cpu_s", Title: "messages per server CPU second", Short: "messages per CPU s", Unit: "msg/s"},
@@ -118,6 +136,7 @@ type Scenario struct {
 	before func(*run) error
 
 	fault       *fault        // of a failover scenario
+	replicas    bool          // a scenario about queues, everyday rates or MQTT has three servers
 	memoryLimit int64         // bytes that the server is told to keep to; 0: no limit
 	smallDisk   bool          // the streams are on a file system of smallDiskBytes
 	pinned      bool          // the server has one CPU, the generator another one
@@ -130,8 +149,10 @@ type Scenario struct {
 
 // FindScenarios returns the scenarios of a comma-separated list. "quick" is the
 // short set, "real" the scenarios of real work, "mqtt" those of MQTT, "replicated" those of three servers,
-// "failover" those of stock clients beside a fault, "full" all except the largest one. The
-// error for an unknown name lists the known ones.
+// "failover" those of stock clients beside a fault, "doors" those of HTTP, tokens and limits of rate, "queues" those of
+// order by key, dead letters and strong reads, and "everyday" those with the rates of users. "full" is all but those of three
+// servers and the last three sets.
+// The error for an unknown name lists the known ones.
 func FindScenarios(list string) ([]*Scenario, error) {
 	switch list {
 	case "quick":
@@ -144,8 +165,16 @@ func FindScenarios(list string) ([]*Scenario, error) {
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupReplicated && s.Name != replicatedMany }), nil
 	case "failover":
 		return selectScenarios(func(s *Scenario) bool { return s.Group == groupFailover }), nil
+	case "doors":
+		return selectScenarios(func(s *Scenario) bool { return s.Group == groupDoors }), nil
+	case "queues":
+		return selectScenarios(func(s *Scenario) bool { return s.Group == groupQueues }), nil
+	case "everyday":
+		return selectScenarios(func(s *Scenario) bool { return s.Group == groupEveryday }), nil
 	case "full", "all":
-		return selectScenarios(func(s *Scenario) bool { return s.Group != groupReplicated && s.Group != groupFailover }), nil
+		return selectScenarios(func(s *Scenario) bool {
+			return s.Group != groupReplicated && s.Group != groupFailover && s.Group != groupDoors && s.Group != groupQueues && s.Group != groupEveryday
+		}), nil
 	}
 	var found []*Scenario
 	for name := range strings.SplitSeq(list, ",") {
@@ -187,4 +216,9 @@ func ScenarioNames() []string {
 	}
 	sort.Strings(names)
 	return names
+}
+
+// ownOnly reports whether the scenario needs a feature that only Peregrine has.
+func (s *Scenario) ownOnly() bool {
+	return s.Group == groupDoors || s.Group == groupQueues && s.Name != queueSerial
 }

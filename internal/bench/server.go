@@ -19,21 +19,23 @@ import (
 
 // Target is a server under load.
 type Target struct {
-	Name    string // seat name in reports
-	Addr    string // host:port
-	PID     int    // 0: unknown, so there are no figures about the process
-	TLS     *tls.Config
-	Dir     string                                                       // folder for the files of a run, on the disk of the server's streams; "": none
-	data    string                                                       // the server's store_dir; "": none
-	web     string                                                       // host:port for WebSocket; "": clients do not speak it
-	mqtt    string                                                       // host:port for MQTT; "": there is none
-	far     *Target                                                      // the other server of the cluster; nil: none
-	join    func(ctx context.Context, extra ...string) (*process, error) // starts that server; nil: it is there
-	leafs   string                                                       // host:port for leaf nodes; "": there is none
-	routes  string                                                       // host:port for the other servers of the cluster; "": there is none
-	members []*process                                                   // all servers with replicated streams, this one first; nil: there is no such cluster
-	restart func(ctx context.Context, member int) (*process, error)      // starts a member that has ended; the caller ends the new process
-	proxies *proxies                                                     // carry the connections between the members; nil: there are none
+	Name     string // seat name in reports
+	Addr     string // host:port
+	PID      int    // 0: unknown, so there are no figures about the process
+	TLS      *tls.Config
+	Dir      string                                                       // folder for the files of a run, on the disk of the server's streams; "": none
+	data     string                                                       // the server's store_dir; "": none
+	web      string                                                       // host:port for WebSocket; "": clients do not speak it
+	mqtt     string                                                       // host:port for MQTT; "": there is none
+	far      *Target                                                      // the other server of the cluster; nil: none
+	join     func(ctx context.Context, extra ...string) (*process, error) // starts that server; nil: it is there
+	leafs    string                                                       // host:port for leaf nodes; "": there is none
+	routes   string                                                       // host:port for the other servers of the cluster; "": there is none
+	members  []*process                                                   // all servers with replicated streams, this one first; nil: there is no such cluster
+	restart  func(ctx context.Context, member int) (*process, error)      // starts a member that has ended; the caller ends the new process
+	proxies  *proxies                                                     // carry the connections between the members; nil: there are none
+	doors    *doors                                                       // nil: the scenario is of another group
+	profiler string                                                       // host:port of its profiles; may be empty
 	// Wire marks the relay. It does not look at messages, so stamps have no
 	// meaning.
 	Wire  bool

@@ -35,6 +35,8 @@ type Consumer[Config any] struct {
 	Config  Config         `json:"config"`
 	Start   consumer.Start `json:"start"`
 	Source  *Source        `json:"source,omitempty"` // nil for a consumer
+	// Level is the feature level that the consumer needs. A release that does not know this member keeps the consumer offline.
+	Level uint32 `json:"level,omitempty"`
 }
 
 // Source identifies the source whose position a consumer of the engine stores.

@@ -19,7 +19,7 @@ import (
 //
 //	proxy ─▶ decide ─▶ conclude ─▶ done
 //	            │          └─▶ a service is asked          (turns: callouts)
-//	            ├─▶ signatures, tokens                     (proofs)
+//	            ├─▶ signatures, JWTs, OpenID Connect       (proofs)
 //	            ├─▶ a resolver is asked for an account     (turns: lookups)
 //	            └─▶ a password hash                        (turns: hashes)
 type decision struct {
@@ -29,6 +29,8 @@ type decision struct {
 	client  *account.Client
 	answer  func(*account.Identity, error)
 	gone    atomic.Bool // the connection has ended, so its login needs no decision
+	// notToken is the reason why a secret with the form of a JWT is no OpenID Connect token. It explains a refusal.
+	notToken error
 }
 
 // requester is the connection that a decision is for.
@@ -46,6 +48,9 @@ func (l *decision) done(id *account.Identity, err error) {
 	}
 	if c := l.client; err != nil && (postquantum.IsKey(c.Nkey) || postquantum.IsToken(c.JWT)) {
 		err = &account.Denial{Detail: postquantum.Err.Error(), Loud: true}
+	}
+	if d, ok := errors.AsType[*account.Denial](err); ok && l.notToken != nil && d.Kind == account.BadCredentials && d.Detail == "" {
+		err = l.service.refuseToken(l.notToken)
 	}
 	l.answer(id, err)
 }
@@ -169,7 +174,20 @@ func (l *decision) decide() {
 		s.proofs.do(l, l.judge)
 		return
 	}
-	r := l.from.directory().Decide(l.client)
+	if token := l.token(); token != "" {
+		s.proofs.do(l, func() { l.judgeToken(token) })
+		return
+	}
+	l.askDirectory()
+}
+
+// askDirectory decides by the configured users.
+func (l *decision) askDirectory() {
+	s, d := l.service, l.from.directory()
+	r := d.Decide(l.client)
+	if !d.Required() && len(s.host.Settings().Issuers) > 0 { // a directory without users admits everybody
+		r = account.Decision{Err: account.Denied("")}
+	}
 	s.noteDecision(l.client, &r)
 	if r.Proof == nil {
 		l.conclude(finding{id: r.Identity, err: r.Err})

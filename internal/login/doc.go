@@ -5,7 +5,8 @@
 //
 // An Applicant is a client that logs in, and an Attempt is its wait for the answer. A decision is
 // the way of one login through the rules: trusted proxies, then the directory (passwords, tokens,
-// nkeys, certificates) or the tokens of operator mode, then an auth callout service. The result is
+// nkeys, certificates) or the tokens of operator mode, then an auth callout service. A token of a
+// configured OpenID Connect issuer takes the place of directory and service. The result is
 // an account.Identity or an *account.Denial. The Host is the server.
 //
 // # Use

@@ -59,6 +59,11 @@ func Review(before, after Settings, m Member) (Verdict, *account.Identity) {
 		return Reauthenticate, nil
 	case m.AccountGone:
 		return Reconnect, nil
+	}
+	if v, decided := reviewIssuers(before, after, m); decided {
+		return v, nil
+	}
+	switch {
 	case m.Identity.ByService && after.Callout != nil:
 		return reviewByService(before, after), nil
 	case m.Identity.Configured != nil:

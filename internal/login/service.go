@@ -10,6 +10,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/internal/logging"
+	"peregrine/internal/oidc"
 	"peregrine/internal/resolver"
 )
 
@@ -36,6 +37,7 @@ type Settings struct {
 	Operator       *resolver.Mode     // nil: no operator mode
 	Callout        *CalloutOptions    // nil: none, or operator mode
 	TrustedProxies []string           // public keys
+	Issuers        []*oidc.Issuer     // of OpenID Connect tokens
 	CalloutTimeout time.Duration
 	Debug          bool
 
@@ -48,7 +50,9 @@ type Settings struct {
 func (o Settings) External() bool { return o.Authenticator != nil || o.Operator != nil }
 
 // Required reports whether the clients of a listener with the directory d have to log in.
-func (o Settings) Required(d *account.Directory) bool { return o.External() || d.Required() }
+func (o Settings) Required(d *account.Directory) bool {
+	return o.External() || d.Required() || len(o.Issuers) > 0
+}
 
 // Anonymous reports whether a client is certain to become account.Anybody: it gives no credentials,
 // and its listener needs none. The caller may then skip Begin, which allocates memory.
@@ -102,6 +106,9 @@ type Service struct {
 	// permissions shares the permissions of users that are not in the configuration.
 	permissions account.Shared
 	notPinned   atomic.Int64
+
+	verifier      oidc.Verifier
+	refusedTokens atomic.Int64
 }
 
 // New returns a Service. It has goroutines only while logins wait.

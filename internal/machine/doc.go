@@ -1,4 +1,4 @@
-// Package machine tells how much of the machine this process may use, and gives back memory that it does not need.
+// Package machine tells how much of the machine this process may use, and gives back memory and CPU time that it does not need.
 //
 // # Words
 //
@@ -12,6 +12,6 @@
 //
 // # Sources
 //
-// Linux: cgroups(7), proc_pid_mountinfo(5), admin-guide/cgroup-v2 and
+// Linux: cgroups(7), madvise(2), proc_pid_mountinfo(5), proc_pid_smaps(5), admin-guide/cgroup-v2 and
 // admin-guide/cgroup-v1/memory. macOS: sysctl(3).
 package machine

@@ -33,20 +33,27 @@ func (c *streamCopy) consumers() (list []*feed.Consumer, err error) {
 // the consumer goes on at its ack floor.
 func (c *streamCopy) stateOf(info *api.ConsumerInfo, snapshot func() map[string]*backup.ConsumerState) *backup.ConsumerState {
 	state := &backup.ConsumerState{Delivered: position(info.Delivered), AckFloor: position(info.AckFloor)}
-	if info.NumAckPending == 0 && !c.keepsSpent(info.Config) {
+	if info.NumAckPending == 0 && info.NumDeferred == 0 && !c.keepsSpent(info.Config) && !hasOwnState(info.Config) {
 		return state
 	}
 	exact := snapshot()[info.Name]
 	switch {
-	case exact != nil && exact.Delivered.Consumer == info.Delivered.Consumer && countPending(exact) == info.NumAckPending:
+	case exact != nil && exact.Whole != nil:
+		return exact
+	case info.NumDeferred == 0 && exact != nil && exact.Delivered.Consumer == info.Delivered.Consumer && countPending(exact) == info.NumAckPending:
 		state.Pending, state.Redelivered = exact.Pending, exact.Redelivered
-	case info.NumAckPending > 0:
+	case info.NumAckPending > 0 || info.NumDeferred > 0:
 		state.AckFloor.Stream = max(state.AckFloor.Stream, max(info.Config.OptStartSeq, 1)-1)
 		state.Delivered.Stream, state.AckFloor.Consumer = state.AckFloor.Stream, state.Delivered.Consumer
 		c.note("%s > %s: the source does not name the %d unacknowledged messages, so all messages after %d are delivered again",
 			c.name, info.Name, info.NumAckPending, state.AckFloor.Stream)
 	}
 	return state
+}
+
+// hasOwnState reports whether a consumer of Peregrine may have state that its info does not show.
+func hasOwnState(c *api.ConsumerConfig) bool {
+	return len(c.MaxAckPendingPerSubject) > 0 || c.Metadata["peregrine.order_by"] != "" || c.Metadata["peregrine.dead_letters"] != ""
 }
 
 // spentTime is the time of a pending message that has reached the limit of deliveries; see package consumer.

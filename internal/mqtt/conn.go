@@ -17,6 +17,8 @@ type Session interface {
 	// Login logs the client in. It calls Conn.LoggedIn, now or later, or closes the connection. The client is held meanwhile.
 	Login(user, password string)
 	Limits() Limits
+	// Spend counts a published message against the limits of rate. It may hold the client.
+	Spend(size int)
 	// Close closes the connection. code is Success after a DISCONNECT.
 	Close(code mqtt.Code)
 }
@@ -24,6 +26,7 @@ type Session interface {
 // Limits are the present limits of a connection.
 type Limits struct {
 	Payload       int   // bytes of header and payload; negative: no limit
+	ServerPayload int   // the same for a message with the headers that the server adds
 	Subscriptions int64 // negative: no limit
 	Tokens        int   // of a subscription's subject; 0: no limit
 	RejectQoS2    bool
@@ -57,6 +60,7 @@ type Conn struct {
 	// Shared with the home's loop.
 	cost      atomic.Int64 // of the unfinished events
 	throttled atomic.Bool  // the client is held until cost has fallen
+	recent    recent
 
 	// Owned by the home's loop.
 	staged     int // bytes that the broker has sent in the step stagedStep
@@ -69,18 +73,21 @@ type Conn struct {
 	closing     bool
 	parsing     bool // Data is running
 	assignedID  bool
+	v31         bool // see mqtt.Login
+	bridge      bool
+	revoked     bool // a DISCONNECT has dropped the will
 	wantsInbox  bool
 	complained  bool   // the log has a line about a refused filter of the last packet
 	expiry      uint32 // of the session, in seconds
 	keepAlive   time.Duration
 	lastPacket  int64 // loop time
 	timer       loop.Timer
-	will        *will    // nil: none
 	aliases     [][]byte // the subject of each topic alias
 	received    broker.IDSet
 	suspended   map[string]broker.Subscription // filters of the session that the connection may not have
 	filters     int                            // includes the suspended ones, and so does filterBytes
 	filterBytes int
+	status      *statusFeed // nil: no filter has matched a topic of the status
 }
 
 // NewConn starts the protocol for a client, on its loop.
@@ -102,7 +109,9 @@ func (c *Conn) Data(b []byte) (consumed, need int) {
 	}
 	d, p := c.client.Dispatcher, &c.scratch().packet
 	d.Sender, c.limits, c.parsing = &c.client.Origin, c.session.Limits(), true
-	c.parser.MaxSize = c.sizeMax()
+	if c.parser.MaxSize = c.sizeMax(); c.stage == connected {
+		c.checkLease()
+	}
 	for consumed < len(b) && !c.closing && !c.client.Held() {
 		size, err := c.parser.Next(b[consumed:], p)
 		if err != nil {
@@ -124,6 +133,14 @@ func (c *Conn) Data(b []byte) (consumed, need int) {
 		return len(b), 0
 	}
 	return consumed, need
+}
+
+// checkLease holds the connection after a pause of the process, until the broker knows whether the client has moved.
+func (c *Conn) checkLease() {
+	if lease := c.home.lease.Load(); lease != 0 && c.loop().Now() > lease && !c.client.Held() {
+		c.client.Hold()
+		c.home.run(func(b *broker.Broker) { b.AwaitLease(func() { (*peer)(c).onLoop(c.client.Release) }) })
+	}
 }
 
 func (c *Conn) handle(p *mqtt.Packet) {
@@ -281,6 +298,9 @@ func (c *Conn) Closed() {
 		return
 	}
 	c.closing = true
+	if c.status != nil {
+		c.loop().Cancel(&c.status.timer)
+	}
 	if c.loop().Cancel(&c.timer); !c.parsing {
 		c.leave()
 	}
@@ -291,10 +311,7 @@ func (c *Conn) leave() {
 	if c.stage < awaitingSession {
 		return
 	}
-	f := broker.Farewell{Expiry: c.sessionExpiry(), Will: c.will != nil && c.stage == connected}
-	if f.Will {
-		f.WillDelay = c.will.delay
-	}
+	f := broker.Farewell{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected}
 	c.home.run(func(b *broker.Broker) { b.Gone(&c.link, f) })
 }
 
@@ -339,7 +356,11 @@ func (p *peer) Close(code mqtt.Code, reason string) {
 func (p *peer) PublishWill() {
 	p.home.work.Add(1)
 	p.onLoop(func() {
-		(*Conn)(p).publishWill()
-		p.home.work.Add(-1)
+		c := (*Conn)(p)
+		c.publishWill()
+		c.loop().AfterFlush(func() {
+			c.home.run(func(b *broker.Broker) { b.WillPublished(&c.link) })
+			c.home.work.Add(-1)
+		})
 	})
 }

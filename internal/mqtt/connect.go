@@ -1,14 +1,11 @@
 package mqtt
 
 import (
-	"bytes"
 	"crypto/rand"
-	"slices"
 	"time"
 
 	"peregrine/codec/mqtt"
 	"peregrine/internal/mqtt/broker"
-	"peregrine/internal/mqtt/topic"
 )
 
 // Limits of a connection.
@@ -40,18 +37,10 @@ func (c *Conn) sizeMax() int {
 	}
 }
 
-// will is the message that the server publishes for a client that has not said DISCONNECT.
-type will struct {
-	subject, payload []byte
-	properties       mqtt.Properties
-	delay            uint32 // seconds
-	qos              uint8
-	retain           bool
-}
-
 func (c *Conn) onConnect(p *mqtt.Packet) {
 	in := &p.Login
 	c.version, c.clientID, c.stage = c.parser.Version, string(in.ClientID), loggingIn
+	c.v31, c.bridge = in.V31, in.Bridge
 	c.keepAlive = time.Duration(in.KeepAlive) * time.Second
 	if c.version == mqtt.V311 && !in.CleanStart {
 		c.expiry = broker.Forever
@@ -60,6 +49,8 @@ func (c *Conn) onConnect(p *mqtt.Packet) {
 	case len(c.clientID) > clientIDMax:
 		c.clientID = ""
 		c.violation(mqtt.ClientIDNotValid, "client id is longer than 4096 bytes")
+	case c.clientID == "" && in.V31:
+		c.violation(mqtt.ClientIDNotValid, "MQTT 3.1 needs a client id")
 	case c.clientID == "" && c.version == mqtt.V311 && !in.CleanStart:
 		c.violation(mqtt.ClientIDNotValid, "when client ID is empty, clean session flag must be set to 1")
 	case enhanced == mqtt.AuthenticationMethod:
@@ -100,21 +91,6 @@ func (c *Conn) readProperties(all mqtt.Properties) (enhanced mqtt.PropertyID) {
 	return enhanced
 }
 
-func (c *Conn) readWill(in *mqtt.Login) {
-	subject, ok := topic.AppendSubject(nil, in.WillTopic)
-	_, replyOK := replyOf(nil, in.WillProperties, subject)
-	switch {
-	case !ok || !replyOK:
-		c.violation(mqtt.TopicNameInvalid, "the will topic or its response topic is not valid")
-	case in.WillQoS == 2 && c.limits.RejectQoS2:
-		c.violation(mqtt.QoSNotSupported, "server does not accept QoS2 for Will messages")
-	case in.WillRetain && c.refusesRetain():
-	default:
-		delay, _ := in.WillProperties.Get(mqtt.WillDelay)
-		c.will = &will{subject, bytes.Clone(in.WillPayload), slices.Clone(in.WillProperties), delay.Number, in.WillQoS, in.WillRetain}
-	}
-}
-
 // LoggedIn continues the CONNECT after the login. The connection is not read until the broker has answered.
 func (c *Conn) LoggedIn() {
 	if c.closing || c.stage != loggingIn {
@@ -125,6 +101,9 @@ func (c *Conn) LoggedIn() {
 	l.Version, l.PacketMax, l.Expiry = c.version, c.packetMax, c.sessionExpiry()
 	if who := c.client.Who; who != nil && who.Configured != nil {
 		l.User = who.Configured.ID()
+	}
+	if l.Will != nil {
+		l.Will.User, l.WillDenied = l.User, !c.mayStoreWill()
 	}
 	c.stage, c.home = awaitingSession, c.service.home(c.client.Account)
 	c.client.Hold()
@@ -145,14 +124,18 @@ func (c *Conn) accepted(r broker.Resumed) {
 		return
 	}
 	c.stage, c.received, c.limits = connected, r.Received, c.session.Limits()
-	if c.send(mqtt.AppendConnAck(c.scratch().out, c.version, r.Present, mqtt.Success, c.connAckProperties())); c.closing {
+	if c.send(mqtt.AppendConnAck(c.scratch().out, c.version, r.Present && !c.v31, mqtt.Success, c.connAckProperties())); c.closing {
 		return
+	}
+	if r.Unrecorded {
+		c.client.Debugf("The will is only in memory so far")
 	}
 	for _, sub := range r.Subscriptions {
 		c.subscribeOrSuspend(sub)
 	}
 	denied := c.suspendedFilters()
 	c.home.run(func(b *broker.Broker) { b.Ready(&c.link, denied) })
+	c.greetStatus()
 	c.client.Release()
 	if c.lastPacket = c.loop().Now(); c.keepAlive > 0 && !c.closing {
 		c.watchKeepAlive()
@@ -215,19 +198,6 @@ func (c *Conn) onDisconnect(p *mqtt.Packet) {
 		}
 		c.expiry = expiry.Number
 	}
-	if p.Code == mqtt.Success {
-		c.will = nil
-	}
+	c.revoked = p.Code == mqtt.Success
 	c.close(mqtt.Success, "")
-}
-
-// publishWill runs after the end of the connection.
-func (c *Conn) publishWill() {
-	w, s := c.will, c.scratch()
-	s.reply, _ = replyOf(s.reply[:0], w.properties, w.subject)
-	p := &mqtt.Packet{QoS: w.qos, Retain: w.retain, Properties: w.properties, Payload: w.payload}
-	if c.publish(p, w.subject, s.reply, 0) == mqtt.PacketTooLarge {
-		c.client.Errorf("The will is not published, because it exceeds the maximum payload")
-	}
-	c.client.Dispatcher.PublishTally(&c.client.Origin)
 }

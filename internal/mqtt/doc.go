@@ -14,6 +14,8 @@
 //
 //	NATS client, link ─▶ picker.Receive: Nmqtt-Pub is 1 or 2 ─▶ event ─▶ home.step ─▶ broker
 //
+// The topics below $SYS/broker take none of these paths, see status.go.
+//
 // # Ownership
 //
 // A Conn belongs to the loop of its connection, except for the fields that its comment names. A broker belongs to
@@ -24,7 +26,7 @@
 //	I1  A message of QoS 0 without RETAIN allocates no memory.
 //	I2  The broker sees the events of a connection in the order of its packets.
 //	I3  A retained message reaches the broker before any subscription, and a SUBSCRIBE reaches it after its subscriptions
-//	    exist. So a new subscriber gets the newest value as a retained message, or as an ordinary one.
+//	    exist. So a new subscriber gets the newest value as a retained message, or as an ordinary one. See also recent.go.
 //
 // # Limits and what full means
 //

@@ -1,10 +1,12 @@
 package mqtt
 
 import (
+	"slices"
 	"strings"
 
 	"peregrine/delivery"
 	"peregrine/internal/mqtt/broker"
+	"peregrine/internal/share"
 	"peregrine/sublist"
 )
 
@@ -35,6 +37,12 @@ func (g *groups) begin(c *Conn, mark string) {
 func (g *groups) serve(m *delivery.Message, group *queueGroup, deliver deliverer) bool {
 	c := g.conn
 	own := m.From == &c.client.Origin && !m.Imported()
+	if deliver == nil { // the NATS group with its share name has had the turn
+		if j := c.scratch().job; own && slices.Contains(j.Routed, share.Name(group.Name)) {
+			j.Routed = append(j.Routed, group.Name)
+		}
+		return true
+	}
 	if own && g.marked(m.Subject, group.Name) >= weight(group) {
 		return true
 	}

@@ -21,13 +21,16 @@ type home struct {
 	ringer  func()
 
 	// Any goroutine.
-	settings atomic.Pointer[broker.Settings]
-	mark     atomic.Pointer[string] // see broker.Broker.KeptMark
-	sessions atomic.Int64
-	cost     atomic.Int64 // of the unfinished events
-	work     atomic.Int64 // events and wills that wait, plus 1 if the broker is not idle
-	retired  atomic.Bool  // the account is gone, so timers do not run any more
-	dropped  atomic.Int64 // messages of other servers
+	settings  atomic.Pointer[broker.Settings]
+	mark      atomic.Pointer[string] // see broker.Broker.KeptMark
+	sessions  atomic.Int64
+	cost      atomic.Int64 // of the unfinished events
+	work      atomic.Int64 // events and wills that wait, plus 1 if the broker is not idle
+	retired   atomic.Bool  // the account is gone, so timers do not run any more
+	dropped   atomic.Int64 // messages of other servers
+	retaining atomic.Int64 // unfinished messages with RETAIN
+	lease     atomic.Int64 // see broker.Broker.ReadLease
+	queues    atomic.Pointer[broker.Queues]
 
 	mu      sync.Mutex // guards the next four
 	events  []event
@@ -85,6 +88,7 @@ func newHome(s *Service, acc *delivery.Account) *home {
 	h.stepper, h.ringer, h.output.origin.Account = h.step, h.ring, acc
 	h.settings.Store(s.Settings(acc))
 	h.mark.Store(new(string))
+	h.queues.Store(new(broker.Queues))
 	h.broker = broker.New(host{h, s.Log}, h.settings.Load())
 	return h
 }
@@ -230,7 +234,14 @@ func (h *home) report(handled int) {
 		own := mark // mark itself would be allocated in each step
 		h.mark.Store(&own)
 	}
+	if queues := b.Queues(); queues != *h.queues.Load() {
+		own := queues
+		h.queues.Store(&own)
+	}
 	h.sessions.Store(int64(b.Sessions()))
+	if lease := b.ReadLease(); lease != h.lease.Load() {
+		h.lease.Store(lease)
+	}
 	change := -int64(handled)
 	switch busy := !b.Idle(); {
 	case busy && !h.busy:

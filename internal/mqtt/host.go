@@ -131,6 +131,15 @@ func (h host) Replicas(done func(n int)) {
 	}()
 }
 
+func (h host) Flush(done func()) {
+	after := func() { h.run(func(*broker.Broker) { done() }) }
+	if h.settings.Load().Linked {
+		h.service.Flush(h.account, after)
+	} else {
+		after()
+	}
+}
+
 func (h host) listen(subject, group string, r delivery.Receiver) (stop func()) {
 	l, err := delivery.Listen(h.account, subject, group, r)
 	if err != nil {
@@ -145,6 +154,9 @@ func (h host) Interested(subject []byte) bool { return delivery.Interested(h.acc
 func (h host) Random() uint64 { return h.d.Random() }
 
 func (h host) Finished(j *broker.Job) {
+	if j.Retains {
+		h.retaining.Add(-1)
+	}
 	var c *Conn
 	if j.Link != nil {
 		c = (*Conn)(j.Link.Peer.(*peer))
@@ -184,19 +196,28 @@ func (h *home) pick(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.S
 		}
 		return true
 	}
-	client := m.From != nil && m.From.Owner == nil
-	if !client && h.cost.Load() > 2*accountCostMax {
-		// A link is not held, because the answers of JetStream may come over the same link.
-		if n := h.dropped.Add(1); n&(n-1) == 0 {
-			h.service.Log.Warnf("MQTT in account %q cannot keep up; %d messages of other servers or of streams were dropped so far", h.account.Name, n)
-		}
+	if !h.admits(m.From) {
 		return false
 	}
 	borrowed := message.Message{Subject: m.Subject, Reply: m.Reply, Header: m.Header(), Payload: m.Body()}
 	j := &broker.Job{Message: borrowed.Clone(), QoS: qos, Picks: []broker.Pick{pick}, Cost: jobCost + borrowed.Size()}
 	h.cost.Add(int64(j.Cost))
-	if h.post(event{kind: publishEvent, job: j}); client {
+	if h.post(event{kind: publishEvent, job: j}); isClient(m.From) {
 		h.throttle(m.From)
 	}
 	return true
+}
+
+func isClient(o *delivery.Origin) bool { return o != nil && o.Owner == nil }
+
+// admits reports whether the home takes a message. A client is held instead of losing one. A link is not, because the answers of
+// JetStream may come over the same link.
+func (h *home) admits(from *delivery.Origin) bool {
+	if isClient(from) || h.cost.Load() <= 2*accountCostMax {
+		return true
+	}
+	if n := h.dropped.Add(1); n&(n-1) == 0 {
+		h.service.Log.Warnf("MQTT in account %q cannot keep up; %d messages of other servers or of streams were dropped so far", h.account.Name, n)
+	}
+	return false
 }

@@ -131,13 +131,15 @@ func (c *Conn) publish(p *mqtt.Packet, subject, reply []byte, answer mqtt.Type) 
 		mark = *c.home.mark.Load()
 	}
 	f := c.frame(p, subject, reply, mark)
-	if c.tooLarge(f) && p.QoS == 1 && mark != "" { // without the mark, a session on another server gets the message twice
+	announced := c.version == mqtt.V5                            // the parser has checked the Maximum Packet Size, and headers may be larger than properties
+	if c.tooLarge(f) && p.QoS == 1 && mark != "" && !announced { // without the mark, a session on another server gets the message twice
 		f = c.frame(p, subject, reply, "")
 	}
-	if c.tooLarge(f) {
+	if c.tooLarge(f) && !announced {
 		return mqtt.PacketTooLarge
 	}
 	c.client.Dispatcher.Count(f)
+	c.session.Spend(len(p.Payload) + len(p.Properties))
 	if f = c.client.Mapped(f, nil); len(f.Subject) == 0 { // a mapping drops the message
 		if answer != 0 {
 			c.answer(answerEvent, answer, p.ID, mqtt.Success)
@@ -147,6 +149,11 @@ func (c *Conn) publish(p *mqtt.Packet, subject, reply []byte, answer mqtt.Type) 
 	if topic.Reserved(f.Subject) || !c.client.MayPublish(f.Subject) || len(reply) > 0 && (delivery.ReservedReply(reply) || topic.Reserved(reply)) {
 		c.client.Errorf("Publish Violation - Subject %q", f.Subject)
 		return mqtt.NotAuthorized
+	}
+	if c.client.Dispatcher.TellsSenders() {
+		if f, _ = c.client.WithSender(c.client.Account, f, subject); c.limits.ServerPayload >= 0 && f.Size > c.limits.ServerPayload && !announced {
+			return mqtt.PacketTooLarge
+		}
 	}
 	if c.pass(f, p, answer, mark); certify {
 		certificate := append([]byte(message.CertificatePrefix), f.Subject...)
@@ -196,6 +203,8 @@ func (c *Conn) pass(f *codec.Frame, p *mqtt.Packet, answer mqtt.Type, mark strin
 	cost := jobCost + borrowed.Size()
 	j := &broker.Job{Link: &c.link, Answer: answer, ID: p.ID, Message: borrowed.Clone(), QoS: p.QoS, Chooses: mark != "", Cost: cost}
 	if retain {
+		j.Retains = true
+		c.home.retaining.Add(1)
 		c.home.post(event{kind: retainEvent, job: j}) // I3
 	}
 	if answer == mqtt.PubRec {

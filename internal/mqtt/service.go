@@ -12,22 +12,30 @@ import (
 	"peregrine/internal/logging"
 	"peregrine/internal/mqtt/broker"
 	"peregrine/internal/mqtt/message"
+	"peregrine/internal/survey"
 )
 
 // Config contains what a Service needs of its server.
 type Config struct {
 	Hub *delivery.Hub // its loops are running
 	Log logging.NoticeLog
+	// Version is the value of $SYS/broker/version.
+	Version string
 	// Settings returns the present settings for an account. Any goroutine calls it.
 	Settings func(*delivery.Account) *broker.Settings
 	// Replicas returns the number of replicas for new streams in a cluster, if none is configured. It may block.
 	Replicas func() int
+	// Flush does the part of broker.Host.Flush that concerns other servers. done may run on any goroutine.
+	Flush func(acc *delivery.Account, done func())
+	// StoresWills is broker.Host.StoresWills.
+	StoresWills func() bool
 }
 
 // Service is MQTT on one server. Any goroutine may call its methods.
 type Service struct {
 	Config
 	scratch []*scratch // by loop
+	started time.Time
 
 	mu      sync.Mutex // guards the rest
 	homes   map[*delivery.Account]*home
@@ -56,7 +64,7 @@ func unixMillis() int64 { return time.Now().UnixMilli() }
 
 // New returns a service without connections.
 func New(c Config) *Service {
-	s := &Service{Config: c, homes: make(map[*delivery.Account]*home)}
+	s := &Service{Config: c, started: time.Now(), homes: make(map[*delivery.Account]*home)}
 	for range c.Hub.Dispatchers() {
 		s.scratch = append(s.scratch, &scratch{encoder: message.Encoder{Clock: unixMillis}})
 	}
@@ -113,7 +121,37 @@ func (s *Service) ReviewRetained(acc *delivery.Account, mayPublish func(user str
 	}
 }
 
-// Leave prepares the end of the server: delayed wills are published now.
+// AwaitRetained calls done, on any goroutine, when the retained messages that the clients of an account have published so far are stored.
+func (s *Service) AwaitRetained(acc *delivery.Account, done func()) {
+	s.mu.Lock()
+	h := s.homes[acc]
+	s.mu.Unlock()
+	if h == nil || h.retaining.Load() == 0 {
+		done()
+		return
+	}
+	h.run(func(b *broker.Broker) { b.AwaitRetained(done) })
+}
+
+// droppingShown is the time for which a session counts as losing messages.
+const droppingShown = time.Minute
+
+// Queues describes the queues of the sessions of all accounts.
+func (s *Service) Queues() (all survey.MQTTQueues) {
+	latest := unixMillis() - droppingShown.Milliseconds()
+	for _, h := range s.all() {
+		q := h.queues.Load()
+		if all.Dropped += q.Dropped; q.DroppedAt > latest {
+			all.Dropping, latest = survey.MQTTQueue{Account: h.account.Name, Client: q.Dropping}, q.DroppedAt
+		}
+		if q.LongestMessages > all.Longest.Messages {
+			all.Longest = survey.MQTTQueue{Account: h.account.Name, Client: q.Longest, Messages: q.LongestMessages}
+		}
+	}
+	return all
+}
+
+// Leave prepares the end of the server, see broker.Broker.Leave.
 func (s *Service) Leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

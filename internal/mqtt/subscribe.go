@@ -11,6 +11,7 @@ import (
 	"peregrine/internal/mqtt/broker"
 	"peregrine/internal/mqtt/message"
 	"peregrine/internal/mqtt/topic"
+	"peregrine/internal/share"
 	"peregrine/sublist"
 )
 
@@ -36,10 +37,15 @@ func (f *filter) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *deliv
 	if !wanted(m, sub) || o.NoLocal && m.From == &c.client.Origin || !c.client.Admits(d, m, sub) {
 		return false
 	}
+	qos, detour := uint8(0), false
 	if o.QoS > 0 {
-		if qos := qosOf(m); qos > 0 {
-			return sub.Queue == "" || c.home.pick(d, m, sub, qos)
-		}
+		qos = qosOf(m)
+	}
+	if c.recent.active.Load() {
+		detour = c.recent.note(o.Filter, m.Subject, !m.Imported() && message.Retain(m.Header()), qos == 0)
+	}
+	if qos > 0 {
+		return sub.Queue == "" || c.home.pick(d, m, sub, qos)
 	}
 	header, payload := m.Content()
 	head := c.service.scratch[d.Index].encoder.Head(
@@ -48,6 +54,9 @@ func (f *filter) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *deliv
 			Version: c.version, SubscriptionID: o.ID, PacketMax: c.packetMax,
 			Retain: (o.RetainAsPublished || certificate(m.Subject)) && message.Retain(header),
 		})
+	if detour {
+		return c.detour(d, m.From, head, payload)
+	}
 	return head != nil && d.QueueEncoded(c.client.Conn, head, payload, m.Buffer())
 }
 
@@ -75,11 +84,14 @@ func (c *Conn) onSubscribe(p *mqtt.Packet) {
 	c.complained = false
 	for f, ok := p.Filters.Next(); ok; f, ok = p.Filters.Next() {
 		sub := broker.Subscription{Filter: string(f.Text), ID: id.Number, QoS: f.QoS, NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished}
+		if c.bridge {
+			sub.NoLocal, sub.RetainAsPublished = !shared(sub.Filter), true
+		}
 		if c.limits.DowngradeQoS2 {
 			sub.QoS = min(sub.QoS, 1)
 		}
 		if c.limits.Streamless {
-			sub.QoS, f.RetainHandling = 0, 2
+			sub.QoS = 0
 		}
 		existed := c.filterOf(sub.Filter) != nil
 		old, was := c.dropSuspended(sub.Filter)
@@ -89,7 +101,8 @@ func (c *Conn) onSubscribe(p *mqtt.Packet) {
 		}
 		if j.Codes, j.Cost = append(j.Codes, code), j.Cost+1; code < mqtt.UnspecifiedError {
 			retained := !shared(sub.Filter) && (f.RetainHandling == 0 || f.RetainHandling == 1 && !existed)
-			changes, j.Cost = append(changes, broker.Change{Subscription: sub, SendRetained: retained}), j.Cost+sub.Cost()
+			changes, j.Cost = append(changes, broker.Change{Subscription: sub, SendRetained: retained && !c.limits.Streamless}), j.Cost+sub.Cost()
+			c.watchStatus(sub.Filter, retained)
 		}
 	}
 	// The broker has to know of a higher QoS first. Otherwise a message could be left to it before it wants the message.
@@ -97,6 +110,7 @@ func (c *Conn) onSubscribe(p *mqtt.Packet) {
 	replace := c.replacements(changes)
 	c.post(event{call: func(b *broker.Broker) { replace(); b.Subscribe(j, changes) }}, j.Cost)
 	replace()
+	c.greetStatus()
 }
 
 // replacements counts the new options of existing filters, and returns a function that sets them. Any goroutine may call
@@ -140,8 +154,8 @@ func (c *Conn) subscribe(sub broker.Subscription) mqtt.Code {
 	if !ok {
 		return mqtt.TopicFilterInvalid
 	}
-	subjects := parsed.Subjects()
-	if !c.allows(subjects, parsed.Group, sub.QoS) {
+	subjects := c.allowed(parsed, sub.QoS)
+	if subjects == nil {
 		c.complain("Subscription Violation - Subject %q", parsed.Subject)
 		return mqtt.NotAuthorized
 	}
@@ -156,8 +170,7 @@ func (c *Conn) subscribe(sub broker.Subscription) mqtt.Code {
 		}
 		return mqtt.Code(sub.QoS)
 	}
-	if limit := c.limits.Subscriptions; limit >= 0 && int64(len(c.client.Subs)+len(subjects)) > limit ||
-		c.filters >= broker.FiltersMax || c.filterBytes+sub.Cost() > broker.FilterBytesMax {
+	if !c.hasRoom(len(subjects)) || c.filters >= broker.FiltersMax || c.filterBytes+sub.Cost() > broker.FilterBytesMax {
 		c.complain("maximum subscriptions exceeded")
 		return mqtt.QuotaExceeded
 	}
@@ -173,14 +186,29 @@ func (c *Conn) subscribe(sub broker.Subscription) mqtt.Code {
 	return mqtt.Code(sub.QoS)
 }
 
-// allows reports whether the client may have a filter. As in nats-server, "a/#" needs the permissions for "a.>" and for "a".
-func (c *Conn) allows(subjects []string, group string, qos uint8) bool {
-	if group == "_sys_" || c.limits.Tokens > 0 && sublist.NumTokens(subjects[0]) > c.limits.Tokens {
-		return false
+// hasRoom reports whether the client may have n further subscriptions.
+func (c *Conn) hasRoom(n int) bool {
+	return c.limits.Subscriptions < 0 || int64(len(c.client.Subs)+n) <= c.limits.Subscriptions
+}
+
+// allowed returns the subjects of a filter that the client may have, or nil if it may not have the filter. "a/#" needs the
+// permission for "a.>", and leaves out "a" without the permission for that. A member of a group needs both, because it would
+// take messages from the others.
+func (c *Conn) allowed(f topic.Filter, qos uint8) []string {
+	subjects, rules := f.Subjects(), c.client.Rules()
+	switch {
+	case share.Name(f.Group) == "_sys_", c.limits.Tokens > 0 && sublist.NumTokens(f.Subject) > c.limits.Tokens:
+		return nil
+	case rules == nil:
+		return subjects
+	case qos > 0 && !rules.MayReceive(qosPermission, ""), !rules.MaySubscribe(f.Subject, f.Group):
+		return nil
+	case len(subjects) == 1 || rules.MaySubscribe(subjects[1], f.Group):
+		return subjects
+	case f.Group != "":
+		return nil
 	}
-	rules := c.client.Rules()
-	return rules == nil || (qos == 0 || rules.MayReceive(qosPermission, "")) &&
-		!slices.ContainsFunc(subjects, func(subject string) bool { return !rules.MaySubscribe(subject, group) })
+	return subjects[:1]
 }
 
 // complain logs the first refused filter of a packet. One packet may have a hundred thousand.
@@ -200,6 +228,9 @@ func (c *Conn) unsubscribe(text string) bool {
 	}
 	c.filters, c.filterBytes = c.filters-1, c.filterBytes-f.options.Load().Cost()
 	c.client.DropSub(c.client.Subs[text])
+	if c.status != nil {
+		delete(c.status.filters, text)
+	}
 	if parent := c.client.Subs[text+parentSuffix]; parent != nil {
 		c.client.DropSub(parent)
 	}
@@ -223,7 +254,9 @@ func (c *Conn) onUnsubscribe(p *mqtt.Packet) {
 func (c *Conn) subscribeOrSuspend(sub broker.Subscription) {
 	if c.subscribe(sub) >= mqtt.UnspecifiedError {
 		c.suspend(sub)
+		return
 	}
+	c.watchStatus(sub.Filter, true)
 }
 
 // suspend notes a filter that stays in the session, but gets no messages.
@@ -259,10 +292,19 @@ func (c *Conn) Review() (lost []string) {
 	earlier := c.suspendedFilters()
 	for _, text := range slices.Sorted(maps.Keys(c.client.Subs)) {
 		f := c.filterOf(text)
-		if parsed, _ := topic.ParseFilter(text); f != nil && !c.allows(parsed.Subjects(), parsed.Group, f.options.Load().QoS) {
+		if f == nil {
+			continue
+		}
+		parsed, _ := topic.ParseFilter(text)
+		switch subjects, parent := c.allowed(parsed, f.options.Load().QoS), c.client.Subs[text+parentSuffix]; {
+		case subjects == nil:
 			c.unsubscribe(text)
 			c.suspend(*f.options.Load())
 			lost = append(lost, text)
+		case len(subjects) == 1 && parent != nil:
+			c.client.DropSub(parent)
+		case len(subjects) == 2 && parent == nil && c.hasRoom(1):
+			c.client.SubscribeVia(subjects[1], parsed.Group, text+parentSuffix, f)
 		}
 	}
 	for _, text := range earlier {
@@ -270,6 +312,11 @@ func (c *Conn) Review() (lost []string) {
 		c.subscribeOrSuspend(sub)
 	}
 	rules, denied := c.client.Rules(), c.suspendedFilters()
-	c.home.run(func(b *broker.Broker) { b.Review(&c.link, rules, denied) })
+	will := c.link.Will == nil || c.mayStoreWill()
+	c.home.run(func(b *broker.Broker) {
+		b.Review(&c.link, rules, denied)
+		b.AllowWill(&c.link, will)
+	})
+	c.greetStatus()
 	return lost
 }

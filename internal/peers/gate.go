@@ -6,7 +6,7 @@ import "sync/atomic"
 // no leader. JetStream implements it, and the messaging core calls it.
 type Gate interface {
 	// Admit decides about a publish before any receiver has it. It runs on the loop with that index, which core stands for. p is
-	// borrowed, and Admit may set its ticket. The core may leave out publishes while Alert is 0.
+	// borrowed, and Admit may set its ticket and leader. The core may leave out publishes while Alert is 0.
 	Admit(loop int, core Loop, p *Publish) Admission
 	// Alert returns a counter that is positive while a stream may lack a leader.
 	Alert() *atomic.Int32
@@ -30,7 +30,7 @@ type Loop interface {
 	Resume()
 }
 
-// A LinkID names the route to a server. No two routes of a process have the same id.
+// A LinkID names the route to a server. No two routes of a process have the same id, and none has 0.
 type LinkID uint64
 
 const (
@@ -47,6 +47,7 @@ type Publish struct {
 	Subject, Reply, Header, Payload []byte
 	NoResponders                    bool // the publisher understands that status
 	Ticket                          Ticket
+	Leader                          LinkID // if not 0, the streams of all other servers leave the publish alone
 }
 
 // An Admission is the decision of a Gate.
@@ -55,7 +56,7 @@ type Admission uint8
 const (
 	// Unrelated means that the publish is for no replicated stream.
 	Unrelated Admission = iota
-	// Admitted lets the publish go to all receivers. It has to carry its ticket to the stream, if it has one.
+	// Admitted lets the publish go to all receivers. It has to carry its ticket to its leader, if it has these.
 	Admitted
 	// Kept means that the gate passes the publish to its stream later. Only the other receivers get it now.
 	Kept

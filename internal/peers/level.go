@@ -18,9 +18,13 @@ const (
 	LevelBase Level = 0
 	// LevelFailover adds frames between servers, and no record.
 	LevelFailover Level = 1
+	// LevelQueues adds the attributes of consumers, for order by key and dead letters, and strong reads.
+	LevelQueues Level = 2
+	// LevelWills adds the records of MQTT's wills.
+	LevelWills Level = 3
 
 	// LevelLatest is the level of this program.
-	LevelLatest = LevelFailover
+	LevelLatest = LevelWills
 )
 
 // Levels tells which frames and records a server may use now. The meta group writes it, and any goroutine may read it. A nil

@@ -4,6 +4,7 @@
 //
 //	sim       the course of a run, the faults, the watchdog
 //	load      clients, and the checks of what they see
+//	mqtt      MQTT brokers and their clients, in place of load
 //	node      one machine: disk, process, loops, connections
 //	virtual   time, tasks, actors, random streams
 //

@@ -73,6 +73,18 @@ func TestPublishesOutliveTheirLeader(t *testing.T) {
 		{"stop", time.Second, func(_ *scene, n *node.Node) { n.Outage(node.Stop, away) }},
 		{"freeze", 2 * time.Second, func(_ *scene, n *node.Node) { n.Pause(away) }},
 		{"cut", 2 * time.Second, func(c *scene, n *node.Node) { c.network.Partition([]*node.Node{n}, c.others(n), false, away) }},
+		// The subscribers bring publishes to the next leader before the client's server knows it.
+		{"cut, and late news", 2500 * time.Millisecond, func(c *scene, n *node.Node) {
+			c.network.Partition([]*node.Node{n}, c.others(n, c.via), false, away)
+			c.After(400*time.Millisecond, func() {
+				c.network.Partition([]*node.Node{n}, []*node.Node{c.via}, false, away)
+				c.network.Delay(c.others(n, c.via), []*node.Node{c.via}, 450*time.Millisecond)
+			})
+		}},
+		{"cut, last from the client", 2500 * time.Millisecond, func(c *scene, n *node.Node) {
+			c.network.Partition([]*node.Node{n}, c.others(n, c.via), false, away)
+			c.After(400*time.Millisecond, func() { c.network.Partition([]*node.Node{n}, []*node.Node{c.via}, false, away) })
+		}},
 	} {
 		for _, place := range []string{"follower", "no replica"} {
 			t.Run(fault.name+", client on "+place, func(t *testing.T) {

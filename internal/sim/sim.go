@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"peregrine/internal/sim/load"
+	"peregrine/internal/sim/mqtt"
 	"peregrine/internal/sim/node"
 	"peregrine/internal/sim/virtual"
 )
@@ -30,11 +31,19 @@ type Options struct {
 	StepLimit func() time.Duration
 
 	faults   []fault // if set, the run has only these
+	queues   bool    // the run has the workloads of load.Plan.Queues; otherwise every seventh seed has them
+	mqtt     bool    // the run has the clients of package mqtt instead of all others
+	kept     bool    // only queues selects those workloads
 	remote   bool    // with changes: a second cluster joins
 	single   bool    // with changes and without loss: streams begin with one replica
 	changes  bool    // with faults: an operator scales and moves streams
 	majority bool    // with loss: most disks are wiped at the end
 	loss     loss    // with faults: the way in which disks lose data; nil: they do not
+}
+
+// hasQueues reports whether the run has the workloads of load.Plan.Queues.
+func (o *Options) hasQueues() bool {
+	return o.queues || o.faults == nil && !o.kept && !o.mqtt && o.Seed%7 == 6
 }
 
 // A Result describes a run.
@@ -53,6 +62,9 @@ func Run(o Options) Result {
 	settings := node.Draw(s.Random("settings"), max(o.Servers, 1))
 	if settings.Servers > 1 {
 		settings.BalanceDelay = virtual.Pick(s.Random("balance"), 0, 0, time.Second)
+	}
+	if o.hasQueues() && settings.Servers == 1 || o.mqtt { // their checks need every promise
+		settings.SyncInterval = 0
 	}
 	if o.Adjust != nil {
 		o.Adjust(&settings)
@@ -103,10 +115,15 @@ func nameOf(name *atomic.Pointer[string]) string {
 func (w *world) run() {
 	clients := load.Start(w.s, w, w.plan)
 	w.clients = clients
+	drain, verify := clients.Drain, clients.Verify
+	if w.plan.MQTT {
+		devices := mqtt.Start(w.s, w, clients.Bursts())
+		drain, verify = devices.Drain, devices.Verify
+	}
 	w.injectFaults(clients.Bursts())
 	w.heal()
-	clients.Drain()
-	clients.Verify()
+	drain()
+	verify()
 	if !w.clustered() || w.s.Random("rest").Percent(25) { // the other runs replay more of the log
 		w.rest()
 	}
@@ -114,11 +131,11 @@ func (w *world) run() {
 		n.End(node.PowerCut)
 	}
 	w.heal()
-	clients.Verify()
+	verify()
 	r := w.s.Random("majority")
 	lost := w.options.majority || w.plan.Wipes && w.options.faults == nil && len(w.nodes) == w.plan.Servers && r.Percent(20)
 	if lost && w.loseMajority(r) {
-		clients.Verify()
+		verify()
 	}
 	for _, n := range w.nodes {
 		n.ShutDown()

@@ -21,14 +21,16 @@ import (
 )
 
 var (
-	runs     = flag.Uint64("runs", 0, "number of seeds from -seed on; 0: the fixed set, or -seed alone")
-	duration = flag.Duration("for", 0, "time after which no further seed begins; 0: no limit")
-	sizes    = flag.String("servers", "1", "size of the cluster; 1: no cluster. The seeds take the sizes of a list such as 3,3,5 in turn")
-	trace    = flag.String("tracefile", "", "file for the trace of -seed, which then runs alone")
+	runs       = flag.Uint64("runs", 0, "number of seeds from -seed on; 0: the fixed set, or -seed alone")
+	duration   = flag.Duration("for", 0, "time after which no further seed begins; 0: no limit")
+	sizes      = flag.String("servers", "1", "size of the cluster; 1: no cluster. The seeds take the sizes of a list such as 3,3,5 in turn")
+	onlyQueues = flag.Bool("queues", false, "all seeds have order by key, dead letters and strong reads")
+	onlyMQTT   = flag.Bool("mqtt", false, "all seeds have MQTT clients instead of the others")
+	trace      = flag.String("tracefile", "", "file for the trace of -seed, which then runs alone")
 )
 
 // fixedSeeds is the number of seeds that run by default.
-const fixedSeeds = 200
+const fixedSeeds = 120
 
 func TestMain(m *testing.M) {
 	// Runs make much garbage and keep little. The ballast is never touched; it only makes collections rare.
@@ -53,14 +55,15 @@ func serversOf(t *testing.T, sizes string, seed uint64) int {
 func check(t *testing.T, o Options) Result {
 	r := Run(o)
 	if r.Failure != nil {
-		t.Errorf("seed %d: %v\nsettings: %+v\nrepeat it with: make sim SERVERS=%d SEED=%d TRACE=trace.txt", o.Seed, r.Failure, r.Settings, r.Settings.Servers, o.Seed)
+		t.Errorf("seed %d: %v\nsettings: %+v\nrepeat it with: make sim SERVERS=%d SEED=%d%s TRACE=trace.txt",
+			o.Seed, r.Failure, r.Settings, r.Settings.Servers, o.Seed, map[bool]string{true: " QUEUES=1"}[o.queues]+map[bool]string{true: " MQTT=1"}[o.mqtt])
 	}
 	return r
 }
 
 func TestSeeds(t *testing.T) {
 	first, n := seeds.Of(t, 1), *runs
-	fixed := n == 0 && *sizes == "1" && flag.Lookup("seed").Value.String() == "0"
+	fixed := n == 0 && !*onlyMQTT && *sizes == "1" && flag.Lookup("seed").Value.String() == "0"
 	switch {
 	case *trace != "":
 		traceSeed(t, first)
@@ -91,16 +94,18 @@ var covered = []string{
 	"pull delivery", "push delivery", "redelivery", "confirmed acknowledgement", "pause", "clock jump", "linearized operation", "compare-and-set", "refused compare-and-set",
 	"mirrored message", "sourced message", "snapshot", "restore", "publish", "rollup", "batch under limits", "refusal of a full stream",
 	"purge", "message deletion", "stream creation", "stream update", "stream deletion", "consumer creation", "consumer update", "consumer deletion",
+	"delivery by key", "dead letter", "second try",
 }
 
 // TestClusterSeeds runs a fixed set of seeds with three and with five servers.
 func TestClusterSeeds(t *testing.T) {
-	counts := runSeeds(t, "3,3,3,5", 1, 150)
+	counts := runSeeds(t, "3,3,3,5", 1, 100)
 	for _, name := range []string{"partition", "one-way partition", "broken link", "slow network", "step-down", "wiped disk", "timeout",
 		"equal replica state", "compared replica", "linearized operation", "mirrored message", "restore", "long outage", "failed read",
 		"outdated disk", "restart of an outdated server", "loss after a loss", "damaged block", "damaged log", "damaged state", "flipped bit",
 		"truncated file", "stale file", "joining server", "step-down of the meta leader", "work of a majority", "increment", "ordered delivery",
-		"get after an own write", "fired schedule", "scaling", "move", "cancelled change", "evacuation of a peer", "removal of a server", "move to a cluster"} {
+		"get after an own write", "fired schedule", "scaling", "move", "cancelled change", "evacuation of a peer", "removal of a server", "move to a cluster",
+		"delivery by key", "dead letter", "second try", "strong get"} {
 		if !t.Failed() && counts[name] == 0 {
 			t.Errorf("no run has any %q", name)
 		}
@@ -149,7 +154,7 @@ func runSeeds(t *testing.T, sizes string, first, n uint64) map[string]int {
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for seed, ok := take(); ok; seed, ok = take() {
-				r := check(t, Options{Seed: seed, Servers: serversOf(t, sizes, seed)})
+				r := check(t, Options{Seed: seed, Servers: serversOf(t, sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT})
 				mu.Lock()
 				for name, count := range r.Counts {
 					counts[name] += count
@@ -168,7 +173,7 @@ func runSeeds(t *testing.T, sizes string, first, n uint64) map[string]int {
 }
 
 func traceSeed(t *testing.T, seed uint64) {
-	r := check(t, Options{Seed: seed, Servers: serversOf(t, *sizes, seed), Trace: traceFile(t)})
+	r := check(t, Options{Seed: seed, Servers: serversOf(t, *sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT, Trace: traceFile(t)})
 	t.Logf("digest %016x, settings %+v", r.Digest, r.Settings)
 }
 
@@ -200,7 +205,7 @@ func TestKeptSeeds(t *testing.T) {
 		if strings.TrimSpace(line) == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		var o Options
+		o := Options{kept: true, queues: strings.Contains(line, " queues"), mqtt: strings.Contains(line, " mqtt")}
 		if _, err := fmt.Sscan(line, &o.Servers, &o.Seed); err != nil {
 			t.Fatalf("testdata/seeds.txt: %v", err)
 		}

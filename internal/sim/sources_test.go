@@ -19,6 +19,10 @@ import (
 // scheduler. A simulation runs none of their goroutines.
 var shells = []string{"commitlog/shell.go", "engine/shell.go", "internal/clock/shell.go", "store/shell.go"}
 
+// hashTable is the only file that may use hash/maphash. Like a map, its table has a random seed against chosen collisions.
+// Nothing iterates over that table, so no result depends on the seed.
+const hashTable = "consumer/key_tables.go"
+
 // forbidden lists the names of other packages whose results a seed does not determine. A nil list
 // forbids all names.
 var forbidden = map[string][]string{
@@ -44,6 +48,9 @@ func TestOnlyTheRootHasGoroutinesClocksAndRandomness(t *testing.T) {
 			return err
 		}
 		uses, err := undetermined(name, nil)
+		if relative == hashTable {
+			uses = slices.DeleteFunc(uses, func(use string) bool { return strings.HasPrefix(use, "maphash.") })
+		}
 		if len(uses) > 0 {
 			found = append(found, relative)
 		}

@@ -15,9 +15,9 @@ import (
 
 var withTraps = flag.Bool("traps", false, "compile the traps into the server, and find each one (make sim-traps)")
 
-// An edit plants a trap: a known way in which a replicated stream loses acknowledged data. It replaces the
-// only occurrence of a text in a file. The server has no switches for traps, so the edits go into an
-// overlay for the compiler. testdata/traps_test.go.txt names the traps and runs them.
+// An edit plants a trap: a known way in which a replicated stream loses acknowledged data or breaks a rule of
+// queues or of MQTT. It replaces the only occurrence of a text in a file. The server has no switches for traps, so the edits go
+// into an overlay for the compiler. testdata/traps_test.go.txt names the traps and runs them.
 type edit struct{ file, old, new string }
 
 var trapEdits = []edit{
@@ -72,6 +72,57 @@ var trapEdits = []edit{
 	{"raft/replica.go", "if trap(5) { return }", "if trap(5) || trap(14) { return }"},
 
 	{"jetstream/engine/group_grow.go", "x.commit()\n", "if trap(15) { x.State.Clear() }\nx.commit()\n"},
+
+	{"jetstream/consumer/keys.go", "(k.pending >= k.max || k.waits())", "(k.pending >= k.max && !trap(16) || k.waits())"},
+
+	{"jetstream/consumer/deferred.go", "if result := c.loadListed(k.next[0],", `if trap(17) && k.known > 2 && k.next[0] < k.next[1] {
+			k.next[0], k.next[1] = k.next[1], k.next[0]
+		}
+		if result := c.loadListed(k.next[0],`},
+
+	{"jetstream/consumer/deferred.go", "saveKey(k *key) {", "saveKey(k *key) { if trap(18) { return };"},
+
+	{"jetstream/internal/leader/letters.go", "case answer == nil:", "case answer == nil && trap(19):\nreturn \"\"\ncase answer == nil:"},
+
+	{"jetstream/internal/leader/letters.go", "buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &r.failures[at], m)", `f := r.failures[at]
+		if trap(20) { f.Time = c.set.now }
+		buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &f, m)`},
+
+	{"jetstream/internal/leader/redrive.go", "answers[0]).Error; err != nil {", "answers[0]).Error; err != nil && !trap(21) {"},
+
+	{"jetstream/internal/leader/redrive.go", "letters.Return(&m)\n", `if !trap(22) { letters.Return(&m) } else {
+			c.stream.out.Add(0, &port.Outgoing{Place: c.stream.handle.Account.Place, To: m.Subject, Payload: m.Payload})
+		}
+		`},
+
+	{"jetstream/internal/host/direct.go", "return queues.StrongReads(", "return !trap(23) && queues.StrongReads("},
+
+	{"jetstream/internal/leader/letters.go", "l.safe >= r.needed &&", "(l.safe >= r.needed || trap(24)) &&"},
+
+	{"internal/mqtt/broker/will.go", "	w := s.will\n	if w != nil && w.phase == waiting && w.owner == nil", `if trap(25) && s.will != nil && s.will.owner != nil {
+			b.tell(&announcement{ID: s.id, Owner: s.will.owner.boot, Seq: s.will.seq})
+			l.Will = cmp.Or(l.Will, new(Will))
+			s.will = &willState{will: l.Will, link: l, phase: standing}
+			l.bequest = s
+			return true
+		}
+		w := s.will
+		if w != nil && w.phase == waiting && w.owner == nil`},
+	{"internal/mqtt/broker/will.go", "	\"time\"\n", "	\"cmp\"\n	\"time\"\n"},
+
+	{"internal/mqtt/broker/will.go", "(!b.settings.Linked || !w.recorded ||", "(trap(26) || !b.settings.Linked || !w.recorded ||"},
+
+	{"internal/mqtt/broker/will.go", "	if rec.Will == nil {\n", "	if rec.Will == nil || trap(27) {\n"},
+
+	{"internal/mqtt/broker/retained.go", "t.open > 0 {", "t.open > 0 && !trap(28) {"},
+
+	{"internal/mqtt/broker/scan.go", "f.Scan != 0 && f.State != suspended {", "f.Scan != 0 && f.State != suspended && !trap(29) {"},
+
+	{"internal/mqtt/broker/flush.go", "	if b.settings.Linked {\n		b.flush(done)", "	if b.settings.Linked && !trap(30) {\n		b.flush(done)"},
+
+	{"internal/mqtt/broker/scan.go", "return l.watching &&", "return !trap(31) && l.watching &&"},
+
+	{"internal/mqtt/broker/directory.go", "		b.keepFilters(s, rec.Filters)\n", "if trap(32) { b.dropFilters(s) }\nb.keepFilters(s, rec.Filters)\n"},
 }
 
 // trapSource is added to each package with an edit.

@@ -40,6 +40,7 @@ func newWorld(s *virtual.Scheduler, settings node.Settings, o Options) *world {
 	} else if r.Percent(25) {
 		w.plan.Skew = node.SkewMax
 	}
+	w.plan.Queues, w.plan.MQTT = o.hasQueues(), o.mqtt
 	for range settings.Servers {
 		w.nodes = append(w.nodes, w.network.Start(settings, o.Plants))
 	}
@@ -113,6 +114,9 @@ func (w *world) followRecoveries() {
 		w.calmEnds = w.ends()
 	}
 }
+
+// Nodes implements mqtt.Servers.
+func (w *world) Nodes() []*node.Node { return w.nodes }
 
 // Count implements load.Servers.
 func (w *world) Count() int { return len(w.nodes) }

@@ -74,11 +74,7 @@ func createConsumers(s *engine.Shard, st *engine.StreamAsset, p *plan) error {
 			return err
 		}
 		plan.id = asset.ID()
-		for _, pending := range plan.state.Pending {
-			asset.State.Put(pending)
-		}
-		asset.State.Stand(plan.state.Delivered, plan.state.AckFloor)
-		if err := asset.State.Commit(); err != nil {
+		if err := asset.State.Replace(&plan.state); err != nil {
 			return err
 		}
 	}
@@ -123,7 +119,7 @@ func checkStream(s *engine.Shard, p *plan) error {
 	for _, plan := range p.consumers {
 		asset := s.Consumer(plan.id)
 		if asset == nil || asset.State.Delivered() != plan.state.Delivered || asset.State.AckFloor() != plan.state.AckFloor ||
-			!slices.Equal(asset.State.AllPending(nil), plan.state.Pending) {
+			!slices.Equal(asset.State.AllPending(nil), plan.state.Pending) || len(asset.State.Attributes()) != len(plan.state.Attributes) {
 			return errVerify
 		}
 		if plan.config == nil {

@@ -195,7 +195,7 @@ func (c *conversion) planCopy(l *localCopy, report *engine.Report, quarantine bo
 		c.loss(title, "this replica has stopped, so it may lack later changes: %v", l.stopped)
 	}
 	l.asset.Consumers(func(x *engine.ConsumerAsset) {
-		plan := &consumerPlan{state: store.ConsumerChange{Delivered: x.State.Delivered(), AckFloor: x.State.AckFloor(), Pending: x.State.AllPending(nil)}}
+		plan := &consumerPlan{state: x.State.Whole()}
 		err := decodeEntry(x.Meta(), &plan.entry)
 		if err == nil {
 			plan.entry.Config, err = withoutReplicas(plan.entry.Config, "0")

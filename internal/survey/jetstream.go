@@ -88,12 +88,25 @@ type Consumer struct {
 	Pending                          uint64 // messages that wait for their first delivery
 	AckPending, Redelivered, Waiting int32
 	Push, Paused                     bool
+	Queue                            *Queue // nil for a consumer without order by key and dead letters
 
 	// Derived.
 	DeliveryRate, LagGrowth float32 // per second
 	// StuckSince is the first survey, in Unix nanoseconds, from which on the consumer has had work
 	// and made no progress. 0: it makes progress or has no work.
 	StuckSince int64
+}
+
+// Queue has the figures of a consumer with order by key or dead letters.
+type Queue struct {
+	Ordered, Letters bool
+	Deferred         uint64
+	StuckKey         string // the key that has waited for the longest time; empty: none waits
+	StuckSince       int64  // Unix nanoseconds
+
+	LettersWaiting             int
+	LettersStored, LettersLost uint64
+	Refusal                    string // why letters wait; empty: the target takes them
 }
 
 // Position is the place of a consumer.

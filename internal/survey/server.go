@@ -34,8 +34,11 @@ type Server struct {
 	OutboundLimit int64 `json:"outbound_limit"` // 0: none
 	PendingMax    int64 `json:"pending_max"`    // bytes that may wait for one client
 
-	MQTT         bool `json:"mqtt"`          // the server has a listener for MQTT
-	MQTTSessions int  `json:"mqtt_sessions"` // with or without a connection
+	MQTT         bool       `json:"mqtt"`          // the server has a listener for MQTT
+	MQTTSessions int        `json:"mqtt_sessions"` // with or without a connection
+	MQTTQueues   MQTTQueues `json:"-"`
+
+	Doors Doors `json:"doors"`
 
 	Loops  []Worker `json:"loops"`
 	Shards []Worker `json:"shards"`
@@ -46,6 +49,22 @@ type Server struct {
 	LostHubs     []string      `json:"-"` // described for people
 	LostGateways []string      `json:"-"` // configured clusters without an outbound link
 	Certificates []Certificate `json:"-"`
+}
+
+// Doors has the figures of the HTTP API, of OpenID Connect tokens, of limits of rate and of certificates.
+type Doors struct {
+	// These say which parts are configured.
+	HTTP       bool `json:"http"`
+	OIDC       bool `json:"oidc"`
+	RateLimits bool `json:"rate_limits"`
+
+	Responses     map[int]int64 `json:"responses"` // of the HTTP API since the start, by status
+	OpenEvents    int64         `json:"open_events"`
+	RefusedTokens int64         `json:"refused_tokens"`
+	SlowedClients int64         `json:"slowed_clients"` // connections that have been over their rate
+
+	HTTPCertificate  time.Time            `json:"-"` // its end; zero: there is none
+	CertificateFiles map[string]time.Time `json:"-"` // the end of each certificate in use; shared, so it does not change
 }
 
 // Traffic counts messages, as the server sees them: In is what it has received.
@@ -88,7 +107,7 @@ type Health struct {
 
 // Certificate tells when the certificate of a listener expires.
 type Certificate struct {
-	Listener string // "client", "websocket", "mqtt", "cluster", "gateway" or "leafnode"
+	Listener string // "client", "websocket", "mqtt", "http", "cluster", "gateway" or "leafnode"
 	NotAfter time.Time
 }
 
@@ -171,4 +190,17 @@ type Receiver struct {
 	Subject string // the pattern that matches
 	Queue   string
 	Conn    uint64 // id of the connection; 0: none
+}
+
+// MQTTQueues describes the messages that wait for MQTT sessions.
+type MQTTQueues struct {
+	Dropped int64 // by the limits of a queue, since the start
+	// Longest is the longest queue that this server has seen grow. Dropping has lost messages in the last minute.
+	Longest, Dropping MQTTQueue
+}
+
+// MQTTQueue names the queue of one session. The zero value is none.
+type MQTTQueue struct {
+	Account, Client string
+	Messages        int64
 }

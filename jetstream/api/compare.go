@@ -54,6 +54,11 @@ func (c *ConsumerConfig) Clone() *ConsumerConfig {
 	n.PauseUntil = copied(c.PauseUntil)
 	n.Backoff = slices.Clone(c.Backoff)
 	n.FilterSubjects = slices.Clone(c.FilterSubjects)
+	n.MaxAckPendingPerSubject = slices.Clone(c.MaxAckPendingPerSubject)
+	for i := range n.MaxAckPendingPerSubject {
+		l := &n.MaxAckPendingPerSubject[i]
+		l.Wildcards = slices.Clone(l.Wildcards)
+	}
 	n.PriorityGroups = slices.Clone(c.PriorityGroups)
 	n.Metadata = maps.Clone(c.Metadata)
 	return &n

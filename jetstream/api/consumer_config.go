@@ -25,6 +25,9 @@ type ConsumerConfig struct {
 	FlowControl     bool            `json:"flow_control,omitempty"`
 	HeadersOnly     bool            `json:"headers_only,omitempty"`
 
+	// MaxAckPendingPerSubject bounds the pending messages of each key.
+	MaxAckPendingPerSubject []SubjectLimit `json:"max_ack_pending_per_subject,omitempty"`
+
 	// Bounds of a pull request.
 	MaxRequestBatch    int           `json:"max_batch,omitempty"`
 	MaxRequestExpires  time.Duration `json:"max_expires,omitempty"`
@@ -50,6 +53,13 @@ type ConsumerConfig struct {
 	PriorityGroups []string       `json:"priority_groups,omitempty"`
 	PriorityPolicy PriorityPolicy `json:"priority_policy,omitempty"`
 	PinnedTTL      time.Duration  `json:"priority_timeout,omitempty"`
+}
+
+// SubjectLimit is one entry of ConsumerConfig.MaxAckPendingPerSubject.
+type SubjectLimit struct {
+	FilterSubject string `json:"filter_subject,omitempty"` // empty: all subjects
+	Wildcards     []int  `json:"wildcards,omitempty"`      // the `*` that form the key, from 1; none: the whole subject
+	MaxAckPending int    `json:"max_ack_pending"`
 }
 
 // IsPush reports whether messages are sent to a subject instead of being asked for.

@@ -229,6 +229,8 @@ const (
 	ErrStreamReconfigureInProgress                Code = 10226
 	ErrMessageSourceHdrNotAllowed                 Code = 10227
 	ErrConsumerSourceStalled                      Code = 10228
+	ErrConsumerSubjectLimitRequiresAck            Code = 10229
+	ErrConsumerSubjectLimitInvalid                Code = 10230
 )
 
 // errorTable tells for each code its HTTP status and its text. A name in braces is a
@@ -464,4 +466,6 @@ var errorTable = [...]struct {
 	ErrStreamReconfigureInProgress - codeFirst:                {400, "stream reconfiguration already in progress"},
 	ErrMessageSourceHdrNotAllowed - codeFirst:                 {400, "message stream source header is not allowed"},
 	ErrConsumerSourceStalled - codeFirst:                      {500, "stream source consumer stalled on flow control"},
+	ErrConsumerSubjectLimitRequiresAck - codeFirst:            {400, "consumer max ack pending per subject requires explicit ack policy"},
+	ErrConsumerSubjectLimitInvalid - codeFirst:                {400, "consumer max ack pending per subject is invalid: {err}"},
 }

@@ -34,7 +34,7 @@ const (
 	HeaderScheduleNext
 	HeaderStreamSource
 	HeaderRequiredAPILevel
-	HeaderRequestInfo // of the server itself, never stored
+	HeaderRequestInfo // of the server itself; stored only on the subjects of sender_info
 
 	headerCount
 	headerNone = headerCount

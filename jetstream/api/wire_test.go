@@ -12,7 +12,7 @@ import (
 )
 
 func TestErrors(t *testing.T) {
-	if len(errorTable) != int(ErrConsumerSourceStalled-codeFirst)+1 {
+	if len(errorTable) != int(ErrConsumerSubjectLimitInvalid-codeFirst)+1 {
 		t.Fatal(len(errorTable), "entries")
 	}
 	for i, e := range errorTable {

@@ -42,6 +42,8 @@ type ConsumerState struct {
 	AckFloor    Position           `json:"ack_floor"`
 	Pending     map[uint64]Pending `json:"pending,omitempty"`
 	Redelivered map[uint64]uint64  `json:"redelivered,omitempty"` // number of deliveries after the first
+	// Whole is the state of a consumer that the other fields cannot describe. They then lead to repeats, and to no loss of a stored message.
+	Whole *store.ConsumerChange `json:"peregrine,omitempty"`
 }
 
 // Position is a delivery: its own sequence and that of the message.

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"time"
 
+	"peregrine/internal/park"
 	"peregrine/internal/step"
 )
 
@@ -23,17 +24,17 @@ func (l *Log) startActors(s step.Scheduler) timer {
 
 // loopActor is Log.loop as an actor.
 type loopActor struct {
-	bell    bell
+	bell    *park.Bell
 	work    func() bool
 	awake   bool // it is in a step, or its last step found work
 	stopped bool // the bell no longer wakes it
 }
 
-func (a *loopActor) due() int64 { return step.If(a.awake || !a.stopped && len(a.bell) > 0) }
+func (a *loopActor) due() int64 { return step.If(a.awake || !a.stopped && a.bell.Rung()) }
 
 func (a *loopActor) step(int64) {
 	if !a.awake {
-		<-a.bell
+		a.bell.Clear()
 		a.awake = true
 	}
 	a.awake = a.work()

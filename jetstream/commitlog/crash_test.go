@@ -206,7 +206,7 @@ func TestEverySyncIsNeeded(t *testing.T) {
 	}
 	must(t, evidenceScenario(t, note))
 	must(t, forgetScenario(t, note))
-	seeds.CheckSyncs(t, sites, "d.Sync()") // what records refer to: package engine
+	seeds.CheckSyncs(t, sites, "d.Sync()", "l.async.") // what records refer to: package engine; submitted writes: package aio
 	for _, site := range slices.Sorted(maps.Keys(sites)) {
 		if found := findMutant(t, site); found == nil {
 			t.Errorf("without the sync at %s nothing fails", site)

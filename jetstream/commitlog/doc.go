@@ -24,7 +24,8 @@
 // clock, goroutine or I/O, behind one mutex. The mutex is held while a batch is copied and
 // never during I/O. Step does one write, Prepare one piece of work on segment files. Start
 // runs each of them on a goroutine; a simulation calls them itself, and Tick instead of a
-// timer. Payloads are borrowed until Append returns, and are hashed before the lock is taken.
+// timer. After Start, small batches are written asynchronously (async.go). Payloads are borrowed
+// until Append returns, and are hashed before the lock is taken.
 //
 //	Append ─▶ open batch ──(flight is back)──▶ flight ──write, sync──▶ Committed
 //	   │ no room                                 Prepare: next segment

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/aio"
+	"peregrine/internal/park"
 	"peregrine/vfs"
 )
 
@@ -30,9 +32,11 @@ type Log struct {
 	files *files // belongs to the caller of Prepare
 	lock  io.Closer
 
-	commit   bell
-	preparer bell
-	stop     chan struct{} // closed by Close
+	async    *aio.Writer // nil: a thread waits for each write; belongs to the caller of Step
+	blocking error       // see Blocking
+	commit   *park.Bell
+	preparer *park.Bell
+	stop     atomic.Bool   // set by Close
 	join     func()        // waits for the end of committer and preparer; nil before Start
 	timer    timer         // with mu
 	armed    time.Duration // with mu: the setting of the running timer; 0: none runs
@@ -42,18 +46,8 @@ type Log struct {
 	retry    bool          // with mu: there may be disk space again
 }
 
-// bell wakes one sleeping goroutine.
-type bell chan struct{}
-
-func (b bell) ring() {
-	select {
-	case b <- struct{}{}:
-	default:
-	}
-}
-
 func newLog(c *core, f *files, lock io.Closer) *Log {
-	l := &Log{core: c, files: f, lock: lock, commit: make(bell, 1), preparer: make(bell, 1), stop: make(chan struct{})}
+	l := &Log{core: c, files: f, lock: lock, commit: park.NewBell(), preparer: park.NewBell()}
 	l.committed.Store(uint64(c.committed))
 	l.synced.Store(uint64(c.synced))
 	return l
@@ -139,10 +133,10 @@ func (w *Writer) Append(b *Batch) error {
 func (l *Log) wake() {
 	c := l.core
 	if !c.busy && (c.batchDue() || c.leaves() || c.syncDue || c.settleDue || len(c.events) > 0) {
-		l.commit.ring()
+		l.commit.Ring()
 	}
 	if c.taskDue() {
-		l.preparer.ring()
+		l.preparer.Ring()
 	}
 }
 
@@ -253,6 +247,10 @@ func (l *Log) deliver() {
 }
 
 func (l *Log) transfer(t transfer) error {
+	if done, err := l.submit(t); done {
+		return err
+	}
+	park.Share()
 	if len(t.directs) > 0 {
 		if err := putDirects(t.directs); err != nil {
 			return err

@@ -14,7 +14,7 @@ func (l *Log) Abort(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.core.stop(err)
-	l.commit.ring()
+	l.commit.Ring()
 }
 
 // openFiles returns the files of the log by their paths, except for one that Prepare works on.

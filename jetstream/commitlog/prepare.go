@@ -82,7 +82,7 @@ func (l *Log) Retry(tight bool) (short bool) {
 	}
 	if l.again != nil {
 		l.retry = true
-		l.commit.ring()
+		l.commit.Ring()
 	}
 	l.wake()
 	return short

@@ -110,7 +110,9 @@ func (l *Log) Close() error {
 		l.timer.Stop()
 	}
 	l.mu.Unlock()
-	close(l.stop)
+	l.stop.Store(true)
+	l.commit.Ring()
+	l.preparer.Ring()
 	if l.join != nil {
 		l.join()
 	}

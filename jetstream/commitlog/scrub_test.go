@@ -192,10 +192,10 @@ func TestScrubWakes(t *testing.T) {
 	disk := vfs.NewMem()
 	w := scrubWorld(t, disk, smallOptions())
 	must(t, disk.FlipBit(path.Join(testDir, w.log.core.live[0].name), 8*segmentHead))
-	for len(w.log.commit) > 0 {
-		<-w.log.commit
+	for w.log.commit.Rung() {
+		w.log.commit.Clear()
 	}
-	if found, _ := scrubAll(w.log); len(found) != 1 || len(w.log.commit) == 0 {
+	if found, _ := scrubAll(w.log); len(found) != 1 || !w.log.commit.Rung() {
 		t.Errorf("found %v, and nobody is woken", found)
 	}
 }

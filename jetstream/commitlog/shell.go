@@ -4,6 +4,8 @@ import (
 	"crypto/rand"
 	"sync"
 	"time"
+
+	"peregrine/internal/park"
 )
 
 // This file has all goroutines, clocks and system randomness of the package. A log with
@@ -13,21 +15,25 @@ import (
 func (l *Log) startGoroutines() timer {
 	var running sync.WaitGroup
 	l.join = running.Wait
-	running.Go(func() { l.loop(l.commit, l.Step) })
+	l.openAsync()
+	running.Go(func() {
+		defer l.closeAsync()
+		l.loop(l.commit, l.Step)
+	})
 	running.Go(func() { l.loop(l.preparer, l.Prepare) })
 	return time.AfterFunc(time.Hour, l.onTimer)
 }
 
 // loop works until there is nothing to do, and then waits for the bell.
-func (l *Log) loop(b bell, work func() bool) {
+func (l *Log) loop(b *park.Bell, work func() bool) {
 	for {
 		for work() {
+			b.Continues()
 		}
-		select {
-		case <-b:
-		case <-l.stop:
+		if l.stop.Load() {
 			return
 		}
+		b.Wait()
 	}
 }
 

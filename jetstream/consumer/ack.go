@@ -35,8 +35,15 @@ type Ack struct {
 // Ack handles a client's answer to a delivery.
 func (c *Consumer) Ack(a *Ack, now int64) {
 	c.used = now
+	counts := true
+	if c.letters != nil {
+		own := *a
+		own.Seq, counts = c.letters.resolve(a)
+		a = &own
+	}
 	switch {
-	case a.Seq > c.state.Delivered().Stream || a.Seq == 0:
+	case !counts:
+	case a.Seq > c.state.Delivered().Stream && (a.Seq < returnedFirst || c.letters == nil) || a.Seq == 0:
 		// No message with this sequence was delivered, at least since the last reset. The
 		// answer has no effect, so the client is not told that a message is settled which may still come.
 		if (a.Kind == Acked || a.Kind == Termed) && a.Seq >= max(c.next, c.drained+1) || a.Seq == 0 && a.Kind != AckedNext {
@@ -113,8 +120,9 @@ func (c *Consumer) settleTo(seq store.Seq) {
 
 // settle settles one message and moves the ack floor if possible.
 func (c *Consumer) settle(p store.PendingMessage) {
-	c.forget(p)
-	c.port.Settled(p.Stream)
+	if c.forget(p); p.Stream < returnedFirst {
+		c.port.Settled(p.Stream)
+	}
 	if p.Time != spentTime {
 		c.moveFloor(p)
 	}
@@ -132,6 +140,12 @@ func (c *Consumer) forget(p store.PendingMessage) {
 		c.repeated--
 	}
 	delete(c.queued, p.Stream)
+	if c.keys != nil {
+		c.keys.free(p.Stream)
+	}
+	if c.letters != nil {
+		c.letters.forget(p.Stream)
+	}
 	if len(c.due) > 2*c.pending+keepMax {
 		c.rebuildDue()
 	}
@@ -142,6 +156,10 @@ func (c *Consumer) forget(p store.PendingMessage) {
 
 // moveFloor moves the ack floor after p was settled.
 func (c *Consumer) moveFloor(p store.PendingMessage) {
+	if c.reorders() {
+		c.floorBehind = true
+		return
+	}
 	delivered, floor := c.state.Delivered(), c.state.AckFloor()
 	low, ok := c.lowest()
 	switch {
@@ -183,11 +201,14 @@ func (c *Consumer) naked(a *Ack, now int64) {
 	if !ok || p.Time == spentTime || a.Delivery <= c.state.AckFloor().Delivery {
 		return
 	}
-	c.port.Advise(&Advisory{Event: Refused, Stream: a.Seq, Delivery: a.Delivery, Deliveries: a.Deliveries})
-	if a.Delay > 0 {
+	c.port.Advise(&Advisory{Event: Refused, Stream: c.shown(a.Seq), Delivery: a.Delivery, Deliveries: a.Deliveries})
+	if c.reorders() && c.exhausted(p, now) { // the key and the letter need not wait for a request or a delay
+		return
+	}
+	if delay := c.cfg.nakDelay(a.Delay, p.Deliveries); delay > 0 {
 		// The stored time of delivery is changed such that the wait ends after the
 		// delay. So the delay also holds after a restart.
-		p.Time = min(nanos.Add(now, a.Delay), spentTime-1) - c.cfg.wait(p.Deliveries)
+		p.Time = min(nanos.Add(now, delay), spentTime-1) - c.cfg.wait(p.Deliveries)
 		c.state.Put(p)
 		delete(c.queued, a.Seq)
 		c.await(&p)
@@ -211,12 +232,16 @@ func (c *Consumer) working(a *Ack, now int64) {
 // it, so does this.
 func (c *Consumer) termed(a *Ack, now int64) {
 	c.lastAck = now
-	if p, ok := c.state.Pending(a.Seq); c.cfg.Ack == AckAll {
+	shown := c.shown(a.Seq)
+	switch p, ok := c.state.Pending(a.Seq); {
+	case c.cfg.Ack == AckAll:
 		c.settleTo(a.Seq)
-	} else if ok {
+	case ok && p.Time != spentTime && c.makesLetter(a.Seq):
+		c.letters.fail(a.Seq, true, a.Reason, now)
+	case ok:
 		c.settle(p)
 	}
-	c.port.Advise(&Advisory{Event: Terminated, Stream: a.Seq, Delivery: a.Delivery, Deliveries: a.Deliveries, Reason: a.Reason})
+	c.port.Advise(&Advisory{Event: Terminated, Stream: shown, Delivery: a.Delivery, Deliveries: a.Deliveries, Reason: a.Reason})
 }
 
 // sample publishes the latency of an acknowledgement, if it belongs to the
@@ -226,7 +251,7 @@ func (c *Consumer) sample(a *Ack, delivered, now int64) {
 	if n <= 0 || n < 100 && int(a.Delivery*61%100) >= n {
 		return
 	}
-	c.port.Advise(&Advisory{Event: Sampled, Stream: a.Seq, Delivery: a.Delivery, Deliveries: a.Deliveries, AckTime: now - delivered})
+	c.port.Advise(&Advisory{Event: Sampled, Stream: c.shown(a.Seq), Delivery: a.Delivery, Deliveries: a.Deliveries, AckTime: now - delivered})
 }
 
 // repeat queues a pending message for another delivery, before all new
@@ -298,13 +323,13 @@ func (c *Consumer) expire(now int64) {
 		c.msgs.Spend(2)
 		d := c.due.pop()
 		p, ok := c.state.Pending(d.seq)
-		if _, queued := c.queued[d.seq]; !ok || queued || p.Time == spentTime {
+		if _, queued := c.queued[d.seq]; !ok || queued || p.Time == spentTime || c.hasFailed(d.seq) {
 			continue
 		}
 		switch at := c.deadline(&p); {
 		case at > now:
 			c.due.push(due{at, d.seq})
-		case c.exhausted(p):
+		case c.exhausted(p, now):
 		default:
 			over = append(over, d.seq)
 		}
@@ -317,18 +342,27 @@ func (c *Consumer) expire(now int64) {
 }
 
 // exhausted ends the wait for a message that has reached MaxDeliver.
-func (c *Consumer) exhausted(p store.PendingMessage) bool {
+func (c *Consumer) exhausted(p store.PendingMessage, now int64) bool {
 	if c.cfg.MaxDeliver <= 0 || int(p.Deliveries) < c.cfg.MaxDeliver {
 		return false
 	}
-	c.port.Advise(&Advisory{Event: MaxDeliveries, Stream: p.Stream, Delivery: p.Delivery, Deliveries: p.Deliveries})
+	c.port.Advise(&Advisory{Event: MaxDeliveries, Stream: c.shown(p.Stream), Delivery: p.Delivery, Deliveries: p.Deliveries})
+	if c.makesLetter(p.Stream) {
+		c.letters.fail(p.Stream, false, "", now)
+	} else {
+		c.spend(p)
+	}
+	return true
+}
+
+// spend gives up a pending message. It keeps the interest in the message if the stream would remove it otherwise.
+func (c *Consumer) spend(p store.PendingMessage) {
 	c.forget(p)
-	if c.cfg.HoldsSpent {
+	if c.cfg.HoldsSpent && p.Stream < returnedFirst {
 		kept := p
 		kept.Time = spentTime
 		c.state.Put(kept)
 		c.spent++
 	}
 	c.moveFloor(p)
-	return true
 }

@@ -55,6 +55,14 @@ type Config struct {
 	// were stored.
 	Original bool
 
+	// Keys defer a message while its key has too many pending ones. Their filters must not overlap. Keys and DeadLetters need AckExplicit.
+	Keys []KeyLimit
+	// DeadLetters keeps a terminated or spent message pending until its letter is stored, see Letters.
+	DeadLetters bool
+	// NakDelay is the delay of a NAK that has none. NakBackoff takes that delay from Backoff instead.
+	NakDelay   time.Duration
+	NakBackoff bool
+
 	// These fields are for push consumers.
 	DeliverSubject string
 	DeliverGroup   string
@@ -87,6 +95,17 @@ func (c *Config) wait(n uint32) int64 {
 		return int64(c.AckWait)
 	}
 	return int64(c.Backoff[min(max(int(n), 1), len(c.Backoff))-1])
+}
+
+// nakDelay returns the delay of a NAK for a message that was delivered n times. asked is the client's delay, or 0.
+func (c *Config) nakDelay(asked int64, n uint32) int64 {
+	switch {
+	case asked > 0:
+		return asked
+	case c.NakBackoff:
+		return c.wait(n)
+	}
+	return int64(c.NakDelay)
 }
 
 // DeliverPolicy selects the message with which a new consumer begins.

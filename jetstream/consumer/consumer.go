@@ -50,15 +50,19 @@ type Consumer struct {
 	ahead *lookahead // the next messages; may be nil
 	desk  *desk      // nil: unused lately
 
+	keys    *keyOrder // nil without keys
+	letters *Letters  // nil without dead letters
+
 	requests requestList
 	*special // noSpecial for most pull consumers
 
-	paused     int64 // end of the pause; 0: not paused
-	used       int64 // time of the last request, delivery or acknowledgement
-	lastActive int64 // time of the last delivery
-	lastAck    int64
-	closed     bool
-	throttled  bool
+	paused      int64 // end of the pause; 0: not paused
+	used        int64 // time of the last request, delivery or acknowledgement
+	lastActive  int64 // time of the last delivery
+	lastAck     int64
+	closed      bool
+	throttled   bool
+	floorBehind bool // see raiseFloor
 }
 
 // ledger has the pending messages in several orders.
@@ -109,8 +113,11 @@ type desk struct {
 // Cool gives back memory that only a consumer in use needs. It returns false while messages
 // are being read.
 func (c *Consumer) Cool() bool {
-	if c.ahead.busy() {
+	if c.ahead.busy() || c.keys.reading() {
 		return false
+	}
+	if c.keys != nil {
+		c.keys.cool()
 	}
 	c.ahead = c.ahead.clear()
 	c.desk = nil
@@ -166,17 +173,13 @@ func (c *Consumer) resume(now int64) {
 	})
 	if c.pending > 0 {
 		c.openLedger()
-		for _, p := range c.state.AllPending(nil) {
-			if p.Time != spentTime {
-				c.order.push(p.Stream)
-				c.due.push(due{c.deadline(&p), p.Stream})
-			}
-		}
+		c.rebuildDue()
 	}
 	if c.cfg.Original {
 		c.replay.until = c.lastStored()
 	}
 	c.counted = false
+	c.arrange(now)
 }
 
 // setBack moves a consumer that is ahead of its stream to the stream's end: damage has taken the
@@ -188,7 +191,7 @@ func (c *Consumer) setBack() {
 		return
 	}
 	for _, p := range c.state.AllPending(nil) {
-		if p.Stream > last {
+		if p.Stream > last && p.Stream < returnedFirst {
 			c.state.Settle(p.Stream)
 		}
 	}
@@ -238,9 +241,12 @@ func (c *Consumer) Oldest() store.Seq {
 	if len(c.skip) > 0 {
 		low = min(low, c.skip[0])
 	}
+	if c.keys != nil {
+		low = min(low, c.keys.oldest())
+	}
 	if c.pending+c.spent > 0 {
 		low = min(low, c.state.AckFloor().Stream+1)
-		if c.spent > 0 {
+		if c.spent > 0 || c.letters != nil && c.letters.failed > 0 { // these may lie below the ack floor
 			low = 1
 		}
 	}
@@ -249,7 +255,13 @@ func (c *Consumer) Oldest() store.Seq {
 
 // Removed reports that a matching message was deleted, has expired or was removed
 // by a limit. Call Run afterwards.
-func (c *Consumer) Removed(seq store.Seq, now int64) {
+func (c *Consumer) Removed(seq store.Seq, now int64) { c.RemovedOn("", seq, now) }
+
+// RemovedOn is Removed for a message whose subject is known. So a consumer with keys need not count again.
+func (c *Consumer) RemovedOn(subject string, seq store.Seq, now int64) {
+	if c.keys != nil {
+		c.removedByKey(seq, subject)
+	}
 	if c.dropSkipped(seq) {
 		return
 	}
@@ -264,7 +276,9 @@ func (c *Consumer) Removed(seq store.Seq, now int64) {
 	if !ok {
 		return
 	}
-	if p.Time != spentTime {
+	if c.hasFailed(seq) {
+		c.port.Advise(&Advisory{Event: LetterLost, Stream: seq})
+	} else if p.Time != spentTime {
 		c.port.Advise(&Advisory{Event: Terminated, Stream: seq, Delivery: p.Delivery, Deliveries: p.Deliveries, Reason: removedReason})
 		c.lastAck = now
 	}
@@ -312,10 +326,12 @@ func (c *Consumer) skipped() uint64 {
 // Purged reports that any number of messages may have been removed. Call Run
 // afterwards.
 func (c *Consumer) Purged(now int64) {
-	c.counted, c.ahead = false, c.ahead.clear()
+	c.uncount()
 	for _, p := range c.state.AllPending(nil) {
-		if c.msgs.Missing(p.Stream) {
-			c.msgs.Spend(3)
+		if p.Stream < returnedFirst && c.msgs.Missing(p.Stream) {
+			if c.msgs.Spend(3); c.hasFailed(p.Stream) {
+				c.port.Advise(&Advisory{Event: LetterLost, Stream: p.Stream})
+			}
 			c.forget(p)
 			c.lastAck = now
 		}
@@ -329,6 +345,11 @@ func (c *Consumer) Purged(now int64) {
 	if before := max(st.First, 1) - 1; before > delivered.Stream && len(c.skip) == 0 {
 		delivered.Stream = before
 		c.next = max(c.next, before+1)
+	}
+	if c.reorders() {
+		c.state.Stand(delivered, floor)
+		c.floorBehind = true
+		return
 	}
 	if low, ok := c.lowest(); ok {
 		if low.Delivery > floor.Delivery {
@@ -351,8 +372,17 @@ func (c *Consumer) Passed(below store.Seq, _ int64) {
 	if c.pending == 0 {
 		floor = delivered
 	}
-	c.counted, c.ahead = false, c.ahead.clear()
+	c.uncount()
 	c.state.Stand(delivered, floor)
+}
+
+// uncount forgets what the consumer knows of the messages that it has not delivered.
+func (c *Consumer) uncount() {
+	c.counted, c.ahead = false, c.ahead.clear()
+	if c.keys != nil {
+		c.keys.counted = false
+		c.keys.forgetUpcoming()
+	}
 }
 
 // Needs reports whether the consumer still needs a message that matches its
@@ -365,7 +395,7 @@ func (c *Consumer) Needs(seq store.Seq) bool {
 		return true
 	}
 	_, found := slices.BinarySearch(c.skip, seq)
-	return found
+	return found || c.keys != nil && c.needsByKey(seq)
 }
 
 // searchStart returns the sequence at which the search for the next messages begins. So a consumer
@@ -378,25 +408,43 @@ func (c *Consumer) searchStart() store.Seq {
 	return max(c.next, hint)
 }
 
-// count returns rest, and computes it first if necessary.
+// count returns the number of messages that wait for their first delivery. It computes rest first if necessary.
 func (c *Consumer) count() uint64 {
 	if !c.counted {
 		n, err := c.msgs.NumPending(c.cfg.Filter, c.next, false)
 		c.rest, c.counted, c.hint = n, err == nil, 0
 	}
-	return c.rest + c.skipped()
+	n := c.rest + c.skipped()
+	if c.keys != nil {
+		if n += c.deferred(); c.keys.backlog.unexamined() {
+			n += c.keys.backlog.rest
+		}
+	}
+	if c.letters != nil {
+		n += uint64(c.letters.undelivered)
+	}
+	return n
 }
 
 // Commit stores the changes since the last call. Call it at the end of each turn
 // of the shard, before taking the mark for which answers wait.
-func (c *Consumer) Commit() error { return c.state.Commit() }
+func (c *Consumer) Commit() error {
+	if !c.msgs.Paused() { // a paused change may have taken a message from one place, and not put it into the next one
+		c.raiseFloor()
+	}
+	return c.state.Commit()
+}
 
 // Update applies a new configuration. The caller has checked that the change is
 // allowed.
 func (c *Consumer) Update(cfg *Config, start Start, now int64) {
-	old := c.cfg
+	c.raiseFloor()
+	old, rekeyed := c.cfg, c.changesKeys(cfg)
+	if rekeyed {
+		c.replaceBacklog(c.collectBacklog())
+	}
 	c.cfg, c.start = cfg, start
-	c.counted, c.ahead = false, c.ahead.clear()
+	c.uncount()
 	// The position stays, also after a restart. Messages below it are not
 	// delivered, even if they match only the new filter.
 	c.start.Next = max(c.start.Next, c.next)
@@ -414,23 +462,26 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	if cfg.Priority != old.Priority && c.pin.id != "" {
 		c.pin = pinState{}
 	}
+	if rekeyed || c.reorders() || cfg.DeadLetters {
+		c.arrange(now)
+	}
 	c.used = now
 }
 
 // repeatAll queues all pending messages for another delivery.
 func (c *Consumer) repeatAll() {
 	for _, p := range c.state.AllPending(nil) {
-		if p.Time != spentTime {
+		if p.Time != spentTime && !c.hasFailed(p.Stream) {
 			c.repeat(p.Stream)
 		}
 	}
 }
 
-// Reset forgets all pending messages and continues at seq. 0 stands for the
+// Reset forgets all pending and deferred messages, but no returned one, and continues at seq. 0 stands for the
 // message after the ack floor. Deliveries are numbered from 1 again. Reset
 // returns the sequence at which it continues.
 func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
-	if seq == 0 {
+	if c.raiseFloor(); seq == 0 {
 		seq = c.state.AckFloor().Stream + 1
 	}
 	for _, p := range c.state.AllPending(nil) {
@@ -445,7 +496,12 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.ledger = &noLedger
 	c.ahead = c.ahead.clear()
 	c.start.Next, c.next, c.counted, c.drained = seq, seq, false, 0
+	c.replaceBacklog(nil)
+	if c.keys != nil {
+		c.keys = &keyOrder{shelf: c.keys.shelf}
+	}
 	c.findSkipped(seq - 1)
+	c.arrange(now)
 	c.lastActive, c.lastAck, c.used = 0, 0, now
 	return seq
 }

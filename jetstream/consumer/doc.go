@@ -10,6 +10,10 @@
 // everything is settled. The rest is the number of messages that match and were
 // not delivered yet; clients call it num_pending.
 //
+// A key is a set of subjects whose messages are handled in order. A message is deferred while its key has too many pending
+// ones (keys.go). A message has failed if it waits to become a dead letter, and is returned if it has come back from
+// one (letters.go).
+//
 // # Ownership
 //
 // A Consumer belongs to the goroutine of its stream's shard. It has no clock, no
@@ -31,6 +35,8 @@
 //	   deliveries of pending messages pass that limit.
 //	I4 The rest is exact whenever Info or a delivery shows it.
 //	I5 Everything that a restart needs is in store.ConsumerState and Start.
+//	I6 The messages of a key get their first deliveries in the order of the stream, each only while the key is below its limit.
+//	I7 A failed message stays pending until its letter is stored, or its stream removes it.
 //
 // # Sources
 //

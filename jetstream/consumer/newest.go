@@ -18,7 +18,7 @@ func (c *Consumer) newest() (candidate, outcome) {
 			if c.ahead.behind() {
 				c.readNewest()
 			}
-			return candidate{seq: seq, skipped: true}, found
+			return candidate{seq: seq, source: fromSkip}, found
 		case result == nothing && (c.ahead == nil || c.ahead.from <= want):
 			if c.ahead.busy() {
 				return candidate{}, reading
@@ -28,7 +28,7 @@ func (c *Consumer) newest() (candidate, outcome) {
 		}
 		// The message is gone, or reading it has failed.
 		if result = c.load(want); result != nothing {
-			return candidate{seq: want, skipped: true}, result
+			return candidate{seq: want, source: fromSkip}, result
 		}
 		c.skip = c.skip[1:]
 	}

@@ -72,6 +72,8 @@ const (
 	Pinned                     // a client was pinned
 	Unpinned                   // the pin has ended
 	Ended                      // the consumer was unused for too long; the port must delete it
+	DeferredLimit              // as many keys as MaxAckPending have deferred messages
+	LetterLost                 // the stream has removed a message that waited to become a letter
 )
 
 // An Advisory is an event with its details.

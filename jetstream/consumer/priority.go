@@ -59,7 +59,7 @@ func (c *Consumer) eligible(r *request, now int64) bool {
 		if r.MinPending <= 0 && r.MinAckPending <= 0 {
 			return true
 		}
-		return r.MinPending > 0 && int64(c.count()) >= r.MinPending || r.MinAckPending > 0 && int64(c.pending) >= r.MinAckPending
+		return r.MinPending > 0 && int64(c.count()-c.deferred()) >= r.MinPending || r.MinAckPending > 0 && int64(c.pending) >= r.MinAckPending
 	case PriorityPinned:
 		return c.pin.serves(c, r)
 	}

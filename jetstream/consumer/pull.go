@@ -166,6 +166,9 @@ func (c *Consumer) refuse(q *Request) (code int, text string) {
 // refuseNoWait returns a status if a no_wait request would receive no message.
 func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 	there := int64(c.count()) + int64(len(c.queued))
+	if c.keys != nil && len(c.keys.open) == 0 {
+		there -= int64(c.deferred())
+	}
 	if there == 0 {
 		if q.Expires == 0 {
 			return 404, "No Messages"

@@ -12,19 +12,33 @@ import (
 type outcome uint8
 
 const (
-	found   outcome = iota
-	nothing         // there are no messages left
-	gated           // MaxAckPending is reached, or the consumer is throttled
-	reading         // the message is being read from disk
+	found     outcome = iota
+	nothing           // there are no messages left
+	gated             // MaxAckPending is reached, or the consumer is throttled
+	reading           // the message is being read from disk
+	searching         // many messages were deferred, and the search has to go on
 )
 
 // candidate describes the message in c.desk.message, which could be delivered now.
 type candidate struct {
 	seq     store.Seq
 	pending store.PendingMessage // set if it was delivered before
-	again   bool
-	skipped bool // it is c.skip[0]
+	source  source
+	subject string // for fromUpcoming, and for fromReturned with keys
+	key     *key   // at which it has waited; may be nil
 }
+
+// source is the place in which a candidate was found.
+type source uint8
+
+const (
+	fromStream   source = iota // it follows the last delivery
+	fromAgain                  // it is pending
+	fromSkip                   // it is c.skip[0]
+	fromUpcoming               // it is at the frontier of a consumer with keys
+	fromKey                    // it was deferred
+	fromReturned
+)
 
 // runBytes is the size of the messages after which Run returns.
 const runBytes = 1 << 20
@@ -42,7 +56,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 			return true
 		}
 		if !c.ready(now) {
-			return false
+			return c.examineAhead(now)
 		}
 		if c.desk == nil {
 			c.desk = &desk{prefix: api.AppendAckPrefix(nil, c.cfg.Domain, c.cfg.AccountHash, c.cfg.Stream, c.name)}
@@ -52,7 +66,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 			continue
 		}
 		var next candidate
-		if next, result = c.find(); result != found {
+		if next, result = c.find(now); result != found {
 			break
 		}
 		if !c.timely(&c.desk.message, now) {
@@ -74,7 +88,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 	if result == nothing && budget > 0 {
 		c.endNoWait(now)
 	}
-	return budget == 0
+	return budget == 0 || result == searching
 }
 
 // Throttle lets the consumer deliver a new message only while none is pending, or ends that. Redeliveries go on.
@@ -97,9 +111,9 @@ func (c *Consumer) size() int {
 	return len(m.Subject) + len(c.desk.ack) + len(m.Header) + len(m.Payload)
 }
 
-// find finds the next message: first messages to repeat, then skipped ones (the
-// newest of their subjects), and then those after the last delivery.
-func (c *Consumer) find() (candidate, outcome) {
+// find finds the next message: first messages to repeat, then returned ones, then skipped ones (the
+// newest of their subjects) or deferred ones, and then those after the last delivery.
+func (c *Consumer) find(now int64) (candidate, outcome) {
 	for c.again.len() > 0 {
 		seq := c.again.peek()
 		p, ok := c.state.Pending(seq)
@@ -107,24 +121,32 @@ func (c *Consumer) find() (candidate, outcome) {
 			c.again.pop()
 			continue
 		}
-		if c.exhausted(p) {
+		if c.exhausted(p, now) {
 			c.again.pop()
 			continue
 		}
 		switch c.load(seq) {
 		case found:
-			return candidate{seq: seq, pending: p, again: true}, found
+			return candidate{seq: seq, pending: p, source: fromAgain}, found
 		case reading:
 			return candidate{}, reading
 		}
 		c.again.pop()
 		c.settle(p)
 	}
-	if c.cfg.MaxAckPending > 0 && c.cfg.Ack != AckNone && c.pending >= c.cfg.MaxAckPending {
+	if c.cfg.MaxAckPending > 0 && c.cfg.Ack != AckNone && c.pending >= c.cfg.MaxAckPending || c.throttled && c.pending+c.spent > 0 {
+		if c.examineAhead(now) {
+			return candidate{}, searching
+		}
 		return candidate{}, gated
 	}
-	if c.throttled && c.pending+c.spent > 0 {
-		return candidate{}, gated
+	if c.letters != nil {
+		if next, ok := c.letters.nextReturned(); ok {
+			return next, found
+		}
+	}
+	if c.keys != nil {
+		return c.nextByKey(now)
 	}
 	if next, result := c.newest(); result != nothing {
 		return next, result
@@ -135,6 +157,9 @@ func (c *Consumer) find() (candidate, outcome) {
 // load reads one message into c.desk.message. The outcome is nothing if it was
 // removed.
 func (c *Consumer) load(seq store.Seq) outcome {
+	if c.letters != nil && c.letters.Returned(seq, &c.desk.message) {
+		return found
+	}
 	if got, result := c.ahead.take(seq, &c.desk.message); got {
 		return result
 	}
@@ -148,7 +173,7 @@ func (c *Consumer) load(seq store.Seq) outcome {
 		}
 		return found
 	}
-	if c.ahead.busy() {
+	if c.ahead.busy() || c.keys.reading() {
 		return reading
 	}
 	c.ahead = c.ahead.readOne(seq)
@@ -188,11 +213,11 @@ type replayState struct {
 func (c *Consumer) appendAck(next *candidate) {
 	delivery := c.state.Delivered().Delivery + 1
 	rest := c.count()
-	if !next.again && rest > 0 {
+	if next.source != fromAgain && rest > 0 {
 		rest--
 	}
 	c.desk.ack = c.desk.acks.Append(c.desk.ack[:0], c.desk.prefix, &api.Ack{
-		Deliveries: uint64(next.pending.Deliveries) + 1, StreamSeq: uint64(next.seq), ConsumerSeq: uint64(delivery), Time: c.desk.message.Time, Pending: rest,
+		Deliveries: uint64(next.pending.Deliveries) + 1, StreamSeq: uint64(c.shown(next.seq)), ConsumerSeq: uint64(delivery), Time: c.desk.message.Time, Pending: rest,
 	})
 }
 
@@ -209,10 +234,12 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	size := c.size()
 	at := c.state.Delivered()
 	at.Delivery++
-	at.Stream = max(at.Stream, next.seq)
+	if next.seq < returnedFirst {
+		at.Stream = max(at.Stream, next.seq)
+	}
 	floor := c.state.AckFloor()
-	switch {
-	case next.again:
+	switch next.source {
+	case fromAgain:
 		c.again.pop()
 		c.ahead.doneSingle()
 		delete(c.queued, next.seq)
@@ -223,7 +250,15 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		p.Deliveries, p.Time = p.Deliveries+1, now
 		c.state.Put(p)
 		c.await(&p)
-	case next.skipped:
+	case fromUpcoming:
+		c.passUpcoming()
+		c.ahead.doneSingle()
+	case fromKey:
+		c.advance(next.key, now)
+		c.ahead.doneSingle()
+	case fromReturned:
+		c.letters.takeReturned(next.key)
+	case fromSkip:
 		c.skip = c.skip[1:]
 		c.ahead.doneSingle()
 		c.ahead.done(next.seq)
@@ -234,12 +269,17 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		}
 		c.ahead = c.ahead.done(next.seq)
 	}
-	if !next.again && c.cfg.Ack != AckNone {
+	if next.source != fromAgain && c.cfg.Ack != AckNone {
 		p := store.PendingMessage{Stream: next.seq, Delivery: at.Delivery, Time: now, Deliveries: 1}
 		c.state.Put(p)
 		c.pending++
 		c.openLedger()
 		c.order.push(next.seq)
+		if next.key != nil {
+			c.hold(next.seq, next.key)
+		} else if c.keys != nil {
+			c.hold(next.seq, c.makeKey(next.subject))
+		}
 		if c.cfg.Ack != AckFlow {
 			c.await(&p)
 		}
@@ -352,4 +392,10 @@ func (c *Consumer) add(views []store.View, next store.Seq) {
 // Fetched passes the messages to the consumer that it requested with Port.Fetch,
 // in the same order. A message without a sequence could not be read. The consumer
 // owns their memory from now on.
-func (c *Consumer) Fetched(msgs []store.Message) { c.ahead = c.ahead.fetched(msgs) }
+func (c *Consumer) Fetched(msgs []store.Message) {
+	if c.keys.reading() {
+		c.keys.shelf.fetched(msgs, c.readBytes())
+	} else {
+		c.ahead = c.ahead.fetched(msgs)
+	}
+}

@@ -75,13 +75,17 @@ func (c *Consumer) settledAfter(before Info) bool {
 	return c.state.Delivered().Delivery > open
 }
 
-// repeatNow ends the wait of the chosen pending messages, unless that would use up their deliveries.
+// repeatNow ends the wait of the chosen pending messages, unless that would use up their deliveries. A message with
+// a key always waits: its worker may still run, and the first of two acknowledgements would free the key.
 func (c *Consumer) repeatNow(now int64, chosen func(store.PendingMessage) bool) {
 	if !c.cfg.repeats() {
 		return
 	}
 	for _, p := range c.state.AllPending(nil) {
 		if p.Time == spentTime || c.cfg.MaxDeliver > 0 && int(p.Deliveries) >= c.cfg.MaxDeliver || !chosen(p) {
+			continue
+		}
+		if c.hasFailed(p.Stream) || c.keys != nil && c.keys.ofPending.find(p.Stream) != nil {
 			continue
 		}
 		p.Time = now - c.cfg.wait(p.Deliveries) // so the message is also due after another failure

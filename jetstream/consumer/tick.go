@@ -65,7 +65,7 @@ func (c *Consumer) NextTick(now int64) int64 {
 	if len(c.due) > 0 && c.cfg.repeats() {
 		sooner(max(c.due[0].at, 1))
 	}
-	if c.cfg.Push() && c.cfg.RateBits > 0 && c.push.active && (!c.counted || c.rest > 0) {
+	if c.cfg.Push() && c.cfg.RateBits > 0 && c.push.active && (!c.counted || c.rest > 0 || c.reorders()) {
 		if at := c.push.free - c.push.burst(c.cfg); at > now {
 			sooner(at)
 		}
@@ -76,7 +76,7 @@ func (c *Consumer) NextTick(now int64) int64 {
 // endsAt returns the time at which the consumer ends if it stays unused, or 0
 // for never.
 func (c *Consumer) endsAt(now int64) int64 {
-	if c.cfg.Inactive == 0 {
+	if c.cfg.Inactive == 0 || c.letters != nil && c.letters.failed > 0 {
 		return 0
 	}
 	if c.cfg.Push() {
@@ -119,6 +119,7 @@ type Info struct {
 	Redelivered         int
 	Waiting             int
 	Rest                uint64 // matching messages that are not delivered yet
+	Deferred            uint64 // those among them that wait for their key
 	Bound               bool   // there is a subscriber to the deliver subject
 	PausedUntil         int64  // 0: not paused
 	Group, Pin          string
@@ -128,8 +129,10 @@ type Info struct {
 // Info returns the state at the time now. It drops requests whose clients have left.
 func (c *Consumer) Info(now int64) Info {
 	c.dropUnheard()
+	c.deferred() // counting may end a key
+	c.raiseFloor()
 	i := Info{Delivered: c.state.Delivered(), AckFloor: c.state.AckFloor(), LastDelivery: c.lastActive, LastAck: c.lastAck,
-		AckPending: c.pending, Waiting: c.requests.len, Rest: c.count(), Bound: c.cfg.Push() && c.push.active}
+		AckPending: c.pending, Waiting: c.requests.len, Rest: c.count(), Deferred: c.deferred(), Bound: c.cfg.Push() && c.push.active}
 	if c.cfg.MaxDeliver != 1 {
 		i.Redelivered = c.repeated
 	}

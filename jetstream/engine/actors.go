@@ -47,14 +47,14 @@ func (s *Shard) actor() step.Actor {
 			switch {
 			case s.idle:
 				return step.Never
-			case more || len(s.bell) > 0:
+			case more || s.bell.Rung():
 				return step.Ready
 			}
 			return s.sleepsUntil
 		},
 		Step: func(now int64) {
-			if !more && len(s.bell) > 0 {
-				<-s.bell
+			if !more {
+				s.bell.Clear()
 			}
 			s.step.Lock()
 			defer s.step.Unlock()

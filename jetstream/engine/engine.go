@@ -71,7 +71,7 @@ func (e *Engine) Close() error {
 	if e.join != nil {
 		e.endGuard()
 		for _, s := range e.shards {
-			s.bell.ring()
+			s.bell.Ring()
 		}
 		e.join()
 		e.rescue()

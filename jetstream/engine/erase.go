@@ -32,7 +32,7 @@ func (s *Shard) noteErasures() {
 	s.engine.erased.Store(true)
 	s.engine.log.EndRest() // see restLog
 	if first := s.engine.shards[0]; first != s {
-		first.bell.ring()
+		first.bell.Ring()
 	}
 }
 

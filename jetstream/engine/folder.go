@@ -67,7 +67,7 @@ func (s *Shard) needsNoFolder(st *StreamAsset) {
 		n.oldest.Store(uint64(n.list[0].unfiled.entry))
 	}
 	if done > 0 && s.engine.snapshotWaits.Load() {
-		s.engine.shards[0].bell.ring() // see saveCatalog
+		s.engine.shards[0].bell.Ring() // see saveCatalog
 	}
 }
 
@@ -91,7 +91,7 @@ func (s *Shard) askFolders() {
 		}
 	}
 	n.asked = len(n.list)
-	s.bell.ring()
+	s.bell.Ring()
 }
 
 // awaitsFolder reports whether an asset can have no job because its stream has no folder. It

@@ -193,7 +193,7 @@ func (g *Group) found() (err error) {
 	} else {
 		g.raft, err = s.groups.Raft.Found(g.raftSpec(), g.spec.Voters)
 	}
-	s.bell.ring()
+	s.bell.Ring()
 	return err
 }
 
@@ -244,7 +244,7 @@ func (g *Group) SetApp(app GroupApp) {
 		for _, f := range g.raft.Status().Followers {
 			if f.Snapshot { // nobody has heard the request, so raft has to repeat it
 				g.raft.SnapshotSent(f.Replica, false)
-				g.stream.shard.bell.ring()
+				g.stream.shard.bell.Ring()
 			}
 		}
 	}
@@ -354,7 +354,7 @@ func (m *groupMachine) Apply(e raft.Entry) (done bool) {
 		g.beginLong(func(pace func(int)) { c.applyPaced(e, pace) }, func() {
 			g.replayed = true
 			g.raft.Resume()
-			st.shard.bell.ring() // work of the application may have waited for the store
+			st.shard.bell.Ring() // work of the application may have waited for the store
 		})
 		return false
 	default:

@@ -115,7 +115,7 @@ func (s *Shard) SetAside(st *StreamAsset) bool {
 	for c := range byID(st.consumers) {
 		complete = !st.paused() && s.completeFiles(&c.asset) && complete
 	}
-	if s.bell.ring(); !complete {
+	if s.bell.Ring(); !complete {
 		return false
 	}
 	entries := s.entriesOf(st)

@@ -146,7 +146,7 @@ func (g *Group) capture() *groupCheckpoint {
 	}
 	g.captured = &groupCheckpoint{begun: g.stream.shard.stepped, content: g.content.freeze()}
 	g.touch()
-	g.stream.shard.bell.ring() // raft has work
+	g.stream.shard.bell.Ring() // raft has work
 	return g.captured
 }
 
@@ -216,7 +216,7 @@ func (c *groupContent) Need(position uint64) {
 	if x := *s.engine.catalog.find(st.id); !bytes.Equal(x.meta, meta) {
 		x.meta = meta
 		s.put(&x)
-		s.bell.ring()
+		s.bell.Ring()
 	}
 	g.written.begun, g.written.ended = cmp.Or(g.next.begun, s.stepped), s.stepped
 	if g.next = nil; g.installing() {

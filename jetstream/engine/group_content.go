@@ -422,7 +422,7 @@ func (c *groupContent) freeze() *frozenContent {
 	f := &frozenContent{meta: c.meta, erasures: c.erasures, keys: make([]uint64, len(c.consumers)), metas: make([][]byte, len(c.consumers))}
 	size := 0
 	for _, x := range c.consumers {
-		size += 48 + 20*x.State.NumPending() // about the size of its records
+		size += 48 + 20*x.State.NumPending() + x.State.AttributeBytes() // about the size of its records
 	}
 	f.rest = make([]byte, 0, size+128)
 	var state []byte

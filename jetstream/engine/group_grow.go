@@ -46,7 +46,7 @@ func (s *Shard) GrowGroup(st *StreamAsset, spec GroupSpec, o StreamOptions, done
 	s.groups.growths = append(s.groups.growths, st.growth)
 	s.timers.set(st, 0)
 	s.engine.raiseVersion()
-	s.bell.ring()
+	s.bell.Ring()
 }
 
 // advanceGrowths runs in each step of a shard with growths.

@@ -80,7 +80,7 @@ func (g *Group) TakeSnapshot(from raft.ServerID, ready func(after store.Seq), do
 
 func (in *Intake) wake() {
 	in.group.touch()
-	in.group.stream.shard.bell.ring()
+	in.group.stream.shard.bell.Ring()
 }
 
 // Write takes the next bytes of the snapshot, which are borrowed.
@@ -198,7 +198,7 @@ func (in *Intake) advance() {
 		in.fail(errIntakeLog)
 	default:
 		in.input, in.waiting, in.fresh = append(in.input, in.waiting...), in.waiting[:0], false
-		g.beginLong(in.replay, st.shard.bell.ring)
+		g.beginLong(in.replay, st.shard.bell.Ring)
 	}
 }
 
@@ -246,7 +246,7 @@ func (in *Intake) take(kind uint8, data []byte, pace func(int)) error {
 		if index <= g.raft.Tip() {
 			// Raft answers with its own position. The leader may have missed that, and would send snapshots for ever.
 			_, _ = g.raft.Restore(in.from, f.rest)
-			g.stream.shard.bell.ring()
+			g.stream.shard.bell.Ring()
 			return raft.ErrNotNeeded
 		}
 		in.identity, in.erased, in.offer = identity, erasures != g.content.erasures, bytes.Clone(f.rest)

@@ -120,7 +120,7 @@ func (g *Group) Abandon(cause error) {
 func (g *Group) reloadAgain() {
 	g.reloadDue = true
 	g.touch()
-	g.stream.shard.bell.ring()
+	g.stream.shard.bell.Ring()
 }
 
 // awaitCopies handles a reload that has found messages missing.

@@ -102,7 +102,7 @@ func (g *Group) reload() {
 		return
 	}
 	g.raft.Reload()
-	g.stream.shard.bell.ring()
+	g.stream.shard.bell.Ring()
 }
 
 func (m *groupMachine) Reload(upTo raft.Index) {

@@ -55,7 +55,7 @@ func (g *Group) Examine(seq store.Seq) {
 	}
 	e.suspects = append(e.suspects, seq)
 	g.touch()
-	g.stream.shard.bell.ring()
+	g.stream.shard.bell.Ring()
 }
 
 // unsendable handles damage that a snapshot has met. The last replica with data gets no copy from anybody, and cannot
@@ -95,7 +95,7 @@ func (g *Group) examine() {
 		e.inVain++
 	}
 	e.suspects, e.scrub, e.of = e.suspects[1:], nil, nil
-	if s.bell.ring(); e.inVain >= inVainMax {
+	if s.bell.Ring(); e.inVain >= inVainMax {
 		g.Stop(lostState(errUnreadable))
 	}
 }

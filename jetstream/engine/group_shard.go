@@ -61,7 +61,7 @@ func (s *Shard) Replicate(r Replication) {
 			g.start()
 		}
 	}
-	s.bell.ring()
+	s.bell.Ring()
 }
 
 // start starts a group that the opening has found.
@@ -193,7 +193,7 @@ func (s *Shard) replicate(now int64) {
 	}
 	wait := s.stepRaft(now)
 	if wait <= 0 {
-		s.bell.ring()
+		s.bell.Ring()
 	} else if !s.closing {
 		s.Wake(now + int64(wait))
 	}

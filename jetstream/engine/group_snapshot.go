@@ -53,7 +53,7 @@ func (g *Group) OpenSnapshot(to raft.ReplicaID, after store.Seq, ready func(*Sna
 	}
 	g.snapshots = append(g.snapshots, &Snapshot{group: g, to: to, after: after, ready: ready})
 	g.touch()
-	g.stream.shard.bell.ring()
+	g.stream.shard.bell.Ring()
 }
 
 // pinSnapshots captures the group for the snapshots that wait. It writes no checkpoint.
@@ -173,5 +173,5 @@ func (sn *Snapshot) release() {
 	st := sn.group.stream
 	st.space.known, st.want = false, st.want || st.Messages.Garbage() > 0
 	st.shard.enqueue(&st.asset)
-	st.shard.bell.ring()
+	st.shard.bell.Ring()
 }

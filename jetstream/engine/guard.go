@@ -129,7 +129,7 @@ func (g *guard) mend(e *Engine) {
 	e.catalog.mu.Lock()
 	e.catalog.proven, e.catalog.dirty = false, true
 	e.catalog.mu.Unlock()
-	e.shards[0].bell.ring()
+	e.shards[0].bell.Ring()
 }
 
 // visit asks for a census of those of the next n streams whose folders have changed.

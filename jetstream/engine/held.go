@@ -38,7 +38,7 @@ func (s *Shard) Changed(now int64) {
 	}
 	s.hasten()
 	if len(s.touched)+len(s.due)+len(s.batches)+len(s.groups.dirty) > 0 || now+int64(s.sleep(now)) < s.sleepsUntil {
-		s.bell.ring()
+		s.bell.Ring()
 	}
 }
 

@@ -122,7 +122,7 @@ func (s *Shard) count(st *StreamAsset, f store.Footprint) {
 	}
 	if most, _, _ := s.engine.budgets(); recent > most && recent-more <= most {
 		for _, other := range s.engine.shards {
-			other.bell.ring() // a sleeping shard may have more than its part
+			other.bell.Ring() // a sleeping shard may have more than its part
 		}
 	}
 }

@@ -119,7 +119,10 @@ func (p *opening) run() error {
 	if err := p.spill(); err != nil {
 		return err
 	}
-	p.report.Clustered = e.catalog.raised
+	// The log may name a group although the files lack its version: an earlier run has read them after their sync had failed.
+	if p.report.Clustered = e.catalog.raised || slices.ContainsFunc(e.catalog.all(), func(x *entry) bool { return x.group != nil }); p.report.Clustered {
+		e.catalog.raise()
+	}
 	if err := p.noteLost(p.finishGroups()); err != nil {
 		return err
 	}

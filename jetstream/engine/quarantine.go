@@ -114,7 +114,7 @@ func (s *Shard) prepareRemoval(r removal) {
 		}
 		if err == nil {
 			s.disown(r.a, nil, func() error { return s.engine.setAside(st.id) })
-			s.bell.ring()
+			s.bell.Ring()
 			return
 		}
 		if vfs.NoRoom(err) {
@@ -132,7 +132,7 @@ func (s *Shard) prepareRemoval(r removal) {
 func (s *Shard) retryRemovals() {
 	if w := &s.disk; len(w.unprepared) > 0 && !s.closing {
 		s.removals, w.unprepared = append(s.removals, w.unprepared...), nil
-		s.bell.ring()
+		s.bell.Ring()
 	}
 }
 

@@ -252,7 +252,7 @@ func (s *Shard) advanceSweeps(now int64) {
 		st.Messages.Reclaim(int(p.share))
 		r.sweeping = append(r.sweeping, st)
 		s.enqueue(&st.asset)
-		s.bell.ring()
+		s.bell.Ring()
 	}
 }
 
@@ -299,7 +299,7 @@ func (s *Shard) hold(now int64) {
 	case r.holding && !was:
 		r.holdEnd = now + holdMax
 	case was && !r.holding:
-		s.bell.ring()
+		s.bell.Ring()
 	}
 }
 

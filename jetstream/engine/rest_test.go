@@ -18,9 +18,7 @@ func TestRest(t *testing.T) {
 			s.Step(now)
 			for e.turn() {
 			}
-			select {
-			case <-s.bell:
-			default:
+			if !s.bell.Clear() {
 				now += int64(s.sleep(now))
 			}
 		}

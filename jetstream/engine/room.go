@@ -31,7 +31,7 @@ type diskWatch struct {
 // diskRoom is the engine's knowledge of the free space on its disk.
 type diskRoom struct {
 	crowded atomic.Bool   // see Shard.DiskFull
-	pressed atomic.Bool   // less than three times the reserve is free, or will be; until it is four times
+	pressed atomic.Bool   // less than four times the reserve is free, or will be; until it is five times
 	short   atomic.Bool   // a write failed for lack of space since the last measurement
 	urgent  atomic.Bool   // that write would have freed space
 	free    atomic.Int64  // bytes at the last measurement
@@ -71,7 +71,7 @@ func (e *Engine) SetRoom(bytes int64) {
 // lookSoon makes the first shard measure the free space in its next step.
 func (e *Engine) lookSoon() {
 	e.room.left.Store(0)
-	e.shards[0].bell.ring()
+	e.shards[0].bell.Ring()
 }
 
 // freed is called when files have been removed. Publishers need not wait for the next regular
@@ -196,12 +196,13 @@ func (e *Engine) look() (freed bool) {
 	soon := space.Free - e.log.Stats().LiveBytes // blocks may lack all that is in the log
 	// The next measurement comes after a quarter of the room: each byte is written twice.
 	overdue := e.room.left.Swap(max((soon-reserve)/8, reserve/8, 1<<20)) < 0
-	if e.room.pressed.Store(soon < 3*reserve || e.room.pressed.Load() && soon < 4*reserve); e.tight() {
+	// Until that measurement holds publishers, their messages can take twice the least reserve in the log and in blocks.
+	if e.room.pressed.Store(soon < 4*reserve || e.room.pressed.Load() && soon < 5*reserve); e.tight() {
 		e.room.alarms.Add(1)
 	}
 	if overdue || e.tight() {
 		for _, s := range e.shards {
-			s.bell.ring()
+			s.bell.Ring()
 		}
 	}
 	return e.tendSpare(space.Free, reserve, short)
@@ -223,7 +224,7 @@ func (e *Engine) measured(free, reserve int64, short bool) {
 		e.options.Logf("Disk has room again: %d bytes are free, new messages are accepted", free)
 	}
 	for _, s := range e.shards {
-		s.bell.ring()
+		s.bell.Ring()
 	}
 }
 
@@ -232,7 +233,7 @@ func (e *Engine) measured(free, reserve int64, short bool) {
 func (s *Shard) wrote(n int) {
 	s.disk.written += int64(n)
 	if left := s.engine.room.left.Add(int64(-n)); left <= 0 && left > int64(-n) {
-		s.engine.shards[0].bell.ring()
+		s.engine.shards[0].bell.Ring()
 	}
 }
 

@@ -149,11 +149,9 @@ func TestFullDiskEndsTheRest(t *testing.T) {
 	now := int64(1e18)
 	run(now)
 	s.disk.at, s.trimAt = now+restEvery, now+restEvery
-	if len(s.bell) > 0 {
-		<-s.bell
-	}
+	s.bell.Clear()
 	w.e.noRoom(syscall.ENOSPC)
-	if len(s.bell) == 0 {
+	if !s.bell.Rung() {
 		t.Error("the shard sleeps on")
 	}
 	for begun := now; s.DiskFull(); now += int64(s.sleep(now)) {

@@ -7,16 +7,6 @@ import (
 	"peregrine/jetstream/commitlog"
 )
 
-// bell wakes one sleeping goroutine.
-type bell chan struct{}
-
-func (b bell) ring() {
-	select {
-	case b <- struct{}{}:
-	default:
-	}
-}
-
 // inbox holds messages of other goroutines for a shard. The number of owners,
 // jobs and callers bounds its size.
 type inbox struct {
@@ -37,7 +27,7 @@ type ask struct {
 // Ring makes the shard run a step. Any goroutine may call it.
 func (s *Shard) Ring() {
 	s.rung.Store(true)
-	s.bell.ring()
+	s.bell.Ring()
 }
 
 // Rung reports whether Ring was called since the last step began. Any goroutine may call it.
@@ -48,7 +38,7 @@ func (s *Shard) Rung() bool { return s.rung.Load() }
 // write wakes it in time for the next batch. Any goroutine may call it.
 func (s *Shard) RingForLog() {
 	if s.engine.log.Alone() != s.writer {
-		s.bell.ring()
+		s.bell.Ring()
 	}
 }
 
@@ -60,7 +50,7 @@ func (s *Shard) append(b *commitlog.Batch) error {
 	if alone != nil {
 		for _, other := range s.engine.shards {
 			if other.writer == alone && other != s {
-				other.bell.ring()
+				other.bell.Ring()
 			}
 		}
 	}
@@ -82,24 +72,24 @@ func (s *Shard) Do(f func(*Shard)) {
 	s.inbox.mu.Lock()
 	s.inbox.calls = append(s.inbox.calls, f)
 	s.inbox.mu.Unlock()
-	s.bell.ring()
+	s.bell.Ring()
 }
 
 // logEvents receives the events of the log for a shard.
 type logEvents struct{ s *Shard }
 
 // Committed implements commitlog.Events.
-func (e logEvents) Committed(commitlog.Position) { e.s.bell.ring() }
+func (e logEvents) Committed(commitlog.Position) { e.s.bell.Ring() }
 
 // Stopped implements commitlog.Events.
-func (e logEvents) Stopped(error) { e.s.bell.ring() }
+func (e logEvents) Stopped(error) { e.s.bell.Ring() }
 
 // Room implements commitlog.Events.
 func (e logEvents) Room() {
 	e.s.inbox.mu.Lock()
 	e.s.inbox.room = true
 	e.s.inbox.mu.Unlock()
-	e.s.bell.ring()
+	e.s.bell.Ring()
 }
 
 // Checkpoint implements commitlog.Events.
@@ -107,7 +97,7 @@ func (e logEvents) Checkpoint(o *commitlog.Owner, before commitlog.Position) {
 	e.s.inbox.mu.Lock()
 	e.s.inbox.asks = append(e.s.inbox.asks, ask{o.ID(), before})
 	e.s.inbox.mu.Unlock()
-	e.s.bell.ring()
+	e.s.bell.Ring()
 }
 
 // Start starts the goroutines of the log, the workers and the shards. They run
@@ -184,7 +174,7 @@ func (t task) do() {
 	in.mu.Lock()
 	in.done = append(in.done, t)
 	in.mu.Unlock()
-	t.shard.bell.ring()
+	t.shard.bell.Ring()
 }
 
 // round runs a step, and sets the time of the next one. more means that the next step is due at

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"peregrine/internal/park"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 )
@@ -44,7 +45,7 @@ type Shard struct {
 	engine *Engine
 	index  int
 	app    App
-	bell   bell
+	bell   *park.Bell
 	rung   atomic.Bool
 	inbox  inbox
 	step   sync.Mutex // held during each step, and by Hold
@@ -122,7 +123,7 @@ const (
 )
 
 func newShard(e *Engine, index int) *Shard {
-	return &Shard{engine: e, index: index, bell: make(bell, 1), streams: map[ID]*StreamAsset{}, consumers: map[ID]*ConsumerAsset{}}
+	return &Shard{engine: e, index: index, bell: park.NewBell(), streams: map[ID]*StreamAsset{}, consumers: map[ID]*ConsumerAsset{}}
 }
 
 // Index returns the shard's number, from 0.
@@ -321,7 +322,7 @@ func (s *Shard) confirm() {
 		s.landed -= n
 		s.safe.Store(uint64(s.synced))
 		if first := s.engine.shards[0]; first != s && s.engine.snapshotWaits.Load() {
-			first.bell.ring() // see saveCatalog
+			first.bell.Ring() // see saveCatalog
 		}
 	}
 	if n > 0 || s.durable > durable {

@@ -45,8 +45,8 @@ func (e *Engine) worker() {
 
 // loop runs steps until the shard is closed.
 func (s *Shard) loop() {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
+	s.bell.Open(true)
+	defer s.bell.Close()
 	for {
 		s.step.Lock()
 		begun := time.Now()
@@ -59,12 +59,9 @@ func (s *Shard) loop() {
 			return
 		}
 		if more {
-			continue
-		}
-		timer.Reset(sleep)
-		select {
-		case <-s.bell:
-		case <-timer.C:
+			s.bell.Continues()
+		} else {
+			s.bell.WaitFor(sleep)
 		}
 	}
 }

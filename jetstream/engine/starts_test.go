@@ -49,7 +49,7 @@ func (b *badDisk) hook(c vfs.Call) vfs.Fault {
 func TestBadStarts(t *testing.T) {
 	places := []string{"catalog", "state.a", "state.b", "messages/", "consumers/", "consumers/0", ".blk", "log/seg", "log/meta", "streams/"}
 	hits := map[string]int{}
-	seeds.Each(t, max(9, 45/stride), func(t *testing.T, seed uint64) {
+	seeds.Each(t, 45, func(t *testing.T, seed uint64) { // fewer seeds miss a place
 		place := places[int(seed)%len(places)]
 		if err := badStarts(seed, place, hits); err != nil {
 			t.Errorf("seed %d, first %s: %v", seed, place, err)

@@ -183,7 +183,7 @@ func (s *Shard) saveCatalog(now int64) {
 		s.snapshot = c.snapshot(e.log.Synced(), len(e.shards), e.ring)
 		e.snapshotWaits.Store(true)
 		for _, other := range e.shards[1:] {
-			other.bell.ring() // the records for which it waits may be in that shard
+			other.bell.Ring() // the records for which it waits may be in that shard
 		}
 	}
 	k := s.snapshot
@@ -215,7 +215,7 @@ func (s *Shard) saveCatalog(now int64) {
 		raised := c.clustered()
 		if c.saved(k); raised != c.clustered() {
 			for _, other := range e.shards {
-				other.bell.ring() // see CreateGroup
+				other.bell.Ring() // see CreateGroup
 			}
 		}
 		e.catalogOwner.Need(k.position)

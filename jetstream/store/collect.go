@@ -8,8 +8,9 @@ import (
 // consumerEdits are changes of a consumer that are not logged yet. All consumers share
 // them through a pool, so an idle consumer needs no memory for them.
 type consumerEdits struct {
-	cleared bool  // all earlier pending messages were settled
-	seqs    []Seq // messages that became pending or were settled, perhaps several times
+	cleared bool     // all earlier pending messages were settled
+	seqs    []Seq    // messages that became pending or were settled, perhaps several times
+	keys    []string // of the attributes that were set or removed, likewise
 	change  ConsumerChange
 	record  []byte
 }
@@ -19,7 +20,7 @@ var spareEdits = sync.Pool{New: func() any { return new(consumerEdits) }}
 // Changes of a consumer that are made one by one take effect in memory at once, and
 // Commit logs all of them as one record:
 //
-//	Put, Settle, Stand, Clear ─▶ state in memory ─▶ Commit ─▶ one record, then the mark
+//	Put, Settle, Stand, Clear, SetAttribute ─▶ state in memory ─▶ Commit ─▶ one record, then the mark
 
 // collect returns the changes since the last Commit.
 func (c *ConsumerState) collect() *consumerEdits {
@@ -74,7 +75,7 @@ func (c *ConsumerState) Each(visit func(PendingMessage) bool) {
 	}
 }
 
-// Commit logs the changes by Put, Settle, Stand and Clear since the last Commit as
+// Commit logs the changes since the last Commit as
 // one record. Without changes it logs nothing. Errors: ErrStopped.
 func (c *ConsumerState) Commit() error {
 	e := c.edits
@@ -94,15 +95,17 @@ func (c *ConsumerState) Commit() error {
 				ch.Settled = append(ch.Settled, seq)
 			}
 		}
-		kind := uint8(logConsumer)
 		if e.cleared {
-			kind = logConsumerAnew
+			ch.Attributes = c.Attributes()
+		} else if len(e.keys) > 0 {
+			ch.Attributes = c.appendAttributesOf(make([]Attribute, 0, len(e.keys)), e.keys)
 		}
 		e.record = appendChange(e.record[:0], ch)
-		c.log.Append(kind, e.record, nil)
-		ch.Pending, ch.Settled = ch.Pending[:0], ch.Settled[:0]
+		c.log.Append(ch.kind(e.cleared), e.record, nil)
+		ch.Pending, ch.Settled, ch.Attributes = ch.Pending[:0], ch.Settled[:0], nil
 	}
-	e.cleared, e.seqs = false, e.seqs[:0]
+	clear(e.keys)
+	e.cleared, e.seqs, e.keys = false, e.seqs[:0], e.keys[:0]
 	spareEdits.Put(e)
 	return nil
 }

@@ -39,6 +39,8 @@ type ConsumerChange struct {
 	AckFloor  Position
 	Pending   []PendingMessage
 	Settled   []Seq
+	// Attributes has those that were set or removed.
+	Attributes []Attribute `json:",omitempty"`
 }
 
 // A ConsumerState stores the state of one consumer. Logging, checkpoints and recovery
@@ -49,6 +51,8 @@ type ConsumerState struct {
 	floor     Position
 	pending   pendingSet
 	edits     *consumerEdits // changes that are not logged yet; nil: none
+
+	attributes *attributeTable
 
 	files      *Files // Dir is the folder with the two files; shared with other consumers
 	name       string
@@ -66,19 +70,36 @@ type ConsumerState struct {
 
 // These are the kinds of a consumer's log records, see appendChange.
 const (
-	logConsumer     = 32 + iota
-	logConsumerAnew // only the messages in this record are pending
+	logConsumer       = 32 + iota
+	logConsumerAnew   // the record has the whole state
+	logAttributes     // logConsumer with attributes
+	logAttributesAnew // logConsumerAnew with attributes
 )
+
+// kind returns the kind of the change's record. whole means that it has the whole state.
+func (ch *ConsumerChange) kind(whole bool) uint8 {
+	kind := uint8(logConsumer)
+	if len(ch.Attributes) > 0 {
+		kind = logAttributes
+	}
+	if whole {
+		kind++
+	}
+	return kind
+}
 
 const (
 	magicConsumer   = 0x43534750 // "PGSC"
 	consumerVersion = 1
 	consumerHead    = 24
 	consumerMax     = 1 << 30
+
+	attributesVersion = 2 // of a file with attributes
 )
 
 type consumerCheckpoint struct {
 	position uint64
+	version  uint16
 	body     []byte
 }
 
@@ -117,7 +138,7 @@ func OpenConsumer(log Log, f *Files, name string) (*ConsumerState, uint64, error
 			failed = errors.Join(failed, fmt.Errorf("store: %s: %w", file, err))
 		} else if from < 0 || try.generation > c.generation {
 			from = i
-			c.pending, c.delivered, c.floor = try.pending, try.delivered, try.floor
+			c.pending, c.delivered, c.floor, c.attributes = try.pending, try.delivered, try.floor, try.attributes
 			c.generation, c.position, c.stale = try.generation, try.position, try.stale
 		}
 	}
@@ -190,7 +211,7 @@ func (c *ConsumerState) Apply(ch *ConsumerChange) error {
 	c.apply(ch)
 	if c.log != nil {
 		c.scratch = appendChange(c.scratch[:0], ch)
-		c.log.Append(logConsumer, c.scratch, nil)
+		c.log.Append(ch.kind(false), c.scratch, nil)
 	}
 	return nil
 }
@@ -204,21 +225,25 @@ func (c *ConsumerState) apply(ch *ConsumerChange) {
 		c.pending.remove(seq)
 	}
 	c.pending.tidy()
+	for _, a := range ch.Attributes {
+		c.setAttribute(a.Key, a.Value)
+	}
 }
 
 // Replay applies a record of the log. Errors: ErrCorrupt, ErrVersion.
 func (c *ConsumerState) Replay(kind uint8, payload []byte) error {
-	if kind != logConsumer && kind != logConsumerAnew {
+	if kind < logConsumer || kind > logAttributesAnew {
 		return unknownRecord(kind)
 	}
 	e := spareEdits.Get().(*consumerEdits)
 	defer e.release()
 	ch := &e.change
-	if !ch.decode(payload) {
+	whole := kind == logConsumerAnew || kind == logAttributesAnew
+	if !ch.decode(payload) || ch.kind(whole) != kind {
 		return ErrCorrupt
 	}
-	if kind == logConsumerAnew {
-		c.pending = pendingSet{}
+	if whole {
+		c.pending, c.attributes = pendingSet{}, nil
 	}
 	c.apply(ch)
 	return nil
@@ -226,7 +251,7 @@ func (c *ConsumerState) Replay(kind uint8, payload []byte) error {
 
 // appendChange encodes a change: uvarints of delivered and floor, then pending:
 // count, and for each message, delivery, time (zigzag), deliveries; then settled:
-// count and messages.
+// count and messages; then the attributes, if there are any.
 func appendChange(dst []byte, ch *ConsumerChange) []byte {
 	for _, p := range []Position{ch.Delivered, ch.AckFloor} {
 		dst = binary.AppendUvarint(dst, uint64(p.Delivery))
@@ -242,6 +267,9 @@ func appendChange(dst []byte, ch *ConsumerChange) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(ch.Settled)))
 	for _, seq := range ch.Settled {
 		dst = binary.AppendUvarint(dst, uint64(seq))
+	}
+	if len(ch.Attributes) > 0 {
+		dst = appendAttributes(dst, ch.Attributes)
 	}
 	return dst
 }
@@ -259,6 +287,10 @@ func (ch *ConsumerChange) decode(b []byte) bool {
 	for range r.count(1) {
 		ch.Settled = append(ch.Settled, Seq(r.number(math.MaxUint64)))
 	}
+	if len(r.b) > 0 {
+		ch.Attributes = r.attributes(ch.Attributes)
+		r.bad = r.bad || len(ch.Attributes) == 0
+	}
 	return !r.bad && len(r.b) == 0
 }
 
@@ -272,7 +304,7 @@ func (c *ConsumerState) encode(cp *consumerCheckpoint, generation uint64) ([]byt
 		return nil, fmt.Errorf("store: the state of consumer %s has %d bytes, and the limit is %d", c.name, len(cp.body), consumerMax)
 	}
 	out := little.AppendUint32(nil, magicConsumer)
-	out = little.AppendUint16(out, consumerVersion)
+	out = little.AppendUint16(out, cp.version)
 	out = append(out, 0, 0)
 	out = little.AppendUint64(out, generation)
 	out = little.AppendUint64(out, cp.position)
@@ -296,7 +328,7 @@ func (c *ConsumerState) decode(b []byte) error {
 	if end < consumerHead || little.Uint32(b) != magicConsumer || xxhash.Sum64(b[:end]) != little.Uint64(b[end:]) {
 		return ErrCorrupt
 	}
-	if version := little.Uint16(b[4:]); version != consumerVersion {
+	if version := little.Uint16(b[4:]); version != consumerVersion && version != attributesVersion {
 		return fmt.Errorf("%w: format %d", ErrVersion, version)
 	}
 	c.generation, c.position = little.Uint64(b[8:]), little.Uint64(b[16:])
@@ -338,11 +370,14 @@ func (c *ConsumerState) Checkpoint() {
 	if c.name == "" || c.next != nil || c.stopped != nil {
 		return
 	}
-	cp := &consumerCheckpoint{}
+	cp := &consumerCheckpoint{version: consumerVersion}
 	if c.log != nil {
 		cp.position = c.log.End()
 	}
-	all := ConsumerChange{Delivered: c.delivered, AckFloor: c.floor, Pending: c.AllPending(nil)}
+	all := c.Whole()
+	if len(all.Attributes) > 0 {
+		cp.version = attributesVersion
+	}
 	cp.body = appendChange(nil, &all)
 	c.next = cp
 }

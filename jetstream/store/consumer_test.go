@@ -149,7 +149,7 @@ func TestConsumerCommitAllocates(t *testing.T) {
 	for range 100 {
 		round()
 	}
-	if n := testing.AllocsPerRun(1000, round); n > 0 {
+	if n := testing.AllocsPerRun(1000, round); n > 0 && !raced {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -24,6 +24,12 @@ func DescribeRecord(kind uint8, payload []byte) string {
 			return fmt.Sprintf("consumer delivered %d/%d, floor %d/%d, %d pending, %d settled", ch.Delivered.Delivery,
 				ch.Delivered.Stream, ch.AckFloor.Delivery, ch.AckFloor.Stream, len(ch.Pending), len(ch.Settled))
 		}
+	case logAttributes, logAttributesAnew:
+		var ch ConsumerChange
+		if ch.decode(payload) {
+			return fmt.Sprintf("consumer delivered %d/%d, floor %d/%d, %d pending, %d settled, %d attributes", ch.Delivered.Delivery,
+				ch.Delivered.Stream, ch.AckFloor.Delivery, ch.AckFloor.Stream, len(ch.Pending), len(ch.Settled), len(ch.Attributes))
+		}
 	case logRemove, logErase, logCompact, logTruncate, logSkip, logLost, logBatch:
 		return describeNumbers(kind, payload)
 	}

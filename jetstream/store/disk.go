@@ -5,6 +5,7 @@ import (
 	"io"
 	"path"
 
+	"peregrine/internal/park"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/vfs"
 )
@@ -358,6 +359,7 @@ func (s *Messages) mapped(dst []byte, b *block, c *chunk, from, to uint32) ([]by
 		return dst, false
 	}
 	plain := false
+	park.Share() // a page fault may wait for the disk
 	err := vfs.Guard(func() {
 		head := all[c.place.off : c.place.off+chunkHead]
 		if plain = head[6] == codecNone && head[7] == uint8(NoCipher); plain {

@@ -78,6 +78,8 @@
 //	chunk    │ head 64 │ payload, compressed, encrypted │ zeros to 4 KiB │
 //	record   │ head 32 │ subject │ header │ payload │ sum │
 //
+// The file of a consumer has version 2 while its state has attributes, see attributes.go.
+//
 // The head of a chunk has block, generation and codec, and sums of itself, of its place in
 // the file and of its payload. So a stale or misdirected chunk is noticed. Compaction
 // writes the next generation of a block, or merges small neighbours into one block, which

@@ -17,7 +17,7 @@ func TestFilesOfALaterVersion(t *testing.T) {
 		if err := vfs.WriteTwice(files.FS, names, content, false); err != nil {
 			t.Fatal(err)
 		}
-		little.PutUint16(content[4:], 2)
+		little.PutUint16(content[4:], 99)
 		little.PutUint64(content[end:], xxhash.Sum64(content[:end]))
 		if err := vfs.WriteTwice(files.FS, [2]string{names[1], "unused"}, content, false); err != nil {
 			t.Fatal(err)
@@ -25,7 +25,7 @@ func TestFilesOfALaterVersion(t *testing.T) {
 	}
 
 	c := NewConsumer(nil, &files, "c")
-	content, err := c.encode(&consumerCheckpoint{body: appendChange(nil, &ConsumerChange{})}, 1)
+	content, err := c.encode(&consumerCheckpoint{version: consumerVersion, body: appendChange(nil, &ConsumerChange{})}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}

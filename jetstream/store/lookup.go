@@ -10,6 +10,19 @@ import "errors"
 // lost messages. Errors: ErrNotFound, and those of loading columns.
 func (s *Messages) Next(f Filter, from Seq) (Seq, error) { return s.nextMatch(f, from) }
 
+// Walk calls visit for the matching messages from first to last, in order, until visit returns false. It skips lost messages.
+// The subject is shared and immutable. visit must not use the store. Errors: those of loading columns.
+func (s *Messages) Walk(f Filter, first, last Seq, visit func(seq Seq, subject string) bool) error {
+	first, last = max(first, s.first), min(last, s.last)
+	if first > last {
+		return nil
+	}
+	return s.search(f, first, last, func(b *block, slot int, seq Seq) bool {
+		s.spend(stepsLink)
+		return visit(seq, b.nameOf(slot))
+	})
+}
+
 // Last returns the sequence of the newest matching message. Errors: ErrNotFound.
 func (s *Messages) Last(f Filter) (Seq, error) { return s.lastMatch(f) }
 

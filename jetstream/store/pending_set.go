@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"slices"
 )
 
@@ -10,7 +9,8 @@ import (
 // and needs a third of its memory. A removed entry stays until tidy. The zero value is empty.
 type pendingSet struct {
 	entries []pendingEntry
-	live    int // entries that are not removed
+	live    int   // entries that are not removed
+	near    int32 // the result of the last search; the next one is often the same, or follows it
 }
 
 // pendingEntry is a PendingMessage with a flag in its padding.
@@ -35,7 +35,22 @@ func (s *pendingSet) find(seq Seq) (i int, found bool) {
 	if i := seq - s.entries[0].stream; i < Seq(n) && s.entries[i].stream == seq {
 		return int(i), true // there are no gaps
 	}
-	return slices.BinarySearchFunc(s.entries, seq, func(e pendingEntry, seq Seq) int { return cmp.Compare(e.stream, seq) })
+	for _, i := range [...]int{int(s.near), int(s.near) + 1} {
+		if i < n && s.entries[i].stream == seq {
+			s.near = int32(i)
+			return i, true
+		}
+	}
+	low, high := n-1-int(min(s.entries[n-1].stream-seq, Seq(n-1))), n-1 // a gap only moves the entry towards the end
+	for low < high {
+		if middle := (low + high) / 2; s.entries[middle].stream < seq {
+			low = middle + 1
+		} else {
+			high = middle
+		}
+	}
+	s.near = int32(low)
+	return low, s.entries[low].stream == seq
 }
 
 func (s *pendingSet) get(seq Seq) (PendingMessage, bool) {
@@ -84,6 +99,13 @@ func (s *pendingSet) all(yield func(PendingMessage) bool) {
 			return
 		}
 	}
+}
+
+// EachFrom is Each for the messages at or after a sequence, in their order.
+func (c *ConsumerState) EachFrom(seq Seq, visit func(PendingMessage) bool) {
+	i, _ := c.pending.find(seq)
+	rest := pendingSet{entries: c.pending.entries[i:]}
+	rest.all(visit)
 }
 
 // Shrink frees the memory that settled messages have left.

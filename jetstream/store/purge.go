@@ -64,6 +64,14 @@ func (s *Messages) doomed(p Purge, limit Seq) (*seqset.Set, error) {
 			return doomed, err
 		}
 		left = total - p.Keep
+	} else if name, ok := p.Filter.literal(); ok { // a rollup of a subject mostly replaces one message, or none
+		switch v := s.subjects.FindString(name); {
+		case v == nil || v.oldest() > limit || v.count == 1 && v.last > limit:
+			return doomed, nil
+		case v.count == 2 && v.last > limit && v.first < firstStale:
+			doomed.Add(uint64(v.first), uint64(v.first))
+			return doomed, nil
+		}
 	}
 	err := s.search(p.Filter, s.first, limit, func(_ *block, _ int, seq Seq) bool {
 		s.spend(stepsNode)

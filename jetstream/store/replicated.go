@@ -115,15 +115,16 @@ func (c *ConsumerState) AppendRecord(dst []byte) (kind uint8, record []byte) {
 	e := spareEdits.Get().(*consumerEdits)
 	ch := &e.change
 	ch.Delivered, ch.AckFloor, ch.Pending = c.delivered, c.floor, c.AllPending(ch.Pending)
-	dst = appendChange(dst, ch)
+	ch.Attributes = c.Attributes()
+	kind, dst = ch.kind(true), appendChange(dst, ch)
 	e.release()
-	return logConsumerAnew, dst
+	return kind, dst
 }
 
 // release returns edits to the pool whose change has served as scratch memory.
 func (e *consumerEdits) release() {
 	if ch := &e.change; cap(ch.Pending)+cap(ch.Settled) <= math.MaxUint16 {
-		ch.Pending, ch.Settled = ch.Pending[:0], ch.Settled[:0]
+		ch.Pending, ch.Settled, ch.Attributes = ch.Pending[:0], ch.Settled[:0], nil
 		spareEdits.Put(e)
 	}
 }

@@ -225,7 +225,7 @@ func (s *Stream) atomicBatch(id []byte, seq, size uint64, out *Effects) (*atomic
 func (s *Stream) stage(b *atomicBatch, m *Message) bool {
 	h, r, header := &s.header, b.room, m.Header
 	if h.Has(api.HeaderRequiredAPILevel) {
-		s.buffer.header = api.AppendStored(s.buffer.header[:0], m.Header, api.SetOf(api.HeaderRequiredAPILevel))
+		s.buffer.header = s.storedHeader(s.buffer.header, m, api.SetOf(api.HeaderRequiredAPILevel))
 		header = s.buffer.header
 	}
 	size := len(m.Subject) + len(header) + len(m.Payload) + batchMessageBytes

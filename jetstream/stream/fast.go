@@ -129,7 +129,7 @@ func (s *Stream) publishFast(m *Message, now int64, out *Effects) (api.PubAck, A
 			s.dropFast(b)
 			return refuse(api.ErrRequiredApiLevel.Err()), AnswerAck
 		}
-		s.buffer.fast = api.AppendStored(s.buffer.fast[:0], m.Header, api.SetOf(api.HeaderRequiredAPILevel))
+		s.buffer.fast = s.storedHeader(s.buffer.fast, m, api.SetOf(api.HeaderRequiredAPILevel))
 		msg.Header = s.buffer.fast
 		s.read(msg.Header)
 	}

@@ -121,8 +121,8 @@ func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
 		return refuse(err)
 	}
 	if len(op.Header) > 0 {
-		if h.NeedsStrip() {
-			s.rewrite(0)
+		if h.NeedsStrip() && (h.Status || !s.keepsSender(m)) {
+			s.rewrite(m)
 		}
 	}
 	if batch != nil {
@@ -190,12 +190,25 @@ func (s *Stream) checkSize(op *Op) *api.Error {
 	return nil
 }
 
-// rewrite copies the header in its stored form, without the lines in drop, and parses
-// the copy.
-func (s *Stream) rewrite(drop api.HeaderSet) {
-	s.buffer.header = api.AppendStored(s.buffer.header[:0], s.op.Header, drop)
+// rewrite copies the header in its stored form, and parses the copy.
+func (s *Stream) rewrite(m *Message) {
+	s.buffer.header = s.storedHeader(s.buffer.header, m, 0)
 	s.op.Header = s.buffer.header
 	s.header.Parse(s.op.Header)
+}
+
+// keepsSender reports whether m, whose headers are parsed, has a verified sender.
+func (s *Stream) keepsSender(m *Message) bool {
+	return s.header.Has(api.HeaderRequestInfo) && s.options.TellsSender != nil && s.options.TellsSender(m.Subject)
+}
+
+// storedHeader returns the stored form of m's parsed header, without the lines in drop. It may reuse buffer.
+func (s *Stream) storedHeader(buffer []byte, m *Message, drop api.HeaderSet) []byte {
+	if !s.keepsSender(m) {
+		return api.AppendStored(buffer[:0], m.Header, drop)
+	}
+	sender := s.header.Value(m.Header, api.HeaderRequestInfo)
+	return codec.AppendHeaderLast(nil, api.AppendStored(nil, m.Header, drop), api.HeaderRequestInfo.String(), sender)
 }
 
 // setHeader gives the stored header one line more, or another value for a key. Counters keep their
@@ -451,6 +464,13 @@ func (s *Stream) checkRoom(batch *staged) *api.Error {
 		}
 	}
 	return nil
+}
+
+// ReplacesMQTTState reports whether the message for which Options.Room runs replaces the state of an MQTT session that
+// exists. See internal/mqtt/broker.
+func (s *Stream) ReplacesMQTTState() bool {
+	last, expects := s.header.Uint(s.op.Header, api.HeaderExpectedLastSubjectSeq)
+	return s.config.Metadata["peregrine.mqtt.layout"] != "" && s.header.Has(api.HeaderRollup) && (!expects || last > 0)
 }
 
 // setTTL sets the time to live from the header. If expired messages leave a marker, the

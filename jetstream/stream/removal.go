@@ -61,6 +61,11 @@ func (s *Stream) Removals() bool {
 	return len(s.removals.list) > 0 || s.removals.crowded || len(s.removals.markers) > 0
 }
 
+// subjectConsumer is a Consumer that also wants the subject of a removed message.
+type subjectConsumer interface {
+	RemovedOn(subject string, seq store.Seq, now int64)
+}
+
 // tellRemovals informs consumers about removed messages.
 func (s *Stream) tellRemovals(now int64) {
 	r := &s.removals
@@ -72,7 +77,12 @@ func (s *Stream) tellRemovals(now int64) {
 		seq := r.list[i].seq
 		s.buffer.match = append(s.buffer.match[:0], r.list[i].subject...)
 		for _, member := range s.members.match(s.buffer.match) {
-			if seq >= member.consumer.Oldest() {
+			if seq < member.consumer.Oldest() {
+				continue
+			}
+			if c, ok := member.consumer.(subjectConsumer); ok {
+				c.RemovedOn(r.list[i].subject, seq, now)
+			} else {
 				member.consumer.Removed(seq, now)
 			}
 		}

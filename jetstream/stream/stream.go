@@ -23,6 +23,9 @@ type Options struct {
 	MaxPayload int
 	// IDs is set for a stream with replicas.
 	IDs IDKeeper
+	// TellsSender reports whether the server has written HeaderRequestInfo of the messages on a subject, so that it is stored.
+	// nil means never.
+	TellsSender func(subject []byte) bool
 }
 
 // An IDKeeper keeps the ids of the duplicate window on all replicas, so that a new leader knows them

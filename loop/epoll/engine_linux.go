@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"peregrine/internal/park"
 	"peregrine/loop"
 )
 
@@ -39,7 +40,9 @@ type Engine struct {
 	busy   int // number of waits until the engine is no longer busy
 	calm   int // number of waits that are expected to be long, see sleep
 
-	look0  func() bool // lookOnce, allocated once
+	parking parking
+
+	look0  func() bool // pollOnce, allocated once
 	found  int         // results of lookOnce
 	failed error
 }
@@ -62,7 +65,10 @@ func New() (loop.Engine, error) {
 		return nil, os.NewSyscallError("eventfd", err)
 	}
 	e := &Engine{poll: poll, bell: bell, events: make([]unix.EpollEvent, eventsMin)}
-	e.look0 = e.lookOnce
+	e.look0, e.parking.look = e.pollOnce, e.lookOnce
+	if e.parking.spare = -1; park.Enabled() {
+		e.parking.takeSpare(poll)
+	}
 	err = unix.EpollCtl(poll, unix.EPOLL_CTL_ADD, bell, &unix.EpollEvent{Fd: int32(bell), Events: unix.EPOLLIN | unix.EPOLLET})
 	if err != nil {
 		_ = e.Close()
@@ -75,6 +81,8 @@ func New() (loop.Engine, error) {
 func (e *Engine) Run(ev loop.Events) error {
 	e.ev = ev
 	e.poller, _ = ev.(loop.Poller)
+	e.parking.loop, _ = ev.(parker)
+	defer e.parking.end(e.poll)
 	for {
 		n, err := e.wait()
 		if err != nil {
@@ -102,10 +110,13 @@ func (e *Engine) Run(ev loop.Events) error {
 
 // wait returns when there are events. See doc.go for how it waits.
 func (e *Engine) wait() (n int, err error) {
+	e.parking.load.Continues()
 	if e.poller != nil && e.poller.Poll(e.look0) {
 		return e.found, e.failed
 	}
 	if e.busy > 0 {
+		park.Share()
+		e.parking.end(e.poll)
 		for range looks {
 			if n, err = e.look(0); n > 0 || err != nil {
 				return n, err
@@ -117,12 +128,22 @@ func (e *Engine) wait() (n int, err error) {
 		}
 		e.busy = 0
 	}
+	if e.park() {
+		return e.found, e.failed
+	}
+	defer e.parking.load.Woke()
 	for {
 		n, err = e.sleep()
 		if err != unix.EINTR {
 			return n, err
 		}
 	}
+}
+
+// pollOnce is lookOnce for a loop that keeps its thread.
+func (e *Engine) pollOnce() bool {
+	park.Share()
+	return e.lookOnce()
 }
 
 // lookOnce reports whether there are events, or an error.
@@ -263,4 +284,7 @@ func (e *Engine) Write(fd int, iov [][]byte) (int, error) {
 }
 
 // Close implements loop.Engine.
-func (e *Engine) Close() error { return errors.Join(unix.Close(e.bell), unix.Close(e.poll)) }
+func (e *Engine) Close() error {
+	e.parking.dropSpare()
+	return errors.Join(unix.Close(e.bell), unix.Close(e.poll))
+}

@@ -45,16 +45,17 @@ type dialect struct {
 // session describes a link that is ready. It is immutable.
 type session struct {
 	leafPeer
-	acc      *delivery.Account
-	rules    *leafRules
-	answers  *delivery.Answers // replies that the other server may send beyond the rules; nil: none
-	hub      bool              // this server is the hub
-	isolated bool              // the other server gets neither the interest nor the messages of other leaf nodes
-	headers  bool              // the other server understands headers
-	proto    int               // protocol level of the other server
-	version  string
-	user     string // the other server has logged in as this user
-	proxyKey string // of the trusted proxy that it came through
+	acc        *delivery.Account
+	rules      *leafRules
+	answers    *delivery.Answers // replies that the other server may send beyond the rules; nil: none
+	maxPayload int32             // of the account on this server
+	hub        bool              // this server is the hub
+	isolated   bool              // the other server gets neither the interest nor the messages of other leaf nodes
+	headers    bool              // the other server understands headers
+	proto      int               // protocol level of the other server
+	version    string
+	user       string // the other server has logged in as this user
+	proxyKey   string // of the trusted proxy that it came through
 
 	offer        *peers.Offer // nil unless the hub has answered one
 	answer       answer
@@ -167,6 +168,10 @@ func (t *dialect) Passes(l *link.Link, m *delivery.Message) bool {
 	if !j.rules.sends(m.Subject) || j.isolated && link.WithholdFromIsolated(m) {
 		return false
 	}
+	if m.HeaderLen > 0 && m.Size > int(j.maxPayload) && j.maxPayload > 0 && codec.HeaderGet(m.Header(), "Nmqtt-Pub") != nil {
+		l.Errorf("MQTT message on %q dropped: with its properties as headers it exceeds max_payload", m.Subject) // it would close the link
+		return false
+	}
 	if m.From == nil || m.From == &l.Origin {
 		return m.From == nil || m.Anew()
 	}
@@ -214,6 +219,15 @@ func (t *dialect) handleMessage(l *link.Link, acc *delivery.Account, f *codec.Li
 		}
 	}
 	own := delivery.AskedBy(&f.Frame, acc.Name)
+	if l.Dispatcher.TellsSenders() {
+		if told, _ := l.WithSender(acc, &f.Frame, subject); told != &f.Frame {
+			if limit := t.n.o().MaxPayload(acc); limit >= 0 && told.Size > int(limit) {
+				l.Errorf("Message on %q dropped: with the header of sender_info it exceeds max_payload", subject)
+				return true
+			}
+			own = told
+		}
+	}
 	if own != nil {
 		asked := *f
 		asked.Frame = *own

@@ -431,6 +431,7 @@ func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
 	l.OnMessage, l.Shared = t.handleMessage, j.answer.Shared
 	maxPayload := t.n.o().MaxPayload(j.acc)
 	l.SetMaxPayload(maxPayload)
+	j.maxPayload = maxPayload
 	if t.frames != nil {
 		t.frames.trust()
 		t.frames.limit(maxPayload)

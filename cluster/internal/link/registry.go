@@ -26,6 +26,9 @@ type Config struct {
 	// CheckPassword compares the password of a route or gateway with the configured one, which may be a hash. It
 	// does not wait. It calls done once, on any goroutine, unless the connection ends first.
 	CheckPassword func(c *loop.Conn, peer netip.AddrPort, configured, given string, done func(ok bool))
+	// AwaitRetained calls done, on any goroutine, when the retained messages that the account's MQTT clients have published so
+	// far are stored. It may be nil.
+	AwaitRetained func(account string, done func())
 	// MaxControlLine bounds the lines of other servers, see codec.LinkParser.
 	MaxControlLine int32
 	// WriteDeadline is how long output may wait for a link.

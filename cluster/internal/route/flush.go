@@ -16,6 +16,8 @@ import (
 type awayFlush struct {
 	Number  uint64 `json:"peregrine_flush"`
 	Account string `json:"account,omitempty"` // "": the answer
+	// Retained also asks for link.Config.AwaitRetained.
+	Retained bool `json:"retained,omitempty"`
 }
 
 var awayFlushPrefix = []byte(`{"peregrine_flush":`)
@@ -36,14 +38,23 @@ func (r *Routes) Flush(account string, done func()) { Flush(r, account, false, d
 
 // Flush is Routes.Flush. With away, each round trip includes link.Registry.FlushAway on the other server, if that server can do it.
 func Flush(r *Routes, account string, away bool, done func()) {
+	r.flush(awayFlush{Account: account}, away, done)
+}
+
+// FlushRetained is Flush with away. The other servers also wait for the retained messages that they are storing.
+func FlushRetained(r *Routes, account string, done func()) {
+	r.flush(awayFlush{Account: account, Retained: true}, true, done)
+}
+
+func (r *Routes) flush(request awayFlush, away bool, done func()) {
 	b := link.NewBarrier(done)
 	for l, t := range r.conns.All() {
 		b.Post(l.Dispatcher.Loop, func(end func()) {
 			switch {
-			case !l.IsReady() || l.IsClosing() || l.Silent() || !t.Carries(l, account):
+			case !l.IsReady() || l.IsClosing() || l.Silent() || !t.Carries(l, request.Account):
 				end()
 			case away && t.joined.Load().Peer.FlushesAway:
-				t.flushes.ask(l, account, end)
+				t.flushes.ask(l, request, end)
 			default:
 				l.Flush(end)
 			}
@@ -52,14 +63,14 @@ func Flush(r *Routes, account string, away bool, done func()) {
 	b.End()
 }
 
-func (f *awayFlushes) ask(l *link.Link, account string, done func()) {
+func (f *awayFlushes) ask(l *link.Link, request awayFlush, done func()) {
 	if f.waiting == nil {
 		f.waiting = map[uint64]func(){}
 		l.OnAbandon(f.end)
 	}
 	f.last++
-	f.waiting[f.last] = done
-	l.Send(wire.InfoLine(awayFlush{f.last, account}))
+	f.waiting[f.last], request.Number = done, f.last
+	l.Send(wire.InfoLine(request))
 }
 
 // take handles the JSON of an INFO line. It returns false if that is no request and no answer.
@@ -85,7 +96,11 @@ func (f *awayFlushes) take(l *link.Link, arg []byte) bool {
 	}
 	s := l.Registry
 	s.AfterTurns(func() {
-		s.FlushAway(line.Account, func() { s.AfterTurns(func() { l.Dispatcher.Loop.Post(answer) }) })
+		b := link.NewBarrier(func() { s.AfterTurns(func() { l.Dispatcher.Loop.Post(answer) }) })
+		if s.FlushAway(line.Account, b.Add()); line.Retained && s.Config.AwaitRetained != nil {
+			s.Config.AwaitRetained(line.Account, b.Add())
+		}
+		b.End()
 	})
 	return true
 }

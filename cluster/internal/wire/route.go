@@ -33,7 +33,7 @@ type RouteInfo struct {
 	AccountRequest string `json:"route_acc_add_reqid,omitempty"`
 	GossipMode     byte   `json:"gossip_mode,omitempty"`
 	PeerProtocol   int    `json:"peregrine_lanes,omitempty"`   // 0: the server replicates no streams
-	FlushesAway    bool   `json:"peregrine_flushes,omitempty"` // the server flushes its links to other clusters on request
+	FlushesAway    bool   `json:"peregrine_flushes,omitempty"` // the server flushes its links to other clusters, and its retained messages, on request
 
 	// These fields belong to gateways and leaf nodes of the sender's cluster.
 	GatewayURL     string   `json:"gateway_url,omitempty"`

@@ -25,6 +25,14 @@ type Host interface {
 	Mark(subject, group string) (stop func())
 	// Replicas calls done in a later step with the number of replicas for new streams.
 	Replicas(done func(n int))
+	// Flush calls done in a later step, after the events that wait now. With links, it also waits until the other servers know
+	// the subscriptions so far, and have stored the retained messages that were published there before.
+	Flush(done func())
+	// StoresWills reports whether all servers know the records of wills.
+	StoresWills() bool
+	// WillMessage returns the message for a will whose connection is not on this server. kept is the value of
+	// Nmqtt-Kept. The result owns its memory. ok is false if the will must not be published.
+	WillMessage(w *Will, kept string) (m message.Message, ok bool)
 	// Interested reports whether a message on subject would have a receiver.
 	Interested(subject []byte) bool
 	// Finished reports that the broker needs j no more.
@@ -51,6 +59,8 @@ type Settings struct {
 	MaxAckPending  int
 	Inactive       time.Duration // after which a kept session of version 3.1.1 ends; 0: never
 	WillOnTakeover bool          // for version 3.1.1
+	// QueueMessages and QueueBytes bound what waits for one session. 0: no limit.
+	QueueMessages, QueueBytes int64
 }
 
 // Time is the time of a step.
@@ -71,6 +81,9 @@ type Broker struct {
 	streams   streams
 	directory directory
 	retention retention
+	flushes   flushes
+	presence  presence
+	queues    Queues
 
 	sessions map[string]*session // by key
 	timers   minheap.Heap[*session]
@@ -113,6 +126,7 @@ func (b *Broker) Begin(now Time, settings *Settings) {
 		b.streams.checkAt = now.Nanos
 	}
 	b.now, b.settings = now, settings
+	b.noticePause()
 }
 
 // End finishes a step: it handles the timers that are due and sends what has become possible. It returns the
@@ -126,6 +140,8 @@ func (b *Broker) End() (next int64) {
 		b.wake(s)
 	}
 	b.tickStreams()
+	b.tickPresence()
+	b.expireFlush()
 	b.feedStarved()
 	for more := true; more; more = len(b.touched) > 0 {
 		for i := 0; i < len(b.touched); i++ {
@@ -136,10 +152,11 @@ func (b *Broker) End() (next int64) {
 		b.touched = b.touched[:0]
 		b.sendWrites()
 	}
+	b.startFlush()
 	if len(b.timers) > 0 {
 		next = b.timers[0].due
 	}
-	for _, at := range [...]int64{b.requests.deadline(), b.requests.repeatAt, b.streams.checkAt, b.directory.pollAt} {
+	for _, at := range [...]int64{b.requests.deadline(), b.requests.repeatAt, b.streams.checkAt, b.directory.pollAt, b.presence.tickAt, b.flushes.deadline} {
 		next = earlier(next, at)
 	}
 	return next
@@ -164,11 +181,13 @@ func (b *Broker) touch(s *session) {
 	}
 }
 
-// Leave prepares the end of the server: wills are not delayed any more, and all progress is written.
+// Leave prepares the end of the server: all progress is written, and only wills with a record stay delayed.
 func (b *Broker) Leave() {
 	b.leaving = true
 	for _, s := range b.sortedSessions() {
-		b.releaseWill(s)
+		if s.will != nil && !s.will.recorded {
+			b.releaseWill(s)
+		}
 		b.settle(s)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 
 	"peregrine/codec/mqtt"
 	"peregrine/internal/mqtt/message"
@@ -30,11 +31,14 @@ type directory struct {
 	stops         []func()
 }
 
-// announcement tells other servers about a client without a stored session.
+// announcement tells other servers about a client without a stored session. Without an id, it is a heartbeat.
 type announcement struct {
 	ID     string `json:"id"`
 	Writer string `json:"writer"`
 	At     int64  `json:"at"` // Unix milliseconds
+	// Owner is asked to end the connection whose will has a record up to the sequence Seq.
+	Owner string `json:"owner,omitempty"`
+	Seq   uint64 `json:"seq,omitempty"`
 }
 
 // follow subscribes to the news of the present stream of sessions.
@@ -133,6 +137,15 @@ func (b *Broker) apply(seq uint64, body []byte) {
 		b.host.Warnf("MQTT in account %q: record %d of stream %s is damaged and is ignored", b.settings.Account, seq, b.streams.sessions.name)
 		return
 	}
+	o := b.hear(rec.Writer)
+	if name, ok := strings.CutPrefix(rec.ID, brokerPrefix); ok {
+		b.challenged(name)
+		return
+	}
+	if id, ok := strings.CutPrefix(rec.ID, willPrefix); ok {
+		b.applyWill(b.session(id), seq, &rec, o)
+		return
+	}
 	s := b.session(rec.ID)
 	defer b.advance(s)
 	if seq <= s.saving.seq {
@@ -142,8 +155,12 @@ func (b *Broker) apply(seq uint64, body []byte) {
 		return
 	}
 	b.surrender(s, rec.Ended || rec.Expiry == 0 && rec.Left != 0)
+	if rec.Left == 0 && !rec.Ended {
+		b.cancelWill(s)
+		b.noteClaim(s)
+	}
 	if !rec.Change {
-		b.dropFilters(s)
+		b.keepFilters(s, rec.Filters)
 	} else if s.former != nil { // the session has not ended after all
 		for _, sub := range *s.former {
 			b.setFilter(s, sub)
@@ -155,9 +172,10 @@ func (b *Broker) apply(seq uint64, body []byte) {
 		return
 	}
 	s.expiry, s.left, s.crashed = rec.Expiry, rec.Left, rec.Left == 0
-	// A record that is read at the start belongs to an earlier run of this server, if it has the same name.
-	own := !b.settings.Linked || !b.streams.ready && rec.Server == b.settings.ServerName
-	if b.setForeign(s, !own); own && s.left == 0 {
+	own := b.inherits(&rec)
+	if b.setForeign(s, !own); !own {
+		s.owner = o
+	} else if s.left == 0 {
 		s.left = b.now.UnixMillis
 	}
 	for _, text := range rec.Dropped {
@@ -167,6 +185,11 @@ func (b *Broker) apply(seq uint64, body []byte) {
 		b.setFilter(s, sub)
 	}
 	b.scheduleExpiry(s)
+}
+
+// inherits reports whether a record belongs to an earlier run of this server: it is read at the start, and has the same name.
+func (b *Broker) inherits(rec *record) bool {
+	return !b.settings.Linked || !b.streams.ready && rec.Server == b.settings.ServerName
 }
 
 // wrote reports whether this broker has written a record. A quote within a client id is escaped, so the id cannot match.
@@ -185,7 +208,7 @@ func (b *Broker) surrender(s *session, ended bool) {
 	switch l := s.link; {
 	case l == nil:
 	case l.accepted || l.recorded || s.next != nil:
-		l.ended = ended
+		l.ended, l.fenced = ended, true
 		b.displace(l)
 		b.detach(s)
 	default: // the CONNECT begins again
@@ -199,15 +222,20 @@ func (b *Broker) surrender(s *session, ended bool) {
 		f.urgent = false
 		b.purgeFinished(s)
 	}
-	s.will, s.erasing = nil, false
+	s.erasing = false
 	b.forgetProgress(s)
 }
 
 // announce tells other servers that the client of s is connected here.
 func (b *Broker) announce(s *session) {
 	if b.settings.Linked {
-		b.publish([]byte(b.directory.announcements), nil, nil, encoded(&announcement{s.id, b.boot, b.now.UnixMillis}), 0)
+		b.tell(&announcement{ID: s.id, At: b.now.UnixMillis})
 	}
+}
+
+func (b *Broker) tell(a *announcement) {
+	a.Writer = b.boot
+	b.publish([]byte(b.directory.announcements), nil, nil, encoded(a), 0)
 }
 
 // announced closes the older connection of a client that has connected to another server.
@@ -216,7 +244,12 @@ func (b *Broker) announced(body []byte) {
 	if b.wrote(body) || json.Unmarshal(body, &a) != nil {
 		return
 	}
-	if s := b.sessions[keyOf(a.ID)]; s != nil && s.link != nil && s.link.since <= a.At {
+	b.hear(a.Writer)
+	switch s := b.sessions[keyOf(a.ID)]; {
+	case s == nil:
+	case a.Owner == b.boot:
+		b.yield(s, a.Seq)
+	case s.link != nil && s.link.since <= a.At:
 		b.displace(s.link)
 	}
 }
@@ -229,11 +262,12 @@ func (b *Broker) forgetAll() {
 			b.detach(s)
 		}
 		b.refuseNext(s, mqtt.ServerUnavailable, "the stream of the session was deleted")
-		b.releaseWill(s)
+		b.forgetWillRecord(s)
 		b.dropFilters(s)
 		b.forgetProgress(s)
-		s.exists, s.stored, s.erasing = false, false, false
-		b.remove(s)
+		if s.exists, s.stored, s.erasing = false, false, false; s.will == nil {
+			b.remove(s)
+		}
 	}
 	b.abandonRequests()
 }

@@ -1,5 +1,5 @@
 // Package broker keeps the MQTT sessions of one account: their filters, their messages of QoS 1 and 2,
-// retained messages and the timing of wills. Messages of QoS 0 do not pass through it.
+// retained messages and wills. Messages of QoS 0 do not pass through it.
 //
 // A Broker is a step function. It has no clock, goroutine or socket. It reaches JetStream only with messages to the
 // public API, so the streams may be on another server.
@@ -31,6 +31,10 @@
 //	writer.go     entries and progress are stored in order, in one atomic batch at a time
 //	shared.go     the publisher's broker chooses the member of a group of stored sessions
 //	erase.go      the end of a session
+//	will.go       the last writer of a will's record publishes it
+//	presence.go   when a broker takes the will of another one
+//	scan.go       a new subscription gets each retained message live or from the stream
+//	queue.go      the size of a queue, and its limit
 //
 // In a cluster of Peregrine, only the confirmed leader answers the direct gets of these streams, so no read is outdated.
 //
@@ -49,15 +53,18 @@
 //	I7  The entries of one publisher are stored in order, and a repeated request stores none twice.
 //	I8  The stream takes the progress of a session only from the connection with the last claim.
 //	I9  A record replaces only the record that its writer knows, and the end of a session removes no message of the next one.
+//	I10 A connection gets its CONNACK after the will of an earlier one, unless that will is dropped.
+//	I11 A broker that has lost a client id publishes no will for it, repeats none of its writes, and reads no more of its packets after a pause.
+//	I12 A subscription gets each retained message live or from the stream, and no stored value after a newer one.
 //
 // # Format
 //
 // This is layout 1. The metadata of both streams names the layout and the id, which is random, so the streams of
 // two JetStream domains never store each other's messages. <key> is 22 digits of the SHA-256 of the client id.
 //
-//	$MQTT_sess    $MQTT.<id>.sess.<key>        records of a session: JSON, see record.go
+//	$MQTT_sess    $MQTT.<id>.sess.<key>        records of a session: JSON, see record.go; also of its will, with another key
 //	              $MQTT.<id>.news.<key>        republished records; every server follows them
-//	              $MQTT.<id>.connect           not stored: a client has connected without a stored session
+//	              $MQTT.<id>.connect           not stored: heartbeats, and clients that have connected
 //	$MQTT_msgs    $MQTT.<id>.msgs.<key>.q      entries, see entry.go
 //	              $MQTT.<id>.msgs.<key>.in     ids of QoS 2 messages without a PUBREL, see idset.go
 //	              $MQTT.<id>.msgs.<key>.out    the window, see progress.go

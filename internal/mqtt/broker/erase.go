@@ -3,7 +3,6 @@ package broker
 import (
 	"encoding/json"
 
-	"peregrine/codec"
 	"peregrine/codec/mqtt"
 )
 
@@ -42,11 +41,10 @@ func (b *Broker) erase(s *session) {
 			done(err)
 			return
 		}
-		b.write([]byte(b.streams.sessions.stored+s.key), codec.AppendHeaderEnd(appendRecordLines(codec.AppendHeaderStart(nil), ended)), encoded(ended),
-			func(seq uint64, err error) {
-				s.saving.seq = max(s.saving.seq, seq)
-				done(err)
-			})
+		b.overwriteRecord(s.key, ended, encoded(ended), func(seq uint64, err error) {
+			s.saving.seq = max(s.saving.seq, seq)
+			done(err)
+		})
 	})
 }
 

@@ -18,7 +18,8 @@ type Subscription struct {
 	QoS               uint8  `json:"qos"`
 	NoLocal           bool   `json:"no_local,omitempty"`
 	RetainAsPublished bool   `json:"retain_as_published,omitempty"`
-	State             uint8  `json:"off,omitempty"` // see suspend.go; only the broker sets it
+	State             uint8  `json:"off,omitempty"`  // see suspend.go; only the broker sets it
+	Scan              uint64 `json:"scan,omitempty"` // the sequence from which retained messages are still due, see scan.go; likewise
 }
 
 // Limits of one session. They keep its record below the default of max_payload.
@@ -28,7 +29,7 @@ const (
 )
 
 // Cost returns the bytes that a subscription counts towards FilterBytesMax: an upper bound of its size in a record,
-// without the 8 bytes of a state.
+// without a state and a scan.
 func (s *Subscription) Cost() int {
 	n := len(`{"filter":"","qos":0},`) + len(s.Filter)
 	if s.ID != 0 || s.NoLocal || s.RetainAsPublished {
@@ -45,8 +46,11 @@ func (s *Subscription) Cost() int {
 // filter is a subscription of a session.
 type filter struct {
 	Subscription
-	session *session      // nil after the filter was dropped
-	places  [2]membership // in the targets of its subjects; none for QoS 0, and while suspended
+	session   *session      // nil after the filter was dropped
+	mark      uint64        // see Peer.WatchRetained; 0: the present connection has not waited for its retained messages
+	scans     int32         // that have not ended
+	overtaken bool          // see scan.go
+	places    [2]membership // in the targets of its subjects; none for QoS 0, and while suspended
 }
 
 // membership is the position of a filter among the members of a target.
@@ -78,59 +82,90 @@ type Change struct {
 	SendRetained bool
 }
 
-// Subscribe adds or replaces filters. The SUBACK of j leaves when the record is on disk, and retained messages follow it.
+// Subscribe adds or replaces filters. The SUBACK of j leaves when the record is on disk and the other servers know the
+// subscriptions. Retained messages follow it.
 func (b *Broker) Subscribe(j *Job, changes []Change) {
 	b.begin(j)
-	defer b.finish(j, nil)
 	s := j.Link.session
 	if s == nil {
+		b.finish(j, nil)
 		return
 	}
 	var changed []string
+	var wanted []*filter
 	for _, c := range changes {
 		old := s.filters[c.Filter]
-		if old != nil && old.State != active {
-			c.State = b.revive(s, c.Filter)
+		if old != nil {
+			if c.Scan = old.Scan; old.State != active {
+				c.State = b.revive(s, c.Filter)
+			}
 		}
 		if old == nil || old.Subscription != c.Subscription {
 			b.setFilter(s, c.Subscription)
 			changed = append(changed, c.Filter)
 		}
-		if c.SendRetained {
-			b.addScans(s, c.Filter, j)
+		if f := s.filters[c.Filter]; f != nil && c.SendRetained {
+			wanted = append(wanted, f)
 		}
 	}
 	if slices.ContainsFunc(changed, func(text string) bool { return strings.HasPrefix(text, "$share/") }) {
 		b.noteDenied(s)
 	}
-	b.saveFilters(s, changed, j)
+	if r := &s.saving; s.stored && len(changed) > 0 { // another record may be written before that of grant
+		r.changed, r.edits = append(r.changed, changed...), r.edits+1
+	}
+	b.probe(s, wanted, func(wanted []*filter) { b.grant(s, j, wanted) })
+}
+
+// grant stores the filters of a SUBSCRIBE, lets its answer leave, and sends the retained messages for those in wanted.
+func (b *Broker) grant(s *session, j *Job, wanted []*filter) {
+	if j.Link.session != s {
+		b.finish(j, errGone)
+		return
+	}
+	g, changed := b.addScans(s, wanted, j), []string(nil)
+	for _, f := range wanted {
+		if f.QoS > 0 && f.Scan != 1 && f.scans > 0 {
+			f.Scan, changed = 1, append(changed, f.Filter)
+		}
+	}
+	b.saveFilters(s, changed, func(err error) {
+		if refused(err) && !b.settings.Linked && s.saving.stored == s.saving.edits { // see attach; many clients subscribe again
+			err = nil
+		}
+		b.whenKnown(func() {
+			b.confirm(s, g)
+			b.finish(j, err)
+		})
+	})
 }
 
 // Unsubscribe drops filters. The UNSUBACK of j leaves when the record is on disk.
 func (b *Broker) Unsubscribe(j *Job, filters []string) {
 	b.begin(j)
-	if s := j.Link.session; s != nil {
-		for _, text := range filters {
-			b.dropAside(s, s.filters[text])
-			b.dropFilter(s, text)
-		}
-		b.saveFilters(s, filters, j)
+	s := j.Link.session
+	if s == nil {
+		b.finish(j, nil)
+		return
 	}
-	b.finish(j, nil)
+	for _, text := range filters {
+		b.dropAside(s, s.filters[text])
+		b.dropFilter(s, text)
+	}
+	if s.stored && len(filters) > 0 {
+		s.saving.edits++
+	}
+	b.saveFilters(s, filters, func(err error) { b.finish(j, err) })
 }
 
-// saveFilters writes changed filters. j waits for that, unless it is nil.
-func (b *Broker) saveFilters(s *session, changed []string, j *Job) {
-	if !s.stored || len(changed) == 0 && !s.saving.dirty {
-		return
+// saveFilters writes changed filters. done may be nil.
+func (b *Broker) saveFilters(s *session, changed []string, done func(error)) {
+	if s.stored && (len(changed) > 0 || s.saving.dirty || done != nil && s.saving.stored != s.saving.edits) {
+		s.saving.changed = append(s.saving.changed, changed...)
+		b.save(s, done)
+	} else if done != nil {
+		done(nil)
 	}
-	s.saving.changed = append(s.saving.changed, changed...)
-	if j == nil {
-		b.save(s, nil)
-		return
-	}
-	j.waits++
-	b.save(s, func(err error) { b.finish(j, err) })
 }
 
 func (b *Broker) setFilter(s *session, sub Subscription) {
@@ -168,6 +203,22 @@ func (b *Broker) dropFilters(s *session) {
 		b.dropFilter(s, sub.Filter)
 	}
 	s.filters = nil
+}
+
+// keepFilters drops all filters but some. Those stay the same values, because a message on its way to the sessions refers to them.
+func (b *Broker) keepFilters(s *session, kept []Subscription) {
+	if len(s.filters) == 0 {
+		return
+	}
+	texts := make(map[string]bool, len(kept))
+	for _, sub := range kept {
+		texts[sub.Filter] = true
+	}
+	for _, sub := range s.subscriptions() {
+		if !texts[sub.Filter] {
+			b.dropFilter(s, sub.Filter)
+		}
+	}
 }
 
 // subscriptions returns the filters in the order of their texts.
@@ -249,6 +300,7 @@ func (b *Broker) setForeign(s *session, foreign bool) {
 	if s.foreign = foreign; foreign {
 		b.directory.foreign++
 	} else {
+		s.owner = nil
 		b.directory.foreign--
 	}
 }

@@ -16,6 +16,7 @@ type Job struct {
 	QoS uint8
 	// Chooses makes the broker serve each queue group that Routed does not name.
 	Chooses  bool
+	Retains  bool // is for the host
 	begun    bool
 	answered bool
 
@@ -36,6 +37,7 @@ type Job struct {
 	waits   int // writes and other work that the answer waits for
 	holders int // entries in memory that refer to Message
 	err     error
+	done    func(error) // of a job that the broker has made itself, in place of Host.Finished
 }
 
 // begin reserves the place of the job's answer (I2). The caller must call finish.
@@ -46,6 +48,8 @@ func (b *Broker) begin(j *Job) {
 	j.begun = true
 	if j.waits++; j.Answer != 0 {
 		j.Link.jobs = append(j.Link.jobs, j)
+	} else if j.Link != nil {
+		j.Link.unanswered++
 	}
 }
 
@@ -66,8 +70,15 @@ func (b *Broker) finish(j *Job, err error) {
 	if j.waits--; j.waits > 0 {
 		return
 	}
+	if j.done != nil {
+		j.done(j.err)
+		return
+	}
 	if j.Answer == 0 {
-		b.host.Finished(j)
+		if b.host.Finished(j); j.Link != nil {
+			j.Link.unanswered--
+			b.willJobFinished(j.Link, j.err)
+		}
 		return
 	}
 	l, n := j.Link, 0

@@ -20,8 +20,15 @@ type Peer interface {
 	Accept(r Resumed)
 	// Close closes the connection, which calls Broker.Gone later.
 	Close(code mqtt.Code, reason string)
-	// PublishWill publishes the will of the closed connection.
+	// PublishWill publishes the will of the closed connection. The connection then calls Broker.WillPublished.
 	PublishWill()
+	// WatchRetained makes the connection note the messages with RETAIN that its filters get, until EndWatch. It returns a
+	// mark that is lower than those of all later notes.
+	WatchRetained() (mark uint64)
+	// Superseded reports whether a filter has got such a message on subject after the mark. If it has not, the stored value
+	// that the broker sends in this step precedes the next one.
+	Superseded(filter string, subject []byte, mark uint64) bool
+	EndWatch()
 }
 
 // Resumed is the state with which a connection begins. The connection owns it.
@@ -29,6 +36,7 @@ type Resumed struct {
 	Present       bool
 	Subscriptions []Subscription
 	Received      IDSet // QoS 2 messages without a PUBREL
+	Unrecorded    bool  // the will has no record yet, so a crash would lose it
 }
 
 // Forever is the expiry interval of a session that does not expire.
@@ -45,26 +53,33 @@ type Link struct {
 	ReceiveMax uint16 // 0: no limit
 	PacketMax  uint32 // 0: no limit
 	Expiry     uint32 // of the session, in seconds
+	Will       *Will  // nil: none
+	WillDenied bool   // the user may not publish the will, so it gets no record
 
-	session   *session // nil before admit, and after the link has lost its session
-	jobs      []*Job   // in the order of their answers (I2)
-	since     int64    // Unix milliseconds of the CONNECT
-	tookOver  int64    // when it has displaced another connection; 0: it has not
-	recorded  bool     // the stream has a record for this CONNECT, so the record of another server is a takeover
-	accepted  bool
-	resumes   bool // the session has existed before
-	ready     bool
-	closed    bool // nothing is sent any more
-	takenOver bool
-	ended     bool // the takeover has ended the session
-	failed    bool // a message of the client was not stored, so its later ones must not be stored either
+	session       *session // nil before admit, and after the link has lost its session
+	bequest       *session // has the state of its will; nil: none
+	jobs          []*Job   // in the order of their answers (I2)
+	since         int64    // Unix milliseconds of the CONNECT
+	arrived       int64    // see Broker.arrival
+	overtakenUpTo uint64   // stored values up to this sequence of the queue may follow newer ones; 0: none
+	tookOver      int64    // when it has displaced another connection; 0: it has not
+	unanswered    int      // jobs without an answer that have not finished
+	recorded      bool     // the stream has a record for this CONNECT, so the record of another server is a takeover
+	accepted      bool
+	resumes       bool // the session has existed before
+	ready         bool
+	closed        bool // nothing is sent any more
+	takenOver     bool
+	ended         bool // the takeover has ended the session
+	failed        bool // a message of the client was not stored, so its later ones must not be stored either
+	watching      bool // between Peer.WatchRetained and EndWatch
+	fenced        bool // another server has taken its will or its session, so its writes are not repeated
 }
 
 // Farewell describes the end of a connection.
 type Farewell struct {
-	Will      bool   // the will is due
-	WillDelay uint32 // seconds
-	Expiry    uint32 // of the session; a DISCONNECT may change it
+	Will   bool   // the will is due
+	Expiry uint32 // of the session; a DISCONNECT may change it
 }
 
 // flapTime is the time after a takeover in which another one is refused. Two clients with one id would otherwise displace each
@@ -74,7 +89,8 @@ const flapTime = time.Second
 // Connect starts a link. The broker answers with Peer.Accept or Peer.Close. The caller continues as after Publish.
 func (b *Broker) Connect(l *Link) {
 	b.links++
-	l.since = b.now.UnixMillis
+	b.startPresence()
+	l.since, l.arrived = b.now.UnixMillis, b.arrival()
 	if b.outdated() { // a clean start has to find the session that it ends
 		b.whenCurrent(func(error) { b.enter(l) })
 		return
@@ -146,6 +162,7 @@ func (b *Broker) Ready(l *Link, denied []string) {
 	b.markAll(s)
 	b.listen(s)
 	b.resume(s)
+	b.resumeScans(s)
 }
 
 // Gone reports that the connection of a link parses no more packets. It is the last call for the link, except for its will.
@@ -153,13 +170,13 @@ func (b *Broker) Gone(l *Link, f Farewell) {
 	b.links--
 	l.closed = true
 	s := l.session
-	if f.Will = f.Will && (!l.takenOver || l.Version == mqtt.V5 || b.settings.WillOnTakeover); s == nil || s.link != l {
+	if b.endWill(l, f); s == nil || s.link != l {
 		if s != nil {
 			s.next, l.session = nil, nil
 			b.advance(s)
 		}
-		if f.Will && (f.WillDelay == 0 || f.Expiry == 0 || !l.takenOver || l.ended) {
-			l.Peer.PublishWill()
+		if l.bequest != nil {
+			b.advance(l.bequest)
 		}
 		return
 	}
@@ -167,12 +184,6 @@ func (b *Broker) Gone(l *Link, f Farewell) {
 	s.left = b.now.UnixMillis
 	if l.ready {
 		s.expiry = b.expiryOf(l, f.Expiry)
-	}
-	if f.Will {
-		s.will, s.willAt = l, b.now.Nanos+int64(f.WillDelay)*int64(time.Second)
-		if b.wakeAt(s, s.willAt); f.WillDelay == 0 || b.leaving {
-			b.releaseWill(s)
-		}
 	}
 	if s.expiry == 0 {
 		b.end(s)
@@ -207,12 +218,5 @@ func (b *Broker) listen(s *session) {
 		s.stopPushes = b.host.Listen(b.streams.messages.republished + s.key)
 		s.pollAt = b.now.Nanos + int64(firstPoll)
 		b.wakeAt(s, s.pollAt)
-	}
-}
-
-func (b *Broker) releaseWill(s *session) {
-	if l := s.will; l != nil {
-		s.will = nil
-		l.Peer.PublishWill()
 	}
 }

@@ -1,12 +1,14 @@
 package broker
 
 import (
+	"slices"
 	"strconv"
 
 	"peregrine/codec"
 	"peregrine/codec/mqtt"
 	"peregrine/internal/mqtt/message"
 	"peregrine/internal/mqtt/topic"
+	"peregrine/sublist"
 )
 
 const (
@@ -116,7 +118,6 @@ func (b *Broker) full() bool { return b.writing >= writingMax }
 func (b *Broker) sendPart() {
 	fan := &b.fan
 	j := fan.job
-	retain := message.Retain(j.Message.Header)
 	end := min(len(fan.filters), fan.next+partEntries, fan.next+1+partBytes/(j.Message.Size()+1))
 	last := end == len(fan.filters)
 	var batch atomicBatch
@@ -132,7 +133,7 @@ func (b *Broker) sendPart() {
 	}
 	for _, f := range fan.filters[fan.next:end] {
 		if f.session != nil && f.QoS > 0 {
-			e := entry{job: j, filter: f.Filter, subscriptionID: f.ID, qos: min(j.QoS, f.QoS), retain: retain && f.RetainAsPublished}
+			e := entryFor(j, f)
 			b.enqueue(f.session, &e, &batch)
 		}
 	}
@@ -187,7 +188,8 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 		f := s.flight
 		if f.memoryBytes < sessionMemoryMax && b.inMemory < accountMemoryMax {
 			b.hold(f, j)
-			f.memory = append(f.memory, *e)
+			f.memory, f.waitingBytes = append(f.memory, *e), f.waitingBytes+int64(j.Message.Size())
+			b.limitMemory(s)
 			b.touch(s)
 			return
 		}
@@ -313,4 +315,27 @@ func (b *Broker) receivedWritten(s *session, f *flight, j *Job, err error) {
 		b.finish(j, err)
 	}
 	b.advance(s)
+}
+
+// storeForKept stores the entries of kept sessions for a message that the broker publishes itself. All other sessions get it
+// like a message of another server.
+func (b *Broker) storeForKept(j *Job) {
+	var matched sublist.Result[target]
+	b.index.Match(j.Message.Subject, &matched)
+	targets := slices.Clone(matched.Plain)
+	if t := b.targets[Pick{Subject: string(j.Message.Subject)}]; t != nil && !t.indexed() {
+		targets = append(targets, t)
+	}
+	for _, t := range targets {
+		for _, f := range t.members {
+			if f.session.kept() && !topic.Hides(t.Subject, j.Message.Subject) {
+				e := entryFor(j, f)
+				b.enqueue(f.session, &e, new(atomicBatch))
+			}
+		}
+	}
+}
+
+func entryFor(j *Job, f *filter) entry {
+	return entry{job: j, filter: f.Filter, subscriptionID: f.ID, qos: min(j.QoS, f.QoS), retain: f.RetainAsPublished && message.Retain(j.Message.Header)}
 }

@@ -25,6 +25,11 @@ type record struct {
 	Change  bool           `json:"change,omitempty"`
 	Dropped []string       `json:"dropped,omitempty"` // of a change
 	Ended   bool           `json:"ended,omitempty"`   // the session does not exist any more
+
+	// These belong to the records of wills, see will.go.
+	Will  *Will `json:"will,omitempty"`
+	Due   int64 `json:"due,omitempty"`   // Unix milliseconds; 0: the client is connected
+	Lease int64 `json:"lease,omitempty"` // milliseconds within which the writer publishes the will
 }
 
 // saving is the state of a session's records. At most one write is under way; later changes wait and share the next one.
@@ -32,6 +37,8 @@ type saving struct {
 	seq     uint64 // of the last record in the stream
 	writing bool
 	dirty   bool
+	// edits counts the packets that have changed filters, and stored those of them that a record has.
+	edits, stored uint32
 	// credit is the number of bytes that changes may still take. Each whole record earns its own size.
 	credit  int
 	changed []string // filters
@@ -62,13 +69,16 @@ func (b *Broker) writeRecord(s *session) {
 	} else {
 		r.credit = len(body) - wholeMax
 	}
-	waiting, epoch := r.waiting, s.epoch
+	waiting, epoch, edits := r.waiting, s.epoch, r.edits
 	r.writing, r.dirty, r.waiting, r.changed = true, false, nil, nil
 	b.putRecord(s, rec, body, func(err error) {
-		if r.writing = false; err == errOutdated {
+		if r.writing = false; err == errOutdated || rec.Change && refused(err) && s.epoch == epoch { // a full store takes a whole record
 			r.dirty, r.credit, r.waiting = true, 0, append(waiting, r.waiting...)
 			b.writeRecord(s)
 			return
+		}
+		if err == nil {
+			r.stored = edits
 		}
 		for _, done := range waiting {
 			done(err)
@@ -87,25 +97,36 @@ var errOutdated = errors.New("the last record of the session is another one")
 // putRecord stores body, the text of rec, if the last record of the session is the one that this server knows. errOutdated
 // means that no other server has changed the session, so the caller writes a whole record again.
 func (b *Broker) putRecord(s *session, rec *record, body []byte, done func(error)) {
-	r, epoch := &s.saving, s.epoch
-	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Expected-Last-Subject-Sequence", strconv.FormatUint(r.seq, 10))
-	b.write([]byte(b.streams.sessions.stored+s.key), codec.AppendHeaderEnd(appendRecordLines(header, rec)), body, func(seq uint64, err error) {
+	epoch := s.epoch
+	b.replaceRecord(s.key, &s.saving.seq, rec, body, func() bool { return s.epoch == epoch }, done)
+}
+
+// replaceRecord is putRecord for the subject with a key. known is the sequence of its last record. unchanged reports whether no
+// record of another server has been applied since.
+func (b *Broker) replaceRecord(key string, known *uint64, rec *record, body []byte, unchanged func() bool, done func(error)) {
+	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Expected-Last-Subject-Sequence", strconv.FormatUint(*known, 10))
+	b.write([]byte(b.streams.sessions.stored+key), codec.AppendHeaderEnd(appendRecordLines(header, rec)), body, func(seq uint64, err error) {
 		last, conflict := conflictAt(err)
-		if r.seq = max(r.seq, seq); !conflict || s.epoch != epoch {
+		if *known = max(*known, seq); !conflict || !unchanged() {
 			done(err)
 			return
 		}
 		b.sync(func(syncErr error) {
-			if syncErr != nil || s.epoch != epoch {
+			if syncErr != nil || !unchanged() {
 				done(err)
 				return
 			}
 			if last <= b.directory.synced { // otherwise a replica of nats-server has answered that lacks the record
-				r.seq = last
+				*known = last
 			}
 			done(errOutdated)
 		})
 	})
+}
+
+// overwriteRecord stores rec whatever the last record of its subject is.
+func (b *Broker) overwriteRecord(key string, rec *record, body []byte, done func(seq uint64, err error)) {
+	b.write([]byte(b.streams.sessions.stored+key), codec.AppendHeaderEnd(appendRecordLines(codec.AppendHeaderStart(nil), rec)), body, done)
 }
 
 // appendRecordLines appends the header lines that remove earlier records, and the record of an ended session later.
@@ -113,7 +134,7 @@ func appendRecordLines(header []byte, rec *record) []byte {
 	if !rec.Change {
 		header = codec.AppendHeaderLine(header, "Nats-Rollup", "sub")
 	}
-	if rec.Ended {
+	if rec.Ended && rec.Will == nil {
 		header = codec.AppendHeaderLine(header, "Nats-TTL", endedTTL)
 	}
 	return header
@@ -129,6 +150,12 @@ func (b *Broker) saveFailed(s *session, err error) {
 		done(err)
 	}
 	b.wakeIn(s, retryDelay)
+}
+
+// refused reports whether the stream has answered that it has no room for a write, or does not want it.
+func refused(err error) bool {
+	e, ok := errors.AsType[*api.Error](err)
+	return ok && e.Code != api.ErrStreamWrongLastSequence && !slices.Contains(passingCodes[:], e.Code)
 }
 
 // conflictAt reports whether a write has expected the wrong last record, and returns the sequence of the right one.

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -338,7 +339,7 @@ const (
 // done gets the number of matching messages behind them.
 func (b *Broker) fetch(stream string, r api.MsgGetRequest, each func(seq uint64, m *message.Message), done func(pending uint64, err error)) {
 	b.fetches++
-	r.MaxBytes = fetchBytes
+	r.MaxBytes = cmp.Or(r.MaxBytes, fetchBytes)
 	previous, kind := uint64(0), sessionRequest
 	if stream == b.streams.sessions.name {
 		kind = syncRequest

@@ -24,8 +24,8 @@ func (b *Broker) pump(s *session) {
 		return
 	}
 	if f.trim(); s.online() {
-		b.continueScan(s)
 		b.sendMemory(s)
+		b.continueScan(s)
 		f.trim()
 		b.readQueue(s)
 		b.returnEntries(s)
@@ -71,8 +71,7 @@ func (b *Broker) sendMemory(s *session) {
 		}
 	}
 	for len(f.memory) > 0 && b.room(s, true) > 0 {
-		e := f.memory[0]
-		f.memory[0], f.memory = entry{}, f.memory[1:]
+		e := f.takeWaiting()
 		for f.lastID++; f.lastID == 0 || f.find(f.lastID) != nil; {
 			f.lastID++
 		}
@@ -90,7 +89,7 @@ func (b *Broker) sendMemory(s *session) {
 // deliver sends the first PUBLISH of an entry. It returns false if the entry is dropped instead. by is the filter
 // of the entry, or nil if the client has unsubscribed.
 func (b *Broker) deliver(s *session, by *filter, e *entry, m *message.Message, id uint16, dup bool) bool {
-	return by != nil && by.State != suspended && b.transmit(s, by.Filter, e, m, id, dup)
+	return by != nil && by.State != suspended && !superseded(s.link, by, e, m) && b.transmit(s, by.Filter, e, m, id, dup)
 }
 
 // repeat sends the PUBLISH of a delivery again, also after an UNSUBSCRIBE.
@@ -147,6 +146,7 @@ func (b *Broker) pushed(key []byte, m *message.Message) {
 	b.noteDurable(seq)
 	if s := b.sessions[string(key)]; s != nil && s.online() && s.stored {
 		b.arrived(s, seq, before, func() bool { return b.offerStored(s, seq, m.Payload) })
+		b.grown(s, len(m.Payload))
 	}
 }
 
@@ -155,6 +155,7 @@ func (b *Broker) pushed(key []byte, m *message.Message) {
 func (b *Broker) handOver(w *written, seq uint64) {
 	b.noteDurable(seq)
 	s := w.session
+	defer b.grown(s, w.job.Message.Size())
 	if s.stopPushes != nil || !s.online() || !s.stored {
 		return
 	}
@@ -275,7 +276,9 @@ func (b *Broker) dropMissing(s *session, seq uint64) {
 	f := s.flight
 	for i := 0; f.repeats > 0 && i < len(f.window); i++ {
 		if d := &f.window[i]; d.repeat && d.seq != 0 && d.seq < seq {
-			b.finishDelivery(s, d)
+			if b.finishDelivery(s, d); d.seq < f.cut {
+				b.dropped(s, 1)
+			}
 		}
 	}
 }

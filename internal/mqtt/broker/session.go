@@ -12,7 +12,7 @@ import (
 
 // session is the state of one client id.
 //
-//	CONNECT ─▶ next ─▶ the old link is gone ─▶ erase, for a clean start ─▶ link ─▶ save ─▶ claim ─▶ load ─▶ Accept ─▶ Ready
+//	CONNECT ─▶ next ─▶ the old link is gone ─▶ erase, for a clean start ─▶ wills ─▶ link ─▶ save ─▶ claim ─▶ load ─▶ Accept ─▶ Ready
 type session struct {
 	id, key string
 	link    *Link // nil: no connection on this server
@@ -38,11 +38,13 @@ type session struct {
 	epoch  uint32
 	saving saving
 	flight *flight // nil if only the stream knows the progress
-	scans  []*scan
-	writes int // of the claim, the received ids, the window and moved entries, without an answer
+	scans  *scans  // nil: the connection waits for no retained message
+	gauge  *gauge  // nil: no stored entry has had to wait
+	writes int     // of the claim, the received ids, the window and moved entries, without an answer
 
-	will       *Link // whose will is delayed
-	willAt     int64
+	will       *willState // nil: none
+	owner      *owner     // of a foreign session
+	claimedAt  int64      // see noteClaim
 	pollAt     int64
 	stopPushes func()
 
@@ -81,6 +83,7 @@ func (b *Broker) session(id string) *session {
 func (b *Broker) remove(s *session) {
 	if b.sessions[s.key] == s {
 		b.setForeign(s, false)
+		b.dropGauge(s)
 		delete(b.sessions, s.key)
 	}
 	if s.due != 0 {
@@ -89,8 +92,12 @@ func (b *Broker) remove(s *session) {
 	}
 }
 
-// advance takes the next step of a session without a connection, if nothing is under way.
+// advance takes the next step of a will, and that of a session without a connection if nothing is under way.
 func (b *Broker) advance(s *session) {
+	if s.next != nil && b.abandoned(s, s.next) {
+		b.refuseNext(s, mqtt.ServerUnavailable, "the client id has been used on another server while this CONNECT waited")
+	}
+	b.tendWill(s)
 	if s.link != nil || s.busy || s.saving.writing || s.writes > 0 || !b.streams.ready && s.exists && !b.settings.Streamless {
 		return
 	}
@@ -102,8 +109,10 @@ func (b *Broker) advance(s *session) {
 	case s.erasing:
 		b.erase(s)
 	case l != nil:
-		b.attach(s, l)
-	case !s.exists:
+		if b.exchangeWill(s, l) {
+			b.attach(s, l)
+		}
+	case !s.exists && s.will == nil:
 		b.remove(s)
 	}
 }
@@ -111,7 +120,7 @@ func (b *Broker) advance(s *session) {
 // attach gives a session its connection.
 func (b *Broker) attach(s *session, l *Link) {
 	present := s.exists
-	s.link, s.next, s.will, s.exists = l, nil, nil, true
+	s.link, s.next, s.exists = l, nil, true
 	s.expiry, s.left = b.expiryOf(l, l.Expiry), 0
 	if b.setForeign(s, false); !present {
 		s.flight, s.crashed, s.clean, s.denied = new(flight), false, false, nil
@@ -137,18 +146,27 @@ func (b *Broker) attach(s *session, l *Link) {
 			}
 		}
 	}
-	b.save(s, step(func() {
+	loaded := step(func() {
 		l.recorded = true
 		b.load(s, step(func() { b.accept(s, l, present) }))
-	}))
+	})
+	b.save(s, func(err error) {
+		if refused(err) && present && !b.settings.Linked { // the disk is full, and the client's acknowledgements make room
+			err = nil
+		}
+		loaded(err)
+	})
 }
 
 func (b *Broker) accept(s *session, l *Link, present bool) {
 	r := Resumed{Present: present, Received: s.flight.received.clone()}
+	if w := s.will; l.Will != nil && w != nil {
+		r.Unrecorded = !w.recorded
+	}
 	if len(s.filters) > 0 {
 		r.Subscriptions = s.subscriptions()
 		for i := range r.Subscriptions {
-			r.Subscriptions[i].State = active
+			r.Subscriptions[i].State, r.Subscriptions[i].Scan = active, 0
 		}
 	}
 	l.accepted, l.resumes = true, present
@@ -170,6 +188,7 @@ func (b *Broker) end(s *session) {
 // forgetProgress drops the window and all writes that have not begun.
 func (b *Broker) forgetProgress(s *session) {
 	s.epoch++
+	b.dropGauge(s)
 	if f := s.flight; f != nil {
 		b.dropFlight(f)
 		s.flight = nil
@@ -232,11 +251,6 @@ func (b *Broker) wake(s *session) {
 		b.wakeIn(s, retryDelay)
 		return
 	}
-	if s.will != nil && s.willAt > b.now.Nanos {
-		b.wakeAt(s, s.willAt)
-	} else {
-		b.releaseWill(s)
-	}
 	if b.expired(s, s.grace()) {
 		b.end(s)
 	}
@@ -245,5 +259,6 @@ func (b *Broker) wake(s *session) {
 	if s.flight != nil {
 		b.tickFlight(s)
 	}
+	b.measure(s)
 	b.advance(s)
 }

@@ -53,6 +53,14 @@ func (w *world) Mark(_, _ string) func()            { return func() {} }
 func (w *world) Interested([]byte) bool             { return false }
 func (w *world) Random() uint64                     { return w.random.Uint64() }
 
+func (w *world) StoresWills() bool { return true }
+
+func (w *world) WillMessage(*Will, string) (m message.Message, ok bool) {
+	w.fail("there is no will")
+	return m, false
+}
+
+func (s *server) Flush(done func())       { s.post(func(*Broker) { done() }) }
 func (s *server) Finished(*Job)           { s.jobs-- }
 func (s *server) Replicas(done func(int)) { s.post(func(*Broker) { done(3) }) }
 
@@ -249,12 +257,15 @@ type conn struct {
 	inFlight map[uint16]bool
 }
 
-func (c *conn) Send(packet []byte)               { c.in = append(c.in, slices.Clone(packet)) }
-func (c *conn) Backlog() int                     { return 0 }
-func (c *conn) Accept(r Resumed)                 { c.resumed = &r }
-func (c *conn) Close(mqtt.Code, string)          { c.closed = true }
-func (c *conn) PublishWill()                     { c.d.w.fail("there is no will") }
-func (c *conn) SendMessage(head, payload []byte) { c.in = append(c.in, slices.Concat(head, payload)) }
+func (c *conn) WatchRetained() uint64                  { return 1 }
+func (c *conn) Superseded(string, []byte, uint64) bool { return false }
+func (c *conn) EndWatch()                              {}
+func (c *conn) Send(packet []byte)                     { c.in = append(c.in, slices.Clone(packet)) }
+func (c *conn) Backlog() int                           { return 0 }
+func (c *conn) Accept(r Resumed)                       { c.resumed = &r }
+func (c *conn) Close(mqtt.Code, string)                { c.closed = true }
+func (c *conn) PublishWill()                           { c.d.w.fail("there is no will") }
+func (c *conn) SendMessage(head, payload []byte)       { c.in = append(c.in, slices.Concat(head, payload)) }
 
 func (c *conn) end() {
 	if c.d.conn == c {

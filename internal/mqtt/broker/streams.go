@@ -134,6 +134,7 @@ func (b *Broker) adopt(sessions, messages stream, setBack bool) {
 	}
 	if st.messages.pushes = messages.pushes; b.settings.Linked {
 		b.followElections()
+		b.startPresence()
 		b.readAllAgain()
 	}
 	b.sync(b.opened)
@@ -172,6 +173,7 @@ func (b *Broker) followElections() {
 // elected follows a change of a leader. The former one may have taken requests, pushes and news with it.
 func (b *Broker) elected() {
 	b.repeatRequests(true)
+	b.presence.disturbedAt = b.now.Nanos
 	b.streams.checkAt = earlier(b.streams.checkAt, b.now.Nanos+int64(openDelay))
 }
 
@@ -281,7 +283,7 @@ func (b *Broker) configWith(kind *streamKind, name, id string) *api.StreamConfig
 		c.Republish = kind.republish(id)
 	}
 	c.AllowRollup, c.AllowAtomic = true, kind == &messagesKind
-	c.Metadata = map[string]string{layoutKey: layoutVersion, idKey: id}
+	c.Metadata[layoutKey], c.Metadata[idKey] = layoutVersion, id
 	return c
 }
 
@@ -303,6 +305,7 @@ func (b *Broker) config(name, subject string) *api.StreamConfig {
 	return &api.StreamConfig{
 		Name: name, Subjects: []string{subject}, Storage: api.StorageFile, Replicas: max(b.settings.Replicas, 1),
 		AllowDirect: true, AllowMsgTTL: true,
+		Metadata: map[string]string{"peregrine.reads": "strong"}, // an outdated answer would lose or repeat a message
 	}
 }
 

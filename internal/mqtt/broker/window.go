@@ -40,9 +40,11 @@ type flight struct {
 	open    int            // deliveries that count towards the client's limit
 	repeats int            // deliveries with repeat set
 	lastID  uint16         // of an entry in memory
+	ackedAt int64          // when the client has last acknowledged a delivery
 
-	memory      []entry // wait for the window; they are older than all stored entries
-	memoryBytes int     // of memory and window
+	memory       []entry // wait for the window; they are older than all stored entries
+	memoryBytes  int     // of memory and window
+	waitingBytes int64   // of the messages in memory
 
 	// The stored entries: floor ≤ top, and read ≤ top.
 	purged  uint64   // the entries up to here are removed
@@ -51,6 +53,7 @@ type flight struct {
 	read    uint64   // the next read begins after this sequence
 	pushed  uint64   // the last entry that has arrived on this connection
 	doubted uint64   // the entries up to here may have been sent before a crash
+	cut     uint64   // a limit has removed the entries before this one, and has not counted those in the window
 	behind  bool     // the stream may have entries after read
 	stuck   bool     // the next entry has to wait for an acknowledgement, a write or the socket
 	reading *reading // nil: no read is under way
@@ -109,6 +112,13 @@ func (f *flight) add(d delivery) {
 	f.window = append(f.window, d)
 }
 
+// takeWaiting removes the first entry from memory.
+func (f *flight) takeWaiting() entry {
+	e := f.memory[0]
+	f.memory[0], f.memory, f.waitingBytes = entry{}, f.memory[1:], f.waitingBytes-int64(e.job.Message.Size())
+	return e
+}
+
 // Acknowledge handles a PUBACK, PUBREC or PUBCOMP.
 func (b *Broker) Acknowledge(l *Link, t mqtt.Type, id uint16, code mqtt.Code) {
 	s := l.session
@@ -116,7 +126,11 @@ func (b *Broker) Acknowledge(l *Link, t mqtt.Type, id uint16, code mqtt.Code) {
 		return
 	}
 	f := s.flight
-	switch d := f.find(id); {
+	d := f.find(id)
+	if d != nil {
+		f.ackedAt = b.now.Nanos
+	}
+	switch {
 	case t == mqtt.PubAck && d != nil && d.qos == 1:
 		b.finishDelivery(s, d)
 	case t == mqtt.PubComp && d != nil && d.phase == released:
@@ -248,16 +262,20 @@ func (b *Broker) tickFlight(s *session) {
 	if !s.online() {
 		return
 	}
-	// Version 5 allows a repetition only on a new connection. A client with a backlog may not have seen the packet yet.
+	// Version 5 allows a repetition only on a new connection. A client may not have seen the packet yet if it has a backlog, or
+	// if it still acknowledges earlier ones: the buffers of the kernels hold many.
 	if wait := int64(b.settings.AckWait); s.link.Version == mqtt.V311 && f.open > 0 {
 		oldest := b.now.Nanos
-		if s.link.Peer.Backlog() == 0 {
+		if f.ackedAt != 0 && f.ackedAt > b.now.Nanos-wait {
+			oldest = f.ackedAt
+		} else if s.link.Peer.Backlog() == 0 {
 			oldest = b.repeatUntil(s, b.now.Nanos-wait)
 		}
 		if oldest != 0 {
 			b.wakeAt(s, oldest+wait)
 		}
 	}
+	b.endWatch(s)
 	if s.stopPushes != nil {
 		if s.pollAt <= b.now.Nanos {
 			s.pollAt, f.behind = b.now.Nanos+int64(pollInterval), true

@@ -62,12 +62,13 @@ func (b *Broker) writeProgress(s *session, token string, payload []byte, stored 
 	b.queueWrite(write{Message: m, flight: s.flight, stored: stored})
 }
 
-// unitEnd returns the end of the joined writes that begin at from, and whether their flight is lost.
+// unitEnd returns the end of the joined writes that begin at from, and whether they must not be sent: their flight is lost, or an
+// earlier message of their publisher has failed (I7).
 func (w *writer) unitEnd(from int) (end int, lost bool) {
 	for end = from; w.queue[end].joined; end++ {
 	}
-	f := w.queue[end].flight
-	return end + 1, f != nil && f.lost
+	f, j := w.queue[end].flight, w.queue[from].written.job
+	return end + 1, f != nil && f.lost || j != nil && j.Answer != 0 && j.Link.failed
 }
 
 // sendWrites starts the next batch, unless one is under way.
@@ -183,6 +184,9 @@ func (b *Broker) finishWrites(n int, seq uint64, err error) {
 		}
 		if s := one.written.session; seq == 0 || s.stopPushes == nil { // the push may be missing
 			b.readAgain(s)
+		}
+		if s := one.written.session; err == nil && s.stopPushes == nil {
+			b.grown(s, len(one.Payload))
 		}
 		b.finish(one.written.job, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"peregrine/codec/mqtt"
+	"peregrine/internal/share"
 )
 
 // SubjectMax bounds a subject and its reply subject together, in bytes. A longer control line would
@@ -106,7 +107,7 @@ const (
 // Filter is a topic filter in the terms of NATS.
 type Filter struct {
 	Subject string
-	Group   string // the queue group of a shared subscription; "": none
+	Group   string // the queue group of a shared subscription, see package share; "": none
 }
 
 // ParseFilter converts a topic filter. It returns false if the filter is not valid, or if it names reserved subjects.
@@ -122,7 +123,9 @@ func ParseFilter(text string) (f Filter, ok bool) {
 	if !ok || Reserved(subject) || len(subject)+len(f.Group) > SubjectMax {
 		return Filter{}, false
 	}
-	f.Subject = string(subject)
+	if f.Subject = string(subject); f.Group != "" {
+		f.Group = share.Subgroup(f.Group, f.Subject)
+	}
 	return f, true
 }
 

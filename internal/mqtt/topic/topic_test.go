@@ -39,7 +39,7 @@ func TestFilters(t *testing.T) {
 	for text, want := range map[string]string{
 		"+": "*", "#": ">", "/+": "/.*", "/#": "/.>", "+/": "*./", "foo/#": "foo.> foo", "foo/+/bar": "foo.*.bar", "foo//#": "foo./.> foo./",
 		"foo//+//bar": "foo./.*./.bar", "foo/bar.baz/#": "foo.bar//baz.> foo.bar//baz", "foo/+/": "foo.*./", "foo/>": "foo.> foo", "*/>/a": "*./3E.a",
-		"$share/g h/a/+": "a.* g/20h", "$share": "$share",
+		"$share/g h/a/+": "a.* g/20h#mqtt-9919aa164e8d3371", "$share": "$share",
 		"": "", "a/#/b": "", "a#": "", "+a": "", "$MQTT/#": "", "$share/g/$MQTT/a": "", "$share/g": "", "$share//a": "", "$share/+/a": "",
 	} {
 		got := ""

@@ -15,6 +15,7 @@ type bucket struct {
 	name   string
 	config api.StreamConfig
 	stream *asset
+	strong bool                    // all gets are direct, and must be linearizable
 	writes [subjects][]*write      // by key
 	seen   [subjects][]observation // by key
 }
@@ -31,6 +32,23 @@ func newBucket(l *Load, name string) *bucket {
 	cfg := l.drawStream(r, name)
 	cfg.MaxMsgsPerSubject, cfg.Discard, cfg.AllowRollup = virtual.Pick[int64](r, 1, 1, 5), api.DiscardNew, true
 	return &bucket{history: newHistory(l, storageOf(&cfg)), name: name, config: cfg, stream: l.newStream(&cfg)}
+}
+
+func newStrongBucket(l *Load, name string) *bucket {
+	b := newBucket(l, name)
+	b.strong, b.stream.mirrored, b.config.Metadata = true, true, map[string]string{"peregrine.reads": "strong"}
+	return b
+}
+
+func (b *bucket) get(c *client, key int) (stored, error) {
+	request := api.MsgGetRequest{LastFor: subjectOf(b.name, key)}
+	if !b.strong {
+		return c.get(b.name, request)
+	}
+	b.s.Count("strong get")
+	s, err := c.getFrom(b.name, request, true)
+	s.current = true
+	return s, err
 }
 
 func (b *bucket) start() {
@@ -52,7 +70,7 @@ func (b *bucket) session(c *client) error {
 // read returns the revision of a key. It must not be older than one that was promised before.
 func (b *bucket) read(c *client, key int) (uint64, error) {
 	begun := b.s.Now()
-	s, err := c.get(b.name, api.MsgGetRequest{LastFor: subjectOf(b.name, key)})
+	s, err := b.get(c, key)
 	if err != nil {
 		return 0, err
 	}

@@ -44,6 +44,8 @@ type Plan struct {
 	Wipes   bool          // a disk may be replaced or damaged, so all streams need three replicas
 	Changes bool          // an operator scales and moves streams
 	Single  bool          // streams in files begin with one replica where the checks allow that
+	Queues  bool          // clients use order by key, dead letters and strong reads
+	MQTT    bool          // the clients are those of package mqtt, and the operator works on their streams
 	Skew    time.Duration // largest error of a clock
 }
 
@@ -91,9 +93,16 @@ func Start(s *virtual.Scheduler, servers Servers, plan Plan) *Load {
 		at += int64(r.Duration(shortest, 5*time.Second))
 		l.bursts = append(l.bursts, at)
 	}
-	if l.clustered() {
+	switch {
+	case plan.MQTT:
+		for _, name := range [...]string{"$MQTT_sess", "$MQTT_msgs", "$MQTT_rmsgs"} {
+			l.streams = append(l.streams, &asset{path: name, mirrored: true})
+		}
+	case plan.Queues:
+		l.workloads = append(l.workloads, newJobs(l, "JOBS"), newStrongBucket(l, "STRONG"))
+	case l.clustered():
 		l.drawForCluster(r)
-	} else {
+	default:
 		l.drawForServer(r)
 	}
 	for _, w := range l.workloads {

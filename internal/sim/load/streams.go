@@ -16,7 +16,7 @@ import (
 type asset struct {
 	path     string // STREAM or STREAM.CONSUMER, as in the subjects of the API
 	storage  Storage
-	mirrored bool  // a mirror with other messages may answer its direct gets
+	mirrored bool  // its replicas do not answer its direct gets: a mirror may, or only the leader does
 	fixed    bool  // the operator leaves the stream alone
 	promised int64 // time of an answer that showed the asset; 0: none
 }

@@ -24,7 +24,8 @@ type subscription struct {
 	system   bool // it belongs to the system account
 	receiver jetstream.Receiver
 	conn     *Conn
-	queue    string // group; "": none
+	take     func(Message) // of a resident
+	queue    string        // group; "": none
 	route    *end
 	theirs   *subscription // with route: the subscription on the other server
 }

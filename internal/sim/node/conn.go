@@ -15,12 +15,13 @@ var (
 // A Conn is the connection of a client. Like TCP, it keeps the order in each direction. When it
 // closes, the server loses what it has not read, and the client still gets what is on its way.
 type Conn struct {
-	node    *Node
-	core    *core
-	loop    *loop
-	fragile bool
-	system  bool
-	closed  bool
+	node     *Node
+	core     *core
+	loop     *loop
+	fragile  bool
+	system   bool
+	closed   bool
+	resident *Resident // nil: the connection is a client's
 
 	// The server's side.
 	unread   []Message
@@ -80,7 +81,9 @@ func (c *Conn) Publish(m Message) {
 
 // send sends a message to the client.
 func (c *Conn) send(m Message) {
-	if !c.closed {
+	if c.resident != nil {
+		c.resident.answer(m)
+	} else if !c.closed {
 		c.travel(&c.outbounds, func() { c.received = append(c.received, m) })
 	}
 }

@@ -21,9 +21,10 @@ type Message struct {
 	Payload []byte
 	mark    mark
 	ticket  peers.Ticket
-	system  bool  // it travels in the system account
-	Sent    int64 // time at which JetStream has released the message
-	From    int   // index of the node that has released it
+	leader  peers.LinkID // see peers.Publish
+	system  bool         // it travels in the system account
+	Sent    int64        // time at which JetStream has released the message
+	From    int          // index of the node that has released it
 	// Late means that this node may have been behind its cluster: it was cut off, paused or slow.
 	Late bool
 }
@@ -143,6 +144,9 @@ func (c *core) deliver(l *loop, m *Message, from source) (taken bool) {
 		case s.route != nil:
 			remote = append(remote, s)
 		case m.excludes(s):
+		case s.take != nil:
+			s.take(*m)
+			taken = true
 		case s.conn != nil:
 			s.conn.send(*m)
 			taken = true

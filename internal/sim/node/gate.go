@@ -65,7 +65,7 @@ func (c *core) admit(g peers.Gate, conn *Conn, m *Message) (kept bool) {
 	for _, b := range [][]byte{p.Subject, p.Reply, p.Header, p.Payload} {
 		clear(b) // so that the gate cannot keep them unnoticed
 	}
-	if m.ticket = p.Ticket; admission == peers.Unrelated || admission == peers.Admitted {
+	if m.ticket, m.leader = p.Ticket, p.Leader; admission == peers.Unrelated || admission == peers.Admitted {
 		return false
 	}
 	m.mark, conn.stopped = markSkip, conn.stopped || admission == peers.KeptFull
@@ -81,17 +81,19 @@ func (c *core) outdated(e *end, m *Message) bool {
 
 // forRoute returns a message as it takes a route.
 func (c *core) forRoute(l *loop, e *end, m *Message) *Message {
-	if g := c.gate(); g == nil || !e.silent() || m.system || m.ticket.Number != 0 || !g.Guards(l.index, c.account.Name(), []byte(m.To)) {
-		return m
+	g, routed := c.gate(), *m
+	routed.leader = 0
+	switch {
+	case m.leader == e.id:
+	case m.leader != 0, g != nil && e.silent() && !m.system && m.ticket.Number == 0 && g.Guards(l.index, c.account.Name(), []byte(m.To)):
+		routed.mark = markSkip
 	}
-	skipped := *m
-	skipped.mark = markSkip
-	return &skipped
+	return &routed
 }
 
 // excludes reports whether the mark of a message keeps it from a subscription of this server.
 func (m *Message) excludes(s *subscription) bool {
-	return m.mark == markSkip && s.receiver != nil || m.mark == markReplay && s.receiver == nil
+	return (m.mark == markSkip || m.leader != 0) && s.receiver != nil || m.mark == markReplay && s.receiver == nil
 }
 
 // Post implements peers.Loop.

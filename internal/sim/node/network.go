@@ -246,7 +246,24 @@ func (n *Network) leave(p *process, notice time.Duration) {
 // Partition holds back the packets from some nodes to others, for a time. With oneWay, packets in
 // the opposite direction pass. Links that stay cut for long may break.
 func (n *Network) Partition(from, to []*Node, oneWay bool, d time.Duration) {
-	var cut []direction
+	cut := n.separate(from, to, oneWay, d)
+	n.s.After(n.random.Duration(d/4, 2*d), func() {
+		for _, l := range slices.Clone(n.links) {
+			if !l.broken && (!n.passes(l.from, l.to) || !n.passes(l.to, l.from)) {
+				n.sever(l, time.Second)
+			}
+		}
+	})
+	n.s.After(d, func() { n.rejoin(cut) })
+}
+
+// Delay is a one-way Partition that breaks no link.
+func (n *Network) Delay(from, to []*Node, d time.Duration) {
+	cut := n.separate(from, to, true, d)
+	n.s.After(d, func() { n.rejoin(cut) })
+}
+
+func (n *Network) separate(from, to []*Node, oneWay bool, d time.Duration) (cut []direction) {
 	for _, a := range from {
 		for _, b := range to {
 			if cut = append(cut, direction{a, b}); !oneWay {
@@ -268,14 +285,7 @@ func (n *Network) Partition(from, to []*Node, oneWay bool, d time.Duration) {
 			}
 		}
 	}
-	n.s.After(n.random.Duration(d/4, 2*d), func() {
-		for _, l := range slices.Clone(n.links) {
-			if !l.broken && (!n.passes(l.from, l.to) || !n.passes(l.to, l.from)) {
-				n.sever(l, time.Second)
-			}
-		}
-	})
-	n.s.After(d, func() { n.rejoin(cut) })
+	return cut
 }
 
 func (n *Network) rejoin(cut []direction) {

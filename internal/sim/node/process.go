@@ -21,6 +21,7 @@ type process struct {
 	actors    *virtual.Process
 	fs        vfs.FS
 	lanes     *lanes
+	resident  *Resident      // nil: none
 	cluster   *peers.Cluster // nil for a single server
 	endpoints [linkKinds]endpoint
 	engine    *engine.Engine // nil until it is open

@@ -28,14 +28,16 @@ type routed struct {
 
 // flush waits for an answer on each route.
 type flush struct {
-	left []*end
-	done func()
+	left   []*end
+	done   func()
+	awaits bool // see Resident.Await
 }
 
 // Flush implements the routed place of JetStream.
-func (a *account) Flush(done func()) {
-	r := a.routes
-	f := &flush{slices.DeleteFunc(slices.Clone(r.ends), (*end).silent), done}
+func (a *account) Flush(done func()) { a.routes.flush(&flush{done: done}) }
+
+func (r *routes) flush(f *flush) {
+	f.left = slices.DeleteFunc(slices.Clone(r.ends), (*end).silent)
 	r.flushes = append(r.flushes, f)
 	for _, e := range f.left {
 		e.send(0, packet{routed: routed{ping: f}})
@@ -106,6 +108,9 @@ func (r *routes) received(e *end, _ int, p *packet) bool {
 	switch {
 	case c.heldRoutes[e]:
 		return false
+	case p.ping != nil && p.ping.awaits && c.process.resident != nil:
+		ping := p.ping
+		c.process.resident.Await(func() { e.send(0, packet{routed: routed{pong: ping}}) })
 	case p.ping != nil:
 		e.send(0, packet{routed: routed{pong: p.ping}})
 	case p.pong != nil && p.pong == e.probe:

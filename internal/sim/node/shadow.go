@@ -173,6 +173,9 @@ func describe(st *engine.StreamAsset) (s replicaState) {
 		for _, m := range c.State.AllPending(nil) {
 			pending = pending*31 + uint64(m.Stream)<<24 + uint64(m.Delivery)<<8 + uint64(m.Deliveries) + uint64(m.Time)
 		}
+		for _, a := range c.State.Attributes() {
+			pending = (pending*31+xxhash.Sum64String(a.Key))*31 + xxhash.Sum64(a.Value)
+		}
 		s.consumers = append(s.consumers, consumerState{xxhash.Sum64(c.Meta()), pending, c.State.Delivered(), c.State.AckFloor()})
 	})
 	return s

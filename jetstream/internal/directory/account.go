@@ -86,6 +86,13 @@ func (a *Account) Stream(name []byte) *Stream {
 	return s
 }
 
+// Streams returns the served streams, ordered by name.
+func (a *Account) Streams() []*Stream {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	return slices.SortedFunc(maps.Values(a.streams), func(s, t *Stream) int { return cmp.Compare(s.Name, t.Name) })
+}
+
 // HasStreams reports whether a stream is served.
 func (a *Account) HasStreams() bool {
 	a.mu.RLock()

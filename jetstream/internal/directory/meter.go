@@ -57,7 +57,10 @@ func (m *Meter) Recount() {
 
 // Admit returns an error if a message of that many bytes does not fit: the server holds more than
 // its limit, or the account would hold more than its own.
-func (m *Meter) Admit(bytes uint64) *api.Error {
+func (m *Meter) Admit(bytes uint64) *api.Error { return m.AdmitWithin(bytes, 0) }
+
+// AdmitWithin is Admit with limits that are higher by a reserve, in bytes.
+func (m *Meter) AdmitWithin(bytes uint64, reserve int64) *api.Error {
 	a, cfg := m.stream.Account, m.stream.Config()
 	d, most := a.directory, a.directory.Capacity()
 	all := a.Limits()
@@ -76,9 +79,9 @@ func (m *Meter) Admit(bytes uint64) *api.Error {
 		used, size, limit = a.inCluster(remote, cfg, len(all.Tiers) > 0, size, limit)
 	}
 	switch {
-	case server >= 0 && total > server:
+	case server >= 0 && total-reserve > server:
 		return api.ErrInsufficientResources.Err()
-	case !ok || limit >= 0 && used+size > limit:
+	case !ok || limit >= 0 && used+size-reserve > limit:
 		return api.ErrAccountResourcesExceeded.Err()
 	}
 	return nil

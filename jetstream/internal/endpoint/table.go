@@ -5,6 +5,7 @@ import (
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/meta"
+	"peregrine/jetstream/internal/queues"
 )
 
 // Accounts is the API of an account with JetStream.
@@ -50,11 +51,11 @@ var Accounts = newTable([]Endpoint{
 		Response: "stream_snapshot_response", Empty: func(r api.Response) any { return &api.StreamSnapshotResponse{Response: r} },
 	}},
 	{Name: "STREAM.MSG.DELETE", Args: 1, By: streamLeader(leader.DeleteMessage), Kind: call.Kind{
-		Changes: true, Parse: call.Required[api.MsgDeleteRequest],
+		Changes: true, Parse: leader.OrLetters[queues.RemoveRequest](call.Required[api.MsgDeleteRequest]),
 		Response: "stream_msg_delete_response", Empty: success,
 	}},
 	{Name: "STREAM.MSG.GET", Args: 1, By: streamLeader(leader.GetMessage), Kind: call.Kind{
-		Reads: true, Get: true, Quiet: true, Parse: call.Validated(call.Required[api.MsgGetRequest]),
+		Reads: true, Get: true, Quiet: true, Parse: leader.OrLetters[queues.ListRequest](call.Validated(call.Required[api.MsgGetRequest])),
 		Response: "stream_msg_get_response", Empty: func(r api.Response) any { return &api.MsgGetResponse{Response: r} },
 	}},
 
@@ -95,6 +96,10 @@ var Accounts = newTable([]Endpoint{
 	{Name: "CONSUMER.RESET", Args: 2, By: streamLeader(leader.ResetConsumer), Kind: call.Kind{
 		Changes: true, Mute: true,
 		Response: "consumer_reset_response", Empty: func(r api.Response) any { return &api.ConsumerResetResponse{Response: r} },
+	}},
+	{Name: "CONSUMER.REDRIVE", Args: 2, By: streamLeader(leader.Redrive), Kind: call.Kind{
+		Changes:  true,
+		Response: "consumer_redrive_response", Empty: func(r api.Response) any { return &queues.RedriveResponse{Response: r} },
 	}},
 
 	needsCluster("STREAM.LEADER.STEPDOWN", 1, "stream_leader_stepdown_response"),

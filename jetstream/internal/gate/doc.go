@@ -13,6 +13,9 @@
 //	   ▲                        │
 //	   └──────── a leader ──────┘ gets the unanswered publishes, and then the kept ones
 //
+//	passing ◀── an answer ── doubting ── no leader, or another one ──▶ waiting
+//	   └───── doubtTime ────────▲
+//
 // # Ownership
 //
 // Each loop owns its queues. The controller writes the index of subjects, and all loops read it. The table of awaited answers
@@ -24,6 +27,7 @@
 //	I2 No stream gets a kept publish before its replay, so "no responders" for it is true.
 //	I3 A publish is sent again only with its ticket, and only while it has no answer.
 //	I4 Only the stream gets a replay. All other receivers have had the publish when it came.
+//	I5 While a leader owes answers, no other one takes a publish that the gate has seen, even if a subscriber brings it there.
 //
 // # Limits and what full means
 //

@@ -16,6 +16,11 @@ const (
 	waitMax = 2 * time.Second
 	// alertTime is the time after the loss of a server in which the core shows all publishes to the gate.
 	alertTime = 3 * time.Second
+	// doubtTime is the time without any answer of a leader after which the core shows all publishes, too.
+	doubtTime = 50 * time.Millisecond
+	// doubtLeast is the time for which a doubt must precede another leader. The gate has not seen all earlier publishes, so they
+	// must have arrived before that leader has subscribed.
+	doubtLeast = 50 * time.Millisecond
 
 	// These bound the kept publishes of one loop.
 	keptBytesMax, keptMax = 8 << 20, 1 << 15
@@ -125,8 +130,13 @@ func (g *Gate) Admit(index int, core peers.Loop, p *peers.Publish) peers.Admissi
 	if q.observe(l.leaders, now); q.state == waiting {
 		return q.keep(s, p)
 	}
-	if q.state == passing && routed(l.leaders) && repeatable(s, p) && g.env.Levels.AllHave(peers.LevelFailover) {
-		q.issueTicket(p, now)
+	if q.state != refusing && routed(l.leaders) && g.env.Levels.AllHave(peers.LevelFailover) {
+		if repeatable(s, p) {
+			q.issueTicket(p, now)
+		}
+		if len(q.sent) > 0 { // I5
+			p.Leader = q.leader
+		}
 	}
 	return peers.Admitted
 }

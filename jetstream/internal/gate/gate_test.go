@@ -104,6 +104,76 @@ func TestNothingIsSentAgainBehindLaterPublishes(t *testing.T) {
 	b.expect(t)
 }
 
+// The replicas have elected leader 2 before this server has found leader 1 silent.
+func TestLeaderThatComesEarlyGetsUnansweredPublishes(t *testing.T) {
+	first, second := "first again=true stream=true", "second again=false stream=true"
+	for name, c := range map[string]struct {
+		then func(*bench)
+		want []string
+	}{
+		"the former leader goes":    {func(b *bench) { b.leaders = b.leaders[1:] }, []string{first, second}},
+		"the former leader answers": {func(b *bench) { b.Answered(1, []byte("first")) }, []string{second}},
+		"the former leader stays":   {func(*bench) {}, []string{second}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBench(1)
+			b.publish("first", 1)
+			b.pass(2 * (doubtTime + doubtLeast))
+			b.leaders = []peers.LinkID{1, 2}
+			b.publish("second", 1)
+			if b.pass(waitMax / 2); len(b.replayed) > 0 {
+				t.Errorf("%q has overtaken the first publish", b.replayed)
+			}
+			c.then(b)
+			b.expect(t, c.want...)
+		})
+	}
+}
+
+// A stream moves to another cluster, which no replay reaches.
+func TestNoPublishWaitsForAFarLeader(t *testing.T) {
+	b := newBench(1)
+	b.publish("first", 1)
+	b.pass(2 * (doubtTime + doubtLeast))
+	b.leaders = []peers.LinkID{1, peers.FarServer}
+	if got := b.publish("second", 1); got != peers.Admitted {
+		t.Errorf("the admission is %d", got)
+	}
+	b.expect(t)
+}
+
+func TestNothingIsSentAgainAfterAShortDoubt(t *testing.T) {
+	b := newBench(1)
+	b.publish("first", 1)
+	b.pass(doubtTime + doubtLeast/2) // leader 2 may have a publish that the gate has not seen
+	b.leaders = []peers.LinkID{2}
+	b.expect(t)
+}
+
+func TestPublishesAreForTheLeaderThatOwesAnswers(t *testing.T) {
+	b := newBench(1)
+	for _, reply := range []string{"first", ""} {
+		p := peers.Publish{Account: "A", Subject: []byte("s.a"), Reply: []byte(reply)}
+		if b.Admit(0, b, &p); p.Leader != 1 {
+			t.Errorf("the publish with the reply subject %q is for leader %d", reply, p.Leader)
+		}
+	}
+}
+
+func TestAnswersEndTheDoubt(t *testing.T) {
+	b := newBench(1)
+	b.publish("first", 1)
+	b.publish("second", 1)
+	if b.pass(2 * doubtTime); b.alert.Load() == 0 {
+		t.Error("the gate does not see all publishes")
+	}
+	b.Answered(1, []byte("first"))
+	if b.pass(doubtTime / 2); b.alert.Load() != 0 {
+		t.Error("the gate doubts a leader that answers")
+	}
+	b.expect(t)
+}
+
 func TestPublishWithOpenFateGetsNoRefusal(t *testing.T) {
 	b := newBench(1)
 	b.publish("sent", 1)

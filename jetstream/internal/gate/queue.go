@@ -14,6 +14,7 @@ type state uint8
 
 const (
 	passing  state = iota
+	doubting       // passing, but the leader has stopped answering
 	waiting        // until the queue is empty again
 	refusing       // the wait is over, and there is still no leader
 )
@@ -26,7 +27,7 @@ type queue struct {
 	place   any
 
 	state  state
-	since  time.Duration // the beginning of the wait
+	since  time.Duration // the beginning of the wait or the doubt
 	usedAt time.Duration // the last publish
 	held   []*message    // kept publishes, oldest first
 
@@ -34,6 +35,9 @@ type queue struct {
 	term    uint64       // of that leader, or an earlier one
 	sent    []*message   // publishes with a ticket, oldest first; some may have their answer
 	pruneAt int          // the length of sent at which all answered publishes leave it
+
+	answeredAt time.Duration // the last answer, or the first publish that awaits one
+	aloneAt    time.Duration // the last time at which leader was the only one
 }
 
 // message is the copy of a publish.
@@ -81,11 +85,14 @@ func repeatable(s *stream, p *peers.Publish) bool {
 		!bytes.HasSuffix(p.Reply, []byte(".$FI")) && !bytes.Contains(p.Header, []byte("Nats-Batch-"))
 }
 
+// alerts reports whether a queue in this state has to see all publishes.
+func (s state) alerts() bool { return s == waiting || s == doubting }
+
 func (q *queue) enter(next state) {
-	if q.state == waiting {
+	if q.state.alerts() {
 		q.alert.Add(-1)
 	}
-	if q.state = next; next == waiting {
+	if q.state = next; next.alerts() {
 		q.alert.Add(1)
 	}
 }
@@ -100,12 +107,30 @@ func (q *queue) observe(leaders []peers.LinkID, now time.Duration) {
 	case len(leaders) == 0:
 		q.forgetSent()
 		q.enter(refusing)
+	case len(leaders) == 1 && leaders[0] == q.leader:
+		if q.aloneAt = now; q.state == refusing {
+			q.enter(passing)
+		}
+	case q.state == doubting && q.aloneAt-q.since >= doubtLeast && q.expectsLeader(q.id) && !slices.Contains(leaders, peers.FarServer):
+		// Other servers have found the leader silent before this one. The new leader has no later publish (I5).
+		q.enter(waiting)
+		q.since = now
 	default:
 		// Without a wait in between, the new leader may have later publishes already.
-		if q.enter(passing); len(leaders) > 1 || leaders[0] != q.leader {
-			q.forgetSent()
-			q.leader, q.term = leaders[0], uint64(q.view.Term(q.id))
-		}
+		q.enter(passing)
+		q.forgetSent()
+		q.leader, q.term = leaders[0], uint64(q.view.Term(q.id))
+	}
+}
+
+// doubt begins or ends the doubt about a leader.
+func (q *queue) doubt(now time.Duration) {
+	switch stalled := len(q.sent) > 0 && now-q.answeredAt >= doubtTime; {
+	case q.state == passing && stalled:
+		q.enter(doubting)
+		q.since = now
+	case q.state == doubting && !stalled:
+		q.enter(passing)
 	}
 }
 
@@ -137,6 +162,9 @@ func (q *queue) issueTicket(p *peers.Publish, now time.Duration) {
 	if !ok {
 		return
 	}
+	if len(q.sent) == 0 {
+		q.answeredAt = now
+	}
 	q.lastNumber++
 	p.Ticket = peers.Ticket{Origin: q.origin, Number: q.lastNumber}
 	m := newMessage(p)
@@ -147,7 +175,11 @@ func (q *queue) issueTicket(p *peers.Publish, now time.Duration) {
 // prune drops the copies that have their answer or are too old.
 func (q *queue) prune(now time.Duration) {
 	q.sent = slices.DeleteFunc(q.sent, func(m *message) bool {
-		over := !m.answer.open() || now-m.sentAt > ticketLife
+		answered := !m.answer.open()
+		if answered {
+			q.answeredAt = now
+		}
+		over := answered || now-m.sentAt > ticketLife
 		if over {
 			q.dropCopy(m)
 		}
@@ -173,10 +205,13 @@ func (q *queue) forgetSent() {
 func (q *queue) review(leaders []peers.LinkID, now time.Duration, budget int) int {
 	q.prune(now)
 	if q.observe(leaders, now); q.state != waiting {
+		q.doubt(now)
 		return budget
 	}
 	pattern, next := q.pattern, passing
 	switch {
+	case len(leaders) > 1 && len(q.sent) > 0 && slices.Contains(leaders, q.leader) && now-q.since < waitMax:
+		return budget // the former leader will answer, or go
 	case len(leaders) > 0:
 		// A leader that was only silent still has the publishes in its route.
 		if !slices.Contains(leaders, q.leader) && q.env.Levels.AllHave(peers.LevelFailover) {

@@ -2,12 +2,12 @@ package host
 
 import (
 	"bytes"
-	"strings"
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/queues"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
 )
@@ -21,18 +21,20 @@ const DirectPart = 64
 // directGet is a direct get in progress. The shard looks up a few messages at a time, and other
 // goroutines read them from disk, so a large request delays no other one.
 type directGet struct {
-	stream *Stream
-	out    *output.Queue // of the stream's role when the get began
-	get    *stream.Get
-	to     []byte
-	loop   int
-	found  []stream.Found
+	stream    *Stream
+	out       *output.Queue // of the stream's role when the get began
+	get       *stream.Get
+	to        []byte
+	loop      int
+	found     []stream.Found
+	witnessed bool // see member.witnessed
 }
 
 // serveDirect starts a direct get.
 func (st *Stream) serveDirect(i *item) {
 	subject, reply, header, body := i.parts()
 	d := &directGet{stream: st, out: st.out, to: bytes.Clone(reply), loop: int(i.loop)}
+	d.witnessed = st.grouped && st.linearizable() && st.member.witnessed(header, i.own)
 	if call.LevelTooHigh(header) {
 		d.send([]byte(api.StatusRequiredAPILevel), nil)
 		return
@@ -183,8 +185,12 @@ func (d *directGet) finish(sent bool) {
 func (d *directGet) send(header, payload []byte) {
 	st := d.stream
 	m := port.Outgoing{Place: st.handle.Account.Place, To: d.to, Header: header, Payload: payload}
-	if st.grouped && st.linearizable() {
+	if st.grouped && st.linearizable() && !d.witnessed {
 		d.out.Add(d.loop, &m)
+		return
+	}
+	if d.witnessed && d.get != nil && !d.get.Batch && d.out.Safe() {
+		d.out.Overtake(d.loop, &m)
 		return
 	}
 	mark := st.journal.ReadMark()
@@ -195,5 +201,4 @@ func (d *directGet) send(header, payload []byte) {
 }
 
 // linearizable reports whether only the leader answers the direct gets of a stream, after a quorum has confirmed it.
-// That is so for the streams of MQTT: an outdated answer would lose or repeat a message.
-func (st *Stream) linearizable() bool { return strings.HasPrefix(st.handle.Name, "$MQTT_") }
+func (st *Stream) linearizable() bool { return queues.StrongReads(st.handle.Config()) }

@@ -38,8 +38,9 @@ type handing struct {
 const (
 	// readyPatience is the time after which a transfer begins although the successor is not ready.
 	readyPatience = time.Second
-	// farPatience replaces it for a successor in another cluster, which needs three round trips between clusters.
-	farPatience = 3 * time.Second
+	// farPatience replaces it for a successor in another cluster. That needs three round trips between clusters, which
+	// wait behind the traffic of a busy gateway. Only a move has such a successor, and a move is not urgent.
+	farPatience = 10 * time.Second
 	// transferPatience is longer than raft tries a transfer.
 	transferPatience = 3 * time.Second
 )

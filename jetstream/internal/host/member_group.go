@@ -37,7 +37,18 @@ const (
 	// busyPatience is the time for which a full group lets its clients wait. Then it refuses their
 	// messages, so that it does not hold a route and the other streams behind it.
 	busyPatience = 500 * time.Millisecond
+	// changePatience replaces it while the members change, because each step stops the group for a round trip to the new
+	// servers. It is shorter than the 5 s that stock clients wait.
+	changePatience = 4 * time.Second
 )
+
+// patience returns the time for which the clients of a busy group wait. A full backlog holds routes, so it never waits long.
+func (m *member) patience() int64 {
+	if m.changing() && m.stream.Backlog() < BacklogMax {
+		return int64(changePatience)
+	}
+	return int64(busyPatience)
+}
 
 // groupLog is the log of one leadership. It implements output.SharedLog.
 type groupLog struct {
@@ -168,6 +179,7 @@ func (m *member) leaveGroup(deleted bool) {
 		st.unlist()
 	}
 	m.demote()
+	m.offerWitness(false)
 	m.data.leaveUnserved(m.cluster)
 }
 
@@ -251,6 +263,7 @@ func (m *member) readEntry() {
 		m.stream.handle.SetConfig(&entry.Config)
 		m.stream.meter.Recount()
 	}
+	m.offerWitness(m.stream.linearizable())
 	m.resubscribe()
 }
 
@@ -366,7 +379,7 @@ func (m *member) admit() bool {
 		if m.busyAt == 0 {
 			m.busyAt = m.shard.leaders.Now()
 		}
-		m.shard.timers.Arm(&m.timer, m.busyAt+int64(busyPatience), m.shard.leaders.Now())
+		m.shard.timers.Arm(&m.timer, m.busyAt+m.patience(), m.shard.leaders.Now())
 		return false
 	}
 	if turn := m.shard.leaders.Turn(); l.turn != turn {
@@ -391,9 +404,9 @@ func (m memberTimer) Fire() (more bool) {
 		m.retryGrowth()
 	case m.busyAt != 0 && m.handing != nil: // the successor has these messages, too, and would store a refused one
 		m.busyAt = now - int64(busyPatience-currentRetry)
-	case m.busyAt != 0 && now >= m.busyAt+int64(busyPatience):
+	case m.busyAt != 0 && now >= m.busyAt+m.patience():
+		m.busyAt = now - m.patience() + int64(currentRetry) // later messages wait only a moment
 		m.stream.refuseBacklog()
-		m.busyAt = now - int64(busyPatience-currentRetry) // later messages wait only a moment
 	}
 	return false
 }

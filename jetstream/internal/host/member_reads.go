@@ -60,6 +60,23 @@ func (m *member) needOf(subject, header []byte, own bool) (need written.Need) {
 	return need.After(m.verified)
 }
 
+// witnessed reports whether a strong get brings the proof that this member has led when the get began.
+func (m *member) witnessed(header []byte, own bool) bool {
+	w, ok := written.Witnessed(header)
+	return ok && !own && m.stream.Leads() && m.group.Raft().Confirms(w)
+}
+
+// offerWitness makes the replica the witness for the strong gets of this server's clients, or ends that.
+func (m *member) offerWitness(offer bool) {
+	switch r, writes := m.group.Raft(), m.cluster.config.Writes; {
+	case r == nil:
+	case offer:
+		writes.AddFollower(r)
+	default:
+		writes.RemoveFollower(r)
+	}
+}
+
 // shows reports whether the replica has all that a get needs. A leader of an earlier release takes no question, so its
 // followers go by the sequence alone.
 func (m *member) shows(need written.Need) bool {

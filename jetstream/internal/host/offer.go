@@ -37,10 +37,7 @@ func (c *Cluster) ReadConsumers(stored *replica.Stored, done func([]joining.Cons
 	s.Do(func() {
 		var list []joining.Consumer
 		for _, found := range s.consumersOf(stored) {
-			state := found.Asset.State
-			consumer := joining.Consumer{Name: found.Entry.Config.Name, Entry: slices.Clone(found.Asset.Meta())}
-			consumer.State.Delivered, consumer.State.AckFloor, consumer.State.Pending = state.Delivered(), state.AckFloor(), state.AllPending(nil)
-			list = append(list, consumer)
+			list = append(list, joining.Consumer{Name: found.Entry.Config.Name, Entry: slices.Clone(found.Asset.Meta()), State: found.Asset.State.Whole()})
 		}
 		s.config.Controller(func() { done(list) })
 	})
@@ -94,14 +91,7 @@ func (s *Shard) setConsumer(stream *engine.StreamAsset, asset *engine.ConsumerAs
 	if err != nil {
 		return err
 	}
-	if !slices.Equal(asset.State.AllPending(nil), c.State.Pending) {
-		asset.State.Clear()
-		for _, pending := range c.State.Pending {
-			asset.State.Put(pending)
-		}
-	}
-	asset.State.Stand(c.State.Delivered, c.State.AckFloor)
-	return asset.State.Commit()
+	return asset.State.Replace(&c.State)
 }
 
 // Adopt makes a stream the data of an assignment. Open must follow. The new entry precedes all later records of the stream

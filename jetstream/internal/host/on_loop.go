@@ -83,7 +83,15 @@ func (st *Stream) GetNow(in *port.Incoming) bool {
 		return false
 	}
 	defer s.engine.Release()
-	if !st.readable() || !s.atRest() || !st.out.Idle() || !s.roomForGets() {
+	if !st.readable() || !s.atRest() || !s.roomForGets() {
+		return false
+	}
+	if st.grouped && st.linearizable() {
+		// Only the gets of other clients wait for a confirmation, so this one may overtake them.
+		if !st.member.witnessed(in.Header, ownGet(in)) || !st.out.Safe() {
+			return false
+		}
+	} else if !st.out.Idle() {
 		return false
 	}
 	if st.grouped && (!st.Leads() && s.engine.Rung() || !st.member.fresh(in)) { // an entry may have arrived

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"time"
 
+	"peregrine/internal/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/commitlog"
@@ -101,13 +103,25 @@ func (r *Restore) addMessages(msgs []store.Message) error {
 func (r *Restore) AddConsumers(list []*backup.Consumer, done func(error)) {
 	r.step(done, func(done func(error)) {
 		for _, c := range list {
-			if err := r.stream.journal.RestoreConsumer(c, r.entry.Created); err != nil {
+			err := r.checkLevel(c)
+			if err == nil {
+				err = r.stream.journal.RestoreConsumer(c, r.entry.Created)
+			}
+			if err != nil {
 				done(err)
 				return
 			}
 		}
 		done(nil)
 	})
+}
+
+// checkLevel refuses a consumer that a member of the cluster could not store.
+func (r *Restore) checkLevel(c *backup.Consumer) error {
+	if (c.State == nil || c.State.Whole == nil) && len(c.Config.MaxAckPendingPerSubject) == 0 {
+		return nil
+	}
+	return r.stream.shard.config.Env.Levels.Require(peers.LevelQueues, fmt.Sprintf("consumer %q", c.Config.Name))
 }
 
 // Complete implements transfer.Target.

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/store"
@@ -102,13 +103,11 @@ func (m *member) finishSalvage(source *engine.StreamAsset, last store.Seq) error
 // salvagedState returns the state of a consumer. Missing entries may have had deliveries that are still pending, so the
 // consumer then returns to its ack floor.
 func salvagedState(old *store.ConsumerState, gaps bool) *store.ConsumerChange {
-	state := &store.ConsumerChange{Delivered: old.Delivered(), AckFloor: old.AckFloor()}
+	state := old.Whole()
 	if gaps {
-		state.Delivered.Stream = state.AckFloor.Stream
-	} else {
-		state.Pending = old.AllPending(nil)
+		state = consumer.Rewound(state)
 	}
-	return state
+	return &state
 }
 
 // salvages does a part of a salvage, if the new leader has to. It returns true if promote must not go on now.

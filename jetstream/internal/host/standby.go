@@ -20,6 +20,7 @@ type standby struct {
 	fromTerm   raft.Term
 	far        bool // that leader is in another cluster
 	subscribed bool
+	reelected  bool   // that leader has led again in a later term
 	unready    func() // ends the subscription to readySubject; may be nil
 
 	taken     map[uint64]int // counts the fingerprints from the leader whose messages have not arrived here
@@ -100,7 +101,15 @@ func (m *member) standsBy() bool { return m.standby != nil && m.standby.subscrib
 
 // reviewStandby gives up if another server has become the leader.
 func (m *member) reviewStandby() {
-	if s := m.standby; s != nil && !slices.Contains([]raft.ReplicaID{0, s.from, m.self.Replica}, m.group.Raft().Leader()) {
+	s := m.standby
+	if s == nil {
+		return
+	}
+	switch r := m.group.Raft(); r.Leader() {
+	case 0, m.self.Replica:
+	case s.from:
+		s.reelected = s.reelected || r.Status().Term > s.fromTerm
+	default:
 		m.endOverlap()
 	}
 }
@@ -170,9 +179,10 @@ func (s *standby) hold(i *item, sum uint64) {
 	}
 }
 
-// handed reports whether the member leads because the former leader has completed the hand-over.
+// handed reports whether the member leads because the former leader has completed the hand-over. If the votes are slow,
+// the member needs more than one term for that.
 func (s *standby) handed() bool {
-	return s.term == s.fromTerm+1 && s.group.Raft().Status().Cause == raft.CauseTransfer
+	return s.term > s.fromTerm && !s.reelected && s.group.Raft().Status().Cause == raft.CauseTransfer
 }
 
 // takeOver passes the held messages to the new leader, before all later ones.

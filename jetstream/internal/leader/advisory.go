@@ -67,6 +67,10 @@ func (c *Consumer) Advise(a *consumer.Advisory) {
 		c.adviseDelivery(api.EventConsumerNaked, api.TypeNaked, a)
 	case consumer.Terminated:
 		c.adviseDelivery(api.EventConsumerTerminated, api.TypeTerminated, a)
+	case consumer.DeferredLimit:
+		c.adviseDeferredLimit(a)
+	case consumer.LetterLost:
+		c.queue.letters.lose(a.Stream)
 	case consumer.Pinned:
 		c.advisePin(api.EventConsumerPinned, api.TypeConsumerPinned, a)
 	case consumer.Unpinned:
@@ -85,8 +89,12 @@ func (c *Consumer) adviseAck(a *consumer.Advisory) {
 }
 
 func (c *Consumer) adviseDelivery(event, kind string, a *consumer.Advisory) {
+	subject := event + c.stream.handle.Name + "." + c.handle.Name
+	if !c.Listening(subject) { // one turn may have thousands of these, and Listening keeps its result
+		return
+	}
 	env := c.stream.env
-	c.advise(event, func() any {
+	c.stream.advise(subject, func() any {
 		e := &api.DeliveryEvent{
 			Event: env.Event(kind), Stream: c.stream.handle.Name, Consumer: c.handle.Name, ConsumerSeq: uint64(a.Delivery),
 			StreamSeq: uint64(a.Stream), Deliveries: uint64(a.Deliveries), Reason: a.Reason, Domain: env.Domain,
@@ -109,5 +117,28 @@ func (c *Consumer) advisePin(event, kind string, a *consumer.Advisory) {
 			e.PinnedID = a.Pin
 		}
 		return e
+	})
+}
+
+// These are the subject and the type of the advisory about a consumer at its limit of waiting keys.
+const (
+	eventDeferredLimit = "$JS.EVENT.ADVISORY.CONSUMER.DEFERRED_LIMIT_REACHED."
+	typeDeferredLimit  = "io.nats.jetstream.advisory.v1.consumer_deferred_limit_reached"
+)
+
+type deferredLimitEvent struct {
+	api.Event
+	Account   string `json:"account"`
+	Stream    string `json:"stream"`
+	Consumer  string `json:"consumer"`
+	Domain    string `json:"domain,omitempty"`
+	StreamSeq uint64 `json:"stream_seq"`
+	Limit     int    `json:"limit"`
+}
+
+func (c *Consumer) adviseDeferredLimit(a *consumer.Advisory) {
+	env, of := c.stream.env, c.stream.handle
+	c.advise(eventDeferredLimit, func() any {
+		return &deferredLimitEvent{env.Event(typeDeferredLimit), of.Account.Name, of.Name, c.handle.Name, env.Domain, uint64(a.Stream), c.config.MaxAckPending}
 	})
 }

@@ -5,6 +5,7 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/queues"
 	"peregrine/jetstream/store"
 )
 
@@ -75,6 +76,10 @@ func PurgeStream(s *Stream, c *call.Call) {
 
 // DeleteMessage answers STREAM.MSG.DELETE.
 func DeleteMessage(s *Stream, c *call.Call) {
+	if r, ok := c.Request.(*queues.RemoveRequest); ok {
+		s.removeLetters(c, r)
+		return
+	}
 	if err := s.rules.Delete(c.Request.(*api.MsgDeleteRequest), s.set.now, &s.set.effects); err != nil {
 		c.Fail(err)
 		return
@@ -84,6 +89,10 @@ func DeleteMessage(s *Stream, c *call.Call) {
 
 // GetMessage answers STREAM.MSG.GET.
 func GetMessage(s *Stream, c *call.Call) {
+	if r, ok := c.Request.(*queues.ListRequest); ok {
+		s.listLetters(c, r)
+		return
+	}
 	r := c.Request.(*api.MsgGetRequest)
 	v, err := s.rules.Find(r)
 	if err != nil {

@@ -99,6 +99,7 @@ type Shared struct {
 	Health  *health.Registry
 	Jobs    *transfer.Jobs
 	Meta    Meta
+	Streams Streams
 	Batches stream.BatchLimits
 	State   StateLimits
 }

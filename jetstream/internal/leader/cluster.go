@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 
@@ -8,6 +9,7 @@ import (
 	"peregrine/internal/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/port"
 )
 
@@ -66,7 +68,7 @@ func (s *Stream) checkConsumerLimits(cfg *api.StreamConfig) error {
 // CreateConsumer answers CONSUMER.CREATE and CONSUMER.DURABLE.CREATE in a cluster.
 func CreateConsumer(s *Stream, c *call.Call) {
 	var request api.CreateConsumerRequest
-	account, limits := s.handle.Account, s.handle.Account.Limits()
+	limits := s.handle.Account.Limits()
 	err := c.Decode(&request)
 	switch {
 	case err != nil:
@@ -80,10 +82,16 @@ func CreateConsumer(s *Stream, c *call.Call) {
 		return
 	}
 	_, rest, _ := strings.Cut(c.Subject, "CONSUMER.")
-	target, ok := api.ParseConsumerTarget(rest)
-	if !ok {
-		return
+	if target, ok := api.ParseConsumerTarget(rest); ok {
+		named := request.Config
+		named.Name = cmp.Or(target.Consumer, named.Name, "_")
+		s.awaitTarget(c, &named, targetLooks, func() { s.decideConsumer(c, target, &request, limits) })
 	}
+}
+
+// decideConsumer applies the rules to a request that creates or changes a consumer.
+func (s *Stream) decideConsumer(c *call.Call, target api.Target, request *api.CreateConsumerRequest, limits *directory.Limits) {
+	account := s.handle.Account
 	rules := api.Rules{
 		Server: account.Capacity().Limits, Account: limits.Tiers, Streams: s.consumerConfigs(),
 		HasInterest: account.Place.Listening, NewName: func() string { return api.Hash(s.env.NewID()) },
@@ -94,7 +102,7 @@ func CreateConsumer(s *Stream, c *call.Call) {
 	// Mirrors and sources get the same consumers as on a single server, so that messages of a work
 	// queue wait for their copy.
 	rules.Server.Clustered = !request.Config.Direct || !request.Config.Sourcing
-	d, err := rules.CreateConsumer(target, &request, string(codec.HeaderGet(c.Header, IdentityHeader)))
+	d, err := rules.CreateConsumer(target, request, string(codec.HeaderGet(c.Header, IdentityHeader)))
 	if err != nil {
 		c.Fail(err)
 		return

@@ -31,6 +31,7 @@ type Consumer struct {
 	created time.Time
 	timer   timers.Timer
 	size    stateSize // at the last recount
+	queue   *queueing // nil for most consumers
 
 	gone     bool
 	scoped   bool // port.Env.ScopedAcks when the rules got their settings
@@ -39,17 +40,9 @@ type Consumer struct {
 	warm     bool // in Set.warm
 	dirty    bool // in Set.dirty
 
-	settled  []store.Seq // messages to report to the stream after the consumer's operation
-	interest interestCache
-	fetch    *fetch // reads messages from disk; nil if there was nothing to read lately
-	unwatch  func()
-}
-
-// interestCache is the last result of Listening. Many messages of a turn go to the same subject.
-type interestCache struct {
-	turn      uint64
-	subject   string
-	listening bool
+	settled []store.Seq // messages to report to the stream after the consumer's operation
+	fetch   *fetch      // reads messages from disk; nil if there was nothing to read lately
+	unwatch func()
 }
 
 var _ consumer.Port = (*Consumer)(nil)
@@ -191,8 +184,17 @@ func (c *Consumer) run(budget int) (more bool) {
 	c.set.warmUp(c)
 	c.followFeatureFlags()
 	c.rules.Throttle(c.stream.tooManyPending())
-	if more = c.rules.Run(c.set.now, budget); more {
+	if c.strict() {
+		budget = min(budget, consumerDeliveries) // the log syncs one part while the next one is made
+	}
+	if more = !(c.strict() && c.cannotStore()) && c.rules.Run(c.set.now, budget); more {
 		c.wake()
+	}
+	if q := c.queue; q != nil {
+		c.markDirty()
+		q.letters.logLosses()
+		q.letters.proceed()
+		q.redrives.proceed()
 	}
 	c.afterChange()
 	return more
@@ -227,8 +229,11 @@ func (c *Consumer) Stored(seq store.Seq, now int64) {
 }
 
 // Removed implements stream.Consumer.
-func (c *Consumer) Removed(seq store.Seq, now int64) {
-	c.rules.Removed(seq, now)
+func (c *Consumer) Removed(seq store.Seq, now int64) { c.RemovedOn("", seq, now) }
+
+// RemovedOn is Removed with the subject of the message.
+func (c *Consumer) RemovedOn(subject string, seq store.Seq, now int64) {
+	c.rules.RemovedOn(subject, seq, now)
 	c.markDirty()
 	c.wake()
 }
@@ -295,6 +300,9 @@ func (c *Consumer) commit() error {
 
 func (c *Consumer) deliveryMark() output.Mark {
 	s := c.stream
+	if c.strict() {
+		return output.WholeTurn
+	}
 	return s.journal.DeliveryMark(!c.handle.Acks && s.rules.Config().Retention == api.RetentionLimits)
 }
 
@@ -347,10 +355,7 @@ func (c *Consumer) Settled(seq store.Seq) {
 
 // Listening implements consumer.Port.
 func (c *Consumer) Listening(subject string) bool {
-	if turn := c.set.turn; c.interest.turn != turn || c.interest.subject != subject {
-		c.interest = interestCache{turn, subject, c.stream.handle.Account.Place.Listening(subject)}
-	}
-	return c.interest.listening
+	return c.set.interest.listening(c.set.turn, c.stream.handle.Account, subject)
 }
 
 // NewID implements consumer.Port.

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/engine"
@@ -17,13 +18,16 @@ import (
 // putConsumer creates or changes a consumer. cfg is complete and has passed the rules.
 func (s *Stream) putConsumer(name string, cfg *api.ConsumerConfig) (*Consumer, *api.Error) {
 	c := s.consumers[name]
+	if err := s.checkQueueing(cfg, c); err != nil {
+		return nil, err
+	}
 	if c == nil {
 		if err := s.checkDefinitions(cfg, nil); err != nil {
 			return nil, err
 		}
 		return s.createConsumer(cfg)
 	}
-	if !c.config.Equal(cfg) {
+	if !c.config.Equal(cfg) || c.queue == nil && usesQueueing(cfg) {
 		if err := s.checkDefinitions(cfg, c.config); err != nil {
 			return nil, err
 		}
@@ -41,7 +45,11 @@ func (s *Stream) createConsumer(cfg *api.ConsumerConfig) (*Consumer, *api.Error)
 	if err := s.checkLost(cfg); err != nil {
 		return nil, err
 	}
-	c, err := s.defineConsumer(cfg, time.Unix(0, s.set.now).UTC())
+	entry := replica.ConsumerEntry{Created: time.Unix(0, s.set.now).UTC(), Config: *cfg}
+	if usesQueueing(cfg) {
+		entry.Level = uint32(peers.LevelQueues)
+	}
+	c, err := s.defineConsumer(cfg, entry)
 	if err != nil {
 		return nil, api.ErrConsumerStoreFailed.WithError(err)
 	}
@@ -50,8 +58,8 @@ func (s *Stream) createConsumer(cfg *api.ConsumerConfig) (*Consumer, *api.Error)
 	return c, nil
 }
 
-// defineConsumer stores and starts a new consumer.
-func (s *Stream) defineConsumer(cfg *api.ConsumerConfig, created time.Time) (*Consumer, error) {
+// defineConsumer stores and starts a new consumer. It sets the start of the entry.
+func (s *Stream) defineConsumer(cfg *api.ConsumerConfig, entry replica.ConsumerEntry) (*Consumer, error) {
 	var at int64
 	if cfg.OptStartTime != nil {
 		at = nanos.Of(*cfg.OptStartTime)
@@ -60,7 +68,7 @@ func (s *Stream) defineConsumer(cfg *api.ConsumerConfig, created time.Time) (*Co
 	if err != nil {
 		return nil, err
 	}
-	entry := replica.ConsumerEntry{Created: created, Config: *cfg, Start: start}
+	entry.Start = start
 	asset, err := s.journal.DefineConsumer(&entry)
 	if err != nil {
 		return nil, err
@@ -75,7 +83,7 @@ func (s *Stream) defineConsumer(cfg *api.ConsumerConfig, created time.Time) (*Co
 // Inherit creates the consumers again that a stream had before it lost its messages.
 func (s *Stream) Inherit(entries []*replica.ConsumerEntry) {
 	for _, e := range entries {
-		if _, err := s.defineConsumer(&e.Config, e.Created); err != nil {
+		if _, err := s.defineConsumer(&e.Config, *e); err != nil {
 			s.env.Log.Errorf("JetStream cannot create consumer %q of stream %q again: %v", e.Config.Name, s.handle.Name, err)
 		}
 	}
@@ -88,8 +96,9 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 	c.handle = &directory.Consumer{Name: cfg.Name, Hidden: cfg.Direct, Acks: cfg.AckPolicy != api.AckNone, State: c}
 	c.timer = timers.New(c)
 	c.scoped = s.env.ScopedAcks.Load()
+	c.readQueueing(entry.Level > 0 || asset.State.AttributeBytes() > 0)
 	o := consumer.Options{
-		Name: cfg.Name, Config: s.settings(cfg), Start: entry.Start, Messages: s.rules.Messages(), State: asset.State, Port: c, Fresh: isNew,
+		Name: cfg.Name, Config: c.settings(), Start: entry.Start, Messages: s.rules.Messages(), State: asset.State, Port: c, Fresh: isNew,
 	}
 	if s.activity != nil {
 		o.LastDelivery, o.LastAck = s.activity.Activity(asset)
@@ -104,6 +113,9 @@ func (s *Stream) startConsumer(asset *engine.ConsumerAsset, entry *replica.Consu
 	}
 	s.consumers[cfg.Name], s.visible = c, nil
 	s.handle.AddConsumer(c.handle)
+	if c.level() > entry.Level {
+		c.saveEntry()
+	}
 	c.recount()
 	c.watch()
 	c.markDirty()
@@ -158,7 +170,12 @@ func (c *Consumer) update(cfg *api.ConsumerConfig) *api.Error {
 	old := c.config
 	c.config = cfg
 	c.scoped = s.env.ScopedAcks.Load()
-	c.rules.Update(s.settings(cfg), c.rules.Start(), c.set.now)
+	c.readQueueing(true)
+	c.rules.Update(c.settings(), c.rules.Start(), c.set.now)
+	if c.queue != nil { // the stored keys must not outlive the configuration that has made them
+		c.queue.letters.forgetCounts()
+		_ = c.rules.Commit() // the engine reports a consumer that has stopped
+	}
 	if cfg.DeliverSubject != old.DeliverSubject || cfg.DeliverGroup != old.DeliverGroup {
 		c.watch()
 	}
@@ -180,7 +197,7 @@ func (c *Consumer) reset(seq store.Seq) store.Seq {
 }
 
 func (c *Consumer) saveEntry() {
-	c.stream.journal.RedefineConsumer(c.asset, &replica.ConsumerEntry{Created: c.created, Config: *c.config, Start: c.rules.Start()})
+	c.stream.journal.RedefineConsumer(c.asset, &replica.ConsumerEntry{Created: c.created, Config: *c.config, Start: c.rules.Start(), Level: c.level()})
 }
 
 // pause stops deliveries until a time. nil, or a time in the past, ends the pause.
@@ -220,6 +237,10 @@ func (c *Consumer) delete() {
 func (c *Consumer) end(text string) {
 	c.rules.Close(409, text, text == textShutdown)
 	c.gone = true
+	if c.queue != nil {
+		c.queue.letters.close()
+		c.queue.redrives.end(text)
+	}
 	c.recount()
 	c.dropFetch()
 	c.set.timers.Disarm(&c.timer)

@@ -56,7 +56,7 @@ func (s *Stream) settings(c *api.ConsumerConfig) *consumer.Config {
 func (c *Consumer) followFeatureFlags() {
 	if scoped := c.stream.env.ScopedAcks.Load(); scoped != c.scoped {
 		c.scoped = scoped
-		c.rules.Update(c.stream.settings(c.config), c.rules.Start(), c.set.now)
+		c.rules.Update(c.settings(), c.rules.Start(), c.set.now)
 	}
 }
 

@@ -76,7 +76,7 @@ func (c *Consumer) info(form infoForm) *api.ConsumerInfo {
 	i := &api.ConsumerInfo{
 		Stream: c.stream.handle.Name, Name: c.handle.Name, Created: c.created, Config: c.config,
 		Delivered: sequenceInfo(st.Delivered, st.LastDelivery), AckFloor: sequenceInfo(st.AckFloor, st.LastAck),
-		NumAckPending: st.AckPending, NumRedelivered: st.Redelivered, NumWaiting: st.Waiting, NumPending: st.Rest,
+		NumAckPending: st.AckPending, NumRedelivered: st.Redelivered, NumWaiting: st.Waiting, NumPending: st.Rest, NumDeferred: st.Deferred,
 		PushBound: st.Bound, Time: time.Unix(0, now).UTC(),
 	}
 	if form != formList {

@@ -21,12 +21,13 @@ type Set struct {
 	effects stream.Effects
 	scratch output.Scratch
 
-	ready   []*Consumer // may have messages to deliver
-	dirty   []*Consumer // have changes to store
-	moved   []*Source   // have a position to store
-	warm    []*Consumer // may hold memory for deliveries
-	coolAt  int64       // time of the next look at warm
-	fetches fetches
+	ready    []*Consumer // may have messages to deliver
+	dirty    []*Consumer // have changes to store
+	moved    []*Source   // have a position to store
+	warm     []*Consumer // may hold memory for deliveries
+	coolAt   int64       // time of the next look at warm
+	fetches  fetches
+	interest interestCache
 }
 
 const (

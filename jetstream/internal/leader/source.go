@@ -11,6 +11,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/queues"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/origin"
@@ -196,9 +197,17 @@ func (src *Source) afterChange() {
 		src.moved = true
 		s.set.moved = append(s.set.moved, src)
 	}
-	if answers := src.mirror && s.rules.Config().MirrorDirect && (src.direct || src.link.Caught()); answers != src.direct {
+	answers := src.mirror && s.rules.Config().MirrorDirect && (src.direct || src.link.Caught()) && !src.originIsStrong()
+	if answers != src.direct {
 		src.setDirect(answers)
 	}
+}
+
+// originIsStrong reports whether the origin has strong reads, which no mirror can answer.
+func (src *Source) originIsStrong() bool {
+	s := src.stream
+	origin := s.set.shared.Streams.Stream(s.handle.Account, src.config.Name)
+	return origin != nil && queues.StrongReads(origin)
 }
 
 // unsaved reports whether the link differs from the stored position.
@@ -337,6 +346,8 @@ func (src *Source) Send(subject string, header []byte) {
 	s.out.Add(0, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(subject), Header: header, Asks: true})
 }
 
+var requestInfo = []byte(api.HeaderRequestInfo.String())
+
 // Copy implements origin.Port.
 func (src *Source) Copy(c *origin.Copy) origin.Result {
 	s := src.stream
@@ -349,6 +360,9 @@ func (src *Source) Copy(c *origin.Copy) origin.Result {
 		return origin.Stored
 	}
 	m := stream.Message{Subject: c.Subject, Header: c.Header, Payload: c.Payload, Sourced: true}
+	if src.config.External != nil && bytes.Contains(m.Header, requestInfo) { // this account has not verified the sender
+		m.Header = api.AppendStored(nil, m.Header, 0)
+	}
 	ack, _ := s.rules.Publish(&m, s.messageTime(), &s.set.effects)
 	switch {
 	case ack.Error != nil:

@@ -25,19 +25,27 @@ func DefaultStateLimits(checkCatalog func() error) StateLimits {
 
 // stateSize is the size of the state of one consumer, or of all consumers of a stream.
 type stateSize struct {
-	pending     int // messages
+	pending     int // messages; attributes count as one for each pendingBytes
 	definitions int // bytes
+	returned    int // bytes
 }
+
+// pendingBytes is the size of a pending message in a checkpoint.
+const pendingBytes = 30
 
 // recount updates the consumer's share of its stream's size.
 func (c *Consumer) recount() {
 	var now stateSize
 	if !c.gone {
-		now = stateSize{c.asset.State.NumPending(), len(c.asset.Meta())}
+		now = stateSize{pending: c.asset.State.NumPending() + c.asset.State.AttributeBytes()/pendingBytes, definitions: len(c.asset.Meta())}
+		if letters := c.rules.Letters(); letters != nil {
+			now.returned = letters.Bytes()
+		}
 	}
 	all := &c.stream.size
 	all.pending += now.pending - c.size.pending
 	all.definitions += now.definitions - c.size.definitions
+	all.returned += now.returned - c.size.returned
 	c.size = now
 }
 

@@ -77,10 +77,14 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 		cluster: o.Cluster, activity: o.Activity, created: o.Entry.Created, id: o.Entry.ID, consumers: map[string]*Consumer{},
 	}
 	st.timer, st.offset = timers.New(st), s.offset
+	var tellsSender func([]byte) bool
+	if p, ok := o.Handle.Account.Place.(port.SenderPlace); ok {
+		tellsSender = p.TellsSender
+	}
 	var err error
 	st.rules, err = stream.New(stream.Options{
 		Config: &o.Entry.Config, Messages: o.Journal.Messages(), Room: st.admit, Random: st.env.RandomBelow,
-		Batches: s.shared.Batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs,
+		Batches: s.shared.Batches, MaxPayload: st.env.MaxPayload, IDs: o.IDs, TellsSender: tellsSender,
 	}, s.now)
 	if err != nil {
 		return nil, err
@@ -122,8 +126,16 @@ func (s *Stream) admit(bytes uint64) *api.Error {
 	if err := s.journal.Admit(); err != nil {
 		return err
 	}
-	return s.meter.Admit(bytes)
+	err := s.meter.Admit(bytes)
+	if err != nil && s.rules != nil && s.rules.ReplacesMQTTState() {
+		return s.meter.AdmitWithin(bytes, mqttReserve)
+	}
+	return err
 }
+
+// mqttReserve is the number of bytes by which the state of MQTT sessions may exceed a limit. A session has to write before it
+// can take the messages that fill the store. One atomic batch of messages exceeds the server's limit by less.
+const mqttReserve = 16 << 20
 
 // afterChange updates everything outside the rules that depends on their last operation. Republished
 // messages go through loop.

@@ -11,7 +11,7 @@ import (
 const surveyCost = 3
 
 // Survey describes the stream for the metrics and the dashboard. Unlike a Report, it reads nothing
-// from disk and allocates nothing for a single consumer. It may pause. The consumers are in no order,
+// from disk and allocates nothing for a usual consumer. It may pause. The consumers are in no order,
 // because sorting cannot pause.
 func (s *Stream) Survey() survey.Stream {
 	cfg, messages := s.rules.Config(), s.rules.Messages()
@@ -65,7 +65,23 @@ func (c *Consumer) survey() survey.Consumer {
 		Name: c.handle.Name, Description: c.config.Description, Push: c.config.IsPush(), Paused: st.PausedUntil != 0,
 		Delivered: surveyPosition(st.Delivered), LastDelivery: st.LastDelivery, AckFloor: surveyPosition(st.AckFloor), LastAck: st.LastAck,
 		Pending: st.Rest, AckPending: int32(st.AckPending), Redelivered: int32(st.Redelivered), Waiting: int32(st.Waiting),
+		Queue: c.surveyQueue(st.Deferred),
 	}
+}
+
+func (c *Consumer) surveyQueue(deferred uint64) *survey.Queue {
+	if !c.strict() {
+		return nil
+	}
+	q := &survey.Queue{Ordered: len(c.queue.Keys) > 0, Letters: c.queue.DeadLetters, Deferred: deferred}
+	q.StuckKey, q.StuckSince = c.rules.Stuck()
+	if letters := c.rules.Letters(); letters != nil {
+		q.LettersStored, q.LettersLost = c.queue.letters.counts()
+		if q.LettersWaiting = letters.Waiting(); q.LettersWaiting > 0 {
+			q.Refusal = c.queue.letters.reason
+		}
+	}
+	return q
 }
 
 func surveyPosition(p store.Position) survey.Position {

@@ -3,8 +3,10 @@ package meta
 import (
 	"time"
 
+	"peregrine/internal/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/queues"
 )
 
 // CreateStream answers STREAM.CREATE.
@@ -13,6 +15,9 @@ func CreateStream(a *Account, r *Request) {
 		return
 	}
 	cfg, exists, err := a.rules().CreateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))
+	if err == nil && !exists {
+		err = a.checkMetadata(cfg)
+	}
 	switch {
 	case err != nil:
 		r.Fail(err)
@@ -21,6 +26,22 @@ func CreateStream(a *Account, r *Request) {
 	default:
 		a.m.executor.create(a, r, cfg)
 	}
+}
+
+// checkMetadata refuses a bad setting of Peregrine in the metadata of a stream, or one that a member does not know.
+func (a *Account) checkMetadata(cfg *api.StreamConfig) *api.Error {
+	if err := queues.CheckStream(cfg); err != nil {
+		return err
+	}
+	if queues.StrongReads(cfg) && !queues.AlwaysStrong(cfg) {
+		if err := a.m.env.Levels.Require(peers.LevelQueues, queues.Reads); err != nil {
+			return api.ErrStreamInvalidConfig.WithError(err)
+		}
+	}
+	if keys := queues.UnknownOfStream(cfg.Metadata); len(keys) > 0 {
+		a.m.env.Log.Warnf("JetStream stream '%s > %s' has unknown metadata, which has no effect: %.80q", a.shared.Name, cfg.Name, keys)
+	}
+	return nil
 }
 
 // An executor carries out changes that have passed the rules, and answers their requests. It reserves name and room
@@ -99,6 +120,9 @@ func UpdateStream(a *Account, r *Request) {
 		return
 	}
 	cfg, err := a.rules().UpdateStream(r.Args[0], r.Request.(*api.StreamConfigRequest))
+	if err == nil {
+		err = a.checkMetadata(cfg)
+	}
 	if err != nil {
 		r.Fail(err)
 		return

@@ -44,10 +44,20 @@ func (q *Queue) AddAfter(mark Mark, loop int, m *port.Outgoing) {
 	q.set.add(b, loop, m)
 }
 
+// Overtake adds a message that leaves at the end of this turn, before the output that waits. The caller must know that all
+// changes which the message reveals are safe, and that its order does not matter.
+func (q *Queue) Overtake(loop int, m *port.Outgoing) { q.set.add(q.set.readyBatch(), loop, m) }
+
 // Idle reports whether the queue holds no output, and all records of its log are safe.
 func (q *Queue) Idle() bool {
 	l := q.lane
-	return q.set.ready == nil && (l == nil || q.last <= l.left && l.log.Mark() == l.log.Safe() && !l.closed)
+	return q.set.ready == nil && (l == nil || q.last <= l.left) && q.Safe()
+}
+
+// Safe reports whether all records of the queue's log are safe. Output may still wait for a confirmation.
+func (q *Queue) Safe() bool {
+	l := q.lane
+	return l == nil || l.log.Mark() == l.log.Safe() && !l.closed
 }
 
 // batch returns the batch for output that waits for the whole turn.

@@ -61,6 +61,13 @@ type QueuePlace interface {
 	JoinQueue(pattern, queue string, r Receiver) (leave func(), err error)
 }
 
+// SenderPlace is a Place in which the server may tell who has sent a message.
+type SenderPlace interface {
+	Place
+	// TellsSender reports whether only the server writes the header Nats-Request-Info on a subject.
+	TellsSender(subject []byte) bool
+}
+
 // RoutedPlace is the Place of a server with routes.
 type RoutedPlace interface {
 	Place

@@ -20,6 +20,10 @@ func ArchiveConsumer(st *store.ConsumerState, last uint64) *backup.ConsumerState
 		return backup.Position{Consumer: uint64(p.Delivery), Stream: min(uint64(p.Stream), last)}
 	}
 	c := &backup.ConsumerState{Delivered: position(st.Delivered()), AckFloor: position(st.AckFloor())}
+	if st.AttributeBytes() > 0 {
+		c.Delivered.Stream, c.AckFloor.Consumer, c.Whole = c.AckFloor.Stream, c.Delivered.Consumer, new(st.Whole())
+		return c
+	}
 	st.Each(func(p store.PendingMessage) bool {
 		if uint64(p.Stream) > last {
 			return true
@@ -60,6 +64,9 @@ func (j *Journal) restoreConsumer(c *backup.Consumer, entry *ConsumerEntry) erro
 	asset, err := j.DefineConsumer(entry)
 	if err != nil || c.State == nil {
 		return err
+	}
+	if c.State.Whole != nil {
+		return asset.State.Replace(c.State.Whole)
 	}
 	position := func(p backup.Position) store.Position {
 		return store.Position{Delivery: store.DeliverySeq(p.Consumer), Stream: store.Seq(p.Stream)}

@@ -5,6 +5,7 @@
 //
 //	need       what a replica must have before it answers a get
 //	stamp      a need in the header of a get that leaves its client's server
+//	witness    replaces the stamp for a stream with strong reads, and spares its leader the confirmation, see raft.Witness
 //	verified   the time at which a replica has last asked for its leader's commit index, and has got it
 //
 // A publish is known by the sequence in its acknowledgement, so a replica that has this sequence needs no further
@@ -24,11 +25,13 @@
 //
 //	I1 A write is in the table before its client can have the acknowledgement. Only the acknowledgements of a leader on
 //	   this server come later, when its leadership ends. Until then that leader answers the gets of this server.
-//	I2 A wrong or forged input makes a get wait for a question to the leader, and never lets it miss a write.
+//	I2 A wrong or forged input makes a get wait for a question to the leader, and never lets it miss a write. A client that forges
+//	   a witness weakens only its own get.
 //
 // # Format
 //
 //	Peregrine-Written: <sequence> <age of its acknowledgement> <age of the last other change>
+//	Peregrine-Witness: <group> <replica> <term>
 //
 // Ages are microseconds plus 1, and 0 stands for "never". So the clocks of the servers need not agree.
 package written

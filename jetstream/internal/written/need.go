@@ -44,31 +44,28 @@ func appendStamp(dst, header []byte, n Need, now time.Duration) []byte {
 		}
 		dst = strconv.AppendInt(append(dst, ' '), age, 10)
 	}
+	return appendLines(dst, header)
+}
+
+// appendLines ends the first line of a header block, and appends the lines of header, which may be empty.
+func appendLines(dst, header []byte) []byte {
 	if _, lines, _ := bytes.Cut(header, []byte("\r\n")); len(lines) > 0 {
 		return append(append(dst, "\r\n"...), lines...)
 	}
 	return codec.AppendHeaderEnd(append(dst, "\r\n"...))
 }
 
-// OnlyStamp reports whether a header block has a stamp and no other line.
+// OnlyStamp reports whether a header block has a stamp or a witness, and no other line.
 func OnlyStamp(header []byte) bool {
-	return bytes.HasPrefix(header, []byte(stampHead)) && bytes.Count(header, []byte{'\n'}) == 3
+	return (bytes.HasPrefix(header, []byte(stampHead)) || bytes.HasPrefix(header, []byte(witnessHead))) && bytes.Count(header, []byte{'\n'}) == 3
 }
 
 // Stamped returns the need of a get that has come from another server at the time now. Without a valid stamp, ok is
 // false, and the get needs all writes so far.
 func Stamped(header []byte, now time.Duration) (_ Need, ok bool) {
-	everything := Need{Changed: now}
-	rest, ok := bytes.CutPrefix(header, []byte(stampHead))
+	numbers, ok := cutNumbers(header, stampHead)
 	if !ok {
-		return everything, false
-	}
-	var numbers [3]uint64
-	for i, end := range [...]byte{' ', ' ', '\r'} {
-		if numbers[i], rest = cutNumber(rest); len(rest) == 0 || rest[0] != end {
-			return everything, false
-		}
-		rest = rest[1:]
+		return Need{Changed: now}, false
 	}
 	return Need{numbers[0], timeOf(numbers[1], now), timeOf(numbers[2], now)}, true
 }
@@ -92,4 +89,19 @@ func cutNumber(b []byte) (n uint64, rest []byte) {
 		n = n*10 + uint64(b[i]-'0')
 	}
 	return n, b[i:]
+}
+
+// cutNumbers reads the three numbers in the first line of a header block that begins with head.
+func cutNumbers(header []byte, head string) (numbers [3]uint64, ok bool) {
+	rest, ok := bytes.CutPrefix(header, []byte(head))
+	if !ok {
+		return numbers, false
+	}
+	for i, end := range [...]byte{' ', ' ', '\r'} {
+		if numbers[i], rest = cutNumber(rest); len(rest) == 0 || rest[0] != end {
+			return numbers, false
+		}
+		rest = rest[1:]
+	}
+	return numbers, true
 }

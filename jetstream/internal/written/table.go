@@ -22,6 +22,8 @@ type Table struct {
 	// entry begins with a change at that time.
 	strayAt atomic.Int64
 
+	followers sync.Map // Follower by raft.GroupID
+
 	mu      sync.RWMutex // guards the rest
 	entries map[key]*entry
 	dropAt  int // number of entries at which those of deleted streams are dropped
@@ -164,6 +166,9 @@ func (t *Table) Stamp(dst []byte, account string, subject, header []byte) []byte
 	s := t.find(account, name)
 	if s == nil || s.Group == 0 {
 		return dst
+	}
+	if w, ok := t.witness(s.Group); ok {
+		return appendWitness(dst, header, w)
 	}
 	need := t.Need(account, name, s.ID)
 	return appendStamp(dst, header, need, t.Now())

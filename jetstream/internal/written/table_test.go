@@ -7,6 +7,7 @@ import (
 
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
+	"peregrine/raft"
 )
 
 type fixture struct {
@@ -102,6 +103,31 @@ func TestAStampCarriesAgesAndKeepsOtherHeaders(t *testing.T) {
 	}
 }
 
+type follower raft.Witness
+
+func (f *follower) Witness() (raft.Witness, bool) { return raft.Witness(*f), f.Term != 0 }
+
+func TestAWitnessReplacesTheStampWhileAFollowerHasOne(t *testing.T) {
+	f, replica := begin("S"), &follower{Group: 1, Replica: 1<<64 - 1}
+	subject := []byte("$JS.API.DIRECT.GET.S.key")
+	check := func(want bool) {
+		t.Helper()
+		header := f.Stamp(nil, "A", subject, nil)
+		got, witnessed := Witnessed(header)
+		if _, stamped := Stamped(header, f.now); witnessed != want || stamped == want || !OnlyStamp(header) || want && got != raft.Witness(*replica) {
+			t.Errorf("the header is %q", header)
+		}
+	}
+	f.AddFollower(replica)
+	check(false)
+	replica.Term = 7
+	check(true)
+	f.RemoveFollower(&follower{Group: 1})
+	check(true)
+	f.RemoveFollower(replica)
+	check(false)
+}
+
 func TestAcknowledgementsAndStampsAllocateNothing(t *testing.T) {
 	f := begin("S", "T")
 	s, u, subject, room := []byte(`{"stream":"S","seq":1}`), []byte(`{"stream":"T","seq":1}`), []byte("$JS.API.DIRECT.GET.S"), make([]byte, 0, 100)
@@ -115,11 +141,16 @@ func TestAcknowledgementsAndStampsAllocateNothing(t *testing.T) {
 }
 
 func FuzzAcknowledgementsAndStamps(f *testing.F) {
-	for _, seed := range []string{`{"stream":"S","seq":1}`, `{"stream":"\"`, `{"stream":"S","seq":`, stampHead + "1 99999999999999999999 3\r\n\r\n", stampHead} {
+	for _, seed := range []string{`{"stream":"S","seq":1}`, `{"stream":"\"`, `{"stream":"S","seq":`, stampHead + "1 99999999999999999999 3\r\n\r\n", stampHead, witnessHead + "1 2 3\r\n\r\n"} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		begin("S").Acknowledged("A", b)
+		if w, ok := Witnessed(b); ok {
+			if again, _ := Witnessed(appendWitness(nil, nil, w)); again != w {
+				t.Errorf("%+v is read as %+v", w, again)
+			}
+		}
 		if n, _ := Stamped(b, time.Hour); min(n.Acked, n.Changed) < 0 || n.After(time.Hour) != (Need{}) {
 			t.Errorf("no question settles %+v", n)
 		}

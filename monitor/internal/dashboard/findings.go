@@ -27,6 +27,7 @@ const (
 	expiryNoticed   = 14 * 24 * time.Hour
 	slowShown       = 5 * time.Minute
 	stallShown      = 10 * time.Second
+	keyStuck        = 5 * time.Second
 	listedMax       = 5 // findings of one kind
 )
 
@@ -49,8 +50,10 @@ func (c *checkup) run() []finding {
 		c.checkReplicas()
 		c.checkSpace()
 		c.checkConsumers()
+		c.checkQueues()
 	}
 	c.checkClients()
+	c.checkMQTT()
 	c.checkLimits()
 	rank := map[bool]int{true: 0, false: 1}
 	slices.SortStableFunc(c.findings, func(a, b finding) int { return rank[a.Critical] - rank[b.Critical] })
@@ -155,6 +158,19 @@ func (c *checkup) checkConsumers() {
 	}
 }
 
+func (c *checkup) checkQueues() {
+	link := func(r consumerRow) string { return "#/consumers?" + url.Values{"is.name": {r.Name}}.Encode() }
+	if r := c.jetStream.stuck; r.stalled >= keyStuck {
+		advice := "Its pending message is not acknowledged. Look at the worker, or set max_deliver and dead letters."
+		c.warn(link(r), fmt.Sprintf("It has not moved for %v, and the consumer defers %d messages. %s", r.stalled.Truncate(time.Second), r.Queue.Deferred, advice),
+			"Key %s is stuck in consumer %s of stream %s", sample.Text(r.Queue.StuckKey), r.Name, r.stream.Name)
+	}
+	for _, r := range first(c.jetStream.refused) {
+		c.warn(link(r), "The consumer stops at max_ack_pending. The reason: "+sample.Text(r.Queue.Refusal),
+			"%d dead letters wait in consumer %s of stream %s", r.Queue.LettersWaiting, r.Name, r.stream.Name)
+	}
+}
+
 func (c *checkup) checkClients() {
 	s := c.server
 	var slowest *survey.Conn
@@ -172,6 +188,18 @@ func (c *checkup) checkClients() {
 	}
 	if s.Now.Sub(c.stalledAt) < stallShown {
 		c.warn("#/connections?sort=-pending", "A receiver cannot keep up. The connections with the most waiting bytes are the cause.", "Publishers are being slowed down")
+	}
+}
+
+func (c *checkup) checkMQTT() {
+	queues := c.server.MQTTQueues
+	if q := queues.Dropping; q.Client != "" {
+		c.warn("", "Its queue is at mqtt_max_queued_messages or mqtt_max_queued_bytes. Bring its client back, or make it faster.",
+			"MQTT session %s of account %s loses messages", sample.Text(q.Client), sample.Text(q.Account))
+	}
+	if q := queues.Longest; q.Client != "" && (q.Client != queues.Dropping.Client || q.Account != queues.Dropping.Account) {
+		c.warn("", "Bring its client back, connect with its id and a clean session to remove it, or set mqtt_max_queued_messages.",
+			"%d messages wait for MQTT session %s of account %s", q.Messages, sample.Text(q.Client), sample.Text(q.Account))
 	}
 }
 

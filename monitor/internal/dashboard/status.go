@@ -38,6 +38,8 @@ type jetStream struct {
 	Leaders    map[string]int `json:"leaders,omitempty"` // streams by the name of their leader
 
 	worst   consumerRow    // the stalled consumer with the largest lag
+	stuck   consumerRow    // has the key that has waited for the longest time, which is its field stalled
+	refused []consumerRow  // their targets refuse dead letters
 	largest *survey.Stream // of those in files; nil if there is none
 	silent  *survey.Stream // a stream whose origin does not answer; nil if there is none
 
@@ -81,6 +83,9 @@ func sumUp(r sample.Result[*survey.JetStream]) *jetStream {
 		for k := range s.Consumers {
 			c := &s.Consumers[k]
 			sum.Lag += c.Lag()
+			if c.Queue != nil {
+				sum.addQueue(consumerRow{c, s, r.At.Sub(time.Unix(0, c.Queue.StuckSince))})
+			}
 			if d := sample.Stalled(c, r.At); d > 0 {
 				if sum.Stalled++; sum.Stalled == 1 || c.Lag() > sum.worst.Lag() {
 					sum.worst = consumerRow{c, s, d}
@@ -100,4 +105,14 @@ func (h *handler) status(ctx context.Context) *status {
 		c.peers = withOffline(c.peers, js.Meta, js.At)
 	}
 	return &status{Server: server, JetStream: c.jetStream, Peers: c.peers, Links: len(server.Links), Findings: c.run()}
+}
+
+// addQueue notes a consumer with order by key or dead letters.
+func (js *jetStream) addQueue(c consumerRow) {
+	if c.Queue.StuckKey != "" && !c.Paused && c.stalled > js.stuck.stalled {
+		js.stuck = c
+	}
+	if c.Queue.Refusal != "" {
+		js.refused = append(js.refused, c)
+	}
 }

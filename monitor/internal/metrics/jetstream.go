@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -147,5 +148,37 @@ var consumerMetrics = group[consumerRow]{
 			d := sample.Stalled(c.Consumer, *c.at)
 			return when(d > 0, d.Seconds())
 		}),
+		gauge("peregrine_consumer_deferred_messages", "Messages that wait for an earlier message of their key. Absent without order by key.",
+			ofKeys(func(c consumerRow) float64 { return float64(c.Queue.Deferred) })),
+		gauge("peregrine_consumer_key_stuck_seconds", "Longest time for which a key with deferred messages has not moved.",
+			ofKeys(func(c consumerRow) float64 { return c.since(cmp.Or(c.Queue.StuckSince, c.at.UnixNano())) })),
+		gauge("peregrine_consumer_dead_letters_waiting", "Failed messages whose letters are not stored yet. Absent without dead letters.",
+			ofLetters(func(q *survey.Queue) float64 { return float64(q.LettersWaiting) })),
+		gauge("peregrine_consumer_dead_letters_refused", "1 while the target refuses letters or is gone. The log and the dashboard say why.",
+			ofLetters(func(q *survey.Queue) float64 { return truth(q.Refusal != "") })),
+		counter("peregrine_consumer_dead_letters_stored_total", "Letters that the target has stored.",
+			ofLetters(func(q *survey.Queue) float64 { return float64(q.LettersStored) })),
+		counter("peregrine_consumer_dead_letters_lost_total", "Failed messages that their stream has removed before their letters were stored.",
+			ofLetters(func(q *survey.Queue) float64 { return float64(q.LettersLost) })),
 	},
+}
+
+// ofKeys makes a figure absent for a consumer without order by key.
+func ofKeys(value func(consumerRow) float64) func(consumerRow) float64 {
+	return func(c consumerRow) float64 {
+		if c.Queue == nil || !c.Queue.Ordered {
+			return when(false, 0)
+		}
+		return value(c)
+	}
+}
+
+// ofLetters makes a figure absent for a consumer without dead letters.
+func ofLetters(value func(*survey.Queue) float64) func(consumerRow) float64 {
+	return func(c consumerRow) float64 {
+		if c.Queue == nil || !c.Queue.Letters {
+			return when(false, 0)
+		}
+		return value(c.Queue)
+	}
 }

@@ -21,6 +21,8 @@ var serverMetrics = group[*survey.Server]{
 		gauge("peregrine_outbound_limit_bytes", "Limit of that memory. Absent without a limit.", func(s *survey.Server) float64 { return when(s.OutboundLimit > 0, float64(s.OutboundLimit)) }),
 		gauge("peregrine_memory_limit_bytes", "Memory limit of the process. Absent without a limit.", func(s *survey.Server) float64 { return when(s.MemoryLimit > 0, float64(s.MemoryLimit)) }),
 		gauge("peregrine_mqtt_sessions", "MQTT sessions of this server, with or without a connection. Absent without MQTT.", func(s *survey.Server) float64 { return when(s.MQTT, float64(s.MQTTSessions)) }),
+		gauge("peregrine_mqtt_longest_queue_messages", "Messages in the longest queue of an MQTT session, from 1,000 on. Absent without MQTT.", func(s *survey.Server) float64 { return when(s.MQTT, float64(s.MQTTQueues.Longest.Messages)) }),
+		counter("peregrine_mqtt_dropped_messages_total", "Messages that the limits of a session's queue have dropped. Absent without MQTT.", func(s *survey.Server) float64 { return when(s.MQTT, float64(s.MQTTQueues.Dropped)) }),
 		gauge("peregrine_cluster_peers", "Other servers of the cluster with a route. Absent without a cluster.", func(s *survey.Server) float64 { return when(s.Cluster != "", float64(len(peers(s)))) }),
 		gauge("peregrine_lost_gateways", "Configured clusters without an outbound gateway connection.", func(s *survey.Server) float64 { return float64(len(s.LostGateways)) }),
 		gauge("peregrine_lost_hubs", "Remotes of this leaf node that are not connected.", func(s *survey.Server) float64 { return float64(len(s.LostHubs)) }),

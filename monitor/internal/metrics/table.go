@@ -7,7 +7,8 @@ import (
 
 // table lists all metrics, in the order of the documentation.
 var table = []section{
-	&serverMetrics, &infoMetrics, &certificateMetrics, &loopMetrics, &shardMetrics, &routeMetrics,
+	&serverMetrics, &infoMetrics, &certificateMetrics, &certificateFileMetrics, &doorMetrics, &responseMetrics,
+	&loopMetrics, &shardMetrics, &routeMetrics,
 	&storageMetrics, &memberMetrics, &groupMetrics, &replicaMetrics, &surveyMetrics, &leftOutMetrics,
 
 	pageMetrics{}, &healthMetrics, &healthValueMetrics, &connSumMetrics, &connMetrics, &accountMetrics, &accountDetailMetrics,

@@ -18,8 +18,15 @@
  *   id: string, name: string, version: string, nats_version: string, engine: string, cluster: string, port: number,
  *   start: string, now: string, jetstream: boolean, cpu_time: number, memory: number, memory_limit: number,
  *   connections: number, connections_max: number, subscriptions: number, slow_consumers: number,
- *   outbound: number, outbound_limit: number, mqtt: boolean, mqtt_sessions: number, loops: Worker[], shards: Worker[]
+ *   outbound: number, outbound_limit: number, mqtt: boolean, mqtt_sessions: number, doors: Doors, loops: Worker[], shards: Worker[]
  * }} Server
+ */
+
+/**
+ * @typedef {{
+ *   http: boolean, oidc: boolean, rate_limits: boolean, responses: Record<string, number> | null,
+ *   open_events: number, refused_tokens: number, slowed_clients: number
+ * }} Doors
  */
 
 /**

@@ -1,0 +1,48 @@
+package bench
+
+import (
+	"errors"
+	"runtime"
+	"time"
+)
+
+// costs are the counters of all servers together, and of the machine.
+type costs struct {
+	switches, written int64
+	resident, peak    int64
+	unused            time.Duration // time in which the machine's processors were idle or taken by the host
+}
+
+func (d *day) costs() (c costs) {
+	for _, pid := range d.target.pids() {
+		written, errWritten := readWritten(pid)
+		resident, peak, errMemory := readMemory(pid)
+		d.check(errors.Join(errWritten, errMemory))
+		c.switches, c.written, c.resident, c.peak = c.switches+readSwitches(pid), c.written+written, c.resident+resident, c.peak+peak
+	}
+	m, err := readMachine()
+	d.check(err)
+	c.unused = m.all - m.busy + m.stolen // the kernel measures these exactly, and only samples the rest
+	return c
+}
+
+// measureCosts records the costs of work for each of the messages that it counts.
+func (d *day) measureCosts(work func() (messages int, err error)) {
+	for _, pid := range d.target.pids() {
+		d.check(resetPeak(pid))
+	}
+	before, messages := d.costs(), 0
+	seen, err := d.across(func() (err error) {
+		messages, err = work()
+		return err
+	})
+	d.check(err)
+	after, n := d.costs(), float64(max(messages, 1))
+	d.recordShares(seen)
+	machine := seen.wall*time.Duration(runtime.NumCPU()) - (after.unused - before.unused)
+	d.values["cpu_us_per_msg"] = float64(seen.exact.Microseconds()) / n
+	d.values["machine_us_per_msg"] = float64(machine.Microseconds()) / n
+	d.values["switches_per_msg"] = float64(after.switches-before.switches) / n
+	d.values["written_kib_per_msg"] = float64(after.written-before.written) / 1024 / n
+	d.values["rss_all_mb"] = float64(after.peak) / mebibyte
+}

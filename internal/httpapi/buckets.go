@@ -1,0 +1,222 @@
+package httpapi
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"peregrine/codec"
+)
+
+// A bucket is a stream, and a key is a subject in it.
+const (
+	bucketStream  = "KV_"
+	bucketSubject = "$KV."
+
+	operationHeader = "KV-Operation"
+	revisionHeader  = "X-Nats-Kv-Revision"
+	expectedHeader  = "Nats-Expected-Last-Subject-Sequence"
+	operationPut    = "put"
+)
+
+// operationOf returns "put", "del" or "purge" for a message of a bucket.
+func operationOf(header []byte) string {
+	switch operation, marker := string(codec.HeaderGet(header, operationHeader)), string(codec.HeaderGet(header, "Nats-Marker-Reason")); {
+	case operation == "DEL", operation == "" && marker == "Remove":
+		return "del"
+	case operation == "PURGE", marker != "":
+		return "purge"
+	}
+	return operationPut
+}
+
+// key is one key of a bucket.
+type key struct{ stream, subject string }
+
+func parseKey(path string) (key, error) {
+	bucket, name, _ := strings.Cut(path, "/")
+	return key{bucketStream + bucket, bucketSubject + bucket + "." + name}, cmp.Or(checkBucket(bucket), checkKey(name))
+}
+
+// entry is the last message of a key.
+type entry struct {
+	Revision uint64 `json:"seq"` // 0: there is none
+	Header   []byte `json:"hdrs"`
+	Data     []byte `json:"data"`
+}
+
+func (e *entry) exists() bool { return e.Revision != 0 && operationOf(e.Header) == operationPut }
+
+// load reads a key with the requests of a NATS client, so the same permissions apply.
+func (x *exchange) load(k key) (e entry, err error) {
+	m, err := x.ask(message{subject: "$JS.API.DIRECT.GET." + k.stream + "." + k.subject}, answerTimeout)
+	if errors.Is(err, errNoResponders) { // the bucket is missing, or allows no direct gets
+		var v struct {
+			Message entry `json:"message"`
+		}
+		m, err = x.ask(message{subject: "$JS.API.STREAM.MSG.GET." + k.stream, data: encode(map[string]string{"last_by_subj": k.subject})}, answerTimeout)
+		if err = decodeAnswer(m, err, &v); hasCode(err, codeNoMessage) {
+			return e, nil
+		}
+		return v.Message, err
+	} else if err != nil {
+		return e, err
+	}
+	sequences := headerMap(m.header)["Nats-Sequence"] // a message that was republished into the bucket has an earlier one
+	if len(sequences) > 0 {
+		e.Revision, _ = strconv.ParseUint(sequences[len(sequences)-1], 10, 64)
+	}
+	switch code, description := codec.HeaderStatus(m.header); {
+	case e.Revision != 0:
+		e.Header, e.Data = m.header, m.data
+	case code == nil:
+		return e, errBadAnswer
+	case string(code) != "404":
+		return e, failf(http.StatusServiceUnavailable, "the bucket cannot be read: %s %s", code, description)
+	}
+	return e, nil
+}
+
+func (x *exchange) setRevision(revision uint64) {
+	text := strconv.FormatUint(revision, 10)
+	x.w.Header()["ETag"] = []string{`"` + text + `"`}
+	x.w.Header().Set(revisionHeader, text)
+}
+
+// parseETag returns the revision in an entity tag. It also takes a weak tag, which a compressing proxy makes, and a bare number.
+func parseETag(tag string) (revision uint64, ok bool) {
+	revision, err := strconv.ParseUint(strings.Trim(strings.TrimPrefix(tag, "W/"), `"`), 10, 64)
+	return revision, err == nil
+}
+
+func (x *exchange) getKey(path string) error {
+	k, err := parseKey(path)
+	if err != nil {
+		return err
+	}
+	e, err := x.load(k)
+	if err != nil {
+		return err
+	} else if !e.exists() {
+		return failf(http.StatusNotFound, "key not found")
+	}
+	x.setRevision(e.Revision)
+	match, unless := x.r.Header.Get("If-Match"), x.r.Header.Get("If-None-Match")
+	is := func(tag string) bool { revision, _ := parseETag(tag); return tag == "*" || revision == e.Revision }
+	switch {
+	case match != "" && !is(match):
+		return errCondition
+	case is(unless):
+		x.status(http.StatusNotModified)
+	default:
+		addHeaders(x.w.Header(), e.Header)
+		x.respond(http.StatusOK, typeBytes, e.Data)
+	}
+	return nil
+}
+
+func (x *exchange) putKey(path string) error {
+	k, err := parseKey(path)
+	if err != nil {
+		return err
+	}
+	m, err := x.readMessage()
+	if err != nil {
+		return err
+	}
+	return x.change(k, m)
+}
+
+func (x *exchange) deleteKey(path string) error {
+	k, err := parseKey(path)
+	if err != nil {
+		return err
+	}
+	header, err := messageHeader(x.r.Header)
+	if err != nil {
+		return err
+	}
+	return x.change(k, message{header: codec.AppendHeaderSet(nil, header, operationHeader, "DEL")})
+}
+
+var errCondition = failf(http.StatusPreconditionFailed, "the key has another revision than the request expects")
+
+// change stores a message for a key if the conditions of the request hold.
+func (x *exchange) change(k key, m message) error {
+	m.subject = k.subject
+	match, unless := x.r.Header.Get("If-Match"), x.r.Header.Get("If-None-Match")
+	expected, isRevision := parseETag(match)
+	var revision uint64
+	var err error
+	switch {
+	case match == "" && unless == "":
+		revision, err = x.store(k, m)
+	case match == "" && unless == "*":
+		if revision, err = x.storeAfter(k, m, 0); errors.Is(err, errCondition) { // the key may be deleted
+			revision, err = x.storeIf(k, m, false)
+		}
+	case match == "*" && unless == "":
+		revision, err = x.storeIf(k, m, true)
+	case isRevision && unless == "" && expected == 0:
+		err = errCondition
+	case isRevision && unless == "":
+		revision, err = x.storeAfter(k, m, expected)
+	default:
+		err = failf(http.StatusBadRequest, `a change takes one condition: If-Match with one revision, such as "7", or with *, or If-None-Match: *`)
+	}
+	if err != nil {
+		return err
+	}
+	x.setRevision(revision)
+	x.status(http.StatusNoContent)
+	return nil
+}
+
+// racesMax is how often storeIf reads a key that others change meanwhile.
+const racesMax = 8
+
+// storeIf stores m if the key exists, or if it does not.
+func (x *exchange) storeIf(k key, m message, exists bool) (uint64, error) {
+	for range racesMax {
+		e, err := x.load(k)
+		if err != nil && failureOf(err).Code != http.StatusForbidden || err != nil && exists {
+			return 0, err
+		}
+		if err != nil || e.exists() != exists { // a client that may only write cannot create a deleted key again
+			break
+		}
+		if revision, err := x.storeAfter(k, m, e.Revision); !errors.Is(err, errCondition) {
+			return revision, err
+		}
+	}
+	return 0, errCondition
+}
+
+// storeAfter stores m if the last message of the key has that revision; 0 stands for no message.
+func (x *exchange) storeAfter(k key, m message, expected uint64) (uint64, error) {
+	m.header = codec.AppendHeaderSet(nil, m.header, expectedHeader, strconv.FormatUint(expected, 10))
+	revision, err := x.store(k, m)
+	if hasCode(err, codeWrongSequence) || hasCode(err, codeWrongSequence2) {
+		err = errCondition
+	}
+	return revision, err
+}
+
+func (x *exchange) store(k key, m message) (revision uint64, err error) {
+	answer, err := x.ask(m, answerTimeout)
+	if errors.Is(err, errNoResponders) || errors.Is(err, errTimeout) {
+		info, failed := x.ask(message{subject: streamInfo + k.stream}, answerTimeout)
+		if failed = decodeAnswer(info, failed, &struct{}{}); hasCode(failed, codeNoStream) {
+			return 0, failed
+		}
+	}
+	var ack struct {
+		Sequence uint64 `json:"seq"`
+	}
+	if err = decodeAnswer(answer, err, &ack); err == nil && ack.Sequence == 0 {
+		err = errBadAnswer
+	}
+	return ack.Sequence, err
+}

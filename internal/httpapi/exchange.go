@@ -1,0 +1,219 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"time"
+)
+
+// exchange is one request with its response.
+type exchange struct {
+	api      *API
+	w        http.ResponseWriter
+	r        *http.Request
+	settings Settings
+	query    url.Values
+
+	caller   *caller       // nil before the login of a short exchange
+	slots    chan struct{} // has given a place for a large body; nil: none
+	bodyRead bool
+}
+
+const (
+	typeJSON  = "application/json"
+	typeBytes = "application/octet-stream"
+)
+
+// status begins the response.
+func (x *exchange) status(code int) {
+	exposeHeaders(x.w.Header())
+	x.api.responses[code].Add(1)
+	x.w.WriteHeader(code)
+}
+
+// setType describes a body that no browser may take for a page, and no cache may keep.
+func (x *exchange) setType(contentType string) {
+	h := x.w.Header()
+	h.Set("Content-Type", contentType)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cache-Control", "no-store")
+}
+
+// respond sends a whole response. An error means that the client has gone, and needs no handling.
+func (x *exchange) respond(code int, contentType string, body []byte) {
+	x.setType(contentType)
+	x.w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(max(x.settings.WriteDeadline, bodyTimeout)))
+	x.status(code)
+	_, _ = x.w.Write(body)
+}
+
+func (x *exchange) fail(err error) {
+	if x.r.Context().Err() != nil && !errors.Is(err, errSlowBody) {
+		return
+	}
+	f, h := failureOf(err), x.w.Header()
+	switch f.Code {
+	case http.StatusUnauthorized:
+		h.Add("WWW-Authenticate", "Bearer")
+		if x.r.Header["Sec-Fetch-Mode"] == nil { // a browser would show a dialog instead of failing the page's request
+			h.Add("WWW-Authenticate", `Basic realm="NATS", charset="UTF-8"`)
+		}
+	case http.StatusTooManyRequests:
+		h.Set("Retry-After", strconv.Itoa(max(1, int((f.retryAfter+time.Second-1)/time.Second))))
+	}
+	if x.r.ProtoMajor == 1 && x.r.ContentLength != 0 && !x.bodyRead {
+		h.Set("Connection", "close") // otherwise net/http waits for the body before it answers
+	}
+	x.respond(f.Code, typeJSON, append(f.body(), '\n'))
+}
+
+// trust notes that the login has succeeded.
+func (x *exchange) trust() {
+	if c, ok := x.r.Context().Value(connectionKey{}).(*connection); ok {
+		x.api.conns.trust(c)
+	}
+}
+
+// logIn gets a caller for a short exchange. Cookies do not count, so a foreign page cannot publish with them.
+func (x *exchange) logIn() error {
+	l, err := x.login(Cookies{})
+	if err != nil {
+		return err
+	}
+	l.Shared = true
+	if x.caller, err = x.api.callers.acquire(x.r.Context(), x.api, l); err == nil {
+		x.trust()
+	}
+	return err
+}
+
+// call runs f with the caller. If that session has ended before f could send anything, the client logs in again (I4).
+func (x *exchange) call(f func(*caller) error) error {
+	if x.caller != nil {
+		if err := f(x.caller); !errors.Is(err, errNotSent) {
+			return err
+		}
+		x.api.callers.release(x.caller)
+		x.caller = nil
+	}
+	if err := x.logIn(); err != nil {
+		return err
+	}
+	return f(x.caller)
+}
+
+// openPipe gets a session of its own for an exchange that streams. The caller closes the pipe.
+func (x *exchange) openPipe(cookies Cookies) (*pipe, error) {
+	l, err := x.login(cookies)
+	if err != nil {
+		return nil, err
+	}
+	p, err := x.api.openPipe(x.r.Context(), &l)
+	if err == nil {
+		x.trust()
+	}
+	return p, err
+}
+
+func (x *exchange) release() {
+	if x.slots != nil {
+		<-x.slots
+	}
+	if x.caller != nil {
+		x.api.callers.release(x.caller)
+	}
+}
+
+// inbox returns the beginning of the subjects for answers.
+func (x *exchange) inbox() (string, error) {
+	prefix := cmp.Or(x.query.Get(inboxPrefix), "_INBOX")
+	if len(prefix) > nameMax {
+		return "", failf(http.StatusBadRequest, "%s has more than %d bytes", inboxPrefix, nameMax)
+	}
+	return prefix, checkLiteral(inboxPrefix, prefix)
+}
+
+// lineRoom is the part of a protocol line that is not subjects of the request: sizes, and the unique end of an inbox.
+const lineRoom = 80
+
+// checkLength returns an error if the subjects of one protocol line are too long. Such a line would end a shared session.
+func (x *exchange) checkLength(subjects ...string) error {
+	n := lineRoom
+	for _, s := range subjects {
+		n += len(s)
+	}
+	if limit := x.settings.MaxControlLine; n > limit {
+		return failf(http.StatusBadRequest, "the subjects are too long for max_control_line of %d bytes", limit)
+	}
+	return nil
+}
+
+// smallBody is the size in bytes up to which a body needs none of a caller's places.
+const smallBody = 64 << 10
+
+var errSlowBody = failf(http.StatusRequestTimeout, "the body has not arrived within %v", bodyTimeout)
+
+// readMessage logs in, and returns the message of the request without its subjects (I1).
+func (x *exchange) readMessage() (m message, err error) {
+	if m.header, err = messageHeader(x.r.Header); err != nil {
+		return m, err
+	}
+	if err := x.logIn(); err != nil {
+		return m, err
+	}
+	limit := x.caller.MaxPayload()
+	if limit < 0 {
+		limit = payloadMax
+	}
+	room, size := int64(limit-len(m.header)), x.r.ContentLength
+	if max(size, 0) > room {
+		return m, tooLarge(limit)
+	}
+	if 0 <= size && size <= smallBody {
+		m.data = make([]byte, size)
+		_, err = io.ReadFull(x.r.Body, m.data)
+	} else {
+		m.data, err = x.readLarge(room + 1)
+	}
+	switch _, refused := errors.AsType[*failure](err); {
+	case refused:
+		return m, err
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return m, errSlowBody
+	case err != nil:
+		return m, failf(http.StatusBadRequest, "the body is incomplete")
+	case int64(len(m.data)) > room:
+		return m, tooLarge(limit)
+	}
+	x.bodyRead = true
+	return m, nil
+}
+
+// payloadMax is the limit of the protocol, in bytes.
+const payloadMax = 1<<31 - 1
+
+func tooLarge(limit int) error {
+	return failf(http.StatusRequestEntityTooLarge, "headers and body together exceed max_payload of %d bytes", limit)
+}
+
+// readLarge reads at most limit bytes. Memory grows with the bytes that arrive, and a caller has only a few such bodies at a time.
+func (x *exchange) readLarge(limit int64) ([]byte, error) {
+	select {
+	case x.caller.largeBodies <- struct{}{}:
+		x.slots = x.caller.largeBodies
+	case <-x.r.Context().Done():
+		return nil, x.r.Context().Err()
+	case <-time.After(bodyTimeout / 3):
+		return nil, failf(http.StatusTooManyRequests, "this client sends more than %d large bodies at a time", largeBodiesMax)
+	}
+	var body bytes.Buffer
+	_, err := body.ReadFrom(io.LimitReader(x.r.Body, limit))
+	return body.Bytes(), err
+}

@@ -1,0 +1,334 @@
+package httpapi
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"net/http"
+	"strconv"
+	"time"
+
+	"peregrine/codec"
+)
+
+const (
+	streamInfo = "$JS.API.STREAM.INFO."
+
+	heartbeat = 5 * time.Second
+	// silenceMax is the time without a message or a heartbeat after which a consumer counts as lost.
+	silenceMax = heartbeat + 2*time.Second
+	// consumerLinger is the time after which the server removes a consumer without a reader.
+	consumerLinger = 30 * time.Second
+	// The pause before the next attempt to create a consumer doubles between these two.
+	retryMin, retryMax = 50 * time.Millisecond, 2 * time.Second
+)
+
+// feed reads a stream in order, with a push consumer in memory that needs no acknowledgements. If a delivery is missing or the
+// consumer is silent, the feed makes another one at its position (I5).
+type feed struct {
+	*streaming
+	stream, filter string // without a filter, each missing sequence is a gap
+	start          start
+	listing        bool                         // the feed reads headers only, sends no events, and ends at the present
+	take           func(*codec.Frame, delivery) // gets each message
+	caughtUp       func() (goOn bool)           // runs when the reader has reached the present; may be nil
+
+	inbox      string // ends with a dot
+	asked      uint64 // counts requests, and so names inboxes and subscriptions
+	at         position
+	valuesUpTo uint64 // with startValues: the messages up to here were written before the reader began
+	present    uint64 // the stream's last sequence when the consumer was made
+	behind     bool   // caughtUp is still due
+
+	sid       string // of the consumer's deliveries; "": there is no consumer
+	delivered uint64
+}
+
+// prepare checks what depends on the limits of the server.
+func (f *feed) prepare(x *exchange) error {
+	prefix, err := x.inbox()
+	f.inbox, f.behind = newInbox(prefix), true
+	return cmp.Or(err, x.checkLength(f.createSubject(rand.Text()), prefix))
+}
+
+func (f *feed) createSubject(consumer string) string {
+	subject := "$JS.API.CONSUMER.CREATE." + f.stream + "." + consumer
+	if f.filter != "" {
+		subject += "." + f.filter // permissions can then limit the filter
+	}
+	return subject
+}
+
+var (
+	errConsumerLost = failf(http.StatusServiceUnavailable, "the stream does not deliver")
+	errComplete     = errors.New("the list is complete")
+)
+
+// run returns when the reader has gone, or nothing can be read any more.
+func (f *feed) run() error {
+	defer f.dropConsumer()
+	if err := f.pipe.confirm(codec.AppendPing(codec.AppendSub(nil, []byte(f.inbox+"*"), nil, []byte("0")))); err != nil {
+		return err
+	}
+	pause, workedAt := retryMin, time.Now()
+	for {
+		err := f.createConsumer()
+		if err == nil {
+			err, workedAt = f.read(), time.Now()
+			if f.delivered > 0 {
+				pause = retryMin
+			}
+		}
+		switch {
+		case errors.Is(err, errComplete):
+			return nil
+		case !f.passes(err):
+			return err
+		case f.events && f.at.created != 0:
+			f.begin() // an EventSource that returns would give up at any other status
+		case time.Since(workedAt) > answerTimeout || !f.begun && errors.Is(err, errNoJetStream):
+			return err
+		}
+		f.dropConsumer()
+		if err := f.wait(pause); err != nil {
+			return err
+		}
+		pause = min(2*pause, retryMax)
+	}
+}
+
+// passes reports whether an error may be over at the next attempt.
+func (f *feed) passes(err error) bool {
+	e, ok := errors.AsType[*failure](err)
+	return ok && (e.Code >= http.StatusInternalServerError || e.ErrCode == codeNoStream && f.begun && f.events)
+}
+
+func (f *feed) wait(d time.Duration) error {
+	for until := time.Now().Add(d); ; {
+		if m, err := f.next(until); m == nil {
+			return err
+		}
+	}
+}
+
+// send publishes a request and returns its reply subject. An error shows at the next read.
+func (f *feed) send(subject string, body []byte) (reply string) {
+	f.asked++
+	m := message{subject: subject, reply: f.inbox + strconv.FormatUint(f.asked, 10), data: body}
+	_, _ = f.pipe.Write(m.appendTo(nil))
+	return m.reply
+}
+
+// ask sends a request to JetStream and reads the answer into v.
+func (f *feed) ask(subject string, body []byte, v any) error {
+	reply, until := f.send(subject, body), time.Now().Add(answerTimeout)
+	for {
+		switch m, err := f.next(until); {
+		case err != nil:
+			return err
+		case m == nil:
+			return errTimeout
+		case isMessage(m) && string(m.Subject) == reply:
+			answer, err := answerIn(m)
+			return decodeAnswer(answer, err, v)
+		}
+	}
+}
+
+// dropConsumer ends the deliveries. The server removes the consumer later, because the client may lack the permission for that.
+func (f *feed) dropConsumer() {
+	if f.sid != "" {
+		_, _ = f.pipe.Write(codec.AppendUnsub(nil, []byte(f.sid), 0))
+	}
+	f.sid = ""
+}
+
+// createConsumer makes a consumer at the feed's position, and subscribes to it. The stream's state before and after shows whether
+// the consumer belongs to the expected stream.
+func (f *feed) createConsumer() error {
+	var before, after streamState
+	if err := f.ask(streamInfo+f.stream, nil, &before); err != nil {
+		return err
+	}
+	from := f.resumeAt(&before)
+	name, deliver := rand.Text(), f.inbox+"to."+strconv.FormatUint(f.asked, 10)
+	var created struct {
+		Pending   uint64 `json:"num_pending"`
+		Delivered struct {
+			Sequence uint64 `json:"stream_seq"`
+		} `json:"delivered"`
+	}
+	if err := f.ask(f.createSubject(name), f.createRequest(name, deliver, from), &created); err != nil {
+		return err
+	}
+	if err := f.ask(streamInfo+f.stream, nil, &after); err != nil {
+		return err
+	}
+	if !after.Created.Equal(before.Created) || f.resumeAt(&after).policy != from.policy || after.isOther(f.at) != before.isOther(f.at) {
+		return errConsumerLost
+	}
+	if f.listing && after.isOther(f.at) {
+		return failf(http.StatusConflict, "the bucket was created again")
+	}
+	f.sid, f.delivered, f.present = strconv.FormatUint(f.asked, 10), 0, after.State.Last
+	_, _ = f.pipe.Write(codec.AppendSub(nil, []byte(deliver), nil, []byte(f.sid)))
+	f.begin()
+	f.moveTo(from, &before, &after, created.Delivered.Sequence)
+	if created.Pending == 0 {
+		return f.reachedPresent()
+	}
+	return nil
+}
+
+// resumeAt returns the start of the next consumer.
+func (f *feed) resumeAt(s *streamState) start {
+	placed := f.at.created != 0
+	switch {
+	case f.start.policy == startValues && (!placed || f.listing || s.isOther(f.at) || s.removed() > f.at.sequence):
+		return f.start
+	case s.isOther(f.at), !placed && f.start.policy == startSequence && f.start.sequence == 0:
+		return start{policy: startSequence, sequence: s.removed() + 1}
+	case placed:
+		return start{policy: startSequence, sequence: f.at.sequence + 1}
+	case f.start.policy == startNew, f.start.sequence > s.State.Last:
+		return start{policy: startSequence, sequence: s.State.Last + 1}
+	}
+	return f.start
+}
+
+func (f *feed) createRequest(name, deliver string, from start) []byte {
+	type config struct {
+		Name        string        `json:"name"`
+		Description string        `json:"description"`
+		Deliver     string        `json:"deliver_subject"`
+		Filter      string        `json:"filter_subject,omitempty"`
+		Policy      string        `json:"deliver_policy"`
+		Sequence    uint64        `json:"opt_start_seq,omitempty"`
+		Time        time.Time     `json:"opt_start_time,omitzero"`
+		AckPolicy   string        `json:"ack_policy"`
+		MaxDeliver  int           `json:"max_deliver"`
+		FlowControl bool          `json:"flow_control"`
+		Heartbeat   time.Duration `json:"idle_heartbeat"`
+		Inactive    time.Duration `json:"inactive_threshold"`
+		HeadersOnly bool          `json:"headers_only,omitempty"`
+		Replicas    int           `json:"num_replicas"`
+		InMemory    bool          `json:"mem_storage"`
+	}
+	return encode(map[string]any{"stream_name": f.stream, "config": config{
+		Name: name, Description: "HTTP", Deliver: deliver, Filter: f.filter, Policy: from.policy, Sequence: from.sequence, Time: from.time,
+		AckPolicy: "none", MaxDeliver: 1, FlowControl: true, Heartbeat: heartbeat, Inactive: consumerLinger, HeadersOnly: f.listing, Replicas: 1, InMemory: true,
+	}})
+}
+
+// moveTo sets the position for a new consumer, and tells the reader what it has missed. skipped is the sequence before the
+// consumer's first one.
+func (f *feed) moveTo(from start, before, after *streamState, skipped uint64) {
+	was := f.at
+	if f.at.created = after.Created.UnixNano(); f.listing {
+		return
+	}
+	switch from.policy {
+	case startValues:
+		f.at.sequence, f.valuesUpTo, f.behind = 0, before.State.Last, true
+	case startSequence:
+		f.at.sequence = from.sequence - 1
+	default:
+		f.at.sequence = skipped
+	}
+	switch {
+	case after.isOther(was):
+		f.event("gap", f.at.String(), []byte(`{"reason":"recreated"}`))
+	case from.policy == startValues && was.created != 0:
+		f.gap(was.sequence+1, after.removed())
+	case from.policy == startSequence && after.removed() > f.at.sequence:
+		f.skipTo(after.removed())
+	case from.policy != startValues:
+		f.tellPosition()
+	}
+}
+
+// skipTo moves the position over removed messages.
+func (f *feed) skipTo(sequence uint64) {
+	first := f.at.sequence + 1
+	f.at.sequence = sequence
+	f.gap(first, sequence)
+}
+
+func (f *feed) gap(first, last uint64) {
+	f.event("gap", f.at.String(), encode(map[string]any{"reason": "removed", "first": first, "last": last}))
+}
+
+// tellPosition gives the reader an id without an event, so that it misses nothing if it returns before the next message.
+func (f *feed) tellPosition() { f.add("id: " + f.at.String() + "\n\n") }
+
+func (f *feed) reachedPresent() error {
+	if !f.behind || f.caughtUp == nil {
+		return nil
+	}
+	if f.behind = false; !f.caughtUp() {
+		return errComplete
+	}
+	return nil
+}
+
+// read passes on the deliveries of the consumer until that is lost.
+func (f *feed) read() error {
+	for {
+		m, err := f.next(time.Now().Add(silenceMax))
+		switch {
+		case err != nil:
+		case m == nil:
+			err = errConsumerLost
+		case isMessage(m) && string(m.SID) == f.sid:
+			if d, ok := parseDelivery(m.Reply); ok {
+				err = f.deliver(m, d)
+			} else {
+				err = f.control(m)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (f *feed) deliver(m *codec.Frame, d delivery) error {
+	if d.number != f.delivered+1 {
+		return errConsumerLost
+	}
+	if f.delivered++; d.sequence > f.at.sequence {
+		if f.filter == "" && d.sequence > f.at.sequence+1 {
+			f.skipTo(d.sequence - 1)
+		}
+		f.at.sequence = d.sequence
+		f.take(m, d)
+	}
+	if d.pending == 0 || d.sequence >= f.present && !f.listing {
+		return f.reachedPresent()
+	}
+	return nil
+}
+
+// control handles flow control, heartbeats, and the statuses that end a consumer.
+func (f *feed) control(m *codec.Frame) error {
+	header := m.Header()
+	if code, _ := codec.HeaderStatus(header); string(code) != "100" {
+		return errConsumerLost
+	}
+	number := func(key string) uint64 {
+		n, _ := strconv.ParseUint(string(codec.HeaderGet(header, key)), 10, 63)
+		return n
+	}
+	if len(m.Reply) == 0 && number("Nats-Last-Consumer") != f.delivered {
+		return errConsumerLost
+	}
+	if resume := cmp.Or(string(m.Reply), string(codec.HeaderGet(header, "Nats-Consumer-Stalled"))); plain(resume) {
+		_, _ = f.pipe.Write(codec.AppendPub(nil, []byte(resume), nil, nil))
+		return nil
+	}
+	if last := number("Nats-Last-Stream"); f.events && f.filter != "" && last > f.at.sequence {
+		f.at.sequence = last // the messages up to there do not match
+		f.tellPosition()
+	}
+	return f.reachedPresent()
+}

@@ -1,0 +1,89 @@
+package httpapi
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"peregrine/codec"
+)
+
+// headerPrefix marks the headers of messages in HTTP, in the spelling that net/http gives it.
+const headerPrefix = "Natsh-"
+
+// spellings are the headers of NATS that differ from the spelling of net/http. HTTP ignores case and NATS does not.
+var spellings = map[string]string{
+	"Nats-Ttl": "Nats-TTL", "Nats-Schedule-Ttl": "Nats-Schedule-TTL", "Kv-Operation": "KV-Operation",
+	"Traceparent": "traceparent", "Tracestate": "tracestate",
+}
+
+const (
+	idempotencyKey = "Idempotency-Key"
+	msgID          = "Nats-Msg-Id"
+)
+
+// messageHeader returns the header block for the message of a request; nil if it has no headers.
+func messageHeader(h http.Header) ([]byte, error) {
+	var lines map[string][]string
+	for field, values := range h {
+		name, ok := strings.CutPrefix(field, headerPrefix)
+		if field == idempotencyKey {
+			name, ok = msgID, h[headerPrefix+msgID] == nil
+		}
+		if !ok {
+			continue
+		}
+		if !isFieldName(name) {
+			return nil, failf(http.StatusBadRequest, "the header NatsH-%.100s has no valid name behind its prefix", name)
+		}
+		if known := spellings[name]; known != "" {
+			name = known
+		}
+		if lines == nil {
+			lines = make(map[string][]string)
+		}
+		lines[name] = values
+	}
+	if lines == nil {
+		return nil, nil
+	}
+	block := codec.AppendHeaderStart(nil)
+	for _, name := range slices.Sorted(maps.Keys(lines)) {
+		for _, value := range lines[name] {
+			block = codec.AppendHeaderLine(block, name, value)
+		}
+	}
+	return codec.AppendHeaderEnd(block), nil
+}
+
+// headerMap returns the lines of a header block; nil if it has none.
+func headerMap(block []byte) (lines map[string][]string) {
+	for it := codec.Headers(block); ; {
+		key, value, ok := it.Next()
+		if !ok {
+			return lines
+		}
+		if lines == nil {
+			lines = make(map[string][]string)
+		}
+		lines[string(key)] = append(lines[string(key)], string(value))
+	}
+}
+
+// addHeaders adds the lines of a header block to a response (I3). It leaves out the names that HTTP cannot carry.
+func addHeaders(h http.Header, block []byte) {
+	blank := func(r rune) rune {
+		if r < ' ' && r != '\t' || r == 0x7f {
+			return ' '
+		}
+		return r
+	}
+	for name, values := range headerMap(block) {
+		if isFieldName(name) {
+			for _, value := range values {
+				h["NatsH-"+name] = append(h["NatsH-"+name], strings.Map(blank, value))
+			}
+		}
+	}
+}

@@ -1,0 +1,137 @@
+package httpapi
+
+import (
+	"cmp"
+	"hash/maphash"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"peregrine/codec"
+)
+
+// This file has the three readers of a feed: the events of a stream, those of a bucket, and the list of keys.
+
+// followStream serves the messages of a stream.
+func (x *exchange) followStream(stream string) error {
+	f := &feed{stream: stream, filter: x.query.Get("filter")}
+	err := checkStream(stream)
+	if err == nil && x.query.Has("filter") {
+		err = checkFilter("filter", f.filter)
+	}
+	if f.filter == ">" {
+		f.filter = ""
+	}
+	if err == nil {
+		f.start, err = parseStart(x.query.Get("from"))
+	}
+	if err != nil {
+		return err
+	}
+	f.take = func(m *codec.Frame, d delivery) {
+		f.message(m, f.at.String(), messageEvent{Sequence: d.sequence, Time: d.time})
+	}
+	return f.serveEvents(x)
+}
+
+// parseStart reads the parameter from.
+func parseStart(from string) (start, error) {
+	switch from {
+	case "", "new":
+		return start{policy: startNew}, nil
+	case "first":
+		return start{policy: startSequence}, nil
+	case "last":
+		return start{policy: startLast}, nil
+	}
+	if sequence, err := strconv.ParseUint(from, 10, 64); err == nil {
+		return start{policy: startSequence, sequence: sequence}, nil
+	}
+	if at, err := time.Parse(time.RFC3339, strings.Replace(from, " ", "+", 1)); err == nil { // a query turns a plus into a blank
+		return start{policy: startTime, time: at.UTC()}, nil
+	}
+	return start{}, failf(http.StatusBadRequest, "from must be first, last, new, a sequence, or a time such as 2030-01-31T12:00:00Z")
+}
+
+// bucketFeed returns the feed for the present values of a bucket, and the beginning of its subjects.
+func (x *exchange) bucketFeed(bucket string) (f *feed, prefix string, err error) {
+	filter := ">"
+	if x.query.Has("filter") {
+		filter = x.query.Get("filter")
+	}
+	prefix = bucketSubject + bucket + "."
+	f = &feed{stream: bucketStream + bucket, filter: prefix + filter, start: start{policy: startValues}}
+	return f, prefix, cmp.Or(checkBucket(bucket), checkFilter("filter", filter))
+}
+
+// watchKeys serves the present values of a bucket, and then its changes.
+func (x *exchange) watchKeys(bucket string) error {
+	f, prefix, err := x.bucketFeed(bucket)
+	if err != nil {
+		return err
+	}
+	f.take = func(m *codec.Frame, d delivery) {
+		if operation := operationOf(m.Header()); operation == operationPut || d.sequence > f.valuesUpTo {
+			key := strings.TrimPrefix(string(m.Subject), prefix)
+			f.message(m, f.at.String(), messageEvent{Time: d.time, Key: key, Revision: d.sequence, Operation: operation})
+		}
+	}
+	f.caughtUp = func() (goOn bool) {
+		f.event("ready", f.at.String(), []byte("{}"))
+		return true
+	}
+	return f.serveEvents(x)
+}
+
+// listKeys sends the keys while it reads them.
+func (x *exchange) listKeys(bucket string) error {
+	f, prefix, err := x.bucketFeed(bucket)
+	if err != nil {
+		return err
+	}
+	f.listing = true
+	seed, listed := maphash.MakeSeed(), make(map[uint64]bool) // a key that changes meanwhile comes twice
+	f.take = func(m *codec.Frame, _ delivery) {
+		sum := maphash.Bytes(seed, m.Subject)
+		if operationOf(m.Header()) != operationPut || listed[sum] {
+			return
+		}
+		separator := ","
+		if len(listed) == 0 {
+			separator = "["
+		}
+		f.add(separator + string(encode(strings.TrimPrefix(string(m.Subject), prefix))))
+		listed[sum] = true
+	}
+	f.caughtUp = func() (goOn bool) {
+		if len(listed) == 0 {
+			f.add("[")
+		}
+		f.add("]\n")
+		return false
+	}
+	if err := f.prepare(x); err != nil {
+		return err
+	}
+	if f.streaming, err = x.openStreaming(Cookies{}); err != nil {
+		return err
+	}
+	return f.end(f.run())
+}
+
+func (f *feed) serveEvents(x *exchange) (err error) {
+	if id := x.r.Header.Get("Last-Event-ID"); id != "" {
+		var ok bool
+		if f.at, ok = parsePosition(id); !ok {
+			return failf(http.StatusBadRequest, "Last-Event-ID is not the id of an event of a stream")
+		}
+	}
+	if err := f.prepare(x); err != nil {
+		return err
+	}
+	if f.streaming, err = x.openEvents(); err != nil {
+		return err
+	}
+	return f.end(f.run())
+}

@@ -1,0 +1,33 @@
+// Package oidc logs clients in with the tokens of OpenID Connect providers and of Kubernetes.
+//
+// # Words
+//
+// An Issuer signs tokens, and its Rules turn their claims into an account and permissions. A template is a subject with
+// placeholders for claims. A key set holds the public keys of one issuer; they come from a file, or by discovery from the
+// issuer's web server. The library go-jose parses all tokens and keys, and verifies all signatures.
+//
+// # Use
+//
+//	LooksLikeToken ─▶ Verifier.Parse ─▶ Token.Verify ─▶ identity
+//	                                      │    ▲
+//	                        ErrUnknownKey ▼    │
+//	                                  Token.FetchKeys
+//
+// # Ownership
+//
+// Any goroutine may use a Verifier. Only LooksLikeToken is quick enough for an event loop. No method waits for the network: each
+// key set has a goroutine for that.
+//
+// # Invariants
+//
+//	I1  Only the configuration, and the discovery document of a configured issuer, name addresses and keys. A token never does.
+//	I2  Tokens with unknown keys cause at most one fetch in fetchPause for each issuer.
+//	I3  A failed fetch leaves the known keys in use.
+//	I4  A claim fills exactly the token of its placeholder, or the login is refused.
+//	I5  No error contains a token.
+//
+// # Sources
+//
+// OpenID Connect Core 1.0 section 3.1.3.7, and Discovery 1.0 section 4; RFC 7517 (keys), RFC 7519 (claims), RFC 6901 (JSON pointers);
+// "Managing Service Accounts" in the documentation of Kubernetes.
+package oidc

@@ -1,0 +1,189 @@
+package oidc
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"peregrine/account"
+)
+
+// Rule admits the tokens that have all of its Claims.
+type Rule struct {
+	Claims      map[string]string // by name or JSON pointer
+	Account     string
+	Permissions *account.Permissions // subjects are templates; nil allows all
+}
+
+func (r Rule) equal(o Rule) bool {
+	return maps.Equal(r.Claims, o.Claims) && r.Account == o.Account && r.Permissions.Equal(o.Permissions)
+}
+
+// valueMax bounds a claim that names a user or fills a placeholder, in bytes.
+const valueMax = 512
+
+// identify applies the first rule that matches verified claims.
+func (i *Issuer) identify(c claims) (*account.Identity, error) {
+	user, ok := scalar(c.find(i.UserClaim))
+	if !ok || user == "" || len(user) > valueMax || strings.ContainsFunc(user, unicode.IsControl) {
+		return nil, fmt.Errorf("its claim %s is missing or cannot name a user", i.UserClaim)
+	}
+	at := slices.IndexFunc(i.Rules, c.match)
+	if at < 0 {
+		return nil, fmt.Errorf("no rule matches the claims of user %q", user)
+	}
+	permissions, err := c.fill(i.Rules[at].Permissions)
+	if err != nil {
+		return nil, fmt.Errorf("user %q, rule %d: %w", user, at+1, err)
+	}
+	id := account.NewIdentity(i.Rules[at].Account)
+	id.User, id.Label, id.IssuedBy, id.Permissions = user, labelPrefix+user, i.URL, permissions
+	return id, nil
+}
+
+// claims are all claims of a token. Numbers keep their digits, so that large ids stay different.
+type claims map[string]any
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (c *claims) UnmarshalJSON(text []byte) error {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	return d.Decode((*map[string]any)(c))
+}
+
+var pointerEscapes = strings.NewReplacer("~1", "/", "~0", "~")
+
+// find returns a claim by its name or by a JSON pointer; nil if there is none.
+func (c claims) find(name string) any {
+	pointer, ok := strings.CutPrefix(name, "/")
+	if !ok {
+		return c[name]
+	}
+	var value any = map[string]any(c)
+	for step := range strings.SplitSeq(pointer, "/") {
+		switch v := value.(type) {
+		case map[string]any:
+			value = v[pointerEscapes.Replace(step)]
+		case []any:
+			i, err := strconv.ParseUint(step, 10, 31)
+			if err != nil || int(i) >= len(v) {
+				return nil
+			}
+			value = v[i]
+		default:
+			return nil
+		}
+	}
+	return value
+}
+
+// scalar returns the text of a string, a number or a boolean.
+func scalar(value any) (text string, ok bool) {
+	switch v := value.(type) {
+	case string:
+		return v, true
+	case json.Number:
+		return v.String(), true
+	case bool:
+		return strconv.FormatBool(v), true
+	}
+	return "", false
+}
+
+func (c claims) match(r Rule) bool {
+	for name, want := range r.Claims {
+		values, isList := c.find(name).([]any)
+		if !isList {
+			values = []any{c.find(name)}
+		}
+		if !slices.ContainsFunc(values, func(v any) bool { text, ok := scalar(v); return ok && text == want }) {
+			return false
+		}
+	}
+	return true
+}
+
+// fill returns p with claims in place of its placeholders.
+func (c claims) fill(p *account.Permissions) (*account.Permissions, error) {
+	if p == nil {
+		return nil, nil
+	}
+	var failed error
+	list := func(templates []string) []string {
+		subjects := slices.Clone(templates)
+		for i := range subjects {
+			var err error
+			if subjects[i], err = expand(subjects[i], c.token); err != nil {
+				failed = err
+			}
+		}
+		return subjects
+	}
+	both := func(s *account.SubjectPermission) *account.SubjectPermission {
+		if s == nil {
+			return nil
+		}
+		return &account.SubjectPermission{Allow: list(s.Allow), Deny: list(s.Deny)}
+	}
+	filled := &account.Permissions{Publish: both(p.Publish), Subscribe: both(p.Subscribe), Responses: p.Responses}
+	return filled, failed
+}
+
+// token returns a claim as a part of a subject (I4). first is set if the subject begins with it: "$JS" or "_INBOX" would there
+// reach the subjects of the server and of other clients.
+func (c claims) token(name string, first bool) (string, error) {
+	text, ok := scalar(c.find(name))
+	widens := func(r rune) bool {
+		return r == '.' || r == '*' || r == '>' || unicode.IsSpace(r) || unicode.IsControl(r)
+	}
+	switch {
+	case !ok || text == "" || len(text) > valueMax:
+		return "", fmt.Errorf("the permissions need the claim %s, which is missing, empty, too long or not a single value", name)
+	case strings.ContainsFunc(text, widens):
+		return "", fmt.Errorf("the permissions need the claim %s, which has a dot, a blank or a wildcard", name)
+	case first && (text[0] == '$' || text[0] == '_'):
+		return "", fmt.Errorf("a subject of the permissions begins with the claim %s, which begins with $ or _", name)
+	}
+	return text, nil
+}
+
+// expand replaces each {{name}} in a template by its value.
+func expand(template string, value func(name string, first bool) (string, error)) (string, error) {
+	var subject strings.Builder
+	for rest := template; ; {
+		before, after, found := strings.Cut(rest, "{{")
+		name, after, closed := strings.Cut(after, "}}")
+		if strings.Contains(before, "}}") || found && (!closed || name == "" || strings.Contains(name, "{")) {
+			return "", errors.New("a placeholder has the form {{name}}")
+		}
+		if subject.WriteString(before); !found {
+			return subject.String(), nil
+		}
+		text, err := value(name, subject.Len() == 0)
+		if err != nil {
+			return "", err
+		}
+		subject.WriteString(text)
+		rest = after
+	}
+}
+
+// CheckTemplate returns an error if a subject has a malformed placeholder.
+func CheckTemplate(template string) error {
+	_, err := expand(template, func(name string, _ bool) (string, error) {
+		if strings.ContainsAny(name, "() \t") {
+			return "", errors.New("a placeholder has only the name of a claim, such as {{sub}}")
+		}
+		return "x", nil
+	})
+	if err != nil {
+		return fmt.Errorf("subject %q: %w", template, err)
+	}
+	return nil
+}

@@ -1,0 +1,25 @@
+// Package ratelimit keeps the budgets that limit how fast clients publish, and how many connections they have.
+//
+// # Words
+//
+// A Rule gives a budget to an account, to one user, or to each user. A Share is the claim of one connection on its budgets: at most
+// that of its account and that of its user. A budget holds, for messages and for bytes, the time up to which they are paid for.
+// Each message moves these times ahead. A client has to pause while one of them lies more than the rule's burst in the future.
+//
+//	           now        now + burst
+//	────────────┼──────────────┼─────────┬──────▶ time
+//	                           └─ pause ─┘paid
+//
+// # Ownership
+//
+// All loops share a Table and its budgets. Spending takes no lock; joining and leaving take one briefly.
+//
+// # Invariants
+//
+//	I1  Neither a new connection nor a reload renews a budget whose rule is unchanged.
+//	I2  A budget without connections is forgotten soon after it is paid up.
+//
+// # Sources
+//
+// The generic cell rate algorithm, ITU-T I.371.
+package ratelimit

@@ -1,0 +1,148 @@
+package consumer
+
+import (
+	"slices"
+
+	"peregrine/jetstream/store"
+)
+
+// backlog has the messages that were not delivered when the keys or the filter changed. Under the new keys, delivered and
+// deferred messages of one key may alternate, so the backlog has one bit for each sequence. The consumer examines its messages
+// again, before all later ones. It ends when all messages below its end are settled.
+type backlog struct {
+	pages   map[store.Seq][]byte // by sequence / pageSeqs; immutable
+	numbers []store.Seq          // of the pages, ascending
+	cursor  store.Seq            // the first sequence that was not examined again
+	end     store.Seq            // it knows the sequences below
+	rest    uint64               // its matching messages from cursor on, see keyOrder.counted
+}
+
+const pageSeqs = 4096
+
+// unexamined reports whether the frontier lies in the backlog. A nil backlog is empty in this and the next methods.
+func (b *backlog) unexamined() bool { return b != nil && b.cursor < b.end }
+
+func (b *backlog) has(seq store.Seq) bool {
+	if b == nil {
+		return false
+	}
+	page := b.pages[seq/pageSeqs]
+	return page != nil && page[seq%pageSeqs/8]&(1<<(seq%8)) != 0
+}
+
+// excludes reports whether the backlog knows that a message is not for delivery.
+func (b *backlog) excludes(seq store.Seq) bool { return b != nil && seq < b.end && !b.has(seq) }
+
+func (b *backlog) recount(c *Consumer) error {
+	if !b.unexamined() {
+		return nil
+	}
+	b.rest = 0
+	return b.walk(c, func(store.Seq, string) bool {
+		b.rest++
+		return true
+	})
+}
+
+// walk visits the matching messages from the cursor on, until visit returns false.
+func (b *backlog) walk(c *Consumer, visit func(store.Seq, string) bool) (err error) {
+	at, _ := slices.BinarySearch(b.numbers, b.cursor/pageSeqs)
+	for more := true; more && err == nil && at < len(b.numbers); at++ {
+		first := b.numbers[at] * pageSeqs
+		err = c.msgs.Walk(c.cfg.Filter, max(first, b.cursor), min(first+pageSeqs, b.end)-1, func(seq store.Seq, subject string) bool {
+			more = !b.has(seq) || visit(seq, subject)
+			return more
+		})
+	}
+	return err
+}
+
+func (b *backlog) add(seq store.Seq) {
+	page := b.pages[seq/pageSeqs]
+	if page == nil {
+		page = make([]byte, pageSeqs/8)
+		b.pages[seq/pageSeqs] = page
+	}
+	page[seq%pageSeqs/8] |= 1 << (seq % 8)
+	b.cursor = min(b.cursor, seq)
+}
+
+// readBacklog returns the stored backlog, or nil. limit is the sequence after the stream's last message.
+func readBacklog(stored []store.Attribute, limit store.Seq) *backlog {
+	if len(stored) == 0 {
+		return nil
+	}
+	b, exists := &backlog{pages: map[store.Seq][]byte{}}, false
+	for _, a := range stored {
+		if number, ok := numberOf(attrPage, a.Key); ok && len(a.Value) == pageSeqs/8 {
+			b.pages[number], b.numbers = a.Value, append(b.numbers, number)
+		} else if a.Key == string(attrBacklog) {
+			var end, cursor uint64
+			readNumbers(a.Value, &end, &cursor)
+			b.end, b.cursor, exists = min(store.Seq(end), limit), store.Seq(max(cursor, 1)), true
+		}
+	}
+	if !exists {
+		return nil
+	}
+	return b
+}
+
+func (c *Consumer) moveCursor(to store.Seq) {
+	c.keys.backlog.cursor = to
+	c.saveBounds(c.keys.backlog)
+}
+
+func (c *Consumer) saveBounds(b *backlog) {
+	c.state.SetAttribute(string(attrBacklog), appendNumbers(nil, uint64(b.end), uint64(b.cursor)))
+}
+
+// collectBacklog returns all messages below c.next that wait for their first delivery. It changes nothing. If the store fails, the
+// result has all sequences that may wait: a message that comes twice is better than one that never comes.
+func (c *Consumer) collectBacklog() *backlog {
+	b := &backlog{pages: map[store.Seq][]byte{}, cursor: c.next, end: c.next}
+	for _, seq := range c.skip {
+		b.add(seq)
+	}
+	if c.keys == nil {
+		return b
+	}
+	from, frontier := c.keys.oldest(), c.frontier()
+	err := c.msgs.Walk(c.cfg.Filter, from, c.next-1, func(seq store.Seq, subject string) bool {
+		if seq >= frontier && c.keys.backlog.has(seq) || c.deferringKeyOf(seq, subject) != nil {
+			b.add(seq)
+		}
+		return true
+	})
+	for seq := from; err != nil && seq < c.next; seq++ {
+		if _, pending := c.state.Pending(seq); !pending && !c.msgs.Missing(seq) {
+			b.add(seq)
+		}
+	}
+	return b
+}
+
+// replaceBacklog stores b instead of the deferred messages and the former backlog. b may be nil. loadKeys must follow.
+func (c *Consumer) replaceBacklog(b *backlog) {
+	for _, a := range c.state.Attributes() {
+		if a.Key != "" && (a.Key[0] == attrKey || a.Key[0] == attrPage || a.Key[0] == attrBacklog) {
+			c.state.SetAttribute(a.Key, nil)
+		}
+	}
+	if b == nil || len(b.pages) == 0 && c.pending == 0 {
+		return
+	}
+	for number, page := range b.pages { // a commit sorts the keys
+		c.state.SetAttribute(numberedKey(attrPage, number), page)
+	}
+	c.saveBounds(b)
+}
+
+// endBacklog removes a backlog whose messages are all settled.
+func (c *Consumer) endBacklog() {
+	for _, number := range c.keys.backlog.numbers {
+		c.state.SetAttribute(numberedKey(attrPage, number), nil)
+	}
+	c.state.SetAttribute(string(attrBacklog), nil)
+	c.keys.backlog = nil
+}

@@ -1,0 +1,77 @@
+package consumer
+
+import (
+	"cmp"
+	"slices"
+
+	"peregrine/jetstream/store"
+)
+
+// A consumer with keys or letters does not deliver in the order of the stream. So the two numbers of its ack floor
+// come from different messages.
+
+// reorders reports whether the first deliveries may have another order than the stream.
+func (c *Consumer) reorders() bool { return c.keys != nil || c.letters != nil }
+
+// sortPending builds the orders of the ledger from the stored state.
+func (c *Consumer) sortPending() {
+	if c.pending == 0 {
+		return
+	}
+	all := slices.DeleteFunc(c.state.AllPending(nil), func(p store.PendingMessage) bool { return p.Time == spentTime })
+	if c.reorders() {
+		slices.SortStableFunc(all, func(a, b store.PendingMessage) int { return cmp.Compare(a.Delivery, b.Delivery) })
+	}
+	c.openLedger()
+	c.order = seqQueue{}
+	for _, p := range all {
+		c.order.push(p.Stream)
+	}
+}
+
+// raiseFloor moves the ack floor below the oldest message that is pending or waits, if a message has gone since the last call. It
+// uses only memory.
+func (c *Consumer) raiseFloor() {
+	if !c.floorBehind {
+		return
+	}
+	c.floorBehind = false
+	low := returnedFirst
+	c.state.EachFrom(c.state.AckFloor().Stream+1, func(p store.PendingMessage) bool {
+		if p.Time != spentTime {
+			low = min(p.Stream, low)
+		}
+		return p.Time == spentTime
+	})
+	if len(c.skip) > 0 {
+		low = min(low, c.skip[0])
+	}
+	if o := c.keys; o != nil {
+		if low = min(low, o.oldest()); o.backlog != nil && low >= o.backlog.end {
+			c.endBacklog()
+		}
+	}
+	delivered, floor := c.state.Delivered(), c.state.AckFloor()
+	floor.Stream = max(floor.Stream, min(low-1, delivered.Stream))
+	if first, ok := c.lowest(); ok {
+		floor.Delivery = max(floor.Delivery, max(first.Delivery, 1)-1)
+	} else {
+		floor.Delivery = delivered.Delivery
+	}
+	c.state.Stand(delivered, floor)
+}
+
+// arrange builds the state of keys and letters from the stored state, after a start or a change.
+func (c *Consumer) arrange(now int64) {
+	if (len(c.cfg.Keys) > 0 || c.keys.reading()) && len(c.skip) > 0 && c.state.Attribute(string(attrBacklog)) == nil {
+		c.replaceBacklog(c.collectBacklog())
+	}
+	c.loadKeys()
+	c.loadLetters()
+	c.sortPending()
+	if c.letters != nil {
+		c.letters.review(now)
+	}
+	c.floorBehind = c.reorders()
+	c.raiseFloor()
+}

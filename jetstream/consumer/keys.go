@@ -1,0 +1,290 @@
+package consumer
+
+import (
+	"reflect"
+	"strings"
+
+	"peregrine/internal/minheap"
+	"peregrine/jetstream/store"
+	"peregrine/jetstream/store/subjecttree"
+)
+
+// A KeyLimit bounds the pending messages of each key among the subjects of a filter.
+type KeyLimit struct {
+	Filter string
+	// Tokens has the positions of the wildcards that form the key, ascending from 0. nil makes the whole subject the key.
+	Tokens []int
+	Max    int
+}
+
+// keyOrder is the state of a consumer with KeyLimits. Messages below the frontier are examined: they are delivered, or deferred.
+// The deferred messages of a key are all its messages between two sequences, so a key needs constant memory.
+//
+//	stream   a1 b1 a2 b2 a3 c1 a4 │ b3 c2        a: pending a1, deferred from a2 to a4
+//	                     frontier ┘
+type keyOrder struct {
+	byName    keyTable // keys with pending or waiting messages
+	ofPending holderTable
+	deferring minheap.Heap[deferringKey] // keys with deferred messages, the oldest first
+	open      minheap.Heap[openKey]      // keys with room and a waiting message, the oldest first
+
+	deferred uint64 // messages of all keys, if counted is set
+	counted  bool   // all keys and the backlog know their numbers of messages
+	doubted  []*key // these have to count their messages again
+	advised  bool   // the advisory about the limit was sent, and at least half as many keys still wait
+
+	backlog  *backlog // may be nil
+	upcoming []located
+	head     int // of upcoming
+	shelf    shelf
+	spare    []*key
+
+	// The argument and the results of the last call of nameOf.
+	subject string
+	name    []byte
+	limit   int
+	hash    uint64
+}
+
+// located is a message that the index has found.
+type located struct {
+	seq     store.Seq
+	subject string
+}
+
+// key is one key. Its name is a pattern that matches its subjects.
+type key struct {
+	name         string
+	max, pending int
+	hash         uint64 // of name
+	chain        *key   // see keyTable
+
+	from, last store.Seq // bounds of the deferred messages; 0: there are none
+	count      uint64
+	since      int64 // the key has not moved since this time
+	next       [keyNext]store.Seq
+	known      int // next has the first so many deferred messages
+
+	returned            []store.Seq // these go before the deferred messages
+	deferringAt, openAt int         // 1 + the index in a heap; 0: not in it
+}
+
+// keyNext is the number of deferred messages of a key that one search finds.
+const keyNext = 8
+
+type deferringKey struct{ *key }
+
+func (k deferringKey) Before(other deferringKey) bool { return k.from < other.from }
+func (k deferringKey) SetIndex(i int)                 { k.deferringAt = i + 1 }
+
+type openKey struct{ *key }
+
+func (k openKey) Before(other openKey) bool { return k.from < other.from }
+func (k openKey) SetIndex(i int)            { k.openAt = i + 1 }
+
+func (k *key) waits() bool { return k.from != 0 || len(k.returned) > 0 }
+
+// blocks reports whether a further message of the key has to wait. k may be nil.
+func (k *key) blocks() bool { return k != nil && (k.pending >= k.max || k.waits()) }
+
+// nameOf returns the name of a subject's key, which is valid until the next call, and its limit. 0 means that there is no key.
+func (o *keyOrder) nameOf(limits []KeyLimit, subject string) (name []byte, limit int) {
+	if subject != o.subject {
+		o.subject = subject
+		o.name, o.limit = appendName(o.name[:0], limits, subject)
+		o.hash = hashOf(o.name)
+	}
+	return o.name, o.limit
+}
+
+func appendName(name []byte, limits []KeyLimit, subject string) (_ []byte, limit int) {
+	for i := range limits {
+		l := &limits[i]
+		if !subjecttree.Matches(l.Filter, subject) {
+			continue
+		}
+		if l.Tokens == nil {
+			return append(name, subject...), l.Max
+		}
+		filter, rest, chosen := l.Filter, subject, l.Tokens
+		for at := 0; len(chosen) > 0; at++ {
+			var token, own string
+			token, filter, _ = strings.Cut(filter, ".")
+			if own, rest, _ = strings.Cut(rest, "."); at == chosen[0] {
+				token, chosen = own, chosen[1:]
+			}
+			if name = append(name, token...); filter != "" {
+				name = append(name, '.')
+			}
+		}
+		return append(name, filter...), l.Max
+	}
+	return name, 0
+}
+
+// keyOf returns the key of a subject, or nil if the subject has no key, or its key has no messages.
+func (c *Consumer) keyOf(subject string) *key {
+	if name, limit := c.keys.nameOf(c.cfg.Keys, subject); limit > 0 {
+		return c.keys.byName.find(c.keys.hash, name)
+	}
+	return nil
+}
+
+// makeKey is keyOf, but adds a missing key. The caller gives that key a message.
+func (c *Consumer) makeKey(subject string) *key {
+	name, limit := c.keys.nameOf(c.cfg.Keys, subject)
+	if limit == 0 {
+		return nil
+	}
+	if k := c.keys.byName.find(c.keys.hash, name); k != nil {
+		return k
+	}
+	if string(name) != subject { // otherwise the key shares the string of the index
+		subject = string(name)
+	}
+	return c.keys.add(subject, c.keys.hash, limit)
+}
+
+func (o *keyOrder) add(name string, hash uint64, limit int) (k *key) {
+	if n := len(o.spare); n > 0 {
+		k, o.spare = o.spare[n-1], o.spare[:n-1]
+	} else {
+		k = new(key)
+	}
+	k.name, k.hash, k.max = name, hash, limit
+	o.byName.add(k)
+	return k
+}
+
+// sparesMax bounds the unused keys that a consumer keeps.
+const sparesMax = 1024
+
+// review puts a changed key into its places, and frees it if it has no messages.
+func (o *keyOrder) review(k *key) {
+	place(&o.deferring, deferringKey{k}, &k.deferringAt, k.from != 0)
+	place(&o.open, openKey{k}, &k.openAt, k.pending < k.max && k.waits())
+	if k.pending > 0 || k.waits() {
+		return
+	}
+	o.byName.remove(k)
+	if *k = (key{}); len(o.spare) < sparesMax {
+		o.spare = append(o.spare, k)
+	}
+}
+
+// place adds e to a heap, moves it there, or removes it. at is 1 + its index.
+func place[T minheap.Element[T]](h *minheap.Heap[T], e T, at *int, wanted bool) {
+	switch {
+	case wanted && *at == 0:
+		h.Push(e)
+	case wanted:
+		h.Fix(*at - 1)
+	case *at != 0:
+		h.Remove(*at - 1)
+		*at = 0
+	}
+}
+
+// hold counts a pending message for its key, which may be nil.
+func (c *Consumer) hold(seq store.Seq, k *key) {
+	if k != nil {
+		c.keys.ofPending.add(seq, k, c.cfg.MaxAckPending)
+		k.pending++
+		c.keys.review(k)
+	}
+}
+
+// free undoes hold.
+func (o *keyOrder) free(seq store.Seq) {
+	if k := o.ofPending.take(seq); k != nil {
+		k.pending--
+		o.review(k)
+	}
+}
+
+// oldest returns a sequence below which no message is deferred or in the backlog.
+func (o *keyOrder) oldest() store.Seq {
+	low := returnedFirst
+	if len(o.deferring) > 0 {
+		low = o.deferring[0].from
+	}
+	if o.backlog.unexamined() {
+		low = min(low, o.backlog.cursor)
+	}
+	return low
+}
+
+// cool frees the memory that only a consumer in use needs.
+func (o *keyOrder) cool() {
+	o.upcoming, o.head, o.shelf, o.spare = nil, 0, shelf{}, nil
+	if o.byName.len == 0 {
+		o.byName, o.ofPending, o.deferring, o.open = keyTable{}, holderTable{}, nil, nil
+	}
+}
+
+// loadKeys builds the state of the keys from the stored state. The keys count their messages later.
+func (c *Consumer) loadKeys() {
+	old := c.keys
+	c.keys = nil
+	stored := c.state.Attributes()
+	backlog := readBacklog(stored, c.lastStored()+1)
+	if len(c.cfg.Keys) == 0 && backlog == nil && !old.reading() {
+		return
+	}
+	o := &keyOrder{backlog: backlog}
+	if c.keys = o; old != nil {
+		o.shelf, o.advised = old.shelf, old.advised
+	}
+	if backlog != nil {
+		c.skip, c.gone, c.next = nil, nil, max(c.next, backlog.end)
+	}
+	for _, a := range stored {
+		if name, ok := strings.CutPrefix(a.Key, string(attrKey)); ok {
+			c.loadKey(name, a.Value)
+		}
+	}
+	for _, p := range c.state.AllPending(nil) {
+		c.msgs.Spend(2)
+		if subject, ok := c.subjectOf(p.Stream); ok && p.Time != spentTime {
+			c.hold(p.Stream, c.makeKey(subject))
+		}
+	}
+}
+
+func (c *Consumer) loadKey(name string, value []byte) {
+	var from, since uint64
+	readNumbers(value, &from, &since)
+	_, limit := c.keys.nameOf(c.cfg.Keys, name) // a name matches the filter that has made it
+	k := c.keys.add(name, hashOf([]byte(name)), max(limit, 1))
+	k.from, k.last, k.since = store.Seq(max(from, 1)), c.frontier()-1, int64(since)
+	c.keys.review(k)
+}
+
+// subjectOf returns the subject of a message that is stored or returned.
+func (c *Consumer) subjectOf(seq store.Seq) (string, bool) {
+	if seq >= returnedFirst {
+		m, ok := c.returnedMessage(seq)
+		return string(m.Subject), ok
+	}
+	subject, err := c.msgs.Subject(seq)
+	return subject, err == nil
+}
+
+// changesKeys reports whether a new configuration may give a deferred message another key.
+func (c *Consumer) changesKeys(cfg *Config) bool {
+	return !reflect.DeepEqual(c.cfg.Keys, cfg.Keys) || c.keys != nil && !reflect.DeepEqual(c.cfg.Filter, cfg.Filter)
+}
+
+// Stuck returns the key whose deferred messages have waited for the longest time, and the beginning of that wait. The name
+// is empty if no message is deferred.
+func (c *Consumer) Stuck() (name string, since int64) {
+	if c.keys == nil {
+		return "", 0
+	}
+	for _, k := range c.keys.deferring {
+		if name == "" || k.since < since {
+			name, since = k.name, k.since
+		}
+	}
+	return name, since
+}

@@ -1,0 +1,199 @@
+package consumer
+
+import (
+	"strings"
+	"unicode/utf8"
+
+	"peregrine/jetstream/store"
+)
+
+// A LetterPort is a Port that knows where dead letters go.
+type LetterPort interface {
+	// Circles reports whether a letter of a message with this subject would lead back to a stream that has held it.
+	Circles(subject string) bool
+}
+
+// Letters is the part of a consumer that has its dead letters. The owner stores a letter elsewhere, and may bring it back.
+//
+//	pending ─ term, last delivery ─▶ failed ─ Stored ─▶ settled
+//	   ▲                                                    ┆ the letter is in another stream
+//	   └────── delivery ────── returned ◀──── Return ───────┘
+//
+// A failed message stays pending, but gets no further delivery, and answers to it have no effect.
+type Letters struct {
+	c      *Consumer
+	failed int
+	fresh  seqQueue // failed messages that Next has not given out
+
+	lastID      store.Seq
+	ids         map[store.Seq]store.Seq // of the returned messages, by the sequence that clients see
+	queue       seqQueue                // returned messages that were not examined
+	undelivered int                     // returned messages before their first delivery
+	bytes       int                     // of all returned messages
+}
+
+// A Failure describes a message that waits to become a letter.
+type Failure struct {
+	Seq        store.Seq // in the stream, or the id of a returned message
+	Delivery   store.DeliverySeq
+	Time       int64 // of the failure; with Seq and Delivery it identifies the letter
+	Deliveries uint32
+	Terminated bool   // otherwise the message has reached MaxDeliver
+	Detail     string // the text of the term
+}
+
+// detailMax bounds the text of a term, in bytes.
+const detailMax = 1024
+
+// Letters returns nil if the consumer makes no letters and has no returned messages. The result is valid until the next
+// Update or Reset.
+func (c *Consumer) Letters() *Letters { return c.letters }
+
+// Waiting returns the number of failed messages.
+func (l *Letters) Waiting() int { return l.failed }
+
+// Next returns each failed message once, and again after an Update or a Reset. ok is false if there is no further one.
+func (l *Letters) Next() (seq store.Seq, ok bool) {
+	if l.fresh.len() == 0 {
+		return 0, false
+	}
+	return l.fresh.pop(), true
+}
+
+// Failure returns false if the message does not wait to become a letter.
+func (l *Letters) Failure(seq store.Seq) (Failure, bool) {
+	f, _, ok := l.failure(seq)
+	return f, ok
+}
+
+func (l *Letters) failure(seq store.Seq) (Failure, store.PendingMessage, bool) {
+	value := l.c.state.Attribute(numberedKey(attrFailure, seq))
+	p, pending := l.c.state.Pending(seq)
+	var time, terminated uint64
+	detail := readNumbers(value, &time, &terminated)
+	return Failure{seq, p.Delivery, int64(time), p.Deliveries, terminated == 1, string(detail)}, p, value != nil && pending
+}
+
+// Stored settles a failed message whose letter is stored. It returns false if that failure does not wait. Call Run afterwards.
+func (l *Letters) Stored(f *Failure, now int64) bool {
+	own, p, ok := l.failure(f.Seq)
+	if !ok || own.Time != f.Time || own.Delivery != f.Delivery {
+		return false
+	}
+	l.c.lastAck = now
+	l.c.settle(p)
+	return true
+}
+
+// hasFailed reports whether a message waits to become a letter.
+func (c *Consumer) hasFailed(seq store.Seq) bool {
+	return c.letters != nil && c.letters.failed > 0 && c.state.Attribute(numberedKey(attrFailure, seq)) != nil
+}
+
+// makesLetter reports whether a failure of a message leads to a letter.
+func (c *Consumer) makesLetter(seq store.Seq) bool {
+	if !c.cfg.DeadLetters {
+		return false
+	}
+	subject, exists := c.subjectOf(seq)
+	port, ok := c.port.(LetterPort)
+	return exists && !(ok && port.Circles(subject))
+}
+
+// fail lets a pending message wait for its letter.
+func (l *Letters) fail(seq store.Seq, terminated bool, detail string, now int64) {
+	flag := uint64(0)
+	if terminated {
+		flag = 1
+	}
+	l.c.state.SetAttribute(numberedKey(attrFailure, seq), append(appendNumbers(make([]byte, 0, 16), uint64(now), flag), oneLine(detail)...))
+	delete(l.c.queued, seq)
+	l.failed++
+	l.fresh.push(seq)
+}
+
+// oneLine returns the beginning of a text, with blanks for its control characters.
+func oneLine(text string) string {
+	if cut := detailMax; len(text) > cut {
+		for cut > detailMax-utf8.UTFMax && !utf8.RuneStart(text[cut]) {
+			cut--
+		}
+		text = text[:cut]
+	}
+	return strings.Map(func(r rune) rune {
+		if r < ' ' || r == 0x7f {
+			return ' '
+		}
+		return r
+	}, text)
+}
+
+// forget removes what the letters know of a message that is no longer pending.
+func (l *Letters) forget(seq store.Seq) {
+	if l.c.hasFailed(seq) {
+		l.c.state.SetAttribute(numberedKey(attrFailure, seq), nil)
+		l.failed--
+	}
+	if seq >= returnedFirst {
+		l.dropReturned(seq)
+	}
+}
+
+// loadLetters builds the state of the letters from the stored state.
+func (c *Consumer) loadLetters() {
+	l := &Letters{c: c, lastID: returnedFirst - 1}
+	for _, a := range c.state.Attributes() {
+		c.msgs.Spend(1)
+		if id, ok := numberOf(attrReturned, a.Key); ok && id >= returnedFirst {
+			l.loadReturned(id)
+		} else if seq, ok := numberOf(attrFailure, a.Key); !ok {
+			continue
+		} else if p, ok := c.state.Pending(seq); ok && p.Time != spentTime {
+			l.failed++
+			l.fresh.push(seq)
+		} else {
+			c.state.SetAttribute(a.Key, nil)
+		}
+	}
+	if c.letters = nil; c.cfg.DeadLetters || l.failed > 0 || len(l.ids) > 0 {
+		c.letters = l
+	}
+}
+
+// review applies the present configuration to the pending messages.
+func (l *Letters) review(now int64) {
+	c, revived := l.c, false
+	for _, p := range c.state.AllPending(nil) {
+		c.msgs.Spend(1)
+		f, failed := l.Failure(p.Stream)
+		_, queued := c.queued[p.Stream]
+		switch limit := c.cfg.MaxDeliver; {
+		case failed && !c.cfg.DeadLetters && f.Terminated:
+			c.settle(p)
+		case failed && !c.cfg.DeadLetters:
+			c.spend(p)
+		case failed || !c.cfg.DeadLetters:
+		case p.Time == spentTime && c.makesLetter(p.Stream):
+			l.revive(p, now)
+			revived = true
+		case p.Time != spentTime && limit > 0 && (int(p.Deliveries) > limit || queued):
+			c.exhausted(p, now)
+		}
+	}
+	if revived {
+		c.sortPending()
+	}
+}
+
+// revive lets a spent message become a letter.
+func (l *Letters) revive(p store.PendingMessage, now int64) {
+	c := l.c
+	p.Time = now
+	c.state.Put(p)
+	c.openLedger()
+	c.spent--
+	if c.pending++; p.Deliveries > 1 {
+		c.repeated++
+	}
+	l.fail(p.Stream, false, "", now)
+}

@@ -1,0 +1,163 @@
+package consumer
+
+import (
+	"peregrine/jetstream/store"
+)
+
+// A returned message has come back from its letter. Its stream may have removed it, and other consumers must not get it, so it lies in
+// the consumer's state. It has an id above all sequences, under which it becomes pending like any other message. Clients see
+// its former sequence, unless that could name another message of this consumer. Then they see the id.
+
+// returnedFirst is the lowest id. Clients parse it as a signed number.
+const returnedFirst store.Seq = 3 << 61
+
+// returnedOverhead is the memory of a returned message beside its bytes.
+const returnedOverhead = 128
+
+// Bytes returns the memory of the returned messages.
+func (l *Letters) Bytes() int { return l.bytes }
+
+// Return gives the consumer a message again, with a fresh count. m is borrowed. Call Run afterwards.
+func (l *Letters) Return(m *store.Message) {
+	l.lastID++
+	shown := m.Seq
+	if !l.mayShow(shown) {
+		shown = l.lastID
+	}
+	l.bytes += l.saveReturned(l.lastID, shown, m)
+	l.addReturned(l.lastID, shown)
+}
+
+// mayShow reports whether an answer with this sequence can mean no other message.
+func (l *Letters) mayShow(seq store.Seq) bool {
+	return seq != 0 && seq <= l.c.state.Delivered().Stream && l.ids[seq] == 0 && !l.c.Needs(seq)
+}
+
+// saveReturned stores a returned message, and returns its memory.
+//
+// Shape, uvarints: shown sequence | sequence | time | length of the subject | length of the header; then subject, header, payload.
+func (l *Letters) saveReturned(id, shown store.Seq, m *store.Message) int {
+	size := len(m.Subject) + len(m.Header) + len(m.Payload)
+	value := appendNumbers(make([]byte, 0, 32+size), uint64(shown), uint64(m.Seq), uint64(m.Time), uint64(len(m.Subject)), uint64(len(m.Header)))
+	l.c.state.SetAttribute(numberedKey(attrReturned, id), append(append(append(value, m.Subject...), m.Header...), m.Payload...))
+	return size + returnedOverhead
+}
+
+func (l *Letters) addReturned(id, shown store.Seq) {
+	if l.ids == nil {
+		l.ids = map[store.Seq]store.Seq{}
+	}
+	l.ids[shown] = id
+	if _, pending := l.c.state.Pending(id); !pending {
+		l.queue.push(id)
+		l.undelivered++
+	}
+}
+
+// storedMessage is a returned message as the state has it.
+type storedMessage struct {
+	store.Message
+	shown store.Seq
+}
+
+func (m *storedMessage) memory() int {
+	return len(m.Subject) + len(m.Header) + len(m.Payload) + returnedOverhead
+}
+
+// returnedMessage decodes a returned message. Its bytes are shared and immutable.
+func (c *Consumer) returnedMessage(id store.Seq) (m storedMessage, ok bool) {
+	var shown, seq, time, subject, header uint64
+	b := readNumbers(c.state.Attribute(numberedKey(attrReturned, id)), &shown, &seq, &time, &subject, &header)
+	if shown == 0 || subject > uint64(len(b)) || header > uint64(len(b))-subject {
+		return m, false
+	}
+	m.shown, m.Seq, m.Time = store.Seq(shown), store.Seq(seq), int64(time)
+	m.Subject, m.Header, m.Payload = b[:subject], b[subject:subject+header], b[subject+header:]
+	return m, true
+}
+
+// Returned reads a returned message into m. It returns false for a sequence of the stream.
+func (l *Letters) Returned(seq store.Seq, m *store.Message) bool {
+	if seq < returnedFirst {
+		return false
+	}
+	stored, ok := l.c.returnedMessage(seq)
+	*m = stored.Message
+	return ok
+}
+
+// loadReturned adds a stored message. After a reset, the stream may use its sequence again.
+func (l *Letters) loadReturned(id store.Seq) {
+	m, ok := l.c.returnedMessage(id)
+	if !ok {
+		l.c.state.SetAttribute(numberedKey(attrReturned, id), nil)
+		return
+	}
+	if m.shown != id && !l.mayShow(m.shown) {
+		m.shown = id
+		l.saveReturned(id, id, &m.Message)
+	}
+	l.lastID, l.bytes = id, l.bytes+m.memory()
+	l.addReturned(id, m.shown)
+}
+
+func (l *Letters) dropReturned(id store.Seq) {
+	if m, ok := l.c.returnedMessage(id); ok {
+		l.bytes -= m.memory()
+		l.c.state.SetAttribute(numberedKey(attrReturned, id), nil)
+		if delete(l.ids, m.shown); len(l.ids) == 0 {
+			l.ids = nil // maps do not shrink
+		}
+	}
+}
+
+// nextReturned finds the first returned message whose key has room. The others wait at their keys.
+func (l *Letters) nextReturned() (next candidate, ok bool) {
+	c := l.c
+	for ; l.queue.len() > 0; l.queue.pop() {
+		next = candidate{seq: l.queue.peek(), source: fromReturned}
+		var k *key
+		if c.keys != nil {
+			next.subject, _ = c.subjectOf(next.seq)
+			k = c.keyOf(next.subject)
+		}
+		if k == nil || k.pending < k.max && len(k.returned) == 0 {
+			return next, c.load(next.seq) == found
+		}
+		k.returned = append(k.returned, next.seq)
+		c.keys.review(k)
+	}
+	return candidate{}, false
+}
+
+// takeReturned follows the first delivery of a returned message. k is the key at which it has waited, or nil.
+func (l *Letters) takeReturned(k *key) {
+	if l.undelivered--; k == nil {
+		l.queue.pop()
+	} else {
+		k.returned = k.returned[1:]
+	}
+}
+
+// shown returns the sequence under which clients know a message.
+func (c *Consumer) shown(seq store.Seq) store.Seq {
+	if seq >= returnedFirst {
+		if m, ok := c.returnedMessage(seq); ok {
+			return m.shown
+		}
+	}
+	return seq
+}
+
+// resolve returns the pending message that an answer means. ok is false if the answer must have no effect: its message has
+// failed, or it belongs to a delivery before the letter.
+func (l *Letters) resolve(a *Ack) (seq store.Seq, ok bool) {
+	seq = a.Seq
+	if id := l.ids[seq]; id != 0 {
+		p, pending := l.c.state.Pending(id)
+		if seq = id; !pending || a.Delivery < p.Delivery {
+			return 0, false
+		}
+	}
+	return seq, !l.c.hasFailed(seq)
+}

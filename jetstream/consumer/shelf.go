@@ -1,0 +1,149 @@
+package consumer
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"peregrine/jetstream/store"
+)
+
+// shelf has the messages that a consumer with keys has read from disk. Unlike a lookahead, it gives them out in any order.
+type shelf struct {
+	reads  []shelfRead  // oldest first
+	asked  []store.Seq  // of the read under way
+	views  []store.View // scratch
+	bytes  int          // of all reads
+	ahead  store.Seq    // the first upcoming message of the last read; at its delivery the next read begins
+	readTo store.Seq    // the last message of that read
+}
+
+type shelfRead struct {
+	seqs  []store.Seq     // ascending
+	msgs  []store.Message // like seqs; one without a sequence could not be read
+	bytes int
+}
+
+// A shelf keeps at most shelfReads reads, and the size of shelfFull full ones.
+const shelfReads, shelfFull = 16, 3
+
+// reading reports whether a read is under way. o may be nil.
+func (o *keyOrder) reading() bool { return o != nil && o.shelf.asked != nil }
+
+func (s *shelf) find(seq store.Seq) *store.Message {
+	for i := len(s.reads) - 1; i >= 0; i-- {
+		r := &s.reads[i]
+		if seq < r.seqs[0] || seq > r.seqs[len(r.seqs)-1] {
+			continue
+		}
+		if at := seq - r.seqs[0]; at < store.Seq(len(r.seqs)) && r.seqs[at] == seq { // there are no gaps
+			return &r.msgs[at]
+		}
+		if at, found := slices.BinarySearch(r.seqs, seq); found {
+			return &r.msgs[at]
+		}
+	}
+	return nil
+}
+
+// fetched keeps copies of the messages, because later reads use their memory again.
+func (s *shelf) fetched(msgs []store.Message, readBytes int) {
+	r, size := shelfRead{seqs: s.asked, msgs: make([]store.Message, len(s.asked))}, 0
+	for i := range msgs {
+		size += len(msgs[i].Subject) + len(msgs[i].Header) + len(msgs[i].Payload)
+	}
+	memory := make([]byte, 0, size)
+	own := func(b []byte) []byte {
+		memory = append(memory, b...)
+		return memory[len(memory)-len(b) : len(memory) : len(memory)]
+	}
+	for i, m := range msgs[:min(len(msgs), len(r.msgs))] {
+		m.Subject, m.Header, m.Payload = own(m.Subject), own(m.Header), own(m.Payload)
+		r.msgs[i] = m
+	}
+	r.bytes = size + len(r.msgs)*aheadEntry
+	for s.bytes += r.bytes; len(s.reads) == shelfReads || len(s.reads) > 1 && s.bytes > shelfFull*readBytes; {
+		s.bytes -= s.reads[0].bytes
+		s.reads = slices.Delete(s.reads, 0, 1)
+	}
+	s.reads, s.asked = append(s.reads, r), nil
+}
+
+// loadListed is load for a consumer with keys. A read from disk includes the first messages of soon.
+func (c *Consumer) loadListed(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
+	switch m := c.keys.shelf.find(seq); {
+	case m != nil && m.Seq == seq && !c.msgs.Missing(seq):
+		c.desk.message = *m
+		return found
+	case m != nil:
+		return c.load(seq)
+	}
+	switch v, err := c.msgs.View(seq); {
+	case err != nil:
+		return nothing
+	case v.Hot() && v.Load(&c.desk.message) == nil:
+		return found
+	case v.Hot():
+		return nothing
+	case !c.ahead.busy() && !c.keys.reading():
+		if seq >= c.frontier() { // the shelf has lost the messages that were read ahead, or never had them
+			c.keys.shelf.readTo = 0
+		}
+		c.readListed([]store.View{v}, soon)
+	}
+	return reading
+}
+
+// readListed starts a read of views, which has one element at most, and of the first messages of soon that are on disk.
+func (c *Consumer) readListed(views []store.View, soon iter.Seq[store.Seq]) {
+	s, room := &c.keys.shelf, c.readBytes()
+	views = append(s.views[:0], views...)
+	defer func() {
+		clear(views) // they would keep blocks in memory
+		s.views = views
+	}()
+	if len(views) > 0 {
+		room -= views[0].Size()
+	}
+	for seq := range soon {
+		if len(views) > 0 && seq == views[0].Seq() || s.find(seq) != nil {
+			continue
+		}
+		v, err := c.msgs.View(seq)
+		if err != nil || v.Hot() {
+			continue
+		}
+		if room -= max(v.Size(), aheadEntry); room < 0 && len(views) > 0 || len(views) == aheadMax {
+			break
+		}
+		views = append(views, v)
+	}
+	if len(views) == 0 {
+		return
+	}
+	slices.SortFunc(views, func(a, b store.View) int { return cmp.Compare(a.Seq(), b.Seq()) })
+	s.asked = make([]store.Seq, len(views))
+	for i := range views {
+		s.asked[i] = views[i].Seq()
+	}
+	if s.asked[0] >= c.frontier() {
+		s.ahead, s.readTo = s.asked[0], s.asked[len(s.asked)-1]
+	}
+	c.port.Fetch(views)
+}
+
+// readAhead reads the next upcoming messages while those of the last read are delivered.
+func (c *Consumer) readAhead(delivering store.Seq) {
+	o := c.keys
+	if o.shelf.ahead == 0 || delivering < o.shelf.ahead || o.reading() || c.ahead.busy() {
+		return
+	}
+	if o.shelf.ahead = 0; !o.backlog.unexamined() && len(o.upcoming)-o.head < upcomingAhead {
+		o.upcoming, o.head = slices.Delete(o.upcoming, 0, o.head), 0
+		_ = c.msgs.Walk(c.cfg.Filter, o.upcoming[len(o.upcoming)-1].seq+1, c.lastStored(), func(seq store.Seq, subject string) bool {
+			o.upcoming = append(o.upcoming, located{seq, subject})
+			return len(o.upcoming) < upcomingAhead
+		}) // findUpcoming meets the same error
+	}
+	c.readListed(nil, c.listUpcoming)
+}

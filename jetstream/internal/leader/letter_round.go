@@ -1,0 +1,68 @@
+package leader
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"peregrine/jetstream/consumer"
+	"peregrine/jetstream/internal/reads"
+	"peregrine/jetstream/store"
+)
+
+// letterRound has the failed messages whose letters are sent together. Rounds share their memory, which is larger than the
+// letters of small messages.
+type letterRound struct {
+	failures []consumer.Failure
+	msgs     []store.Message // one for each failure
+	needed   uint64          // see letterSender.collected
+
+	views  []store.View // of the messages on disk
+	cold   []coldLetter
+	sorted []store.View
+	buffer []byte
+}
+
+// coldLetter is a message that is on disk.
+type coldLetter struct {
+	seq           store.Seq
+	view, message int // indexes
+}
+
+var letterRounds = sync.Pool{New: func() any { return new(letterRound) }}
+
+// add adds a message, or its view if it is on disk. It returns the size.
+func (r *letterRound) add(f consumer.Failure, m store.Message, v store.View) (bytes int) {
+	if bytes = len(m.Header) + len(m.Payload); !v.Hot() {
+		r.cold, r.views, bytes = append(r.cold, coldLetter{f.Seq, len(r.views), len(r.msgs)}), append(r.views, v), v.Size()
+	}
+	r.failures, r.msgs = append(r.failures, f), append(r.msgs, m)
+	return bytes
+}
+
+// job returns the read that completes the messages, and then calls done.
+func (r *letterRound) job(done func()) reads.Job {
+	slices.SortFunc(r.cold, func(a, b coldLetter) int { return cmp.Compare(a.seq, b.seq) })
+	for _, letter := range r.cold {
+		r.sorted = append(r.sorted, r.views[letter.view])
+	}
+	if size := reads.Size(r.sorted); size <= roundBytes {
+		r.buffer = slices.Grow(r.buffer, size)
+	}
+	return reads.Job{Views: r.sorted, Buffer: r.buffer, Done: func(read []store.Message) {
+		for i, letter := range r.cold {
+			r.msgs[letter.message] = read[i]
+		}
+		reads.Recycle(read)
+		done()
+	}}
+}
+
+func (r *letterRound) free() {
+	clear(r.failures)
+	clear(r.msgs)
+	clear(r.views)
+	clear(r.sorted)
+	*r = letterRound{failures: r.failures[:0], msgs: r.msgs[:0], views: r.views[:0], cold: r.cold[:0], sorted: r.sorted[:0], buffer: r.buffer}
+	letterRounds.Put(r)
+}

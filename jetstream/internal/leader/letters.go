@@ -1,0 +1,327 @@
+package leader
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/consumer"
+	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/queues"
+	"peregrine/jetstream/store"
+)
+
+// letterSender publishes the letters of a consumer, in rounds, and settles each message when the target has stored its letter. The
+// failure is safe before its letter leaves, and gives the letter its id. So a later leader sends the same letter, which the target knows.
+//
+//	failed messages ─▶ read ─▶ publish ─▶ answers ─▶ settled
+//	       ▲                                 │
+//	       └───── after a pause ◀── refused ─┘
+type letterSender struct {
+	c        *Consumer
+	prefix   string
+	exchange exchange
+	timer    exchange // only waits
+
+	source  *consumer.Letters // of fresh and refused
+	fresh   []store.Seq       // failed messages that no round has had
+	round   *letterRound      // being read or sent; nil: none
+	removed []store.Seq       // messages of the round that the stream has removed
+	refused []store.Seq       // the longest wait first
+	due     bool              // the refused letters may be sent again
+	pause   time.Duration
+
+	// The failures of one turn have one number. A round whose failures are safe need not wait for the next sync.
+	collected, safe uint64
+
+	reason   string // why the refused letters wait
+	failures int    // rounds in a row with a refusal
+	quiet    int64  // no further line is logged before this time
+	unlogged uint64 // lost letters
+}
+
+const (
+	// These bound one round. Its first letter may be larger.
+	roundLetters, roundBytes = 1024, 2 << 20
+	// The pause before another attempt doubles from the first to the last.
+	pauseFirst, pauseLast = 50 * time.Millisecond, 2 * time.Second
+	// letterLogEvery is the time between two log lines about the letters of one consumer.
+	letterLogEvery = int64(10 * time.Second)
+)
+
+// attrLetterCounts is the attribute with the numbers of stored and lost letters, as two uvarints.
+const attrLetterCounts = "C"
+
+func (l *letterSender) init(c *Consumer) {
+	l.c, l.prefix = c, queues.Prefix(c.stream.handle.Name, c.handle.Name)
+	l.exchange.stream, l.exchange.keep = c.stream, keepPubAck
+	l.timer.stream = c.stream
+}
+
+func (l *letterSender) close() {
+	l.exchange.close()
+	l.timer.close()
+}
+
+// keepPubAck returns an empty answer for a letter that is stored, a copy of a refusal, and nil for the answer of another subscriber.
+func keepPubAck(answer []byte) []byte {
+	switch {
+	case !bytes.HasPrefix(answer, []byte(`{"stream":`)) && !bytes.HasPrefix(answer, []byte(`{"error":`)):
+		return nil
+	case !bytes.Contains(answer, []byte(`"error":`)) && bytes.Contains(answer, []byte(`"seq":`)):
+		return []byte{}
+	}
+	return bytes.Clone(answer)
+}
+
+// proceed begins a round if there is none, and letters are due.
+func (l *letterSender) proceed() {
+	letters := l.c.rules.Letters()
+	if l.collect(letters); l.round != nil || l.c.cannotStore() {
+		return
+	}
+	if letters == nil || letters.Waiting() == 0 {
+		l.recovered()
+		return
+	}
+	if len(l.refused) > 0 && !l.due && !l.timer.busy() {
+		l.retryLater()
+	}
+	if len(l.fresh) == 0 && !l.due {
+		return
+	}
+	r := letterRounds.Get().(*letterRound)
+	for size := 0; len(r.failures) < roundLetters && size < roundBytes; {
+		seq, ok := l.next()
+		if !ok {
+			break
+		}
+		if f, waits := letters.Failure(seq); waits {
+			m, v := l.find(letters, seq)
+			size += r.add(f, m, v)
+		}
+	}
+	if len(r.failures) == 0 {
+		r.free()
+		return
+	}
+	if l.round, r.needed = r, l.collected; len(r.cold) == 0 {
+		l.send()
+		return
+	}
+	l.c.stream.host.Read(r.job(func() {
+		if !l.c.gone {
+			l.send()
+		}
+	}))
+}
+
+// collect takes the messages that have just failed, and notes when their failures are safe.
+func (l *letterSender) collect(letters *consumer.Letters) {
+	if letters != l.source { // it gives out all failed messages again
+		if l.round != nil {
+			return // the round may add to refused
+		}
+		l.source, l.fresh, l.refused = letters, nil, nil
+	}
+	before := len(l.fresh)
+	for letters != nil {
+		seq, ok := letters.Next()
+		if !ok {
+			break
+		}
+		l.fresh = append(l.fresh, seq)
+	}
+	if len(l.fresh) > before {
+		l.collected++
+		number := l.collected
+		l.c.stream.out.Then(func() { l.safe = number })
+	}
+}
+
+// next returns a message that has just failed, or else a refused one that is due.
+func (l *letterSender) next() (store.Seq, bool) {
+	from := &l.fresh
+	if len(l.fresh) == 0 {
+		if l.fresh, l.due = nil, l.due && len(l.refused) > 0; !l.due {
+			return 0, false
+		}
+		from = &l.refused
+	}
+	seq := (*from)[0]
+	*from = (*from)[1:]
+	return seq, true
+}
+
+// find returns a failed message, or its view if it is on disk. A message without a subject cannot be read.
+func (l *letterSender) find(letters *consumer.Letters, seq store.Seq) (m store.Message, cold store.View) {
+	if letters.Returned(seq, &m) {
+		return m, cold
+	}
+	v, err := l.c.stream.rules.Messages().View(seq)
+	if err == nil && !v.Hot() {
+		return m, v
+	}
+	if err != nil || v.Load(&m) != nil {
+		m = store.Message{}
+	}
+	return m, cold
+}
+
+// send publishes the letters of the round.
+func (l *letterSender) send() {
+	c, r, place := l.c, l.round, l.c.stream.handle.Account.Place
+	target, reason := c.findTarget()
+	msgs, sent := r.msgs, make([]int, 0, len(r.msgs))
+	for i := range msgs {
+		if len(msgs[i].Subject) > 0 {
+			sent = append(sent, i)
+		}
+	}
+	switch {
+	case reason != "":
+	case len(sent) == 0:
+		reason = "the messages cannot be read"
+	case !place.Listening(l.prefix + string(msgs[sent[0]].Subject)):
+		reason = fmt.Sprintf("stream %q has no leader, or does not take the subject", target.Name)
+	}
+	if reason != "" {
+		l.exchange.wait(0, func() { l.finish(nil, nil, reason) })
+		return
+	}
+	l.exchange.begin(len(sent), func(answers [][]byte) { l.finish(sent, answers, "the message cannot be read") })
+	buf, safe := c.set.scratch.Take(), l.safe >= r.needed && !c.cannotStore()
+	var out port.Outgoing
+	for i, at := range sent {
+		m := &msgs[at]
+		buf = append(append(buf[:0], l.prefix...), m.Subject...)
+		to := len(buf)
+		buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &r.failures[at], m)
+		out = port.Outgoing{To: buf[:to], Header: buf[to:], Payload: m.Payload}
+		l.exchange.send(i, &out, safe)
+	}
+	c.set.scratch.Return(buf)
+}
+
+// finish ends a round. sent has the indexes of the letters that belong to the answers. reason is why the others were not sent.
+func (l *letterSender) finish(sent []int, answers [][]byte, reason string) {
+	c, letters := l.c, l.c.rules.Letters()
+	var stored, lost uint64
+	refusals := 0
+	for i := range l.round.failures {
+		f, why := &l.round.failures[i], reason
+		if len(sent) > 0 && sent[0] == i {
+			why = l.refusalIn(answers[0])
+			sent, answers = sent[1:], answers[1:]
+		}
+		switch removed := slices.Contains(l.removed, f.Seq); {
+		case why == "" && (removed || letters != nil && letters.Stored(f, c.set.now)):
+			stored++
+		case why == "":
+		case removed:
+			lost++
+		default:
+			l.refused, l.reason = append(l.refused, f.Seq), why
+			refusals++
+		}
+	}
+	l.round.free()
+	l.round, l.removed = nil, nil
+	l.count(stored, lost)
+	if refusals == 0 && len(l.refused) == 0 {
+		l.recovered()
+	} else if refusals > 0 {
+		l.due = false
+		l.failures++
+		l.logRefusal()
+	}
+	l.proceed() // the next round is read while the consumer delivers
+	c.afterEvent()
+}
+
+// refusalIn returns "" if an answer says that the target has the letter.
+func (l *letterSender) refusalIn(answer []byte) string {
+	switch {
+	case answer == nil:
+		return fmt.Sprintf("stream %q does not answer", l.c.queue.target)
+	case len(answer) == 0:
+		return ""
+	}
+	var ack struct{ Error *api.Error }
+	if json.Unmarshal(answer, &ack) != nil || ack.Error == nil {
+		return fmt.Sprintf("stream %q gives an unknown answer", l.c.queue.target)
+	}
+	return fmt.Sprintf("stream %q refuses: %.200s", l.c.queue.target, ack.Error.Description)
+}
+
+func (l *letterSender) retryLater() {
+	l.pause = min(max(2*l.pause, pauseFirst), pauseLast)
+	l.timer.wait(l.pause, func() {
+		l.due = true
+		l.c.afterEvent()
+	})
+}
+
+// recovered follows the last refused letter.
+func (l *letterSender) recovered() {
+	if l.failures > 1 {
+		l.c.stream.env.Log.Noticef("JetStream %s has no more refused dead letters", l.c.Title())
+	}
+	if l.timer.busy() {
+		l.timer.cancel()
+	}
+	l.refused, l.due, l.pause, l.reason, l.failures = nil, false, 0, "", 0
+}
+
+// logRefusal leaves out the first one, because a target may be starting.
+func (l *letterSender) logRefusal() {
+	if c := l.c; l.failures > 1 && c.set.now >= l.quiet {
+		l.quiet = c.set.now + letterLogEvery
+		c.stream.env.Log.Warnf("JetStream %s has %d dead letters that wait: %s", c.Title(), len(l.refused), l.reason)
+	}
+}
+
+// lose follows the removal of a failed message. The round decides about a letter that is under way.
+func (l *letterSender) lose(seq store.Seq) {
+	if l.round != nil && slices.ContainsFunc(l.round.failures, func(f consumer.Failure) bool { return f.Seq == seq }) {
+		l.removed = append(l.removed, seq)
+	} else {
+		l.count(0, 1)
+	}
+}
+
+// counts returns the numbers of stored and lost letters.
+func (l *letterSender) counts() (stored, lost uint64) {
+	value := l.c.asset.State.Attribute(attrLetterCounts)
+	stored, n := binary.Uvarint(value)
+	lost, _ = binary.Uvarint(value[max(n, 0):])
+	return stored, lost
+}
+
+func (l *letterSender) count(stored, lost uint64) {
+	if stored+lost == 0 {
+		return
+	}
+	allStored, allLost := l.counts()
+	l.c.asset.State.SetAttribute(attrLetterCounts, binary.AppendUvarint(binary.AppendUvarint(nil, allStored+stored), allLost+lost))
+	l.unlogged += lost
+}
+
+// logLosses runs once for all losses of a turn.
+func (l *letterSender) logLosses() {
+	if l.unlogged > 0 {
+		l.c.stream.env.Log.Warnf("JetStream %s has lost %d dead letters: the stream has removed their messages while they waited", l.c.Title(), l.unlogged)
+		l.unlogged = 0
+	}
+}
+
+// forgetCounts removes the counts of a consumer that makes no letters.
+func (l *letterSender) forgetCounts() {
+	if !l.c.queue.DeadLetters {
+		l.c.asset.State.SetAttribute(attrLetterCounts, nil)
+	}
+}

@@ -1,0 +1,168 @@
+package leader
+
+import (
+	"time"
+
+	"peregrine/internal/peers"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/consumer"
+	"peregrine/jetstream/internal/call"
+	"peregrine/jetstream/internal/directory"
+	"peregrine/jetstream/internal/queues"
+)
+
+// queueing is the part of a consumer with order by key, dead letters or a delay for NAKs.
+type queueing struct {
+	queues.Settings
+	target   string // the stream that has last taken its letters
+	letters  letterSender
+	redrives redriver
+}
+
+// Streams has the configurations of all streams, also of those on other servers. Any goroutine may call its methods.
+type Streams interface {
+	// Stream returns nil if there is no such stream.
+	Stream(a *directory.Account, name string) *api.StreamConfig
+	// All returns the streams of an account, ordered by name.
+	All(a *directory.Account) []*api.StreamConfig
+}
+
+// usesQueueing reports whether a configuration has valid settings for queues.
+func usesQueueing(cfg *api.ConsumerConfig) bool {
+	settings, _ := queues.Parse(cfg)
+	return settings.Feature() != ""
+}
+
+// checkQueueing refuses bad settings, and those that a member or a missing target rules out. old may be nil.
+func (s *Stream) checkQueueing(cfg *api.ConsumerConfig, old *Consumer) *api.Error {
+	settings, err := queues.Parse(cfg)
+	if err != nil {
+		return err
+	}
+	if keys := queues.UnknownOfConsumer(cfg.Metadata); len(keys) > 0 {
+		s.env.Log.Warnf("JetStream consumer '%s > %s > %s' has unknown metadata, which has no effect: %.80q", s.handle.Account.Name, s.handle.Name, cfg.Name, keys)
+	}
+	if feature := settings.Feature(); feature != "" {
+		if err := s.env.Levels.Require(peers.LevelQueues, feature); err != nil {
+			return api.ErrConsumerCreate.WithError(err)
+		}
+	}
+	if !settings.DeadLetters || old != nil && old.queue != nil && old.queue.DeadLetters {
+		return nil
+	}
+	target, reason := s.findTarget(cfg, "")
+	if reason != "" {
+		return api.ErrConsumerCreate.With("dead letters need a target: " + reason)
+	}
+	if queues.Evicts(target) {
+		s.env.Log.Warnf("JetStream stream '%s > %s' removes old dead letters when it is full. With \"discard\": \"new\" they wait instead",
+			s.handle.Account.Name, target.Name)
+	}
+	return nil
+}
+
+// findTarget returns the stream for the letters of a consumer, or nil. reason says why no letter may go there. likely may be empty.
+func (s *Stream) findTarget(cfg *api.ConsumerConfig, likely string) (target *api.StreamConfig, reason string) {
+	streams, account, prefix := s.set.shared.Streams, s.handle.Account, queues.Prefix(s.handle.Name, cfg.Name)
+	if target = streams.Stream(account, likely); target != nil && queues.Takes(target, s.rules.Config(), cfg) {
+		return target, queues.Unsuitable(target, prefix)
+	}
+	for _, target := range streams.All(account) {
+		if queues.Takes(target, s.rules.Config(), cfg) {
+			return target, queues.Unsuitable(target, prefix)
+		}
+	}
+	return nil, queues.NoTarget(prefix)
+}
+
+// findTarget is Stream.findTarget for a consumer with a queue.
+func (c *Consumer) findTarget() (target *api.StreamConfig, reason string) {
+	if target, reason = c.stream.findTarget(c.config, c.queue.target); target != nil {
+		c.queue.target = target.Name
+	}
+	return target, reason
+}
+
+// A member may hear of a new target a moment after its client. So it looks so often, at this interval, before it refuses a consumer.
+const targetLooks, targetInterval = 6, 50 * time.Millisecond
+
+// awaitTarget runs then when the letters of a consumer have a target, or after the last look.
+func (s *Stream) awaitTarget(c *call.Call, cfg *api.ConsumerConfig, looks int, then func()) {
+	if cfg.Metadata[queues.DeadLetters] != "true" || looks == 0 {
+		then()
+		return
+	}
+	if target, _ := s.findTarget(cfg, ""); target != nil {
+		then()
+		return
+	}
+	s.env.After(targetInterval, func() {
+		s.host.Do(func() {
+			if s.gone {
+				c.AnswerThrough(nil)
+				c.Fail(api.ErrClusterNotLeader.Err())
+				return
+			}
+			s.awaitTarget(c, cfg, looks-1, then)
+			s.afterChange(c.Loop)
+		})
+	})
+}
+
+// readQueueing sets c.queue from the configuration. accepted means that a release with these settings has checked them. An earlier
+// release has stored any metadata without a look, so that takes effect only if it is valid, and all members know it.
+func (c *Consumer) readQueueing(accepted bool) {
+	s := c.stream
+	settings, err := queues.Parse(c.config)
+	if feature := settings.Feature(); err == nil && feature != "" && !accepted {
+		if refusal := s.env.Levels.Require(peers.LevelQueues, feature); refusal != nil {
+			settings, err = queues.Settings{}, api.ErrConsumerCreate.WithError(refusal)
+		}
+	}
+	if err != nil {
+		s.env.Log.Warnf("JetStream %s runs without its settings for queues: %s", c.Title(), err.Description)
+	}
+	if c.queue == nil && (settings.Feature() != "" || c.asset.State.AttributeBytes() > 0) {
+		c.queue = new(queueing)
+		c.queue.letters.init(c)
+		c.queue.redrives.init(c)
+	}
+	if c.queue != nil {
+		c.queue.Settings = settings
+	}
+}
+
+// level returns the feature level that the consumer needs.
+func (c *Consumer) level() uint32 {
+	if c.queue != nil && (c.queue.Feature() != "" || c.asset.State.AttributeBytes() > 0) {
+		return uint32(peers.LevelQueues)
+	}
+	return 0
+}
+
+// settings returns the configuration for the consumer's rules.
+func (c *Consumer) settings() *consumer.Config {
+	shared := c.stream.settings(c.config)
+	if c.queue == nil {
+		return shared
+	}
+	own, q := *shared, c.queue
+	own.Keys, own.DeadLetters, own.NakDelay, own.NakBackoff = q.Keys, q.DeadLetters, q.NakDelay, q.NakBackoff
+	return &own
+}
+
+// strict reports whether a delivery must be safe before it leaves. Otherwise a crash could repeat a message beside its successor,
+// or forget how often a message has failed.
+func (c *Consumer) strict() bool {
+	return c.queue != nil && (len(c.queue.Keys) > 0 || c.queue.DeadLetters)
+}
+
+// cannotStore reports whether changes of the consumer do not become safe any more. Output does not wait for them then.
+func (c *Consumer) cannotStore() bool {
+	return c.asset.State.Stopped() != nil || c.stream.journal.Lane() != nil && c.set.shared.Health.Failure() != ""
+}
+
+// Circles implements consumer.LetterPort.
+func (c *Consumer) Circles(subject string) bool {
+	return queues.Circles(c.stream.rules.Config(), c.queue.letters.prefix, subject)
+}

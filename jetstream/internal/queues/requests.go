@@ -1,0 +1,127 @@
+package queues
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/store"
+	"peregrine/sublist"
+)
+
+// RedriveRequest is the body of CONSUMER.REDRIVE.
+type RedriveRequest struct {
+	Filter string `json:"filter,omitempty"` // on the original subject
+	Seq    uint64 `json:"seq,omitempty"`    // of one letter in the target
+	Limit  int    `json:"limit,omitempty"`
+}
+
+// RedriveDefault is the limit of a request without one.
+const RedriveDefault = 1000
+
+// Check refuses a request with a bad value.
+func (r *RedriveRequest) Check() *api.Error {
+	if r.Limit < 0 || r.Filter != "" && !sublist.IsValidSubject(r.Filter) {
+		refusal := *api.ErrBadRequest.Err()
+		refusal.Description += `: filter must be a subject, and limit must not be negative, for example {"filter": "orders.*", "limit": 100}`
+		return &refusal
+	}
+	return nil
+}
+
+// RedriveResponse is the answer to CONSUMER.REDRIVE.
+type RedriveResponse struct {
+	api.Response
+	Redriven  int    `json:"redriven"`
+	Remaining uint64 `json:"remaining"` // matching letters that are still in the target
+}
+
+// Header marks the requests of a consumer to its target. They are batches of STREAM.MSG.GET and STREAM.MSG.DELETE, and use those
+// subjects, so a client that writes them needs the same permissions.
+const Header = "Peregrine-Letters"
+
+// ListRequest asks a target for its first letters on a filter.
+type ListRequest struct {
+	Filter   string `json:"filter"`
+	First    uint64 `json:"first,omitempty"`
+	Last     uint64 `json:"last,omitempty"`  // 0: the last message
+	Limit    int    `json:"limit,omitempty"` // 0 asks only for Count
+	MaxBytes int    `json:"max_bytes,omitempty"`
+}
+
+// Valid reports whether the request is about letters.
+func (r *ListRequest) Valid() bool {
+	return strings.HasPrefix(r.Filter, Space) && sublist.IsValidSubject(r.Filter) && r.Limit >= 0
+}
+
+// These bound one list. Its first letter may be larger.
+const ListMax, ListBytesMax = 4096, 768 << 10
+
+// ListResponse is the answer to a ListRequest, and to a RemoveRequest.
+type ListResponse struct {
+	api.Response
+	Identity string `json:"identity,omitempty"` // of the target
+	Last     uint64 `json:"last,omitempty"`     // sequence of the target
+	Count    uint64 `json:"count,omitempty"`
+	More     bool   `json:"more,omitempty"`
+	Letters  []byte `json:"letters,omitempty"` // see AppendLetter; the last member
+}
+
+// DecodeList decodes a ListResponse, which is never nil. It keeps the letters away from encoding/json, which is slow with long strings.
+func DecodeList(text []byte) (r *ListResponse, err error) {
+	r = new(ListResponse)
+	head, letters, found := bytes.Cut(text, []byte(`,"letters":"`))
+	if found {
+		head = append(slices.Clip(head), '}')
+	}
+	if err = json.Unmarshal(head, r); err == nil && found {
+		r.Letters, err = base64.StdEncoding.AppendDecode(nil, bytes.TrimSuffix(letters, []byte(`"}`)))
+	}
+	return r, err
+}
+
+// RemoveRequest asks a target to remove letters that their consumer has again. A stream that was made anew ignores it.
+type RemoveRequest struct {
+	Target   string   `json:"target"`
+	Identity string   `json:"identity"`
+	Newest   int64    `json:"newest"` // time of the newest letter, in Unix nanoseconds
+	Seqs     []uint64 `json:"seqs"`
+}
+
+// Valid reports whether the request is within its limit.
+func (r *RemoveRequest) Valid() bool { return len(r.Seqs) <= ListMax }
+
+// AppendLetter appends one element of ListResponse.Letters.
+//
+// Shape, uvarints: sequence | time | the lengths of subject, header and payload; then those three.
+func AppendLetter(dst []byte, m *store.Message) []byte {
+	for _, n := range [...]uint64{uint64(m.Seq), uint64(m.Time), uint64(len(m.Subject)), uint64(len(m.Header)), uint64(len(m.Payload))} {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return append(append(append(dst, m.Subject...), m.Header...), m.Payload...)
+}
+
+// CutLetter decodes the first letter of b, whose memory it shares. ok is false if there is no complete one.
+func CutLetter(b []byte) (m store.Message, rest []byte, ok bool) {
+	var numbers [5]uint64
+	for i := range numbers {
+		n, size := binary.Uvarint(b)
+		if size <= 0 {
+			return m, nil, false
+		}
+		numbers[i], b = n, b[size:]
+	}
+	m.Seq, m.Time = store.Seq(numbers[0]), int64(numbers[1])
+	for i, part := range [...]*[]byte{&m.Subject, &m.Header, &m.Payload} {
+		n := numbers[2+i]
+		if n > uint64(len(b)) {
+			return store.Message{}, nil, false
+		}
+		*part, b = b[:n:n], b[n:]
+	}
+	return m, b, true
+}

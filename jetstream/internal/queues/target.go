@@ -1,0 +1,70 @@
+package queues
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"peregrine/jetstream/api"
+	"peregrine/sublist"
+)
+
+// Takes reports whether a stream takes all letters of a consumer of origin.
+func Takes(target, origin *api.StreamConfig, c *api.ConsumerConfig) bool {
+	prefix := Prefix(origin.Name, c.Name)
+	covers := func(filter string) bool {
+		return slices.ContainsFunc(target.Subjects, func(s string) bool { return sublist.SubsetMatch(prefix+filter, s) })
+	}
+	if covers(">") {
+		return true
+	}
+	filters := c.Filters()
+	if len(filters) == 0 && origin.Mirror == nil && len(origin.Sources) == 0 && origin.SubjectTransform == nil {
+		filters = origin.Subjects
+	}
+	return len(filters) > 0 && !slices.ContainsFunc(filters, func(filter string) bool { return !covers(filter) })
+}
+
+// NoTarget returns the reason for a consumer whose letters no stream takes.
+func NoTarget(prefix string) string {
+	return fmt.Sprintf("no stream takes the subject %s>. Make one: nats stream add DLQ --subjects '%s>' --discard new --defaults", prefix, Space)
+}
+
+// Unsuitable returns the reason why a target could lose the letters that begin with prefix, or "".
+func Unsuitable(target *api.StreamConfig, prefix string) string {
+	reason := ""
+	switch t := target.SubjectTransform; {
+	case target.NoAck:
+		reason = "sends no acknowledgements: turn no_ack off"
+	case target.Retention == api.RetentionInterest:
+		reason = `drops messages that no consumer wants: use "retention": "limits"`
+	case t != nil && (t.Source == "" || sublist.SubjectsCollide(t.Source, prefix+">")):
+		reason = "changes the subjects of letters: remove its subject_transform"
+	default:
+		return ""
+	}
+	return fmt.Sprintf("stream %q %s", target.Name, reason)
+}
+
+// Evicts reports whether a full target removes old letters for new ones.
+func Evicts(target *api.StreamConfig) bool {
+	return target.Discard != api.DiscardNew && (target.MaxMsgs > 0 || target.MaxBytes > 0) || target.MaxMsgsPerSubject > 0 && !target.DiscardNewPerSubject
+}
+
+// Circles reports whether a message of holder is a letter whose own letter would go to holder, or that has been in holder before.
+// prefix is that of its consumer.
+func Circles(holder *api.StreamConfig, prefix, subject string) bool {
+	if !strings.HasPrefix(subject, Space) {
+		return false
+	}
+	for rest := subject; strings.HasPrefix(rest, Space); {
+		tokens := strings.SplitN(rest, ".", 4)
+		if len(tokens) < 4 {
+			break
+		}
+		if rest = tokens[3]; tokens[1] == holder.Name {
+			return true
+		}
+	}
+	return slices.ContainsFunc(holder.Subjects, func(s string) bool { return sublist.SubsetMatch(prefix+subject, s) })
+}

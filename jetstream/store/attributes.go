@@ -1,0 +1,151 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/binary"
+	"maps"
+	"slices"
+)
+
+// An Attribute is a part of a consumer's state that only its owner understands. It is logged, replicated and checkpointed
+// together with the pending messages. A state without attributes has the records and files of the first format.
+type Attribute struct {
+	Key   string
+	Value []byte // shared and immutable; in a change, nil removes the attribute
+}
+
+// MarshalText implements encoding.TextMarshaler. A key may have any bytes, which a string of JSON would change.
+func (a Attribute) MarshalText() ([]byte, error) {
+	return base64.StdEncoding.AppendEncode(nil, appendAttributes(nil, []Attribute{a})), nil
+}
+
+// UnmarshalText implements encoding.TextUnmarshaler. Errors: ErrCorrupt.
+func (a *Attribute) UnmarshalText(text []byte) error {
+	b, err := base64.StdEncoding.AppendDecode(nil, text)
+	r := &reader{b: b}
+	list := r.attributes(nil)
+	if err != nil || r.bad || len(r.b) > 0 || len(list) != 1 {
+		return ErrCorrupt
+	}
+	*a = list[0]
+	return nil
+}
+
+// attributeTable holds the attributes of one consumer. A nil table is empty.
+type attributeTable struct {
+	values map[string][]byte
+	bytes  int
+}
+
+// attributeOverhead is the size that an attribute counts beside its key and value.
+const attributeOverhead = 8
+
+// Attribute returns the value of an attribute, or nil. The caller must not change it.
+func (c *ConsumerState) Attribute(key string) []byte {
+	if c.attributes == nil {
+		return nil
+	}
+	return c.attributes.values[key]
+}
+
+// SetAttribute stores a value, which must not change afterwards. nil removes the attribute. Commit logs the change.
+func (c *ConsumerState) SetAttribute(key string, value []byte) {
+	if value == nil && c.Attribute(key) == nil {
+		return
+	}
+	e := c.collect()
+	e.keys = append(e.keys, key)
+	c.setAttribute(key, value)
+}
+
+func (c *ConsumerState) setAttribute(key string, value []byte) {
+	if c.attributes == nil {
+		c.attributes = &attributeTable{values: map[string][]byte{}}
+	}
+	t := c.attributes
+	if old := t.values[key]; old != nil {
+		t.bytes -= len(key) + len(old) + attributeOverhead
+	}
+	if value != nil {
+		t.values[key], t.bytes = value, t.bytes+len(key)+len(value)+attributeOverhead
+	} else if delete(t.values, key); len(t.values) == 0 {
+		c.attributes = nil // maps do not shrink
+	}
+}
+
+// Attributes returns all attributes, ordered by key.
+func (c *ConsumerState) Attributes() []Attribute {
+	if c.attributes == nil {
+		return nil
+	}
+	return c.appendAttributesOf(nil, slices.Collect(maps.Keys(c.attributes.values)))
+}
+
+// appendAttributesOf appends the present value of each key once, in order. It sorts keys.
+func (c *ConsumerState) appendAttributesOf(out []Attribute, keys []string) []Attribute {
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		out = append(out, Attribute{key, c.Attribute(key)})
+	}
+	return out
+}
+
+// AttributeBytes returns about the size that the attributes have in a checkpoint.
+func (c *ConsumerState) AttributeBytes() int {
+	if c.attributes == nil {
+		return 0
+	}
+	return c.attributes.bytes
+}
+
+// Whole returns the whole state. Every copy of a consumer goes through Whole and Replace.
+func (c *ConsumerState) Whole() ConsumerChange {
+	return ConsumerChange{Delivered: c.delivered, AckFloor: c.floor, Pending: c.AllPending(nil), Attributes: c.Attributes()}
+}
+
+// Replace gives the consumer a result of Whole as its state, and commits that. Errors: ErrStopped.
+func (c *ConsumerState) Replace(whole *ConsumerChange) error {
+	c.Clear()
+	for _, a := range c.Attributes() {
+		c.SetAttribute(a.Key, nil)
+	}
+	bySeq := func(p, q PendingMessage) int { return cmp.Compare(p.Stream, q.Stream) } // any other order is slow
+	for _, p := range slices.SortedFunc(slices.Values(whole.Pending), bySeq) {
+		c.Put(p)
+	}
+	for _, a := range whole.Attributes {
+		c.SetAttribute(a.Key, a.Value)
+	}
+	c.Stand(whole.Delivered, whole.AckFloor)
+	return c.Commit()
+}
+
+// appendAttributes encodes a list that is not empty.
+//
+// Shape, uvarints: count, and for each attribute the length of the key | key | 0 for a removal, or 1 + the length of the value | value.
+func appendAttributes(dst []byte, list []Attribute) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(list)))
+	for _, a := range list {
+		dst = append(binary.AppendUvarint(dst, uint64(len(a.Key))), a.Key...)
+		if a.Value == nil {
+			dst = append(dst, 0)
+		} else {
+			dst = append(binary.AppendUvarint(dst, uint64(len(a.Value))+1), a.Value...)
+		}
+	}
+	return dst
+}
+
+// attributes decodes the result of appendAttributes, and appends copies to out.
+func (r *reader) attributes(out []Attribute) []Attribute {
+	for range r.count(2) {
+		a := Attribute{Key: string(r.take(r.count(1)))}
+		if n := int(r.number(uint64(len(r.b)))); n > 0 {
+			a.Value = bytes.Clone(r.take(n - 1))
+		}
+		out = append(out, a)
+	}
+	return out
+}

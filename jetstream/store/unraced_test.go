@@ -1,0 +1,6 @@
+//go:build !race
+
+package store
+
+// raced: see raced_test.go.
+const raced = false

@@ -1,0 +1,23 @@
+package server
+
+import "peregrine/internal/survey"
+
+// Doors returns the counters of the HTTP API, of tokens and of limits of rate. Any goroutine may call it.
+func (s *Server) Doors() survey.Doors {
+	o := s.options()
+	d := survey.Doors{
+		HTTP: o.HTTP != nil, OIDC: len(o.OIDC) > 0, RateLimits: len(o.RateLimits) > 0,
+		RefusedTokens: s.logins.RefusedTokens(), SlowedClients: s.slowedClients.Load(),
+	}
+	if h := s.http.open.Load(); h != nil {
+		d.Responses, d.OpenEvents = h.api.Stats()
+	}
+	return d
+}
+
+// configureDoors applies the options for tokens, rates and senders. The caller then lets the loops review their sessions.
+func (s *Server) configureDoors(o *Options) {
+	s.logins.ConfigureIssuers(o.OIDC)
+	s.rates.Configure(o.RateLimits)
+	s.hub.SetSenderInfo(o.SenderInfo)
+}

@@ -1,0 +1,120 @@
+package server
+
+import (
+	"time"
+
+	"peregrine/codec"
+	"peregrine/internal/httpapi"
+	"peregrine/internal/ratelimit"
+	"peregrine/loop"
+)
+
+// throttle is the state of a session that has limits of rate. The loop owns it.
+type throttle struct {
+	share  ratelimit.Share
+	timer  loop.Timer // armed while the session is held
+	slowed bool       // the session has been over its rate
+}
+
+// pauseMin is the usual least time for which a client is not read. Shorter pauses would only cost wake-ups.
+const pauseMin = 20 * time.Millisecond
+
+// joinRates gives the session the budgets of a user in place of its present ones. It returns false if a new login exceeds a limit
+// of connections; the caller then closes the session. A client that has logged in as that user before stays in any case.
+func (c *session) joinRates(a *liveAccount, user string) bool {
+	s, now := c.w.srv, c.w.Loop.Now()
+	old := c.throttle
+	if old != nil {
+		s.rates.Leave(old.share, now) // a budget with debts stays in the table
+	}
+	var share ratelimit.Share
+	var full bool
+	if !s.system(a) {
+		share, full = s.rates.Join(a.Name, user, now)
+	}
+	switch {
+	case share == nil:
+		c.endThrottle()
+	case old == nil:
+		c.throttle = &throttle{share: share}
+	default:
+		if old.share = share; old.timer.Armed() {
+			c.w.Loop.AfterFunc(&old.timer, share.Pause(now), c.Release)
+		}
+	}
+	return !full || c.Who != nil && c.Account == a && c.Who.User == user
+}
+
+// reviewRates applies the present limits to a session that may publish. Without a login it is nobody's, and only its CONNECT is
+// refused for a limit of connections.
+func (c *session) reviewRates() {
+	switch {
+	case c.stage.closing:
+	case c.Who != nil:
+		c.joinRates(c.Account, c.Who.User)
+	case !c.auth.awaiting && !c.auth.held() && c.preface.phase == speaking:
+		c.joinRates(c.Account, "")
+	}
+}
+
+// endThrottle lifts the limits. The caller has left the share.
+func (c *session) endThrottle() {
+	t := c.throttle
+	if c.throttle = nil; t != nil && t.timer.Armed() {
+		if c.w.Loop.Cancel(&t.timer); !c.stage.closing {
+			c.Release()
+		}
+	}
+}
+
+// leaveRates runs when the session ends.
+func (c *session) leaveRates() {
+	if t := c.throttle; t != nil {
+		c.w.srv.rates.Leave(t.share, c.w.Loop.Now())
+		c.endThrottle()
+	}
+}
+
+// spend counts a message of the client, and stops reading from a client that is over its rate.
+func (c *session) spend(size int) {
+	t, now := c.throttle, c.w.Loop.Now()
+	if t == nil {
+		return
+	}
+	t.share.Spend(size, now)
+	if pause := t.share.Pause(now); pause > 0 && !t.timer.Armed() {
+		c.noteSlowed()
+		c.pinging.outstanding = 0 // its PONGs wait behind its messages
+		c.Hold()
+		c.w.Loop.AfterFunc(&t.timer, max(pause, min(pauseMin, t.share.Slack())), c.Release)
+	}
+}
+
+// withinRate is spend for a session that serves several HTTP requests. It refuses the message instead of pausing.
+func (c *session) withinRate(size int) bool {
+	t, now := c.throttle, c.w.Loop.Now()
+	if pause := t.share.Pause(now); pause > 0 {
+		c.noteSlowed()
+		c.sendErr(httpapi.RateExceeded + (pause.Truncate(time.Millisecond) + time.Millisecond).String())
+		return false
+	}
+	t.share.Spend(size, now)
+	return true
+}
+
+func (c *session) noteSlowed() {
+	if t := c.throttle; !t.slowed {
+		t.slowed = true
+		c.w.srv.slowedClients.Add(1)
+		c.noticef("Client is over its limit of rate and is slowed down")
+	}
+}
+
+// admitRate applies the limits of rate to a publish. It returns false if the message is refused.
+func (c *session) admitRate(f *codec.Frame) bool {
+	if p := c.pipe(); p != nil && p.shared {
+		return c.withinRate(f.Size)
+	}
+	c.spend(f.Size)
+	return true
+}
