@@ -1,0 +1,91 @@
+package doors
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+func TestKeys(t *testing.T) {
+	t.Parallel()
+	s := start(t, onlyAPI+withStore)
+	js := jetStream(s.connect())
+	kv := must(js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"}))
+	const key = " /v1/kv/b/dir/a.b"
+	revision := func(r reply) string { return r.Header.Get("ETag") + r.Header.Get("X-Nats-Kv-Revision") }
+
+	s.want(404, "GET"+key, "")
+	s.want(412, "PUT"+key, "x", "If-Match: *")
+	same(t, "created", revision(s.want(204, "PUT"+key, "<b>", "If-None-Match: *")), `"1"1`)
+	s.want(412, "PUT"+key, "x", "If-None-Match: *")
+	r := s.want(200, "GET"+key, "")
+	same(t, "value", fmt.Sprint(r.body, revision(r), r.Header["Content-Type"], r.Header["X-Content-Type-Options"]), `<b>"1"1[application/octet-stream] [nosniff]`)
+	s.want(304, "GET"+key, "", `If-None-Match: "1"`)
+
+	s.want(204, "PUT"+key, "two", `If-Match: "1"`)
+	s.want(412, "PUT"+key, "x", `If-Match: "1"`)
+	s.want(412, "DELETE"+key, "", `If-Match: "1"`)
+	s.want(400, "PUT"+key, "x", `If-Match: "1", "2"`)
+	same(t, "the value for a NATS client", string(must(kv.Get(t.Context(), "dir/a.b")).Value()), "two")
+
+	s.want(204, "DELETE"+key, "", `If-Match: "2"`)
+	s.want(404, "GET"+key, "")
+	_, err := kv.Get(t.Context(), "dir/a.b")
+	same(t, "a NATS client after the deletion", err, error(jetstream.ErrKeyNotFound))
+	s.want(204, "PUT"+key, "again", "If-None-Match: *")
+
+	config := must(js.Stream(t.Context(), "KV_b")).CachedInfo().Config
+	config.AllowDirect = false
+	must(js.UpdateStream(t.Context(), config))
+	same(t, "without direct gets", s.want(200, "GET"+key, "").body, "again")
+	s.want(404, "GET /v1/kv/b/other", "")
+
+	for _, request := range []string{"GET /v1/kv/none/k", "PUT /v1/kv/none/k", "DELETE /v1/kv/none/k", "GET /v1/kvm/buckets/none/keys", "GET /v1/kvm/buckets/none/watch"} {
+		contains(t, s.want(404, request, "").body, "not found")
+	}
+}
+
+func TestListAndWatch(t *testing.T) {
+	t.Parallel()
+	s := start(t, onlyAPI+withStore)
+	kv := must(jetStream(s.connect()).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b", History: 5}))
+	const bucket = "/v1/kvm/buckets/b/"
+	same(t, "an empty bucket", s.want(200, "GET "+bucket+"keys", "").body, "[]\n")
+	for _, key := range []string{"a.1", "a.2", "b.1", "a.1", "a.gone"} {
+		must(kv.PutString(t.Context(), key, "old"))
+	}
+	check(t, kv.Delete(t.Context(), "a.gone"))
+	keys := func(query string) (all []string) {
+		check(t, json.Unmarshal([]byte(s.want(200, "GET "+bucket+"keys"+query, "").body), &all))
+		return slices.Sorted(slices.Values(all))
+	}
+	same(t, "keys", fmt.Sprint(keys(""), keys("?filter=*.1"), keys("?filter=c")), "[a.1 a.2 b.1] [a.1 b.1] []")
+
+	e := s.listen(bucket + "watch?filter=a.*")
+	expect := func(want string) {
+		t.Helper()
+		m := e.message()
+		same(t, "entry", fmt.Sprint(m.Key, " ", m.Revision, " ", m.Operation, " ", string(m.Data)), want)
+	}
+	expect("a.2 2 put old")
+	expect("a.1 4 put old")
+	e.expect("ready {}")
+	must(kv.PutString(t.Context(), "b.1", "not watched"))
+	must(kv.PutString(t.Context(), "a.3", "new"))
+	expect("a.3 8 put new")
+	e.close()
+	check(t, kv.Delete(t.Context(), "a.1"))
+	e = s.listen(bucket+"watch?filter=a.*", "Last-Event-ID: "+e.lastID)
+	expect("a.1 9 del ")
+}
+
+func TestPathsOfJetStreamWithoutIt(t *testing.T) {
+	t.Parallel()
+	s := start(t, onlyAPI)
+	for _, request := range []string{"GET /v1/kv/b/k", "PUT /v1/kv/b/k", "GET /v1/kvm/buckets/b/keys", "GET /v1/streams/S/messages"} {
+		s.want(503, request, "")
+	}
+}
