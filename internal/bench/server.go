@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -112,23 +113,34 @@ func (c Command) launch(ctx context.Context, args []string, port int) (*process,
 	tail := &tailBuffer{}
 	cmd.Stdout, cmd.Stderr = tail, tail
 	dieWithParent(cmd)
-	if err := onCPUs(c.CPUs, cmd.Start); err != nil {
+	p := &process{cmd: cmd, done: make(chan struct{}), tail: tail}
+	started := make(chan error)
+	go p.run(c.CPUs, started)
+	if err := <-started; err != nil {
 		return nil, fmt.Errorf("start %s: %w", c.Name, err)
 	}
-	p := &process{cmd: cmd, done: make(chan struct{}), tail: tail}
 	p.Target = Target{
 		Name: c.Name, PID: cmd.Process.Pid, exit: p.done, why: tail.last,
 		Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(port)),
 	}
-	go func() {
-		cmd.Wait()
-		close(p.done)
-	}()
 	if err := p.awaitReady(ctx, p.Addr); err != nil {
 		p.stop()
 		return nil, err
 	}
 	return p, nil
+}
+
+// run starts the server, sends the result to started, and waits for the server's end. It keeps its thread meanwhile: Linux sends the
+// signal of dieWithParent when the starting thread ends, and giveWay ends threads.
+func (p *process) run(cpus []int, started chan<- error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	defer close(p.done)
+	err := onCPUs(cpus, p.cmd.Start)
+	started <- err
+	if err == nil {
+		p.cmd.Wait()
+	}
 }
 
 // awaitReady returns when the server accepts connections at address.
