@@ -121,6 +121,24 @@ func fillNewer(t *testing.T, s *harness.Server) {
 	c.await("SPENT", 1)
 }
 
+// sendToConsumers publishes a message that all consumers of a stream match, and waits until they count it. nats-server acknowledges
+// the message before that.
+func (c *client) sendToConsumers(stream string, headers ...string) object {
+	c.t.Helper()
+	pending := func(consumer string) int64 {
+		return number(c.api("CONSUMER.INFO."+stream+"."+consumer, "")["num_pending"])
+	}
+	before := map[string]int64{}
+	for _, consumer := range c.names("CONSUMER.NAMES."+stream, "consumers") {
+		before[consumer] = pending(consumer)
+	}
+	ack := c.send(stream+".1", "", headers...)
+	for consumer, n := range before {
+		harness.Poll(c.t, "the new message in "+stream+"/"+consumer, func() bool { return pending(consumer) > n })
+	}
+	return ack
+}
+
 // goOn continues the work of fill, and returns what the clients see.
 func goOn(t *testing.T, s *harness.Server) map[string]string {
 	seen := map[string]string{}
@@ -131,7 +149,7 @@ func goOn(t *testing.T, s *harness.Server) map[string]string {
 		if stream == "COUNT" {
 			headers = []string{"Nats-Incr", "+1"}
 		}
-		seen[stream] = fmt.Sprint(c.send(stream+".1", "", headers...))
+		seen[stream] = fmt.Sprint(c.sendToConsumers(stream, headers...))
 		for _, consumer := range c.names("CONSUMER.NAMES."+stream, "consumers") {
 			if consumer != "passing" {
 				seen[stream+"/"+consumer] = fmt.Sprint(c.api("CONSUMER.INFO."+stream+"."+consumer, "")["created"])
