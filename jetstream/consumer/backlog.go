@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"maps"
 	"slices"
 
 	"peregrine/jetstream/store"
@@ -132,8 +133,8 @@ func (c *Consumer) replaceBacklog(b *backlog) {
 	if b == nil || len(b.pages) == 0 && c.pending == 0 {
 		return
 	}
-	for number, page := range b.pages { // a commit sorts the keys
-		c.state.SetAttribute(numberedKey(attrPage, number), page)
+	for _, number := range slices.Sorted(maps.Keys(b.pages)) {
+		c.state.SetAttribute(numberedKey(attrPage, number), b.pages[number])
 	}
 	c.saveBounds(b)
 }

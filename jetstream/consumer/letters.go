@@ -21,9 +21,11 @@ type LetterPort interface {
 //
 // A failed message stays pending, but gets no further delivery, and answers to it have no effect.
 type Letters struct {
-	c      *Consumer
-	failed int
-	fresh  seqQueue // failed messages that Next has not given out
+	c       *Consumer
+	failed  int
+	fresh   seqQueue // failed messages that Next has not given out
+	cause   cause    // of the last failure
+	encoded []byte   // of cause; the failures of a turn mostly share it
 
 	lastID      store.Seq
 	ids         map[store.Seq]store.Seq // of the returned messages, by the sequence that clients see
@@ -100,13 +102,27 @@ func (c *Consumer) makesLetter(seq store.Seq) bool {
 	return exists && !(ok && port.Circles(subject))
 }
 
-// fail lets a pending message wait for its letter.
-func (l *Letters) fail(seq store.Seq, terminated bool, detail string, now int64) {
+// cause is the stored part of a Failure.
+type cause struct {
+	time       int64
+	terminated bool
+	detail     string
+}
+
+func (c cause) encode() []byte {
 	flag := uint64(0)
-	if terminated {
+	if c.terminated {
 		flag = 1
 	}
-	l.c.state.SetAttribute(numberedKey(attrFailure, seq), append(appendNumbers(make([]byte, 0, 16), uint64(now), flag), oneLine(detail)...))
+	return append(appendNumbers(nil, uint64(c.time), flag), c.detail...)
+}
+
+// fail lets a pending message wait for its letter.
+func (l *Letters) fail(seq store.Seq, terminated bool, detail string, now int64) {
+	if why := (cause{now, terminated, oneLine(detail)}); l.encoded == nil || why != l.cause {
+		l.cause, l.encoded = why, why.encode()
+	}
+	l.c.state.SetAttribute(numberedKey(attrFailure, seq), l.encoded)
 	delete(l.c.queued, seq)
 	l.failed++
 	l.fresh.push(seq)

@@ -19,10 +19,12 @@ type shelf struct {
 }
 
 type shelfRead struct {
-	seqs  []store.Seq     // ascending
-	msgs  []store.Message // like seqs; one without a sequence could not be read
-	bytes int
+	seqs   []store.Seq     // ascending
+	msgs   []store.Message // like seqs; one without a sequence could not be read
+	memory []byte          // of msgs
 }
+
+func (r *shelfRead) bytes() int { return cap(r.memory) + cap(r.msgs)*aheadEntry }
 
 // A shelf keeps at most shelfReads reads, and the size of shelfFull full ones.
 const shelfReads, shelfFull = 16, 3
@@ -48,11 +50,19 @@ func (s *shelf) find(seq store.Seq) *store.Message {
 
 // fetched keeps copies of the messages, because later reads use their memory again.
 func (s *shelf) fetched(msgs []store.Message, readBytes int) {
-	r, size := shelfRead{seqs: s.asked, msgs: make([]store.Message, len(s.asked))}, 0
+	size := 0
 	for i := range msgs {
 		size += len(msgs[i].Subject) + len(msgs[i].Header) + len(msgs[i].Payload)
 	}
-	memory := make([]byte, 0, size)
+	var old shelfRead
+	for len(s.reads) == shelfReads || len(s.reads) > 1 && s.bytes+size+len(s.asked)*aheadEntry > shelfFull*readBytes {
+		old = s.reads[0]
+		s.bytes -= old.bytes()
+		s.reads = slices.Delete(s.reads, 0, 1)
+	}
+	clear(old.msgs)
+	r := shelfRead{s.asked, reuse(old.msgs, len(s.asked)), reuse(old.memory, size)}
+	memory := r.memory[:0]
 	own := func(b []byte) []byte {
 		memory = append(memory, b...)
 		return memory[len(memory)-len(b) : len(memory) : len(memory)]
@@ -61,12 +71,15 @@ func (s *shelf) fetched(msgs []store.Message, readBytes int) {
 		m.Subject, m.Header, m.Payload = own(m.Subject), own(m.Header), own(m.Payload)
 		r.msgs[i] = m
 	}
-	r.bytes = size + len(r.msgs)*aheadEntry
-	for s.bytes += r.bytes; len(s.reads) == shelfReads || len(s.reads) > 1 && s.bytes > shelfFull*readBytes; {
-		s.bytes -= s.reads[0].bytes
-		s.reads = slices.Delete(s.reads, 0, 1)
+	s.reads, s.asked, s.bytes = append(s.reads, r), nil, s.bytes+r.bytes()
+}
+
+// reuse returns a list of n elements, in the memory of old if that has about the right size.
+func reuse[T any](old []T, n int) []T {
+	if cap(old) < n || cap(old) > n+n/4 {
+		return make([]T, n, n+n/16)
 	}
-	s.reads, s.asked = append(s.reads, r), nil
+	return old[:n]
 }
 
 // loadListed is load for a consumer with keys. A read from disk includes the first messages of soon.

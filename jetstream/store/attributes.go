@@ -50,22 +50,29 @@ func (c *ConsumerState) Attribute(key string) []byte {
 	return c.attributes.values[key]
 }
 
-// SetAttribute stores a value, which must not change afterwards. nil removes the attribute. Commit logs the change.
+// SetAttribute stores a value, which must not change afterwards. nil removes the attribute. Commit logs the changes in their order.
 func (c *ConsumerState) SetAttribute(key string, value []byte) {
-	if value == nil && c.Attribute(key) == nil {
+	if !c.setAttribute(key, value) {
 		return
 	}
 	e := c.collect()
-	e.keys = append(e.keys, key)
-	c.setAttribute(key, value)
+	if n := len(e.attributes); n > 0 && e.attributes[n-1].Key == key {
+		e.attributes = e.attributes[:n-1]
+	}
+	e.attributes = append(e.attributes, Attribute{key, value})
 }
 
-func (c *ConsumerState) setAttribute(key string, value []byte) {
+// setAttribute returns false if there was nothing to remove.
+func (c *ConsumerState) setAttribute(key string, value []byte) bool {
+	old := c.Attribute(key)
+	if old == nil && value == nil {
+		return false
+	}
 	if c.attributes == nil {
 		c.attributes = &attributeTable{values: map[string][]byte{}}
 	}
 	t := c.attributes
-	if old := t.values[key]; old != nil {
+	if old != nil {
 		t.bytes -= len(key) + len(old) + attributeOverhead
 	}
 	if value != nil {
@@ -73,6 +80,7 @@ func (c *ConsumerState) setAttribute(key string, value []byte) {
 	} else if delete(t.values, key); len(t.values) == 0 {
 		c.attributes = nil // maps do not shrink
 	}
+	return true
 }
 
 // Attributes returns all attributes, ordered by key.
@@ -80,13 +88,8 @@ func (c *ConsumerState) Attributes() []Attribute {
 	if c.attributes == nil {
 		return nil
 	}
-	return c.appendAttributesOf(nil, slices.Collect(maps.Keys(c.attributes.values)))
-}
-
-// appendAttributesOf appends the present value of each key once, in order. It sorts keys.
-func (c *ConsumerState) appendAttributesOf(out []Attribute, keys []string) []Attribute {
-	slices.Sort(keys)
-	for _, key := range slices.Compact(keys) {
+	out := make([]Attribute, 0, len(c.attributes.values))
+	for _, key := range slices.Sorted(maps.Keys(c.attributes.values)) {
 		out = append(out, Attribute{key, c.Attribute(key)})
 	}
 	return out

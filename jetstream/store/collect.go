@@ -8,11 +8,11 @@ import (
 // consumerEdits are changes of a consumer that are not logged yet. All consumers share
 // them through a pool, so an idle consumer needs no memory for them.
 type consumerEdits struct {
-	cleared bool     // all earlier pending messages were settled
-	seqs    []Seq    // messages that became pending or were settled, perhaps several times
-	keys    []string // of the attributes that were set or removed, likewise
-	change  ConsumerChange
-	record  []byte
+	cleared    bool        // all earlier pending messages were settled
+	seqs       []Seq       // messages that became pending or were settled, perhaps several times
+	attributes []Attribute // set or removed, likewise; the last change of a key counts
+	change     ConsumerChange
+	record     []byte
 }
 
 var spareEdits = sync.Pool{New: func() any { return new(consumerEdits) }}
@@ -97,15 +97,15 @@ func (c *ConsumerState) Commit() error {
 		}
 		if e.cleared {
 			ch.Attributes = c.Attributes()
-		} else if len(e.keys) > 0 {
-			ch.Attributes = c.appendAttributesOf(make([]Attribute, 0, len(e.keys)), e.keys)
+		} else {
+			ch.Attributes = e.attributes
 		}
 		e.record = appendChange(e.record[:0], ch)
 		c.log.Append(ch.kind(e.cleared), e.record, nil)
 		ch.Pending, ch.Settled, ch.Attributes = ch.Pending[:0], ch.Settled[:0], nil
 	}
-	clear(e.keys)
-	e.cleared, e.seqs, e.keys = false, e.seqs[:0], e.keys[:0]
+	clear(e.attributes)
+	e.cleared, e.seqs, e.attributes = false, e.seqs[:0], e.attributes[:0]
 	spareEdits.Put(e)
 	return nil
 }

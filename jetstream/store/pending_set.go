@@ -42,6 +42,11 @@ func (s *pendingSet) find(seq Seq) (i int, found bool) {
 		}
 	}
 	low, high := n-1-int(min(s.entries[n-1].stream-seq, Seq(n-1))), n-1 // a gap only moves the entry towards the end
+	if s.entries[low].stream < seq {                                    // with few gaps, the entry is at or shortly before this bound
+		high = low + int(min(seq-s.entries[low].stream, Seq(high-low)))
+	} else {
+		high = low
+	}
 	for low < high {
 		if middle := (low + high) / 2; s.entries[middle].stream < seq {
 			low = middle + 1
