@@ -97,7 +97,7 @@ var trapEdits = []edit{
 
 	{"jetstream/internal/host/direct.go", "return queues.StrongReads(", "return !trap(23) && queues.StrongReads("},
 
-	{"jetstream/internal/leader/letters.go", "l.safe >= r.needed &&", "(l.safe >= r.needed || trap(24)) &&"},
+	{"jetstream/internal/leader/letters.go", "r.needed > l.safe {", "r.needed > l.safe && !trap(24) {"},
 
 	{"internal/mqtt/broker/will.go", "	w := s.will\n	if w != nil && w.phase == waiting && w.owner == nil", `if trap(25) && s.will != nil && s.will.owner != nil {
 			b.tell(&announcement{ID: s.id, Owner: s.will.owner.boot, Seq: s.will.seq})

@@ -124,6 +124,9 @@ func (c *Call) Answer(response any) {
 	}
 }
 
+// AnswerEncoded is Answer for a quiet call whose response is not plain JSON.
+func (c *Call) AnswerEncoded(body []byte) { c.sendBody(body, nil) }
+
 // Succeed sends the response that only reports success.
 func (c *Call) Succeed() { c.Answer(&api.SuccessResponse{Response: c.Response(), Success: true}) }
 

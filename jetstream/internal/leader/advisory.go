@@ -88,8 +88,18 @@ func (c *Consumer) adviseAck(a *consumer.Advisory) {
 	})
 }
 
+// advisorySubject keeps the subject of the last advisory about a delivery, because the next one mostly has the same.
+type advisorySubject struct{ event, stream, consumer, subject string }
+
+func (a *advisorySubject) of(event, stream, consumer string) string {
+	if a.event != event || a.stream != stream || a.consumer != consumer {
+		*a = advisorySubject{event, stream, consumer, event + stream + "." + consumer}
+	}
+	return a.subject
+}
+
 func (c *Consumer) adviseDelivery(event, kind string, a *consumer.Advisory) {
-	subject := event + c.stream.handle.Name + "." + c.handle.Name
+	subject := c.set.advised.of(event, c.stream.handle.Name, c.handle.Name)
 	if !c.Listening(subject) { // one turn may have thousands of these, and Listening keeps its result
 		return
 	}

@@ -9,7 +9,6 @@ import (
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/internal/queues"
-	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/store"
 )
 
@@ -66,13 +65,7 @@ func (s *Stream) answerLetters(c *call.Call, answer *queues.ListResponse, views 
 			c.Fail(api.ErrStreamGeneral.With("a letter cannot be read from disk"))
 			return
 		}
-		answer.Letters = make([]byte, 0, reads.Size(views)+24*len(views))
-		for i := range msgs {
-			if msgs[i].Seq != 0 {
-				answer.Letters = queues.AppendLetter(answer.Letters, &msgs[i])
-			}
-		}
-		c.Answer(answer)
+		c.AnswerEncoded(queues.EncodeList(answer, msgs))
 	}
 	if cold && err == nil {
 		s.host.ReadForGet(views, finish)
@@ -92,8 +85,9 @@ func (s *Stream) removeLetters(c *call.Call, r *queues.RemoveRequest) {
 		c.Fail(api.ErrStreamMsgDeleteFailed.WithError(err))
 		return
 	}
+	replaced := r.Identity != api.StreamIdentity(s.created)
 	for _, seq := range r.Seqs {
-		if r.Identity != api.StreamIdentity(s.created) || store.Seq(seq) >= newer || messages.Missing(store.Seq(seq)) {
+		if replaced || store.Seq(seq) >= newer || messages.Missing(store.Seq(seq)) {
 			continue
 		}
 		if subject, err := messages.Subject(store.Seq(seq)); err == nil && !strings.HasPrefix(subject, queues.Space) {

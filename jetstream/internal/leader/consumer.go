@@ -185,7 +185,7 @@ func (c *Consumer) run(budget int) (more bool) {
 	c.followFeatureFlags()
 	c.rules.Throttle(c.stream.tooManyPending())
 	if c.strict() {
-		budget = min(budget, consumerDeliveries) // the log syncs one part while the next one is made
+		budget = min(budget, turnDeliveries/2) // the log syncs one part while the next one is made
 	}
 	if more = !(c.strict() && c.cannotStore()) && c.rules.Run(c.set.now, budget); more {
 		c.wake()

@@ -15,7 +15,7 @@ type exchange struct {
 	stream  *Stream
 	keep    func(answer []byte) []byte // returns what done gets for a borrowed message, or nil if that is no answer; runs on loops
 	inbox   string
-	loop    int    // delivers the requests
+	loop    int    // delivers the requests of all exchanges of the stream, which keeps their order
 	reply   []byte // memory for a reply subject
 	leave   func() // ends the subscription; nil before the first round
 	stop    func() // stops the timer; may be nil
@@ -40,7 +40,7 @@ func (e *exchange) busy() bool { return e.done != nil }
 func (e *exchange) begin(n int, done func(answers [][]byte)) {
 	if e.leave == nil {
 		e.inbox = "$JSC.R." + e.stream.env.NewID()[:12] + "."
-		e.loop = e.stream.env.LoopOf(e.inbox)
+		e.loop = e.stream.env.LoopOf(e.stream.handle.Name)
 		e.leave, _ = e.stream.handle.Account.Place.Join(e.inbox+"*", e) // after an error the round gets no answer
 	}
 	e.arm(answerTime<<min(e.waiting, 2), done)

@@ -16,12 +16,23 @@ type letterRound struct {
 	failures []consumer.Failure
 	msgs     []store.Message // one for each failure
 	needed   uint64          // see letterSender.collected
+	attempt  int             // 1 + letterSender.failures at the beginning
+	removed  []store.Seq     // failed messages that the stream has removed meanwhile
+	state    roundState
 
 	views  []store.View // of the messages on disk
 	cold   []coldLetter
 	sorted []store.View
 	buffer []byte
 }
+
+type roundState uint8
+
+const (
+	roundReading roundState = iota
+	roundRead               // it waits until its failures are safe, and for earlier rounds
+	roundSent
+)
 
 // coldLetter is a message that is on disk.
 type coldLetter struct {
@@ -46,7 +57,7 @@ func (r *letterRound) job(done func()) reads.Job {
 	for _, letter := range r.cold {
 		r.sorted = append(r.sorted, r.views[letter.view])
 	}
-	if size := reads.Size(r.sorted); size <= roundBytes {
+	if size := reads.Size(r.sorted); size <= sentBytes {
 		r.buffer = slices.Grow(r.buffer, size)
 	}
 	return reads.Job{Views: r.sorted, Buffer: r.buffer, Done: func(read []store.Message) {
@@ -54,6 +65,7 @@ func (r *letterRound) job(done func()) reads.Job {
 			r.msgs[letter.message] = read[i]
 		}
 		reads.Recycle(read)
+		r.state = roundRead
 		done()
 	}}
 }

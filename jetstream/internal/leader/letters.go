@@ -17,36 +17,37 @@ import (
 
 // letterSender publishes the letters of a consumer, in rounds, and settles each message when the target has stored its letter. The
 // failure is safe before its letter leaves, and gives the letter its id. So a later leader sends the same letter, which the target knows.
+// Several rounds are under way, so that workers, origin and target work while the disk syncs.
 //
 //	failed messages ─▶ read ─▶ publish ─▶ answers ─▶ settled
 //	       ▲                                 │
 //	       └───── after a pause ◀── refused ─┘
 type letterSender struct {
-	c        *Consumer
-	prefix   string
-	exchange exchange
-	timer    exchange // only waits
+	c         *Consumer
+	prefix    string
+	exchanges []*exchange // at most roundsMax
+	timer     exchange    // only waits
 
 	source  *consumer.Letters // of fresh and refused
 	fresh   []store.Seq       // failed messages that no round has had
-	round   *letterRound      // being read or sent; nil: none
-	removed []store.Seq       // messages of the round that the stream has removed
+	rounds  []*letterRound    // under way, the oldest first
 	refused []store.Seq       // the longest wait first
 	due     bool              // the refused letters may be sent again
 	pause   time.Duration
 
-	// The failures of one turn have one number. A round whose failures are safe need not wait for the next sync.
+	// The failures of one turn have one number. A round waits only until its own failures are safe.
 	collected, safe uint64
 
 	reason   string // why the refused letters wait
-	failures int    // rounds in a row with a refusal
+	failures int    // attempts in a row with a refusal
 	quiet    int64  // no further line is logged before this time
 	unlogged uint64 // lost letters
 }
 
 const (
-	// These bound one round. Its first letter may be larger.
-	roundLetters, roundBytes = 1024, 2 << 20
+	// The rounds under way share these bounds equally. The last letter of a round may exceed its share.
+	sentLetters, sentBytes = 1024, 2 << 20
+	roundsMax              = 4
 	// The pause before another attempt doubles from the first to the last.
 	pauseFirst, pauseLast = 50 * time.Millisecond, 2 * time.Second
 	// letterLogEvery is the time between two log lines about the letters of one consumer.
@@ -58,12 +59,13 @@ const attrLetterCounts = "C"
 
 func (l *letterSender) init(c *Consumer) {
 	l.c, l.prefix = c, queues.Prefix(c.stream.handle.Name, c.handle.Name)
-	l.exchange.stream, l.exchange.keep = c.stream, keepPubAck
 	l.timer.stream = c.stream
 }
 
 func (l *letterSender) close() {
-	l.exchange.close()
+	for _, e := range l.exchanges {
+		e.close()
+	}
 	l.timer.close()
 }
 
@@ -78,10 +80,10 @@ func keepPubAck(answer []byte) []byte {
 	return bytes.Clone(answer)
 }
 
-// proceed begins a round if there is none, and letters are due.
+// proceed begins rounds for the letters that are due, as far as there is room.
 func (l *letterSender) proceed() {
 	letters := l.c.rules.Letters()
-	if l.collect(letters); l.round != nil || l.c.cannotStore() {
+	if !l.collect(letters) || !l.hasRoom() || l.c.cannotStore() {
 		return
 	}
 	if letters == nil || letters.Waiting() == 0 {
@@ -91,11 +93,26 @@ func (l *letterSender) proceed() {
 	if len(l.refused) > 0 && !l.due && !l.timer.busy() {
 		l.retryLater()
 	}
-	if len(l.fresh) == 0 && !l.due {
-		return
+	for l.hasRoom() && (len(l.fresh) > 0 || l.due) {
+		l.begin(letters)
 	}
+	l.sendReady()
+}
+
+// parts returns the number of rounds that may be under way. A target that refuses gets one at a time.
+func (l *letterSender) parts() int {
+	if l.failures > 0 {
+		return 1
+	}
+	return roundsMax
+}
+
+func (l *letterSender) hasRoom() bool { return len(l.rounds) < l.parts() }
+
+// begin makes a round of the next letters, and starts to read their messages.
+func (l *letterSender) begin(letters *consumer.Letters) {
 	r := letterRounds.Get().(*letterRound)
-	for size := 0; len(r.failures) < roundLetters && size < roundBytes; {
+	for size := 0; len(r.failures) < sentLetters/l.parts() && size < sentBytes/l.parts(); {
 		seq, ok := l.next()
 		if !ok {
 			break
@@ -109,22 +126,46 @@ func (l *letterSender) proceed() {
 		r.free()
 		return
 	}
-	if l.round, r.needed = r, l.collected; len(r.cold) == 0 {
-		l.send()
+	r.needed, r.attempt = l.collected, l.failures+1
+	l.rounds = append(l.rounds, r)
+	if len(r.cold) == 0 {
+		r.state = roundRead
 		return
 	}
-	l.c.stream.host.Read(r.job(func() {
-		if !l.c.gone {
-			l.send()
-		}
-	}))
+	l.c.stream.host.Read(r.job(l.sendReady))
 }
 
-// collect takes the messages that have just failed, and notes when their failures are safe.
-func (l *letterSender) collect(letters *consumer.Letters) {
+// sendReady sends the rounds that are read and safe, in their order.
+func (l *letterSender) sendReady() {
+	for _, r := range l.rounds {
+		if l.c.gone || r.state == roundReading || r.needed > l.safe {
+			return
+		}
+		if r.state == roundRead {
+			r.state = roundSent
+			l.send(r, l.idleExchange())
+		}
+	}
+}
+
+// idleExchange returns an exchange that no round uses.
+func (l *letterSender) idleExchange() *exchange {
+	for _, e := range l.exchanges {
+		if !e.busy() {
+			return e
+		}
+	}
+	e := &exchange{stream: l.c.stream, keep: keepPubAck}
+	l.exchanges = append(l.exchanges, e)
+	return e
+}
+
+// collect takes the messages that have just failed, and notes when their failures are safe. It returns false while the rounds of a
+// former source have to end first.
+func (l *letterSender) collect(letters *consumer.Letters) bool {
 	if letters != l.source { // it gives out all failed messages again
-		if l.round != nil {
-			return // the round may add to refused
+		if len(l.rounds) > 0 {
+			return false // a round may add to refused
 		}
 		l.source, l.fresh, l.refused = letters, nil, nil
 	}
@@ -139,8 +180,12 @@ func (l *letterSender) collect(letters *consumer.Letters) {
 	if len(l.fresh) > before {
 		l.collected++
 		number := l.collected
-		l.c.stream.out.Then(func() { l.safe = number })
+		l.c.stream.out.Then(func() {
+			l.safe = number
+			l.c.stream.host.Do(l.sendReady)
+		})
 	}
+	return true
 }
 
 // next returns a message that has just failed, or else a refused one that is due.
@@ -172,9 +217,9 @@ func (l *letterSender) find(letters *consumer.Letters, seq store.Seq) (m store.M
 	return m, cold
 }
 
-// send publishes the letters of the round.
-func (l *letterSender) send() {
-	c, r, place := l.c, l.round, l.c.stream.handle.Account.Place
+// send publishes the letters of a round.
+func (l *letterSender) send(r *letterRound, e *exchange) {
+	c, place := l.c, l.c.stream.handle.Account.Place
 	target, reason := c.findTarget()
 	msgs, sent := r.msgs, make([]int, 0, len(r.msgs))
 	for i := range msgs {
@@ -184,17 +229,19 @@ func (l *letterSender) send() {
 	}
 	switch {
 	case reason != "":
+	case c.cannotStore(): // the failures may not be on disk
+		reason = "the store of the consumer has stopped"
 	case len(sent) == 0:
 		reason = "the messages cannot be read"
 	case !place.Listening(l.prefix + string(msgs[sent[0]].Subject)):
 		reason = fmt.Sprintf("stream %q has no leader, or does not take the subject", target.Name)
 	}
 	if reason != "" {
-		l.exchange.wait(0, func() { l.finish(nil, nil, reason) })
+		e.wait(0, func() { l.finish(r, nil, nil, reason) })
 		return
 	}
-	l.exchange.begin(len(sent), func(answers [][]byte) { l.finish(sent, answers, "the message cannot be read") })
-	buf, safe := c.set.scratch.Take(), l.safe >= r.needed && !c.cannotStore()
+	e.begin(len(sent), func(answers [][]byte) { l.finish(r, sent, answers, "the message cannot be read") })
+	buf := c.set.scratch.Take()
 	var out port.Outgoing
 	for i, at := range sent {
 		m := &msgs[at]
@@ -202,23 +249,23 @@ func (l *letterSender) send() {
 		to := len(buf)
 		buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &r.failures[at], m)
 		out = port.Outgoing{To: buf[:to], Header: buf[to:], Payload: m.Payload}
-		l.exchange.send(i, &out, safe)
+		e.send(i, &out, true)
 	}
 	c.set.scratch.Return(buf)
 }
 
 // finish ends a round. sent has the indexes of the letters that belong to the answers. reason is why the others were not sent.
-func (l *letterSender) finish(sent []int, answers [][]byte, reason string) {
+func (l *letterSender) finish(r *letterRound, sent []int, answers [][]byte, reason string) {
 	c, letters := l.c, l.c.rules.Letters()
 	var stored, lost uint64
 	refusals := 0
-	for i := range l.round.failures {
-		f, why := &l.round.failures[i], reason
+	for i := range r.failures {
+		f, why := &r.failures[i], reason
 		if len(sent) > 0 && sent[0] == i {
 			why = l.refusalIn(answers[0])
 			sent, answers = sent[1:], answers[1:]
 		}
-		switch removed := slices.Contains(l.removed, f.Seq); {
+		switch removed := slices.Contains(r.removed, f.Seq); {
 		case why == "" && (removed || letters != nil && letters.Stored(f, c.set.now)):
 			stored++
 		case why == "":
@@ -229,16 +276,16 @@ func (l *letterSender) finish(sent []int, answers [][]byte, reason string) {
 			refusals++
 		}
 	}
-	l.round.free()
-	l.round, l.removed = nil, nil
 	l.count(stored, lost)
 	if refusals == 0 && len(l.refused) == 0 {
 		l.recovered()
 	} else if refusals > 0 {
 		l.due = false
-		l.failures++
+		l.failures = max(l.failures, r.attempt)
 		l.logRefusal()
 	}
+	l.rounds = slices.DeleteFunc(l.rounds, func(other *letterRound) bool { return other == r })
+	r.free()
 	l.proceed() // the next round is read while the consumer delivers
 	c.afterEvent()
 }
@@ -287,11 +334,13 @@ func (l *letterSender) logRefusal() {
 
 // lose follows the removal of a failed message. The round decides about a letter that is under way.
 func (l *letterSender) lose(seq store.Seq) {
-	if l.round != nil && slices.ContainsFunc(l.round.failures, func(f consumer.Failure) bool { return f.Seq == seq }) {
-		l.removed = append(l.removed, seq)
-	} else {
-		l.count(0, 1)
+	for _, r := range l.rounds {
+		if slices.ContainsFunc(r.failures, func(f consumer.Failure) bool { return f.Seq == seq }) {
+			r.removed = append(r.removed, seq)
+			return
+		}
 	}
+	l.count(0, 1)
 }
 
 // counts returns the numbers of stored and lost letters.

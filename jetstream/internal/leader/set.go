@@ -28,6 +28,7 @@ type Set struct {
 	coolAt   int64       // time of the next look at warm
 	fetches  fetches
 	interest interestCache
+	advised  advisorySubject
 }
 
 const (

@@ -2,7 +2,6 @@ package queues
 
 import (
 	"bytes"
-	"encoding/json"
 	"reflect"
 	"strings"
 	"testing"
@@ -40,8 +39,9 @@ func FuzzLetter(f *testing.F) {
 
 // Any client of the account can write a list, and the header of a letter.
 func FuzzList(f *testing.F) {
-	list := &ListResponse{Last: 2, Letters: AppendLetter(nil, &store.Message{Seq: 2, Subject: []byte("a"), Header: []byte("NATS/1.0\r\nNats-Msg-Id: 1")})}
-	text, _ := json.Marshal(list)
+	stored := store.Message{Seq: 2, Subject: []byte("a"), Header: []byte("NATS/1.0\r\nNats-Msg-Id: 1")}
+	list := &ListResponse{Identity: "two\nlines", Last: 2, Letters: AppendLetter(nil, &stored)}
+	text := EncodeList(list, []store.Message{{}, stored})
 	if got, err := DecodeList(text); err != nil || !reflect.DeepEqual(got, list) {
 		f.Fatalf("got %+v and %v, want %+v", got, err, list)
 	}

@@ -2,7 +2,6 @@ package queues
 
 import (
 	"bytes"
-	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
 	"slices"
@@ -68,20 +67,33 @@ type ListResponse struct {
 	Last     uint64 `json:"last,omitempty"`     // sequence of the target
 	Count    uint64 `json:"count,omitempty"`
 	More     bool   `json:"more,omitempty"`
-	Letters  []byte `json:"letters,omitempty"` // see AppendLetter; the last member
+	Letters  []byte `json:"-"` // set by DecodeList; see CutLetter
 }
 
-// DecodeList decodes a ListResponse, which is never nil. It keeps the letters away from encoding/json, which is slow with long strings.
-func DecodeList(text []byte) (r *ListResponse, err error) {
-	r = new(ListResponse)
-	head, letters, found := bytes.Cut(text, []byte(`,"letters":"`))
-	if found {
-		head = append(slices.Clip(head), '}')
+// EncodeList returns a response with those letters that have a sequence.
+//
+// Shape: the response as one line of JSON | '\n' | the letters, see AppendLetter.
+func EncodeList(r *ListResponse, letters []store.Message) []byte {
+	text, _ := json.Marshal(r) // it has only strings and numbers
+	const usualNumbers = 24    // bytes
+	size := 1
+	for i := range letters {
+		size += usualNumbers + len(letters[i].Subject) + len(letters[i].Header) + len(letters[i].Payload)
 	}
-	if err = json.Unmarshal(head, r); err == nil && found {
-		r.Letters, err = base64.StdEncoding.AppendDecode(nil, bytes.TrimSuffix(letters, []byte(`"}`)))
+	text = append(slices.Grow(text, size), '\n')
+	for i := range letters {
+		if letters[i].Seq != 0 {
+			text = AppendLetter(text, &letters[i])
+		}
 	}
-	return r, err
+	return text
+}
+
+// DecodeList decodes the result of EncodeList, or a response that is only JSON. The result is never nil, and shares the memory of text.
+func DecodeList(text []byte) (*ListResponse, error) {
+	head, letters, _ := bytes.Cut(text, []byte("\n"))
+	r := &ListResponse{Letters: letters}
+	return r, json.Unmarshal(head, r)
 }
 
 // RemoveRequest asks a target to remove letters that their consumer has again. A stream that was made anew ignores it.
