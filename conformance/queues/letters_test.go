@@ -208,6 +208,26 @@ func TestRedriveIntoANewStream(t *testing.T) {
 	})
 }
 
+// Several rounds of letters are under way when the target becomes full.
+func TestManyLettersMeetAFullTarget(t *testing.T) {
+	everywhere(t, func(s *site) {
+		const all, room = 1000, 600
+		s.stream("")
+		s.target(fmt.Sprintf(`"max_msgs":%d,"discard":"new"`, room))
+		s.consumer(letters)
+		for i := range all {
+			s.check(s.nc.Publish(fmt.Sprint("s.", i+1), nil))
+		}
+		worker := must(must(s.js.Consumer(s.Context(), "S", "C")).Consume(func(m jetstream.Msg) { _ = m.Term() })) // the state shows a failure
+		defer worker.Stop()
+		s.becomes("state", s.stands, fmt.Sprint(0, 0, all-room, room)) // the ack floor shows that the letters have kept their order
+		s.api("STREAM.UPDATE.DLQ", s.streamConfig("DLQ", "$DLQ.>", ""))
+		s.becomes("state", s.stands, fmt.Sprint(0, 0, 0, all))
+		s.same("letters", s.holds("DLQ")(), fmt.Sprint(all, all))
+		s.same("subjects", must(s.js.Stream(s.Context(), "DLQ")).CachedInfo().State.NumSubjects, fmt.Sprint(all))
+	})
+}
+
 // Requests at the same time take each letter once. Returned messages take a bounded amount of memory.
 func TestRedriveOfMany(t *testing.T) {
 	everywhere(t, func(s *site) {

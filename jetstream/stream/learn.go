@@ -194,6 +194,14 @@ func (s *Stream) Learn(m *store.Message) error {
 	return nil
 }
 
+// LearnRemoved is Learn for an id that the owner has kept apart from its message. It has an effect only if that message was removed, and
+// the stream has no IDKeeper. id is borrowed.
+func (s *Stream) LearnRemoved(id []byte, seq store.Seq, at int64) {
+	if _, last := s.messages.Bounds(); s.options.IDs == nil && seq <= last && s.messages.Missing(seq) {
+		s.ids.add(id, seq, at)
+	}
+}
+
 func (s *Stream) learnSchedule(m *store.Message, h *api.Headers) {
 	l := &s.learning
 	if l.schedules == nil {

@@ -106,7 +106,7 @@ func (st *Stream) execute(t *task) (more bool) {
 			st.serve(i)
 		}
 	}
-	if st.grouped && len(t.items) > 0 && st.Leads() {
+	if len(t.items) > 0 && st.Leads() {
 		st.leader.EndPublishes()
 	}
 	return t.work.Run()

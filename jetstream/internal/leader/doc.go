@@ -21,7 +21,8 @@
 // # Invariants
 //
 //	I1 All output of a stream goes through its queue. It waits for the whole turn, except for
-//	   deliveries and status messages of consumers, which wait for Journal.DeliveryMark.
+//	   deliveries and status messages of consumers, which wait for Journal.DeliveryMark, and
+//	   dead letters, which wait for their failures.
 //	I2 Work that may take long runs as a task of the Host. Code that visits all streams or
 //	   consumers of a shard leaves paused streams alone.
 package leader

@@ -7,6 +7,8 @@ import (
 	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/internal/queues"
+	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
 )
 
@@ -24,6 +26,8 @@ func (s *Stream) Publish(m *stream.Message, loop int, traced func(port.Traced)) 
 	}
 	if ack.Error != nil {
 		s.logRefused(ack.Error)
+	} else if id := queues.IDOf(m.Subject, m.Header); id != nil && ack.Seq != 0 && !ack.Duplicate {
+		s.keepLetterID(id, store.Seq(ack.Seq), s.messageTime())
 	}
 	s.sendEffects(loop) // republished messages leave before the answer
 	if len(reply) > 0 && answer != stream.AnswerNone {
@@ -46,7 +50,10 @@ func (s *Stream) Acknowledge(reply []byte, loop int, seq uint64, duplicate bool)
 }
 
 // EndPublishes follows a run of calls of Publish, within the same task.
-func (s *Stream) EndPublishes() { s.rules.SaveBatches() }
+func (s *Stream) EndPublishes() {
+	s.rules.SaveBatches()
+	s.letterIDs.save()
+}
 
 // ResumeBatches tells the publishers of open fast batches how far a new leader has their messages.
 func (s *Stream) ResumeBatches() {
@@ -70,9 +77,9 @@ func (s *Stream) appendAck(dst []byte, ack *api.PubAck) []byte {
 // have to count each message.
 const lightConsumers = 256
 
-// Light reports whether Publish of m uses only memory and takes little time.
+// Light reports whether Publish of m uses only memory and takes little time, and needs no EndPublishes.
 func (s *Stream) Light(m *stream.Message) bool {
-	return len(s.consumers) <= lightConsumers && s.offset == s.set.offset && s.rules.Light(m)
+	return len(s.consumers) <= lightConsumers && s.offset == s.set.offset && queues.IDOf(m.Subject, m.Header) == nil && s.rules.Light(m)
 }
 
 // refusedEvery is the time between two log lines about messages that one stream refuses.

@@ -1,6 +1,8 @@
 package leader
 
 import (
+	"math"
+
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/internal/replica"
@@ -21,6 +23,7 @@ func (s *Stream) Recover(consumers []replica.StoredConsumer, fromArchive bool, f
 			done(err)
 			return
 		}
+		s.letterIDs.recall(math.MaxUint64)
 		s.scanPositions(func(err error) {
 			if err == nil {
 				err = s.StartSources()
@@ -37,6 +40,8 @@ func (s *Stream) recoverConsumer(c *replica.StoredConsumer, failover *Failover) 
 		s.addLost(c)
 		return
 	case err != nil:
+	case c.Entry.Source != nil && c.Entry.Source.Index == letterIDsIndex:
+		s.openLetterIDs(c.Asset)
 	case c.Entry.Source != nil:
 		s.keepPosition(c.Entry.Source.Index, c.Asset)
 	default:
@@ -85,6 +90,7 @@ func (s *Stream) learn(done func(error)) {
 			if msgs[i].Seq == 0 {
 				continue
 			}
+			s.letterIDs.recall(msgs[i].Seq)
 			if err := s.rules.Learn(&msgs[i]); err != nil {
 				done(err)
 				return

@@ -54,6 +54,8 @@ type Stream struct {
 	sources   map[string]*Source               // by index name, like the next two
 	positions map[string]*engine.ConsumerAsset // stored positions of sources
 	scanned   map[string]origin.Position       // later positions from the headers of messages
+
+	letterIDs *letterIDs // nil without letters in the duplicate window
 }
 
 // Options are the parts of a stream that exist without a leader.
@@ -221,6 +223,9 @@ func (s *Stream) Configure(cfg *api.StreamConfig, revision uint64, done func(err
 		done(err)
 		return
 	}
+	if s.letterIDs != nil {
+		s.letterIDs.arm() // the duplicate window may be shorter
+	}
 	s.scanNewPositions(func(err error) {
 		if err == nil {
 			err = s.StartSources()
@@ -304,6 +309,9 @@ func (s *Stream) DeleteThrough(farewell *output.Queue) {
 func (s *Stream) end() {
 	for _, src := range inOrder(s.sources) {
 		src.end()
+	}
+	if s.letterIDs != nil {
+		s.set.timers.Disarm(&s.letterIDs.timer)
 	}
 	s.gone = true
 	s.rules.Close()

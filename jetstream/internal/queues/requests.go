@@ -2,7 +2,6 @@ package queues
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -111,21 +110,15 @@ func (r *RemoveRequest) Valid() bool { return len(r.Seqs) <= ListMax }
 //
 // Shape, uvarints: sequence | time | the lengths of subject, header and payload; then those three.
 func AppendLetter(dst []byte, m *store.Message) []byte {
-	for _, n := range [...]uint64{uint64(m.Seq), uint64(m.Time), uint64(len(m.Subject)), uint64(len(m.Header)), uint64(len(m.Payload))} {
-		dst = binary.AppendUvarint(dst, n)
-	}
+	dst = appendNumbers(dst, uint64(m.Seq), uint64(m.Time), uint64(len(m.Subject)), uint64(len(m.Header)), uint64(len(m.Payload)))
 	return append(append(append(dst, m.Subject...), m.Header...), m.Payload...)
 }
 
 // CutLetter decodes the first letter of b, whose memory it shares. ok is false if there is no complete one.
 func CutLetter(b []byte) (m store.Message, rest []byte, ok bool) {
 	var numbers [5]uint64
-	for i := range numbers {
-		n, size := binary.Uvarint(b)
-		if size <= 0 {
-			return m, nil, false
-		}
-		numbers[i], b = n, b[size:]
+	if b, ok = cutNumbers(b, numbers[:]); !ok {
+		return m, nil, false
 	}
 	m.Seq, m.Time = store.Seq(numbers[0]), int64(numbers[1])
 	for i, part := range [...]*[]byte{&m.Subject, &m.Header, &m.Payload} {
