@@ -35,13 +35,16 @@ func (l *decision) token() string {
 // judgeToken runs on a worker. A secret that names no configured issuer goes on to the other kinds of logins.
 func (l *decision) judgeToken(secret string) {
 	machine.NoteGarbage()
+	l.service.proofs.yield() // this thread may have taken the CPU of the loop that woke it
 	token, err := l.service.verifier.Parse(secret)
 	if err != nil {
 		l.notToken = err
 		l.askDirectory()
 		return
 	}
+	l.service.proofs.yield() // the signature is the longest step
 	id, err := token.Verify(time.Now())
+	l.service.proofs.yield()
 	if !errors.Is(err, oidc.ErrUnknownKey) {
 		l.judgedToken(token, id, err)
 		return

@@ -3,6 +3,7 @@ package login
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"peregrine/internal/fair"
 	"peregrine/internal/machine"
@@ -13,30 +14,30 @@ import (
 // checks go through turns. Worker goroutines exist only while there is work. A
 // connection has at most one job, so the number of connections bounds the queue.
 type proofs struct {
-	workers func() int   // returns the number of jobs that may run at the same time
-	waiting atomic.Int64 // jobs that have not ended
+	workers func() int  // returns the number of jobs that may run at the same time
+	late    atomic.Bool // the job that has begun last had waited for more than yieldWait
 
 	mu      sync.Mutex // guards the rest
 	jobs    fair.Queue[proof]
 	running int
 }
 
-// yieldBacklog is the number of waiting jobs from which workers no longer yield. On a busy machine each yield can take
+// yieldWait is the wait of a job from which workers no longer yield. On a busy machine each yield can take
 // milliseconds, and logins have a timeout.
-const yieldBacklog = 64
+const yieldWait = 250 * time.Millisecond
 
 // proof is a job for the login of l.
 type proof struct {
-	l   *decision
-	run func()
+	l      *decision
+	run    func()
+	queued time.Time
 }
 
 // do queues a job for the login of l.
 func (p *proofs) do(l *decision, run func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.waiting.Add(1)
-	p.jobs.Add(fair.Site(l.client.Peer.Addr()), proof{l, run})
+	p.jobs.Add(fair.Site(l.client.Peer.Addr()), proof{l, run, time.Now()})
 	if p.running < p.workers() {
 		p.running++
 		go p.work()
@@ -45,12 +46,18 @@ func (p *proofs) do(l *decision, run func()) {
 
 func (p *proofs) work() {
 	for job, ok := p.next(); ok; job, ok = p.next() {
+		p.late.Store(time.Since(job.queued) > yieldWait)
 		if !job.l.gone.Load() {
 			job.run()
 		}
-		if p.waiting.Add(-1) < yieldBacklog {
-			machine.YieldThread() // a loop that wakes up on this CPU would wait for the end of the worker's time slice
-		}
+		p.yield()
+	}
+}
+
+// yield lets a loop run that waits for the worker's CPU. It would otherwise wait for the end of the worker's time slice.
+func (p *proofs) yield() {
+	if !p.late.Load() {
+		machine.YieldThread()
 	}
 }
 

@@ -11,8 +11,9 @@ import (
 // Work that leaves much garbage, such as thousands of logins with tokens, would delay all clients that way. So the
 // heap gets more room while such a burst lasts. The memory limit still holds, and ReturnGarbage frees the room afterwards.
 const (
-	// burstRoom is the garbage that may gather during a burst.
-	burstRoom = 64 << 20
+	// burstRoom is the garbage that may gather during a burst. A login with a token leaves about 14 KiB, so collections
+	// of 10 ms then take less than 1 % of the time.
+	burstRoom = 128 << 20
 	// A burst has at least burstLeast pieces of work in each burstPeriod.
 	burstLeast, burstPeriod = 50, 100 * time.Millisecond
 	// usualPercent is the default of GOGC, and heapLeast the heap that the runtime allows with it.

@@ -14,9 +14,9 @@ func TestOnlyABurstOnASmallHeapGetsRoom(t *testing.T) {
 		want   []int
 	}{
 		{"single logins", []uint64{2, 2}, []int{burstLeast - 1, 1}, nil},
-		{"a burst", []uint64{2, 2, 2}, []int{500, 500, 1}, []int{1600, 100}},
-		{"a heap that grows", []uint64{4, 5, 16, 200, 200}, []int{500, 500, 500, 500, 0}, []int{1600, 400, 100, 100}},
-		{"the same beside few logins", []uint64{4, 200, 200}, []int{500, burstLeast / 2, 0}, []int{1600, 100, 100}},
+		{"a burst", []uint64{2, 2, 2}, []int{500, 500, 1}, []int{3200, 100}},
+		{"a heap that grows", []uint64{4, 5, 16, 200, 200}, []int{500, 500, 500, 500, 0}, []int{3200, 800, 100, 100}},
+		{"the same beside few logins", []uint64{4, 200, 200}, []int{500, burstLeast / 2, 0}, []int{3200, 100, 100}},
 		{"a large heap", []uint64{200, 200}, []int{500, 0}, nil},
 	} {
 		var set []int
