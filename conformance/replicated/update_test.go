@@ -3,9 +3,11 @@ package replicated
 import (
 	"flag"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"peregrine/conformance/harness"
@@ -118,11 +120,18 @@ func (u *update) refusesNewFeature(leader int, old string) {
 	c := u.load.log.sibling("new").via(leader)
 	c.create("")
 	c.lead(theStream, leader)
-	const config = `"ack_policy":"flow_control","flow_control":true,"deliver_subject":"d","idle_heartbeat":5000000000,"ack_wait":0`
-	a, err := c.request(c.consumer("C", config))
-	if c.must(err); !regexp.MustCompile(`needs feature level 1 on all servers: update or remove ` + old + `$`).MatchString(a.Error.Description) {
-		u.Fatalf("the answer does not name %s: %+v", old, a.Error)
+	refuses := func(level, config string) {
+		u.Helper()
+		a, err := c.request(c.consumer("C", config))
+		c.must(err)
+		if !strings.HasSuffix(a.Error.Description, "needs feature level "+level+" on all servers: update or remove "+old) {
+			u.Fatalf("the answer does not name level %s and %s: %+v", level, old, a.Error)
+		}
 	}
+	if os.Getenv("PREVIOUS_BIN") == "" { // another release may have this level
+		refuses("1", `"ack_policy":"flow_control","flow_control":true,"deliver_subject":"d","idle_heartbeat":5000000000,"ack_wait":0`)
+	}
+	refuses("2", `"metadata":{"peregrine.order_by":">"}`)
 	c.api("STREAM.DELETE.§", "")
 }
 
