@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"bytes"
+	"math/rand/v2"
 
 	"peregrine/delivery"
 	"peregrine/internal/logging"
@@ -151,7 +152,8 @@ func (h host) listen(subject, group string, r delivery.Receiver) (stop func()) {
 
 func (h host) Interested(subject []byte) bool { return delivery.Interested(h.account, subject) }
 
-func (h host) Random() uint64 { return h.d.Random() }
+// Random does not use the source of the home's loop, because broker.New calls it on the loop of the first client.
+func (h host) Random() uint64 { return rand.Uint64() }
 
 func (h host) Finished(j *broker.Job) {
 	if j.Retains {
