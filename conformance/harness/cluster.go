@@ -188,7 +188,18 @@ func (c *Cluster) Pause(i int) (resume func()) {
 		}
 	}
 	send(syscall.SIGSTOP)
+	Poll(c.t, fmt.Sprintf("n%d stands still", i), func() bool { return !awake(process.Pid) })
 	return func() { send(syscall.SIGCONT) }
+}
+
+// awake reports whether a thread of a process runs or may wake up. After a SIGSTOP, all threads go on until the one with the signal gets a
+// processor. Without /proc the result is false.
+func awake(pid int) bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid)) // the pattern is valid
+	return slices.ContainsFunc(threads, func(name string) bool {
+		status, _ := os.ReadFile(name) // the thread may have ended
+		return strings.Contains(string(status), "State:\tR") || strings.Contains(string(status), "State:\tS")
+	})
 }
 
 // Wipe deletes the directory of a server that is not running.
