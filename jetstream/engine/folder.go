@@ -183,6 +183,12 @@ func (e *Engine) folderJob(st *StreamAsset, position commitlog.Position) func() 
 	}
 }
 
+// removeEmpty reports whether it has removed an empty folder. A crash leaves one if it interrupts the removal after a failed folderJob.
+func (e *Engine) removeEmpty(dir string) bool {
+	entries, err := e.fs.List(dir)
+	return err == nil && len(entries) == 0 && e.fs.Remove(dir) == nil
+}
+
 // makeFolders makes the folders of the streams that the replay has created.
 func (p *opening) makeFolders() error {
 	for _, s := range p.e.shards {

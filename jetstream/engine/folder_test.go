@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"syscall"
 	"testing"
 	"time"
 
@@ -105,4 +107,34 @@ func killedFolderScenario(skip func(vfs.Call) bool) error {
 
 func TestKilledWhileMakingFolder(t *testing.T) {
 	must(t, killedFolderScenario(func(vfs.Call) bool { return false }))
+}
+
+// A folder that could not be made durable is removed again. A power cut may keep any part of that removal.
+func TestPowerCutAfterAFailedFolder(t *testing.T) {
+	w, disk, failing := newSim(1), vfs.NewMem(), false
+	w.options.Shards = 1
+	_, err := w.open(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {
+		if failing && c.Op.Syncs() && c.Name == streamsDir {
+			return vfs.Fault{Err: syscall.EIO}
+		}
+		return vfs.Fault{}
+	}))
+	must(t, err)
+	failing = true
+	w.e.shards[0].CreateStream([]byte("s"), w.stream, func(*StreamAsset, error) {})
+	if err := errors.Join(w.settle(), w.e.shards[0].Err()); !errors.Is(err, syscall.EIO) {
+		t.Fatalf("the folder has not failed: %v", err)
+	}
+	for seed := range uint64(300) {
+		crashed := disk.Clone()
+		for start := range 2 { // the first start makes the folder
+			crashed = crashed.Crash(rand.New(rand.NewPCG(seed, 3)), vfs.CrashOptions{Survive: 0.5})
+			w = newSim(1)
+			report, err := w.open(crashed)
+			if err != nil || report.Streams != 1 {
+				t.Fatalf("seed %d, start %d: %+v, %v", seed, start, report, err)
+			}
+			must(t, w.settle())
+		}
+	}
 }

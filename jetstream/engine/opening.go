@@ -272,7 +272,7 @@ func (p *opening) openStream(x *entry, logged commitlog.Position) {
 	case err != nil:
 	case there:
 		st.Messages, report, err = store.Open(o.Options, files)
-	case logged != 0 && e.missing(files.Dir):
+	case logged != 0 && (e.missing(files.Dir) || e.removeEmpty(files.Dir)):
 		st.Messages, err = e.newMessages(x.id, &o)
 		report = &store.Report{Position: uint64(logged)}
 	default: // see I2
