@@ -209,12 +209,12 @@ kill: ## kill the server KILLS times (100) under load, break its disk, and compa
 
 .PHONY: sim
 sim: ## simulate SERVERS (1, or a list such as 3,3,3,5) servers on all processors, with faults for MINUTES (10), from SEED (1) on, at most SEQUENCES runs (TRACE=file traces SEED alone; QUEUES=1 runs only queues, MQTT=1 runs MQTT)
-	$(GO) test -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestSeeds$$' ./internal/sim \
+	$(GO) test -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestSeeds$$' ./internal/testworld/sim \
 		-servers $(or $(SERVERS),1) -seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(QUEUES),-queues) $(if $(MQTT),-mqtt) $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
 
 .PHONY: sim-traps
 sim-traps: ## plant 32 ways to lose data or break the rules of queues and MQTT in the server, and let the simulation find each
-	$(GO) test -count=1 -v -timeout 70m -run 'TestTraps$$' ./internal/sim -traps
+	$(GO) test -count=1 -v -timeout 70m -run 'TestTraps$$' ./internal/testworld/sim -traps
 
 .PHONY: sim-raft
 sim-raft: ## simulate the raft groups alone, for SEEDS (2000) seeds
@@ -232,9 +232,9 @@ soak: ## the long variants of the load tests, and ten times the usual streams an
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./durability -run 'TestManyAssets|TestTooMuch|TestCycles' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestRulesWithOwnClusters/9_no_direct_get|TestRulesOfTheAPI/10_(creates|a_slow)|TestRollingWipe' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -parallel 1 -run 'OfManyStreams|WithManyConsumers|LongRoundTrip|TestSupercluster' -timeout 1h
-	SOAK=1 $(GO) test -count=1 ./internal/sim -run TestCrashWhileASingleServerJoins -runs 3 -timeout 1h
+	SOAK=1 $(GO) test -count=1 ./internal/testworld/sim -run TestCrashWhileASingleServerJoins -runs 3 -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./mqtt -run 'TestKill|TestReader|TestReconnect|TestCluster' -timeout 1h
-	SOAK=1 $(GO) test -count=1 ./internal/mqtt/broker -timeout 1h
+	SOAK=1 $(GO) test -count=1 ./internal/parts/mqtt/broker -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream -run 'TestThree' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream/clients -run '/three' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestStreamsAndConsumers|TestGetAfterPut|TestUsersWork' -timeout 1h

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 
 	"peregrine/config"
-	"peregrine/internal/assembly"
-	"peregrine/internal/logging"
+	"peregrine/internal/helpers/logging"
+	"peregrine/internal/parts/assembly"
 	"peregrine/monitor"
 	"peregrine/server"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/sublist"
 	"peregrine/sublist/transform"
 )

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/internal/share"
+	"peregrine/internal/helpers/share"
 	"peregrine/sublist"
 )
 

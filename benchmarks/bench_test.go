@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/bench"
+	"peregrine/internal/commands/bench"
 )
 
 // binaries are built once for all tests.

@@ -1,6 +1,6 @@
 // Package benchmarks compares Peregrine with the reference server from outside.
 //
-// The load and the reports are in peregrine/internal/bench, which is also the
+// The load and the reports are in peregrine/internal/commands/bench, which is also the
 // sub-command `peregrine bench`. This module contains the parts that need the
 // reference server or the official Go client, which must not become dependencies of
 // the product's module:

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/bench"
+	"peregrine/internal/commands/bench"
 )
 
 func TestScenariosOfDoors(t *testing.T) { runExtensions(t, "doors", "500ms", "0.1") }

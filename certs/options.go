@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/logging"
+	"peregrine/internal/helpers/logging"
 )
 
 // Logger writes log lines. Its methods must not block.

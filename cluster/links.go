@@ -10,7 +10,7 @@ import (
 	"peregrine/cluster/internal/relay"
 	"peregrine/cluster/internal/route"
 	"peregrine/delivery"
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/loop"
 )
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 func TestEncode(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 // reader drives a Parser as a connection does: bytes arrive in chunks, what is

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
-	"peregrine/internal/postquantum"
+	"peregrine/internal/helpers/postquantum"
 )
 
 // jwtVersion is the newest version of JWTs that this server understands.

@@ -6,7 +6,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery/internal/latency"
-	"peregrine/internal/base62"
+	"peregrine/internal/helpers/base62"
 	"peregrine/sublist"
 )
 

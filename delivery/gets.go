@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"peregrine/codec"
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/sublist"
 )
 

@@ -1,7 +1,7 @@
 package delivery
 
 import (
-	"peregrine/internal/share"
+	"peregrine/internal/helpers/share"
 	"peregrine/sublist"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery/internal/tracing"
-	"peregrine/internal/logging"
-	"peregrine/internal/peers"
+	"peregrine/internal/helpers/logging"
+	"peregrine/internal/parts/peers"
 	"peregrine/loop"
 	"peregrine/sublist"
 )

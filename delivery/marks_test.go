@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"peregrine/codec"
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 )
 
 func FuzzMarks(f *testing.F) {

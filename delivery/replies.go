@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/internal/base62"
+	"peregrine/internal/helpers/base62"
 )
 
 // Bounds of a reply table.

@@ -5,7 +5,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
-	"peregrine/internal/share"
+	"peregrine/internal/helpers/share"
 	"peregrine/sublist"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/peers"
-	"peregrine/internal/storedir"
+	"peregrine/internal/formats/storedir"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/call"

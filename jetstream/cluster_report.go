@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/internal/peers"
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/peers"
+	"peregrine/internal/parts/survey"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/drive"
-	"peregrine/internal/storedir"
-	"peregrine/internal/watchdog"
+	"peregrine/internal/formats/storedir"
+	"peregrine/internal/helpers/watchdog"
+	"peregrine/internal/parts/drive"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/budget"

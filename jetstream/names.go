@@ -1,7 +1,7 @@
 package jetstream
 
 import (
-	"peregrine/internal/logging"
+	"peregrine/internal/helpers/logging"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/front"

@@ -3,7 +3,7 @@ package jetstream
 import (
 	"fmt"
 
-	"peregrine/internal/watchdog"
+	"peregrine/internal/helpers/watchdog"
 	"peregrine/jetstream/engine"
 )
 

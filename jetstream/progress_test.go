@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"peregrine/internal/watchdog"
+	"peregrine/internal/helpers/watchdog"
 	"peregrine/jetstream/api"
 	"peregrine/vfs"
 )

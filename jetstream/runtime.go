@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/drive"
-	"peregrine/internal/park"
+	"peregrine/internal/helpers/park"
+	"peregrine/internal/parts/drive"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/clock"
 	"peregrine/jetstream/internal/port"

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/api"
 	"peregrine/vfs"
 )

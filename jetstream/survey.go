@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"

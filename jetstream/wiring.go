@@ -4,7 +4,7 @@ import (
 	"errors"
 	"runtime"
 
-	"peregrine/internal/drive"
+	"peregrine/internal/parts/drive"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/budget"
 	"peregrine/jetstream/internal/clock"

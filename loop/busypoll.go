@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"time"
 
-	"peregrine/internal/machine"
+	"peregrine/internal/helpers/machine"
 )
 
 // PollAlways is the value of Config.BusyPoll with which loops never sleep.

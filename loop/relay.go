@@ -3,7 +3,7 @@ package loop
 import (
 	"time"
 
-	"peregrine/internal/machine"
+	"peregrine/internal/helpers/machine"
 )
 
 // In request/reply between two clients, the loop that has passed on a message receives the next

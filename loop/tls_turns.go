@@ -3,7 +3,7 @@ package loop
 import (
 	"sync"
 
-	"peregrine/internal/fair"
+	"peregrine/internal/helpers/fair"
 )
 
 // shakes lets a few TLS handshakes compute at the same time, so that a flood of them

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 )
 
 // JetStream gives the monitor the figures of the server's streams. Results of type any

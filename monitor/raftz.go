@@ -7,7 +7,7 @@ import (
 	"maps"
 	"net/http"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 )
 
 // clusteredJetStream is a JetStream that can be a member of a cluster.

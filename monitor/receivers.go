@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 )
 
 // search collects the receivers of one subject.

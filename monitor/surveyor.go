@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 )
 
 // surveyor shows the source to the metrics and the dashboard. It implements sample.Source.

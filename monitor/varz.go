@@ -5,8 +5,8 @@ import (
 	"runtime"
 	"time"
 
-	"peregrine/internal/machine"
-	"peregrine/internal/survey"
+	"peregrine/internal/helpers/machine"
+	"peregrine/internal/parts/survey"
 )
 
 // tlsTimeoutSeconds is the value that nats-server shows without TLS.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 )
 
 // A ServerID names a server together with its data directory.

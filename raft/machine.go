@@ -1,6 +1,6 @@
 package raft
 
-import "peregrine/internal/peers"
+import "peregrine/internal/parts/peers"
 
 // A Machine is the replicated state of one replica, such as a stream with its consumers.
 //

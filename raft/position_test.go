@@ -3,7 +3,7 @@ package raft
 import (
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/commitlog"
 	"peregrine/vfs"
 )

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 // tellLiving gives each replica the wanted voters of its group, at different times.

@@ -8,7 +8,7 @@ import (
 	etcd "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"peregrine/internal/minheap"
+	"peregrine/internal/helpers/minheap"
 )
 
 // A Shard runs the replicas of many groups. One goroutine owns it and its replicas.

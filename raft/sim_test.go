@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 var story = flag.Bool("story", false, "print the faults and events of a simulation")

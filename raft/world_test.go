@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/minheap"
+	"peregrine/internal/helpers/minheap"
 )
 
 const ms = time.Millisecond

@@ -8,7 +8,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery"
-	"peregrine/internal/resolver"
+	"peregrine/internal/parts/resolver"
 	"peregrine/monitor"
 	"peregrine/sublist/transform"
 	"peregrine/system"

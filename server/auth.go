@@ -9,8 +9,8 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
-	"peregrine/internal/login"
-	"peregrine/internal/nonce"
+	"peregrine/internal/helpers/nonce"
+	"peregrine/internal/parts/login"
 	"peregrine/loop"
 )
 

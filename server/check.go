@@ -2,7 +2,7 @@ package server
 
 import (
 	"peregrine/certs"
-	"peregrine/internal/resolver"
+	"peregrine/internal/parts/resolver"
 )
 
 // Check returns the reason why a server with these options would not start, or

@@ -12,7 +12,7 @@ import (
 	"peregrine/account"
 	"peregrine/config"
 	"peregrine/delivery"
-	"peregrine/internal/httpapi"
+	"peregrine/internal/parts/httpapi"
 	"peregrine/loop"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery"
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream"
 	"peregrine/sublist"
 )

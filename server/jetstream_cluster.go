@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"peregrine/cluster"
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 )
 
 // The values of LeafNodeOptions.ExtensionHint.

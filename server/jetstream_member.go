@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 	"peregrine/jetstream"
 	"peregrine/jetstream/api"
 	"peregrine/monitor"

@@ -9,8 +9,8 @@ import (
 	"peregrine/account/operator"
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/login"
-	"peregrine/internal/resolver"
+	"peregrine/internal/parts/login"
+	"peregrine/internal/parts/resolver"
 	"peregrine/loop"
 )
 

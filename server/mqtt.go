@@ -12,10 +12,10 @@ import (
 
 	"peregrine/account"
 	"peregrine/config"
-	"peregrine/internal/mqtt"
-	"peregrine/internal/mqtt/broker"
-	"peregrine/internal/peers"
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/mqtt"
+	"peregrine/internal/parts/mqtt/broker"
+	"peregrine/internal/parts/peers"
+	"peregrine/internal/parts/survey"
 	"peregrine/jetstream/api"
 	"peregrine/loop"
 )

@@ -8,7 +8,7 @@ import (
 	packet "peregrine/codec/mqtt"
 	"peregrine/codec/websocket"
 	"peregrine/delivery"
-	"peregrine/internal/mqtt"
+	"peregrine/internal/parts/mqtt"
 	"peregrine/loop"
 )
 

@@ -12,9 +12,9 @@ import (
 	"peregrine/account"
 	"peregrine/certs"
 	"peregrine/config"
-	"peregrine/internal/machine"
-	"peregrine/internal/oidc"
-	"peregrine/internal/ratelimit"
+	"peregrine/internal/helpers/machine"
+	"peregrine/internal/parts/oidc"
+	"peregrine/internal/parts/ratelimit"
 	"peregrine/jetstream"
 	"peregrine/loop"
 )

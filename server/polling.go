@@ -6,7 +6,7 @@ import (
 	"math"
 	"runtime"
 
-	"peregrine/internal/machine"
+	"peregrine/internal/helpers/machine"
 	"peregrine/loop"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec/proxyproto"
-	"peregrine/internal/fair"
+	"peregrine/internal/helpers/fair"
 )
 
 // preface is the state of a session before the client protocol begins. Its

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"peregrine/internal/watchdog"
+	"peregrine/internal/helpers/watchdog"
 	"peregrine/monitor"
 )
 

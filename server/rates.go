@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"peregrine/codec"
-	"peregrine/internal/httpapi"
-	"peregrine/internal/ratelimit"
+	"peregrine/internal/parts/httpapi"
+	"peregrine/internal/parts/ratelimit"
 	"peregrine/loop"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/config"
-	"peregrine/internal/resolver"
+	"peregrine/internal/parts/resolver"
 )
 
 // Reload applies new options while the server runs. These may change: debug, trace

@@ -11,7 +11,7 @@ import (
 	"peregrine/codec"
 	"peregrine/codec/websocket"
 	"peregrine/delivery"
-	"peregrine/internal/mqtt"
+	"peregrine/internal/parts/mqtt"
 	"peregrine/loop"
 )
 

@@ -3,7 +3,7 @@ package server
 import (
 	"time"
 
-	"peregrine/internal/watchdog"
+	"peregrine/internal/helpers/watchdog"
 	"peregrine/system"
 )
 

@@ -9,7 +9,7 @@ import (
 	"peregrine/cluster"
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/mqtt"
+	"peregrine/internal/parts/mqtt"
 	"peregrine/sublist"
 )
 

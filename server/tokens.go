@@ -8,8 +8,8 @@ import (
 	"peregrine/account"
 	"peregrine/account/operator"
 	"peregrine/cluster"
-	"peregrine/internal/login"
-	"peregrine/internal/resolver"
+	"peregrine/internal/parts/login"
+	"peregrine/internal/parts/resolver"
 )
 
 // OperatorMode configures accounts and users that are JWTs signed by operators.

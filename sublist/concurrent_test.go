@@ -10,7 +10,7 @@ import (
 	"testing"
 	"unsafe"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 // TestConcurrent proves I1 and I2 while writers and readers run together, once

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 // sub is a subscriber in tests; it knows what it subscribed to.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"peregrine/internal/park"
+	"peregrine/internal/helpers/park"
 )
 
 // DiskOptions configures a Disk.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"peregrine/internal/park"
+	"peregrine/internal/helpers/park"
 )
 
 // diskFile is an open file of a Disk.

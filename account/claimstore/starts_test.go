@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 // badDisk remembers what is on disk under a folder. While it is bad, syncs fail. The

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
-	"peregrine/internal/postquantum"
+	"peregrine/internal/helpers/postquantum"
 )
 
 // TokenMax is the size limit of a token in bytes.

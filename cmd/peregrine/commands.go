@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/internal/bench"
+	"peregrine/internal/commands/bench"
 )
 
 // commands are the sub-commands by name. A sub-command is the first argument.

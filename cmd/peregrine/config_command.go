@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"peregrine/config"
-	"peregrine/internal/assembly"
+	"peregrine/internal/parts/assembly"
 	"peregrine/server"
 )
 

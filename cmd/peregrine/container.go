@@ -8,7 +8,7 @@ import (
 	_ "time/tzdata"
 
 	"peregrine/config"
-	"peregrine/internal/machine"
+	"peregrine/internal/helpers/machine"
 )
 
 // containerReserve is the part of a container's memory, in percent, that the

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/machine"
+	"peregrine/internal/helpers/machine"
 )
 
 // TestRuntimeLimit: the collector gets the operator's limit, unless the container has less.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"peregrine/config"
-	"peregrine/internal/assembly"
+	"peregrine/internal/parts/assembly"
 )
 
 // errNoCheckFile is the reference's text for -t without a file.

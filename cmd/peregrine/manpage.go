@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"peregrine/config"
-	"peregrine/internal/assembly"
+	"peregrine/internal/parts/assembly"
 	"peregrine/server"
 )
 

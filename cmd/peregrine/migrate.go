@@ -14,7 +14,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"peregrine/internal/migrate"
+	"peregrine/internal/commands/migrate"
 )
 
 const migrateUsage = `

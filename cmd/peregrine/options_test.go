@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"peregrine/config"
-	"peregrine/internal/assembly"
+	"peregrine/internal/parts/assembly"
 )
 
 // expect runs the program with args and compares what a user sees. out and err

@@ -4,8 +4,8 @@ import (
 	"os"
 	"runtime"
 
-	"peregrine/internal/machine"
-	"peregrine/internal/park"
+	"peregrine/internal/helpers/machine"
+	"peregrine/internal/helpers/park"
 )
 
 // reserveProcessors raises GOMAXPROCS for the loops, unless the environment sets it.

@@ -5,8 +5,8 @@ import (
 	"runtime"
 
 	"peregrine/config"
-	"peregrine/internal/assembly"
-	"peregrine/internal/logging"
+	"peregrine/internal/helpers/logging"
+	"peregrine/internal/parts/assembly"
 )
 
 // errNoConfigFile is the reference's text for a reload without a file.

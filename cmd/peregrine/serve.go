@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 
 	"peregrine/config"
-	"peregrine/internal/assembly"
-	"peregrine/internal/logging"
-	"peregrine/internal/machine"
+	"peregrine/internal/helpers/logging"
+	"peregrine/internal/helpers/machine"
+	"peregrine/internal/parts/assembly"
 	"peregrine/monitor"
 	"peregrine/server"
 )

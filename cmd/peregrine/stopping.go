@@ -5,7 +5,7 @@ import (
 	"os/signal"
 	"time"
 
-	"peregrine/internal/watchdog"
+	"peregrine/internal/helpers/watchdog"
 )
 
 // sameSignal is the time within which two signals count as one. Programs such as timeout(1) send

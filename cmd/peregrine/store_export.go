@@ -11,7 +11,7 @@ import (
 	"slices"
 	"syscall"
 
-	"peregrine/internal/storeimport"
+	"peregrine/internal/commands/storeimport"
 	"peregrine/jetstream/inspect"
 	"peregrine/vfs"
 )

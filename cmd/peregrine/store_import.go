@@ -18,10 +18,10 @@ import (
 	"unicode"
 
 	"peregrine/config"
-	"peregrine/internal/assembly"
-	"peregrine/internal/natsstore"
-	"peregrine/internal/storedir"
-	"peregrine/internal/storeimport"
+	"peregrine/internal/commands/storeimport"
+	"peregrine/internal/formats/natsstore"
+	"peregrine/internal/formats/storedir"
+	"peregrine/internal/parts/assembly"
 	"peregrine/jetstream"
 )
 

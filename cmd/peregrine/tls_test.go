@@ -16,7 +16,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"peregrine/internal/assembly"
+	"peregrine/internal/parts/assembly"
 	"strings"
 	"testing"
 	"time"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"peregrine/internal/assembly"
+	"peregrine/internal/parts/assembly"
 	"peregrine/server"
 )
 

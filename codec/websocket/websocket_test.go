@@ -12,7 +12,7 @@ import (
 
 	"github.com/klauspost/compress/flate"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 // errLater is what a source returns when no more bytes are there now.

@@ -35,7 +35,7 @@ func newMembers(t *testing.T, seat harness.Seat, keys string) *members {
 }
 
 func savedCluster(version string) string {
-	return "../../internal/natsstore/testdata/" + version + "-cluster.zip"
+	return "../../internal/formats/natsstore/testdata/" + version + "-cluster.zip"
 }
 
 // loadMembers unpacks the folders that writeCluster has saved.

@@ -5,7 +5,7 @@
 // the same streams, messages and consumers. Then clients do the same work with Peregrine and with a
 // nats-server that has restarted on the original folder, and have to see the same.
 //
-// internal/natsstore/testdata has folders of nats-server 2.10.29, 2.11.17, 2.12.15 and 2.14.10 with that server's
+// internal/formats/natsstore/testdata has folders of nats-server 2.10.29, 2.11.17, 2.12.15 and 2.14.10 with that server's
 // report. There is no version 2.13. To write them again, and to migrate from such a version:
 //
 //	go test ./moving -run Saved/2.11 -record PATH-OF-NATS-SERVER-2.11

@@ -164,7 +164,7 @@ func TestSavedFolders(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			saved := "../../internal/natsstore/testdata/" + name + ".zip"
+			saved := "../../internal/formats/natsstore/testdata/" + name + ".zip"
 			if *record != "" {
 				recordFolder(newSite(t, keys), saved, name[:len("2.10")], strings.Contains(name, "killed"))
 			}

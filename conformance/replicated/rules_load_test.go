@@ -9,7 +9,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// These cases log times, and check what lies behind them. The simulation asserts the times, see internal/sim/rules_test.go.
+// These cases log times, and check what lies behind them. The simulation asserts the times, see internal/testworld/sim/rules_test.go.
 var loadRules = []apiRule{
 	{"10 creates that wait in the queue are served", "", false, func(p probe) {
 		n := sized(200, 4000) // more than a server sends to the meta leader at once

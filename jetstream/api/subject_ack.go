@@ -5,7 +5,7 @@ import (
 	"math"
 	"strconv"
 
-	"peregrine/internal/base62"
+	"peregrine/internal/helpers/base62"
 	"peregrine/sublist"
 )
 

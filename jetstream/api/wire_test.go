@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 func TestErrors(t *testing.T) {

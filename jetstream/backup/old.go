@@ -9,7 +9,7 @@ import (
 	"math"
 	"strings"
 
-	"peregrine/internal/natsstore"
+	"peregrine/internal/formats/natsstore"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"

@@ -3,8 +3,8 @@ package commitlog
 import (
 	"time"
 
-	"peregrine/internal/park"
-	"peregrine/internal/step"
+	"peregrine/internal/helpers/park"
+	"peregrine/internal/helpers/step"
 )
 
 // startActors is startGoroutines for a simulation.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/internal/aio"
-	"peregrine/internal/park"
+	"peregrine/internal/helpers/aio"
+	"peregrine/internal/helpers/park"
 	"peregrine/vfs"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/aio"
-	"peregrine/internal/park"
+	"peregrine/internal/helpers/aio"
+	"peregrine/internal/helpers/park"
 	"peregrine/vfs"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"peregrine/internal/step"
+	"peregrine/internal/helpers/step"
 	"peregrine/vfs"
 )
 

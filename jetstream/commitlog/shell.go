@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/internal/park"
+	"peregrine/internal/helpers/park"
 )
 
 // This file has all goroutines, clocks and system randomness of the package. A log with

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"strings"
 
-	"peregrine/internal/minheap"
+	"peregrine/internal/helpers/minheap"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/subjecttree"
 )

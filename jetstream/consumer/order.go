@@ -1,7 +1,7 @@
 package consumer
 
 import (
-	"peregrine/internal/minheap"
+	"peregrine/internal/helpers/minheap"
 	"peregrine/jetstream/store"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"peregrine/internal/step"
+	"peregrine/internal/helpers/step"
 )
 
 // startActors is startGoroutines for a simulation. The guard is missing, because it needs a

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )

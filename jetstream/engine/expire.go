@@ -1,7 +1,7 @@
 package engine
 
 import (
-	"peregrine/internal/minheap"
+	"peregrine/internal/helpers/minheap"
 	"peregrine/jetstream/internal/nanos"
 )
 

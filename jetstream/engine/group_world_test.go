@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/seeds"
-	"peregrine/internal/step"
+	"peregrine/internal/helpers/step"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/raft"

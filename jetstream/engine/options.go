@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"peregrine/internal/step"
+	"peregrine/internal/helpers/step"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"

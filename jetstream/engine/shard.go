@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/internal/park"
+	"peregrine/internal/helpers/park"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 )

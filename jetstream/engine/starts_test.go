@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/vfs"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"peregrine/internal/base62"
+	"peregrine/internal/helpers/base62"
 	"peregrine/jetstream/api"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/vfs"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/vfs"
 )
 

@@ -5,7 +5,7 @@ import (
 	"io"
 	"path"
 
-	"peregrine/internal/park"
+	"peregrine/internal/helpers/park"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/vfs"
 )

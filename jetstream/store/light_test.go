@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/vfs"
 )
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/vfs"
 )
 

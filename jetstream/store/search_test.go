@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/store/subjecttree"
 	"peregrine/vfs"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"peregrine/codec"
-	"peregrine/internal/minheap"
+	"peregrine/internal/helpers/minheap"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"peregrine/internal/park"
+	"peregrine/internal/helpers/park"
 	"peregrine/loop"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"peregrine/internal/park"
+	"peregrine/internal/helpers/park"
 )
 
 // parker is a loop that may wait in Go's network poller.

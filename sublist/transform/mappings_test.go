@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 func TestMappingsChoose(t *testing.T) {

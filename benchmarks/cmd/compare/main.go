@@ -16,7 +16,7 @@ import (
 	"os"
 	"strings"
 
-	"peregrine/internal/bench"
+	"peregrine/internal/commands/bench"
 )
 
 func main() {

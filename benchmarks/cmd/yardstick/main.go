@@ -22,7 +22,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/internal/bench"
+	"peregrine/internal/commands/bench"
 )
 
 // work is one measurement. do handles n messages and returns the time they took

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine/cluster/internal/dial"
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/loop"
 )
 

@@ -9,7 +9,7 @@ import (
 	"peregrine/account"
 	"peregrine/cluster/internal/link"
 	"peregrine/delivery"
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/sublist"
 )
 

@@ -13,8 +13,8 @@ import (
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/nonce"
-	"peregrine/internal/postquantum"
+	"peregrine/internal/helpers/nonce"
+	"peregrine/internal/helpers/postquantum"
 	"peregrine/loop"
 )
 

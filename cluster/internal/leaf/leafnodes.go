@@ -20,8 +20,8 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/nonce"
-	"peregrine/internal/peers"
+	"peregrine/internal/helpers/nonce"
+	"peregrine/internal/parts/peers"
 	"peregrine/loop"
 )
 

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 // The parts of an interest table have what a single map has, and stay small enough for one turn of a loop.

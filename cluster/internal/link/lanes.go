@@ -4,7 +4,7 @@ import (
 	"net/netip"
 
 	"peregrine/cluster/internal/wire"
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/loop"
 )
 

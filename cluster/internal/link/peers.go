@@ -3,7 +3,7 @@ package link
 import (
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/loop"
 )
 

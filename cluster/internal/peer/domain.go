@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"peregrine/cluster/internal/relay"
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 )
 
 // Domain connects a server with all servers of its JetStream domain: by lanes within its cluster, and through the relay

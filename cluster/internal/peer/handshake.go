@@ -9,7 +9,7 @@ import (
 
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/loop"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/loop"
 )
 

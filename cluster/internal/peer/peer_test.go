@@ -16,7 +16,7 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/route"
 	"peregrine/codec"
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 )
 
 func numbered(i, size int) []byte {

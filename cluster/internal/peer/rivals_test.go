@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 )
 
 // Only b dials.

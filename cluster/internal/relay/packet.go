@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 )
 
 // PacketBytesMax bounds a packet.

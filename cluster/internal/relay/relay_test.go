@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 )
 
 const ms = time.Millisecond

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 )
 
 func TestRivalsLastAsLongAsTheirPath(t *testing.T) {

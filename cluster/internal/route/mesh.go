@@ -14,8 +14,8 @@ import (
 	"peregrine/cluster/internal/dial"
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/wire"
-	"peregrine/internal/base62"
-	"peregrine/internal/nonce"
+	"peregrine/internal/helpers/base62"
+	"peregrine/internal/helpers/nonce"
 )
 
 // Mesh decides which routes a server has. It is a step function: each event appends effects,

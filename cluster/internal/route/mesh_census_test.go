@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/peers"
-	"peregrine/internal/seeds"
+	"peregrine/internal/parts/peers"
+	"peregrine/internal/testworld/seeds"
 )
 
 // The servers of these worlds run no JetStream.

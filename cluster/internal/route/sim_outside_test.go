@@ -14,7 +14,7 @@ import (
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 // The simulation of sim_test.go with several clusters and leaf nodes. Decisions, interest and the way of messages

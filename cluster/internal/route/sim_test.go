@@ -12,7 +12,7 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 )
 
 // world runs the meshes of several servers in virtual time. Its network delivers the bytes of a connection in

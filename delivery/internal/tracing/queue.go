@@ -3,7 +3,7 @@ package tracing
 import (
 	"sync/atomic"
 
-	"peregrine/internal/logging"
+	"peregrine/internal/helpers/logging"
 )
 
 // Bounds of the records that wait for publication.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/logging"
+	"peregrine/internal/helpers/logging"
 )
 
 // lastWarning is a log that keeps its last warning and accepts nothing else.

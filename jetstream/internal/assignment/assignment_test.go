@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 )
 
 // saved has one record of each kind in version 1.

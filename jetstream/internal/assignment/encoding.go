@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/raft"
 )

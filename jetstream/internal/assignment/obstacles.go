@@ -1,7 +1,7 @@
 package assignment
 
 import (
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 )
 

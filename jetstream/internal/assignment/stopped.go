@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"maps"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 )
 
 // A member is stopped while its replica has a consumer that its version cannot serve.

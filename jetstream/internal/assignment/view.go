@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/raft"
 )
 

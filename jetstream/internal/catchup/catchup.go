@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"peregrine/internal/logging"
-	"peregrine/internal/peers"
+	"peregrine/internal/helpers/logging"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/fabric"

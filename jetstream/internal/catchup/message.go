@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )

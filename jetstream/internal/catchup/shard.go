@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/logging"
-	"peregrine/internal/peers"
+	"peregrine/internal/helpers/logging"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )

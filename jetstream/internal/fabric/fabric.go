@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/raft"
 )
 

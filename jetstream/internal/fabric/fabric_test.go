@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/raft"
 )
 

@@ -3,7 +3,7 @@ package fabric
 import (
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/raft"
 )
 

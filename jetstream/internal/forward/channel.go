@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
 )

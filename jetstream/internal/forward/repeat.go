@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/internal/endpoint"
 )
 

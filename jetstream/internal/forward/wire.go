@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/internal/call"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"sync"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/raft"
 	"peregrine/vfs"
 )

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/raft"
 	"peregrine/vfs"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/port"

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/internal/assignment"
 )
 

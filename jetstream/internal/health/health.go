@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/internal/logging"
+	"peregrine/internal/helpers/logging"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/replica"
 )

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/internal/logging"
+	"peregrine/internal/helpers/logging"
 	"peregrine/jetstream/engine"
 	"peregrine/vfs"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/raft"
 )

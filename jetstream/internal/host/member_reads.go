@@ -3,7 +3,7 @@ package host
 import (
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/written"
 	"peregrine/raft"

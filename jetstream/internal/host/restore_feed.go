@@ -1,7 +1,7 @@
 package host
 
 import (
-	"peregrine/internal/feed"
+	"peregrine/internal/formats/feed"
 	"peregrine/jetstream/store/seqset"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/timers"

@@ -3,7 +3,7 @@ package host
 import (
 	"encoding/binary"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/stream"
 	"peregrine/raft"
 )

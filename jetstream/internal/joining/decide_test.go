@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/storedir"
+	"peregrine/internal/formats/storedir"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )

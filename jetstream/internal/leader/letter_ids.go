@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/internal/queues"

@@ -3,7 +3,7 @@ package meta
 import (
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/queues"

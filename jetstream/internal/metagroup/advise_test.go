@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/seeds"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/api"
 )
 

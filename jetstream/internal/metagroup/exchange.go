@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/founding"
 	"peregrine/raft"

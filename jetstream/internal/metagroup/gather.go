@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/peers"
-	"peregrine/internal/storedir"
+	"peregrine/internal/formats/storedir"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/founding"
 	"peregrine/jetstream/internal/joining"

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/peers"
-	"peregrine/internal/seeds"
+	"peregrine/internal/parts/peers"
+	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 )

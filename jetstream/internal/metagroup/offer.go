@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/peers"
-	"peregrine/internal/storedir"
+	"peregrine/internal/formats/storedir"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/joining"

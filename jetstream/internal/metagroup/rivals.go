@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/internal/founding"
 )
 

@@ -3,7 +3,7 @@ package metagroup
 import (
 	"time"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/internal/assignment"
 )
 

@@ -3,7 +3,7 @@ package metagroup
 import (
 	"slices"
 
-	"peregrine/internal/peers"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/internal/assignment"
 )
 

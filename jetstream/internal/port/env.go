@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/base62"
-	"peregrine/internal/logging"
-	"peregrine/internal/peers"
+	"peregrine/internal/helpers/base62"
+	"peregrine/internal/helpers/logging"
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/clock"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/catalog"
+	"peregrine/internal/formats/catalog"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/internal/nanos"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/internal/catalog"
+	"peregrine/internal/formats/catalog"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"

@@ -1,8 +1,8 @@
 package replica
 
 import (
-	"peregrine/internal/catalog"
-	"peregrine/internal/feed"
+	"peregrine/internal/formats/catalog"
+	"peregrine/internal/formats/feed"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/origin"

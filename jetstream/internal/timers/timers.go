@@ -3,8 +3,8 @@ package timers
 import (
 	"time"
 
-	"peregrine/internal/logging"
-	"peregrine/internal/minheap"
+	"peregrine/internal/helpers/logging"
+	"peregrine/internal/helpers/minheap"
 	"peregrine/jetstream/internal/nanos"
 )
 

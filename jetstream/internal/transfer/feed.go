@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"peregrine/internal/feed"
+	"peregrine/internal/formats/feed"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/store"

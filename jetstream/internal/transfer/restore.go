@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"peregrine/internal/feed"
+	"peregrine/internal/formats/feed"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/internal/call"

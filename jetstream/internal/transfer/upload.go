@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/feed"
+	"peregrine/internal/formats/feed"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/port"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 	"peregrine/monitor/internal/sample"
 )
 

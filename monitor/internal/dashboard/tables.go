@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 	"peregrine/monitor/internal/sample"
 	"peregrine/sublist"
 )

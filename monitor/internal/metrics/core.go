@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"time"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 )
 
 // This file has the exporter's metrics about health, connections, accounts and links.

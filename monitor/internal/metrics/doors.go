@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 )
 
 var doorMetrics = group[*survey.Doors]{

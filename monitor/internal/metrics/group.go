@@ -7,7 +7,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 	"peregrine/monitor/internal/sample"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"time"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 	"peregrine/monitor/internal/sample"
 )
 

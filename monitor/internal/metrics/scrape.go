@@ -5,7 +5,7 @@ import (
 	"math/bits"
 	"time"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 	"peregrine/monitor/internal/sample"
 )
 

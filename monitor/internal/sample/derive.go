@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 )
 
 const (

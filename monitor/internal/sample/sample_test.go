@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"peregrine/internal/survey"
+	"peregrine/internal/parts/survey"
 )
 
 // source counts surveys, and returns what its functions make.

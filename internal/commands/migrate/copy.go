@@ -1,0 +1,258 @@
+package migrate
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"unicode/utf8"
+
+	"peregrine/internal/formats/feed"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/origin"
+	"peregrine/jetstream/store/seqset"
+)
+
+// streamCopy is the copy of one stream. It is absent from the target, being fed, or served by the target.
+type streamCopy struct {
+	*migration
+	name     string
+	source   *stream // as the last round has seen it
+	served   bool
+	copied   bool // this run has completed it
+	restarts int
+
+	// These describe the open feed.
+	upload *upload
+	begun  *stream    // the source at the beginning
+	next   uint64     // the first sequence that was not read
+	held   seqset.Set // the messages that the target has
+}
+
+// restartsMax bounds the attempts at one stream.
+const restartsMax = 5
+
+// attempt calls step. If the feed breaks, the next round begins it again.
+func (c *streamCopy) attempt(step func() error) error {
+	err := step()
+	if c.upload != nil && errors.Is(err, api.ErrStreamNotFound) {
+		err = fmt.Errorf("%w: %w", errRestart, err)
+	}
+	if errors.Is(err, errRestart) && c.restarts < restartsMax {
+		c.restarts++
+		c.note("%s: beginning again, because %v", c.name, err)
+		c.abandon()
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("stream %q: %w", c.name, err)
+	}
+	return nil
+}
+
+func (c *streamCopy) abandon() {
+	if c.upload != nil {
+		c.upload.abandon()
+		c.upload, c.held = nil, seqset.Set{}
+	}
+}
+
+// update brings the copy up to date with c.source.
+func (c *streamCopy) update() error {
+	if c.served {
+		if err := c.review(); err != nil || c.served {
+			return err
+		}
+	}
+	src := c.source
+	if old := c.begun; c.upload != nil && (!old.Created.Equal(src.Created) || !old.Config.Equal(&src.Config) || src.State.LastSeq+1 < c.next) {
+		c.note("%s: beginning again, because the stream has changed", c.name)
+		c.abandon()
+	}
+	if c.upload == nil {
+		if err := c.begin(); err != nil {
+			return err
+		}
+	}
+	next, held := c.next, c.held.Len()
+	if err := c.copyNew(); err != nil {
+		return err
+	}
+	if err := c.removeOld(false); err != nil || next == c.next && held == c.held.Len() {
+		return err
+	}
+	return c.upload.rest()
+}
+
+// targetConfig returns the configuration that the target gets.
+func (c *streamCopy) targetConfig(src *stream) *api.StreamConfig {
+	config := src.Config.Clone()
+	if c.Replicas > 0 {
+		config.Replicas = c.Replicas
+	}
+	if c.NoPlacement {
+		config.Placement = nil
+	}
+	return config
+}
+
+func (c *streamCopy) begin() error {
+	var members map[string]json.RawMessage
+	if err := json.Unmarshal(c.source.configText, &members); err != nil {
+		return err
+	}
+	config := c.targetConfig(c.source)
+	members["num_replicas"] = fmt.Append(nil, config.Replicas)
+	if config.Placement == nil {
+		delete(members, "placement")
+	}
+	text, err := json.Marshal(members)
+	if err == nil {
+		c.upload, err = openUpload(c.to, c.name, text)
+	}
+	if err != nil && config.Replicas > 1 && c.to.ConnectedClusterName() == "" {
+		return fmt.Errorf("%w; a single server needs --replicas 1", err)
+	}
+	c.begun, c.next = c.source, 1
+	return err
+}
+
+func (c *streamCopy) copyNew() error {
+	state := &c.source.State
+	err := c.from.read(c.name, max(c.next, state.FirstSeq), state.LastSeq, func(m *api.StoredMsg) error {
+		if strings.ContainsRune(m.Subject, utf8.RuneError) {
+			c.note("%s: a subject is not UTF-8 or has U+FFFD. The API reports all invalid bytes as U+FFFD, and so does the copy", c.name)
+		}
+		c.held.Add(m.Sequence, m.Sequence)
+		c.count(c.name, int64(state.Bytes/max(state.Msgs, 1)))
+		return c.upload.add(func(records []byte) []byte { return feed.AppendMessage(records, m) })
+	})
+	c.next = state.LastSeq + 1
+	return err
+}
+
+// removeOld removes the messages that the source no longer has. Finding those between others is costly, so unless all is
+// set, they stay until they are a good part of the copy.
+func (c *streamCopy) removeOld(all bool) error {
+	var gone seqset.Set
+	state := &c.source.State
+	if state.Msgs == 0 {
+		gone.Add(1, state.LastSeq)
+	} else if state.FirstSeq > 1 {
+		gone.Add(1, state.FirstSeq-1)
+	}
+	if err := c.remove(&gone); err != nil {
+		return err
+	}
+	if held := c.held.Len(); held <= state.Msgs || !all && held-state.Msgs < max(state.Msgs/4, 1000) {
+		return nil
+	}
+	gone, err := c.findDeleted()
+	if err != nil {
+		return err
+	}
+	return c.remove(&gone)
+}
+
+// listedMax is the number of deleted sequences up to which the source is asked for their list.
+const listedMax = 1 << 20
+
+func (c *streamCopy) findDeleted() (gone seqset.Set, err error) {
+	state := &c.source.State
+	if state.NumDeleted <= listedMax {
+		var info api.StreamInfo
+		err = c.from.ask("STREAM.INFO."+c.name, api.StreamInfoRequest{DeletedDetails: true}, &info)
+		for _, seq := range info.State.Deleted {
+			gone.Add(min(seq, math.MaxInt64), min(seq, math.MaxInt64))
+		}
+		return gone, err
+	}
+	gone = c.held.Clone()
+	err = c.from.read(c.name, state.FirstSeq, state.LastSeq, func(m *api.StoredMsg) error {
+		gone.Remove(m.Sequence, m.Sequence)
+		return nil
+	})
+	return gone, err
+}
+
+// remove removes those messages of a set that the target has.
+func (c *streamCopy) remove(set *seqset.Set) error {
+	var gone seqset.Set
+	set.Each(1, math.MaxInt64, func(r seqset.Range) bool {
+		if c.held.Remove(r.First, r.Last) > 0 {
+			gone.Add(r.First, r.Last)
+		}
+		return true
+	})
+	if gone.Len() == 0 {
+		return nil
+	}
+	return c.upload.add(func(records []byte) []byte { return feed.AppendRemoval(records, &gone) })
+}
+
+// complete ends the feed at the pause. all has the streams of the source.
+func (c *streamCopy) complete(all map[string]*stream) error {
+	if err := c.removeOld(true); err != nil {
+		return err
+	}
+	src := c.source
+	if err := c.checkCount(); err != nil {
+		return err
+	}
+	consumers, err := c.consumers()
+	if err != nil {
+		return err
+	}
+	var records []byte
+	for _, consumer := range consumers {
+		if records, err = feed.AppendJSON(records, feed.KindConsumer, consumer); err != nil {
+			return err
+		}
+	}
+	records, err = feed.AppendJSON(records, feed.KindEnd, &feed.End{Created: src.Created, State: src.State, Sources: c.sourcePositions(all)})
+	if err == nil {
+		err = c.upload.complete(records)
+	}
+	if err == nil {
+		c.upload, c.served, c.copied = nil, true, true
+	}
+	return err
+}
+
+// checkCount fails if the copy lacks messages. Messages may have expired since the round began.
+func (c *streamCopy) checkCount() error {
+	held, state := c.held.Len(), c.source.State
+	if held < state.Msgs && c.source.expires() {
+		var info api.StreamInfo
+		if err := c.from.ask("STREAM.INFO."+c.name, nil, &info); err != nil {
+			return err
+		}
+		state = info.State
+	}
+	if held < state.Msgs || held > c.source.State.Msgs {
+		return fmt.Errorf("%w: the source counts %d messages, and has returned %d", errRestart, state.Msgs, held)
+	}
+	return nil
+}
+
+// sourcePositions returns the positions of the stream's sources that the source server tells. The target finds the others
+// in the headers of the copied messages.
+func (c *streamCopy) sourcePositions(all map[string]*stream) map[string]uint64 {
+	positions := map[string]uint64{}
+	for _, config := range c.source.Config.Sources {
+		reported := *config
+		reported.Consumer = nil // the info does not name it
+		for _, s := range c.source.Sources {
+			if origin.IndexName(&reported) != origin.IndexName(&api.StreamSource{Name: s.Name, External: s.External, FilterSubject: s.FilterSubject, SubjectTransforms: s.SubjectTransforms}) {
+				continue
+			}
+			if from := all[s.Name]; s.Seq > 0 {
+				positions[origin.IndexName(config)] = s.Seq
+			} else if from != nil && s.External == nil && s.Error == nil && s.Lag == 0 && s.Active >= 0 && s.Active < c.Quiet {
+				positions[origin.IndexName(config)] = from.State.LastSeq // the origin was heard during the pause, and had nothing more
+			}
+		}
+	}
+	return positions
+}

@@ -1,0 +1,269 @@
+package storeimport
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"peregrine/internal/formats/catalog"
+	"peregrine/internal/formats/natsstore"
+	"peregrine/internal/formats/storedir"
+	"peregrine/jetstream/api"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/store"
+)
+
+// plan is a stream on its way.
+type plan struct {
+	*natsstore.Stream
+	opened    bool // it can be imported
+	config    *api.StreamConfig
+	offline   bool // this version keeps the stream and does not serve it
+	entry     []byte
+	consumers []*consumerPlan
+	// produce, if set, makes the messages of a stream that has no files of nats-server.
+	produce func(context.Context, func(*store.Message) error) error
+
+	id     engine.ID
+	result store.State
+	copy   *storedir.Copy // in the record of a member; may be nil
+}
+
+// consumerPlan is a consumer, or the position of a source, which the engine stores in the same way.
+type consumerPlan struct {
+	config *api.ConsumerConfig // nil for a source, and in an export
+	entry  consumerEntry
+	state  store.ConsumerChange // Pending is sorted
+	// unplaced means that nats-server has not stored a position.
+	unplaced bool
+	id       engine.ID
+}
+
+func (p *plan) title() string { return p.Account + " > " + p.Name }
+
+func (p *plan) summary() Summary {
+	s := Summary{Account: p.Account, Name: p.Name, Msgs: p.result.Msgs, Bytes: p.result.Bytes, Last: uint64(p.result.Last)}
+	for _, c := range p.consumers {
+		if c.entry.Source == nil {
+			s.Consumers++
+		}
+	}
+	return s
+}
+
+// plan reads everything but the messages, and drops the streams that cannot be imported.
+func (c *conversion) plan(ctx context.Context) error {
+	folder := &natsstore.Folder{FS: c.source, Found: c.found}
+	for _, secret := range []string{c.Server.Key, c.Server.PreviousKey} {
+		if secret != "" {
+			folder.Secrets = append(folder.Secrets, secret)
+		}
+	}
+	streams, err := folder.Streams()
+	if err == nil && !c.Alone {
+		c.cluster, err = folder.Cluster()
+	}
+	if err == nil && c.cluster == nil && len(c.Without) > 0 {
+		err = errNoMember
+	}
+	if err != nil {
+		return err
+	}
+	for _, s := range streams {
+		c.plans = append(c.plans, &plan{Stream: s})
+	}
+	err = c.each(ctx, c.plans, func(ctx context.Context, p *plan) error {
+		ok, err := p.Open(c.progress(ctx, "examining", p))
+		p.opened = ok && err == nil && c.planStream(p)
+		return err
+	})
+	c.plans = slices.DeleteFunc(c.plans, func(p *plan) bool { return !p.opened })
+	if err == nil {
+		err = c.planMQTT(ctx)
+	}
+	if err == nil && c.cluster != nil {
+		err = c.planMember()
+	}
+	return err
+}
+
+func (c *conversion) note(dir, format string, args ...any) {
+	c.found(natsstore.Finding{Path: dir, Text: fmt.Sprintf(format, args...)})
+}
+
+func (c *conversion) loss(dir, format string, args ...any) {
+	c.found(natsstore.Finding{Path: dir, Text: fmt.Sprintf(format, args...), Loss: true})
+}
+
+// unlimited returns rules that check a configuration alone. As in a restart, the limits of server and
+// account do not apply to what exists already.
+func unlimited() *api.Rules {
+	return &api.Rules{
+		Server:  api.ServerLimits{MaxMemory: math.MaxInt64, MaxStorage: math.MaxInt64, Clustered: true},
+		Account: map[string]api.AccountLimits{"": {MaxMemory: -1, MaxStorage: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1}},
+		Streams: new(api.StreamSet),
+	}
+}
+
+// readConfig returns a configuration and its text for the catalog. check completes the configuration. One
+// with members that this version does not know keeps its text, and offline is the reason.
+func readConfig[T api.StreamConfig | api.ConsumerConfig](m *natsstore.Meta, check func(*T) *api.Error) (config *T, text []byte, offline string, err error) {
+	if m.Created.IsZero() {
+		m.Created = time.Now().UTC()
+	}
+	if text, err = json.Marshal(m.Config); err != nil {
+		return nil, nil, "", err
+	}
+	if config, offline, err = api.ReadStored[T](text); err != nil || offline != "" {
+		return config, text, offline, err
+	}
+	if refused := check(config); refused != nil {
+		return nil, nil, "", errors.New(refused.Description)
+	}
+	text, err = json.Marshal(config)
+	return config, text, "", err
+}
+
+func (c *conversion) planStream(p *plan) bool {
+	config, text, offline, err := readConfig(&p.Meta, func(config *api.StreamConfig) *api.Error {
+		c.repair(p, config)
+		return unlimited().CheckStream(config, false)
+	})
+	switch {
+	case err != nil:
+	case config.Storage == api.StorageMemory:
+		err = errors.New("it has files, but its storage is memory")
+	case !utf8.ValidString(p.Account):
+		err = errors.New("the name of its account is not UTF-8")
+	default:
+		p.entry, err = catalog.Encode(streamEntry{Account: p.Account, Created: p.Created, Config: text})
+	}
+	if err != nil {
+		c.loss(p.Dir, "the configuration of the stream cannot be used: %v", err)
+		return false
+	}
+	if p.config, p.offline = config, offline != ""; p.offline {
+		c.note(p.Dir, "the stream is imported, but this version does not serve it: %s", offline)
+	}
+	c.addAbsentConsumers(p)
+	for _, consumer := range p.Consumers {
+		c.planConsumer(p, consumer)
+	}
+	for _, s := range p.Sources {
+		at := store.Position{Delivery: store.DeliverySeq(s.At), Stream: store.Seq(s.Seq)}
+		none, _ := json.Marshal(api.ConsumerConfig{}) // cannot fail
+		p.consumers = append(p.consumers, &consumerPlan{
+			entry: consumerEntry{Config: none, Source: &catalog.Source{Index: s.Index, Identity: s.Identity}},
+			state: store.ConsumerChange{Delivered: at},
+		})
+	}
+	p.Consumers = nil
+	return true
+}
+
+// repair corrects what old versions of nats-server have accepted, as its own start does.
+func (c *conversion) repair(p *plan, config *api.StreamConfig) {
+	for i, subject := range config.Subjects {
+		if config.Subjects[i] = strings.TrimSpace(subject); config.Subjects[i] != subject {
+			c.note(p.Dir, "the spaces around the subject %q are removed", subject)
+		}
+	}
+	if config.Mirror != nil && len(config.Subjects) > 0 {
+		c.note(p.Dir, "the subjects of this mirror are removed")
+		config.Subjects = nil
+	}
+	if config.Replicas > 1 && c.cluster == nil {
+		c.note(p.Dir, "the stream had %d replicas and now has one", config.Replicas)
+		config.Replicas = 1
+	}
+}
+
+func (c *conversion) planConsumer(p *plan, from *natsstore.Consumer) {
+	from.Config["name"], _ = json.Marshal(from.Name) // the file of a durable consumer need not have it
+	config, text, offline, err := readConfig(&from.Meta, func(config *api.ConsumerConfig) *api.Error {
+		config.Replicas = min(config.Replicas, p.config.Replicas)
+		if !api.ValidName(from.Name) || config.Name != from.Name {
+			return api.ErrConsumerBadDurableName.Err()
+		}
+		if p.offline {
+			return nil
+		}
+		return unlimited().CheckConsumer(p.config, config, false)
+	})
+	if err != nil {
+		c.loss(from.Dir, "the configuration of the consumer cannot be used: %v", err)
+		return
+	}
+	if offline != "" {
+		c.note(from.Dir, "the consumer is imported, but this version serves neither it nor its stream: %s", offline)
+	}
+	plan := &consumerPlan{config: config, entry: consumerEntry{Created: from.Created, Config: text}, unplaced: from.State == nil}
+	if from.State != nil {
+		plan.state = convertState(from.State, config.MaxDeliver > 0 && p.config.Retention != api.RetentionLimits)
+	}
+	p.consumers = append(p.consumers, plan)
+}
+
+// spentTime is the time of a pending message that has reached the limit of deliveries. It keeps the message
+// in a stream with interest or work-queue retention; see package consumer.
+const spentTime = math.MaxInt64
+
+// convertState converts a position. holdsSpent means that messages stay after their last delivery.
+func convertState(s *natsstore.ConsumerState, holdsSpent bool) store.ConsumerChange {
+	deliveries := func(again uint64) uint32 { return uint32(min(again, math.MaxUint32-1) + 1) }
+	pending := s.Pending
+	for i := range pending {
+		seq := uint64(pending[i].Stream)
+		pending[i].Deliveries = deliveries(s.Redelivered[seq])
+		delete(s.Redelivered, seq)
+	}
+	for seq, again := range s.Redelivered {
+		if holdsSpent && seq > 0 && seq <= uint64(s.Delivered.Stream) {
+			pending = append(pending, store.PendingMessage{Stream: store.Seq(seq), Time: spentTime, Deliveries: deliveries(max(again, 1) - 1)})
+		}
+	}
+	slices.SortFunc(pending, func(a, b store.PendingMessage) int { return int(a.Stream) - int(b.Stream) })
+	pending = slices.CompactFunc(pending, func(a, b store.PendingMessage) bool { return a.Stream == b.Stream })
+	return store.ConsumerChange{Delivered: s.Delivered, AckFloor: s.AckFloor, Pending: pending}
+}
+
+// Disk space that an import needs in addition to nats-server's records, in bytes.
+const (
+	roomFixed    = 16 << 20 // log and catalog
+	roomStream   = 48 << 10
+	roomConsumer = 10 << 10
+	roomPending  = 48
+	roomMessage  = 24 // a longer head, and the columns
+)
+
+// checkRoom returns an error if the disk is too small.
+func (c *conversion) checkRoom() error {
+	need := float64(roomFixed) // sizes in files may be forged, and this sum does not overflow
+	for _, p := range c.plans {
+		bytes := float64(p.Bytes)
+		if p.config.Compression == api.CompressionS2 {
+			bytes = min(bytes, 1.25*float64(p.DiskBytes)) // Peregrine compresses smaller pieces
+		}
+		const padding = 1.04 // of chunks
+		need += roomStream + (bytes+roomMessage*float64(p.Msgs))*padding
+		for _, consumer := range p.consumers {
+			need += float64(roomConsumer + roomPending*len(consumer.state.Pending))
+		}
+	}
+	space, err := c.disk.Space()
+	if err != nil {
+		return err
+	}
+	c.report.Needed, c.report.Free = int64(min(need, 1<<62)), space.Free
+	if c.report.Needed > space.Free {
+		return fmt.Errorf("the disk is too small: the import needs up to %d MiB beside the files of nats-server, and %d MiB are free",
+			c.report.Needed>>20+1, space.Free>>20)
+	}
+	return nil
+}

@@ -1,0 +1,238 @@
+package mqtt
+
+import (
+	"slices"
+	"time"
+
+	"peregrine/codec/mqtt"
+	"peregrine/internal/parts/mqtt/broker"
+	"peregrine/internal/parts/mqtt/message"
+	"peregrine/internal/parts/mqtt/topic"
+	"peregrine/internal/testworld/sim/node"
+)
+
+// conn is a connection. Its client calls the methods that end in "Packet" through write. It implements broker.Peer.
+type conn struct {
+	server *server
+	client *client
+	link   broker.Link
+
+	// The server's side.
+	unread     []func()
+	tasks      []func() // of the connection's loop
+	scheduled  bool
+	held       bool
+	connected  bool
+	closed     bool
+	revoked    bool
+	received   broker.IDSet
+	filters    map[string]*filter
+	encoder    message.Encoder
+	notes      map[[2]string]uint64 // nil: the broker does not watch
+	mark       uint64
+	inbound    int64 // time at which the last packet reaches the server
+	outbound   int64 // likewise for the client
+	silent     bool  // no packet arrives any more, in either direction
+	onRevoke   func()
+	unrecorded bool // see broker.Resumed
+
+	// The client's side.
+	accepted, present, ended bool
+}
+
+type filter struct {
+	qos  uint8
+	stop func()
+}
+
+// travel runs arrive after the latency of the network, and after all earlier arrivals in the direction of last.
+func (c *conn) travel(last *int64, arrive func()) {
+	r := c.server.run
+	*last = max(*last, r.s.Now()+int64(r.random.Duration(10*time.Microsecond, time.Millisecond)))
+	r.s.At(*last, func() {
+		if !c.silent {
+			arrive()
+		}
+	})
+}
+
+// write sends a packet to the server.
+func (c *conn) write(handle func()) {
+	c.travel(&c.inbound, func() {
+		c.unread = append(c.unread, handle)
+		c.onLoop(nil)
+	})
+}
+
+// onLoop lets the connection's loop run f, which may be nil, and read.
+func (c *conn) onLoop(f func()) {
+	if f != nil {
+		c.tasks = append(c.tasks, f)
+	}
+	if !c.scheduled {
+		c.scheduled = true
+		c.server.After(0, c.turn)
+	}
+}
+
+func (c *conn) turn() {
+	s, tasks := c.server, c.tasks
+	c.scheduled, c.tasks = false, nil
+	for _, f := range tasks {
+		f()
+	}
+	if lease := s.broker.ReadLease(); len(c.unread) > 0 && c.connected && !c.held && lease != 0 && s.now() > lease {
+		c.held = true
+		s.post(func() { s.broker.AwaitLease(func() { c.onLoop(func() { c.held = false }) }) })
+	}
+	for len(c.unread) > 0 && !c.held && !c.closed {
+		handle := c.unread[0]
+		c.unread = c.unread[1:]
+		handle()
+	}
+}
+
+func (c *conn) connectPacket() {
+	c.held = true
+	c.server.post(func() { c.server.broker.Connect(&c.link) })
+}
+
+func (c *conn) Accept(r broker.Resumed) {
+	c.onLoop(func() {
+		if c.closed {
+			return
+		}
+		c.connected, c.held, c.received, c.unrecorded = true, false, r.Received, r.Unrecorded
+		c.travel(&c.outbound, func() { c.accepted, c.present = true, r.Present })
+		for _, sub := range r.Subscriptions {
+			c.addFilter(sub)
+		}
+		c.server.post(func() { c.server.broker.Ready(&c.link, nil) })
+	})
+}
+
+func (c *conn) Close(mqtt.Code, string) { c.onLoop(c.end) }
+
+// end closes the server's side.
+func (c *conn) end() {
+	if c.closed {
+		return
+	}
+	c.closed = true
+	c.travel(&c.outbound, func() { c.ended = true })
+	for _, text := range sortedKeys(c.filters) {
+		c.filters[text].stop()
+	}
+	if f := (broker.Farewell{Will: c.connected && !c.revoked, Expiry: c.link.Expiry}); c.held || c.connected {
+		c.server.post(func() { c.server.broker.Gone(&c.link, f) })
+	}
+}
+
+func (c *conn) disconnectPacket() {
+	if c.revoked = true; c.onRevoke != nil {
+		c.onRevoke()
+	}
+	c.end()
+}
+
+func (c *conn) addFilter(sub broker.Subscription) {
+	if f := c.filters[sub.Filter]; f != nil {
+		f.qos = sub.QoS
+		return
+	}
+	parsed, _ := topic.ParseFilter(sub.Filter)
+	f := &filter{qos: sub.QoS}
+	c.filters[sub.Filter], f.stop = f, c.server.Subscribe(parsed.Subject, func(m node.Message) {
+		if c.notes != nil && message.Retain(m.Header) {
+			c.notes[[2]string{sub.Filter, m.To}] = c.mark + 1
+		}
+		if min(f.qos, message.QoS(m.Header)) == 0 {
+			c.SendMessage(c.encoder.Head(messageOf(m), &message.Delivery{Version: c.link.Version}), m.Payload)
+		}
+	})
+}
+
+func (c *conn) subscribePacket(id uint16, qos uint8, filters []string) {
+	j := &broker.Job{Link: &c.link, Answer: mqtt.SubAck, ID: id, Codes: make([]mqtt.Code, len(filters))}
+	var changes []broker.Change
+	for _, text := range filters {
+		sub := broker.Subscription{Filter: text, QoS: qos}
+		c.addFilter(sub)
+		changes = append(changes, broker.Change{Subscription: sub, SendRetained: true})
+	}
+	c.server.post(func() { c.server.broker.Subscribe(j, changes) })
+}
+
+var answers = [...]mqtt.Type{0, mqtt.PubAck, mqtt.PubRec}
+
+func (c *conn) publishPacket(p *mqtt.Packet) {
+	if p.QoS == 2 && c.received.Has(p.ID) {
+		c.server.post(func() { c.server.broker.Answer(&broker.Job{Link: &c.link, Answer: mqtt.PubRec, ID: p.ID}) })
+		return
+	}
+	if p.QoS == 2 {
+		c.received.Add(p.ID)
+	}
+	c.publish(p, answers[p.QoS])
+}
+
+func (c *conn) publish(p *mqtt.Packet, answer mqtt.Type) {
+	s, kept := c.server, ""
+	if p.QoS > 0 {
+		kept = s.broker.KeptMark()
+	}
+	j := &broker.Job{Link: &c.link, Answer: answer, ID: p.ID, Message: s.compose(p, kept), QoS: p.QoS, Retains: p.Retain}
+	if p.Retain {
+		s.retaining++
+		s.post(func() { s.broker.Retain(j) })
+	}
+	s.publishing = true
+	s.Deliver(nodeMessage(&j.Message))
+	if s.publishing = false; p.QoS > 0 {
+		s.post(func() { s.broker.Publish(j) })
+	} else if p.Retain {
+		s.post(func() { s.broker.Answer(j) })
+	}
+}
+
+// ackPacket takes a PUBACK, PUBREC, PUBREL or PUBCOMP.
+func (c *conn) ackPacket(t mqtt.Type, id uint16) {
+	if b := c.server.broker; t == mqtt.PubRel {
+		c.received.Remove(id)
+		c.server.post(func() { b.Release(&broker.Job{Link: &c.link, Answer: mqtt.PubComp, ID: id}) })
+	} else {
+		c.server.post(func() { b.Acknowledge(&c.link, t, id, mqtt.Success) })
+	}
+}
+
+func (c *conn) PublishWill() {
+	c.onLoop(func() {
+		w := c.link.Will
+		c.server.run.onWill(w)
+		c.publish(&mqtt.Packet{Topic: []byte(w.Subject), Payload: w.Payload, QoS: w.QoS, Retain: w.Retain}, 0)
+		c.server.post(func() { c.server.broker.WillPublished(&c.link) })
+	})
+}
+
+func (c *conn) Send(packet []byte) { c.SendMessage(packet, nil) }
+
+func (c *conn) SendMessage(head, payload []byte) {
+	if packet := slices.Concat(head, payload); !c.closed {
+		c.travel(&c.outbound, func() { c.client.handle(c, packet) })
+	}
+}
+
+func (c *conn) Backlog() int { return 0 }
+
+func (c *conn) WatchRetained() uint64 {
+	if c.mark++; c.notes == nil {
+		c.notes = map[[2]string]uint64{}
+	}
+	return c.mark
+}
+
+func (c *conn) Superseded(filter string, subject []byte, mark uint64) bool {
+	return c.notes[[2]string{filter, string(subject)}] > mark
+}
+
+func (c *conn) EndWatch() { c.notes = nil }

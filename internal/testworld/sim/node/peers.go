@@ -1,0 +1,167 @@
+package node
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"peregrine/internal/parts/peers"
+	"peregrine/internal/testworld/sim/virtual"
+	"peregrine/raft"
+)
+
+// pipesOf has the number of connections in a link of each kind.
+var pipesOf = [linkKinds]int{peerLink: int(peers.Lanes), routeLink: 1}
+
+// lanes are the connections of a process to its peers. It implements peers.Network.
+type lanes struct {
+	process  *process
+	self     peers.Peer
+	handler  peers.Handler // nil before Attach
+	standing peers.Standing
+	ends     []*end // open ones
+}
+
+var _ peers.Network = (*lanes)(nil)
+
+// Cluster implements peers.Provider.
+func (p *process) Cluster() *peers.Cluster { return p.cluster }
+
+// AdjustRaft applies the sizes of the settings.
+func (p *process) AdjustRaft(o *raft.Options) {
+	o.WindowBytes, o.GroupBytes = p.node.settings.Window, p.node.settings.Uncommitted
+}
+
+// newCluster returns nil for a single server.
+func (p *process) newCluster() *peers.Cluster {
+	servers := p.node.settings.Servers
+	if servers == 1 {
+		return nil
+	}
+	configured, gateways := 0, []peers.Gateway(nil)
+	for _, other := range p.node.links.nodes {
+		if p.node.near(other) {
+			configured++
+		} else if g := (peers.Gateway{Name: other.settings.cluster()}); !other.settings.Leaf && !slices.Contains(gateways, g) {
+			gateways = append(gateways, g)
+		}
+	}
+	return &peers.Cluster{
+		Network:      p.lanes,
+		Suspect:      p.account.routes.suspect,
+		Restart:      p.restart,
+		BalanceDelay: p.node.settings.BalanceDelay,
+		Tags:         func() []string { return nil },
+		Gateways:     func() []peers.Gateway { return gateways },
+		Leaf:         func() bool { return p.node.settings.Leaf },
+		Census: func() peers.Census {
+			c := peers.Census{Configured: max(servers, configured), Routed: 1}
+			for _, e := range p.account.routes.ends {
+				if p.node.near(e.other.process.node) {
+					c.Routed++
+				}
+			}
+			return c
+		},
+	}
+}
+
+// near reports whether two nodes are in the same cluster.
+func (n *Node) near(other *Node) bool { return n.settings.cluster() == other.settings.cluster() }
+
+// Attach implements peers.Network.
+func (l *lanes) Attach(self peers.Peer, h peers.Handler) {
+	l.self, l.handler = self, h
+	l.process.node.links.redial()
+}
+
+// SetCluster implements peers.Network.
+func (l *lanes) SetCluster(id peers.ClusterID) {
+	l.self.Cluster = id
+	for _, e := range l.ends {
+		other := e.other.process.lanes
+		switch {
+		case l.accepts(other):
+			e.send(int(peers.LaneControl), packet{})
+		case e.network.mayBeSplit():
+			e.network.sever(e.link, closeNotice)
+		default:
+			l.process.node.s.Fail(virtual.Diverged, "%s and %s have founded two clusters", l.self.Name, other.self.Name)
+		}
+	}
+}
+
+// Disconnect implements peers.Network. Simulated links damage no frame.
+func (l *lanes) Disconnect(peer peers.ServerID, reason error) {
+	if e := l.endTo(peer); e != nil {
+		l.process.unexpected("the lanes to %s are closed: %v", e.other.process.node.name, reason)
+		e.network.sever(e.link, closeNotice)
+	}
+}
+
+// Send implements peers.Sender.
+func (l *lanes) Send(to peers.ServerID, lane peers.Lane, frame []byte) bool {
+	n, e := l.process.node, l.endTo(to)
+	if len(frame) < 2 || len(frame) > peers.FrameBytesMax {
+		n.s.Fail(virtual.Altered, "%s sends a frame of %d bytes", n.name, len(frame))
+	}
+	if e == nil || l.process.dead {
+		return false
+	}
+	if q := &e.pipes[lane]; q.bytes > 0 && q.bytes+len(frame) > n.settings.LaneBytes {
+		n.s.Count("full lane")
+		q.full = true
+		return false
+	}
+	n.s.Record(n.name+" frame", e.other.process.node.name, frame)
+	e.send(int(lane), packet{frame: bytes.Clone(frame)})
+	return true
+}
+
+func (l *lanes) endTo(peer peers.ServerID) *end {
+	for _, e := range l.ends {
+		if e.other.process.lanes.self.Server == peer {
+			return e
+		}
+	}
+	return nil
+}
+
+func (l *lanes) accepts(e endpoint) bool {
+	other := e.(*lanes)
+	own, theirs := l.self.Cluster, other.self.Cluster
+	return l.handler != nil && other.handler != nil && (own == 0 || theirs == 0 || own == theirs)
+}
+
+func (l *lanes) opened(e *end) {
+	l.ends = append(l.ends, e)
+	if e.told = e.other.process.lanes.self.Cluster; e.other.open && e.other.told != l.self.Cluster {
+		e.send(int(peers.LaneControl), packet{})
+	}
+	l.handler.Connected(e.other.process.lanes.self)
+}
+
+func (l *lanes) received(e *end, pipe int, p *packet) bool {
+	peer := e.other.process.lanes.self
+	if p.frame == nil { // the peer has got a cluster
+		l.handler.Connected(peer)
+		return true
+	}
+	switch err := l.handler.Receive(peer.Server, peers.Lane(pipe), p.frame); {
+	case errors.Is(err, peers.ErrFull):
+		return false
+	case err != nil:
+		l.Disconnect(peer.Server, err)
+	}
+	clear(p.frame) // so that the receiver cannot keep it unnoticed
+	return true
+}
+
+func (l *lanes) drained(e *end, pipe int) {
+	l.handler.Room(e.other.process.lanes.self.Server, peers.Lane(pipe))
+}
+
+func (l *lanes) closed(e *end) {
+	l.ends = slices.DeleteFunc(l.ends, func(o *end) bool { return o == e })
+	l.handler.Closed(e.other.process.lanes.self.Server)
+}

@@ -1,0 +1,26 @@
+package node
+
+import (
+	"cmp"
+
+	"peregrine/internal/parts/peers"
+)
+
+// FeatureLevel returns the level that the server announces.
+func (p *process) FeatureLevel() peers.Level {
+	if old := p.node.settings.OldRelease; old != nil && old(p.node.name) {
+		return peers.LevelBase
+	}
+	return peers.LevelLatest
+}
+
+// AdjustStateLimits implements drive.StateLimiter.
+func (p *process) AdjustStateLimits(pending, replicatedPending, definitions *int) {
+	s := &p.node.settings
+	*pending = cmp.Or(s.Pending, *pending)
+	*replicatedPending = cmp.Or(s.ReplicatedPending, *replicatedPending)
+	*definitions = cmp.Or(s.Definitions, *definitions)
+}
+
+// Levels returns the feature levels as the running server of a cluster sees them.
+func (n *Node) Levels() *peers.Levels { return &n.process.cluster.Levels }

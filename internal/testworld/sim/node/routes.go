@@ -1,0 +1,142 @@
+package node
+
+import (
+	"slices"
+	"strings"
+
+	"peregrine/internal/parts/peers"
+)
+
+// routes carry interest and messages between the processes of a cluster.
+type routes struct {
+	core    *core
+	ends    []*end   // open ones
+	flushes []*flush // not done
+	lastID  peers.LinkID
+}
+
+// routed is the content of a packet on a route: a message, or the begin or end of a subscription.
+type routed struct {
+	message *Message
+	queues  []string // the queue groups for which the receiver has been chosen
+
+	subscription *subscription // of the sender
+	gone         bool
+
+	ping, pong *flush
+}
+
+// flush waits for an answer on each route.
+type flush struct {
+	left   []*end
+	done   func()
+	awaits bool // see Resident.Await
+}
+
+// Flush implements the routed place of JetStream.
+func (a *account) Flush(done func()) { a.routes.flush(&flush{done: done}) }
+
+func (r *routes) flush(f *flush) {
+	f.left = slices.DeleteFunc(slices.Clone(r.ends), (*end).silent)
+	r.flushes = append(r.flushes, f)
+	for _, e := range f.left {
+		e.send(0, packet{routed: routed{ping: f}})
+	}
+	r.answered(f, nil)
+}
+
+// answered notes that a route has answered or ended.
+func (r *routes) answered(f *flush, e *end) {
+	if !slices.Contains(r.flushes, f) {
+		return
+	}
+	if f.left = slices.DeleteFunc(f.left, func(o *end) bool { return o == e }); len(f.left) == 0 {
+		r.flushes = slices.DeleteFunc(r.flushes, func(o *flush) bool { return o == f })
+		r.core.process.actors.After(0, func() {
+			for _, l := range r.core.loops { // a loop ends its turn before it reads the answer
+				r.core.js.EndTurn(l.index)
+			}
+			f.done()
+		})
+	}
+}
+
+// suspect implements peers.Cluster.Suspect.
+func (r *routes) suspect(server string, _ func() bool) {
+	for _, e := range r.ends {
+		if e.other.process.node.name != server {
+			continue
+		}
+		e.probe = new(flush)
+		e.send(0, packet{routed: routed{ping: e.probe}})
+		for _, f := range slices.Clone(r.flushes) {
+			r.answered(f, e)
+		}
+	}
+}
+
+func (e *end) silent() bool { return e.probe != nil }
+
+// avoids reports whether a message must not take a route, because it is a request to JetStream and the route is silent.
+func (e *end) avoids(m *Message) bool {
+	return e.silent() && m.Reply != "" && (strings.HasPrefix(m.To, "$JS.API.") || strings.HasPrefix(m.To, "$JS.ACK."))
+}
+
+// announce tells all other servers that a local subscription has begun or ended.
+func (r *routes) announce(s *subscription, gone bool) {
+	for _, e := range r.ends {
+		e.send(0, packet{routed: routed{subscription: s, gone: gone}})
+	}
+}
+
+func (r *routes) accepts(other endpoint) bool {
+	return r.core.process.serving && other.(*routes).core.process.serving
+}
+
+func (r *routes) opened(e *end) {
+	r.lastID++
+	r.ends, e.id = append(r.ends, e), r.lastID
+	for _, s := range r.core.account.subscriptions {
+		if s.route == nil {
+			e.send(0, packet{routed: routed{subscription: s}})
+		}
+	}
+}
+
+func (r *routes) received(e *end, _ int, p *packet) bool {
+	c, theirs := r.core, p.subscription
+	switch {
+	case c.heldRoutes[e]:
+		return false
+	case p.ping != nil && p.ping.awaits && c.process.resident != nil:
+		ping := p.ping
+		c.process.resident.Await(func() { e.send(0, packet{routed: routed{pong: ping}}) })
+	case p.ping != nil:
+		e.send(0, packet{routed: routed{pong: p.ping}})
+	case p.pong != nil && p.pong == e.probe:
+		e.probe = nil
+	case p.pong != nil:
+		r.answered(p.pong, e)
+	case p.gone:
+		c.account.remove(func(s *subscription) bool { return s.route == e && s.theirs == theirs })
+	case theirs != nil:
+		c.account.add(&subscription{pattern: theirs.pattern, queue: theirs.queue, system: theirs.system, route: e, theirs: theirs})
+	case c.outdated(e, p.message):
+	default:
+		l := c.loops[e.other.process.node.index%len(c.loops)]
+		if c.deliver(l, p.message, source{route: e, queues: p.queues}) {
+			l.unfinished, l.ready = true, true
+		}
+	}
+	return true
+}
+
+func (r *routes) drained(*end, int) {}
+
+func (r *routes) closed(e *end) {
+	r.ends = slices.DeleteFunc(r.ends, func(o *end) bool { return o == e })
+	r.core.account.remove(func(s *subscription) bool { return s.route == e })
+	for _, f := range slices.Clone(r.flushes) {
+		r.answered(f, e)
+	}
+}

@@ -1,0 +1,133 @@
+package node
+
+import (
+	"time"
+
+	"peregrine/internal/testworld/sim/virtual"
+	"peregrine/jetstream"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/store"
+	"peregrine/vfs"
+)
+
+// Settings describe a machine and its server. Sizes are in bytes. They are far below the defaults,
+// so that a few thousand messages fill segments, blocks, caches and queues.
+type Settings struct {
+	Remote                 bool   // the machine is in a second cluster, behind a gateway
+	Site                   string // names any further cluster, instead of Remote
+	Leaf                   bool   // that cluster extends the domain of the others
+	Servers                int    // in the cluster; 1: no cluster
+	Window, Uncommitted    int    // entries that a shard keeps for followers; that a group may have unapplied
+	LaneBytes              int    // that wait for a peer
+	SyncInterval           time.Duration
+	BalanceDelay           time.Duration // 0: leaders stay where they are
+	Loops, Shards, Workers int
+	Cipher                 store.Cipher
+	BufferedMsgs           int64
+	Segment, LogSegments   int64 // size of a segment of the log; number of segments at which it is full
+	Block, Chunk, Cache    int   // of streams that were opened from disk
+	Direct                 int   // size from which a message of such a stream skips the log
+	Memory                 int64 // for streams in files
+	// Pending, ReplicatedPending and Definitions limit the state of a stream's consumers. 0 keeps the limit of a real server.
+	Pending, ReplicatedPending, Definitions int
+	// OldRelease reports whether a server announces no feature level in its next start. It may be nil.
+	OldRelease func(server string) bool
+}
+
+// Draw returns random settings.
+func Draw(r virtual.Random, servers int) Settings {
+	logSizes := []int64{3, 8, 64}
+	if servers > 1 {
+		logSizes = []int64{3, 16, 64, 64, 64} // a full log counts as a fault of a cluster
+	}
+	segments := []int64{32 << 10, 64 << 10, 256 << 10}
+	if servers > 1 {
+		segments = []int64{32 << 10, 32 << 10, 64 << 10}
+	}
+	return Settings{
+		Servers:      servers,
+		SyncInterval: virtual.Pick(r, 0, 0, 0, 20*time.Millisecond, 2*time.Second),
+		Loops:        r.Between(1, 3),
+		Shards:       r.Between(1, 3),
+		Workers:      virtual.Pick(r, 1, 2, 4),
+		Cipher:       virtual.Pick(r, store.NoCipher, store.NoCipher, store.NoCipher, store.AES, store.ChaCha),
+		BufferedMsgs: virtual.Pick[int64](r, 8, 64, 100_000),
+		Segment:      virtual.Pick(r, segments...),
+		LogSegments:  virtual.Pick(r, logSizes...),
+		Block:        virtual.Pick(r, 8<<10, 64<<10, 0),
+		Chunk:        virtual.Pick(r, 2<<10, 16<<10, 0),
+		Cache:        virtual.Pick(r, 1, 32<<10, 0),
+		Direct:       virtual.Pick(r, 4<<10, 0, 0),
+		Memory:       virtual.Pick[int64](r, 2<<20, 64<<20),
+		LaneBytes:    virtual.Pick(r, 32<<10, 1<<20, 8<<20),
+		Window:       virtual.Pick(r, 2<<10, 8<<10, 32<<10, 1<<20),
+		Uncommitted:  virtual.Pick(r, 16<<10, 4<<20),
+	}
+}
+
+// Plants put faults into a server, to prove that the checks find them. All are optional.
+type Plants struct {
+	// Engine changes the options of the engine.
+	Engine func(*engine.Options)
+	// App replaces the application of a shard.
+	App func(engine.App) engine.App
+	// SkipCall makes the disk report success for a call that it has not executed.
+	SkipCall func(vfs.Call) bool
+	// Read replaces the messages that a loop has read from a client.
+	Read func([]Message) []Message
+}
+
+const (
+	diskBytes    = 256 << 20
+	reserveBytes = 256 << 10
+	spareBytes   = 128 << 10
+)
+
+// These are the names of the clusters.
+const (
+	HomeCluster   = "C"
+	RemoteCluster = "D"
+)
+
+func (s *Settings) cluster() string {
+	if s.Site != "" {
+		return s.Site
+	}
+
+	if s.Remote {
+		return RemoteCluster
+	}
+	return HomeCluster
+}
+
+// options returns the configuration of the server.
+func (s *Settings) options(name string) jetstream.Options {
+	o := jetstream.Options{
+		Dir: "/" + name, ServerName: name, ServerID: name, Version: "2.15.3", Strict: true,
+		MaxMemory: 64 << 20, MaxStorage: 128 << 20, MemoryLimit: 128 << 20, MaxPayload: 1 << 20, MaxPending: 64 << 20,
+		SyncInterval: s.SyncInterval, Shards: s.Shards, BufferedMsgs: s.BufferedMsgs,
+	}
+	if s.Servers > 1 {
+		o.ClusterName = s.cluster()
+	}
+	if s.Cipher != store.NoCipher {
+		o.Cipher, o.Key = s.Cipher, "the key of "+name
+	}
+	return o
+}
+
+// shrink applies the sizes to the options of the engine.
+func (s *Settings) shrink(o *engine.Options) {
+	o.Workers, o.DiskReserve, o.SpareBytes, o.ScrubRest = s.Workers, reserveBytes, spareBytes, 8*time.Second
+	o.Memory = func() int64 { return s.Memory }
+	log := &o.Log
+	log.SegmentBytesMin, log.SegmentBytesMax, log.QueueBytes = s.Segment, 2*s.Segment, int(s.Segment)
+	log.LiveBytesMax, log.PressureBytes = s.LogSegments*s.Segment, s.LogSegments*s.Segment/2
+	stream := o.Stream
+	o.Stream = func(id engine.ID, meta []byte) engine.StreamOptions {
+		so := stream(id, meta)
+		so.Options.BlockBytes, so.Options.ChunkBytes = s.Block, s.Chunk
+		so.FlushBytes, so.CacheBytes, so.DirectBytes = 2*s.Chunk, s.Cache, s.Direct
+		return so
+	}
+}

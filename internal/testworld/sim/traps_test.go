@@ -1,0 +1,192 @@
+package sim
+
+import (
+	"cmp"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+var withTraps = flag.Bool("traps", false, "compile the traps into the server, and find each one (make sim-traps)")
+
+// An edit plants a trap: a known way in which a replicated stream loses acknowledged data or breaks a rule of
+// queues or of MQTT. It replaces the only occurrence of a text in a file. The server has no switches for traps, so the edits go
+// into an overlay for the compiler. testdata/traps_test.go.txt names the traps and runs them.
+type edit struct{ file, old, new string }
+
+var trapEdits = []edit{
+	{"jetstream/engine/group_lead.go", "func (g *Group) Safe() Mark {", "func (g *Group) Safe() Mark { if trap(1) { return g.mark };"},
+
+	{"raft/apply.go", "case proposed && term != r.tip.term:", "case proposed && term != r.tip.term && !trap(2):"},
+
+	{"raft/checkpoint.go", "r.checkpoint == r.window.applied {", "(r.checkpoint == r.window.applied || trap(3)) {"},
+
+	{"raft/library.go", "r.held[0].mark <= r.shard.synced {", "(r.held[0].mark <= r.shard.synced || trap(4)) {"},
+
+	{"jetstream/engine/group_open.go", "case o.Memory:", "case o.Memory && trap(5):\nc, err = g.newContent()\nreport = &store.Report{}\ncase o.Memory:"},
+	{"raft/replica.go", "func (r *Replica) lose(why string) {", "func (r *Replica) lose(why string) { if trap(5) { return };"},
+
+	{"jetstream/engine/group.go", "unreadable(err error, damaged bool) {", "unreadable(err error, damaged bool) { if trap(6) { return };"},
+	{"jetstream/engine/group_repair.go", "func (g *Group) repairs() bool {", "func (g *Group) repairs() bool { if trap(6) { return false };"},
+	{"jetstream/engine/group_repair.go", "Examine(seq store.Seq) {", "Examine(seq store.Seq) { if trap(6) { return };"},
+	{"jetstream/engine/group_lead.go", "kind == store.LogLost && c.live {", "kind == store.LogLost && c.live && !trap(6) {"},
+	{"jetstream/engine/group_reload.go", "len(report.Lost) > 0;", "len(report.Lost) > 0 && !trap(6);"},
+
+	{"jetstream/internal/leader/recover.go", "failover *Failover, done func(error)) {", `failover *Failover, done func(error)) {
+		if trap(7) { // sweeps before the consumers are loaded
+			s.rules.Recheck()
+			s.rules.Sweep(s.set.now, 1<<20, new(effects))
+		}`},
+
+	{"jetstream/engine/group_checkpoint.go", "st.begun = st.marked\n", "st.begun = st.marked\nif trap(8) { st.owner.Need(st.shard.end) }\n"},
+
+	{"jetstream/engine/group_intake.go", "content: g.content.freeze()}\n", "content: g.content.freeze()}\nif trap(9) { g.raft.Restored() }\n"},
+
+	{"jetstream/internal/metagroup/node.go", "n.findStored()\n", `n.findStored()
+		for _, id := range sortedKeys(n.local.streams) {
+			if trap(10) && n.view.ByID(id) == nil {
+				n.local.streams[id].delete()
+			}
+		}
+		`},
+
+	{"jetstream/internal/host/member_change.go", "reportSettled() {\n", `reportSettled() {
+		if a := m.wanted; trap(11) && m.changing() {
+			m.settled = a
+			m.report(func(e assignment.ReplicaEvents) { e.Settled(a.Revision) })
+		}
+		`},
+
+	{"jetstream/internal/host/former.go", "m.wanted.Replicas()\n", "m.wanted.Replicas()\nif trap(12) { living = m.wanted.Voters() }\n"},
+
+	{"jetstream/store/chunk.go", "case xxhash.Sum64(stored) !=", "case !trap(13) && xxhash.Sum64(stored) !="},
+	{"jetstream/store/record.go", "recordSum; xxhash.Sum64(b[:end])^bind !=", "recordSum; !trap(13) && xxhash.Sum64(b[:end])^bind !="},
+
+	{"raft/liveness.go", "if h.start <= c.known.Start ||", "if trap(14) { c.known = Known{} }\nif h.start <= c.known.Start ||"},
+	{"raft/replica.go", "if trap(5) { return }", "if trap(5) || trap(14) { return }"},
+
+	{"jetstream/engine/group_grow.go", "x.commit()\n", "if trap(15) { x.State.Clear() }\nx.commit()\n"},
+
+	{"jetstream/consumer/keys.go", "(k.pending >= k.max || k.waits())", "(k.pending >= k.max && !trap(16) || k.waits())"},
+
+	{"jetstream/consumer/deferred.go", "if result := c.loadListed(k.next[0],", `if trap(17) && k.known > 2 && k.next[0] < k.next[1] {
+			k.next[0], k.next[1] = k.next[1], k.next[0]
+		}
+		if result := c.loadListed(k.next[0],`},
+
+	{"jetstream/consumer/deferred.go", "saveKey(k *key) {", "saveKey(k *key) { if trap(18) { return };"},
+
+	{"jetstream/internal/leader/letters.go", "case answer == nil:", "case answer == nil && trap(19):\nreturn \"\"\ncase answer == nil:"},
+
+	{"jetstream/internal/leader/letters.go", "buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &r.failures[at], m)", `f := r.failures[at]
+		if trap(20) { f.Time = c.set.now }
+		buf = queues.AppendHeader(buf, c.stream.handle.Name, c.handle.Name, &f, m)`},
+
+	{"jetstream/internal/leader/redrive.go", "answers[0]).Error; err != nil {", "answers[0]).Error; err != nil && !trap(21) {"},
+
+	{"jetstream/internal/leader/redrive.go", "letters.Return(&m)\n", `if !trap(22) { letters.Return(&m) } else {
+			c.stream.out.Add(0, &port.Outgoing{Place: c.stream.handle.Account.Place, To: m.Subject, Payload: m.Payload})
+		}
+		`},
+
+	{"jetstream/internal/host/direct.go", "return queues.StrongReads(", "return !trap(23) && queues.StrongReads("},
+
+	{"jetstream/internal/leader/letters.go", "r.needed > l.safe {", "r.needed > l.safe && !trap(24) {"},
+
+	{"internal/parts/mqtt/broker/will.go", "	w := s.will\n	if w != nil && w.phase == waiting && w.owner == nil", `if trap(25) && s.will != nil && s.will.owner != nil {
+			b.tell(&announcement{ID: s.id, Owner: s.will.owner.boot, Seq: s.will.seq})
+			l.Will = cmp.Or(l.Will, new(Will))
+			s.will = &willState{will: l.Will, link: l, phase: standing}
+			l.bequest = s
+			return true
+		}
+		w := s.will
+		if w != nil && w.phase == waiting && w.owner == nil`},
+	{"internal/parts/mqtt/broker/will.go", "	\"time\"\n", "	\"cmp\"\n	\"time\"\n"},
+
+	{"internal/parts/mqtt/broker/will.go", "(!b.settings.Linked || !w.recorded ||", "(trap(26) || !b.settings.Linked || !w.recorded ||"},
+
+	{"internal/parts/mqtt/broker/will.go", "	if rec.Will == nil {\n", "	if rec.Will == nil || trap(27) {\n"},
+
+	{"internal/parts/mqtt/broker/retained.go", "t.open > 0 {", "t.open > 0 && !trap(28) {"},
+
+	{"internal/parts/mqtt/broker/scan.go", "f.Scan != 0 && f.State != suspended {", "f.Scan != 0 && f.State != suspended && !trap(29) {"},
+
+	{"internal/parts/mqtt/broker/flush.go", "	if b.settings.Linked {\n		b.flush(done)", "	if b.settings.Linked && !trap(30) {\n		b.flush(done)"},
+
+	{"internal/parts/mqtt/broker/scan.go", "return l.watching &&", "return !trap(31) && l.watching &&"},
+
+	{"internal/parts/mqtt/broker/directory.go", "		b.keepFilters(s, rec.Filters)\n", "if trap(32) { b.dropFilters(s) }\nb.keepFilters(s, rec.Filters)\n"},
+}
+
+// trapSource is added to each package with an edit.
+const trapSource = `package %s
+import "peregrine/internal/helpers/step"
+func trap(n int) bool { return step.Trap == n }
+`
+
+// TestTraps checks that the edits fit the source. With -traps or SOAK=1 it also builds the server with them,
+// which takes about a minute, and runs seeds until each trap is found. TRAPS='3|11' selects some.
+func TestTraps(t *testing.T) {
+	root, err := filepath.Abs("../../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	read := func(name string) string {
+		b, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(b)
+	}
+	files := map[string]string{
+		"internal/helpers/step/trap.go":                "package step\nvar Trap int\n",
+		"jetstream/internal/leader/effects.go":         "package leader\nimport \"peregrine/jetstream/stream\"\ntype effects = stream.Effects\n",
+		"internal/testworld/sim/planted_traps_test.go": read("internal/testworld/sim/testdata/traps_test.go.txt"),
+	}
+	for _, e := range trapEdits {
+		if files[e.file] == "" {
+			files[e.file] = read(e.file)
+		}
+		if n := strings.Count(files[e.file], e.old); n != 1 {
+			t.Errorf("%s has %q %d times: move the trap along with the code", e.file, e.old, n)
+		}
+		files[e.file] = strings.Replace(files[e.file], e.old, e.new, 1)
+		files[path.Dir(e.file)+"/trap.go"] = fmt.Sprintf(trapSource, path.Base(path.Dir(e.file)))
+	}
+	if t.Failed() || !*withTraps && os.Getenv("SOAK") == "" {
+		return
+	}
+	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-count=1", "-v", "-timeout=1h",
+		"-overlay", writeOverlay(t, root, files), "-run", "^TestPlantedTraps$/^("+cmp.Or(os.Getenv("TRAPS"), ".*")+")$", ".")
+	run.Stdout, run.Stderr = t.Output(), t.Output()
+	if err := run.Run(); err != nil {
+		t.Error(err)
+	}
+}
+
+// writeOverlay writes files that replace or add to those below root, and returns the file for -overlay.
+func writeOverlay(t *testing.T, root string, files map[string]string) string {
+	dir, replaced := t.TempDir(), map[string]string{}
+	write := func(name string, content []byte) string {
+		name = filepath.Join(dir, strings.ReplaceAll(name, "/", "-"))
+		if err := os.WriteFile(name, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return name
+	}
+	for name, content := range files {
+		replaced[filepath.Join(root, name)] = write(name, []byte(content))
+	}
+	list, err := json.Marshal(map[string]any{"Replace": replaced})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return write("overlay.json", list)
+}
