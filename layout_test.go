@@ -51,7 +51,7 @@ var order = []string{
 	// Replication.
 	"jetstream/internal/fabric", "raft", "internal/parts/peers",
 	// Helpers.
-	"internal/helpers/fair", "internal/helpers/share", "internal/helpers/step", "internal/parts/survey", "internal/helpers/watchdog", "internal/helpers/logging", "internal/helpers/machine", "internal/formats/storedir", "internal/helpers/base62", "internal/helpers/minheap", "internal/helpers/nonce", "internal/helpers/postquantum", "vfs", "internal/helpers/aio", "internal/helpers/park",
+	"internal/helpers/invariant", "internal/helpers/fair", "internal/helpers/share", "internal/helpers/step", "internal/parts/survey", "internal/helpers/watchdog", "internal/helpers/logging", "internal/helpers/machine", "internal/formats/storedir", "internal/helpers/base62", "internal/helpers/minheap", "internal/helpers/nonce", "internal/helpers/postquantum", "vfs", "internal/helpers/aio", "internal/helpers/park",
 }
 
 // edges lists all imports between packages of this module, and of other modules, each
