@@ -18,7 +18,7 @@ import (
 	"peregrine/jetstream/internal/forward"
 	"peregrine/jetstream/internal/founding"
 	"peregrine/jetstream/internal/gate"
-	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/lifecycle"
 	"peregrine/jetstream/internal/metagroup"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/internal/written"
@@ -36,12 +36,12 @@ type member struct {
 	fabric   *fabric.Fabric
 	mover    *catchup.Mover
 	view     *assignment.View
-	host     *host.Cluster
+	host     *lifecycle.Cluster
 	node     *metagroup.Node
 	router   *forward.Router
 	routing  stepper // runs the router
 
-	metaGroup *host.MetaGroup
+	metaGroup *lifecycle.MetaGroup
 	started   time.Time
 	cache     reportCache
 	routes    routeCheck
@@ -115,7 +115,7 @@ func (m *member) start(stored []*replica.Stored) {
 	m.startGate(view)
 	writes := written.New(view.Stream, js.run.monotonic)
 	m.Writes = writes
-	m.host = host.NewCluster(host.ClusterConfig{
+	m.host = lifecycle.NewCluster(lifecycle.Config{
 		Shards: js.shards, Directory: js.directory, View: view, Writes: writes, Receivers: js.front, Peer: m.fabric.Peer,
 		SendSnapshot: m.mover.Send, Place: m.fabric.Place, Network: m.fabric, BalanceDelay: m.BalanceDelay, SystemAccount: m.SystemAccount,
 		Stopped: func(id assignment.ID, reason string) { m.node.SetStopped(id, reason) },

@@ -11,6 +11,7 @@ import (
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/forward"
 	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/lifecycle"
 	"peregrine/jetstream/internal/meta"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/raft"
@@ -92,15 +93,15 @@ func (m *member) MetaTrouble() string {
 // placed is a stream that has a replica on this server.
 type placed struct {
 	*assignment.Stream
-	status *host.MemberStatus // nil if the replica is not open
-	reason string             // why the replica is not open
+	status *lifecycle.Status // nil if the replica is not open
+	reason string            // why the replica is not open
 }
 
 // findPlaced returns the streams of this server that match the names. Empty names match all.
 func (m *member) findPlaced(account, stream string) []placed {
 	return ask(m.js, func(answer func([]placed)) {
-		m.host.Survey(func(open []host.MemberStatus) {
-			view, byID := m.node.View(), make(map[assignment.ID]*host.MemberStatus, len(open))
+		m.host.Survey(func(open []lifecycle.Status) {
+			view, byID := m.node.View(), make(map[assignment.ID]*lifecycle.Status, len(open))
 			for i := range open {
 				byID[open[i].ID] = &open[i]
 			}
@@ -225,7 +226,7 @@ func (m *member) confirm(streams []placed, whole bool) map[assignment.ID]bool {
 // currentOn implements forward.Config.Current.
 func (m *member) currentOn(server string, done func([]assignment.ID)) {
 	m.js.controller.Do(func() {
-		m.host.Survey(func(all []host.MemberStatus) {
+		m.host.Survey(func(all []lifecycle.Status) {
 			var ids []assignment.ID
 			for _, s := range all {
 				current := func(p *api.PeerInfo) bool { return p.Name == server && p.Current }
@@ -240,7 +241,7 @@ func (m *member) currentOn(server string, done func([]assignment.ID)) {
 
 // awaitsOthers reports whether the named server has caught up in a stream that this server leads, while a new server has not.
 // It then has no vote only because of that other server. The stream does not need its vote either, unless a voter is lost.
-func (m *member) awaitsOthers(s *host.MemberStatus, server string) bool {
+func (m *member) awaitsOthers(s *lifecycle.Status, server string) bool {
 	view := m.node.View()
 	a := view.ByID(s.ID)
 	if a == nil || a.Transition == nil || slices.ContainsFunc(s.Raft.Members.Voters, func(id raft.ReplicaID) bool { return !slices.Contains(a.Replicas(), id) }) {
@@ -251,7 +252,7 @@ func (m *member) awaitsOthers(s *host.MemberStatus, server string) bool {
 		if slices.Contains(s.Raft.Members.Voters, f.Replica) || !slices.Contains(a.Voters(), f.Replica) {
 			continue
 		}
-		_, current := host.Progress(&s.Raft, f)
+		_, current := lifecycle.Progress(&s.Raft, f)
 		ready, others = ready || current && view.Peer(f.Replica.Server()).Name == server, others || !current
 	}
 	return ready && others
@@ -263,7 +264,7 @@ func (m *member) hasCopied(st *host.Stream, consumer string) bool {
 		return false
 	}
 	for _, g := range gatherSizes(m.js, func() []*host.Stream { return []*host.Stream{st} }) {
-		if g.Copy != nil && slices.ContainsFunc(g.Copy.Consumers, func(c host.CopiedConsumer) bool {
+		if g.Copy != nil && slices.ContainsFunc(g.Copy.Consumers, func(c lifecycle.CopiedConsumer) bool {
 			entry, _, err := replica.ReadConsumer(c.Entry)
 			return err == nil && entry.Source == nil && entry.Config.Name == consumer
 		}) {

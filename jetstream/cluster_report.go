@@ -11,8 +11,8 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
-	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/lifecycle"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
@@ -60,7 +60,7 @@ func (m *member) Meta() *survey.Meta {
 		r.Current = s.ID() == view.Self() && now.Current && now.Leader != 0
 		for _, f := range status.Followers {
 			if f.Replica == s.Replica {
-				r.Lag, r.Current = host.Progress(&status, f)
+				r.Lag, r.Current = lifecycle.Progress(&status, f)
 			}
 		}
 		meta.Replicas = append(meta.Replicas, r)
@@ -90,7 +90,7 @@ func (m *member) countGroups() int {
 }
 
 // countCopied counts the consumers of all followers that clients can see.
-func (m *member) countCopied(all []host.Gathered[leader.Size]) (n int) {
+func (m *member) countCopied(all []lifecycle.Gathered[leader.Size]) (n int) {
 	m.cache.Lock()
 	known := m.cache.visible
 	m.cache.Unlock()
@@ -116,7 +116,7 @@ func (m *member) countCopied(all []host.Gathered[leader.Size]) (n int) {
 }
 
 // readVisible returns the entry of a consumer that clients can see, or nil.
-func readVisible(c host.CopiedConsumer) *replica.ConsumerEntry {
+func readVisible(c lifecycle.CopiedConsumer) *replica.ConsumerEntry {
 	entry, _, err := replica.ReadConsumer(c.Entry)
 	if err != nil || entry.Source != nil || entry.Config.Direct {
 		return nil
@@ -125,7 +125,7 @@ func readVisible(c host.CopiedConsumer) *replica.ConsumerEntry {
 }
 
 // copyReport describes a follower. Only the leader knows the pending messages and waiting pulls of a consumer.
-func (m *member) copyReport(c *host.Copy, q leader.ReportQuery) StreamReport {
+func (m *member) copyReport(c *lifecycle.Copy, q leader.ReportQuery) StreamReport {
 	r := StreamReport{Name: c.Config.Name, Cluster: c.Cluster, State: c.State}
 	if s := m.node.View().Stream(c.Account, []byte(r.Name)); s != nil {
 		r.Created = s.Created
@@ -237,7 +237,7 @@ func (m *member) completeSurvey(s *survey.JetStream) {
 }
 
 // surveyCopy describes a follower. Its consumers and origins are left to the leader.
-func surveyCopy(c *host.Copy) survey.Stream {
+func surveyCopy(c *lifecycle.Copy) survey.Stream {
 	cfg, state := c.Config, &c.State
 	return survey.Stream{
 		Account: c.Account, Name: cfg.Name, Subjects: cfg.Subjects, InMemory: cfg.Storage == api.StorageMemory, MaxMsgs: cfg.MaxMsgs, MaxBytes: cfg.MaxBytes,

@@ -10,6 +10,7 @@ import (
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/lifecycle"
 )
 
 // Stats are the usage of JetStream and the number of its API requests, for the server
@@ -116,9 +117,9 @@ func (js *JetStream) allStreams() (streams []*host.Stream) {
 }
 
 // gatherSizes returns the sizes of streams. choose runs on the controller.
-func gatherSizes(js *JetStream, choose func() []*host.Stream) []host.Gathered[leader.Size] {
-	return ask(js, func(answer func([]host.Gathered[leader.Size])) {
-		host.GatherMembers(choose(), false, (*leader.Stream).Size, answer)
+func gatherSizes(js *JetStream, choose func() []*host.Stream) []lifecycle.Gathered[leader.Size] {
+	return ask(js, func(answer func([]lifecycle.Gathered[leader.Size])) {
+		lifecycle.Gather(choose(), false, (*leader.Stream).Size, answer)
 	})
 }
 
@@ -154,8 +155,8 @@ func (js *JetStream) Report(q ReportQuery) []AccountReport {
 }
 
 func (js *JetStream) streamReports(account string, q leader.ReportQuery) []StreamReport {
-	all := ask(js, func(answer func([]host.Gathered[leader.Report])) {
-		host.GatherMembers(js.controller.Streams(account), true, q.Report, answer)
+	all := ask(js, func(answer func([]lifecycle.Gathered[leader.Report])) {
+		lifecycle.Gather(js.controller.Streams(account), true, q.Report, answer)
 	})
 	reports := make([]StreamReport, 0, len(all))
 	for _, g := range all {

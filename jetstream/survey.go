@@ -8,6 +8,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/lifecycle"
 )
 
 // surveyPiece is the number of streams and consumers that a survey visits in one turn of the
@@ -64,8 +65,8 @@ func (js *JetStream) surveyStreams(left []*host.Stream) []survey.Stream {
 		}
 		piece := left[:n]
 		left = left[n:]
-		for _, g := range ask(js, func(answer func([]host.Gathered[survey.Stream])) {
-			host.GatherMembers(piece, true, (*leader.Stream).Survey, answer)
+		for _, g := range ask(js, func(answer func([]lifecycle.Gathered[survey.Stream])) {
+			lifecycle.Gather(piece, true, (*leader.Stream).Survey, answer)
 		}) {
 			if g.Copy != nil {
 				all = append(all, surveyCopy(g.Copy))

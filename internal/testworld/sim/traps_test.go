@@ -56,14 +56,15 @@ var trapEdits = []edit{
 		}
 		`},
 
-	{"jetstream/internal/host/member_change.go", "reportSettled() {\n", `reportSettled() {
-		if a := m.wanted; trap(11) && m.changing() {
-			m.settled = a
-			m.report(func(e assignment.ReplicaEvents) { e.Settled(a.Revision) })
+	{"jetstream/internal/lifecycle/growth.go", "reportSettled() {\n", `reportSettled() {
+		if a := r.wanted; trap(11) && r.changing() {
+			r.change.ForceSettled(a)
+			r.report(func(e assignment.ReplicaEvents) { e.Settled(a.Revision) })
 		}
 		`},
+	{"jetstream/internal/growth/change.go", "func leaves(", "func (c *Change) ForceSettled(a *assignment.Stream) { if trap(11) { c.settled = a } }\nfunc leaves("},
 
-	{"jetstream/internal/host/former.go", "m.wanted.Replicas()\n", "m.wanted.Replicas()\nif trap(12) { living = m.wanted.Voters() }\n"},
+	{"jetstream/internal/lifecycle/retired.go", "r.wanted.Replicas()\n", "r.wanted.Replicas()\nif trap(12) { living = r.wanted.Voters() }\n"},
 
 	{"jetstream/store/chunk.go", "case xxhash.Sum64(stored) !=", "case !trap(13) && xxhash.Sum64(stored) !="},
 	{"jetstream/store/record.go", "recordSum; xxhash.Sum64(b[:end])^bind !=", "recordSum; !trap(13) && xxhash.Sum64(b[:end])^bind !="},

@@ -10,13 +10,14 @@ import (
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/port"
+	"peregrine/jetstream/stream"
 )
 
 // Batch holds the messages that one turn of a loop sends to a shard. The loop owns the batch until
 // Post or Submit. The methods that add a message copy it, and return the verdict for its client.
 type Batch struct {
 	shard *Shard
-	items []item
+	items []Item
 	buf   []byte
 	bytes int
 	after []func() // run when the shard has handled the items
@@ -26,36 +27,37 @@ type Batch struct {
 	kept        bool // a paused task uses the items, so the memory is not reused
 }
 
-type itemKind uint8
+// ItemKind says what an Item is for.
+type ItemKind uint8
 
 const (
-	itemPublish itemKind = iota // a message for a stream's subject
-	itemAck                     // an acknowledgement; its subject is that of appendAcked
-	itemFlow                    // an answer to a flow control request
-	itemPull                    // a pull request
-	itemDirect                  // a direct get
-	itemCall                    // an API request
-	itemAbsent                  // a message for a consumer that does not exist
-	itemSource                  // a message from the origin of a mirror or source
+	ItemPublish ItemKind = iota // a message for a stream's subject
+	ItemAck                     // an acknowledgement; its subject is that of appendAcked
+	ItemFlow                    // an answer to a flow control request
+	ItemPull                    // a pull request
+	ItemDirect                  // a direct get
+	ItemCall                    // an API request
+	ItemAbsent                  // a message for a consumer that does not exist
+	ItemSource                  // a message from the origin of a mirror or source
 )
 
-// item is one message for a shard.
-type item struct {
-	kind     itemKind
+// Item is one message for a shard.
+type Item struct {
+	Kind     ItemKind
 	trial    bool // the message is only checked, not stored
-	held     bool // the get has waited for a member, or need not wait
-	own      bool // the get comes from a client of this server
-	declined bool // the member may lack a write that the get has to show
-	loop     int32
+	Held     bool // the get has waited for a replica, or need not wait
+	Own      bool // the get comes from a client of this server
+	Declined bool // the replica may lack a write that the get has to show
+	Loop     int32
 	stream   *Stream
-	consumer *directory.Consumer // for itemAck, itemFlow and itemPull
-	request  *request            // for itemCall
-	source   *leader.Source      // for itemSource
-	traced   func(port.Traced)   // for itemPublish; nil if nobody asked
-	ticket   peers.Ticket        // for itemPublish
+	Consumer *directory.Consumer // for ItemAck, ItemFlow and ItemPull
+	request  *request            // for ItemCall
+	source   *leader.Source      // for ItemSource
+	Traced   func(port.Traced)   // for ItemPublish; nil if nobody asked
+	Ticket   peers.Ticket        // for ItemPublish
 
-	data                   []byte // subject, reply, header and payload, one after the other
-	subject, reply, header uint32 // their lengths
+	Data                            []byte // subject, reply, header and payload, one after the other
+	SubjectLen, ReplyLen, HeaderLen uint32
 }
 
 // request is a call with the function that answers it.
@@ -65,7 +67,7 @@ type request struct {
 }
 
 const (
-	itemBytes = 128       // size of an item without its data, for limits
+	ItemBytes = 128       // size of an item without its data, for limits
 	bufBytes  = 64 << 10  // least size of the memory for data
 	bufMax    = 256 << 10 // size of the memory that a released batch keeps
 )
@@ -84,38 +86,38 @@ func (b *Batch) Len() int { return len(b.items) }
 
 // AddPublish adds a message for a subject of the stream.
 func (b *Batch) AddPublish(st *Stream, in *port.Incoming) port.Verdict {
-	i := b.add(itemPublish, st, in)
+	i := b.add(ItemPublish, st, in)
 	if in.Ticket != nil {
-		i.ticket = *in.Ticket
+		i.Ticket = *in.Ticket
 	}
 	if in.Trace != nil {
-		i.traced = in.Trace.Stores(st.handle.Name)
+		i.Traced = in.Trace.Stores(st.handle.Name)
 	}
 	return st.verdict(forWriters)
 }
 
 // AddCopy adds a message that the origin of a mirror or source has delivered.
 func (b *Batch) AddCopy(st *Stream, src *leader.Source, in *port.Incoming) port.Verdict {
-	b.add(itemSource, st, in).source = src
+	b.add(ItemSource, st, in).source = src
 	return st.verdict(forWriters)
 }
 
 // AddPull adds a pull request.
 func (b *Batch) AddPull(st *Stream, c *directory.Consumer, in *port.Incoming) port.Verdict {
-	b.add(itemPull, st, in).consumer = c
+	b.add(ItemPull, st, in).Consumer = c
 	return st.verdict(forReaders)
 }
 
 // AddFlowControl adds the answer to a flow control request.
 func (b *Batch) AddFlowControl(st *Stream, c *directory.Consumer, in *port.Incoming) port.Verdict {
-	b.add(itemFlow, st, in).consumer = c
+	b.add(ItemFlow, st, in).Consumer = c
 	return st.verdict(forReaders)
 }
 
 // AddAck adds an acknowledgement whose subject the caller has parsed into ack.
 func (b *Batch) AddAck(st *Stream, c *directory.Consumer, ack *api.Ack, in *port.Incoming) port.Verdict {
 	var numbers [ackedBytes]byte
-	b.addAs(itemAck, st, appendAcked(numbers[:0], ack), in).consumer = c
+	b.addAs(ItemAck, st, appendAcked(numbers[:0], ack), in).Consumer = c
 	return st.verdict(forReaders)
 }
 
@@ -126,50 +128,50 @@ func (b *Batch) AddEarlyAck(st *Stream, ack *api.Ack, in *port.Incoming) port.Ve
 
 // AddAbsent adds a message for a consumer that does not exist. Its client gets "no responders".
 func (b *Batch) AddAbsent(st *Stream, in *port.Incoming) port.Verdict {
-	b.add(itemAbsent, st, &port.Incoming{Loop: in.Loop, Subject: in.Subject, Reply: in.Reply})
+	b.add(ItemAbsent, st, &port.Incoming{Loop: in.Loop, Subject: in.Subject, Reply: in.Reply})
 	return st.verdict(forReaders)
 }
 
 // AddDirectGet adds a direct get.
 func (b *Batch) AddDirectGet(st *Stream, in *port.Incoming) port.Verdict {
-	b.add(itemDirect, st, in).own = ownGet(in)
+	b.add(ItemDirect, st, in).Own = OwnGet(in)
 	b.forFollower = b.forFollower || st.replicated.Load() && !st.Leads()
 	return st.getVerdict()
 }
 
 // AddCall adds a request to the API, which h answers. The shard owns c from now on.
 func (b *Batch) AddCall(st *Stream, c *call.Call, h leader.Handler) port.Verdict {
-	b.add(itemCall, st, &port.Incoming{Loop: c.Loop}).request = &request{c, h}
+	b.add(ItemCall, st, &port.Incoming{Loop: c.Loop}).request = &request{c, h}
 	if b.bytes += c.Size(); c.Kind.Get {
 		return st.getVerdict()
 	}
 	return st.verdict(forWriters)
 }
 
-func (b *Batch) add(kind itemKind, st *Stream, in *port.Incoming) *item {
+func (b *Batch) add(kind ItemKind, st *Stream, in *port.Incoming) *Item {
 	return b.addAs(kind, st, in.Subject, in)
 }
 
 // addAs copies a message into the batch, with subject instead of its own.
-func (b *Batch) addAs(kind itemKind, st *Stream, subject []byte, in *port.Incoming) *item {
+func (b *Batch) addAs(kind ItemKind, st *Stream, subject []byte, in *port.Incoming) *Item {
 	n := len(subject) + len(in.Reply) + len(in.Header) + len(in.Payload)
 	if cap(b.buf)-len(b.buf) < n {
 		b.buf = make([]byte, 0, max(n, bufBytes)) // earlier items keep their memory
 	}
 	from := len(b.buf)
 	b.buf = append(append(append(append(b.buf, subject...), in.Reply...), in.Header...), in.Payload...)
-	b.items = append(b.items, item{})
+	b.items = append(b.items, Item{})
 	i := &b.items[len(b.items)-1] // filled in place: copying a struct that was just written stalls the processor
-	i.kind, i.trial, i.loop, i.stream, i.data = kind, in.Trial, int32(in.Loop), st, b.buf[from:len(b.buf):len(b.buf)]
-	i.subject, i.reply, i.header = uint32(len(subject)), uint32(len(in.Reply)), uint32(len(in.Header))
-	b.bytes += n + itemBytes
+	i.Kind, i.trial, i.Loop, i.stream, i.Data = kind, in.Trial, int32(in.Loop), st, b.buf[from:len(b.buf):len(b.buf)]
+	i.SubjectLen, i.ReplyLen, i.HeaderLen = uint32(len(subject)), uint32(len(in.Reply)), uint32(len(in.Header))
+	b.bytes += n + ItemBytes
 	return i
 }
 
 // onlyForLog reports whether all items are messages for streams in files without other replicas.
 func (b *Batch) onlyForLog() bool {
 	for i := range b.items {
-		if it := &b.items[i]; it.kind != itemPublish || it.stream.inMemory || it.stream.replicated.Load() {
+		if it := &b.items[i]; it.Kind != ItemPublish || it.stream.inMemory || it.stream.replicated.Load() {
 			return false
 		}
 	}
@@ -190,23 +192,29 @@ func (b *Batch) release() {
 	batches.Put(b)
 }
 
-// parts returns the parts of data.
-func (i *item) parts() (subject, reply, header, payload []byte) {
-	a, b, c := i.subject, i.subject+i.reply, i.subject+i.reply+i.header
-	return i.data[:a:a], i.data[a:b:b], i.data[b:c:c], i.data[c:]
+// Parts returns the parts of Data.
+func (i *Item) Parts() (subject, reply, header, payload []byte) {
+	a, b, c := i.SubjectLen, i.SubjectLen+i.ReplyLen, i.SubjectLen+i.ReplyLen+i.HeaderLen
+	return i.Data[:a:a], i.Data[a:b:b], i.Data[b:c:c], i.Data[c:]
 }
 
-// size returns the memory of the item, for limits.
-func (i *item) size() int64 {
+// Size returns the memory of the item, for limits.
+func (i *Item) Size() int64 {
 	if i.request != nil {
-		return itemBytes + int64(i.request.call.Size())
+		return ItemBytes + int64(i.request.call.Size())
 	}
-	return itemBytes + int64(len(i.data))
+	return ItemBytes + int64(len(i.Data))
+}
+
+// Message returns the message of an ItemPublish. It uses the item's memory.
+func (i *Item) Message() stream.Message {
+	subject, reply, header, payload := i.Parts()
+	return stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial}
 }
 
 // isGet reports whether the item is a request for stored messages.
-func (i *item) isGet() bool {
-	return i.kind == itemDirect || i.kind == itemCall && i.request.call.Kind.Get
+func (i *Item) isGet() bool {
+	return i.Kind == ItemDirect || i.Kind == ItemCall && i.request.call.Kind.Get
 }
 
 const ackedBytes = 24

@@ -9,7 +9,7 @@ func (s *Shard) followClock() {
 	s.endPauses()
 	s.leaders.SetOffset(offset)
 	s.engine.SetClockOffset(offset, s.leaders.Now())
-	for _, st := range s.ledStreams() {
+	for _, st := range s.LedStreams() {
 		st.Do(func() {}) // each task begins with FollowClock
 	}
 }

@@ -22,7 +22,7 @@ func (st *Stream) reply(done func()) { st.out.Then(func() { st.shard.config.Cont
 func (st *Stream) Create(done func(created time.Time, err error)) {
 	st.Do(func() {
 		entry := st.newEntry()
-		st.createStore(entry, func(err error) {
+		st.CreateStore(entry, func(err error) {
 			if err == nil {
 				err = st.lead(entry)
 			}
@@ -43,12 +43,12 @@ func (st *Stream) newEntry() *replica.StreamEntry {
 	return &replica.StreamEntry{Account: st.handle.Account.Name, Created: time.Unix(0, st.shard.leaders.Wall()).UTC(), Config: *st.handle.Config()}
 }
 
-// createStore creates and attaches an empty store. done runs on the shard.
-func (st *Stream) createStore(entry *replica.StreamEntry, done func(error)) {
+// CreateStore creates and attaches an empty store. done runs on the shard.
+func (st *Stream) CreateStore(entry *replica.StreamEntry, done func(error)) {
 	keys := st.shard.config.Keys(entry.Account, entry.Config.Name)
 	replica.Create(st.shard.engine, entry, keys, func(asset *engine.StreamAsset, err error) {
 		if err == nil {
-			st.attach(asset)
+			st.Attach(asset)
 		}
 		done(err)
 	})
@@ -64,11 +64,11 @@ type Recovered struct {
 func (st *Stream) Recover(stored *replica.Stored, done func(Recovered, error)) {
 	asset, entry, consumers := stored.Asset, stored.Entry, stored.TakeConsumers()
 	st.shard.Do(func() {
-		st.attach(asset)
-		st.recover(entry, consumers, false, func(err error) {
+		st.Attach(asset)
+		st.StartLeader(entry, consumers, false, func(err error) {
 			var r Recovered
 			if err != nil {
-				st.resign()
+				st.Resign()
 			} else {
 				r.Messages, _ = asset.Messages.Held()
 				r.Consumers = st.leader.ConsumerConfigs()
@@ -102,7 +102,7 @@ func (st *Stream) Delete(done func()) {
 // Suspend stops serving the stream, and returns what a later Recover needs. entry describes the
 // stream as it is now.
 func (st *Stream) Suspend(entry *replica.StreamEntry) *replica.Stored {
-	st.shard.Do(st.resign) // not as a task, which a later Recover could overtake
+	st.shard.Do(st.Resign) // not as a task, which a later Recover could overtake
 	return &replica.Stored{Shard: st.shard.Index(), ID: st.asset.ID(), Asset: st.asset, Entry: entry}
 }
 
@@ -111,7 +111,7 @@ func (st *Stream) Answer(c *call.Call, h leader.Handler) {
 	st.Do(func() {
 		if c.AnswerThrough(st.out); st.Leads() {
 			st.leader.Serve(c, h)
-		} else if st.member != nil {
+		} else if st.replica != nil {
 			c.Fail(api.ErrClusterNotLeader.Err())
 		} else {
 			c.Fail(api.ErrStreamNotFound.Err())
@@ -122,7 +122,7 @@ func (st *Stream) Answer(c *call.Call, h leader.Handler) {
 // Linked reports a new link to another server, which may have the stream's origins.
 func (st *Stream) Linked() {
 	st.Do(func() {
-		if st.led() {
+		if st.Led() {
 			st.leader.Linked()
 		}
 	})
@@ -160,8 +160,8 @@ func (s *Shard) DeleteStoredConsumer(stored *replica.Stored, name string, done f
 // may call it. done runs on the shard when the loops have the answers. A paused stream does not
 // delay done.
 func (s *Shard) EndPulls(done func()) {
-	s.post(func() {
-		for _, st := range s.ledStreams() {
+	s.Post(func() {
+		for _, st := range s.LedStreams() {
 			st.perform(task{do: st.leader.EndPulls})
 		}
 		s.AfterSafe(done)
@@ -172,7 +172,7 @@ func (s *Shard) EndPulls(done func()) {
 // order of streams, without a wait for the log. The result for a stream that was deleted meanwhile
 // is the zero value.
 func Gather[T any](streams []*Stream, ask func(*leader.Stream) T, done func([]T)) {
-	gather(streams, func(st *Stream) (result T) {
+	GatherStreams(streams, func(st *Stream) (result T) {
 		if st.Leads() {
 			result = ask(st.leader)
 		}
@@ -180,8 +180,8 @@ func Gather[T any](streams []*Stream, ask func(*leader.Stream) T, done func([]T)
 	}, done)
 }
 
-// gather calls ask as a task of each stream.
-func gather[T any](streams []*Stream, ask func(*Stream) T, done func([]T)) {
+// GatherStreams calls ask as a task of each stream.
+func GatherStreams[T any](streams []*Stream, ask func(*Stream) T, done func([]T)) {
 	results := make([]T, len(streams))
 	if len(streams) == 0 {
 		done(results)
@@ -196,7 +196,7 @@ func gather[T any](streams []*Stream, ask func(*Stream) T, done func([]T)) {
 	left := new(atomic.Int64)
 	left.Store(int64(len(streams)))
 	for _, s := range shards {
-		s.post(func() {
+		s.Post(func() {
 			for i, st := range streams {
 				if st.shard != s {
 					continue

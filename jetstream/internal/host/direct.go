@@ -22,19 +22,20 @@ const DirectPart = 64
 // goroutines read them from disk, so a large request delays no other one.
 type directGet struct {
 	stream    *Stream
-	out       *output.Queue // of the stream's role when the get began
+	epoch     Epoch         // in which the get began
+	out       *output.Queue // of that epoch
 	get       *stream.Get
 	to        []byte
 	loop      int
 	found     []stream.Found
-	witnessed bool // see member.witnessed
+	witnessed bool // see GetGuard
 }
 
 // serveDirect starts a direct get.
-func (st *Stream) serveDirect(i *item) {
-	subject, reply, header, body := i.parts()
-	d := &directGet{stream: st, out: st.out, to: bytes.Clone(reply), loop: int(i.loop)}
-	d.witnessed = st.grouped && st.linearizable() && st.member.witnessed(header, i.own)
+func (st *Stream) serveDirect(i *Item) {
+	subject, reply, header, body := i.Parts()
+	d := &directGet{stream: st, epoch: st.epoch, out: st.out, to: bytes.Clone(reply), loop: int(i.Loop)}
+	d.witnessed = st.grouped && st.Linearizable() && st.guard.Witnessed(header, i.Own)
 	if call.LevelTooHigh(header) {
 		d.send([]byte(api.StatusRequiredAPILevel), nil)
 		return
@@ -79,7 +80,7 @@ func parseDirect(subject, body []byte) (*api.MsgGetRequest, string) {
 
 // next sends the next messages.
 func (d *directGet) next() {
-	for d.out == d.stream.out {
+	for d.epoch == d.stream.epoch {
 		if d.found == nil {
 			d.found = make([]stream.Found, 0, DirectPart)
 		}
@@ -185,7 +186,7 @@ func (d *directGet) finish(sent bool) {
 func (d *directGet) send(header, payload []byte) {
 	st := d.stream
 	m := port.Outgoing{Place: st.handle.Account.Place, To: d.to, Header: header, Payload: payload}
-	if st.grouped && st.linearizable() && !d.witnessed {
+	if st.grouped && st.Linearizable() && !d.witnessed {
 		d.out.Add(d.loop, &m)
 		return
 	}
@@ -195,10 +196,10 @@ func (d *directGet) send(header, payload []byte) {
 	}
 	mark := st.journal.ReadMark()
 	if st.grouped {
-		mark = st.member.readMark()
+		mark = st.replica.ReadMark()
 	}
 	d.out.AddAfter(mark, d.loop, &m)
 }
 
-// linearizable reports whether only the leader answers the direct gets of a stream, after a quorum has confirmed it.
-func (st *Stream) linearizable() bool { return queues.StrongReads(st.handle.Config()) }
+// Linearizable reports whether only the leader answers the direct gets of a stream, after a quorum has confirmed it.
+func (st *Stream) Linearizable() bool { return queues.StrongReads(st.handle.Config()) }

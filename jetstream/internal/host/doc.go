@@ -17,8 +17,8 @@
 //	commands.go          the controller creates, changes and deletes streams; restore.go fills them
 //	on_loop.go           a loop holds a sleeping shard, and does a little work in its place
 //
-// In a cluster, cluster.go and meta_group.go have further ways in for the controller. A member (member*.go)
-// makes one stream match its assignment, and gives it a leader while this server leads its group.
+// In a cluster, package lifecycle decides when a stream has a leader. replica.go has the questions that a turn asks it, and
+// access.go the parts of a shard and of a stream that it uses.
 //
 //	inbox ─▶ Turn: backlogs, functions, items, gets, timers, deliveries ─▶ journals, output queues
 //
@@ -29,11 +29,7 @@
 //	   the backlog of their stream is full. Consumers and gets wait while the loops have too much.
 //	I3 No request keeps a shard from its other streams. A long task pauses, and later work of
 //	   its stream waits in order, see pause.go.
-//	I4 A task of a replicated stream begins only while its group may propose. After busyPatience, a full
+//	I4 A task of a replicated stream begins only while its group may propose. After BusyTimeout, a full
 //	   group or log refuses the messages that wait, so it never holds a route for long.
-//	I5 Each role of a member has an output lane of its own, which is closed when the role ends. So nothing
-//	   that a former leader has not committed can leave.
-//	I6 Only the leader and its successor (handover.go) subscribe to a stream and its consumers, but all members get the pull
-//	   requests (pull_copies.go). A follower answers direct gets only from a committed state, after it has applied the
-//	   entries that it has heard of. Each answer shows the writes that its client's server has acknowledged (member_reads.go).
+//	I5 Work that ends later touches its stream only in the Epoch in which it began.
 package host

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/store"
@@ -19,10 +20,9 @@ import (
 //	                        └── begun ◀──┘
 type gets struct {
 	// Owned by the shard.
-	waiting []item   // oldest first; they own their memory
+	waiting []Item   // oldest first; they own their memory
 	begun   []func() // each sends the next part of an answer
 	reading int      // bytes that reads from disk need now
-	held    int64    // bytes of the gets that followers hold, see member.hold
 
 	// Written by the shard, read by loops.
 	bytes   atomic.Int64 // of waiting
@@ -40,12 +40,18 @@ const (
 // LeavesGet reports whether a follower leaves a direct get of its server's client to the other replicas, because its shard
 // runs no turn. It runs on a loop.
 func (st *Stream) LeavesGet(in *port.Incoming) bool {
-	return st.shard.gets.stalled.Load() && st.replicated.Load() && !st.Leads() && ownGet(in)
+	return st.shard.gets.stalled.Load() && st.replicated.Load() && !st.Leads() && OwnGet(in)
+}
+
+// OwnGet reports whether a get comes from a client of this server.
+func OwnGet(in *port.Incoming) bool {
+	c, ok := in.Client.(peers.OwnClient)
+	return ok && c.Own()
 }
 
 // get answers i, which is borrowed, or lets it wait.
-func (s *Shard) get(i *item) {
-	if i.kind == itemDirect && i.stream.grouped && i.stream.member.hold(i) {
+func (s *Shard) get(i *Item) {
+	if i.Kind == ItemDirect && i.stream.grouped && i.stream.guard.Hold(i) {
 		return
 	}
 	g := &s.gets
@@ -54,9 +60,9 @@ func (s *Shard) get(i *item) {
 		return
 	}
 	own := *i
-	own.data = bytes.Clone(i.data)
+	own.Data = bytes.Clone(i.Data)
 	g.waiting = append(g.waiting, own)
-	g.bytes.Add(own.size())
+	g.bytes.Add(own.Size())
 }
 
 // serveGets takes incomplete answers and waiting requests in turn. more means that the next turn can go on.
@@ -71,20 +77,20 @@ func (s *Shard) serveGets() (more bool) {
 		if len(g.waiting) > 0 && len(g.begun) < getsBegunMax {
 			i := &g.waiting[0]
 			g.waiting = g.waiting[1:]
-			if left := g.bytes.Add(-i.size()); left <= GetsWaitingMax/2 && left+i.size() > GetsWaitingMax/2 {
+			if left := g.bytes.Add(-i.Size()); left <= GetsWaitingMax/2 && left+i.Size() > GetsWaitingMax/2 {
 				s.config.Env.Core.Room()
 			}
 			i.stream.serveWaitingGet(*i)
-			*i = item{}
+			*i = Item{}
 		}
 	}
 	return len(g.waiting)+len(g.begun) > 0 && s.roomForGets()
 }
 
 // serveWaitingGet answers a get that has waited for other gets. i owns its memory.
-func (st *Stream) serveWaitingGet(i item) {
+func (st *Stream) serveWaitingGet(i Item) {
 	if !st.mayBegin() {
-		st.postpone(task{items: []item{i}}) // so the limits of gets apply again afterwards
+		st.postpone(task{items: []Item{i}}) // so the limits of gets apply again afterwards
 		return
 	}
 	st.perform(task{do: func() { st.serve(&i) }})
@@ -119,11 +125,11 @@ func (st *Stream) ReadForGet(views []store.View, done func([]store.Message, erro
 		reader, size = new(store.Reader), size+chunkBytes
 	}
 	g.reading += size
-	role, failure := st.out, new(error)
+	epoch, failure := st.epoch, new(error)
 	st.Read(reads.Job{Reader: reader, Views: views, Failure: failure, Done: func(msgs []store.Message) {
 		g.reading -= size
 		switch {
-		case reader == nil || st.out != role || !st.stores():
+		case reader == nil || st.epoch != epoch || !st.stores():
 		case popular:
 			st.asset.Keep(&views[0], reader.Chunk())
 		default:

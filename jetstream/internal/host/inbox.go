@@ -41,8 +41,8 @@ func (b *Batch) Post() {
 	}
 }
 
-// post runs f on the shard in its next turn. Streams may be paused then.
-func (s *Shard) post(f func()) {
+// Post runs f on the shard in its next turn. Streams may be paused then.
+func (s *Shard) Post(f func()) {
 	s.inbox.mu.Lock()
 	s.inbox.funcs = append(s.inbox.funcs, f)
 	s.inbox.mu.Unlock()
@@ -53,14 +53,14 @@ func (s *Shard) post(f func()) {
 // it makes them wait for a long request, and overtakes their backlogs. Stream.Do is for work on one
 // stream.
 func (s *Shard) Do(f func()) {
-	s.post(func() {
+	s.Post(func() {
 		s.endPauses()
 		f()
 	})
 }
 
 // Do runs f as a task of the stream, after the stream's earlier work. f may use only this stream.
-func (st *Stream) Do(f func()) { st.shard.post(func() { st.submit(task{do: f}) }) }
+func (st *Stream) Do(f func()) { st.shard.Post(func() { st.submit(task{do: f}) }) }
 
 // Waiting returns the number of batches and functions in the inbox.
 func (s *Shard) Waiting() int {

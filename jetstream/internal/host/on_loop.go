@@ -63,11 +63,11 @@ func (s *Shard) publishNow(b *Batch) {
 }
 
 // light reports whether a loop may store the message of an item.
-func (i *item) light() bool {
-	if !i.stream.Leads() || i.stream.grouped || i.trial || i.traced != nil {
+func (i *Item) light() bool {
+	if !i.stream.Leads() || i.stream.grouped || i.trial || i.Traced != nil {
 		return false
 	}
-	subject, reply, header, payload := i.parts()
+	subject, reply, header, payload := i.Parts()
 	return i.stream.leader.Light(&stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload})
 }
 
@@ -86,15 +86,15 @@ func (st *Stream) GetNow(in *port.Incoming) bool {
 	if !st.readable() || !s.atRest() || !s.roomForGets() {
 		return false
 	}
-	if st.grouped && st.linearizable() {
+	if st.grouped && st.Linearizable() {
 		// Only the gets of other clients wait for a confirmation, so this one may overtake them.
-		if !st.member.witnessed(in.Header, ownGet(in)) || !st.out.Safe() {
+		if !st.guard.Witnessed(in.Header, OwnGet(in)) || !st.out.Safe() {
 			return false
 		}
 	} else if !st.out.Idle() {
 		return false
 	}
-	if st.grouped && (!st.Leads() && s.engine.Rung() || !st.member.fresh(in)) { // an entry may have arrived
+	if st.grouped && (!st.Leads() && s.engine.Rung() || !st.guard.Fresh(in)) { // an entry may have arrived
 		return false
 	}
 	if key != nil {
@@ -137,7 +137,7 @@ func (st *Stream) readNow(in *port.Incoming, seq store.Seq) bool {
 			return
 		}
 		b := s.NewBatch()                           // the shard knows whether the message has moved
-		b.add(itemDirect, st, &request).held = true // its need is met
+		b.add(ItemDirect, st, &request).Held = true // its need is met
 		b.Post()
 	}})
 	return true

@@ -42,7 +42,7 @@ type pauseState struct {
 
 // A task is a unit of work of one stream. Exactly one of items, work and do is set.
 type task struct {
-	items []item
+	items []Item
 	work  leader.Work
 	do    func()
 	due   int64 // in a backlog: the time that work sees, see RunLast; 0: the present
@@ -96,8 +96,8 @@ func (st *Stream) execute(t *task) (more bool) {
 	if t.do != nil {
 		t.do()
 	}
-	if st.grouped && st.member.handing != nil {
-		st.member.handing.note(t.items)
+	if st.grouped && len(t.items) > 0 {
+		st.overlap.Note(t.items)
 	}
 	for k := range t.items {
 		if i := &t.items[k]; i.isGet() {
@@ -142,7 +142,7 @@ func (st *Stream) submit(t task) (paused bool) {
 }
 
 // mayBegin reports whether a task of the stream may begin now.
-func (st *Stream) mayBegin() bool { return !st.Paused() && (!st.grouped || st.member.admit()) }
+func (st *Stream) mayBegin() bool { return !st.Paused() && (!st.grouped || st.replica.Admit()) }
 
 // perform begins a task, or postpones it if the stream is paused or its group is busy.
 // more is the task's result if it is done, and false otherwise.
@@ -267,19 +267,19 @@ func (st *Stream) enlist() {
 
 // postpone adds a task to the backlog. It copies the items.
 func (st *Stream) postpone(t task) {
-	t.items, t.bytes = slices.Clone(t.items), itemBytes
+	t.items, t.bytes = slices.Clone(t.items), ItemBytes
 	for k := range t.items {
 		i := &t.items[k]
-		i.data = bytes.Clone(i.data)
-		t.bytes += i.size()
+		i.Data = bytes.Clone(i.Data)
+		t.bytes += i.Size()
 	}
 	st.backlog.Add(t.bytes)
 	st.pause.backlog = append(st.pause.backlog, t)
 	st.enlist()
 }
 
-// serveFirst puts items at the front of the backlog.
-func (st *Stream) serveFirst(items []item) {
+// ServeFirst puts items at the front of the backlog.
+func (st *Stream) ServeFirst(items []Item) {
 	later := st.pause.backlog
 	st.pause.backlog = nil
 	for part := range slices.Chunk(items, TurnItems) {
@@ -334,7 +334,7 @@ func (s *Shard) serveBacklogs() (more bool) {
 
 // expiring reports whether overdue messages are being removed. A backlog waits for that, because
 // long requests would leave too little time for it.
-func (st *Stream) expiring() bool { return st.led() && st.asset.Expiring(st.shard.leaders.Now()) }
+func (st *Stream) expiring() bool { return st.Led() && st.asset.Expiring(st.shard.leaders.Now()) }
 
 // prune removes the streams from busy that have caught up.
 func (p *pauses) prune() {
@@ -392,12 +392,12 @@ func (s *Shard) resumeSome() (more bool) {
 // endPauses does the tasks that are paused, however long that takes. Backlogs stay.
 func (s *Shard) endPauses() {
 	for _, st := range s.pauses.busy {
-		st.endPause()
+		st.EndPause()
 	}
 }
 
-// endPause is endPauses for one stream. No task may be running.
-func (st *Stream) endPause() {
+// EndPause is endPauses for one stream. No task may be running.
+func (st *Stream) EndPause() {
 	if p := &st.shard.pauses; st.Paused() {
 		was := p.hurried
 		p.hurried = true

@@ -11,8 +11,8 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/backup"
 	"peregrine/jetstream/commitlog"
+	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/call"
-	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/store"
@@ -23,11 +23,31 @@ import (
 type Restore struct {
 	stream *Stream
 	entry  *replica.StreamEntry // owned by the shard until the restore has ended
-	role   *output.Queue        // in a cluster: the stream's queue when the restore began
+
+	// In a cluster.
+	replica RestoringReplica
+	epoch   Epoch // in which the restore began; 0: it has not begun
 }
 
 // NewRestore returns the target for the restore of a stream that has no store yet.
 func (st *Stream) NewRestore() *Restore { return &Restore{stream: st} }
+
+// RestoringReplica is a replica whose leadership begins with an archive.
+type RestoringReplica interface {
+	// Restoring reports whether the replica waits for its archive.
+	Restoring() bool
+	// Entry returns the entry of its stream.
+	Entry() *replica.StreamEntry
+	// UntilEnd calls cancel at the end of the leadership, unless inTime was called before. After cancel, inTime returns false.
+	UntilEnd(cancel func()) (inTime func() bool)
+	// Restored starts the leader. done is not called if the leadership ends first.
+	Restored(entry *replica.StreamEntry, done func(error))
+}
+
+// NewReplicaRestore is NewRestore for a stream of a cluster.
+func (st *Stream) NewReplicaRestore(r RestoringReplica) *Restore {
+	return &Restore{stream: st, replica: r}
+}
 
 // errDemoted ends the restore of a stream whose leadership has moved.
 var errDemoted = errors.New("the leader of the stream has changed")
@@ -35,38 +55,38 @@ var errDemoted = errors.New("the leader of the stream has changed")
 // step runs f as a task of the stream. In a cluster, done gets errDemoted instead if the leadership ends
 // before f has called it.
 func (r *Restore) step(done func(error), f func(done func(error))) {
-	st := r.stream
-	st.Do(func() {
-		m := st.member
-		switch {
-		case m == nil:
-			f(done)
-		case !m.receiving || cmp.Or(r.role, st.out) != st.out:
-			done(errDemoted)
-		default:
-			r.role = st.out
-			inTime := m.untilEnd(func() { done(errDemoted) })
-			f(func(err error) {
-				if inTime() {
-					done(err)
-				}
-			})
-		}
-	})
+	r.stream.Do(func() { r.runStep(done, f) })
 }
 
-// Create implements transfer.Target. In a cluster, the member has created the store.
+func (r *Restore) runStep(done func(error), f func(done func(error))) {
+	switch epoch := r.stream.epoch; {
+	case r.replica == nil:
+		f(done)
+	case !r.replica.Restoring() || cmp.Or(r.epoch, epoch) != epoch:
+		done(errDemoted)
+	default:
+		r.epoch = epoch
+		inTime := r.replica.UntilEnd(func() { done(errDemoted) })
+		f(func(err error) {
+			if inTime() {
+				done(err)
+			}
+		})
+	}
+}
+
+// Create implements transfer.Target. In a cluster, the replica has created the store.
 func (r *Restore) Create(done func(error)) {
 	st := r.stream
 	r.step(done, func(done func(error)) {
-		if st.member != nil {
-			r.entry = st.member.entry(st.member.revision)
+		if r.replica != nil {
+			r.entry = r.replica.Entry()
 			done(nil)
 			return
 		}
 		r.entry = st.newEntry()
 		r.entry.Restoring = true
-		st.createStore(r.entry, done)
+		st.CreateStore(r.entry, done)
 	})
 }
 
@@ -116,7 +136,7 @@ func (r *Restore) AddConsumers(list []*backup.Consumer, done func(error)) {
 	})
 }
 
-// checkLevel refuses a consumer that a member of the cluster could not store.
+// checkLevel refuses a consumer that a replica of the cluster could not store.
 func (r *Restore) checkLevel(c *backup.Consumer) error {
 	if (c.State == nil || c.State.Whole == nil) && len(c.Config.MaxAckPendingPerSubject) == 0 {
 		return nil
@@ -134,20 +154,38 @@ func (r *Restore) Complete(archive *backup.Reader, done func(error)) {
 			return
 		}
 		st.meter.Set(0, 0) // the leader measures the stream from now on
-		log, mark := st.shard.engine, st.shard.engine.Mark()
-		r.recover(func(err error) {
-			st.out.Then(func() {
-				if err == nil && !st.grouped && log.Durable() < mark { // after a failure of the log, output waits only for its own turn
-					err = log.Err()
-				}
-				if err == nil && !st.grouped && st.member != nil {
-					r.afterSync(st.shard.config.Engine.Log().Committed(), done)
-				} else {
-					done(err)
-				}
-			})
-		})
+		c := &completion{restore: r, mark: st.shard.engine.Mark(), done: done}
+		if r.replica != nil {
+			r.replica.Restored(r.entry, c.started)
+		} else {
+			st.StartLeader(r.entry, nil, true, c.started)
+		}
 	})
+}
+
+// completion is the end of a restore: the leader starts, and then all changes become safe.
+type completion struct {
+	restore *Restore
+	mark    engine.Mark // covers the archive in the local log
+	err     error       // of the leader's start
+	done    func(error)
+}
+
+func (c *completion) started(err error) {
+	c.err = err
+	c.restore.stream.out.Then(c.safe)
+}
+
+func (c *completion) safe() {
+	st, err := c.restore.stream, c.err
+	if log := st.shard.engine; err == nil && !st.grouped && log.Durable() < c.mark {
+		err = log.Err() // after a failure of the log, output waits only for its own turn
+	}
+	if err == nil && !st.grouped && st.replica != nil {
+		c.restore.afterSync(st.shard.config.Engine.Log().Committed(), c.done)
+	} else {
+		c.done(err)
+	}
 }
 
 // afterSync calls done when the log is on disk up to a position, in spite of a sync interval. The meta group must not
@@ -163,23 +201,10 @@ func (r *Restore) afterSync(end commitlog.Position, done func(error)) {
 	config.Env.After(5*time.Millisecond, func() { r.stream.Do(func() { r.afterSync(end, done) }) })
 }
 
-// recover starts the leader of the complete stream.
-func (r *Restore) recover(done func(error)) {
-	st, m := r.stream, r.stream.member
-	if m == nil {
-		st.recover(r.entry, nil, true, done)
-		return
-	}
-	if m.receiving = false; m.group != nil {
-		m.group.ForgetIDs() // the group has not seen the ids of the archive's messages
-	}
-	m.recover(r.entry, true, done)
-}
-
 // Drop implements transfer.Target. In a cluster, only a tombstone deletes the stream.
 func (r *Restore) Drop(done func(error)) {
 	r.stream.Do(func() {
-		if r.stream.member == nil {
+		if r.replica == nil {
 			r.stream.delete()
 		}
 		done(nil)
@@ -194,7 +219,7 @@ func (r *Restore) Answer(reply []byte, refusal *api.Error) {
 		answer := &api.StreamCreateResponse{Response: api.Response{Type: call.ResponsePrefix + "stream_create_response", Error: refusal}}
 		if refusal != nil {
 			st.delete()
-		} else if st.led() {
+		} else if st.Led() {
 			answer.StreamInfo, answer.Error = st.leader.RestoredInfo()
 		}
 		if len(reply) == 0 {

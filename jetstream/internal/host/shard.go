@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/output"
 	"peregrine/jetstream/internal/port"
@@ -54,10 +53,9 @@ type Shard struct {
 	scratch output.Scratch
 
 	// In a cluster.
-	receipts receipts
-	data     map[assignment.ID]*streamData
-	timers   timers.Heap // of members
-	fullAt   int64       // since then the local log is full; 0: it is not
+	hasReplicas bool
+	timers      timers.Heap // of replicas
+	fullAt      int64       // since then the local log is full; 0: it is not
 }
 
 // These limit the items of one turn. The log writes their records while the next turn works.
@@ -68,7 +66,7 @@ const (
 
 // New returns the application for a shard of the engine.
 func New(config *Config, e *engine.Shard) *Shard {
-	s := &Shard{config: config, engine: e, streams: map[engine.ID]*Stream{}, data: map[assignment.ID]*streamData{}, timers: timers.NewHeap(config.Env.Log)}
+	s := &Shard{config: config, engine: e, streams: map[engine.ID]*Stream{}, timers: timers.NewHeap(config.Env.Log)}
 	s.output = output.NewSet(config.Env.Core, config.Budget, replica.Log{Shard: e}, e.Ring)
 	s.queue = s.output.Queue(s.output.Local())
 	s.leaders = leader.NewSet(config.Shared, s.output)
@@ -127,7 +125,7 @@ func (s *Shard) serveItems() (more bool) {
 		b := s.work[0]
 		from, st := s.next, b.items[s.next].stream
 		for ; s.next < len(b.items) && items < TurnItems && bytes < TurnBytes && b.items[s.next].stream == st; s.next++ {
-			items, bytes = items+1, bytes+int(b.items[s.next].size())
+			items, bytes = items+1, bytes+int(b.items[s.next].Size())
 		}
 		if st.submit(task{items: b.items[from:s.next]}) {
 			b.kept = true
@@ -144,40 +142,39 @@ func (s *Shard) serveItems() (more bool) {
 }
 
 // serve passes an item to the leader of its stream.
-func (st *Stream) serve(i *item) {
-	subject, reply, header, payload := i.parts()
-	switch m := st.member; {
-	case m != nil && (m.standby != nil || m.unflushed > 0) && m.intercept(i):
-	case i.kind == itemCall:
+func (st *Stream) serve(i *Item) {
+	subject, reply, header, payload := i.Parts()
+	switch {
+	case st.overlap != nil && st.overlap.Intercept(i):
+	case i.Kind == ItemCall:
 		st.serveCall(i.request)
-	case i.kind == itemSource:
+	case i.Kind == ItemSource:
 		i.source.Receive(&origin.Message{Subject: subject, Reply: reply, Header: header, Payload: payload})
-	case i.kind == itemDirect && !i.declined && st.readable():
+	case i.Kind == ItemDirect && !i.Declined && st.readable():
 		st.serveDirect(i)
-	case i.kind == itemDirect && st.member != nil && st.member.passOn(i):
-	case !st.Leads() || i.kind == itemAbsent || i.kind == itemDirect:
+	case i.Kind == ItemDirect && st.guard != nil && st.guard.PassOn(i):
+	case !st.Leads() || i.Kind == ItemAbsent || i.Kind == ItemDirect:
 		st.answerAbsent(i)
-	case i.kind == itemPublish:
-		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial}
-		if i.ticket.Number != 0 && st.member != nil && st.member.group != nil {
-			st.member.publishOnce(i, &m)
+	case i.Kind == ItemPublish:
+		if i.Ticket.Number != 0 && st.replica != nil && st.replica.PublishOnce(i) {
 			return
 		}
-		st.leader.Publish(&m, int(i.loop), i.traced)
-	case i.consumer == nil: // see AddEarlyAck
-		if i.consumer = st.handle.Consumer(header); i.consumer == nil || !i.consumer.Acks {
+		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial}
+		st.leader.Publish(&m, int(i.Loop), i.Traced)
+	case i.Consumer == nil: // see AddEarlyAck
+		if i.Consumer = st.handle.Consumer(header); i.Consumer == nil || !i.Consumer.Acks {
 			st.answerAbsent(i)
 			return
 		}
 		fallthrough
 	default:
-		switch c := leader.ConsumerOf(i.consumer); {
+		switch c := leader.ConsumerOf(i.Consumer); {
 		case c == nil:
 			st.answerAbsent(i)
-		case i.kind == itemAck:
-			c.Ack(readAcked(subject), string(reply), int(i.loop), payload)
-		case i.kind == itemPull:
-			c.Pull(string(reply), int(i.loop), header, payload)
+		case i.Kind == ItemAck:
+			c.Ack(readAcked(subject), string(reply), int(i.Loop), payload)
+		case i.Kind == ItemPull:
+			c.Pull(string(reply), int(i.Loop), header, payload)
 		default:
 			c.FlowControl(string(subject), header)
 		}
@@ -214,8 +211,8 @@ func (s *Shard) Expired(asset *engine.StreamAsset, now int64) {
 	}
 }
 
-// ledStreams returns the streams with a leader, ordered by id.
-func (s *Shard) ledStreams() (list []*Stream) {
+// LedStreams returns the streams with a leader, ordered by id.
+func (s *Shard) LedStreams() (list []*Stream) {
 	for _, id := range slices.Sorted(maps.Keys(s.streams)) {
 		list = append(list, s.streams[id])
 	}

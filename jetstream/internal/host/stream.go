@@ -5,10 +5,12 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"peregrine/codec"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/output"
@@ -26,21 +28,25 @@ type Stream struct {
 	grouped    bool         // the stream is a group, or is becoming one; owned by the shard
 	replicated atomic.Bool  // a copy of grouped for loops
 	leads      atomic.Bool  // the leader takes requests; the shard writes it
-	standsBy   atomic.Bool  // the member takes part in a hand-over as the successor; the shard writes it
+	standsBy   atomic.Bool  // the replica takes part in a hand-over as the successor; the shard writes it
 	backlog    atomic.Int64 // bytes of pause.backlog; the shard writes it, loops read it
 
-	unsupported atomic.Pointer[replica.Stored] // the shard writes it
+	// Join sets these. They are nil on a server without a cluster.
+	replica Replica
+	overlap Overlap
+	guard   GetGuard
 
 	// Owned by the shard.
-	asset   *engine.StreamAsset // nil until the stream has a store, then fixed
-	journal *replica.Journal
-	member  *member // nil on a server without a cluster
-	deleted bool
-	leader  *leader.Stream // nil until the stream is served
-	finder  leader.Finder  // nil while the stream answers no gets
-	out     *output.Queue  // each change of role has a new one
-	meter   directory.Meter
-	pause   pauseState
+	asset     *engine.StreamAsset // nil until the stream has a store, then fixed
+	journal   *replica.Journal
+	deleted   bool
+	leader    *leader.Stream // nil until the stream is served
+	finder    leader.Finder  // nil while the stream answers no gets
+	out       *output.Queue  // of the present epoch
+	epoch     Epoch
+	answering *call.Call // the request that the leader serves now; may be nil
+	meter     directory.Meter
+	pause     pauseState
 }
 
 // NewStream returns a stream that has neither a store nor a leader yet. Any goroutine may call it.
@@ -69,32 +75,32 @@ func (st *Stream) StandsBy() bool { return st.standsBy.Load() }
 
 // readable reports whether the stream answers direct gets.
 func (st *Stream) readable() bool {
-	return st.Leads() || st.member != nil && st.member.readable() && !st.linearizable()
+	return st.Leads() || st.guard != nil && st.guard.Readable() && !st.Linearizable()
 }
 
-// led reports whether the stream has a leader on this server. In a cluster, that leader may still be
+// Led reports whether the stream has a leader on this server. In a cluster, that leader may still be
 // recovering.
-func (st *Stream) led() bool { return st.leader != nil && !st.leader.Gone() }
+func (st *Stream) Led() bool { return st.leader != nil && !st.leader.Gone() }
 
-// attach gives the stream its store. From now on its output waits for its journal.
-func (st *Stream) attach(asset *engine.StreamAsset) {
+// Attach gives the stream its store. From now on its output waits for its journal.
+func (st *Stream) Attach(asset *engine.StreamAsset) {
 	s := st.shard
 	st.asset = asset
 	st.journal = replica.NewJournal(s.config.Engine, asset, st.handle.Config(), s.output.Local())
-	st.out = new(s.output.Queue(st.journal.Lane()))
+	st.BeginEpoch(st.journal.Lane())
 }
 
 // lead starts the leader of an attached stream.
 func (st *Stream) lead(entry *replica.StreamEntry) (err error) {
 	o := leader.Options{Handle: st.handle, Entry: entry, Host: st, Journal: st.journal, Output: st.out, Meter: &st.meter}
-	if st.member != nil {
-		st.member.complete(&o)
+	if st.replica != nil {
+		st.replica.CompleteOptions(&o)
 	}
 	if st.leader, err = st.shard.leaders.Lead(o); err != nil {
 		return err
 	}
 	st.shard.streams[st.asset.ID()], st.finder = st, st.leader.Finder()
-	st.leads.Store(st.member == nil)
+	st.leads.Store(st.replica == nil)
 	st.allowPauses()
 	return nil
 }
@@ -105,8 +111,8 @@ func (st *Stream) allowPauses() {
 	st.asset.Messages.Offload(st.Offload)
 }
 
-// recover serves an attached stream that has data, see leader.Stream.Recover. consumers may be nil.
-func (st *Stream) recover(entry *replica.StreamEntry, consumers []replica.StoredConsumer, fromArchive bool, done func(error)) {
+// StartLeader serves an attached stream that has data, see leader.Stream.Recover. consumers may be nil.
+func (st *Stream) StartLeader(entry *replica.StreamEntry, consumers []replica.StoredConsumer, fromArchive bool, done func(error)) {
 	config := st.shard.config
 	if consumers == nil {
 		consumers = replica.ReadConsumers(st.asset, config.Env)
@@ -129,15 +135,15 @@ func (st *Stream) recover(entry *replica.StreamEntry, consumers []replica.Stored
 		}
 	}
 	var failover *leader.Failover
-	if st.member != nil {
-		failover = st.member.failover
+	if st.replica != nil {
+		failover = st.replica.Failover()
 	}
 	st.leader.Recover(consumers, fromArchive, failover, done)
 }
 
-// resign stops serving the stream, which stays as it is.
-func (st *Stream) resign() {
-	if st.led() {
+// Resign stops serving the stream, which stays as it is.
+func (st *Stream) Resign() {
+	if st.Led() {
 		st.leader.Resign()
 		st.unlist()
 	}
@@ -157,17 +163,17 @@ func (st *Stream) delete() {
 		return
 	}
 	st.deleted = true
-	if st.led() {
+	if st.Led() {
 		st.leader.Delete()
 		st.unlist()
 	}
 	st.meter.Set(0, 0)
-	st.shard.clearHealth(st.asset.ID())
+	st.shard.ClearHealth(st.asset.ID())
 	st.shard.engine.DeleteStream(st.asset)
 }
 
-// clearHealth removes the errors of a stream and its consumers before their deletion.
-func (s *Shard) clearHealth(stream engine.ID) {
+// ClearHealth removes the errors of a stream and its consumers before their deletion.
+func (s *Shard) ClearHealth(stream engine.ID) {
 	for _, id := range s.config.Health.LostConsumers(stream) {
 		s.config.Health.Clear(id)
 	}
@@ -179,37 +185,38 @@ func (st *Stream) serveCall(r *request) {
 	r.call.AnswerThrough(st.out)
 	switch {
 	case !r.call.Prepare(st.shard.config.Health):
-	case st.Leads() && st.member != nil:
-		st.member.answering = r.call
-		st.leader.Serve(r.call, r.handler)
-		st.member.answering = nil
 	case st.Leads():
+		st.answering = r.call
 		st.leader.Serve(r.call, r.handler)
-	case st.member != nil:
+		st.answering = nil
+	case st.replica != nil:
 		r.call.Fail(api.ErrClusterNotLeader.Err()) // nothing was done, so the request may be tried elsewhere
 	default:
 		r.call.NotFound(api.ErrStreamNotFound)
 	}
 }
 
+// PullPrefix begins the subject of a pull request.
+const PullPrefix = "$JS.API.CONSUMER.MSG.NEXT."
+
 // noResponders is the header that clients get when nobody is behind a subject.
 var noResponders = []byte("NATS/1.0 503\r\n\r\n")
 
 // answerAbsent answers a message whose stream or consumer was deleted while the message was on its
 // way. The client gets the same answer as a moment later.
-func (st *Stream) answerAbsent(i *item) {
-	subject, reply, _, _ := i.parts()
-	header, pull := noResponders, i.kind == itemPull || i.kind == itemAbsent && bytes.HasPrefix(subject, []byte(pullPrefix))
+func (st *Stream) answerAbsent(i *Item) {
+	subject, reply, _, _ := i.Parts()
+	header, pull := noResponders, i.Kind == ItemPull || i.Kind == ItemAbsent && bytes.HasPrefix(subject, []byte(PullPrefix))
 	switch {
-	case (i.kind == itemPublish || i.kind == itemAck) && st.grouped && !st.Leads() && st.member.exists():
+	case (i.Kind == ItemPublish || i.Kind == ItemAck) && st.grouped && !st.Leads() && st.replica.Exists():
 		return // the next leader may have this message, too
-	case pull && st.grouped && !st.Leads() && !st.member.closed:
+	case pull && st.grouped && !st.Leads() && !st.replica.Closed():
 		header = []byte(api.StatusLeadershipChange)
-	case i.kind == itemAbsent:
+	case i.Kind == ItemAbsent:
 		header = codec.AppendNoResponders(nil, subject)
 	}
 	if len(reply) > 0 {
-		st.out.Add(int(i.loop), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: header})
+		st.out.Add(int(i.Loop), &port.Outgoing{Place: st.handle.Account.Place, To: reply, Header: header})
 	}
 }
 
@@ -221,15 +228,15 @@ func (st *Stream) Receiver(src *leader.Source) port.Receiver {
 // Read implements leader.Host. A compaction may move a message before it is read; Read then reads
 // the message in its new place.
 func (st *Stream) Read(j reads.Job) {
-	views, done, role := j.Views, j.Done, st.out
-	if st.member != nil && j.Failure == nil { // the stream may get a group meanwhile
+	views, done, epoch := j.Views, j.Done, st.epoch
+	if st.replica != nil && j.Failure == nil { // the stream may get a group meanwhile
 		j.Failure = new(error)
 	}
 	failure := j.Failure
 	j.Done = func(msgs []store.Message) {
 		st.Do(func() {
 			st.asset.Measure() // finding the messages may have loaded columns
-			if st.out == role && st.stores() {
+			if st.epoch == epoch && st.stores() {
 				st.readMoved(views, msgs, failure, st.shard.leaders.Now(), false, done)
 			} else {
 				done(msgs)
@@ -240,10 +247,13 @@ func (st *Stream) Read(j reads.Job) {
 }
 
 // stores reports whether the stream still uses its store.
-func (st *Stream) stores() bool { return st.led() || st.member != nil && st.member.follows() }
+func (st *Stream) stores() bool { return st.Led() || st.replica != nil && st.replica.Follows() }
+
+// repairTimeout is the time for which a read waits for a repair. Then a leader reloads, and a get fails.
+const repairTimeout = 5 * time.Second
 
 // readMoved reads those of msgs again that are missing because they have moved, and then calls done.
-// failure has the reason why other messages are missing. A group waits for their repair, at most for repairPatience
+// failure has the reason why other messages are missing. A group waits for their repair, at most for repairTimeout
 // after the time since, and then hears that they cannot be read. anyway also reads those that have not moved.
 func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *error, since int64, anyway bool, done func([]store.Message)) {
 	var moved []store.View
@@ -256,11 +266,11 @@ func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *e
 			moved, at = append(moved, v), append(at, i)
 		} else if err != nil || !st.grouped {
 			continue
-		} else if errors.Is(*failure, store.ErrCorrupt) && !st.inMemory && st.shard.leaders.Now()-since < int64(repairPatience) {
-			role, seq := st.out, views[i].Seq()
-			st.member.awaitRepair(seq, func() {
-				if st.out == role && st.stores() {
-					seemsSound := !st.member.group.Examining() && !st.asset.Messages.Wants(seq)
+		} else if errors.Is(*failure, store.ErrCorrupt) && !st.inMemory && st.shard.leaders.Now()-since < int64(repairTimeout) {
+			epoch, seq := st.epoch, views[i].Seq()
+			st.replica.AwaitRepair(seq, func() {
+				if st.epoch == epoch && st.stores() {
+					seemsSound := !st.asset.Group().Examining() && !st.asset.Messages.Wants(seq)
 					st.readMoved(views, msgs, failure, since, seemsSound, done)
 				} else {
 					done(msgs)

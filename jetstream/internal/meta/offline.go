@@ -7,6 +7,7 @@ import (
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/lifecycle"
 	"peregrine/jetstream/internal/replica"
 )
 
@@ -83,7 +84,7 @@ func (a *Account) answerUnsupported(r *Request, name string) bool {
 // Unsupported is host.Stream.Unsupported for the local member of a stream, which need not exist. Any goroutine may call it.
 func Unsupported(a *directory.Account, stream string) *replica.Stored {
 	if handle := a.Stream([]byte(stream)); handle != nil {
-		return host.Of(handle).Unsupported()
+		return lifecycle.Unsupported(host.Of(handle))
 	}
 	return nil
 }
@@ -156,7 +157,7 @@ func DeleteOfflineConsumer(a *Account, r *Request, stored *replica.Stored) {
 		return
 	}
 	if a.m.node != nil {
-		host.Of(a.shared.Stream([]byte(r.Args[0]))).DeleteStoppedConsumer(r.Args[1], r.finish)
+		lifecycle.DeleteStoppedConsumer(host.Of(a.shared.Stream([]byte(r.Args[0]))), r.Args[1], r.finish)
 		return
 	}
 	s := a.streamFor(stored)

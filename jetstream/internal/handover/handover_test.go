@@ -1,0 +1,166 @@
+package handover
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"peregrine/jetstream/internal/host"
+	"peregrine/raft"
+)
+
+func TestEachMessageIsServedByOneLeader(t *testing.T) {
+	old, next := standingBy(t)
+	next.get(publish("1"), publish("same"), publish("same"), publish("3"))
+	old.get(publish("1"), publish("same"), publish("late copy"))
+	old.Want("tell taken", "serve 1", "serve same", "serve late copy")
+	old.replicate(next)
+
+	old.ready()
+	old.Want("flush")
+	old.endFlush()
+	old.Want("transfer to 2")
+	old.term, old.leads = 0, false
+	old.End()
+	old.get(publish("3"))
+	old.Want("end watch", "resubscribe", "flush")
+
+	next.win(raft.CauseTransfer)
+	next.Want("serve same", "serve 3", "flush")
+	next.get(item(host.ItemPublish, "_GR_.cccccc.ssssss.inbox", "late copy"), publish("4"))
+	next.Want("serve 4")
+
+	next.Pass(time.Minute) // copies may arrive until the flush has ended
+	next.endFlush()
+	next.Want()
+	next.Pass(standbyRest)
+	next.Want("stands by false", "end signal")
+	old.endFlush()
+	old.WantIdle()
+	next.WantIdle()
+	if old.Active() || next.Active() {
+		t.Error("the hand-over has not ended")
+	}
+}
+
+// The former leader may have refused a held publish and taken later ones.
+func TestHeldPublishesAreDroppedWithoutACompleteTransfer(t *testing.T) {
+	for _, reelected := range []bool{false, true} {
+		_, next := standingBy(t)
+		next.get(publish("1"), item(host.ItemAck, "", "ack"))
+		cause := raft.CauseNoQuorum
+		if reelected {
+			next.status.Term, cause = 2, raft.CauseTransfer
+			next.ReviewLeader()
+		}
+		next.win(cause)
+		next.Want("serve ack", "flush")
+		if _, _, completed := next.Inherited(); completed {
+			t.Errorf("reelected %v: the hand-over counts as completed", reelected)
+		}
+	}
+}
+
+func TestPullRequestsAreHeldOnceAndRedirected(t *testing.T) {
+	_, next := standingBy(t)
+	next.get(item(host.ItemAbsent, "p", "pull"), item(host.ItemAbsent, "p", "pull"), item(host.ItemDirect, "g", "get"))
+	next.Want("serve get")
+	next.win(raft.CauseTransfer)
+	next.Want("serve pull", "flush")
+	if pulls, from, completed := next.Inherited(); !pulls["p"] || from != a || !completed {
+		t.Errorf("inherited %v, %v, %v", pulls, from, completed)
+	}
+	next.get(item(host.ItemAbsent, "p", "pull"))
+	next.Want("redirect")
+}
+
+func TestLeaderDoesNotWaitForASilentSuccessor(t *testing.T) {
+	for far, wait := range map[bool]time.Duration{false: nearTimeout, true: farTimeout} {
+		old := newSide(t, a)
+		old.far = far
+		old.begin(b, nil)
+		old.Pass(wait - 1)
+		old.Want("tell stand by", "watch")
+		old.Pass(1)
+		old.Want("transfer to 2")
+		old.ready() // too late
+		old.Pass(transferTimeout - 1)
+		old.Want()
+		old.Pass(1)
+		old.Want("tell cancel", "end watch")
+		old.WantIdle()
+	}
+}
+
+func TestBusyLeaderTransfersWithoutNotes(t *testing.T) {
+	old := newSide(t, a)
+	old.begin(b, nil)
+	old.Pass(nearTimeout) // before the first task
+	old.get(publish("1"))
+	old.Pass(transferTimeout)
+	old.Want("transfer to 2", "serve 1")
+	old.WantIdle()
+}
+
+func TestNextHandOverWaitsForTheMessagesOfACancelledOne(t *testing.T) {
+	old, next := standingBy(t)
+	old.refusal = raft.ErrBusy
+	old.Pass(nearTimeout)
+	old.Want("transfer to 2", "tell cancel", "end watch")
+	old.begin(b, nil)
+	old.Want("tell stand by", "watch")
+	old.replicate(next)
+	next.get(publish("taken without a note"))
+	next.Want("stands by false", "end signal", "resubscribe", "flush")
+	next.endFlush()
+	next.Want("stands by true", "resubscribe", "flush")
+	next.win(raft.CauseTransfer)
+	next.Want("flush")
+}
+
+func TestSuccessorGivesUp(t *testing.T) {
+	for name, cause := range map[string]func(*side){
+		"after a timeout":        func(s *side) { s.Pass(nearTimeout + standbyTimeout) },
+		"with too many messages": func(s *side) { s.get(publish(strings.Repeat("x", heldMax))) },
+		"if a third replica leads": func(s *side) {
+			s.status.Leader = c
+			s.ReviewLeader()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, next := standingBy(t)
+			cause(next)
+			next.Want("stands by false", "end signal", "resubscribe", "flush")
+			next.WantIdle()
+		})
+	}
+}
+
+func TestOnlyTheNamedReplicaOfTheTermStandsBy(t *testing.T) {
+	old, third, later := newSide(t, a), newSide(t, c), newSide(t, b)
+	old.begin(b, nil)
+	old.Want("tell stand by", "watch")
+	later.status.Term = 2
+	for n := range len(old.notes[0]) + 1 { // cut notes, too
+		third.Hear(old.notes[0][:n])
+		later.Hear(old.notes[0][:n])
+	}
+	third.WantIdle()
+	later.WantIdle()
+}
+
+func TestBeginChecksTheSuccessor(t *testing.T) {
+	newSide(t, b).begin(a, raft.ErrNotLeader)
+	old := newSide(t, a)
+	old.begin(0, raft.ErrBusy)
+	old.begin(a, raft.ErrInvalid)
+	old.begin(raft.NewReplicaID(9, 0), raft.ErrInvalid)
+	old.begin(c, raft.ErrBusy) // not reachable
+	old.leads = false          // a leader that still recovers has no subscriptions
+	old.begin(b, nil)
+	old.Want("transfer to 2")
+	old.leads = true
+	old.begin(b, nil)
+	old.begin(b, raft.ErrBusy)
+	old.Want("tell stand by", "watch")
+}

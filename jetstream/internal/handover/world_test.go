@@ -1,0 +1,143 @@
+package handover
+
+import (
+	"errors"
+	"testing"
+
+	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/scripted"
+	"peregrine/raft"
+)
+
+var a, b, c = raft.NewReplicaID(1, 0), raft.NewReplicaID(2, 0), raft.NewReplicaID(3, 0)
+
+// side is one replica of a script. At the start, a leads in term 1.
+type side struct {
+	*scripted.Script
+	Handover
+	self    raft.ReplicaID
+	status  raft.Status
+	term    raft.Term
+	leads   bool
+	far     bool
+	refusal error // of Transfer
+	notes   [][]byte
+	flushes []func()
+	ready   func()
+}
+
+func newSide(t *testing.T, self raft.ReplicaID) *side {
+	s := &side{Script: scripted.New(t), self: self}
+	s.status = raft.Status{Leader: a, Term: 1, Members: raft.Members{Voters: []raft.ReplicaID{a, b, c}}}
+	if self == a {
+		s.term, s.leads = 1, true
+		s.status.Followers = []raft.FollowerStatus{{Replica: b, Reachable: true}, {Replica: c}}
+	}
+	s.Handover = New(s, s)
+	return s
+}
+
+func (s *side) Self() raft.ReplicaID      { return s.self }
+func (s *side) Term() raft.Term           { return s.term }
+func (s *side) Leads() bool               { return s.leads }
+func (s *side) Status() raft.Status       { return s.status }
+func (s *side) IsFar(raft.ReplicaID) bool { return s.far }
+func (s *side) SetStandsBy(on bool)       { s.Record("stands by %v", on) }
+func (s *side) Resubscribe()              { s.Record("resubscribe") }
+
+func (s *side) RedirectPull(*host.Item) bool {
+	s.Record("redirect")
+	return true
+}
+
+func (s *side) Transfer(to raft.ReplicaID) error {
+	s.Record("transfer to %d", to.Server())
+	return s.refusal
+}
+
+func (s *side) Tell(note []byte) {
+	s.Record("tell %s", map[byte]string{noteStandBy: "stand by", noteTaken: "taken", noteCancel: "cancel"}[note[0]])
+	s.notes = append(s.notes, note)
+}
+
+func (s *side) AfterFlush(far bool, f func()) {
+	s.Record("%s", map[bool]string{false: "flush", true: "flush far"}[far])
+	s.flushes = append(s.flushes, f)
+}
+
+func (s *side) SignalReady(raft.Term) func() {
+	s.Record("signal")
+	return func() { s.Record("end signal") }
+}
+
+func (s *side) WatchReady(_ raft.Term, ready func()) func() {
+	s.Record("watch")
+	s.ready = ready
+	return func() { s.Record("end watch") }
+}
+
+func (s *side) ServeFirst(items []host.Item) {
+	for _, i := range items {
+		_, _, _, payload := i.Parts()
+		s.Record("serve %s", payload)
+	}
+}
+
+// endFlush ends the oldest flush.
+func (s *side) endFlush() {
+	s.Do(s.flushes[0])
+	s.flushes = s.flushes[1:]
+}
+
+// replicate passes the notes so far to a follower.
+func (s *side) replicate(to *side) {
+	for _, note := range s.notes {
+		to.Hear(note)
+	}
+	s.notes = nil
+}
+
+func (s *side) begin(to raft.ReplicaID, want error) {
+	s.T.Helper()
+	if err := s.Begin(to); !errors.Is(err, want) {
+		s.T.Fatalf("Begin: got %v, want %v", err, want)
+	}
+}
+
+// win elects the replica and starts its leader.
+func (s *side) win(cause raft.Cause) {
+	s.status.Leader, s.status.Cause = s.self, cause
+	s.status.Term++
+	s.term, s.leads = s.status.Term, true
+	s.Elected()
+	s.TakeOver()
+}
+
+// get passes items to the replica. Those that go their usual way are effects.
+func (s *side) get(items ...host.Item) {
+	s.Note(items)
+	for _, i := range items {
+		if !s.Intercept(&i) {
+			s.ServeFirst([]host.Item{i})
+		}
+		clear(i.Data) // it was borrowed
+	}
+}
+
+func item(kind host.ItemKind, reply, payload string) host.Item {
+	return host.Item{Kind: kind, Data: []byte("s" + reply + payload), SubjectLen: 1, ReplyLen: uint32(len(reply))}
+}
+
+func publish(payload string) host.Item { return item(host.ItemPublish, "inbox", payload) }
+
+// standingBy returns a leader and its successor, which has just signalled that it is ready.
+func standingBy(t *testing.T) (old, next *side) {
+	old, next = newSide(t, a), newSide(t, b)
+	old.begin(b, nil)
+	old.Want("tell stand by", "watch")
+	old.replicate(next)
+	next.Want("stands by true", "resubscribe", "flush")
+	next.endFlush()
+	next.Want("signal")
+	return old, next
+}

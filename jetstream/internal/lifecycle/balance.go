@@ -1,0 +1,142 @@
+package lifecycle
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"peregrine/internal/parts/peers"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/raft"
+)
+
+// After a server has come or gone, each server that leads more streams than others hands some of them over. All servers
+// hear of all leaders, so they need no coordinator. A move needs a difference of two, so it always evens the numbers out.
+
+// balancer belongs to the controller.
+type balancer struct {
+	stop  func() // stops the timer; may be nil
+	epoch uint64 // counts the changes of servers
+	idle  int    // rounds in a row without anything to move
+	next  assignment.ID
+}
+
+const (
+	balanceInterval = time.Second
+	// One round moves a balanceShare of the difference between this server and the idlest one, and at most balanceMax.
+	balanceShare, balanceMax = 8, 32
+	// Balancing ends after idleRounds without anything to move. Until then other servers may pass leaders to this one.
+	idleRounds = 10
+)
+
+// PeerChanged is a function for Fabric.Watch. Any goroutine may call it.
+func (c *Cluster) PeerChanged(peer raft.PeerState) {
+	if peer.Up { // it may have the origins of mirrors and sources
+		c.shards[0].toController(func() { c.wakeCopies(func(string) bool { return true }) })
+		c.listPulls()
+	}
+	if c.config.BalanceDelay > 0 {
+		c.shards[0].toController(func() {
+			c.balancer.epoch++
+			c.balancer.idle = 0
+			c.balanceIn(c.config.BalanceDelay)
+		})
+	}
+}
+
+func (c *Cluster) balanceIn(d time.Duration) {
+	b, config := &c.balancer, c.shards[0].Config()
+	if b.stop != nil {
+		b.stop()
+	}
+	epoch := b.epoch
+	b.stop = config.Env.After(d, func() {
+		config.Controller(func() {
+			if b.epoch != epoch {
+				return
+			}
+			b.idle++
+			if c.balance() {
+				b.idle = 0
+			}
+			if b.idle < idleRounds {
+				c.balanceIn(min(balanceInterval, c.config.BalanceDelay))
+			}
+		})
+	})
+}
+
+// balance is one round. It returns false if there was nothing to move.
+func (c *Cluster) balance() bool {
+	view, b := c.config.View, &c.balancer
+	self, led := view.Self(), map[peers.ServerID]int{}
+	var own []*assignment.Stream
+	for _, s := range view.All() {
+		if s.Group == 0 {
+			continue
+		}
+		leader := view.Leader(s.ID)
+		led[leader]++
+		if leader == self && c.replicas[s.ID] != nil && !c.replicas[s.ID].replica.chosen.Load() {
+			own = append(own, s)
+		}
+	}
+	// A stream that could not be moved must not keep the others from their turn.
+	first, _ := slices.BinarySearchFunc(own, b.next, func(s *assignment.Stream, id assignment.ID) int { return cmp.Compare(s.ID, id) })
+	moved := 0
+	for _, s := range slices.Concat(own[first:], own[:first]) {
+		to := c.idlestReplica(s, led)
+		if to == 0 || led[self]-led[to.Server()] < 2 {
+			continue
+		}
+		if moved >= min(max((led[self]-led[to.Server()])/balanceShare, 1), balanceMax) {
+			break
+		}
+		r := c.replicas[s.ID].replica
+		r.shard.Post(func() { r.yield(to) })
+		led[self]--
+		led[to.Server()]++
+		moved, b.next = moved+1, s.ID+1
+	}
+	return moved > 0
+}
+
+// idlestReplica returns the other replica of a stream whose server leads the fewest streams, or 0.
+func (c *Cluster) idlestReplica(s *assignment.Stream, led map[peers.ServerID]int) (best raft.ReplicaID) {
+	view := c.config.View
+	for _, id := range s.Voters() {
+		if server := id.Server(); server != view.Self() && view.Up(server) && !view.Unwilling(server, s.Account) && hasRoomFor(view, server, s) &&
+			(best == 0 || led[server] < led[best.Server()]) {
+			best = id
+		}
+	}
+	return best
+}
+
+// yield hands the leadership to a follower that has caught up.
+func (r *Replica) yield(to raft.ReplicaID) {
+	if !r.stream.Leads() || r.group == nil || r.chosen.Load() {
+		return
+	}
+	status := r.group.Raft().Status()
+	for _, f := range status.Followers {
+		if _, current := Progress(&status, f); f.Replica == to && current && status.Settled {
+			_ = r.handOver(to) // the next round tries again
+		}
+	}
+}
+
+// chosenLeader names the value of a group with the server that an operator's last step-down has made the leader.
+const chosenLeader = "leader"
+
+// keepChoice stores that an operator has chosen the leader. It runs in a task.
+func (r *Replica) keepChoice(leader raft.ReplicaID) {
+	r.group.SetValue(chosenLeader, binary.LittleEndian.AppendUint64(nil, uint64(leader)))
+}
+
+// readChoice finds out whether an operator has chosen this replica as the leader.
+func (r *Replica) readChoice() {
+	v := r.group.Value(chosenLeader)
+	r.chosen.Store(len(v) == 8 && raft.ReplicaID(binary.LittleEndian.Uint64(v)) == r.self.Replica)
+}

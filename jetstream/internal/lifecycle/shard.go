@@ -1,0 +1,39 @@
+package lifecycle
+
+import (
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/failover"
+	"peregrine/jetstream/internal/freshness"
+	"peregrine/jetstream/internal/host"
+)
+
+// shard adds the state of a cluster to a host.Shard, which owns it.
+type shard struct {
+	*host.Shard
+	data      map[assignment.ID]*streamData
+	freshness freshness.Shared
+	failover  failover.Shared
+}
+
+func (c *Cluster) newShard(s *host.Shard) *shard {
+	return &shard{
+		Shard:     s,
+		data:      map[assignment.ID]*streamData{},
+		freshness: freshness.Shared{Writes: c.config.Writes, Peer: c.config.Peer},
+		failover:  failover.Shared{Peer: c.config.Peer, CopyBytes: &c.copyBytes},
+	}
+}
+
+// toController runs f on the controller. Any goroutine may call it.
+func (s *shard) toController(f func()) { s.Config().Controller(f) }
+
+// replyWhenSafe runs done on the controller, when all changes so far in the shard's log are safe.
+func (s *shard) replyWhenSafe(done func()) { s.AfterSafe(func() { s.toController(done) }) }
+
+func (s *shard) listPulls() {
+	for _, st := range s.LedStreams() {
+		if r := replicaOf(st); r != nil {
+			r.successor.ListPulls()
+		}
+	}
+}

@@ -1,0 +1,136 @@
+package salvage
+
+import (
+	"peregrine/jetstream/consumer"
+	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/repair"
+	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/store"
+)
+
+// Replica is the local replica of the stream.
+type Replica interface {
+	repair.Peers
+	Assignment() *assignment.Stream
+	// BestRetired returns the retired replica with the newest message, or nil.
+	BestRetired() (source *engine.StreamAsset, last store.Seq)
+}
+
+// Salvage is the work of one leadership.
+type Salvage struct {
+	stream  *host.Stream
+	shard   *host.Shard
+	replica Replica
+	epoch   host.Epoch
+	proceed func(error)
+
+	salvagedTo store.Seq  // the last sequence that was dealt with
+	gathering  *gathering // may be nil
+}
+
+// New returns a salvage for the present epoch of a stream. proceed runs as a task when Step can go on, or after an error.
+func New(st *host.Stream, r Replica, proceed func(error)) *Salvage {
+	return &Salvage{stream: st, shard: st.Shard(), replica: r, epoch: st.Epoch(), proceed: proceed}
+}
+
+// Step does a part of the work, in a task of the leader. It returns true when the stream has all that can be read.
+func (s *Salvage) Step() (complete bool, err error) {
+	if s.gathering != nil {
+		return false, nil
+	}
+	complete, err = s.copyPart()
+	if err == nil && !complete && s.gathering == nil {
+		s.stream.Do(func() { s.proceed(nil) })
+	}
+	return complete, err
+}
+
+// These bound one task of a salvage, which reads the disk on the shard.
+const (
+	salvageMessages = 256
+	salvageBytes    = 1 << 20
+)
+
+// copyPart copies the next part, or begins to gather it.
+func (s *Salvage) copyPart() (complete bool, err error) {
+	source, own := s.replica.BestRetired()
+	if source == nil {
+		return true, nil
+	}
+	st, last := s.stream, max(own, store.Seq(s.replica.Assignment().SalvageTo))
+	_, copied := st.Asset().Messages.Bounds()
+	s.salvagedTo = max(s.salvagedTo, copied)
+	var read [1]store.Message
+	for n, bytes := 0, 0; s.salvagedTo < last; n++ {
+		if n == salvageMessages || bytes >= salvageBytes {
+			return false, nil
+		}
+		switch seq, end, lost := source.Messages.Run(s.salvagedTo + 1); {
+		case s.salvagedTo >= own:
+			s.gather(s.salvagedTo+1, last)
+			return false, nil
+		case seq == 0:
+			s.salvagedTo = own
+		case lost:
+			s.gather(seq, end)
+			return false, nil
+		case source.Messages.Load(seq, &read[0]) != nil:
+			s.gather(seq, lastUnreadable(source.Messages, seq, min(end, seq+salvageMessages)))
+			return false, nil
+		default:
+			if err := st.Journal().RestoreMessages(s.replica.Assignment().Config, read[:], s.shard.Wall()); err != nil {
+				return false, err
+			}
+			s.salvagedTo, bytes = seq, bytes+len(read[0].Payload)
+		}
+	}
+	return true, s.finish(source, last)
+}
+
+// lastUnreadable returns the end of the unreadable messages that begin at seq, but at most limit.
+func lastUnreadable(messages *store.Messages, seq, limit store.Seq) store.Seq {
+	for seq < limit && messages.Load(seq+1, new(store.Message)) != nil {
+		seq++
+	}
+	return seq
+}
+
+// finish keeps the sequences of lost messages from being used again, and copies the consumers.
+func (s *Salvage) finish(source *engine.StreamAsset, last store.Seq) error {
+	st, env := s.stream, s.shard.Env()
+	if _, copied := st.Asset().Messages.Bounds(); copied < last {
+		if err := st.Asset().Messages.Skip(last, s.shard.Wall()); err != nil {
+			return err
+		}
+	}
+	st.Asset().Group().ForgetIDs()
+	consumers := 0
+	for _, c := range replica.ReadConsumers(source, env) {
+		if c.Err != nil {
+			continue
+		}
+		asset, err := st.Journal().DefineConsumer(c.Entry)
+		if err == nil {
+			err = asset.State.Apply(salvagedState(c.Asset.State, source.Group().Reach().Gaps))
+		}
+		if err != nil {
+			return err
+		}
+		consumers++
+	}
+	has, _ := st.Asset().Messages.Held()
+	env.Log.Warnf("JetStream %s goes on with %d messages from its damaged replicas, and with %d consumers", s.stream.Title(), has, consumers)
+	return nil
+}
+
+// salvagedState returns the state of a consumer. Missing entries may have had deliveries that are still pending, so the
+// consumer then returns to its ack floor.
+func salvagedState(old *store.ConsumerState, gaps bool) *store.ConsumerChange {
+	state := old.Whole()
+	if gaps {
+		state = consumer.Rewound(state)
+	}
+	return &state
+}
