@@ -28,7 +28,6 @@ type testCore struct {
 
 	options *Options // nil: those of most tests
 	limits  *AccountLimits
-	commit  meta.Commit
 	events  atomic.Int64 // advisories that JetStream has sent
 	mute    atomic.Bool  // requests of JetStream itself are lost
 }
@@ -39,6 +38,7 @@ type testPlace struct {
 	next      int
 	listeners map[int]testListener
 	watchers  map[int]*testWatcher
+	refusing  atomic.Bool // Join fails
 }
 
 type testListener struct {
@@ -56,7 +56,7 @@ type testWatcher struct {
 type testMessage struct{ To, Subject, Reply, Header, Payload string }
 
 func newTestCore(t *testing.T, loops int) *testCore {
-	c := &testCore{t: t, commit: meta.CommitLocally, place: &testPlace{listeners: map[int]testListener{}, watchers: map[int]*testWatcher{}}, room: make(chan struct{}, 1)}
+	c := &testCore{t: t, place: &testPlace{listeners: map[int]testListener{}, watchers: map[int]*testWatcher{}}, room: make(chan struct{}, 1)}
 	for range loops {
 		turns := make(chan func(), 1<<16)
 		c.loops = append(c.loops, turns)
@@ -145,6 +145,9 @@ func (p *testPlace) Listening(subject string) bool { return len(p.matching(subje
 func (p *testPlace) Imports(string) bool { return false }
 
 func (p *testPlace) Join(pattern string, r Receiver) (func(), error) {
+	if p.refusing.Load() {
+		return nil, fmt.Errorf("no subscriptions to %q", pattern)
+	}
 	if !sublist.IsValidSubject(pattern) {
 		return nil, fmt.Errorf("no subject: %q", pattern)
 	}
@@ -221,7 +224,7 @@ func (c *testCore) start(disk vfs.FS) {
 	if c.options == nil {
 		c.options, c.limits = &Options{Shards: 2, Strict: true, ServerName: "server", MaxPayload: 1 << 20, MaxPending: 64 << 20, MaxMemory: 1 << 30, MaxStorage: 1 << 30}, Unlimited()
 	}
-	js, err := open(*c.options, c, testLog{c.t}, disk, c.commit)
+	js, err := open(*c.options, c, testLog{c.t}, disk)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -63,7 +63,7 @@ const folder = storedir.Native
 func Open(o Options, core Core, log Log) (*JetStream, error) {
 	if driver, ok := core.(drive.Driver); ok {
 		o.choose(driver.Disk())
-		return open(o, core, log, driver.Disk(), meta.CommitLocally)
+		return open(o, core, log, driver.Disk())
 	}
 	if o.Temporary {
 		log.Warnf("Temporary storage directory used, data could be lost on system reboot")
@@ -77,7 +77,7 @@ func Open(o Options, core Core, log Log) (*JetStream, error) {
 		return nil, fmt.Errorf("JetStream in %s: %w", dir, err)
 	}
 	o.choose(disk)
-	js, err := open(o, core, log, disk, meta.CommitLocally)
+	js, err := open(o, core, log, disk)
 	if err != nil {
 		return nil, fmt.Errorf("JetStream in %s: %w", dir, advise(err))
 	}

@@ -1,64 +1,99 @@
 package jetstream
 
 import (
+	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/meta"
+	"peregrine/jetstream/engine"
 	"peregrine/vfs"
 )
 
-// No shard hears of a change before its commit. The rules count a change that is under way, and a refused
-// change leaves nothing behind.
-func TestCommitDecides(t *testing.T) {
-	type proposal struct {
-		meta.Change
-		done func(*api.Error)
+// takes checks whether a stream stores a message on a subject.
+func (c *testCore) takes(subject string, want bool) {
+	c.t.Helper()
+	if got := c.ask(subject, "x"); strings.Contains(got.Payload, `"seq"`) != want {
+		c.t.Errorf("a message on %s gets %+v", subject, got)
 	}
-	c, proposals := newTestCore(t, 1), make(chan proposal, 1)
-	c.commit = func(change meta.Change, done func(*api.Error)) { proposals <- proposal{change, done} }
-	c.start(vfs.NewMem())
-	defer c.stop()
-	in := c.inbox("answer")
-	request := func(endpoint, body string, op meta.Op, meanwhile func(), verdict *api.Error) {
-		t.Helper()
-		c.publish(0, apiPrefix+endpoint, in.subject, body)
-		p := <-proposals
-		if meanwhile(); p.Op != op || p.Account != "A" || p.Stream != "S" || len(in.got) > 0 {
-			t.Fatalf("%s: the change is %+v, with %d answers before its commit", endpoint, p.Change, len(in.got))
+}
+
+// reserves checks that no further stream can have a subject.
+func (c *testCore) reserves(subject string) {
+	c.t.Helper()
+	c.refuses("STREAM.CREATE.T", &api.StreamConfig{Name: "T", Subjects: []string{subject}}, api.ErrStreamSubjectOverlap, "")
+}
+
+// A change gets no answer and no new subject before the log has committed it. The rules count it meanwhile (meta's I1, I2).
+func TestCommitDecides(t *testing.T) {
+	var gate sync.RWMutex // syncs wait while the test holds it
+	var waiting atomic.Int32
+	c := newTestOn(t, vfs.NewFaulty(vfs.NewMem(), func(call vfs.Call) vfs.Fault {
+		if call.Op.Syncs() && strings.HasPrefix(call.Name, "log/") {
+			waiting.Add(1)
+			gate.RLock()
+			defer gate.RUnlock()
+			waiting.Add(-1)
 		}
-		c.js.Load().controller.Do(func() { p.done(verdict) })
-		if got := in.next().Payload; strings.Contains(got, `"err_code":10008`) != (verdict != nil) {
+		return vfs.Fault{}
+	}))
+	answers, acks := c.inbox("answer"), c.inbox("ack")
+	request := func(endpoint, body string, meanwhile func()) {
+		t.Helper()
+		gate.Lock()
+		release := sync.OnceFunc(gate.Unlock)
+		defer release()
+		c.publish(0, apiPrefix+endpoint, answers.subject, body)
+		c.eventually("the log syncs", func() bool { return waiting.Load() > 0 })
+		meanwhile()
+		if len(answers.got) > 0 {
+			t.Fatalf("%s is answered before its commit: %+v", endpoint, answers.next())
+		}
+		release()
+		if got := answers.next().Payload; strings.Contains(got, `"error"`) {
 			t.Fatalf("%s: %s", endpoint, got)
 		}
 	}
-	takes := func(subject string, want bool) func() {
-		return func() {
-			t.Helper()
-			if got := c.ask(subject, "x"); strings.Contains(got.Payload, `"seq"`) != want {
-				t.Errorf("a message on %s gets %+v", subject, got)
-			}
-		}
+	request("STREAM.CREATE.S", `{"name":"S","subjects":["old"]}`, func() {
+		c.reserves("old")
+		c.takes("old", false)
+	})
+	c.takes("old", true)
+	request("STREAM.UPDATE.S", `{"name":"S","subjects":["new"]}`, func() {
+		c.reserves("new")
+		c.publish(0, "old", acks.subject, "x")
+		c.takes("new", false)
+	})
+	if got := acks.next(); !strings.Contains(got.Payload, `"seq":2`) {
+		t.Errorf("a message on the old subject during the update gets %+v", got)
 	}
-	refusal := api.ErrClusterNotAvail.Err()
-	for _, verdict := range []*api.Error{refusal, nil} {
-		request("STREAM.CREATE.S", `{"name":"S","subjects":["old"]}`, meta.OpCreate, func() {
-			takes("old", false)()
-			c.refuses("STREAM.CREATE.T", &api.StreamConfig{Name: "T", Subjects: []string{"old"}}, api.ErrStreamSubjectOverlap, "")
-		}, verdict)
-		takes("old", verdict == nil)()
-	}
-	for _, verdict := range []*api.Error{refusal, nil} {
-		request("STREAM.UPDATE.S", `{"name":"S","subjects":["new"]}`, meta.OpUpdate, takes("old", true), verdict)
-		takes("new", verdict == nil)()
-	}
-	for _, verdict := range []*api.Error{refusal, nil} {
-		request("STREAM.DELETE.S", "", meta.OpDelete, takes("new", true), verdict)
-		takes("new", verdict != nil)()
-	}
+	c.takes("new", true)
+	request("STREAM.DELETE.S", "", func() { c.succeeds(c.call("STREAM.NAMES", nil, nil)) })
+	c.takes("new", false)
+}
+
+func TestRefusedUpdateLeavesNothingBehind(t *testing.T) {
+	c := newTest(t)
+	c.create(api.StreamConfig{Name: "S", Subjects: []string{"old"}, Storage: api.StorageMemory})
+	c.withAsset("S", func(asset *engine.StreamAsset) { asset.Messages.Stop(errors.New("broken")) })
+	c.refuses("STREAM.UPDATE.S", &api.StreamConfig{Name: "S", Subjects: []string{"new"}, Storage: api.StorageMemory, MaxMsgs: 1}, api.ErrStreamUpdate, "")
+	c.takes("new", false)
+	c.reserves("old")
+	c.create(api.StreamConfig{Name: "T", Subjects: []string{"new"}})
+}
+
+func TestRefusedCreationFreesNameAndSubjects(t *testing.T) {
+	c := newTest(t)
+	cfg := api.StreamConfig{Name: "S", Subjects: []string{"s"}, Storage: api.StorageMemory}
+	c.place.refusing.Store(true)
+	c.refuses("STREAM.CREATE.S", &cfg, api.ErrStreamInvalidConfig, "no subscriptions")
+	c.place.refusing.Store(false)
+	c.takes("s", false)
+	cfg.Description = "another stream"
+	c.create(cfg)
+	c.takes("s", true)
 }
 
 // While the log hangs, nothing shows a message that is not on disk, not even a copy by a mirror. Older

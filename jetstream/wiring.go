@@ -27,7 +27,7 @@ import (
 var shardsDefault = runtime.GOMAXPROCS(0)
 
 // open opens the engine on a disk, connects all parts, and starts them.
-func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetStream, error) {
+func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 	o.complete()
 	js := &JetStream{options: o, run: runnerFor(core), closed: make(chan struct{})}
 	js.maxHAAssets.Store(int64(o.MaxHAAssets))
@@ -72,7 +72,7 @@ func open(o Options, core Core, log Log, disk vfs.FS, commit meta.Commit) (*JetS
 	js.setCapacity(bytes)
 
 	js.controller = meta.New(meta.Config{
-		Env: js.env, Directory: js.directory, Health: js.health, Jobs: js.jobs, Commit: commit, DiskFull: e.DiskFull,
+		Env: js.env, Directory: js.directory, Health: js.health, Jobs: js.jobs, DiskFull: e.DiskFull,
 		Wake: func() { js.stepper.wake() }, RequestsMax: o.RequestsMax, BytesMax: js.requestBytes(),
 	})
 	js.stepper = js.run.newStepper(js.controller.Step)

@@ -48,25 +48,15 @@ func (a *Account) restore(r *Request, cfg *api.StreamConfig) {
 	s.restore = a.m.config.Jobs.NewRestore(r.Call, cfg, target, admission)
 	s.beginChange()
 	a.reserve(cfg, time.Time{}, "")
-	start := func(err *api.Error) {
-		var subject string
-		if err == nil {
-			subject, err = s.restore.Listen()
-		}
-		if err != nil {
-			r.Fail(s.admit(err))
-			s.endChange()
-			return
-		}
-		admission.reportStart()
-		r.Answer(&api.StreamRestoreResponse{Response: r.Response(), DeliverSubject: subject})
-		s.restore.Start(refusal)
-	}
-	if refusal != nil {
-		start(nil) // nothing will be stored, so there is nothing to commit
+	subject, err := s.restore.Listen()
+	if err != nil {
+		r.Fail(s.admit(err))
+		s.endChange()
 		return
 	}
-	s.commit(OpRestore, cfg, start)
+	admission.reportStart()
+	r.Answer(&api.StreamRestoreResponse{Response: r.Response(), DeliverSubject: subject})
+	s.restore.Start(refusal)
 }
 
 // checkRestored returns the reason why the account cannot have a restored stream, or nil.

@@ -76,7 +76,7 @@ func (alone) update(a *Account, r *Request, cfg *api.StreamConfig) {
 
 func (alone) delete(a *Account, r *Request, name string) {
 	if s := a.streams[name]; s != nil {
-		s.delete(r.finish)
+		s.delete(r.Succeed)
 	} else {
 		r.Fail(api.ErrStreamNotFound.Err())
 	}
@@ -90,27 +90,19 @@ func (alone) create(a *Account, r *Request, cfg *api.StreamConfig) {
 	s := a.newStream(a.m.place(), cfg)
 	s.beginChange()
 	a.reserve(cfg, time.Time{}, "")
-	finish := func(err *api.Error) {
+	s.host.Create(func(created time.Time, err error) {
 		defer s.endChange()
-		if err = s.admit(err); err != nil {
+		s.created = created
+		var refusal *api.Error
+		if err != nil {
+			refusal = api.ErrStreamCreate.With("error creating store for stream: " + err.Error())
+		}
+		if err := s.admit(refusal); err != nil {
 			r.Fail(err)
 			return
 		}
 		s.host.Answer(r.Call, leader.StreamCreated)
 		s.advise(api.ActionCreated) // the stream may store this event, but the answer describes it before that
-	}
-	s.commit(OpCreate, cfg, func(err *api.Error) {
-		if err != nil {
-			finish(err)
-			return
-		}
-		s.host.Create(func(created time.Time, err error) {
-			if s.created = created; err != nil {
-				finish(api.ErrStreamCreate.With("error creating store for stream: " + err.Error()))
-				return
-			}
-			finish(nil)
-		})
 	})
 }
 
@@ -135,29 +127,19 @@ func (s *stream) update(r *Request, cfg *api.StreamConfig) {
 	old := s.config()
 	s.beginChange()
 	s.replaceConfig(old, cfg)
-	undo := func(err *api.Error) {
-		s.replaceConfig(cfg, old)
-		r.Fail(err)
-		s.endChange()
-	}
-	s.commit(OpUpdate, cfg, func(err *api.Error) {
+	s.host.Configure(cfg, func(err error) {
+		defer s.endChange()
 		if err != nil {
-			undo(err)
+			s.replaceConfig(cfg, old)
+			r.Fail(api.ErrStreamUpdate.WithError(err))
 			return
 		}
-		s.host.Configure(cfg, func(err error) {
-			if err != nil {
-				undo(api.ErrStreamUpdate.WithError(err))
-				return
-			}
-			if err := s.resubscribe(old.Subjects, cfg.Subjects); err != nil {
-				r.Fail(err)
-			} else {
-				s.advise(api.ActionModified)
-				s.host.Answer(r.Call, leader.StreamUpdated)
-			}
-			s.endChange()
-		})
+		if err := s.resubscribe(old.Subjects, cfg.Subjects); err != nil {
+			r.Fail(err)
+			return
+		}
+		s.advise(api.ActionModified)
+		s.host.Answer(r.Call, leader.StreamUpdated)
 	})
 }
 
@@ -178,19 +160,12 @@ func (r *Request) finish(err *api.Error) {
 }
 
 // delete deletes a served stream with its data.
-func (s *stream) delete(done func(*api.Error)) {
+func (s *stream) delete(done func()) {
 	s.beginChange()
-	s.commit(OpDelete, nil, func(err *api.Error) {
-		if err != nil {
-			done(err)
-			s.endChange()
-			return
-		}
-		s.unlist()
-		s.host.Delete(func() {
-			s.advise(api.ActionDeleted)
-			done(nil)
-			s.endChange()
-		})
+	s.unlist()
+	s.host.Delete(func() {
+		s.advise(api.ActionDeleted)
+		done()
+		s.endChange()
 	})
 }

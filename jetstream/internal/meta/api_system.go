@@ -41,17 +41,18 @@ func PurgeAccount(m *Controller, r *Request) {
 			r.Answer(&api.AccountPurgeResponse{Response: r.Response(), Initiated: true})
 		}
 	}
+	deleted := func() { done(nil) }
 	if a != nil {
 		for _, s := range byName(a.streams) {
 			if a.changing[s.name] == nil {
 				left++
-				s.delete(done)
+				s.delete(deleted)
 			}
 		}
 		for _, s := range byName(a.offline) {
 			if a.changing[s.Entry.Config.Name] == nil {
 				left++
-				a.deleteOffline(s, done)
+				a.deleteOffline(s, deleted)
 			}
 		}
 	}
@@ -66,7 +67,7 @@ func PurgeAccount(m *Controller, r *Request) {
 	}
 	for _, s := range stored {
 		left++
-		m.deleteStored(s, func(*api.Error) {}, done)
+		m.deleteStored(s, deleted)
 	}
 	done(nil)
 }

@@ -20,7 +20,6 @@ type Config struct {
 	Directory *directory.Directory
 	Health    *health.Registry
 	Jobs      *transfer.Jobs
-	Commit    Commit
 	// DiskFull reports whether the disk has no room for new streams.
 	DiskFull func() bool
 	// Wake has Step called until it returns false. Any goroutine may call it.

@@ -18,13 +18,14 @@
 //	request ─▶ check the rules ─▶ reserve name and room ─▶ executor ─▶ answer
 //	                                        ▲─────── refused ─┘
 //
-// The executor of a single server calls Commit and then gives a command to the shard. In a cluster, only the meta leader
+// The executor of a single server gives a command to the shard. In a cluster, only the meta leader
 // decides, and its executor proposes to the meta group; see cluster.go and package metagroup.
 //
 // # Invariants
 //
 //	I1 Streams of one account do not overlap. The controller alone creates and updates them, and the
 //	   rules see every change that is under way.
-//	I2 No shard hears of a change before it is committed.
+//	I2 A single server answers a change when its log has it. In a cluster, no shard hears of a change before
+//	   the meta group has committed it.
 //	I3 The requests that wait are bounded. Their clients are not read at the limit.
 package meta

@@ -112,38 +112,25 @@ func ListOfflineConsumers(_ *Account, r *Request, s *replica.Stored) {
 // DeleteOfflineStream answers STREAM.DELETE for an offline stream.
 func DeleteOfflineStream(a *Account, r *Request, s *replica.Stored) {
 	if !a.deferIfChanging(r, r.Args[0]) {
-		a.deleteOffline(s, r.finish)
+		a.deleteOffline(s, r.Succeed)
 	}
 }
 
 // deleteOffline deletes an offline stream with its data.
-func (a *Account) deleteOffline(stored *replica.Stored, done func(*api.Error)) {
-	s := a.streamFor(stored)
-	s.beginChange()
-	a.m.deleteStored(stored, func(err *api.Error) {
-		if err == nil {
-			a.removeOffline(stored)
-		}
-		s.endChange()
-	}, done)
+func (a *Account) deleteOffline(stored *replica.Stored, done func()) {
+	a.m.deleteStored(stored, done)
+	a.removeOffline(stored)
 }
 
-// deleteStored deletes a stream that is not served. committed receives the result of the commit, and
-// done the result of the deletion.
-func (m *Controller) deleteStored(s *replica.Stored, committed, done func(*api.Error)) {
+// deleteStored deletes a stream that is not served. done runs when the deletion is durable.
+func (m *Controller) deleteStored(s *replica.Stored, done func()) {
 	account := s.Entry.Account
-	m.config.Commit(Change{Op: OpDelete, Account: account, Stream: s.Entry.Config.Name}, func(err *api.Error) {
-		if err != nil {
-			done(err)
-		} else {
-			if m.stored[account] = slices.DeleteFunc(m.stored[account], func(other *replica.Stored) bool { return other == s }); len(m.stored[account]) == 0 {
-				delete(m.stored, account)
-			}
-			m.config.Health.Clear(s.ID)
-			m.shards[s.Shard].DeleteStored(s, func() { done(nil) })
-		}
-		committed(err)
-	})
+	m.stored[account] = slices.DeleteFunc(m.stored[account], func(other *replica.Stored) bool { return other == s })
+	if len(m.stored[account]) == 0 {
+		delete(m.stored, account)
+	}
+	m.config.Health.Clear(s.ID)
+	m.shards[s.Shard].DeleteStored(s, done)
 }
 
 // DeleteOfflineConsumer answers CONSUMER.DELETE for an offline stream. If only that consumer has kept

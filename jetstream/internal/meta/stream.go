@@ -30,11 +30,6 @@ func (a *Account) newStream(shard *host.Shard, cfg *api.StreamConfig) *stream {
 
 func (s *stream) config() *api.StreamConfig { return s.host.Handle().Config() }
 
-// commit asks for the commit of a change of the stream.
-func (s *stream) commit(op Op, cfg *api.StreamConfig, done func(*api.Error)) {
-	s.account.m.config.Commit(Change{Op: op, Account: s.account.shared.Name, Stream: s.name, Config: cfg}, done)
-}
-
 // reserve takes the name, the subjects and the maximum size of a stream. offline is the reason why the
 // stream is not served, or empty.
 func (a *Account) reserve(cfg *api.StreamConfig, created time.Time, offline string) {
