@@ -2,11 +2,22 @@ package consumer
 
 import (
 	"bytes"
+	"reflect"
 	"testing"
 	"time"
 
+	"peregrine/internal/testworld/filled"
 	"peregrine/jetstream/store"
 )
+
+func TestWholeStateLosesOnlyItsDeliveriesWhenRewound(t *testing.T) {
+	whole, want := filled.Struct[store.ConsumerChange]("Settled"), filled.Struct[store.ConsumerChange]("Settled", "Pending")
+	whole.Attributes = append(whole.Attributes, store.Attribute{Key: numberedKey(attrFailure, 1), Value: []byte{1}})
+	want.Delivered.Stream = want.AckFloor.Stream
+	if got := Rewound(whole); !reflect.DeepEqual(got, want) {
+		t.Errorf("got  %+v\nwant %+v", got, want)
+	}
+}
 
 // A restore brings any attributes and positions. The consumer must come to rest, and still deliver a new message.
 func FuzzRestoredAttributes(f *testing.F) {

@@ -2,7 +2,6 @@ package store
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"maps"
@@ -101,28 +100,6 @@ func (c *ConsumerState) AttributeBytes() int {
 		return 0
 	}
 	return c.attributes.bytes
-}
-
-// Whole returns the whole state. Every copy of a consumer goes through Whole and Replace.
-func (c *ConsumerState) Whole() ConsumerChange {
-	return ConsumerChange{Delivered: c.delivered, AckFloor: c.floor, Pending: c.AllPending(nil), Attributes: c.Attributes()}
-}
-
-// Replace gives the consumer a result of Whole as its state, and commits that. Errors: ErrStopped.
-func (c *ConsumerState) Replace(whole *ConsumerChange) error {
-	c.Clear()
-	for _, a := range c.Attributes() {
-		c.SetAttribute(a.Key, nil)
-	}
-	bySeq := func(p, q PendingMessage) int { return cmp.Compare(p.Stream, q.Stream) } // any other order is slow
-	for _, p := range slices.SortedFunc(slices.Values(whole.Pending), bySeq) {
-		c.Put(p)
-	}
-	for _, a := range whole.Attributes {
-		c.SetAttribute(a.Key, a.Value)
-	}
-	c.Stand(whole.Delivered, whole.AckFloor)
-	return c.Commit()
 }
 
 // appendAttributes encodes a list that is not empty.

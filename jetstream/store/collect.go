@@ -1,9 +1,6 @@
 package store
 
-import (
-	"slices"
-	"sync"
-)
+import "sync"
 
 // consumerEdits are changes of a consumer that are not logged yet. All consumers share
 // them through a pool, so an idle consumer needs no memory for them.
@@ -85,24 +82,10 @@ func (c *ConsumerState) Commit() error {
 	c.edits = nil
 	c.pending.tidy()
 	if c.log != nil {
-		slices.Sort(e.seqs)
-		ch := &e.change
-		ch.Delivered, ch.AckFloor = c.delivered, c.floor
-		for _, seq := range slices.Compact(e.seqs) {
-			if p, ok := c.pending.get(seq); ok {
-				ch.Pending = append(ch.Pending, p)
-			} else if !e.cleared {
-				ch.Settled = append(ch.Settled, seq)
-			}
-		}
-		if e.cleared {
-			ch.Attributes = c.Attributes()
-		} else {
-			ch.Attributes = e.attributes
-		}
+		ch := c.changeOf(e)
 		e.record = appendChange(e.record[:0], ch)
 		c.log.Append(ch.kind(e.cleared), e.record, nil)
-		ch.Pending, ch.Settled, ch.Attributes = ch.Pending[:0], ch.Settled[:0], nil
+		ch.reset()
 	}
 	clear(e.attributes)
 	e.cleared, e.seqs, e.attributes = false, e.seqs[:0], e.attributes[:0]

@@ -1,11 +1,9 @@
 package store
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"path"
 	"slices"
 
@@ -14,45 +12,12 @@ import (
 	"peregrine/vfs"
 )
 
-// A DeliverySeq counts a consumer's deliveries.
-type DeliverySeq uint64
-
-// A Position is a delivery: its own sequence and that of the message.
-type Position struct {
-	Delivery DeliverySeq
-	Stream   Seq
-}
-
-// A PendingMessage is a delivered message without an acknowledgement.
-type PendingMessage struct {
-	Stream     Seq
-	Delivery   DeliverySeq // sequence of the last delivery
-	Time       int64       // time of the last delivery, Unix nanoseconds
-	Deliveries uint32
-}
-
-// A ConsumerChange is one change of a consumer: its new positions, the messages
-// that became pending or were delivered again, and the messages that are no
-// longer pending.
-type ConsumerChange struct {
-	Delivered Position
-	AckFloor  Position
-	Pending   []PendingMessage
-	Settled   []Seq
-	// Attributes has those that were set or removed.
-	Attributes []Attribute `json:",omitempty"`
-}
-
 // A ConsumerState stores the state of one consumer. Logging, checkpoints and recovery
 // work as for Messages. Its owner defines the meaning of the state. One goroutine
 // owns it.
 type ConsumerState struct {
-	delivered Position
-	floor     Position
-	pending   pendingSet
-	edits     *consumerEdits // changes that are not logged yet; nil: none
-
-	attributes *attributeTable
+	consumerContent
+	edits *consumerEdits // changes that are not logged yet; nil: none
 
 	files      *Files // Dir is the folder with the two files; shared with other consumers
 	name       string
@@ -68,33 +33,10 @@ type ConsumerState struct {
 	scratch    []byte
 }
 
-// These are the kinds of a consumer's log records, see appendChange.
 const (
-	logConsumer       = 32 + iota
-	logConsumerAnew   // the record has the whole state
-	logAttributes     // logConsumer with attributes
-	logAttributesAnew // logConsumerAnew with attributes
-)
-
-// kind returns the kind of the change's record. whole means that it has the whole state.
-func (ch *ConsumerChange) kind(whole bool) uint8 {
-	kind := uint8(logConsumer)
-	if len(ch.Attributes) > 0 {
-		kind = logAttributes
-	}
-	if whole {
-		kind++
-	}
-	return kind
-}
-
-const (
-	magicConsumer   = 0x43534750 // "PGSC"
-	consumerVersion = 1
-	consumerHead    = 24
-	consumerMax     = 1 << 30
-
-	attributesVersion = 2 // of a file with attributes
+	magicConsumer = 0x43534750 // "PGSC"
+	consumerHead  = 24
+	consumerMax   = 1 << 30
 )
 
 type consumerCheckpoint struct {
@@ -138,7 +80,7 @@ func OpenConsumer(log Log, f *Files, name string) (*ConsumerState, uint64, error
 			failed = errors.Join(failed, fmt.Errorf("store: %s: %w", file, err))
 		} else if from < 0 || try.generation > c.generation {
 			from = i
-			c.pending, c.delivered, c.floor, c.attributes = try.pending, try.delivered, try.floor, try.attributes
+			c.consumerContent = try.consumerContent
 			c.generation, c.position, c.stale = try.generation, try.position, try.stale
 		}
 	}
@@ -216,84 +158,6 @@ func (c *ConsumerState) Apply(ch *ConsumerChange) error {
 	return nil
 }
 
-func (c *ConsumerState) apply(ch *ConsumerChange) {
-	c.delivered, c.floor = ch.Delivered, ch.AckFloor
-	for _, p := range ch.Pending {
-		c.pending.put(p)
-	}
-	for _, seq := range ch.Settled {
-		c.pending.remove(seq)
-	}
-	c.pending.tidy()
-	for _, a := range ch.Attributes {
-		c.setAttribute(a.Key, a.Value)
-	}
-}
-
-// Replay applies a record of the log. Errors: ErrCorrupt, ErrVersion.
-func (c *ConsumerState) Replay(kind uint8, payload []byte) error {
-	if kind < logConsumer || kind > logAttributesAnew {
-		return unknownRecord(kind)
-	}
-	e := spareEdits.Get().(*consumerEdits)
-	defer e.release()
-	ch := &e.change
-	whole := kind == logConsumerAnew || kind == logAttributesAnew
-	if !ch.decode(payload) || ch.kind(whole) != kind {
-		return ErrCorrupt
-	}
-	if whole {
-		c.pending, c.attributes = pendingSet{}, nil
-	}
-	c.apply(ch)
-	return nil
-}
-
-// appendChange encodes a change: uvarints of delivered and floor, then pending:
-// count, and for each message, delivery, time (zigzag), deliveries; then settled:
-// count and messages; then the attributes, if there are any.
-func appendChange(dst []byte, ch *ConsumerChange) []byte {
-	for _, p := range []Position{ch.Delivered, ch.AckFloor} {
-		dst = binary.AppendUvarint(dst, uint64(p.Delivery))
-		dst = binary.AppendUvarint(dst, uint64(p.Stream))
-	}
-	dst = binary.AppendUvarint(dst, uint64(len(ch.Pending)))
-	for _, p := range ch.Pending {
-		dst = binary.AppendUvarint(dst, uint64(p.Stream))
-		dst = binary.AppendUvarint(dst, uint64(p.Delivery))
-		dst = binary.AppendVarint(dst, p.Time)
-		dst = binary.AppendUvarint(dst, uint64(p.Deliveries))
-	}
-	dst = binary.AppendUvarint(dst, uint64(len(ch.Settled)))
-	for _, seq := range ch.Settled {
-		dst = binary.AppendUvarint(dst, uint64(seq))
-	}
-	if len(ch.Attributes) > 0 {
-		dst = appendAttributes(dst, ch.Attributes)
-	}
-	return dst
-}
-
-func (ch *ConsumerChange) decode(b []byte) bool {
-	r := &reader{b: b}
-	for _, p := range []*Position{&ch.Delivered, &ch.AckFloor} {
-		p.Delivery, p.Stream = DeliverySeq(r.number(math.MaxUint64)), Seq(r.number(math.MaxUint64))
-	}
-	for range r.count(4) {
-		p := PendingMessage{Stream: Seq(r.number(math.MaxUint64)), Delivery: DeliverySeq(r.number(math.MaxUint64))}
-		p.Time, p.Deliveries = r.signed(), uint32(r.number(math.MaxUint32))
-		ch.Pending = append(ch.Pending, p)
-	}
-	for range r.count(1) {
-		ch.Settled = append(ch.Settled, Seq(r.number(math.MaxUint64)))
-	}
-	if len(r.b) > 0 {
-		ch.Attributes = r.attributes(ch.Attributes)
-		r.bad = r.bad || len(ch.Attributes) == 0
-	}
-	return !r.bad && len(r.b) == 0
-}
-
 // encode returns the content of a consumer's file.
 //
 // Shape, little-endian: magic u32 | version u16 | cipher u8 | zero u8 | generation
@@ -328,7 +192,7 @@ func (c *ConsumerState) decode(b []byte) error {
 	if end < consumerHead || little.Uint32(b) != magicConsumer || xxhash.Sum64(b[:end]) != little.Uint64(b[end:]) {
 		return ErrCorrupt
 	}
-	if version := little.Uint16(b[4:]); version != consumerVersion && version != attributesVersion {
+	if version := little.Uint16(b[4:]); version < consumerVersion || version > consumerVersionMax {
 		return fmt.Errorf("%w: format %d", ErrVersion, version)
 	}
 	c.generation, c.position = little.Uint64(b[8:]), little.Uint64(b[16:])
@@ -370,15 +234,11 @@ func (c *ConsumerState) Checkpoint() {
 	if c.name == "" || c.next != nil || c.stopped != nil {
 		return
 	}
-	cp := &consumerCheckpoint{version: consumerVersion}
+	whole := c.Whole()
+	cp := &consumerCheckpoint{version: whole.version(), body: appendChange(nil, &whole)}
 	if c.log != nil {
 		cp.position = c.log.End()
 	}
-	all := c.Whole()
-	if len(all.Attributes) > 0 {
-		cp.version = attributesVersion
-	}
-	cp.body = appendChange(nil, &all)
 	c.next = cp
 }
 

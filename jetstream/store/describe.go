@@ -9,6 +9,10 @@ import (
 // DescribeRecord describes the content of a log record in words, for dumps.
 // payload may be invalid. The checksum of a message is not checked.
 func DescribeRecord(kind uint8, payload []byte) string {
+	var ch ConsumerChange
+	if isConsumerRecord(kind) && ch.decode(payload) {
+		return ch.describe()
+	}
 	switch kind {
 	case logMessage:
 		return describeMessage(payload)
@@ -17,18 +21,6 @@ func DescribeRecord(kind uint8, payload []byte) string {
 	case logLimits:
 		if l, ok := limitsOf(payload); ok {
 			return fmt.Sprintf("limits %+v", l)
-		}
-	case logConsumer:
-		var ch ConsumerChange
-		if ch.decode(payload) {
-			return fmt.Sprintf("consumer delivered %d/%d, floor %d/%d, %d pending, %d settled", ch.Delivered.Delivery,
-				ch.Delivered.Stream, ch.AckFloor.Delivery, ch.AckFloor.Stream, len(ch.Pending), len(ch.Settled))
-		}
-	case logAttributes, logAttributesAnew:
-		var ch ConsumerChange
-		if ch.decode(payload) {
-			return fmt.Sprintf("consumer delivered %d/%d, floor %d/%d, %d pending, %d settled, %d attributes", ch.Delivered.Delivery,
-				ch.Delivered.Stream, ch.AckFloor.Delivery, ch.AckFloor.Stream, len(ch.Pending), len(ch.Settled), len(ch.Attributes))
 		}
 	case logRemove, logErase, logCompact, logTruncate, logSkip, logLost, logBatch:
 		return describeNumbers(kind, payload)

@@ -100,6 +100,22 @@
 // takes over another operator key, and a stream in the clear is rewritten when it gets its
 // first key.
 //
+// # Adding a piece to a consumer's state
+//
+// Every copy of a state is one value, a ConsumerChange, from Whole to Replace. AppendRecord and Replay pass the same value
+// as bytes. So checkpoints, replicas, forced recovery, backups, migrations and exports need no change for a new piece.
+//
+//  1. Make the piece an Attribute. Give it a key in jetstream/consumer/attributes.go. Rewound in that file keeps the
+//     piece, unless you list the key there.
+//  2. Call SetAttribute and Attribute where you use the piece. Commit logs it with the other changes.
+//  3. Turn the piece on by a key "peregrine.*" in the consumer's metadata, or add its option to hasOwnState in
+//     internal/commands/migrate. In a cluster the option needs a feature level, because an older leader stores an unknown
+//     attribute and does not act on it.
+//
+// A new field changes the stored format: it needs a new kind of record and a new version of the file, all in
+// consumer_record.go. A field of PendingMessage also needs room in pending_set.go. The tests named TestWholeState* set
+// every field by reflection, and fail where a copy loses one.
+//
 // # Replicas
 //
 // A follower applies the records of its leader with ReplayFrom. A replica that lags gets the

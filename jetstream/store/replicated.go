@@ -109,22 +109,10 @@ func (s *Messages) copyRecord(dst []byte) {
 	}
 }
 
-// AppendRecord appends a log record with the whole state to dst. Replay of that record gives any
-// consumer the same state.
-func (c *ConsumerState) AppendRecord(dst []byte) (kind uint8, record []byte) {
-	e := spareEdits.Get().(*consumerEdits)
-	ch := &e.change
-	ch.Delivered, ch.AckFloor, ch.Pending = c.delivered, c.floor, c.AllPending(ch.Pending)
-	ch.Attributes = c.Attributes()
-	kind, dst = ch.kind(true), appendChange(dst, ch)
-	e.release()
-	return kind, dst
-}
-
 // release returns edits to the pool whose change has served as scratch memory.
 func (e *consumerEdits) release() {
 	if ch := &e.change; cap(ch.Pending)+cap(ch.Settled) <= math.MaxUint16 {
-		ch.Pending, ch.Settled, ch.Attributes = ch.Pending[:0], ch.Settled[:0], nil
+		ch.reset()
 		spareEdits.Put(e)
 	}
 }

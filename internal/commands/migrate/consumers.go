@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/nats-io/nats.go"
@@ -52,8 +53,14 @@ func (c *streamCopy) stateOf(info *api.ConsumerInfo, snapshot func() map[string]
 }
 
 // hasOwnState reports whether a consumer of Peregrine may have state that its info does not show.
+// Any setting of Peregrine counts, also one of a later version.
 func hasOwnState(c *api.ConsumerConfig) bool {
-	return len(c.MaxAckPendingPerSubject) > 0 || c.Metadata["peregrine.order_by"] != "" || c.Metadata["peregrine.dead_letters"] != ""
+	for key, value := range c.Metadata {
+		if strings.HasPrefix(key, "peregrine.") && value != "" {
+			return true
+		}
+	}
+	return len(c.MaxAckPendingPerSubject) > 0
 }
 
 // spentTime is the time of a pending message that has reached the limit of deliveries; see package consumer.

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 
 	"peregrine/internal/formats/catalog"
 	"peregrine/jetstream/engine"
@@ -118,8 +117,7 @@ func checkStream(s *engine.Shard, p *plan) error {
 	}
 	for _, plan := range p.consumers {
 		asset := s.Consumer(plan.id)
-		if asset == nil || asset.State.Delivered() != plan.state.Delivered || asset.State.AckFloor() != plan.state.AckFloor ||
-			!slices.Equal(asset.State.AllPending(nil), plan.state.Pending) || len(asset.State.Attributes()) != len(plan.state.Attributes) {
+		if asset == nil || !plan.state.Equal(new(asset.State.Whole())) {
 			return errVerify
 		}
 		if plan.config == nil {

@@ -1,11 +1,14 @@
 package joining
 
 import (
+	"encoding/json"
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
 	"peregrine/internal/formats/storedir"
+	"peregrine/internal/testworld/filled"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 )
@@ -86,5 +89,20 @@ func TestConsumersComeFromAllServers(t *testing.T) {
 	}
 	if want := "b[unplaced], acked of b 5 1, ahead of b 7 0, renewed of b 1 0, single of c 4 0, unplaced of b 0 0"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+func TestWholeStateComesFromAnotherServer(t *testing.T) {
+	want := filled.Struct[store.ConsumerChange]("Settled")
+	own, sent := report("a", 1, 9).consumer("C", 1, 0, 0), report("b", 1, 8).consumer("C", 1, 0, 0)
+	sent.Consumers[0].State = want
+	var received Report
+	text, err := json.Marshal(sent)
+	if err == nil {
+		err = json.Unmarshal(text, &received)
+	}
+	got := Decide(own, []*Report{own, &received}, []string{"c"}).Consumers
+	if err != nil || len(got) != 1 || !reflect.DeepEqual(got[0].State, want) {
+		t.Errorf("%v\ngot  %+v\nwant %+v", err, got, want)
 	}
 }

@@ -44,7 +44,7 @@ func (s *Stream) archiveConsumers(last uint64) []*backup.Consumer {
 	for _, c := range s.listed() {
 		cfg := *c.config
 		cfg.Name = c.handle.Name
-		list = append(list, &backup.Consumer{Config: &cfg, State: replica.ArchiveConsumer(c.asset.State, last)})
+		list = append(list, &backup.Consumer{Config: &cfg, State: replica.ArchivedState(c.asset.State.Whole(), last)})
 	}
 	slices.SortFunc(list, func(a, b *backup.Consumer) int { return strings.Compare(a.Config.Name, b.Config.Name) })
 	return list

@@ -17,10 +17,9 @@ func (j *Journal) EndFeed(cfg *api.StreamConfig, end *feed.End, consumers []*fee
 		}
 	}
 	for _, c := range consumers {
-		delivered := store.Position{Delivery: store.DeliverySeq(c.State.Delivered.Consumer), Stream: store.Seq(c.State.Delivered.Stream)}
-		start, err := catalog.StartOf(j.Messages(), c.Config, c.Created, delivered, false)
+		start, err := catalog.StartOf(j.Messages(), c.Config, c.Created, restoredPosition(c.State.Delivered), false)
 		if err == nil {
-			err = j.restoreConsumer(&c.Consumer, &ConsumerEntry{Created: c.Created.UTC(), Config: *c.Config, Start: start})
+			err = j.restoreConsumer(&ConsumerEntry{Created: c.Created.UTC(), Config: *c.Config, Start: start}, c.State)
 		}
 		if err != nil {
 			return err
@@ -35,8 +34,8 @@ func (j *Journal) EndFeed(cfg *api.StreamConfig, end *feed.End, consumers []*fee
 		if err != nil {
 			return err
 		}
-		position.State.Stand(store.Position{Delivery: store.DeliverySeq(end.State.LastSeq), Stream: store.Seq(end.Sources[index])}, store.Position{})
-		if err := position.State.Commit(); err != nil {
+		reached := store.Position{Delivery: store.DeliverySeq(end.State.LastSeq), Stream: store.Seq(end.Sources[index])}
+		if err := position.State.Replace(&store.ConsumerChange{Delivered: reached}); err != nil {
 			return err
 		}
 	}

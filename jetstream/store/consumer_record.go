@@ -1,0 +1,238 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+)
+
+// This file has the pieces of a consumer's state, and all code that copies, compares or encodes them one by one.
+// doc.go says how to add a piece.
+
+// A DeliverySeq counts a consumer's deliveries.
+type DeliverySeq uint64
+
+// A Position is a delivery: its own sequence and that of the message.
+type Position struct {
+	Delivery DeliverySeq
+	Stream   Seq
+}
+
+// A PendingMessage is a delivered message without an acknowledgement.
+type PendingMessage struct {
+	Stream     Seq
+	Delivery   DeliverySeq // sequence of the last delivery
+	Time       int64       // time of the last delivery, Unix nanoseconds
+	Deliveries uint32
+}
+
+// A ConsumerChange is one change of a consumer: its new positions, the messages
+// that became pending or were delivered again, and the messages that are no
+// longer pending. The change that leads from an empty state to a state is the whole state, see Whole.
+type ConsumerChange struct {
+	Delivered Position
+	AckFloor  Position
+	Pending   []PendingMessage
+	Settled   []Seq
+	// Attributes has those that were set or removed.
+	Attributes []Attribute `json:",omitempty"`
+}
+
+// consumerContent has the pieces of a ConsumerChange in the form that a ConsumerState works with.
+type consumerContent struct {
+	delivered  Position
+	floor      Position
+	pending    pendingSet
+	attributes *attributeTable
+}
+
+// Whole returns the whole state. Every copy of a consumer goes through Whole and Replace.
+func (c *ConsumerState) Whole() ConsumerChange { return c.whole(nil) }
+
+// whole is Whole with memory for the pending messages.
+func (c *ConsumerState) whole(room []PendingMessage) ConsumerChange {
+	return ConsumerChange{Delivered: c.delivered, AckFloor: c.floor, Pending: c.AllPending(room[:0]), Attributes: c.Attributes()}
+}
+
+// Replace gives the consumer a result of Whole as its state, and commits that. Errors: ErrStopped.
+func (c *ConsumerState) Replace(whole *ConsumerChange) error {
+	c.Clear()
+	for _, a := range c.Attributes() {
+		c.SetAttribute(a.Key, nil)
+	}
+	bySeq := func(p, q PendingMessage) int { return cmp.Compare(p.Stream, q.Stream) } // any other order is slow
+	for _, p := range slices.SortedFunc(slices.Values(whole.Pending), bySeq) {
+		c.Put(p)
+	}
+	for _, a := range whole.Attributes {
+		c.SetAttribute(a.Key, a.Value)
+	}
+	c.Stand(whole.Delivered, whole.AckFloor)
+	return c.Commit()
+}
+
+// Equal reports whether two changes have the same pieces, in the same order.
+func (ch *ConsumerChange) Equal(other *ConsumerChange) bool {
+	return bytes.Equal(appendChange(nil, ch), appendChange(nil, other))
+}
+
+// AppendRecord appends a log record with the whole state to dst. Replay of that record gives any
+// consumer the same state.
+func (c *ConsumerState) AppendRecord(dst []byte) (kind uint8, record []byte) {
+	e := spareEdits.Get().(*consumerEdits)
+	defer e.release()
+	whole := c.whole(e.change.Pending)
+	e.change.Pending = whole.Pending // the pool keeps the memory
+	return whole.kind(true), appendChange(dst, &whole)
+}
+
+// changeOf returns the change that the edits have made. The result is a part of e.
+func (c *ConsumerState) changeOf(e *consumerEdits) *ConsumerChange {
+	slices.Sort(e.seqs)
+	ch := &e.change
+	ch.Delivered, ch.AckFloor, ch.Attributes = c.delivered, c.floor, e.attributes
+	for _, seq := range slices.Compact(e.seqs) {
+		if p, ok := c.pending.get(seq); ok {
+			ch.Pending = append(ch.Pending, p)
+		} else if !e.cleared {
+			ch.Settled = append(ch.Settled, seq)
+		}
+	}
+	if e.cleared {
+		ch.Attributes = c.Attributes()
+	}
+	return ch
+}
+
+// reset empties a change, and keeps the memory of its lists of messages.
+func (ch *ConsumerChange) reset() {
+	*ch = ConsumerChange{Pending: ch.Pending[:0], Settled: ch.Settled[:0]}
+}
+
+func (c *ConsumerState) apply(ch *ConsumerChange) {
+	c.delivered, c.floor = ch.Delivered, ch.AckFloor
+	for _, p := range ch.Pending {
+		c.pending.put(p)
+	}
+	for _, seq := range ch.Settled {
+		c.pending.remove(seq)
+	}
+	c.pending.tidy()
+	for _, a := range ch.Attributes {
+		c.setAttribute(a.Key, a.Value)
+	}
+}
+
+// Replay applies a record of the log. Errors: ErrCorrupt, ErrVersion.
+func (c *ConsumerState) Replay(kind uint8, payload []byte) error {
+	if !isConsumerRecord(kind) {
+		return unknownRecord(kind)
+	}
+	e := spareEdits.Get().(*consumerEdits)
+	defer e.release()
+	ch := &e.change
+	whole := kind == logConsumerAnew || kind == logAttributesAnew
+	if !ch.decode(payload) || ch.kind(whole) != kind {
+		return ErrCorrupt
+	}
+	if whole {
+		c.consumerContent = consumerContent{}
+	}
+	c.apply(ch)
+	return nil
+}
+
+// These are the kinds of a consumer's log records, see appendChange.
+const (
+	logConsumer       = 32 + iota
+	logConsumerAnew   // the record has the whole state
+	logAttributes     // logConsumer with attributes
+	logAttributesAnew // logConsumerAnew with attributes
+)
+
+// kind returns the kind of the change's record. whole means that it has the whole state.
+func (ch *ConsumerChange) kind(whole bool) uint8 {
+	kind := uint8(logConsumer)
+	if len(ch.Attributes) > 0 {
+		kind = logAttributes
+	}
+	if whole {
+		kind++
+	}
+	return kind
+}
+
+func isConsumerRecord(kind uint8) bool { return kind >= logConsumer && kind <= logAttributesAnew }
+
+// These are the versions of a consumer's file.
+const (
+	consumerVersion    = 1
+	attributesVersion  = 2 // the state has attributes
+	consumerVersionMax = attributesVersion
+)
+
+// version returns the oldest version of a file that can hold a whole state.
+func (ch *ConsumerChange) version() uint16 {
+	if len(ch.Attributes) > 0 {
+		return attributesVersion
+	}
+	return consumerVersion
+}
+
+// appendChange encodes a change: uvarints of delivered and floor, then pending:
+// count, and for each message, delivery, time (zigzag), deliveries; then settled:
+// count and messages; then the attributes, if there are any.
+func appendChange(dst []byte, ch *ConsumerChange) []byte {
+	for _, p := range []Position{ch.Delivered, ch.AckFloor} {
+		dst = binary.AppendUvarint(dst, uint64(p.Delivery))
+		dst = binary.AppendUvarint(dst, uint64(p.Stream))
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(ch.Pending)))
+	for _, p := range ch.Pending {
+		dst = binary.AppendUvarint(dst, uint64(p.Stream))
+		dst = binary.AppendUvarint(dst, uint64(p.Delivery))
+		dst = binary.AppendVarint(dst, p.Time)
+		dst = binary.AppendUvarint(dst, uint64(p.Deliveries))
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(ch.Settled)))
+	for _, seq := range ch.Settled {
+		dst = binary.AppendUvarint(dst, uint64(seq))
+	}
+	if len(ch.Attributes) > 0 {
+		dst = appendAttributes(dst, ch.Attributes)
+	}
+	return dst
+}
+
+func (ch *ConsumerChange) decode(b []byte) bool {
+	r := &reader{b: b}
+	for _, p := range []*Position{&ch.Delivered, &ch.AckFloor} {
+		p.Delivery, p.Stream = DeliverySeq(r.number(math.MaxUint64)), Seq(r.number(math.MaxUint64))
+	}
+	for range r.count(4) {
+		p := PendingMessage{Stream: Seq(r.number(math.MaxUint64)), Delivery: DeliverySeq(r.number(math.MaxUint64))}
+		p.Time, p.Deliveries = r.signed(), uint32(r.number(math.MaxUint32))
+		ch.Pending = append(ch.Pending, p)
+	}
+	for range r.count(1) {
+		ch.Settled = append(ch.Settled, Seq(r.number(math.MaxUint64)))
+	}
+	if len(r.b) > 0 {
+		ch.Attributes = r.attributes(ch.Attributes)
+		r.bad = r.bad || len(ch.Attributes) == 0
+	}
+	return !r.bad && len(r.b) == 0
+}
+
+// describe returns the change in words, for dumps.
+func (ch *ConsumerChange) describe() string {
+	text := fmt.Sprintf("consumer delivered %d/%d, floor %d/%d, %d pending, %d settled", ch.Delivered.Delivery,
+		ch.Delivered.Stream, ch.AckFloor.Delivery, ch.AckFloor.Stream, len(ch.Pending), len(ch.Settled))
+	if len(ch.Attributes) > 0 {
+		text += fmt.Sprintf(", %d attributes", len(ch.Attributes))
+	}
+	return text
+}
