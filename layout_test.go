@@ -907,6 +907,15 @@ var edges = map[string]string{
 
 // testEdges lists imports that only the tests of a package may have.
 var testEdges = map[string]string{
+	"internal/commands/migrate → internal/testworld/filled":     "a consumer's state with every piece",
+	"internal/commands/storeimport → internal/testworld/filled": "a consumer's state with every piece",
+	"jetstream/consumer → internal/testworld/filled":            "a consumer's state with every piece",
+	"jetstream/engine → internal/testworld/filled":              "a consumer's state with every piece",
+	"jetstream/internal/joining → internal/testworld/filled":    "a consumer's state with every piece",
+	"jetstream/internal/replica → internal/testworld/filled":    "a consumer's state with every piece",
+	"jetstream/store → internal/testworld/filled":               "a consumer's state with every piece",
+	"jetstream/internal/replica → vfs":                          "a disk for restores",
+
 	"jetstream/internal/handover → jetstream/internal/scripted": "scripted tests",
 	"jetstream/internal/repair → jetstream/internal/scripted":   "scripted tests",
 	"jetstream/internal/growth → jetstream/internal/scripted":   "scripted tests",

@@ -138,6 +138,8 @@ func anyPull(body []byte) (PullRequest, error) {
 
 // Check compares a request with the configuration of its consumer. It returns the code and the
 // description of the status that refuses the request, or 0.
+//
+// Deprecated: The server does not use it.
 func (r *PullRequest) Check(c *ConsumerConfig) (code int, description string) {
 	switch {
 	case c.IsPush():

@@ -1,6 +1,8 @@
 package api
 
 // Check refuses to purge a stream that does not allow it.
+//
+// Deprecated: The server does not use it.
 func (r *StreamPurgeRequest) Check(c *StreamConfig) *Error {
 	return judge(
 		rule{c.Sealed, ErrStreamSealed, ""},
@@ -13,6 +15,8 @@ func (r *StreamPurgeRequest) Check(c *StreamConfig) *Error {
 func (r *StreamPurgeRequest) Valid() bool { return r.Sequence == 0 || r.Keep == 0 }
 
 // Check refuses to delete a message of a stream that does not allow it.
+//
+// Deprecated: The server does not use it.
 func (r *MsgDeleteRequest) Check(c *StreamConfig) *Error {
 	return judge(
 		rule{c.Sealed, ErrStreamSealed, ""},
@@ -38,6 +42,8 @@ func (r *MsgGetRequest) Valid() bool {
 // CheckDirect returns the status frame that refuses a direct get, or "". subject is the part of the
 // request's subject behind the name of the stream. If it is there, the body may not select a
 // message.
+//
+// Deprecated: The server does not use it.
 func (r *MsgGetRequest) CheckDirect(subject string) (status string) {
 	chosen := r.Seq > 0 || r.LastFor != "" || r.NextFor != "" || r.StartTime != nil || len(r.MultiLast) > 0
 	if subject != "" {

@@ -83,6 +83,8 @@ func (s *StreamSet) Remove(name string) {
 }
 
 // Names returns the names of all streams, in order.
+//
+// Deprecated: The server does not use it.
 func (s *StreamSet) Names() []string { return slices.Sorted(maps.Keys(s.streams)) }
 
 // ConsumerSet returns the consumers of a stream that exists.
@@ -223,6 +225,8 @@ func (s *ConsumerSet) Remove(name string) {
 }
 
 // Names returns the names of all consumers, in order.
+//
+// Deprecated: The server does not use it.
 func (s *ConsumerSet) Names() []string { return slices.Sorted(maps.Keys(s.consumers)) }
 
 func (s *ConsumerSet) Consumer(name string) *ConsumerConfig { return s.consumers[name] }

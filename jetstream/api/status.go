@@ -54,6 +54,8 @@ var endings = [...]string{
 
 // AppendEnding appends the status frame of an Ending: msgs messages and bytes bytes of the request
 // are left.
+//
+// Deprecated: The server does not use it.
 func AppendEnding(dst []byte, e Ending, msgs, bytes int) []byte {
 	dst = append(append(append(dst, "NATS/1.0 "...), endings[e]...), "\r\nNats-Pending-Messages: "...)
 	dst = strconv.AppendInt(dst, int64(msgs), 10)

@@ -64,6 +64,8 @@ func appendConsumerPrefix(dst []byte, domain, hash, stream, consumer string) []b
 }
 
 // AckPatterns returns the subjects that a consumer listens on for acks of both forms.
+//
+// Deprecated: The server does not use it.
 func AckPatterns(domain, hash, stream, consumer string) [2]string {
 	return [2]string{
 		string(append(AppendAckPrefix(nil, "", "", stream, consumer), "*.*.*.*.*"...)),
@@ -167,6 +169,8 @@ func cutToken(s []byte) (token, rest []byte) {
 
 // AppendFlowControl appends a flow control subject: prefix, of AppendFlowControlPrefix,
 // and four characters out of random.
+//
+// Deprecated: The server does not use it.
 func AppendFlowControl(dst, prefix []byte, random uint64) []byte {
 	return base62.Append(append(dst, prefix...), 4, random)
 }

@@ -362,6 +362,8 @@ func (l *Log) Full() bool {
 }
 
 // Damages returns the fenced ranges that Open and scrubs have found.
+//
+// Deprecated: The server does not use it.
 func (l *Log) Damages() []Damage {
 	l.mu.Lock()
 	defer l.mu.Unlock()

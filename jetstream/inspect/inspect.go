@@ -83,9 +83,13 @@ func (d *Directory) Close() {
 }
 
 // Streams returns the folders of streams.
+//
+// Deprecated: The server does not use it.
 func (d *Directory) Streams() []string { return d.streams }
 
 // Logs returns the folders of commit logs.
+//
+// Deprecated: The server does not use it.
 func (d *Directory) Logs() []string { return d.logs }
 
 const quarantineDir = "quarantine"

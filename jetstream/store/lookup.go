@@ -62,6 +62,8 @@ func (s *Messages) NextHeader(from Seq) (Seq, error) { return s.nextMarked(from,
 
 // NextFlagged is like NextHeader for messages that were stored with Message.Flagged.
 // These are the few messages that the owner needs again after a restart.
+//
+// Deprecated: The server does not use it.
 func (s *Messages) NextFlagged(from Seq) (Seq, error) { return s.nextMarked(from, slotFlag) }
 
 func (s *Messages) nextMarked(from Seq, mark uint32) (Seq, error) {

@@ -83,6 +83,8 @@ func (s *Messages) countMatches(f Filter, from, to Seq) (n uint64, err error) {
 }
 
 // FilteredState returns a summary of the matching messages at or after from.
+//
+// Deprecated: The server does not use it.
 func (s *Messages) FilteredState(f Filter, from Seq) (SimpleState, error) {
 	n, err := s.NumPending(f, from, false)
 	if n == 0 || err != nil {
@@ -124,6 +126,8 @@ func (s *Messages) AppendDeleted(out []uint64) []uint64 {
 }
 
 // SubjectState returns a summary of the messages on one literal subject.
+//
+// Deprecated: The server does not use it.
 func (s *Messages) SubjectState(name string) (SimpleState, error) {
 	v := s.subjects.FindString(name)
 	if v == nil {

@@ -35,6 +35,8 @@ const (
 // size, name, header, payload. The first entry is state.json. Then follow
 // consumers/<name>, then the messages by sequence with the subject as name, and at
 // the end an entry of zeros.
+//
+// Deprecated: Use package peregrine/jetstream/backup.
 type Snapshot struct {
 	s     *Messages
 	next  Seq
@@ -68,6 +70,8 @@ type archiveState struct {
 
 // Snapshot begins an archive of the stream and of the named consumers. consumer
 // returns the JSON to store for each of them. Errors: those of State.
+//
+// Deprecated: Use package peregrine/jetstream/backup.
 func (s *Messages) Snapshot(names []string, consumer func(name string) []byte) (*Snapshot, error) {
 	st, err := s.State()
 	if err != nil {
@@ -140,6 +144,8 @@ func (sn *Snapshot) Next(want int) ([]byte, error) {
 // consumer. If read is set, it is called for each message and sets TTL and Flagged according
 // to the message's header. Errors: ErrInvalid, ErrSequence if the stream is not empty, and
 // errors of r.
+//
+// Deprecated: Use package peregrine/jetstream/backup.
 func (s *Messages) Restore(r io.Reader, read func(*Message), consumer func(name string, content []byte) error) error {
 	if s.msgs > 0 || s.stopped != nil {
 		return fmt.Errorf("store: restore: %w", errors.Join(s.stopped, ErrSequence))

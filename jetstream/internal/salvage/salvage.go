@@ -113,7 +113,7 @@ func (s *Salvage) finish(source *engine.StreamAsset, last store.Seq) error {
 		}
 		asset, err := st.Journal().DefineConsumer(c.Entry)
 		if err == nil {
-			err = asset.State.Apply(salvagedState(c.Asset.State, source.Group().Reach().Gaps))
+			err = asset.State.Replace(salvagedState(c.Asset.State, source.Group().Reach().Gaps))
 		}
 		if err != nil {
 			return err

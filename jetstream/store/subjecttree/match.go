@@ -93,6 +93,8 @@ func (t *Tree[V]) Covers(pattern string) bool {
 // Match calls visit for the matching subjects in order until visit returns
 // false, and reports whether all of them were visited. visit must not change
 // the tree. An empty pattern matches the empty subject.
+//
+// Deprecated: Use Search, which can limit the cost.
 func (t *Tree[V]) Match(pattern string, visit func(subject string, value *V) bool) bool {
 	return t.Search(pattern, always, visit)
 }

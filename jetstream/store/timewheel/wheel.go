@@ -195,6 +195,8 @@ func (w *Wheel) Next() (int64, bool) { return w.low, w.count > 0 }
 
 // Expire removes the entries that are due at now and passes them to expired in
 // order.
+//
+// Deprecated: Use ExpireSome, which limits the cost.
 func (w *Wheel) Expire(now int64, expired func(Entry)) { w.ExpireSome(now, math.MaxInt, expired) }
 
 // ExpireSome is Expire for at most most entries, which need not be the earliest. more means that
