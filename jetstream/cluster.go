@@ -12,11 +12,11 @@ import (
 	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/catchup"
 	"peregrine/jetstream/internal/fabric"
 	"peregrine/jetstream/internal/forward"
-	"peregrine/jetstream/internal/founding"
 	"peregrine/jetstream/internal/gate"
 	"peregrine/jetstream/internal/lifecycle"
 	"peregrine/jetstream/internal/metagroup"
@@ -30,7 +30,7 @@ import (
 type member struct {
 	*peers.Cluster
 	js       *JetStream
-	identity *founding.File
+	identity *bootstrap.File
 	imported *storedir.Member // nil unless the directory comes from a member of a nats-server cluster
 	damaged  bool             // this start has found the commit log cut short or damaged
 	fabric   *fabric.Fabric
@@ -62,9 +62,9 @@ var errImportedMember = errors.New("this folder was imported from a member of a 
 // checkMembership refuses the directory of a member for a single server. It changes nothing, and returns whether the
 // directory belongs to a cluster.
 func checkMembership(disk vfs.FS, cluster *peers.Cluster) (known bool, err error) {
-	id, err := founding.Read(disk)
+	id, err := bootstrap.Read(disk)
 	if err == nil && id.Cluster != 0 && cluster == nil {
-		err = founding.ErrMember
+		err = bootstrap.ErrMember
 	}
 	if err == nil && cluster == nil {
 		if _, absent := disk.Stat(storedir.MemberName); absent == nil {
@@ -81,7 +81,7 @@ func (js *JetStream) newMember(cluster *peers.Cluster, disk vfs.FS, report *engi
 	if err != nil {
 		return nil, err
 	}
-	file, err := founding.Open(disk, report.Fresh, js.run.Random)
+	file, err := bootstrap.Open(disk, report.Fresh, js.run.Random)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (m *member) start(stored []*replica.Stored) {
 	m.metaGroup = m.host.MetaGroup()
 	m.node = metagroup.New(metagroup.Config{
 		Env: js.env, Clock: js.run.monotonic, Do: js.controller.Do, Network: m.fabric, Cluster: m.Cluster, File: m.identity, View: view,
-		Belongings: m.host, Imported: m.imported, Reserve: js.controller.Reserve, Advise: js.controller.Advise,
+		PreexistingStreams: m.host, Imported: m.imported, Reserve: js.controller.Reserve, Advise: js.controller.Advise,
 		Group: m.metaGroup, Host: m.host, LoadAccount: m.LoadAccount, UniqueTag: js.options.UniqueTag, DiskFull: js.engine.DiskFull,
 		MaxHAAssets: func() int { return int(js.maxHAAssets.Load()) },
 	})
@@ -194,7 +194,7 @@ func (o *Options) raft() raft.Options {
 }
 
 // update stores a change of the identity, unless JetStream is closed.
-func (m *member) update(change func(*founding.Identity)) error {
+func (m *member) update(change func(*bootstrap.Identity)) error {
 	if _, err := m.identity.Update(change); !errors.Is(err, fs.ErrClosed) {
 		return err
 	}
@@ -203,7 +203,7 @@ func (m *member) update(change func(*founding.Identity)) error {
 
 // rememberPeers stores how far the data directories of the peers have come, so that an older copy of one is refused.
 func (m *member) rememberPeers() {
-	err := m.update(func(id *founding.Identity) { id.Known = m.fabric.Known() })
+	err := m.update(func(id *bootstrap.Identity) { id.Known = m.fabric.Known() })
 	if failed := m.forgetful.Swap(err != nil); err != nil && !failed {
 		m.js.env.Log.Warnf("JetStream cannot %v", err)
 	}
@@ -215,7 +215,7 @@ func (m *member) rememberPeers() {
 // directory may be the wrong volume, and its streams with one replica would reuse acknowledged sequences.
 func (m *member) outdated(reason error) {
 	advice, restart := "JetStream restarts, and copies its replicas from the other servers", m.Restart
-	if err := m.update(func(id *founding.Identity) { id.Renew(m.js.run.Random) }); err != nil {
+	if err := m.update(func(id *bootstrap.Identity) { id.Renew(m.js.run.Random) }); err != nil {
 		advice, restart = fmt.Sprintf("give this server an empty store_dir (cannot %v)", err), nil
 	} else if restart == nil || !m.damaged {
 		advice, restart = "restart this server, which then copies its replicas from the other servers. "+

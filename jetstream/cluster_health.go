@@ -72,7 +72,7 @@ func (m *member) MetaTrouble() string {
 		return "JetStream meta layer write error: " + status.Err.Error()
 	case m.node.Malformed() != nil:
 		return "JetStream meta layer apply error: " + m.node.Malformed().Error()
-	case view.Server(view.Self()) == nil && ask(m.js, func(answer func(bool)) { answer(m.node.HasNamesake()) }):
+	case view.Server(view.Self()) == nil && ask(m.js, func(answer func(bool)) { answer(m.node.HasDuplicateName()) }):
 		return "JetStream has another server with this server_name"
 	case group.Leader == 0:
 		return strings.TrimSuffix("JetStream has not established contact with a meta leader: "+m.node.Waiting(), ": ")
@@ -133,7 +133,7 @@ func (m *member) whyClosed(s *assignment.Stream) string {
 func (m *member) replaces(s *assignment.Stream) bool {
 	view := m.node.View()
 	self := view.Server(view.Self())
-	return self != nil && s.Group != 0 && slices.ContainsFunc(s.Members, func(member assignment.Member) bool {
+	return self != nil && s.Group != 0 && slices.ContainsFunc(s.Assigned, func(member assignment.AssignedReplica) bool {
 		return slices.Contains(self.Former, member.Replica.Server())
 	})
 }

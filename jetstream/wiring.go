@@ -6,10 +6,10 @@ import (
 
 	"peregrine/internal/parts/drive"
 	"peregrine/jetstream/engine"
+	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/jetstream/internal/budget"
 	"peregrine/jetstream/internal/clock"
 	"peregrine/jetstream/internal/directory"
-	"peregrine/jetstream/internal/founding"
 	"peregrine/jetstream/internal/front"
 	"peregrine/jetstream/internal/health"
 	"peregrine/jetstream/internal/host"
@@ -56,10 +56,10 @@ func open(o Options, core Core, log Log, disk vfs.FS) (*JetStream, error) {
 		return nil, err
 	}
 	if report.Clustered && cluster == nil { // its identity was removed
-		return nil, errors.Join(founding.ErrMember, e.Close())
+		return nil, errors.Join(bootstrap.ErrMember, e.Close())
 	}
 	if report.Clustered && !known {
-		return nil, errors.Join(founding.ErrMissing, e.Close())
+		return nil, errors.Join(bootstrap.ErrMissing, e.Close())
 	}
 	js.engine, js.health = e, health.New(e, report, log)
 	js.countOpeningLosses(report)

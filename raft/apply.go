@@ -8,8 +8,14 @@ import (
 
 // Resume offers the entry again for which Machine.Apply has returned false.
 func (r *Replica) Resume() {
-	r.paused = false
+	r.unpause()
 	r.touch()
+}
+
+func (r *Replica) unpause() {
+	if r.applyState == applyPaused {
+		applyTransitions.Enter(&r.applyState, applyReady)
+	}
 }
 
 // apply passes the committed entries to the machine, and tells the library how far that has come.
@@ -26,10 +32,10 @@ func (r *Replica) apply() {
 		}
 		r.window.advance()
 	}
-	if ahead && !r.leads && !r.Ahead() {
+	if ahead && r.serveState == following && !r.Ahead() {
 		r.changeDue = true
 	}
-	if r.node != nil && !r.installing && r.window.applied > from {
+	if r.running() && r.applyState != installing && r.window.applied > from {
 		if err := r.reportApplied(from); err != nil {
 			r.stop(err)
 		}
@@ -48,7 +54,7 @@ func (r *Replica) reportApplied(from Index) (err error) {
 }
 
 func (r *Replica) mayApply() bool {
-	return r.node != nil && r.window.applied < r.appliable && !r.paused && !r.postponed && !r.reloading && !r.installing
+	return r.running() && r.window.applied < r.appliable && r.applyState == applyReady && !r.postponed
 }
 
 func (r *Replica) applyEntry(e *pb.Entry) (done bool) {
@@ -64,33 +70,40 @@ func (r *Replica) applyEntry(e *pb.Entry) (done bool) {
 		return true
 	}
 	r.shard.budget -= entryBytes(e)
-	r.applying, r.paused = true, true // Apply may call Resume
+	applyTransitions.Enter(&r.applyState, applyPaused) // before the call, because Apply may call Resume
+	r.applying = true
 	done = r.machine.Apply(Entry{index, term, e.Data})
-	r.applying, r.paused = false, r.paused && !done
-	return done && r.node != nil
+	r.applying = false
+	if done {
+		r.unpause()
+	}
+	return done && r.running()
 }
 
 // Reload gives up the changes that are not committed, see Machine.Reload. A former leader needs it before it can
 // restore a snapshot, or write a checkpoint without a quorum. A current leader gets Follow, and later Lead again.
 func (r *Replica) Reload() {
-	if r.node == nil || r.reloading || r.installing {
+	if !r.running() || r.rebuilding() {
 		return
 	}
 	r.shard.stats.Reloads++
-	r.reloading, r.reloadDue, r.capturing, r.paused, r.tip = true, true, false, false, position{}
+	applyTransitions.Enter(&r.applyState, reloadDue)
+	r.stepDown()
+	r.capturing, r.tip = false, position{}
 	r.touch()
-	if o := r.office; o != nil {
-		o.serving, o.wanted = false, nil
-		for i := range o.followers {
-			r.SnapshotSent(o.followers[i].id, false)
+	if ls := r.lead; ls != nil {
+		ls.wanted = nil
+		for i := range ls.followers {
+			r.SnapshotSent(ls.followers[i].id, false)
 		}
 	}
 }
 
 func (r *Replica) requestReload() {
-	if r.reloadDue {
-		if r.demote(); r.node != nil {
-			r.reloadDue = false
+	if r.applyState == reloadDue {
+		r.demote()
+		if r.running() {
+			applyTransitions.Enter(&r.applyState, reloadRunning)
 			r.machine.Reload(r.window.applied)
 		}
 	}
@@ -100,9 +113,9 @@ func (r *Replica) requestReload() {
 // right entry, the replica stops with ErrLostState. Errors: ErrInvalid if no reload runs, or the reason of a stop.
 func (r *Replica) Reloaded(rec *Recovery) error {
 	switch {
-	case r.node == nil:
+	case !r.running():
 		return r.err
-	case !r.reloading || r.reloadDue || !rec.reload || rec.upTo != r.window.applied:
+	case r.applyState != reloadRunning || !rec.reload || rec.upTo != r.window.applied:
 		return fmt.Errorf("%w: not the reload that was asked for", ErrInvalid)
 	}
 	if err := rec.Finish(); err != nil {
@@ -110,7 +123,7 @@ func (r *Replica) Reloaded(rec *Recovery) error {
 	} else if rec.group != r.group || rec.id != r.id || rec.window.term(rec.upTo) != r.window.term(rec.upTo) {
 		r.lose("a reload has read other entries")
 	}
-	r.reloading = false
+	applyTransitions.Enter(&r.applyState, applyReady)
 	r.touch()
 	return r.err
 }

@@ -28,9 +28,9 @@ type Checkpoint struct {
 // Errors: ErrBusy during another checkpoint, a reload or a restore, and within Apply and Checkpoint; the reason of a stop.
 func (r *Replica) BeginCheckpoint() (Index, error) {
 	switch {
-	case r.node == nil:
+	case !r.running():
 		return 0, r.err
-	case r.capturing || r.reloading || r.installing || r.applying:
+	case r.capturing || r.rebuilding() || r.applying:
 		return 0, ErrBusy
 	}
 	r.capturing, r.checkpoint = true, r.Tip()
@@ -39,7 +39,7 @@ func (r *Replica) BeginCheckpoint() (Index, error) {
 }
 
 func (r *Replica) finishCheckpoint() {
-	if r.node != nil && r.capturing && r.checkpoint == r.window.applied {
+	if r.running() && r.capturing && r.checkpoint == r.window.applied {
 		r.capturing, r.applying = false, true
 		r.machine.Checkpoint(r.makeCheckpoint())
 		r.applying = false
@@ -52,8 +52,8 @@ func (r *Replica) makeCheckpoint() Checkpoint {
 }
 
 func (r *Replica) requestSnapshots() {
-	for i := 0; r.office != nil && i < len(r.office.followers); i++ {
-		if f := &r.office.followers[i]; f.wantsSnapshot {
+	for i := 0; r.lead != nil && i < len(r.lead.followers); i++ {
+		if f := &r.lead.followers[i]; f.wantsSnapshot {
 			f.wantsSnapshot = false
 			if !r.isLost(f.id) {
 				r.machine.SendSnapshot(f.id)
@@ -66,7 +66,7 @@ func (r *Replica) requestSnapshots() {
 // that state, for Restore. Errors: ErrNotLeader; ErrInvalid if the checkpoint does not have that member.
 func (r *Replica) Offer(c Checkpoint, to ReplicaID) ([]byte, error) {
 	switch {
-	case r.office == nil:
+	case r.lead == nil:
 		return nil, ErrNotLeader
 	case to == r.id || !slices.Contains(c.members.all(), to):
 		return nil, fmt.Errorf("%w: %v is no other member at index %d", ErrInvalid, to, c.Index)
@@ -78,7 +78,7 @@ func (r *Replica) Offer(c Checkpoint, to ReplicaID) ([]byte, error) {
 // SnapshotSent ends Machine.SendSnapshot. ok means that the member has got the whole snapshot. If the member still
 // lags, another SendSnapshot follows.
 func (r *Replica) SnapshotSent(to ReplicaID, ok bool) {
-	f := r.office.follower(to)
+	f := r.lead.follower(to)
 	if f == nil {
 		return
 	}
@@ -103,18 +103,18 @@ func (r *Replica) Restore(from ServerID, offer []byte) (c Checkpoint, err error)
 	switch {
 	case err != nil:
 		return c, err
-	case r.node == nil:
+	case !r.running():
 		return c, r.err
 	case b.term < r.term:
 		return c, ErrNotNeeded
 	case r.Ahead():
 		r.Reload()
 		return c, ErrAhead
-	case r.reloading || r.installing || r.leads || r.applying:
+	case r.rebuilding() || r.serveState != following || r.applying:
 		return c, ErrBusy
 	case !r.step(b.toLibrary()):
 		return c, r.err
-	case !r.installing:
+	case r.applyState != installing:
 		return c, ErrNotNeeded
 	}
 	return r.makeCheckpoint(), nil
@@ -144,16 +144,18 @@ func (r *Replica) beginInstall(m *pb.Message) {
 	meta := m.Snapshot.GetMetadata()
 	r.window.reset(position{Index(meta.GetIndex()), Term(meta.GetTerm())})
 	r.members, r.appliable, r.installed = membersOf(meta.GetConfState()), r.window.applied, m.Responses
-	r.installing, r.capturing, r.paused, r.changeDue = true, false, false, true
+	applyTransitions.Enter(&r.applyState, installing)
+	r.capturing, r.changeDue = false, true
 	r.serial++ // later records do not continue any older checkpoint
 }
 
 // Restored reports that the checkpoint from Restore is durable, and that the machine has its state. Only now does the
 // leader get an answer.
 func (r *Replica) Restored() {
-	if r.installing && r.node != nil {
+	if r.applyState == installing && r.running() {
 		r.hold(r.installed)
-		r.installing, r.installed = false, nil
+		r.installed = nil
+		applyTransitions.Enter(&r.applyState, applyReady)
 		r.touch()
 	}
 }

@@ -19,7 +19,7 @@ const lostDiverged = 1
 // Diverge stops the replica with ErrDiverged, also for later starts. A machine calls it if a committed entry or a snapshot
 // contradicts its state.
 func (r *Replica) Diverge(why string) {
-	if r.node != nil {
+	if r.running() {
 		r.write(appendNumbers(r.beginRecord(recordLost), lostDiverged), nil)
 		r.stop(fmt.Errorf("%w: %s", ErrDiverged, why))
 	}
@@ -27,17 +27,17 @@ func (r *Replica) Diverge(why string) {
 
 // Roster returns a number that changes with the list of SetLiving, and so before each rescue. It is 0 without a list.
 func (r *Replica) Roster() uint64 {
-	if r.roster == nil {
+	if r.live == nil {
 		return 0
 	}
-	return r.roster.digest
+	return r.live.digest
 }
 
 // diverges handles a message that proves two histories, and reports whether b is one.
 func (r *Replica) diverges(b *body) bool {
 	switch {
 	case b.term < r.term:
-	case b.kind == kindAppendAnswer && b.term == r.term && !b.flag && r.office.follower(b.from) != nil && b.index > r.window.last():
+	case b.kind == kindAppendAnswer && b.term == r.term && !b.flag && r.lead.follower(b.from) != nil && b.index > r.window.last():
 		// The member has committed entries that this leader never had. No elected leader has the first term, so the member stops.
 		r.shard.send(r.group, &body{kind: kindBeat, from: r.id, to: b.from, term: r.term, commit: b.index, logTerm: 1})
 	case b.kind == kindBeat:

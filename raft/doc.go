@@ -4,7 +4,7 @@
 //
 // # Words
 //
-//	replica     the local member of a group
+//	replica     this server's copy of a group
 //	machine     the state that a replica keeps equal to the others, such as a stream with its consumers
 //	generation  tells a replica from earlier ones of its group on the same server
 //	ahead       the machine holds its own proposals, and they are not known to be committed
@@ -26,6 +26,8 @@
 //
 // A turn of a shard calls SetPeer, Receive, Synced and SetFull for all that has happened, then lets the leading
 // machines work, and then calls Step. Step must also run while the log is full, and at the time that it has returned.
+//
+// state.go has the states of a replica, and the cause of each transition.
 //
 // # Attaching a machine
 //

@@ -14,7 +14,7 @@ func (r *Replica) setLeader(leader ReplicaID, oldTerm Term) {
 	if r.leader != 0 && r.term > oldTerm {
 		r.cause = CauseElection
 	}
-	if r.office != nil && r.role != Leader {
+	if r.lead != nil && r.role != Leader {
 		switch {
 		case r.term > oldTerm:
 		case r.members.votes(r.id):
@@ -22,14 +22,15 @@ func (r *Replica) setLeader(leader ReplicaID, oldTerm Term) {
 		default:
 			r.cause = CauseRemoved
 		}
-		r.office = nil
+		r.stepDown()
+		r.lead = nil
 		r.tellAll(r.members.all(), kindResign, oldTerm)
 	}
-	if r.office == nil && r.role == Leader {
-		r.takeOffice()
+	if r.lead == nil && r.role == Leader {
+		r.becomeLeader()
 	}
 	if leader != 0 {
-		r.attempts, r.founder = 0, false
+		r.attempts, r.preferred = 0, false
 		r.cancelCampaign()
 	}
 	r.changeDue = r.changeDue || leader != r.leader
@@ -48,7 +49,7 @@ func (r *Replica) forgetLeader(cause Cause) {
 func (r *Replica) askedForVote(b *body) {
 	last := r.window.last()
 	switch lastTerm := r.window.term(last); {
-	case r.office != nil:
+	case r.lead != nil:
 		r.wake(b.from)
 	case b.from == r.leader && b.term > r.term:
 		r.forgetLeader(CauseResigned)
@@ -59,7 +60,7 @@ func (r *Replica) askedForVote(b *body) {
 
 // planCampaign sets or stops the timer for the next campaign, and completes a transfer.
 func (r *Replica) planCampaign() {
-	able := !r.reloading && !r.installing && r.members.votes(r.id)
+	able := !r.rebuilding() && r.members.votes(r.id)
 	if r.takeOver && able && r.window.applied == r.commit {
 		r.takeOver = false
 		r.step((&body{kind: kindTakeOver, from: r.leader, to: r.id, term: r.term}).toLibrary())
@@ -67,7 +68,7 @@ func (r *Replica) planCampaign() {
 		return
 	}
 	switch {
-	case r.leader != 0 || r.reloading || r.installing || !r.mayWin():
+	case r.leader != 0 || r.rebuilding() || !r.mayWin():
 		r.cancelCampaign()
 	case r.heapSlot == 0:
 		r.campaignAt = r.shard.now + r.campaignDelay()*stretch(len(r.shard.campaigns))
@@ -77,7 +78,7 @@ func (r *Replica) planCampaign() {
 
 // campaignDelay returns a random delay that grows with the attempts.
 func (r *Replica) campaignDelay() time.Duration {
-	if r.attempts == 0 && (r.founder || len(r.members.Voters)+len(r.members.Outgoing) == 1) {
+	if r.attempts == 0 && (r.preferred || len(r.members.Voters)+len(r.members.Outgoing) == 1) {
 		return 0
 	}
 	span := (r.shard.options.Heartbeat + r.roundTrip()) << r.attempts
@@ -85,20 +86,20 @@ func (r *Replica) campaignDelay() time.Duration {
 	if r.attempts > 0 {
 		delay += span
 	}
-	if r.reluctant {
-		delay += reluctance * (r.shard.options.Heartbeat + r.roundTrip())
+	if r.lowPriority {
+		delay += lowPriorityDelay * (r.shard.options.Heartbeat + r.roundTrip())
 	}
 	return delay
 }
 
-// reluctance is the further delay of a reluctant replica's campaigns, in heartbeats.
-const reluctance = 10
+// lowPriorityDelay is the further delay of campaigns with a low election priority, in heartbeats.
+const lowPriorityDelay = 10
 
 // SetReluctant delays the campaigns of the replica by ten heartbeats, so that another voter wins if one can. The
 // replica still votes, and accepts a transfer.
-func (r *Replica) SetReluctant(reluctant bool) {
-	if r.reluctant != reluctant {
-		r.reluctant = reluctant
+func (r *Replica) SetReluctant(lowPriority bool) {
+	if r.lowPriority != lowPriority {
+		r.lowPriority = lowPriority
 		r.cancelCampaign()
 		r.touch()
 	}
@@ -135,7 +136,7 @@ func (s *Shard) startCampaigns() {
 		r.attempts = min(r.attempts+1, attemptsMax)
 		r.touch()
 		// A new campaign would void the last one while that still waits for a slow disk.
-		if len(r.held) == 0 && !r.reloading && !r.installing {
+		if len(r.held) == 0 && !r.rebuilding() {
 			s.stats.Campaigns++
 			r.campaign()
 		}

@@ -21,11 +21,11 @@ func (s *Shard) exchange() {
 		r := s.list[s.exchanged]
 		s.exchanged++
 		switch {
-		case r.office != nil && !r.busy:
-			for i := range r.office.followers {
-				r.tell(r.office.followers[i].id, kindLeading, r.term)
+		case r.lead != nil && !r.busy:
+			for i := range r.lead.followers {
+				r.tell(r.lead.followers[i].id, kindLeading, r.term)
 			}
-		case r.office == nil && r.leader != 0:
+		case r.lead == nil && r.leader != 0:
 			r.tell(r.leader, kindFollowing, r.term)
 		}
 	}
@@ -34,7 +34,7 @@ func (s *Shard) exchange() {
 // receiveNotice handles the messages that the library does not know. They wake a leader, end the trust in one, or
 // delay reads (question.go), so a late notice costs time and never safety.
 func (r *Replica) receiveNotice(b *body) {
-	f := r.office.follower(b.from)
+	f := r.lead.follower(b.from)
 	switch b.kind {
 	case kindLeading:
 		r.raiseGoal(b.term, b.commit)
@@ -45,7 +45,7 @@ func (r *Replica) receiveNotice(b *body) {
 			r.window.trim(r.floor)
 		}
 	case kindFollowing:
-		if r.office == nil || b.term > r.term {
+		if r.lead == nil || b.term > r.term {
 			r.tell(b.from, kindResign, b.term)
 		} else if f != nil && (f.absent || b.term < r.term || b.commit < f.commit && !r.busy) {
 			r.wake(b.from)
@@ -55,7 +55,8 @@ func (r *Replica) receiveNotice(b *body) {
 			r.forgetLeader(CauseResigned)
 		}
 	case kindWake:
-		if r.wake(b.from); (r.founder || r.stranded()) && r.role != Candidate {
+		r.wake(b.from)
+		if (r.preferred || r.stranded()) && r.role != Candidate {
 			r.hastenCampaign() // another replica has been created
 		}
 	case kindAskCommit:

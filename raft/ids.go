@@ -52,7 +52,7 @@ var (
 	ErrNotNeeded = errors.New("raft: the snapshot is not needed")
 	// ErrLostState means that the replica may have forgotten a vote or an entry. Its id must never be used again.
 	ErrLostState = errors.New("raft: the replica has lost state")
-	// ErrNoState means that no record of the replica became durable. It may be founded or joined again.
+	// ErrNoState means that no record of the replica became durable. It may be bootstrapped or joined again.
 	ErrNoState = errors.New("raft: the replica has no stored state")
 	// ErrFailed means that the library has refused its input. The stored state of the replica is still valid.
 	ErrFailed = errors.New("raft: the replica has failed")

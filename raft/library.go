@@ -51,7 +51,7 @@ func catch(err *error) {
 // do calls the library and handles all its results, so the fields of the replica always agree with the library. It
 // never calls the machine. It returns false if the replica has stopped.
 func (r *Replica) do(call func(*etcd.RawNode)) bool {
-	if r.node == nil {
+	if !r.running() {
 		return false
 	}
 	ready, err := r.guarded(call)
@@ -61,9 +61,9 @@ func (r *Replica) do(call func(*etcd.RawNode)) bool {
 	}
 	r.touch()
 	r.observe(&ready)
-	if r.office != nil {
+	if r.lead != nil {
 		r.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
-			if f := r.office.follower(ReplicaID(id)); f != nil {
+			if f := r.lead.follower(ReplicaID(id)); f != nil {
 				f.match, f.state = Index(p.Match), p.State
 			}
 		})
@@ -106,9 +106,9 @@ func (r *Replica) observe(ready *etcd.Ready) {
 	if ready.HardState != nil || ready.SoftState != nil {
 		r.showTerm()
 	}
-	if r.office != nil {
+	if r.lead != nil {
 		for _, read := range ready.ReadStates {
-			r.office.confirm(read.RequestCtx)
+			r.lead.confirm(read.RequestCtx)
 		}
 	}
 }
@@ -123,7 +123,7 @@ func (r *Replica) dispatch(messages []*pb.Message) {
 		case pb.MsgStorageApply:
 			r.appliable = Index(m.Entries[len(m.Entries)-1].GetIndex())
 		case pb.MsgSnap:
-			r.office.follower(ReplicaID(m.GetTo())).wantsSnapshot = true
+			r.lead.follower(ReplicaID(m.GetTo())).wantsSnapshot = true
 		case pb.MsgVote:
 			// The library would send this at once. The candidate could then win with the votes of others, send
 			// entries, crash before its term is on disk, and win the same term again with other entries.
@@ -201,17 +201,17 @@ func (r *Replica) send(m *pb.Message) {
 	case kindAppendAnswer, kindBeatAnswer:
 		b.commit = r.commit
 	case kindBeat:
-		if r.spares(r.office.follower(b.to)) {
+		if r.spares(r.lead.follower(b.to)) {
 			return
 		}
 		b.logTerm, b.index = r.window.term(b.commit), r.commit
-		if f := r.office.follower(b.to); f != nil && f.state == tracker.StateReplicate {
-			b.index = r.office.olderCommit // the beat can overtake newer entries
+		if f := r.lead.follower(b.to); f != nil && f.state == tracker.StateReplicate {
+			b.index = r.lead.olderCommit // the beat can overtake newer entries
 		}
 	case kindAppend:
 		// The answer to a commit index would be a third of all frames when one client writes at a time. The next
 		// tick asks for it if no entry follows, and the append after the answer to that tick repairs losses.
-		f := r.office.follower(b.to)
+		f := r.lead.follower(b.to)
 		b.flag = len(b.entries) == 0 && !r.shard.repairing && f != nil && f.state == tracker.StateReplicate
 		b.extra = uint64(r.floor)
 		for len(b.entries) > appendEntriesMax {
@@ -263,7 +263,7 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 
 // Snapshot only lets the library ask for a snapshot. The machine sends the real one, which may be newer.
 func (s *storage) Snapshot() (*pb.Snapshot, error) {
-	if s.reloading {
+	if (*Replica)(s).reloading() {
 		return nil, etcd.ErrSnapshotTemporarilyUnavailable
 	}
 	return snapshotOf((*Replica)(s).appliedPosition(), s.members), nil

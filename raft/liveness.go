@@ -14,7 +14,7 @@ import (
 // So both ends of a link that works in one direction see it as down.
 //
 // A server that lacks CPU is late, but it is better than an election in each of its groups. So the tolerated silence
-// grows with the recent delays of the peer's heartbeats and of this server's own timer, see patience.
+// grows with the recent delays of the peer's heartbeats and of this server's own timer, see silenceTimeout.
 type Liveness struct {
 	options    LivenessOptions
 	peers      []*contact // by id
@@ -81,8 +81,8 @@ const (
 	delayHalfLife = 10 * time.Second
 	// delayFactor is the silence that a recent delay adds, as a multiple of that delay.
 	delayFactor = 4
-	// patienceFactor bounds the tolerated silence, as a multiple of LivenessOptions.Silence.
-	patienceFactor = 4
+	// timeoutFactor bounds the tolerated silence, as a multiple of LivenessOptions.Silence.
+	timeoutFactor = 4
 )
 
 func (d delay) value(now time.Duration) time.Duration {
@@ -191,7 +191,7 @@ func (l *Liveness) Receive(now time.Duration, from ServerID, frame []byte) error
 			return nil
 		}
 		c.known, c.heard = Known{Start: h.start, Run: run}, false
-	} else if gap := now - c.heardAt; c.heardAt > 0 && gap < patienceFactor*l.options.Silence { // a longer gap was an outage
+	} else if gap := now - c.heardAt; c.heardAt > 0 && gap < timeoutFactor*l.options.Silence { // a longer gap was an outage
 		c.delay.note(now, gap-l.options.Heartbeat)
 	}
 	c.known.Position = max(c.known.Position, h.position)
@@ -221,7 +221,7 @@ func (l *Liveness) Step(now time.Duration) (next time.Duration) {
 	}
 	next = l.beatAt
 	for _, c := range l.peers {
-		if silentAt := c.heardAt + l.patience(now, c, deaf); c.heard && now < silentAt {
+		if silentAt := c.heardAt + l.silenceTimeout(now, c, deaf); c.heard && now < silentAt {
 			next = min(next, silentAt)
 		} else {
 			c.heard = false
@@ -239,7 +239,7 @@ func (l *Liveness) excuse(now, late time.Duration) {
 	for _, c := range l.peers {
 		c.heardAt = min(c.heardAt+late, now)
 	}
-	if late < patienceFactor*l.options.Silence {
+	if late < timeoutFactor*l.options.Silence {
 		l.delay.note(now, late)
 	}
 	if late > l.options.Silence {
@@ -247,14 +247,14 @@ func (l *Liveness) excuse(now, late time.Duration) {
 	}
 }
 
-// patience returns the silence after which a peer is down. deaf means that all peers are late. The cause is then
+// silenceTimeout returns the silence after which a peer is down. deaf means that all peers are late. The cause is then
 // probably here, and this server could win no election anyway.
-func (l *Liveness) patience(now time.Duration, c *contact, deaf bool) time.Duration {
+func (l *Liveness) silenceTimeout(now time.Duration, c *contact, deaf bool) time.Duration {
 	silence := l.options.Silence
 	if deaf && len(l.peers) > 1 {
 		silence *= 2
 	}
-	return min(silence+delayFactor*max(c.delay.value(now), l.delay.value(now)), patienceFactor*l.options.Silence) +
+	return min(silence+delayFactor*max(c.delay.value(now), l.delay.value(now)), timeoutFactor*l.options.Silence) +
 		roundTripFactor*c.trips.value().Truncate(defaultHeartbeat/2)
 }
 

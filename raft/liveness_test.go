@@ -42,8 +42,8 @@ func (l *listener) run(d time.Duration, peers ...ServerID) {
 	}
 }
 
-// wantPatience checks after which silence peer 2 is down, while the given peers go on.
-func (l *listener) wantPatience(want time.Duration, others ...ServerID) {
+// wantTimeout checks after which silence peer 2 is down, while the given peers go on.
+func (l *listener) wantTimeout(want time.Duration, others ...ServerID) {
 	l.t.Helper()
 	from := l.now
 	for l.up[2] && l.now-from < time.Minute {
@@ -54,28 +54,28 @@ func (l *listener) wantPatience(want time.Duration, others ...ServerID) {
 	}
 }
 
-func TestPatienceFollowsRecentDelays(t *testing.T) {
+func TestTimeoutFollowsRecentDelays(t *testing.T) {
 	const ms = time.Millisecond
-	newListener(t).wantPatience(500*ms, 3)
-	newListener(t).wantPatience(1000 * ms) // all peers are silent
+	newListener(t).wantTimeout(500*ms, 3)
+	newListener(t).wantTimeout(1000 * ms) // all peers are silent
 
 	l := newListener(t) // the peer has lacked CPU
 	l.run(300*ms, 3)
 	l.run(time.Second, 2, 3)
-	l.wantPatience(1700*ms, 3)
+	l.wantTimeout(1700*ms, 3)
 
 	l = newListener(t) // this server has lacked CPU
 	l.now += 300 * ms
 	l.run(time.Second, 2, 3)
-	l.wantPatience(1700*ms, 3)
+	l.wantTimeout(1700*ms, 3)
 
-	l = newListener(t) // the patience is bounded, and a delay is forgotten
+	l = newListener(t) // the timeout is bounded, and a delay is forgotten
 	l.now += 1500 * ms
 	l.run(time.Second, 2, 3)
-	l.wantPatience(2*time.Second, 3)
+	l.wantTimeout(2*time.Second, 3)
 	l.run(100*time.Second, 3)
 	l.run(time.Second, 2, 3) // an outage is no delay
-	l.wantPatience(600*ms, 3)
+	l.wantTimeout(600*ms, 3)
 }
 
 func TestPauseIsNoSignOfStuckShards(t *testing.T) {

@@ -76,7 +76,7 @@ type Spec struct {
 	Machine Machine
 	Log     Log
 	// OnlyInStart is for replicas in memory. It is the Identity.Start for which the replica's id was issued. In
-	// any other start the replica has lost its state, and it cannot be founded or joined.
+	// any other start the replica has lost its state, and it cannot be bootstrapped or joined.
 	OnlyInStart uint64
 	// Borrows promises that the machine reads no Entry.Data after Apply has returned true, and the log no body after
 	// its sync. The shard then reuses that memory.

@@ -8,7 +8,7 @@ import "slices"
 func (r *Replica) SetVotersByMajority(voters []ReplicaID) error {
 	err := r.SetVoters(voters)
 	if err == nil {
-		r.office.lenient = true
+		r.lead.lenient = true
 	}
 	return err
 }
@@ -20,13 +20,13 @@ func (r *Replica) votersWithoutAbsent(wanted []ReplicaID) []ReplicaID {
 	promoted := without(wanted, present)
 	ready := slices.DeleteFunc(slices.Clone(promoted), func(id ReplicaID) bool { return !r.caughtUp(id) })
 	up := func(id ReplicaID) bool { return r.shard.peers[id.Server()] != nil }
-	if r.office.rescuing || slices.ContainsFunc(without(promoted, ready), up) {
+	if r.lead.rescue == rescueRunning || slices.ContainsFunc(without(promoted, ready), up) {
 		return nil
 	}
 	sound := slices.DeleteFunc(slices.Clone(present), r.isLost)
 	replaces := len(ready) > 0 && len(sound) < len(present)
 	switch next := slices.Concat(sound, ready); {
-	case r.office.lenient && len(without(sound, wanted)) == 0 && (replaces || len(sound) == len(present)):
+	case r.lead.lenient && len(without(sound, wanted)) == 0 && (replaces || len(sound) == len(present)):
 		return wanted
 	case replaces && checkVoters(next) == nil: // the successor of a lost voter does not wait for the end of a move
 		return next

@@ -42,7 +42,7 @@ func (r *Replica) SetMembers(voters, learners []ReplicaID) error {
 	if !r.serving() {
 		return ErrNotLeader
 	}
-	r.office.wanted, r.office.settled, r.office.lenient = &wanted, false, false
+	r.lead.wanted, r.lead.settled, r.lead.lenient = &wanted, false, false
 	r.touch()
 	return nil
 }
@@ -61,16 +61,16 @@ func checkVoters(voters []ReplicaID) error {
 
 // changeMembers takes the next step of SetVoters.
 func (r *Replica) changeMembers() {
-	o, m := r.office, r.members
-	if !r.serving() && !r.mayChangeInRescue() || o.wanted == nil && !m.joint() || o.change > r.window.applied || o.successor != 0 {
+	ls, m := r.lead, r.members
+	if !r.serving() && !r.mayChangeInRescue() || ls.wanted == nil && !m.joint() || ls.change > r.window.applied || ls.transfer != noTransfer {
 		return
 	}
 	switch {
 	case !m.joint():
-		r.approach(m, *o.wanted)
+		r.approach(m, *ls.wanted)
 	case slices.Contains(m.Voters, r.id):
 		r.proposeChange(&pb.ConfChangeV2{}) // leaves the joint configuration
-	case o.rest == 0:
+	case ls.rest == 0:
 		_ = r.Transfer(0) // without a successor, the next tick tries again
 	}
 }
@@ -104,9 +104,9 @@ func (r *Replica) replaceVoters(voters []ReplicaID) {
 
 // caughtUp reports whether a member has everything that was committed at the last tick, or keeps pace at a distance.
 func (r *Replica) caughtUp(id ReplicaID) bool {
-	f := r.office.follower(id)
-	return f == nil || r.reachable(id) && f.state == tracker.StateReplicate && f.match >= r.office.change &&
-		(f.match >= r.office.tickCommit || f.pace.kept)
+	f := r.lead.follower(id)
+	return f == nil || r.reachable(id) && f.state == tracker.StateReplicate && f.match >= r.lead.change &&
+		(f.match >= r.lead.tickCommit || f.pace.kept)
 }
 
 // pace tells whether a follower is only behind by its distance. While a group is busy, a follower whose round trip is longer than
@@ -136,22 +136,22 @@ func (r *Replica) timePace(f *follower) {
 }
 
 func (r *Replica) proposeChange(change *pb.ConfChangeV2) {
-	o := r.office
+	ls := r.lead
 	if r.do(func(n *etcd.RawNode) { _ = n.ProposeConfChange(change) }) {
-		o.change, o.barrier = r.window.last(), 0
+		ls.change, ls.barrier = r.window.last(), 0
 	}
 }
 
 // settle commits an empty entry. A commit index reaches the disk only together with an entry. Without this one, the
 // voters could restart in the joint configuration and wait for members that have been deleted.
 func (r *Replica) settle() {
-	switch o := r.office; {
-	case o.barrier == 0:
+	switch ls := r.lead; {
+	case ls.barrier == 0:
 		if r.do(func(n *etcd.RawNode) { _ = n.Propose(nil) }) {
-			o.barrier = r.window.last()
+			ls.barrier = r.window.last()
 		}
-	case r.commit >= o.barrier:
-		o.wanted, o.settled, r.changeDue = nil, true, true
+	case r.commit >= ls.barrier:
+		ls.wanted, ls.settled, r.changeDue = nil, true, true
 	}
 }
 
@@ -163,7 +163,7 @@ func (r *Replica) applyChange(e *pb.Entry) bool {
 		return false
 	}
 	r.members, r.changeDue = members, true
-	if r.office != nil {
+	if r.lead != nil {
 		r.listFollowers()
 	}
 	return r.do(func(n *etcd.RawNode) { n.ApplyConfChange(change) })

@@ -11,14 +11,14 @@ import (
 // A group is what the meta group would know about a register, and what the checks know.
 type group struct {
 	*world
-	id       GroupID
-	inMemory bool
-	founders []ReplicaID
-	wanted   []ReplicaID
-	issuedIn map[ReplicaID]uint64 // for replicas in memory: the start of their server
-	issued   []ReplicaID
-	retired  map[ReplicaID]bool // may be deleted, and is never created again
-	stable   bool               // the wanted voters have settled
+	id            GroupID
+	inMemory      bool
+	initialVoters []ReplicaID
+	wanted        []ReplicaID
+	issuedIn      map[ReplicaID]uint64 // for replicas in memory: the start of their server
+	issued        []ReplicaID
+	retired       map[ReplicaID]bool // may be deleted, and is never created again
+	stable        bool               // the wanted voters have settled
 
 	leaders    map[Term]ReplicaID
 	promises   map[ReplicaID]promise
@@ -33,7 +33,7 @@ func (w *world) found(inMemory bool, servers ...*server) *group {
 		leaders: map[Term]ReplicaID{}, promises: map[ReplicaID]promise{}, ledger: map[int]uint64{}}
 	w.groups = append(w.groups, g)
 	g.place(servers...)
-	g.founders = slices.Clone(g.wanted)
+	g.initialVoters = slices.Clone(g.wanted)
 	for _, s := range servers {
 		s.after(0, func() { s.create(g) })
 	}
@@ -131,8 +131,8 @@ func (s *server) create(g *group) {
 	s.disk.owners++
 	m := s.newRegister(g, &stored{id: id, owner: s.disk.owners, covers: s.disk.last})
 	var err error
-	if slices.Contains(g.founders, id) {
-		m.replica, err = s.shard(g.id).Found(m.spec(), g.founders)
+	if slices.Contains(g.initialVoters, id) {
+		m.replica, err = s.shard(g.id).Found(m.spec(), g.initialVoters)
 	} else {
 		m.replica, err = s.shard(g.id).Join(m.spec(), g.wanted)
 	}

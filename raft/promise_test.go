@@ -33,7 +33,7 @@ func (s *server) watch(group GroupID, b *body) {
 		m.group.promises[b.from] = p
 	}
 	// A replay for each answer would take too long.
-	if p != old && (b.kind != kindAppendAnswer || m.replica.installing) {
+	if p != old && (b.kind != kindAppendAnswer || m.replica.applyState == installing) {
 		rec := NewRecovery(m.stored.data, func(Entry) {})
 		s.disk.replay(m.stored, rec)
 		_ = rec.Finish()

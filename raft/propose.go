@@ -20,18 +20,17 @@ func (r *Replica) MayPropose() error {
 	if r.hasRoom() {
 		return nil
 	}
-	r.refused = true
+	if r.serveState == leading {
+		serveTransitions.Enter(&r.serveState, throttled)
+	}
 	r.touch()
 	return ErrBusy
 }
 
-// serving reports whether the leadership that the machine knows still exists.
-func (r *Replica) serving() bool { return r.office != nil && r.office.serving }
-
 func (r *Replica) hasRoom() bool {
 	// Entries behind an uncommitted change could give the longest log to a member that may not campaign. It would
 	// refuse its vote to all others if the leader failed then.
-	if r.office.successor != 0 || r.office.change > r.window.applied {
+	if r.lead.transfer != noTransfer || r.lead.change > r.window.applied {
 		return false
 	}
 	s, open := r.shard, r.window.own.open
@@ -86,58 +85,62 @@ const askAllEvery = 2 * time.Millisecond
 
 func (r *Replica) askForConfirmation() {
 	r.roundOpen = false
-	if o := r.office; o != nil && o.asked < r.round {
-		o.asked = r.round
-		if o.sparing = o.askedAllAt != 0 && r.shard.now < o.askedAllAt+askAllEvery; !o.sparing {
-			o.askedAllAt = r.shard.now
+	if ls := r.lead; ls != nil && ls.asked < r.round {
+		ls.asked = r.round
+		if ls.sparing = ls.askedAllAt != 0 && r.shard.now < ls.askedAllAt+askAllEvery; !ls.sparing {
+			ls.askedAllAt = r.shard.now
 		}
 		r.do(func(n *etcd.RawNode) { n.ReadIndex(binary.LittleEndian.AppendUint64(nil, uint64(r.round))) })
-		o.sparing = false
+		ls.sparing = false
 	}
 }
 
 // spares reports whether a round leaves a follower out, because those that have answered later rounds make a quorum.
 func (r *Replica) spares(f *follower) bool {
-	o := r.office
-	return f != nil && o.sparing && r.members.quorum(func(id ReplicaID) bool {
-		other := o.follower(id)
+	ls := r.lead
+	return f != nil && ls.sparing && r.members.quorum(func(id ReplicaID) bool {
+		other := ls.follower(id)
 		return id == r.id || other != nil && (other.reads > f.reads || other.reads == f.reads && id < f.id)
 	})
 }
 
 // confirm takes the library's answer to askForConfirmation.
-func (o *office) confirm(context []byte) {
-	o.confirmed = max(o.confirmed, Round(binary.LittleEndian.Uint64(context)))
+func (ls *leaderState) confirm(context []byte) {
+	ls.confirmed = max(ls.confirmed, Round(binary.LittleEndian.Uint64(context)))
 }
 
 // promote starts the machine's leadership when it has applied the whole log.
 func (r *Replica) promote() {
-	if o := r.office; o != nil && !r.leads && !r.reloading && r.window.applied == r.window.last() && !r.Ahead() && !r.stranded() {
-		r.leads, o.serving, o.released = true, true, 0
+	if r.lead == nil || r.serveState != following || r.reloading() {
+		return
+	}
+	if r.window.applied == r.window.last() && !r.Ahead() && !r.stranded() {
+		serveTransitions.Enter(&r.serveState, leading)
+		r.lead.released = 0
 		r.machine.Lead(r.term)
 	}
 }
 
 func (r *Replica) demote() {
-	if r.leads && !r.serving() {
-		r.leads, r.refused = false, false
+	if r.serveState == steppingDown {
+		serveTransitions.Enter(&r.serveState, following)
 		r.machine.Follow()
 	}
 }
 
 // release reports commits. A leader's log never changes, so each index names the entry that it has proposed.
 func (r *Replica) release() {
-	if o := r.office; r.serving() && (r.commit > o.released || o.confirmed > o.reported) {
-		o.released, o.reported = r.commit, o.confirmed
-		r.machine.Release(o.released, o.reported)
+	if ls := r.lead; r.serving() && (r.commit > ls.released || ls.confirmed > ls.reported) {
+		ls.released, ls.reported = r.commit, ls.confirmed
+		r.machine.Release(ls.released, ls.reported)
 	}
 }
 
 func (r *Replica) proceed() {
 	switch s := r.shard; {
-	case !r.refused || !r.serving():
+	case r.serveState != throttled:
 	case r.hasRoom():
-		r.refused = false
+		serveTransitions.Enter(&r.serveState, leading)
 		r.machine.Proceed()
 	case s.crowded() && !r.blocked:
 		r.blocked = true

@@ -13,10 +13,11 @@ type question struct {
 // question. A question may be lost, and the leader ignores it while an earlier one is open. Machine.Changed reports the
 // answer. A release that announces no feature level takes the question for a malformed message.
 func (r *Replica) AskCommit(number uint64) {
-	switch r.asked = number; {
-	case r.node == nil:
-	case r.office != nil:
-		r.takeQuestion(&r.office.question, r.id, number)
+	r.asked = number
+	switch {
+	case !r.running():
+	case r.lead != nil:
+		r.takeQuestion(&r.lead.question, r.id, number)
 	case r.leader != 0:
 		r.shard.send(r.group, &body{kind: kindAskCommit, from: r.id, to: r.leader, term: r.term, extra: number})
 	}
@@ -47,19 +48,19 @@ func (r *Replica) answerQuestions() {
 	if !r.serving() {
 		return
 	}
-	o := r.office
-	r.answerQuestion(&o.question, r.id)
-	for i := range o.followers {
-		r.answerQuestion(&o.followers[i].question, o.followers[i].id)
+	ls := r.lead
+	r.answerQuestion(&ls.question, r.id)
+	for i := range ls.followers {
+		r.answerQuestion(&ls.followers[i].question, ls.followers[i].id)
 	}
 }
 
 func (r *Replica) answerQuestion(q *question, from ReplicaID) {
-	switch o := r.office; {
+	switch ls := r.lead; {
 	case q.number == 0:
-	case q.round == 0 && o.successor == 0: // a transfer waits for the last round
+	case q.round == 0 && ls.transfer == noTransfer: // a transfer waits for the last round
 		q.round, _ = r.Confirm() // the replica serves
-	case q.round != 0 && q.round <= o.confirmed:
+	case q.round != 0 && q.round <= ls.confirmed:
 		r.tellCommit(from, q.number)
 		*q = question{}
 	}

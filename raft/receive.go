@@ -21,7 +21,7 @@ func (s *Shard) Receive(m Message) error {
 		return fmt.Errorf("%w: an offer without its snapshot for group %d", ErrMalformed, m.Group)
 	}
 	switch r := s.replicas[m.Group]; {
-	case r != nil && r.id == b.to && r.node != nil:
+	case r != nil && r.id == b.to && r.running():
 		r.receive(&b)
 	case b.kind == kindAppend || b.kind == kindBeat || b.kind == kindLeading || b.kind == kindFollowing:
 		s.send(m.Group, &body{kind: kindAbsent, from: b.to, to: b.from})
@@ -68,7 +68,7 @@ func (r *Replica) receive(b *body) {
 			return
 		}
 	case kindAppendAnswer, kindBeatAnswer:
-		if f := r.office.follower(b.from); f != nil && b.term == r.term {
+		if f := r.lead.follower(b.from); f != nil && b.term == r.term {
 			f.absent, f.commit = false, max(f.commit, b.commit)
 			if b.kind == kindBeatAnswer {
 				f.reads = max(f.reads, b.extra)
@@ -130,9 +130,9 @@ func (r *Replica) goal() Index {
 // accepts reports whether the replica has room for a message, and whether the message is possible.
 func (r *Replica) accepts(b *body) bool {
 	switch {
-	case r.installing || len(r.held) >= heldMax:
+	case r.applyState == installing || len(r.held) >= heldMax:
 		return false
-	case b.kind == kindAppendAnswer && r.office != nil && b.term == r.term:
+	case b.kind == kindAppendAnswer && r.lead != nil && b.term == r.term:
 		return b.index <= r.window.last()
 	case b.kind != kindAppend:
 		return true
@@ -152,9 +152,9 @@ func (r *Replica) accepts(b *body) bool {
 // peerDown handles a server that is unreachable, stuck or restarted.
 func (r *Replica) peerDown(server ServerID, cause Cause) {
 	switch {
-	case r.node == nil:
-	case r.office != nil:
-		for _, f := range r.office.followers {
+	case !r.running():
+	case r.lead != nil:
+		for _, f := range r.lead.followers {
 			if f.id.Server() == server {
 				r.unreachable(f.id)
 			}
@@ -173,7 +173,7 @@ func (r *Replica) unreachable(id ReplicaID) {
 
 // peerUp handles a server that has become reachable.
 func (r *Replica) peerUp(server ServerID) {
-	if r.node == nil || r.leader != 0 && r.office == nil {
+	if !r.running() || r.leader != 0 && r.lead == nil {
 		return
 	}
 	if r.stranded() {
@@ -182,7 +182,7 @@ func (r *Replica) peerUp(server ServerID) {
 	for _, id := range r.members.all() {
 		switch {
 		case id.Server() != server:
-		case r.office != nil:
+		case r.lead != nil:
 			r.wake(id)
 		default:
 			r.tell(id, kindWake, r.term)

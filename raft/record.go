@@ -62,7 +62,7 @@ func (r *Replica) writeLost() { r.write(r.beginRecord(recordLost), nil) }
 // Vouch writes a record which proves to a recovery that damage before it has hit no record of this replica. It repeats the
 // last serial number, so its own loss does no harm. A recovery that lacks that number reads it as a loss.
 func (r *Replica) Vouch() {
-	if r.node != nil && r.serial > 0 && !r.installing {
+	if r.running() && r.serial > 0 && r.applyState != installing {
 		r.write(appendNumbers(r.shard.head[:0], recordLost, r.serial), nil)
 	}
 }

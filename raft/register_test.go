@@ -16,7 +16,7 @@ const (
 	trapNoReload           // a former leader keeps its overwritten changes
 	trapLateCapture        // a checkpoint has changes after its index
 	trapEarlyAnswer        // a written record counts as synced
-	trapOldID              // a wiped server founds its replicas again under their old ids
+	trapOldID              // a wiped server bootstraps its replicas again under their old ids
 	trapFreeTooMuch        // a checkpoint frees records that came after it
 	trapEarlyRestored      // a snapshot is confirmed before it is durable
 )

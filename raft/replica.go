@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A Replica is the local member of one group. It belongs to the goroutine of its shard.
+// A Replica is this server's copy of one group. It belongs to the goroutine of its shard.
 type Replica struct {
 	shard   *Shard
 	group   GroupID
@@ -21,6 +21,11 @@ type Replica struct {
 	err     error         // the reason of the stop
 	slot    int           // index in Shard.list
 
+	// See state.go.
+	runState   runState
+	applyState applyState
+	serveState serveState
+
 	durable
 	mark Mark   // of the newest record
 	held []held // oldest first
@@ -28,41 +33,38 @@ type Replica struct {
 	role      Role
 	cause     Cause
 	leader    ReplicaID
-	office    *office // nil unless role is Leader
-	roster    *roster // nil until SetLiving
-	appliable Index   // the entries up to this one are committed and synced
-	heard     heard   // see goal
-	floor     Index   // all members have the entries up to this one
+	lead      *leaderState  // nil unless role is Leader
+	live      *liveReplicas // nil until SetLiving
+	appliable Index         // the entries up to this one are committed and synced
+	heard     heard         // see goal
+	floor     Index         // all members have the entries up to this one
 
 	declined *declined // may be nil
 
 	// The machine.
-	tip        position // its newest proposal; the machine is ahead while this is after window.applied
-	round      Round    // the newest round that it has asked for
-	checkpoint Index    // index of the state that it has captured, if capturing is set
-	installed  []*pb.Message
+	tip       position      // its newest proposal; the machine is ahead while this is after window.applied
+	installed []*pb.Message // the answers to a snapshot, which wait for Restored
+	applying  bool          // the machine is in Apply or Checkpoint
+	changeDue bool          // Machine.Changed is due
+
+	// The checkpoint that waits for its commit.
 	capturing  bool
-	roundOpen  bool // the library has not been asked for round yet
-	leads      bool // it got Lead and no Follow since
-	applying   bool // it is in Apply or Checkpoint
-	paused     bool // Apply has returned false
-	reloading  bool
-	installing bool // it stores a snapshot; installed waits for that
-	refused    bool // MayPropose has returned ErrBusy
+	checkpoint Index // of the captured state
+
+	// Linearizable reads.
+	round     Round // the newest round that the machine has asked for
+	roundOpen bool  // the library has not been asked for round yet
 
 	asked, answered uint64        // see AskCommit
 	witnessed       atomic.Uint64 // see Witness
 
-	// Calls of the machine that are due.
-	reloadDue, changeDue, stopDue bool
-
 	// Campaigns.
-	campaignAt time.Duration
-	heapSlot   int   // index in Shard.campaigns plus 1, or 0
-	attempts   uint8 // determines the next delay
-	reluctant  bool  // see SetReluctant
-	founder    bool  // the replica is the preferred first leader
-	takeOver   bool  // the leader has asked it to campaign
+	campaignAt  time.Duration
+	heapSlot    int   // index in Shard.campaigns plus 1, or 0
+	attempts    uint8 // determines the next delay
+	lowPriority bool  // see SetReluctant
+	preferred   bool  // the replica is the preferred first leader
+	takeOver    bool  // the leader has asked it to campaign
 
 	// The lists of the shard that contain the replica.
 	dirty, postponed, waits, blocked, busy bool
@@ -78,7 +80,7 @@ type durable struct {
 	window  window
 }
 
-// Found creates a replica of a new group. All founding replicas need the same voters, and machines with equal
+// Found bootstraps a replica of a new group. All initial replicas need the same voters, and machines with equal
 // states. The first voter is the preferred leader.
 //
 // Found and Join are only for an id that has never had durable state. Errors: ErrInvalid, ErrLostState.
@@ -90,14 +92,14 @@ func (s *Shard) Found(spec Spec, voters []ReplicaID) (*Replica, error) {
 		return nil, fmt.Errorf("%w: replica %v is not among the voters", ErrInvalid, spec.Replica)
 	}
 	// The log begins after index 1. So a replica that joins always gets a snapshot, which has the members and
-	// the state from before the founding.
+	// the state from before the bootstrap.
 	state := durable{term: 1, commit: 1, members: Members{Voters: slices.Sorted(slices.Values(voters))}}
 	state.window = window{base: position{1, 1}, applied: 1}
 	r, err := s.create(spec, state, voters)
 	if err != nil {
 		return nil, err
 	}
-	if r.founder = voters[0] == r.id; !r.founder {
+	if r.preferred = voters[0] == r.id; !r.preferred {
 		r.attempts = 2
 	}
 	return r, nil
@@ -168,7 +170,12 @@ func (r *Replica) Close() {
 		return
 	}
 	r.stop(ErrClosed)
-	r.stopDue, r.leads = false, false
+	if r.serveState == steppingDown {
+		serveTransitions.Enter(&r.serveState, following)
+	}
+	if r.runState == stopping {
+		runTransitions.Enter(&r.runState, stopped)
+	}
 	last := s.list[len(s.list)-1]
 	s.list[r.slot], last.slot = last, r.slot
 	s.list = slices.Delete(s.list, len(s.list)-1, len(s.list))
@@ -177,14 +184,16 @@ func (r *Replica) Close() {
 
 // stop ends the replica's part in its group.
 func (r *Replica) stop(err error) {
-	if r.node == nil {
+	if !r.running() {
 		return
 	}
-	if r.office != nil {
+	if r.lead != nil {
 		r.tellAll(r.members.all(), kindResign, r.term)
 	}
-	r.node, r.office, r.held, r.installed = nil, nil, nil, nil
-	r.err, r.stopDue, r.role, r.leader = err, true, Stopped, 0
+	runTransitions.Enter(&r.runState, stopping)
+	r.stepDown()
+	r.node, r.lead, r.held, r.installed = nil, nil, nil, nil
+	r.err, r.role, r.leader = err, Stopped, 0
 	r.showTerm()
 	r.window.reset(r.appliedPosition())
 	r.cancelCampaign()
@@ -216,16 +225,16 @@ var phases = [...]func(*Replica){
 // advance does all work of the replica that needs no further event.
 func (r *Replica) advance() {
 	for _, phase := range phases {
-		if r.node == nil {
+		if !r.running() {
 			break
 		}
 		phase(r)
 	}
-	if r.stopDue {
+	if r.runState == stopping {
 		r.demote()
 	}
-	if r.stopDue { // Follow may have closed the replica
-		r.stopDue = false
+	if r.runState == stopping { // Follow may have closed the replica
+		runTransitions.Enter(&r.runState, stopped)
 		r.machine.Stopped(r.err)
 	}
 }
@@ -239,10 +248,10 @@ func (r *Replica) announce() {
 
 // trim frees the entries that all members have.
 func (r *Replica) trim() {
-	if r.office != nil {
+	if r.lead != nil {
 		r.floor = r.commit
-		for i := range r.office.followers {
-			if f := &r.office.followers[i]; !r.awaitsSnapshot(f) {
+		for i := range r.lead.followers {
+			if f := &r.lead.followers[i]; !r.awaitsSnapshot(f) {
 				r.floor = min(r.floor, f.match)
 			}
 		}

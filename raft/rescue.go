@@ -23,8 +23,8 @@ import (
 // A rescue can lose entries, but none that a living replica has applied. It stores nothing of its own, and begins again
 // after a failure. Decision 18 has the argument.
 
-// roster tells which replicas of a group can still run.
-type roster struct {
+// liveReplicas tells which replicas of a group can still run.
+type liveReplicas struct {
 	living []ReplicaID // sorted
 	first  []ReplicaID // the voters after a rescue
 	lost   func(ReplicaID) bool
@@ -56,14 +56,14 @@ func (r *Replica) SetLiving(living []ReplicaID, lost func(ReplicaID) bool) error
 	}
 	slices.Sort(first)
 	living = slices.Sorted(slices.Values(living))
-	if r.node == nil || r.roster != nil && slices.Equal(r.roster.living, living) {
+	if !r.running() || r.live != nil && slices.Equal(r.live.living, living) {
 		return nil
 	}
 	sum := fnv.New32a()
 	_, _ = sum.Write(appendNumbers(nil, convert[uint64](living)...)) // a hash returns no error
-	r.roster = &roster{living: living, first: first, lost: lost, digest: uint64(sum.Sum32()) + 1}
+	r.live = &liveReplicas{living: living, first: first, lost: lost, digest: uint64(sum.Sum32()) + 1}
 	switch {
-	case r.office != nil:
+	case r.lead != nil:
 		r.do(func(*etcd.RawNode) {}) // it steps down after some ticks if its quorum has gone
 	case r.leader != 0 && lost(r.leader):
 		r.forgetLeader(CauseResigned)
@@ -73,11 +73,11 @@ func (r *Replica) SetLiving(living []ReplicaID, lost func(ReplicaID) bool) error
 	return nil
 }
 
-func (r *Replica) isLost(id ReplicaID) bool { return r.roster != nil && r.roster.lost(id) }
+func (r *Replica) isLost(id ReplicaID) bool { return r.live != nil && r.live.lost(id) }
 
 // stranded reports whether the voters that can still run are no quorum. An empty replica knows no voters.
 func (r *Replica) stranded() bool {
-	return r.roster != nil && len(r.members.Voters) > 0 && !r.members.quorum(func(id ReplicaID) bool { return !r.roster.lost(id) })
+	return r.live != nil && len(r.members.Voters) > 0 && !r.members.quorum(func(id ReplicaID) bool { return !r.live.lost(id) })
 }
 
 // mayWin reports whether the replica may campaign, and reaches enough others to win.
@@ -85,7 +85,7 @@ func (r *Replica) mayWin() bool {
 	if !r.stranded() {
 		return r.members.votes(r.id) && r.members.quorum(r.reachable)
 	}
-	living := r.roster.living
+	living := r.live.living
 	candidate := slices.Contains(r.members.Voters, r.id) || slices.Contains(r.members.Learners, r.id) && !r.members.joint()
 	unlisted := slices.ContainsFunc(without(r.members.all(), living), func(id ReplicaID) bool { return !r.isLost(id) })
 	return candidate && !unlisted && !slices.ContainsFunc(living, func(id ReplicaID) bool { return !r.reachable(id) })
@@ -117,10 +117,10 @@ func (r *Replica) askAll(b body) {
 	if b.to != r.firstLost() || !r.mayWin() {
 		return
 	}
-	ro := r.roster
-	ro.awaited, ro.term, ro.granted = b.kind+1, b.term, []ReplicaID{r.id}
-	b.extra, b.flag = ro.digest, false
-	for _, b.to = range ro.living {
+	live := r.live
+	live.awaited, live.term, live.granted = b.kind+1, b.term, []ReplicaID{r.id}
+	b.extra, b.flag = live.digest, false
+	for _, b.to = range live.living {
 		r.shard.send(r.group, &b)
 	}
 }
@@ -136,13 +136,13 @@ func (r *Replica) addCommitToVotes(answers []*pb.Message) {
 
 // countVote handles the answer to a request for a vote in a stranded group.
 func (r *Replica) countVote(b *body) {
-	ro := r.roster
+	live := r.live
 	if b.flag { // the library would ignore the term of a replica that is no member
 		b.from = r.firstLost()
 		r.step(b.toLibrary())
 		return
 	}
-	if b.kind != ro.awaited || b.term != ro.term {
+	if b.kind != live.awaited || b.term != live.term {
 		return
 	}
 	// The sender has found this log at least as new as its own. So the log can lack a committed entry of the sender only
@@ -151,27 +151,27 @@ func (r *Replica) countVote(b *body) {
 		r.lose(fmt.Sprintf("its log contradicts the committed entry %d of %v", b.commit, b.from))
 		return
 	}
-	ro.granted = append(without(ro.granted, []ReplicaID{b.from}), b.from)
+	live.granted = append(without(live.granted, []ReplicaID{b.from}), b.from)
 	r.closeVote()
 }
 
 // closeVote gives the library all votes at once, when every living replica has voted. The candidate may be the only one.
 func (r *Replica) closeVote() {
-	ro := r.roster
-	if ro == nil || ro.awaited == 0 || len(without(ro.living, ro.granted)) > 0 {
+	live := r.live
+	if live == nil || live.awaited == 0 || len(without(live.living, live.granted)) > 0 {
 		return
 	}
-	b := &body{kind: ro.awaited, to: r.id, term: ro.term}
-	ro.awaited = 0
+	b := &body{kind: live.awaited, to: r.id, term: live.term}
+	live.awaited = 0
 	var votes []*pb.Message
 	for _, b.from = range r.members.voters() {
-		if b.from != r.id && (ro.lost(b.from) || slices.Contains(ro.granted, b.from)) {
+		if b.from != r.id && (live.lost(b.from) || slices.Contains(live.granted, b.from)) {
 			votes = append(votes, b.toLibrary())
 		}
 	}
-	elected := r.office == nil && b.kind == kindVoted
-	if r.step(votes...) && elected && r.office != nil {
-		r.office.rescuing, r.office.rescued = true, true
+	elected := r.lead == nil && b.kind == kindVoted
+	if r.step(votes...) && elected && r.lead != nil {
+		rescueTransitions.Enter(&r.lead.rescue, rescueRunning)
 	}
 }
 
@@ -179,11 +179,13 @@ func (r *Replica) closeVote() {
 // another list. So the replicas that have voted in a rescue take no late entry from a lost leader.
 func (r *Replica) shuns(b *body) bool {
 	asks := b.kind == kindPreVote || b.kind == kindVote
-	return r.isLost(b.from) || asks && b.extra != 0 && (r.roster == nil || b.extra != r.roster.digest)
+	return r.isLost(b.from) || asks && b.extra != 0 && (r.live == nil || b.extra != r.live.digest)
 }
 
 // rescuing reports whether the replica leads a stranded group with the votes of all living replicas.
-func (r *Replica) rescuing() bool { return r.office != nil && r.office.rescuing && r.stranded() }
+func (r *Replica) rescuing() bool {
+	return r.lead != nil && r.lead.rescue == rescueRunning && r.stranded()
+}
 
 // mayChangeInRescue reports whether a rescue has applied all entries of earlier leaders, which may change the members.
 func (r *Replica) mayChangeInRescue() bool {
@@ -193,14 +195,15 @@ func (r *Replica) mayChangeInRescue() bool {
 // rescue lets the lost voters confirm the entries that all living voters have, and wishes for the new voters.
 func (r *Replica) rescue() {
 	r.closeVote()
-	o := r.office
-	if o == nil || !o.rescuing {
+	ls := r.lead
+	if ls == nil || ls.rescue != rescueRunning {
 		return
 	}
-	if o.rescuing = r.stranded(); !o.rescuing {
+	if !r.stranded() {
+		rescueTransitions.Enter(&ls.rescue, rescueDone)
 		return
 	}
-	o.wanted = &Members{Voters: r.roster.first}
+	ls.wanted = &Members{Voters: r.live.first}
 	stored := r.window.last()
 	r.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
 		if id := ReplicaID(id); id == r.id || r.members.votes(id) && !r.isLost(id) {
@@ -219,7 +222,7 @@ func (r *Replica) keepQuorum() {
 
 func (r *Replica) answerForLost(k kind, index Index) {
 	var answers []*pb.Message
-	for _, f := range r.office.followers {
+	for _, f := range r.lead.followers {
 		if r.isLost(f.id) && r.members.votes(f.id) && (k == kindBeatAnswer || f.match < index) {
 			answers = append(answers, (&body{kind: k, from: f.id, to: r.id, term: r.term, index: index}).toLibrary())
 		}

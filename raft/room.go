@@ -46,11 +46,11 @@ func (s *Shard) DiskFull(server ServerID) bool { return slices.Contains(s.fullDi
 func (r *Replica) LacksRoom() bool { return len(r.shard.fullDisks) > 0 && r.needsFullMember() }
 
 func (r *Replica) needsFullMember() bool {
-	if r.office == nil {
+	if r.lead == nil {
 		return false
 	}
 	hasRoom := func(id ReplicaID) bool {
-		f := r.office.follower(id)
+		f := r.lead.follower(id)
 		return !r.shard.DiskFull(id.Server()) && r.reachable(id) && (f == nil || f.state != tracker.StateSnapshot)
 	}
 	full := func(id ReplicaID) bool { return r.shard.DiskFull(id.Server()) }

@@ -56,10 +56,10 @@ func (r *Replica) roundTrip() (longest time.Duration) {
 // tickDue reports whether a busy leader takes part in this tick. A leader with distant voters skips ticks, so that
 // electionTicks last for more than three round trips.
 func (r *Replica) tickDue() bool {
-	o := r.office
-	if o.skipped++; o.skipped <= int(r.roundTrip()/(3*r.shard.options.Heartbeat)) {
+	ls := r.lead
+	if ls.skipped++; ls.skipped <= int(r.roundTrip()/(3*r.shard.options.Heartbeat)) {
 		return false
 	}
-	o.skipped = 0
+	ls.skipped = 0
 	return true
 }

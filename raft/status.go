@@ -86,10 +86,10 @@ type FollowerStatus struct {
 func (r *Replica) Status() Status {
 	s := Status{Group: r.group, Replica: r.id, Role: r.role, Term: r.term, Leader: r.leader, Cause: r.cause, Members: r.members.clone(),
 		First: r.window.base.index + 1, Applied: r.window.applied, Commit: r.commit, Last: r.window.last(),
-		Stranded: r.stranded(), Ahead: r.Ahead(), Reloading: r.reloading, Installing: r.installing, Err: r.err}
-	if o := r.office; o != nil {
-		s.Settled, s.Rescued, s.Trimmed = o.settled, o.rescued, o.trimmed
-		for _, f := range o.followers {
+		Stranded: r.stranded(), Ahead: r.Ahead(), Reloading: r.reloading(), Installing: r.applyState == installing, Err: r.err}
+	if ls := r.lead; ls != nil {
+		s.Settled, s.Rescued, s.Trimmed = ls.settled, ls.rescue != noRescue, ls.trimmed
+		for _, f := range ls.followers {
 			s.Followers = append(s.Followers, FollowerStatus{f.id, f.match, r.reachable(f.id), f.state == tracker.StateSnapshot})
 		}
 	}
@@ -105,7 +105,7 @@ func (r *Replica) Ahead() bool { return r.tip.index > r.window.applied }
 // Current reports whether a follower may answer reads that tolerate a lag: it has a leader, and its machine holds
 // all entries that it knows to be committed, and nothing else.
 func (r *Replica) Current() bool {
-	return r.role == Follower && r.leader != 0 && r.commit > 0 && r.window.applied >= max(r.commit, r.goal()) && !r.Ahead() && !r.reloading && !r.installing
+	return r.role == Follower && r.leader != 0 && r.commit > 0 && r.window.applied >= max(r.commit, r.goal()) && !r.Ahead() && !r.rebuilding()
 }
 
 // Horizon returns the newest entry that the replica has stored or has heard of, committed or not.

@@ -15,18 +15,19 @@ import (
 // another voter.
 func (r *Replica) Transfer(to ReplicaID) error {
 	switch {
-	case !r.serving() && (r.office == nil || !r.reloading):
+	case !r.serving() && (r.lead == nil || !r.reloading()):
 		return ErrNotLeader
 	case to == 0:
 		to = r.bestSuccessor()
 	case to == r.id || !slices.Contains(r.members.Voters, to):
 		return fmt.Errorf("%w: %v is not another voter", ErrInvalid, to)
 	}
-	o := r.office
-	if to == 0 || o.successor != 0 || !r.reachable(to) {
+	ls := r.lead
+	if to == 0 || ls.transfer != noTransfer || !r.reachable(to) {
 		return ErrBusy
 	}
-	o.successor, o.waited = to, 0
+	transferTransitions.Enter(&ls.transfer, transferDraining)
+	ls.successor, ls.waited = to, 0
 	r.shard.markBusy(r)
 	r.touch()
 	return nil
@@ -35,7 +36,7 @@ func (r *Replica) Transfer(to ReplicaID) error {
 func (r *Replica) bestSuccessor() (best ReplicaID) {
 	var most Index
 	for _, id := range r.members.Voters {
-		if f := r.office.follower(id); f != nil && r.reachable(id) && f.match > most {
+		if f := r.lead.follower(id); f != nil && r.reachable(id) && f.match > most {
 			best, most = id, f.match
 		}
 	}
@@ -44,27 +45,29 @@ func (r *Replica) bestSuccessor() (best ReplicaID) {
 
 // handOver passes a transfer to the library when the leader has drained.
 func (r *Replica) handOver() {
-	o := r.office
-	if o == nil || o.successor == 0 || o.handing {
+	ls := r.lead
+	if ls == nil || ls.transfer != transferDraining {
 		return
 	}
-	if !r.reloading && (o.released < r.window.last() || o.reported < r.round) { // a machine that reloads holds no output
+	if !r.reloading() && (ls.released < r.window.last() || ls.reported < r.round) { // a machine that reloads holds no output
 		return
 	}
-	if f := o.follower(o.successor); f != nil && f.match == r.window.last() {
-		o.handing = true
-		r.do(func(n *etcd.RawNode) { n.TransferLeader(uint64(o.successor)) })
+	if f := ls.follower(ls.successor); f != nil && f.match == r.window.last() {
+		transferTransitions.Enter(&ls.transfer, transferHanding)
+		r.do(func(n *etcd.RawNode) { n.TransferLeader(uint64(ls.successor)) })
 	}
 }
 
 // watchTransfer gives up a transfer that takes too long. Each tick calls it.
 func (r *Replica) watchTransfer() {
-	o := r.office
-	if o.successor == 0 {
+	ls := r.lead
+	if ls.transfer == noTransfer {
 		return
 	}
-	o.waited++
-	if o.handing && r.node.BasicStatus().LeadTransferee == etcd.None || !o.handing && o.waited > electionTicks {
-		o.successor, o.handing, o.rest = 0, false, electionTicks
+	ls.waited++
+	handing := ls.transfer == transferHanding
+	if handing && r.node.BasicStatus().LeadTransferee == etcd.None || !handing && ls.waited > electionTicks {
+		transferTransitions.Enter(&ls.transfer, noTransfer)
+		ls.successor, ls.rest = 0, electionTicks
 	}
 }

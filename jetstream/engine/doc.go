@@ -14,7 +14,8 @@
 //	            the application understands
 //	sweep       compaction and checkpoint that return a stream's disk space, see reclaimer
 //	doomed      deleted, but with files that are still there
-//	group       the local replica of a replicated stream with its consumers, see Group
+//	group       the local replica of a replicated stream with its consumers, see Group;
+//	            group_state.go has its states
 //	tail        a file with log records of an asset that could not be opened
 //
 // # Ownership

@@ -41,34 +41,41 @@ type Group struct {
 	raft      *raft.Replica // nil until the group has started
 	content   *groupContent
 	journal   journal
-	err       error
+
+	// See group_state.go.
+	state groupState
+	role  groupRole
+	err   error // the reason for groupStopping and groupStopped; nil in other states
 
 	recovery *raft.Recovery // from the opening until the start
 
 	leadership
 	checkpoints
 
-	reloading bool       // the content is invalid, and will be replaced
-	reloadDue bool       // raft has named the index, and no worker has begun
-	reloadTo  raft.Index // that index
+	// Reloads.
+	reloadTo  raft.Index // the index that raft has named
 	retry     reloadRetry
-	refill    *refill
+	refetch   *refetch
 	misreadAt raft.Index // the last entry for which the replica has reloaded, because its store could not apply it
-	intake    *Intake
-	room      *snapshotRoom // nil before the first snapshot
-	long      *longReplay
-	replayed  bool // long has applied the entry that raft offers next
-	stalled   bool // raft waits for Resume
-	stopDue   bool // the application has not heard of err yet
-	dirty     bool // in the shard's list
+
+	// Snapshots from the leader.
+	snapshotInstall *Intake
+	room            *snapshotRoom // nil before the first snapshot
+
+	// The entry that raft offers next.
+	long     *longReplay
+	replayed bool // long has applied the entry
+	stalled  bool // raft waits for Resume
+
+	dirty bool // in the shard's list
 }
 
 // A GroupSpec describes the local replica of a group.
 type GroupSpec struct {
 	Group   raft.GroupID
 	Replica raft.ReplicaID
-	// Voters are the founders of the group, the preferred leader first. With Join, they are the
-	// members as far as the caller knows.
+	// Voters bootstrap the group, the preferred leader first. With Join, they are the
+	// replicas as far as the caller knows.
 	Voters []raft.ReplicaID
 	// Join means that the group exists already. The replica stays empty until it gets a snapshot.
 	Join bool
@@ -121,7 +128,7 @@ func (unserved) SendSnapshot(raft.ReplicaID) {}
 func (unserved) Changed()                    {}
 func (unserved) Stopped(error)               {}
 
-// CreateGroup creates the local replica of a group, with an empty stream. All founders need the same
+// CreateGroup creates the local replica of a group, with an empty stream. All initial voters need the same
 // meta, limits and first sequence. done runs on the shard's goroutine, perhaps before CreateGroup
 // returns. The first group raises the version of the directory, which takes a sync.
 //
@@ -160,7 +167,7 @@ func (s *Shard) createGroup(spec GroupSpec, meta []byte, o StreamOptions) (*Grou
 		s.lacksFolder(st, &unfiled{entry: s.mark + 1, created: s.mark + 1, position: s.engine.log.Synced()})
 	}
 	s.put(&entry{id: st.id, meta: meta, group: &groupEntry{spec, o.Memory, o.Options.Limits, o.Options.FirstSeq}})
-	if err := g.found(); err != nil {
+	if err := g.bootstrap(); err != nil {
 		s.DeleteStream(st)
 		return nil, err
 	}
@@ -185,13 +192,16 @@ func (g *Group) raftSpec() raft.Spec {
 		Borrows: !g.options.Memory} // a stream in memory keeps its records
 }
 
-// found starts a replica that has never had durable raft state.
-func (g *Group) found() (err error) {
+// bootstrap starts a replica that has never had durable raft state.
+func (g *Group) bootstrap() (err error) {
 	s := g.stream.shard
 	if g.spec.Join {
 		g.raft, err = s.groups.Raft.Join(g.raftSpec(), g.spec.Voters)
 	} else {
 		g.raft, err = s.groups.Raft.Found(g.raftSpec(), g.spec.Voters)
+	}
+	if err == nil {
+		g.enter(groupRunning)
 	}
 	s.bell.Ring()
 	return err
@@ -227,7 +237,7 @@ func (g *Group) Err() error { return g.err }
 func (g *Group) InMemory() bool { return g.options.Memory }
 
 // Leads reports whether the group is between GroupApp.Lead and GroupApp.Follow.
-func (g *Group) Leads() bool { return g.leads }
+func (g *Group) Leads() bool { return g.role == roleLeader }
 
 // Committed reports whether the stores hold exactly the state after some committed entry. They do not while
 // the replica is ahead, reloads, receives a snapshot or replays a long entry.
@@ -249,7 +259,7 @@ func (g *Group) SetApp(app GroupApp) {
 		}
 	}
 	g.app = app
-	if g.leads && g.err == nil {
+	if g.Leads() && g.err == nil {
 		app.Lead(g.term)
 	}
 }
@@ -264,7 +274,7 @@ func (g *Group) unreadable(err error, damaged bool) {
 	switch {
 	case damaged && !g.repairs():
 		g.Stop(lostState(err))
-	case g.leads:
+	case g.Leads():
 		g.stream.shard.engine.options.Logf("engine: group %d reloads after a failed read: %v", g.spec.Group, err)
 		g.reload()
 	}
@@ -289,8 +299,7 @@ func (g *Group) Stop(err error) {
 		return
 	}
 	st, s := g.stream, g.stream.shard
-	g.close(err)
-	g.stopDue = true
+	g.close(groupStopping, err)
 	g.touch()
 	s.engine.options.Logf("engine: replica %v of group %d has stopped: %v", g.spec.Replica, g.spec.Group, err)
 	if st.owner == nil {
@@ -305,10 +314,11 @@ func (g *Group) Stop(err error) {
 }
 
 // close ends all work of the group.
-func (g *Group) close(err error) {
-	g.err, g.recovery, g.reloadDue = err, nil, false
+func (g *Group) close(next groupState, err error) {
+	g.enter(next)
+	g.err, g.recovery = err, nil
 	g.discard(err)
-	g.endRefill()
+	g.endRefetch()
 	g.examining.copies = nil
 	g.journal = journal{positions: g.journal.positions} // see keepGroup
 	if g.raft != nil {
@@ -325,7 +335,7 @@ func (g *Group) discard(reason error) {
 	g.dropOpen()
 	g.cancelCheckpoint(reason)
 	g.stream.shard.timers.set(g.stream, 0)
-	if in := g.intake; in != nil && (g.suspended() || g.err != nil) {
+	if in := g.snapshotInstall; in != nil && (g.suspended() || g.err != nil) {
 		in.end(reason)
 	}
 }
@@ -337,7 +347,7 @@ func (m *groupMachine) Apply(e raft.Entry) (done bool) {
 	g := (*Group)(m)
 	st, c := g.stream, g.content
 	switch {
-	case g.reloading:
+	case g.reloading():
 		return false
 	case !g.replayed && st.paused() || g.suspended() || g.long != nil:
 		g.stalled = true
@@ -387,7 +397,7 @@ func (m *groupMachine) SendSnapshot(to raft.ReplicaID) { m.app.SendSnapshot(to) 
 func (m *groupMachine) Stopped(err error)              { (*Group)(m).Stop(err) }
 
 func (m *groupMachine) Changed() {
-	if m.ahead {
+	if m.role == roleAhead {
 		(*Group)(m).touch()
 	}
 	m.app.Changed()

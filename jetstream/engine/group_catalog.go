@@ -85,8 +85,11 @@ func (e *Engine) raiseVersion() {
 // records move to quarantine instead of being removed.
 func (s *Shard) DeleteGroup(g *Group, keep bool) {
 	st := g.stream
-	if g.leads = false; g.err == nil {
-		g.close(raft.ErrClosed)
+	if g.Leads() {
+		g.become(roleFollower)
+	}
+	if g.err == nil {
+		g.close(groupStopped, raft.ErrClosed)
 	}
 	for _, c := range g.content.consumers {
 		s.unlist(c)
@@ -115,7 +118,8 @@ func (s *Shard) SetAside(st *StreamAsset) bool {
 	for c := range byID(st.consumers) {
 		complete = !st.paused() && s.completeFiles(&c.asset) && complete
 	}
-	if s.bell.Ring(); !complete {
+	s.bell.Ring()
+	if !complete {
 		return false
 	}
 	entries := s.entriesOf(st)
@@ -140,7 +144,8 @@ func (s *Shard) completeFiles(a *asset) bool {
 	if a.owner == nil || s.failed != nil || a.store.stopped() != nil {
 		return true
 	}
-	if a.store.commit(); a.marked <= a.saved && a.owner.Oldest() == 0 {
+	a.store.commit()
+	if a.marked <= a.saved && a.owner.Oldest() == 0 {
 		return true
 	}
 	a.want = a.want || !a.busy && !a.store.unfinished()

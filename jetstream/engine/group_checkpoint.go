@@ -45,9 +45,9 @@ const (
 	attachmentVersion = 1
 	attachmentMax     = 1 << 30
 
-	// fullPatience is the time for which a checkpoint waits for its commit while the log needs it. The
+	// fullLogTimeout is the time for which a checkpoint waits for its commit while the log needs it. The
 	// group then gives up its uncommitted changes, so that other groups can go on.
-	fullPatience = int64(2e9)
+	fullLogTimeout = int64(2e9)
 
 	// heldLeast is the size of records from which a stream in memory makes a checkpoint at once.
 	heldLeast = 256 << 10
@@ -152,7 +152,7 @@ func (g *Group) capture() *groupCheckpoint {
 
 // proposeAll prepares a checkpoint.
 func (g *Group) proposeAll() {
-	if g.leads {
+	if g.Leads() {
 		g.commitConsumers()
 	}
 	g.propose()
@@ -219,8 +219,9 @@ func (c *groupContent) Need(position uint64) {
 		s.bell.Ring()
 	}
 	g.written.begun, g.written.ended = cmp.Or(g.next.begun, s.stepped), s.stepped
-	if g.next = nil; g.installing() {
-		g.intake.installed()
+	g.next = nil
+	if g.installing() {
+		g.snapshotInstall.installed()
 	}
 }
 
@@ -232,7 +233,8 @@ func (g *Group) LastCheckpoint() (begun, ended int64, records int) {
 
 // checkpointInMemory begins the checkpoint of a stream in memory.
 func (g *Group) checkpointInMemory() {
-	if g.proposeAll(); !g.content.live {
+	g.proposeAll()
+	if !g.content.live {
 		return
 	}
 	g.wanted = false
@@ -265,9 +267,9 @@ func (g *Group) watchCheckpoint(now int64) {
 		g.fullSince = 0
 	case g.fullSince == 0 || now < g.fullSince:
 		g.fullSince = now
-		s.Wake(now + fullPatience)
-	case now < g.fullSince+fullPatience:
-		s.Wake(g.fullSince + fullPatience)
+		s.Wake(now + fullLogTimeout)
+	case now < g.fullSince+fullLogTimeout:
+		s.Wake(g.fullSince + fullLogTimeout)
 	default:
 		g.reload()
 	}

@@ -38,7 +38,7 @@ type groupContent struct {
 	additive bool // it replays no removals, see Group.Holdings
 	misread  bool // err is an error of the messages
 	reach    Reach
-	copies   map[store.Seq][]byte // during the opening of the messages, see refill
+	copies   map[store.Seq][]byte // during the opening of the messages, see refetch
 }
 
 // appliedEntry describes the last entry that was applied.

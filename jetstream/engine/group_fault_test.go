@@ -315,7 +315,7 @@ func TestFullLogsDoNotBlockEachOther(t *testing.T) {
 		n.deaf = false
 		n.s.Ring()
 	}
-	c.run(2 * time.Duration(fullPatience))
+	c.run(2 * time.Duration(fullLogTimeout))
 	for _, m := range leaders {
 		if c.agree(m.g.Spec().Group); m.replaced > 0 {
 			t.Errorf("node %d has reloaded", m.n.id)

@@ -28,8 +28,8 @@ type growth struct {
 
 const (
 	growthPoll = int64(2e6)
-	// growthPatience bounds the wait for the checkpoint, because the stream takes no messages meanwhile.
-	growthPatience = int64(5e9)
+	// growthTimeout bounds the wait for the checkpoint, because the stream takes no messages meanwhile.
+	growthTimeout = int64(5e9)
 )
 
 var errGrowthSlow = errors.New("engine: the checkpoint of the stream takes too long")
@@ -53,7 +53,7 @@ func (s *Shard) GrowGroup(st *StreamAsset, spec GroupSpec, o StreamOptions, done
 func (s *Shard) advanceGrowths(now int64) {
 	for _, w := range slices.Clone(s.groups.growths) {
 		st := w.stream
-		w.until = cmp.Or(w.until, now+growthPatience)
+		w.until = cmp.Or(w.until, now+growthTimeout)
 		err := w.obstacle(now)
 		if st.paused() || err == nil && !w.ready() {
 			s.Wake(now + growthPoll)
@@ -162,7 +162,7 @@ func (w *growth) finish() {
 	if g.install(c); o.Memory {
 		g.last = &groupCheckpoint{content: c.freeze(), thaw: st.Messages.Freeze()}
 	}
-	if err := g.found(); err != nil {
+	if err := g.bootstrap(); err != nil {
 		g.Stop(err)
 	}
 }

@@ -10,17 +10,15 @@ import (
 
 // leadership is the part of a group that turns changes into entries.
 type leadership struct {
-	leads    bool
 	term     raft.Term
 	open     []byte // the entry that collects records; nil: there are none
 	flags    byte   // of open
 	steps    uint64 // of the store at the last proposal
 	deferred bool   // a step has ended in the middle of a call of the store, with open records
-	ahead    bool   // a former leader waits for the fate of its entries
 	mark     Mark   // number of captured records
 	safe     Mark
 	stored   Mark       // of the newest record that belongs to no consumer
-	flights  []proposal // not committed, oldest first
+	inFlight []proposal // not committed, oldest first
 }
 
 // proposal is the last entry of the records up to a mark.
@@ -47,7 +45,7 @@ func (g *Group) MayWrite() error {
 	if g.deferred { // a series of long calls must not keep the records back
 		g.propose()
 	}
-	if !g.leads || !g.content.live {
+	if !g.Leads() || !g.content.live {
 		return raft.ErrNotLeader
 	}
 	return g.raft.MayPropose()
@@ -63,13 +61,14 @@ func (s *Shard) hearsExpiry(st *StreamAsset) bool {
 // expires reports whether the engine removes the expired messages of a stream.
 func (st *StreamAsset) expires() bool {
 	g := st.group
-	return g == nil && st.growth == nil || g != nil && g.leads && g.content.live
+	return g == nil && st.growth == nil || g != nil && g.Leads() && g.content.live
 }
 
 // capture adds a record to the open entry. owner is the key of a consumer, or 0.
 func (c *groupContent) capture(owner uint64, kind uint8, head, body []byte) {
 	g := c.group
-	if g.mark++; !c.live {
+	g.mark++
+	if !c.live {
 		return
 	}
 	if g.open == nil {
@@ -89,7 +88,8 @@ func (c *groupContent) Append(kind uint8, head, body []byte) {
 	if kind == store.LogLost && c.live {
 		g.Stop(lostState(errors.New("messages in its files are damaged")))
 	}
-	if c.capture(0, kind, head, body); c.live {
+	c.capture(0, kind, head, body)
+	if c.live {
 		if erases(kind) {
 			g.flags |= entryErases
 			c.erasures++
@@ -117,7 +117,7 @@ func (g *Group) propose() {
 		g.touch()
 		return
 	}
-	if !g.leads {
+	if !g.Leads() {
 		g.reload()
 		return
 	}
@@ -148,7 +148,7 @@ func (g *Group) propose() {
 		g.noteErasure()
 	}
 	g.content.reach = Reach{Term: g.term, Index: index}
-	g.flights = append(g.flights, proposal{index, g.mark, !lazy})
+	g.inFlight = append(g.inFlight, proposal{index, g.mark, !lazy})
 	if lazy {
 		g.touch()
 	}
@@ -170,14 +170,15 @@ func (g *Group) commitConsumers() {
 func (m *groupMachine) Lead(term raft.Term) {
 	g := (*Group)(m)
 	st, s := g.stream, g.stream.shard
-	if g.reloading || s.closing {
+	if g.reloading() || s.closing {
 		return
 	}
 	if g.open != nil || g.suspended() { // the content is not the committed one
 		g.reload()
 		return
 	}
-	g.leads, g.ahead, g.term, g.safe = true, false, term, g.mark
+	g.become(roleLeader)
+	g.term, g.safe = term, g.mark
 	g.content.run = run{} // its leader has not completed it
 	st.wrote(0, true)     // starts the expiry
 	g.app.Lead(term)
@@ -185,28 +186,32 @@ func (m *groupMachine) Lead(term raft.Term) {
 
 func (m *groupMachine) Release(committed raft.Index, confirmed raft.Round) {
 	g := (*Group)(m)
-	if !g.leads {
+	if !g.Leads() {
 		return
 	}
 	n := 0
-	for ; n < len(g.flights) && g.flights[n].index <= committed; n++ {
-		g.safe = g.flights[n].mark
+	for ; n < len(g.inFlight) && g.inFlight[n].index <= committed; n++ {
+		g.safe = g.inFlight[n].mark
 	}
-	g.flights = slices.Delete(g.flights, 0, n)
+	g.inFlight = slices.Delete(g.inFlight, 0, n)
 	g.app.Release(g.safe, confirmed)
 }
 
 func (m *groupMachine) Follow() { (*Group)(m).follow() }
 
 func (g *Group) follow() {
-	if !g.leads {
+	if !g.Leads() {
 		return
 	}
-	g.leads, g.flights = false, nil
+	g.become(roleFollower)
+	g.inFlight = nil
 	g.stream.shard.timers.set(g.stream, 0)
 	g.app.Follow()
-	if g.commitConsumers(); g.open != nil {
+	g.commitConsumers()
+	if g.open != nil {
 		g.reload()
 	}
-	g.ahead = g.content.live && g.raft.Ahead()
+	if g.content.live && g.raft.Ahead() {
+		g.become(roleAhead)
+	}
 }

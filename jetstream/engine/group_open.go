@@ -115,8 +115,8 @@ func (p *opening) finishGroups() (lost bool) {
 			if x.lost && !errors.Is(err, raft.ErrLostState) {
 				err = lostState(errors.New("an earlier run has noticed that"))
 			}
-			if !x.lost && !p.e.options.Salvage && g.mayRefill() {
-				g.refill, err, p.report.Stores[st.id].Lost = &refill{}, nil, nil
+			if !x.lost && !p.e.options.Salvage && g.mayRefetch() {
+				g.refetch, err, p.report.Stores[st.id].Lost = &refetch{}, nil, nil
 			}
 			if errors.Is(err, raft.ErrLostState) || p.e.options.Salvage {
 				g.content.salvage(g.recovery)
@@ -171,7 +171,8 @@ func (p *opening) claimGroups() {
 			p.report.Consumers += len(g.content.consumers)
 			if err := g.content.err; err != nil {
 				st.noting = false
-				if g.close(err); !g.options.Memory { // each restart loses memory
+				g.close(groupStopped, err)
+				if !g.options.Memory { // each restart loses memory
 					p.e.options.Logf("engine: replica %v of group %d is not started: %v", g.spec.Replica, g.spec.Group, err)
 				}
 			}

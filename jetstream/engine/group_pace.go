@@ -39,7 +39,7 @@ func (g *Group) mayLinger() bool {
 		return false
 	}
 	rounds, sent := 0, g.safe
-	for _, f := range g.flights {
+	for _, f := range g.inFlight {
 		if f.round {
 			if rounds, sent = rounds+1, f.mark; rounds >= roundsMax {
 				return true
@@ -65,15 +65,15 @@ func (g *Group) proposePiece(piece []byte, lazy bool) (raft.Index, error) {
 
 // watchLingering ends the wait of entries when a round has ended, or when output needs them.
 func (g *Group) watchLingering() {
-	n := len(g.flights)
-	if n == 0 || g.flights[n-1].round {
+	n := len(g.inFlight)
+	if n == 0 || g.inFlight[n-1].round {
 		return
 	}
 	if g.mayLinger() {
 		g.touch()
 		return
 	}
-	g.flights[n-1].round = true
+	g.inFlight[n-1].round = true
 	g.stream.shard.groups.Raft.Hurry()
 }
 

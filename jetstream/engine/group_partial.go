@@ -8,8 +8,8 @@ import (
 	"peregrine/raft"
 )
 
-// An intake that fails, or whose server ends, leaves a partial state: the messages that it has received. They are
-// committed, so the next intake goes on behind them, also with another leader. The replica itself never uses them.
+// A snapshot install that fails, or whose server ends, leaves a partial state: the messages that it has received. They are
+// committed, so the next install goes on behind them, also with another leader. The replica itself never uses them.
 //
 // The partial state is dropped when the replica applies an entry or leads, when the disk is full, when a snapshot
 // contradicts it, and when the living replicas change, because a rescue may give committed messages up.
@@ -20,11 +20,11 @@ type partialState struct {
 	savedIndex raft.Index // of the last checkpoint that this process has written
 
 	// Only for a stream in memory.
-	thawPartial   func(store.Options) *store.Messages
-	partialRoster uint64
+	thawPartial         func(store.Options) *store.Messages
+	partialLiveReplicas uint64
 }
 
-// progress is the part of an intake that leaves the partial state.
+// progress is the part of a snapshot install that leaves the partial state.
 type progress struct {
 	base    store.Seq // the last sequence of the old state
 	resumed bool      // the store is that of a partial state
@@ -50,13 +50,13 @@ func (g *Group) dropPartial() {
 
 // reviewPartial drops a partial state that is of no use. The store must be that of the old state.
 func (g *Group) reviewPartial() {
-	if g.content.live && (g.spoiled || g.leads) {
+	if g.content.live && (g.spoiled || g.Leads()) {
 		g.spoiled = false
 		g.dropPartial()
 	}
 }
 
-// unsavedMax returns the bytes after which an intake saves its progress. It waits for the disk at twice as many.
+// unsavedMax returns the bytes after which a snapshot install saves its progress. It waits for the disk at twice as many.
 func (in *Intake) unsavedMax() int {
 	st := in.group.stream
 	_, held := st.Messages.Held()
@@ -66,7 +66,7 @@ func (in *Intake) unsavedMax() int {
 // saveProgress requests a partial state, if one is due.
 func (in *Intake) saveProgress() {
 	g, st := in.group, in.group.stream
-	if in.unsaved == 0 || in.stage != intakeReceiving || in.complete || in.err != nil || g.long != nil || st.paused() || st.Messages.SavingPartial() {
+	if in.unsaved == 0 || in.state != installReceiving || in.complete || in.err != nil || g.long != nil || st.paused() || st.Messages.SavingPartial() {
 		return
 	}
 	_, held := st.Messages.Held()
@@ -78,13 +78,13 @@ func (in *Intake) saveProgress() {
 	}
 }
 
-// leavePartial decides on the partial state of an intake that fails after it has changed the store.
+// leavePartial decides on the partial state of a snapshot install that fails after it has changed the store.
 func (in *Intake) leavePartial(err error) {
 	g, st := in.group, in.group.stream
 	if errors.Is(failure(err), raft.ErrLostState) || st.Messages.Full() || st.owner != nil && st.shard.engine.DiskFull() {
 		g.spoiled = true
 	} else if st.owner == nil {
-		g.thawPartial, g.partialRoster = st.Messages.Freeze(), g.raft.Roster()
+		g.thawPartial, g.partialLiveReplicas = st.Messages.Freeze(), g.raft.Roster()
 	}
 }
 
@@ -114,7 +114,7 @@ func (g *Group) partialOpener() func() (*store.Messages, error) {
 	if !g.InMemory() {
 		return g.stream.Messages.OpenPartial(g.raft.Roster())
 	}
-	thaw, fits, o := g.thawPartial, g.partialRoster == g.raft.Roster(), g.options.Options
+	thaw, fits, o := g.thawPartial, g.partialLiveReplicas == g.raft.Roster(), g.options.Options
 	_, base := g.stream.Messages.Bounds()
 	o.Log = g.content
 	return func() (*store.Messages, error) {
@@ -131,14 +131,14 @@ func (in *Intake) opened(messages *store.Messages, err error) {
 	g, st := in.group, in.group.stream
 	e := st.shard.engine
 	switch {
-	case in.stage != intakeReceiving:
+	case in.state != installReceiving:
 		if messages != nil {
 			messages.Close()
 		}
 	case err != nil:
 		e.options.Logf("engine: replica %v of group %d cannot go on with its last snapshot: %v", g.spec.Replica, g.spec.Group, err)
 		g.dropPartial()
-		in.stage = intakeNew
+		in.enter(installNew)
 		in.wake()
 	default:
 		st.Messages.Close()

@@ -17,7 +17,7 @@ func TestBrokenSnapshotGoesOnBehindItsMessages(t *testing.T) {
 			c.step()
 		}
 		c.slow = true
-		in := m.g.intake
+		in := m.g.snapshotInstall
 		c.until("a partial state", func() bool { return !in.fresh && in.unsaved == 0 && !m.g.Stream().Messages.SavingPartial() })
 		_, reached := m.g.Stream().Messages.Bounds()
 		m.n.isolate(true)

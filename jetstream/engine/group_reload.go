@@ -70,7 +70,8 @@ func (l *groupLog) Append(head, body []byte) raft.Mark {
 	g := (*Group)(l)
 	st, s := g.stream, g.stream.shard
 	if st.owner == nil {
-		if g.journal.hold(head, body); !g.wanted && g.journal.heldBytes > g.heldMax() {
+		g.journal.hold(head, body)
+		if !g.wanted && g.journal.heldBytes > g.heldMax() {
 			g.wantCheckpoint()
 		}
 		return 0
@@ -81,7 +82,8 @@ func (l *groupLog) Append(head, body []byte) raft.Mark {
 	}
 	s.add(st.owner, kind, head, body)
 	st.marked, s.groups.marked = s.mark, s.mark
-	if s.countRecord(len(head) + len(body)); s.failed == nil {
+	s.countRecord(len(head) + len(body))
+	if s.failed == nil {
 		s.groups.unplaced = append(s.groups.unplaced, unplaced{g, s.mark})
 	}
 	return raft.Mark(s.mark)
@@ -95,7 +97,13 @@ func (g *Group) reload() {
 	if g.err != nil {
 		return
 	}
-	g.reloading, g.stalled, g.ahead = true, false, false
+	if !g.reloading() {
+		g.enter(reloadRequested)
+	}
+	if g.role == roleAhead {
+		g.become(roleFollower)
+	}
+	g.stalled = false
 	g.discard(errReloading)
 	if g.raft == nil {
 		g.Stop(errReloading)
@@ -108,7 +116,10 @@ func (g *Group) reload() {
 func (m *groupMachine) Reload(upTo raft.Index) {
 	g := (*Group)(m)
 	g.reload()
-	g.reloadDue, g.reloadTo = true, upTo
+	if g.err == nil { // a callback of a cancelled snapshot may have stopped the group
+		g.enter(reloadDue)
+	}
+	g.reloadTo = upTo
 	g.touch()
 }
 
@@ -119,11 +130,12 @@ func (g *Group) startReload() {
 		g.touch()
 		return
 	}
-	g.reloadDue, st.busy = false, true
+	g.enter(reloadRunning)
+	st.busy = true
 	job := &reloadJob{group: g, journal: g.journal, synced: s.engine.log.Synced(), upTo: g.reloadTo, last: g.last,
-		filed: st.owner != nil && (st.unfiled == nil || st.unfiled.visible), refills: g.repairs(), copies: g.examining.copies}
-	if g.refill != nil && g.refill.cause != nil {
-		job.abandoned = g.refill.cause
+		filed: st.owner != nil && (st.unfiled == nil || st.unfiled.visible), refetches: g.repairs(), copies: g.examining.copies}
+	if g.refetch != nil && g.refetch.cause != nil {
+		job.abandoned = g.refetch.cause
 	}
 	s.submit(job.run, job.finish)
 }
@@ -137,7 +149,7 @@ type reloadJob struct {
 	last    *groupCheckpoint // of a stream in memory
 	filed   bool             // the stream has a folder
 
-	refills   bool // missing messages are no error, see refill
+	refetches bool // missing messages are no error, see refetch
 	copies    map[store.Seq][]byte
 	abandoned error
 
@@ -151,7 +163,7 @@ func (j *reloadJob) run() {
 	var raftState []byte
 	switch g := j.group; {
 	case j.abandoned != nil:
-		j.readRemains()
+		j.readSurviving()
 		return
 	case j.filed:
 		raftState = j.open()
@@ -176,8 +188,9 @@ func (j *reloadJob) run() {
 
 // open opens the checkpoint, and returns its raft state.
 func (j *reloadJob) open() (raftState []byte) {
-	c, report, raftState, err := j.group.openContent(j.refills, j.copies)
-	switch j.content, j.err = c, err; {
+	c, report, raftState, err := j.group.openContent(j.refetches, j.copies)
+	j.content, j.err = c, err
+	switch {
 	case err != nil:
 	case c.lacking:
 		c.additive, j.missing = true, report.Lost
@@ -193,7 +206,7 @@ func (j *reloadJob) finish() {
 	st.shard.enqueue(&st.asset)
 	switch {
 	case j.abandoned != nil:
-		j.finishRemains()
+		j.finishSurviving()
 		return
 	case g.err != nil:
 	case j.err == nil && j.missing != nil:
@@ -201,13 +214,13 @@ func (j *reloadJob) finish() {
 		return
 	case j.err == nil:
 		j.err = g.raft.Reloaded(j.recovery)
-	case g.refill != nil && errors.Is(failure(j.err), raft.ErrLostState):
-		g.refill.cause = j.err
+	case g.refetch != nil && errors.Is(failure(j.err), raft.ErrLostState):
+		g.refetch.cause = j.err
 		g.reloadAgain()
 	default:
 		g.planRetry(j.err)
 	}
-	again := g.retry.waits || g.reloadDue
+	again := g.state == reloadBackoff || g.state == reloadDue
 	if j.err != nil && !again {
 		g.Stop(failure(fmt.Errorf("reload: %w", j.err)))
 	}
@@ -217,9 +230,10 @@ func (j *reloadJob) finish() {
 		}
 		return
 	}
-	g.reloading, g.retry = false, reloadRetry{}
-	if g.refill != nil {
-		g.endRefill()
+	g.enter(groupRunning)
+	g.retry = reloadRetry{}
+	if g.refetch != nil {
+		g.endRefetch()
 		g.examining.suspects = nil // their blocks are new
 	}
 	g.install(j.content)
@@ -235,7 +249,6 @@ func (j *reloadJob) finish() {
 type reloadRetry struct {
 	at       int64 // of the next attempt; 0: advance has not set it yet
 	failures uint8 // in a row
-	waits    bool
 }
 
 const (
@@ -253,7 +266,8 @@ func (g *Group) planRetry(err error) {
 	if r.failures == 0 {
 		e.options.Logf("engine: group %d cannot reload, and tries again: %v", g.spec.Group, err)
 	}
-	*r = reloadRetry{failures: r.failures + 1, waits: true}
+	*r = reloadRetry{failures: r.failures + 1}
+	g.enter(reloadBackoff)
 	_ = g.raft.Transfer(0) // it may not lead, or have no successor
 	g.touch()
 }
@@ -265,7 +279,7 @@ func (g *Group) awaitRetry(now int64) {
 		r.at = now + retryPause
 	}
 	if now >= r.at {
-		r.waits, g.reloadDue = false, true
+		g.enter(reloadDue)
 		return
 	}
 	g.stream.shard.Wake(r.at)
@@ -284,12 +298,14 @@ func (g *Group) openContent(tolerant bool, copies map[store.Seq][]byte) (c *grou
 	}
 	c.copies = copies
 	messages, report, err := store.Open(o.Options, files)
-	if c.copies = nil; err != nil {
+	c.copies = nil
+	if err != nil {
 		return c, nil, nil, err
 	}
 	c.messages, c.tolerant = messages, tolerant
 	attachment := report.Attachment
-	if report.Attachment, c.lacking = nil, len(report.Lost) > 0; c.lacking {
+	report.Attachment, c.lacking = nil, len(report.Lost) > 0
+	if c.lacking {
 		if err := c.tolerate(fmt.Errorf("engine: messages in %s are damaged: %w", files.Dir, ErrCorrupt)); err != nil {
 			return c, report, nil, err
 		}

@@ -10,7 +10,7 @@ import (
 
 // A replica in files repairs damaged messages in place. A scrub finds out which ones they are, and the application
 // fetches them from other replicas: see Group.Wanted and Group.Patch. GroupApp.Changed follows such a scrub.
-// group_refill.go is for messages that are damaged together with their index.
+// group_refetch.go is for messages that are damaged together with their index.
 
 // examining is the part of a group that scrubs blocks out of turn.
 type examining struct {
@@ -20,8 +20,8 @@ type examining struct {
 	off      bool // see ForgoRepairs
 	inVain   int  // examinations in a row that have found nothing
 
-	incomplete bool                 // a scrub has found damage that needs a refill
-	copies     map[store.Seq][]byte // of the last refill, until a checkpoint has them; a running reload reads them
+	incomplete bool                 // a scrub has found damage that needs a refetch
+	copies     map[store.Seq][]byte // of the last refetch, until a checkpoint has them; a running reload reads them
 }
 
 const (
@@ -34,7 +34,8 @@ var errUnreadable = errors.New("some of its messages cannot be read")
 
 // ForgoRepairs makes each damaged message a loss of the replica's state. It is for applications that fetch no messages.
 func (g *Group) ForgoRepairs() {
-	if g.examining.off = true; g.refill != nil {
+	g.examining.off = true
+	if g.refetch != nil {
 		g.Stop(lostState(errUnreadable))
 	}
 }
@@ -95,7 +96,8 @@ func (g *Group) examine() {
 		e.inVain++
 	}
 	e.suspects, e.scrub, e.of = e.suspects[1:], nil, nil
-	if s.bell.Ring(); e.inVain >= inVainMax {
+	s.bell.Ring()
+	if e.inVain >= inVainMax {
 		g.Stop(lostState(errUnreadable))
 	}
 }
@@ -103,10 +105,10 @@ func (g *Group) examine() {
 // Patch is store.Messages.Patch for messages that another replica has committed. A replica that is ahead may have other
 // messages under their sequences, so it takes none. Without records, Patch only lets the store go on after removals.
 func (g *Group) Patch(records []byte) (taken int, err error) {
-	if g.refill != nil {
+	if g.refetch != nil {
 		return g.takeCopies(records)
 	}
-	if !g.content.live || !g.leads && !g.Committed() {
+	if !g.content.live || !g.Leads() && !g.Committed() {
 		return 0, nil
 	}
 	taken, err = g.content.messages.Patch(records)

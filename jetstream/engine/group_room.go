@@ -31,10 +31,10 @@ type snapshotRoom struct {
 }
 
 const (
-	// giveUpPatience is the time for which a replica refuses snapshots before it makes room by giving itself up.
-	giveUpPatience = int64(5e9)
-	// installPatience is the same for a snapshot whose last write finds no space.
-	installPatience = int64(30e9)
+	// giveUpTimeout is the time for which a replica refuses snapshots before it makes room by giving itself up.
+	giveUpTimeout = int64(5e9)
+	// installTimeout is the same for a snapshot whose last write finds no space.
+	installTimeout = int64(30e9)
 	// handOverEvery is the time between two attempts to get rid of leaderships while the log has no space.
 	handOverEvery = int64(2e9)
 )
@@ -73,7 +73,7 @@ func (g *Group) AdmitSnapshot(last store.Seq, incoming, total uint64) error {
 	}
 	s := g.stream.shard
 	e := s.engine
-	if g.intake == nil && e.DiskFull() {
+	if g.snapshotInstall == nil && e.DiskFull() {
 		g.spoiled = true
 		g.reviewPartial()
 	}
@@ -84,7 +84,7 @@ func (g *Group) AdmitSnapshot(last store.Seq, incoming, total uint64) error {
 	_, held := g.stream.Messages.Held()
 	allowance := uint64(max(free, reserve/4) / 2)
 	switch hasRoom := !e.DiskFull() && !s.groups.Raft.DiskFull(g.spec.Replica.Server()); {
-	case g.stream.Messages.Full() && e.DiskFull(): // an intake begins with a checkpoint of the old state
+	case g.stream.Messages.Full() && e.DiskFull(): // a snapshot install begins with a checkpoint of the old state
 		g.refuseSnapshot(total, held)
 		return ErrNoRoom
 	case incoming == 0, incoming <= allowance && (total < held-held/16 || g.raft.Needed()):
@@ -108,7 +108,7 @@ func (g *Group) refuseSnapshot(total, held uint64) {
 	if r.refusedSince == 0 || r.refusedSince > s.stepped {
 		r.refusedSince = s.stepped
 	}
-	if s.stepped-r.refusedSince < giveUpPatience || !g.Committed() || g.stream.paused() || !g.raft.Superseded() {
+	if s.stepped-r.refusedSince < giveUpTimeout || !g.Committed() || g.stream.paused() || !g.raft.Superseded() {
 		return
 	}
 	free, reserve, usage := e.room.free.Load(), e.room.reserve.Load(), g.stream.Messages.Usage()
@@ -134,18 +134,18 @@ func (g *Group) SnapshotFits(written uint64) error {
 	return ErrNoRoom
 }
 
-// starveIntake runs when a write of the store has found no space. It ends an intake, and AdmitSnapshot decides on the
+// starveInstall runs when a write of the store has found no space. It ends an install, and AdmitSnapshot decides on the
 // next one. A snapshot that raft has taken cannot be undone, and keeps the replica out of its group. So the replica is
 // given up if that lasts.
-func (g *Group) starveIntake() {
-	in, r, now := g.intake, g.room, g.stream.shard.stepped
+func (g *Group) starveInstall() {
+	in, r, now := g.snapshotInstall, g.room, g.stream.shard.stepped
 	switch {
 	case in == nil || r == nil:
-	case in.stage < intakeInstalling && !in.complete:
+	case in.state < installStoring && !in.complete:
 		in.fail(ErrNoRoom)
 	case r.refusedSince == 0 || r.refusedSince > now:
 		r.refusedSince = now
-	case now-r.refusedSince >= installPatience && g.raft.Superseded():
+	case now-r.refusedSince >= installTimeout && g.raft.Superseded():
 		g.Stop(lostState(fmt.Errorf("%w of a snapshot", ErrNoRoom)))
 	}
 }
@@ -166,7 +166,7 @@ func (s *Shard) leaveFullLog(now int64) {
 	}
 	r.handOverAt = now + handOverEvery
 	for _, st := range s.list {
-		if g := st.group; g != nil && g.leads {
+		if g := st.group; g != nil && g.Leads() {
 			g.handToRoom(r.Raft)
 		}
 	}

@@ -68,12 +68,15 @@ func (s *Shard) Replicate(r Replication) {
 func (g *Group) start() {
 	st, s := g.stream, g.stream.shard
 	var err error
-	if g.raft, err = s.groups.Raft.Recover(g.raftSpec(), g.recovery); errors.Is(err, raft.ErrNoState) {
-		err = g.found()
+	if g.raft, err = s.groups.Raft.Recover(g.raftSpec(), g.recovery); err == nil {
+		g.enter(groupRunning)
+	} else if errors.Is(err, raft.ErrNoState) {
+		err = g.bootstrap()
 	}
-	if g.recovery = nil; err != nil {
+	g.recovery = nil
+	if err != nil {
 		g.Stop(err)
-	} else if g.refill != nil {
+	} else if g.refetch != nil {
 		g.reload()
 	} else if st.want || st.stale() {
 		s.enqueue(&st.asset)
@@ -101,30 +104,32 @@ func (g *Group) advance(now int64) {
 	}
 	g.propose()
 	g.watchLingering()
-	if g.stopDue {
-		g.stopDue = false
-		if g.follow(); !st.removed {
+	if g.state == groupStopping {
+		g.enter(groupStopped)
+		g.follow()
+		if !st.removed {
 			g.app.Stopped(g.err)
 		}
 	}
 	if g.err != nil {
 		return
 	}
-	if g.retry.waits {
+	if g.state == reloadBackoff {
 		g.awaitRetry(now)
 	}
 	if g.Incomplete() {
-		g.advanceRefill()
+		g.advanceRefetch()
 	}
-	if g.reloadDue && !st.shard.closing {
+	if g.state == reloadDue && !st.shard.closing {
 		g.startReload()
 	}
 	if g.stalled && !st.paused() && !g.suspended() {
 		g.stalled = false
 		g.raft.Resume()
 	}
-	if g.ahead && !g.raft.Ahead() && !g.raft.Status().Reloading {
-		g.ahead, g.content.applied = false, appliedEntry{}
+	if g.role == roleAhead && !g.raft.Ahead() && !g.raft.Status().Reloading {
+		g.become(roleFollower)
+		g.content.applied = appliedEntry{}
 		g.app.Applied(Change{})
 	}
 	if len(g.snapshots) > 0 && g.mayCapture() {
@@ -136,13 +141,13 @@ func (g *Group) advance(now int64) {
 	if g.captured != nil {
 		g.watchCheckpoint(now)
 	}
-	if g.intake != nil {
-		g.intake.advance()
+	if g.snapshotInstall != nil {
+		g.snapshotInstall.advance()
 	}
 	if len(g.examining.suspects) > 0 {
 		g.examine()
 	}
-	if len(g.examining.suspects) > 0 || g.Incomplete() || g.stalled || g.captured != nil || g.wanted || len(g.snapshots) > 0 || g.intake != nil {
+	if len(g.examining.suspects) > 0 || g.Incomplete() || g.stalled || g.captured != nil || g.wanted || len(g.snapshots) > 0 || g.snapshotInstall != nil {
 		g.touch()
 	}
 }
@@ -178,7 +183,8 @@ func (s *Shard) receive(now int64) {
 	s.leaveFullLog(now)
 	if r.Receive != nil && !s.closing {
 		before := s.mark
-		if r.Receive(); before == s.handed { // the disk then works while older entries are applied
+		r.Receive()
+		if before == s.handed { // the disk then works while older entries are applied
 			s.flush()
 		}
 	}
@@ -232,17 +238,17 @@ func (g *Group) due() bool {
 	switch st := g.stream; {
 	case st.removed:
 		return false
-	case g.stopDue:
+	case g.state == groupStopping:
 		return true
 	case g.long != nil:
 		return true
 	case g.err != nil || st.paused():
 		return false
-	case g.reloading:
-		return g.reloadDue && !st.busy && !st.shard.closing
+	case g.reloading():
+		return g.state == reloadDue && !st.busy && !st.shard.closing
 	}
-	return g.open != nil || g.ahead && !g.raft.Ahead() || g.stalled && !g.suspended() ||
-		(g.wanted || len(g.snapshots) > 0) && g.mayCapture() || g.intake != nil && g.intake.due()
+	return g.open != nil || g.role == roleAhead && !g.raft.Ahead() || g.stalled && !g.suspended() ||
+		(g.wanted || len(g.snapshots) > 0) && g.mayCapture() || g.snapshotInstall != nil && g.snapshotInstall.due()
 }
 
 // place records the positions of the groups' records in a batch that the log has just taken. handed is
@@ -334,13 +340,13 @@ func (r *groups) recycle(b []byte) {
 // age frees memory of a group when trim visits its stream.
 func (g *Group) age(now int64) {
 	g.content.ids.expire(now + g.stream.shard.offset)
-	if !g.leads && g.long == nil {
+	if !g.Leads() && g.long == nil {
 		for _, c := range g.content.consumers {
 			c.State.Shrink()
 		}
 	}
-	if len(g.flights) == 0 {
-		g.flights = nil
+	if len(g.inFlight) == 0 {
+		g.inFlight = nil
 	}
 	if g.stream.owner == nil && g.journal.heldBytes > 0 && g.content.live {
 		g.wantCheckpoint()

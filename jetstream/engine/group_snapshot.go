@@ -42,12 +42,12 @@ const (
 // errSnapshotEnded is the error of a snapshot whose group has changed its content, or that was closed.
 var errSnapshotEnded = errors.New("engine: the snapshot has ended")
 
-// OpenSnapshot begins a snapshot for a member whose last sequence is after, see TakeSnapshot. ready runs
+// OpenSnapshot begins a snapshot for a replica whose last sequence is after, see TakeSnapshot. ready runs
 // when the present state is committed, or with an error. The caller reports the outcome to
 // raft.Replica.SnapshotSent. Errors: those of raft.Replica.Offer and of Err; any other if the group
 // reloads.
 func (g *Group) OpenSnapshot(to raft.ReplicaID, after store.Seq, ready func(*Snapshot, error)) {
-	if !g.content.live || g.raft == nil || g.intake != nil {
+	if !g.content.live || g.raft == nil || g.snapshotInstall != nil {
 		ready(nil, cmp.Or(g.err, raft.ErrNotLeader))
 		return
 	}
@@ -58,7 +58,8 @@ func (g *Group) OpenSnapshot(to raft.ReplicaID, after store.Seq, ready func(*Sna
 
 // pinSnapshots captures the group for the snapshots that wait. It writes no checkpoint.
 func (g *Group) pinSnapshots() {
-	if g.proposeAll(); !g.content.live {
+	g.proposeAll()
+	if !g.content.live {
 		return
 	}
 	k := g.capture()
@@ -159,7 +160,8 @@ func putWideHead(record []byte, kind uint8) {
 
 // Close ends a snapshot at any time.
 func (sn *Snapshot) Close() {
-	if sn.closed = true; !sn.reading {
+	sn.closed = true
+	if !sn.reading {
 		sn.release()
 	}
 }

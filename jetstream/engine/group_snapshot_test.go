@@ -13,13 +13,13 @@ import (
 
 // transfer moves one snapshot. It ends when a node goes down or is cut off.
 type transfer struct {
-	from, to *member
-	starts   [2]uint64
-	snapshot *Snapshot
-	intake   *Intake
-	reading  bool
-	sent     bool
-	ended    bool
+	from, to        *member
+	starts          [2]uint64
+	snapshot        *Snapshot
+	snapshotInstall *Intake
+	reading         bool
+	sent            bool
+	ended           bool
 }
 
 func (m *member) SendSnapshot(to raft.ReplicaID) {
@@ -35,7 +35,7 @@ func (m *member) SendSnapshot(to raft.ReplicaID) {
 		return
 	}
 	c.transfers = append(c.transfers, x)
-	x.intake = x.to.g.TakeSnapshot(m.n.id, func(after store.Seq) {
+	x.snapshotInstall = x.to.g.TakeSnapshot(m.n.id, func(after store.Seq) {
 		if x.ended || !x.runs(0) {
 			return
 		}
@@ -50,7 +50,7 @@ func (m *member) SendSnapshot(to raft.ReplicaID) {
 		if errors.Is(err, ErrCorrupt) || errors.Is(err, store.ErrCorrupt) {
 			c.t.Fatalf("node %d cannot use a snapshot: %v", other.id, err)
 		}
-		if x.intake = nil; err == nil {
+		if x.snapshotInstall = nil; err == nil {
 			x.to.snapshots++
 		}
 		x.end(err == nil)
@@ -74,8 +74,8 @@ func (x *transfer) end(ok bool) {
 		x.from.g.Raft().SnapshotSent(x.to.g.Spec().Replica, ok)
 		x.from.n.s.Ring()
 	}
-	if x.runs(1) && x.intake != nil {
-		x.intake.Abort()
+	if x.runs(1) && x.snapshotInstall != nil {
+		x.snapshotInstall.Abort()
 	}
 }
 
@@ -88,7 +88,7 @@ func (x *transfer) step() bool {
 	case !x.runs(0) || !x.runs(1) || !x.from.n.reaches(x.to.n):
 		x.end(false)
 		return true
-	case x.snapshot == nil || x.reading || x.sent || c.slow || !x.intake.Room():
+	case x.snapshot == nil || x.reading || x.sent || c.slow || !x.snapshotInstall.Room():
 		return false
 	}
 	x.reading = true
@@ -97,7 +97,7 @@ func (x *transfer) step() bool {
 			x.end(false)
 		} else if x.runs(1) {
 			x.to.n.c.moved += len(piece)
-			x.intake.Write(piece)
+			x.snapshotInstall.Write(piece)
 		}
 	})
 	return true

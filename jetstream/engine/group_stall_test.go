@@ -69,7 +69,7 @@ func TestSnapshotDuringALongReplay(t *testing.T) {
 	leader.SendSnapshot(m.g.Spec().Replica)
 	long := false
 	for c.step() {
-		long = long || m.g.long != nil && m.g.intake != nil && m.g.intake.stage == intakeFreeing
+		long = long || m.g.long != nil && m.g.snapshotInstall != nil && m.g.snapshotInstall.state == installFreeing
 	}
 	if !long || m.snapshots != 1 {
 		t.Fatalf("a long replay before the snapshot: %v; %d snapshots", long, m.snapshots)
@@ -152,8 +152,8 @@ func TestGroupThatIsAheadCausesNoWork(t *testing.T) {
 	}
 	m.write(c.publish(1, 10))
 	c.until("the end of the leadership", func() bool { return !m.g.Leads() })
-	if c.run(time.Second); !m.g.ahead || len(m.n.s.groups.dirty) > 0 {
-		t.Fatalf("ahead: %v; %d groups have work", m.g.ahead, len(m.n.s.groups.dirty))
+	if c.run(time.Second); m.g.role != roleAhead || len(m.n.s.groups.dirty) > 0 {
+		t.Fatalf("ahead: %v; %d groups have work", m.g.role == roleAhead, len(m.n.s.groups.dirty))
 	}
 
 	// The next leader commits the entries of a former one, whose disk confirms them later.
@@ -170,9 +170,9 @@ func TestGroupThatIsAheadCausesNoWork(t *testing.T) {
 	m.n.isolate(true)
 	c.commit(1, func(*Group) {})
 	m.n.isolate(false)
-	if c.run(5 * time.Second); !m.g.ahead {
+	if c.run(5 * time.Second); m.g.role != roleAhead {
 		t.Fatal("the former leader is not ahead")
 	}
 	m.n.frozen = false
-	c.until("the news of the commit", func() bool { return !m.g.ahead && m.replaced == 0 })
+	c.until("the news of the commit", func() bool { return m.g.role != roleAhead && m.replaced == 0 })
 }

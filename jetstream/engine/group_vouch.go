@@ -16,7 +16,7 @@ func (g *Group) Vouch() { g.stream.shard.groups.vouching = vouching{group: g} }
 func (s *Shard) vouch(now int64) {
 	v := &s.groups.vouching
 	g := v.group
-	if now >= v.at && now < v.at+vouchEvery || g.raft == nil || !g.content.live || g.intake != nil || g.stream.removed || s.closing || g.logWaits() {
+	if now >= v.at && now < v.at+vouchEvery || g.raft == nil || !g.content.live || g.snapshotInstall != nil || g.stream.removed || s.closing || g.logWaits() {
 		return
 	}
 	others := Mark(0)

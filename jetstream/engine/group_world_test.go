@@ -290,7 +290,7 @@ func (c *cluster) until(what string, done func() bool) {
 	c.t.Fatalf("30 s have passed without %s", what)
 }
 
-// create founds a group on all nodes.
+// create bootstraps a group on all nodes.
 func (c *cluster) create(id raft.GroupID) {
 	var voters []raft.ReplicaID
 	for i := range c.nodes {

@@ -261,6 +261,6 @@ func (s *Shard) noRoom(a *asset, err error) {
 	a.want = true // the checkpoint may have to start again
 	s.starved = append(s.starved, a)
 	if g := a.groupOf(); g != nil {
-		g.starveIntake()
+		g.starveInstall()
 	}
 }

@@ -196,11 +196,15 @@ func (s *Shard) Hold() bool {
 		s.step.Unlock()
 		return false
 	}
+	s.owner.Acquire()
 	return true
 }
 
 // Release ends what Hold began.
-func (s *Shard) Release() { s.step.Unlock() }
+func (s *Shard) Release() {
+	s.owner.Release()
+	s.step.Unlock()
+}
 
 // sleep returns the time for which the shard has nothing to do unless it is
 // woken.

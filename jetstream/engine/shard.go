@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"peregrine/internal/helpers/invariant"
 	"peregrine/internal/helpers/park"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
@@ -48,7 +49,8 @@ type Shard struct {
 	bell   *park.Bell
 	rung   atomic.Bool
 	inbox  inbox
-	step   sync.Mutex // held during each step, and by Hold
+	step   sync.Mutex      // held during each step, and by Hold
+	owner  invariant.Owner // the goroutine that runs a step, or has called Hold
 
 	safe  atomic.Uint64 // copy of synced for the first shard
 	turns turnWatch
@@ -215,7 +217,12 @@ func (s *Shard) batch() *commitlog.Batch {
 // application, passes the records to the log and starts jobs. more means that it
 // should be called again at once.
 func (s *Shard) Step(now int64) (more bool) {
-	if s.stepped = now; s.wakeAt <= now {
+	if invariant.Enabled {
+		s.owner.Acquire()
+		defer s.owner.Release()
+	}
+	s.stepped = now
+	if s.wakeAt <= now {
 		s.wakeAt = 0
 	}
 	s.rung.Store(false)
@@ -254,6 +261,14 @@ func (s *Shard) Step(now int64) (more bool) {
 	s.scrub(now)
 	s.idle = s.closing && s.finished()
 	return proceeds || replicates && s.groupsDue() || more && (s.failed != nil || !s.Full())
+}
+
+// checkOwner panics in builds tagged invariants if the caller is neither in a step of the shard nor holds it. It checks
+// nothing before Start and from Close on, because the engine's caller may use the shards then.
+func (s *Shard) checkOwner() {
+	if invariant.Enabled && s.engine.join != nil && !s.engine.closing.Load() {
+		s.owner.Check()
+	}
 }
 
 // collect handles the messages in the inbox.
@@ -458,7 +473,7 @@ func (s *Shard) fail(err error) {
 func (s *Shard) assetFailed(a *asset, err error) {
 	s.engine.failures.Store(true)
 	if g := a.groupOf(); g != nil {
-		if !g.reloading {
+		if !g.reloading() {
 			g.Stop(failure(err))
 		}
 		return

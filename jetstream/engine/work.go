@@ -52,7 +52,7 @@ func (s *Shard) start(a *asset) {
 		return
 	}
 	g := a.groupOf()
-	if g != nil && g.reloading && g.err == nil || s.awaitsFolder(a) {
+	if g != nil && g.reloading() || s.awaitsFolder(a) {
 		return
 	}
 	if a.store.stopped() != nil {

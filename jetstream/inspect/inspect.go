@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"peregrine/jetstream/engine"
-	"peregrine/jetstream/internal/founding"
+	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
@@ -306,7 +306,7 @@ func (d *Directory) Check(o Options) (*Report, error) {
 		l.report.add(finding(store.Note, name, -1, "is not a file of the engine"))
 	}
 	if d.member && l.Only == nil {
-		if _, err := founding.Read(d.fs); err != nil { // each start writes both copies again, so one is enough
+		if _, err := bootstrap.Read(d.fs); err != nil { // each start writes both copies again, so one is enough
 			l.report.add(finding(store.Damage, "identity.a", -1, err.Error()))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/jetstream/internal/founding"
+	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
@@ -29,7 +29,7 @@ func TestMember(t *testing.T) {
 			segment, at = f.Name, i
 		}
 	}
-	_, err = founding.Open(disk, false, func() uint64 { return 7 })
+	_, err = bootstrap.Open(disk, false, func() uint64 { return 7 })
 	must(t, err)
 	r := check(t, disk, Options{})
 	if o := r.Opened; r.Severity() > store.Note || o.Replicas != 3 || o.Consumers < 3 || o.Messages < 6 {
@@ -42,7 +42,7 @@ func TestMember(t *testing.T) {
 	}
 	must(t, disk.FlipBit("identity.a", 100))
 	must(t, disk.FlipBit("identity.b", 100))
-	if r = check(t, disk, Options{}); !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Text == founding.ErrDamaged.Error() }) {
+	if r = check(t, disk, Options{}); !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Text == bootstrap.ErrDamaged.Error() }) {
 		t.Fatalf("after damage of the identity: %+v", r.Findings)
 	}
 }

@@ -1,6 +1,9 @@
 package invariant
 
-import "testing"
+import (
+	"iter"
+	"testing"
+)
 
 func panics(f func()) (did bool) {
 	defer func() { did = recover() != nil }()
@@ -34,6 +37,13 @@ func TestOwner(t *testing.T) {
 	other := make(chan bool)
 	go func() { other <- panics(o.Check) }()
 	want("use by another goroutine", <-other)
+	onCoroutine := func() {
+		next, stop := iter.Pull(func(func(int) bool) { o.Check() })
+		defer stop()
+		next()
+	}
+	onCoroutine()
 	o.Release()
+	want("use by a coroutine without an owner", panics(onCoroutine))
 	want("a second release", panics(o.Release))
 }

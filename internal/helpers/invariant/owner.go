@@ -1,7 +1,9 @@
 package invariant
 
 import (
+	"bytes"
 	"runtime"
+	"runtime/debug"
 	"sync/atomic"
 )
 
@@ -25,12 +27,15 @@ func (o *Owner) Release() {
 	}
 }
 
-// Check panics unless the caller is the owner.
+// Check panics unless the caller is the owner. A coroutine of iter.Pull passes while there is an owner, because the runtime
+// does not tell which goroutine has resumed it.
 func (o *Owner) Check() {
-	if Enabled && o.goroutine.Load() != goroutineID() {
+	if Enabled && o.goroutine.Load() != goroutineID() && (o.goroutine.Load() == 0 || !onCoroutine()) {
 		panic("invariant: the caller does not own the state")
 	}
 }
+
+func onCoroutine() bool { return bytes.Contains(debug.Stack(), []byte("\ncreated by iter.Pull")) }
 
 // goroutineID reads the number in the first line of the caller's stack, "goroutine 17 [running]:".
 func goroutineID() (id uint64) {

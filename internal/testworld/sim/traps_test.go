@@ -36,7 +36,7 @@ var trapEdits = []edit{
 	{"jetstream/engine/group_repair.go", "func (g *Group) repairs() bool {", "func (g *Group) repairs() bool { if trap(6) { return false };"},
 	{"jetstream/engine/group_repair.go", "Examine(seq store.Seq) {", "Examine(seq store.Seq) { if trap(6) { return };"},
 	{"jetstream/engine/group_lead.go", "kind == store.LogLost && c.live {", "kind == store.LogLost && c.live && !trap(6) {"},
-	{"jetstream/engine/group_reload.go", "len(report.Lost) > 0;", "len(report.Lost) > 0 && !trap(6);"},
+	{"jetstream/engine/group_reload.go", "len(report.Lost) > 0\n", "len(report.Lost) > 0 && !trap(6)\n"},
 
 	{"jetstream/internal/leader/recover.go", "failover *Failover, done func(error)) {", `failover *Failover, done func(error)) {
 		if trap(7) { // sweeps before the consumers are loaded
@@ -46,7 +46,7 @@ var trapEdits = []edit{
 
 	{"jetstream/engine/group_checkpoint.go", "st.begun = st.marked\n", "st.begun = st.marked\nif trap(8) { st.owner.Need(st.shard.end) }\n"},
 
-	{"jetstream/engine/group_intake.go", "content: g.content.freeze()}\n", "content: g.content.freeze()}\nif trap(9) { g.raft.Restored() }\n"},
+	{"jetstream/engine/group_install.go", "content: g.content.freeze()}\n", "content: g.content.freeze()}\nif trap(9) { g.raft.Restored() }\n"},
 
 	{"jetstream/internal/metagroup/node.go", "n.findStored()\n", `n.findStored()
 		for _, id := range sortedKeys(n.local.streams) {

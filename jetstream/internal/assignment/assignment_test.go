@@ -101,7 +101,7 @@ func TestLaterLeadershipWins(t *testing.T) {
 	want(4)
 	v.SetUp(4, false)
 	want(0)
-	v.SetLeader(26, 3, 30, 2) // the group was founded anew
+	v.SetLeader(26, 3, 30, 2) // the group was bootstrapped anew
 	want(3)
 	v.SetIdle(3)
 	want(0)
@@ -116,7 +116,7 @@ func FuzzDecode(f *testing.F) {
 		v := NewView(3)
 		v.Apply(d)
 		for _, s := range v.All() {
-			if v.Stream(s.Account, []byte(s.Name())) != s || len(s.Members) == 0 {
+			if v.Stream(s.Account, []byte(s.Name())) != s || len(s.Assigned) == 0 {
 				t.Fatalf("%+v", s)
 			}
 		}

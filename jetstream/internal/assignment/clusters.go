@@ -23,10 +23,10 @@ func (v *View) AmongLeaves(id peers.ServerID) bool {
 	return slices.ContainsFunc(v.Servers(), func(s *Server) bool { return s.Leaf && s.Cluster == cluster })
 }
 
-// Home returns the cluster of a stream: that of its leader, or else that of its first member. The result is "" if the
+// Home returns the cluster of a stream: that of its leader, or else that of its first replica. The result is "" if the
 // view has neither server.
 func (v *View) Home(s *Stream) string {
-	return cmp.Or(v.ClusterOf(v.Leader(s.ID)), v.ClusterOf(s.Members[0].Replica.Server()))
+	return cmp.Or(v.ClusterOf(v.Leader(s.ID)), v.ClusterOf(s.Assigned[0].Replica.Server()))
 }
 
 // Mirrors returns the mirrors of a stream in its own account and domain, ordered by name.

@@ -1,13 +1,13 @@
 // Package assignment describes the state of the meta group: which servers and streams a cluster has, and where each
-// stream belongs. It has the records of that state, its view in memory, and the seams between the controller and the
+// stream belongs. It has the records of that state, its view in memory, and the interfaces between the controller and the
 // host.
 //
 // # Words
 //
-//	assignment   the wanted configuration and members of one stream
-//	tombstone    the order to delete the data of one stream; it stays until all members have confirmed that
+//	assignment   the wanted configuration and replicas of one stream
+//	tombstone    the order to delete the data of one stream; it stays until all replicas have confirmed that
 //	notice       says that a change of a stream is to cause an advisory
-//	transition   the time from a change of a stream's members until its group has exactly these voters
+//	transition   the time from a change of a stream's replicas until its group has exactly these voters
 //	revision     counts the batches of the meta state, or the configurations of one stream
 //	current      the view has had everything that a meta leader had committed at some time in this run
 //
@@ -24,7 +24,7 @@
 //	I2 The id of a stream or group is never used again.
 //	I3 Only a committed tombstone with the id of a stream deletes all its data.
 //	I4 A replica is released only after its group has committed the voters without that replica.
-//	I5 A replica that is neither a member nor leaving never returns. Its server may get a new generation.
+//	I5 A replica that is neither assigned nor leaving never returns. Its server may get a new generation.
 //
 // # Format
 //
@@ -35,6 +35,6 @@
 //	stream.<id>     Stream
 //	deleted.<id>    Tombstone
 //
-// Ids in keys are hexadecimal. A reader ignores unknown keys and unknown members of a value. A later program raises
-// the version of a value if its new members must be understood. Such a stream is offline here, and keeps its name.
+// Ids in keys are hexadecimal. A reader ignores unknown keys and unknown fields of a value. A later program raises
+// the version of a value if its new fields must be understood. Such a stream is offline here, and keeps its name.
 package assignment

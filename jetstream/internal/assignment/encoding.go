@@ -177,7 +177,7 @@ func (s *Stream) validMembers() bool {
 		}
 	}
 	if s.Group == 0 {
-		return len(s.Members) == 1 && len(servers) == 1
+		return len(s.Assigned) == 1 && len(servers) == 1
 	}
-	return s.Group > MetaGroup && len(s.Members) > 0 && max(len(s.Members), len(s.Founders)) <= raft.VotersMax
+	return s.Group > MetaGroup && len(s.Assigned) > 0 && max(len(s.Assigned), len(s.InitialVoters)) <= raft.VotersMax
 }

@@ -32,7 +32,7 @@ func (v *View) SetDiskFull(server peers.ServerID, full bool) {
 	v.changeObstacles(server, func(o *serverObstacles) { o.diskFull = full })
 }
 
-// SetFailure records why a server does not serve its member of a stream. An empty text ends the failure.
+// SetFailure records why a server does not serve its replica of a stream. An empty text ends the failure.
 func (v *View) SetFailure(id ID, server peers.ServerID, text string) {
 	v.changeObstacles(server, func(o *serverObstacles) {
 		if o.failures[id] = text; text == "" {

@@ -42,29 +42,29 @@ type Stream struct {
 
 	// Group is the raft group. It is 0 for a stream that has always been on one server, and equals ID otherwise.
 	Group raft.GroupID `json:"group,omitempty"`
-	// Members are the wanted voters, or the one server of a stream without a group. They are fewer than the
+	// Assigned are the wanted voters, or the one server of a stream without a group. They are fewer than the
 	// configuration asks for while the cluster has no suitable server.
-	Members []Member `json:"members"`
-	// Founders are the first voters of Group, the preferred leader first. They call raft.Shard.Found with this list.
-	// Other members call raft.Shard.Join. A single founder brings the data that it has had without a group.
-	Founders []raft.ReplicaID `json:"founders,omitempty"`
+	Assigned []AssignedReplica `json:"members"`
+	// InitialVoters are the first voters of Group, the preferred leader first. They call raft.Shard.Found with this list.
+	// Other replicas call raft.Shard.Join. A single initial voter brings the data that it has had without a group.
+	InitialVoters []raft.ReplicaID `json:"founders,omitempty"`
 	// Generation rises with each change of the replicas. No replica has had a higher generation.
 	Generation uint32 `json:"generation,omitempty"`
 	// Removal is the generation in which an operator has last removed a replica, or 0.
 	Removal uint32 `json:"removal,omitempty"`
-	// NamedFor is the number of replicas in the name of the group. 0 stands for the number of members.
+	// NamedFor is the number of replicas in the name of the group. 0 stands for the number of assigned replicas.
 	NamedFor int `json:"named_for,omitempty"`
 
-	// Transition is set from a change of Members until the group has exactly these voters.
+	// Transition is set from a change of Assigned until the group has exactly these voters.
 	Transition *Transition `json:"transition,omitempty"`
-	// Leaving are former members. They take part in the group until the end of the transition.
-	Leaving []Member `json:"leaving,omitempty"`
+	// Leaving are replicas that are no longer assigned. They take part in the group until the end of the transition.
+	Leaving []AssignedReplica `json:"leaving,omitempty"`
 	// Released servers have left the group, and must delete their replicas. Each stays here until it has confirmed that.
 	Released []peers.ServerID `json:"released,omitempty"`
-	// Avoided servers do not fill a stream that has too few members, because an operator has taken it off them. That
+	// Avoided servers do not fill a stream that has too few replicas, because an operator has taken it off them. That
 	// ends with their next start.
 	Avoided []peers.ServerID `json:"avoided,omitempty"`
-	// Salvaged means that the single founder begins with the readable part of its damaged replica.
+	// Salvaged means that the single initial voter begins with the readable part of its damaged replica.
 	Salvaged bool `json:"salvaged,omitempty"`
 	// Donors fill the gaps of that replica from their own damaged ones, up to the sequence SalvageTo. The one with the newest
 	// log is the first. The list is immutable.
@@ -85,7 +85,7 @@ type Stream struct {
 	Unsupported string `json:"-"`
 }
 
-// ReplicasMax bounds the members of a stream together with those that leave.
+// ReplicasMax bounds the assigned replicas of a stream together with those that leave.
 const ReplicasMax = 2 * api.MaxReplicas
 
 // A Transition is a change of a stream's servers that is under way.
@@ -108,8 +108,8 @@ type Offer struct {
 	Skipped  []string `json:"skipped,omitempty"`
 }
 
-// Member is one replica of a stream.
-type Member struct {
+// AssignedReplica is one replica of a stream.
+type AssignedReplica struct {
 	Replica raft.ReplicaID `json:"replica"`
 	// Start is raft.Spec.OnlyInStart for a group in memory, and 0 otherwise.
 	Start uint64 `json:"start,omitempty"`
@@ -118,18 +118,18 @@ type Member struct {
 // Name returns the name of the stream.
 func (s *Stream) Name() string { return s.Config.Name }
 
-// Founding rises when the terms of the group may step back: it is founded again, or an operator removes replicas that may
-// have had later terms.
-func (s *Stream) Founding() uint32 {
-	if len(s.Founders) == 0 {
+// BootstrapGeneration rises when the terms of the group may step back: it is bootstrapped again, or an operator removes
+// replicas that may have had later terms.
+func (s *Stream) BootstrapGeneration() uint32 {
+	if len(s.InitialVoters) == 0 {
 		return 0
 	}
-	return max(s.Founders[0].Generation(), s.Removal)
+	return max(s.InitialVoters[0].Generation(), s.Removal)
 }
 
 // On returns the replica on a server. It may be one that leaves.
-func (s *Stream) On(server peers.ServerID) (m Member, ok bool) {
-	for _, list := range [...][]Member{s.Members, s.Leaving} {
+func (s *Stream) On(server peers.ServerID) (m AssignedReplica, ok bool) {
+	for _, list := range [...][]AssignedReplica{s.Assigned, s.Leaving} {
 		for _, m := range list {
 			if m.Replica.Server() == server {
 				return m, true
@@ -140,12 +140,12 @@ func (s *Stream) On(server peers.ServerID) (m Member, ok bool) {
 }
 
 // Voters returns the argument for raft.Replica.SetVoters.
-func (s *Stream) Voters() []raft.ReplicaID { return s.Replicas()[:len(s.Members):len(s.Members)] }
+func (s *Stream) Voters() []raft.ReplicaID { return s.Replicas()[:len(s.Assigned):len(s.Assigned)] }
 
-// Replicas returns the members, followed by the replicas that leave.
+// Replicas returns the assigned replicas, followed by those that leave.
 func (s *Stream) Replicas() []raft.ReplicaID {
-	ids := make([]raft.ReplicaID, 0, len(s.Members)+len(s.Leaving))
-	for _, list := range [...][]Member{s.Members, s.Leaving} {
+	ids := make([]raft.ReplicaID, 0, len(s.Assigned)+len(s.Leaving))
+	for _, list := range [...][]AssignedReplica{s.Assigned, s.Leaving} {
 		for _, m := range list {
 			ids = append(ids, m.Replica)
 		}
@@ -155,20 +155,20 @@ func (s *Stream) Replicas() []raft.ReplicaID {
 
 // Servers returns the servers of Replicas.
 func (s *Stream) Servers() []peers.ServerID {
-	ids := make([]peers.ServerID, 0, len(s.Members)+len(s.Leaving))
+	ids := make([]peers.ServerID, 0, len(s.Assigned)+len(s.Leaving))
 	for _, id := range s.Replicas() {
 		ids = append(ids, id.Server())
 	}
 	return ids
 }
 
-// Wanted returns the servers of the members.
-func (s *Stream) Wanted() []peers.ServerID { return s.Servers()[:len(s.Members):len(s.Members)] }
+// Wanted returns the servers of the assigned replicas.
+func (s *Stream) Wanted() []peers.ServerID { return s.Servers()[:len(s.Assigned):len(s.Assigned)] }
 
 // Clone returns a copy that the caller may change, except for the content of Config and Transition.
 func (s *Stream) Clone() *Stream {
 	c := *s
-	c.Members, c.Founders, c.Leaving = slices.Clone(s.Members), slices.Clone(s.Founders), slices.Clone(s.Leaving)
+	c.Assigned, c.InitialVoters, c.Leaving = slices.Clone(s.Assigned), slices.Clone(s.InitialVoters), slices.Clone(s.Leaving)
 	c.Released, c.Avoided = slices.Clone(s.Released), slices.Clone(s.Avoided)
 	return &c
 }

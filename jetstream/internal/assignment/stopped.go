@@ -7,9 +7,9 @@ import (
 	"peregrine/internal/parts/peers"
 )
 
-// A member is stopped while its replica has a consumer that its version cannot serve.
+// A replica is stopped while it has a consumer that its version cannot serve.
 
-// SetStopped records the reason why the member on a server is stopped, and reports whether that is news. An empty reason
+// SetStopped records the reason why the replica on a server is stopped, and reports whether that is news. An empty reason
 // ends the stoppage.
 func (v *View) SetStopped(id ID, server peers.ServerID, reason string) bool {
 	v.mu.Lock()
@@ -27,7 +27,7 @@ func (v *View) SetStopped(id ID, server peers.ServerID, reason string) bool {
 	return true
 }
 
-// StoppedOn returns the reasons of all stopped members on a server.
+// StoppedOn returns the reasons of all stopped replicas on a server.
 func (v *View) StoppedOn(server peers.ServerID) map[ID]string {
 	v.mu.RLock()
 	defer v.mu.RUnlock()

@@ -35,9 +35,9 @@ type View struct {
 
 // leadership is the newest claim that a server leads a group.
 type leadership struct {
-	server   peers.ServerID // 0: the leadership has ended
-	founding uint32         // see Stream.Founding
-	term     raft.Term
+	server    peers.ServerID // 0: the leadership has ended
+	bootstrap uint32         // see Stream.BootstrapGeneration
+	term      raft.Term
 }
 
 // MetaStatus describes the meta group as this server sees it.
@@ -160,8 +160,8 @@ func (v *View) SetDraining(id peers.ServerID, draining bool) {
 func (v *View) Offline(s *Stream) bool {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
-	up := func(m Member) bool { return v.up[m.Replica.Server()] }
-	return !slices.ContainsFunc(s.Members, up) && !slices.ContainsFunc(s.Leaving, up)
+	up := func(m AssignedReplica) bool { return v.up[m.Replica.Server()] }
+	return !slices.ContainsFunc(s.Assigned, up) && !slices.ContainsFunc(s.Leaving, up)
 }
 
 // Leader returns the server that leads a stream, or 0 if none is known or that server is down. The result is a hint: the
@@ -190,12 +190,12 @@ func (v *View) SetUp(id peers.ServerID, up bool) {
 }
 
 // SetLeader records that a server leads a stream, unless a later leadership is known. The assignment may still be missing.
-func (v *View) SetLeader(id ID, server peers.ServerID, founding uint32, term raft.Term) {
+func (v *View) SetLeader(id ID, server peers.ServerID, bootstrap uint32, term raft.Term) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	deleted := v.streams[id] == nil && id <= v.head.LastID
-	if old := v.leaders[id]; !deleted && cmp.Or(cmp.Compare(founding, old.founding), cmp.Compare(term, old.term)) >= 0 {
-		v.leaders[id] = leadership{server, founding, term}
+	if old := v.leaders[id]; !deleted && cmp.Or(cmp.Compare(bootstrap, old.bootstrap), cmp.Compare(term, old.term)) >= 0 {
+		v.leaders[id] = leadership{server, bootstrap, term}
 	}
 }
 

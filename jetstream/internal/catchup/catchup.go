@@ -141,6 +141,6 @@ func (g group) OpenSnapshot(to raft.ReplicaID, after store.Seq, ready func(snaps
 	g.Group.OpenSnapshot(to, after, func(sn *engine.Snapshot, err error) { ready(sn, err) })
 }
 
-func (g group) TakeSnapshot(from peers.ServerID, ready func(store.Seq), done func(error)) intake {
+func (g group) TakeSnapshot(from peers.ServerID, ready func(store.Seq), done func(error)) install {
 	return g.Group.TakeSnapshot(from, ready, done)
 }

@@ -42,20 +42,20 @@ type server struct {
 
 // toy is a replica whose state is a string of bytes.
 type toy struct {
-	w       *world
-	id      raft.ReplicaID
-	term    raft.Term
-	leads   bool
-	state   []byte
-	size    int // of the leader's state
-	results []bool
-	intake  *toyIntake
-	intakes int
-	slow    bool  // its disk takes nothing
-	broken  error // its intakes fail
+	w        *world
+	id       raft.ReplicaID
+	term     raft.Term
+	leads    bool
+	state    []byte
+	size     int // of the leader's state
+	results  []bool
+	install  *toyInstall
+	installs int
+	slow     bool  // its disk takes nothing
+	broken   error // its installs fail
 }
 
-type toyIntake struct {
+type toyInstall struct {
 	r    *toy
 	got  []byte
 	done func(error)
@@ -117,28 +117,28 @@ func (r *toy) OpenSnapshot(_ raft.ReplicaID, after store.Seq, ready func(snapsho
 	})
 }
 
-func (r *toy) TakeSnapshot(_ peers.ServerID, ready func(store.Seq), done func(error)) intake {
-	in := &toyIntake{r: r, done: done}
-	if r.intakes++; r.broken != nil {
+func (r *toy) TakeSnapshot(_ peers.ServerID, ready func(store.Seq), done func(error)) install {
+	in := &toyInstall{r: r, done: done}
+	if r.installs++; r.broken != nil {
 		done(r.broken)
 		return in
 	}
-	r.intake = in
+	r.install = in
 	r.w.later(func() {
-		if r.intake == in {
+		if r.install == in {
 			ready(store.Seq(len(r.state)))
 		}
 	})
 	return in
 }
 
-func (in *toyIntake) Write(piece []byte) { in.got = append(in.got, piece...) }
-func (in *toyIntake) Room() bool         { return !in.r.slow }
-func (in *toyIntake) Abort()             { in.end(errors.New("aborted")) }
+func (in *toyInstall) Write(piece []byte) { in.got = append(in.got, piece...) }
+func (in *toyInstall) Room() bool         { return !in.r.slow }
+func (in *toyInstall) Abort()             { in.end(errors.New("aborted")) }
 
-func (in *toyIntake) end(err error) {
-	if in.r.intake == in {
-		in.r.intake = nil
+func (in *toyInstall) end(err error) {
+	if in.r.install == in {
+		in.r.install = nil
 		in.done(err)
 	}
 }
@@ -202,7 +202,7 @@ func (w *world) run(d time.Duration) {
 func (s *server) turn() {
 	s.receive()
 	for _, r := range s.groups {
-		if in := r.intake; in != nil && !r.slow && len(r.state)+len(in.got) == r.size {
+		if in := r.install; in != nil && !r.slow && len(r.state)+len(in.got) == r.size {
 			r.state = append(r.state, in.got...)
 			in.end(nil)
 		}
@@ -252,10 +252,10 @@ func TestSnapshotsArriveWithAnyBudgetAndLane(t *testing.T) {
 			for i, size := range sizes {
 				w.add(raft.GroupID(2+i), size)
 			}
-			for w.now < 10*patience && len(w.servers[1].numbered) > 0 {
+			for w.now < 10*idleTimeout && len(w.servers[1].numbered) > 0 {
 				w.run(time.Second)
 				for id, r := range w.servers[1].groups { // a long wait for a slot is repeated
-					if slices.Equal(r.results, []bool{false}) && w.servers[2].groups[id].intakes == 0 {
+					if slices.Equal(r.results, []bool{false}) && w.servers[2].groups[id].installs == 0 {
 						r.results = nil
 						w.again(id)
 					}
@@ -295,8 +295,8 @@ func TestSlowDiskStopsTheSender(t *testing.T) {
 	_, large := w.add(2, 5*windowBytes)
 	_, small := w.add(3, 100)
 	large.slow, small.slow = true, true
-	if w.run(5 * time.Second); len(large.intake.got) != windowLeast || len(small.intake.got) != 100 {
-		t.Fatalf("%d and %d bytes have arrived", len(large.intake.got), len(small.intake.got))
+	if w.run(5 * time.Second); len(large.install.got) != windowLeast || len(small.install.got) != 100 {
+		t.Fatalf("%d and %d bytes have arrived", len(large.install.got), len(small.install.got))
 	}
 	w.expect(3) // I1
 	large.slow, small.slow = false, false
@@ -311,8 +311,8 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 	w.roundTrip = 3 * windowTime
 	_, follower := w.add(2, 5*windowBytes)
 	follower.slow = true
-	if w.run(5 * time.Second); len(follower.intake.got) != 4*windowBytes {
-		t.Fatalf("%d bytes have arrived", len(follower.intake.got))
+	if w.run(5 * time.Second); len(follower.install.got) != 4*windowBytes {
+		t.Fatalf("%d bytes have arrived", len(follower.install.got))
 	}
 	follower.slow = false
 	w.run(5 * time.Second)
@@ -330,7 +330,7 @@ func TestSmallStreamsAndTheMetaGroupPassLargeOnes(t *testing.T) {
 		}
 		w.run(time.Second)
 		for _, r := range stuck[len(stuck)-count:] {
-			taking += r.intakes
+			taking += r.installs
 		}
 		return taking
 	}
@@ -363,9 +363,9 @@ func TestInterruptedTransferIsRepeated(t *testing.T) {
 		"down for the leader":   func(w *world, _, _ *toy) { w.servers[1].post(event{from: 2, change: changeDown}) },
 		"down for the receiver": func(w *world, _, _ *toy) { w.servers[2].post(event{from: 1, change: changeDown}) },
 		"new term":              func(_ *world, leader, _ *toy) { leader.term++ },
-		"silence":               func(w *world, _, _ *toy) { w.cut = true; w.run(patience + time.Second); w.cut = false },
+		"silence":               func(w *world, _, _ *toy) { w.cut = true; w.run(idleTimeout + time.Second); w.cut = false },
 		"lost piece":            func(w *world, _, _ *toy) { w.run(50 * time.Millisecond); w.servers[1].all[0].sent++ },
-		"failed intake":         func(w *world, _, follower *toy) { follower.intake.end(errors.New("disk full")) },
+		"failed intake":         func(w *world, _, follower *toy) { follower.install.end(errors.New("disk full")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, steps := range []int{0, 1, 2, 5} {
@@ -385,10 +385,10 @@ func TestInterruptedTransferIsRepeated(t *testing.T) {
 }
 
 func TestLongTransferSurvivesAShortSilence(t *testing.T) {
-	for silence, want := range map[time.Duration]bool{downPatience / 2: true, downPatience + time.Second: false} {
+	for silence, want := range map[time.Duration]bool{downTimeout / 2: true, downTimeout + time.Second: false} {
 		w := newWorld(t, 64<<20)
 		_, follower := w.add(2, farBytes+windowBytes)
-		for follower.intake == nil || len(follower.intake.got) < farBytes {
+		for follower.install == nil || len(follower.install.got) < farBytes {
 			w.run(10 * time.Millisecond)
 		}
 		w.cut = true
@@ -429,8 +429,8 @@ func TestOldLeaderAndOldReplicaAreRefused(t *testing.T) {
 		w.servers[2].post(event{from: 1, message: m})
 	}
 	w.run(time.Second)
-	if w.expect(2, true); follower.intakes != 1 {
-		t.Fatalf("%d intakes", follower.intakes)
+	if w.expect(2, true); follower.installs != 1 {
+		t.Fatalf("%d intakes", follower.installs)
 	}
 }
 
@@ -444,8 +444,8 @@ func TestRepeatedFailuresSlowDownAndAreReported(t *testing.T) {
 			w.again(2)
 		}
 	}
-	if follower.intakes < 8 || follower.intakes > 12 || w.warnings != follower.intakes-failuresQuiet {
-		t.Fatalf("%d attempts and %d warnings in a minute", follower.intakes, w.warnings)
+	if follower.installs < 8 || follower.installs > 12 || w.warnings != follower.installs-failuresQuiet {
+		t.Fatalf("%d attempts and %d warnings in a minute", follower.installs, w.warnings)
 	}
 }
 

@@ -19,13 +19,13 @@
 // # Invariants
 //
 //	I1 Raft hears of a success only after the receiver has made the snapshot durable.
-//	I2 Each Send ends with SnapshotSent, unless a later Send for the same member replaces it.
-//	I3 An intake gets the bytes of one snapshot, in order and without a gap.
-//	I4 A leader of an older term neither begins nor ends an intake.
+//	I2 Each Send ends with SnapshotSent, unless a later Send for the same replica replaces it.
+//	I3 A snapshot install gets the bytes of one snapshot, in order and without a gap.
+//	I4 A leader of an older term neither begins nor ends a snapshot install.
 //
 // # Limits and what full means
 //
-//	intakes of a shard        2 large and 32 small ones: further leaders wait in order; the meta group never waits
+//	installs of a shard       2 large and 32 small ones: further leaders wait in order; the meta group never waits
 //	bytes that are not taken  0.5 to 16 MiB of one transfer, by its round trip: no more is sent
 //	with those that are read  2 MiB more, and a shard's share of max_outstanding_catchup: no more is read
 //	the lane                  frames wait until it has room

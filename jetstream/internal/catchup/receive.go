@@ -13,7 +13,7 @@ import (
 	"peregrine/raft"
 )
 
-// A class has slots of its own, so that a large stream does not delay thousands of small ones. A large intake holds
+// A class has slots of its own, so that a large stream does not delay thousands of small ones. A large install holds
 // several MiB of messages, while a small one mostly waits for a sync.
 type class uint8
 
@@ -50,7 +50,7 @@ type receiving struct {
 	ended bool
 
 	// These are set when the transfer has a slot.
-	intake          intake
+	install         install
 	ready           bool
 	began, deadline time.Duration
 	written, taken  uint64
@@ -68,8 +68,8 @@ func (s *shard) fromLeader(from peers.ServerID, m *message) {
 	case !x.ready || m.offset != x.written || x.written-x.taken+uint64(len(m.data)) > x.window:
 		x.refuse(errProtocol)
 	default:
-		x.written, x.deadline = x.written+uint64(len(m.data)), s.clock()+patience
-		x.intake.Write(m.data)
+		x.written, x.deadline = x.written+uint64(len(m.data)), s.clock()+idleTimeout
+		x.install.Write(m.data)
 		x.watchRoom()
 	}
 }
@@ -126,7 +126,7 @@ func (x *receiving) tellRefusal(err error) {
 	x.tell(message{kind: kindRefuse, data: reason[:min(len(reason), reasonMax)]})
 }
 
-// stepReceivings fills the free slots, and confirms the bytes that the intakes have dealt with.
+// stepReceivings fills the free slots, and confirms the bytes that the installs have dealt with.
 func (s *shard) stepReceivings() {
 	for c := range s.queues {
 		q := s.queues[c]
@@ -139,8 +139,8 @@ func (s *shard) stepReceivings() {
 	}
 	s.taking = slices.DeleteFunc(s.taking, func(x *receiving) bool { return x.ended })
 	for _, x := range s.taking {
-		if x.taken < x.written && x.intake.Room() {
-			x.taken, x.deadline = x.written, s.clock()+patience
+		if x.taken < x.written && x.install.Room() {
+			x.taken, x.deadline = x.written, s.clock()+idleTimeout
 			x.tell(message{kind: kindTaken, offset: x.taken})
 		}
 	}
@@ -155,19 +155,19 @@ func (x *receiving) begin() {
 	}
 	in := r.TakeSnapshot(x.from, x.prepared, func(err error) { x.finished(r, err) })
 	if !x.ended {
-		x.intake, x.began, x.deadline = in, s.clock(), s.clock()+patience
+		x.install, x.began, x.deadline = in, s.clock(), s.clock()+idleTimeout
 		s.used[x.class]++
 		s.taking = append(s.taking, x)
 	}
 }
 
 func (x *receiving) prepared(after store.Seq) {
-	x.ready, x.deadline = true, x.shard.clock()+patience
+	x.ready, x.deadline = true, x.shard.clock()+idleTimeout
 	x.window = min(windowBytes*uint64(1+x.shard.roundTrip(x.from)/windowTime), windowBytesMax)
 	x.tell(message{kind: kindReady, extent: extent{last: after}, offset: x.window})
 }
 
-// finished handles the end of the intake. An intake that was installing finishes even after its transfer has ended.
+// finished handles the end of the install. An install that raft has accepted finishes even after its transfer has ended.
 func (x *receiving) finished(r replica, err error) {
 	s := x.shard
 	if err != nil {
@@ -193,9 +193,9 @@ func (x *receiving) end() {
 	s := x.shard
 	x.ended = true
 	delete(s.receivings, x.ask.group)
-	if x.intake != nil {
+	if x.install != nil {
 		s.used[x.class]--
-		x.intake.Abort()
+		x.install.Abort()
 		s.ring() // for the next one in the queue
 	}
 }

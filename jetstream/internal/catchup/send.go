@@ -25,13 +25,13 @@ type sender struct {
 	budget      int    // bytes that may be outstanding
 	outstanding int    // bytes that are being read, or are not taken yet
 	number      uint64 // of the newest transfer
-	sendings    map[member]*sending
+	sendings    map[target]*sending
 	numbered    map[uint64]*sending // those under way
 	all         []*sending
 	flowing     []*sending // those with a snapshot; the first one has waited longest for the budget
 }
 
-type member struct {
+type target struct {
 	group raft.GroupID
 	to    raft.ReplicaID
 }
@@ -39,7 +39,7 @@ type member struct {
 // sending is one transfer on its leader.
 type sending struct {
 	shard *shard
-	member
+	target
 	replica  replica
 	term     raft.Term
 	number   uint64
@@ -67,17 +67,17 @@ const (
 	sendEnded
 )
 
-// send begins a transfer, and replaces an earlier one to the same member.
+// send begins a transfer, and replaces an earlier one to the same replica.
 func (s *shard) send(group raft.GroupID, r replica, to raft.ReplicaID) {
 	s.number++
-	x := &sending{shard: s, member: member{group, to}, replica: r, number: s.number, deadline: s.clock() + patience}
+	x := &sending{shard: s, target: target{group, to}, replica: r, number: s.number, deadline: s.clock() + idleTimeout}
 	x.term, _ = r.Term()
-	if old := s.sendings[x.member]; old != nil {
+	if old := s.sendings[x.target]; old != nil {
 		x.failures = old.failures
 		old.cancel()
 		old.end()
 	}
-	s.sendings[x.member], s.numbered[x.number], s.all = x, x, append(s.all, x)
+	s.sendings[x.target], s.numbered[x.number], s.all = x, x, append(s.all, x)
 	if s.up(to.Server()) {
 		x.tell(message{kind: kindAsk, replica: to, term: x.term, extent: r.Extent()})
 	} else {
@@ -96,7 +96,7 @@ func (s *shard) fromReceiver(from raft.ServerID, m *message) {
 	if x == nil || x.group != m.group || x.to.Server() != from {
 		return
 	}
-	x.deadline = s.clock() + patience
+	x.deadline = s.clock() + idleTimeout
 	switch {
 	case m.lacksRoom():
 		x.awaitRoom()
@@ -262,5 +262,5 @@ func (x *sending) release() {
 func (x *sending) end() {
 	x.release()
 	x.stage = sendEnded
-	delete(x.shard.sendings, x.member)
+	delete(x.shard.sendings, x.target)
 }

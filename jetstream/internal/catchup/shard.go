@@ -26,9 +26,9 @@ const (
 	eventBytes     = 128 // the memory of an event
 	farBytes       = 8 << 20
 
-	patience     = time.Minute
-	downPatience = 10 * time.Second
-	sweepTime    = 100 * time.Millisecond
+	idleTimeout = time.Minute
+	downTimeout = 10 * time.Second
+	sweepTime   = 100 * time.Millisecond
 )
 
 var (
@@ -37,7 +37,7 @@ var (
 	errProtocol = errors.New("a frame of a snapshot is out of order")
 )
 
-// replica is the local member of a group. Its methods are those of engine.Group and raft.Replica.
+// replica is the local replica of a group. Its methods are those of engine.Group and raft.Replica.
 type replica interface {
 	ID() raft.ReplicaID
 	Title() string
@@ -46,7 +46,7 @@ type replica interface {
 	Extent() extent
 	OpenSnapshot(to raft.ReplicaID, after store.Seq, ready func(snapshot, error))
 	SnapshotSent(to raft.ReplicaID, ok bool)
-	TakeSnapshot(from peers.ServerID, ready func(after store.Seq), done func(error)) intake
+	TakeSnapshot(from peers.ServerID, ready func(after store.Seq), done func(error)) install
 }
 
 // snapshot is an engine.Snapshot.
@@ -55,8 +55,8 @@ type snapshot interface {
 	Close()
 }
 
-// intake is an engine.Intake.
-type intake interface {
+// install is an engine.Intake.
+type install interface {
 	Write(piece []byte)
 	Room() bool
 	Abort()
@@ -120,7 +120,7 @@ const (
 func newShard(env environment, budget int, first uint64) *shard {
 	return &shard{
 		environment: env,
-		sender:      sender{budget: budget, number: first, sendings: map[member]*sending{}, numbered: map[uint64]*sending{}},
+		sender:      sender{budget: budget, number: first, sendings: map[target]*sending{}, numbered: map[uint64]*sending{}},
 		receiver:    receiver{receivings: map[raft.GroupID]*receiving{}},
 		unsent:      map[peers.ServerID][]message{}, full: map[peers.ServerID]bool{},
 	}
@@ -191,7 +191,7 @@ func (s *shard) peerGone(peer peers.ServerID, closed bool) {
 		switch {
 		case x.to.Server() != peer:
 		case !closed && x.stage == sendFlowing && x.sent >= farBytes:
-			x.deadline = min(x.deadline, s.clock()+downPatience)
+			x.deadline = min(x.deadline, s.clock()+downTimeout)
 		default:
 			x.fail(errPeerGone)
 		}
@@ -200,7 +200,7 @@ func (s *shard) peerGone(peer peers.ServerID, closed bool) {
 		switch {
 		case x.from != peer:
 		case !closed && x.written >= farBytes:
-			x.deadline = min(x.deadline, s.clock()+downPatience)
+			x.deadline = min(x.deadline, s.clock()+downTimeout)
 		default:
 			x.refuse(errPeerGone)
 		}

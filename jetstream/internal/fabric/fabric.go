@@ -277,7 +277,7 @@ func (f *Fabric) Receive(from peers.ServerID, lane peers.Lane, frame []byte) err
 	switch part := peers.Part(frame[0]); {
 	case part == peers.PartRaft:
 		return f.receiveMessages(from, lane, frame) // shards ignore peers that are not up
-	case part == peers.PartHeartbeat:
+	case raft.IsHeartbeat(frame):
 		return f.receiveHeartbeat(from, frame)
 	case part < peers.Parts && f.parts[part] != nil:
 		return f.parts[part].Receive(from, lane, frame)

@@ -173,7 +173,7 @@ func (l *line) leader() peers.ServerID {
 		case s.Group != 0:
 			server = view.Leader(s.ID)
 		case !view.Offline(s): // the only member also knows why it does not serve the stream
-			server = s.Members[0].Replica.Server()
+			server = s.Assigned[0].Replica.Server()
 		}
 	}
 	if !l.router.reaches(server) {

@@ -68,13 +68,13 @@ func (q *request) continueList() {
 // mayHaveLeader reports whether a stream still exists, a majority of its members is up, and one of them can serve it.
 func (r *Router) mayHaveLeader(s *assignment.Stream) bool {
 	up := 0
-	for _, m := range s.Members {
+	for _, m := range s.Assigned {
 		if r.view.Up(m.Replica.Server()) {
 			up++
 		}
 	}
 	_, _, stopped := r.view.Stopped(s)
-	return up > len(s.Members)/2 && s.Unsupported == "" && !stopped && r.view.ByID(s.ID) != nil
+	return up > len(s.Assigned)/2 && s.Unsupported == "" && !stopped && r.view.ByID(s.ID) != nil
 }
 
 func (q *request) askForInfos(server peers.ServerID, names []string) {

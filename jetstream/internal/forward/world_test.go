@@ -108,7 +108,7 @@ func (w *world) run(d time.Duration) {
 func (w *world) assign(id assignment.ID, name string, members ...peers.ServerID) {
 	a := &assignment.Stream{ID: id, Account: "A", Config: &api.StreamConfig{Name: name, Subjects: []string{strings.ToLower(name) + ".>"}}}
 	for _, m := range members {
-		a.Members = append(a.Members, assignment.Member{Replica: raft.NewReplicaID(m, 1)})
+		a.Assigned = append(a.Assigned, assignment.AssignedReplica{Replica: raft.NewReplicaID(m, 1)})
 	}
 	if len(members) > 1 {
 		a.Group = id

@@ -98,8 +98,8 @@ func (g *Gate) Guards(loop int, account string, subject []byte) bool {
 // guards reports whether all servers that may lead a stream can tell a replay from other publishes. Only routes say that.
 func (g *Gate) guards(s *assignment.Stream) bool {
 	own := g.view.ClusterOf(g.view.Self())
-	far := func(m assignment.Member) bool { return g.view.ClusterOf(m.Replica.Server()) != own }
-	return g.env.Levels.AllHave(peers.LevelFailover) && !slices.ContainsFunc(s.Members, far) && !slices.ContainsFunc(s.Leaving, far)
+	far := func(m assignment.AssignedReplica) bool { return g.view.ClusterOf(m.Replica.Server()) != own }
+	return g.env.Levels.AllHave(peers.LevelFailover) && !slices.ContainsFunc(s.Assigned, far) && !slices.ContainsFunc(s.Leaving, far)
 }
 
 // expectsLeader reports whether publishes should wait for a stream.

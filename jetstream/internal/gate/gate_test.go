@@ -30,7 +30,7 @@ func newBench(leaders ...peers.LinkID) *bench {
 	b.Gate = New(&port.Env{Runtime: b, Core: b}, func() time.Duration { return b.now }, view)
 	view.SetUp(0, true) // the server of the members
 	view.Apply(assignment.Delta{Streams: map[assignment.ID]*assignment.Stream{
-		2: {ID: 2, Account: "A", Config: &api.StreamConfig{Name: "S", Subjects: []string{"s.*"}}, Members: make([]assignment.Member, 3)},
+		2: {ID: 2, Account: "A", Config: &api.StreamConfig{Name: "S", Subjects: []string{"s.*"}}, Assigned: make([]assignment.AssignedReplica, 3)},
 	}})
 	return b
 }

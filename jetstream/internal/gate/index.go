@@ -23,7 +23,7 @@ type index struct {
 func (x *index) change(id assignment.ID, next *assignment.Stream) {
 	old := x.streams[id]
 	delete(x.streams, id)
-	if next != nil && len(next.Members)+len(next.Leaving) > 1 && !next.Restoring && len(next.Config.Subjects) > 0 {
+	if next != nil && len(next.Assigned)+len(next.Leaving) > 1 && !next.Restoring && len(next.Config.Subjects) > 0 {
 		s, list := &stream{next, "$JS.FC." + next.Name() + ".*.*"}, x.list(next.Account)
 		if x.streams[id] = s; list == nil {
 			list = sublist.New[stream](sublist.Options{Shards: 1})

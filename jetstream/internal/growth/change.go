@@ -26,7 +26,7 @@ type Change struct {
 //
 // Steer ignores an assignment that is older than that, because it may name replicas that are deleted by now. It also waits
 // for the end of a salvage, before which no other replica may lead.
-func (c *Change) Steer(group Raft, a *assignment.Stream, self assignment.Member, stored uint64) error {
+func (c *Change) Steer(group Raft, a *assignment.Stream, self assignment.AssignedReplica, stored uint64) error {
 	if stored > a.Revision || stored == 0 && a.Salvaged {
 		return nil
 	}
@@ -51,13 +51,13 @@ func (c *Change) Steer(group Raft, a *assignment.Stream, self assignment.Member,
 func (c *Change) InFlight(a *assignment.Stream) bool { return a.Transition != nil && c.settled != a }
 
 // MustHandOver reports whether the leader is to leave, and all wanted replicas vote.
-func (c *Change) MustHandOver(group Raft, a *assignment.Stream, self assignment.Member) bool {
+func (c *Change) MustHandOver(group Raft, a *assignment.Stream, self assignment.AssignedReplica) bool {
 	return leaves(a, self) && c.votersCommitted(group, a)
 }
 
 // Settle returns true once for each change, when its voters are committed and the leader has applied its revision. The
 // caller reports that after the next commit, so that each later leader knows the revision.
-func (c *Change) Settle(group Raft, a *assignment.Stream, self assignment.Member, applied uint64) bool {
+func (c *Change) Settle(group Raft, a *assignment.Stream, self assignment.AssignedReplica, applied uint64) bool {
 	if leaves(a, self) || applied < a.Revision || !c.votersCommitted(group, a) {
 		return false
 	}
@@ -69,6 +69,6 @@ func (c *Change) votersCommitted(group Raft, a *assignment.Stream) bool {
 	return c.InFlight(a) && c.steered == a && group.Status().Settled
 }
 
-func leaves(a *assignment.Stream, self assignment.Member) bool {
-	return !slices.Contains(a.Members, self)
+func leaves(a *assignment.Stream, self assignment.AssignedReplica) bool {
+	return !slices.Contains(a.Assigned, self)
 }

@@ -38,7 +38,7 @@ func NewConversion(stream host.Runner, replica Convertible) Conversion {
 
 // Converts reports whether an assignment asks a replica to bring the data that it has had without a group into its group.
 func Converts(a *assignment.Stream, self raft.ReplicaID) bool {
-	return slices.Equal(a.Founders, []raft.ReplicaID{self})
+	return slices.Equal(a.InitialVoters, []raft.ReplicaID{self})
 }
 
 // Try makes an attempt, unless the last one has only just failed. It runs in a task of the leader.

@@ -21,7 +21,7 @@ type world struct {
 	refusal    error // of all calls
 }
 
-var self = assignment.Member{Replica: raft.NewReplicaID(1, 0)}
+var self = assignment.AssignedReplica{Replica: raft.NewReplicaID(1, 0)}
 
 func newWorld(t *testing.T) *world {
 	w := &world{Script: scripted.New(t)}
@@ -72,7 +72,7 @@ func (w *world) wantWarning(reason string) {
 func changeTo(servers ...raft.ServerID) *assignment.Stream {
 	a := &assignment.Stream{Revision: 2, Transition: &assignment.Transition{Servers: []raft.ServerID{1}}}
 	for _, server := range servers {
-		a.Members = append(a.Members, assignment.Member{Replica: raft.NewReplicaID(server, 0)})
+		a.Assigned = append(a.Assigned, assignment.AssignedReplica{Replica: raft.NewReplicaID(server, 0)})
 	}
 	if !slices.Contains(servers, 1) {
 		a.Leaving = append(a.Leaving, self)

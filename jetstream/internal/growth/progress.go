@@ -13,7 +13,7 @@ import (
 type Progress struct {
 	View   *assignment.View
 	Wanted *assignment.Stream
-	Self   assignment.Member
+	Self   assignment.AssignedReplica
 	Status *raft.Status // zero without a group
 	// Obstacle is that of Conversion.
 	Obstacle error
@@ -28,7 +28,7 @@ func (p Progress) Desired() *api.DesiredCluster {
 	if t == nil {
 		return nil
 	}
-	d := &api.DesiredCluster{Created: t.Created, Name: view.ClusterOf(a.Members[0].Replica.Server()), Status: p.awaited(),
+	d := &api.DesiredCluster{Created: t.Created, Name: view.ClusterOf(a.Assigned[0].Replica.Server()), Status: p.awaited(),
 		Origin: &api.DesiredOrigin{Replicas: t.Replicas, Placement: t.Placement}}
 	for _, peer := range view.Peers(a.Wanted()) {
 		d.Replicas = append(d.Replicas, &api.DesiredPeer{Name: peer.Name, Offline: peer.Offline, Peer: peer.Peer})

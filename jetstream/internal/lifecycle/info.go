@@ -30,7 +30,7 @@ type leaderPort struct{ *Replica }
 func (r leaderPort) Info() *api.ClusterInfo {
 	env, c := r.shard.Env(), r.cluster
 	info := &api.ClusterInfo{Name: env.ClusterName}
-	if a := r.wanted; a.Group == 0 || len(a.Members) == 1 && a.Config.Replicas <= 1 && a.Transition == nil {
+	if a := r.wanted; a.Group == 0 || len(a.Assigned) == 1 && a.Config.Replicas <= 1 && a.Transition == nil {
 		info.Leader = env.ServerName
 		return info
 	}
@@ -66,7 +66,7 @@ func (r leaderPort) groupName() string {
 	if r.stream.InMemory() {
 		storage = 'M'
 	}
-	return fmt.Sprintf("S-R%d%c-%s", cmp.Or(r.wanted.NamedFor, len(r.wanted.Members)), storage, api.Hash(strconv.FormatUint(uint64(r.wanted.Group), 10)))
+	return fmt.Sprintf("S-R%d%c-%s", cmp.Or(r.wanted.NamedFor, len(r.wanted.Assigned)), storage, api.Hash(strconv.FormatUint(uint64(r.wanted.Group), 10)))
 }
 
 // currentLag is the number of committed entries that a current follower may lack. A majority does not wait

@@ -13,7 +13,7 @@ import (
 )
 
 // This file has the streams that a server had before it joined its cluster. Their entries have no id. Cluster implements
-// metagroup.Belongings; the controller calls these methods, and their callbacks run on it.
+// metagroup.PreexistingStreams; the controller calls these methods, and their callbacks run on it.
 
 // keepUnoffered takes such a stream at the start.
 func (c *Cluster) keepUnoffered(found *replica.Stored) {

@@ -30,7 +30,7 @@ type Replica struct {
 	state  state
 	err    error // reason for the state failed
 	wanted *assignment.Stream
-	self   assignment.Member // in wanted
+	self   assignment.AssignedReplica // in wanted
 	data   *streamData
 	lane   *output.Lane // of a group's present epoch; it is closed when the epoch ends
 	leadership
@@ -215,7 +215,7 @@ func (r *Replica) bootstrapEntry() *replica.StreamEntry {
 
 func (r *Replica) spec() engine.GroupSpec {
 	a := r.wanted
-	spec := groupSpec(a.Group, r.self.Replica, a.Founders, a.Replicas())
+	spec := groupSpec(a.Group, r.self.Replica, a.InitialVoters, a.Replicas())
 	spec.OnlyInStart = r.self.Start
 	return spec
 }

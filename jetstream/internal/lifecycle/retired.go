@@ -149,7 +149,7 @@ func (r *Replica) tellLiving() {
 	}
 	node := r.group.Raft()
 	r.data.removal = r.wanted.Removal
-	r.data.salvaged = r.wanted.Salvaged && r.self.Replica.Generation() == r.wanted.Founders[0].Generation()
+	r.data.salvaged = r.wanted.Salvaged && r.self.Replica.Generation() == r.wanted.InitialVoters[0].Generation()
 	if err := node.SetLiving(living, func(id raft.ReplicaID) bool { return id.Generation() <= generation && !slices.Contains(living, id) }); err != nil {
 		r.shard.Env().Log.Errorf("JetStream %s cannot change its members: %v", r.stream.Title(), err)
 		return
@@ -163,7 +163,7 @@ func (r *Replica) tellLiving() {
 		e.LastSeq = uint64(last)
 		e.Messages, _ = best.Messages.Held()
 		// The terms of a group begin again with each bootstrap.
-		if g := best.Group(); len(r.wanted.Founders) > 0 && g.Spec().Replica.Generation() >= r.wanted.Founders[0].Generation() {
+		if g := best.Group(); len(r.wanted.InitialVoters) > 0 && g.Spec().Replica.Generation() >= r.wanted.InitialVoters[0].Generation() {
 			e.Donor, e.Term, e.Index, e.Gaps = true, uint64(g.Reach().Term), uint64(g.Reach().Index), g.Reach().Gaps
 		}
 	}

@@ -71,7 +71,8 @@ func (n *Node) closeNotice(notice *assignment.Notice, s *assignment.Stream, effe
 func (n *Node) hearAdvised(numbers []uint64) {
 	t, now := &n.notices, n.config.Clock()
 	for _, number := range numbers {
-		if delete(t.owed, number); !t.answered[number] {
+		delete(t.owed, number)
+		if !t.answered[number] {
 			t.answered[number] = true
 			t.recent, t.ends = append(t.recent, number), append(t.ends, now+noticeTime)
 		}
@@ -110,8 +111,8 @@ func (n *Node) tooOld(notice *assignment.Notice) bool {
 	return n.env.Time().UnixNano()-notice.Time >= int64(noticeTime)
 }
 
-// tendNotices begins the work on the notices that are left to this server, in the order of their changes.
-func (n *Node) tendNotices() {
+// reconcileNotices begins the work on the notices that are left to this server, in the order of their changes.
+func (n *Node) reconcileNotices() {
 	t := &n.notices
 	t.forget(n.config.Clock())
 	var due []*owedNotice
@@ -127,7 +128,8 @@ func (n *Node) tendNotices() {
 	for _, o := range due {
 		o.working = true
 		n.sync(func(ok bool) { // a meta leader that has advised in this server's place says so before its answer
-			if o.working = ok; ok {
+			o.working = ok
+			if ok {
 				n.settleNotice(o)
 			}
 		})
@@ -137,10 +139,10 @@ func (n *Node) tendNotices() {
 // owes reports whether this server has to deal with a notice.
 func (n *Node) owes(notice *assignment.Notice) bool {
 	p := n.peers[notice.Server]
-	if p != nil && p.facts.Start == notice.Start && n.view.Up(notice.Server) {
+	if p != nil && p.status.Start == notice.Start && n.view.Up(notice.Server) {
 		return notice.Server == n.self
 	}
-	return n.office != nil
+	return n.lead != nil
 }
 
 // settleNotice finds out whether a committed change has had its effect.
@@ -151,7 +153,8 @@ func (n *Node) settleNotice(o *owedNotice) {
 		return
 	}
 	n.ask(o.stream, nil, func(a *answer) {
-		if o.working = false; a.Error == nil || a.Error.Code != api.ErrClusterNotAvail {
+		o.working = false
+		if a.Error == nil || a.Error.Code != api.ErrClusterNotAvail {
 			n.closeNotice(o.Notice, o.stream, a.Error == nil)
 		}
 	})

@@ -56,7 +56,7 @@ func (n *Node) watchClocks() {
 }
 
 func (n *Node) askClock(id peers.ServerID, set bool) {
-	if p := n.peers[id]; p.member && id != n.self && n.env.Clock != nil {
+	if p := n.peers[id]; p.member() && id != n.self && n.env.Clock != nil {
 		p.clock.asked = n.env.Now()
 		p.clock.askAt = p.clock.asked + clockInterval
 		n.send(id, &message{Clock: &clockMessage{Ask: p.clock.asked, Set: set}})
@@ -75,7 +75,8 @@ func (n *Node) hearClock(from peers.ServerID, m *clockMessage) {
 		return
 	}
 	trip := now - c.asked
-	if c.asked = 0; trip > clockTripMax {
+	c.asked = 0
+	if trip > clockTripMax {
 		c.askAt = now + clockTripMax
 		return
 	}
@@ -103,7 +104,7 @@ func (n *Node) compareClock(id peers.ServerID) {
 func (n *Node) passClocksOn() {
 	var offsets []int64
 	for id, p := range n.peers { // SetOthers sorts them
-		if p.clock.measured && (p.member || n.view.Server(id) != nil) {
+		if p.clock.measured && (p.member() || n.view.Server(id) != nil) {
 			offsets = append(offsets, p.clock.offset)
 		}
 	}

@@ -42,7 +42,8 @@ func (n *Node) SetConsumers(id assignment.ID, count ConsumerCount) {
 	if n.consumers.streams[id] == c {
 		return
 	}
-	if n.keepConsumers(c); n.consumers.unsent == nil {
+	n.keepConsumers(c)
+	if n.consumers.unsent == nil {
 		n.consumers.unsent = map[assignment.ID]bool{}
 	}
 	n.consumers.unsent[id] = true
@@ -70,7 +71,7 @@ func (n *Node) Consumers(account string) (sum ConsumerCount) {
 // countsByAccount reports whether a server is up and of a release that tells only the sum of each account.
 func (n *Node) countsByAccount(id peers.ServerID) bool {
 	p := n.peers[id]
-	return p != nil && id != n.self && p.member && p.facts.Level < peers.LevelFailover && n.view.Up(id)
+	return p != nil && id != n.self && p.member() && p.status.Level < peers.LevelFailover && n.view.Up(id)
 }
 
 // shareConsumers tells all members the counts that have changed. An older release ignores them.
@@ -105,7 +106,7 @@ func (n *Node) repeatConsumers(to peers.ServerID) {
 func (n *Node) hearConsumers(counts []streamConsumers) {
 	for _, c := range counts {
 		old, known := n.consumers.streams[c.ID]
-		order := cmp.Or(cmp.Compare(c.Founding, old.Founding), cmp.Compare(c.Term, old.Term))
+		order := cmp.Or(cmp.Compare(c.BootstrapGeneration, old.BootstrapGeneration), cmp.Compare(c.Term, old.Term))
 		if !known || order > 0 || order == 0 && !c.Relayed {
 			c.Relayed = false
 			n.keepConsumers(c)

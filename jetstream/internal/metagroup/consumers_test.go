@@ -49,5 +49,5 @@ func TestLateCountsOfConsumersChangeNothing(t *testing.T) {
 	hear(leadership{Term: 5}, true, 1, 2)
 	hear(leadership{Term: 4}, false, 3, 2)
 	hear(leadership{Term: 6}, true, 4, 4)
-	hear(leadership{Founding: 1, Term: 1}, false, 5, 5)
+	hear(leadership{BootstrapGeneration: 1, Term: 1}, false, 5, 5)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // The answer to a create or update has the info of the stream, which only its leader knows. The meta leader asks all
-// members, because the stream may have no leader yet. The first answer counts.
+// replicas, because the stream may have no leader yet. The first answer counts.
 
 // asked holds the open questions of this server.
 type asked struct {
@@ -25,7 +25,7 @@ type question struct {
 	done     func(*answer)
 }
 
-// asker is a question that waits at a member.
+// asker is a question that waits at a replica.
 type asker struct {
 	ask
 	from     peers.ServerID
@@ -79,7 +79,8 @@ func (n *Node) expireQuestions(now time.Duration) {
 }
 
 func (n *Node) keepAskers(id assignment.ID, list []asker) {
-	if n.local.askers[id] = list; len(list) == 0 {
+	n.local.askers[id] = list
+	if len(list) == 0 {
 		delete(n.local.askers, id)
 	}
 }

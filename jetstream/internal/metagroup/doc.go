@@ -5,24 +5,23 @@
 // # Words
 //
 //	member   a connected server of the same cluster
-//	facts    the settings and the state of a server that it tells all members
-//	office   the state of a meta leader; it counts the proposals in flight
+//	status   the settings and the state of a server that it tells all members
 //	report   what a replica tells the meta leader: it is deleted, has lost state, or has refused a configuration
 //	offer    a stream from before a server joined the cluster, on its way to an assignment; see offer.go and gather.go
-//	tend     taking a stream off removed and evacuated servers, and filling it, see remove.go
 //	sync     waiting until the view has all that the meta leader had proposed
 //
 // # Ownership
 //
 // The controller owns a Node. Methods that say "any goroutine" only queue work for it. A Node has no goroutine, and
-// takes time and randomness from its Config.
+// takes time and randomness from its Config. state.go has its states, and the cause of each transition.
 //
-//	meta leader   Create ─▶ place ─▶ propose ─▶ commit ─▶ ask all members ───────────────▶ one answer
-//	each member                                 commit ─▶ Host.Open ─▶ leads ─▶ Describe ─┘
+//	meta leader   Create ─▶ place ─▶ propose ─▶ commit ─▶ ask all replicas ──────────────▶ one answer
+//	each replica                                commit ─▶ Host.Open ─▶ leads ─▶ Describe ─┘
 //
-// scale.go changes the servers of a stream, remove.go takes servers away, and rescue.go and refound.go deal with groups
-// that have lost their majority or all replicas. stall.go finds out what a server without a meta leader waits for, and
-// rivals.go decides between two clusters. advise.go sends the advisories about changes of streams.
+// scale.go changes the servers of a stream, remove.go takes servers away and reconciles their streams. rescue.go and
+// rebootstrap.go deal with groups that have lost their majority or all replicas. stall.go finds out what a server
+// without a meta leader waits for, and rivals.go decides between two clusters. advise.go sends the advisories
+// about changes of streams.
 //
 // # Invariants
 //
@@ -34,7 +33,7 @@
 //
 // # Messages
 //
-// A frame is peers.PartMeta | version 1 | a message as JSON, on the control lane. Unknown members are ignored. A new
+// A frame is peers.PartMeta | version 1 | a message as JSON, on the control lane. Unknown fields are ignored. A new
 // connection begins with a greeting that has the whole state of the sender, and changes follow. If the lane is full, the
 // next tick greets again. Reports are repeated for each new meta leader until the committed state shows their result.
 package metagroup

@@ -7,17 +7,16 @@ import (
 
 	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/internal/assignment"
-	"peregrine/jetstream/internal/founding"
+	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/raft"
 )
 
-// peer is what a server has told this one. Facts and usage stay when the connection ends.
+// peer is what a server has told this one. Status and usage stay when the connection ends.
 type peer struct {
-	connected bool
-	member    bool // it is connected, and in this server's cluster
+	state     peerState
 	missed    bool // a frame for it was refused, so it needs a new greeting
-	statement founding.Statement
-	facts     facts // Replica is 0 until the first ones
+	statement bootstrap.Statement
+	status    nodeStatus // Replica is 0 until the first one
 	usage     map[string]Usage
 	clock     peerClock
 
@@ -31,8 +30,9 @@ func (n *Node) Connected(p peers.Peer) {
 		if n.peers[p.Server] == nil {
 			n.peers[p.Server] = &peer{usage: map[string]Usage{}}
 		}
-		if known := n.peers[p.Server]; !known.connected {
-			known.connected, known.statement = true, founding.Statement{Name: p.Name}
+		if known := n.peers[p.Server]; !known.connected() {
+			peerTransitions.Enter(&known.state, peerConnected)
+			known.statement = bootstrap.Statement{Name: p.Name}
 			n.greet(p.Server)
 		}
 	})
@@ -42,9 +42,12 @@ func (n *Node) Connected(p peers.Peer) {
 func (n *Node) Closed(id peers.ServerID) {
 	n.do(func() {
 		if p := n.peers[id]; p != nil {
-			p.connected, p.member, p.missed, p.facts.Leads = false, false, false, 0
+			if p.connected() {
+				peerTransitions.Enter(&p.state, peerClosed)
+			}
+			p.missed, p.status.Leads = false, 0
 			n.env.Levels.SetPeer(id, peers.LevelBase)
-			n.founder.Closed(id)
+			n.bootstrapper.Closed(id)
 			n.view.SetIdle(id)
 			n.serversChanged()
 		}
@@ -77,8 +80,9 @@ func (n *Node) Receive(from peers.ServerID, _ peers.Lane, frame []byte) error {
 // PeerChanged is the function for Fabric.Watch. Any goroutine may call it.
 func (n *Node) PeerChanged(state raft.PeerState) {
 	n.do(func() {
-		if n.view.SetUp(state.Server, state.Up); n.office != nil && state.Up {
-			n.office.tendAt = 0
+		n.view.SetUp(state.Server, state.Up)
+		if n.lead != nil && state.Up {
+			n.lead.reconcileAt = 0
 		}
 		n.serversChanged()
 	})
@@ -86,28 +90,28 @@ func (n *Node) PeerChanged(state raft.PeerState) {
 
 func (n *Node) handle(from peers.ServerID, m *message) {
 	p := n.peers[from]
-	if p == nil || !p.connected {
+	if p == nil || !p.connected() {
 		return
 	}
 	if m.Statement != nil {
 		p.statement = *m.Statement
-		n.founder.Hear(from, p.statement)
-		n.founder.Step(n.config.Clock())
+		n.bootstrapper.Hear(from, p.statement)
+		n.bootstrapper.Step(n.config.Clock())
 		n.admit(from)
 	}
-	if !p.member {
+	if !p.member() {
 		return
 	}
 	n.hearAdvised(m.Advised)
 	n.hearState(from, p, m)
 	n.hearStopped(from, m)
 	n.hearConsumers(m.Consumers)
-	if o := n.office; o != nil {
+	if ls := n.lead; ls != nil {
 		for _, r := range m.Reports {
-			o.hear(from, r)
+			ls.hear(from, r)
 		}
 		if m.Sync != 0 {
-			n.answerSync(from, synced{m.Sync, o.head.Revision, n.upIn(p.facts.Cluster)})
+			n.answerSync(from, synced{m.Sync, ls.head.Revision, n.upIn(p.status.Cluster)})
 		}
 	}
 	n.hearJoining(from, m)
@@ -127,8 +131,8 @@ func (n *Node) handle(from peers.ServerID, m *message) {
 
 // admit begins the exchange with a peer that is in the same cluster.
 func (n *Node) admit(id peers.ServerID) {
-	if p := n.peers[id]; p.connected && !p.member && p.statement.Cluster != 0 && p.statement.Cluster == n.identity.Cluster {
-		p.member = true
+	if p := n.peers[id]; p.state == peerConnected && p.statement.Cluster != 0 && p.statement.Cluster == n.identity.Cluster {
+		peerTransitions.Enter(&p.state, peerMember)
 		n.greet(id)
 	}
 }
@@ -144,7 +148,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 		n.owner.UsageChanged(account)
 	}
 	for _, l := range m.Leads {
-		n.view.SetLeader(l.ID, from, l.Founding, l.Term)
+		n.view.SetLeader(l.ID, from, l.BootstrapGeneration, l.Term)
 		if s := n.view.ByID(l.ID); s != nil {
 			n.owner.Led(s)
 		}
@@ -156,13 +160,13 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 		n.view.SetFollower(m.Follows, from)
 	}
 	switch {
-	case m.Facts != nil:
-		p.facts = *m.Facts
-		n.env.Levels.SetPeer(from, p.facts.Level)
+	case m.Status != nil:
+		p.status = *m.Status
+		n.env.Levels.SetPeer(from, p.status.Level)
 		n.heedRescues()
-		n.view.SetDraining(from, p.facts.Draining)
-		n.view.SetDiskFull(from, p.facts.DiskFull)
-		n.view.SetAvoided(from, p.facts.Avoids)
+		n.view.SetDraining(from, p.status.Draining)
+		n.view.SetDiskFull(from, p.status.DiskFull)
+		n.view.SetAvoided(from, p.status.Avoids)
 		n.serversChanged()
 	case m.Greeting || len(m.Leads) > 0 || m.Follows != 0:
 		n.notify()
@@ -209,14 +213,14 @@ func (n *Node) RemoteUsage(account string) (sum Usage) {
 func (n *Node) send(to peers.ServerID, m *message) {
 	if to == n.self {
 		n.do(func() { n.handle(to, m) })
-	} else if p := n.peers[to]; p != nil && p.member {
+	} else if p := n.peers[to]; p != nil && p.member() {
 		n.transmit(m, to)
 	}
 }
 
 // broadcast sends a message to all other members.
 func (n *Node) broadcast(m *message) {
-	n.transmit(m, slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool { return id == n.self || !n.peers[id].member })...)
+	n.transmit(m, slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool { return id == n.self || !n.peers[id].member() })...)
 }
 
 func (n *Node) transmit(m *message, to ...peers.ServerID) {
@@ -236,7 +240,7 @@ func (n *Node) transmit(m *message, to ...peers.ServerID) {
 
 func (n *Node) greetAll() {
 	for _, id := range sortedKeys(n.peers) {
-		if id != n.self && n.peers[id].connected {
+		if id != n.self && n.peers[id].connected() {
 			n.greet(id)
 		}
 	}
@@ -246,12 +250,12 @@ func (n *Node) greetAll() {
 func (n *Node) greet(id peers.ServerID) {
 	p, own := n.peers[id], n.peers[n.self]
 	p.missed = false
-	m := &message{Statement: new(n.founder.Statement())}
-	if !p.member {
+	m := &message{Statement: new(n.bootstrapper.Statement())}
+	if !p.member() {
 		n.transmit(m, id)
 		return
 	}
-	m.Greeting, m.Facts = true, new(n.ownFacts())
+	m.Greeting, m.Status = true, new(n.ownStatus())
 	n.transmit(m, id)
 	for numbers := range slices.Chunk(n.notices.recent, itemsMax) {
 		n.transmit(&message{Advised: numbers}, id)
@@ -275,34 +279,35 @@ func (n *Node) greet(id peers.ServerID) {
 	}
 }
 
-func (n *Node) ownFacts() facts {
+func (n *Node) ownStatus() nodeStatus {
 	c := n.owner.Capacity()
-	f := facts{Replica: n.identity.Replica(), Start: n.identity.Start, Level: n.level, Draining: n.draining, Memory: c.Memory, Storage: c.Storage,
+	f := nodeStatus{Replica: n.identity.Replica(), Start: n.identity.Start, Level: n.level, Draining: n.draining, Memory: c.Memory, Storage: c.Storage,
 		Resources: assignment.Resources{Cluster: n.env.ClusterName, Tags: n.config.Cluster.Tags(), MaxMemory: c.MaxMemory, MaxStorage: c.MaxStorage}}
 	if most := n.config.MaxHAAssets; most != nil {
 		f.MaxHAAssets = most()
 	}
 	f.Avoids, f.Leaf = n.avoids, n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()
-	f.Joining, f.DiskFull = n.joiningFacts(), n.config.DiskFull != nil && n.config.DiskFull()
+	f.Joining, f.DiskFull = n.joiningStatus(), n.config.DiskFull != nil && n.config.DiskFull()
 	f.Stall = n.stalled.stall
-	if f.Rescue = n.view.Head().Rescue; n.office != nil {
-		f.Leads = n.office.term
+	f.Rescue = n.view.Head().Rescue
+	if n.lead != nil {
+		f.Leads = n.lead.term
 	}
 	return f
 }
 
-// shareFacts tells all members the facts of this server, if they have changed.
-func (n *Node) shareFacts() {
-	own, f := n.peers[n.self], n.ownFacts()
-	if old := own.facts; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining && slices.Equal(old.Avoids, f.Avoids) &&
+// shareStatus tells all members the status of this server, if it has changed.
+func (n *Node) shareStatus() {
+	own, f := n.peers[n.self], n.ownStatus()
+	if old := own.status; old.Replica == f.Replica && old.Leads == f.Leads && old.Draining == f.Draining && slices.Equal(old.Avoids, f.Avoids) &&
 		old.Joining == f.Joining && old.Stall == f.Stall && old.DiskFull == f.DiskFull &&
 		(old.Rescue == nil) == (f.Rescue == nil) && (f.Rescue == nil || old.Rescue.Floor == f.Rescue.Floor) &&
 		old.Memory == f.Memory && old.Storage == f.Storage && old.Equal(f.Resources) {
 		return
 	}
-	own.facts, own.statement.Name = f, n.env.ServerName
+	own.status, own.statement.Name = f, n.env.ServerName
 	n.view.SetDiskFull(n.self, f.DiskFull)
-	n.broadcast(&message{Facts: &f})
+	n.broadcast(&message{Status: &f})
 	n.serversChanged()
 }
 

@@ -12,7 +12,7 @@ import (
 	"peregrine/internal/formats/storedir"
 	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/internal/founding"
+	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/jetstream/internal/joining"
 )
 
@@ -27,16 +27,16 @@ type imported struct {
 
 	without    []string // of all members that were heard in this run, ordered
 	present    string   // the imported members that are connected, and without
-	complete   bool     // see founding.Identity.Gathered
+	complete   bool     // see bootstrap.Identity.Gathered
 	logged     string   // the last reason of a wait in the log
-	queue      []*belonging
-	gatherings map[uint64]*belonging // by number
+	queue      []*preexistingStream
+	gatherings map[uint64]*preexistingStream // by number
 	number     uint64
 	sending    map[reportKey]*sentReport
 }
 
-// joiningFacts describe the part of a server in bringing streams into the cluster.
-type joiningFacts struct {
+// joiningStatus describes the part of a server in bringing streams into the cluster.
+type joiningStatus struct {
 	Reason   string `json:"reason,omitempty"` // see Node.Joining
 	Offering bool   `json:"offering,omitempty"`
 	// The rest is for an imported member.
@@ -84,12 +84,12 @@ const (
 )
 
 func (n *Node) startImported() {
-	m, own := n.config.Imported, &n.own
+	m, own := n.config.Imported, &n.preexisting
 	if m == nil {
 		return
 	}
 	own.peer, own.complete = api.Hash(n.env.ServerName), n.identity.Gathered
-	own.placed, own.gatherings, own.sending = map[streamName]*storedir.Placed{}, map[uint64]*belonging{}, map[reportKey]*sentReport{}
+	own.placed, own.gatherings, own.sending = map[streamName]*storedir.Placed{}, map[uint64]*preexistingStream{}, map[reportKey]*sentReport{}
 	for _, s := range m.Streams {
 		own.placed[streamName{s.Account, s.Name}] = s
 		own.holders = append(own.holders, s.Servers...)
@@ -102,22 +102,22 @@ func (n *Node) startImported() {
 
 func sortedSet(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
 
-func (n *Node) joiningFacts() joiningFacts {
-	f := joiningFacts{Reason: n.Joining(), Offering: n.offering()}
+func (n *Node) joiningStatus() joiningStatus {
+	f := joiningStatus{Reason: n.Joining(), Offering: n.offering()}
 	if m := n.config.Imported; m != nil {
-		f.Imported, f.Complete, f.Without, f.Term, f.Index = true, n.own.complete, strings.Join(n.own.without, " "), m.Term, m.Index
+		f.Imported, f.Complete, f.Without, f.Term, f.Index = true, n.preexisting.complete, strings.Join(n.preexisting.without, " "), m.Term, m.Index
 	}
 	return f
 }
 
 // importedMembers returns the connected members that have imported a folder, with this server.
 func (n *Node) importedMembers() []peers.ServerID {
-	return slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool { return !n.peers[id].member || !n.peers[id].facts.Joining.Imported })
+	return slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool { return !n.peers[id].member() || !n.peers[id].status.Joining.Imported })
 }
 
 // awaitedServers returns the old servers whose streams the cluster may lack, and which are not there.
 func (n *Node) awaitedServers() []string {
-	own := &n.own
+	own := &n.preexisting
 	if n.config.Imported == nil || own.complete {
 		return nil
 	}
@@ -134,14 +134,14 @@ func (n *Node) awaitedServers() []string {
 	return slices.DeleteFunc(sortedSet(missing), func(peer string) bool { return slices.Contains(there, peer) })
 }
 
-func (n *Node) tendImported(now time.Duration) {
-	own := &n.own
+func (n *Node) reconcileImported(now time.Duration) {
+	own := &n.preexisting
 	if n.config.Imported == nil {
 		return
 	}
 	members, offering, complete := n.importedMembers(), n.offering(), false
 	for _, id := range members {
-		f := n.peers[id].facts.Joining
+		f := n.peers[id].status.Joining
 		own.without = sortedSet(append(own.without, strings.Fields(f.Without)...))
 		offering, complete = offering || f.Offering, complete || f.Complete
 	}
@@ -167,10 +167,10 @@ func (n *Node) tendImported(now time.Duration) {
 // completeImport runs when all servers have brought their streams. late means that the cluster has done so without this server.
 func (n *Node) completeImport(members []peers.ServerID, late bool) {
 	m := n.config.Imported
-	n.own.complete = true
-	n.store(func(id *founding.Identity) { id.Gathered = true }, func(founding.Identity, error) {}) // another server tells it again
-	if late && slices.Contains(n.own.without, n.own.peer) || slices.ContainsFunc(members, func(id peers.ServerID) bool {
-		f := n.peers[id].facts.Joining
+	n.preexisting.complete = true
+	n.store(func(id *bootstrap.Identity) { id.Gathered = true }, func(bootstrap.Identity, error) {}) // another server tells it again
+	if late && slices.Contains(n.preexisting.without, n.preexisting.peer) || slices.ContainsFunc(members, func(id peers.ServerID) bool {
+		f := n.peers[id].status.Joining
 		return cmp.Or(cmp.Compare(f.Term, m.Term), cmp.Compare(f.Index, m.Index)) > 0
 	}) {
 		return // another server knows better which streams there were
@@ -185,22 +185,23 @@ func (n *Node) completeImport(members []peers.ServerID, late bool) {
 }
 
 // gather queues the questions about an imported replica.
-func (n *Node) gather(b *belonging, now time.Duration) {
-	if b.due = now + gatherRetry; b.gathering == nil {
+func (n *Node) gather(b *preexistingStream, now time.Duration) {
+	b.due = now + gatherRetry
+	if b.gathering == nil {
 		b.gathering = new(gathering)
-		n.own.queue = append(n.own.queue, b)
+		n.preexisting.queue = append(n.preexisting.queue, b)
 	}
 }
 
-func (n *Node) endGathering(b *belonging) {
+func (n *Node) endGathering(b *preexistingStream) {
 	if g := b.gathering; g != nil {
-		delete(n.own.gatherings, g.number)
+		delete(n.preexisting.gatherings, g.number)
 		b.gathering = nil
 	}
 }
 
 func (n *Node) pumpGatherings() {
-	own := &n.own
+	own := &n.preexisting
 	for len(own.queue) > 0 && len(own.gatherings) < gatheringsMax {
 		b := own.queue[0]
 		own.queue = own.queue[1:]
@@ -220,7 +221,7 @@ func (n *Node) pumpGatherings() {
 
 // hearAskReport sends a part of this server's report.
 func (n *Node) hearAskReport(from peers.ServerID, q *reportPart) {
-	m, own, key := n.config.Imported, &n.own, reportKey{from, q.Number}
+	m, own, key := n.config.Imported, &n.preexisting, reportKey{from, q.Number}
 	if m == nil {
 		return
 	}
@@ -238,7 +239,7 @@ func (n *Node) hearAskReport(from peers.ServerID, q *reportPart) {
 			n.sendReportPart(key, text, 0)
 		}
 	}
-	i := slices.IndexFunc(own.byName[name], func(b *belonging) bool { return !b.gone && b.placed != nil })
+	i := slices.IndexFunc(own.byName[name], func(b *preexistingStream) bool { return !b.gone && b.placed != nil })
 	switch {
 	case r.Stream == nil || r.Stream.Copy == nil:
 	case i < 0:
@@ -248,7 +249,7 @@ func (n *Node) hearAskReport(from peers.ServerID, q *reportPart) {
 	default:
 		stored := own.byName[name][i].stored
 		r.Config = &stored.Entry.Config
-		n.config.Belongings.ReadConsumers(stored, send)
+		n.config.PreexistingStreams.ReadConsumers(stored, send)
 		return
 	}
 	send(nil)
@@ -256,15 +257,16 @@ func (n *Node) hearAskReport(from peers.ServerID, q *reportPart) {
 
 func (n *Node) sendReportPart(key reportKey, text []byte, offset int) {
 	end := min(offset+partBytes, len(text))
-	if delete(n.own.sending, key); end < len(text) {
-		n.own.sending[key] = &sentReport{text, n.config.Clock() + answerTime}
+	delete(n.preexisting.sending, key)
+	if end < len(text) {
+		n.preexisting.sending[key] = &sentReport{text, n.config.Clock() + answerTime}
 	}
 	n.send(key.to, &message{Report: &reportPart{Number: key.number, Offset: offset, Data: text[offset:end], Last: end == len(text)}})
 }
 
 // hearReport takes a part of a report. A gathering that fails ends at its deadline.
 func (n *Node) hearReport(from peers.ServerID, part *reportPart) {
-	b := n.own.gatherings[part.Number]
+	b := n.preexisting.gatherings[part.Number]
 	if b == nil {
 		return
 	}
@@ -284,20 +286,22 @@ func (n *Node) hearReport(from peers.ServerID, part *reportPart) {
 		return
 	}
 	delete(g.parts, from)
-	if g.reports = append(g.reports, r); len(g.parts) == 0 {
+	g.reports = append(g.reports, r)
+	if len(g.parts) == 0 {
 		n.endGathering(b)
 		n.decide(b, g.reports)
 		n.pumpGatherings()
 	}
 }
 
-func (n *Node) decide(b *belonging, reports []*joining.Report) {
-	i := slices.IndexFunc(reports, func(r *joining.Report) bool { return r.Server == n.own.peer && r.Stream != nil })
+func (n *Node) decide(b *preexistingStream, reports []*joining.Report) {
+	i := slices.IndexFunc(reports, func(r *joining.Report) bool { return r.Server == n.preexisting.peer && r.Stream != nil })
 	if i < 0 || b.gone {
 		return
 	}
-	v := joining.Decide(reports[i], reports, n.own.without)
-	switch b.missing, b.yields = v.Missing, v.Outcome == joining.Yield; v.Outcome {
+	v := joining.Decide(reports[i], reports, n.preexisting.without)
+	b.missing, b.yields = v.Missing, v.Outcome == joining.Yield
+	switch v.Outcome {
 	case joining.Wait:
 		n.wait(b, v.Missing)
 	case joining.Yield:
@@ -308,7 +312,8 @@ func (n *Node) decide(b *belonging, reports []*joining.Report) {
 		b.busy = true
 		n.sync(func(ok bool) { // another server may have offered it a moment ago
 			s := n.view.Stream(b.account, []byte(b.name))
-			if b.busy = false; !ok {
+			b.busy = false
+			if !ok {
 				b.due = 0
 			} else if s == nil || !b.is(s) {
 				n.keep(b, "it was deleted while this server was away")
@@ -320,20 +325,21 @@ func (n *Node) decide(b *belonging, reports []*joining.Report) {
 }
 
 // wait reports that a stream needs further servers. The log has a line for each set of them, not for each stream.
-func (n *Node) wait(b *belonging, missing []string) {
+func (n *Node) wait(b *preexistingStream, missing []string) {
 	b.reason = fmt.Sprintf("it waits for the replicas of the nats-server peers %q", missing)
-	if b.reason != n.own.logged {
-		n.own.logged = b.reason
+	if b.reason != n.preexisting.logged {
+		n.preexisting.logged = b.reason
 		n.env.Log.Noticef("JetStream waits for the imported streams of the nats-server peers %q. If such a server will never start, "+
 			"run `peregrine store import -c FILE --without NAME` here, and restart this server (docs/migrating.md)", missing)
 	}
 }
 
 // offerBest stores the merged consumers, and then offers the stream.
-func (n *Node) offerBest(b *belonging, v *joining.Verdict) {
+func (n *Node) offerBest(b *preexistingStream, v *joining.Verdict) {
 	b.busy, b.reason = true, ""
-	n.config.Belongings.SetConsumers(b.stored, v.Consumers, func(err error) {
-		if b.busy = false; err != nil {
+	n.config.PreexistingStreams.SetConsumers(b.stored, v.Consumers, func(err error) {
+		b.busy = false
+		if err != nil {
 			n.env.Log.Errorf("JetStream cannot store the consumers of stream '%s > %s': %v", b.account, b.name, err)
 			return
 		}

@@ -28,7 +28,7 @@ func (n *Node) updateLevels() {
 
 	var names []string
 	for _, m := range members {
-		if m.Level < n.level && m.Name != unknownFounder {
+		if m.Level < n.level && m.Name != unknownVoter {
 			names = append(names, m.Name)
 		}
 	}
@@ -43,7 +43,7 @@ func (n *Node) updateLevels() {
 	}
 }
 
-const unknownFounder = "a founding server that has not returned"
+const unknownVoter = "a founding server that has not returned"
 
 // memberLevels lists this server, the recorded servers, the connected ones that wait for their record, and the voters that
 // have never had one.
@@ -60,13 +60,13 @@ func (n *Node) memberLevels() []peers.MemberLevel {
 		known = append(append(known, s.ID()), s.Former...)
 	}
 	for _, id := range sortedKeys(n.peers) {
-		if p := n.peers[id]; p.member && p.facts.Replica != 0 && !slices.Contains(known, id) {
+		if p := n.peers[id]; p.member() && p.status.Replica != 0 && !slices.Contains(known, id) {
 			known = append(known, id)
-			members = append(members, peers.MemberLevel{Name: p.statement.Name, Level: p.facts.Level})
+			members = append(members, peers.MemberLevel{Name: p.statement.Name, Level: p.status.Level})
 		}
 	}
 	if slices.ContainsFunc(n.members.Voters, func(r raft.ReplicaID) bool { return !slices.Contains(known, r.Server()) }) {
-		members = append(members, peers.MemberLevel{Name: unknownFounder})
+		members = append(members, peers.MemberLevel{Name: unknownVoter})
 	}
 	return members
 }
@@ -74,8 +74,8 @@ func (n *Node) memberLevels() []peers.MemberLevel {
 // levelOf returns the level of a recorded server in its last known start. A meta leader without levels does not update the
 // record, so the record says nothing about a later start: the server may have gone back to an older release.
 func (n *Node) levelOf(s *assignment.Server) peers.Level {
-	if p := n.peers[s.ID()]; p != nil && p.facts.Replica != 0 && p.facts.Start >= s.LevelIn {
-		return p.facts.Level
+	if p := n.peers[s.ID()]; p != nil && p.status.Replica != 0 && p.status.Start >= s.LevelIn {
+		return p.status.Level
 	}
 	if n.identity.Known[s.ID()].Start > s.LevelIn {
 		return peers.LevelBase

@@ -11,7 +11,7 @@ import (
 	"peregrine/raft"
 )
 
-// localStreams holds the streams that have a member or data on this server.
+// localStreams holds the streams that have a replica or data on this server.
 type localStreams struct {
 	streams map[assignment.ID]*localStream
 	askers  map[assignment.ID][]asker
@@ -21,7 +21,7 @@ type localStreams struct {
 	warned   map[string]bool          // the unknown accounts that the log has named
 	retries  []retry                  // streams to create again, oldest first
 	restores []retry                  // streams that may wait for an archive in vain, oldest first
-	failures map[assignment.ID]string // of members of groups, as the other servers were told
+	failures map[assignment.ID]string // of replicas of groups, as the other servers were told
 	returned map[assignment.ID]bool   // streams that an earlier run has left, and that still avoid this server
 }
 
@@ -35,14 +35,13 @@ type retry struct {
 // retryTime is the time until a stream that could not be created is tried again.
 const retryTime = 5 * time.Second
 
-// localStream is the local member of a stream, or its data.
+// localStream is the local replica of a stream, or its data.
 type localStream struct {
 	node *Node
 	id   assignment.ID
 	streamName
-	hasData           bool // it was stored at the start, or has led
-	unassigned        bool // it was reported as data without an assignment
-	deleting, deleted bool
+	hasData bool // it was stored at the start, or has led
+	state   dataState
 
 	// The rest is set while the replica is open.
 	replica  assignment.Replica
@@ -80,7 +79,7 @@ func (n *Node) Leads(id assignment.ID) bool {
 	return l != nil && l.leads
 }
 
-// Failure returns the reason why the local member of a stream is not served, or nil.
+// Failure returns the reason why the local replica of a stream is not served, or nil.
 func (n *Node) Failure(id assignment.ID) *api.Error {
 	if l := n.local.streams[id]; l != nil {
 		return l.failure
@@ -88,10 +87,10 @@ func (n *Node) Failure(id assignment.ID) *api.Error {
 	return nil
 }
 
-// Unassigned lists the data on this server that belongs to no member of a stream.
+// Unassigned lists the data on this server that belongs to no replica of a stream.
 func (n *Node) Unassigned() (list []assignment.Stored) {
 	for id, l := range n.local.streams {
-		if l.unassigned {
+		if l.state == dataUnassigned {
 			list = append(list, assignment.Stored{ID: id, Account: l.account, Name: l.name})
 		}
 	}
@@ -102,7 +101,7 @@ func (n *Node) Unassigned() (list []assignment.Stored) {
 // DeleteUnassigned deletes data that Unassigned lists.
 func (n *Node) DeleteUnassigned(id assignment.ID, done func(*api.Error)) {
 	l := n.local.streams[id]
-	if l == nil || !l.unassigned {
+	if l == nil || l.state != dataUnassigned {
 		n.deleteKept(id, done)
 		return
 	}
@@ -138,39 +137,42 @@ func (n *Node) match(id assignment.ID) {
 		return
 	}
 	s, tombstone, l := n.view.ByID(id), n.view.Tombstone(id), n.local.streams[id]
-	member := s != nil && slices.Contains(s.Servers(), n.self)
+	hasReplica := s != nil && slices.Contains(s.Servers(), n.self)
 	released := s != nil && slices.Contains(s.Released, n.self)
 	if s == nil || !slices.Contains(s.Avoided, n.self) {
 		delete(n.local.returned, id)
 	}
-	if l == nil && (member || released || tombstone != nil && slices.Contains(tombstone.Servers, n.self)) {
+	if l == nil && (hasReplica || released || tombstone != nil && slices.Contains(tombstone.Servers, n.self)) {
 		l = &localStream{node: n, id: id}
-		if n.local.streams[id] = l; s != nil {
+		n.local.streams[id] = l
+		if s != nil {
 			l.streamName = streamName{s.Account, s.Name()}
 		}
 	}
 	switch {
-	case l == nil || l.deleting:
-	case l.deleted && tombstone == nil && !released:
+	case l == nil || l.state == dataDeleting:
+	case l.state == dataDeleted && tombstone == nil && !released:
 		delete(n.local.streams, id)
 		n.match(id)
-	case l.deleted:
+	case l.state == dataDeleted:
 		l.sendReport() // a tombstone may have followed the release
 	case tombstone != nil:
 		l.delete()
 	case released:
 		l.close()
 		l.dispose(func(done func()) { n.config.Host.Release(id, s.Removal, done) })
-	case !member:
+	case !hasReplica:
 		l.tellFailure("")
-		if l.keepUnassigned(); s != nil {
+		l.keepUnassigned()
+		if s != nil {
 			n.config.Host.Retire(id, s.Generation)
 		}
 	case s.Unsupported != "":
 		l.close()
 		n.env.Log.Warnf("JetStream stream '%s > %s' is offline: %s", s.Account, s.Name(), s.Unsupported)
 	case !n.owner.Enabled(s.Account):
-		if l.close(); s.Group != 0 {
+		l.close()
+		if s.Group != 0 {
 			l.tellFailure(fmt.Sprintf("account %q has no JetStream on that server", s.Account))
 		}
 		n.loadAccount(s.Account)
@@ -180,10 +182,12 @@ func (n *Node) match(id assignment.ID) {
 		l.open(s)
 	case l.assigned != s:
 		before := l.assigned
-		if l.assigned = s; l.leads && s.Founding() != before.Founding() && s.Removal == s.Founding() {
+		l.assigned = s
+		if l.leads && s.BootstrapGeneration() != before.BootstrapGeneration() && s.Removal == s.BootstrapGeneration() {
 			l.announce()
 		}
-		if l.replica.Assign(s); !s.Restoring {
+		l.replica.Assign(s)
+		if !s.Restoring {
 			l.finishRestore(s)
 			l.answerAskers()
 		}
@@ -216,14 +220,18 @@ func (n *Node) retryFailed(now time.Duration) {
 func (n *Node) eachDue(queue *[]retry, now time.Duration, f func(*localStream)) {
 	for len(*queue) > 0 && (*queue)[0].at <= now {
 		l := n.local.streams[(*queue)[0].id]
-		if *queue = (*queue)[1:]; l != nil {
+		*queue = (*queue)[1:]
+		if l != nil {
 			f(l)
 		}
 	}
 }
 
 func (l *localStream) open(s *assignment.Stream) {
-	if l.unassigned = false; l.node.local.deleting[l.streamName] == 0 {
+	if l.state == dataUnassigned {
+		dataTransitions.Enter(&l.state, dataKept)
+	}
+	if l.node.local.deleting[l.streamName] == 0 {
 		l.node.adopt(l, s)
 		l.assigned, l.opening = s, &replicaEvents{l}
 		l.replica = l.node.config.Host.Open(s, l.opening)
@@ -243,14 +251,15 @@ func (l *localStream) detach() {
 	l.follow()
 	l.tellFailure("")
 	l.finishRestore(nil)
-	*l = localStream{node: l.node, id: l.id, streamName: l.streamName, hasData: l.hasData}
+	*l = localStream{node: l.node, id: l.id, streamName: l.streamName, hasData: l.hasData, state: l.state}
 }
 
 func (l *localStream) keepUnassigned() {
-	if l.close(); !l.hasData {
+	l.close()
+	if !l.hasData {
 		delete(l.node.local.streams, l.id)
-	} else if !l.unassigned {
-		l.unassigned = true
+	} else if l.state != dataUnassigned {
+		dataTransitions.Enter(&l.state, dataUnassigned)
 		l.node.env.Log.Warnf("JetStream has data of stream '%s > %s' (id %d) that the cluster does not assign to this server. It is kept, and not served",
 			l.account, l.name, l.id)
 	}
@@ -271,10 +280,10 @@ func (l *localStream) deleteThen(then func()) {
 func (l *localStream) dispose(call func(done func())) {
 	n := l.node
 	l.detach()
-	l.deleting = true
+	dataTransitions.Enter(&l.state, dataDeleting)
 	n.local.deleting[l.streamName]++
 	call(func() {
-		l.deleting, l.deleted = false, true
+		dataTransitions.Enter(&l.state, dataDeleted)
 		n.match(l.id)
 		if n.local.deleting[l.streamName]--; n.local.deleting[l.streamName] > 0 {
 			return
@@ -299,25 +308,28 @@ func (l *localStream) follow() {
 // failureBytesMax bounds the text of a failure in a message.
 const failureBytesMax = 512
 
-// tellFailure tells all servers why the local member of a group does not work, or with "" that it may work again.
+// tellFailure tells all servers why the local replica of a group does not work, or with "" that it may work again.
 func (l *localStream) tellFailure(text string) {
 	n := l.node
 	if text = text[:min(len(text), failureBytesMax)]; n.local.failures[l.id] == text {
 		return
 	}
-	if n.local.failures[l.id] = text; text == "" {
+	n.local.failures[l.id] = text
+	if text == "" {
 		delete(n.local.failures, l.id)
 	}
 	n.view.SetFailure(l.id, n.self, text)
 	n.broadcast(&message{Failures: map[assignment.ID]string{l.id: text}})
 }
 
-func (l *localStream) leadership() leadership { return leadership{l.id, l.assigned.Founding(), l.term} }
+func (l *localStream) leadership() leadership {
+	return leadership{l.id, l.assigned.BootstrapGeneration(), l.term}
+}
 
 // announce tells all servers that the local replica leads.
 func (l *localStream) announce() {
 	n := l.node
-	n.view.SetLeader(l.id, n.self, l.assigned.Founding(), l.term)
+	n.view.SetLeader(l.id, n.self, l.assigned.BootstrapGeneration(), l.term)
 	n.broadcast(&message{Leads: []leadership{l.leadership()}})
 }
 
@@ -332,7 +344,7 @@ func (n *Node) leaderships() (all []leadership) {
 
 // report returns what the meta leader has yet to act on. ok is false if there is nothing.
 func (l *localStream) report() (r report, ok bool) {
-	r = report{ID: l.id, Deleted: l.deleted}
+	r = report{ID: l.id, Deleted: l.state == dataDeleted}
 	if s := l.assigned; s != nil {
 		if slices.Contains(s.Replicas(), l.lost) {
 			r.Lost = l.lost
@@ -361,7 +373,7 @@ func (l *localStream) sendReport() {
 func (n *Node) findReturns() {
 	n.local.returned = map[assignment.ID]bool{}
 	for _, s := range n.view.All() {
-		if _, member := s.On(n.self); !member && n.local.streams[s.ID] == nil && slices.Contains(s.Avoided, n.self) {
+		if _, hasReplica := s.On(n.self); !hasReplica && n.local.streams[s.ID] == nil && slices.Contains(s.Avoided, n.self) {
 			n.local.returned[s.ID] = true
 		}
 	}
@@ -425,11 +437,13 @@ func (e *replicaEvents) Failed(err *api.Error) {
 	}
 	n := e.node
 	n.env.Log.Errorf("JetStream stream '%s > %s' is offline on this server: %s", e.account, e.name, err.Description)
-	if e.follow(); e.assigned.Group != 0 {
+	e.follow()
+	if e.assigned.Group != 0 {
 		e.tellFailure(err.Description)
 	}
 	e.watchRestore()
-	if e.failure = err; !e.hasData {
+	e.failure = err
+	if !e.hasData {
 		n.local.retries = append(n.local.retries, retry{e.id, n.config.Clock() + retryTime})
 	}
 	e.answerAskers()

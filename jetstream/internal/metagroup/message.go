@@ -9,8 +9,8 @@ import (
 	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/jetstream/internal/directory"
-	"peregrine/jetstream/internal/founding"
 	"peregrine/raft"
 )
 
@@ -24,10 +24,10 @@ const (
 
 // message is the content of a frame. Everything but Statement is only for members.
 type message struct {
-	Statement *founding.Statement `json:"statement,omitempty"`
+	Statement *bootstrap.Statement `json:"statement,omitempty"`
 	// Greeting says that all leaderships, stoppages and usage of the sender follow.
 	Greeting bool             `json:"greeting,omitempty"`
-	Facts    *facts           `json:"facts,omitempty"`
+	Status   *nodeStatus      `json:"facts,omitempty"`
 	Usage    map[string]Usage `json:"usage,omitempty"`
 	Leads    []leadership     `json:"leads,omitempty"`
 	Follows  assignment.ID    `json:"follows,omitempty"`
@@ -36,13 +36,13 @@ type message struct {
 	Consumers []streamConsumers `json:"consumers,omitempty"`
 	// Advised has the numbers of notices that are dealt with.
 	Advised []uint64 `json:"advised,omitempty"`
-	// Failures tell the other members of streams why the sender does not serve them. An empty text ends a failure.
+	// Failures tell the other replicas of streams why the sender does not serve them. An empty text ends a failure.
 	Failures map[assignment.ID]string `json:"failures,omitempty"`
 
 	Reports []report `json:"reports,omitempty"` // for the meta leader
 	Sync    uint64   `json:"sync,omitempty"`    // for the meta leader: the number of a round
 	Synced  *synced  `json:"synced,omitempty"`
-	Ask     *ask     `json:"ask,omitempty"` // for the members of a stream
+	Ask     *ask     `json:"ask,omitempty"` // for the replicas of a stream
 	Answer  *answer  `json:"answer,omitempty"`
 
 	Clock *clockMessage `json:"clock,omitempty"`
@@ -53,8 +53,8 @@ type message struct {
 	Report    *reportPart `json:"report,omitempty"`
 }
 
-// facts describe the sender.
-type facts struct {
+// nodeStatus describes the sender.
+type nodeStatus struct {
 	Replica  raft.ReplicaID `json:"replica"` // in the meta group
 	Start    uint64         `json:"start"`
 	Level    peers.Level    `json:"level,omitempty"`
@@ -64,7 +64,7 @@ type facts struct {
 	Memory   int64          `json:"memory,omitempty"`  // used bytes
 	Storage  int64          `json:"storage,omitempty"` // used bytes
 	DiskFull bool           `json:"disk_full,omitempty"`
-	Joining  joiningFacts   `json:"joining,omitzero"`
+	Joining  joiningStatus  `json:"joining,omitzero"`
 	Stall    stall          `json:"stall,omitzero"`
 	// Rescue is that of the sender's view.
 	Rescue *assignment.Rescue `json:"rescue,omitempty"`
@@ -78,12 +78,12 @@ type Capacity struct{ MaxMemory, MaxStorage, Memory, Storage int64 }
 type Usage = directory.Usage
 
 type leadership struct {
-	ID       assignment.ID `json:"id"`
-	Founding uint32        `json:"founding,omitempty"`
-	Term     raft.Term     `json:"term,omitempty"`
+	ID                  assignment.ID `json:"id"`
+	BootstrapGeneration uint32        `json:"founding,omitempty"`
+	Term                raft.Term     `json:"term,omitempty"`
 }
 
-// report is about the sender's member of one stream.
+// report is about the sender's replica of one stream.
 type report struct {
 	ID      assignment.ID  `json:"id"`
 	Deleted bool           `json:"deleted,omitempty"`
@@ -91,7 +91,7 @@ type report struct {
 	// Returned says that the sender has started again after its evacuation, so the stream need not avoid it.
 	Returned bool                 `json:"returned,omitempty"`
 	Empty    assignment.Emptiness `json:"empty,omitzero"`
-	// Settled is a revision whose members are the voters of the group.
+	// Settled is a revision whose assigned replicas are the voters of the group.
 	Settled uint64 `json:"settled,omitempty"`
 	// Restored and Abandoned end a restore.
 	Restored  bool `json:"restored,omitempty"`
@@ -144,7 +144,7 @@ func readFrame(from peers.ServerID, frame []byte) (*message, error) {
 	if err := json.Unmarshal(frame[2:], m); err != nil {
 		return nil, fmt.Errorf("message of the meta group: %w", err)
 	}
-	if m.Statement != nil && !m.Statement.Valid() || m.Facts != nil && m.Facts.Replica.Server() != from ||
+	if m.Statement != nil && !m.Statement.Valid() || m.Status != nil && m.Status.Replica.Server() != from ||
 		slices.ContainsFunc(m.Consumers, streamConsumers.invalid) ||
 		max(len(m.Consumers), len(m.Usage), len(m.Leads), len(m.Reports), len(m.Stopped), len(m.Advised), len(m.Failures)) > itemsMax {
 		return nil, errors.New("a message of the meta group is invalid")

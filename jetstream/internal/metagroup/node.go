@@ -12,7 +12,7 @@ import (
 	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
-	"peregrine/jetstream/internal/founding"
+	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/jetstream/internal/port"
 	"peregrine/raft"
 )
@@ -33,13 +33,13 @@ type Config struct {
 	Do      func(f func())
 	Network Network
 	Cluster *peers.Cluster // for tags, the census and Announce
-	File    *founding.File
+	File    *bootstrap.File
 	View    *assignment.View // nil: a new one
 	Group   assignment.Group
 	Host    assignment.Host
-	// Belongings may be nil. Imported is nil unless they come from a member of a nats-server cluster.
-	Belongings Belongings
-	Imported   *storedir.Member
+	// PreexistingStreams may be nil. Imported is nil unless they come from a member of a nats-server cluster.
+	PreexistingStreams PreexistingStreams
+	Imported           *storedir.Member
 	// Reserve takes the name and the subjects of an offered stream on the meta leader, until release is called.
 	Reserve func(account string, cfg *api.StreamConfig, created time.Time) (release func(), err *api.Error)
 	// LoadAccount makes the server look for an account that has streams here and no JetStream yet. It must not
@@ -93,24 +93,28 @@ type Node struct {
 	waiting, unfit atomic.Pointer[string] // see Waiting and Unfit
 
 	// Owned by the controller.
-	owner    Owner
-	identity founding.Identity
-	founder  *founding.Founder
-	members  raft.Members // of the meta group
-	current  bool
-	lagging  string  // the last logged names of the members with a lower level
-	office   *office // nil unless this server is the meta leader
-	draining bool
-	avoids   []string // see facts
-	removed  bool     // by an operator, in this run
-	renewing bool     // the replica of the meta group has lost state, and has no durable successor yet
-	storing  bool     // that successor is being stored
+	owner        Owner
+	identity     bootstrap.Identity
+	bootstrapper *bootstrap.Bootstrapper
+	members      raft.Members // of the meta group
+	lead         *leaderState // nil unless this server is the meta leader
+	lagging      string       // the last logged names of the members with a lower level
+	avoids       []string     // see nodeStatus
 
-	peers map[peers.ServerID]*peer // the servers that have connected in this run, and this one
-	syncs syncs
-	asked asked
-	local localStreams
-	own   belongings
+	// See state.go.
+	membership membership
+	replica    replicaState
+
+	// Each of these flags is set at most once in a run, whatever the states are.
+	current  bool // the view has caught up with a meta leader
+	draining bool // see Drain
+	removed  bool // by an operator
+
+	peers       map[peers.ServerID]*peer // the servers that have connected in this run, and this one
+	syncs       syncs
+	asked       asked
+	local       localStreams
+	preexisting preexistingState
 
 	consumers consumerCounts
 
@@ -134,12 +138,15 @@ func New(config Config) *Node {
 	n := &Node{config: config, env: config.Env, self: id.Server, view: cmp.Or(config.View, assignment.NewView(id.Server)), identity: id,
 		peers: map[peers.ServerID]*peer{}, asked: asked{open: map[uint64]*question{}}}
 	n.view.SetMeta(assignment.MetaStatus{Since: n.env.Now()})
+	if id.Cluster != 0 {
+		membershipTransitions.Enter(&n.membership, joined)
+	}
 	n.level = ownLevel(n.env)
 	n.env.Levels.Reset()
 	n.local.init()
 	n.notices = notices{owed: map[uint64]*owedNotice{}, answered: map[uint64]bool{}}
-	n.findBelongings()
-	n.founder = founding.NewFounder(founding.Options{
+	n.findPreexisting()
+	n.bootstrapper = bootstrap.New(bootstrap.Options{
 		Identity: id, Name: n.env.ServerName, Random: n.env.Random, Census: config.Cluster.Census,
 		Site: n.env.ClusterName, Gateways: config.Cluster.Gateways, Leaf: config.Cluster.Leaf,
 		Store: n.store, Changed: n.greetAll, Joined: n.joined, Logf: n.env.Log.Warnf,
@@ -156,14 +163,14 @@ func (n *Node) Notify(f func()) { n.watchers = append(n.watchers, f) }
 // SetOwner names the controller. It must be called before Start, and before the first frame can arrive.
 func (n *Node) SetOwner(owner Owner) {
 	n.owner = owner
-	n.peers[n.self] = &peer{connected: true, member: true, usage: map[string]Usage{}}
+	n.peers[n.self] = &peer{state: peerMember, usage: map[string]Usage{}}
 }
 
 // Start opens the meta group, or begins to look for a cluster. Any goroutine may call it.
 func (n *Node) Start() {
 	n.do(func() {
 		n.findStored()
-		if n.identity.Cluster != 0 {
+		if n.membership != bootstrapping {
 			n.openGroup()
 		}
 		n.sync(nil)
@@ -178,8 +185,9 @@ func (n *Node) Stop() { n.stopped.Store(true) }
 func (n *Node) Drain() {
 	n.do(func() {
 		n.draining = true
-		if n.shareFacts(); n.office != nil {
-			n.office.handOver()
+		n.shareStatus()
+		if n.lead != nil {
+			n.lead.handOver()
 		}
 	})
 }
@@ -194,15 +202,15 @@ func (n *Node) do(f func()) {
 
 func (n *Node) tick() {
 	now := n.config.Clock()
-	n.founder.Step(now)
+	n.bootstrapper.Step(now)
 	n.watchRescue(now)
-	n.watchNamesakes()
+	n.watchDuplicateNames()
 	n.watchClocks()
 	n.watchRivals(now)
 	n.watchStall(now)
 	n.renewReplica()
-	n.tendBelongings(now)
-	n.shareFacts()
+	n.reconcilePreexisting(now)
+	n.shareStatus()
 	n.shareUsage()
 	for _, id := range sortedKeys(n.peers) {
 		if n.peers[id].missed {
@@ -212,16 +220,16 @@ func (n *Node) tick() {
 	n.expireSyncs(now)
 	n.expireQuestions(now)
 	n.retryFailed(now)
-	n.tendNotices()
+	n.reconcileNotices()
 	n.effects.forget(now)
-	if n.office != nil {
-		n.office.tick(now)
+	if n.lead != nil {
+		n.lead.tick(now)
 	}
 	n.env.After(tickInterval-now%tickInterval, func() { n.do(n.tick) }) // together with the heartbeats
 }
 
 // store changes the identity file beside the controller.
-func (n *Node) store(change func(*founding.Identity), done func(founding.Identity, error)) {
+func (n *Node) store(change func(*bootstrap.Identity), done func(bootstrap.Identity, error)) {
 	n.env.Go(func() {
 		id, err := n.config.File.Update(change)
 		n.do(func() { done(id, err) })
@@ -229,15 +237,16 @@ func (n *Node) store(change func(*founding.Identity), done func(founding.Identit
 }
 
 // joined runs when the cluster of this server is durable.
-func (n *Node) joined(id founding.Identity) {
+func (n *Node) joined(id bootstrap.Identity) {
+	membershipTransitions.Enter(&n.membership, joined)
 	n.identity = id
-	if id.Founders[0] == n.self {
-		n.env.Log.Noticef("JetStream has founded cluster %016x with %d servers", uint64(id.Cluster), len(id.Founders))
+	if id.InitialVoters[0] == n.self {
+		n.env.Log.Noticef("JetStream has founded cluster %016x with %d servers", uint64(id.Cluster), len(id.InitialVoters))
 	} else {
 		n.env.Log.Noticef("JetStream has joined cluster %016x", uint64(id.Cluster))
 	}
 	n.config.Network.SetCluster(id.Cluster)
-	n.shareFacts()
+	n.shareStatus()
 	for _, peer := range sortedKeys(n.peers) {
 		n.admit(peer)
 	}
@@ -245,31 +254,33 @@ func (n *Node) joined(id founding.Identity) {
 }
 
 func (n *Node) openGroup() {
-	others := n.identity.FoundingReplicas()
+	others := n.identity.InitialReplicas()
 	for _, id := range sortedKeys(n.peers) {
-		if r := n.peers[id].facts.Replica; r != 0 && id != n.self && !slices.Contains(others, r) {
+		if r := n.peers[id].status.Replica; r != 0 && id != n.self && !slices.Contains(others, r) {
 			others = append(others, r)
 		}
 	}
 	n.fenceLost()
-	n.config.Group.Open(n.identity.Replica(), n.identity.FoundingReplicas(), others, groupEvents{n})
+	n.config.Group.Open(n.identity.Replica(), n.identity.InitialReplicas(), others, groupEvents{n})
 }
 
 // renewReplica gives the replica of the meta group a new generation, after it has lost state.
 func (n *Node) renewReplica() {
-	if !n.renewing || n.storing {
+	if n.replica != replicaLost {
 		return
 	}
-	n.storing = true
+	replicaTransitions.Enter(&n.replica, replicaRenewing)
 	next := n.identity.Generation + 1
-	n.store(func(id *founding.Identity) { id.Generation = next }, func(id founding.Identity, err error) {
-		if n.storing = false; err != nil {
+	n.store(func(id *bootstrap.Identity) { id.Generation = next }, func(id bootstrap.Identity, err error) {
+		if err != nil {
+			replicaTransitions.Enter(&n.replica, replicaLost)
 			n.env.Log.Errorf("JetStream cannot join the meta group again: %v", err)
 			return
 		}
-		n.identity, n.renewing = id, false
+		replicaTransitions.Enter(&n.replica, replicaOpen)
+		n.identity = id
 		n.openGroup()
-		n.shareFacts()
+		n.shareStatus()
 	})
 }
 
@@ -285,17 +296,20 @@ func (n groupEvents) Loaded(all []assignment.Change) {
 func (n groupEvents) Committed(batch []assignment.Change) { n.apply(n.decode(batch)) }
 
 func (n groupEvents) Changed(status raft.Status, leading bool) {
-	n.members, n.rivalry.opened = status.Members, true
-	if o := n.office; o != nil && (!leading || o.term != status.Term) {
-		n.office = nil
-		n.env.Log.Noticef("JetStream cluster: this server is no longer the metadata leader: %v", status.Cause)
-		n.shareFacts()
-		o.close()
+	if n.replica == replicaUnknown {
+		replicaTransitions.Enter(&n.replica, replicaOpen)
 	}
-	if leading && n.office == nil {
-		n.office = newOffice(n.Node, status.Term)
-		n.office.completeRescue()
-		n.shareFacts()
+	n.members = status.Members
+	if ls := n.lead; ls != nil && (!leading || ls.term != status.Term) {
+		n.lead = nil
+		n.env.Log.Noticef("JetStream cluster: this server is no longer the metadata leader: %v", status.Cause)
+		n.shareStatus()
+		ls.close()
+	}
+	if leading && n.lead == nil {
+		n.lead = newLeaderState(n.Node, status.Term)
+		n.lead.completeRescue()
+		n.shareStatus()
 		n.owner.Elected()
 	}
 	n.serversChanged()
@@ -304,7 +318,9 @@ func (n groupEvents) Changed(status raft.Status, leading bool) {
 func (n groupEvents) Lost(err error) {
 	n.env.Log.Warnf("JetStream copies the meta state from the other servers: %v", err)
 	n.Changed(raft.Status{Cause: raft.CauseResigned}, false)
-	n.renewing = true
+	if !n.lacksReplica() {
+		replicaTransitions.Enter(&n.replica, replicaLost)
+	}
 	n.renewReplica()
 }
 
@@ -327,7 +343,7 @@ func (n *Node) Malformed() error {
 
 // apply acts on committed changes. A replica that has joined again may report older state than the view has.
 func (n *Node) apply(d assignment.Delta) {
-	if d.Head == nil || d.Head.Revision <= n.view.Head().Revision || n.rivalry.leaving != "" {
+	if d.Head == nil || d.Head.Revision <= n.view.Head().Revision || n.leaving() {
 		return
 	}
 	ids := sortedKeys(d.Streams)
@@ -342,7 +358,8 @@ func (n *Node) apply(d assignment.Delta) {
 	n.noteNotices(d)
 	n.noteEffects(d)
 	floor := n.floor()
-	if n.view.Apply(d); n.floor() != floor {
+	n.view.Apply(d)
+	if n.floor() != floor {
 		n.fenceLost()
 	}
 	n.noteRemoval(d)
@@ -356,20 +373,20 @@ func (n *Node) apply(d assignment.Delta) {
 	for _, s := range touched {
 		n.owner.StreamChanged(s.Account, s.Name())
 	}
-	if n.office != nil {
-		n.office.committed(d.Head.Revision)
+	if n.lead != nil {
+		n.lead.committed(d.Head.Revision)
 	}
 	n.finishSyncs()
 	n.notify()
 }
 
-// serversChanged runs after a change of facts, of the servers that are up, or of the members of the meta group.
+// serversChanged runs after a change of a node status, of the servers that are up, or of the members of the meta group.
 func (n *Node) serversChanged() {
 	var leader peers.ServerID
 	var term raft.Term
 	for id, p := range n.peers {
-		if p.member && n.view.Up(id) && p.facts.Leads > term {
-			leader, term = id, p.facts.Leads
+		if p.member() && n.view.Up(id) && p.status.Leads > term {
+			leader, term = id, p.status.Leads
 		}
 	}
 	meta := n.view.Meta()
@@ -381,13 +398,13 @@ func (n *Node) serversChanged() {
 	meta.Members, meta.Current = n.members, n.current
 	n.view.SetMeta(meta)
 	n.updateLevels()
-	if n.office != nil {
-		n.office.reviewServers()
+	if n.lead != nil {
+		n.lead.reviewServers()
 	}
 	if elected || term != n.syncs.term {
 		n.syncs.term = term
 		n.addressLeader()
-		n.tendNotices()
+		n.reconcileNotices()
 	}
 	n.notify()
 }
@@ -405,7 +422,7 @@ func (n *Node) logLeader(leader peers.ServerID) {
 	case n.self:
 		n.env.Log.Noticef("Self is new JetStream cluster metadata leader")
 	default:
-		n.env.Log.Noticef("JetStream cluster new metadata leader: %s/%s", n.peers[leader].statement.Name, n.peers[leader].facts.Cluster)
+		n.env.Log.Noticef("JetStream cluster new metadata leader: %s/%s", n.peers[leader].statement.Name, n.peers[leader].status.Cluster)
 	}
 }
 

@@ -210,7 +210,7 @@ func TestLostReplicasGetNewGenerations(t *testing.T) {
 	}
 }
 
-func TestGroupIsFoundedAgainOnlyIfAllAreEmpty(t *testing.T) {
+func TestGroupIsBootstrappedAgainOnlyIfAllAreEmpty(t *testing.T) {
 	w := newWorld(t, 1, 3)
 	w.await(w.create(streamConfig("S", 3)), 0)
 	id := w.stream("S").ID
@@ -219,10 +219,10 @@ func TestGroupIsFoundedAgainOnlyIfAllAreEmpty(t *testing.T) {
 		s.replicas[id].events.Lost(m.Replica, errors.New("damaged"))
 		w.run(time.Second)
 	}
-	report := func(server int, e assignment.Emptiness, founding uint32) {
+	report := func(server int, e assignment.Emptiness, generation uint32) {
 		t.Helper()
 		w.servers[server].replicas[id].events.Empty(e)
-		if w.run(time.Second); w.stream("S").Founding() != founding {
+		if w.run(time.Second); w.stream("S").BootstrapGeneration() != generation {
 			t.Fatalf("%+v", w.stream("S"))
 		}
 	}
@@ -238,7 +238,7 @@ func TestGroupIsFoundedAgainOnlyIfAllAreEmpty(t *testing.T) {
 	}
 	w.depose()
 	report(0, assignment.Emptiness{Generation: 3}, 4)
-	if a := w.stream("S"); len(a.Members) != 3 || len(a.Founders) != 1 || a.Founders[0].Server() != w.servers[2].node.self {
+	if a := w.stream("S"); len(a.Assigned) != 3 || len(a.InitialVoters) != 1 || a.InitialVoters[0].Server() != w.servers[2].node.self {
 		t.Fatalf("%+v", a)
 	}
 }

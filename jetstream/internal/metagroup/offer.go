@@ -18,13 +18,13 @@ import (
 // nats-server cluster. It offers each of them to the meta leader, which assigns the stream to that server. Further
 // replicas follow as in any scaling. For imported replicas, gather.go first finds the best one.
 //
-//	found ─▶ (gather ─▶ merge consumers) ─▶ offer ─▶ commit ─▶ Belongings.Adopt, Host.Open
+//	found ─▶ (gather ─▶ merge consumers) ─▶ offer ─▶ commit ─▶ PreexistingStreams.Adopt, Host.Open
 //	                                          └─▶ refused: kept, reported, and offered again
 //
 // No step is recorded but the assignment and the id in the stream's entry. After a crash the steps are repeated.
 
-// Belongings are the streams from before this server joined the cluster. Callbacks run on the controller.
-type Belongings interface {
+// PreexistingStreams are the streams from before this server joined the cluster. Callbacks run on the controller.
+type PreexistingStreams interface {
 	Unoffered() []*replica.Stored
 	ReadConsumers(s *replica.Stored, done func([]joining.Consumer))
 	SetConsumers(s *replica.Stored, list []joining.Consumer, done func(error))
@@ -32,8 +32,8 @@ type Belongings interface {
 	Discard(s *replica.Stored, done func())
 }
 
-// belonging is one such stream.
-type belonging struct {
+// preexistingStream is one such stream.
+type preexistingStream struct {
 	streamName
 	stored *replica.Stored
 	placed *storedir.Placed // nil unless it is an imported replica
@@ -52,10 +52,10 @@ type belonging struct {
 	kept   bool
 }
 
-// belongings is the state of a Node for this file and gather.go.
-type belongings struct {
-	all    []*belonging // ordered by the engine's id
-	byName map[streamName][]*belonging
+// preexistingState is the state of a Node for this file and gather.go.
+type preexistingState struct {
+	all    []*preexistingStream // ordered by the engine's id
+	byName map[streamName][]*preexistingStream
 	imported
 }
 
@@ -83,18 +83,19 @@ const (
 	offersMax = 256
 )
 
-func (n *Node) findBelongings() {
-	if n.config.Belongings == nil {
+func (n *Node) findPreexisting() {
+	if n.config.PreexistingStreams == nil {
 		return
 	}
 	n.startImported()
-	list := n.config.Belongings.Unoffered()
+	list := n.config.PreexistingStreams.Unoffered()
 	slices.SortFunc(list, func(a, b *replica.Stored) int { return cmp.Compare(a.ID, b.ID) })
-	n.own.byName = map[streamName][]*belonging{}
+	n.preexisting.byName = map[streamName][]*preexistingStream{}
 	for _, s := range list {
-		b := &belonging{streamName: streamName{s.Entry.Account, s.Entry.Config.Name}, stored: s}
-		n.own.all, n.own.byName[b.streamName] = append(n.own.all, b), append(n.own.byName[b.streamName], b)
-		switch b.placed = n.own.placed[b.streamName]; {
+		b := &preexistingStream{streamName: streamName{s.Entry.Account, s.Entry.Config.Name}, stored: s}
+		n.preexisting.all, n.preexisting.byName[b.streamName] = append(n.preexisting.all, b), append(n.preexisting.byName[b.streamName], b)
+		b.placed = n.preexisting.placed[b.streamName]
+		switch {
 		case s.Offline != "":
 			n.keep(b, s.Offline)
 		case n.config.Imported == nil:
@@ -110,7 +111,7 @@ func (n *Node) findBelongings() {
 }
 
 // is reports whether an assignment is for this stream, and not only for its name.
-func (b *belonging) is(s *assignment.Stream) bool {
+func (b *preexistingStream) is(s *assignment.Stream) bool {
 	if b.placed != nil {
 		return s.Offer != nil && s.Offer.Origin == b.placed.Origin
 	}
@@ -118,39 +119,39 @@ func (b *belonging) is(s *assignment.Stream) bool {
 }
 
 // isFor reports whether the data of an assignment begins with this server's stream.
-func (n *Node) isFor(b *belonging, s *assignment.Stream) bool {
-	m, member := s.On(n.self)
+func (n *Node) isFor(b *preexistingStream, s *assignment.Stream) bool {
+	m, hasReplica := s.On(n.self)
 	l := n.local.streams[s.ID]
-	return b.is(s) && b.stored.Offline == "" && s.Offer.Server == n.env.ServerName && member && (l == nil || !l.hasData && l.replica == nil) &&
-		(s.Group == 0 || len(s.Founders) == 1 && s.Founders[0] == m.Replica)
+	return b.is(s) && b.stored.Offline == "" && s.Offer.Server == n.env.ServerName && hasReplica && (l == nil || !l.hasData && l.replica == nil) &&
+		(s.Group == 0 || len(s.InitialVoters) == 1 && s.InitialVoters[0] == m.Replica)
 }
 
-// adopt runs before a member is opened.
+// adopt runs before a replica is opened.
 func (n *Node) adopt(l *localStream, s *assignment.Stream) {
-	for _, b := range n.own.byName[l.streamName] {
+	for _, b := range n.preexisting.byName[l.streamName] {
 		if !b.gone && n.isFor(b, s) {
-			n.config.Belongings.Adopt(b.stored, s.ID)
+			n.config.PreexistingStreams.Adopt(b.stored, s.ID)
 			l.hasData, b.gone = true, true
 			n.env.Log.Noticef("JetStream stream '%s > %s' has joined the cluster", b.account, b.name)
 		}
 	}
 }
 
-// tendBelongings takes the next step for each stream that is due.
-func (n *Node) tendBelongings(now time.Duration) {
-	n.own.all = slices.DeleteFunc(n.own.all, func(b *belonging) bool {
+// reconcilePreexisting takes the next step for each stream that is due.
+func (n *Node) reconcilePreexisting(now time.Duration) {
+	n.preexisting.all = slices.DeleteFunc(n.preexisting.all, func(b *preexistingStream) bool {
 		if b.gone {
 			n.endGathering(b)
-			n.own.byName[b.streamName] = slices.DeleteFunc(n.own.byName[b.streamName], func(other *belonging) bool { return other == b })
+			n.preexisting.byName[b.streamName] = slices.DeleteFunc(n.preexisting.byName[b.streamName], func(other *preexistingStream) bool { return other == b })
 		}
 		return b.gone
 	})
 	if !n.current {
 		return
 	}
-	n.tendImported(now)
+	n.reconcileImported(now)
 	offers := 0
-	for _, b := range n.own.all {
+	for _, b := range n.preexisting.all {
 		switch s := n.view.Stream(b.account, []byte(b.name)); {
 		case b.busy:
 		case s != nil && b.is(s):
@@ -168,9 +169,10 @@ func (n *Node) tendBelongings(now time.Duration) {
 
 // yield handles a stream that the cluster has taken. Only an imported replica is ever deleted, because nats-server's
 // files still have it.
-func (n *Node) yield(b *belonging, s *assignment.Stream) {
+func (n *Node) yield(b *preexistingStream, s *assignment.Stream) {
 	n.endGathering(b)
-	switch b.offered, b.yields = nil, !n.isFor(b, s); {
+	b.offered, b.yields = nil, !n.isFor(b, s)
+	switch {
 	case !b.yields:
 		if !n.owner.Enabled(b.account) {
 			n.keep(b, "its account has no JetStream on this server")
@@ -180,22 +182,23 @@ func (n *Node) yield(b *belonging, s *assignment.Stream) {
 	case b.placed.Copy.Progress > s.Offer.Progress:
 		n.keep(b, fmt.Sprintf("the cluster went on without this server from sequence %d, and lacks the later messages of this replica, up to %d",
 			s.Offer.Progress, b.placed.Copy.Progress))
-	case slices.Contains(s.Offer.Skipped, n.own.peer) && b.placed.Copy.Progress > 0 && len(b.placed.Consumers) > 0:
+	case slices.Contains(s.Offer.Skipped, n.preexisting.peer) && b.placed.Copy.Progress > 0 && len(b.placed.Consumers) > 0:
 		n.keep(b, "the cluster went on without this server, and has all messages of this replica, but not the positions of its consumers")
 	case n.view.Leader(s.ID) != 0:
 		n.discard(b, func() {})
 	}
 }
 
-func (n *Node) discard(b *belonging, done func()) {
+func (n *Node) discard(b *preexistingStream, done func()) {
 	b.gone = true
-	n.config.Belongings.Discard(b.stored, done)
+	n.config.PreexistingStreams.Discard(b.stored, done)
 }
 
-func (n *Node) sendOffer(b *belonging, now time.Duration) {
+func (n *Node) sendOffer(b *preexistingStream, now time.Duration) {
 	b.due = now + offerRetry
 	o := &offer{Account: b.account, Created: b.stored.Entry.Created, Config: b.offered, Revised: !b.offered.Equal(&b.stored.Entry.Config)}
-	if o.Server = n.env.ServerName; b.placed != nil {
+	o.Server = n.env.ServerName
+	if b.placed != nil {
 		o.Origin, o.Progress, o.Skipped = b.placed.Origin, b.placed.Copy.Progress, b.skipped
 	}
 	n.send(n.view.Meta().Leader, &message{Offer: o})
@@ -203,8 +206,8 @@ func (n *Node) sendOffer(b *belonging, now time.Duration) {
 
 func (n *Node) hearJoining(from peers.ServerID, m *message) {
 	switch {
-	case m.Offer != nil && n.office != nil:
-		n.office.hearOffer(from, m.Offer)
+	case m.Offer != nil && n.lead != nil:
+		n.lead.hearOffer(from, m.Offer)
 	case m.Refusal != nil:
 		n.hearRefusal(m.Refusal)
 	case m.AskReport != nil:
@@ -215,9 +218,9 @@ func (n *Node) hearJoining(from peers.ServerID, m *message) {
 }
 
 // hearOffer runs on the meta leader. An offer without an answer is made again.
-func (o *office) hearOffer(from peers.ServerID, m *offer) {
-	n := o.node
-	if o.servers[from] == nil || m.Config == nil || !api.ValidName(m.Config.Name) || n.config.Reserve == nil {
+func (ls *leaderState) hearOffer(from peers.ServerID, m *offer) {
+	n := ls.node
+	if ls.servers[from] == nil || m.Config == nil || !api.ValidName(m.Config.Name) || n.config.Reserve == nil {
 		return
 	}
 	if s := n.Decided(m.Account, m.Config.Name); s != nil && s.Offer != nil && s.Offer.Origin == m.Origin && (m.Origin != "" || s.Created.Equal(m.Created)) {
@@ -230,26 +233,28 @@ func (o *office) hearOffer(from peers.ServerID, m *offer) {
 	}
 	release, err := n.config.Reserve(m.Account, m.Config, m.Created)
 	if err != nil {
-		if refuse(err); err.Code == api.ErrNotEnabledForAccount {
+		refuse(err)
+		if err.Code == api.ErrNotEnabledForAccount {
 			n.loadAccount(m.Account)
 		}
 		return
 	}
-	o.head.LastID++
-	s := &assignment.Stream{ID: o.head.LastID, Account: m.Account, Created: m.Created, Config: m.Config, Revision: 1, Offer: &m.Offer}
-	if s.Members = []assignment.Member{o.newMember(s, from)}; m.Revised {
+	ls.head.LastID++
+	s := &assignment.Stream{ID: ls.head.LastID, Account: m.Account, Created: m.Created, Config: m.Config, Revision: 1, Offer: &m.Offer}
+	s.Assigned = []assignment.AssignedReplica{ls.newReplica(s, from)}
+	if m.Revised {
 		s.Revision++
 	}
-	s = o.filled(s)
-	o.noteShort(s)
-	o.put(s, func(err *api.Error) {
+	s = ls.filled(s)
+	ls.noteShort(s)
+	ls.put(s, func(err *api.Error) {
 		release()
 		refuse(err)
 	})
 }
 
 func (n *Node) hearRefusal(m *refusal) {
-	for _, b := range n.own.byName[streamName{m.Account, m.Name}] {
+	for _, b := range n.preexisting.byName[streamName{m.Account, m.Name}] {
 		if b.gone || b.offered == nil || m.Error == nil || !b.stored.Entry.Created.Equal(m.Created) {
 			continue
 		}
@@ -265,8 +270,9 @@ func (n *Node) hearRefusal(m *refusal) {
 }
 
 // keep reports that a stream is not served.
-func (n *Node) keep(b *belonging, reason string) {
-	if b.kept = true; b.reason != reason {
+func (n *Node) keep(b *preexistingStream, reason string) {
+	b.kept = true
+	if b.reason != reason {
 		b.reason = reason
 		n.env.Log.Warnf("JetStream stream '%s > %s' stays on the disk of this server, and is not served: %s", b.account, b.name, reason)
 	}
@@ -274,7 +280,7 @@ func (n *Node) keep(b *belonging, reason string) {
 
 // unserved lists the streams that have not joined the cluster.
 func (n *Node) unserved() (list []assignment.Stored) {
-	for _, b := range n.own.all {
+	for _, b := range n.preexisting.all {
 		if !b.gone {
 			list = append(list, assignment.Stored{ID: b.id(), Account: b.account, Name: b.name, Reason: cmp.Or(b.reason, "it is being offered to the cluster")})
 		}
@@ -283,18 +289,18 @@ func (n *Node) unserved() (list []assignment.Stored) {
 }
 
 // id names a stream without an assignment for operators. It is far above the ids of assignments, and exact in JSON.
-func (b *belonging) id() assignment.ID { return assignment.ID(1<<52 | b.stored.ID%(1<<52)) }
+func (b *preexistingStream) id() assignment.ID { return assignment.ID(1<<52 | b.stored.ID%(1<<52)) }
 
 // deleteKept deletes a stream that the cluster has not taken, because an operator asks for that.
 func (n *Node) deleteKept(id assignment.ID, done func(*api.Error)) {
-	i := slices.IndexFunc(n.own.all, func(b *belonging) bool {
-		return b.id() == id && !b.gone && !b.busy && (b.kept || n.own.complete && b.offered == nil)
+	i := slices.IndexFunc(n.preexisting.all, func(b *preexistingStream) bool {
+		return b.id() == id && !b.gone && !b.busy && (b.kept || n.preexisting.complete && b.offered == nil)
 	})
 	if i < 0 {
 		done(api.ErrStreamNotFound.Err())
 		return
 	}
-	b := n.own.all[i]
+	b := n.preexisting.all[i]
 	n.env.Log.Noticef("JetStream deletes the unassigned data of stream '%s > %s' (id %d)", b.account, b.name, id)
 	n.discard(b, func() { done(nil) })
 }
@@ -302,8 +308,8 @@ func (n *Node) deleteKept(id assignment.ID, done func(*api.Error)) {
 // offering reports whether the cluster has yet to decide about a stream of this server. A replica that is left over after
 // an import may wait for old servers that are gone for good, so it does not count.
 func (n *Node) offering() bool {
-	return slices.ContainsFunc(n.own.all, func(b *belonging) bool {
-		return !b.gone && !b.kept && (b.offered != nil || !b.yields && !n.own.complete)
+	return slices.ContainsFunc(n.preexisting.all, func(b *preexistingStream) bool {
+		return !b.gone && !b.kept && (b.offered != nil || !b.yields && !n.preexisting.complete)
 	})
 }
 
@@ -314,7 +320,7 @@ func (n *Node) Joining() string {
 		return fmt.Sprintf("waits for the imported streams of the nats-server peers %q", missing)
 	case n.offering():
 		return "brings its streams into the cluster"
-	case n.config.Imported != nil && !n.own.complete:
+	case n.config.Imported != nil && !n.preexisting.complete:
 		return "waits until the other servers have brought their streams into the cluster"
 	}
 	return ""
@@ -325,11 +331,11 @@ func (n *Node) Joining() string {
 func (n *Node) checkJoining() *api.Error {
 	for _, id := range sortedKeys(n.peers) {
 		p := n.peers[id]
-		reason := p.facts.Joining.Reason
+		reason := p.status.Joining.Reason
 		if id == n.self {
 			reason = n.Joining()
 		}
-		if p.member && reason != "" {
+		if p.member() && reason != "" {
 			err := *api.ErrClusterNotAvail.Err()
 			err.Description += fmt.Sprintf(": server %q %s", p.statement.Name, reason)
 			return &err

@@ -108,7 +108,7 @@ func (n *Node) Repeated(request uint64, done func(*api.StreamInfo, *api.Error)) 
 	case n.view.ByID(s.ID) == nil: // nobody knows any more whether the change had worked
 		done(nil, api.ErrClusterNotAvail.Err())
 	default:
-		n.office.await(s, nil, func(a *answer) { n.answerCreation(s, a, done) })
+		n.lead.await(s, nil, func(a *answer) { n.answerCreation(s, a, done) })
 	}
 	return true
 }

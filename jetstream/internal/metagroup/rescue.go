@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/internal/assignment"
-	"peregrine/jetstream/internal/founding"
+	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/raft"
 )
 
@@ -17,7 +17,7 @@ import (
 //	store the living and the lost replicas ─▶ raft.Replica.SetLiving ─▶ leader: commit Head.Rescue ─▶ forget the request
 //
 // The lost voters may have committed changes that nobody else knows. So ids and revisions go on above Rescue.Floor. If a lost
-// server returns all the same, the others drop the messages of its replica, and their facts make it start a new one.
+// server returns all the same, the others drop the messages of its replica, and their status makes it start a new one.
 
 // rescueTime is the time after which a server gives up a rescue that has not succeeded.
 const rescueTime = 5 * time.Minute
@@ -42,7 +42,7 @@ func (n *Node) Rescue(quorum int, done func(before int, err error)) {
 		done(0, errors.New("this server has not joined a cluster"))
 	case n.view.Meta().Leader != 0:
 		done(0, errors.New("a meta leader is known"))
-	case n.rescue.storing || n.renewing:
+	case n.rescue.storing || n.lacksReplica():
 		done(0, errors.New("the server is busy, try again"))
 	case len(members.Voters) > 0 && quorum > before:
 		done(0, fmt.Errorf("the quorum of %d exceeds the present one of %d", quorum, before))
@@ -52,7 +52,7 @@ func (n *Node) Rescue(quorum int, done func(before int, err error)) {
 		n.abandonRescue()
 		done(0, errors.New("the servers that are up are a quorum already"))
 	default:
-		n.storeRescue(&founding.Rescue{After: n.floor(), Living: living, Lost: lost}, func(err error) {
+		n.storeRescue(&bootstrap.Rescue{After: n.floor(), Living: living, Lost: lost}, func(err error) {
 			if err == nil {
 				n.env.Log.Warnf("JetStream rescues the meta group with %d servers, without %d others. The newest changes of streams may be lost", len(living), len(lost))
 				n.fenceLost()
@@ -68,8 +68,8 @@ func (n *Node) livingReplicas() (living []raft.ReplicaID) {
 	voters := slices.Concat(n.members.Voters, n.members.Outgoing)
 	for _, id := range sortedKeys(n.peers) {
 		votes := slices.ContainsFunc(voters, func(r raft.ReplicaID) bool { return r.Server() == id })
-		if p := n.peers[id]; p.member && n.view.Up(id) && p.facts.Replica != 0 && (votes || !p.facts.Leaf) {
-			living = append(living, p.facts.Replica)
+		if p := n.peers[id]; p.member() && n.view.Up(id) && p.status.Replica != 0 && (votes || !p.status.Leaf) {
+			living = append(living, p.status.Replica)
 		}
 	}
 	if len(living) > 2*raft.VotersMax { // all servers must get the same list
@@ -86,10 +86,11 @@ func (n *Node) floor() uint64 {
 	return 0
 }
 
-func (n *Node) storeRescue(r *founding.Rescue, done func(error)) {
+func (n *Node) storeRescue(r *bootstrap.Rescue, done func(error)) {
 	n.rescue.storing = true
-	n.store(func(id *founding.Identity) { id.Rescue = r }, func(_ founding.Identity, err error) {
-		if n.rescue.storing, n.rescue.deadline = false, 0; err == nil {
+	n.store(func(id *bootstrap.Identity) { id.Rescue = r }, func(_ bootstrap.Identity, err error) {
+		n.rescue.storing, n.rescue.deadline = false, 0
+		if err == nil {
 			n.identity.Rescue = r
 		}
 		done(err)
@@ -97,7 +98,7 @@ func (n *Node) storeRescue(r *founding.Rescue, done func(error)) {
 }
 
 // pendingRescue returns the operator's request, unless a rescue was committed after it.
-func (n *Node) pendingRescue() *founding.Rescue {
+func (n *Node) pendingRescue() *bootstrap.Rescue {
 	if r := n.identity.Rescue; r != nil && r.After >= n.floor() {
 		return r
 	}
@@ -142,8 +143,8 @@ func (n *Node) watchRescue(now time.Duration) {
 // heedRescues gives up the local replica if the group was rescued without it. Its log may have entries that the group lacks.
 func (n *Node) heedRescues() {
 	for _, id := range sortedKeys(n.peers) {
-		r := n.peers[id].facts.Rescue
-		if r == nil || r.Floor <= max(n.floor(), n.rescue.fenced) || len(n.members.Voters) == 0 || slices.Contains(r.Living, n.identity.Replica()) || n.renewing {
+		r := n.peers[id].status.Rescue
+		if r == nil || r.Floor <= max(n.floor(), n.rescue.fenced) || len(n.members.Voters) == 0 || slices.Contains(r.Living, n.identity.Replica()) || n.lacksReplica() {
 			continue
 		}
 		n.rescue.fenced = r.Floor
@@ -153,17 +154,17 @@ func (n *Node) heedRescues() {
 
 // completeRescue commits the operator's request, as the first change of a leader that has one. The floor follows the clock,
 // so it also exceeds that of a rescue which the living servers have missed.
-func (o *office) completeRescue() {
-	r := o.node.pendingRescue()
-	if r == nil || slices.ContainsFunc(o.node.members.Voters, func(id raft.ReplicaID) bool { return slices.Contains(r.Lost, id) }) {
+func (ls *leaderState) completeRescue() {
+	r := ls.node.pendingRescue()
+	if r == nil || slices.ContainsFunc(ls.node.members.Voters, func(id raft.ReplicaID) bool { return slices.Contains(r.Lost, id) }) {
 		return
 	}
 	const margin = 1 << 32
-	floor := max(uint64(o.head.LastID), o.head.Revision, uint64(max(o.node.env.Time().Unix(), 0))<<16) + margin
-	o.head = assignment.Head{Revision: floor, LastID: assignment.ID(floor), Rescue: &assignment.Rescue{Floor: floor, Living: r.Living, Lost: r.Lost}}
-	o.node.env.Log.Warnf("JetStream meta group is rescued. Remove the servers that will not return")
-	o.node.env.Losses.Rescues.Add(1)
-	o.propose(batch{}, nil)
+	floor := max(uint64(ls.head.LastID), ls.head.Revision, uint64(max(ls.node.env.Time().Unix(), 0))<<16) + margin
+	ls.head = assignment.Head{Revision: floor, LastID: assignment.ID(floor), Rescue: &assignment.Rescue{Floor: floor, Living: r.Living, Lost: r.Lost}}
+	ls.node.env.Log.Warnf("JetStream meta group is rescued. Remove the servers that will not return")
+	ls.node.env.Losses.Rescues.Add(1)
+	ls.propose(batch{}, nil)
 }
 
 // Rescuing reports whether a rescue is under way, or has left servers that are neither removed nor back.

@@ -31,7 +31,7 @@ func (n *Node) Restore(account string, cfg *api.StreamConfig, near []string, cli
 		return
 	}
 	s.Restoring = true
-	n.office.putAndAsk(s, &restoreRequest{client}, func(a *answer) {
+	n.lead.putAndAsk(s, &restoreRequest{client}, func(a *answer) {
 		if a.Error == nil {
 			done(a.Subject, nil)
 			return
@@ -68,7 +68,8 @@ func (n *Node) EndRestore(id assignment.ID, complete bool, done func(served *ass
 
 func (l *localStream) finishRestore(served *assignment.Stream) {
 	ended := l.restore.ended
-	if l.restore = (restoreState{}); ended != nil {
+	l.restore = (restoreState{})
+	if ended != nil {
 		ended(served)
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"peregrine/internal/parts/peers"
-	"peregrine/jetstream/internal/founding"
+	"peregrine/jetstream/internal/bootstrap"
 )
 
-// Servers with empty directories found a second cluster if they start before the one with the state. Clusters never merge,
+// Servers with empty directories bootstrap a second cluster if they start before the one with the state. Clusters never merge,
 // so one of them must go:
 //
 //	one side has streams     the servers of the other side leave their cluster, restart JetStream, and join that side
@@ -20,12 +20,9 @@ import (
 
 // rivalry is the state of a Node for this file.
 type rivalry struct {
-	opened    bool           // the replica of the meta group has reported its stored state
 	announced peers.Standing // to the network
 	outranked int            // ticks in a row in which a rival had the higher standing
 	split     repeatedLine
-	leaving   string // the reason why the server leaves its cluster, or ""
-	storing   bool
 }
 
 // outrankedTicks lets a server that has just started hear the standing of the other members.
@@ -38,7 +35,7 @@ func (n *Node) standing() peers.Standing {
 		return peers.StandingStarting
 	case len(n.local.streams) > 0 || n.view.HasStreams():
 		return peers.StandingStreams
-	case !n.rivalry.opened:
+	case n.replica == replicaUnknown:
 		return peers.StandingStarting
 	case len(n.members.Voters) == 0:
 		return peers.StandingBlank
@@ -50,19 +47,19 @@ func (n *Node) standing() peers.Standing {
 
 // shareStatement tells all peers the statement of this server.
 func (n *Node) shareStatement() {
-	connected := slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool { return id == n.self || !n.peers[id].connected })
-	n.transmit(&message{Statement: new(n.founder.Statement())}, connected...)
+	connected := slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool { return id == n.self || !n.peers[id].connected() })
+	n.transmit(&message{Statement: new(n.bootstrapper.Statement())}, connected...)
 }
 
 // shareStanding tells the peers the standing of this server, and the rivals that of its cluster. It returns the latter.
 func (n *Node) shareStanding() peers.Standing {
 	own := n.standing()
-	if n.founder.SetStanding(own) {
+	if n.bootstrapper.SetStanding(own) {
 		n.shareStatement()
 	}
 	side := own
 	for _, p := range n.peers {
-		if p.member && own != peers.StandingStarting {
+		if p.member() && own != peers.StandingStarting {
 			side = max(side, p.statement.Standing)
 		}
 	}
@@ -76,8 +73,8 @@ func (n *Node) shareStanding() peers.Standing {
 // watchRivals runs in each tick.
 func (n *Node) watchRivals(now time.Duration) {
 	r, network := &n.rivalry, n.config.Cluster.Network
-	if r.leaving != "" {
-		n.leave(r.leaving)
+	if n.leaving() {
+		n.storeLeave()
 		return
 	}
 	if n.identity.Cluster == 0 {
@@ -104,12 +101,14 @@ func (n *Node) watchRivals(now time.Duration) {
 	if r.split.due(text, now) {
 		n.env.Log.Errorf("JetStream %s", text)
 	}
-	if r.outranked++; len(stronger) == 0 {
+	r.outranked++
+	if len(stronger) == 0 {
 		r.outranked = 0
 	} else {
 		text = fmt.Sprintf("leaves its cluster, which has no streams, and gives way to the cluster of %s", listNames(stronger))
 	}
-	if publish(&n.unfit, text); r.outranked >= outrankedTicks {
+	publish(&n.unfit, text)
+	if r.outranked >= outrankedTicks {
 		n.leave(text)
 	}
 }
@@ -126,28 +125,32 @@ func (n *Node) givesWay(side peers.Standing, rival peers.Rival) bool {
 }
 
 // leave takes this server out of its cluster, and restarts JetStream. The server applies no change from now on, so it gets no
-// stream any more. A failed write may be durable, so each tick repeats it.
+// stream any more.
 func (n *Node) leave(reason string) {
-	r := &n.rivalry
-	if r.leaving == "" {
-		r.leaving = reason
-		publish(&n.unfit, reason)
-		n.env.Log.Warnf("JetStream %s", reason)
-	}
-	if r.storing {
+	membershipTransitions.Enter(&n.membership, leaveDue)
+	publish(&n.unfit, reason)
+	n.env.Log.Warnf("JetStream %s", reason)
+	n.storeLeave()
+}
+
+// storeLeave removes the cluster from the identity file. A failed write may be durable, so each tick repeats it.
+func (n *Node) storeLeave() {
+	if n.membership != leaveDue {
 		return
 	}
-	r.storing = true
-	n.store(func(id *founding.Identity) { id.Leave(n.env.Random) }, func(_ founding.Identity, err error) {
-		switch restart := n.config.Cluster.Restart; {
-		case err != nil:
-			r.storing = false
-			if r.split.due(err.Error(), n.config.Clock()) {
+	membershipTransitions.Enter(&n.membership, leaveStoring)
+	n.store(func(id *bootstrap.Identity) { id.Leave(n.env.Random) }, func(_ bootstrap.Identity, err error) {
+		if err != nil {
+			membershipTransitions.Enter(&n.membership, leaveDue)
+			if n.rivalry.split.due(err.Error(), n.config.Clock()) {
 				n.env.Log.Errorf("JetStream cannot leave its cluster: %v", err)
 			}
-		case restart == nil:
+			return
+		}
+		membershipTransitions.Enter(&n.membership, leftCluster)
+		if restart := n.config.Cluster.Restart; restart == nil {
 			n.env.Log.Errorf("JetStream has left its cluster. Restart this server")
-		default:
+		} else {
 			restart()
 		}
 	})

@@ -7,9 +7,9 @@ import (
 	"peregrine/jetstream/internal/assignment"
 )
 
-// limitPatience is the time for which a server stays beyond max_file_store before its leaders give way. Its followers
-// usually reach their limits at the same time, and their facts have arrived by then.
-const limitPatience = 3 * tickInterval
+// limitTimeout is the time for which a server stays beyond max_file_store before its leaders give way. Its followers
+// usually reach their limits at the same time, and their status has arrived by then.
+const limitTimeout = 3 * tickInterval
 
 // Followers go on to a sixteenth beyond max_file_store. They would otherwise decline the last messages that a leader with the
 // same limit has accepted.
@@ -18,7 +18,7 @@ const (
 	limitSlackLeast = 4 << 20
 )
 
-// roomWatch derives the room of all servers from their facts. It belongs to the controller.
+// roomWatch derives the room of all servers from their status. It belongs to the controller.
 type roomWatch struct {
 	node        *Node
 	changed     func(peers.ServerID)
@@ -36,12 +36,12 @@ func (n *Node) WatchRoom(changed func(peers.ServerID)) {
 }
 
 // DiskChanged tells the other servers at once that Config.DiskFull has changed. Any goroutine may call it.
-func (n *Node) DiskChanged() { n.do(n.shareFacts) }
+func (n *Node) DiskChanged() { n.do(n.shareStatus) }
 
 func (w *roomWatch) review() {
 	n := w.node
 	for _, id := range sortedKeys(n.peers) {
-		room := n.peers[id].facts.room()
+		room := n.peers[id].status.room()
 		if id == n.self {
 			room = w.own(room)
 		}
@@ -51,7 +51,7 @@ func (w *roomWatch) review() {
 	}
 }
 
-// own applies limitPatience to the room of this server.
+// own applies limitTimeout to the room of this server.
 func (w *roomWatch) own(room assignment.Room) assignment.Room {
 	n, now := w.node, w.node.config.Clock()
 	switch {
@@ -59,15 +59,15 @@ func (w *roomWatch) own(room assignment.Room) assignment.Room {
 		w.beyondLimit = 0
 	case w.beyondLimit == 0:
 		w.beyondLimit = max(now, 1)
-		n.env.After(limitPatience+time.Millisecond, func() { n.do(w.review) })
+		n.env.After(limitTimeout+time.Millisecond, func() { n.do(w.review) })
 	}
-	if room == assignment.RoomNone && now-w.beyondLimit < limitPatience {
+	if room == assignment.RoomNone && now-w.beyondLimit < limitTimeout {
 		return assignment.RoomLittle
 	}
 	return room
 }
 
-func (f *facts) room() assignment.Room {
+func (f *nodeStatus) room() assignment.Room {
 	switch {
 	case f.DiskFull, f.MaxStorage >= 0 && f.Storage-f.MaxStorage > max(f.MaxStorage/limitSlackPart, limitSlackLeast):
 		return assignment.RoomFull

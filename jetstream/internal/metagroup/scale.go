@@ -13,41 +13,42 @@ import (
 // Each change of a stream's servers takes the same three commits. The committed state says which one is next, so a new
 // meta leader needs only the reports, which the servers repeat.
 //
-//	retarget: Members, Leaving ─ the leader reports Settled ─▶ settle: Released ─ a server reports Deleted ─▶ forgotten
+//	retarget: Assigned, Leaving ─ the leader reports Settled ─▶ settle: Released ─ a server reports Deleted ─▶ forgotten
 
 // revised returns a copy of s with the next revision.
-func (o *office) revised(s *assignment.Stream) *assignment.Stream {
+func (ls *leaderState) revised(s *assignment.Stream) *assignment.Stream {
 	s = s.Clone()
-	if s.Revision++; o.head.Rescue != nil { // the stream may have a revision that only the lost voters knew
-		s.Revision = max(s.Revision, o.head.Rescue.Floor)
+	s.Revision++
+	if ls.head.Rescue != nil { // the stream may have a revision that only the lost voters knew
+		s.Revision = max(s.Revision, ls.head.Rescue.Floor)
 	}
 	return s
 }
 
-// retarget returns a copy of s whose members are on these servers. The other replicas leave.
-func (o *office) retarget(old *assignment.Stream, servers []peers.ServerID) *assignment.Stream {
-	s := o.revised(old)
+// retarget returns a copy of s whose assigned replicas are on these servers. The other replicas leave.
+func (ls *leaderState) retarget(old *assignment.Stream, servers []peers.ServerID) *assignment.Stream {
+	s := ls.revised(old)
 	if s.Group == 0 {
 		s.Group = s.ID
-		s.Members[0] = o.newMember(s, s.Members[0].Replica.Server())
-		s.Members[0].Replica = old.Members[0].Replica
-		s.Founders = s.Voters()
+		s.Assigned[0] = ls.newReplica(s, s.Assigned[0].Replica.Server())
+		s.Assigned[0].Replica = old.Assigned[0].Replica
+		s.InitialVoters = s.Voters()
 	}
 	if s.Transition == nil {
-		s.Transition = &assignment.Transition{Created: o.node.env.Time(), Replicas: s.Config.Replicas, Placement: s.Config.Placement, Servers: old.Wanted()}
+		s.Transition = &assignment.Transition{Created: ls.node.env.Time(), Replicas: s.Config.Replicas, Placement: s.Config.Placement, Servers: old.Wanted()}
 	}
-	if s.NamedFor = cmp.Or(s.NamedFor, len(old.Members)); s.NamedFor == 1 || len(servers) == 1 {
+	if s.NamedFor = cmp.Or(s.NamedFor, len(old.Assigned)); s.NamedFor == 1 || len(servers) == 1 {
 		s.NamedFor = len(servers)
 	}
 	s.Generation++
-	s.Members, s.Leaving = nil, slices.Concat(s.Members, s.Leaving)
+	s.Assigned, s.Leaving = nil, slices.Concat(s.Assigned, s.Leaving)
 	for _, server := range servers {
 		m, present := s.On(server)
 		if !present {
-			m = o.newMember(s, server)
+			m = ls.newReplica(s, server)
 		}
-		s.Members = append(s.Members, m)
-		s.Leaving = slices.DeleteFunc(s.Leaving, func(other assignment.Member) bool { return other == m })
+		s.Assigned = append(s.Assigned, m)
+		s.Leaving = slices.DeleteFunc(s.Leaving, func(other assignment.AssignedReplica) bool { return other == m })
 	}
 	s.Released, s.Avoided = without(s.Released, servers...), without(s.Avoided, servers...)
 	return s
@@ -59,22 +60,23 @@ func without(list []peers.ServerID, others ...peers.ServerID) []peers.ServerID {
 
 func sameServers(a, b []peers.ServerID) bool { return len(a) == len(b) && len(without(a, b...)) == 0 }
 
-// reconfigure returns a copy of s with another configuration, and with members on these servers.
-func (o *office) reconfigure(s *assignment.Stream, cfg *api.StreamConfig, servers []peers.ServerID) *assignment.Stream {
+// reconfigure returns a copy of s with another configuration, and with replicas on these servers.
+func (ls *leaderState) reconfigure(s *assignment.Stream, cfg *api.StreamConfig, servers []peers.ServerID) *assignment.Stream {
 	if sameServers(servers, s.Wanted()) {
-		s = o.revised(s)
+		s = ls.revised(s)
 	} else {
-		s = o.retarget(s, servers)
+		s = ls.retarget(s, servers)
 	}
-	if s.Config = cfg; len(s.Members) >= cfg.Replicas && s.Transition == nil {
+	s.Config = cfg
+	if len(s.Assigned) >= cfg.Replicas && s.Transition == nil {
 		s.Avoided = nil
 	}
 	return s
 }
 
 // move is reconfigure for a move that a client has asked for.
-func (o *office) move(s *assignment.Stream, cfg *api.StreamConfig, servers []peers.ServerID) *assignment.Stream {
-	if s = o.reconfigure(s, cfg, servers); s.Transition != nil {
+func (ls *leaderState) move(s *assignment.Stream, cfg *api.StreamConfig, servers []peers.ServerID) *assignment.Stream {
+	if s = ls.reconfigure(s, cfg, servers); s.Transition != nil {
 		t := *s.Transition
 		t.Moves, s.Transition = true, &t
 	}
@@ -86,7 +88,7 @@ func samePlacement(a, b *api.Placement) bool {
 }
 
 // updated returns the assignment for a new configuration.
-func (o *office) updated(s *assignment.Stream, cfg *api.StreamConfig) (*assignment.Stream, *api.Error) {
+func (ls *leaderState) updated(s *assignment.Stream, cfg *api.StreamConfig) (*assignment.Stream, *api.Error) {
 	scales, places := cfg.Replicas != s.Config.Replicas, !samePlacement(cfg.Placement, s.Config.Placement)
 	switch t := s.Transition; {
 	case t != nil && t.Moves && (scales || places):
@@ -96,48 +98,48 @@ func (o *office) updated(s *assignment.Stream, cfg *api.StreamConfig) (*assignme
 	case places && cfg.Placement != nil && t != nil:
 		return nil, api.ErrStreamReconfigureInProgress.Err()
 	case places && cfg.Placement != nil:
-		servers, err := o.moved(s, cfg, o.matching(s, cfg.Placement))
+		servers, err := ls.moved(s, cfg, ls.matching(s, cfg.Placement))
 		if err != nil {
 			return nil, err
 		}
-		return o.move(s, cfg, servers), nil
+		return ls.move(s, cfg, servers), nil
 	case scales:
-		servers, err := o.scaled(s, cfg)
+		servers, err := ls.scaled(s, cfg)
 		if err != nil {
 			return nil, err
 		}
-		return o.reconfigure(s, cfg, servers), nil
+		return ls.reconfigure(s, cfg, servers), nil
 	}
-	return o.reconfigure(s, cfg, s.Wanted()), nil
+	return ls.reconfigure(s, cfg, s.Wanted()), nil
 }
 
 // candidates describes all servers for placement, except for some.
-func (o *office) candidates(except ...peers.ServerID) *placement.Cluster {
-	return o.cluster(slices.DeleteFunc(without(sortedKeys(o.servers), except...), func(id peers.ServerID) bool { return o.servers[id].Evacuating }))
+func (ls *leaderState) candidates(except ...peers.ServerID) *placement.Cluster {
+	return ls.cluster(slices.DeleteFunc(without(sortedKeys(ls.servers), except...), func(id peers.ServerID) bool { return ls.servers[id].Evacuating }))
 }
 
 // down returns the servers that are down, without those in kept.
-func (o *office) down(kept []peers.ServerID) []peers.ServerID {
-	return slices.DeleteFunc(without(sortedKeys(o.servers), kept...), o.node.view.Up)
+func (ls *leaderState) down(kept []peers.ServerID) []peers.ServerID {
+	return slices.DeleteFunc(without(sortedKeys(ls.servers), kept...), ls.node.view.Up)
 }
 
 // home returns the cluster in which a stream with this placement gets further replicas.
-func (o *office) home(s *assignment.Stream, p *api.Placement) string {
+func (ls *leaderState) home(s *assignment.Stream, p *api.Placement) string {
 	if p != nil && p.Cluster != "" {
 		return p.Cluster
 	}
 	for _, id := range s.Servers() {
-		if server := o.recorded(id); server != nil && server.Cluster != "" {
+		if server := ls.recorded(id); server != nil && server.Cluster != "" {
 			return server.Cluster
 		}
 	}
-	return o.node.env.ClusterName
+	return ls.node.env.ClusterName
 }
 
 // scaled returns the servers of a stream with another number of replicas. The stream keeps its leader, then the
 // servers that are up, and then those that have had the data for longest.
-func (o *office) scaled(s *assignment.Stream, cfg *api.StreamConfig) ([]peers.ServerID, *api.Error) {
-	view, kept, origin := o.node.view, s.Wanted(), s.Wanted()
+func (ls *leaderState) scaled(s *assignment.Stream, cfg *api.StreamConfig) ([]peers.ServerID, *api.Error) {
+	view, kept, origin := ls.node.view, s.Wanted(), s.Wanted()
 	if s.Transition != nil {
 		origin = s.Transition.Servers
 	}
@@ -151,16 +153,16 @@ func (o *office) scaled(s *assignment.Stream, cfg *api.StreamConfig) ([]peers.Se
 	}
 	leaving := without(s.Servers(), kept...)
 	avoided := without(leaving, without(leaving, s.Avoided...)...)
-	servers, err := o.candidates(avoided...).Complete(o.home(s, cfg.Placement), cfg, kept, leaving)
+	servers, err := ls.candidates(avoided...).Complete(ls.home(s, cfg.Placement), cfg, kept, leaving)
 	if err == nil && len(servers)+len(without(leaving, servers...)) > assignment.ReplicasMax {
 		err = api.ErrStreamReconfigureInProgress.Err()
 	}
 	return servers, err
 }
 
-// matching returns the members of s that may stay with a placement.
-func (o *office) matching(s *assignment.Stream, p *api.Placement) (kept []peers.ServerID) {
-	c := o.cluster(s.Wanted())
+// matching returns the replicas of s that may stay with a placement.
+func (ls *leaderState) matching(s *assignment.Stream, p *api.Placement) (kept []peers.ServerID) {
+	c := ls.cluster(s.Wanted())
 	for i := range c.Servers {
 		if server := &c.Servers[i]; c.Matches(server, p) {
 			kept = append(kept, server.ID)
@@ -169,13 +171,13 @@ func (o *office) matching(s *assignment.Stream, p *api.Placement) (kept []peers.
 	return kept
 }
 
-// moved returns the servers of a stream that keeps only some members. New servers must be up. If the stream's cluster has
+// moved returns the servers of a stream that keeps only some replicas. New servers must be up. If the stream's cluster has
 // too few of them, and the placement names no cluster, the whole stream goes to another cluster.
-func (o *office) moved(s *assignment.Stream, cfg *api.StreamConfig, kept []peers.ServerID) ([]peers.ServerID, *api.Error) {
-	if len(kept) == len(s.Members) {
+func (ls *leaderState) moved(s *assignment.Stream, cfg *api.StreamConfig, kept []peers.ServerID) ([]peers.ServerID, *api.Error) {
+	if len(kept) == len(s.Assigned) {
 		return kept, nil
 	}
-	c, home := o.candidates(append(o.down(kept), without(s.Wanted(), kept...)...)...), o.home(s, cfg.Placement)
+	c, home := ls.candidates(append(ls.down(kept), without(s.Wanted(), kept...)...)...), ls.home(s, cfg.Placement)
 	servers, err := c.Complete(home, cfg, kept, nil)
 	if err == nil || cfg.Placement != nil && cfg.Placement.Cluster != "" {
 		return servers, err
@@ -193,20 +195,20 @@ func (o *office) moved(s *assignment.Stream, cfg *api.StreamConfig, kept []peers
 }
 
 // Move moves a stream without a change of its configuration. The replica on the server that r names leaves. Without
-// such a name, those leave that are not in r.Cluster or lack r.Tags; if there are none, the first member leaves.
+// such a name, those leave that are not in r.Cluster or lack r.Tags; if there are none, the first replica leaves.
 func (n *Node) Move(id assignment.ID, r *api.StreamMoveRequest, done func(*api.StreamInfo, *api.Error)) {
-	n.change(id, done, func(o *office, s *assignment.Stream) (*assignment.Stream, *api.Error) {
+	n.change(id, done, func(ls *leaderState, s *assignment.Stream) (*assignment.Stream, *api.Error) {
 		wish, cfg := *cmp.Or(s.Config.Placement, &api.Placement{}), *s.Config
 		wish.Tags, cfg.Placement = slices.Concat(wish.Tags, r.Tags), &wish
 		kept := s.Wanted()
 		if r.Server == "" {
 			wish.Cluster = cmp.Or(r.Cluster, wish.Cluster)
-			if kept = o.matching(s, &wish); len(kept) == len(s.Members) && r.Cluster == "" {
+			if kept = ls.matching(s, &wish); len(kept) == len(s.Assigned) && r.Cluster == "" {
 				kept = kept[1:]
 			}
-		} else if server := o.named(r.Server); server == nil || r.Cluster != "" && r.Cluster != server.Cluster || r.Domain != "" && r.Domain != n.env.Domain {
+		} else if server := ls.named(r.Server); server == nil || r.Cluster != "" && r.Cluster != server.Cluster || r.Domain != "" && r.Domain != n.env.Domain {
 			return nil, api.ErrClusterServerNotMember.Err()
-		} else if kept = without(kept, server.ID()); len(kept) == len(s.Members) {
+		} else if kept = without(kept, server.ID()); len(kept) == len(s.Assigned) {
 			return nil, api.ErrClusterPeerNotMember.Err()
 		}
 		switch t := s.Transition; {
@@ -215,64 +217,65 @@ func (n *Node) Move(id assignment.ID, r *api.StreamMoveRequest, done func(*api.S
 		case t != nil:
 			return nil, api.ErrStreamReconfigureInProgress.Err()
 		}
-		servers, err := o.moved(s, &cfg, kept)
+		servers, err := ls.moved(s, &cfg, kept)
 		if err != nil {
 			return nil, err
 		}
-		return o.move(s, s.Config, servers), nil
+		return ls.move(s, s.Config, servers), nil
 	})
 }
 
 // CancelMove returns a stream to the servers, the number of replicas and the placement from before its transition.
 func (n *Node) CancelMove(id assignment.ID, done func(*api.StreamInfo, *api.Error)) {
-	n.change(id, done, func(o *office, s *assignment.Stream) (*assignment.Stream, *api.Error) {
+	n.change(id, done, func(ls *leaderState, s *assignment.Stream) (*assignment.Stream, *api.Error) {
 		if s.Transition == nil {
 			return nil, api.ErrStreamReconfigureNotInProgress.Err()
 		}
 		cfg := *s.Config
 		cfg.Replicas, cfg.Placement = s.Transition.Replicas, s.Transition.Placement
-		return o.undone(s, &cfg), nil
+		return ls.undone(s, &cfg), nil
 	})
 }
 
 // undone returns a copy of s with the configuration cfg, which turns back from its transition. Replicas that an operator
 // has removed meanwhile do not return.
-func (o *office) undone(s *assignment.Stream, cfg *api.StreamConfig) *assignment.Stream {
+func (ls *leaderState) undone(s *assignment.Stream, cfg *api.StreamConfig) *assignment.Stream {
 	t := *s.Transition
 	servers := without(t.Servers, without(t.Servers, s.Servers()...)...)
 	if len(servers) == 0 {
-		servers = s.Wanted()[:min(max(cfg.Replicas, 1), len(s.Members))]
+		servers = s.Wanted()[:min(max(cfg.Replicas, 1), len(s.Assigned))]
 	}
-	s = o.reconfigure(s, cfg, servers)
+	s = ls.reconfigure(s, cfg, servers)
 	t.Moves, s.Transition, s.Avoided = false, &t, without(s.Avoided, servers...)
 	return s
 }
 
 // refused returns the assignment after the stream's leader has refused a configuration, and has kept another one.
-func (o *office) refused(s *assignment.Stream, kept *api.StreamConfig) *assignment.Stream {
+func (ls *leaderState) refused(s *assignment.Stream, kept *api.StreamConfig) *assignment.Stream {
 	t := s.Transition
 	if kept.Replicas == s.Config.Replicas && samePlacement(kept.Placement, s.Config.Placement) {
-		return o.reconfigure(s, kept, s.Wanted())
+		return ls.reconfigure(s, kept, s.Wanted())
 	}
 	if t != nil && kept.Replicas == t.Replicas && samePlacement(kept.Placement, t.Placement) {
-		return o.undone(s, kept)
+		return ls.undone(s, kept)
 	}
-	servers, _ := o.scaled(s, kept) // a stream that is short is filled later
-	return o.reconfigure(s, kept, servers)
+	servers, _ := ls.scaled(s, kept) // a stream that is short is filled later
+	return ls.reconfigure(s, kept, servers)
 }
 
 // settle ends the transition of a stream whose group has exactly the wanted voters. Replicas that an operator has removed
 // are not released, because the group may have gone on without some of their messages.
-func (o *office) settle(s *assignment.Stream) {
+func (ls *leaderState) settle(s *assignment.Stream) {
 	leaving := without(s.Servers(), s.Wanted()...)
 	s = s.Clone()
-	s.Released = slices.DeleteFunc(append(without(s.Released, leaving...), leaving...), func(id peers.ServerID) bool { return o.servers[id] == nil })
-	if s.Transition, s.Leaving = nil, nil; len(s.Members) >= s.Config.Replicas {
+	s.Released = slices.DeleteFunc(append(without(s.Released, leaving...), leaving...), func(id peers.ServerID) bool { return ls.servers[id] == nil })
+	s.Transition, s.Leaving = nil, nil
+	if len(s.Assigned) >= s.Config.Replicas {
 		s.Avoided = nil
 	}
-	s.Generation++ // the new members have reported once that they were empty, see hearEmpty
-	o.node.env.Log.Noticef("JetStream stream '%s > %s' is now on %s", s.Account, s.Name(), o.names(s.Wanted()))
-	o.put(s, nil)
+	s.Generation++ // the new replicas have reported once that they were empty, see hearEmpty
+	ls.node.env.Log.Noticef("JetStream stream '%s > %s' is now on %s", s.Account, s.Name(), ls.names(s.Wanted()))
+	ls.put(s, nil)
 }
 
 // Settled implements assignment.ReplicaEvents.

@@ -13,55 +13,55 @@ import (
 )
 
 // reviewServers records new servers and their settings, and steers the members of the meta group.
-func (o *office) reviewServers() {
-	n := o.node
+func (ls *leaderState) reviewServers() {
+	n := ls.node
 	for _, id := range sortedKeys(n.peers) {
-		if p := n.peers[id]; p.member && p.facts.Replica != 0 && n.view.Up(id) {
-			o.record(id, p)
+		if p := n.peers[id]; p.member() && p.status.Replica != 0 && n.view.Up(id) {
+			ls.record(id, p)
 		}
 	}
-	defer o.watchRemoval()
-	voters, learners := o.wantedMembers()
-	if len(voters) > 0 && (!slices.Equal(voters, o.voters) || !slices.Equal(learners, o.learners)) {
-		o.voters, o.learners = voters, learners
+	defer ls.watchRemoval()
+	voters, learners := ls.wantedMembers()
+	if len(voters) > 0 && (!slices.Equal(voters, ls.voters) || !slices.Equal(learners, ls.learners)) {
+		ls.voters, ls.learners = voters, learners
 		n.config.Group.SetMembers(voters, learners)
 	}
 }
 
-// record makes the record of a server agree with its facts.
-func (o *office) record(id peers.ServerID, p *peer) {
-	s := &assignment.Server{Replica: p.facts.Replica, Name: p.statement.Name, Joined: o.head.Revision + 1, Resources: p.facts.Resources}
-	if p.facts.Level != peers.LevelBase {
-		s.Level, s.LevelIn = p.facts.Level, p.facts.Start
+// record makes the record of a server agree with its status.
+func (ls *leaderState) record(id peers.ServerID, p *peer) {
+	s := &assignment.Server{Replica: p.status.Replica, Name: p.statement.Name, Joined: ls.head.Revision + 1, Resources: p.status.Resources}
+	if p.status.Level != peers.LevelBase {
+		s.Level, s.LevelIn = p.status.Level, p.status.Start
 	}
-	if removed := o.removed[id]; removed != nil && p.facts.Start <= removed.RemovedIn {
+	if removed := ls.removed[id]; removed != nil && p.status.Start <= removed.RemovedIn {
 		return
 	}
-	old, namesake := o.servers[id], o.named(s.Name)
+	old, sameName := ls.servers[id], ls.named(s.Name)
 	switch {
 	case old != nil && old.Replica == s.Replica && old.Name == s.Name && old.Level == s.Level && old.LevelIn == s.LevelIn && old.Equal(s.Resources):
 		return
 	case old != nil:
 		s.Joined, s.Former, s.Evacuating = old.Joined, old.Former, old.Evacuating
-	case namesake != nil && (p.duplicate || namesake.Cluster != s.Cluster):
-		o.node.refuseDuplicate(p)
+	case sameName != nil && (p.duplicate || sameName.Cluster != s.Cluster):
+		ls.node.refuseDuplicate(p)
 		return
-	case namesake != nil && o.node.view.Up(namesake.ID()):
-		return // the namesake may have ended a moment ago, see watchNamesakes
-	case namesake != nil:
-		o.replace(namesake, s)
+	case sameName != nil && ls.node.view.Up(sameName.ID()):
+		return // the server of that name may have ended a moment ago, see watchDuplicateNames
+	case sameName != nil:
+		ls.replace(sameName, s)
 		return
 	default:
-		o.node.env.Log.Noticef("JetStream cluster adds server %q", s.Name)
+		ls.node.env.Log.Noticef("JetStream cluster adds server %q", s.Name)
 	}
-	delete(o.removed, id)
-	o.servers[id], o.tendAt = s, 0
-	o.propose(batch{changes: []assignment.Change{s.Put()}}, nil)
+	delete(ls.removed, id)
+	ls.servers[id], ls.reconcileAt = s, 0
+	ls.propose(batch{changes: []assignment.Change{s.Put()}}, nil)
 }
 
-func (o *office) named(name string) *assignment.Server {
-	for _, id := range sortedKeys(o.servers) {
-		if s := o.servers[id]; s.Name == name {
+func (ls *leaderState) named(name string) *assignment.Server {
+	for _, id := range sortedKeys(ls.servers) {
+		if s := ls.servers[id]; s.Name == name {
 			return s
 		}
 	}
@@ -70,11 +70,11 @@ func (o *office) named(name string) *assignment.Server {
 
 // replace gives a server that has returned with another data directory the place of its former self. The record of the
 // server changes last, so that the next leader can finish the work.
-func (o *office) replace(old, s *assignment.Server) {
-	n := o.node
+func (ls *leaderState) replace(old, s *assignment.Server) {
+	n := ls.node
 	n.env.Log.Warnf("JetStream server %q has returned without its data. It copies its replicas from the other servers", s.Name)
-	for _, id := range o.all() {
-		stream := o.stream(id)
+	for _, id := range ls.all() {
+		stream := ls.stream(id)
 		if stream == nil || stream.Unsupported != "" || !slices.Contains(stream.Servers(), old.ID()) {
 			continue
 		}
@@ -82,23 +82,23 @@ func (o *office) replace(old, s *assignment.Server) {
 			n.env.Log.Warnf("JetStream stream '%s > %s' had its only replica in the former directory of server %q", stream.Account, stream.Name(), s.Name)
 			n.env.Losses.Rescues.Add(1)
 		}
-		o.put(o.withMember(stream, old.ID(), s.ID()), nil)
+		ls.put(ls.withReplica(stream, old.ID(), s.ID()), nil)
 	}
 	s.Joined = old.Joined
 	s.Former = slices.DeleteFunc(append(slices.Clone(old.Former), old.ID()), func(id peers.ServerID) bool {
-		return id == s.ID() || id != old.ID() && o.voterOn(id) == 0
+		return id == s.ID() || id != old.ID() && ls.voterOn(id) == 0
 	})
-	delete(o.servers, old.ID())
-	delete(o.removed, s.ID())
-	o.servers[s.ID()] = s
-	o.propose(batch{changes: []assignment.Change{old.Delete(), s.Put()}}, nil)
-	o.forgetDeletions(old.ID())
-	o.tendAll()
+	delete(ls.servers, old.ID())
+	delete(ls.removed, s.ID())
+	ls.servers[s.ID()] = s
+	ls.propose(batch{changes: []assignment.Change{old.Delete(), s.Put()}}, nil)
+	ls.forgetDeletions(old.ID())
+	ls.reconcileAll()
 }
 
 // voterOn returns the present voter of the meta group on a server, or 0.
-func (o *office) voterOn(server peers.ServerID) raft.ReplicaID {
-	for _, id := range o.node.members.Voters {
+func (ls *leaderState) voterOn(server peers.ServerID) raft.ReplicaID {
+	for _, id := range ls.node.members.Voters {
 		if id.Server() == server {
 			return id
 		}
@@ -107,32 +107,32 @@ func (o *office) voterOn(server peers.ServerID) raft.ReplicaID {
 }
 
 // wantedMembers lets the oldest servers vote. A replica becomes a voter only while its server is up, because the change
-// waits for it. A founder that has not been heard yet stays a voter until other servers make up the number of founders. It
+// waits for it. An initial voter that has not been heard yet stays until other servers make up the initial number. It
 // may have lost its directory, and no record ties its old id to its name.
-func (o *office) wantedMembers() (voters, learners []raft.ReplicaID) {
-	servers := slices.SortedFunc(maps.Values(o.servers), func(a, b *assignment.Server) int {
+func (ls *leaderState) wantedMembers() (voters, learners []raft.ReplicaID) {
+	servers := slices.SortedFunc(maps.Values(ls.servers), func(a, b *assignment.Server) int {
 		return cmp.Or(cmp.Compare(a.Joined, b.Joined), cmp.Compare(a.ID(), b.ID()))
 	})
-	for _, id := range o.node.members.Voters {
-		if !slices.ContainsFunc(slices.AppendSeq(slices.Clone(servers), maps.Values(o.removed)), func(s *assignment.Server) bool {
+	for _, id := range ls.node.members.Voters {
+		if !slices.ContainsFunc(slices.AppendSeq(slices.Clone(servers), maps.Values(ls.removed)), func(s *assignment.Server) bool {
 			return s.ID() == id.Server() || slices.Contains(s.Former, id.Server())
 		}) {
 			voters = append(voters, id)
 		}
 	}
-	servers, leaves := o.spreadVoters(servers)
-	if len(servers) >= len(o.node.identity.Founders) {
-		voters = slices.DeleteFunc(voters, func(id raft.ReplicaID) bool { return !o.node.view.Up(id.Server()) })
+	servers, leaves := ls.spreadVoters(servers)
+	if len(servers) >= len(ls.node.identity.InitialVoters) {
+		voters = slices.DeleteFunc(voters, func(id raft.ReplicaID) bool { return !ls.node.view.Up(id.Server()) })
 	}
 	for _, s := range leaves[:min(len(leaves), max(raft.LearnersMax-len(servers), 0))] {
 		learners = append(learners, s.Replica)
 	}
 	for _, s := range servers {
 		id := s.Replica
-		if !o.node.view.Up(s.ID()) {
-			id = o.voterOn(s.ID())
+		if !ls.node.view.Up(s.ID()) {
+			id = ls.voterOn(s.ID())
 			for _, former := range s.Former {
-				id = cmp.Or(id, o.voterOn(former))
+				id = cmp.Or(id, ls.voterOn(former))
 			}
 		}
 		switch {
@@ -142,53 +142,53 @@ func (o *office) wantedMembers() (voters, learners []raft.ReplicaID) {
 			voters = append(voters, id)
 		}
 	}
-	for _, id := range sortedKeys(o.removed) { // it serves its clients until it stops, so it needs the view
-		if p := o.node.peers[id]; p != nil && p.member && p.facts.Replica != 0 && o.node.view.Up(id) {
-			learners = append(learners, p.facts.Replica)
+	for _, id := range sortedKeys(ls.removed) { // it serves its clients until it stops, so it needs the view
+		if p := ls.node.peers[id]; p != nil && p.member() && p.status.Replica != 0 && ls.node.view.Up(id) {
+			learners = append(learners, p.status.Replica)
 		}
 	}
 	return voters, learners
 }
 
 // cluster describes servers for placement.
-func (o *office) cluster(ids []peers.ServerID) *placement.Cluster {
-	n := o.node
+func (ls *leaderState) cluster(ids []peers.ServerID) *placement.Cluster {
+	n := ls.node
 	c := &placement.Cluster{Name: n.env.ClusterName, UniqueTag: n.config.UniqueTag}
 	for _, id := range ids {
-		record := o.servers[id]
+		record := ls.servers[id]
 		if record == nil {
 			continue
 		}
-		s := placement.Server{ID: id, Name: record.Name, Resources: record.Resources, Up: n.view.Up(id), Load: *o.load(id)}
+		s := placement.Server{ID: id, Name: record.Name, Resources: record.Resources, Up: n.view.Up(id), Load: *ls.load(id)}
 		if p := n.peers[id]; p != nil {
-			s.Draining, s.Used = p.facts.Draining, placement.Bytes{Memory: p.facts.Memory, Storage: p.facts.Storage}
+			s.Draining, s.Used = p.status.Draining, placement.Bytes{Memory: p.status.Memory, Storage: p.status.Storage}
 		}
 		c.Servers = append(c.Servers, s)
 	}
 	return c
 }
 
-func (o *office) voterCluster() *placement.Cluster {
+func (ls *leaderState) voterCluster() *placement.Cluster {
 	var ids []peers.ServerID
-	for _, id := range o.node.members.Voters {
+	for _, id := range ls.node.members.Voters {
 		ids = append(ids, id.Server())
 	}
-	return o.cluster(ids)
+	return ls.cluster(ids)
 }
 
 // StepDown begins to hand the meta leadership to a voter that matches wish, which may be nil.
 func (n *Node) StepDown(wish *api.Placement, done func(*api.Error)) {
-	o := n.office
-	if o == nil {
+	ls := n.lead
+	if ls == nil {
 		done(api.ErrClusterNotLeader.Err())
 		return
 	}
-	successor, refusal := o.voterCluster().Successor(n.self, wish)
+	successor, refusal := ls.voterCluster().Successor(n.self, wish)
 	if refusal != nil {
 		done(refusal)
 		return
 	}
-	n.config.Group.Transfer(o.voterOn(successor), func(err error) {
+	n.config.Group.Transfer(ls.voterOn(successor), func(err error) {
 		if err != nil {
 			done(api.ErrRaftGeneral.WithError(err))
 		} else {

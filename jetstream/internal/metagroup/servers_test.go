@@ -11,8 +11,8 @@ import (
 	"peregrine/raft"
 )
 
-// addNamesake starts an empty server with the name of s.
-func (w *world) addNamesake(s *server, cluster string) *server {
+// addDuplicateName starts an empty server with the name of s.
+func (w *world) addDuplicateName(s *server, cluster string) *server {
 	twin := &server{name: s.name}
 	twin.wipe()
 	w.start(twin)
@@ -21,7 +21,7 @@ func (w *world) addNamesake(s *server, cluster string) *server {
 	return twin
 }
 
-func TestNamesakeDoesNotReplaceAServerThatIsDown(t *testing.T) {
+func TestDuplicateNameDoesNotReplaceAServerThatIsDown(t *testing.T) {
 	for name, c := range map[string]struct {
 		cluster  string
 		together time.Duration
@@ -35,9 +35,9 @@ func TestNamesakeDoesNotReplaceAServerThatIsDown(t *testing.T) {
 			w := newWorld(t, 1, 3)
 			w.await(w.create(streamConfig("S", 3)), 0)
 			first := w.follower()
-			id, twin := first.node.self, w.addNamesake(first, c.cluster)
+			id, twin := first.node.self, w.addDuplicateName(first, c.cluster)
 			w.run(c.together)
-			if c.together > 0 && !c.replaces && (!twin.node.HasNamesake() || w.leader.node.HasNamesake()) {
+			if c.together > 0 && !c.replaces && (!twin.node.HasDuplicateName() || w.leader.node.HasDuplicateName()) {
 				t.Error("the wrong server reports a namesake")
 			}
 			w.stop(first)
@@ -46,7 +46,7 @@ func TestNamesakeDoesNotReplaceAServerThatIsDown(t *testing.T) {
 			w.depose()
 			w.run(time.Second)
 			if _, kept := w.stream("S").On(id); kept == c.replaces || warned == c.replaces {
-				t.Fatalf("replaces: %t, warned: %t, members: %+v", c.replaces, warned, w.stream("S").Members)
+				t.Fatalf("replaces: %t, warned: %t, members: %+v", c.replaces, warned, w.stream("S").Assigned)
 			}
 			if c.replaces {
 				return
@@ -121,12 +121,12 @@ func TestRescueCountsVotersThatWaitForAHub(t *testing.T) {
 	}
 }
 
-// A founder may lose its directory before any meta leader has recorded it.
-func TestFounderThatIsNeverHeardLosesItsVoteToANewServer(t *testing.T) {
+// An initial voter may lose its directory before any meta leader has recorded it.
+func TestInitialVoterThatIsNeverHeardLosesItsVoteToANewServer(t *testing.T) {
 	w := newWorld(t, 1, 2)
 	unheard := raft.NewReplicaID(77, 0)
 	w.members.Voters = append(slices.Clone(w.members.Voters), unheard)
-	w.leader.node.identity.Founders = append(slices.Clone(w.leader.node.identity.Founders), unheard.Server())
+	w.leader.node.identity.InitialVoters = append(slices.Clone(w.leader.node.identity.InitialVoters), unheard.Server())
 	w.leader.changed()
 	if w.run(time.Minute); !slices.Contains(w.members.Voters, unheard) {
 		t.Fatalf("the founder has lost its vote to nobody: %v", w.members.Voters)

@@ -15,12 +15,12 @@ import (
 // A server without a meta leader finds out what it waits for, and tells the log, the health check and the other members. If all
 // servers are up and still no leader can come, the servers act:
 //
-//	no server has any state                     they leave the cluster, and found a new one
+//	no server has any state                     they leave the cluster, and bootstrap a new one
 //	a minority has it, with no stream in files  they rescue the meta group, because the lost directories held no known message
 //	a minority has it, with streams in files    they wait for an operator, because the lost directories may have newer
 //	                                            messages, and may only be the wrong volumes
 
-// stall is the part of the facts that a server has only without a meta leader.
+// stall is the part of the status that a server has only without a meta leader.
 type stall struct {
 	// Text says what the cluster waits for. Only a server with meta state sets it.
 	Text string `json:"text,omitempty"`
@@ -48,41 +48,43 @@ const (
 // watchStall runs in each tick.
 func (n *Node) watchStall(now time.Duration) {
 	s := &n.stalled
-	if n.identity.Cluster == 0 { // the founder writes to the log
-		text := n.founder.Waiting()
+	if n.identity.Cluster == 0 { // the bootstrapper writes to the log
+		text := n.bootstrapper.Waiting()
 		if text != "" {
 			text = "this server " + text
 		}
 		publish(&n.waiting, text)
 		return
 	}
-	if n.view.Meta().Leader != 0 || !n.rivalry.opened || n.rivalry.leaving != "" {
+	if n.view.Meta().Leader != 0 || n.replica == replicaUnknown || n.leaving() {
 		*s = stallState{}
 		publish(&n.waiting, "")
 		return
 	}
-	attendance, changed := n.founder.Attendance()
+	attendance, changed := n.bootstrapper.Attendance()
 	if changed {
 		n.shareStatement()
 	}
 	var text string
 	var futile bool
 	blank := len(n.members.Voters) == 0 && len(n.local.streams) == 0
-	if s.stall = (stall{}); len(n.members.Voters) > 0 {
+	s.stall = (stall{})
+	if len(n.members.Voters) > 0 {
 		text, futile = n.countVoters(attendance.Complete).verdict(n.hasFiles)
 		s.Text = text[:min(len(text), stallBytesMax)]
 	} else {
 		text, futile = n.missingState(attendance.Text), blank && attendance.Complete && attendance.Blank
 	}
-	if s.futile++; !futile {
+	s.futile++
+	if !futile {
 		s.futile = 0
 	}
-	patient := s.futile <= int(attendance.Patience/tickInterval)
-	if blank && !patient {
+	waits := s.futile <= int(attendance.Timeout/tickInterval)
+	if blank && !waits {
 		n.leave("begins again, because all servers are up and none of them has any state")
 		return
 	}
-	if blank || !patient {
+	if blank || !waits {
 		s.Consent = fmt.Sprint(n.livingReplicas())
 		n.resume()
 	}
@@ -105,8 +107,8 @@ func (n *Node) hasFiles() bool {
 // missingState says what a server without meta state waits for.
 func (n *Node) missingState(attendance string) string {
 	for _, id := range sortedKeys(n.peers) {
-		if p := n.peers[id]; id != n.self && p.member && p.facts.Stall.Text != "" {
-			return p.facts.Stall.Text[:min(len(p.facts.Stall.Text), stallBytesMax)]
+		if p := n.peers[id]; id != n.self && p.member() && p.status.Stall.Text != "" {
+			return p.status.Stall.Text[:min(len(p.status.Stall.Text), stallBytesMax)]
 		}
 	}
 	text := "this server lacks the meta state, and waits for a server that has it; " + attendance + ". Start all servers. "
@@ -153,10 +155,10 @@ func (n *Node) sortVoters(voters []raft.ReplicaID, complete bool) (e electorate)
 		} else if p != nil {
 			name = p.statement.Name
 		}
-		switch up := p != nil && p.member && n.view.Up(id.Server()); {
-		case up && p.facts.Replica.Generation() <= id.Generation():
+		switch up := p != nil && p.member() && n.view.Up(id.Server()); {
+		case up && p.status.Replica.Generation() <= id.Generation():
 			e.up = append(e.up, name)
-		case up, i >= 0 && n.returned(records[i]), i >= 0 && records[i].ID() != id.Server(), i < 0 && complete && (p == nil || !p.connected):
+		case up, i >= 0 && n.returned(records[i]), i >= 0 && records[i].ID() != id.Server(), i < 0 && complete && (p == nil || !p.connected()):
 			e.lost = append(e.lost, name)
 		default:
 			e.down = append(e.down, name)
@@ -168,7 +170,7 @@ func (n *Node) sortVoters(voters []raft.ReplicaID, complete bool) (e electorate)
 // returned reports whether a recorded server is up with another directory.
 func (n *Node) returned(s *assignment.Server) bool {
 	for id, p := range n.peers {
-		if id != s.ID() && p.member && !p.duplicate && n.view.Up(id) && p.statement.Name == s.Name && p.facts.Cluster == s.Cluster {
+		if id != s.ID() && p.member() && !p.duplicate && n.view.Up(id) && p.statement.Name == s.Name && p.status.Cluster == s.Cluster {
 			return true
 		}
 	}
@@ -205,7 +207,7 @@ func (e electorate) verdict(hasFiles func() bool) (text string, futile bool) {
 func (n *Node) resume() {
 	living, stranded := n.livingReplicas(), n.stalled.Text != ""
 	for _, id := range living {
-		if theirs := n.peers[id.Server()].facts.Stall; id.Server() != n.self {
+		if theirs := n.peers[id.Server()].status.Stall; id.Server() != n.self {
 			if theirs.Consent != n.stalled.Consent {
 				return
 			}

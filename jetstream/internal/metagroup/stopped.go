@@ -7,7 +7,7 @@ import (
 	"peregrine/jetstream/internal/assignment"
 )
 
-// The meta group knows no consumers. So a member that cannot serve its stream because of a consumer of a later version
+// The meta group knows no consumers. So a replica that cannot serve its stream because of a consumer of a later version
 // tells all servers about that.
 
 type stoppage struct {
@@ -15,7 +15,7 @@ type stoppage struct {
 	Reason string        `json:"reason,omitempty"` // empty: the stoppage has ended
 }
 
-// SetStopped records and announces why the local member of a stream is stopped. An empty reason ends that.
+// SetStopped records and announces why the local replica of a stream is stopped. An empty reason ends that.
 func (n *Node) SetStopped(id assignment.ID, reason string) {
 	if n.view.SetStopped(id, n.self, reason) {
 		n.broadcast(&message{Stopped: []stoppage{{id, reason}}})

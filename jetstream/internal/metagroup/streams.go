@@ -15,13 +15,13 @@ import (
 // nothing was done, and api.ErrClusterNotAvail if the change may still happen. request is call.Call.Number.
 
 // Leading reports whether this server decides for the cluster.
-func (n *Node) Leading() bool { return n.office != nil }
+func (n *Node) Leading() bool { return n.lead != nil }
 
 // Decided returns the assignment under a name, or nil. On the meta leader it includes the updates in flight.
 func (n *Node) Decided(account, name string) *assignment.Stream {
 	s := n.view.Stream(account, []byte(name))
-	if s != nil && n.office != nil {
-		return cmp.Or(n.office.stream(s.ID), s)
+	if s != nil && n.lead != nil {
+		return cmp.Or(n.lead.stream(s.ID), s)
 	}
 	return s
 }
@@ -36,7 +36,7 @@ func (n *Node) Create(account string, cfg *api.StreamConfig, near []string, requ
 	}
 	c := n.beginChange(api.ActionCreated, request)
 	s.Notice = c.notice
-	n.office.putAndAsk(s, nil, func(a *answer) {
+	n.lead.putAndAsk(s, nil, func(a *answer) {
 		c.end(s, a.Error)
 		n.answerCreation(s, a, done)
 	})
@@ -52,14 +52,14 @@ func (n *Node) answerCreation(s *assignment.Stream, a *answer, done func(*api.St
 }
 
 func (n *Node) newStream(account string, cfg *api.StreamConfig, near []string) (*assignment.Stream, *api.Error) {
-	o := n.office
-	if o == nil {
+	ls := n.lead
+	if ls == nil {
 		return nil, api.ErrClusterNotLeader.Err()
 	}
 	if err := n.checkJoining(); err != nil {
 		return nil, err
 	}
-	c := o.cluster(sortedKeys(o.servers))
+	c := ls.cluster(sortedKeys(ls.servers))
 	if len(near) > 0 {
 		c.Name, c.Overflow = near[0], near[1:]
 	}
@@ -67,42 +67,42 @@ func (n *Node) newStream(account string, cfg *api.StreamConfig, near []string) (
 	if err != nil {
 		return nil, err
 	}
-	o.head.LastID++
-	s := &assignment.Stream{ID: o.head.LastID, Account: account, Created: n.env.Time(), Config: cfg, Revision: 1}
+	ls.head.LastID++
+	s := &assignment.Stream{ID: ls.head.LastID, Account: account, Created: n.env.Time(), Config: cfg, Revision: 1}
 	if len(servers) > 1 {
 		s.Group = s.ID
 	}
 	for _, server := range servers {
-		s.Members = append(s.Members, o.newMember(s, server))
+		s.Assigned = append(s.Assigned, ls.newReplica(s, server))
 	}
 	if s.Group != 0 {
-		s.Founders = s.Voters()
+		s.InitialVoters = s.Voters()
 	}
 	return s, nil
 }
 
-func (o *office) putAndAsk(s *assignment.Stream, restore *restoreRequest, done func(*answer)) {
-	o.put(s, func(err *api.Error) {
+func (ls *leaderState) putAndAsk(s *assignment.Stream, restore *restoreRequest, done func(*answer)) {
+	ls.put(s, func(err *api.Error) {
 		if err != nil {
 			done(&answer{Error: err})
 		} else {
-			o.await(s, restore, done)
+			ls.await(s, restore, done)
 		}
 	})
 }
 
 // await asks the leader of a stream about a committed change.
-func (o *office) await(s *assignment.Stream, restore *restoreRequest, done func(*answer)) {
-	if s.Revision > 1 && o.lacksMajority(s) { // the next change of the stream need not wait for an answer in vain
+func (ls *leaderState) await(s *assignment.Stream, restore *restoreRequest, done func(*answer)) {
+	if s.Revision > 1 && ls.lacksMajority(s) { // the next change of the stream need not wait for an answer in vain
 		done(&answer{Error: api.ErrClusterNotAvail.Err()})
 	} else {
-		o.node.ask(s, restore, done)
+		ls.node.ask(s, restore, done)
 	}
 }
 
 // lacksMajority reports whether a stream has no leader, and too few servers up for an election.
-func (o *office) lacksMajority(s *assignment.Stream) bool {
-	return o.node.view.Leader(s.ID) == 0 && 2*len(slices.DeleteFunc(s.Servers(), o.node.view.Up)) >= len(s.Servers())
+func (ls *leaderState) lacksMajority(s *assignment.Stream) bool {
+	return ls.node.view.Leader(s.ID) == 0 && 2*len(slices.DeleteFunc(s.Servers(), ls.node.view.Up)) >= len(s.Servers())
 }
 
 // Update changes the configuration of a stream, and returns its info when its leader has applied that. Another number of
@@ -116,10 +116,10 @@ func (n *Node) Update(id assignment.ID, cfg *api.StreamConfig, request uint64, d
 		}
 		done(info, err)
 	}
-	n.change(id, answer, func(o *office, s *assignment.Stream) (*assignment.Stream, *api.Error) {
-		next, err := o.updated(s, cfg)
+	n.change(id, answer, func(ls *leaderState, s *assignment.Stream) (*assignment.Stream, *api.Error) {
+		next, err := ls.updated(s, cfg)
 		if err == nil {
-			err = o.checkGrowth(s, next)
+			err = ls.checkGrowth(s, next)
 		}
 		if err != nil {
 			return nil, err
@@ -131,19 +131,19 @@ func (n *Node) Update(id assignment.ID, cfg *api.StreamConfig, request uint64, d
 }
 
 // change proposes the result of decide, and answers like Update.
-func (n *Node) change(id assignment.ID, done func(*api.StreamInfo, *api.Error), decide func(*office, *assignment.Stream) (*assignment.Stream, *api.Error)) {
+func (n *Node) change(id assignment.ID, done func(*api.StreamInfo, *api.Error), decide func(*leaderState, *assignment.Stream) (*assignment.Stream, *api.Error)) {
 	s, err := n.changeable(id)
 	if err == nil && n.view.Offline(s) {
 		err = api.ErrStreamOffline.Err()
 	}
 	if err == nil {
-		s, err = decide(n.office, s)
+		s, err = decide(n.lead, s)
 	}
 	if err != nil {
 		done(nil, err)
 		return
 	}
-	n.office.putAndAsk(s, nil, func(a *answer) {
+	n.lead.putAndAsk(s, nil, func(a *answer) {
 		if a.Error == nil || a.Error.Code == api.ErrClusterNotAvail {
 			done(a.Info, a.Error)
 			return
@@ -153,10 +153,10 @@ func (n *Node) change(id assignment.ID, done func(*api.StreamInfo, *api.Error), 
 }
 
 func (n *Node) planned(id assignment.ID) (*assignment.Stream, *api.Error) {
-	if n.office == nil {
+	if n.lead == nil {
 		return nil, api.ErrClusterNotLeader.Err()
 	}
-	if s := n.office.stream(id); s != nil {
+	if s := n.lead.stream(id); s != nil {
 		return s, nil
 	}
 	return nil, api.ErrStreamNotFound.Err()
@@ -177,10 +177,10 @@ func (n *Node) changeable(id assignment.ID) (*assignment.Stream, *api.Error) {
 }
 
 // checkGrowth refuses a higher max_bytes that does not fit the servers which the stream keeps.
-func (o *office) checkGrowth(s, next *assignment.Stream) *api.Error {
+func (ls *leaderState) checkGrowth(s, next *assignment.Stream) *api.Error {
 	cfg := next.Config
 	growth := max(cfg.MaxBytes, 0) - max(s.Config.MaxBytes, 0)
-	for _, server := range o.cluster(without(s.Servers(), without(s.Servers(), next.Wanted()...)...)).Servers {
+	for _, server := range ls.cluster(without(s.Servers(), without(s.Servers(), next.Wanted()...)...)).Servers {
 		switch {
 		case growth > server.Unreserved(cfg.Storage) && cfg.Storage == api.StorageMemory:
 			return api.ErrMemoryResourcesExceeded.Err()
@@ -199,7 +199,7 @@ type deletion struct {
 	done      func(*api.Error) // set from the commit until the answer
 }
 
-// deletionTime bounds the wait for members that are up and do not confirm a deletion.
+// deletionTime bounds the wait for replicas that are up and do not confirm a deletion.
 const deletionTime = 2 * time.Second
 
 func newDeletion(t *assignment.Tombstone) *deletion {
@@ -213,7 +213,7 @@ func (d *deletion) finish() {
 	}
 }
 
-// Delete deletes a stream. done runs when the members that are up have deleted their data. The others do that when they
+// Delete deletes a stream. done runs when the replicas that are up have deleted their data. The others do that when they
 // return.
 func (n *Node) Delete(id assignment.ID, done func(*api.Error)) { n.delete(id, nil, done) }
 
@@ -237,19 +237,19 @@ func (n *Node) delete(id assignment.ID, notice *assignment.Notice, done func(*ap
 		done(err)
 		return
 	}
-	o, d := n.office, newDeletion(&assignment.Tombstone{ID: id, Servers: append(s.Servers(), s.Released...), Notice: notice})
-	o.deletions[id] = d
-	o.watchTombstones()
+	ls, d := n.lead, newDeletion(&assignment.Tombstone{ID: id, Servers: append(s.Servers(), s.Released...), Notice: notice})
+	ls.deletions[id] = d
+	ls.watchTombstones()
 	b := batch{changes: []assignment.Change{d.tombstone.Put()}}
-	o.plan(&b, id, nil, s.Delete())
-	o.propose(b, func(err *api.Error) {
+	ls.plan(&b, id, nil, s.Delete())
+	ls.propose(b, func(err *api.Error) {
 		if err != nil {
 			done(err)
 			return
 		}
 		d.done, d.deadline = done, n.config.Clock()+deletionTime
-		o.waiting = append(o.waiting, d)
-		o.confirm(d, 0)
+		ls.waiting = append(ls.waiting, d)
+		ls.confirm(d, 0)
 	})
 }
 
@@ -257,40 +257,40 @@ func (n *Node) delete(id assignment.ID, notice *assignment.Notice, done func(*ap
 const tombstonesWarned = 1000
 
 // watchTombstones warns of servers that are down while many streams are deleted.
-func (o *office) watchTombstones() {
-	if len(o.deletions) < max(tombstonesWarned, 2*o.warnedOf) {
+func (ls *leaderState) watchTombstones() {
+	if len(ls.deletions) < max(tombstonesWarned, 2*ls.warnedOf) {
 		return
 	}
-	o.warnedOf = len(o.deletions)
+	ls.warnedOf = len(ls.deletions)
 	awaited := map[peers.ServerID]bool{}
-	for _, d := range o.deletions {
+	for _, d := range ls.deletions {
 		for _, server := range d.left {
 			awaited[server] = true
 		}
 	}
-	if down := slices.DeleteFunc(sortedKeys(awaited), o.node.view.Up); len(down) > 0 {
-		o.node.env.Log.Warnf("JetStream remembers %d deleted streams for servers that have not confirmed the deletion: %s. Start or remove these servers",
-			len(o.deletions), o.names(down))
+	if down := slices.DeleteFunc(sortedKeys(awaited), ls.node.view.Up); len(down) > 0 {
+		ls.node.env.Log.Warnf("JetStream remembers %d deleted streams for servers that have not confirmed the deletion: %s. Start or remove these servers",
+			len(ls.deletions), ls.names(down))
 	}
 }
 
 // forgetDeletions stops waiting for the confirmations of a server that is gone.
-func (o *office) forgetDeletions(server peers.ServerID) {
-	for _, id := range sortedKeys(o.deletions) {
-		if d := o.deletions[id]; d != nil && slices.Contains(d.left, server) {
-			o.confirm(d, server)
+func (ls *leaderState) forgetDeletions(server peers.ServerID) {
+	for _, id := range sortedKeys(ls.deletions) {
+		if d := ls.deletions[id]; d != nil && slices.Contains(d.left, server) {
+			ls.confirm(d, server)
 		}
 	}
 }
 
 // confirm notes that a server has no data of the stream any more. The last confirmation removes the tombstone.
-func (o *office) confirm(d *deletion, server peers.ServerID) {
-	d.left = slices.DeleteFunc(d.left, func(id peers.ServerID) bool { return id == server || o.servers[id] == nil })
-	if len(d.left) == 0 && o.deletions[d.tombstone.ID] == d {
-		delete(o.deletions, d.tombstone.ID)
-		o.propose(batch{changes: []assignment.Change{d.tombstone.Delete()}}, nil)
+func (ls *leaderState) confirm(d *deletion, server peers.ServerID) {
+	d.left = slices.DeleteFunc(d.left, func(id peers.ServerID) bool { return id == server || ls.servers[id] == nil })
+	if len(d.left) == 0 && ls.deletions[d.tombstone.ID] == d {
+		delete(ls.deletions, d.tombstone.ID)
+		ls.propose(batch{changes: []assignment.Change{d.tombstone.Delete()}}, nil)
 	}
-	if !slices.ContainsFunc(d.left, o.node.view.Up) {
+	if !slices.ContainsFunc(d.left, ls.node.view.Up) {
 		d.finish()
 	}
 }

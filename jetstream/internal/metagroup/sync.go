@@ -13,8 +13,7 @@ import (
 type syncs struct {
 	term     raft.Term // of the meta leader that was addressed last
 	round    uint64
-	running  bool
-	answered bool
+	state    syncState
 	revision uint64           // the answer
 	up       []peers.ServerID // of the last answer
 	served   []syncCaller
@@ -44,20 +43,25 @@ func (n *Node) sync(done func(ok bool)) {
 	default:
 		s.next = append(s.next, syncCaller{done, n.config.Clock() + syncTime})
 	}
-	if !s.running {
-		s.running = true
-		n.requestSync()
+	if s.state == syncIdle {
+		n.beginRound()
 	}
 }
 
 // requestSync starts the running round again. Proposals of an earlier leader may be lost, so its answer is void.
 func (n *Node) requestSync() {
-	s := &n.syncs
-	if s.running {
-		s.served, s.next = append(s.served, s.next...), nil
-		s.round, s.answered = s.round+1, false
-		n.send(n.view.Meta().Leader, &message{Sync: s.round})
+	if n.syncs.state != syncIdle {
+		n.beginRound()
 	}
+}
+
+// beginRound asks the meta leader for its revision, for all callers so far.
+func (n *Node) beginRound() {
+	s := &n.syncs
+	syncTransitions.Enter(&s.state, syncAsking)
+	s.served, s.next = append(s.served, s.next...), nil
+	s.round++
+	n.send(n.view.Meta().Leader, &message{Sync: s.round})
 }
 
 // answerSync waits for a majority, because a leader that was cut off may not know its successor's changes yet.
@@ -75,20 +79,24 @@ func (n *Node) answerSync(to peers.ServerID, answer synced) {
 }
 
 func (n *Node) hearSynced(answer synced) {
-	if s := &n.syncs; s.running && answer.Round == s.round {
-		s.answered, s.revision, s.up = true, answer.Revision, answer.Up
+	if s := &n.syncs; s.state != syncIdle && answer.Round == s.round {
+		syncTransitions.Enter(&s.state, syncCatchingUp)
+		s.revision, s.up = answer.Revision, answer.Up
 		n.finishSyncs()
 	}
 }
 
 func (n *Node) finishSyncs() {
 	s := &n.syncs
-	if !s.running || !s.answered || n.view.Head().Revision < s.revision {
+	if s.state != syncCatchingUp || n.view.Head().Revision < s.revision {
 		return
 	}
 	served := s.served
-	s.served, s.running = nil, len(s.next) > 0
-	n.requestSync()
+	s.served = nil
+	syncTransitions.Enter(&s.state, syncIdle)
+	if len(s.next) > 0 {
+		n.beginRound()
+	}
 	if !n.current {
 		n.current = true
 		n.matchAll()
@@ -113,7 +121,7 @@ func (n *Node) expireSyncs(now time.Duration) {
 func (n *Node) upIn(cluster string) []peers.ServerID {
 	return slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool {
 		p := n.peers[id]
-		return !p.member || !n.view.Up(id) || p.facts.Cluster != cluster
+		return !p.member() || !n.view.Up(id) || p.status.Cluster != cluster
 	})
 }
 

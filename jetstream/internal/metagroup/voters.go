@@ -12,11 +12,11 @@ import (
 //
 // The servers in a cluster of leaf nodes never vote, and are returned apart. A cluster that has a voter is no such cluster:
 // its servers only wait for the answer of a hub with another domain.
-func (o *office) spreadVoters(servers []*assignment.Server) (candidates, leaves []*assignment.Server) {
+func (ls *leaderState) spreadVoters(servers []*assignment.Server) (candidates, leaves []*assignment.Server) {
 	leaf, votes := map[string]bool{}, map[string]bool{}
 	for _, s := range servers {
 		leaf[s.Cluster] = leaf[s.Cluster] || s.Leaf
-		votes[s.Cluster] = votes[s.Cluster] || o.voterOn(s.ID()) != 0
+		votes[s.Cluster] = votes[s.Cluster] || ls.voterOn(s.ID()) != 0
 	}
 	count, rank := map[string]int{}, map[*assignment.Server]int{}
 	for _, s := range servers {
@@ -37,7 +37,7 @@ func (n *Node) Avoid(accounts []string, done func()) {
 	n.do(func() {
 		n.avoids = accounts
 		n.view.SetAvoided(n.self, accounts)
-		n.shareFacts()
+		n.shareStatus()
 		done()
 	})
 }

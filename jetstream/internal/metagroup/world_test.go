@@ -12,7 +12,7 @@ import (
 	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
-	"peregrine/jetstream/internal/founding"
+	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/jetstream/internal/port"
 	"peregrine/raft"
 	"peregrine/vfs"
@@ -107,7 +107,7 @@ func (w *world) runs() (all []*run) {
 }
 
 func (w *world) start(s *server) {
-	file, err := founding.Open(s.disk, false, w.random.Uint64)
+	file, err := bootstrap.Open(s.disk, false, w.random.Uint64)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -252,7 +252,7 @@ func (w *world) electStreamLeaders() {
 		}
 	}
 	for _, id := range sortedKeys(open) {
-		if p := open[id][0]; !slices.Contains(open[id], w.leaders[id]) && 2*len(open[id]) > len(p.assigned.Members) {
+		if p := open[id][0]; !slices.Contains(open[id], w.leaders[id]) && 2*len(open[id]) > len(p.assigned.Assigned) {
 			w.leaders[id] = p
 			w.elections++
 			p.term = w.elections
@@ -313,9 +313,9 @@ func (r *run) BeginRestore(*assignment.Stream, assignment.Replica, json.RawMessa
 
 type group struct{ *run }
 
-func (g group) Open(self raft.ReplicaID, founders, _ []raft.ReplicaID, events assignment.GroupEvents) {
-	if g.group = events; len(g.members.Voters) == 0 && slices.Contains(founders, self) {
-		g.members.Voters = founders
+func (g group) Open(self raft.ReplicaID, initialVoters, _ []raft.ReplicaID, events assignment.GroupEvents) {
+	if g.group = events; len(g.members.Voters) == 0 && slices.Contains(initialVoters, self) {
+		g.members.Voters = initialVoters
 	}
 	g.server.applied = max(g.server.applied-g.random.IntN(3), 0) // the commit index on disk may lag
 	content := slices.Concat(g.log[:g.server.applied]...)
@@ -329,7 +329,7 @@ func (g group) Propose(term raft.Term, batch []assignment.Change) {
 }
 
 func (g group) SetMembers(voters, learners []raft.ReplicaID) {
-	if g.leader == g.run && g.node.office.term == g.term {
+	if g.leader == g.run && g.node.lead.term == g.term {
 		g.members = raft.Members{Voters: voters, Learners: learners}
 		g.changed()
 	}
@@ -355,7 +355,7 @@ func (r *run) Stored() (list []assignment.Stored) {
 }
 
 func (r *run) Open(s *assignment.Stream, events assignment.ReplicaEvents) assignment.Replica {
-	if _, member := s.On(r.node.self); !member || r.replicas[s.ID] != nil {
+	if _, hasReplica := s.On(r.node.self); !hasReplica || r.replicas[s.ID] != nil {
 		r.t.Fatalf("%s opens %+v", r.server.name, s)
 	}
 	p := &fakeReplica{run: r, assigned: s, events: events}
@@ -480,21 +480,21 @@ func (w *world) follower() *server {
 func (w *world) checkSettled() {
 	w.t.Helper()
 	view := w.leader.node.view
-	if n, servers := len(view.Tombstones()), len(view.Servers()); n > 0 || servers != len(w.servers) || len(w.leader.node.office.inFlight) > 0 {
+	if n, servers := len(view.Tombstones()), len(view.Servers()); n > 0 || servers != len(w.servers) || len(w.leader.node.lead.inFlight) > 0 {
 		w.t.Fatalf("%d tombstones, %d servers", n, servers)
 	}
 	streams := view.All()
 	for _, r := range w.runs() {
 		want := 0
 		for _, s := range streams {
-			if _, member := s.On(r.node.self); member {
+			if _, hasReplica := s.On(r.node.self); hasReplica {
 				want++
 			}
 			if p := w.leaders[s.ID]; p == nil || r.node.view.Leader(s.ID) != p.node.self || p.server.data[s.ID].revision != s.Revision {
 				w.t.Fatalf("%s knows leader %x of %+v", r.server.name, r.node.view.Leader(s.ID), s)
 			}
 		}
-		if len(r.server.data) != want || len(r.replicas) != want || len(r.node.local.streams) != want || w.leader.node.office.load(r.node.self).Streams != want ||
+		if len(r.server.data) != want || len(r.replicas) != want || len(r.node.local.streams) != want || w.leader.node.lead.load(r.node.self).Streams != want ||
 			!r.isMember() || r.node.view.Meta().Leader != w.leader.node.self || r.logged("disconnect") {
 			w.t.Fatalf("%s stores %d streams and runs %d, want %d; %+v; %q", r.server.name, len(r.server.data), len(r.replicas), want, r.node.view.Meta(), r.lines)
 		}

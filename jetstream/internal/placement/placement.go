@@ -31,7 +31,7 @@ type Load struct {
 	Preferred       int // groups whose preferred leader is this server
 }
 
-// Add counts the member of s on a server. sign is 1 or -1.
+// Add counts the replica of s on a server. sign is 1 or -1.
 func (l *Load) Add(s *assignment.Stream, server peers.ServerID, sign int) {
 	if n := int64(sign) * max(s.Config.MaxBytes, 0); s.Config.Storage == api.StorageMemory {
 		l.Reserved.Memory += n
@@ -41,7 +41,7 @@ func (l *Load) Add(s *assignment.Stream, server peers.ServerID, sign int) {
 	if l.Streams += sign; s.Group != 0 {
 		l.Groups += sign
 	}
-	if len(s.Founders) > 0 && s.Founders[0].Server() == server {
+	if len(s.InitialVoters) > 0 && s.InitialVoters[0].Server() == server {
 		l.Preferred += sign
 	}
 }
@@ -68,7 +68,7 @@ type Cluster struct {
 	// clusters in Overflow, in their order.
 	Name      string
 	Overflow  []string
-	UniqueTag string // the prefix of the tags in which the members of a stream must differ; may be empty
+	UniqueTag string // the prefix of the tags in which the replicas of a stream must differ; may be empty
 	Servers   []Server
 }
 

@@ -30,7 +30,7 @@ func (c *Cluster) place(replicas int, maxBytes int64, tags ...string) string {
 		return strings.TrimPrefix(err.Description, "no suitable peers for placement")
 	}
 	if replicas > 1 {
-		s.Group, s.Founders = 2, []raft.ReplicaID{raft.NewReplicaID(ids[0], 0)}
+		s.Group, s.InitialVoters = 2, []raft.ReplicaID{raft.NewReplicaID(ids[0], 0)}
 	}
 	for _, id := range ids {
 		c.Servers[id-1].Add(s, id, 1)

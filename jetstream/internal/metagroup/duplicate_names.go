@@ -13,12 +13,12 @@ import (
 // besideTicks is far longer than a server that has ended can count as up.
 const besideTicks = int(15 * time.Second / tickInterval)
 
-// watchNamesakes runs in each tick on all servers, so that a new meta leader knows the result. It counts ticks instead of
+// watchDuplicateNames runs in each tick on all servers, so that a new meta leader knows the result. It counts ticks instead of
 // time, because a pause of this process proves nothing.
-func (n *Node) watchNamesakes() {
+func (n *Node) watchDuplicateNames() {
 	for _, id := range sortedKeys(n.peers) {
 		p := n.peers[id]
-		if p.duplicate || !p.member || !n.view.Up(id) || n.view.Server(id) != nil {
+		if p.duplicate || !p.member() || !n.view.Up(id) || n.view.Server(id) != nil {
 			continue
 		}
 		if slices.ContainsFunc(n.view.Servers(), func(s *assignment.Server) bool { return s.Name == p.statement.Name && n.view.Up(s.ID()) }) {
@@ -34,14 +34,14 @@ func (n *Node) refuseDuplicate(p *peer) {
 	if !p.duplicate {
 		p.duplicate = true
 		n.env.Log.Errorf("JetStream ignores a second server with the name %q, in cluster %q. Give it a server_name of its own, or remove the first server",
-			p.statement.Name, p.facts.Cluster)
+			p.statement.Name, p.status.Cluster)
 	}
 }
 
-// HasNamesake reports whether another server with the name of this one is up.
-func (n *Node) HasNamesake() bool {
+// HasDuplicateName reports whether another server with the name of this one is up.
+func (n *Node) HasDuplicateName() bool {
 	for id, p := range n.peers {
-		if id != n.self && p.member && p.statement.Name == n.env.ServerName && n.view.Up(id) {
+		if id != n.self && p.member() && p.statement.Name == n.env.ServerName && n.view.Up(id) {
 			return true
 		}
 	}

@@ -1,4 +1,4 @@
-package founding
+package bootstrap
 
 import (
 	"encoding/binary"
@@ -22,9 +22,9 @@ type Identity struct {
 	Server peers.ServerID `json:"server"`
 	Start  uint64         `json:"start"` // see raft.Identity
 
-	Cluster  peers.ClusterID  `json:"cluster,omitempty"`
-	Founders []peers.ServerID `json:"founders,omitempty"` // the founder first
-	Promise  Promise          `json:"promise,omitzero"`
+	Cluster       peers.ClusterID  `json:"cluster,omitempty"`
+	InitialVoters []peers.ServerID `json:"founders,omitempty"` // the initiator first
+	Promise       Promise          `json:"promise,omitzero"`
 	// Left is the last cluster that the directory has left, and Outside means that it has joined none since. The file then
 	// still names Left as its cluster, and so does Read, because a directory with a replica and without a cluster is refused.
 	Left    peers.ClusterID `json:"left,omitempty"`
@@ -49,17 +49,17 @@ type Rescue struct {
 
 // A Promise binds a server to an attempt. The zero value is no promise.
 type Promise struct {
-	Attempt peers.ClusterID `json:"attempt"`
-	Founder peers.ServerID  `json:"founder"`
-	Name    string          `json:"name"` // of the founder
+	Attempt   peers.ClusterID `json:"attempt"`
+	Initiator peers.ServerID  `json:"founder"`
+	Name      string          `json:"name"` // of the initiator
 }
 
 // Replica returns the id of this server's replica of the meta group.
 func (id *Identity) Replica() raft.ReplicaID { return raft.NewReplicaID(id.Server, id.Generation) }
 
-// FoundingReplicas returns the first voters of the meta group.
-func (id *Identity) FoundingReplicas() (list []raft.ReplicaID) {
-	for _, server := range id.Founders {
+// InitialReplicas returns the first voters of the meta group.
+func (id *Identity) InitialReplicas() (list []raft.ReplicaID) {
+	for _, server := range id.InitialVoters {
 		list = append(list, raft.NewReplicaID(server, 0))
 	}
 	return list
@@ -124,13 +124,13 @@ func decode(b []byte) (id Identity, err error) {
 	if binary.LittleEndian.Uint16(b[4:]) > fileVersion {
 		return id, ErrVersion
 	}
-	if json.Unmarshal(b[headBytes:], &id) != nil || id.Serial == 0 || id.Replica() == 0 || id.Cluster != 0 && !validFounders(id.Founders) {
+	if json.Unmarshal(b[headBytes:], &id) != nil || id.Serial == 0 || id.Replica() == 0 || id.Cluster != 0 && !validVoters(id.InitialVoters) {
 		return Identity{}, ErrDamaged
 	}
 	return id, nil
 }
 
-func validFounders(list []peers.ServerID) bool {
+func validVoters(list []peers.ServerID) bool {
 	for i, id := range list {
 		if i >= raft.VotersMax || !id.Valid() || slices.Contains(list[:i], id) {
 			return false
@@ -146,7 +146,7 @@ func encode(id *Identity) []byte {
 	}
 	text, err := json.Marshal(&stored)
 	if err != nil {
-		panic("founding: an identity is no JSON: " + err.Error())
+		panic("bootstrap: an identity is no JSON: " + err.Error())
 	}
 	b := binary.LittleEndian.AppendUint16([]byte(magic), fileVersion)
 	return append(binary.LittleEndian.AppendUint32(b, crc32.Checksum(text, castagnoli)), text...)
@@ -210,7 +210,7 @@ func (f *File) Update(change func(*Identity)) (Identity, error) {
 	}
 	f.id.Serial++
 	id := f.id
-	id.Founders, id.Known = slices.Clone(id.Founders), maps.Clone(id.Known)
+	id.InitialVoters, id.Known = slices.Clone(id.InitialVoters), maps.Clone(id.Known)
 	change(&id)
 	if err := f.write(encode(&id)); err != nil {
 		return f.id, fmt.Errorf("store the identity of the server: %w", err)

@@ -15,22 +15,22 @@ import (
 // waits for copies of these messages. Raft goes on storing entries and voting meanwhile, because the log is sound.
 //
 //	opening, or scrub and checkpoint ─▶ reload ─▶ Wanted, Patch … ─▶ reload with the copies ─▶ checkpoint
-//	                                               └─ Abandon ─▶ read the remains for a rescue ─▶ lost state
+//	                                               └─ Abandon ─▶ read the surviving records for a rescue ─▶ lost state
 
-// refill is the part of a group for that.
-type refill struct {
+// refetch is the part of a group for that.
+type refetch struct {
 	missing seqset.Set
 	held    *store.Messages // see Holdings
 	bytes   int             // of the copies
 	cause   error           // see Abandon
 }
 
-// refillBytesMax bounds the copies, which stay in memory until a checkpoint.
-const refillBytesMax = 128 << 20
+// refetchBytesMax bounds the copies, which stay in memory until a checkpoint.
+const refetchBytesMax = 128 << 20
 
 var (
-	errRefillSize = fmt.Errorf("more than %d MiB of its messages are missing", refillBytesMax>>20)
-	errRefillLog  = errors.New("messages are missing, and the log cannot wait for copies")
+	errRefetchSize = fmt.Errorf("more than %d MiB of its messages are missing", refetchBytesMax>>20)
+	errRefetchLog  = errors.New("messages are missing, and the log cannot wait for copies")
 )
 
 // Copy is called by the store while it opens.
@@ -46,24 +46,24 @@ func (c *groupContent) Incomplete() {
 
 // Incomplete reports whether the replica has to reload because of a damaged block. A leader does not begin that by
 // itself, so that the application can hand over.
-func (g *Group) Incomplete() bool { return g.examining.incomplete || g.refill != nil }
+func (g *Group) Incomplete() bool { return g.examining.incomplete || g.refetch != nil }
 
-// advanceRefill begins the reload of an incomplete follower, and ends a wait that holds up the log.
-func (g *Group) advanceRefill() {
+// advanceRefetch begins the reload of an incomplete follower, and ends a wait that holds up the log.
+func (g *Group) advanceRefetch() {
 	switch st := g.stream; {
-	case g.refill != nil && st.keepsLog() && g.logWaits():
-		g.Abandon(errRefillLog)
-	case g.examining.incomplete && !g.leads && g.intake == nil && !st.want && !st.paused() && !st.Messages.Pending():
+	case g.refetch != nil && st.keepsLog() && g.logWaits():
+		g.Abandon(errRefetchLog)
+	case g.examining.incomplete && !g.Leads() && g.snapshotInstall == nil && !st.want && !st.paused() && !st.Messages.Pending():
 		g.reload()
 	}
 }
 
 // Wanted returns the first n messages for Patch.
 func (g *Group) Wanted(n int) (list []store.Seq) {
-	if g.refill == nil {
+	if g.refetch == nil {
 		return g.stream.Messages.Wanted(0, n)
 	}
-	g.refill.missing.Each(0, math.MaxInt64, func(r seqset.Range) bool {
+	g.refetch.missing.Each(0, math.MaxInt64, func(r seqset.Range) bool {
 		for seq := r.First; seq <= r.Last && len(list) < n; seq++ {
 			list = append(list, store.Seq(seq))
 		}
@@ -75,15 +75,15 @@ func (g *Group) Wanted(n int) (list []store.Seq) {
 // Holdings returns the readable messages of a replica whose reload waits for copies, or nil. All of them are committed,
 // and some may be removed by now. The other replicas may need them for their own repair.
 func (g *Group) Holdings() *store.Messages {
-	if g.refill == nil {
+	if g.refetch == nil {
 		return nil
 	}
-	return g.refill.held
+	return g.refetch.held
 }
 
-// takeCopies is Patch during a refill.
+// takeCopies is Patch during a refetch.
 func (g *Group) takeCopies(records []byte) (taken int, err error) {
-	f, e := g.refill, &g.examining
+	f, e := g.refetch, &g.examining
 	var m store.Message
 	for len(records) > 0 {
 		n, err := store.ReadPatch(records, &m)
@@ -91,15 +91,16 @@ func (g *Group) takeCopies(records []byte) (taken int, err error) {
 			return taken, err
 		}
 		if f.missing.Contains(uint64(m.Seq)) {
-			if f.bytes += n; f.bytes > refillBytesMax {
-				g.Abandon(errRefillSize)
+			if f.bytes += n; f.bytes > refetchBytesMax {
+				g.Abandon(errRefetchSize)
 				return taken, nil
 			}
 			if e.copies == nil {
 				e.copies = map[store.Seq][]byte{}
 			}
 			e.copies[m.Seq], taken = bytes.Clone(records[:n]), taken+1
-			if f.missing.Remove(uint64(m.Seq), uint64(m.Seq)); f.missing.Len() == 0 {
+			f.missing.Remove(uint64(m.Seq), uint64(m.Seq))
+			if f.missing.Len() == 0 {
 				g.reloadAgain()
 			}
 		}
@@ -110,7 +111,7 @@ func (g *Group) takeCopies(records []byte) (taken int, err error) {
 
 // Abandon ends the wait for copies. The replica then stops with raft.ErrLostState.
 func (g *Group) Abandon(cause error) {
-	if f := g.refill; f != nil && f.missing.Len() > 0 {
+	if f := g.refetch; f != nil && f.missing.Len() > 0 {
 		f.cause = cause
 		f.missing.Clear()
 		g.reloadAgain()
@@ -118,17 +119,18 @@ func (g *Group) Abandon(cause error) {
 }
 
 func (g *Group) reloadAgain() {
-	g.reloadDue = true
+	g.enter(reloadDue)
 	g.touch()
 	g.stream.shard.bell.Ring()
 }
 
 // awaitCopies handles a reload that has found messages missing.
 func (g *Group) awaitCopies(held *store.Messages, missing []seqset.Range) {
-	if g.refill == nil {
-		g.refill = &refill{}
+	g.enter(reloadFetching)
+	if g.refetch == nil {
+		g.refetch = &refetch{}
 	}
-	f := g.refill
+	f := g.refetch
 	if f.held != nil {
 		f.held.Close()
 	}
@@ -142,21 +144,21 @@ func (g *Group) awaitCopies(held *store.Messages, missing []seqset.Range) {
 	g.app.Changed()
 }
 
-func (g *Group) endRefill() {
-	if f := g.refill; f != nil && f.held != nil {
+func (g *Group) endRefetch() {
+	if f := g.refetch; f != nil && f.held != nil {
 		f.held.Close()
 	}
-	g.refill = nil
+	g.refetch = nil
 }
 
-// mayRefill reports whether missing messages are all the damage that the opening has found.
-func (g *Group) mayRefill() bool {
+// mayRefetch reports whether missing messages are all the damage that the opening has found.
+func (g *Group) mayRefetch() bool {
 	c := g.content
 	return c.lacking && c.err == nil && g.recovery.Finish() == nil
 }
 
-// readRemains is reloadJob.run after Abandon. It reads the replica as the opening reads one that has lost state.
-func (j *reloadJob) readRemains() {
+// readSurviving is reloadJob.run after Abandon. It reads the replica as the opening reads one that has lost state.
+func (j *reloadJob) readSurviving() {
 	c, _, raftState, err := j.group.openContent(true, j.copies)
 	if j.content, j.err = c, err; err != nil {
 		return
@@ -168,8 +170,8 @@ func (j *reloadJob) readRemains() {
 	c.reach.Index, c.reach.Term = rec.Applied()
 }
 
-// finishRemains stops a replica with the content that readRemains has made.
-func (j *reloadJob) finishRemains() {
+// finishSurviving stops a replica with the content that readSurviving has made.
+func (j *reloadJob) finishSurviving() {
 	g := j.group
 	if j.err == nil && g.err == nil {
 		g.install(j.content)

@@ -1,4 +1,4 @@
-package founding
+package bootstrap
 
 import (
 	"errors"
@@ -12,7 +12,7 @@ import (
 	"peregrine/vfs"
 )
 
-// world runs founders on links that keep the order of statements.
+// world runs bootstrappers on links that keep the order of statements.
 type world struct {
 	t       *testing.T
 	random  *rand.Rand
@@ -24,10 +24,10 @@ type world struct {
 }
 
 type server struct {
-	disk    vfs.FS
-	file    *File
-	founder *Founder
-	writes  []func()
+	disk         vfs.FS
+	file         *File
+	bootstrapper *Bootstrapper
+	writes       []func()
 }
 
 func newWorld(t *testing.T, seed uint64, n int) *world {
@@ -49,7 +49,7 @@ func (w *world) start(i int) {
 		w.t.Fatal(err)
 	}
 	s.file, s.writes = file, nil
-	s.founder = NewFounder(Options{
+	s.bootstrapper = New(Options{
 		Identity: file.Identity(), Name: fmt.Sprint("s", i), Random: w.random.Uint64, Census: func() peers.Census { return w.census },
 		Joined: func(Identity) {}, Logf: func(string, ...any) {},
 		Store: func(change func(*Identity), done func(Identity, error)) {
@@ -64,7 +64,7 @@ func (w *world) start(i int) {
 		Changed: func() {
 			for j := range w.servers {
 				if queue, open := w.links[[2]int{i, j}]; open {
-					w.links[[2]int{i, j}] = append(queue, s.founder.Statement())
+					w.links[[2]int{i, j}] = append(queue, s.bootstrapper.Statement())
 				}
 			}
 		},
@@ -77,8 +77,8 @@ func (w *world) cut(i, j int) {
 	if _, open := w.links[[2]int{i, j}]; open {
 		delete(w.links, [2]int{i, j})
 		delete(w.links, [2]int{j, i})
-		w.servers[i].founder.Closed(w.id(j).Server)
-		w.servers[j].founder.Closed(w.id(i).Server)
+		w.servers[i].bootstrapper.Closed(w.id(j).Server)
+		w.servers[j].bootstrapper.Closed(w.id(i).Server)
 	}
 }
 
@@ -86,7 +86,7 @@ func (w *world) connect(all ...int) {
 	for _, i := range all {
 		for _, j := range all {
 			if _, open := w.links[[2]int{i, j}]; !open && i != j {
-				w.links[[2]int{i, j}] = []Statement{w.servers[i].founder.Statement()}
+				w.links[[2]int{i, j}] = []Statement{w.servers[i].bootstrapper.Statement()}
 			}
 		}
 	}
@@ -99,14 +99,14 @@ func (w *world) step() {
 	s := w.servers[j]
 	if queue := w.links[[2]int{i, j}]; len(queue) > 0 {
 		w.links[[2]int{i, j}] = queue[1:]
-		s.founder.Hear(w.id(i).Server, queue[0])
+		s.bootstrapper.Hear(w.id(i).Server, queue[0])
 	}
 	if len(s.writes) > 0 && w.random.IntN(3) == 0 {
 		write := s.writes[0]
 		s.writes = s.writes[1:]
 		write()
 	}
-	s.founder.Step(w.now)
+	s.bootstrapper.Step(w.now)
 }
 
 func (w *world) run(d time.Duration) {
@@ -126,28 +126,28 @@ func (w *world) members() (n int) {
 		if n++; n == 1 {
 			first = id
 		}
-		if id.Cluster != first.Cluster || !slices.Equal(id.Founders, first.Founders) {
+		if id.Cluster != first.Cluster || !slices.Equal(id.InitialVoters, first.InitialVoters) {
 			w.t.Fatalf("two clusters: %+v and %+v", first, id)
 		}
 	}
 	return n
 }
 
-func (w *world) want(members, founders int) {
+func (w *world) want(members, initialVoters int) {
 	w.t.Helper()
-	if n, f := w.members(), len(w.id(0).Founders); n != members || f != founders {
-		w.t.Fatalf("%d members and %d founders, want %d and %d", n, f, members, founders)
+	if n, f := w.members(), len(w.id(0).InitialVoters); n != members || f != initialVoters {
+		w.t.Fatalf("%d members and %d founders, want %d and %d", n, f, members, initialVoters)
 	}
 }
 
-func TestAllServersFoundTogether(t *testing.T) {
+func TestAllServersBootstrapTogether(t *testing.T) {
 	w := newWorld(t, 1, 3)
 	w.connect(0, 1, 2)
-	w.run(patience - 100*time.Millisecond)
+	w.run(stragglerTimeout - 100*time.Millisecond)
 	w.want(3, 3)
 }
 
-func TestMinorityNeverFoundsAndLateServersJoin(t *testing.T) {
+func TestMinorityNeverBootstrapsAndLateServersJoin(t *testing.T) {
 	w := newWorld(t, 1, 5)
 	w.connect(0, 1)
 	w.connect(3, 4)
@@ -180,25 +180,25 @@ func TestUnlistedServersWithoutJetStreamDoNotLowerTheMajority(t *testing.T) {
 	w.want(0, 0)
 }
 
-func TestOnlySevenServersFound(t *testing.T) {
+func TestOnlySevenServersBootstrap(t *testing.T) {
 	w := newWorld(t, 1, 9)
 	w.connect(0, 1, 2, 3, 4, 5, 6, 7, 8)
 	w.run(15 * time.Second)
 	w.want(9, 7)
 }
 
-func TestPromiseEndsWhenItsFounderIsWiped(t *testing.T) {
+func TestPromiseEndsWhenItsInitiatorIsWiped(t *testing.T) {
 	w := newWorld(t, 1, 2)
 	w.connect(0, 1)
 	for w.id(0).Promise.Attempt == 0 && w.id(1).Promise.Attempt == 0 {
 		w.step()
 	}
-	founder := 0
+	bootstrapper := 0
 	if w.id(0).Promise.Attempt != 0 {
-		founder = 1
+		bootstrapper = 1
 	}
-	w.servers[founder].disk = vfs.NewMem()
-	w.start(founder)
+	w.servers[bootstrapper].disk = vfs.NewMem()
+	w.start(bootstrapper)
 	w.connect(0, 1)
 	w.run(20 * time.Second)
 	w.want(2, 2)
@@ -217,7 +217,7 @@ func TestOneClusterDespiteFaults(t *testing.T) {
 				case 1, 2, 3:
 					w.cut(i, j)
 				case 4:
-					w.now += patience
+					w.now += stragglerTimeout
 				default:
 					w.connect(i, j)
 				}
@@ -227,8 +227,8 @@ func TestOneClusterDespiteFaults(t *testing.T) {
 			w.failing = 0
 			w.connect([]int{0, 1, 2, 3, 4}[:n]...)
 			w.run(20 * time.Second)
-			if w.members() != n || 2*len(w.id(0).Founders) <= n {
-				t.Fatalf("%d of %d servers have a cluster, with founders %v", w.members(), n, w.id(0).Founders)
+			if w.members() != n || 2*len(w.id(0).InitialVoters) <= n {
+				t.Fatalf("%d of %d servers have a cluster, with founders %v", w.members(), n, w.id(0).InitialVoters)
 			}
 		})
 	}

@@ -1,4 +1,4 @@
-package founding
+package bootstrap
 
 import (
 	"errors"
@@ -20,7 +20,7 @@ func mustOpen(t *testing.T, disk vfs.FS, fresh bool) *File {
 	return f
 }
 
-func joinNine(id *Identity) { id.Cluster, id.Founders = 9, []peers.ServerID{id.Server} }
+func joinNine(id *Identity) { id.Cluster, id.InitialVoters = 9, []peers.ServerID{id.Server} }
 
 func TestOpenCountsStartsAndRenewsLostDirectories(t *testing.T) {
 	disk := vfs.NewMem()
@@ -84,7 +84,7 @@ func TestDamage(t *testing.T) {
 const savedIdentity = `{"serial":7,"server":11,"start":3,"cluster":5,"founders":[12,11],"generation":2,"known":{"12":{"Start":4,"Run":8,"Position":99}}}`
 
 func TestVersionOneStaysReadable(t *testing.T) {
-	want := Identity{Serial: 7, Server: 11, Start: 3, Cluster: 5, Founders: []peers.ServerID{12, 11}, Generation: 2,
+	want := Identity{Serial: 7, Server: 11, Start: 3, Cluster: 5, InitialVoters: []peers.ServerID{12, 11}, Generation: 2,
 		Known: map[peers.ServerID]raft.Known{12: {Start: 4, Run: 8, Position: 99}}}
 	b := encode(&want)
 	if id, err := decode(b); err != nil || !reflect.DeepEqual(id, want) || string(b[:6])+string(b[headBytes:]) != "PGID\x01\x00"+savedIdentity {

@@ -16,10 +16,10 @@ type Change struct {
 
 // Group is the local replica of the meta group.
 type Group interface {
-	// Open starts the replica self. If self has stored state, Open recovers it. Otherwise it founds the group if self is
-	// among founders, and joins the group if not. others are the members as far as the caller knows them. Stored state of
+	// Open starts the replica self. If self has stored state, Open recovers it. Otherwise it bootstraps the group if self is
+	// among initialVoters, and joins the group if not. others are the members as far as the caller knows them. Stored state of
 	// another replica id is set aside. After GroupEvents.Lost, Open is called again with a new id.
-	Open(self raft.ReplicaID, founders, others []raft.ReplicaID, events GroupEvents)
+	Open(self raft.ReplicaID, initialVoters, others []raft.ReplicaID, events GroupEvents)
 	// Propose appends a batch, which is committed whole or not at all. It is dropped if the leadership of that term has
 	// ended. Otherwise it must not be dropped, so it waits while the group is busy; the caller bounds its batches in flight.
 	Propose(term raft.Term, batch []Change)
@@ -57,7 +57,7 @@ type Stored struct {
 type Host interface {
 	// Stored lists the streams that the data directory had when it was opened, without the meta group.
 	Stored() []Stored
-	// Open starts the local member of a. It uses the stored data with the id of a, and otherwise creates the stream,
+	// Open starts the local replica of a. It uses the stored data with the id of a, and otherwise creates the stream,
 	// with a.Created as its time. The account of a is in the directory and has JetStream.
 	Open(a *Stream, events ReplicaEvents) Replica
 	// Delete deletes the data of a stream, and ends its Replica if one is open. done runs when the deletion is durable,
@@ -70,9 +70,9 @@ type Host interface {
 	Retire(id ID, generation uint32)
 }
 
-// Replica is the local member of a stream.
+// Replica is the local replica of a stream.
 type Replica interface {
-	// Assign gives a later assignment with the same id. A leader passes the members to raft, and turns a configuration
+	// Assign gives a later assignment with the same id. A leader passes the voters to raft, and turns a configuration
 	// with a higher revision than the stream's own into an entry. A replica that starts to lead does the same with
 	// the last assignment that it has got.
 	Assign(a *Stream)
@@ -82,7 +82,7 @@ type Replica interface {
 	Close()
 }
 
-// ReplicaEvents gets the events of the local member of a stream.
+// ReplicaEvents gets the events of the local replica of a stream.
 type ReplicaEvents interface {
 	// Leads reports that the replica leads, and that its configuration with this revision is committed. The replica has
 	// subscribed to its subjects. The call is repeated for each later revision. term is 0 without a group.
@@ -100,7 +100,7 @@ type ReplicaEvents interface {
 	// same server, and Replica.Assign brings the new id.
 	Lost(replica raft.ReplicaID, err error)
 	// Empty reports that the replica has joined its group and has no state yet. It is repeated for each later generation
-	// of the stream. If all members are empty, the meta group founds the group again with new generations.
+	// of the stream. If all replicas are empty, the meta group bootstraps the group again with new generations.
 	Empty(Emptiness)
 }
 

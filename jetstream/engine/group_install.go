@@ -12,11 +12,11 @@ import (
 	"peregrine/raft"
 )
 
-// An Intake receives a Snapshot. It belongs to the group's shard.
+// An Intake is a snapshot install: it receives a Snapshot. It belongs to the group's shard.
 //
-// The intake changes the group's store in place and logs nothing. The last checkpoint and the files
+// The install changes the group's store in place and logs nothing. The last checkpoint and the files
 // that it names stay as they are, so a crash or a reload returns to the old state. One new checkpoint
-// then switches to the snapshot, and only after that does the leader get an answer. An intake that
+// then switches to the snapshot, and only after that does the leader get an answer. A snapshot install that
 // does not get so far leaves its messages to the next one, see group_partial.go.
 //
 //	reload if ahead ─▶ checkpoint ─▶ ready ─▶ Write … ─▶ raft takes the offer ─▶ checkpoint ─▶ done
@@ -26,7 +26,7 @@ type Intake struct {
 	from  raft.ServerID
 	ready func(after store.Seq)
 	done  func(error)
-	stage intakeStage
+	state installState
 
 	input   []byte // for replay
 	waiting []byte // follows input; it has arrived during a replay
@@ -43,37 +43,27 @@ type Intake struct {
 	err      error
 }
 
-type intakeStage uint8
+// installBytes is the size of the messages in memory at which a snapshot install waits for the disk.
+const installBytes = 8 << 20
 
-const (
-	intakeNew        intakeStage = iota
-	intakeFreeing                // a checkpoint frees the group's records, which would keep the log from shrinking
-	intakeReceiving              // entries and checkpoints wait
-	intakeInstalling             // raft has taken the snapshot, and its checkpoint is being written
-	intakeEnded
-)
+var errInstallLog = errors.New("engine: the log needs a checkpoint of the group")
 
-// intakeBytes is the size of the messages in memory at which an intake waits for the disk.
-const intakeBytes = 8 << 20
-
-var errIntakeLog = errors.New("engine: the log needs a checkpoint of the group")
-
-// TakeSnapshot prepares the replica for a snapshot from a server, and aborts an earlier intake. ready gets
+// TakeSnapshot prepares the replica for a snapshot from a server, and aborts an earlier install. ready gets
 // the sequence for Group.OpenSnapshot. done runs once, perhaps without ready: with nil when the snapshot is
 // durable and GroupApp.Replaced was called, else the replica keeps or reloads its old state. Neither runs
-// before TakeSnapshot has returned, unless the intake is refused at once. Errors: raft.ErrNotNeeded,
+// before TakeSnapshot has returned, unless the install is refused at once. Errors: raft.ErrNotNeeded,
 // raft.ErrBusy, those of raft.Replica.Restore and of Err, ErrCorrupt for bytes that do not fit.
 func (g *Group) TakeSnapshot(from raft.ServerID, ready func(after store.Seq), done func(error)) *Intake {
-	if g.intake != nil {
-		g.intake.Abort()
+	if g.snapshotInstall != nil {
+		g.snapshotInstall.Abort()
 	}
 	in := &Intake{group: g, from: from, ready: ready, done: done}
-	if g.err != nil || g.raft == nil || g.intake != nil {
-		in.stage = intakeEnded
+	if g.err != nil || g.raft == nil || g.snapshotInstall != nil {
+		in.enter(installEnded)
 		done(cmp.Or(g.err, raft.ErrBusy))
 		return in
 	}
-	g.intake = in
+	g.snapshotInstall = in
 	in.wake()
 	return in
 }
@@ -86,7 +76,7 @@ func (in *Intake) wake() {
 // Write takes the next bytes of the snapshot, which are borrowed.
 func (in *Intake) Write(piece []byte) {
 	switch {
-	case in.stage != intakeReceiving || in.overlap == nil:
+	case in.state != installReceiving || in.overlap == nil:
 		return
 	case in.group.long == nil && len(in.waiting) == 0:
 		in.input = append(in.input, piece...)
@@ -97,25 +87,26 @@ func (in *Intake) Write(piece []byte) {
 	in.wake()
 }
 
-// Room reports whether the intake has dealt with all bytes so far, and the disk keeps up. The shard runs
+// Room reports whether the install has dealt with all bytes so far, and the disk keeps up. The shard runs
 // a step after the answer has changed.
 func (in *Intake) Room() bool {
 	g := in.group
-	return in.stage == intakeReceiving && !in.fresh && g.long == nil && in.unsaved < in.unsavedMax() &&
-		g.stream.Messages.Footprint().Recent < intakeBytes+g.stream.cache
+	return in.state == installReceiving && !in.fresh && g.long == nil && in.unsaved < in.unsavedMax() &&
+		g.stream.Messages.Footprint().Recent < installBytes+g.stream.cache
 }
 
-// Abort ends the intake with an error, unless all bytes were taken already.
+// Abort ends the install with an error, unless all bytes were taken already.
 func (in *Intake) Abort() {
-	if in.stage < intakeInstalling {
+	if in.state < installStoring {
 		in.fail(errSnapshotEnded)
 	}
 }
 
-// fail ends the intake, and returns to the old state.
+// fail ends the install, and returns to the old state.
 func (in *Intake) fail(err error) {
 	g := in.group
-	if g.intake = nil; in.stage == intakeReceiving {
+	g.snapshotInstall = nil
+	if in.state == installReceiving {
 		g.endLong()
 	}
 	if contradicts(err) && in.base > 0 && !in.resumed {
@@ -130,33 +121,38 @@ func (in *Intake) fail(err error) {
 
 func (in *Intake) end(err error) {
 	g := in.group
-	g.intake, in.stage, in.waiting, in.input, in.content, in.overlap = nil, intakeEnded, nil, nil, nil, nil
+	in.enter(installEnded)
+	g.snapshotInstall, in.waiting, in.input, in.content, in.overlap = nil, nil, nil, nil, nil
 	g.stream.shard.enqueue(&g.stream.asset)
 	in.wake()
 	in.done(err)
 }
 
 // suspended reports whether a snapshot changes the content, so that entries and checkpoints wait.
-func (g *Group) suspended() bool { return g.intake != nil && g.intake.stage >= intakeReceiving }
+func (g *Group) suspended() bool {
+	return g.snapshotInstall != nil && g.snapshotInstall.state >= installReceiving
+}
 
 // installing reports whether the next checkpoint is that of a snapshot.
-func (g *Group) installing() bool { return g.intake != nil && g.intake.stage == intakeInstalling }
+func (g *Group) installing() bool {
+	return g.snapshotInstall != nil && g.snapshotInstall.state == installStoring
+}
 
 // due reports whether advance has work.
 func (in *Intake) due() bool {
 	g, st := in.group, in.group.stream
 	switch {
-	case g.reloading || g.long != nil || st.paused():
+	case g.reloading() || g.long != nil || st.paused():
 		return false
-	case g.replayed && in.stage < intakeReceiving: // raft must first count the entry as applied
+	case g.replayed && in.state < installReceiving: // raft must first count the entry as applied
 		return false
-	case in.stage == intakeFreeing:
+	case in.state == installFreeing:
 		told := !g.hasPartial() || g.app != (unserved{}) && !st.busy // the application names the living replicas
 		return told && !st.want && g.next == nil && g.captured == nil && !st.Messages.Pending()
-	case in.stage == intakeReceiving:
+	case in.state == installReceiving:
 		return in.fresh || in.complete && !st.busy || in.err != nil || st.shard.closing || st.keepsLog()
 	}
-	return in.stage == intakeNew
+	return in.state == installNew
 }
 
 // keepsLog reports whether the log has asked for records that the asset still needs.
@@ -173,19 +169,21 @@ func (in *Intake) advance() {
 	in.saveProgress()
 	switch {
 	case !in.due():
-	case g.leads || st.shard.closing:
+	case g.Leads() || st.shard.closing:
 		in.fail(raft.ErrNotNeeded)
-	case in.stage < intakeReceiving && g.raft.Ahead():
+	case in.state < installReceiving && g.raft.Ahead():
 		g.reload()
-	case in.stage == intakeNew:
-		in.stage, g.spoiled = intakeFreeing, g.spoiled || st.owner != nil && st.shard.engine.DiskFull()
+	case in.state == installNew:
+		in.enter(installFreeing)
+		g.spoiled = g.spoiled || st.owner != nil && st.shard.engine.DiskFull()
 		g.reviewPartial()
 		if st.owner != nil && (st.marked > st.saved || st.owner.Oldest() != 0 || g.content.applied.index > g.savedIndex) {
 			g.wantCheckpoint()
 		}
-	case in.stage == intakeFreeing:
-		in.stage = intakeReceiving
-		if _, in.base = st.Messages.Bounds(); g.hasPartial() {
+	case in.state == installFreeing:
+		in.enter(installReceiving)
+		_, in.base = st.Messages.Bounds()
+		if g.hasPartial() {
 			in.resume()
 		} else {
 			in.begin()
@@ -195,7 +193,7 @@ func (in *Intake) advance() {
 	case in.complete:
 		in.install()
 	case st.keepsLog():
-		in.fail(errIntakeLog)
+		in.fail(errInstallLog)
 	default:
 		in.input, in.waiting, in.fresh = append(in.input, in.waiting...), in.waiting[:0], false
 		g.beginLong(in.replay, st.shard.bell.Ring)
@@ -262,7 +260,8 @@ func (in *Intake) take(kind uint8, data []byte, pace func(int)) error {
 		if err := in.overlap.CatchUp(store.Origin{Identity: in.identity, Pace: pace}, kind, data, in.erased); err != nil {
 			return fmt.Errorf("engine: snapshot of group %d: %w", g.spec.Group, err)
 		}
-		if st.wrote(len(data), kind != store.LogMessage); st.owner != nil && kind == store.LogMessage {
+		st.wrote(len(data), kind != store.LogMessage)
+		if st.owner != nil && kind == store.LogMessage {
 			in.unsaved += len(data)
 		}
 	}
@@ -280,7 +279,8 @@ func (in *Intake) install() {
 	g.content.adopt(in.content)
 	g.dropPartial()
 	g.content.reach = Reach{Term: g.raft.Status().Term, Index: state.Index}
-	in.stage, in.content, g.stalled, g.replayed = intakeInstalling, nil, false, false
+	in.enter(installStoring)
+	in.content, g.stalled, g.replayed = nil, false, false
 	g.next = &groupCheckpoint{raft: state, content: g.content.freeze()}
 	if st.owner != nil {
 		g.wantCheckpoint()
@@ -291,14 +291,15 @@ func (in *Intake) install() {
 	in.installed()
 }
 
-// installed ends an intake whose checkpoint is durable.
+// installed ends a snapshot install whose checkpoint is durable.
 func (in *Intake) installed() {
 	g, st := in.group, in.group.stream
 	g.raft.Restored()
-	if st.space.known = false; in.erased {
+	st.space.known = false
+	if in.erased {
 		g.noteErasure()
 	}
-	g.intake = nil
+	g.snapshotInstall = nil
 	g.app.Replaced()
 	in.end(nil)
 }

@@ -11,7 +11,7 @@ import (
 	"peregrine/raft"
 )
 
-// A group with at least one survivor needs no help, see raft.Replica.SetLiving. This file is for a group whose members
+// A group with at least one survivor needs no help, see raft.Replica.SetLiving. This file is for a group whose replicas
 // are all empty, such as that of a stream in memory after a restart of all servers.
 
 // Empty implements assignment.ReplicaEvents.
@@ -22,33 +22,34 @@ func (e *replicaEvents) Empty(found assignment.Emptiness) {
 	}
 }
 
-// hearEmpty notes that a member of s is empty, and founds the group again when all are. Reports count only if their
-// senders knew the present members. A lost replica could otherwise have filled one of them since.
-func (o *office) hearEmpty(s *assignment.Stream, from peers.ServerID, e assignment.Emptiness) {
-	if e.Generation != s.Generation || o.empty[s.ID][from] == e {
+// hearEmpty notes that a replica of s is empty, and bootstraps the group again when all are. Reports count only if their
+// senders knew the present replicas. A lost replica could otherwise have filled one of them since.
+func (ls *leaderState) hearEmpty(s *assignment.Stream, from peers.ServerID, e assignment.Emptiness) {
+	if e.Generation != s.Generation || ls.empty[s.ID][from] == e {
 		return
 	}
-	if o.empty[s.ID] == nil {
-		o.empty[s.ID] = map[peers.ServerID]assignment.Emptiness{}
+	if ls.empty[s.ID] == nil {
+		ls.empty[s.ID] = map[peers.ServerID]assignment.Emptiness{}
 	}
-	reports, servers := o.empty[s.ID], s.Servers()
-	if reports[from] = e; slices.ContainsFunc(servers, func(id peers.ServerID) bool { return reports[id].Generation == 0 }) {
+	reports, servers := ls.empty[s.ID], s.Servers()
+	reports[from] = e
+	if slices.ContainsFunc(servers, func(id peers.ServerID) bool { return reports[id].Generation == 0 }) {
 		return
 	}
-	log := o.node.env.Log
+	log := ls.node.env.Log
 	if slices.ContainsFunc(servers, func(id peers.ServerID) bool { return reports[id].Files }) {
 		log.Errorf("JetStream stream '%s > %s' is offline, because all its replicas are damaged. Their files stay until the stream is rescued or deleted", s.Account, s.Name())
 		return
 	}
 	log.Warnf("JetStream stream '%s > %s' has lost the messages of all its replicas, and begins again without messages", s.Account, s.Name())
-	o.node.env.Losses.Rescues.Add(1)
-	// Any founder may win the first election. So each one must know the newest consumer, and then the most deletions.
+	ls.node.env.Losses.Rescues.Add(1)
+	// Any initial voter may win the first election. So each one must know the newest consumer, and then the most deletions.
 	behind := func(a, b peers.ServerID) int {
 		return cmp.Or(cmp.Compare(reports[b].Newest, reports[a].Newest), cmp.Compare(reports[a].Consumers, reports[b].Consumers))
 	}
-	founders := s.Wanted()
-	best := slices.MinFunc(founders, behind)
-	o.put(o.refounded(s, slices.DeleteFunc(founders, func(id peers.ServerID) bool { return behind(id, best) > 0 })), nil)
+	initialVoters := s.Wanted()
+	best := slices.MinFunc(initialVoters, behind)
+	ls.put(ls.rebootstrapped(s, slices.DeleteFunc(initialVoters, func(id peers.ServerID) bool { return behind(id, best) > 0 })), nil)
 }
 
 // Salvage lets a stream whose replicas are all damaged go on with the best of them. Without force it changes nothing, and
@@ -59,17 +60,17 @@ func (n *Node) Salvage(id assignment.ID, force bool, done func(warning string, e
 		done("", err)
 		return
 	}
-	o := n.office
-	reports, servers := o.empty[id], s.Servers()
+	ls := n.lead
+	reports, servers := ls.empty[id], s.Servers()
 	if silent := slices.DeleteFunc(slices.Clone(servers), func(id peers.ServerID) bool { return reports[id].Generation != 0 }); len(silent) > 0 {
-		done("", api.ErrClusterRescue.With("the replicas on these servers are sound or down: "+o.names(silent)))
+		done("", api.ErrClusterRescue.With("the replicas on these servers are sound or down: "+ls.names(silent)))
 		return
 	}
 	best, donors, last := rankCopies(servers, reports)
 	warning := fmt.Sprintf("stream '%s > %s' goes on with the copy on %s, which has %d messages up to sequence %d. ",
-		s.Account, s.Name(), o.names([]peers.ServerID{best}), reports[best].Messages, reports[best].LastSeq)
+		s.Account, s.Name(), ls.names([]peers.ServerID{best}), reports[best].Messages, reports[best].LastSeq)
 	if len(donors) > 0 {
-		warning += fmt.Sprintf("The copies on %s fill its gaps up to sequence %d. ", o.names(donors), last)
+		warning += fmt.Sprintf("The copies on %s fill its gaps up to sequence %d. ", ls.names(donors), last)
 	}
 	warning += "It loses the messages that are unreadable in all of these, and may lose the newest changes of messages and consumers"
 	if !force {
@@ -78,9 +79,9 @@ func (n *Node) Salvage(id assignment.ID, force bool, done func(warning string, e
 	}
 	n.env.Log.Warnf("JetStream %s", warning)
 	n.env.Losses.Rescues.Add(1)
-	s = o.refounded(s, []peers.ServerID{best})
+	s = ls.rebootstrapped(s, []peers.ServerID{best})
 	s.Salvaged, s.Donors, s.SalvageTo = true, donors, last
-	o.put(s, func(err *api.Error) { done(warning, err) })
+	ls.put(s, func(err *api.Error) { done(warning, err) })
 }
 
 // rankCopies returns the server with the best damaged copy, the others that can fill its gaps, and their last sequence.
@@ -106,24 +107,24 @@ func rankCopies(servers []peers.ServerID, reports map[peers.ServerID]assignment.
 	return ranked[0], donors, max(last, reports[ranked[0]].LastSeq)
 }
 
-// refounded returns a copy of s in which all replicas have a new generation, and those on some servers found the group.
-func (o *office) refounded(s *assignment.Stream, founders []peers.ServerID) *assignment.Stream {
+// rebootstrapped returns a copy of s in which all replicas have a new generation, and those on some servers bootstrap the group.
+func (ls *leaderState) rebootstrapped(s *assignment.Stream, initialVoters []peers.ServerID) *assignment.Stream {
 	if s = s.Clone(); s.Transition != nil {
-		s = o.revised(s)
+		s = ls.revised(s)
 	}
-	s.Generation, s.Founders, s.Salvaged, s.Donors, s.SalvageTo = s.Generation+1, nil, false, nil, 0
-	if sameServers(founders, s.Wanted()) { // the members take their order
-		for i, server := range founders {
-			s.Members[i].Replica = raft.NewReplicaID(server, 0)
+	s.Generation, s.InitialVoters, s.Salvaged, s.Donors, s.SalvageTo = s.Generation+1, nil, false, nil, 0
+	if sameServers(initialVoters, s.Wanted()) { // the replicas take their order
+		for i, server := range initialVoters {
+			s.Assigned[i].Replica = raft.NewReplicaID(server, 0)
 		}
 	}
-	for _, list := range [][]assignment.Member{s.Members, s.Leaving} {
+	for _, list := range [][]assignment.AssignedReplica{s.Assigned, s.Leaving} {
 		for i, m := range list {
-			list[i] = o.newMember(s, m.Replica.Server())
+			list[i] = ls.newReplica(s, m.Replica.Server())
 		}
 	}
-	for _, server := range founders {
-		s.Founders = append(s.Founders, raft.NewReplicaID(server, s.Generation))
+	for _, server := range initialVoters {
+		s.InitialVoters = append(s.InitialVoters, raft.NewReplicaID(server, s.Generation))
 	}
 	return s
 }

@@ -8,14 +8,13 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// An office is the state of one leadership.
-type office struct {
+// A leaderState is the state of one leadership.
+type leaderState struct {
 	skipped int // ticks since the last one, see tickDue
 
 	followers []follower // all other members
 	trimmed   Index      // see Status.Trimmed
 
-	serving  bool  // the machine's current leadership belongs to this office
 	released Index // the values of the last Machine.Release
 	reported Round
 
@@ -28,18 +27,18 @@ type office struct {
 	olderCommit Index // the same at the tick before
 	stalled     int   // ticks since the commit index has moved
 
-	successor ReplicaID // the target of a transfer
-	handing   bool      // the library knows the transfer
+	transfer  transferState
+	successor ReplicaID // the target of the transfer
 	waited    int       // ticks since the transfer began
 	rest      int       // ticks until a joint change tries another transfer
 
 	wanted  *Members // or nil
 	lenient bool     // see SetVotersByMajority
-	change  Index    // the last change of members that this office has proposed
+	change  Index    // the last change of members that this leader has proposed
 	barrier Index    // an entry that was proposed after the last change was applied, or 0
 	settled bool
 
-	rescuing, rescued bool // it was elected in a rescue, which still lasts or not
+	rescue rescueState
 }
 
 // follower is the leader's view of another member.
@@ -55,8 +54,8 @@ type follower struct {
 	question      question
 }
 
-func (r *Replica) takeOffice() {
-	r.office = &office{asked: r.round, confirmed: r.round, reported: r.round, tickCommit: r.commit, trimmed: r.window.base.index}
+func (r *Replica) becomeLeader() {
+	r.lead = &leaderState{asked: r.round, confirmed: r.round, reported: r.round, tickCommit: r.commit, trimmed: r.window.base.index}
 	r.roundOpen = false
 	r.listFollowers()
 }
@@ -66,21 +65,21 @@ func (r *Replica) listFollowers() {
 	ids := r.members.all()
 	list := make([]follower, 0, len(ids))
 	for _, id := range ids {
-		if f := r.office.follower(id); f != nil {
+		if f := r.lead.follower(id); f != nil {
 			list = append(list, *f)
 		} else if id != r.id {
 			list = append(list, follower{id: id})
 		}
 	}
-	r.office.followers = list
+	r.lead.followers = list
 }
 
-// follower returns a member, or nil. o may be nil.
-func (o *office) follower(id ReplicaID) *follower {
-	if o != nil {
-		for i := range o.followers {
-			if o.followers[i].id == id {
-				return &o.followers[i]
+// follower returns a member, or nil. ls may be nil.
+func (ls *leaderState) follower(id ReplicaID) *follower {
+	if ls != nil {
+		for i := range ls.followers {
+			if ls.followers[i].id == id {
+				return &ls.followers[i]
 			}
 		}
 	}
@@ -89,7 +88,7 @@ func (o *office) follower(id ReplicaID) *follower {
 
 // reachable reports whether messages to a member can be answered.
 func (r *Replica) reachable(id ReplicaID) bool {
-	if f := r.office.follower(id); f != nil && f.absent || r.isLost(id) {
+	if f := r.lead.follower(id); f != nil && f.absent || r.isLost(id) {
 		return false
 	}
 	return id == r.id || r.shard.peers[id.Server()] != nil
@@ -97,7 +96,7 @@ func (r *Replica) reachable(id ReplicaID) bool {
 
 // wake keeps a leader busy until a member has answered.
 func (r *Replica) wake(id ReplicaID) {
-	if f := r.office.follower(id); f != nil {
+	if f := r.lead.follower(id); f != nil {
 		f.commit, f.absent, f.question = 0, false, question{} // a new run of its server counts its questions anew
 		r.shard.markBusy(r)
 	}
@@ -124,7 +123,7 @@ func (s *Shard) tick() {
 	}
 	s.tickAt = s.now + s.options.Heartbeat*stretch(len(s.busy))
 	s.busy = slices.DeleteFunc(s.busy, func(r *Replica) bool {
-		if r.office == nil || r.idle() {
+		if r.lead == nil || r.idle() {
 			r.busy = false
 			return true
 		}
@@ -138,12 +137,12 @@ func (s *Shard) tick() {
 
 // idle reports whether a leader has nothing to repeat and nothing to wait for.
 func (r *Replica) idle() bool {
-	o, last := r.office, r.window.last()
-	if r.commit < last || o.confirmed < r.round || o.successor != 0 || r.members.joint() || !r.members.quorum(r.reachable) {
+	ls, last := r.lead, r.window.last()
+	if r.commit < last || ls.confirmed < r.round || ls.transfer != noTransfer || r.members.joint() || !r.members.quorum(r.reachable) {
 		return false
 	}
-	for i := range o.followers {
-		f := &o.followers[i]
+	for i := range ls.followers {
+		f := &ls.followers[i]
 		if r.reachable(f.id) && f.state != tracker.StateSnapshot && (f.match < last || f.commit < r.commit) {
 			return false
 		}
@@ -152,22 +151,24 @@ func (r *Replica) idle() bool {
 }
 
 func (r *Replica) tick() {
-	o := r.office
-	if o.stalled++; r.commit > o.tickCommit || r.commit == r.window.last() {
-		o.stalled = 0
+	ls := r.lead
+	ls.stalled++
+	if r.commit > ls.tickCommit || r.commit == r.window.last() {
+		ls.stalled = 0
 	}
-	o.olderCommit, o.tickCommit, o.rest = o.tickCommit, r.commit, max(o.rest-1, 0)
-	for i := range o.followers {
-		r.timePace(&o.followers[i])
+	ls.olderCommit, ls.tickCommit, ls.rest = ls.tickCommit, r.commit, max(ls.rest-1, 0)
+	for i := range ls.followers {
+		r.timePace(&ls.followers[i])
 	}
-	o.asked = o.confirmed // asks again, because a change of members can leave the library's question open
-	if r.keepQuorum(); !r.do((*etcd.RawNode).Tick) || r.office == nil {
+	ls.asked = ls.confirmed // asks again, because a change of members can leave the library's question open
+	r.keepQuorum()
+	if !r.do((*etcd.RawNode).Tick) || r.lead == nil {
 		return
 	}
 	r.watchTransfer()
 	// A snapshot waits for the commit of the leader's state, and that commit may wait for the snapshot's receiver.
-	if o.stalled >= electionTicks && r.capturing && r.checkpoint > r.commit &&
-		slices.ContainsFunc(o.followers, func(f follower) bool { return f.state == tracker.StateSnapshot }) {
+	if ls.stalled >= electionTicks && r.capturing && r.checkpoint > r.commit &&
+		slices.ContainsFunc(ls.followers, func(f follower) bool { return f.state == tracker.StateSnapshot }) {
 		r.Reload()
 	}
 }

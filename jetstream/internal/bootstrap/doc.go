@@ -1,12 +1,12 @@
-// Package founding gives a data directory its identity, and brings a server into exactly one cluster. Founder is a
+// Package bootstrap gives a data directory its identity, and brings a server into exactly one cluster. Bootstrapper is a
 // step function without a clock, a goroutine or I/O.
 //
 // # Words
 //
 //	statement   what a server says about its cluster; it is sent to each new peer, and again after each change
-//	attempt     a server's try to found a cluster, named by the id that the cluster would get
+//	attempt     a server's try to bootstrap a cluster, named by the id that the cluster would get
 //	promise     a server's durable word to take part in one attempt and in no other
-//	founders    the first voters of the meta group
+//	initiator   the server that has begun an attempt
 //
 // # Protocol
 //
@@ -16,10 +16,10 @@
 //  1. A server is ready when it hears all expected servers, or has heard a majority of them for two seconds.
 //  2. The ready server with the lowest id starts an attempt.
 //  3. Each server that has no promise and no attempt stores a promise, and then states it.
-//  4. With the promises of a majority, its own included, the server stores the cluster and its founders.
-//  5. The others join that cluster. Those among the founders found the meta group; the rest join it.
+//  4. With the promises of a majority, its own included, the server stores the cluster and its initial voters.
+//  5. The others join that cluster. Those among the initial voters bootstrap the meta group; the rest join it.
 //
-// An attempt ends after a time limit, and with the run of its server. A promise ends when its founder states that the
+// An attempt ends after a time limit, and with the run of its server. A promise ends when its initiator states that the
 // attempt is over, or returns with another data directory.
 //
 // The expected servers are those of the configured routes, or all routed servers if they are more, without those that
@@ -39,4 +39,4 @@
 // The files identity.a and identity.b have the same content. The valid one with the higher serial number counts.
 //
 //	"PGID" | version u16 = 1 | CRC-32C u32 of the JSON | Identity as JSON      (little-endian)
-package founding
+package bootstrap

@@ -1,4 +1,4 @@
-package founding
+package bootstrap
 
 import (
 	"fmt"
@@ -9,33 +9,34 @@ import (
 	"peregrine/internal/parts/peers"
 )
 
-// A site is a cluster of servers with routes between them. The word keeps it apart from the cluster that is founded.
+// A site is a cluster of servers with routes between them. The word keeps it apart from the cluster that is bootstrapped.
 type site struct {
 	expected int              // 0: no server of the site is heard
 	servers  []peers.ServerID // that are heard
 }
 
-// sites are the sites that take part in the founding, by name. Two quorums share a site, and a server in that site.
+// sites are the sites that take part in the bootstrap, by name. Two quorums share a site, and a server in that site.
 type sites map[string]*site
 
 // survey returns the sites as this server sees them now. It leaves out the sites of leaf nodes, so the result lacks the own
 // site if that has one. sure is false if further sites with JetStream may appear soon.
-func (f *Founder) survey(others []peers.ServerID) (all sites, sure bool) {
-	all = sites{f.options.Site: {expected: f.expected, servers: []peers.ServerID{f.id.Server}}}
+func (b *Bootstrapper) survey(others []peers.ServerID) (all sites, sure bool) {
+	all = sites{b.options.Site: {expected: b.expected, servers: []peers.ServerID{b.id.Server}}}
 	for _, peer := range others {
-		s := f.heard[peer]
+		s := b.heard[peer]
 		if all[s.Site] == nil {
 			all[s.Site] = new(site)
 		}
 		at := all[s.Site]
 		at.servers = append(at.servers, peer)
-		if at.expected = max(at.expected, len(at.servers)); s.Site != f.options.Site {
+		at.expected = max(at.expected, len(at.servers))
+		if s.Site != b.options.Site {
 			at.expected = max(at.expected, s.Expected)
 		}
 	}
 	sure = true
-	if f.options.Gateways != nil {
-		for _, g := range f.options.Gateways() {
+	if b.options.Gateways != nil {
+		for _, g := range b.options.Gateways() {
 			if all[g.Name] == nil && g.Without {
 				sure = false
 			} else if all[g.Name] == nil {
@@ -45,12 +46,12 @@ func (f *Founder) survey(others []peers.ServerID) (all sites, sure bool) {
 		sure = sure && len(all) > 1
 	}
 	for _, peer := range others {
-		if s := f.heard[peer]; s.Leaf {
+		if s := b.heard[peer]; s.Leaf {
 			delete(all, s.Site)
 		}
 	}
-	if f.leaf {
-		delete(all, f.options.Site)
+	if b.leaf {
+		delete(all, b.options.Site)
 	}
 	return all, sure
 }
