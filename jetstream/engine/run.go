@@ -108,6 +108,9 @@ func (e *Engine) Start(app func(*Shard) App) {
 		if app != nil {
 			s.app = app(s)
 		}
+		if checker, ok := s.app.(interface{ SetOwnerCheck(func()) }); ok {
+			checker.SetOwnerCheck(s.checkOwner)
+		}
 	}
 	e.look() // the disk may be full before the first message
 	if s := e.options.Scheduler; s != nil {

@@ -41,6 +41,12 @@ func (s *Shard) Now() int64 { return s.leaders.Now() }
 // Wall returns the wall time of the present turn, in Unix nanoseconds.
 func (s *Shard) Wall() int64 { return s.leaders.Wall() }
 
+// SetOwnerCheck takes the function behind CheckOwner. The engine calls it at its start.
+func (s *Shard) SetOwnerCheck(check func()) { s.checkOwner = check }
+
+// CheckOwner panics in builds tagged invariants if the caller neither runs nor holds the shard.
+func (s *Shard) CheckOwner() { s.checkOwner() }
+
 // SetHasReplicas says whether the shard has data of a cluster. Only then does a full log refuse messages.
 func (s *Shard) SetHasReplicas(has bool) { s.hasReplicas = has }
 

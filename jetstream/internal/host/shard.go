@@ -41,6 +41,8 @@ type Shard struct {
 	engine *engine.Shard
 	inbox  inbox
 
+	checkOwner func() // see SetOwnerCheck
+
 	// Owned by the shard.
 	output  *output.Set
 	queue   output.Queue // for work that belongs to no served stream

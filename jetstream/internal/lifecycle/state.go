@@ -106,6 +106,7 @@ var transitions = invariant.Transitions[state]{
 
 // enter is the only writer of r.state.
 func (r *Replica) enter(next state) {
+	r.shard.CheckOwner()
 	transitions.Enter(&r.state, next)
 }
 
