@@ -25,8 +25,6 @@ system_account: SYS
 func as(user string) nats.Option { return nats.UserInfo(user, "x") }
 
 // Services and streams of one account are used in another one, with a route in between.
-//
-// TestImports covers R44 R45.
 func TestImports(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{top: accounts}, func(t *testing.T, a, b *node) string {
@@ -77,8 +75,6 @@ func TestImports(t *testing.T) {
 }
 
 // Every server answers in the system account, and connections of an account count in the whole cluster.
-//
-// TestSystemAccount covers R50 M8.7.
 func TestSystemAccount(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{top: accounts}, func(t *testing.T, a, b *node) string {
@@ -146,8 +142,6 @@ func ping(t *testing.T, nc *nats.Conn, subject string) (names []string) {
 }
 
 // A trace continues on the other server.
-//
-// TestTraces covers R49 M10.6.
 func TestTraces(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{}, func(t *testing.T, a, b *node) string {

@@ -15,8 +15,6 @@ import (
 
 // A server may keep the addresses for clients to itself. Then clients at the port for routes find no way, and those of other servers do not hear of
 // it. A reload changes this.
-//
-// TestNoAdvertise covers 1.26 8.3 R21.
 func TestNoAdvertise(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {
@@ -51,8 +49,6 @@ func TestNoAdvertise(t *testing.T) {
 }
 
 // A server that is going to end tells its clients where to go. Those of other servers lose its address, and go nowhere.
-//
-// TestClientsOfLameDuck covers 8.13 R20.
 func TestClientsOfLameDuck(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{top: "lame_duck_grace_period: 2s, lame_duck_duration: 30s"}, func(t *testing.T, a, b *node) string {
@@ -96,8 +92,6 @@ func TestClientsOfLameDuck(t *testing.T) {
 }
 
 // The name of a cluster can change by a reload, on one server after the other.
-//
-// TestNewName covers 8.1.
 func TestNewName(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs[1:3] {

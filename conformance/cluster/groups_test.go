@@ -30,8 +30,6 @@ func counts(t *testing.T, n int, subs []*nats.Subscription) []int {
 
 // Each member of a queue group gets its share of the messages, in whatever order and on whatever server members have joined. Each of
 // many groups gets all messages, however long their names are together.
-//
-// TestFairGroups covers 2.11 2.13 2.14 R36 R39.
 func TestFairGroups(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{top: accounts}, func(t *testing.T, a, b *node) string {

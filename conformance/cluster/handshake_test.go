@@ -12,8 +12,6 @@ import (
 )
 
 // What two servers say first, on both sides of a connection.
-//
-// TestFirstLines covers 1.22 1.24 1.25 R8 N8.2.
 func TestFirstLines(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {

@@ -18,8 +18,6 @@ import (
 )
 
 // The handshakes of all modes of compression end as those of two reference servers do.
-//
-// TestCompression covers 7.12.
 func TestCompression(t *testing.T) {
 	t.Parallel()
 	for _, modes := range [][2]string{{"off", "s2_fast"}, {"accept", "accept"}, {"accept", "s2_auto"}, {"s2_better", "accept"}, {"s2_auto", "s2_best"}} {
@@ -73,8 +71,6 @@ func modesOf(t *testing.T, n *node, configured string) []string {
 
 // When subscriptions to a few subjects come and go on many connections, the other server knows in the end which
 // ones are left.
-//
-// TestInterestConverges covers 2.5.
 func TestInterestConverges(t *testing.T) {
 	t.Parallel()
 	seed := harness.Seed(t)
@@ -136,8 +132,6 @@ func TestInterestConverges(t *testing.T) {
 
 // A cluster of three changes its servers one by one, from one kind to the other, while clients publish and
 // request. Clients only see that they connect again.
-//
-// TestRollingChange covers X2.
 func TestRollingChange(t *testing.T) {
 	t.Parallel()
 	for _, seats := range [][2]harness.Seat{{harness.Reference, harness.Peregrine}, {harness.Peregrine, harness.Reference}} {
@@ -219,8 +213,6 @@ func TestHostilePeers(t *testing.T) {
 }
 
 // A server that stops reading slows its publishers down, and is disconnected. The memory for it has a bound.
-//
-// TestPeerStopsReading covers R51.
 func TestPeerStopsReading(t *testing.T) {
 	t.Parallel()
 	n := start(t, harness.Peregrine, "a", settings{cluster: `write_deadline: "2s"`})

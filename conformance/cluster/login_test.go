@@ -37,8 +37,6 @@ func TestTLS(t *testing.T) {
 }
 
 // A server with a wrong password is no part of the cluster until a reload gives it the right one.
-//
-// TestRoutePassword covers R7.
 func TestRoutePassword(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{}, func(t *testing.T, a, b *node) string {

@@ -43,8 +43,6 @@ func exchange(t *testing.T, a, b *node, users ...string) {
 
 // Servers with pools of different sizes open the larger number of routes, and one for each account that has its own. Reloads change
 // both. All accounts have their messages in the end.
-//
-// TestPools covers 1.6 8.5 R1 R2 R3 R4 R23 M2.2 M2.3 M3.5 M3.1.
 func TestPools(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {
@@ -86,8 +84,6 @@ func TestPools(t *testing.T) {
 }
 
 // One connection of a pool breaks. It is opened again, with the interest of its accounts, although the others live on.
-//
-// TestOneRouteBreaks covers 1.2 1.3 1.8 R6 R19.
 func TestOneRouteBreaks(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {
@@ -150,8 +146,6 @@ func TestOneRouteBreaks(t *testing.T) {
 }
 
 // Bytes of a route may arrive in pieces of any size.
-//
-// TestPieces covers X6.
 func TestPieces(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs[1:] {
@@ -188,8 +182,6 @@ func TestPieces(t *testing.T) {
 }
 
 // Compression makes the bytes of repetitive messages fewer, for all kinds of routes.
-//
-// TestCompressedBytes covers 2.16 R15.
 func TestCompressedBytes(t *testing.T) {
 	t.Parallel()
 	for name, s := range map[string]string{"pool": "pool_size: 3", "account": many, "one": "pool_size: -1"} {

@@ -11,8 +11,6 @@ import (
 )
 
 // Messages in every form and size cross a route once.
-//
-// TestMessages covers R40 R41.
 func TestMessages(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{}, func(t *testing.T, a, b *node) string {
@@ -53,8 +51,6 @@ func TestMessages(t *testing.T) {
 }
 
 // A request that follows its subscription at once gets its answer.
-//
-// TestRequests covers R38.
 func TestRequests(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{}, func(t *testing.T, a, b *node) string {
@@ -85,8 +81,6 @@ func TestRequests(t *testing.T) {
 }
 
 // Two servers that know a third one, or the second of a chain, find each other, also with TLS and a password.
-//
-// TestGossip covers 1.1 2.9 R35.
 func TestGossip(t *testing.T) {
 	t.Parallel()
 	const p, r = harness.Peregrine, harness.Reference
@@ -142,8 +136,6 @@ func TestGossip(t *testing.T) {
 }
 
 // When the members of a queue group on one server leave, those of the other server answer all requests.
-//
-// TestMembersLeave covers 2.12 R37.
 func TestMembersLeave(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{}, func(t *testing.T, a, b *node) string {

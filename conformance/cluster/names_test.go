@@ -35,8 +35,6 @@ func info(t *testing.T, s *harness.Server) (out map[string]any) {
 
 // Servers with the same name, or in clusters with different names, stay apart and say why. A server without a name for its
 // cluster has one, and takes over that of another server.
-//
-// TestNames covers 1.16 1.17 1.18 R10 R11 R12.
 func TestNames(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {
@@ -77,8 +75,6 @@ func TestNames(t *testing.T) {
 }
 
 // A server that finds itself behind an address in its list does not mind. The password of the address is in no log.
-//
-// TestRouteToItself covers 1.15 R13.
 func TestRouteToItself(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
@@ -101,8 +97,6 @@ func TestRouteToItself(t *testing.T) {
 }
 
 // A server does not start if its port for routes is taken.
-//
-// TestRoutePortTaken covers 1.21.
 func TestRoutePortTaken(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
@@ -117,8 +111,6 @@ func TestRoutePortTaken(t *testing.T) {
 
 // Other servers dial the address that a server advertises, also those that hear of it from a third one. Clients that come to
 // the port for routes find the one for clients.
-//
-// TestAdvertisedAddress covers 1.20 1.26 R9 R18 R21.
 func TestAdvertisedAddress(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {

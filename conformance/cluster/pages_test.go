@@ -22,8 +22,6 @@ func names(v any) (all []string) {
 }
 
 // What the pages of both servers, and the system account, tell about routes.
-//
-// TestPages covers 1.27 M2.1 M2.7 M3.2 M3.3 M3.4 M8.1 M8.2.
 func TestPages(t *testing.T) {
 	t.Parallel()
 	s := settings{top: accounts, cluster: "ping_interval: \"200ms\", ping_max: 1000\n  authorization { user: u, password: hidden }\n  permissions { import: { deny: \"no.>\" } }"}
@@ -125,8 +123,6 @@ func TestConnectURLsInVarz(t *testing.T) {
 }
 
 // A server that does not answer is disconnected, and comes back with its interest.
-//
-// TestFrozenServer covers R22.
 func TestFrozenServer(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{cluster: "ping_interval: \"500ms\", ping_max: 2"}, func(t *testing.T, a, b *node) string {

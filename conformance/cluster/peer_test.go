@@ -14,8 +14,6 @@ import (
 )
 
 // Permissions of routes may name only one direction, and allow or deny. Each has its effect on what the other server is told, and on what it is sent.
-//
-// TestKindsOfPermissions covers 2.17 R42.
 func TestKindsOfPermissions(t *testing.T) {
 	t.Parallel()
 	for name, rule := range map[string]string{
@@ -50,8 +48,6 @@ func TestKindsOfPermissions(t *testing.T) {
 
 // What a server of another make may do: write verbs in small letters, put blanks and unknown fields into its lines, and talk about other clusters to
 // a server that has no links to any, or about unknown accounts.
-//
-// TestTolerance covers 3.19 R48 X7.
 func TestTolerance(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
@@ -74,8 +70,6 @@ func TestTolerance(t *testing.T) {
 }
 
 // However many accounts import a stream, other servers are told one interest in the account that exports it, and send each message once.
-//
-// TestSharedImport covers 9.2.
 func TestSharedImport(t *testing.T) {
 	t.Parallel()
 	var top strings.Builder
@@ -110,8 +104,6 @@ func TestSharedImport(t *testing.T) {
 }
 
 // The first server decides whether a message is traced. The others trace the same ones.
-//
-// TestSampledTraces covers 10.9 M9.4.
 func TestSampledTraces(t *testing.T) {
 	t.Parallel()
 	const top = "accounts { A { users: [{user: a, password: x}], msg_trace: {dest: traces, sampling: 50} }, SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS"
@@ -155,8 +147,6 @@ func TestSampledTraces(t *testing.T) {
 }
 
 // A client that does not read is disconnected. The record of its connection has the reason and its subscriptions, and no server remembers its interest.
-//
-// TestSlowClient covers 2.20.
 func TestSlowClient(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {
@@ -198,8 +188,6 @@ func TestSlowClient(t *testing.T) {
 }
 
 // The tools of operators list both servers, whatever kind they are of.
-//
-// TestTools covers X10.
 func TestTools(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{top: accounts}, func(t *testing.T, a, b *node) string {
@@ -225,8 +213,6 @@ func TestTools(t *testing.T) {
 }
 
 // The result of a measured request tells why there was no answer, and each request has one result.
-//
-// TestLatencyStatus covers 9.11.
 func TestLatencyStatus(t *testing.T) {
 	t.Parallel()
 	const top = `
@@ -291,8 +277,6 @@ system_account: SYS
 }
 
 // A server that knows no traces gets traced messages, but not those that are only traced.
-//
-// TestOldServersAndTraces covers M10.5 10.3.
 func TestOldServersAndTraces(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
@@ -325,8 +309,6 @@ func TestOldServersAndTraces(t *testing.T) {
 }
 
 // A route that takes its output too late is counted. It works again later, in the same connection or in a new one.
-//
-// TestSlowRoute covers 2.21.
 func TestSlowRoute(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []string{"retry", "close"} {

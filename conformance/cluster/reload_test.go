@@ -13,8 +13,6 @@ import (
 )
 
 // The login of routes, their list, their compression and their permissions follow a reload.
-//
-// TestReloads covers 8.2 8.3 8.4 8.7 8.8.
 func TestReloads(t *testing.T) {
 	t.Parallel()
 	const top = "accounts { A { users: [{user: exp, password: x}] } }"
@@ -102,8 +100,6 @@ func TestReloads(t *testing.T) {
 }
 
 // An account gets a route of its own, and loses it, on one server after the other. Its messages cross in the end, each once.
-//
-// TestAccountMoves covers 8.6 R5.
 func TestAccountMoves(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {

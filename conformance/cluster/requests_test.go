@@ -21,8 +21,6 @@ func owed(t *testing.T, n *node, account string) int {
 }
 
 // Requests that nobody answers are forgotten when their time is over, and when the server of those who asked has left.
-//
-// TestUnansweredRequests covers 9.4.
 func TestUnansweredRequests(t *testing.T) {
 	t.Parallel()
 	const top = `
@@ -64,8 +62,6 @@ accounts {
 }
 
 // Two requests with the same reply subject are measured each by itself, although the answers cross.
-//
-// TestLatencyOfEqualReplies covers 9.13.
 func TestLatencyOfEqualReplies(t *testing.T) {
 	t.Parallel()
 	const top = `
@@ -121,8 +117,6 @@ system_account: SYS
 }
 
 // Accounts may use each other's services and streams. A message comes once to everybody, and never returns.
-//
-// TestMutualImports covers 9.7.
 func TestMutualImports(t *testing.T) {
 	t.Parallel()
 	const top = `
@@ -167,8 +161,6 @@ accounts {
 }
 
 // The answer of a service is traced on its way back as well: each server tells once of the request, and once of the answer.
-//
-// TestTracedAnswers covers 10.10 M10.12 M10.13.
 func TestTracedAnswers(t *testing.T) {
 	t.Parallel()
 	const top = `
@@ -240,8 +232,6 @@ system_account: SYS
 }
 
 // A traced message is dropped if its events must not go where it says. Behind a service import, that is a subject below _R_.
-//
-// TestTraceBeyondPermissions covers M10.14.
 func TestTraceBeyondPermissions(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {

@@ -14,8 +14,6 @@ import (
 )
 
 // Much interest is told again after all routes have broken, and the end of it as well.
-//
-// TestMuchInterest covers R52.
 func TestMuchInterest(t *testing.T) {
 	t.Parallel()
 	const n = 100_000
@@ -54,8 +52,6 @@ func TestMuchInterest(t *testing.T) {
 }
 
 // A server ends without a warning and comes back, several times. Each time, messages go to the clients there again, each once and in order.
-//
-// TestServerReturns covers R19.
 func TestServerReturns(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs[1:3] {
@@ -103,8 +99,6 @@ func TestServerReturns(t *testing.T) {
 }
 
 // A server chooses the level of compression by the round trip time, and changes it when that changes. The routes stay.
-//
-// TestCompressionFollowsDelay covers 7.13 R16.
 func TestCompressionFollowsDelay(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs[1:] {

@@ -18,8 +18,6 @@ import (
 
 // Three nats-servers become three Peregrines, one by one, with the commands in docs/migrating.md: each keeps its file and its ports. The files are those
 // in packaging/, and a leaf node of the cluster works on meanwhile. No request fails, except those that are under way while their connection closes.
-//
-// TestUpgrade covers X1.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	example := func(name string) string {

@@ -19,8 +19,6 @@ func dialRoute(n *node) (*nats.Conn, error) {
 
 // Clients hear of other servers when they come and go, unless they speak the first version of the protocol. An address that two
 // servers have is told once, and stays until both are gone.
-//
-// TestClientURLs covers 2.18 2.19.
 func TestClientURLs(t *testing.T) {
 	t.Parallel()
 	const shared = "client_advertise: \"127.0.0.1:1\""

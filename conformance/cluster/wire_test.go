@@ -115,8 +115,6 @@ func (v *visitor) heard() {
 }
 
 // Subscriptions of clients become one line per subject, and one per member of a queue group.
-//
-// TestInterestLines covers 2.1 2.2 2.3 2.4 R30 R31 R32 R17.
 func TestInterestLines(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
@@ -203,8 +201,6 @@ func TestInterestLines(t *testing.T) {
 }
 
 // A server that joins is told all interest, whatever the limit for the output of clients is. When it leaves, only its own interest is forgotten.
-//
-// TestInterestOfNewServers covers 2.6 2.7.
 func TestInterestOfNewServers(t *testing.T) {
 	t.Parallel()
 	const top = "max_payload: 512\nmax_pending: 1024\naccounts { A { users: [{user: a, password: x}] }, B { users: [{user: b, password: x}] } }"
@@ -254,8 +250,6 @@ func TestInterestOfNewServers(t *testing.T) {
 }
 
 // Interest ends in the account that the line names, whatever others have the same subject.
-//
-// TestInterestByAccount covers 2.8 R43.
 func TestInterestByAccount(t *testing.T) {
 	t.Parallel()
 	var top strings.Builder
@@ -286,8 +280,6 @@ func TestInterestByAccount(t *testing.T) {
 
 // A message of another server reaches plain subscribers, and one member of each group that it names. One for another server
 // is sent once, without headers if that server does not know them.
-//
-// TestMessageLines covers 2.9 2.10 2.15 R33 R34.
 func TestMessageLines(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
@@ -346,8 +338,6 @@ func TestMessageLines(t *testing.T) {
 }
 
 // Repeated interest counts once, and a server that repeats its id gets no second route.
-//
-// TestRepetitions covers 1.23 N8.3.
 func TestRepetitions(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {

@@ -12,8 +12,6 @@ import (
 )
 
 // One configured gateway is enough: the clusters of a chain find each other.
-//
-// TestDiscovery covers 3.1 G1.
 func TestDiscovery(t *testing.T) {
 	t.Parallel()
 	for _, seats := range [][3]harness.Seat{{r, r, r}, {p, p, p}, {r, p, r}, {p, r, p}} {
@@ -52,8 +50,6 @@ func TestReturn(t *testing.T) {
 }
 
 // Clusters with a wrong password, an unknown name or the name of another server stay outside.
-//
-// TestRefused covers G18 G25.
 func TestRefused(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -203,8 +199,6 @@ func keys(v any) (all []string) {
 }
 
 // Servers of other clusters answer in the system account, and services of one account are used in another one.
-//
-// TestAccounts covers G17.
 func TestAccounts(t *testing.T) {
 	t.Parallel()
 	const top = `

@@ -13,8 +13,6 @@ import (
 )
 
 // Messages in every form cross once, in both directions.
-//
-// TestMessages covers 3.24.
 func TestMessages(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{}, func(t *testing.T, a, b *node) string {
@@ -53,8 +51,6 @@ func TestMessages(t *testing.T) {
 
 // A request that follows its subscription at once gets its answer, although the other cluster has not heard of the
 // subscription yet. The service sees the plain reply subject, and may ask back the same way.
-//
-// TestRequests covers 3.32 G15.
 func TestRequests(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{}, func(t *testing.T, a, b *node) string {
@@ -129,8 +125,6 @@ func TestGroups(t *testing.T) {
 
 // Two clusters of two servers each behave like one server: whoever subscribes gets each message once, and
 // requests find a service anywhere. It does not matter whether the account has a route of its own, or all share one.
-//
-// TestClusters covers 3.31 G2 G13.
 func TestClusters(t *testing.T) {
 	t.Parallel()
 	for i, seats := range [][4]harness.Seat{{r, r, r, r}, {p, p, p, p}, {p, r, p, r}, {r, p, r, p}, {p, p, r, r}} {

@@ -10,8 +10,6 @@ import (
 )
 
 // What /gatewayz shows with each parameter, on both sides.
-//
-// TestPages covers M4.1 M4.2 M4.3 M4.4 M4.5 M4.8.
 func TestPages(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{}, func(t *testing.T, a, b *node) string {
@@ -56,8 +54,6 @@ func TestPages(t *testing.T) {
 }
 
 // A list of clusters may have the own one, which is not dialled. Addresses in it may lead nowhere if the other cluster dials.
-//
-// TestListOfClusters covers 3.2 3.4 3.6 M2.6.
 func TestListOfClusters(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {
@@ -95,8 +91,6 @@ func TestListOfClusters(t *testing.T) {
 }
 
 // A server ends although it is still dialling others of all kinds.
-//
-// TestStopWhileDialling covers 3.3.
 func TestStopWhileDialling(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {

@@ -14,8 +14,6 @@ import (
 )
 
 // A stranger at the port for other clusters is refused, whatever it says first, and the server works on.
-//
-// TestStrangers covers 3.17 G20.
 func TestStrangers(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
@@ -49,8 +47,6 @@ func TestStrangers(t *testing.T) {
 
 // A server before 2.9 does not tell all of its interest. It gets each message until it answers that it does not want the
 // subject, or the account.
-//
-// TestOldCluster covers 3.28 M4.6 G7.
 func TestOldCluster(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {

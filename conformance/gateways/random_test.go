@@ -32,8 +32,6 @@ func (l *listener) matches(subject string) bool {
 }
 
 // Two clusters with a leaf node each behave like one server, whatever clients subscribe to and wherever they publish. Links break between the rounds.
-//
-// TestRandomWorld covers X3 X4.
 func TestRandomWorld(t *testing.T) {
 	t.Parallel()
 	for _, seats := range [][6]harness.Seat{{p, p, p, p, p, p}, {p, r, r, p, p, r}, {r, p, p, r, r, p}} {

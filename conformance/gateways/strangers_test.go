@@ -20,8 +20,6 @@ import (
 
 // An address in the list of clusters may lead to a port for clients or for servers of the same cluster, or to another cluster. The server tries
 // again and again, and is linked when the right cluster answers.
-//
-// TestWrongAddress covers 3.5 G19.
 func TestWrongAddress(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
@@ -61,8 +59,6 @@ func shortened(line string) string {
 }
 
 // A server that only accepts clusters in its list does not dial others either when it hears of them.
-//
-// TestUnknownClusters covers 3.15.
 func TestUnknownClusters(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {
@@ -83,8 +79,6 @@ func TestUnknownClusters(t *testing.T) {
 }
 
 // A cluster that says nothing is neither spoken to nor waited for without end, on whichever side.
-//
-// TestSilentCluster covers 3.16.
 func TestSilentCluster(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
@@ -114,8 +108,6 @@ func TestSilentCluster(t *testing.T) {
 
 // A name can belong to servers of two clusters that have no link with each other. It is found when one of them has a link with another server of
 // the first one's cluster.
-//
-// TestSameNameElsewhere covers 3.20.
 func TestSameNameElsewhere(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {
@@ -152,8 +144,6 @@ func join(t *testing.T, n *node, id, more string) *harness.Peer {
 
 // Two servers of a cluster can advertise the same address. Other clusters are told it once, and lose it when both have gone. A second route of a
 // server, which is refused, changes nothing.
-//
-// TestSharedAddress covers 3.8 3.9.
 func TestSharedAddress(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
@@ -188,8 +178,6 @@ func TestSharedAddress(t *testing.T) {
 }
 
 // Another cluster may have interest in an account that this server must ask for. It does not have to wait for the answer.
-//
-// TestSlowResolver covers 3.30.
 func TestSlowResolver(t *testing.T) {
 	t.Parallel()
 	operator, _ := nkeys.CreateOperator()

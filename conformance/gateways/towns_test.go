@@ -32,8 +32,6 @@ func urlsOf(t *testing.T, n *node, cluster string) (all []string) {
 
 // A server follows the addresses of another cluster, and goes on to the next server when the one that it is linked with ends. Interest on any
 // server counts, until the last one has gone.
-//
-// TestServersOfCluster covers 3.7 3.21 3.22 G2 G6 G11 G22 G23 M2.5.
 func TestServersOfCluster(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs {
@@ -89,8 +87,6 @@ func TestServersOfCluster(t *testing.T) {
 
 // Members of a queue group in the own cluster have all messages. Without them, those of other clusters have them, and a group that only one
 // cluster has is served there.
-//
-// TestThreeClusters covers G8 G10 G21.
 func TestThreeClusters(t *testing.T) {
 	t.Parallel()
 	for _, seats := range [][3]harness.Seat{{r, r, r}, {p, p, p}, {p, r, r}, {r, p, r}} {
@@ -163,8 +159,6 @@ func TestThreeClusters(t *testing.T) {
 }
 
 // If two other clusters have members of a queue group, the one with the shorter way has all messages.
-//
-// TestNearestCluster covers 3.25 G9.
 func TestNearestCluster(t *testing.T) {
 	t.Parallel()
 	for _, seat := range harness.Seats {
@@ -210,8 +204,6 @@ func TestNearestCluster(t *testing.T) {
 }
 
 // Users and operators hear of the connections in all clusters.
-//
-// TestConnectionsEverywhere covers 3.36 3.37 3.39 G26 M8.6.
 func TestConnectionsEverywhere(t *testing.T) {
 	t.Parallel()
 	const top = "accounts { A { users: [{user: a, password: x}] }, B { users: [{user: b, password: x}] }, SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS"

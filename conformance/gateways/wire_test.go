@@ -102,8 +102,6 @@ func (v *caller) until(nc *nats.Conn) (all []string) {
 
 // A cluster tells another one its interest: groups first, once for all their members, and plain subjects once. A server that has dialled
 // and tells interest loses its link; so does one that was dialled and sends messages.
-//
-// TestLines covers 3.16 3.18 3.27 G3 G4 G5 N8.4 N8.5.
 func TestLines(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
@@ -154,8 +152,6 @@ func TestLines(t *testing.T) {
 
 // An answer to a subject that begins to exist with the request comes back, and everybody who listens to that subject at the service's
 // cluster has it once. A message with a wrong subject does no harm.
-//
-// TestAnswers covers 3.23 3.33 G12.
 func TestAnswers(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{}, func(t *testing.T, a, b *node) string {
@@ -221,8 +217,6 @@ func accept(t *testing.T, ln net.Listener) *harness.Peer {
 
 // The subject for the answer to a request names this server while other clusters may not know the inbox. That of an old inbox crosses as it is.
 // Nothing else crosses. A server that was dialled and sends a message loses its link.
-//
-// TestReplySubjects covers 3.34 G6 G14 N8.5.
 func TestReplySubjects(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
@@ -259,8 +253,6 @@ func TestReplySubjects(t *testing.T) {
 }
 
 // A link to another cluster that takes its output too late is counted by the server that sends. It works again later.
-//
-// TestSlowGateway covers 3.38.
 func TestSlowGateway(t *testing.T) {
 	t.Parallel()
 	for _, seats := range pairs[:2] {
@@ -277,8 +269,6 @@ func TestSlowGateway(t *testing.T) {
 }
 
 // A server tells its interest from the start. So more than a thousand unwanted subjects get no answer, and change no mode.
-//
-// TestUnwantedSubjects covers 3.29 M4.7.
 func TestUnwantedSubjects(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {

@@ -38,7 +38,7 @@ func durable(name string, members ...string) string {
 func TestAccounts(t *testing.T) {
 	t.Parallel()
 	compare(t, []example{
-		{"A1 a size of 0 allows nothing, -1 and none are chosen by the server", func(p *player) {
+		{"a size of 0 allows nothing, -1 and none are chosen by the server", func(p *player) {
 			p.start("jetstream { max_mem: 0, max_file: 0 }")
 			p.api("", "STREAM.CREATE.S", stream)
 			p.api("", "STREAM.CREATE.S", with(stream, `"max_bytes":1`))
@@ -49,7 +49,7 @@ func TestAccounts(t *testing.T) {
 			p.start("jetstream { max_mem: -1 }")
 			p.api("", "STREAM.CREATE.M", with(memStream, `"max_bytes":1000`))
 		}},
-		{"A2 an account without JetStream is told so", func(p *player) {
+		{"an account without JetStream is told so", func(p *player) {
 			p.start(accounts(room, "enabled"))
 			p.api("b", "INFO", "")
 			p.api("b", "STREAM.CREATE.S", stream)
@@ -57,17 +57,17 @@ func TestAccounts(t *testing.T) {
 			p.api("b", "CONSUMER.INFO.S.C", "")
 			p.api("a", "INFO", "")
 		}},
-		{"A3 the system account cannot have JetStream", func(p *player) {
+		{"the system account cannot have JetStream", func(p *player) {
 			p.refused(accounts(room, "enabled") + "system_account: A")
 		}},
-		{"A4 what accounts may use together has to fit the server", func(p *player) {
+		{"what accounts may use together has to fit the server", func(p *player) {
 			p.refused(accounts(room, "{ max_mem: 2M }"))
 			p.refused(accounts(room, "{ max_file: 11M }"))
 			p.refused(strings.Replace(accounts(room, "{ max_file: 6M }"), "{user: b, password: x}] }", "{user: b, password: x}], jetstream { max_file: 6M } }", 1))
 			p.start(accounts(room, "{ max_mem: 1M, max_file: 10M }"))
 			p.api("a", "INFO", "")
 		}},
-		{"A5 a limit of 0 forbids a kind of storage", func(p *player) {
+		{"a limit of 0 forbids a kind of storage", func(p *player) {
 			p.start(accounts(room, "{ disk: 0, mem: 1000 }"))
 			p.api("a", "STREAM.CREATE.S", stream)
 			p.api("a", "STREAM.CREATE.M", memStream)
@@ -76,7 +76,7 @@ func TestAccounts(t *testing.T) {
 			p.api("a", "STREAM.CREATE.S", stream)
 			p.api("a", "STREAM.CREATE.M", memStream)
 		}},
-		{"A6 a reload changes the JetStream of accounts under their clients", func(p *player) {
+		{"a reload changes the JetStream of accounts under their clients", func(p *player) {
 			p.start(accounts(room, "enabled"))
 			p.make("a", "STREAM.CREATE.S", stream)
 			p.publish("a", "s.1", 3)
@@ -90,11 +90,11 @@ func TestAccounts(t *testing.T) {
 			p.publish("a", "s.1", 1)
 			p.api("a", "STREAM.CREATE.M", memStream)
 		}},
-		{"A7 sizes take suffixes", func(p *player) {
+		{"sizes take suffixes", func(p *player) {
 			p.start(accounts("max_mem: 2GB, max_file: 2GB", "{ mem: 1G, disk: 1GB, max_streams: 1k, consumers: 2Ki }"))
 			p.api("a", "INFO", "")
 		}},
-		{"A8 repeating a create at the limit succeeds", func(p *player) {
+		{"repeating a create at the limit succeeds", func(p *player) {
 			p.start(accounts(room, "{ max_streams: 1, max_consumers: 1 }"))
 			for range 2 {
 				p.api("a", "STREAM.CREATE.S", stream)
@@ -103,7 +103,7 @@ func TestAccounts(t *testing.T) {
 			p.api("a", "STREAM.CREATE.M", memStream)
 			p.api("a", "CONSUMER.CREATE.S.D", durable("D"))
 		}},
-		{"A9 the smaller limit of consumers counts for each stream", func(p *player) {
+		{"the smaller limit of consumers counts for each stream", func(p *player) {
 			p.start(accounts(room, "{ max_consumers: 2 }"))
 			p.make("a", "STREAM.CREATE.S", with(stream, `"max_consumers":1`))
 			p.make("a", "STREAM.CREATE.T", `{"name":"T","subjects":["t"]}`)
@@ -112,7 +112,7 @@ func TestAccounts(t *testing.T) {
 				p.api("a", "CONSUMER.CREATE.T."+name, strings.Replace(durable(name), `"S"`, `"T"`, 1))
 			}
 		}},
-		{"A10 an account uses what its streams hold", func(p *player) {
+		{"an account uses what its streams hold", func(p *player) {
 			p.start(accounts(room, "enabled"))
 			p.make("a", "STREAM.CREATE.S", with(stream, `"retention":"workqueue"`))
 			p.make("a", "STREAM.CREATE.M", memStream)
@@ -128,7 +128,7 @@ func TestAccounts(t *testing.T) {
 			p.make("a", "STREAM.DELETE.S", "")
 			p.api("a", "INFO", "")
 		}},
-		{"A11 reservations follow max_bytes", func(p *player) {
+		{"reservations follow max_bytes", func(p *player) {
 			p.start(accounts(room, "enabled"))
 			for _, bytes := range []string{"1000", "500", "2000", "-1", "0", "3000"} {
 				request := "UPDATE"
@@ -143,7 +143,7 @@ func TestAccounts(t *testing.T) {
 			p.api("a", "INFO", "")
 			p.page("/jsz", "reserved_storage")
 		}},
-		{"A12 max_bytes may grow to the limit of account and server", func(p *player) {
+		{"max_bytes may grow to the limit of account and server", func(p *player) {
 			p.start(accounts(room, "{ max_file: 1000 }"))
 			p.make("a", "STREAM.CREATE.S", with(stream, `"max_bytes":500`))
 			p.api("a", "STREAM.UPDATE.S", with(stream, `"max_bytes":1000`))
@@ -153,25 +153,25 @@ func TestAccounts(t *testing.T) {
 			p.api("a", "STREAM.UPDATE.S", with(stream, `"max_bytes":10000000`))
 			p.api("a", "STREAM.UPDATE.S", with(stream, `"max_bytes":10000001`))
 		}},
-		{"A13 one server has one replica", func(p *player) {
+		{"one server has one replica", func(p *player) {
 			p.start(accounts(room, "enabled"))
 			p.api("a", "STREAM.CREATE.S", with(stream, `"num_replicas":3`))
 			p.make("a", "STREAM.CREATE.S", stream)
 			p.api("a", "STREAM.UPDATE.S", with(stream, `"num_replicas":3`))
 			p.api("a", "STREAM.INFO.S", "")
 		}},
-		{"A14 the server limits the duplicate window", func(p *player) {
+		{"the server limits the duplicate window", func(p *player) {
 			p.start(`jetstream { max_mem: 1M, max_file: 1M, limits { duplicate_window: "1m" } }`)
 			p.api("", "STREAM.CREATE.S", stream)
 			p.api("", "STREAM.UPDATE.S", with(stream, `"duplicate_window":90000000000`))
 		}},
-		{"A15 the server limits the batch of a pull", func(p *player) {
+		{"the server limits the batch of a pull", func(p *player) {
 			p.start(`jetstream { max_mem: 1M, max_file: 1M, limits { max_request_batch: 250 } }`)
 			p.make("", "STREAM.CREATE.S", stream)
 			p.api("", "CONSUMER.CREATE.S.C", durable("C"))
 			p.api("", "CONSUMER.CREATE.S.D", durable("D", `"max_batch":251`))
 		}},
-		{"A16 server and account limit pending acks", func(p *player) {
+		{"server and account limit pending acks", func(p *player) {
 			p.start(accounts(room+`, limits { max_ack_pending: 1000 }`, "{ max_ack_pending: 2000 }"))
 			p.make("a", "STREAM.CREATE.S", stream)
 			p.api("a", "CONSUMER.CREATE.S.C", durable("C"))
@@ -181,7 +181,7 @@ func TestAccounts(t *testing.T) {
 			p.api("a", "CONSUMER.CREATE.S.D", durable("D"))
 			p.api("a", "CONSUMER.CREATE.S.D", durable("D", `"max_ack_pending":501`))
 		}},
-		{"A17 disk operations at a time are from 4 to 8192", func(p *player) {
+		{"disk operations at a time are from 4 to 8192", func(p *player) {
 			p.refused("jetstream { max_concurrent_io: 3 }")
 			p.refused("jetstream { max_concurrent_io: 8193 }")
 			p.start("jetstream { max_concurrent_io: 4, max_mem: 1M, max_file: 1M }")

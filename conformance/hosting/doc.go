@@ -2,6 +2,6 @@
 // what accounts may use, what a reload changes, and what monitoring shows.
 //
 // Each case plays one script in both seats, and the two transcripts have to be equal. The
-// name of a case begins with the numbers of the behaviours that it covers, such as A4;
-// covered_test.go has their groups, and says where others are tested.
+// name of a case states its behaviour, and ends with the NATS ADR of its feature if there is one.
+// covered_test.go lists related tests of other packages.
 package hosting

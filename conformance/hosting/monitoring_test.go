@@ -30,7 +30,7 @@ func busy(p *player, more string) {
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
 	compare(t, []example{
-		{"Y8 Y14 jsz1 jsz3 jsz4 jsz5 details of accounts, streams and consumers on request", func(p *player) {
+		{"details of accounts, streams and consumers on request", func(p *player) {
 			busy(p, "")
 			for _, query := range []string{"", "?accounts=true", "?streams=true", "?consumers=true", "?config=true", "?consumers=true&config=true", "?acc=A", "?acc=A&streams=true",
 				"?acc=A&consumers=true", "?acc=A&consumers=true&config=true", "?acc=Z", "?acc=S", "?raft=true", "?acc=A&consumers=true&raft=true",
@@ -39,7 +39,7 @@ func TestMonitoring(t *testing.T) {
 				p.page("/jsz" + query)
 			}
 		}},
-		{"jsz6 jsz over NATS", func(p *player) {
+		{"jsz over NATS", func(p *player) {
 			busy(p, "")
 			for _, body := range []string{"", `{"accounts":true}`, `{"account":"A","streams":true}`, `{"account":"A","consumer":true,"config":true}`, `{"accounts":true,"limit":1,"offset":1}`, `{"account":"Z"}`} {
 				p.ask("s", "$SYS.REQ.SERVER.PING.JSZ", body)
@@ -60,7 +60,7 @@ func TestMonitoring(t *testing.T) {
 			p.ask("s", "$SYS.REQ.ACCOUNT.S.JSZ", "")
 			p.ask("s", "$JS.API.INFO", "")
 		}},
-		{"Y10 configuration, use and limits in varz", func(p *player) {
+		{"configuration, use and limits in varz", func(p *player) {
 			busy(p, `, sync_interval: "3s", domain: hub, unique_tag: "az:", limits { max_ack_pending: 5000, max_request_batch: 6, max_ha_assets: 7, duplicate_window: "1h", batch { max_msgs: 8 } }`)
 			p.page("/varz", "jetstream")
 			p.page("/jsz")
@@ -79,7 +79,7 @@ func TestMonitoring(t *testing.T) {
 			busy(p, "")
 			p.part("s", "$SYS.REQ.SERVER.PING.STATSZ", "statsz", "jetstream")
 		}},
-		{"Y9 jsz8 jsz9 mirrors and sources, and the consumers that serve them", func(p *player) {
+		{"mirrors and sources, and the consumers that serve them", func(p *player) {
 			p.start("jetstream { " + room + " }")
 			p.make("", "STREAM.CREATE.S", stream)
 			p.publish("", "s.1", 3)
@@ -94,14 +94,14 @@ func TestMonitoring(t *testing.T) {
 			p.api("", "STREAM.INFO.S", "")
 			p.api("", "CONSUMER.NAMES.S", "")
 		}},
-		{"jsz11 accounts of operators have a key and a name", func(p *player) {
+		{"accounts of operators have a key and a name", func(p *player) {
 			p.start(p.realm(room))
 			p.push("A", storage(-1, -1), func(c *jwt.AccountClaims) { c.Tags.Add("t:1") })
 			p.eventually("a", "STREAM.CREATE.S", stream, `"did_create": true`)
 			p.page("/jsz?acc=" + p.id("A") + "&streams=true")
 			p.page("/jsz?accounts=true", "account_details")
 		}},
-		{"Y11 healthz2 healthz3 what a check names has to be there", func(p *player) {
+		{"what a check names has to be there", func(p *player) {
 			busy(p, "")
 			for _, query := range []string{"", "account=A", "account=A&stream=S", "account=A&stream=S&consumer=C", "stream=S", "account=A&consumer=C", "account=Z", "account=S", "account=A&stream=Z",
 				"account=A&stream=S&consumer=Z", "js-enabled-only=true", "js-server-only=true", "js-meta-only=true", "js-enabled=true", "js-server-only=x"} {
@@ -112,7 +112,7 @@ func TestMonitoring(t *testing.T) {
 				p.ask("s", "$SYS.REQ.SERVER.PING.HEALTHZ", body)
 			}
 		}},
-		{"Y12 accounts whose time is over do not make a server unhealthy", func(p *player) {
+		{"accounts whose time is over do not make a server unhealthy", func(p *player) {
 			p.start(p.realm(room))
 			p.push("A", storage(-1, -1))
 			p.eventually("a", "STREAM.CREATE.S", stream, `"did_create": true`)
@@ -121,7 +121,7 @@ func TestMonitoring(t *testing.T) {
 			p.page("/healthz?account=" + p.id("A"))
 			p.page("/healthz?details=true&account=" + p.id("A"))
 		}},
-		{"healthz1 JetStream that a reload has switched off, or never was there", func(p *player) {
+		{"JetStream that a reload has switched off, or never was there", func(p *player) {
 			p.start("jetstream { " + room + " }")
 			p.make("", "STREAM.CREATE.S", stream)
 			p.reload("jetstream: false")
@@ -133,7 +133,7 @@ func TestMonitoring(t *testing.T) {
 			p.api("", "STREAM.INFO.S", "")
 			p.page("/healthz")
 		}},
-		{"Y3 Y4 Y5 requests about an account", func(p *player) {
+		{"requests about an account", func(p *player) {
 			p.start("jetstream { " + room + " }")
 			for i, subject := range []string{"foo.*", "foo-1.22", "bar", "bar.>"} {
 				p.make("", fmt.Sprint("STREAM.CREATE.S", i), fmt.Sprintf(`{"name":"S%d","subjects":[%q]}`, i, subject))
@@ -145,7 +145,7 @@ func TestMonitoring(t *testing.T) {
 				p.note("%d streams", strings.Count(string(m.Data), `"config"`))
 			}
 		}},
-		{"Y6 counts of subjects follow deletes and purges, also after a restart", func(p *player) {
+		{"counts of subjects follow deletes and purges, also after a restart", func(p *player) {
 			p.start("jetstream { " + room + " }")
 			p.make("", "STREAM.CREATE.S", stream)
 			for i := range 9 {
@@ -163,7 +163,7 @@ func TestMonitoring(t *testing.T) {
 			p.make("", "STREAM.PURGE.S", "")
 			show()
 		}},
-		{"Y7 a consumer has no last activity before its first use", func(p *player) {
+		{"a consumer has no last activity before its first use", func(p *player) {
 			busy(p, "")
 			p.make("a", "CONSUMER.CREATE.S.D", durable("D"))
 			p.api("a", "CONSUMER.INFO.S.D", "")
@@ -172,7 +172,7 @@ func TestMonitoring(t *testing.T) {
 			p.request("a", m.Reply, "")
 			p.api("a", "CONSUMER.INFO.S.D", "")
 		}},
-		{"Y13 an answer may be larger than a payload may be", func(p *player) {
+		{"an answer may be larger than a payload may be", func(p *player) {
 			p.start("max_payload: 4K\njetstream { " + room + " }")
 			p.make("", "STREAM.CREATE.S", stream)
 			for i := range 300 {
@@ -181,7 +181,7 @@ func TestMonitoring(t *testing.T) {
 			m := p.request("", "$JS.API.STREAM.INFO.S", `{"subjects_filter":">"}`)
 			p.note("%d subjects", strings.Count(string(m.Data), "a-long-subject"))
 		}},
-		{"Y1 another account hears advisories through an import", func(p *player) {
+		{"another account hears advisories through an import", func(p *player) {
 			p.start(strings.Replace(shared(`{stream: "$JS.EVENT.>"}`, `{stream: {account: A, subject: "$JS.EVENT.>"}}`), "system_account", "#", 1))
 			events := p.subscribe("b", "$JS.EVENT.ADVISORY.STREAM.>")
 			audits := p.subscribe("b", "$JS.EVENT.ADVISORY.API")
@@ -199,7 +199,7 @@ func (p *player) part(user, subject string, names ...string) {
 	p.note("%s %v\n%s", subject, names, p.json(member(p, m.Data, names...)))
 }
 
-// TestHiddenConsumers covers Y9: consumers that serve mirrors have a list of their own.
+// TestHiddenConsumers checks that consumers that serve mirrors have a list of their own.
 func TestHiddenConsumers(t *testing.T) {
 	t.Parallel()
 	p := newPlayer(t, harness.Peregrine)
@@ -216,7 +216,7 @@ func TestHiddenConsumers(t *testing.T) {
 	}
 }
 
-// TestSilentLeader covers jsz6: over NATS a server without JetStream leads nothing and does
+// TestSilentLeader checks that over NATS a server without JetStream leads nothing and does
 // not answer.
 func TestSilentLeader(t *testing.T) {
 	t.Parallel()

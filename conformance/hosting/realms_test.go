@@ -24,7 +24,7 @@ accounts {
 func TestRealms(t *testing.T) {
 	t.Parallel()
 	compare(t, []example{
-		{"Z1 tiers limit streams by their replicas", func(p *player) {
+		{"tiers limit streams by their replicas", func(p *player) {
 			p.start(p.realm(room))
 			tier := func(name string) func(*jwt.AccountClaims) {
 				return func(c *jwt.AccountClaims) {
@@ -45,7 +45,7 @@ func TestRealms(t *testing.T) {
 			p.api("a", "CONSUMER.CREATE.S.D", durable("D"))
 			p.page("/jsz?acc=" + p.id("A"))
 		}},
-		{"Z2 a token changes limits at once, also back", func(p *player) {
+		{"a token changes limits at once, also back", func(p *player) {
 			p.start(p.realm(room))
 			p.push("A", storage(1000, 1000))
 			p.eventually("a", "STREAM.CREATE.S", with(stream, `"max_bytes":1000`), `"did_create": true`)
@@ -56,7 +56,7 @@ func TestRealms(t *testing.T) {
 			p.eventually("a", "INFO", "", `"max_storage": 500`)
 			p.api("a", "STREAM.CREATE.U", `{"name":"U","subjects":["u"],"max_bytes":1}`)
 		}},
-		{"Z3 a token whose limits are all zero has no JetStream", func(p *player) {
+		{"a token whose limits are all zero has no JetStream", func(p *player) {
 			p.start(p.realm(room))
 			p.push("A", storage(-1, -1))
 			p.eventually("a", "STREAM.CREATE.S", stream, `"did_create": true`)
@@ -66,7 +66,7 @@ func TestRealms(t *testing.T) {
 			p.push("A", storage(-1, -1))
 			p.eventually("a", "STREAM.INFO.S", "", `"state"`)
 		}},
-		{"Z4 streams of accounts are served after a restart before anybody logs in", func(p *player) {
+		{"streams of accounts are served after a restart before anybody logs in", func(p *player) {
 			config := p.realm(room)
 			p.start(config)
 			p.push("A", storage(-1, -1))
@@ -78,7 +78,7 @@ func TestRealms(t *testing.T) {
 			p.page("/healthz?account=" + p.id("A") + "&stream=S")
 			p.api("a", "STREAM.INFO.S", "")
 		}},
-		{"Z5 imports reach streams that are there, until a reload takes them away", func(p *player) {
+		{"imports reach streams that are there, until a reload takes them away", func(p *player) {
 			const export, into = `{stream: "s.>"}, {service: "put.>"}`, `{service: {account: A, subject: "put.>"}, to: "far.>"}`
 			p.start(shared(export, ""))
 			p.make("a", "STREAM.CREATE.S", `{"name":"S","subjects":["put.>"]}`)
@@ -90,7 +90,7 @@ func TestRealms(t *testing.T) {
 			p.ask("b", "far.1", "hello")
 			p.api("a", "STREAM.INFO.S", "")
 		}},
-		{"Z6 the system account purges an account, and nobody else does", func(p *player) {
+		{"the system account purges an account, and nobody else does", func(p *player) {
 			p.start(p.realm(room))
 			p.push("A", storage(-1, -1))
 			p.eventually("a", "STREAM.CREATE.S", stream, `"did_create": true`)
@@ -103,7 +103,7 @@ func TestRealms(t *testing.T) {
 			p.make("a", "STREAM.CREATE.S", stream)
 			p.publish("a", "s.1", 1)
 		}},
-		{"Z7 another account pulls and acknowledges through imports", func(p *player) {
+		{"another account pulls and acknowledges through imports", func(p *player) {
 			p.start(shared(`{service: "$JS.API.>", response: stream}, {service: "$JS.ACK.>"}, {stream: "deliver.>"}`,
 				`{service: {account: A, subject: "$JS.API.>"}, to: "js.A.>"}, {service: {account: A, subject: "$JS.ACK.>"}}, {stream: {account: A, subject: "deliver.>"}}`))
 			p.make("a", "STREAM.CREATE.S", stream)
@@ -125,15 +125,15 @@ func TestRealms(t *testing.T) {
 			p.note("%s %s", m.Subject, m.Data)
 			p.ask("b", m.Reply, "+ACK")
 		}},
-		{"Z8 an account with JetStream has no other domain", func(p *player) {
+		{"an account with JetStream has no other domain", func(p *player) {
 			p.refused(accounts(room, "enabled") + `default_js_domain { A: "leaf" }`)
 		}},
-		{"Z10 domains are tokens of subjects", func(p *player) {
+		{"domains are tokens of subjects", func(p *player) {
 			for _, domain := range []string{"C.ORE", " ", "\\t", "*", "ACK"} {
 				p.refused(`jetstream { domain: "` + domain + `" }`)
 			}
 		}},
-		{"Z10 the API answers under its domain, and key-value buckets take values there", func(p *player) {
+		{"the API answers under its domain, and key-value buckets take values there", func(p *player) {
 			p.start(`jetstream { ` + room + `, domain: hub }`)
 			p.api("", "INFO", "")
 			p.ask("", "$JS.hub.API.INFO", "")
@@ -146,7 +146,7 @@ func TestRealms(t *testing.T) {
 			p.page("/jsz", "config")
 			p.page("/accountz?acc=$G", "account_detail", "mappings")
 		}},
-		{"I20 Z11 sizes of the server grow by a reload and do not shrink", func(p *player) {
+		{"sizes of the server grow by a reload and do not shrink", func(p *player) {
 			of := func(mem, file string) string { return "jetstream { max_mem: " + mem + ", max_file: " + file + " }" }
 			p.start(of("1M", "1M"))
 			p.reload(of("2M", "3M"))
@@ -161,14 +161,14 @@ func TestRealms(t *testing.T) {
 			p.reload(`jetstream { max_mem: 2M, max_file: 3M, store_dir: "$DIR/other" }`)
 			p.page("/jsz", "config")
 		}},
-		{"Z12 JetStream takes no connections of an account", func(p *player) {
+		{"JetStream takes no connections of an account", func(p *player) {
 			p.start(strings.Replace(accounts(room, "enabled"), "jetstream: enabled", "jetstream: enabled, limits { max_conn: 1 }", 1))
 			p.make("a", "STREAM.CREATE.S", stream)
 			p.make("a", "STREAM.CREATE.M", `{"name":"M","mirror":{"name":"S"}}`)
 			p.make("a", "CONSUMER.CREATE.S.C", durable("C", `"deliver_subject":"d"`))
 			p.publish("a", "s.1", 1)
 		}},
-		{"Z13 the system account is answered under a domain", func(p *player) {
+		{"the system account is answered under a domain", func(p *player) {
 			p.start(p.realm(room + ", domain: hub"))
 			p.ask("sys", "$JS.hub.API.INFO", "")
 			p.api("sys", "INFO", "")

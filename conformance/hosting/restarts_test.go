@@ -42,7 +42,7 @@ func fill(p *player) {
 func TestRestarts(t *testing.T) {
 	t.Parallel()
 	compare(t, []example{
-		{"X1 X3 a restart keeps messages, ids, consumers and what they wait for", func(p *player) {
+		{"a restart keeps messages, ids, consumers and what they wait for", func(p *player) {
 			p.start(plain)
 			fill(p)
 			all(p)
@@ -52,7 +52,7 @@ func TestRestarts(t *testing.T) {
 			p.ask("", "s.1", "again", "Nats-Msg-Id: one")
 			p.api("", "CONSUMER.INFO.S.gone", "")
 		}},
-		{"X2 X17 ephemeral consumers return, and push goes on", func(p *player) {
+		{"ephemeral consumers return, and push goes on", func(p *player) {
 			p.start(plain)
 			p.make("", "STREAM.CREATE.S", stream)
 			p.subscribe("", "d")
@@ -71,14 +71,14 @@ func TestRestarts(t *testing.T) {
 			}
 			p.api("", "CONSUMER.NAMES.S", "")
 		}},
-		{"X12 encryption comes over data in the clear", func(p *player) {
+		{"encryption comes over data in the clear (ADR-12)", func(p *player) {
 			p.start(plain)
 			fill(p)
 			p.stop()
 			p.start(locked("key: one"))
 			all(p)
 		}},
-		{"X23 messages whose time ran out while the server was down are gone", func(p *player) {
+		{"messages whose time ran out while the server was down are gone", func(p *player) {
 			p.start(plain)
 			p.make("", "STREAM.CREATE.S", with(stream, `"max_age":100000000,"duplicate_window":100000000`))
 			p.publish("", "s.1", 100)
@@ -87,7 +87,7 @@ func TestRestarts(t *testing.T) {
 			p.eventually("", "STREAM.INFO.S", "", `"messages": 0`)
 			p.ask("", "s.1", "hello")
 		}},
-		{"X21 an emptied stream keeps its place", func(p *player) {
+		{"an emptied stream keeps its place", func(p *player) {
 			p.start(plain)
 			p.make("", "STREAM.CREATE.S", stream)
 			p.publish("", "s.1", 4)
@@ -100,7 +100,7 @@ func TestRestarts(t *testing.T) {
 	})
 }
 
-// TestNothingReadable covers X9: whoever has the disk learns no name, subject or payload.
+// TestNothingReadable checks that whoever has the disk learns no name, subject or payload.
 func TestNothingReadable(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
@@ -132,7 +132,7 @@ func TestNothingReadable(t *testing.T) {
 	})
 }
 
-// TestKeys covers X10 and X19 for Peregrine alone: nats-server 2.15.3 loses consumers and brings
+// TestKeys changes keys and ciphers on Peregrine alone: nats-server 2.15.3 loses consumers and brings
 // deleted messages back when the cipher changes, and starts without a key that it needs.
 func TestKeys(t *testing.T) {
 	t.Parallel()

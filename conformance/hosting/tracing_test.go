@@ -42,7 +42,7 @@ func TestTracing(t *testing.T) {
 	t.Parallel()
 	const server = "jetstream { " + room + " }"
 	compare(t, []example{
-		{"trace7 trace10 a stream tells that it has stored the message, which asks for no more traces", func(p *player) {
+		{"a stream tells that it has stored the message, which asks for no more traces (ADR-41)", func(p *player) {
 			p.start(server)
 			p.make("", "STREAM.CREATE.S", with(stream, `"subject_transform":{"src":"s.a.*","dest":"s.b.{{wildcard(1)}}"}`))
 			p.trace("s.1", "", "hello")
@@ -53,7 +53,7 @@ func TestTracing(t *testing.T) {
 			p.headers("S", 2)
 			p.headers("S", 3)
 		}},
-		{"Y15 trace7 trace8 a message that is only traced is checked, not stored", func(p *player) {
+		{"a message that is only traced is checked, not stored (ADR-41)", func(p *player) {
 			p.start(server)
 			p.make("", "STREAM.CREATE.S", with(stream, `"max_msg_size":500,"allow_rollup_hdrs":false`))
 			p.request("", "s.1", "hello", "Nats-Msg-Id: one")
@@ -76,7 +76,7 @@ func TestTracing(t *testing.T) {
 				}
 			}
 		}},
-		{"trace9 nobody wants the message", func(p *player) {
+		{"nobody wants the message (ADR-41)", func(p *player) {
 			p.start(server)
 			p.make("", "STREAM.CREATE.S", with(stream, `"retention":"interest"`))
 			p.trace("s.1", "", "hello")

@@ -30,7 +30,7 @@ func TestBackups(t *testing.T) {
 	}
 }
 
-// TestOldArchives covers T3, AA6: both servers restore the same from archives that earlier
+// TestOldArchives checks that both servers restore the same from archives that earlier
 // versions of nats-server made. A stream continues after the messages that it has copied, although
 // their headers have the old form. Repeating its create succeeds.
 func TestOldArchives(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,7 +16,7 @@ var transcripts = flag.Bool("transcripts", false, "log what the reference answer
 
 // A behaviour is one case of a file in testdata/behaviour.
 type behaviour struct {
-	title   string // begins with the lines of the checklist that it shows
+	title   string
 	steps   []string
 	account string // options of its account
 	config  string // of a server of its own
@@ -34,8 +34,6 @@ func (b *behaviour) users(n int) (names []string) {
 	return names
 }
 
-var label = regexp.MustCompile(`^(?:[A-Z]+\d+(?:-\d+)? )+`)
-
 // readBehaviours returns the cases of a file.
 func readBehaviours(t *testing.T, path string) []*behaviour {
 	t.Helper()
@@ -51,8 +49,8 @@ func readBehaviours(t *testing.T, path string) []*behaviour {
 		switch {
 		case trimmed == "" || strings.HasPrefix(line, "#"):
 		case begins:
-			if !label.MatchString(title) {
-				t.Fatalf("%s:%d: the case shows no line of the checklist", path, i+1)
+			if slices.ContainsFunc(list, func(other *behaviour) bool { return other.title == title }) {
+				t.Fatalf("%s:%d: another case has this title", path, i+1)
 			}
 			b = &behaviour{title: strings.ReplaceAll(title, "/", "-")}
 			list = append(list, b)

@@ -39,8 +39,7 @@ func TestRestarts(t *testing.T) {
 	playBoth(t, readCases(t, "testdata/restarts.txt"))
 }
 
-// stepCase is a part of a script: a title that begins with the numbers of what it shows, and
-// steps.
+// stepCase is a part of a script: a title that states the behaviour, and steps.
 type stepCase struct {
 	file, title string
 	lines       []string

@@ -1,14 +1,14 @@
 // Package jetstream compares the JetStream of both servers over the network.
 //
-// testdata/behaviour has short scripts. Each names the lines of the checklist of JetStream's
-// behaviour that it tests. Both servers take the same steps, and all answers must be equal.
+// testdata/behaviour has short scripts. A title states the behaviour, and ends with the NATS ADR
+// of the feature if there is one. Both servers take the same steps, and all answers must be equal.
 // streams.txt explains the steps.
 //
 // testdata/requests has tables of requests with the answers of nats-server 2.15.3; the first lines
 // of default.txt explain their format. The configuration of the server is next to each table. Both
 // servers must answer as recorded.
 //
-//	go test ./jetstream -run Behaviour/streams/B4   some cases
+//	go test ./jetstream -run Behaviour//ADR-50      some cases
 //	go test ./jetstream -v -transcripts             the answers of nats-server
 //	go test ./jetstream -record                     writes all answers of the tables again
 //	go test ./jetstream -table FILE                 plays another table, such as a random one

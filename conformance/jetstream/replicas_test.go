@@ -223,10 +223,10 @@ func TestThreeServersAnswerRequests(t *testing.T) {
 
 // otherInACluster are the beginnings of the titles of cases that take no part.
 var otherInACluster = []string{
-	"A3 the system account", "A4 accounts can not", "A17 max_concurrent_io", // they start a single server
-	"A13 there are no replicas", "AA3 AA4 requests", // they are about a single server
-	"V3 V5 refused restores",                                              // its limit has no room for three replicas
-	"R4-15 messages are not republished to", "Y15 a message that is only", // the log line and the hop depend on the leader
+	"the system account", "accounts can not", "max_concurrent_io", // they start a single server
+	"there are no replicas", "requests that need a higher level", // they are about a single server
+	"refused restores",                                          // its limit has no room for three replicas
+	"messages are not republished to", "a message that is only", // the log line and the hop depend on the leader
 }
 
 // ownAnswers are requests of the tables that three Peregrines answer in their own way.

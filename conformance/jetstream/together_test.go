@@ -7,7 +7,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// TestEqualCreates covers AA8: many clients that make the same stream and consumer at once all
+// TestEqualCreates checks that many clients that make the same stream and consumer at once all
 // succeed, and there is one of each.
 func TestEqualCreates(t *testing.T) {
 	t.Parallel()

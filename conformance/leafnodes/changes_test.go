@@ -12,8 +12,6 @@ import (
 )
 
 // Two servers that are leaf nodes of each other find the loop, whichever link comes up first. Without it, they are connected.
-//
-// TestLoopOfTwo covers 5.7 5.8 L10 L11.
 func TestLoopOfTwo(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -31,8 +29,6 @@ func TestLoopOfTwo(t *testing.T) {
 
 // Interest follows all changes: a server of the hub ends and returns, a route breaks, a leaf node comes late, members and subscribers leave. In the
 // end, none is left. The names of a cluster, an account, a group and a subject may be equal.
-//
-// TestInterestFollowsChanges covers 5.18 5.19 5.20 5.21 N8.6 X8.
 func TestInterestFollowsChanges(t *testing.T) {
 	t.Parallel()
 	const top = "accounts { same { users: [{user: u, password: x}] }, SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS\nno_auth_user: u"
@@ -127,8 +123,6 @@ func tells(t *testing.T, hub *site, line string) {
 }
 
 // A leaf node hears of clusters that are linked with its hub later.
-//
-// TestLateGateway covers 5.6.
 func TestLateGateway(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -149,8 +143,6 @@ func TestLateGateway(t *testing.T) {
 }
 
 // Deny lists of a remote and permissions of its user concern what their subjects match, no more.
-//
-// TestDenied covers 6.1 L9.
 func TestDenied(t *testing.T) {
 	t.Parallel()
 	const users = `authorization { users: [{user: u, password: x, permissions: %s}, {user: a, password: x}] }`
@@ -201,8 +193,6 @@ func TestDenied(t *testing.T) {
 
 // Lists that deny everything leave the link as it is. Answers need a permission to be published at the hub, and no deny list for what comes
 // in concerns them.
-//
-// TestAnswersOfLeafNodes covers 6.2 6.7 N8.7.
 func TestAnswersOfLeafNodes(t *testing.T) {
 	t.Parallel()
 	const users = `authorization { users: [{user: u, password: x, permissions: {publish: ["export.>", "end"]}}, {user: a, password: x}] }`

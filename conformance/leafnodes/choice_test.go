@@ -13,8 +13,6 @@ import (
 
 // A queue group has members everywhere: those near the publisher come first, and when they leave, the next ones. Plain subscribers have
 // each message once, and so has each other group.
-//
-// TestOrderOfChoice covers 5.12 5.14 5.15 5.5 L14 L17.
 func TestOrderOfChoice(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -67,8 +65,6 @@ func TestOrderOfChoice(t *testing.T) {
 }
 
 // Members behind two leaf nodes of one cluster get their share from each server of the hub, whichever servers they are connected to.
-//
-// TestMembersOfOneCluster covers 5.13 L15.
 func TestMembersOfOneCluster(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -96,8 +92,6 @@ func TestMembersOfOneCluster(t *testing.T) {
 
 // An account is a leaf node of two accounts of one hub. Its requests reach the members of both according to their number, and none is lost
 // while members leave.
-//
-// TestTwoAccountsOfOneHub covers 4.16 5.16.
 func TestTwoAccountsOfOneHub(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -154,8 +148,6 @@ func TestTwoAccountsOfOneHub(t *testing.T) {
 }
 
 // Each leaf node decides, or its hub, whether it hears of the other ones. The hub reaches all.
-//
-// TestIsolation covers 5.24 5.25 L18 L23 M5.2 N8.10.
 func TestIsolation(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ hub, remote string }{

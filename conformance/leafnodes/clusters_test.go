@@ -12,8 +12,6 @@ import (
 
 // Two servers of one cluster are leaf nodes of two servers of another cluster. Everybody gets each message once, and
 // no message returns to the cluster that it comes from.
-//
-// TestClusters covers 5.9 5.10 L16.
 func TestClusters(t *testing.T) {
 	t.Parallel()
 	const p, r = harness.Peregrine, harness.Reference

@@ -13,8 +13,6 @@ import (
 )
 
 // Leaf nodes are connections of their account: events, /connz and the service that closes connections know them.
-//
-// TestConnections covers 4.24 4.26.
 func TestConnections(t *testing.T) {
 	t.Parallel()
 	const accounts = "accounts { A { users: [{user: a, password: a}] }, SYS { users: [{user: sys, password: sys}] } }\nsystem_account: SYS"

@@ -14,8 +14,6 @@ import (
 
 // The trace of a request ends where another account imports the service without allow_trace. A leaf node behind such an import gets the
 // message, and sends no event. Otherwise its event reaches the client that has asked for the trace.
-//
-// TestTracesEndAtImports covers 10.5.
 func TestTracesEndAtImports(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{
@@ -75,8 +73,6 @@ accounts {
 }
 
 // The same holds for streams. A leaf node of nats-server would continue the trace.
-//
-// TestTracesEndAtStreamImports covers 10.5.
 func TestTracesEndAtStreamImports(t *testing.T) {
 	t.Parallel()
 	hub := open(t, harness.Peregrine, "hub", plan{top: `

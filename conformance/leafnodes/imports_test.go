@@ -48,8 +48,6 @@ func (r *region) connect(t *testing.T, s *site, user string, options ...nats.Opt
 
 // Services and streams of another account are used from any server to any other one: within a cluster, across clusters, from and to leaf
 // nodes. The service learns which account asks, and nobody can pretend to be another one.
-//
-// TestImportsEverywhere covers 9.1 9.3 9.6 9.8 6.10 N8.9 R44 R45 G17 L21 L28.
 func TestImportsEverywhere(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -115,8 +113,6 @@ func TestImportsEverywhere(t *testing.T) {
 }
 
 // The time that a service takes is measured once for each request, wherever both sides are.
-//
-// TestLatencyEverywhere covers 9.10 9.12.
 func TestLatencyEverywhere(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -164,8 +160,6 @@ func TestLatencyEverywhere(t *testing.T) {
 }
 
 // A traced message has one event for each server on its way. Each event tells by its number which server has sent the message on.
-//
-// TestTracesEverywhere covers 10.1 10.2 10.4 M10.1 M10.3 M10.4.
 func TestTracesEverywhere(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -245,8 +239,6 @@ accounts {
 
 // Two clusters that are connected in one account, in different ones, or in both, exchange streams between their accounts. Each subscriber has
 // one copy of a message. With nats-server, two links bring some messages twice.
-//
-// TestStreamsOverSeveralLinks covers 5.23 9.7.
 func TestStreamsOverSeveralLinks(t *testing.T) {
 	t.Parallel()
 	script := func(t *testing.T, seat mix, want [4][4]int, remotes ...string) string {
@@ -308,8 +300,6 @@ func TestStreamsOverSeveralLinks(t *testing.T) {
 }
 
 // Subscribers of an imported stream have one copy of each message, on whatever server they are, and whether they are in a group or not.
-//
-// TestImportedStreams covers 5.17 5.22.
 func TestImportedStreams(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -345,8 +335,6 @@ func TestImportedStreams(t *testing.T) {
 }
 
 // A request to a mapped service of another account has one answer, although three connected servers have members of the service's group.
-//
-// TestMappedService covers 9.9.
 func TestMappedService(t *testing.T) {
 	t.Parallel()
 	const top = `
@@ -394,8 +382,6 @@ accounts {
 
 // A leaf node gets the streams that its account imports on the hub, also when a reload adds or removes the import. With nats-server, that
 // needs a new link.
-//
-// TestReloadedStreamImport covers 9.1.
 func TestReloadedStreamImport(t *testing.T) {
 	t.Parallel()
 	const none, some = "imports: [ ]", `imports: [ {stream: {account: X, subject: "s.>"}, prefix: p} ]`

@@ -16,8 +16,6 @@ import (
 )
 
 // A hub turns away leaf nodes of old versions, and closes the links of those that send too large messages.
-//
-// TestRulesOfHub covers 4.18 L12 L27.
 func TestRulesOfHub(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -50,8 +48,6 @@ func TestRulesOfHub(t *testing.T) {
 }
 
 // A hub that does not answer is disconnected, and the link comes back with it.
-//
-// TestFrozenHub covers L29.
 func TestFrozenHub(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -74,8 +70,6 @@ func TestFrozenHub(t *testing.T) {
 }
 
 // Clients of a leaf node without JetStream use consumers of the hub: the messages have their own subjects, and acknowledgements arrive.
-//
-// TestConsumersOfHub covers L19 L20.
 func TestConsumersOfHub(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{hub: `jetstream { domain: H, store_dir: "STORE" }`}, func(t *testing.T, p *pair) string {
@@ -130,8 +124,6 @@ func TestConsumersOfHub(t *testing.T) {
 }
 
 // Messages of one publisher stay in order on the way from a leaf node through two clusters to another one.
-//
-// TestOrder covers X5.
 func TestOrder(t *testing.T) {
 	t.Parallel()
 	const n = 30_000
@@ -159,8 +151,6 @@ func TestOrder(t *testing.T) {
 
 // A cluster whose servers are leaf nodes of two clusters that are linked gets one answer to a request. A member that may not have the subject does
 // not keep it from others.
-//
-// TestTwoWays covers 3.26 5.11.
 func TestTwoWays(t *testing.T) {
 	t.Parallel()
 	const top = "accounts { A { users: [{user: a, password: x}, {user: deaf, password: x, permissions: {subscribe: {deny: work}}}] }, SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS\nno_auth_user: a"
@@ -204,8 +194,6 @@ func TestTwoWays(t *testing.T) {
 }
 
 // A cluster of leaf nodes gets another name: the link is made again with it.
-//
-// TestClusterIsRenamed covers 4.19.
 func TestClusterIsRenamed(t *testing.T) {
 	t.Parallel()
 	for _, of := range seats {
@@ -233,8 +221,6 @@ func TestClusterIsRenamed(t *testing.T) {
 }
 
 // A leaf node that came over WebSocket learns where the other servers of the hub have that port.
-//
-// TestServersOverWebSocket covers 4.21 4.22 M1.1.
 func TestServersOverWebSocket(t *testing.T) {
 	t.Parallel()
 	top := func(types string) string {
@@ -275,8 +261,6 @@ accounts { A { users: [{user: anybody, password: x}, {user: l, password: x, allo
 
 // Leaf nodes that leave while they log in are not counted. nats-server is not asked, because it now and then
 // goes on counting one of them.
-//
-// TestLeavingDuringLogin covers N8.11.
 func TestLeavingDuringLogin(t *testing.T) {
 	t.Parallel()
 	hub, port := startHub(t, harness.Peregrine, settings{hubLeafNodes: "compression: off"})
@@ -297,8 +281,6 @@ func TestLeavingDuringLogin(t *testing.T) {
 }
 
 // Both kinds of servers write the same lines about their links.
-//
-// TestLogOfLinks covers N8.1.
 func TestLogOfLinks(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {

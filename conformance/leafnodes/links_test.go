@@ -182,8 +182,6 @@ func sortLines(text string) string {
 }
 
 // A reload disables a remote, and enables it again.
-//
-// TestReload covers 4.27.
 func TestReload(t *testing.T) {
 	t.Parallel()
 	for _, of := range seats {

@@ -35,8 +35,6 @@ func attempt(t *testing.T, seat harness.Seat, hub *harness.Server, port, remote,
 }
 
 // Leaf nodes log in like clients, or with users of their own. Their account is that of the user.
-//
-// TestLogins covers 4.3 4.4 L5.
 func TestLogins(t *testing.T) {
 	t.Parallel()
 	key, err := nkeys.CreateUser()
@@ -78,8 +76,6 @@ func TestLogins(t *testing.T) {
 
 // With operators, a leaf node has a file with credentials, whatever ends its lines. A leaf node whose own account cannot be found tries again
 // and again.
-//
-// TestCredentials covers 4.5 4.7.
 func TestCredentials(t *testing.T) {
 	t.Parallel()
 	check := func(err error) {
@@ -133,8 +129,6 @@ func TestCredentials(t *testing.T) {
 
 // A leaf node learns the other servers of its hub, and goes there when the first one ends, but not to a server with another password, and not
 // if it may not use what it has learned. No log has the password.
-//
-// TestHubServerLost covers 4.6 4.20 L24 L25.
 func TestHubServerLost(t *testing.T) {
 	t.Parallel()
 	compareMixes(t, func(t *testing.T, seat mix) string {
@@ -181,8 +175,6 @@ func TestHubServerLost(t *testing.T) {
 }
 
 // The number of leaf nodes of an account has a limit, and a place that becomes free can be taken. Leaf nodes are connections, too.
-//
-// TestLeafLimit covers 4.25.
 func TestLeafLimit(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
@@ -204,8 +196,6 @@ func TestLeafLimit(t *testing.T) {
 }
 
 // Several remotes connect accounts with each other, each message once. A second server with the same name takes the place of the first.
-//
-// TestSeveralRemotes covers 4.14 4.15 L13.
 func TestSeveralRemotes(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{
@@ -264,8 +254,6 @@ func TestSeveralRemotes(t *testing.T) {
 }
 
 // A leaf node that is sent to a port for others says so, whatever the server tells others about its addresses.
-//
-// TestWrongPort covers 4.8 R9 G20.
 func TestWrongPort(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {

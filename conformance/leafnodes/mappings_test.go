@@ -13,8 +13,6 @@ import (
 
 // A reload of the hub changes which subjects it maps. Messages of the leaf node follow: those to the old subject stay at home, those to the new
 // one cross the link, and another target holds at once.
-//
-// TestMappingsOfHub covers 8.12.
 func TestMappingsOfHub(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{hub: "mappings { \"old.*\": \"first.$1\" }"}, func(t *testing.T, p *pair) string {
@@ -46,8 +44,6 @@ func TestMappingsOfHub(t *testing.T) {
 }
 
 // A group behind a leaf node counts as many subscribers as it has members.
-//
-// TestCountedMembers covers M1.4.
 func TestCountedMembers(t *testing.T) {
 	t.Parallel()
 	const top = "accounts { SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS"
@@ -71,8 +67,6 @@ func TestCountedMembers(t *testing.T) {
 }
 
 // A reload of the hub changes what its leaf node may do from the next link on. The present one keeps its permissions.
-//
-// TestPermissionsOfHub covers L26.
 func TestPermissionsOfHub(t *testing.T) {
 	t.Parallel()
 	hub := `accounts { A { users: [{user: u, password: x}, {user: leaf, password: x, permissions: { publish: { deny: "no.>" } }}] } }`

@@ -13,8 +13,6 @@ import (
 )
 
 // Both ends of a link show the same messages, and the options of remotes without secrets.
-//
-// TestPages covers M2.4 M2.7 M2.8 M5.1 M5.3 M5.4 M8.5 L1.
 func TestPages(t *testing.T) {
 	t.Parallel()
 	const top = "accounts { A { users: [{user: a, password: hidden}] }, B { users: [{user: b, password: x}] }, SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS"
@@ -94,8 +92,6 @@ func TestPages(t *testing.T) {
 }
 
 // A reload adds, removes and reorders remotes. Without a change, links and ports stay.
-//
-// TestReloadOfRemotes covers 4.17 4.27 8.10 8.11.
 func TestReloadOfRemotes(t *testing.T) {
 	t.Parallel()
 	const top = "accounts { A { users: [{user: a, password: x}] }, B { users: [{user: b, password: x}] } }"

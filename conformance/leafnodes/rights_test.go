@@ -13,8 +13,6 @@ import (
 )
 
 // A permission may concern one queue group of a subject. The other groups still get its messages.
-//
-// TestRightsOfGroups covers 6.8.
 func TestRightsOfGroups(t *testing.T) {
 	t.Parallel()
 	const users = `authorization { users: [{user: u, password: x, permissions: { subscribe: %s }}, {user: a, password: x}] }`
@@ -51,8 +49,6 @@ func TestRightsOfGroups(t *testing.T) {
 }
 
 // Clients of a leaf node use the JetStream of the hub without naming its domain, if default_js_domain has an empty one for their account.
-//
-// TestEmptyDefaultDomain covers 6.9.
 func TestEmptyDefaultDomain(t *testing.T) {
 	t.Parallel()
 	const empty = `default_js_domain { $G: "" }`
@@ -80,8 +76,6 @@ func TestEmptyDefaultDomain(t *testing.T) {
 
 // A leaf node without any permission to publish may still answer requests, if its user is allowed to, and those of another cluster, too. Other
 // messages do not leave it.
-//
-// TestAnswersToOtherClusters covers 6.6.
 func TestAnswersToOtherClusters(t *testing.T) {
 	t.Parallel()
 	const users = `
@@ -117,8 +111,6 @@ no_auth_user: a`
 }
 
 // A hub that has dialled its leaf node ends the link, too, if the leaf node sends a message without permission.
-//
-// TestViolationsAtDiallingHub covers 6.4.
 func TestViolationsAtDiallingHub(t *testing.T) {
 	t.Parallel()
 	harness.Compare(t, func(t *testing.T, seat harness.Seat) string {

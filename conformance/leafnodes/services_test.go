@@ -12,8 +12,6 @@ import (
 )
 
 // A server counts the subscribers on all servers of its cluster, and those of leaf nodes with all members of their queue groups.
-//
-// TestSubscribersAreCounted covers M1.4.
 func TestSubscribersAreCounted(t *testing.T) {
 	t.Parallel()
 	const top = `
@@ -54,8 +52,6 @@ no_auth_user: app
 
 // A service learns which account asks. Behind a link to a leaf node, that is the account of the leaf node. What a client writes about itself does
 // not cross an account boundary.
-//
-// TestRequestInfoOfLeafNodes covers 6.10 9.6.
 func TestRequestInfoOfLeafNodes(t *testing.T) {
 	t.Parallel()
 	const accounts = `
@@ -112,8 +108,6 @@ accounts {
 }
 
 // Requests to services of other accounts cross the link in both directions, also after a restart of either server.
-//
-// TestServicesAfterRestarts covers 9.8.
 func TestServicesAfterRestarts(t *testing.T) {
 	t.Parallel()
 	s := settings{relayed: true, remote: `url: "nats://exp:x@HUB"`, hub: `

@@ -27,7 +27,7 @@ func api(t *testing.T, nc *nats.Conn, endpoint, request string) (answer struct {
 	return answer
 }
 
-// TestBrokenLink covers T16: copies of streams of the hub are complete again after the link was
+// TestBrokenLink checks that copies of streams of the hub are complete again after the link was
 // broken. Copies of streams of the leaf node itself go on meanwhile. TestLinked of package origin shows
 // that these keep their consumers.
 func TestBrokenLink(t *testing.T) {
@@ -81,7 +81,7 @@ func TestBrokenLink(t *testing.T) {
 	})
 }
 
-// TestEqualNames covers Z9: both ends of a link may have the same name if their domains differ.
+// TestEqualNames checks that both ends of a link may have the same name if their domains differ.
 func TestEqualNames(t *testing.T) {
 	t.Parallel()
 	compare(t, settings{
@@ -106,7 +106,7 @@ func TestEqualNames(t *testing.T) {
 	})
 }
 
-// TestHealthOfStreams covers healthz4: all linked servers say whether they have a stream or a
+// TestHealthOfStreams checks that all linked servers say whether they have a stream or a
 // consumer. One does.
 func TestHealthOfStreams(t *testing.T) {
 	t.Parallel()

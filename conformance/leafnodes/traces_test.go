@@ -48,7 +48,7 @@ func traced(t *testing.T, nc *nats.Conn, sub *nats.Subscription, n int, header n
 	return events
 }
 
-// TestHops covers trace3 and trace4: a message goes through eight servers, over routes, a gateway and
+// TestHops checks that a message goes through eight servers, over routes, a gateway and
 // chains of leaf nodes. The hops of their traces show the way.
 //
 //	a2 ── a1 ══ b1 ── l5
@@ -135,7 +135,7 @@ func cutLast(hop string) (before, after string, found bool) {
 	return hop[:i], hop[i+1:], true
 }
 
-// TestTraceToOldServer covers trace5: a server that does not know traces gets the message, unless
+// TestTraceToOldServer checks that a server that does not know traces gets the message, unless
 // there should only be a trace. The event of the last server that knows them says so.
 func TestTraceToOldServer(t *testing.T) {
 	t.Parallel()

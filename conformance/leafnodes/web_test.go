@@ -39,8 +39,6 @@ func TestWebSocket(t *testing.T) {
 }
 
 // Leaf nodes reach their hub through an HTTP proxy that asks for a password. If the hub wants TLS, the remote must say so, too.
-//
-// TestProxy covers 4.28 4.30.
 func TestProxy(t *testing.T) {
 	t.Parallel()
 	for _, of := range seats[:2] {

@@ -38,8 +38,6 @@ func fields(t *testing.T, line string) (out map[string]any) {
 }
 
 // A stranger at the port for leaf nodes is refused, whatever it says first, and the server works on.
-//
-// TestStrangers covers 4.8 4.9 4.11 L30.
 func TestStrangers(t *testing.T) {
 	t.Parallel()
 	const guarded = "accounts { A { users: [{user: a, password: x}] } }"
@@ -141,8 +139,6 @@ func (m *member) heard() {
 }
 
 // The lines of a hub: about itself, about interest, and messages.
-//
-// TestLines covers 4.1 4.10 5.1 5.2 5.3 5.4 L7.
 func TestLines(t *testing.T) {
 	t.Parallel()
 	const top = "accounts { A { users: [{user: a, password: x}] }, SYS { users: [{user: sys, password: x}] } }\nsystem_account: SYS"
@@ -218,8 +214,6 @@ func TestLines(t *testing.T) {
 }
 
 // A leaf node that uses subjects without permission loses its link. Acknowledgements need a permission, too, or an open request.
-//
-// TestViolations covers 6.3 6.4 6.5 6.6 10.6 N8.8 L8.
 func TestViolations(t *testing.T) {
 	t.Parallel()
 	const top = `
@@ -300,8 +294,6 @@ func accept(t *testing.T, ln net.Listener) *harness.Peer {
 
 // A hub that is slow to greet is waited for as long as the configuration says, over WebSocket, too. One that never does is dialled again, and so
 // is a server that is no hub.
-//
-// TestSlowHub covers 4.12 4.23 L2.
 func TestSlowHub(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
@@ -350,8 +342,6 @@ func TestSlowHub(t *testing.T) {
 }
 
 // An address that two servers of a hub advertise is told to leaf nodes once, and stays until both have gone.
-//
-// TestSharedAddress covers 3.9.
 func TestSharedAddress(t *testing.T) {
 	t.Parallel()
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {

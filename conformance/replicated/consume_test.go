@@ -30,7 +30,7 @@ func (c *client) ending(sub *nats.Subscription) string {
 }
 
 var consuming = []behaviour{
-	{"6 acks out of order", func(c *client) {
+	{"acks out of order", func(c *client) {
 		c.create("")
 		c.durable("C", "")
 		c.fill(5, "a")
@@ -44,7 +44,7 @@ var consuming = []behaviour{
 			c.stands("C", step.want)
 		}
 	}},
-	{"6 the delivery count goes on, up to max_deliver", func(c *client) {
+	{"the delivery count goes on, up to max_deliver", func(c *client) {
 		c.create(`"retention":"interest"`)
 		c.durable("C", `"max_deliver":3,"ack_wait":500000000`)
 		c.fill(1, "a")
@@ -59,7 +59,7 @@ var consuming = []behaviour{
 		})
 		c.agree("1 1 1")
 	}},
-	{"6 the next leader redelivers after ack_wait", func(c *client) {
+	{"the next leader redelivers after ack_wait", func(c *client) {
 		c.create("")
 		c.durable("C", `"ack_wait":1000000000`)
 		c.fill(1, "a")
@@ -68,7 +68,7 @@ var consuming = []behaviour{
 		d := c.next("C")
 		c.equal("1 true", d.seq, d.count > 1)
 	}},
-	{"6 the next leader keeps the delay of a NAK", func(c *client) {
+	{"the next leader keeps the delay of a NAK", func(c *client) {
 		c.create("")
 		c.durable("C", "")
 		c.fill(2, "a")
@@ -79,7 +79,7 @@ var consuming = []behaviour{
 		c.equal("[2]", c.take("C", 1))
 		c.dry("C")
 	}},
-	{"6 an ack for an undelivered message moves nothing", func(c *client) {
+	{"an ack for an undelivered message moves nothing", func(c *client) {
 		c.create("")
 		c.durable("C", "")
 		c.fill(3, "a")
@@ -88,7 +88,7 @@ var consuming = []behaviour{
 		c.move(theConsumer)
 		c.stands("C", "1 1 0 2")
 	}},
-	{"6 removed messages leave the pending list", func(c *client) {
+	{"removed messages leave the pending list", func(c *client) {
 		c.create("")
 		c.durable("C", "")
 		c.fill(3, "a")
@@ -99,7 +99,7 @@ var consuming = []behaviour{
 		c.await("no pending message", func() error { return c.differs("0", c.about("C").AckPending) })
 		c.settle(d, "+ACK")
 	}},
-	{"6 open pulls end with the leader, the consumer and the stream", func(c *client) {
+	{"open pulls end with the leader, the consumer and the stream", func(c *client) {
 		c.create("")
 		c.durable("C", "")
 		sub := c.waiting()
@@ -112,7 +112,7 @@ var consuming = []behaviour{
 			c.equal("409", c.ending(sub)[:3])
 		}
 	}},
-	{"6 the start stays fixed", func(c *client) {
+	{"the start stays fixed", func(c *client) {
 		c.create("")
 		c.fill(4, "a", "b")
 		c.equal("2", c.durable("F", `"filter_subject":"§.b"`).Pending)
@@ -122,7 +122,7 @@ var consuming = []behaviour{
 		c.move(theConsumer)
 		c.equal("[5] [7]", c.take("C", 1), c.take("L", 1))
 	}},
-	{"6 a deliver group gets each message once", func(c *client) {
+	{"a deliver group gets each message once", func(c *client) {
 		c.create("")
 		member := c.listen("push.§", "workers")
 		c.durable("C", `"deliver_subject":"push.§","deliver_group":"workers"`)
@@ -134,7 +134,7 @@ var consuming = []behaviour{
 			c.settle(delivery{Msg: m}, "+ACK")
 		}
 	}},
-	{"6 the next leader removes an inactive consumer", func(c *client) {
+	{"the next leader removes an inactive consumer", func(c *client) {
 		c.create("")
 		c.durable("C", `"inactive_threshold":1000000000`)
 		c.durable("STAYS", `"inactive_threshold":3600000000000`)
@@ -143,7 +143,7 @@ var consuming = []behaviour{
 		c.move(theStream)
 		c.expect(10014, c.call("CONSUMER.INFO.§.C", ""))
 	}},
-	{"6 replicas of a consumer", func(c *client) {
+	{"replicas of a consumer", func(c *client) {
 		c.create(`"retention":"interest"`)
 		c.expect(10126, c.consumer("C", `"num_replicas":5`))
 		c.expect(10134, c.consumer("C", `"num_replicas":1`))
@@ -153,7 +153,7 @@ var consuming = []behaviour{
 		limits.durable("C", `"num_replicas":3`)
 		c.equal("1", limits.durable("C", `"num_replicas":1`).Config["num_replicas"])
 	}},
-	{"6 updates", func(c *client) {
+	{"updates of a consumer", func(c *client) {
 		c.create("")
 		c.durable("C", `"filter_subject":"§.a","max_ack_pending":1`)
 		c.fill(4, "a", "b")
@@ -167,7 +167,7 @@ var consuming = []behaviour{
 		c.expect(10148, c.call("CONSUMER.CREATE.§.C", `{"stream_name":"§","action":"create","config":{"durable_name":"C","ack_policy":"explicit"}}`))
 		c.expect(10149, c.call("CONSUMER.CREATE.§.D", `{"stream_name":"§","action":"update","config":{"durable_name":"D","ack_policy":"explicit"}}`))
 	}},
-	{"6 the next leader keeps a pause", func(c *client) {
+	{"the next leader keeps a pause", func(c *client) {
 		c.create("")
 		c.durable("C", "")
 		c.fill(1, "a")
@@ -181,7 +181,7 @@ var consuming = []behaviour{
 }
 
 var retaining = []behaviour{
-	{"7 the slowest consumer decides", func(c *client) {
+	{"the slowest consumer decides", func(c *client) {
 		c.create(`"retention":"interest"`)
 		c.durable("C", "")
 		c.durable("ALL", `"ack_policy":"all"`)
@@ -199,21 +199,21 @@ var retaining = []behaviour{
 		c.api("CONSUMER.DELETE.§.NONE", "")
 		c.agree("0 5 4")
 	}},
-	{"7 a narrower filter releases messages", func(c *client) {
+	{"a narrower filter releases messages", func(c *client) {
 		c.create(`"retention":"interest"`)
 		c.durable("C", "")
 		c.fill(4, "a", "b")
 		c.durable("C", `"filter_subject":"§.b"`)
 		c.agree("2 2 4")
 	}},
-	{"7 a work queue has one consumer for a subject", func(c *client) {
+	{"a work queue has one consumer for a subject", func(c *client) {
 		c.create(`"retention":"workqueue"`)
 		c.expect(10101, c.consumer("NEW", `"deliver_policy":"new"`))
 		made := c.race(10, func(i int) *nats.Msg { return c.consumer(fmt.Sprint("C", i), `"filter_subject":"§.a"`) })
 		c.equal("0:1 10100:9", tally(made))
 		c.await("one consumer", func() error { return c.differs("1", c.api("CONSUMER.LIST.§", "").Total) })
 	}},
-	{"7 a work queue keeps the messages of a deleted consumer", func(c *client) {
+	{"a work queue keeps the messages of a deleted consumer", func(c *client) {
 		c.create(`"retention":"workqueue"`)
 		c.durable("C", "")
 		c.fill(5, "a")

@@ -47,7 +47,7 @@ func (c *client) sources() (list []jetstream.StreamSourceInfo) {
 }
 
 var copying = []behaviour{
-	{"8 a mirror has the sequences, times and headers of its origin", func(c *client) {
+	{"a mirror has the sequences, times and headers of its origin (ADR-59)", func(c *client) {
 		c.create(`"allow_msg_ttl":true`)
 		c.fill(6, "a", "b")
 		c.api("STREAM.PURGE.§", `{"seq":3}`)
@@ -60,7 +60,7 @@ var copying = []behaviour{
 		c.equal(c.messages(), mirror.messages())
 		filtered.agree("3 4 8")
 	}},
-	{"8 a mirror ignores message ids, and a source skips duplicates", func(c *client) {
+	{"a mirror ignores message ids, and a source skips duplicates (ADR-59)", func(c *client) {
 		c.create(`"duplicate_window":100000000`)
 		c.await("the same id twice", func() error { return c.differs("2", c.publish("a", "", "Nats-Msg-Id: one").Seq) })
 		c.update("")
@@ -70,7 +70,7 @@ var copying = []behaviour{
 		c.mirrorOf("m", "").agree("3 1 3")
 		target.agree("2 1 2")
 	}},
-	{"5 a mirror that cannot store a message stays healthy", func(c *client) {
+	{"a mirror that cannot store a message stays healthy (ADR-59)", func(c *client) {
 		c.create("")
 		c.fill(1, "a")
 		c.publish("a", strings.Repeat("x", 1000))
@@ -82,7 +82,7 @@ var copying = []behaviour{
 		mirror.await("the last message", func() error { return c.differs("3", mirror.info().State.LastSeq) })
 		mirror.current()
 	}},
-	{"8 a purged target copies nothing twice", func(c *client) {
+	{"a purged target copies nothing twice (ADR-59)", func(c *client) {
 		c.create("")
 		target := c.sibling("s")
 		target.create(c.expand(`"sources":[{"name":"§"}]`))
@@ -94,7 +94,7 @@ var copying = []behaviour{
 		target.agree("1 4 4")
 		c.equal("new", string(target.messageAt(4).Message.Data))
 	}},
-	{"8 a target that scales up copies nothing twice and misses nothing", func(c *client) {
+	{"a target that scales up copies nothing twice and misses nothing (ADR-59)", func(c *client) {
 		c.create("")
 		target, mirror := c.sibling("s"), c.sibling("m")
 		copies := map[*client]string{target: c.expand(`"sources":[{"name":"§"}]`), mirror: c.expand(`"subjects":null,"mirror":{"name":"§"}`)}
@@ -120,7 +120,7 @@ var copying = []behaviour{
 			c.equal(string(c.messageAt(4+seq).Message.Data), string(target.messageAt(4+seq).Message.Data))
 		}
 	}},
-	{"8 a broken source leaves the others alone", func(c *client) {
+	{"a broken source leaves the others alone (ADR-59)", func(c *client) {
 		c.create("")
 		target, late := c.sibling("s"), c.sibling("late")
 		target.create(c.expand(`"sources":[{"name":"§"},{"name":"§far","external":{"api":"nobody.API","deliver":"nobody.deliver"}}]`))
@@ -131,7 +131,7 @@ var copying = []behaviour{
 		}
 		late.expect(10021, late.stream("CREATE", c.expand(`"sources":[{"name":"X","external":{"api":"$JS.API","deliver":"back"}}]`)))
 	}},
-	{"8 a source that comes back goes on, and a new one has its own start", func(c *client) {
+	{"a source that comes back goes on, and a new one has its own start (ADR-59)", func(c *client) {
 		c.create("")
 		target, other := c.sibling("s"), c.sibling("o")
 		other.create("")
@@ -147,7 +147,7 @@ var copying = []behaviour{
 		target.update(c.expand(`"sources":[{"name":"§"},{"name":"§o","opt_start_time":` + string(at) + `}]`))
 		target.agree("5 1 5")
 	}},
-	{"8 a source waits at a full subject", func(c *client) {
+	{"a source waits at a full subject (ADR-59)", func(c *client) {
 		c.create("")
 		target := c.sibling("s")
 		target.create(c.expand(`"sources":[{"name":"§"}],"discard":"new","discard_new_per_subject":true,"max_msgs_per_subject":1`))
@@ -156,7 +156,7 @@ var copying = []behaviour{
 		target.api("STREAM.PURGE.§", "")
 		target.holds("2 2 3")
 	}},
-	{"8 a work queue has one consumer for each source, beside its limits", func(c *client) {
+	{"a work queue has one consumer for each source, beside its limits (ADR-60)", func(c *client) {
 		c.create(`"retention":"workqueue","max_consumers":1`)
 		c.durable("C", `"filter_subject":"§.b"`)
 		target := c.sibling("s")
@@ -178,7 +178,7 @@ var copying = []behaviour{
 		target.api("STREAM.DELETE.§", "")
 		c.hasConsumers(1)
 	}},
-	{"8 a source uses the consumer that it names, and leaves it", func(c *client) {
+	{"a source uses the consumer that it names, and leaves it (ADR-60)", func(c *client) {
 		c.create(`"retention":"interest"`)
 		c.durable("C", `"deliver_subject":"push.§","ack_policy":"flow_control","ack_wait":0,"flow_control":true,"idle_heartbeat":1000000000,"max_ack_pending":100`)
 		target := c.sibling("s")
@@ -192,7 +192,7 @@ var copying = []behaviour{
 		c.equal("1", c.api("CONSUMER.NAMES.§", "").Total)
 		c.about("C")
 	}},
-	{"8 a mirror and a source in another account", func(c *client) {
+	{"a mirror and a source in another account (ADR-59)", func(c *client) {
 		c.create("")
 		n := sized(1000, 3000)
 		c.pour(n, func(int) *nats.Msg { return c.entry("a", "") })
@@ -203,7 +203,7 @@ var copying = []behaviour{
 		mirror.holds(fmt.Sprint(n, 1, n))
 		target.holds(fmt.Sprint(n, 1, n))
 	}},
-	{"8 ten origins into two replicas", func(c *client) {
+	{"ten origins into two replicas (ADR-59)", func(c *client) {
 		n, names := sized(200, 10_000), []string(nil)
 		for i := range 10 {
 			origin := c.sibling(fmt.Sprint("o", i))
@@ -214,7 +214,7 @@ var copying = []behaviour{
 		c.create(`"num_replicas":2,"sources":[` + strings.Join(names, ",") + `]`)
 		c.holds(fmt.Sprint(10*n, 1, 10*n))
 	}},
-	{"8 a mirror answers the direct gets of its origin", func(c *client) {
+	{"a mirror answers the direct gets of its origin (ADR-31)", func(c *client) {
 		c.create(`"allow_direct":true`)
 		c.fill(1, "a")
 		mirror := c.mirrorOf("m", "")

@@ -54,7 +54,7 @@ func (c *client) noMore(sub *nats.Subscription) {
 }
 
 var delivering = []behaviour{
-	{"4 consumers with one replica announce their leader", func(c *client) {
+	{"consumers with one replica announce their leader", func(c *client) {
 		for _, s := range []*client{c, c.sibling("single")} {
 			events := s.listen("$JS.EVENT.ADVISORY.CONSUMER.LEADER_ELECTED.§.C", "")
 			s.create(map[bool]string{false: `"num_replicas":1`}[s == c])
@@ -64,14 +64,14 @@ var delivering = []behaviour{
 			c.equal("C true", event.Consumer, event.Leader != "")
 		}
 	}},
-	{"6 each leader has the same positions and times", func(c *client) {
+	{"each leader has the same positions and times", func(c *client) {
 		want := c.busyConsumer()
 		for i := range 3 {
 			c.lead(theConsumer, i)
 			c.equal(want, c.activity("C"))
 		}
 	}},
-	{"6 an ack from before the stream was recreated moves nothing", func(c *client) {
+	{"an ack from before the stream was recreated moves nothing", func(c *client) {
 		c.create("")
 		c.durable("C", "")
 		c.fill(2, "a")
@@ -86,7 +86,7 @@ var delivering = []behaviour{
 		c.move(theConsumer)
 		c.equal("[2]", c.take("C", 1))
 	}},
-	{"6 a raised max_deliver counts only for new messages", func(c *client) {
+	{"a raised max_deliver counts only for new messages", func(c *client) {
 		c.create("")
 		c.durable("C", `"max_deliver":2`)
 		c.fill(1, "a")
@@ -102,7 +102,7 @@ var delivering = []behaviour{
 			c.settle(d, "-NAK")
 		}
 	}},
-	{"6 expired and displaced messages leave the pending list", func(c *client) {
+	{"expired and displaced messages leave the pending list", func(c *client) {
 		c.create(`"max_msgs":2`)
 		c.durable("C", "")
 		c.fill(2, "a")
@@ -115,7 +115,7 @@ var delivering = []behaviour{
 		c.settle(displaced, "+ACK")
 		c.settle(expired, "+ACK")
 	}},
-	{"6 the next leader keeps the step of a back-off", func(c *client) {
+	{"the next leader keeps the step of a back-off", func(c *client) {
 		c.create("")
 		c.expect(10116, c.consumer("C", `"max_deliver":1,"backoff":[1000000000,2000000000]`))
 		c.durable("C", `"max_deliver":5,"backoff":[100000000,3600000000000]`)
@@ -124,7 +124,7 @@ var delivering = []behaviour{
 		c.move(theConsumer)
 		c.equal("408", c.ending(c.pull("C", `{"batch":1,"expires":500000000}`))[:3])
 	}},
-	{"6 a change of the leader ends only open pulls", func(c *client) {
+	{"a change of the leader ends only open pulls", func(c *client) {
 		c.create("")
 		c.durable("C", "")
 		// A successor that gets its copy of a request late, or is not ready within a second, sends a needless status
@@ -148,7 +148,7 @@ var delivering = []behaviour{
 			return c.differs("0", needless)
 		})
 	}},
-	{"6 num_pending is right at once, during publishing and after a purge", func(c *client) {
+	{"num_pending is right at once, during publishing and after a purge", func(c *client) {
 		c.create("")
 		var wg sync.WaitGroup
 		writer := c.beside()
@@ -163,7 +163,7 @@ var delivering = []behaviour{
 		c.api("STREAM.PURGE.§", `{"filter":"§.odd","keep":7}`)
 		c.equal("7 307", c.durable("FEW", `"filter_subject":"§.odd"`).Pending, c.durable("ALL", "").Pending)
 	}},
-	{"6 a push consumer is bound behind a route, also after a failed delivery", func(c *client) {
+	{"a push consumer is bound behind a route, also after a failed delivery", func(c *client) {
 		c.create("")
 		c.equal("false", c.durable("C", `"deliver_subject":"push.§"`).PushBound)
 		far := c.beside()
@@ -175,7 +175,7 @@ var delivering = []behaviour{
 		c.must(stays.Unsubscribe())
 		c.await("the end of the binding", func() error { return c.differs("false", c.about("C").PushBound) })
 	}},
-	{"6 plain subscribers do not start a deliver group", func(c *client) {
+	{"plain subscribers do not start a deliver group", func(c *client) {
 		c.create("")
 		plain := c.listen("push.§", "")
 		c.durable("C", `"deliver_subject":"push.§","deliver_group":"workers"`)
@@ -191,7 +191,7 @@ var delivering = []behaviour{
 		c.stands("C", "6 0 6 0")
 		c.await("six deliveries", func() error { return c.differs("6", len(all)) })
 	}},
-	{"6 updates of the deliver subject, ack_wait and the rate", func(c *client) {
+	{"updates of the deliver subject, ack_wait and the rate", func(c *client) {
 		c.create("")
 		first, second := c.listen("push.§.1", ""), c.listen("push.§.2", "")
 		c.durable("C", `"deliver_subject":"push.§.1","rate_limit_bps":8`)
@@ -206,7 +206,7 @@ var delivering = []behaviour{
 			c.equal("2 true", d.seq, d.count >= want)
 		}
 	}},
-	{"6 more updates that are refused", func(c *client) {
+	{"more updates that are refused", func(c *client) {
 		c.create("")
 		const push = `"deliver_subject":"push.§","idle_heartbeat":1000000000,`
 		const bySequence, byTime = `"deliver_policy":"by_start_sequence","opt_start_seq":`, `"deliver_policy":"by_start_time","opt_start_time":`
@@ -220,7 +220,7 @@ var delivering = []behaviour{
 			c.says(c.expect(10012, c.consumer(fmt.Sprint("C", i), change[1])), "can not be updated")
 		}
 	}},
-	{"6 one advisory for each change of a pause", func(c *client) {
+	{"one advisory for each change of a pause", func(c *client) {
 		c.create("")
 		c.durable("C", "")
 		events := c.listen("$JS.EVENT.ADVISORY.CONSUMER.PAUSE.§.C", "")
@@ -242,7 +242,7 @@ var delivering = []behaviour{
 		c.move(theConsumer)
 		c.noMore(events)
 	}},
-	{"6 a consumer in memory has its state on each leader", func(c *client) {
+	{"a consumer in memory has its state on each leader", func(c *client) {
 		c.create("")
 		c.equal("true", c.durable("C", `"mem_storage":true`).Config["mem_storage"])
 		c.fill(3, "a")
@@ -251,7 +251,7 @@ var delivering = []behaviour{
 			c.equal(fmt.Sprint([]int{i + 1}), c.take("C", 1))
 		}
 	}},
-	{"6 JetStream needs no connections of the account", func(c *client) {
+	{"JetStream needs no connections of the account", func(c *client) {
 		c = c.loggedIn("one_"+c.storage, 0)
 		c.create("")
 		mirror := c.sibling("m")
@@ -266,7 +266,7 @@ var delivering = []behaviour{
 }
 
 var releasing = []behaviour{
-	{"7 a new filter keeps new messages of its subject", func(c *client) {
+	{"a new filter keeps new messages of its subject", func(c *client) {
 		c.create(`"retention":"interest"`)
 		c.durable("C", `"filter_subject":"§.a"`)
 		c.fill(2, "a")
@@ -275,7 +275,7 @@ var releasing = []behaviour{
 		c.fill(2, "a", "b")
 		c.agree("1 4 4")
 	}},
-	{"7 a source's acks release only its subjects in a work queue", func(c *client) {
+	{"a source's acks release only its subjects in a work queue (ADR-60)", func(c *client) {
 		c.create(`"retention":"workqueue","allow_msg_schedules":true,"allow_rollup_hdrs":true`)
 		c.publish("plan", "", "Nats-Schedule: @at 2100-01-01T00:00:00Z", "Nats-Schedule-Target: §.a")
 		c.fill(4, "a", "b")
@@ -285,7 +285,7 @@ var releasing = []behaviour{
 		c.agree("3 1 5")
 		c.equal("§.plan §.a §.a", c.messageAt(1).Message.Subject, c.messageAt(2).Message.Subject, c.messageAt(4).Message.Subject)
 	}},
-	{"7 a fast consumer takes nothing from a slow one, with 25 publishers", func(c *client) {
+	{"a fast consumer takes nothing from a slow one, with 25 publishers", func(c *client) {
 		c.create(`"retention":"interest"`)
 		const n = 250
 		pushes := c.listen("push.§", "")
@@ -303,7 +303,7 @@ var releasing = []behaviour{
 		c.equal("[1 2]", c.take("SLOW", 2))
 		c.holds(fmt.Sprint(n-2, 3, n))
 	}},
-	{"7 the deletion of a consumer does not walk through high sequences", func(c *client) {
+	{"the deletion of a consumer does not walk through high sequences", func(c *client) {
 		const first = 1_000_000_000_000 // a walk from 1 would never end
 		c.create(fmt.Sprint(`"retention":"interest","first_seq":`, first))
 		c.durable("C", "")
@@ -315,7 +315,7 @@ var releasing = []behaviour{
 		c.api("CONSUMER.DELETE.§.ODD", "")
 		c.agree(fmt.Sprint(0, first+n, first+n-1))
 	}},
-	{"8 a push consumer delivers to another account", func(c *client) {
+	{"a push consumer delivers to another account", func(c *client) {
 		c.create("")
 		guest := c.loggedIn("guest", (c.leader(theStream)+1)%3)
 		sub := harness.Subscribe(c.T, guest.nc, c.expand("shared.§"), "")
@@ -326,7 +326,7 @@ var releasing = []behaviour{
 		guest.settle(d, "+ACK")
 		c.stands("C", "1 1 0 0")
 	}},
-	{"8 an account without JetStream imports the API", func(c *client) {
+	{"an account without JetStream imports the API", func(c *client) {
 		for _, i := range c.cluster.All() {
 			guest := c.sibling(fmt.Sprint("n", i)).loggedIn("guest", i)
 			guest.create("")

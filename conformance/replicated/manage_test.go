@@ -11,7 +11,7 @@ import (
 )
 
 var managing = []behaviour{
-	{"1 step-down to an impossible server", func(c *client) {
+	{"step-down to an impossible server", func(c *client) {
 		c.create(`"placement":{}`)
 		c.equal("<nil>", c.info().Config["placement"])
 		c.durable("C", "")
@@ -21,20 +21,20 @@ var managing = []behaviour{
 			}
 		}
 	}},
-	{"2 equal creates make one stream and one consumer", func(c *client) {
+	{"equal creates make one stream and one consumer", func(c *client) {
 		created := c.race(30, func(int) *nats.Msg { return c.stream("CREATE", `"deny_delete":true,"deny_purge":true`) })
 		c.equal("0:30", tally(created))
 		c.equal(fmt.Sprint(created[0][0].Created), c.create(`"deny_delete":true,"deny_purge":true`).Created)
 		c.equal("0:10", tally(c.race(10, func(int) *nats.Msg { return c.consumer("C", "") })))
 		c.equal("1", c.api("CONSUMER.NAMES.§", "").Total)
 	}},
-	{"2 one of several different creates wins", func(c *client) {
+	{"one of several different creates wins", func(c *client) {
 		c.equal("0:1 10058:8", tally(c.race(9, func(i int) *nats.Msg {
 			return c.stream("CREATE", fmt.Sprintf(`"num_replicas":%d,"max_msgs":%d`, 1+i%3, 10+i))
 		})))
 		c.current()
 	}},
-	{"2 max_consumers", func(c *client) {
+	{"max_consumers holds for concurrent creates", func(c *client) {
 		c.create(`"max_consumers":1`)
 		made := c.race(10, func(i int) *nats.Msg { return c.consumer(fmt.Sprint("C", i), "") })
 		c.equal("0:1 10026:9", tally(made))
@@ -42,7 +42,7 @@ var managing = []behaviour{
 		c.move(theStream)
 		c.expect(10026, c.consumer("D", ""))
 	}},
-	{"2 refused creates and updates", func(c *client) {
+	{"refused creates and updates", func(c *client) {
 		c.create("")
 		other := c.sibling("b")
 		other.expect(10065, other.stream("CREATE", c.expand(`"subjects":["§.a"]`)))
@@ -63,7 +63,7 @@ var managing = []behaviour{
 		c.says(c.expect(10052, async.stream("CREATE", `"persist_mode":"async","storage":"file"`)), "not supported on replicated streams")
 		c.equal("1 1", c.publish("a", "").Seq, other.publish("a", "").Seq)
 	}},
-	{"2 deny_delete and deny_purge", func(c *client) {
+	{"deny_delete and deny_purge", func(c *client) {
 		c.create(`"deny_delete":true,"deny_purge":true`)
 		c.fill(1, "a")
 		c.onEach(func() {
@@ -72,7 +72,7 @@ var managing = []behaviour{
 			c.expect(10052, c.stream("UPDATE", ""))
 		})
 	}},
-	{"2 seal", func(c *client) {
+	{"a sealed stream refuses changes", func(c *client) {
 		c.create(`"max_age":3600000000000`)
 		c.fill(1, "a")
 		sealed := c.update(`"sealed":true`).Config
@@ -84,7 +84,7 @@ var managing = []behaviour{
 			c.expect(10109, c.call("STREAM.PURGE.§", ""))
 		})
 	}},
-	{"2 consumer_limits", func(c *client) {
+	{"consumer_limits of a stream bind its consumers", func(c *client) {
 		c.create(`"consumer_limits":{"max_ack_pending":20}`)
 		c.equal("20", c.durable("C", "").Config["max_ack_pending"])
 		c.expect(10121, c.consumer("D", `"max_ack_pending":21`))
@@ -93,7 +93,7 @@ var managing = []behaviour{
 		c.says(a, "change to limits violates consumers: C")
 		c.onEach(func() { c.equal("map[max_ack_pending:20]", c.info().Config["consumer_limits"]) })
 	}},
-	{"2 an update changes the subjects under a consumer", func(c *client) {
+	{"an update changes the subjects under a consumer", func(c *client) {
 		c.create(`"subjects":["§.a"]`)
 		c.durable("C", `"filter_subject":"§.a"`)
 		c.fill(1, "a")
@@ -101,7 +101,7 @@ var managing = []behaviour{
 		c.onEach(func() { c.fill(1, "b") })
 		c.equal("[1]", c.take("C", 1))
 	}},
-	{"2 a recreated stream begins anew", func(c *client) {
+	{"a recreated stream begins anew", func(c *client) {
 		for _, storage := range []string{c.storage, "file", "memory"} {
 			c.storage = storage
 			c.create("")
@@ -112,7 +112,7 @@ var managing = []behaviour{
 			c.api("STREAM.DELETE.§", "")
 		}
 	}},
-	{"2 a new consumer is known to all servers at once", func(c *client) {
+	{"a new consumer is known to all servers at once", func(c *client) {
 		clients := []*client{c.via(0), c.via(1), c.via(2)}
 		c.create("")
 		for i := range 9 {
@@ -120,12 +120,12 @@ var managing = []behaviour{
 			clients[i/3].about(fmt.Sprint("C", i))
 		}
 	}},
-	{"2 sources in a loop", func(c *client) {
+	{"sources in a loop (ADR-59)", func(c *client) {
 		other := c.sibling("b")
 		c.create(`"sources":[{"name":"§b"}]`)
 		c.says(other.expect(10052, other.stream("CREATE", c.expand(`"sources":[{"name":"§"}]`))), "detected cycle")
 	}},
-	{"4 step-down", func(c *client) {
+	{"a step-down gives a stream another leader", func(c *client) {
 		events := c.listen("$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED.§", "")
 		c.create("")
 		c.receive(events)
@@ -141,7 +141,7 @@ var managing = []behaviour{
 			return strings.Compare(a.Name, b.Name)
 		}))
 	}},
-	{"4 a consumer announces its leader", func(c *client) {
+	{"a consumer announces its leader", func(c *client) {
 		events := c.listen("$JS.EVENT.ADVISORY.CONSUMER.LEADER_ELECTED.§.C", "")
 		c.create("")
 		c.equal("2", len(c.durable("C", "").Cluster.Replicas))
@@ -149,7 +149,7 @@ var managing = []behaviour{
 		c.move("CONSUMER.§.C")
 		c.receive(events)
 	}},
-	{"10 details and lists", func(c *client) {
+	{"details and lists", func(c *client) {
 		c.create("")
 		c.durable("C", "")
 		c.fill(4, "a", "b")
@@ -161,7 +161,7 @@ var managing = []behaviour{
 			c.equal("1 0", a.Total, a.Offset)
 		}
 	}},
-	{"11 advisories of a stream come once", func(c *client) {
+	{"advisories of a stream come once", func(c *client) {
 		events := c.listen("$JS.EVENT.ADVISORY.STREAM.*.§", "")
 		c.create("")
 		c.move(theStream)

@@ -22,7 +22,7 @@ func (c *client) commit(id string, number int, headers ...string) *nats.Msg {
 }
 
 var publishing = []behaviour{
-	{"5 one id is stored once", func(c *client) {
+	{"one id is stored once", func(c *client) {
 		c.create("")
 		c.fill(1, "a")
 		for _, a := range c.race(12, func(int) *nats.Msg { return c.entry("a", "", "Nats-Msg-Id: one") })[0] {
@@ -34,7 +34,7 @@ var publishing = []behaviour{
 		})
 		c.agree("2 1 2")
 	}},
-	{"5 a refused message keeps its id free", func(c *client) {
+	{"a refused message keeps its id free", func(c *client) {
 		c.create(`"max_msg_size":100`)
 		c.expect(10166, c.entry("a", "", "Nats-Msg-Id: one", "Nats-TTL: 1h"))
 		c.expect(10054, c.entry("a", strings.Repeat("x", 101), "Nats-Msg-Id: one"))
@@ -45,7 +45,7 @@ var publishing = []behaviour{
 		c.equal("1", c.publish("a", "", "Nats-Msg-Id: one").Seq)
 		c.agree("1 1 1")
 	}},
-	{"5 a status line alone is not stored as a header", func(c *client) {
+	{"a status line alone is not stored as a header", func(c *client) {
 		c.create("")
 		raw := harness.Dial(c.T, c.cluster.Servers[0].Addr) // the client library sends no status
 		const header = "NATS/1.0 100 Text\r\n\r\n"
@@ -57,7 +57,7 @@ var publishing = []behaviour{
 		})
 		c.onEach(func() { c.equal("x 0", string(c.messageAt(1).Message.Data), len(c.messageAt(1).Message.Hdrs)) })
 	}},
-	{"5 one create of a key wins", func(c *client) {
+	{"one create of a key wins", func(c *client) {
 		c.create("")
 		answers := c.race(12, func(int) *nats.Msg { return c.entry("a", "", "Nats-Expected-Last-Subject-Sequence: 0") })
 		c.equal("0:1 10071:11", tally(answers))
@@ -65,19 +65,19 @@ var publishing = []behaviour{
 		c.says(c.expect(10071, c.entry("b", "", "Nats-Expected-Last-Subject-Sequence: 1")), "wrong last sequence: 0")
 		c.agree("1 1 1")
 	}},
-	{"5 discard new never passes its limit", func(c *client) {
+	{"discard new never passes its limit", func(c *client) {
 		c.create(`"discard":"new","max_msgs":10`)
 		c.equal("0:10 10077:30", tally(c.race(40, func(int) *nats.Msg { return c.entry("a", "") })))
 		c.agree("10 1 10")
 	}},
-	{"5 a full subject takes a roll-up, or a message after a delete", func(c *client) {
+	{"a full subject takes a roll-up, or a message after a delete", func(c *client) {
 		c.create(`"discard":"new","max_msgs_per_subject":1,"discard_new_per_subject":true,"allow_rollup_hdrs":true`)
 		c.equal("0:1 10077:8", tally(c.race(9, func(int) *nats.Msg { return c.entry("a", "") })))
 		c.api("STREAM.MSG.DELETE.§", `{"seq":1}`)
 		c.equal("2 3", c.publish("a", "").Seq, c.publish("a", "", "Nats-Rollup: sub").Seq)
 		c.agree("1 3 3")
 	}},
-	{"5 without interest only the sequence advances", func(c *client) {
+	{"without interest only the sequence advances", func(c *client) {
 		c.create(`"retention":"interest","allow_rollup_hdrs":true`)
 		c.equal("1", c.publish("a", "", "Nats-Msg-Id: skipped").Seq)
 		c.agree("0 2 1")
@@ -87,7 +87,7 @@ var publishing = []behaviour{
 		c.publish("b", "", "Nats-Rollup: all")
 		c.agree("0 5 4")
 	}},
-	{"5 republish", func(c *client) {
+	{"a stored message is republished (ADR-28)", func(c *client) {
 		copies := c.listen("copy.§.>", "")
 		c.create(`"republish":{"src":"§.>","dest":"copy.§.>"}`)
 		seq := 0
@@ -98,7 +98,7 @@ var publishing = []behaviour{
 			c.equal(fmt.Sprint("§ ", seq, seq-1), h.Get("Nats-Stream"), h.Get("Nats-Sequence"), h.Get("Nats-Last-Sequence"))
 		})
 	}},
-	{"5 a transform applies once", func(c *client) {
+	{"a transform applies once (ADR-36)", func(c *client) {
 		c.create(`"subject_transform":{"src":"§.>","dest":"§.t.>"}`)
 		c.fill(1, "a")
 		c.move(theStream)
@@ -106,7 +106,7 @@ var publishing = []behaviour{
 		c.equal("§.t.a", c.api("STREAM.MSG.GET.§", `{"seq":2}`).Message.Subject)
 		c.agree("2 1 2")
 	}},
-	{"5 an atomic batch is all or nothing", func(c *client) {
+	{"an atomic batch is all or nothing (ADR-50)", func(c *client) {
 		c.create(`"allow_atomic":true`)
 		c.batch("whole", 1, 4)
 		c.holds("0 0 0")
@@ -120,21 +120,21 @@ var publishing = []behaviour{
 		c.equal("6", c.publish("a", "", "Nats-Msg-Id: free").Seq)
 		c.agree("6 1 6")
 	}},
-	{"5 a counter sums exactly", func(c *client) {
+	{"a counter sums exactly (ADR-49)", func(c *client) {
 		c.create(`"allow_msg_counter":true,"max_msgs_per_subject":1`)
 		c.onEach(func() {
 			c.equal("0:15", tally(c.race(15, func(int) *nats.Msg { return c.entry("a", "", "Nats-Incr: +2") })))
 		})
 		c.equal("91", c.publish("a", "", "Nats-Incr: +1").Val)
 	}},
-	{"5 a TTL ends under the next leader", func(c *client) {
+	{"a TTL ends under the next leader (ADR-43)", func(c *client) {
 		c.create(`"allow_msg_ttl":true`)
 		c.publish("a", "", "Nats-TTL: 1s")
 		c.publish("a", "")
 		c.move(theStream)
 		c.agree("1 2 2")
 	}},
-	{"5 one delete marker", func(c *client) {
+	{"one delete marker (ADR-43)", func(c *client) {
 		c.create(`"allow_msg_ttl":true,"subject_delete_marker_ttl":3600000000000,"max_msgs_per_subject":1,"allow_rollup_hdrs":true`)
 		c.publish("a", "", "Nats-TTL: 1s")
 		c.move(theStream)
@@ -142,7 +142,7 @@ var publishing = []behaviour{
 		c.equal("true", strings.Contains(string(c.api("STREAM.MSG.GET.§", `{"seq":2}`).Message.Hdrs), "Nats-Marker-Reason: MaxAge"))
 		c.equal("3", c.publish("b", "").Seq)
 	}},
-	{"5 a schedule fires once", func(c *client) {
+	{"a schedule fires once (ADR-51)", func(c *client) {
 		c.create(`"allow_msg_schedules":true,"allow_rollup_hdrs":true`)
 		c.publish("plan", "", "Nats-Schedule: @at 2100-01-01T00:00:00Z", "Nats-Schedule-Target: §.never")
 		c.publish("soon", "", "Nats-Schedule: @at "+inASecond(), "Nats-Schedule-Target: §.due")
@@ -151,7 +151,7 @@ var publishing = []behaviour{
 		c.equal("§.due", c.api("STREAM.MSG.GET.§", `{"seq":3}`).Message.Subject)
 		c.expect(10212, c.entry("a", "", "Nats-Scheduler: §.plan"))
 	}},
-	{"5 deletes and purges", func(c *client) {
+	{"deletes and purges", func(c *client) {
 		c.create("")
 		c.fill(12, "a", "b", "c")
 		c.api("STREAM.MSG.DELETE.§", `{"seq":5}`)
@@ -164,7 +164,7 @@ var publishing = []behaviour{
 		c.api("STREAM.PURGE.§", `{"keep":2}`)
 		c.agree("2 11 12")
 	}},
-	{"8 mirrors and sources follow through changes of leaders", func(c *client) {
+	{"mirrors and sources follow through changes of leaders (ADR-59)", func(c *client) {
 		c.create("")
 		mirror, target := c.sibling("m"), c.sibling("s")
 		mirror.create(c.expand(`"subjects":null,"mirror":{"name":"§"}`))

@@ -63,7 +63,7 @@ func (p probe) purgeAccount(account string) {
 }
 
 var placementRules = []apiRule{
-	{name: "1 single replicas spread over all servers", run: func(p probe) {
+	{name: "single replicas spread over all servers", run: func(p probe) {
 		const streams = 99
 		p.equal("0:99", p.atOnce(streams, func(i int) *nats.Msg {
 			return p.other(fmt.Sprint("n", i)).stream("CREATE", `"num_replicas":1,"storage":"memory"`)
@@ -78,7 +78,7 @@ var placementRules = []apiRule{
 		}
 		p.purgeAccount("A")
 	}},
-	{name: "1 max_bytes goes where it fits, and 11 its reservation ends with the stream", run: func(p probe) {
+	{name: "max_bytes goes where it fits, and its reservation ends with the stream", run: func(p probe) {
 		const large = `"num_replicas":1,"max_bytes":3000000000`
 		for i := range 3 {
 			p.other(fmt.Sprint("n", i)).create(large)
@@ -92,7 +92,7 @@ var placementRules = []apiRule{
 			p.shows(i, "/jsz", "0", "reserved_storage")
 		}
 	}},
-	{name: "11 a server shows its own usage, and the account that of all replicas", run: func(p probe) {
+	{name: "a server shows its own usage, and the account that of all replicas", run: func(p probe) {
 		p.create("")
 		p.fill(3, "a")
 		bytes := p.info().State.Bytes
@@ -104,7 +104,7 @@ var placementRules = []apiRule{
 		p.remove()
 		p.answers("INFO", "", "0", "storage")
 	}},
-	{name: "1 tags, and the tag !jetstream with a reload", run: func(p probe) {
+	{name: "tags, and the tag !jetstream with a reload", run: func(p probe) {
 		p.equal("n1", p.create(`"num_replicas":1,"placement":{"tags":["ALL","!n0","!N2"]}`).Cluster.Leader)
 		p.equal("<nil>", p.update(`"num_replicas":1,"placement":{}`).Config["placement"])
 		s := p.other("b")
@@ -119,7 +119,7 @@ var placementRules = []apiRule{
 		s.answers("STREAM.CREATE.§", `{"name":"§","num_replicas":3}`, "3", "config.num_replicas")
 		p.purgeAccount("A")
 	}},
-	{name: "1 step-down of the meta leader", run: func(p probe) {
+	{name: "step-down of the meta leader", run: func(p probe) {
 		const stepDown = "META.LEADER.STEPDOWN"
 		if m, err := p.nc.RequestMsg(p.call(stepDown, ""), harness.Quiet); err == nil {
 			p.Fatalf("an ordinary account gets the answer %s", m.Data)
@@ -143,14 +143,14 @@ var placementRules = []apiRule{
 }
 
 var creationRules = []apiRule{
-	{"1 step-down to the present leader", "", false, func(p probe) {
+	{"step-down to the present leader", "", false, func(p probe) {
 		p.create("")
 		p.durable("C", "")
 		for _, asset := range []string{"STREAM.LEADER.STEPDOWN.§", "CONSUMER.LEADER.STEPDOWN.§.C"} {
 			p.answers(asset, `{"placement":{"preferred":"n1"}}`, "10005 400", "error.err_code", "error.code")
 		}
 	}},
-	{"2 equal creates with sources at the account's limit", "max_streams: 2", true, func(p probe) {
+	{"equal creates with sources at the account's limit", "max_streams: 2", true, func(p probe) {
 		p.other("o").create("")
 		const config = `"sources":[{"name":"§o"}]`
 		p.equal("0:100", p.atOnce(100, func(int) *nats.Msg { return p.stream("CREATE", config) }))
@@ -158,11 +158,11 @@ var creationRules = []apiRule{
 		p.other("o").fill(1, "a")
 		p.agree("1 1 1")
 	}},
-	{"2 max_consumers of the account counts those in flight", "max_consumers: 1", true, func(p probe) {
+	{"max_consumers of the account counts those in flight", "max_consumers: 1", true, func(p probe) {
 		p.create("")
 		p.equal("0:1 10026:9", p.atOnce(10, func(i int) *nats.Msg { return p.consumer(fmt.Sprint("C", i), "") }))
 	}},
-	{"2 storage and mirror cannot change", "", true, func(p probe) {
+	{"storage and mirror cannot change", "", true, func(p probe) {
 		p.create("")
 		p.expect(10052, p.stream("UPDATE", map[string]string{"file": `"storage":"memory"`, "memory": `"storage":"file"`}[p.storage]))
 		p.expect(10055, p.stream("UPDATE", `"subjects":null,"mirror":{"name":"other"}`))
@@ -170,7 +170,7 @@ var creationRules = []apiRule{
 		p.expect(10127, p.consumer(`a\b`, ""))
 		p.equal("1 1", p.publish("a", "").Seq, p.api("STREAM.NAMES", "").Total)
 	}},
-	{"2 the second of two updates in flight sees the first", "", true, func(p probe) {
+	{"the second of two updates in flight sees the first", "", true, func(p probe) {
 		p.undisturbed(func(p probe) error {
 			p.create("")
 			codes, err := p.pipeline(p.stream("UPDATE", `"sealed":true`), p.stream("UPDATE", ""))
@@ -180,7 +180,7 @@ var creationRules = []apiRule{
 			return err
 		})
 	}},
-	{"2 a consumer follows the create of its stream at once", "", true, func(p probe) {
+	{"a consumer follows the create of its stream at once", "", true, func(p probe) {
 		for range 3 {
 			p.undisturbed(func(p probe) error {
 				codes, err := p.pipeline(p.stream("CREATE", ""), p.consumer("C", ""))
@@ -191,18 +191,18 @@ var creationRules = []apiRule{
 			})
 		}
 	}},
-	{"2 the first message finds a new stream or subject beside a subscriber of all subjects", "", false, func(p probe) {
+	{"the first message finds a new stream or subject beside a subscriber of all subjects", "", false, func(p probe) {
 		harness.Subscribe(p.T, p.nc, ">", "")
 		for i := range 6 {
 			p.undisturbed(func(p probe) error { return p.findsNewSubjects(i % 3) })
 		}
 	}},
-	{"2 a refused consumer leaves no trace", "", true, func(p probe) {
+	{"a refused consumer leaves no trace", "", true, func(p probe) {
 		p.create(`"retention":"workqueue"`)
 		p.expect(10101, p.consumer("C", `"deliver_policy":"new"`))
 		p.onEach(func() { p.equal("0 0", p.api("CONSUMER.NAMES.§", "").Total, p.api("CONSUMER.LIST.§", "").Total) })
 	}},
-	{"2 two streams may source different subjects of each other", "", false, func(p probe) {
+	{"two streams may source different subjects of each other (ADR-59)", "", false, func(p probe) {
 		p.create(`"sources":[{"name":"§b","filter_subject":"§b.>"}]`)
 		b := p.other("b")
 		b.create(p.expand(`"sources":[{"name":"§","filter_subject":"§.>"}]`))
@@ -211,7 +211,7 @@ var creationRules = []apiRule{
 		p.holds("2 1 2")
 		b.holds("2 1 2")
 	}},
-	{"2 snapshot and restore", "", false, func(p probe) {
+	{"snapshot and restore", "", false, func(p probe) {
 		for _, retention := range []string{"limits", "interest", "workqueue"} {
 			s := p.other(retention)
 			s.create(`"max_msgs":99,"retention":"` + retention + `"`)
@@ -234,7 +234,7 @@ var creationRules = []apiRule{
 			s.onEach(func() { s.equal(want, describe()) })
 		}
 	}},
-	{"2 a client that does not answer the chunks of a snapshot", "", false, func(p probe) {
+	{"a client that does not answer the chunks of a snapshot", "", false, func(p probe) {
 		p.create("")
 		for range 20 {
 			p.publish("a", strings.Join([]string{rand.Text(), rand.Text(), rand.Text(), rand.Text(), rand.Text(), rand.Text(), rand.Text(), rand.Text()}, ""))
@@ -307,7 +307,7 @@ func (p probe) pages(subject, list, name string, n, limit int) {
 }
 
 var answerRules = []apiRule{
-	{"10 pages of streams", "", false, func(p probe) {
+	{"pages of streams", "", false, func(p probe) {
 		const n = 1030
 		p.equal("0:1030", p.atOnce(n, func(i int) *nats.Msg {
 			return p.other(fmt.Sprint("n", i)).stream("CREATE", `"num_replicas":1,"storage":"memory"`)
@@ -315,7 +315,7 @@ var answerRules = []apiRule{
 		p.pages("STREAM.NAMES", "streams", "", n, 1024)
 		p.pages("STREAM.LIST", "streams", ".config.name", n, 256)
 	}},
-	{"10 pages of consumers", "", false, func(p probe) {
+	{"pages of consumers", "", false, func(p probe) {
 		const n = 3000
 		p.create(`"max_consumers":3000`)
 		p.equal("0:3000", p.atOnce(n, func(i int) *nats.Msg { return p.consumer(fmt.Sprint("C", i), "") }))
@@ -328,7 +328,7 @@ var answerRules = []apiRule{
 		}
 		p.remove()
 	}},
-	{"10 the account counts the requests to all servers", "", false, func(p probe) {
+	{"the account counts the requests to all servers", "", false, func(p probe) {
 		for _, other := range p.everywhere() {
 			other.expect(10059, other.call("STREAM.INFO.§", ""))
 		}
@@ -342,13 +342,13 @@ var answerRules = []apiRule{
 			})
 		}
 	}},
-	{"10 limits of each stream", "max_bytes_required: true, store_max_stream_bytes: 1000, memory_max_stream_bytes: 1000", true, func(p probe) {
+	{"limits of each stream", "max_bytes_required: true, store_max_stream_bytes: 1000, memory_max_stream_bytes: 1000", true, func(p probe) {
 		p.expect(10113, p.stream("CREATE", ""))
 		p.expect(10122, p.stream("CREATE", `"max_bytes":1001`))
 		p.create(`"max_bytes":1000`)
 		p.expect(10122, p.stream("UPDATE", `"max_bytes":1001`))
 	}},
-	{"10 replicas agree at the account's limit", "max_file: 30000, max_mem: 30000", true, func(p probe) {
+	{"replicas agree at the account's limit", "max_file: 30000, max_mem: 30000", true, func(p probe) {
 		p.create("")
 		stored := 0
 		p.await("a refusal", func() error {
@@ -361,7 +361,7 @@ var answerRules = []apiRule{
 		p.equal("true", stored >= 2)
 		p.agree(fmt.Sprint(stored, 1, stored))
 	}},
-	{"11 health checks change nothing, and pass while consumers come and go", "", false, func(p probe) {
+	{"health checks change nothing, and pass while consumers come and go", "", false, func(p probe) {
 		created := p.create("").Created
 		p.fill(1, "a")
 		p.current()
@@ -378,7 +378,7 @@ var answerRules = []apiRule{
 }
 
 var advisoryRules = []apiRule{
-	{"11 advisories of a stream come once each and in order", "", false, func(p probe) {
+	{"advisories of a stream come once each and in order", "", false, func(p probe) {
 		listener := p.at(2)
 		p.undisturbed(func(p probe) error {
 			events := listener.hear(p.expand("$JS.EVENT.ADVISORY.STREAM.*.§"))
@@ -407,12 +407,12 @@ var advisoryRules = []apiRule{
 			return p.differs("1 [CREATED UPDATED SNAPSHOT_CREATE SNAPSHOT_COMPLETE DELETED RESTORE_CREATE RESTORE_COMPLETE]", before, kinds)
 		})
 	}},
-	{"11 the audit of a request has its subject, and reaches other servers", "", false, func(p probe) {
+	{"the audit of a request has its subject, and reaches other servers", "", false, func(p probe) {
 		audits := p.at(2).hear("$JS.EVENT.ADVISORY.API")
 		p.at(1).create("")
 		p.equal("$JS.API.STREAM.CREATE.§ hub", jsonText(p.receive(audits).Data).get("subject", "domain"))
 	}},
-	{"11 cluster_traffic has no effect", "cluster_traffic: owner", false, func(p probe) {
+	{"cluster_traffic has no effect", "cluster_traffic: owner", false, func(p probe) {
 		p.create("")
 		p.fill(1, "a")
 		p.agree("1 1 1")

@@ -50,7 +50,7 @@ func scrambled(offset int) func([]byte) []byte {
 }
 
 var diskRules = []clusterRule{
-	{"9 an encrypted and compressed server with damaged files", func(t *testing.T) {
+	{"an encrypted and compressed server with damaged files (ADR-12)", func(t *testing.T) {
 		cluster, p := startProbed(t, func(o *harness.ClusterOptions) { o.JetStream += `, key: "a key for tests"` })
 		meta := p.awaitFolders(2, 1)
 		single := p.other("single")
@@ -92,7 +92,7 @@ var diskRules = []clusterRule{
 		cluster.JetStream = strings.Replace(cluster.JetStream, "a key for tests", "", 1)
 		p.refusesToStart(2, "wrong encryption key, or none")
 	}},
-	{"9 damage of the log hides a new replica", func(t *testing.T) {
+	{"damage of the log hides a new replica", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		p.create("")
 		p.fill(3, "a")
@@ -110,7 +110,7 @@ var diskRules = []clusterRule{
 		p.agree("3 1 3")
 		later.agree("3 1 3")
 	}},
-	{"9 a server behind gateways whose log is cut short joins again by itself", func(t *testing.T) {
+	{"a server behind gateways whose log is cut short joins again by itself", func(t *testing.T) {
 		w := newWorld(t, &site{name: "east", size: 2, gateway: true}, &site{name: "west", size: 1, gateway: true})
 		w.run("east", "west")
 		p := probe{client: w.at(t, "west")}
@@ -126,7 +126,7 @@ var diskRules = []clusterRule{
 		w.Servers[2].Await("JetStream restarts")
 		p.equal("2", p.via(0).publish("a", "").Seq)
 	}},
-	{"9 a server on the wrong volume waits for the right one", func(t *testing.T) {
+	{"a server on the wrong volume waits for the right one", func(t *testing.T) {
 		w := newWorld(t, &site{name: "east", size: 2, gateway: true}, &site{name: "west", size: 1, gateway: true})
 		w.run("east", "west")
 		for _, i := range w.All() {
@@ -154,7 +154,7 @@ var diskRules = []clusterRule{
 		w.AwaitHealth(w.All()...)
 		p.equal("3", p.via(0).publish("a", "").Seq)
 	}},
-	{"9 a directory from a backup, and one without its identity", func(t *testing.T) {
+	{"a directory from a backup, and one without its identity", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		old := p.other("old")
 		for _, s := range []probe{p, old} {

@@ -75,7 +75,7 @@ func (p probe) activeServers(n int) {
 }
 
 var outageRules = []clusterRule{
-	{"11 the last member repeats that its stream has no quorum", func(t *testing.T) {
+	{"the last member repeats that its stream has no quorum", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		p.create("")
 		p.current()
@@ -156,7 +156,7 @@ var outageRules = []clusterRule{
 		p.lead(theStream, 2)
 		p.equal(fmt.Sprint(consumers), p.api("CONSUMER.NAMES.§", "").Total)
 	}},
-	{"9 no direct get from a server that has no leader or is catching up", func(t *testing.T) {
+	{"no direct get from a server that has no leader or is catching up (ADR-31)", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		p.create(`"allow_direct":true,"max_msgs_per_subject":1,"compression":"s2"`)
 		p.publish("first", "")
@@ -195,7 +195,7 @@ var outageRules = []clusterRule{
 		p.agree(fmt.Sprint(3, 1, last))
 		p.equal(fmt.Sprint(last-3), p.info().State.NumDeleted)
 	}},
-	{"9 cycles of create and delete leave no subscription, folder or group", func(t *testing.T) {
+	{"cycles of create and delete leave no subscription, folder or group", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		count := func() (all []any) { // the meta group gets its folder at its first checkpoint
 			for i := range cluster.Size {
@@ -226,7 +226,7 @@ var outageRules = []clusterRule{
 		}
 		p.await("the cleanup", func() error { return p.differs(before, count()) })
 	}},
-	{"2 a restored stream survives a restart, and 10 a server that is never seen is not current", func(t *testing.T) {
+	{"a restored stream survives a restart, and a server that is never seen is not current", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		p.create("")
 		p.durable("C", "")
@@ -246,7 +246,7 @@ var outageRules = []clusterRule{
 		p.agree("3 1 3")
 		p.stands("C", "1 1 0 2")
 	}},
-	{"1 streams run after the cluster has got another name", func(t *testing.T) {
+	{"streams run after the cluster has got another name", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		p.create(`"placement":{"cluster":"C"}`)
 		p.fill(1, "a")
@@ -258,7 +258,7 @@ var outageRules = []clusterRule{
 		p.other("b").expect(10005, p.other("b").stream("CREATE", `"placement":{"cluster":"C"}`))
 		p.equal("D", p.other("b").create(`"placement":{"cluster":"D"}`).Cluster.Name)
 	}},
-	{"1 a stream needs a majority of its servers, and 11 an update mends a replica that cannot be opened", func(t *testing.T) {
+	{"a stream needs a majority of its servers, and an update mends a replica that cannot be opened", func(t *testing.T) {
 		cluster := harness.StartCluster(t, probeOptions(5, map[string]string{"A": ""}))
 		p := newProbe(t, cluster, "A", 0)
 		p.awaitMembers(cluster.All()...)

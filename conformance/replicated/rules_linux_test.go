@@ -38,7 +38,7 @@ func (p probe) allowWriting(dir string, allowed bool) {
 }
 
 var failingDiskRules = []clusterRule{
-	{"9 a server may not write, and 11 its health check says so", func(t *testing.T) {
+	{"a server may not write, and its health check says so", func(t *testing.T) {
 		cluster, p := startProbed(t, bindToPermissions(t))
 		t.Cleanup(func() { p.allowWriting(cluster.Dir(2), true) })
 		p.create("")
@@ -64,7 +64,7 @@ var failingDiskRules = []clusterRule{
 		p.agree("2 1 2")
 		late.agree("1 1 1")
 	}},
-	{"11 a server whose writes fail keeps running and leads nothing", func(t *testing.T) {
+	{"a server whose writes fail keeps running and leads nothing", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		p.create("")
 		p.current()
@@ -80,7 +80,7 @@ var failingDiskRules = []clusterRule{
 		p.awaitMembers(0, 1, 2)
 		p.agree("2 1 2")
 	}},
-	{"11 a stream that cannot be opened on its server fails the health check until it is deleted", func(t *testing.T) {
+	{"a stream that cannot be opened on its server fails the health check until it is deleted", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		meta := p.awaitFolders(2, 1)[0]
 		p.create(p.onServer(2))

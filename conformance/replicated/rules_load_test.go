@@ -11,7 +11,7 @@ import (
 
 // These cases log times, and check what lies behind them. The simulation asserts the times, see internal/testworld/sim/rules_test.go.
 var loadRules = []apiRule{
-	{"10 creates that wait in the queue are served", "", false, func(p probe) {
+	{"creates that wait in the queue are served", "", false, func(p probe) {
 		n := sized(200, 4000) // more than a server sends to the meta leader at once
 		p.undisturbed(func(p probe) error {
 			answers, codes := harness.Subscribe(p.T, p.nc, nats.NewInbox(), ""), map[string]int{}
@@ -29,7 +29,7 @@ var loadRules = []apiRule{
 			return p.differs(fmt.Sprint(n), codes["-"])
 		})
 	}},
-	{"10 a slow info does not keep other requests waiting", "", false, func(p probe) {
+	{"a slow info does not keep other requests waiting", "", false, func(p probe) {
 		subjects, other := sized(50_000, 300_000), p.other("b")
 		p.create(p.onServer(1))
 		other.create(p.onServer(1))
@@ -53,7 +53,7 @@ var loadRules = []apiRule{
 		p.timed("a consumer of the large stream", func() { p.durable("C", `"deliver_policy":"last_per_subject","filter_subject":"§.*"`) })
 		p.remove()
 	}},
-	{"6 and 10 consumers are counted, started and ended without a wait", "", false, func(p probe) {
+	{"consumers are counted, started and ended without a wait", "", false, func(p probe) {
 		p.create("")
 		p.fill(1, "a")
 		p.durable("PUSH", `"deliver_subject":"push.§"`)
@@ -67,7 +67,7 @@ var loadRules = []apiRule{
 			p.equal("409", p.ending(pull)[:3])
 		})
 	}},
-	{"6 an update of rate_limit_bps slows a running consumer down, and lets it go on", "", false, func(p probe) {
+	{"an update of rate_limit_bps slows a running consumer down, and lets it go on", "", false, func(p probe) {
 		const push = `"deliver_subject":"push.§"`
 		p.create("")
 		sub := p.hear("push.§")

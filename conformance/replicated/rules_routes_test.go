@@ -11,7 +11,7 @@ import (
 )
 
 var routeRules = []clusterRule{
-	{"11 a server that starts is healthy when it has all routes to the members that are alive", func(t *testing.T) {
+	{"a server that starts is healthy when it has all routes to the members that are alive", func(t *testing.T) {
 		const pool, pinned = "cluster { name: C,", "cluster { accounts: [A], name: C,"
 		cluster, p := startProbed(t, nil)
 		p.create(p.onServer(0))
@@ -28,7 +28,7 @@ var routeRules = []clusterRule{
 			p.equal("5 0", p.page(i, "/varz").get("routes"), cluster.Servers[i].Log.Count("lacks some routes"))
 		}
 	}},
-	{"2 the first message through a server without JetStream finds a new stream or subject", func(t *testing.T) {
+	{"the first message through a server without JetStream finds a new stream or subject", func(t *testing.T) {
 		cluster, p := startProbed(t, nil)
 		edge, slow := p.edge(1)
 		edge.ask("STREAM.NAMES", "")

@@ -47,7 +47,7 @@ func (p probe) usesJetStream() {
 }
 
 var settingRules = []clusterRule{
-	{"1 a member needs its name and that of its cluster", func(t *testing.T) {
+	{"a member needs its name and that of its cluster", func(t *testing.T) {
 		for option, text := range map[string]string{"server_name: n0": "`server_name`", "name: C,": "cluster name|`cluster.name`"} {
 			o := probeOptions(3, nil)
 			replaceInConfig(&o, option, "")
@@ -57,7 +57,7 @@ var settingRules = []clusterRule{
 			}
 		}
 	}},
-	{"1 three of seven servers have JetStream, and a nats-server is among the others", func(t *testing.T) {
+	{"three of seven servers have JetStream, and a nats-server is among the others", func(t *testing.T) {
 		o := probeOptions(7, map[string]string{"A": ""})
 		withoutJetStream(&o, 3, 4, 5, 6)
 		o.Other = []int{6}
@@ -123,7 +123,7 @@ var settingRules = []clusterRule{
 		p.awaitMembers(0, 1, 2)
 		p.agree("2 1 2")
 	}},
-	{"1 max_ha_assets, 10 a full queue of requests, and 9 no reload of max_outstanding_catchup", func(t *testing.T) {
+	{"max_ha_assets, a full queue of requests, and no reload of max_outstanding_catchup", func(t *testing.T) {
 		cluster, p := startProbed(t, func(o *harness.ClusterOptions) {
 			o.JetStream += ", max_outstanding_catchup: 1MB, limits { max_ha_assets: 2 }, request_queue_limit: 10"
 		})
@@ -145,7 +145,7 @@ var settingRules = []clusterRule{
 		harness.Reload(t, cluster.Servers[0], "catchup: 1MB", "catchup: 2MB")
 		cluster.Servers[0].Await("Failed to reload server configuration")
 	}},
-	{"10 tiers of an account from a resolver", tieredAccount},
+	{"tiers of an account from a resolver", tieredAccount},
 }
 
 func tieredAccount(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 )
 
 var versionRules = []clusterRule{
-	{"9 streams and consumers of a later version", laterAssets},
-	{"9 followers get a consumer of a later version while they run", laterConsumerArrives},
-	{"11 a malformed record of the meta group fails the health check", malformedRecord},
+	{"streams and consumers of a later version (ADR-44)", laterAssets},
+	{"followers get a consumer of a later version while they run (ADR-44)", laterConsumerArrives},
+	{"a malformed record of the meta group fails the health check", malformedRecord},
 }
 
 // A mixedCluster has servers that run a changed copy of the program.

@@ -185,7 +185,7 @@ func (c *client) calm(check func(c *client) error) {
 }
 
 var changing = []behaviour{
-	{"3 from one replica to three, five, three and one, with one leader and one group name between three and five", func(c *client) {
+	{"from one replica to three, five, three and one, with one leader and one group name between three and five", func(c *client) {
 		c.calm(func(c *client) (err error) {
 			c.create(`"num_replicas":1`)
 			c.durable("C", "")
@@ -204,7 +204,7 @@ var changing = []behaviour{
 			return err
 		})
 	}},
-	{"3 new replicas get the ids of removed messages, open deliveries, and consumers of any number of replicas", func(c *client) {
+	{"new replicas get the ids of removed messages, open deliveries, and consumers of any number of replicas", func(c *client) {
 		c.create(`"num_replicas":1`)
 		c.durable("C", `"num_replicas":1`)
 		c.durable("M", `"mem_storage":true`)
@@ -226,7 +226,7 @@ var changing = []behaviour{
 			c.equal("1 3 3", c.about("C").Config["num_replicas"], c.about("T").Config["num_replicas"], c.about("E").Pending)
 		})
 	}},
-	{"3 max_age keeps its clock", func(c *client) {
+	{"max_age keeps its clock", func(c *client) {
 		const age = `"max_age":4000000000,"duplicate_window":1000000000`
 		c.create(`"num_replicas":1,` + age)
 		c.fill(1, "a")
@@ -236,7 +236,7 @@ var changing = []behaviour{
 		c.holds("0 2 1")
 		c.leadEach(func() { c.holds("0 2 1") })
 	}},
-	{"3 a gap of a hundred million sequences", func(c *client) {
+	{"a gap of a hundred million sequences", func(c *client) {
 		origin, mirror := c.sibling("o"), fmt.Sprintf(`"subjects":null,"mirror":{"name":"%so"}`, c.name)
 		origin.create(`"num_replicas":1`)
 		origin.fill(1, "a")
@@ -249,7 +249,7 @@ var changing = []behaviour{
 		c.scale(3, mirror)
 		c.leadEach(func() { c.holds(fmt.Sprint(state.Msgs, state.FirstSeq, last)) })
 	}},
-	{"3 scaling and moving under traffic lose no publish", func(c *client) {
+	{"scaling and moving under traffic lose no publish", func(c *client) {
 		for round := 0; ; round++ {
 			c := c.sibling(fmt.Sprint("r", round))
 			c.create(`"num_replicas":1,` + placed("n0"))
@@ -267,7 +267,7 @@ var changing = []behaviour{
 			}
 		}
 	}},
-	{"3 the mirror of a moved stream ends with its state", func(c *client) {
+	{"the mirror of a moved stream ends with its state (ADR-59)", func(c *client) {
 		mirror := c.sibling("m")
 		c.create(placed("left"))
 		mirror.create(fmt.Sprintf(`"num_replicas":1,"subjects":null,"mirror":{"name":%q}`, c.name))
@@ -279,7 +279,7 @@ var changing = []behaviour{
 		mirror.holds("15 1 15")
 		c.equal(c.content(), mirror.content())
 	}},
-	{"3 six changes of placement in quick succession", func(c *client) {
+	{"six changes of placement in quick succession", func(c *client) {
 		c.create(`"num_replicas":1,` + placed("n0"))
 		c.fill(3, "a")
 		last := "n0"
@@ -296,7 +296,7 @@ var changing = []behaviour{
 		c.equal(last, c.rests(1)[0])
 		c.holds("3 1 3")
 	}},
-	{"3 refusals of moves and cancellations", func(c *client) {
+	{"refusals of moves and cancellations", func(c *client) {
 		c.create(placed("left"))
 		c.expect(10123, c.stream("UPDATE", `"num_replicas":1,`+placed("right")))
 		c.says(c.expect(10005, c.stream("UPDATE", placed("nowhere"))), "tags not matched ['nowhere']")
@@ -319,7 +319,7 @@ var changing = []behaviour{
 		op.expect(10044, op.call("SERVER.EVACUATE", `{"peer_id":"nobody"}`))
 		c.equal("[n0 n1 n2]", c.rests(3))
 	}},
-	{"3 a move by request, and back to a server that the stream has left", func(c *client) {
+	{"a move by request, and back to a server that the stream has left", func(c *client) {
 		c.create(`"num_replicas":1`)
 		c.durable("C", "")
 		op, home := c.operator(2), c.rests(1)[0]
@@ -335,7 +335,7 @@ var changing = []behaviour{
 		c.stands("C", "2 2 0 4")
 		c.equal("<nil>", c.info().Config["placement"])
 	}},
-	{"3 the removal of a peer with a spare keeps the consumers, and ends no pull as deleted", func(c *client) {
+	{"the removal of a peer with a spare keeps the consumers, and ends no pull as deleted", func(c *client) {
 		c.create("")
 		c.durable("C", "")
 		c.durable("ONE", `"num_replicas":1`)
@@ -351,7 +351,7 @@ var changing = []behaviour{
 			c.equal("Leadership Change", m.Header.Get("Description"))
 		}
 	}},
-	{"3 the only peer: evacuation moves the data, removal leaves an empty stream and says so", func(c *client) {
+	{"the only peer: evacuation moves the data, removal leaves an empty stream and says so", func(c *client) {
 		for i, verbs := range [][]string{{"EVACUATE", "REMOVE"}, {"REMOVE"}} { // with a group of one voter, and without a group
 			c := c.sibling(fmt.Sprint("v", i))
 			c.create(`"num_replicas":1`)
@@ -367,7 +367,7 @@ var changing = []behaviour{
 			c.equal("1", c.publish("a", "").Seq)
 		}
 	}},
-	{"3 a change of retention keeps the messages that a consumer with one replica needs", func(c *client) {
+	{"a change of retention keeps the messages that a consumer with one replica needs", func(c *client) {
 		c.create("")
 		c.durable("C", `"num_replicas":1`)
 		c.fill(3, "a")
@@ -381,7 +381,7 @@ var changing = []behaviour{
 		c.rests(3)
 		c.leadEach(func() { c.holds("1 3 3") })
 	}},
-	{"2 one update scales and changes subjects, and a consumer of the old subject stays", func(c *client) {
+	{"one update scales and changes subjects, and a consumer of the old subject stays", func(c *client) {
 		c.create("")
 		c.durable("C", `"filter_subject":"§.a"`)
 		c.fill(1, "a")
@@ -391,7 +391,7 @@ var changing = []behaviour{
 		c.scale(3, `"subjects":["§.b"]`)
 		c.equal("2 [1]", len(c.about("C").Cluster.Replicas), c.take("C", 1))
 	}},
-	{"8 a target keeps the position of its source when it scales, and one update scales and drops the source", func(c *client) {
+	{"a target keeps the position of its source when it scales, and one update scales and drops the source (ADR-59)", func(c *client) {
 		origin, source := c.sibling("o"), fmt.Sprintf(`"sources":[{"name":"%so"}]`, c.name)
 		origin.create(`"num_replicas":1`)
 		origin.fill(3, "a")
@@ -408,7 +408,7 @@ var changing = []behaviour{
 		c.scale(1, "")
 		c.equal("<nil>", c.info().Config["sources"])
 	}},
-	{"7 work queue consumers with their own filters get each message while the stream scales", func(c *client) {
+	{"work queue consumers with their own filters get each message while the stream scales", func(c *client) {
 		const queue = `"retention":"workqueue"`
 		c.create(`"num_replicas":1,` + queue)
 		for i := range 51 {
@@ -424,7 +424,7 @@ var changing = []behaviour{
 		c.scale(3, queue)
 		c.leadEach(func() { c.holds("0 52 51") })
 	}},
-	{"2 a refused update takes its scaling back", func(c *client) {
+	{"a refused update takes its scaling back", func(c *client) {
 		c.create(`"num_replicas":1`)
 		c.durable("C", `"max_ack_pending":100`)
 		c.fill(1, "a")

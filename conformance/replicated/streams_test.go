@@ -135,7 +135,7 @@ func (c *client) hasHeader(seq int, line string) {
 }
 
 var storing = []behaviour{
-	{"5 many duplicates cause no warning", func(c *client) {
+	{"many duplicates cause no warning", func(c *client) {
 		c.create("")
 		n := sized(2000, 20_000)
 		c.equal(fmt.Sprint(map[int]int{0: n}), c.beside().pour(n, func(int) *nats.Msg { return c.entry("a", "", "Nats-Msg-Id: one") }))
@@ -144,21 +144,21 @@ var storing = []behaviour{
 			c.equal("0", s.Log.Count(`\[(WRN|ERR)\].* > `+c.name+`'.* lag`))
 		}
 	}},
-	{"5 discard new never passes max_bytes", func(c *client) {
+	{"discard new never passes max_bytes", func(c *client) {
 		c.create(`"discard":"new","max_bytes":10500`)
 		body := strings.Repeat("x", 1000)
 		taken := len(c.race(30, func(int) *nats.Msg { return c.entry("a", body) })[0])
 		c.equal("true true", taken >= 9, c.info().State.Bytes <= 10500)
 		c.agree(fmt.Sprint(taken, 1, taken))
 	}},
-	{"5 a record above the limit of the store", func(c *client) {
+	{"a record above the limit of the store", func(c *client) {
 		if c.create(""); c.storage == "file" {
 			c.expect(10077, c.entry("a", strings.Repeat("x", 32<<20)))
 		}
 		c.fill(1, "a")
 		c.agree("1 1 1")
 	}},
-	{"5 republish has the stored time, and follows updates", func(c *client) {
+	{"republish has the stored time, and follows updates (ADR-28)", func(c *client) {
 		copies := c.listen("copy.§.>", "")
 		const republish = `"republish":{"src":"§.>","dest":"copy.§.>"}`
 		c.create("")
@@ -177,7 +177,7 @@ var storing = []behaviour{
 		c.fill(1, "b")
 		c.equal("5", c.receive(copies).Header.Get("Nats-Sequence"))
 	}},
-	{"5 copies without TTLs keep the message and its header", func(c *client) {
+	{"copies without TTLs keep the message and its header (ADR-43)", func(c *client) {
 		c.create(`"allow_msg_ttl":true`)
 		mirror, target := c.sibling("m"), c.sibling("s")
 		mirror.create(c.expand(`"subjects":null,"mirror":{"name":"§"}`))
@@ -192,7 +192,7 @@ var storing = []behaviour{
 			kept.hasHeader(2, "Nats-TTL: 4s")
 		}
 	}},
-	{"5 no delete marker after a newer message, and a short TTL is raised", func(c *client) {
+	{"no delete marker after a newer message, and a short TTL is raised (ADR-43)", func(c *client) {
 		c.create(`"allow_msg_ttl":true,"subject_delete_marker_ttl":3000000000,"allow_rollup_hdrs":true`)
 		c.publish("a", "", "Nats-TTL: 1s")
 		c.hasHeader(1, "Nats-TTL: 3")
@@ -200,7 +200,7 @@ var storing = []behaviour{
 		c.move(theStream)
 		c.agree("1 2 2")
 	}},
-	{"5 a schedule has a roll-up and a TTL, and ends with its deletion", func(c *client) {
+	{"a schedule has a roll-up and a TTL, and ends with its deletion (ADR-51)", func(c *client) {
 		c.create(`"allow_msg_schedules":true,"allow_msg_ttl":true,"allow_rollup_hdrs":true`)
 		c.fill(2, "due")
 		c.publish("plan", "", "Nats-Schedule: @every 1s", "Nats-Schedule-Target: §.due", "Nats-Schedule-Rollup: sub", "Nats-Schedule-TTL: 2s")
@@ -213,7 +213,7 @@ var storing = []behaviour{
 		c.move(theStream)
 		c.agree(fmt.Sprint(0, last+1, last)) // the TTL is longer than the interval
 	}},
-	{"5 a message is deleted once", func(c *client) {
+	{"a message is deleted once", func(c *client) {
 		c.create("")
 		c.fill(3, "a")
 		c.api("STREAM.MSG.DELETE.§", `{"seq":2}`)
@@ -258,7 +258,7 @@ func (b *fastBatch) hears(text string) {
 }
 
 var batching = []behaviour{
-	{"5 a transform applies once in batches", func(c *client) {
+	{"a transform applies once in batches (ADR-50)", func(c *client) {
 		c.create(`"allow_atomic":true,"allow_batched":true,"subject_transform":{"src":"§.>","dest":"§.t.>"}`)
 		c.fill(1, "a")
 		c.expect(0, c.commit("atomic", 1, "Nats-Expected-Last-Subject-Sequence: 1"))
@@ -268,7 +268,7 @@ var batching = []behaviour{
 		c.equal("§.t.a §.t.a", c.messageAt(2).Message.Subject, c.messageAt(3).Message.Subject)
 		c.agree("3 1 3")
 	}},
-	{"5 a refused atomic batch changes no counter", func(c *client) {
+	{"a refused atomic batch changes no counter (ADR-50)", func(c *client) {
 		c.create(`"allow_atomic":true,"allow_msg_counter":true`)
 		c.publish("a", "", "Nats-Incr: +1")
 		c.expect(0, c.message("§.a", "", "Nats-Batch-Id: b", "Nats-Batch-Sequence: 1", "Nats-Incr: +10"))
@@ -276,7 +276,7 @@ var batching = []behaviour{
 		c.equal("2", c.publish("a", "", "Nats-Incr: +1").Val)
 		c.agree("2 1 2")
 	}},
-	{"5 a fast batch goes on with the next leader", func(c *client) {
+	{"a fast batch goes on with the next leader (ADR-50)", func(c *client) {
 		c.create(`"allow_batched":true`)
 		b := c.fastBatch("b")
 		b.send(1, fastStart)
@@ -289,7 +289,7 @@ var batching = []behaviour{
 		b.hears(`"seq":4,"batch":"b","count":4`)
 		c.agree("4 1 4")
 	}},
-	{"5 limits of batches", func(c *client) {
+	{"limits of batches (ADR-50)", func(c *client) {
 		c.create(`"allow_atomic":true,"allow_batched":true`)
 		c.batch("large", 1, 20)
 		c.batch("second", 1, 1)

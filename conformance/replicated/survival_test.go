@@ -17,7 +17,7 @@ type survivor struct {
 }
 
 var survivors = []survivor{
-	{"5 messages, times and ids", func(c *client) func(*client) {
+	{"messages, times and ids", func(c *client) func(*client) {
 		created := c.create(`"duplicate_window":3600000000000`).Created
 		c.publish("a", "first", "Nats-Msg-Id: one")
 		c.fill(9, "a", "b", "c")
@@ -30,7 +30,7 @@ var survivors = []survivor{
 			c.equal("1 true true", a.Seq, a.Duplicate, c.info().Created.Equal(created))
 		}
 	}},
-	{"5 a purged stream keeps its sequence", func(c *client) func(*client) {
+	{"a purged stream keeps its sequence", func(c *client) func(*client) {
 		c.create(`"first_seq":1000000000`)
 		next := 1_000_000_000
 		return func(c *client) {
@@ -40,7 +40,7 @@ var survivors = []survivor{
 			next++
 		}
 	}},
-	{"5 counter", func(c *client) func(*client) {
+	{"a counter keeps its sum (ADR-49)", func(c *client) func(*client) {
 		c.create(`"allow_msg_counter":true`)
 		total := 0
 		return func(c *client) {
@@ -49,7 +49,7 @@ var survivors = []survivor{
 			c.equal(fmt.Sprintf(`{"val":"%d"}`, total), string(c.api("STREAM.MSG.GET.§", `{"last_by_subj":"§.a"}`).Message.Data))
 		}
 	}},
-	{"6 positions of consumers", func(c *client) func(*client) {
+	{"positions of consumers", func(c *client) func(*client) {
 		c.create("")
 		c.fill(2, "a")
 		c.durable("NEW", `"deliver_policy":"new"`)
@@ -66,7 +66,7 @@ var survivors = []survivor{
 			c.equal(fmt.Sprint([]int{last}), c.take("C", 1))
 		}
 	}},
-	{"5 refused messages and duplicates leave the replicas equal", func(c *client) func(*client) {
+	{"refused messages and duplicates leave the replicas equal", func(c *client) func(*client) {
 		c.create(`"duplicate_window":3600000000000`)
 		last := 0
 		return func(c *client) {
@@ -78,7 +78,7 @@ var survivors = []survivor{
 			c.holds(fmt.Sprint(last, 1, last))
 		}
 	}},
-	{"5 purges by sequence and keep", func(c *client) func(*client) {
+	{"purges by sequence and keep (ADR-10)", func(c *client) func(*client) {
 		c.create("")
 		c.fill(10, "a", "b")
 		c.api("STREAM.PURGE.§", `{"seq":3}`)
@@ -86,7 +86,7 @@ var survivors = []survivor{
 		want := c.content()
 		return func(c *client) { c.holds("5 3 10"); c.equal(want, c.content()) }
 	}},
-	{"5 TTLs and delete markers", func(c *client) func(*client) {
+	{"TTLs and delete markers (ADR-43)", func(c *client) func(*client) {
 		c.create(`"allow_msg_ttl":true,"subject_delete_marker_ttl":3600000000000,"max_msgs_per_subject":1,"allow_rollup_hdrs":true`)
 		c.publish("a", "", "Nats-TTL: 1s")
 		last := 2
@@ -97,11 +97,11 @@ var survivors = []survivor{
 			last += 2
 		}
 	}},
-	{"6 times of a consumer", func(c *client) func(*client) {
+	{"times of a consumer", func(c *client) func(*client) {
 		want := c.busyConsumer()
 		return func(c *client) { c.equal(want, c.activity("C")) }
 	}},
-	{"6 a message that has reached max_deliver", func(c *client) func(*client) {
+	{"a message that has reached max_deliver", func(c *client) func(*client) {
 		c.create(`"retention":"interest"`)
 		c.durable("C", `"max_deliver":1,"ack_wait":100000000`)
 		c.fill(1, "a")
@@ -109,7 +109,7 @@ var survivors = []survivor{
 		c.await("no pending message", func() error { c.dry("C"); return c.differs("0", c.about("C").AckPending) })
 		return func(c *client) { c.dry("C"); c.holds("1 1 1") }
 	}},
-	{"2 a lowered max_consumers", func(c *client) func(*client) {
+	{"a lowered max_consumers", func(c *client) func(*client) {
 		c.create(`"max_consumers":2`)
 		c.durable("A", "")
 		c.durable("B", "")
@@ -120,7 +120,7 @@ var survivors = []survivor{
 			c.expect(10026, c.consumer("C", ""))
 		}
 	}},
-	{"7 interest", func(c *client) func(*client) {
+	{"retention by interest", func(c *client) func(*client) {
 		c.create(`"retention":"interest"`)
 		c.durable("FAST", "")
 		c.durable("SLOW", "")
@@ -134,7 +134,7 @@ var survivors = []survivor{
 			last++
 		}
 	}},
-	{"8 mirror and source", func(c *client) func(*client) {
+	{"mirror and source (ADR-59)", func(c *client) func(*client) {
 		c.create("")
 		c.sibling("m").create(c.expand(`"subjects":null,"mirror":{"name":"§"}`))
 		c.sibling("s").create(c.expand(`"sources":[{"name":"§"}]`))

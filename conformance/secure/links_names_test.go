@@ -15,8 +15,6 @@ func forHost(name string) func(c *x509.Certificate) {
 }
 
 // A server may only come from hosts that the configuration knows, if that says so. A reload can add hosts to the list of routes.
-//
-// TestKnownHosts covers 7.4.
 func TestKnownHosts(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")
@@ -58,8 +56,6 @@ func TestServersLogInByCertificate(t *testing.T) {
 }
 
 // Certificates may be for names although servers learn each other's IP addresses: the name is that of the configuration.
-//
-// TestNamesOfLearnedServers covers 7.2.
 func TestNamesOfLearnedServers(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")
@@ -101,8 +97,6 @@ func TestNamesOfLearnedServers(t *testing.T) {
 }
 
 // The certificate of a leaf node selects its user, and not what its address says.
-//
-// TestUsersOfLeafNodes covers 7.7.
 func TestUsersOfLeafNodes(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")
@@ -133,8 +127,6 @@ func TestUsersOfLeafNodes(t *testing.T) {
 
 // A reload changes the settings of TLS that a server dials another cluster with: those of all clusters, and those of a single one. However often
 // the server has tried in vain, there is one link in the end.
-//
-// TestGatewayReload covers 3.14 7.6.
 func TestGatewayReload(t *testing.T) {
 	t.Parallel()
 	ours, theirs := newAuthority(t, "ours"), newAuthority(t, "theirs")
@@ -162,8 +154,6 @@ func TestGatewayReload(t *testing.T) {
 }
 
 // A leaf node needs no settings of TLS if its address or the hub asks for it: the authorities of the machine decide.
-//
-// TestAuthoritiesOfMachine covers 7.8.
 func TestAuthoritiesOfMachine(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")
@@ -193,8 +183,6 @@ func TestAuthoritiesOfMachine(t *testing.T) {
 
 // Hubs may begin with the handshake, and so may leaf nodes. If only one side does, there is no link, unless the hub waits for a moment. A reload
 // changes how the hub begins.
-//
-// TestFirstHandshakeOfLeafNodes covers 7.9 L6.
 func TestFirstHandshakeOfLeafNodes(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")

@@ -24,8 +24,6 @@ func firstError(s *seat) string {
 
 // Servers show each other that their certificates were not revoked, if a certificate must do so or the configuration says it. Then they want the
 // same from the others. A reload with another certificate renews what they show.
-//
-// TestStaplesOfLinks covers 7.11.
 func TestStaplesOfLinks(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")
@@ -71,8 +69,6 @@ func TestStaplesOfLinks(t *testing.T) {
 }
 
 // Leaf nodes and hubs ask whether the other side's certificate was revoked, if the configuration says so.
-//
-// TestRevokedLeafNodes covers 7.11 M2.11.
 func TestRevokedLeafNodes(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")
@@ -109,8 +105,6 @@ func TestRevokedLeafNodes(t *testing.T) {
 }
 
 // /varz tells for each port whether certificates of others are checked, and when the own one ends.
-//
-// TestPagesOfLinks covers M2.10 M2.11.
 func TestPagesOfLinks(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")

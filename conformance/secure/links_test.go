@@ -141,8 +141,6 @@ func eachLink(t *testing.T, kinds []linkKind, listen string, fn func(p *parts) s
 }
 
 // Servers trust each other's certificates, or have no link.
-//
-// TestLinks covers 7.1 R14.
 func TestLinks(t *testing.T) {
 	t.Parallel()
 	ours, theirs := newAuthority(t, "ours"), newAuthority(t, "theirs")
@@ -164,8 +162,6 @@ func TestLinks(t *testing.T) {
 }
 
 // Certificates of other servers need not be checked. The log warns of it, at the start, and when a reload turns the check off.
-//
-// TestInsecureLinks covers 7.3.
 func TestInsecureLinks(t *testing.T) {
 	t.Parallel()
 	ours, theirs := newAuthority(t, "ours"), newAuthority(t, "theirs")
@@ -188,8 +184,6 @@ func TestInsecureLinks(t *testing.T) {
 }
 
 // A reload changes which certificates are pinned. Links with another certificate end at once, the others stay.
-//
-// TestPinnedLinks covers 7.5.
 func TestPinnedLinks(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")
@@ -213,8 +207,6 @@ func TestPinnedLinks(t *testing.T) {
 }
 
 // Strangers that close at once, begin no handshake or do not read do no harm, and the server ends in spite of them.
-//
-// TestQuietPeers covers 7.10.
 func TestQuietPeers(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t, "authority")
