@@ -79,14 +79,39 @@ package: build ## build packages for Linux, with checksums, in bin/packages (ARC
 	@rm -rf $(BIN)/stage
 
 # With the settings of `make build`, all steps share one compilation of each package, and so do all checkouts.
-test vet lint: export CGO_ENABLED := 0
-test vet lint: export GOFLAGS += -trimpath
+test suites quick vet lint: export CGO_ENABLED := 0
+test suites quick vet lint: export GOFLAGS += -trimpath
 
+TEST := $(GO) test -vet=off -timeout 20m
+SUBMAKE := $(MAKE) --no-print-directory
+SIM := internal/testworld/sim
+# The packages that have files for builds with the tag invariants.
+TAGGED = $(sort $(dir $(shell grep -rlE --include='*.go' '^//go:build.* invariants' .)))
+# The packages whose tests take too long for `make quick`. All others take part in it.
+SLOW := $(SIM) internal/commands/bench jetstream jetstream/commitlog jetstream/engine
+# $(call except,FOLDERS) lists the other packages of the root module.
+except = $$($(GO) list -e ./... | grep -vxF $(1:%=-e peregrine/%))
+
+# Many tests wait for servers. vet and staticcheck use the idle time.
 .PHONY: test
-test: browser mosquitto format vet lint ## formatting, vet, staticcheck and all tests of all modules
-	$(GO) test -vet=off -timeout 20m ./...
+test: format ## formatting, vet, staticcheck and all tests of all modules
+	@tools/beside 19 '$(SUBMAKE) vet lint' '$(SUBMAKE) suites'
+
+# The simulations have virtual time, so other work does not disturb them. The programs that conformance/ starts are compiled
+# before its tests, because a compiler would starve their servers.
+.PHONY: suites
+suites: ## all tests of all modules, without formatting, vet and staticcheck
+	tools/beside 0 '$(SUBMAKE) browser mosquitto' '$(TEST) $(call except,$(SIM))'
+	tools/beside 5 '$(TEST) -tags invariants ./$(SIM) ./raft $(TAGGED)' 'cd benchmarks && $(TEST) -count=1 ./...'
+	cd conformance && $(GO) build -buildvcs=false tool peregrine
 	GO=$(GO) conformance/run -vet=off -timeout 20m
-	cd benchmarks && $(GO) test -vet=off -count=1 ./...
+
+.PHONY: quick
+quick: format ## a first check: formatting, vet, the fast packages, eight simulated runs, a stock client against the program
+	$(GO) vet ./...
+	$(TEST) -short $(call except,$(SLOW))
+	$(TEST) -tags invariants -run 'TestSeeds$$' ./$(SIM) -servers 1,3 -runs 8
+	cd conformance && $(TEST) -count=1 ./smoke
 
 # Without Chromium, the test that needs it fails and names what to install.
 .PHONY: browser
@@ -120,7 +145,7 @@ format: ## fail when a file is not gofmt-ed
 .PHONY: vet
 vet: ## go vet in all modules
 	$(GO) vet ./...
-	$(GO) vet -tags invariants ./...
+	$(GO) vet -tags invariants $(TAGGED)
 	@for module in $(MODULES) tools; do echo "$(GO) vet ./...  (in $$module)"; ( cd $$module && $(GO) vet ./... ); done
 
 # tools/ is a module of its own: what it needs stays out of the product's go.mod.
@@ -209,16 +234,18 @@ kill: ## kill the server KILLS times (100) under load, break its disk, and compa
 
 .PHONY: sim
 sim: ## simulate SERVERS (1, or a list such as 3,3,3,5) servers on all processors, with faults for MINUTES (10), from SEED (1) on, at most SEQUENCES runs (TRACE=file traces SEED alone; QUEUES=1 runs only queues, MQTT=1 runs MQTT)
-	$(GO) test -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestSeeds$$' ./internal/testworld/sim \
+	$(GO) test -tags invariants -count=1 -v -timeout $$(( $(or $(MINUTES),10) + 10 ))m -run 'TestSeeds$$' ./internal/testworld/sim \
 		-servers $(or $(SERVERS),1) -seed $(or $(SEED),1) -runs $(or $(SEQUENCES),1000000000) -for $(or $(MINUTES),10)m $(if $(QUEUES),-queues) $(if $(MQTT),-mqtt) $(if $(TRACE),-tracefile "$(abspath $(TRACE))")
 
+# The test compiles the server itself, so the tag is in the environment.
 .PHONY: sim-traps
+sim-traps: export GOFLAGS += -tags=invariants
 sim-traps: ## plant 32 ways to lose data or break the rules of queues and MQTT in the server, and let the simulation find each
 	$(GO) test -count=1 -v -timeout 70m -run 'TestTraps$$' ./internal/testworld/sim -traps
 
 .PHONY: sim-raft
 sim-raft: ## simulate the raft groups alone, for SEEDS (2000) seeds
-	SEEDS=$(or $(SEEDS),2000) $(GO) test -count=1 -timeout 60m -run 'TestSimulation$$' ./raft
+	SEEDS=$(or $(SEEDS),2000) $(GO) test -tags invariants -count=1 -timeout 60m -run 'TestSimulation$$' ./raft
 
 .PHONY: compare-api
 compare-api: build reference ## ask both servers about streams at random, for MINUTES (10), from SEED (1) on, at most SEQUENCES times
@@ -232,7 +259,7 @@ soak: ## the long variants of the load tests, and ten times the usual streams an
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./durability -run 'TestManyAssets|TestTooMuch|TestCycles' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestRulesWithOwnClusters/^no_direct_get|TestRulesOfTheAPI/^(creates_that_wait|a_slow_info)|TestRollingWipe' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -parallel 1 -run 'OfManyStreams|WithManyConsumers|LongRoundTrip|TestSupercluster' -timeout 1h
-	SOAK=1 $(GO) test -count=1 ./internal/testworld/sim -run TestCrashWhileASingleServerJoins -runs 3 -timeout 1h
+	SOAK=1 $(GO) test -tags invariants -count=1 ./internal/testworld/sim -run TestCrashWhileASingleServerJoins -runs 3 -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./mqtt -run 'TestKill|TestReader|TestReconnect|TestCluster' -timeout 1h
 	SOAK=1 $(GO) test -count=1 ./internal/parts/mqtt/broker -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream -run 'TestThree' -timeout 1h

@@ -25,6 +25,7 @@
 //	scripts    the scripts; scripts_test.go here plays them, random_test.go
 //	           makes more of them at random, many damaged
 //	clients    the official Go client nats.go (core and micro) in both seats
+//	smoke      a request and a stream with that client, for make quick
 //	secure     TLS: handshakes, certificates that are users, OCSP, hostile
 //	           records, PROXY headers
 //	config     a corpus of configuration files, checked by both binaries
