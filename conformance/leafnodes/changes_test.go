@@ -1,6 +1,7 @@
 package leafnodes
 
 import (
+	"crypto/rand"
 	"fmt"
 	"strings"
 	"testing"
@@ -110,10 +111,11 @@ func tells(t *testing.T, hub *site, line string) {
 		p := harness.Dial(t, hub.leaf)
 		defer p.Close()
 		p.Await("INFO")
-		p.Send("CONNECT {\"headers\":true,\"name\":\"stranger\",\"server_id\":\"NX\"}\r\nPING\r\n")
+		// The hub may still have the previous connection, so each one has its own name.
+		p.Send("CONNECT {\"headers\":true,\"name\":%q,\"server_id\":%[1]q}\r\nPING\r\n", "N"+rand.Text())
 		found := false
 		for next := p.Next(); next != "PONG"; next = p.Next() {
-			if strings.Contains(next, "EOF") {
+			if harness.Ended(next) {
 				t.Fatal("the hub has refused the leaf node")
 			}
 			found = found || next == line

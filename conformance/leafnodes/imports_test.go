@@ -32,8 +32,9 @@ func newRegion(t *testing.T, seat mix) *region {
 	r := &region{a: open(t, seat(0), "a", plan{cluster: "H", gateway: true, top: exchange})}
 	r.b = open(t, seat(1), "b", plan{cluster: "H", gateway: true, to: []*site{r.a}, top: exchange})
 	r.far = open(t, seat(2), "far", plan{cluster: "F", gateway: true, to: []*site{r.a}, top: exchange})
-	r.exp = open(t, seat(3), "exp", plan{hubs: []string{r.a.remote("exp:x@")}})
-	r.imp = open(t, seat(4), "imp", plan{hubs: []string{r.a.remote("imp:x@")}})
+	const stay = ", ignore_discovered_servers: true" // after a failed handshake, a leaf node would try b
+	r.exp = open(t, seat(3), "exp", plan{hubs: []string{r.a.remote("exp:x@" + stay)}})
+	r.imp = open(t, seat(4), "imp", plan{hubs: []string{r.a.remote("imp:x@" + stay)}})
 	return r
 }
 

@@ -1,6 +1,7 @@
 package leafnodes
 
 import (
+	"crypto/rand"
 	"fmt"
 	"strings"
 	"sync"
@@ -117,30 +118,37 @@ func settled(t *testing.T, clients []*nats.Conn) {
 	}
 }
 
-// steady is received for the time after a change: it tries again until nothing is lost any more.
+// steady is received for the time after a change: it tries again until nothing is lost any more. Late messages of an
+// earlier round do not count, because they could make up for messages that another subscription has missed.
 func steady(t *testing.T, from *nats.Conn, subject string, n, expected int, subs []*nats.Subscription) (got []int) {
 	t.Helper()
 	harness.Poll(t, fmt.Sprintf("%d messages on %s", expected, subject), func() bool {
+		round := rand.Text()
 		for range n {
-			if err := from.Publish(subject, nil); err != nil {
+			if err := from.Publish(subject, []byte(round)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		got = make([]int, len(subs))
 		all := 0
-		for more := true; more; { // until nothing has come for a moment
-			_, err := subs[0].NextMsg(harness.Quiet)
-			if more = err == nil; more {
-				got[0]++
+		count := func(i int, m *nats.Msg) {
+			if string(m.Data) == round {
+				got[i]++
 				all++
+			}
+		}
+		for more := true; more; { // until nothing has come for a moment
+			m, err := subs[0].NextMsg(harness.Quiet)
+			if more = err == nil; more {
+				count(0, m)
 			}
 			for i, sub := range subs {
 				for n, _, _ := sub.Pending(); n > 0; n-- {
-					if _, err := sub.NextMsg(harness.Patience); err != nil {
+					m, err := sub.NextMsg(harness.Patience)
+					if err != nil {
 						t.Fatal(err)
 					}
-					got[i]++
-					all++
+					count(i, m)
 					more = true
 				}
 			}

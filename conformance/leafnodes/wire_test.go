@@ -132,7 +132,7 @@ func (m *member) heard() {
 	m.t.Helper()
 	m.Send("PING\r\n")
 	for line := m.Next(); line != "PONG"; line = m.Next() {
-		if strings.Contains(line, "EOF") {
+		if harness.Ended(line) {
 			m.t.Fatal(line)
 		}
 	}

@@ -166,7 +166,7 @@ func TestSavedFolders(t *testing.T) {
 			t.Parallel()
 			saved := "../../internal/formats/natsstore/testdata/" + name + ".zip"
 			if *record != "" {
-				recordFolder(newSite(t, keys), saved, name[:len("2.10")], strings.Contains(name, "killed"))
+				recordFolder(t, keys, saved, name[:len("2.10")], strings.Contains(name, "killed"))
 			}
 			archive, err := zip.OpenReader(saved)
 			must(t, err)
@@ -185,17 +185,18 @@ func TestSavedFolders(t *testing.T) {
 	}
 }
 
-func recordFolder(s *site, saved, version string, kill bool) {
-	t := s.t
+func recordFolder(t *testing.T, keys, saved, version string, kill bool) {
+	s := newSite(t, keys)
 	old := s.startProgram(*record)
 	old.Await(`Version: +` + version)
 	if fill(t, old); version >= "2.12" && !kill {
 		fillNewer(t, old)
 	}
-	text, err := json.Marshal(report(t, old))
+	want := report(t, old)
+	text, err := json.Marshal(want)
 	must(t, err)
 	if kill {
-		time.Sleep(2 * time.Second) // nothing tells when the server has written the positions of its consumers
+		s.awaitPositions(keys, want)
 		old.Kill()
 	} else {
 		old.Stop()
@@ -206,4 +207,25 @@ func recordFolder(s *site, saved, version string, kill bool) {
 	must(t, archive.AddFS(os.DirFS(s.dir)))
 	must(t, archive.Close())
 	must(t, os.WriteFile(saved, out.Bytes(), 0o644))
+}
+
+// awaitPositions waits until the running nats-server has written the positions of its consumers. The files may be
+// encrypted, so a second nats-server reads a copy of them.
+func (s *site) awaitPositions(keys string, want map[string]string) {
+	harness.Poll(s.t, "the positions of consumers on disk", func() bool {
+		copied := newSite(s.t, keys)
+		if os.CopyFS(copied.dir, os.DirFS(s.dir)) != nil {
+			return false // the server has just replaced a file
+		}
+		reader := copied.startProgram(*record)
+		defer reader.Kill()
+		got := report(s.t, reader)
+		for at, value := range want {
+			if position.MatchString(at) && got[at] != value {
+				s.t.Logf("%s is %s on disk, want %s", at, got[at], value)
+				return false
+			}
+		}
+		return true
+	})
 }

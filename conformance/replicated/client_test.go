@@ -193,6 +193,21 @@ func (c *client) api(subject, body string) answer {
 	return c.expect(0, c.call(subject, body))
 }
 
+// deletes is api for the deletion of a stream, a consumer or a message. A request without a final answer may have had
+// its effect, so its repetition may find nothing to delete.
+func (c *client) deletes(subject, body string) {
+	c.Helper()
+	accepted := []int{0}
+	a, err := c.once(c.call(subject, body), attempt)
+	if err != nil {
+		accepted = append(accepted, 10059, 10014, 10037, 10043) // no such stream, consumer, message or sequence
+		a, err = c.request(c.call(subject, body))
+	}
+	if err != nil || !slices.Contains(accepted, a.Error.Code) {
+		c.Fatalf("%s %s: got %+v, %v", c.expand(subject), body, a.Error, err)
+	}
+}
+
 // stream makes a request to CREATE or UPDATE the stream. Members in config replace the defaults.
 func (c *client) stream(verb, config string) *nats.Msg {
 	all := map[string]any{"name": "§", "subjects": []string{"§.>"}, "num_replicas": 3, "storage": c.storage}

@@ -122,7 +122,11 @@ func fullDisks(t *testing.T, size, small int, foreign, restart bool) {
 	}
 	if 2*small < size {
 		c.awaitRoom(100)
-		c.equal("true", c.leader(theStream) != 0)
+		// The server gets some room back when it trims its log, and may lead until that room is used up.
+		c.await("a leader with room", func() error {
+			c.offer()
+			return c.differs("true", c.leader(theStream) != 0)
+		})
 	} else {
 		c.await("a refusal", func() error { return c.differs("false", c.offer()) })
 	}
@@ -150,9 +154,9 @@ func fullDisks(t *testing.T, size, small int, foreign, restart bool) {
 		taken[work.take("C", 1)[0]] = true
 	}
 	work.holds("0 5 4")
-	gone.api("STREAM.MSG.DELETE.§", `{"seq":2}`)
-	gone.api("CONSUMER.DELETE.§.C", "")
-	gone.api("STREAM.DELETE.§", "")
+	gone.deletes("STREAM.MSG.DELETE.§", `{"seq":2}`)
+	gone.deletes("CONSUMER.DELETE.§.C", "")
+	gone.deletes("STREAM.DELETE.§", "")
 	aged.update(replicas + `,"max_age":100000000,"duplicate_window":100000000`)
 	aged.holds("0 5 4")
 	c.api("STREAM.PURGE.§", "")

@@ -203,6 +203,9 @@ func TestLimitsOfAccounts(t *testing.T) {
 	seed := harness.Seed(t)
 	harness.Each(t, func(t *testing.T, seat harness.Seat) {
 		table := &limitTable{operated: startOperated(t, seat), seat: seat, slots: make(chan struct{}, 12), sample: rand.New(rand.NewPCG(seed, 0))}
+		if seat == harness.Reference {
+			table.newTenant(t, roomyLimits(false)).awaitPlacement()
+		}
 		table.check(t, "stream", streamRows, streamColumns, (*limitCell).prepareStream)
 		table.check(t, "consumer", consumerRows, consumerColumns, (*limitCell).prepareConsumer)
 		table.running.Wait()
@@ -361,6 +364,7 @@ func (p probe) code(m *nats.Msg) string {
 func (p probe) store(bytes int) {
 	if p.Helper(); bytes > 0 {
 		p.publish("a", strings.Repeat("x", bytes))
+		p.current() // a follower counts the bytes when it has stored them
 	}
 }
 

@@ -247,6 +247,18 @@ func (p probe) awaitMembers(servers ...int) {
 	}
 }
 
+// awaitPlacement waits until the meta leader places streams on each server, and closes the probe. A nats-server learns
+// the tags and the room of its peers from their statistics, which may arrive after all servers are healthy.
+func (p probe) awaitPlacement() {
+	p.Helper()
+	for _, i := range p.cluster.All() {
+		s := p.other(fmt.Sprint("on", i))
+		s.await(fmt.Sprint("a stream on n", i), func() error { return s.differs("ok", s.code(s.stream("CREATE", s.onServer(i)))) })
+		s.remove()
+	}
+	p.nc.Close()
+}
+
 // backUp returns the request for a restore of the stream, and its archive.
 func (p probe) backUp() (request string, archive []byte) {
 	p.Helper()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -197,6 +198,7 @@ func (c *client) ask(subject, body string, into any, check func() error) {
 	c.await("an answer to "+subject, func() error {
 		reply, err := c.nc.RequestMsg(c.message(subject, body), attempt)
 		if err == nil {
+			reflect.ValueOf(into).Elem().SetZero() // Unmarshal would keep the members of an earlier answer
 			err = json.Unmarshal(reply.Data, into)
 		}
 		if err == nil {

@@ -202,10 +202,10 @@ func (w *world) listsAlternates(t *testing.T) {
 			return c.differs(stream+" 1", m.Header.Get("Nats-Stream"), string(m.Data))
 		})
 	}
-	c.sibling("west").api("STREAM.DELETE.§", "")
-	c.sibling("far").api("STREAM.DELETE.§", "")
+	c.sibling("west").deletes("STREAM.DELETE.§", "")
+	c.sibling("far").deletes("STREAM.DELETE.§", "")
 	var info map[string]any
-	c.ask("$JS.API.STREAM.INFO.§", "", &info, func() error { return c.differs("<nil>", info["alternates"]) })
+	c.ask("$JS.API.STREAM.INFO.§", "", &info, func() error { return c.differs("<nil> <nil>", info["error"], info["alternates"]) })
 }
 
 func (w *world) sourcesAcrossGateways(t *testing.T) {
@@ -344,7 +344,7 @@ func (w *world) losesCluster(t *testing.T) {
 		}
 		return c.differs("[n3 n4 n5]", offline)
 	})
-	c.api("STREAM.DELETE.§", "")
+	c.deletes("STREAM.DELETE.§", "")
 	w.wantHome(c, c.create(""), "east")
 	c.publish("a", "")
 	w.run("west")

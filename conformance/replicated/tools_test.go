@@ -18,6 +18,9 @@ func TestReportsForTools(t *testing.T) {
 		cluster := harness.StartCluster(t, o)
 		admin := newProbe(t, cluster, "admin", 0)
 		admin.awaitMembers(0, 1, 2)
+		if seat == harness.Reference {
+			newProbe(t, cluster, "A", 0).awaitPlacement()
+		}
 
 		t.Run("a no_auth_user is a login", func(t *testing.T) {
 			newProbe(t, cluster, "admin", 0).shows(0, "/varz", "true", "auth_required")
