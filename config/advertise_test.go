@@ -8,8 +8,6 @@ import (
 )
 
 // A server does not start with an address for others that nobody can dial, and names the option.
-//
-// TestAdvertisedAddresses covers 1.19.
 func TestAdvertisedAddresses(t *testing.T) {
 	for block, text := range map[string]string{
 		"ClientAdvertise": "client_advertise: %", "Cluster": "cluster { name: c, port: -1, advertise: % }",
@@ -32,8 +30,6 @@ func TestAdvertisedAddresses(t *testing.T) {
 }
 
 // Wrong options of leaf nodes are refused, and passwords in addresses are not shown.
-//
-// TestLeafNodeMistakes covers 4.7 4.13 4.17 4.18 4.29.
 func TestLeafNodeMistakes(t *testing.T) {
 	for text, want := range map[string]string{
 		`remotes: [{url: "nats://127.0.0.1:1", dial_timeout: soon}]`:                               "error parsing dial_timeout: ",

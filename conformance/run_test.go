@@ -8,33 +8,70 @@ import (
 	"testing"
 )
 
-// The script run gives a second chance only to a few failed comparisons, and names them.
+// preparedGo stands in for the go command. The first run fails with a prepared output, and only one repetition passes.
+const preparedGo = `#!/bin/sh
+case "$*" in
+*./clients*) printf %s "$FIRST"; printf %s "$USED" >"$SERVERS_USED"; exit 1 ;;
+*-run*) [ "$*" = "$PASSES" ] ;;
+esac
+`
+
+// The script run repeats a test only if no Peregrine has taken part in its failure, and names that test.
 func TestSecondChance(t *testing.T) {
 	tool := filepath.Join(t.TempDir(), "go")
-	const text = "#!/bin/sh\n[ \"$3\" = ./replicated ] && exit\n[ $2 = -count=1 ] && { printf %s \"$FIRST\"; printf %s \"$RUNS\" >$REFERENCE_RUNS; exit 1; }\n[ \"$*\" = \"$PASSES\" ]\n"
-	if err := os.WriteFile(tool, []byte(text), 0o700); err != nil {
+	if err := os.WriteFile(tool, []byte(preparedGo), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	check := func(want bool, first string, env ...string) {
+	// used has pairs of a test and its use of servers, separated by commas.
+	check := func(want bool, first, used string, env ...string) {
 		t.Helper()
+		lines := ""
+		for use := range strings.SplitSeq(used, ", ") {
+			lines += "m/cluster " + use + "\n"
+		}
 		cmd := exec.Command("bash", "run")
-		cmd.Env = append(os.Environ(), "STRICT=", "GO="+tool, "FIRST="+first,
-			"RUNS=m/cluster TestA\nm/durability TestA\n", "PASSES=test -count=3 -run ^TestA$ m/cluster")
+		cmd.Env = append(os.Environ(), "STRICT=", "GO="+tool, "FIRST="+first, "USED="+lines, "PASSES=test -count=1 -run ^TestA$ m/cluster")
 		cmd.Env = append(cmd.Env, env...)
 		out, err := cmd.Output()
 		if (err == nil) != want || strings.Contains(string(out), "UNSTABLE") != want || !strings.HasPrefix(string(out), first) {
 			t.Errorf("%v after %q", err, out)
 		}
 	}
-	const one = "--- FAIL: TestA (1s)\n    --- FAIL: TestA/pairs (1s)\nFAIL\nFAIL\tm/cluster\t1s\n"
-	check(true, one)
-	check(false, one, "PASSES=nothing")
-	check(false, one, "STRICT=1")
-	check(false, one, "RUNS=")
-	check(false, one, "RUNS=m/cluster TestAB\nm/secure TestA\n")
-	check(false, strings.Repeat(one, 4))
-	check(false, "peregrine died by itself\n"+one)
-	check(false, one+"FAIL\tm/secure [build failed]\n")
-	check(false, strings.ReplaceAll(one, "cluster", "durability"), "PASSES=test -count=3 -run ^TestA$ m/durability")
-	check(false, "go: no module\n")
+	failure := func(subtests ...string) string {
+		text := "--- FAIL: TestA (1s)\n"
+		for _, name := range subtests {
+			text += "    --- FAIL: TestA/" + name + " (1s)\n"
+		}
+		return text + "FAIL\nFAIL\tm/cluster\t1s\n"
+	}
+
+	const apart = "TestA/r reference, TestA/p peregrine, TestA/rp reference, TestA/rp peregrine"
+	check(true, failure("r"), apart)
+	check(true, failure("r", "r/cell"), apart)
+	check(false, failure("p"), apart)
+	check(false, failure("rp"), apart)
+	check(false, failure("r", "p"), apart)
+	check(false, failure("p", "r"), apart)
+	check(false, failure("p", "pr"), "TestA/p peregrine, TestA/pr reference")
+	check(false, failure("no_server"), apart)
+	check(false, failure(), apart) // the comparison of the outcomes
+	check(false, failure(), "TestA reference, TestA/p peregrine")
+	check(true, failure(), "TestA reference, TestAB peregrine")
+
+	const shared = "TestA reference, TestA peregrine, "
+	check(false, failure("r"), shared+"TestA/r reference")
+	check(true, failure("r"), shared+"TestA/r only-reference")
+	check(false, failure("r"), shared+"TestA/r only-reference, TestA/r peregrine")
+
+	theirs := failure("r")
+	check(false, theirs, apart, "PASSES=nothing")
+	check(false, theirs, apart, "STRICT=1")
+	check(false, theirs, apart, "USED=")
+	check(false, theirs, apart, "USED=m/secure TestA/r reference\n")
+	check(true, strings.Repeat(theirs, 3), apart)
+	check(false, strings.Repeat(theirs, 4), apart)
+	check(false, "peregrine died by itself\n"+theirs, apart)
+	check(false, theirs+"FAIL\tm/secure [build failed]\n", apart)
+	check(false, theirs+"--- FAIL: TestCutShort (1s)\n", apart)
+	check(false, "go: no module\n", apart)
 }

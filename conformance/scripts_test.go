@@ -3,6 +3,7 @@ package conformance
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -33,6 +34,9 @@ func TestScripts(t *testing.T) {
 				t.Fatal(err)
 			}
 			want := expected(t, s, name, path)
+			if t.Failed() {
+				return
+			}
 			if *showTranscripts {
 				t.Logf("transcript:\n%s", want)
 			}
@@ -40,9 +44,12 @@ func TestScripts(t *testing.T) {
 				t.Run("loops="+loops, func(t *testing.T) {
 					skipUnsupported(t, s)
 					got := play(t, s, harness.Peregrine, loopFlags(t, loops)...)
-					if diff := script.Diff(want, got); diff != "" {
-						t.Errorf("%s\nthe reference's transcript:\n%s\nPeregrine's:\n%s", diff, want, got)
-					}
+					harness.Accept(t, want, func(want script.Transcript) string {
+						if diff := script.Diff(want, got); diff != "" {
+							return fmt.Sprintf("%s\nthe reference's transcript:\n%s\nPeregrine's:\n%s", diff, want, got)
+						}
+						return ""
+					}, func(t *testing.T) script.Transcript { return expected(t, s, name, path) })
 				})
 			}
 		})

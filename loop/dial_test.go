@@ -53,8 +53,6 @@ func nameServer(t *testing.T, addresses ...net.IP) *net.Resolver {
 }
 
 // Dial begins with any address of a name, and goes on to the others if it cannot connect.
-//
-// TestDialSpreads covers 4.2.
 func TestDialSpreads(t *testing.T) {
 	server, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

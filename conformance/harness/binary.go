@@ -56,6 +56,7 @@ var built = map[Seat]func() (string, error){
 // the first use in this process. Later processes benefit from Go's build cache.
 func Binary(tb testing.TB, seat Seat) string {
 	tb.Helper()
+	noteUse(tb, seat.String()) // the caller may run the program without Run
 	path, err := built[seat]()
 	if err != nil {
 		tb.Fatalf("%s: %v", seat, err)

@@ -9,21 +9,24 @@ import (
 	"testing"
 )
 
-// noteReferenceRun appends the line "package test" to the file that REFERENCE_RUNS names, if it is set. The script
-// conformance/run gives a second chance only to these tests.
-func noteReferenceRun(tb testing.TB) {
-	path := os.Getenv("REFERENCE_RUNS")
+// OnlyReference declares that a subtest talks to no Peregrine of its parent tests. A failure of the subtest then counts
+// as one of nats-server, unless the subtest starts a Peregrine itself.
+func OnlyReference(tb testing.TB) { noteUse(tb, "only-reference") }
+
+// noteUse appends the line "package test use" to the file that SERVERS_USED names, if it is set. The script
+// conformance/run reads there which failed tests had no Peregrine in them.
+func noteUse(tb testing.TB, use string) {
+	path := os.Getenv("SERVERS_USED")
 	build, ok := debug.ReadBuildInfo()
 	if path == "" || !ok {
 		return
 	}
-	test, _, _ := strings.Cut(tb.Name(), "/")
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 	if err == nil {
-		_, err = fmt.Fprintln(f, strings.TrimSuffix(build.Path, ".test"), test)
+		_, err = fmt.Fprintln(f, strings.TrimSuffix(build.Path, ".test"), tb.Name(), use)
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		tb.Errorf("REFERENCE_RUNS: %v", err)
+		tb.Errorf("SERVERS_USED: %v", err)
 	}
 }

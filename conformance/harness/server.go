@@ -114,9 +114,7 @@ func Run(tb testing.TB, seat Seat, command ...string) *Server {
 		tb.Fatalf("%s: start %s: %v", seat, command[0], err)
 	}
 	tb.Cleanup(s.cleanup)
-	if seat == Reference {
-		noteReferenceRun(tb)
-	}
+	noteUse(tb, seat.String())
 
 	var readers sync.WaitGroup
 	readers.Go(func() { s.Log.consume(stderr) })

@@ -22,10 +22,6 @@ type behaviour struct {
 	config  string // of a server of its own
 }
 
-// attempts is how often a case is played if the outcomes differ. A server that stands still for a moment lets times pass between
-// two steps, and nats-server counts and removes some messages a little later than it says so. What always differs counts.
-const attempts = 3
-
 // users returns the users of a case, one for each attempt. The name is the password, too, and that of the account.
 func (b *behaviour) users(n int) (names []string) {
 	for i := range attempts {
@@ -75,6 +71,8 @@ const (
 	// The dynamic limits depend on the machine.
 	sharedServer = ownServer + "jetstream { max_memory_store: 1GB, max_file_store: 10GB }\n"
 	everything   = "{ max_mem: -1, max_file: -1 }"
+	// On a busy machine, a client may need more than the default of two seconds to log in.
+	slowLogins = "authorization { timeout: 59 }\n"
 )
 
 // TestBehaviour takes the steps of testdata/behaviour on both servers. Cases have accounts of
@@ -99,7 +97,7 @@ func TestBehaviour(t *testing.T) {
 
 // accountsOf returns the accounts of cases that share a server.
 func accountsOf(list []*behaviour) string {
-	config := "accounts {\n"
+	config := slowLogins + "accounts {\n"
 	for i, b := range list {
 		options := b.account
 		if options == "" {
@@ -117,8 +115,9 @@ func compareAll(t *testing.T, list []*behaviour, shared map[harness.Seat]*harnes
 	for i, b := range list {
 		t.Run(b.title, func(t *testing.T) {
 			t.Parallel()
+			ours := newVerdict[[]string](append([]string{b.config}, b.steps...)...)
 			for n, user := range b.users(i) {
-				differ := b.compare(t, user, shared)
+				differ := b.compare(t, user, shared, ours)
 				if differ == "" || t.Failed() {
 					return
 				}
@@ -133,7 +132,7 @@ func compareAll(t *testing.T, list []*behaviour, shared map[harness.Seat]*harnes
 }
 
 // compare plays the case once on both servers and returns what differs.
-func (b *behaviour) compare(t *testing.T, user string, shared map[harness.Seat]*harness.Server) (differ string) {
+func (b *behaviour) compare(t *testing.T, user string, shared map[harness.Seat]*harness.Server, ours *verdict[[]string]) (differ string) {
 	want, got := both(t, func(t *testing.T, seat harness.Seat) []string {
 		p := &player{t: t, server: shared[seat], user: user}
 		if b.config != "" {
@@ -149,6 +148,7 @@ func (b *behaviour) compare(t *testing.T, user string, shared map[harness.Seat]*
 	if *transcripts {
 		t.Log("\n" + strings.Join(want, "\n"))
 	}
+	got = ours.counted(got)
 	times := map[string]string{}
 	for i := range want {
 		if answer := sameTimes(want[i], got[i], times); want[i] != answer && !strings.HasPrefix(want[i], "loose ") {
@@ -167,6 +167,9 @@ func both[T any](t *testing.T, play func(t *testing.T, seat harness.Seat) T) (re
 		for _, seat := range harness.Seats {
 			t.Run(seat.String(), func(t *testing.T) {
 				t.Parallel()
+				if seat == harness.Reference {
+					harness.OnlyReference(t)
+				}
 				*outcome[seat] = play(t, seat)
 			})
 		}

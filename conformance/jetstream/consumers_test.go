@@ -43,6 +43,7 @@ func TestRestarts(t *testing.T) {
 type stepCase struct {
 	file, title string
 	lines       []string
+	ours        *verdict[string] // set by playBoth
 }
 
 func readCases(t *testing.T, file string) (cases []stepCase) {
@@ -71,6 +72,10 @@ func readCases(t *testing.T, file string) (cases []stepCase) {
 // playBoth plays cases on both servers and compares the outcomes. What differs is played again, see attempts.
 func playBoth(t *testing.T, cases []stepCase) {
 	t.Helper()
+	cases = slices.Clone(cases)
+	for i, c := range cases {
+		cases[i].ours = newVerdict[string](c.lines...)
+	}
 	for attempt := 1; len(cases) > 0; attempt++ {
 		outcomes := map[harness.Seat][]string{}
 		var played sync.WaitGroup
@@ -82,7 +87,7 @@ func playBoth(t *testing.T, cases []stepCase) {
 		played.Wait()
 		var again []stepCase
 		for i, c := range cases {
-			want, got := outcomes[harness.Reference][i], outcomes[harness.Peregrine][i]
+			want, got := outcomes[harness.Reference][i], c.ours.counted(outcomes[harness.Peregrine][i])
 			if (want != got || strings.Contains(want, broken)) && attempt < attempts { // a pause of the machine can break a script on both
 				again = append(again, c)
 				continue
@@ -167,7 +172,7 @@ func startCases(t *testing.T, seat harness.Seat, n int) func() *harness.Server {
 // caseAccounts returns the part of a configuration with the accounts of n cases.
 func caseAccounts(n int) string {
 	var text strings.Builder
-	text.WriteString("max_payload: 4MB\nauthorization { timeout: 59 }\naccounts {\n")
+	text.WriteString("max_payload: 4MB\naccounts {\n")
 	for i := range n {
 		fmt.Fprintf(&text, `case%[1]d {
   jetstream: enabled
@@ -186,7 +191,7 @@ partner%[1]d {
 `, i)
 	}
 	text.WriteString("}\n")
-	return text.String()
+	return slowLogins + text.String()
 }
 
 // difference shows two outcomes from a little before their first difference on, with -v from their

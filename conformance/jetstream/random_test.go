@@ -28,11 +28,11 @@ func TestRandomStreams(t *testing.T) {
 	for ; i < sequences && differ < 5 && time.Now().Before(end); i++ {
 		g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(i)))}
 		steps := g.sequence()
-		if !a.differ(steps) {
+		difference := a.lastingDifference(steps)
+		if difference == "" {
 			continue
 		}
-		steps = a.shorten(steps)
-		t.Errorf("sequence %d: %s\n\nscript:\n%s", i, a.compare(steps), strings.Join(steps, "\n"))
+		t.Errorf("sequence %d: %s\n\nscript:\n%s", i, difference, strings.Join(a.shorten(steps), "\n"))
 		differ++
 	}
 	t.Logf("%d sequences", i)
@@ -61,7 +61,7 @@ const arenaAccounts = 400
 
 func (a *arena) account() string {
 	if a.used%arenaAccounts == 0 {
-		config := sharedServer + "accounts {\n"
+		config := sharedServer + slowLogins + "accounts {\n"
 		for i := range arenaAccounts {
 			config += fmt.Sprintf("case%d { users: [{user: case%d, password: case%d}], jetstream: %s }\n", i, i, i, everything)
 		}
@@ -77,20 +77,28 @@ func (a *arena) account() string {
 	return fmt.Sprint("case", (a.used-1)%arenaAccounts)
 }
 
-// differ reports whether the servers differ each time they play a script.
-func (a *arena) differ(steps []string) bool {
-	for range attempts {
-		difference := a.compare(steps)
-		if difference == "" {
-			return false
+// randomAttempts is higher than attempts, because a random script does not wait until nats-server has removed the messages
+// that are acknowledged.
+const randomAttempts = 20
+
+// lastingDifference plays a script until nats-server gives the answers that Peregrine gave first. It returns the last
+// difference if that never happens.
+func (a *arena) lastingDifference(steps []string) (difference string) {
+	ours := make([]verdict[string], len(steps))
+	for i, step := range steps {
+		ours[i].timed = strings.HasPrefix(step, "create C ") // the copy may begin before the answer
+	}
+	for range randomAttempts {
+		if difference = a.compare(steps, ours); difference == "" {
+			break
 		}
 		a.t.Logf("a difference, perhaps by chance: %s", difference)
 	}
-	return true
+	return difference
 }
 
-// compare plays a script on both servers and returns the first difference, empty if there is none.
-func (a *arena) compare(steps []string) string {
+// compare plays a script on both servers and returns the first difference, empty if there is none. ours has a verdict for each step.
+func (a *arena) compare(steps []string, ours []verdict[string]) string {
 	user := a.account()
 	players := map[harness.Seat]*player{}
 	for _, seat := range harness.Seats {
@@ -105,7 +113,7 @@ func (a *arena) compare(steps []string) string {
 	untimed := func(answer string) string { return inexact.ReplaceAllString(answer, "<time>") }
 	for i, step := range steps {
 		want := untimed(players[harness.Reference].play(steps[i : i+1])[i])
-		got := untimed(players[harness.Peregrine].play(steps[i : i+1])[i])
+		got := ours[i].counted(untimed(players[harness.Peregrine].play(steps[i : i+1])[i]))
 		if want != got && !strings.HasPrefix(step, "loose ") {
 			return differing(want, got)
 		}
@@ -118,7 +126,7 @@ func (a *arena) shorten(steps []string) []string {
 	for size := len(steps) / 2; size > 0; size /= 2 {
 		for from := 0; from+size <= len(steps); {
 			fewer := slices.Concat(steps[:from], steps[from+size:])
-			if a.compare(fewer) != "" {
+			if a.compare(fewer, make([]verdict[string], len(fewer))) != "" {
 				steps = fewer
 			} else {
 				from += size

@@ -72,7 +72,14 @@ func playSetups(t *testing.T, play func(t testing.TB, s setup, outcome *[]string
 	var wg sync.WaitGroup
 	wg.Go(func() { play(forgiving{t}, threeReferences, &o[threeReferences]) })
 	for s, name := range map[setup]string{oneReference: "reference", threePeregrines: "peregrine"} {
-		wg.Go(func() { t.Run(name, func(t *testing.T) { play(t, s, &o[s]) }) })
+		wg.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				if s == oneReference {
+					harness.OnlyReference(t)
+				}
+				play(t, s, &o[s])
+			})
+		})
 	}
 	wg.Wait()
 	return o
@@ -99,7 +106,8 @@ func (o outcomes) differences() (text string) {
 	return text
 }
 
-// untilAlike plays a script until Peregrine has no differences, see attempts.
+// untilAlike plays a script until Peregrine has no differences. In a cluster each script races with a clock, because a
+// stalled machine causes elections; see verdict.
 func untilAlike(t *testing.T, play func(t testing.TB, s setup, attempt int, outcome *[]string)) {
 	for attempt := range attempts {
 		differ := playSetups(t, func(t testing.TB, s setup, outcome *[]string) { play(t, s, attempt, outcome) }).differences()

@@ -42,8 +42,9 @@ func TestRequests(t *testing.T) {
 				}
 				return
 			}
+			ours := newVerdict[*recorder](string(text))
 			for n := 1; ; n++ {
-				differ := playTable(t, file, string(text))
+				differ := playTable(t, file, string(text), ours)
 				if differ == "" || t.Failed() {
 					return
 				}
@@ -57,11 +58,12 @@ func TestRequests(t *testing.T) {
 }
 
 // playTable plays a table on both servers and returns what differs from it, and between them.
-func playTable(t *testing.T, file, text string) (differ string) {
+func playTable(t *testing.T, file, text string, ours *verdict[*recorder]) (differ string) {
 	want, got := both(t, func(t *testing.T, seat harness.Seat) *recorder { return play(t, seat, file, text) })
 	if t.Failed() {
 		return ""
 	}
+	got = ours.counted(got)
 	differ = compare(text, want.table.String()) + compare(text, got.table.String())
 	for i := range min(len(want.answers), len(got.answers)) { // whole answers; the tables have parts of them
 		if want.answers[i] != got.answers[i] {

@@ -6,8 +6,6 @@ import (
 )
 
 // Other servers are never told an address that stands for all addresses of a machine.
-//
-// TestAnnounced covers 3.10.
 func TestAnnounced(t *testing.T) {
 	for _, c := range []struct {
 		host, advertise string

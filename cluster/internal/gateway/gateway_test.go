@@ -20,8 +20,6 @@ func address(t *testing.T, text string) *url.URL {
 }
 
 // A cluster in the configuration keeps its addresses there, and follows what its servers tell.
-//
-// TestNeighbourAddresses covers 3.11.
 func TestNeighbourAddresses(t *testing.T) {
 	all := make(neighbours)
 	all.configure([]*Remote{{Name: "B", URLs: []*url.URL{address(t, "nats://u:p@b.example:1"), address(t, "nats://10.0.0.1:1"), address(t, "nats://noport")}}})
@@ -53,8 +51,6 @@ func TestNeighbourAddresses(t *testing.T) {
 
 // A cluster that only others have told of is given up after the attempts in the configuration, unless its servers are
 // connected with this one.
-//
-// TestNeighbourAttempts covers 3.12.
 func TestNeighbourAttempts(t *testing.T) {
 	all := make(neighbours)
 	if all.discover("C", nil) || len(all) > 0 {
@@ -113,8 +109,6 @@ func TestNoAnswerDuringHandshake(t *testing.T) {
 
 // While an attempt to connect to a cluster lasts, its servers may come and others may tell of it: there is no second attempt, and one link in
 // the end.
-//
-// TestOneAttemptAtATime covers 3.13.
 func TestOneAttemptAtATime(t *testing.T) {
 	m := NewMesh(&Options{Name: "A", Self: Info{URL: "a:1"}}, 1)
 	dials := func(out []Effect) (n int) {

@@ -53,7 +53,6 @@ func TestLeafPeers(t *testing.T) {
 	}
 }
 
-// TestAddresses covers 4.2.
 func TestAddresses(t *testing.T) {
 	var configured []*url.URL
 	for _, text := range []string{"nats://u:p@a.example:1", "nats://127.0.0.1:2"} {

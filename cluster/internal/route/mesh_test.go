@@ -34,8 +34,6 @@ func (s *simServer) routes() (n int) {
 }
 
 // Many servers that start at the same time and know one of them close few routes twice, and have one name in the end.
-//
-// TestManyAtOnce covers 1.4 1.17.
 func TestManyAtOnce(t *testing.T) {
 	w := scene(t, 20, func(i, j int) bool { return i != j && j == 0 })
 	for i, s := range w.servers {
@@ -55,8 +53,6 @@ func TestManyAtOnce(t *testing.T) {
 }
 
 // One new route joins two clusters of the same name.
-//
-// TestClustersJoin covers 1.5.
 func TestClustersJoin(t *testing.T) {
 	for _, pool := range []int{0, 3} {
 		w := scene(t, 5, func(i, j int) bool { return i < 3 && j == 0 || i > 3 && j == 3 })
@@ -85,8 +81,6 @@ func TestClustersJoin(t *testing.T) {
 
 // A server without a pool of routes is replaced by one that has a pool: all routes appear, those of single accounts too.
 // Before that, nobody tries again and again to open them.
-//
-// TestOldServerIsReplaced covers 1.12 1.13.
 func TestOldServerIsReplaced(t *testing.T) {
 	w := scene(t, 3, func(i, j int) bool { return i != j && j == 1 })
 	old := w.servers[1]
@@ -113,8 +107,6 @@ func TestOldServerIsReplaced(t *testing.T) {
 
 // A server that only others have told of is given up after the attempts in the configuration, with longer and longer
 // pauses if the configuration says so.
-//
-// TestLostServerIsGivenUp covers 1.11.
 func TestLostServerIsGivenUp(t *testing.T) {
 	w := scene(t, 3, func(i, j int) bool { return i != j && j == 0 })
 	for _, s := range w.servers {
@@ -149,8 +141,6 @@ func TestLostServerIsGivenUp(t *testing.T) {
 }
 
 // A route that a reload has removed from the configuration is not opened again when its server returns.
-//
-// TestRemovedRoute covers 1.14.
 func TestRemovedRoute(t *testing.T) {
 	w := scene(t, 2, func(i, j int) bool { return i == 0 && j == 1 })
 	w.start()
@@ -170,8 +160,6 @@ func TestRemovedRoute(t *testing.T) {
 }
 
 // The next route of a pool is opened when the other server has answered on the one before, and not because of an earlier PONG.
-//
-// TestEarlyPong covers 1.9.
 func TestEarlyPong(t *testing.T) {
 	u := &url.URL{Scheme: "nats", Host: "127.0.0.1:1"}
 	m := NewMesh(MeshOptions{Self: wire.RouteInfo{ServerInfo: wire.ServerInfo{ID: "NA", Name: "a"}}, Name: "c", PoolSize: 3, Routes: []*url.URL{u}}, 1)
@@ -202,8 +190,6 @@ func TestEarlyPong(t *testing.T) {
 }
 
 // However large the pool is, a server with a wrong password tries one route at a time, about once a second.
-//
-// TestWrongPassword covers 1.10.
 func TestWrongPassword(t *testing.T) {
 	w := scene(t, 2, func(i, j int) bool { return i == 0 && j == 1 })
 	for _, s := range w.servers {

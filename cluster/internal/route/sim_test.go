@@ -312,8 +312,6 @@ func newWorld(t *testing.T, rng *rand.Rand, n int, knows func(i, j int) bool) *w
 }
 
 // Servers that start, stop and come back in any order end with all routes, and each of them once.
-//
-// TestMeshConverges covers 1.7.
 func TestMeshConverges(t *testing.T) {
 	seeds.Each(t, 200, meshConverges)
 }

@@ -9,8 +9,6 @@ import (
 )
 
 // A remote has a time limit for dialling of its own, or that of all remotes, or a second.
-//
-// TestDialTimeout covers 4.13.
 func TestDialTimeout(t *testing.T) {
 	for _, c := range []struct{ remote, all, want time.Duration }{
 		{3 * time.Second, 5 * time.Second, 3 * time.Second}, {0, 5 * time.Second, 5 * time.Second}, {-1, 5 * time.Second, 5 * time.Second}, {-1, -1, time.Second}, {0, 0, time.Second},
