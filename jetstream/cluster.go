@@ -221,7 +221,7 @@ func (m *member) outdated(reason error) {
 		advice, restart = "restart this server, which then copies its replicas from the other servers. "+
 			"If a newer directory exists, use that one, or streams with one replica lose their newer messages", nil
 	}
-	m.js.health.Fail(fmt.Errorf("the data directory is outdated, perhaps it comes from a backup (%w); %s", reason, advice))
+	m.js.health.Outdated(fmt.Errorf("the data directory is outdated, perhaps it comes from a backup (%w); %s", reason, advice))
 	if restart != nil {
 		restart()
 	}

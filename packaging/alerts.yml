@@ -1,5 +1,6 @@
 # Alert rules for Prometheus. Name this file in rule_files, and call the scrape job "peregrine".
 # With metrics_prefix, replace gnatsd_ and jetstream_ by that prefix.
+# The annotation runbook names an entry of the manual, which packages install in /usr/share/doc/peregrine.
 groups:
   - name: peregrine
     rules:
@@ -10,6 +11,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: "Check that the server runs and that Prometheus reaches its monitoring port."
+          runbook: "docs/operations.md#a-server-is-down-or-unhealthy"
       - alert: PeregrineUnhealthy
         expr: peregrine_healthy == 0
         for: 1m
@@ -17,6 +19,7 @@ groups:
         annotations:
           summary: "The health check of {{ $labels.instance }} fails"
           description: "Open /dashboard/ or /healthz on the monitoring port; both name the reason."
+          runbook: "docs/operations.md#a-server-is-down-or-unhealthy"
       - alert: PeregrineLostPeer
         expr: peregrine_cluster_peers < max_over_time(peregrine_cluster_peers[1h])
         for: 2m
@@ -24,6 +27,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has routes to fewer servers than within the last hour"
           description: "Find the missing server on the dashboard's page Cluster, and check that it runs and is reachable."
+          runbook: "docs/operations.md#a-peer-or-link-is-lost"
       - alert: PeregrineLostLink
         expr: peregrine_lost_gateways + peregrine_lost_hubs > 0
         for: 2m
@@ -31,12 +35,14 @@ groups:
         annotations:
           summary: "A gateway or leaf node remote of {{ $labels.instance }} is not connected"
           description: "Read the connection error in the log, and check the other side and the credentials."
+          runbook: "docs/operations.md#a-peer-or-link-is-lost"
       - alert: PeregrineSlowConsumers
         expr: increase(peregrine_slow_consumers_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has had slow consumers"
           description: "Find the client among the closed connections, and make it faster or spread its work over a queue group."
+          runbook: "docs/operations.md#slow-consumers"
       - alert: PeregrinePublishersSlowed
         expr: sum without (loop) (rate(peregrine_loop_stalled_seconds_total[5m])) > 0.1
         for: 5m
@@ -44,6 +50,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} slows publishers down"
           description: "Sort the dashboard's connections by waiting bytes to find the receiver that cannot keep up."
+          runbook: "docs/operations.md#slow-consumers"
       - alert: PeregrineOutboundMemory
         expr: peregrine_outbound_bytes / peregrine_outbound_limit_bytes > 0.75
         for: 2m
@@ -51,6 +58,7 @@ groups:
         annotations:
           summary: "Waiting messages on {{ $labels.instance }} use {{ $value | humanizePercentage }} of outbound_limit"
           description: "Find the clients with the most waiting bytes before the server closes them, or raise the limit."
+          runbook: "docs/operations.md#slow-consumers"
       - alert: PeregrineConnectionLimit
         expr: gnatsd_varz_connections / (gnatsd_varz_max_connections > 0) > 0.9
         for: 5m
@@ -58,6 +66,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of max_connections"
           description: "Raise max_connections, or find the application that opens too many connections."
+          runbook: "docs/operations.md#a-limit-is-reached"
       - alert: PeregrineLoopBusy
         expr: rate(peregrine_loop_busy_seconds_total[5m]) > 0.9
         for: 10m
@@ -65,6 +74,7 @@ groups:
         annotations:
           summary: "Event loop {{ $labels.loop }} of {{ $labels.instance }} is always busy"
           description: "Spread the traffic over more connections if other loops are idle, and add CPUs otherwise."
+          runbook: "docs/operations.md#a-server-is-overloaded"
       - alert: PeregrineShardBusy
         expr: rate(peregrine_shard_busy_seconds_total[5m]) > 0.9
         for: 10m
@@ -72,6 +82,7 @@ groups:
         annotations:
           summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} is always busy"
           description: "Spread the traffic over more streams, because one stream runs on one shard."
+          runbook: "docs/operations.md#a-server-is-overloaded"
       - alert: PeregrineDiskFilling
         expr: peregrine_disk_free_bytes / peregrine_disk_size_bytes < 0.1 or (predict_linear(peregrine_disk_free_bytes[1h], 4 * 3600) < 0 and peregrine_disk_free_bytes / peregrine_disk_size_bytes < 0.4)
         for: 10m
@@ -79,6 +90,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full, or will be within four hours"
           description: "Enlarge the disk, or lower the limits of the stream that grows most on the dashboard's page Streams."
+          runbook: "docs/operations.md#disk-full"
       - alert: PeregrineStorageLimit
         expr: peregrine_storage_used_bytes / peregrine_storage_limit_bytes > 0.9
         for: 5m
@@ -86,6 +98,7 @@ groups:
         annotations:
           summary: "Streams on {{ $labels.instance }} use {{ $value | humanizePercentage }} of max_file_store"
           description: "Raise max_file_store or lower the limits of streams before publishes are refused."
+          runbook: "docs/operations.md#a-limit-is-reached"
       - alert: PeregrineSlowDisk
         expr: histogram_quantile(0.99, rate(peregrine_log_sync_seconds_bucket[5m])) > 0.1
         for: 10m
@@ -93,12 +106,14 @@ groups:
         annotations:
           summary: "Syncs on {{ $labels.instance }} take {{ $value | humanizeDuration }}"
           description: "Look for other users of the disk and for throttling by its provider, because every acknowledgement waits for a sync."
+          runbook: "docs/operations.md#a-server-is-overloaded"
       - alert: PeregrineConsumerStalled
         expr: peregrine_consumer_stalled_seconds > 300
         labels: {severity: warning}
         annotations:
           summary: "Consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} makes no progress"
           description: "Check that its application runs and acknowledges messages, or delete the consumer if nobody needs it."
+          runbook: "docs/operations.md#a-consumer-is-stuck"
       - alert: PeregrineConsumerFallingBehind
         expr: jetstream_consumer_num_pending > 10000 and deriv(jetstream_consumer_num_pending[10m]) > 0
         for: 15m
@@ -106,12 +121,14 @@ groups:
         annotations:
           summary: "Consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} is falling behind"
           description: "Add workers to the consumer, or raise its max_ack_pending if it is at that limit."
+          runbook: "docs/operations.md#a-consumer-is-stuck"
       - alert: PeregrineKeyStuck
         expr: peregrine_consumer_key_stuck_seconds > 900
         labels: {severity: warning}
         annotations:
           summary: "A key of consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} is stuck"
           description: "The dashboard names the key. Look at the worker that has its message, or set max_deliver and dead letters."
+          runbook: "docs/operations.md#a-consumer-is-stuck"
       - alert: PeregrineDeadLettersRefused
         expr: peregrine_consumer_dead_letters_refused == 1
         for: 2m
@@ -119,12 +136,14 @@ groups:
         annotations:
           summary: "The dead letters of consumer {{ $labels.consumer_name }} of stream {{ $labels.stream_name }} are not stored"
           description: "The log and the dashboard say why. Make room in the target, or create it again, before the consumer stops at max_ack_pending."
+          runbook: "docs/operations.md#dead-letters-wait"
       - alert: PeregrineDeadLettersLost
         expr: increase(peregrine_consumer_dead_letters_lost_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "Stream {{ $labels.stream_name }} has removed messages that waited to become dead letters"
           description: "Make the target take letters, and raise the limits of the stream."
+          runbook: "docs/operations.md#dead-letters-wait"
       - alert: PeregrineNoLeader
         expr: peregrine_meta_has_leader == 0 or peregrine_streams_leaderless > 0
         for: 1m
@@ -132,6 +151,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows no leader for the meta group or for a stream"
           description: "A group needs a majority of its replicas. Start the servers that are down, and check the network between them."
+          runbook: "docs/operations.md#no-meta-leader"
       - alert: PeregrineReplicaBehind
         expr: peregrine_replicated_streams_degraded > 0
         for: 15m
@@ -139,12 +159,14 @@ groups:
         annotations:
           summary: "{{ $value }} streams that {{ $labels.instance }} leads have a replica that is not current"
           description: "Stop no further server. The metric peregrine_replica_current names the replica; check its server's log and disk."
+          runbook: "docs/operations.md#a-replica-lags"
       - alert: PeregrineRepairs
         expr: increase(peregrine_repairs_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has needed data from its peers because of damage"
           description: "The log names the streams. Check the disk of this server, and replace it if the damage recurs."
+          runbook: "docs/operations.md#damaged-data"
       # A start can find losses before the first scrape, so these two also fire for a new series above 0.
       - alert: PeregrineMessagesLost
         expr: increase(peregrine_messages_lost_total[1h]) > 0 or (peregrine_messages_lost_total > 0 unless peregrine_messages_lost_total offset 1h)
@@ -152,18 +174,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has lost stored messages"
           description: "The log names the streams and sequences. Check the disks, and restore the messages from a backup or publish them again."
+          runbook: "docs/operations.md#messages-are-lost"
       - alert: PeregrineRescue
         expr: increase(peregrine_rescues_total[1h]) > 0 or (peregrine_rescues_total > 0 unless peregrine_rescues_total offset 1h)
         labels: {severity: critical}
         annotations:
           summary: "A stream on {{ $labels.instance }} goes on without a part of its data"
           description: "Acknowledged messages may be missing. The log names the streams. Keep the folder quarantine of all servers, because it may have the last copies."
+          runbook: "docs/operations.md#messages-are-lost"
       - alert: PeregrineCertificateExpires
         expr: peregrine_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
           summary: "The certificate for {{ $labels.listener }} connections of {{ $labels.instance }} expires within two weeks"
           description: "Replace the certificate and reload the configuration."
+          runbook: "docs/operations.md#a-certificate-expires"
       - alert: PeregrineMetricsLeftOut
         expr: peregrine_metrics_left_out > 0
         for: 1h
@@ -171,3 +196,4 @@ groups:
         annotations:
           summary: "{{ $value }} {{ $labels.kind }} of {{ $labels.instance }} have no series"
           description: "Raise metrics_limit if you need series for all of them."
+          runbook: "docs/operations.md#a-limit-is-reached"

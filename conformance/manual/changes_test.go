@@ -14,7 +14,7 @@ import (
 
 func TestRecipesForChangesOfACluster(t *testing.T) {
 	t.Parallel()
-	p := Open(t, "docs/clustering.md", "Scaling and moving", "Replacing and removing servers", "Rescue")
+	p := Open(t, "docs/clustering.md", "Scaling and moving", "Replacing and removing servers")
 	cluster := harness.StartCluster(t, harness.ClusterOptions{Size: 5, JetStream: "max_file_store: 1GB",
 		Config: "accounts { $SYS { users: [{user: admin, password: admin}] } }",
 		Edit: func(i int, config string) string {
@@ -84,34 +84,18 @@ func TestRecipesForChangesOfACluster(t *testing.T) {
 	p.Retry("stream cluster peer-remove")
 	rests("n1 n2 n4", "n0")
 
+	p.Done()
+
+	// The runbook also rescues a cluster with such a history. Its other requests refuse to touch intact data.
 	cluster.Kill(0, 2, 4)
-	p.Write("timeout", "3s") // the commands wait this long for the lost servers
+	p = Open(t, operations, "No meta leader", "A stream is offline", "Data is kept and not served")
+	p.Replace("nats ", "nats --timeout 3s -s "+cluster.URL(1)+" ") // the commands wait this long for the lost servers
 	p.Retry("META.RESCUE")
-	harness.Poll(t, "a meta leader", func() bool { return cluster.Servers[1].Log.Count("meta group is rescued") > 0 })
-	for range 3 {
-		p.Retry("server cluster peer-remove")
-	}
+	cluster.Servers[1].Await("meta group is rescued")
+	removeServers(p, cluster.Servers[1], "n0", "n2", "n4")
 	rests("n1", "n2", "n4")
-	p.Retry("STREAM.RESCUE", "sound or down") // package replicated has a stream whose replicas are all damaged
+	p.Retry("STREAM.RESCUE", "sound or down")
 	p.Retry("STREAM.RESCUE", "sound or down")
 	p.Retry("UNASSIGNED.LIST", `"streams":[]`)
 	p.Retry("UNASSIGNED.DELETE", "stream not found")
-	p.Done()
-}
-
-func TestRecipeForAMemberThatBecomesASingleServer(t *testing.T) {
-	t.Parallel()
-	p := Open(t, "docs/clustering.md", "From a member to a single server")
-	cluster := harness.StartCluster(t, harness.ClusterOptions{Size: 3})
-	p.Shell("until nats -s " + cluster.URL(0) + " stream add ORDERS --subjects 'orders.>' --replicas 3 --defaults; do sleep 1; done; " +
-		"until nats -s " + cluster.URL(0) + " pub --jetstream orders.new first; do sleep 1; done")
-	harness.Poll(t, "the message on server 0", func() bool { return harness.Page(t, cluster.Servers[0], "/jsz")["messages"] == 1.0 })
-	cluster.Kill(cluster.All()...)
-	p.Replace("member.conf", cluster.Dir(0)+".conf")
-	p.Run("--dry-run")
-	p.Run("store export")
-	p.Start("--store_dir")
-	p.Run("stream get")
-	p.Run("--quarantine")
-	p.Done()
 }

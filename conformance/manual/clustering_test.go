@@ -3,14 +3,12 @@ package manual
 import (
 	"fmt"
 	"testing"
-
-	"peregrine/conformance/harness"
 )
 
-// The first steps with make cluster: a stream survives a killed server, and a server is updated.
+// The first steps with make cluster: a stream survives a killed server, and gets a chosen leader.
 func TestMakeCluster(t *testing.T) {
 	t.Parallel()
-	p := Open(t, "docs/clustering.md", "Three servers", "Repair", "Updates and leaders")
+	p := Open(t, "docs/clustering.md", "Three servers", "Repair", "Leaders")
 	p.Replace("bin/cluster", "built/cluster")
 	ports := ""
 	for _, fixed := range []int{4222, 4223, 4224, 6222, 6223, 6224, 8222, 8223, 8224} {
@@ -30,16 +28,8 @@ func TestMakeCluster(t *testing.T) {
 	p.Write("machine.conf", p.Block("server_name: a"))
 	p.Shell("ROUTE_SECRET=s ROUTE_A=nats://a:1 ROUTE_B=nats://b:1 ROUTE_C=nats://c:1 peregrine -t -c machine.conf")
 
-	watcher := p.Start("nats sub")
-	awaitOutput(t, watcher, "MESSAGES_LOST")
-	watcher.Kill() // a client would keep the server in lame duck mode for longer
-	p.Run("--signal ldm")
-	harness.Poll(t, "the end of n2", func() bool {
-		_, err := p.execute("kill -0 $(cat bin/cluster/n2.pid)")
-		return err != nil
-	})
-	p.Start("n2.conf")
-	p.Retry("8223/healthz")
+	awaitOutput(t, p.Start("nats sub"), "MESSAGES_LOST")
+	p.RetryShell("nats stream cluster step-down ORDERS --preferred n3 --force || true; nats stream info ORDERS --json", `"leader": "n3"`)
 	p.Retry("step-down")
 	p.Done()
 }

@@ -15,14 +15,14 @@ const migrating = "docs/migrating.md"
 const noSignal = syscall.Signal(0)
 
 // migratingSections are the sections of the page that have commands.
-var migratingSections = struct{ server, back, members, never, running, cluster, backup string }{
+var migratingSections = struct{ server, back, members, never, running, cluster string }{
 	"One server", "Going back", "A cluster with JetStream", "A member that never starts", "From a running server",
-	"A cluster without JetStream", "Backup and restore",
+	"A cluster without JetStream",
 }
 
 func TestMigratingHasNoOtherCommands(t *testing.T) {
 	s := migratingSections
-	tested := Open(t, migrating, s.server, s.back, s.members, s.never, s.running, s.cluster, s.backup)
+	tested := Open(t, migrating, s.server, s.back, s.members, s.never, s.running, s.cluster)
 	if all := Open(t, migrating); len(all.pieces) != len(tested.pieces) {
 		t.Errorf("the page has %d commands and files, the tests run %d", len(all.pieces), len(tested.pieces))
 	}
@@ -88,7 +88,7 @@ func TestMigratingACluster(t *testing.T) {
 
 func TestMigratingByBackup(t *testing.T) {
 	t.Parallel()
-	p := Open(t, migrating, migratingSections.backup)
+	p := Open(t, operations, "Backup and restore")
 	p.Replace("old:4222", harness.Start(t, harness.Reference, "-js", "-sd", t.TempDir()).Addr)
 	p.Replace("new:4222", harness.Start(t, harness.Peregrine, "-js", "-sd", t.TempDir()).Addr)
 	p.Shell("nats -s old:4222 stream add CACHE --storage memory --subjects cache --defaults")
@@ -128,20 +128,13 @@ func TestMigratingAClusterWithJetStream(t *testing.T) {
 			"cluster { name: c, listen: 127.0.0.1:6222, routes: [%s] }\n", i+1, strings.Join(routes, ", ")))
 		servers = append(servers, p.Launch("nats-server -c nats-server.conf"))
 	}
-	eventually := func(p *Page, command, want string) {
-		t.Helper()
-		harness.Poll(t, command, func() bool {
-			_, err := p.try(command, want)
-			return err == nil
-		})
-	}
 	for _, server := range servers {
 		server.Await("new metadata leader|Self is new JetStream cluster metadata leader")
 	}
-	eventually(pages[0], "nats stream add ORDERS --subjects orders --replicas 3 --defaults", "")
-	eventually(pages[0], "nats req orders first -H Nats-Msg-Id:1", `"seq":1`)
+	pages[0].RetryShell("nats stream add ORDERS --subjects orders --replicas 3 --defaults")
+	pages[0].RetryShell("nats req orders first -H Nats-Msg-Id:1", `"seq":1`)
 	for _, p := range pages {
-		eventually(p, "curl -s 127.0.0.1:8222/jsz | jq .messages", "1")
+		p.RetryShell("curl -s 127.0.0.1:8222/jsz | jq .messages", "1")
 	}
 	for i, p := range pages {
 		servers[i].Signal(noSignal)
@@ -165,5 +158,5 @@ func TestMigratingAClusterWithJetStream(t *testing.T) {
 		p.Retry("healthcheck")
 	}
 	pages[0].Done()
-	eventually(pages[2], "nats stream info ORDERS --json | jq -c '[.state.messages, [.cluster.replicas[].current]]'", "[1,[true,true]]")
+	pages[2].RetryShell("nats stream info ORDERS --json | jq -c '[.state.messages, [.cluster.replicas[].current]]'", "[1,[true,true]]")
 }

@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,12 +14,14 @@ var (
 	link        = regexp.MustCompile(`\]\(([^):]*?)(?:#([^)]*))?\)`)
 	heading     = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	notInAnchor = regexp.MustCompile(`[^\pL\pN_ -]`)
+	section     = regexp.MustCompile(`(docs/\w+\.md)#([\w-]*)`)
+	runbookNote = regexp.MustCompile(`(?m)^ +runbook: "docs/operations\.md#([\w-]+)"$`)
 )
 
 // Each link within the repository leads to a file, and to a heading if it names one.
 func TestReferences(t *testing.T) {
 	pages := []string{filepath.Join(Root(t), "README.md")}
-	for _, pattern := range []string{"docs/*.md", "docs/*/*.md"} {
+	for _, pattern := range []string{"docs/*.md", "docs/*/*.md", "conformance/*.md"} {
 		more, err := filepath.Glob(filepath.Join(Root(t), pattern))
 		if len(more) == 0 {
 			t.Fatalf("no page matches %s (%v)", pattern, err)
@@ -36,6 +39,42 @@ func TestReferences(t *testing.T) {
 			} else if anchor != "" && !slices.Contains(anchors(read(t, target)), anchor) {
 				t.Errorf("%s: %s has no heading for #%s", page, target, anchor)
 			}
+		}
+	}
+}
+
+// Each section of the manual that a log line or a comment names exists.
+func TestSectionsNamedInTheSource(t *testing.T) {
+	root, named := Root(t), 0
+	err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
+		if path == filepath.Join(root, "bin") {
+			return fs.SkipDir // servers and builds change it meanwhile
+		}
+		if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		for _, match := range section.FindAllStringSubmatch(read(t, path), -1) {
+			named++
+			if !slices.Contains(anchors(read(t, filepath.Join(root, match[1]))), match[2]) {
+				t.Errorf("%s names %s, which does not exist", path, match[0])
+			}
+		}
+		return nil
+	})
+	if err != nil || named == 0 {
+		t.Fatalf("the source names %d sections (%v)", named, err)
+	}
+}
+
+func TestEachAlertNamesAnEntryOfTheRunbook(t *testing.T) {
+	_, runbook, _ := strings.Cut(read(t, filepath.Join(Root(t), operations)), "\n## Runbook\n")
+	alerts := strings.Split(read(t, filepath.Join(Root(t), "packaging/alerts.yml")), "- alert: ")[1:]
+	if len(alerts) == 0 {
+		t.Fatal("there are no alerts")
+	}
+	for _, alert := range alerts {
+		if match := runbookNote.FindStringSubmatch(alert); match == nil || !slices.Contains(anchors(runbook), match[1]) {
+			t.Errorf("this alert names no entry of the runbook: %s", alert)
 		}
 	}
 }

@@ -133,7 +133,17 @@ func (p *Page) run(c *piece) string {
 // Retry is Run for a command that a reader repeats until it succeeds. The output must also contain each text of want.
 func (p *Page) Retry(text string, want ...string) string {
 	p.t.Helper()
-	c := p.command(text)
+	return p.retry(p.command(text), want)
+}
+
+// RetryShell is Retry for a command of the test.
+func (p *Page) RetryShell(command string, want ...string) string {
+	p.t.Helper()
+	return p.retry(&piece{text: command}, want)
+}
+
+func (p *Page) retry(c *piece, want []string) string {
+	p.t.Helper()
 	deadline := time.Now().Add(harness.Patience)
 	pause := time.NewTicker(200 * time.Millisecond)
 	defer pause.Stop()

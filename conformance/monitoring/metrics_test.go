@@ -272,6 +272,7 @@ func TestPackagedQueries(t *testing.T) {
 	t.Parallel()
 	manual, err := os.ReadFile("../../docs/monitoring.md")
 	check(t, err)
+	_, list, _ := bytes.Cut(manual, []byte("<!-- The rest is written by"))
 	for _, file := range []string{"alerts.yml", "grafana.json"} {
 		text, err := os.ReadFile("../../packaging/" + file)
 		check(t, err)
@@ -280,7 +281,7 @@ func TestPackagedQueries(t *testing.T) {
 			t.Errorf("%s has only the metrics %v", file, names)
 		}
 		for _, name := range names {
-			if !bytes.Contains(manual, []byte("| `"+strings.TrimSuffix(name, "_bucket")+"` |")) {
+			if !bytes.Contains(list, []byte("`"+strings.TrimSuffix(name, "_bucket")+"`")) {
 				t.Errorf("%s uses the unknown metric %s", file, name)
 			}
 		}

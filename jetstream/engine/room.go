@@ -219,7 +219,7 @@ func (e *Engine) measured(free, reserve int64, short bool) {
 	}
 	e.room.crowded.Store(is)
 	if is {
-		e.options.Logf("Disk is almost full: %d bytes are free, new messages are refused below %d", free, reserve)
+		e.options.Logf("Disk is almost full: %d bytes are free, new messages are refused below %d (see docs/operations.md#disk-full)", free, reserve)
 	} else {
 		e.options.Logf("Disk has room again: %d bytes are free, new messages are accepted", free)
 	}
@@ -242,7 +242,7 @@ func (s *Shard) wrote(n int) {
 func (e *Engine) noRoom(err error) {
 	e.room.short.Store(true)
 	if !e.room.crowded.Swap(true) {
-		e.options.Logf("Disk is full, new messages are refused: %v", err)
+		e.options.Logf("Disk is full, new messages are refused: %v (see docs/operations.md#disk-full)", err)
 		e.lookSoon()
 	}
 }

@@ -75,7 +75,7 @@ func (w *Watchdog) Round() {
 			text := fmt.Sprintf("%s has made no progress for %v", p.Name, time.Duration(p.missed)*Period)
 			stuck = append(stuck, text)
 			if p.missed == p.Patience {
-				w.log.Errorf("%s", text)
+				w.log.Errorf("%s (see docs/operations.md#a-server-is-down-or-unhealthy)", text)
 				fresh = true
 			}
 		}

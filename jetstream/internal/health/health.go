@@ -73,7 +73,7 @@ func New(e *engine.Engine, report *engine.Report, log logging.DebugLog) *Registr
 		}
 	}
 	for _, id := range report.Lacking {
-		log.Warnf("JetStream %s may lack its newest messages: the log is damaged", r.name(id))
+		log.Warnf("JetStream %s may lack its newest messages: the log is damaged (see docs/operations.md#damaged-data)", r.name(id))
 	}
 	for _, name := range report.Quarantined {
 		log.Warnf("JetStream moved %s, which belongs to no stream, to quarantine", name)
@@ -104,21 +104,22 @@ func (r *Registry) Stopped(id engine.ID, err error) {
 	if concernsAll(err) {
 		r.Halt(errors.New(text))
 	}
-	r.record(id, Error{Name: n, Text: text}, "stopped", err)
+	r.record(id, Error{Name: n, Text: text})
+	r.log.Errorf("JetStream %s stopped: %v (files of %016x) (see docs/operations.md#jetstream-has-stopped)", n, err, uint64(id))
 }
 
 // Lost records that a stream or consumer could not be opened.
 func (r *Registry) Lost(id engine.ID, err error) {
 	n := r.name(id)
-	e := Error{Name: n, Text: fmt.Sprintf("JetStream %s could not be recovered", n.Title()), lost: true}
-	r.record(id, e, "cannot be opened, its files stay as they are", err)
+	r.record(id, Error{Name: n, Text: fmt.Sprintf("JetStream %s could not be recovered", n.Title()), lost: true})
+	r.log.Errorf("JetStream %s cannot be opened, its files stay as they are: %v (files of %016x) (see docs/operations.md#a-stream-is-offline)",
+		n, err, uint64(id))
 }
 
-func (r *Registry) record(id engine.ID, e Error, state string, cause error) {
+func (r *Registry) record(id engine.ID, e Error) {
 	r.mu.Lock()
 	r.errors[id] = e
 	r.mu.Unlock()
-	r.log.Errorf("JetStream %s %s: %v (files of %016x)", e.Name, state, cause, uint64(id))
 }
 
 // Clear removes the error of a deleted asset.
@@ -134,17 +135,23 @@ func (r *Registry) Damaged(d engine.Damage) {
 	if d.ID != 0 {
 		where = r.name(d.ID).String()
 	}
-	r.log.Errorf("JetStream found damage on disk in %s: %v", where, errors.Join(d.Errors...))
+	r.log.Errorf("JetStream found damage on disk in %s: %v (see docs/operations.md#damaged-data)", where, errors.Join(d.Errors...))
 }
 
 // Fail records that the server can store nothing any more.
-func (r *Registry) Fail(err error) {
+func (r *Registry) Fail(err error) { r.fail(err, "docs/operations.md#jetstream-has-stopped") }
+
+// Outdated is Fail for a data directory that is older than the other servers remember.
+func (r *Registry) Outdated(err error) { r.fail(err, "docs/operations.md#a-directory-is-outdated") }
+
+func (r *Registry) fail(err error, runbookEntry string) {
 	text := "JetStream stores nothing any more: " + err.Error()
 	r.Halt(fmt.Errorf("JetStream stores nothing any more: %w", err))
 	if r.failure.Swap(&text) != nil { // each shard reports it, but one line is enough
 		return
 	}
-	if r.log.Errorf("%s", text); r.OnFailure != nil {
+	r.log.Errorf("%s (see %s)", text, runbookEntry)
+	if r.OnFailure != nil {
 		r.OnFailure()
 	}
 }

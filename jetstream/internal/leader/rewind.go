@@ -82,7 +82,7 @@ func (src *Source) Rewound(copied, kept uint64) {
 		return
 	}
 	log.Warnf("JetStream mirror '%s > %s' copies nothing: its origin %q has gone back from sequence %d to %d, and uses these sequences again. "+
-		"The mirror keeps its messages. Create it again to copy the new ones", of.Account.Name, of.Name, src.config.Name, copied, kept)
+		"The mirror keeps its messages. Create it again to copy the new ones (see docs/jetstream.md#an-origin-that-goes-back)", of.Account.Name, of.Name, src.config.Name, copied, kept)
 	if src.direct {
 		src.setDirect(false)
 	}

@@ -118,7 +118,7 @@ func (g *MetaGroup) tellLiving() {
 		return
 	}
 	if err := r.group.Raft().SetLiving(g.living, func(id raft.ReplicaID) bool { return slices.Contains(lost, id) }); err != nil {
-		g.shard.Env().Log.Errorf("JetStream cannot rescue the meta group: %v", err)
+		g.shard.Env().Log.Errorf("JetStream cannot rescue the meta group: %v (see docs/operations.md#no-meta-leader)", err)
 	}
 }
 
@@ -319,7 +319,7 @@ func (r *metaReplica) Stopped(err error) {
 		return
 	}
 	if !errors.Is(err, engine.ErrClosing) {
-		r.shard.Env().Log.Errorf("JetStream meta layer write error: %v", err)
+		r.shard.Env().Log.Errorf("JetStream meta layer write error: %v (see docs/operations.md#jetstream-has-stopped)", err)
 	}
 	if !errors.Is(err, engine.ErrClosing) && !errors.Is(err, engine.ErrVersion) { // a restart reads no later version either
 		r.shard.Config().Health.Halt(fmt.Errorf("JetStream meta layer write error: %w", err))

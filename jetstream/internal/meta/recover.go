@@ -94,7 +94,7 @@ func (s *stream) recover(stored *replica.Stored, done func()) {
 func (a *Account) withdraw() {
 	a.unsubscribeData()
 	if len(a.streams)+len(a.offline) > 0 {
-		a.m.env.Log.Warnf("JetStream account '%s' has streams that are not served any more: the account is gone, or has no JetStream. Their data is kept", a.shared.Name)
+		a.m.env.Log.Warnf("JetStream account '%s' has streams that are not served any more: the account is gone, or has no JetStream. Their data is kept (see docs/operations.md#data-is-kept-and-not-served)", a.shared.Name)
 	}
 	for _, s := range byName(a.streams) {
 		if a.changing[s.name] == nil { // else endChange suspends the stream

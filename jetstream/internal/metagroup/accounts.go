@@ -10,6 +10,6 @@ func (n *Node) AccountUnknown(name string) bool {
 func (n *Node) warnUnknown(name string) {
 	if n.config.LoadAccount == nil && !n.local.warned[name] && n.AccountUnknown(name) {
 		n.local.warned[name] = true
-		n.env.Log.Warnf("JetStream account '%s' has streams that are not served: the account is unknown. Their data is kept", name)
+		n.env.Log.Warnf("JetStream account '%s' has streams that are not served: the account is unknown. Their data is kept (see docs/operations.md#data-is-kept-and-not-served)", name)
 	}
 }

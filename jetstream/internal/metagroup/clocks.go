@@ -93,7 +93,7 @@ func (n *Node) compareClock(id peers.ServerID) {
 	far := n.env.Clock.Contradicts(p.clock.offset)
 	switch {
 	case far && !p.clock.warned:
-		n.env.Log.Warnf("JetStream cluster: the clock of this server is %s the clock of server %q. Synchronize the clocks of all servers", distance(own-p.clock.offset), p.statement.Name)
+		n.env.Log.Warnf("JetStream cluster: the clock of this server is %s the clock of server %q. Synchronize the clocks of all servers (see docs/operations.md#clocks-differ)", distance(own-p.clock.offset), p.statement.Name)
 	case !far && p.clock.warned:
 		n.env.Log.Noticef("JetStream cluster: the clocks of this server and of server %q agree again", p.statement.Name)
 	}
@@ -115,7 +115,7 @@ func (n *Node) passClocksOn() {
 	}
 	corrected := c.Contradicts(c.Offset())
 	if corrected && !n.clock.corrected {
-		n.env.Log.Warnf("JetStream cluster: the clock of this server is %s the clocks of most servers. JetStream uses their time until the clock is right", distance(c.Own()-c.Offset()))
+		n.env.Log.Warnf("JetStream cluster: the clock of this server is %s the clocks of most servers. JetStream uses their time until the clock is right (see docs/operations.md#clocks-differ)", distance(c.Own()-c.Offset()))
 	}
 	n.clock.agreed, n.clock.corrected = agreed, corrected
 }

@@ -274,7 +274,7 @@ func (n *Node) keep(b *preexistingStream, reason string) {
 	b.kept = true
 	if b.reason != reason {
 		b.reason = reason
-		n.env.Log.Warnf("JetStream stream '%s > %s' stays on the disk of this server, and is not served: %s", b.account, b.name, reason)
+		n.env.Log.Warnf("JetStream stream '%s > %s' stays on the disk of this server, and is not served: %s (see docs/operations.md#data-is-kept-and-not-served)", b.account, b.name, reason)
 	}
 }
 

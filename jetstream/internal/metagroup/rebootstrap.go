@@ -38,10 +38,10 @@ func (ls *leaderState) hearEmpty(s *assignment.Stream, from peers.ServerID, e as
 	}
 	log := ls.node.env.Log
 	if slices.ContainsFunc(servers, func(id peers.ServerID) bool { return reports[id].Files }) {
-		log.Errorf("JetStream stream '%s > %s' is offline, because all its replicas are damaged. Their files stay until the stream is rescued or deleted", s.Account, s.Name())
+		log.Errorf("JetStream stream '%s > %s' is offline, because all its replicas are damaged. Their files stay until the stream is rescued or deleted (see docs/operations.md#a-stream-is-offline)", s.Account, s.Name())
 		return
 	}
-	log.Warnf("JetStream stream '%s > %s' has lost the messages of all its replicas, and begins again without messages", s.Account, s.Name())
+	log.Warnf("JetStream stream '%s > %s' has lost the messages of all its replicas, and begins again without messages (see docs/operations.md#messages-are-lost)", s.Account, s.Name())
 	ls.node.env.Losses.Rescues.Add(1)
 	// Any initial voter may win the first election. So each one must know the newest consumer, and then the most deletions.
 	behind := func(a, b peers.ServerID) int {

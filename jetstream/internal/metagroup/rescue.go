@@ -119,7 +119,7 @@ func (n *Node) abandonRescue() {
 	if n.pendingRescue() == nil {
 		return
 	}
-	n.env.Log.Warnf("JetStream gives up the rescue of the meta group")
+	n.env.Log.Warnf("JetStream gives up the rescue of the meta group (see docs/operations.md#no-meta-leader)")
 	n.storeRescue(nil, func(error) { // after a failure, the next tick tries again
 		n.config.Group.SetLiving([]raft.ReplicaID{n.identity.Replica()}, nil)
 		n.fenceLost()
@@ -162,7 +162,7 @@ func (ls *leaderState) completeRescue() {
 	const margin = 1 << 32
 	floor := max(uint64(ls.head.LastID), ls.head.Revision, uint64(max(ls.node.env.Time().Unix(), 0))<<16) + margin
 	ls.head = assignment.Head{Revision: floor, LastID: assignment.ID(floor), Rescue: &assignment.Rescue{Floor: floor, Living: r.Living, Lost: r.Lost}}
-	ls.node.env.Log.Warnf("JetStream meta group is rescued. Remove the servers that will not return")
+	ls.node.env.Log.Warnf("JetStream meta group is rescued. Remove the servers that will not return (see docs/operations.md#no-meta-leader)")
 	ls.node.env.Losses.Rescues.Add(1)
 	ls.propose(batch{}, nil)
 }

@@ -99,7 +99,7 @@ func (n *Node) watchRivals(now time.Duration) {
 			"Delete all its streams; or stop its servers, save what you need with `peregrine store export`, and start them with empty directories", listNames(equal))
 	}
 	if r.split.due(text, now) {
-		n.env.Log.Errorf("JetStream %s", text)
+		n.env.Log.Errorf("JetStream %s (see docs/operations.md#two-clusters)", text)
 	}
 	r.outranked++
 	if len(stronger) == 0 {
@@ -143,13 +143,13 @@ func (n *Node) storeLeave() {
 		if err != nil {
 			membershipTransitions.Enter(&n.membership, leaveDue)
 			if n.rivalry.split.due(err.Error(), n.config.Clock()) {
-				n.env.Log.Errorf("JetStream cannot leave its cluster: %v", err)
+				n.env.Log.Errorf("JetStream cannot leave its cluster: %v (see docs/operations.md#jetstream-has-stopped)", err)
 			}
 			return
 		}
 		membershipTransitions.Enter(&n.membership, leftCluster)
 		if restart := n.config.Cluster.Restart; restart == nil {
-			n.env.Log.Errorf("JetStream has left its cluster. Restart this server")
+			n.env.Log.Errorf("JetStream has left its cluster. Restart this server (see docs/operations.md#jetstream-has-stopped)")
 		} else {
 			restart()
 		}

@@ -79,7 +79,7 @@ func (ls *leaderState) replace(old, s *assignment.Server) {
 			continue
 		}
 		if stream.Group == 0 {
-			n.env.Log.Warnf("JetStream stream '%s > %s' had its only replica in the former directory of server %q", stream.Account, stream.Name(), s.Name)
+			n.env.Log.Warnf("JetStream stream '%s > %s' had its only replica in the former directory of server %q (see docs/operations.md#a-volume-is-lost)", stream.Account, stream.Name(), s.Name)
 			n.env.Losses.Rescues.Add(1)
 		}
 		ls.put(ls.withReplica(stream, old.ID(), s.ID()), nil)

@@ -89,7 +89,7 @@ func (n *Node) watchStall(now time.Duration) {
 		n.resume()
 	}
 	if s.ticks++; s.ticks >= quietTicks && s.line.due(text, now) {
-		n.env.Log.Warnf("JetStream has no meta leader: %s", text)
+		n.env.Log.Warnf("JetStream has no meta leader: %s (see docs/operations.md#no-meta-leader)", text)
 	}
 	publish(&n.waiting, text)
 }

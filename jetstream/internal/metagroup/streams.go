@@ -269,7 +269,7 @@ func (ls *leaderState) watchTombstones() {
 		}
 	}
 	if down := slices.DeleteFunc(sortedKeys(awaited), ls.node.view.Up); len(down) > 0 {
-		ls.node.env.Log.Warnf("JetStream remembers %d deleted streams for servers that have not confirmed the deletion: %s. Start or remove these servers",
+		ls.node.env.Log.Warnf("JetStream remembers %d deleted streams for servers that have not confirmed the deletion: %s. Start or remove these servers (see docs/clustering.md#replacing-and-removing-servers)",
 			len(ls.deletions), ls.names(down))
 	}
 }

@@ -2,7 +2,6 @@ package metrics
 
 import (
 	"encoding/json"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -116,12 +115,9 @@ func (f *flattener) add(field string, value float64, text string) {
 }
 
 func (pageMetrics) document(b *strings.Builder) {
-	documentHead(b, "Every number of `/varz`, `/subsz` and `/routez`, named by its path; the most used ones", serverLabel)
+	var items []string
 	for _, h := range pageHelp {
-		kind := "gauge"
-		if strings.HasSuffix(h.name, "_total") {
-			kind = "untyped"
-		}
-		fmt.Fprintf(b, "| `%s` | %s | %s |\n", h.name, kind, h.help)
+		items = append(items, listItem(h.name, h.help))
 	}
+	documentHead(b, "Every number of `/varz`, `/subsz` and `/routez`, named by its path; the most used ones", serverLabel, items)
 }

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -25,17 +26,39 @@ func Markdown() string {
 	return b.String()
 }
 
+// unitOrSpecialValue matches a help text that tells how to read the value.
+var unitOrSpecialValue = regexp.MustCompile(`\d|econds|Percent|Absent`)
+
+// document describes Peregrine's own metrics, and names those that the exporter has, too.
 func (g *group[T]) document(b *strings.Builder) {
-	documentHead(b, g.title, g.labels)
+	var names, rows []string
 	for _, m := range g.metrics {
-		fmt.Fprintf(b, "| `%s` | %s | %s |\n", m.name, strings.ToLower(m.kind.String()), m.help)
+		if strings.HasPrefix(m.name, "peregrine_") {
+			rows = append(rows, fmt.Sprintf("* `%s` (%s): %s\n", m.name, strings.ToLower(m.kind.String()), m.help))
+		} else {
+			names = append(names, listItem(m.name, m.help))
+		}
+	}
+	documentHead(b, g.title, g.labels, names)
+	if len(rows) > 0 {
+		b.WriteString("\n" + strings.Join(rows, ""))
 	}
 }
 
-func documentHead(b *strings.Builder, title string, labels []string) {
+func listItem(name, help string) string {
+	if unitOrSpecialValue.MatchString(help) {
+		return fmt.Sprintf("`%s` (%s)", name, strings.TrimSuffix(help, "."))
+	}
+	return "`" + name + "`"
+}
+
+func documentHead(b *strings.Builder, title string, labels, items []string) {
 	fmt.Fprintf(b, "\n**%s.**", title)
 	if len(labels) > 0 {
 		fmt.Fprintf(b, " Labels: `%s`.", strings.Join(labels, "`, `"))
 	}
-	b.WriteString("\n\n| metric | type | meaning |\n|---|---|---|\n")
+	if len(items) > 0 {
+		b.WriteString("\n\n" + strings.Join(items, ",\n"))
+	}
+	b.WriteString("\n")
 }
