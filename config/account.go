@@ -173,9 +173,9 @@ var accountBlock = block[Account]{entries: []entry[Account]{
 		Spec{Unset: "none", Range: "see the keys of `authorization.users`", Reload: Live, Use: "Options.AllUsers", Doc: "Users of the account."}),
 		&userBlock, func(a *Account) []*User { return a.Users }),
 	permissions("default_permissions", nil, func(a *Account) **Permissions { return &a.DefaultPermissions },
-		"Permissions for users without their own permissions."),
+		"Permissions of users without their own."),
 	inside(custom("mappings", "map of subjects", func(r *reader, k key, a *Account) { a.Mappings = r.mappings(k.Value, a.Name) }, nil,
-		Spec{Aliases: []string{"maps"}, Unset: "none", Range: mappingRange, Reload: Live, Use: "Mappings", Doc: "Mappings from published subjects to other subjects."}), &destinationBlock),
+		Spec{Aliases: []string{"maps"}, Unset: "none", Range: mappingRange, Reload: Live, Use: "Mappings", Doc: "Subject mappings of the account."}), &destinationBlock),
 	inside(custom("limits", kindBlock, func(r *reader, k key, a *Account) {
 		if k.Kind != grammar.Map {
 			r.errorf(k.Value, "Expected account limits to be a map/struct, got %v", k.Value)
@@ -205,7 +205,7 @@ var limitsBlock = block[AccountLimits]{unknown: accountLimits, entries: []entry[
 }}
 
 func accountLimit(name, alias, use string, at func(*AccountLimits) *int32, doc string) entry[AccountLimits] {
-	return integer(name, at, Spec{Aliases: []string{alias}, Default: "-1", ZeroCounts: true, Range: "-1 (no limit) or more", Reload: Live, Use: use, Doc: doc})
+	return integer(name, at, Spec{Aliases: []string{alias}, Default: "-1", ZeroCounts: true, Range: "-1 is unlimited", Reload: Live, Use: use, Doc: doc})
 }
 
 func readMsgTrace(r *reader, k key, a *Account) {
@@ -247,7 +247,7 @@ func (r *reader) traceDest(k key, t *MsgTrace) {
 
 var traceBlock = block[MsgTrace]{entries: []entry[MsgTrace]{
 	custom("dest", kindText, func(r *reader, k key, t *MsgTrace) { r.traceDest(k, t) }, nil,
-		Spec{Unset: "no tracing", Range: "a subject without wildcards", Reload: Live, Use: "Dest", Doc: "Subject that gets the traces."}),
+		Spec{Unset: "none", Range: "a subject without wildcards", Reload: Live, Use: "Dest", Doc: "Subject that gets the traces."}),
 	custom("sampling", "integer or percentage", func(r *reader, k key, t *MsgTrace) {
 		var n int64
 		switch k.Kind {
@@ -310,7 +310,7 @@ var accountJetStreamBlock = block[AccountJetStream]{entries: []entry[AccountJetS
 	}, nil, Spec{Aliases: []string{"max_stream_bytes", "max_bytes"}, Use: "MaxBytesRequired", Default: "false", Range: "true or false", Reload: Live, Part: PartJetStream, Doc: "Streams must have a size limit."}),
 	accountSize("memory_max_stream_bytes", []string{"mem_max_stream_bytes"}, "MemoryMaxStreamBytes", func(j *AccountJetStream) *int64 { return &j.MemoryMaxStreamBytes }, "Bytes of one stream in memory."),
 	accountSize("store_max_stream_bytes", []string{"disk_max_stream_bytes"}, "StoreMaxStreamBytes", func(j *AccountJetStream) *int64 { return &j.StoreMaxStreamBytes }, "Bytes of one stream in files."),
-	accountSize("max_ack_pending", nil, "MaxAckPending", func(j *AccountJetStream) *int { return &j.MaxAckPending }, "Number of messages of a consumer that may wait for an acknowledgement."),
+	accountSize("max_ack_pending", nil, "MaxAckPending", func(j *AccountJetStream) *int { return &j.MaxAckPending }, "Unacknowledged messages of a consumer."),
 	custom("cluster_traffic", kindText, func(r *reader, k key, j *AccountJetStream) {
 		switch {
 		case k.Kind != grammar.String:
@@ -322,7 +322,7 @@ var accountJetStreamBlock = block[AccountJetStream]{entries: []entry[AccountJetS
 		default:
 			r.errorf(k.Value, "Expected 'system' or 'owner' string value for %q, got %v", k.name, k.Value)
 		}
-	}, nil, Spec{Use: "ClusterTraffic", Default: `"system"`, Range: "`system` or `owner`", Reload: Live, Part: PartJetStream, Doc: "Account whose routes carry the replication of streams."}),
+	}, nil, Spec{Use: "ClusterTraffic", Default: `"system"`, Range: "`system` or `owner`", Reload: Live, Part: PartJetStream, Doc: "Has no effect, because replication has connections of its own."}),
 }}
 
 func accountSize[N number](name string, aliases []string, use string, at func(*AccountJetStream) *N, doc string) entry[AccountJetStream] {
@@ -332,5 +332,5 @@ func accountSize[N number](name string, aliases []string, use string, at func(*A
 			return
 		}
 		*at(j) = fit[N](k.Int)
-	}, nil, Spec{Aliases: aliases, Use: use, Default: "-1", ZeroCounts: true, Range: "-1 (no limit) or more, without quotes", Reload: Live, Part: PartJetStream, Doc: doc})
+	}, nil, Spec{Aliases: aliases, Use: use, Default: "-1", ZeroCounts: true, Range: "unquoted; -1 is unlimited", Reload: Live, Part: PartJetStream, Doc: doc})
 }

@@ -51,7 +51,7 @@ type AuthCallout struct {
 var accessOptions = []entry[Options]{
 	then(nested("authorization", "interface conversion: interface {} is %s, not map[string]interface {}",
 		func(o *Options) **Authorization { return &o.Authorization }, &authorizationBlock,
-		Spec{Unset: "everybody may connect", Reload: Partly, ReloadNote: "see the keys", Doc: "Logins of clients."}),
+		Spec{Unset: "none", Reload: Partly, ReloadNote: "see the keys", Doc: "Logins of clients."}),
 		checkAuthorization),
 	listed(custom("accounts", kindBlocks, readAccounts, func(o *Options) any { return o.Accounts },
 		Spec{Unset: "the global account alone", Range: "a list of names, or a map with a block for each name", Reload: Live, Log: "accounts",
@@ -59,9 +59,9 @@ var accessOptions = []entry[Options]{
 	custom("mappings", "map of subjects", func(r *reader, k key, o *Options) { o.Mappings = r.mappings(k.Value, GlobalAccount) },
 		func(o *Options) any { return o.Mappings },
 		Spec{Aliases: []string{"maps"}, Unset: "none", Range: mappingRange, Reload: Live, Log: "accounts",
-			Use: "Mappings", Doc: "Mappings from published subjects to other subjects, for the global account."}),
+			Use: "Mappings", Doc: "Subject mappings of the global account."}),
 	text("no_auth_user", func(o *Options) *string { return &o.NoAuthUser },
-		Spec{Unset: "clients must say who they are", Range: "a user or nkey that exists", Reload: Partly, ReloadNote: "may go together with its user",
+		Spec{Unset: "none", Range: "a user or nkey that exists", Reload: Partly, ReloadNote: "only to remove it together with its user",
 			Doc: "User for clients without credentials."}),
 	text("system_account", func(o *Options) *string { return &o.SystemAccount },
 		Spec{Aliases: []string{"system"}, Unset: "$SYS", Range: "an account", Reload: Partly, ReloadNote: "from `$SYS` to unset is allowed",
@@ -69,7 +69,7 @@ var accessOptions = []entry[Options]{
 	boolean("no_system_account", func(o *Options) *bool { return &o.NoSystemAccount },
 		Spec{Aliases: []string{"no_system", "no_sys_acc"}, Aside: true, Doc: "Run without a system account."}),
 	tlsBlockAs("tls", &clientTLSBlock, func(o *Options) **TLS { return &o.TLS },
-		Spec{Unset: "no TLS", Reload: Partly, ReloadNote: "all but `verify_and_map` and `connection_rate_limit`", Use: "TLS", Doc: "TLS with clients."}),
+		Spec{Unset: "none", Reload: Partly, ReloadNote: "all but `verify_and_map` and `connection_rate_limit`", Use: "TLS", Doc: "TLS with clients."}),
 	boolean("allow_non_tls", func(o *Options) *bool { return &o.AllowNonTLS },
 		Spec{Aside: true, Doc: "Also accept clients without TLS."}),
 	inside(custom("ocsp", "boolean or block", readOCSP, func(o *Options) any { return deref(o.OCSP) },
@@ -97,10 +97,10 @@ var authorizationBlock = block[Authorization]{entries: []entry[Authorization]{
 	text("user", func(a *Authorization) *string { return &a.User },
 		Spec{Aliases: []string{"username"}, Unset: "none", Reload: Live, Log: "authorization username", Flag: commandFlag(AccessFlags, "user", "<user>", "User required for connections"), Doc: "User name for all clients."}),
 	text("password", func(a *Authorization) *string { return &a.Password },
-		Spec{Aliases: []string{"pass"}, Unset: "none", Range: "a string, plain or as bcrypt hash", Reload: Live, Log: "authorization password", Flag: commandFlag(AccessFlags, "pass", "<password>", "Password required for connections"),
+		Spec{Aliases: []string{"pass"}, Unset: "none", Range: "text or a bcrypt hash", Reload: Live, Log: "authorization password", Flag: commandFlag(AccessFlags, "pass", "<password>", "Password required for connections"),
 			Secret: true, Doc: "Password for all clients."}),
 	text("token", func(a *Authorization) *string { return &a.Token },
-		Spec{Unset: "none", Range: "a string, plain or as bcrypt hash; not with users", Reload: Live, Log: "authorization token", Flag: commandFlag(AccessFlags, "auth", "<token>", "Authorization token required for connections"),
+		Spec{Unset: "none", Range: "text or a bcrypt hash; not with users", Reload: Live, Log: "authorization token", Flag: commandFlag(AccessFlags, "auth", "<token>", "Authorization token required for connections"),
 			Secret: true, Doc: "Token for all clients."}),
 	authTimeout("error parsing authorization config, 'timeout'", func(a *Authorization) *time.Duration { return &a.Timeout }),
 	listed(custom("users", kindBlocks, func(r *reader, k key, a *Authorization) {
@@ -109,7 +109,7 @@ var authorizationBlock = block[Authorization]{entries: []entry[Authorization]{
 		Spec{Unset: "none", Range: "see the keys below", Reload: Live, Log: "authorization users", Use: "Options.AllUsers", Doc: "Users of the global account."}),
 		&userBlock, func(a *Authorization) []*User { return a.Users }),
 	permissions("default_permissions", []string{"default_permission", "permissions"}, func(a *Authorization) **Permissions { return &a.DefaultPermissions },
-		"Permissions for users without their own permissions."),
+		"Permissions of users without their own."),
 	inside(custom("auth_callout", kindBlock, func(r *reader, k key, a *Authorization) {
 		if c := r.callout(k.Value); c != nil {
 			a.Callout = c
@@ -132,8 +132,8 @@ func authTimeout[T any](complaint string, at func(*T) *time.Duration) entry[T] {
 		}
 		*at(into) = d
 	}, func(t *T) any { return *at(t) },
-		Spec{Unset: "2 seconds, with TLS its timeout and one", Range: "up to 60 seconds, more with a warning", Reload: Live, Log: "authorization timeout = %v",
-			Use: "Authorization.Timeout", Doc: "Time that a peer has to log in."})
+		Spec{Unset: "2 s, or the TLS timeout plus 1 s", Range: "up to 60 seconds, more with a warning", Reload: Live, Log: "authorization timeout = %v",
+			Use: "Authorization.Timeout", Doc: "Time limit for a login."})
 }
 
 // checkAuthorization reports conflicts within the block for clients, and with the accounts
@@ -184,14 +184,14 @@ var userBlock = block[User]{entries: []entry[User]{
 	text("user", func(u *User) *string { return &u.Name },
 		Spec{Aliases: []string{"username"}, Unset: "an `nkey` is needed", Range: "a name that no other user has", Reload: Live, Doc: "Name of the user."}),
 	text("password", func(u *User) *string { return &u.Password },
-		Spec{Aliases: []string{"pass"}, Unset: "none", Range: "a string, plain or as bcrypt hash", Reload: Live, Secret: true, Doc: "Password of the user."}),
+		Spec{Aliases: []string{"pass"}, Unset: "none", Range: "text or a bcrypt hash", Reload: Live, Secret: true, Doc: "Password of the user."}),
 	text("nkey", func(u *User) *string { return &u.Nkey },
 		Spec{Unset: "a `user` is needed", Range: "a public user key", Reload: Live, Doc: "Key of the user, instead of name and password."}),
 	permissions("permissions", []string{"permission", "authorization"}, func(u *User) **Permissions { return &u.Permissions },
 		"Subjects on which the user may publish and subscribe."),
 	custom("allowed_connection_types", kindTexts, readConnectionTypes, func(u *User) any { return u.ConnectionTypes },
 		Spec{Aliases: []string{"connection_types", "clients"}, Unset: "all", Range: strings.Join(connectionTypes, ", ") + ", in any case", Reload: Live,
-			Use: "ConnectionTypes", Doc: "Types of connections that the user may open."}),
+			Use: "ConnectionTypes", Doc: "Allowed types of connections."}),
 	boolean("proxy_required", func(u *User) *bool { return &u.ProxyRequired },
 		Spec{Reload: Live, Doc: "The user must come through a trusted proxy."}),
 }}
@@ -300,13 +300,13 @@ var calloutBlock = block[AuthCallout]{
 	unknown: "Unknown field %q parsing authorization callout",
 	entries: []entry[AuthCallout]{
 		keyed("issuer", nkeyAccount, "Expected callout user to be a valid public account nkey, got %q", func(c *AuthCallout) *string { return &c.Issuer },
-			Spec{Unset: "refused", Range: "a public account key", Field: "AuthCallout", Use: "Issuer", Doc: "Key that signs the answers."}),
+			Spec{Unset: "required", Range: "a public account key", Field: "AuthCallout", Use: "Issuer", Doc: "Key that signs the answers."}),
 		text("account", func(c *AuthCallout) *string { return &c.Account },
 			Spec{Aliases: []string{"acc"}, Default: `"$G"`, Range: "an account", Field: "AuthCallout", Doc: "Account of the service."}),
 		names("auth_users", "Expected auth_users field to be an array, got %s", func(c *AuthCallout) *[]string { return &c.AuthUsers },
-			Spec{Aliases: []string{"users"}, Unset: "refused", Range: "users or nkeys", Field: "AuthCallout", Use: "AuthUsers", Doc: "Users of the service itself. The service is not asked about their logins."}),
+			Spec{Aliases: []string{"users"}, Unset: "required", Range: "users or nkeys", Field: "AuthCallout", Use: "AuthUsers", Doc: "The service's own users, who bypass the callout."}),
 		keyed("xkey", nkeyCurve, "Expected callout xkey to be a valid public xkey, got %q", func(c *AuthCallout) *string { return &c.XKey },
-			Spec{Aliases: []string{"key"}, Unset: "no encryption", Range: "a public curve key", Field: "AuthCallout", Use: "XKey", Doc: "Public key for the encryption of requests."}),
+			Spec{Aliases: []string{"key"}, Unset: "none", Range: "a public curve key", Field: "AuthCallout", Use: "XKey", Doc: "Key that encrypts requests."}),
 		names("allowed_accounts", "Expected allowed accounts field to be an array, got %s", func(c *AuthCallout) *[]string { return &c.AllowedAccounts },
 			Spec{Unset: "all", Range: "accounts of this file", Field: "AuthCallout", Use: "AllowedAccounts", Doc: "Accounts to which the service may assign clients."}),
 	},

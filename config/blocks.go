@@ -35,7 +35,7 @@ func blockList[T, B any](name string, at func(*T) *[]*B, b *block[B], check func
 
 // accountKey makes the option that names the account of a block.
 func accountKey[T any](at func(*T) *string, doc string) entry[T] {
-	return text("account", at, Spec{Default: `"$G"`, Range: "the name of an account; with operators its public key", Reload: Live, Doc: doc})
+	return text("account", at, Spec{Default: `"$G"`, Range: "a name; with operators a public key", Reload: Live, Doc: doc})
 }
 
 // needAccount reports an error at v after the whole file is read, unless the account exists. Operators may add any account later.

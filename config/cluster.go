@@ -46,7 +46,7 @@ var clusterBlock = block[Cluster]{entries: []entry[Cluster]{
 	text("host", func(c *Cluster) *string { return &c.Host },
 		Spec{Aliases: []string{"net"}, Default: "0.0.0.0", Range: "a host name or address", Field: "cluster host", Part: PartCluster, Doc: "Host for routes."}),
 	integer("port", func(c *Cluster) *int { return &c.Port },
-		Spec{Unset: "no routes are accepted", Range: "-1 (any free port) to 65535", Field: "cluster port", Part: PartCluster, Doc: "Port for routes."}),
+		Spec{Unset: "none", Range: "-1 (any free port) to 65535", Field: "cluster port", Part: PartCluster, Doc: "Port for routes."}),
 	serverAuth("Cluster", func(c *Cluster) **Authorization { return &c.Authorization }, PartCluster, func(r *reader, k key, c *Cluster) {
 		p := c.Authorization.DefaultPermissions
 		if p == nil {
@@ -67,7 +67,7 @@ var clusterBlock = block[Cluster]{entries: []entry[Cluster]{
 		}
 	}, func(c *Cluster) any { return c.Routes },
 		Spec{Use: "Routes", Unset: "none", Range: "URLs such as nats://user:password@host:6222", Reload: Live, Log: "cluster routes", Flag: commandFlag(ClusterFlags, "routes", "<urls>", "Servers to connect to, separated by commas"), Part: PartCluster,
-			Doc: "Servers to connect to. They send the addresses of the other servers."}),
+			Doc: "Servers to connect to. The others are discovered."}),
 	tlsBlockAs("tls", &clusterTLSBlock, func(c *Cluster) **TLS { return &c.TLS },
 		Spec{Reload: Live, Part: PartCluster, Doc: "TLS with the servers of the cluster. Both sides verify."}),
 	text("advertise", func(c *Cluster) *string { return &c.Advertise },
@@ -76,27 +76,27 @@ var clusterBlock = block[Cluster]{entries: []entry[Cluster]{
 	boolean("no_advertise", func(c *Cluster) *bool { return &c.NoAdvertise },
 		Spec{Reload: Live, Flag: commandFlag(ClusterFlags, "no_advertise", "", "Do not tell clients about other servers (default: %s)"), Part: PartCluster, Doc: "Do not tell clients about the other servers."}),
 	integer("connect_retries", func(c *Cluster) *int { return &c.ConnectRetries },
-		Spec{Unset: "0", Range: "0 or more", Reload: Live, Flag: commandFlag(ClusterFlags, "connect_retries", "<number>", "Attempts to connect again to a server that others told of"), Part: PartCluster, Doc: "Number of further attempts to connect to servers whose addresses came from other servers."}),
+		Spec{Unset: "0", Range: "0 or more", Reload: Live, Flag: commandFlag(ClusterFlags, "connect_retries", "<number>", "Attempts to connect again to a server that others told of"), Part: PartCluster, Doc: "Further attempts to connect to discovered servers."}),
 	boolean("connect_backoff", func(c *Cluster) *bool { return &c.ConnectBackoff },
-		Spec{Reload: Live, Part: PartCluster, Doc: "Wait longer after each attempt to connect."}),
+		Spec{Reload: Live, Part: PartCluster, Doc: "Wait longer after each attempt."}),
 	permissionsOfCluster,
 	integer("pool_size", func(c *Cluster) *int { return &c.PoolSize },
-		Spec{Default: "3", Range: "1 or more; negative is no pool", Reload: Live, Part: PartCluster, Doc: "Number of connections between two servers. Each of them serves some of the accounts."}),
+		Spec{Default: "3", Range: "1 or more; negative is no pool", Reload: Live, Part: PartCluster, Doc: "Connections between two servers, which divide the accounts."}),
 	texts("accounts", "accounts", func(c *Cluster) *[]string { return &c.Accounts },
 		Spec{Unset: "the system account", Range: "accounts, each once", Reload: Live, Part: PartCluster, Doc: "Accounts with their own connection between servers."}),
 	compression(CompressionS2Fast, func(c *Cluster) *Compression { return &c.Compression },
 		Spec{Unset: "accept", Reload: Live, Part: PartCluster}),
 	then(duration("ping_interval", "", func(c *Cluster) *time.Duration { return &c.PingInterval },
-		Spec{Unset: "that of clients, up to 30s", Reload: Live, Part: PartCluster, Doc: "Time between pings of a route. More than 30s is 30s, with a warning."}),
+		Spec{Unset: "as for clients, up to 30s", Reload: Live, Part: PartCluster, Doc: "Time between pings. More than 30s is 30s, with a warning."}),
 		func(r *reader, k key, c *Cluster) {
 			if c.PingInterval > routePingMax {
 				r.warnf(k.Value, "Cluster 'ping_interval' will reset to %v which is the max for routes", routePingMax)
 			}
 		}),
 	integer("ping_max", func(c *Cluster) *int { return &c.MaxPingsOut },
-		Spec{Unset: "that of clients", Range: "1 or more", Reload: Live, Part: PartCluster, Doc: "Number of pings without an answer after which a route is closed."}),
+		Spec{Unset: "as for clients", Range: "1 or more", Reload: Live, Part: PartCluster, Doc: "Unanswered pings before closing."}),
 	duration("write_deadline", "", func(c *Cluster) *time.Duration { return &c.WriteDeadline },
-		Spec{Unset: "that of clients", Reload: Live, Part: PartCluster, Doc: "Time that a write to a route may take."}),
+		Spec{Unset: "as for clients", Reload: Live, Part: PartCluster, Doc: "Time limit for a write."}),
 	writeTimeout(func(c *Cluster) *WriteTimeout { return &c.WriteTimeout }, Spec{Default: `"retry"`, Reload: Live, Part: PartCluster}),
 }}
 
@@ -116,7 +116,7 @@ var permissionsOfCluster = inside(custom("permissions", kindBlock, func(r *reade
 	}
 	c.Permissions = p
 }, func(c *Cluster) any { return deref(c.Permissions) },
-	Spec{Use: "Permissions", Unset: "everything is allowed", Range: "see the keys below; no responses, no queues", Reload: Live, Part: PartCluster,
+	Spec{Use: "Permissions", Unset: "unrestricted", Range: "see the keys below; no responses, no queues", Reload: Live, Part: PartCluster,
 		Doc: "Subjects whose subscriptions are sent to the other servers (`import`), and accepted from them (`export`)."}), &permissionsBlock)
 
 // clusterName makes the option for the name of a cluster.
@@ -141,7 +141,7 @@ func clusterName[T any](name, what string, part Part, at func(*T) *string, s Spe
 // Messages begin with what. after is called when the block has been read.
 func serverAuth[T any](what string, at func(*T) **Authorization, part Part, after func(*reader, key, *T)) entry[T] {
 	e := nested("authorization", "interface conversion: interface {} is %s, not map[string]interface {}", at, &authorizationBlock,
-		Spec{Unset: "everybody may connect", Reload: Live, Part: part, Doc: "Login for connections in both directions. The keys for several users, tokens and callouts are not allowed."})
+		Spec{Unset: "none", Reload: Live, Part: part, Doc: "Login for connections in both directions."})
 	all := e.rows
 	e.rows = func(path string, find func(*Options) *T) []Option {
 		var rows []Option

@@ -147,7 +147,7 @@ var exportBlock = block[exportReading]{entries: []entry[exportReading]{
 				x.TokenPosition = math.MaxInt32
 			}
 		}
-	}, Spec{Unset: "none", Range: "the number of a `*` token, from 1", Use: "TokenPosition", Doc: "Token of the subject that must be the name of the importing account."}),
+	}, Spec{Unset: "none", Range: "the number of a `*` token, from 1", Use: "TokenPosition", Doc: "Token that must name the importing account."}),
 	exported("response_type", kindText, "Duplicate response type definition", func(r *reader, k key, x *exportReading) {
 		if k.Kind != grammar.String {
 			r.errorf(k.Value, "Expected response type to be string, got %s", k.Kind)
@@ -244,7 +244,7 @@ var latencyBlock = block[Latency]{entries: []entry[Latency]{
 			return
 		}
 		l.Subject = k.Str
-	}, nil, Spec{Unset: "refused", Range: "a subject without wildcards", Reload: Live, Use: "Subject", Doc: "Subject that gets the measurements."}),
+	}, nil, Spec{Unset: "required", Range: "a subject without wildcards", Reload: Live, Use: "Subject", Doc: "Subject that gets the measurements."}),
 }}
 
 // importReading is an import being read.
@@ -331,9 +331,9 @@ var importBlock = block[importReading]{entries: []entry[importReading]{
 	imported("to", kindText, func(r *reader, k key, m *importReading) { m.to, _ = r.str(k.Value) },
 		Spec{Unset: "the subject of the other account", Range: "a subject", Use: "To", Doc: "Subject in this account."}),
 	imported("prefix", kindText, func(r *reader, k key, m *importReading) { m.Prefix, _ = r.str(k.Value) },
-		Spec{Unset: "none", Range: "tokens without wildcards; not with `to`", Use: "Prefix", Doc: "Prefix for the subjects of the stream in this account."}),
+		Spec{Unset: "none", Range: "tokens without wildcards; not with `to`", Use: "Prefix", Doc: "Prefix for an imported stream's subjects."}),
 	imported("share", kindBool, func(r *reader, k key, m *importReading) { m.Share, _ = r.boolean(k.Value) },
-		Spec{Default: "false", Range: "true or false", Use: "Share", Doc: "Send information about the requesting client to the service."}),
+		Spec{Default: "false", Range: "true or false", Use: "Share", Doc: "Tell the service about the requesting client."}),
 	imported("allow_trace", kindBool, func(r *reader, k key, m *importReading) { m.AllowTrace, _ = r.boolean(k.Value) },
 		Spec{Default: "false", Range: "true or false", Use: "AllowTrace", Doc: "Message traces continue in the importing account of a stream."}),
 }}
@@ -354,7 +354,7 @@ func (r *reader) importFrom(k key, m *importReading, what string, service bool) 
 
 var sourceBlock = block[[2]string]{entries: []entry[[2]string]{
 	text("account", func(from *[2]string) *string { return &from[0] },
-		Spec{Unset: "refused", Range: "an account of this file", Reload: Live, Use: "Account", Doc: "The other account."}),
+		Spec{Unset: "required", Range: "an account of this file", Reload: Live, Use: "Account", Doc: "The other account."}),
 	text("subject", func(from *[2]string) *string { return &from[1] },
-		Spec{Unset: "refused", Range: "a subject that it exports", Reload: Live, Use: "Subject", Doc: "Subject in the other account."}),
+		Spec{Unset: "required", Range: "a subject that it exports", Reload: Live, Use: "Subject", Doc: "Subject in the other account."}),
 }}

@@ -39,35 +39,35 @@ const gatewayPingMax = 15 * time.Second
 
 var gatewayBlock = block[Gateway]{entries: []entry[Gateway]{
 	clusterName("name", "gateway", PartGateway, func(g *Gateway) *string { return &g.Name },
-		Spec{Unset: "refused", Field: "Gateway", Doc: "Name of this cluster."}),
+		Spec{Unset: "required", Field: "Gateway", Doc: "Name of this cluster."}),
 	address("listen", func(g *Gateway) *string { return &g.Host }, func(g *Gateway) *int { return &g.Port },
 		Spec{Field: "Gateway", Part: PartGateway, Doc: "Address for other clusters."}),
 	text("host", func(g *Gateway) *string { return &g.Host },
 		Spec{Aliases: []string{"net"}, Default: "0.0.0.0", Range: "a host name or address", Field: "Gateway", Part: PartGateway, Doc: "Host for other clusters."}),
 	integer("port", func(g *Gateway) *int { return &g.Port },
-		Spec{Unset: "refused", Range: "-1 (any free port) to 65535", Field: "Gateway", Part: PartGateway, Doc: "Port for other clusters."}),
+		Spec{Unset: "required", Range: "-1 (any free port) to 65535", Field: "Gateway", Part: PartGateway, Doc: "Port for other clusters."}),
 	serverAuth("Gateway", func(g *Gateway) **Authorization { return &g.Authorization }, PartGateway, nil),
 	tlsBlockAs("tls", &gatewayTLSBlock, func(g *Gateway) **TLS { return &g.TLS },
 		Spec{Reload: Live, Part: PartGateway, Doc: "TLS with other clusters. Both sides verify."}),
 	text("advertise", func(g *Gateway) *string { return &g.Advertise },
 		Spec{Unset: "the listen address", Range: "host or host:port", Field: "Gateway", Part: PartGateway, Doc: "Address told to other clusters."}),
 	integer("connect_retries", func(g *Gateway) *int { return &g.ConnectRetries },
-		Spec{Unset: "0", Range: "0 or more", Field: "Gateway", Part: PartGateway, Doc: "Number of further attempts to connect to clusters whose addresses came from other clusters."}),
+		Spec{Unset: "0", Range: "0 or more", Field: "Gateway", Part: PartGateway, Doc: "Further attempts to connect to discovered clusters."}),
 	boolean("connect_backoff", func(g *Gateway) *bool { return &g.ConnectBackoff },
-		Spec{Field: "Gateway", Part: PartGateway, Doc: "Wait longer after each attempt to connect."}),
+		Spec{Field: "Gateway", Part: PartGateway, Doc: "Wait longer after each attempt."}),
 	boolean("reject_unknown_cluster", func(g *Gateway) *bool { return &g.RejectUnknown },
 		Spec{Aliases: []string{"reject_unknown"}, Field: "Gateway", Part: PartGateway, Doc: "Reject clusters that are not in `gateways`."}),
 	then(duration("ping_interval", "", func(g *Gateway) *time.Duration { return &g.PingInterval },
-		Spec{Unset: "that of clients, up to 15s", Field: "Gateway", Part: PartGateway, Doc: "Time between pings of a gateway. More than 15s is 15s, with a warning."}),
+		Spec{Unset: "as for clients, up to 15s", Field: "Gateway", Part: PartGateway, Doc: "Time between pings. More than 15s is 15s, with a warning."}),
 		func(r *reader, k key, g *Gateway) {
 			if g.PingInterval > gatewayPingMax {
 				r.warnf(k.Value, "Gateway 'ping_interval' will reset to %v which is the max for gateways", gatewayPingMax)
 			}
 		}),
 	integer("ping_max", func(g *Gateway) *int { return &g.MaxPingsOut },
-		Spec{Unset: "that of clients", Range: "1 or more", Field: "Gateway", Part: PartGateway, Doc: "Number of pings without an answer after which a gateway connection is closed."}),
+		Spec{Unset: "as for clients", Range: "1 or more", Field: "Gateway", Part: PartGateway, Doc: "Unanswered pings before closing."}),
 	duration("write_deadline", "", func(g *Gateway) *time.Duration { return &g.WriteDeadline },
-		Spec{Unset: "that of clients", Field: "Gateway", Part: PartGateway, Doc: "Time that a write to another cluster may take."}),
+		Spec{Unset: "as for clients", Field: "Gateway", Part: PartGateway, Doc: "Time limit for a write."}),
 	writeTimeout(func(g *Gateway) *WriteTimeout { return &g.WriteTimeout }, Spec{Default: `"retry"`, Field: "Gateway", Part: PartGateway}),
 	listed(custom("gateways", kindBlocks, readGateways, func(g *Gateway) any { return g.Gateways },
 		Spec{Use: "Gateways", Unset: "none", Range: "see the keys below", Field: "Gateway", Part: PartGateway, Doc: "The other clusters. The list may contain this cluster too."}),
@@ -92,7 +92,7 @@ func readGateways(r *reader, k key, g *Gateway) {
 
 var remoteGatewayBlock = block[RemoteGateway]{entries: []entry[RemoteGateway]{
 	text("name", func(g *RemoteGateway) *string { return &g.Name },
-		Spec{Unset: "refused", Range: "the name of a cluster", Field: "Gateway", Part: PartGateway, Doc: "Name of the cluster."}),
+		Spec{Unset: "required", Range: "the name of a cluster", Field: "Gateway", Part: PartGateway, Doc: "Name of the cluster."}),
 	custom("url", kindText, func(r *reader, k key, g *RemoteGateway) {
 		if _, ok := r.str(k.Value); ok {
 			if u, ok := r.url(k.Value, "gateway"); ok {

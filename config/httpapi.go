@@ -19,7 +19,7 @@ type HTTPAPI struct {
 var httpTLSBlock = block[TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, "")}
 
 var httpAPIOption = nested("http_api", "expected http_api to be a map, got %s", func(p *Peregrine) **HTTPAPI { return &p.HTTPAPI }, &httpAPIBlock,
-	Spec{Unset: "no HTTP API", Doc: "A listener for HTTP requests and server-sent events. See [http.md](http.md)."})
+	Spec{Unset: "none", Doc: "A listener for HTTP requests and server-sent events. See [http.md](http.md)."})
 
 var httpAPIBlock = block[HTTPAPI]{entries: []entry[HTTPAPI]{
 	address("listen", func(h *HTTPAPI) *string { return &h.Host }, func(h *HTTPAPI) *int { return &h.Port },
@@ -27,11 +27,11 @@ var httpAPIBlock = block[HTTPAPI]{entries: []entry[HTTPAPI]{
 	text("host", func(h *HTTPAPI) *string { return &h.Host },
 		Spec{Default: "0.0.0.0", Range: "a host name or address", Field: "HTTPAPI.Host", Doc: "Host for HTTP requests."}),
 	integer("port", func(h *HTTPAPI) *int { return &h.Port },
-		Spec{Unset: "refused without `listen`", Range: "-1 (any free port) to 65535", Field: "HTTPAPI.Port", Doc: "Port for HTTP requests."}),
+		Spec{Unset: "required without `listen`", Range: "-1 (any free port) to 65535", Field: "HTTPAPI.Port", Doc: "Port for HTTP requests."}),
 	boolean("no_tls", func(h *HTTPAPI) *bool { return &h.NoTLS },
 		Spec{Field: "HTTPAPI.NoTLS", Use: "TLS", Doc: "Serve HTTP without TLS. Otherwise the block needs `tls`."}),
 	tlsBlockAs("tls", &httpTLSBlock, func(h *HTTPAPI) **TLS { return &h.TLS },
-		Spec{Unset: "refused without `no_tls`", Reload: Live, Doc: "TLS with HTTP clients."}),
+		Spec{Unset: "required without `no_tls`", Reload: Live, Doc: "TLS with HTTP clients."}),
 	then(texts("allowed_origins", "allowed origins", func(h *HTTPAPI) *[]string { return &h.AllowedOrigins },
 		Spec{Unset: "none", Range: `origins such as "https://shop.example.com"`, Reload: Live, Log: "http_api allowed_origins = %v",
 			Doc: "Web pages that may send requests."}), readOrigins),

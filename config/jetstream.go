@@ -73,6 +73,8 @@ func (j *JetStream) InForce() *JetStream {
 	jetStreamBlock.standards(r, &all)
 	jsLimitsBlock.standards(r, &all.Limits)
 	batchBlock.standards(r, &all.Limits.Batch)
+	// Callers get the default of nats-server. The server reads the field of j, where 0 follows the usable memory.
+	all.MaxBufferedSize = cmp.Or(all.MaxBufferedSize, 128<<20)
 	return &all
 }
 
@@ -178,9 +180,9 @@ var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 		Spec{Aliases: []string{"store", "storedir"}, Use: "Options.StoreDir", Unset: "the top-level `store_dir`", Range: "a path; a folder `jetstream` in it is used", Reload: Partly, ReloadNote: "not while JetStream is on",
 			Part: PartJetStream, Doc: "Folder of streams."}),
 	jsSize("max_memory_store", []string{"max_mem_store", "max_mem"}, "max_mem_store", func(j *JetStream) *int64 { return &j.MaxMemory },
-		Spec{Default: "-1", ZeroCounts: true, Reload: Partly, ReloadNote: "up from a size, no other way", Field: "JetStreamMaxMemory", Use: "MaxMemory", Doc: "Memory for streams; -1 is 75 % of the memory of the machine, the container or `memory_limit`, whichever is least."}),
+		Spec{Default: "-1", ZeroCounts: true, Reload: Partly, ReloadNote: "only to raise an explicit size", Field: "JetStreamMaxMemory", Use: "MaxMemory", Doc: "Memory for streams; -1 is 75 % of the usable memory."}),
 	jsSize("max_file_store", []string{"max_file"}, "max_file_store", func(j *JetStream) *int64 { return &j.MaxStore },
-		Spec{Default: "-1", ZeroCounts: true, Reload: Partly, ReloadNote: "up from a size, no other way", Field: "JetStreamMaxStore", Use: "MaxStore", Doc: "Disk for streams; -1 is 75 % of what is free."}),
+		Spec{Default: "-1", ZeroCounts: true, Reload: Partly, ReloadNote: "only to raise an explicit size", Field: "JetStreamMaxStore", Use: "MaxStore", Doc: "Disk for streams; -1 is 75 % of what is free."}),
 	text("domain", func(j *JetStream) *string { return &j.Domain },
 		fixedJS("JetStreamDomain", Spec{Unset: "none", Range: "a token of a subject", Doc: "Name under which leaf nodes reach these streams."})),
 	custom("strict", kindBool, func(r *reader, k key, j *JetStream) {
@@ -205,9 +207,9 @@ var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 		}
 		return j.SyncInterval
 	}, fixedJS("SyncInterval", Spec{Use: "SyncInterval", Aliases: []string{"sync"}, Default: `"always"`, ZeroCounts: true, Range: "`always` or a duration",
-		Doc: "When messages are synced to disk: before they are acknowledged (`always`), or at this interval. The default of nats-server is 2m."})),
+		Doc: "When messages are synced to disk: before they are acknowledged (`always`), or at this interval. Replicated streams always sync first. The default of nats-server is 2m."})),
 	text("encryption_key", func(j *JetStream) *string { return &j.EncryptionKey },
-		fixedJS("JetStreamKey", Spec{Aliases: []string{"key", "ek"}, Unset: "no encryption", Secret: true, Doc: "Key for the encryption of streams."})),
+		fixedJS("JetStreamKey", Spec{Aliases: []string{"key", "ek"}, Unset: "none", Secret: true, Doc: "Key for the encryption of streams."})),
 	text("prev_encryption_key", func(j *JetStream) *string { return &j.PrevKey },
 		fixedJS("JetStreamOldKey", Spec{Aliases: []string{"prev_key", "prev_ek"}, Unset: "none", Secret: true, Doc: "Previous key, while the key changes."})),
 	jsCipher(func(j *JetStream) *string { return &j.Cipher }, PartJetStream),
@@ -218,7 +220,7 @@ var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 			j.UniqueTag = strings.ToLower(strings.TrimSpace(tag))
 		}
 	}, func(j *JetStream) any { return j.UniqueTag },
-		fixedJS("JetStreamUniqueTag", Spec{Use: "UniqueTag", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "the beginning of a tag, such as `az:`", Doc: "The replicas of a stream are placed on servers with different tags of this kind."})),
+		fixedJS("JetStreamUniqueTag", Spec{Use: "UniqueTag", Part: PartStreamCluster, Aside: true, Unset: "none", Range: "the beginning of a tag, such as `az:`", Doc: "The servers of a stream's replicas must differ in this tag."})),
 	inside(custom("limits", kindBlock, func(r *reader, k key, j *JetStream) {
 		if k.Kind != grammar.Map {
 			r.errorf(k.Value, "Expected a map to define JetStreamLimits, got %s", k.Kind)
@@ -238,11 +240,11 @@ var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
 	}, func(j *JetStream) any { return j.TPM },
 		fixedTPM(Spec{Use: "TPM", Unset: "none", Doc: "Keep the encryption key in the machine's trusted platform module."})), &tpmBlock),
 	jsSize("max_outstanding_catchup", nil, "", func(j *JetStream) *int64 { return &j.MaxCatchup },
-		fixedJS("JetStreamMaxCatchup", Spec{Part: PartStreamCluster, Aside: true, Standard: "64MB", Range: "0 or more bytes", Doc: "Bytes that may be on their way to replicas that are behind."})),
+		fixedJS("JetStreamMaxCatchup", Spec{Part: PartStreamCluster, Aside: true, Standard: "64MB", Range: "0 or more bytes", Doc: "Bytes in flight to replicas that catch up."})),
 	jsSize("max_buffered_size", nil, "", func(j *JetStream) *int64 { return &j.MaxBufferedSize },
-		fixedJS("StreamMaxBufferedSize", Spec{Use: "MaxBufferedSize", Standard: "128MB", Range: "0 or more bytes", Doc: "Bytes that may wait to be stored, for each shard. Without this key, the usable memory decides: 32 MiB at most."})),
+		fixedJS("StreamMaxBufferedSize", Spec{Use: "MaxBufferedSize", Unset: "a share of the usable memory, at most 32 MiB", Range: "0 or more bytes", Doc: "Bytes that may wait to be stored, for each shard."})),
 	jsCount("max_buffered_msgs", func(j *JetStream) *int { return &j.MaxBufferedMsgs },
-		fixedJS("StreamMaxBufferedMsgs", Spec{Use: "MaxBufferedMsgs", Standard: "100000", Range: "0 or more", Doc: "Number of messages that may wait to be stored in a stream."})),
+		fixedJS("StreamMaxBufferedMsgs", Spec{Use: "MaxBufferedMsgs", Standard: "100000", Range: "0 or more", Doc: "Messages that may wait to be stored, for each shard."})),
 	jsCount("request_queue_limit", func(j *JetStream) *int64 { return &j.RequestQueue },
 		fixedJS("JetStreamRequestQueueLimit", Spec{Use: "RequestQueue", Default: "10000", Range: "1 or more", Doc: "Number of requests that may wait."})),
 	jsCount("info_queue_limit", func(j *JetStream) *int64 { return &j.InfoQueue },
@@ -368,8 +370,8 @@ func jsCipher[T any](at func(*T) *string, part Part) entry[T] {
 // jsLimit makes an option for a limit on requests of clients. s has its default
 // and Doc.
 func jsLimit[T any](name string, at func(*T) *int, s Spec) entry[T] {
-	s.Range, s.Reload, s.Part = "0 (no limit) or more", Live, cmp.Or(s.Part, PartJetStream)
-	return integer(name, at, unset(s, "no limit"))
+	s.Range, s.Reload, s.Part = "0 (the default) or more", Live, cmp.Or(s.Part, PartJetStream)
+	return integer(name, at, unset(s, "unlimited"))
 }
 
 // jsDuration makes an option for a duration. As in nats-server, its errors do
@@ -391,10 +393,10 @@ func jsDuration[T any](name string, at func(*T) *time.Duration, s Spec) entry[T]
 }
 
 var jsLimitsBlock = block[JetStreamLimits]{entries: []entry[JetStreamLimits]{
-	jsLimit("max_ack_pending", func(l *JetStreamLimits) *int { return &l.MaxAckPending }, Spec{Doc: "Number of messages of a consumer that may wait for an acknowledgement."}),
+	jsLimit("max_ack_pending", func(l *JetStreamLimits) *int { return &l.MaxAckPending }, Spec{Doc: "Unacknowledged messages of a consumer."}),
 	jsLimit("max_ha_assets", func(l *JetStreamLimits) *int { return &l.MaxHAAssets }, Spec{Part: PartStreamCluster, Aside: true, Doc: "Replicated streams on this server. Their consumers do not count."}),
-	jsLimit("max_request_batch", func(l *JetStreamLimits) *int { return &l.MaxRequestBatch }, Spec{Doc: "Number of messages of one pull request."}),
-	jsLimit("default_max_consumers", func(l *JetStreamLimits) *int { return &l.DefaultMaxConsumers }, Spec{Default: "1000", Doc: "Number of consumers of a stream, if its configuration does not set a limit; -1 is no limit."}),
+	jsLimit("max_request_batch", func(l *JetStreamLimits) *int { return &l.MaxRequestBatch }, Spec{Doc: "Messages of one pull request."}),
+	jsLimit("default_max_consumers", func(l *JetStreamLimits) *int { return &l.DefaultMaxConsumers }, Spec{Default: "1000", Doc: "Consumers of a stream without its own limit; -1 is no limit."}),
 	jsDuration("duplicate_window", func(l *JetStreamLimits) *time.Duration { return &l.DuplicateWindow }, Spec{Doc: "Longest window in which a stream finds duplicates."}),
 	inside(custom("batch", kindBlock, func(r *reader, k key, l *JetStreamLimits) {
 		if k.Kind != grammar.Map {
@@ -409,11 +411,11 @@ var batchBlock = block[BatchLimits]{entries: []entry[BatchLimits]{
 	jsLimit("max_inflight_per_stream", func(b *BatchLimits) *int { return &b.MaxInflightPerStream }, Spec{Standard: "50", Doc: "Open batches of a stream."}),
 	jsLimit("max_inflight_total", func(b *BatchLimits) *int { return &b.MaxInflightTotal }, Spec{Standard: "1000", Doc: "Open batches of the server."}),
 	jsLimit("max_msgs", func(b *BatchLimits) *int { return &b.MaxMsgs }, Spec{Standard: "1000", Doc: "Messages of a batch."}),
-	jsDuration("timeout", func(b *BatchLimits) *time.Duration { return &b.Timeout }, Spec{Standard: `"10s"`, Doc: "Time limit between the first and the last message of a batch."}),
+	jsDuration("timeout", func(b *BatchLimits) *time.Duration { return &b.Timeout }, Spec{Standard: `"10s"`, Doc: "Time from a batch's first message to its last."}),
 }}
 
 var tpmBlock = block[TPM]{entries: []entry[TPM]{
-	filePath("keys_file", func(t *TPM) *string { return &t.KeysFile }, fixedTPM(Spec{Unset: "refused", Doc: "File with the sealed keys."})),
+	filePath("keys_file", func(t *TPM) *string { return &t.KeysFile }, fixedTPM(Spec{Unset: "required", Doc: "File with the sealed keys."})),
 	text("encryption_password", func(t *TPM) *string { return &t.EncryptionPassword }, fixedTPM(Spec{Unset: "none", Secret: true, Doc: "Password of the keys."})),
 	text("srk_password", func(t *TPM) *string { return &t.SRKPassword }, fixedTPM(Spec{Unset: "none", Secret: true, Doc: "Password of the storage root key."})),
 	integer("pcr", func(t *TPM) *int { return &t.PCR }, fixedTPM(Spec{Unset: "22", Range: "0 to 23", Doc: "Register that the keys are bound to."})),

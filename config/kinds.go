@@ -280,7 +280,7 @@ func address[T any](name string, host func(*T) *string, port func(*T) *int, s Sp
 			return
 		}
 		*host(into), *port(into) = h, p
-	}, nil, ranged(unset(s, "what `host` and `port` say"), "a port, -1 for any, or a quoted host:port"))
+	}, nil, ranged(unset(s, "`host` and `port`"), "a port, -1 for any, or a quoted host:port"))
 }
 
 func unset(s Spec, words string) Spec {

@@ -136,7 +136,7 @@ var remoteBlock = block[LeafRemote]{entries: []entry[LeafRemote]{
 		default:
 			r.errorf(k.Value, "Expected remote leafnode url to be an array or string, got %v", k.Value)
 		}
-	}, nil, remote(Spec{Use: "URLs", Aliases: []string{"url"}, Unset: "refused", Range: "URLs of the schemes nats, tls, ws or wss; without a port, 7422", Doc: "Addresses of the remote. A reload recognizes a remote by its addresses, `account` and credentials."}, "URLs")),
+	}, nil, remote(Spec{Use: "URLs", Aliases: []string{"url"}, Unset: "required", Range: "URLs of the schemes nats, tls, ws or wss; without a port, 7422", Doc: "Addresses of the remote. A reload recognizes a remote by its addresses, `account` and credentials."}, "URLs")),
 	text("account", func(m *LeafRemote) *string { return &m.Account },
 		remote(Spec{Aliases: []string{"local"}, Default: `"$G"`, Range: "an account", Doc: "Account of this server that the remote extends."}, "LocalAccount")),
 	custom("credentials", kindPath, func(r *reader, k key, m *LeafRemote) {
@@ -200,9 +200,9 @@ var remoteBlock = block[LeafRemote]{entries: []entry[LeafRemote]{
 	compression(CompressionS2Auto, func(m *LeafRemote) *Compression { return &m.Compression },
 		Spec{Unset: "s2_auto", Reload: Live, Part: PartLeafNode}),
 	durationAsWritten("first_info_timeout", func(m *LeafRemote) *time.Duration { return &m.FirstInfoTimeout },
-		remote(Spec{Default: `"1s"`, Doc: "Time that the remote has to send its first line."}, "FirstInfoTimeout")),
+		remote(Spec{Default: `"1s"`, Doc: "Time limit for the remote's INFO."}, "FirstInfoTimeout")),
 	durationAsWritten("dial_timeout", func(m *LeafRemote) *time.Duration { return &m.DialTimeout },
-		remote(Spec{Unset: "that of `leafnodes`", Doc: "Time limit for opening a connection to the remote."}, "DialTimeout")),
+		remote(Spec{Unset: "that of `leafnodes`", Doc: "Time limit for dialling."}, "DialTimeout")),
 	boolean("disabled", func(m *LeafRemote) *bool { return &m.Disabled },
 		Spec{Reload: Live, Part: PartLeafNode, Doc: "Do not connect."}),
 	boolean("ignore_discovered_servers", func(m *LeafRemote) *bool { return &m.IgnoreDiscovered },
@@ -226,12 +226,12 @@ func durationAsWritten[T any](name string, at func(*T) *time.Duration, s Spec) e
 func deny(name, alias string, at func(*LeafRemote) *[]string, doc, field string) entry[LeafRemote] {
 	return custom(name, kindTexts, func(r *reader, k key, m *LeafRemote) {
 		*at(m), _ = r.subjects(k.Value, false)
-	}, nil, remote(used(Spec{Aliases: []string{alias}, Unset: "none", Range: "subjects, with wildcards or without", Doc: doc}, at), field))
+	}, nil, remote(used(Spec{Aliases: []string{alias}, Unset: "none", Range: "subjects or wildcards", Doc: doc}, at), field))
 }
 
 var leafProxyBlock = block[LeafProxy]{entries: []entry[LeafProxy]{
 	text("url", func(p *LeafProxy) *string { return &p.URL },
-		remote(Spec{Unset: "refused", Range: "an http or https URL", Doc: "Address of the proxy."}, "Proxy")),
+		remote(Spec{Unset: "required", Range: "an http or https URL", Doc: "Address of the proxy."}, "Proxy")),
 	text("username", func(p *LeafProxy) *string { return &p.Username },
 		remote(Spec{Unset: "none", Doc: "Name for the proxy."}, "Proxy")),
 	text("password", func(p *LeafProxy) *string { return &p.Password },
@@ -245,7 +245,7 @@ var leafProxyBlock = block[LeafProxy]{entries: []entry[LeafProxy]{
 // listener needs.
 var proxyTLS = func() entry[LeafProxy] {
 	e := tlsBlockAs("tls", &leafTLSBlock, func(p *LeafProxy) **TLS { return &p.TLS },
-		Spec{Unset: "that of the machine", Reload: Live, Part: PartLeafNode, Doc: "TLS with an https proxy; keys for servers are refused."})
+		Spec{Unset: "that of the machine", Reload: Live, Part: PartLeafNode, Doc: "TLS with an https proxy."})
 	usable := []string{"cert_file", "key_file", "ca_file", "insecure", "cipher_suites", "allow_insecure_cipher_suites", "curve_preferences",
 		"min_version", "timeout", "cert_store", "cert_match_by", "cert_match", "cert_match_skip_invalid", "ca_certs_match", "certs"}
 	rows := e.rows

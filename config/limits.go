@@ -22,7 +22,7 @@ var limitOptions = []entry[Options]{
 			Doc: "Bytes that may wait for a client before it is closed as a slow consumer."}),
 	then(integer("max_connections", func(o *Options) *int { return &o.MaxConn },
 		Spec{Aliases: []string{"max_conn"}, Default: "65536", Range: "0 and less refuse all", Reload: Live, Log: "max_connections = %v", Varz: "max_connections",
-			Doc: "Number of clients at a time. If a reload lowers it, the newest clients are closed."}),
+			Doc: "Clients at a time. If a reload lowers it, the newest clients are closed."}),
 		func(_ *reader, _ key, o *Options) {
 			// Zero connections is a limit, unlike an option that is not set.
 			if o.MaxConn == 0 {
@@ -30,26 +30,26 @@ var limitOptions = []entry[Options]{
 			}
 		}),
 	integer("max_subscriptions", func(o *Options) *int { return &o.MaxSubs },
-		Spec{Aliases: []string{"max_subs"}, Unset: "no limit", Range: "0 (no limit) or more", Varz: "max_subscriptions",
-			Doc: "Number of subscriptions per connection."}),
+		Spec{Aliases: []string{"max_subs"}, Unset: "unlimited", Range: "0 is unlimited", Varz: "max_subscriptions",
+			Doc: "Subscriptions per connection."}),
 	checked(integer("max_sub_tokens", func(o *Options) *uint8 { return &o.MaxSubTokens },
-		Spec{Aliases: []string{"max_subscription_tokens"}, Unset: "no limit", Range: "1 to 255",
-			Doc: "Number of tokens in the subject of a subscription."}), tokenCount),
+		Spec{Aliases: []string{"max_subscription_tokens"}, Unset: "unlimited", Range: "1 to 255",
+			Doc: "Tokens in a subscription's subject."}), tokenCount),
 	integer("max_closed_clients", func(o *Options) *int { return &o.MaxClosedClients },
 		Spec{Default: "10000", Range: "0 or more",
-			Doc: "Number of closed connections that monitoring shows."}),
+			Doc: "Closed connections that monitoring shows."}),
 	duration("ping_interval", "", func(o *Options) *time.Duration { return &o.PingInterval },
 		Spec{Default: `"2m"`, Reload: Live, Log: "ping_interval = %s", Varz: "ping_interval",
-			Doc: "Time between pings of a client."}),
+			Doc: "Time between pings."}),
 	integer("ping_max", func(o *Options) *int { return &o.MaxPingsOut },
 		Spec{Default: "2", Range: "1 or more", Reload: Live, Log: "ping_max = %d", Varz: "ping_max",
-			Doc: "Number of pings without an answer after which a connection is closed."}),
+			Doc: "Unanswered pings before closing."}),
 	duration("write_deadline", "", func(o *Options) *time.Duration { return &o.WriteDeadline },
 		Spec{Default: `"10s"`, Reload: Live, Log: "write_deadline = %s", Varz: "write_deadline",
-			Doc: "Time that a write to a client may take."}),
+			Doc: "Time limit for a write."}),
 	writeTimeout(func(o *Options) *WriteTimeout { return &o.WriteTimeout }, Spec{Field: "WriteTimeout", Varz: "write_timeout", Use: "WriteTimeout"}),
 	boolean("no_fast_producer_stall", func(o *Options) *bool { return &o.NoFastProducerStall },
-		Spec{Reload: Live, Doc: "Never slow down a publisher because of a slow subscriber."}),
+		Spec{Reload: Live, Doc: "Never slow publishers down for slow subscribers."}),
 	custom("lame_duck_duration", kindDuration, func(r *reader, k key, o *Options) {
 		if d, ok := r.lameDuck(k); ok && d < 30*time.Second {
 			r.errorf(k.Value, "invalid lame_duck_duration of %v, minimum is 30 seconds", d)
@@ -58,7 +58,7 @@ var limitOptions = []entry[Options]{
 		}
 	}, func(o *Options) any { return o.LameDuckDuration },
 		Spec{Default: `"2m"`, Range: "30s or more, above `lame_duck_grace_period`", Field: "LameDuckDuration",
-			Use: "LameDuckDuration", Doc: "Time in which a server in lame duck mode closes its clients, one after the other."}),
+			Use: "LameDuckDuration", Doc: "Time over which lame duck mode closes the clients."}),
 	custom("lame_duck_grace_period", kindDuration, func(r *reader, k key, o *Options) {
 		if d, ok := r.lameDuck(k); ok && d < 0 {
 			r.errorf(k.Value, "invalid lame_duck_grace_period, needs to be positive")
@@ -67,7 +67,7 @@ var limitOptions = []entry[Options]{
 		}
 	}, func(o *Options) any { return o.LameDuckGracePeriod },
 		Spec{Default: `"10s"`, Range: "0s or more", Field: "LameDuckGracePeriod",
-			Use: "LameDuckGracePeriod", Doc: "Time that a server in lame duck mode waits before it closes the first client."}),
+			Use: "LameDuckGracePeriod", Doc: "Time before lame duck mode closes the first client."}),
 }
 
 // lameDuck reads a duration of lame duck mode. Other types are an error.

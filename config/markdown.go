@@ -2,36 +2,38 @@ package config
 
 import (
 	"cmp"
+	_ "embed"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 )
+
+//go:embed markdown_head.txt
+var documentationHead string
 
 // Documentation writes docs/configuration.md.
 func Documentation(w io.Writer) {
 	fmt.Fprint(w, documentationHead)
+	d := documentation{w: w, children: make(map[string][]*Option)}
 	rows := Table()
-	children := make(map[string][]*Option)
 	for i := range rows {
 		o := &rows[i]
 		parent := strings.TrimSuffix(strings.TrimSuffix(o.Path, o.Name()), ".")
-		children[parent] = append(children[parent], o)
+		d.children[parent] = append(d.children[parent], o)
 	}
-	d := documentation{w: w, children: children, written: make(map[string]string)}
 	for _, part := range topSections() {
 		fmt.Fprintf(w, "\n## %s\n", part.title)
 		if part.intro != "" {
 			fmt.Fprintf(w, "\n%s\n", part.intro)
 		}
-		var list []*Option
-		for _, o := range children[""] {
-			if part.names[o.Path] {
-				list = append(list, o)
-			}
-		}
-		d.table(list)
-		for _, o := range list {
-			d.block(o)
+		list := slices.DeleteFunc(slices.Clone(d.children[""]), func(o *Option) bool { return !part.names[o.Path] })
+		written := len(d.blocks)
+		d.addBlocks(list)
+		d.section(list)
+		for _, path := range d.blocks[written:] {
+			fmt.Fprintf(w, "\n### `%s`\n", path)
+			d.section(d.children[path])
 		}
 	}
 }
@@ -51,7 +53,7 @@ func topSections() []topSection {
 		{"Access", "", namesOf(accessOptions)},
 		{"Operator mode", "", namesOf(operatorOptions)},
 		{"Other parts of the server", "", namesOf(partOptions)},
-		{"Peregrine's own", "Files with this block are not for nats-server, which refuses keys it does not know.", namesOf(peregrineOptions)},
+		{"Peregrine's own", "nats-server refuses a file with this block.", namesOf(peregrineOptions)},
 	}
 }
 
@@ -68,7 +70,7 @@ func namesOf(entries []entry[Options]) map[string]bool {
 type documentation struct {
 	w        io.Writer
 	children map[string][]*Option
-	written  map[string]string // path of the first block with the same keys, by their print
+	blocks   []string // paths of the blocks with a section of their own, in the order of the page
 }
 
 // inside returns the options directly in o.
@@ -81,33 +83,149 @@ func (d *documentation) inside(o *Option) (string, []*Option) {
 	return "", nil
 }
 
-// block writes the section of a block, unless there is already a section with
-// the same keys.
-func (d *documentation) block(o *Option) {
-	path, list := d.inside(o)
-	if len(list) == 0 {
-		return
-	}
-	print := d.print(list)
-	if first, same := d.written[print]; same {
-		fmt.Fprintf(d.w, "\n### `%s`\n\nThe keys of [`%s`](#%s).\n", path, first, anchor(first))
-		return
-	}
-	d.written[print] = path
-	fmt.Fprintf(d.w, "\n### `%s`\n", path)
-	d.table(list)
-	for _, child := range list {
-		d.block(child)
+// addBlocks gives a section to each block in list and below it, unless an earlier section has all its keys.
+func (d *documentation) addBlocks(list []*Option) {
+	for _, o := range list {
+		if path, keys := d.inside(o); len(keys) > 0 && d.blockWith(keys) == "" {
+			d.blocks = append(d.blocks, path)
+			d.addBlocks(keys)
+		}
 	}
 }
 
-// print returns a text that is equal for blocks with the same keys.
-func (d *documentation) print(list []*Option) string {
-	var b strings.Builder
-	for _, o := range list {
-		fmt.Fprintf(&b, "%s|%s|%s\n", o.Name(), o.Doc, o.Range)
+// blockWith returns the path of the first section that describes all the keys, or "".
+func (d *documentation) blockWith(keys []*Option) string {
+	for _, path := range d.blocks {
+		lacks := func(o *Option) bool { return !slices.ContainsFunc(d.children[path], o.readsLike) }
+		if !slices.ContainsFunc(keys, lacks) {
+			return path
+		}
 	}
-	return b.String()
+	return ""
+}
+
+// readsLike reports whether one row can describe both options.
+func (o *Option) readsLike(other *Option) bool {
+	return slices.Equal(o.spellings(), other.spellings()) && o.Doc == other.Doc && o.Range == other.Range &&
+		o.defaultText() == other.defaultText() && o.reloadText() == other.reloadText()
+}
+
+func (o *Option) spellings() []string { return append([]string{o.Name()}, o.Aliases...) }
+
+// section writes a table of the options that work, and then the names of the others by their reason.
+func (d *documentation) section(list []*Option) {
+	var working []*Option
+	var reasons []string
+	names := make(map[string][]string)
+	for _, o := range list {
+		var reason string
+		switch {
+		case o.Ignored != "":
+			reason = "Without effect, because " + o.Ignored
+		case o.Part.Missing():
+			reason = "Refused at a start, because Peregrine does not support " + string(o.Part)
+		default:
+			working = append(working, o)
+			continue
+		}
+		if names[reason] == nil {
+			reasons = append(reasons, reason)
+		}
+		names[reason] = append(names[reason], o.spellings()...)
+	}
+	if len(working) > 0 {
+		d.table(working)
+	}
+	for _, reason := range reasons {
+		fmt.Fprintf(d.w, "\n%s: %s.\n", reason, codeList(names[reason], ", "))
+	}
+}
+
+func (d *documentation) table(list []*Option) {
+	fmt.Fprint(d.w, "\n| Key | Values | Default | Meaning |\n|---|---|---|---|\n")
+	for _, o := range list {
+		meaning := o.Doc
+		if flags := o.flagTexts(); len(flags) > 0 {
+			meaning += " Flags: " + codeList(flags, ", ") + "."
+		}
+		if o.Reload == Partly {
+			meaning += " Reload: " + o.ReloadNote + "."
+		}
+		fmt.Fprintf(d.w, "| %s | %s | %s | %s |\n", codeList(o.spellings(), "<br>"), cell(d.values(o)), cell(defaultCell(o)), cell(meaning))
+	}
+	if rule := reloadRule(list); rule != "" {
+		fmt.Fprintf(d.w, "\n%s.\n", rule)
+	}
+}
+
+// reloadRule says which options of a table a reload can change. It returns "" if none needs a restart.
+func reloadRule(list []*Option) string {
+	names := make(map[Reload][]string)
+	for _, o := range list {
+		names[o.Reload] = append(names[o.Reload], o.Name())
+	}
+	switch live, fixed := append(names[Live], names[Partly]...), names[Restart]; {
+	case len(fixed) == 0:
+		return ""
+	case len(live) == 0:
+		return "Changes need a restart"
+	case len(fixed) <= len(live):
+		return "Changing " + codeList(fixed, ", ") + " needs a restart"
+	default:
+		return "A reload can change only " + codeList(live, ", ")
+	}
+}
+
+// usualRanges say no more than the name of the type and the head of the page do.
+var usualRanges = []string{
+	"", "true or false", "true, false", "any string", "any strings", "URLs", "a host name or address", "a path", "a path, relative to the working directory",
+	"bytes, with suffixes such as k, MB or GiB", "a port, -1 for any, or a quoted host:port", `a string such as "10s"`, `a string such as "2m"`,
+	`a string such as "10s" or "2m"; an integer is seconds, with a warning`, "see the keys of `authorization.users`",
+}
+
+// withoutKeysBelow removes the words that a link to the section of a block replaces.
+var withoutKeysBelow = strings.NewReplacer("; or see the keys below", "", ", or see the keys below", "", " or see the keys below", "",
+	"see the keys below; ", "", "see the keys below", "")
+
+// values describes the type and the range of an option. The type of a block links to its keys.
+func (d *documentation) values(o *Option) string {
+	kind, accepted := o.Type, o.Range
+	if kind == kindTexts {
+		kind = "strings"
+	}
+	if _, keys := d.inside(o); len(keys) > 0 {
+		path := d.blockWith(keys)
+		kind, accepted = fmt.Sprintf("[%s](#%s)", kind, anchor(path)), withoutKeysBelow.Replace(accepted)
+		var absent []string
+		for _, key := range d.children[path] {
+			if !slices.ContainsFunc(keys, key.readsLike) {
+				absent = append(absent, key.Name())
+			}
+		}
+		if len(absent) > 0 {
+			kind += " without " + codeList(absent, ", ")
+		}
+	}
+	switch {
+	case slices.Contains(usualRanges, accepted):
+		return kind
+	case accepted == "-1 (any free port) to 65535":
+		return "port"
+	case kind == kindText || kind == kindInt:
+		return accepted // the range shows the type
+	}
+	return kind + ": " + accepted
+}
+
+// defaultCell is empty for an option that is off or absent by default.
+func defaultCell(o *Option) string {
+	switch value := cmp.Or(o.Default, o.Standard); {
+	case value == "false" || o.Unset == "none":
+		return ""
+	case value != "":
+		return "`" + value + "`"
+	}
+	return o.Unset
 }
 
 // anchor returns the link target of a heading.
@@ -115,53 +233,8 @@ func anchor(path string) string {
 	return strings.NewReplacer(".", "", "[", "", "]", "", "`", "").Replace(strings.ToLower(path))
 }
 
-func (d *documentation) table(list []*Option) {
-	fmt.Fprint(d.w, "\n| Key | Values | Default | Reload | Meaning |\n|---|---|---|---|---|\n")
-	for _, o := range list {
-		name := "`" + o.Name() + "`"
-		for _, alias := range o.Aliases {
-			name += "<br>`" + alias + "`"
-		}
-		meaning := o.Doc
-		if flags := o.flagTexts(); len(flags) > 0 {
-			meaning += " Flags: `" + strings.Join(flags, "`, `") + "`."
-		}
-		switch {
-		case o.Part.Missing():
-			meaning += " *Waits for " + string(o.Part) + ".*"
-		case o.Ignored != "":
-			meaning += " *Without effect: " + o.Ignored + ".*"
-		}
-		deft := o.Unset
-		if value := cmp.Or(o.Default, o.Standard); value != "" {
-			deft = "`" + value + "`"
-		}
-		fmt.Fprintf(d.w, "| %s | %s: %s | %s | %s | %s |\n", name, o.Type, cell(o.Range), cell(deft), o.reloadText(), cell(meaning))
-	}
+func codeList(words []string, separator string) string {
+	return "`" + strings.Join(words, "`"+separator+"`") + "`"
 }
 
 func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
-
-const documentationHead = `# Configuration
-
-This page is generated from the option table (` + "`go test ./config -run Documentation -update`" + `). The same text, an option
-at a time: ` + "`peregrine config explain KEY`" + `.
-
-A configuration file of nats-server works unchanged. Its language in short:
-
-| | |
-|---|---|
-| keys and values | ` + "`key: value`, `key = value` or `key value`" + `; a line, a comma or a semicolon ends a value |
-| maps, lists | ` + "`{ … }` with a blank before it, `[a, b]`" + ` |
-| strings | without quotes up to a blank, ` + "`\"…\"` with `\\t \\n \\r \\\" \\\\ \\x41`, `'…'`" + ` as is, ` + "`(`" + ` … ` + "`)`" + ` on lines of their own |
-| integers | suffixes k m g t p e are powers of 1000; kb, ki, kib and so on powers of 1024. A bare ` + "`1m`" + ` is a million, not a minute |
-| durations | strings such as ` + "`\"10s\"`, `\"2m30s\"`" + ` |
-| booleans | true, yes, on, false, no, off without quotes |
-| comments | ` + "`#` or `//`" + ` to the end of the line |
-| references | ` + "`$NAME`" + ` is the value of an earlier key around it, else of the environment; keys that are referred to need not be known |
-| other files | ` + "`include FILE`" + `, always relative to the file it stands in |
-
-Keys are found in any case, unknown ones are refused with their place. *Reload* says what SIGHUP does with a changed value:
-*yes*, it takes effect; *no*, the reload is refused and nothing changes. Options that wait for a part of the server are read
-and checked; a server that is started with one says what is missing and stops.
-`

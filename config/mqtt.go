@@ -42,19 +42,19 @@ var mqttBlock = block[MQTT]{entries: []entry[MQTT]{
 	text("host", func(m *MQTT) *string { return &m.Host },
 		fixedMQTT(Spec{Aliases: []string{"net"}, Default: "0.0.0.0", Range: "a host name or address", Doc: "Host for MQTT clients."})),
 	integer("port", func(m *MQTT) *int { return &m.Port },
-		fixedMQTT(Spec{Unset: "no MQTT", Range: "-1 (any free port) to 65535", Doc: "Port for MQTT clients."})),
+		fixedMQTT(Spec{Unset: "none", Range: "-1 (any free port) to 65535", Doc: "Port for MQTT clients."})),
 	tlsBlockAs("tls", &mqttTLSBlock, func(m *MQTT) **TLS { return &m.TLS },
 		Spec{Reload: Live, Part: PartMQTT, Doc: "TLS with MQTT clients."}),
 	simpleAuth(func(m *MQTT) **SimpleAuth { return &m.Authorization }, PartMQTT, "MQTT"),
 	text("no_auth_user", func(m *MQTT) *string { return &m.NoAuthUser },
-		fixedMQTT(Spec{Unset: "the top-level `no_auth_user`", Range: "a user or nkey that exists", Doc: "User for clients of this listener without credentials."})),
+		fixedMQTT(Spec{Unset: "the top-level `no_auth_user`", Range: "a user or nkey that exists", Doc: "User for clients without credentials."})),
 	duration("ack_wait", "ack_wait", func(m *MQTT) *time.Duration { return &m.AckWait },
-		liveMQTT(Spec{Aliases: []string{"ackwait"}, Default: `"30s"`, Log: "MQTT ack_wait = %v", Doc: "Time after which a client of MQTT 3.1.1 gets a message again that it has not acknowledged."})),
+		liveMQTT(Spec{Aliases: []string{"ackwait"}, Default: `"30s"`, Log: "MQTT ack_wait = %v", Doc: "Time until an unacknowledged message is repeated, in MQTT 3.1.1."})),
 	duration("js_api_timeout", "js_api_timeout", func(m *MQTT) *time.Duration { return &m.JSAPITimeout },
 		fixedMQTT(Spec{Aliases: []string{"api_timeout"}, Default: `"5s"`, Doc: "Time limit for answers of JetStream."})),
 	then(integer("max_ack_pending", func(m *MQTT) *uint16 { return &m.MaxAckPending },
 		liveMQTT(Spec{Aliases: []string{"max_pending", "max_inflight"}, Default: "1024", Range: "0 (the default) to 65535", Log: "MQTT max_ack_pending = %v",
-			Doc: "Messages of a session that wait for an acknowledgement."})),
+			Doc: "Messages in flight to a session."})),
 		func(r *reader, k key, m *MQTT) {
 			if k.Int < 0 || k.Int > math.MaxUint16 {
 				m.MaxAckPending = 0
@@ -71,11 +71,11 @@ var mqttBlock = block[MQTT]{entries: []entry[MQTT]{
 	boolean("consumer_memory_storage", func(m *MQTT) *bool { return &m.ConsumerMemoryStorage },
 		liveMQTT(Spec{Log: "MQTT consumer_memory_storage = %v", Ignored: "sessions use no consumers", Doc: "Keep consumers in memory."})),
 	duration("consumer_inactive_threshold", "consumer_inactive_threshold", func(m *MQTT) *time.Duration { return &m.ConsumerInactiveThreshold },
-		liveMQTT(Spec{Aliases: []string{"consumer_auto_cleanup"}, Unset: "never", Log: "MQTT consumer_inactive_threshold = %v", Doc: "Time without a connection after which a kept session of MQTT 3.1.1 ends."})),
+		liveMQTT(Spec{Aliases: []string{"consumer_auto_cleanup"}, Unset: "never", Log: "MQTT consumer_inactive_threshold = %v", Doc: "Time without a connection after which a persistent session of MQTT 3.1.1 ends."})),
 	boolean("reject_qos2_publish", func(m *MQTT) *bool { return &m.RejectQoS2Publish },
-		fixedMQTT(Spec{Doc: "Close clients that publish with quality of service 2."})),
+		fixedMQTT(Spec{Doc: "Close clients that publish with QoS 2."})),
 	boolean("downgrade_qos2_subscribe", func(m *MQTT) *bool { return &m.DowngradeQoS2Subscribe },
-		fixedMQTT(Spec{Doc: "Grant quality of service 1 to subscriptions that ask for 2."})),
+		fixedMQTT(Spec{Doc: "Grant QoS 1 to subscriptions that ask for 2."})),
 }}
 
 // checkMQTT returns an error if the options of MQTT contradict each other or

@@ -142,7 +142,7 @@ var ocspCacheBlock = block[OCSPCache]{unknown: cacheField, strict: true, entries
 			return
 		}
 		c.PreserveRevoked = k.Bool
-	}, nil, Spec{Default: "false", Range: "true or false", Reload: Live, Use: "PreserveRevoked", Doc: "Never remove answers about revoked certificates from the cache."}),
+	}, nil, Spec{Default: "false", Range: "true or false", Reload: Live, Use: "PreserveRevoked", Doc: "Keep revocations for ever."}),
 	custom("save_interval", kindSeconds, func(r *reader, k key, c *OCSPCache) {
 		d, ok := r.ocspTime(k.Value, "error parsing OCSP peer cache config, conversion error: unexpected type", true)
 		if ok {
@@ -273,5 +273,5 @@ var proxyBlock = block[Proxy]{entries: []entry[Proxy]{
 		if p.Key, ok = r.str(k.Value); ok && !nkeys.IsValidPublicKey(p.Key) {
 			r.errorf(k.Value, "invalid proxy key %q", p.Key)
 		}
-	}, nil, Spec{Aliases: []string{"public_key"}, Unset: "refused", Range: "a public nkey", Reload: Live, Use: "Key", Doc: "Public key of the proxy."}),
+	}, nil, Spec{Aliases: []string{"public_key"}, Unset: "required", Range: "a public nkey", Reload: Live, Use: "Key", Doc: "Public key of the proxy."}),
 }}

@@ -34,19 +34,19 @@ var oidcOption = blockList("oidc", func(p *Peregrine) *[]*OIDC { return &p.OIDC 
 
 var oidcBlock = block[OIDC]{entries: []entry[OIDC]{
 	text("issuer", func(i *OIDC) *string { return &i.Issuer },
-		Spec{Unset: "refused", Range: "an https URL, exactly as in the claim `iss`", Reload: Live, Doc: "Issuer of the tokens. The server finds its keys by discovery."}),
+		Spec{Unset: "required", Range: "an https URL, exactly as in the claim `iss`", Reload: Live, Doc: "Issuer of the tokens. The server finds its keys by discovery."}),
 	texts("audience", "audience", func(i *OIDC) *[]string { return &i.Audience },
-		Spec{Unset: "refused", Reload: Live, Doc: "The claim `aud` must contain one of these."}),
+		Spec{Unset: "required", Reload: Live, Doc: "The claim `aud` must contain one of these."}),
 	text("user_claim", func(i *OIDC) *string { return &i.UserClaim },
 		Spec{Default: `"sub"`, Range: "the name of a claim, or a JSON pointer", Reload: Live, Doc: "Claim with the name of the user."}),
 	filePath("jwks_file", func(i *OIDC) *string { return &i.JWKSFile },
 		Spec{Unset: "discovery", Reload: Live, Doc: "File with the issuer's public keys, as a JSON Web Key Set."}),
 	filePath("ca_file", func(i *OIDC) *string { return &i.CAFile },
-		Spec{Unset: "those of the machine", Reload: Live, Use: "Authorities", Doc: "Certificate authorities for the issuer's web server."}),
+		Spec{Unset: "the system's", Reload: Live, Use: "Authorities", Doc: "Certificate authorities for the issuer's web server."}),
 	filePath("token_file", func(i *OIDC) *string { return &i.TokenFile },
 		Spec{Unset: "none", Reload: Live, Doc: "File with a bearer token for the issuer's web server. It is read for each request."}),
 	blockList("rules", func(i *OIDC) *[]*OIDCRule { return &i.Rules }, &oidcRuleBlock, checkOIDCRule,
-		Spec{Unset: "refused", Doc: "The first rule that matches a token decides. A token without a rule is refused."}),
+		Spec{Unset: "required", Doc: "The first rule that matches a token decides. A token without a rule is refused."}),
 }}
 
 var oidcRuleBlock = block[OIDCRule]{entries: []entry[OIDCRule]{

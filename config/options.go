@@ -140,7 +140,7 @@ func (w WriteTimeout) String() string {
 // writeTimeout makes the option for a write timeout policy.
 func writeTimeout[T any](at func(*T) *WriteTimeout, s Spec) entry[T] {
 	s.Range = "`default`, `close` or `retry`"
-	s.Doc = "What happens to a connection if a write takes longer than `write_deadline`."
+	s.Doc = "Action when a write exceeds `write_deadline`."
 	if s.Default == "" {
 		s.Default = `"default"`
 	}

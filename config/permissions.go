@@ -38,7 +38,7 @@ func permissions[T any](name string, aliases []string, at func(*T) **Permissions
 			*at(into) = p
 		}
 	}, func(t *T) any { return deref(*at(t)) },
-		Spec{Aliases: aliases, Unset: "everything is allowed", Range: "see the keys below", Reload: Live, Use: "User.Permissions", Doc: doc})
+		Spec{Aliases: aliases, Unset: "unrestricted", Range: "see the keys below", Reload: Live, Use: "User.Permissions", Doc: doc})
 	return inside(e, &permissionsBlock)
 }
 
@@ -61,17 +61,17 @@ func (r *reader) permissions(v *grammar.Value) *Permissions {
 	return p
 }
 
-const permissionRange = "a subject, a list of them, or a map with `allow` and `deny`; an empty map or list allows all"
+const permissionRange = "a block has `allow` and `deny`; an empty block or list allows all"
 
 var permissionsBlock = block[Permissions]{
 	unknown: "Unknown field %q parsing permissions",
 	entries: []entry[Permissions]{
 		inside(custom("publish", kindSubjects, func(r *reader, k key, p *Permissions) {
 			p.Publish = r.subjectPermission(k.Value, false)
-		}, nil, Spec{Aliases: []string{"pub", "import"}, Unset: "everything is allowed", Range: permissionRange, Reload: Live, Use: "Publish", Doc: "Subjects to publish on. In clusters: subjects whose interest is sent."}), &choiceBlock),
+		}, nil, Spec{Aliases: []string{"pub", "import"}, Unset: "unrestricted", Range: permissionRange, Reload: Live, Use: "Publish", Doc: "Subjects to publish on. In clusters: subjects whose interest is sent."}), &choiceBlock),
 		inside(custom("subscribe", kindSubjects, func(r *reader, k key, p *Permissions) {
 			p.Subscribe = r.subjectPermission(k.Value, true)
-		}, nil, Spec{Aliases: []string{"sub", "export"}, Unset: "everything is allowed", Range: permissionRange + `; "subject queue" is for a queue group`, Reload: Live, Use: "Subscribe",
+		}, nil, Spec{Aliases: []string{"sub", "export"}, Unset: "unrestricted", Range: permissionRange + `; "subject queue" is for a queue group`, Reload: Live, Use: "Subscribe",
 			Doc: "Subjects to subscribe to. In clusters: subjects whose interest is accepted."}), &choiceBlock),
 		inside(custom("allow_responses", "boolean or block", func(r *reader, k key, p *Permissions) {
 			switch {
@@ -120,7 +120,7 @@ var choiceBlock = block[choice]{
 func subjectList(name string, at func(*choice) *[]string, unset, doc string) entry[choice] {
 	return custom(name, kindTexts, func(r *reader, k key, c *choice) {
 		*at(c), _ = r.subjects(k.Value, c.queues)
-	}, nil, Spec{Unset: unset, Range: "subjects, with wildcards or without", Reload: Live, Use: "SubjectPermission." + strings.ToUpper(name[:1]) + name[1:], Doc: doc})
+	}, nil, Spec{Unset: unset, Range: "subjects or wildcards", Reload: Live, Use: "SubjectPermission." + strings.ToUpper(name[:1]) + name[1:], Doc: doc})
 }
 
 // subjects reads a subject or a list of them, nil for an empty list.

@@ -32,13 +32,13 @@ var rateLimitBlock = block[RateLimit]{entries: []entry[RateLimit]{
 		Spec{Unset: "all clients of the account share the limit", Range: "a user's name or public key, or `\"*\"`", Reload: Live,
 			Doc: "User whose connections share the limit. `\"*\"` gives the limit to each user without an entry of its own."}),
 	bounded(integer("msgs", func(l *RateLimit) *int64 { return &l.Msgs },
-		Spec{Unset: "no limit", Range: "1 to 100000000", Reload: Live, Doc: "Published messages in a second."}), 1, msgRateMax),
+		Spec{Unset: "unlimited", Range: "1 to 100000000", Reload: Live, Doc: "Published messages in a second."}), 1, msgRateMax),
 	bounded(size("bytes", func(l *RateLimit) *int64 { return &l.Bytes },
-		Spec{Unset: "no limit", Range: "1 to 1TB", Reload: Live, Doc: "Published bytes of headers and payloads in a second."}), 1, byteRateMax),
+		Spec{Unset: "unlimited", Range: "1 to 1TB", Reload: Live, Doc: "Published bytes of headers and payloads in a second."}), 1, byteRateMax),
 	duration("burst", "", func(l *RateLimit) *time.Duration { return &l.Burst },
 		Spec{Default: `"1s"`, Range: `"10ms" to "24h"`, Reload: Live, Doc: "After a pause, clients may publish the messages of this time at once."}),
 	bounded(integer("connections", func(l *RateLimit) *int { return &l.Connections },
-		Spec{Unset: "no limit", Range: "1 or more", Reload: Live, Doc: "Connections at a time."}), 1, 1<<30),
+		Spec{Unset: "unlimited", Range: "1 or more", Reload: Live, Doc: "Connections at a time."}), 1, 1<<30),
 }}
 
 func checkRateLimit(r *reader, v *grammar.Value, l *RateLimit, earlier []*RateLimit) {

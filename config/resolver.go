@@ -165,9 +165,9 @@ func resolverTime(name string, at func(*resolverReading) *time.Duration, s Spec)
 
 var resolverBlock = block[resolverReading]{entries: []entry[resolverReading]{
 	resolverKey("type", kindText, func(r *reader, k key, v *resolverReading) { v.kind, _ = r.str(k.Value) },
-		Spec{Unset: "refused", Range: "`full`, `cache` or `memory`, in any case", Field: "AccountResolver", Use: "Resolver.Type", Doc: "Type of the resolver. It stores all JWTs, only the used ones, or only those in `resolver_preload`."}),
+		Spec{Unset: "required", Range: "`full`, `cache` or `memory`, in any case", Field: "AccountResolver", Use: "Resolver.Type", Doc: "Store all JWTs, only the used ones, or only those in `resolver_preload`."}),
 	resolverKey("dir", kindPath, func(r *reader, k key, v *resolverReading) { v.Dir, _ = r.str(k.Value) },
-		Spec{Unset: "refused for full and cache", Range: "a folder", Field: "AccountResolver", Use: "Resolver.Dir", Doc: "Folder of the JWTs."}),
+		Spec{Unset: "required for full and cache", Range: "a folder", Field: "AccountResolver", Use: "Resolver.Dir", Doc: "Folder of the JWTs."}),
 	resolverKey("limit", kindInt, func(r *reader, k key, v *resolverReading) { v.Limit, _ = r.integer(k.Value) },
 		Spec{Unset: "no limit for full, 1000 for cache", Range: "0 or more", Field: "AccountResolver", Use: "Resolver.Limit", Doc: "Number of JWTs to store."}),
 	resolverTime("ttl", func(v *resolverReading) *time.Duration { return &v.TTL },

@@ -14,7 +14,7 @@ var senderInfoOption = blockList("sender_info", func(p *Peregrine) *[]*SenderInf
 var senderInfoBlock = block[SenderInfo]{entries: []entry[SenderInfo]{
 	accountKey(func(s *SenderInfo) *string { return &s.Account }, "Account of the subjects."),
 	texts("subjects", "subjects", func(s *SenderInfo) *[]string { return &s.Subjects },
-		Spec{Unset: "refused", Range: "subjects, with wildcards or without", Reload: Live, Doc: "Subjects whose messages get the header."}),
+		Spec{Unset: "required", Range: "subjects or wildcards", Reload: Live, Doc: "Subjects whose messages get the header."}),
 }}
 
 func checkSenderInfo(r *reader, v *grammar.Value, s *SenderInfo, _ []*SenderInfo) {

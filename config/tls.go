@@ -69,7 +69,7 @@ const (
 
 // tlsBlockAs makes an option for a TLS block.
 func tlsBlockAs[T any](name string, b *block[TLS], at func(*T) **TLS, s Spec) entry[T] {
-	s = unset(s, "no TLS")
+	s = unset(s, "none")
 	e := nested(name, "interface conversion: interface {} is %s, not map[string]interface {}", at, b, s)
 	read := e.read
 	e.read = func(r *reader, k key, into *T) {
@@ -119,17 +119,17 @@ func tlsKeys(use tlsUse, part Part) []entry[TLS] {
 	}
 	file := func(name string, at func(*TLS) *string, doc, unset string) entry[TLS] {
 		return tlsText(name, kindPath, at, tlsTrouble+"expected '"+name+"' to be filename",
-			live(Spec{Unset: unset, Range: "a PEM file, relative to the working directory", Log: "tls = enabled", Doc: doc}))
+			live(Spec{Unset: unset, Range: "a PEM file", Log: "tls = enabled", Doc: doc}))
 	}
 	return []entry[TLS]{
 		file("cert_file", func(t *TLS) *string { return &t.CertFile }, "Certificate, followed by its intermediate certificates.", "no certificate"),
 		file("key_file", func(t *TLS) *string { return &t.KeyFile }, "Key of the certificate.", "no certificate"),
-		file("ca_file", func(t *TLS) *string { return &t.CAFile }, "Certificate authorities for the certificates of peers.", "those of the machine"),
+		file("ca_file", func(t *TLS) *string { return &t.CAFile }, "Authorities that sign peers' certificates.", "the system's"),
 		inside(custom("certs", kindBlocks, readCerts, func(t *TLS) any { return t.Certs },
 			live(Spec{Aliases: []string{"certificates"}, Unset: "none", Doc: "Several certificates; not with `cert_file`."})), &certPairBlock),
 		custom("verify", "boolean or `optional`", readVerify, (*TLS).verify,
 			live(Spec{Default: "false", Range: "true, false or `optional`",
-				Doc: "Peers must have a valid certificate. With `optional`, peers without a certificate are also accepted. Servers of a cluster always need a certificate."})),
+				Doc: "Peers must have a valid certificate. `optional` also accepts peers without one, except for servers of a cluster."})),
 		tlsFlag("verify_and_map", func(t *TLS, on bool) { t.Map, t.Verify = on, t.Verify || on }, func(t *TLS) any { return t.Map },
 			fixed("TLSMap", Spec{Doc: "Peers must have a valid certificate, and log in as the user that it names."})),
 		custom("verify_cert_and_check_known_urls", kindBool, func(r *reader, k key, t *TLS) {
@@ -144,7 +144,7 @@ func tlsKeys(use tlsUse, part Part) []entry[TLS] {
 		}, func(t *TLS) any { return t.CheckKnownURLs },
 			live(Spec{Default: "false", Range: "true or false; true in clusters and gateways only", Doc: "The certificates of servers must be for hosts of this file."})),
 		tlsFlag("insecure", func(t *TLS, on bool) { t.Insecure = on }, func(t *TLS) any { return t.Insecure },
-			live(Spec{Doc: "Do not verify the certificates of servers to which this server connects."})),
+			live(Spec{Doc: "Do not verify certificates on outgoing connections."})),
 		custom("timeout", kindSeconds, func(r *reader, k key, t *TLS) {
 			if d, ok := r.timeout(k.Value, tlsTrouble+"'timeout'"); ok {
 				t.Timeout = d
@@ -168,12 +168,12 @@ func tlsKeys(use tlsUse, part Part) []entry[TLS] {
 			}
 			t.RateLimit = k.Int
 		}, func(t *TLS) any { return t.RateLimit },
-			fixed("TLSRateLimit", Spec{Unset: "no limit", Range: "0 (no limit) or more handshakes a second", Doc: "Number of handshakes with clients per second."})),
+			fixed("TLSRateLimit", Spec{Unset: "unlimited", Range: "0 is unlimited", Doc: "Client handshakes per second."})),
 		custom("handshake_first", "boolean, `auto` or duration", readHandshakeFirst, func(t *TLS) any { return t.HandshakeFirst },
-			live(Spec{Aliases: []string{"first", "immediate"}, Default: "false", Range: "true, false, `auto` (50 ms) or the time to wait for the handshake",
-				Log: "Client TLS handshake first: %v", Doc: "Begin with the TLS handshake instead of INFO. With a time, send INFO if the client has not begun a handshake within this time."})),
+			live(Spec{Aliases: []string{"first", "immediate"}, Default: "false", Range: "`auto` is 50 ms",
+				Log: "Client TLS handshake first: %v", Doc: "Begin with the TLS handshake instead of INFO. With a duration, fall back to INFO after that time."})),
 		inside(custom("ocsp_peer", "boolean or block", readOCSPPeer, func(t *TLS) any { return deref(t.OCSPPeer) },
-			live(Spec{Default: "false", Range: "true, false or see the keys below", Doc: "Check with OCSP whether the certificates of peers were revoked."})), &ocspPeerBlock),
+			live(Spec{Default: "false", Range: "true, false or see the keys below", Doc: "Check peers' certificates with OCSP."})), &ocspPeerBlock),
 		custom("cert_store", kindText, readCertStore, func(t *TLS) any { return t.Store.Store },
 			live(Spec{Unset: "files", Range: "WindowsCurrentUser or WindowsLocalMachine, on Windows", Doc: "Windows certificate store with the certificate."})),
 		custom("cert_match_by", kindText, func(r *reader, k key, t *TLS) {
@@ -288,9 +288,9 @@ func readCerts(r *reader, k key, t *TLS) {
 // certPairBlock documents the keys that readCerts reads.
 var certPairBlock = block[CertPair]{entries: []entry[CertPair]{
 	filePath("cert_file", func(c *CertPair) *string { return &c.CertFile },
-		Spec{Unset: "refused", Reload: Live, Doc: "Certificate."}),
+		Spec{Unset: "required", Reload: Live, Doc: "Certificate."}),
 	filePath("key_file", func(c *CertPair) *string { return &c.KeyFile },
-		Spec{Unset: "refused", Reload: Live, Use: "CertFile", Doc: "Key of the certificate."}),
+		Spec{Unset: "required", Reload: Live, Use: "CertFile", Doc: "Key of the certificate."}),
 }}
 
 func readPinnedCerts(r *reader, k key, t *TLS) {

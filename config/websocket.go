@@ -45,11 +45,11 @@ func simpleAuth[T any](at func(*T) **SimpleAuth, part Part, field string) entry[
 	}
 	b := &block[SimpleAuth]{entries: []entry[SimpleAuth]{
 		text("user", func(a *SimpleAuth) *string { return &a.User },
-			fixed(Spec{Aliases: []string{"username"}, Unset: "none", Doc: "User name for all clients of this listener."})),
+			fixed(Spec{Aliases: []string{"username"}, Unset: "none", Doc: "User name for all clients."})),
 		text("password", func(a *SimpleAuth) *string { return &a.Password },
-			fixed(Spec{Aliases: []string{"pass"}, Unset: "none", Secret: true, Doc: "Password for all clients of this listener."})),
+			fixed(Spec{Aliases: []string{"pass"}, Unset: "none", Secret: true, Doc: "Password for all clients."})),
 		text("token", func(a *SimpleAuth) *string { return &a.Token },
-			fixed(Spec{Unset: "none", Secret: true, Doc: "Token for all clients of this listener."})),
+			fixed(Spec{Unset: "none", Secret: true, Doc: "Token for all clients."})),
 		custom("timeout", "seconds", func(r *reader, k key, a *SimpleAuth) {
 			a.Timeout = time.Second
 			switch k.Kind {
@@ -62,7 +62,7 @@ func simpleAuth[T any](at func(*T) **SimpleAuth, part Part, field string) entry[
 			fixed(Spec{Use: "Timeout", Unset: "that of `authorization`", Range: "seconds, whole or not; anything else is 1", Doc: "Time that a client has to log in."})),
 	}}
 	return nested("authorization", "interface conversion: interface {} is %s, not map[string]interface {}", at, b,
-		fixed(Spec{Aliases: []string{"authentication"}, Unset: "the top-level `authorization`", Doc: "Logins for this listener, instead of the top-level block."}))
+		fixed(Spec{Aliases: []string{"authentication"}, Unset: "the top-level `authorization`", Doc: "Logins for this listener."}))
 }
 
 // fixedWS makes the Spec of an option that a reload cannot change.
@@ -77,13 +77,13 @@ var webSocketBlock = block[WebSocket]{entries: []entry[WebSocket]{
 	text("host", func(w *WebSocket) *string { return &w.Host },
 		fixedWS(Spec{Aliases: []string{"net"}, Default: "0.0.0.0", Range: "a host name or address", Doc: "Host for WebSocket clients."})),
 	integer("port", func(w *WebSocket) *int { return &w.Port },
-		fixedWS(Spec{Unset: "no WebSocket", Range: "-1 (any free port) to 65535", Doc: "Port for WebSocket clients."})),
+		fixedWS(Spec{Unset: "none", Range: "-1 (any free port) to 65535", Doc: "Port for WebSocket clients."})),
 	text("advertise", func(w *WebSocket) *string { return &w.Advertise },
 		fixedWS(Spec{Unset: "the listen address", Range: "host or host:port", Doc: "Address told to WebSocket clients."})),
 	boolean("no_tls", func(w *WebSocket) *bool { return &w.NoTLS },
 		fixedWS(Spec{Doc: "Allow connections without TLS. Otherwise the block needs `tls`."})),
 	tlsBlockAs("tls", &wsTLSBlock, func(w *WebSocket) **TLS { return &w.TLS },
-		Spec{Unset: "refused without `no_tls`", Reload: Live, Part: PartWebSocket, Doc: "TLS with WebSocket clients."}),
+		Spec{Unset: "required without `no_tls`", Reload: Live, Part: PartWebSocket, Doc: "TLS with WebSocket clients."}),
 	boolean("same_origin", func(w *WebSocket) *bool { return &w.SameOrigin },
 		fixedWS(Spec{Doc: "Accept only web pages from the same host."})),
 	texts("allowed_origins", "allowed origins", func(w *WebSocket) *[]string { return &w.AllowedOrigins },
@@ -108,15 +108,15 @@ var webSocketBlock = block[WebSocket]{entries: []entry[WebSocket]{
 		fixedWS(Spec{Aliases: []string{"compress"}, Doc: "Offer compression."})),
 	simpleAuth(func(w *WebSocket) **SimpleAuth { return &w.Authorization }, PartWebSocket, "Websocket"),
 	text("no_auth_user", func(w *WebSocket) *string { return &w.NoAuthUser },
-		fixedWS(Spec{Unset: "the top-level `no_auth_user`", Range: "a user or nkey that exists", Doc: "User for clients of this listener without credentials."})),
+		fixedWS(Spec{Unset: "the top-level `no_auth_user`", Range: "a user or nkey that exists", Doc: "User for clients without credentials."})),
 	text("jwt_cookie", func(w *WebSocket) *string { return &w.JWTCookie },
-		fixedWS(Spec{Unset: "none", Range: "the name of a cookie; needs operators or trusted keys", Doc: "Cookie with the user's JWT."})),
+		fixedWS(Spec{Unset: "none", Range: "a name; needs operators or trusted keys", Doc: "Cookie with the user's JWT."})),
 	text("user_cookie", func(w *WebSocket) *string { return &w.UserCookie },
-		fixedWS(Spec{Unset: "none", Range: "the name of a cookie", Doc: "Cookie with the user's name."})),
+		fixedWS(Spec{Unset: "none", Range: "a name", Doc: "Cookie with the user's name."})),
 	text("pass_cookie", func(w *WebSocket) *string { return &w.PassCookie },
-		fixedWS(Spec{Unset: "none", Range: "the name of a cookie", Doc: "Cookie with the user's password."})),
+		fixedWS(Spec{Unset: "none", Range: "a name", Doc: "Cookie with the user's password."})),
 	text("token_cookie", func(w *WebSocket) *string { return &w.TokenCookie },
-		fixedWS(Spec{Unset: "none", Range: "the name of a cookie", Doc: "Cookie with the token."})),
+		fixedWS(Spec{Unset: "none", Range: "a name", Doc: "Cookie with the token."})),
 	custom("headers", "map of strings", func(r *reader, k key, w *WebSocket) {
 		if k.Kind != grammar.Map {
 			r.errorf(k.Value, "error parsing headers: unsupported type %s", k.Kind)
@@ -133,7 +133,7 @@ var webSocketBlock = block[WebSocket]{entries: []entry[WebSocket]{
 	}, func(w *WebSocket) any { return w.Headers },
 		fixedWS(Spec{Use: "Headers", Unset: "none", Range: "headers that the handshake does not use itself", Doc: "Additional headers in the answer to the handshake."})),
 	duration("ping_interval", "", func(w *WebSocket) *time.Duration { return &w.PingInterval },
-		fixedWS(Spec{Unset: "the top-level `ping_interval`", Doc: "Time between pings of a WebSocket client."})),
+		fixedWS(Spec{Unset: "the top-level `ping_interval`", Doc: "Time between pings."})),
 }}
 
 // checkWebSocket checks the options of WebSocket against each other.
