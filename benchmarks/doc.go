@@ -16,5 +16,5 @@
 //	B3  ratios agree with the yardstick's within 15 %
 //
 // B1 is tested. B2 and B3 depend on timing, which tests never assert. The commands
-// compare and yardstick print the figures for them; see docs/benchmarks.md.
+// compare and yardstick print the figures for them; see README.md.
 package benchmarks
