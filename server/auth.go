@@ -56,30 +56,18 @@ func (c *session) startAwaiting() {
 // authTimeLimit returns the time that the client has to send its credentials.
 func (c *session) authTimeLimit() time.Duration {
 	o := c.w.srv.options()
-	switch {
-	case c.overWeb():
-		return cmp.Or(o.WebSocket.AuthTimeout, o.AuthTimeout)
-	case c.overMQTT():
-		return o.MQTT.connectTimeout(o, c.authRequired())
+	own := c.settings(o)
+	if own.anonymousTimeout != 0 && !c.authRequired() {
+		return own.anonymousTimeout
 	}
-	return o.AuthTimeout
+	return cmp.Or(own.authTimeout, o.AuthTimeout)
 }
 
 // overWeb reports whether the client came in by the listener for WebSocket.
 func (c *session) overWeb() bool { return c.kind == account.WebSocket && c.pipe() == nil }
 
 // directoryOf returns the directory in o that decides about c.
-func (c *session) directoryOf(o *Options) *account.Directory {
-	switch {
-	case c.overWeb():
-		return o.WebSocket.directory
-	case c.overMQTT():
-		return o.MQTT.directory
-	case c.pipe() != nil:
-		return o.HTTP.directory
-	}
-	return o.Directory
-}
+func (c *session) directoryOf(o *Options) *account.Directory { return c.settings(o).directory }
 
 // authRequired reports whether the client has to log in.
 func (c *session) authRequired() bool {
@@ -134,7 +122,7 @@ func (c *session) client() *account.Client {
 		ID: c.Conn.ID(), Type: c.kind, Peer: c.Peer, TLS: c.tlsState(), Nonce: c.auth.nonce,
 		Credentials: o.credentials(),
 		Name:        o.Name, Lang: o.Lang, Version: o.Version, Protocol: o.Protocol, Headers: c.request.shown(),
-		MQTTClientID: c.mqttClientID(),
+		MQTTClientID: c.protocol.ClientID(),
 	}
 }
 

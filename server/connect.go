@@ -120,7 +120,7 @@ func connectError(err error) string {
 // keeps the names of the first CONNECT, or no names if another verb came first.
 func (c *session) identify(first bool) {
 	o := c.connect
-	id := delivery.Ident{Name: o.Name, Lang: o.Lang, Version: o.Version, MQTTClient: c.mqttClientID()}
+	id := delivery.Ident{Name: o.Name, Lang: o.Lang, Version: o.Version, MQTTClient: c.protocol.ClientID()}
 	if first {
 		id.Label = c.logLabel()
 	} else if old := c.Ident.Load(); old != nil {
@@ -148,7 +148,7 @@ func (c *session) logLabel() string {
 			parts = append(parts, p)
 		}
 	}
-	if id := c.mqttClientID(); id != "" {
+	if id := c.protocol.ClientID(); id != "" {
 		parts = append(parts, id)
 	}
 	label := ""

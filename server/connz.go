@@ -74,7 +74,7 @@ func (c *session) describe() ConnInfo {
 		ID: c.Conn.ID(), Type: c.ClientType(), Peer: c.Peer, Loop: c.w.Index, Opened: c.Opened,
 		RTT: time.Duration(c.RTT.Load()), Pending: c.Conn.Pending(),
 		InMsgs: c.InMsgs.Load(), InBytes: c.InBytes.Load(), OutMsgs: out, OutBytes: outBytes,
-		NumSubs: len(c.Subs), Account: c.Account.Name, Stalls: c.Conn.Stalls(), MQTTClient: c.mqttClientID(),
+		NumSubs: len(c.Subs), Account: c.Account.Name, Stalls: c.Conn.Stalls(), MQTTClient: c.protocol.ClientID(),
 	}
 	info.TLS, info.AccountTag = c.describeTLS(), c.w.srv.tokens.Tag(c.Account.Name)
 	info.LastActivity = c.Opened
@@ -228,7 +228,7 @@ func (s *Server) Stats() Stats {
 		NotPinned:    s.logins.NotPinned(),
 		Totals:       s.hub.Totals(),
 	}
-	st.Clients, st.MQTTSessions = s.ofClients(st.Totals), s.mqtt.sessions()
+	st.Clients, st.MQTTSessions = s.ofClients(st.Totals), s.mqtt().Sessions()
 	st.SlowLinks, st.StaleLinks = linkCounts(s.links.Slow), linkCounts(s.links.Stale)
 	j := s.jetStream.Load()
 	for _, a := range s.accounts.all() {

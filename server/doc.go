@@ -14,6 +14,20 @@
 // monitoring pages and reads the configuration again when an operator asks for that in
 // the system account.
 //
+// # Listeners and protocols
+//
+// listenerTable (listeners.go) has one row for each listener for clients: NATS, WebSocket, MQTT and the HTTP API.
+// Defaults, TLS, start, reload, lame duck mode and stop go through that table. An endpoint is a row in one server.
+// Routes, gateways and leaf nodes have no sessions and are not in the table.
+//
+// Package server/internal/listener has the two interfaces. A Listener opens, serves and closes a port. A Protocol
+// reads and writes the bytes of one client, and leaves the login, the limits and monitoring to the session. The
+// session parses NATS itself, so a NATS message passes neither interface.
+//
+// To add a listener, implement both interfaces in a package below server/internal, give Options a block for the
+// listener, and add a row that ties the two together. Package mqttlistener and mqtt.go do that for MQTT;
+// listeners_test.go has a small example.
+//
 // # Ownership
 //
 // A session and its worker belong to one loop. Lists for the whole server are guarded

@@ -9,7 +9,7 @@ func (s *Server) Doors() survey.Doors {
 		HTTP: o.HTTP != nil, OIDC: len(o.OIDC) > 0, RateLimits: len(o.RateLimits) > 0,
 		RefusedTokens: s.logins.RefusedTokens(), SlowedClients: s.slowedClients.Load(),
 	}
-	if h := s.http.open.Load(); h != nil {
+	if h := listenerOf[*httpListener](s).open.Load(); h != nil {
 		d.Responses, d.OpenEvents = h.api.Stats()
 	}
 	return d

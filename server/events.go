@@ -94,7 +94,7 @@ func (c *session) eventInfo(acc *liveAccount) *delivery.ClientInfo {
 	o, opened := c.connect, c.Opened.UTC()
 	v := &delivery.ClientInfo{
 		Start: &opened, Host: c.Peer.Addr().String(), ID: c.Conn.ID(), Account: acc.Name,
-		Name: o.Name, Lang: o.Lang, Version: o.Version, MQTTClient: c.mqttClientID(),
+		Name: o.Name, Lang: o.Lang, Version: o.Version, MQTTClient: c.protocol.ClientID(),
 		IssuerKey: c.Issuer(), NameTag: c.w.srv.tokens.Tag(c.Account.Name), Kind: "Client", ClientType: c.ClientType(),
 	}
 	v.User, _ = c.client().Shown()

@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 
 	"peregrine/account"
-	"peregrine/config"
 	"peregrine/delivery"
 	"peregrine/internal/parts/httpapi"
 	"peregrine/loop"
+	"peregrine/server/internal/listener"
 )
 
 // HTTPOptions describe the listener of the HTTP API.
@@ -26,50 +26,56 @@ type HTTPOptions struct {
 	directory *account.Directory // the users that may log in here
 }
 
-// complete works out who may come in.
-func (h *HTTPOptions) complete(o *Options) (err error) {
+// completeHTTP works out who may come in.
+func completeHTTP(o *Options) (err error) {
+	if o.HTTP == nil {
+		return nil
+	}
+	h := new(*o.HTTP)
+	o.HTTP = h
 	if o.NoHeaders {
 		return errors.New("http_api cannot be used with no_header_support")
 	}
-	if h.directory = o.Directory; h.TLS.maps() != o.TLS.maps() {
+	h.directory = o.Directory
+	if h.TLS.maps() != o.TLS.maps() {
 		h.directory, err = o.Directory.Variant(func(c *account.Contents) { c.CertificateMap = h.TLS.maps() })
 	}
 	return err
 }
 
-func (h *HTTPOptions) tls() *TLSOptions {
-	if h == nil {
-		return nil
+func httpSettings(o *Options) clientSettings {
+	if o.HTTP == nil {
+		return clientSettings{}
 	}
-	return h.TLS
+	return clientSettings{tls: o.HTTP.TLS, directory: o.HTTP.directory}
 }
 
 // checkHTTPReload returns an error for the first option of the HTTP API that cannot change.
-func checkHTTPReload(old, o *HTTPOptions) error {
-	switch {
-	case (old == nil) != (o == nil):
-		return fmt.Errorf("config reload not supported for HTTPAPI: old=%v, new=%v", old != nil, o != nil)
-	case old == nil:
-		return nil
-	case (old.TLS == nil) != (o.TLS == nil) || old.TLS.maps() != o.TLS.maps():
+func checkHTTPReload(before, after *Options) error {
+	old, o := before.HTTP, after.HTTP
+	if old != nil && o != nil && ((old.TLS == nil) != (o.TLS == nil) || old.TLS.maps() != o.TLS.maps()) {
 		return errors.New("config reload not supported for turning TLS or verify_and_map of http_api on or off")
 	}
-	return config.CheckReload(old, o)
+	return checkBlockReload("HTTPAPI", old, o)
 }
 
-// httpListener is the listener of the HTTP API. The zero value has none.
+// httpListener is the listener of the HTTP API.
 type httpListener struct {
-	open atomic.Pointer[openHTTP]
-	tls  atomic.Pointer[listenerTLS] // nil: none
+	*endpoint
+	listener.Defaults
+	open atomic.Pointer[openHTTP] // nil until the port is open
 }
+
+func newHTTPListener(e *endpoint) listener.Listener { return &httpListener{endpoint: e} }
 
 type openHTTP struct {
 	listener net.Listener
 	api      *httpapi.API
 }
 
-// startHTTP opens the listener, if there is to be one. Nothing is accepted yet.
-func (s *Server) startHTTP() error {
+// Open implements listener.Listener.
+func (l *httpListener) Open() error {
+	s := l.srv
 	o := s.options().HTTP
 	if o == nil {
 		return nil
@@ -78,7 +84,7 @@ func (s *Server) startHTTP() error {
 	if err != nil {
 		return fmt.Errorf("cannot listen for HTTP requests: %w", err)
 	}
-	s.http.open.Store(&openHTTP{ln, httpapi.New(httpHost{s}, s.log)})
+	l.open.Store(&openHTTP{ln, httpapi.New(httpHost{l.endpoint}, s.log)})
 	scheme := "http"
 	if o.TLS != nil {
 		scheme = "https"
@@ -90,15 +96,15 @@ func (s *Server) startHTTP() error {
 	return nil
 }
 
-// serveHTTP begins to accept.
-func (s *Server) serveHTTP() error {
-	h := s.http.open.Load()
+// Serve implements listener.Listener.
+func (l *httpListener) Serve() error {
+	s, h := l.srv, l.open.Load()
 	if h == nil {
 		return nil
 	}
 	var secure func() *tls.Config
 	if s.options().HTTP.TLS != nil {
-		secure = func() *tls.Config { return s.http.tls.Load().pages }
+		secure = func() *tls.Config { return l.tls.Load().pages }
 	}
 	s.hub.Go(func() {
 		if err := h.api.Serve(h.listener, secure); !errors.Is(err, net.ErrClosed) && !errors.Is(err, http.ErrServerClosed) {
@@ -108,12 +114,8 @@ func (s *Server) serveHTTP() error {
 	return nil
 }
 
-// prepareHTTPTLS is prepareTLS for the HTTP API, whose handshakes net/http makes with the result's pages.
-func (s *Server) prepareHTTPTLS(o *Options) (*listenerTLS, error) {
-	c, err := s.prepareTLS(o, o.HTTP.tls(), "HTTP")
-	if c == nil {
-		return nil, err
-	}
+// adaptHTTPTLS sets c.pages, with which net/http makes the handshakes of the HTTP API.
+func adaptHTTPTLS(c *listenerTLS) {
 	c.pages = c.loop.Config.Clone()
 	c.pages.NextProtos = []string{"h2", "http/1.1"}
 	c.pages.VerifyConnection = func(peer tls.ConnectionState) error {
@@ -122,26 +124,25 @@ func (s *Server) prepareHTTPTLS(o *Options) (*listenerTLS, error) {
 		}
 		return c.loop.Verify(peer)
 	}
-	return c, nil
 }
 
-// leave stops accepting connections and requests.
-func (l *httpListener) leave() {
+// StopAccepting implements listener.Listener. It also refuses new requests on open connections.
+func (l *httpListener) StopAccepting() {
 	if h := l.open.Load(); h != nil {
 		h.api.Leave()
 		h.listener.Close()
 	}
 }
 
-// close ends all connections. Their sessions have ended before, so the last responses can tell that.
-func (l *httpListener) close() {
+// Close ends all connections. Their sessions have ended before, so the last responses can tell that.
+func (l *httpListener) Close() {
 	if h := l.open.Load(); h != nil {
 		h.api.Close()
 	}
 }
 
 // httpHost implements httpapi.Host.
-type httpHost struct{ srv *Server }
+type httpHost struct{ *endpoint }
 
 func (h httpHost) Settings() httpapi.Settings {
 	o := h.srv.options()
@@ -167,7 +168,7 @@ func (h httpHost) Open(l *httpapi.Login) (httpapi.Session, error) {
 	}
 	p := &httpPipe{Conn: far, tls: l.TLS, shared: l.Shared}
 	r := &request{jwt: l.JWT, user: l.User, pass: l.Pass, token: l.Token, headers: l.Headers, http: p}
-	if !s.adoptWith(fd, func(w *worker, c *loop.Conn, full bool) loop.Handler { return w.openHTTP(c, l, r, full) }) {
+	if !s.adopt(fd, func(w *worker, c *loop.Conn, full bool) loop.Handler { return w.openHTTP(h.endpoint, c, l, r, full) }) {
 		far.Close()
 		return nil, net.ErrClosed
 	}
@@ -175,16 +176,12 @@ func (h httpHost) Open(l *httpapi.Login) (httpapi.Session, error) {
 }
 
 // openHTTP starts the session for a login of the HTTP API.
-func (w *worker) openHTTP(conn *loop.Conn, l *httpapi.Login, r *request, full bool) *session {
-	c := w.newSession(conn, l.Peer, account.WebSocket, doorHTTP)
+func (w *worker) openHTTP(e *endpoint, conn *loop.Conn, l *httpapi.Login, r *request, full bool) *session {
+	c := w.newSession(e, conn, l.Peer, account.WebSocket, doorHTTP)
 	c.request = r
 	r.http.session.Store(c)
-	switch {
-	case c.tooLate():
-	case full:
-		c.tooManyConnections()
-	case l.TLS != nil && !c.isPinned(w.srv.options().HTTP.TLS, l.TLS): // a reload may have come since the handshake
-	default:
+	// A reload may have changed the pinned keys since the handshake.
+	if c.admit(full) && (l.TLS == nil || c.isPinned(w.srv.options().HTTP.TLS, l.TLS)) {
 		c.begin()
 	}
 	return c

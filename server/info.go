@@ -54,8 +54,9 @@ func (s *Server) infoFor(c *session) Info {
 	if c.kind == account.InProcess {
 		info.TLSRequired, info.TLSAvailable, info.TLSVerify = false, false, false
 	}
-	if l := &s.webSocket; c.overWeb() {
-		info.Host, info.Port, info.ConnectURLs = s.options().WebSocket.Host, l.port, info.webURLs
+	if c.overWeb() {
+		l := s.webSocket()
+		info.Host, info.Port, info.ConnectURLs = s.options().WebSocket.Host, l.Addr().Port, info.webURLs
 		info.TLSRequired, info.TLSAvailable, info.TLSVerify = l.terms.Secure, l.terms.Secure, false
 	}
 	return info

@@ -23,7 +23,7 @@ func (s *Server) InProcessConn() (net.Conn, error) {
 		return nil, err
 	}
 	// Logs and monitors show an address for every client.
-	if !s.adopt(fd, netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), 0), account.InProcess) {
+	if !s.nats().startSession(fd, netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), 0), account.InProcess) {
 		_ = far.Close()
 		return nil, errors.New("the server has stopped")
 	}

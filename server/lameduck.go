@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"peregrine/server/internal/listener"
 	"peregrine/system"
 )
 
@@ -36,10 +37,7 @@ func (s *Server) LameDuck() {
 	if n := s.leafNodes.Load(); n != nil {
 		n.LameDuck()
 	}
-	s.closeClientPort()
-	s.closeWebSocket()
-	s.mqtt.close()
-	s.http.leave()
+	s.eachListener(listener.Listener.StopAccepting)
 	s.log.Debugf("Client accept loop exiting..")
 	if s.connections.Load() == 0 {
 		s.Shutdown()

@@ -2,22 +2,14 @@ package server
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net"
-	"net/netip"
-	"strconv"
-	"sync/atomic"
 	"time"
 
 	"peregrine/account"
-	"peregrine/config"
-	"peregrine/internal/parts/mqtt"
-	"peregrine/internal/parts/mqtt/broker"
-	"peregrine/internal/parts/peers"
 	"peregrine/internal/parts/survey"
-	"peregrine/jetstream/api"
-	"peregrine/loop"
+	"peregrine/server/internal/listener"
+	"peregrine/server/internal/mqttlistener"
 )
 
 // MQTTOptions describe the listener for MQTT clients. Zero values are the defaults of the configuration file.
@@ -48,6 +40,7 @@ type MQTTOptions struct {
 	StreamReplicas int           `option:"mqtt.stream_replicas"`
 
 	directory *account.Directory // the users that may connect here
+	listener  mqttlistener.Options
 }
 
 // Defaults of MQTTOptions. The first three are nats-server's.
@@ -59,8 +52,13 @@ const (
 	mqttConnectTimeout = 10 * time.Second
 )
 
-// complete sets the defaults, and works out who may come in.
-func (m *MQTTOptions) complete(o *Options) (err error) {
+// completeMQTT sets the defaults, and works out who may come in.
+func completeMQTT(o *Options) (err error) {
+	if o.MQTT == nil {
+		return nil
+	}
+	m := new(*o.MQTT)
+	o.MQTT = m
 	if m.AckWait < 0 || m.APITimeout < 0 || m.MaxAckPending < 0 || m.MaxAckPending > 0xffff {
 		return fmt.Errorf("mqtt: ack_wait (%v), js_api_timeout (%v) or max_ack_pending (%d) is out of range", m.AckWait, m.APITimeout, m.MaxAckPending)
 	}
@@ -69,6 +67,14 @@ func (m *MQTTOptions) complete(o *Options) (err error) {
 	if t := m.TLS; t != nil {
 		own := *t
 		own.Timeout, m.TLS = cmp.Or(own.Timeout, DefaultTLSTimeout), &own
+	}
+	m.listener = mqttlistener.Options{
+		Host: m.Host, Port: m.Port, TLS: m.TLS != nil,
+		AckWait: m.AckWait, InactiveThreshold: m.InactiveThreshold, APITimeout: m.APITimeout,
+		MaxAckPending: m.MaxAckPending, StreamReplicas: m.StreamReplicas,
+		MaxQueuedMessages: m.MaxQueuedMessages, MaxQueuedBytes: m.MaxQueuedBytes,
+		RejectQoS2: m.RejectQoS2, DowngradeQoS2: m.DowngradeQoS2,
+		WillOnTakeover: m.WillOnTakeover, WithoutJetStream: m.WithoutJetStream, Domain: m.Domain,
 	}
 	m.directory, err = o.Directory.Variant(func(c *account.Contents) {
 		if m.User != "" || m.Token != "" || m.NoAuthUser != "" {
@@ -79,249 +85,55 @@ func (m *MQTTOptions) complete(o *Options) (err error) {
 	return err
 }
 
-func (m *MQTTOptions) tls() *TLSOptions {
-	if m == nil {
-		return nil
-	}
-	return m.TLS
-}
-
-// connectTimeout returns the time that a client has for its CONNECT.
-func (m *MQTTOptions) connectTimeout(o *Options, login bool) time.Duration {
-	if login {
-		return cmp.Or(m.AuthTimeout, o.AuthTimeout)
-	}
-	return cmp.Or(m.AuthTimeout, mqttConnectTimeout)
-}
-
-// mqttListener is the listener for MQTT clients. The zero value has none.
-type mqttListener struct {
-	listener atomic.Pointer[loop.Listener]
-	tls      atomic.Pointer[listenerTLS] // nil: none
-	service  atomic.Pointer[mqtt.Service]
-}
-
-// startMQTT opens the listener, if there is to be one. Nothing is accepted yet.
-func (s *Server) startMQTT() error {
-	o := s.options().MQTT
-	if o == nil {
-		return nil
-	}
-	ln, err := loop.Listen(net.JoinHostPort(o.Host, strconv.Itoa(max(o.Port, 0))))
-	if err != nil {
-		return fmt.Errorf("Unable to listen for MQTT connections: %w", err) //nolint:staticcheck // the text is the reference's
-	}
-	s.mqtt.listener.Store(ln)
-	s.mqtt.service.Store(mqtt.New(mqtt.Config{
-		Hub: s.hub, Log: s.log, Version: "peregrine (nats-server " + Version + ")", Settings: s.mqttSettings, Replicas: s.mqttReplicas,
-		Flush:       func(a *liveAccount, done func()) { s.links.FlushRetained(s.routes.Load(), a.Name, done) },
-		StoresWills: s.mqttStoresWills,
-	}))
-	scheme := "mqtt"
-	if o.TLS != nil {
-		scheme = "tls"
-	}
-	s.log.Noticef("Listening for MQTT clients on %s://%s", scheme, net.JoinHostPort(o.Host, strconv.Itoa(ln.Addr().Port)))
-	return nil
-}
-
-// serveMQTT begins to accept, and revives the sessions in this server's streams.
-func (s *Server) serveMQTT() error {
-	ln := s.mqtt.listener.Load()
-	if ln == nil {
-		return nil
-	}
-	for _, a := range s.accounts.all() {
-		if s.mqttStreamsHere(a) && !s.options().MQTT.WithoutJetStream {
-			s.mqtt.service.Load().Recover(a)
-		}
-	}
-	return ln.Serve(s.acceptMQTT, func(err error, retry time.Duration) {
-		if retry == 0 {
-			s.log.Fatalf("MQTT Accept error: %v", err)
-			return
-		}
-		s.log.Errorf("Temporary MQTT Accept Error (%v), sleeping %dms", err, retry.Milliseconds())
-	})
-}
-
-// mqttStreamsHere reports whether this server has the streams of an account's MQTT sessions.
-func (s *Server) mqttStreamsHere(a *liveAccount) bool {
-	o := s.options()
-	return s.streamsIn(a) && (o.MQTT.Domain == "" || o.MQTT.Domain == o.domain())
-}
-
-// mqttStoredRoom is the size of the header lines that JetStream adds when it sends a stored message, at most, in bytes.
-const mqttStoredRoom = 512
-
-// mqttSettings returns the present settings for the sessions of an account.
-func (s *Server) mqttSettings(a *liveAccount) *broker.Settings {
-	o := s.options()
+func mqttSettings(o *Options) clientSettings {
 	m := o.MQTT
-	b := &broker.Settings{
-		Account: a.Name, Origin: api.Hash(o.ServerName), APIPrefix: api.Prefix + ".", Linked: o.linked(), Local: s.streamsIn(a),
-		Replicated: o.replicates(), Replicas: m.StreamReplicas,
-		Timeout: m.APITimeout, AckWait: m.AckWait, MaxAckPending: m.MaxAckPending, Inactive: m.InactiveThreshold, WillOnTakeover: m.WillOnTakeover,
-		QueueMessages: max(m.MaxQueuedMessages, 0), QueueBytes: max(m.MaxQueuedBytes, 0),
+	if m == nil {
+		return clientSettings{}
 	}
-	if o.ServerName != s.id {
-		b.ServerName = o.ServerName
-	}
-	if m.WithoutJetStream {
-		b.Streamless, b.Linked = true, false
-	}
-	if m.Domain != "" {
-		b.APIPrefix = "$JS." + m.Domain + ".API."
-	}
-	if !s.mqttStreamsHere(a) && o.MaxPayload > 0 { // a larger message would close the link
-		b.StoredMax = max(int(o.MaxPayload)-mqttStoredRoom, mqttStoredRoom)
-	}
-	return b
-}
-
-// mqttStoresWills reports whether all servers that share this JetStream know the records of wills.
-func (s *Server) mqttStoresWills() bool {
-	j := s.jetStream.Load()
-	return j == nil || j.cluster == nil || j.cluster.Levels.AllHave(peers.LevelWills)
-}
-
-// awaitRetained implements cluster.Config.AwaitRetained.
-func (s *Server) awaitRetained(account string, done func()) {
-	if service := s.mqtt.service.Load(); service != nil {
-		service.AwaitRetained(s.accounts.find(account), done)
-	} else {
-		done()
+	return clientSettings{
+		tls: m.TLS, directory: m.directory,
+		authTimeout: m.AuthTimeout, anonymousTimeout: cmp.Or(m.AuthTimeout, mqttConnectTimeout),
 	}
 }
 
-// MQTTQueues describes the queues of the MQTT sessions. It is only for the monitor.
-func (s *Server) MQTTQueues() survey.MQTTQueues {
-	if service := s.mqtt.service.Load(); service != nil {
-		return service.Queues()
-	}
-	return survey.MQTTQueues{}
+func checkMQTTReload(before, after *Options) error {
+	return checkBlockReload("MQTT", before.MQTT, after.MQTT)
 }
 
-// mqttReplicasMax bounds the number of replicas that the server chooses.
-const mqttReplicasMax = 3
-
-// mqttReplicas counts the addresses of the configured routes, as nats-server does. It waits for the resolver.
-func (s *Server) mqttReplicas() (n int) {
-	o := s.options()
-	if o.Cluster == nil { // gateways or an extended domain replicate without routes
-		return 1
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), o.MQTT.APITimeout)
-	defer cancel()
-	for _, route := range o.Cluster.Routes {
-		if n < mqttReplicasMax {
-			addresses, _ := net.DefaultResolver.LookupHost(ctx, route.Hostname()) // an unknown name has none
-			n += len(addresses)
-		}
-	}
-	return min(max(n, 1), mqttReplicasMax)
-}
-
-// acceptMQTT runs on the listener's goroutine.
-func (s *Server) acceptMQTT(fd int, peer netip.AddrPort) {
-	n := s.connections.Add(1)
-	s.totalConns.Add(1)
-	full := s.options().MaxConn < 0 || n > int64(s.options().MaxConn)
-	ok := s.group.Adopt(fd, s.group.NextID(), func(c *loop.Conn) loop.Handler {
-		return c.Loop().Local.(*worker).openMQTT(c, peer, nil, full)
+func newMQTTListener(e *endpoint) listener.Listener {
+	s := e.srv
+	return mqttlistener.New(mqttlistener.Config{
+		Host: e, Hub: s.hub, Log: s.log, Version: Version,
+		Server: s.describeForMQTT, Accounts: s.accounts.all, Account: s.accounts.find, JetStream: s.streamsIn,
+		Flush: func(a *liveAccount, done func()) { s.links.FlushRetained(s.routes.Load(), a.Name, done) },
+		Options: func() *mqttlistener.Options {
+			if m := s.options().MQTT; m != nil {
+				return &m.listener
+			}
+			return nil
+		},
 	})
-	if !ok {
-		s.connections.Add(-1)
-		loop.CloseFD(fd)
-	}
 }
+
+func (s *Server) describeForMQTT() mqttlistener.Server {
+	o := s.options()
+	d := mqttlistener.Server{
+		ID: s.id, Name: o.ServerName, Domain: o.domain(), Linked: o.linked(), Replicated: o.replicates(),
+		MaxPayload: int(o.MaxPayload),
+	}
+	if o.Cluster != nil {
+		d.Routes = o.Cluster.Routes
+	}
+	if j := s.jetStream.Load(); j != nil && j.cluster != nil {
+		d.Levels = &j.cluster.Levels
+	}
+	return d
+}
+
+func (s *Server) mqtt() *mqttlistener.Listener { return listenerOf[*mqttlistener.Listener](s) }
 
 // MQTTAddr returns the address for MQTT clients, nil without one.
-func (s *Server) MQTTAddr() *net.TCPAddr {
-	if ln := s.mqtt.listener.Load(); ln != nil {
-		return ln.Addr()
-	}
-	return nil
-}
+func (s *Server) MQTTAddr() *net.TCPAddr { return s.mqtt().Addr() }
 
-// close stops accepting.
-func (l *mqttListener) close() {
-	if ln := l.listener.Load(); ln != nil {
-		ln.Close()
-	}
-}
-
-func (l *mqttListener) sessions() int {
-	if service := l.service.Load(); service != nil {
-		return service.Sessions()
-	}
-	return 0
-}
-
-// stopMQTT closes the MQTT clients while JetStream and the links still work, and waits until their wills and their
-// progress are stored.
-func (s *Server) stopMQTT() {
-	service := s.mqtt.service.Load()
-	if service == nil {
-		return
-	}
-	s.mqtt.close()
-	service.Leave()
-	for _, w := range s.workers {
-		w.Loop.PostTask(func() {
-			w.each(func(c *session) {
-				if c.mqtt != nil {
-					c.close(ServerShutdown)
-				}
-			})
-		})
-	}
-	for deadline := time.Now().Add(s.options().MQTT.APITimeout); !service.Idle(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.log.Warnf("Timed out waiting for MQTT clients to close")
-			return
-		}
-	}
-}
-
-// checkMQTTReload returns an error for the first option of MQTT that cannot change.
-func checkMQTTReload(old, o *MQTTOptions) error {
-	switch {
-	case (old == nil) != (o == nil):
-		return fmt.Errorf("config reload not supported for MQTT: old=%v, new=%v", old != nil, o != nil)
-	case old == nil:
-		return nil
-	}
-	return config.CheckReload(old, o)
-}
-
-// reloadMQTT applies new options. The sessions have been reviewed already.
-func (s *Server) reloadMQTT(old, o *Options) {
-	service := s.mqtt.service.Load()
-	if service == nil {
-		return
-	}
-	s.recheckPinned(account.MQTT, old.MQTT.TLS, o.MQTT.TLS)
-	service.Reload(func(a *liveAccount) bool { return s.accounts.find(a.Name) == a })
-	// Users who were removed or have other permissions lose the retained messages that they could not publish now.
-	changed := make(map[string]map[string]*account.User)
-	old.Directory.Users(func(was *account.User) bool {
-		is, name := o.Directory.User(was.ID()), was.AccountName()
-		if is != nil && is.AccountName() != name {
-			is = nil
-		}
-		if is == nil || is.Permissions.Rules() != nil && (was.Permissions.Rules() == nil || !is.Permissions.Rules().PublishesLike(was.Permissions.Rules())) {
-			if changed[name] == nil {
-				changed[name] = make(map[string]*account.User)
-			}
-			changed[name][was.ID()] = is
-		}
-		return true
-	})
-	for name, users := range changed {
-		service.ReviewRetained(s.accounts.find(name), func(user string, subject []byte) bool {
-			is, listed := users[user]
-			return !listed || is != nil && is.Permissions.Rules().MayPublish(subject)
-		})
-	}
-}
+// MQTTQueues describes the queues of the MQTT sessions. It is only for the monitor.
+func (s *Server) MQTTQueues() survey.MQTTQueues { return s.mqtt().Queues() }

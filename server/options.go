@@ -224,25 +224,8 @@ func (o *Options) complete() error {
 		}
 		o.Directory = open
 	}
-	if o.WebSocket != nil {
-		own := *o.WebSocket
-		o.WebSocket = &own
-		if err := own.complete(o); err != nil {
-			return err
-		}
-	}
-	if o.MQTT != nil {
-		own := *o.MQTT
-		o.MQTT = &own
-		if err := own.complete(o); err != nil {
-			return err
-		}
-	}
-	if o.HTTP != nil {
-		o.HTTP = new(*o.HTTP)
-		if err := o.HTTP.complete(o); err != nil {
-			return err
-		}
+	if err := o.completeListeners(); err != nil {
+		return err
 	}
 	if l := o.LeafNode; l != nil {
 		own := *l

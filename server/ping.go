@@ -23,19 +23,16 @@ const (
 
 func sinceOpen(c *session) time.Duration { return time.Since(c.Opened) }
 
-// startPing does nothing for an MQTT client, which sends pings itself.
+// startPing does nothing for a client of another protocol, which has its own keep-alive.
 func (c *session) startPing() {
-	if c.mqtt == nil {
+	if c.speaksNATS {
 		c.armPing(c.pingInterval())
 	}
 }
 
 func (c *session) pingInterval() time.Duration {
 	o := c.w.srv.options()
-	if c.overWeb() {
-		return cmp.Or(o.WebSocket.PingInterval, o.PingInterval)
-	}
-	return o.PingInterval
+	return cmp.Or(c.settings(o).pingInterval, o.PingInterval)
 }
 
 // startFirstPing schedules the first PING soon after CONNECT, so that the round trip

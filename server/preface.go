@@ -60,7 +60,7 @@ const (
 func (c *session) greet(full bool) {
 	p := &c.preface
 	if c.kind != account.InProcess {
-		p.tls, p.proxy = c.w.srv.tls.Load(), c.w.srv.options().takesHeaderFrom(c.Peer.Addr())
+		p.tls, p.proxy = c.endpoint.tls.Load(), c.w.srv.options().takesHeaderFrom(c.Peer.Addr())
 	}
 	if p.tls != nil {
 		p.first = p.tls.o.HandshakeFirst
@@ -225,7 +225,7 @@ func (c *session) begin() {
 	if c.preface.first {
 		c.firstInfo()
 	}
-	if c.authRequired() || c.mqtt != nil {
+	if c.authRequired() || !c.speaksNATS {
 		c.startAwaiting()
 	}
 	c.reviewRates()

@@ -5,81 +5,41 @@ import (
 	"io"
 
 	"peregrine/loop"
+	"peregrine/server/internal/listener"
 )
 
 // Reason is the reason for the end of a connection. Monitoring pages and events
-// show it.
-type Reason uint8
+// show it. Its methods String and Error return the text for users.
+type Reason = listener.Reason
 
 // All reasons.
 const (
-	ClientClosed Reason = iota + 1
-	SlowConsumerPendingBytes
-	SlowConsumerWriteDeadline
-	WriteError
-	ReadError
-	ParseError
-	StaleConnection
-	ProtocolViolation
-	BadClientProtocolVersion
-	AuthenticationTimeout
-	AuthenticationFailure
-	AuthenticationExpired
-	TLSHandshakeError
-	CredentialsRevoked
-	ProxyNotTrusted
-	ProxyRequired
-	MissingAccount
-	MaxAccountConnectionsExceeded
-	MaxSubscriptionsExceeded
-	MaxConnectionsExceeded
-	MaxPayloadExceeded
-	MaxControlLineExceeded
-	ServerShutdown
-	NoRespondersRequiresHeaders
-	Kicked
-	duplicateClientID
+	ClientClosed                  = listener.ClientClosed
+	SlowConsumerPendingBytes      = listener.SlowConsumerPendingBytes
+	SlowConsumerWriteDeadline     = listener.SlowConsumerWriteDeadline
+	WriteError                    = listener.WriteError
+	ReadError                     = listener.ReadError
+	ParseError                    = listener.ParseError
+	StaleConnection               = listener.StaleConnection
+	ProtocolViolation             = listener.ProtocolViolation
+	BadClientProtocolVersion      = listener.BadClientProtocolVersion
+	AuthenticationTimeout         = listener.AuthenticationTimeout
+	AuthenticationFailure         = listener.AuthenticationFailure
+	AuthenticationExpired         = listener.AuthenticationExpired
+	TLSHandshakeError             = listener.TLSHandshakeError
+	CredentialsRevoked            = listener.CredentialsRevoked
+	ProxyNotTrusted               = listener.ProxyNotTrusted
+	ProxyRequired                 = listener.ProxyRequired
+	MissingAccount                = listener.MissingAccount
+	MaxAccountConnectionsExceeded = listener.MaxAccountConnectionsExceeded
+	MaxSubscriptionsExceeded      = listener.MaxSubscriptionsExceeded
+	MaxConnectionsExceeded        = listener.MaxConnectionsExceeded
+	MaxPayloadExceeded            = listener.MaxPayloadExceeded
+	MaxControlLineExceeded        = listener.MaxControlLineExceeded
+	ServerShutdown                = listener.ServerShutdown
+	NoRespondersRequiresHeaders   = listener.NoRespondersRequiresHeaders
+	Kicked                        = listener.Kicked
 )
-
-var reasonTexts = [...]string{
-	ClientClosed:                  "Client Closed",
-	SlowConsumerPendingBytes:      "Slow Consumer (Pending Bytes)",
-	SlowConsumerWriteDeadline:     "Slow Consumer (Write Deadline)",
-	WriteError:                    "Write Error",
-	ReadError:                     "Read Error",
-	ParseError:                    "Parse Error",
-	StaleConnection:               "Stale Connection",
-	ProtocolViolation:             "Protocol Violation",
-	BadClientProtocolVersion:      "Bad Client Protocol Version",
-	AuthenticationTimeout:         "Authentication Timeout",
-	AuthenticationFailure:         "Authentication Failure",
-	AuthenticationExpired:         "Authentication Expired",
-	TLSHandshakeError:             "TLS Handshake Failure",
-	CredentialsRevoked:            "Credentials Revoked",
-	ProxyNotTrusted:               "Proxy Not Trusted",
-	ProxyRequired:                 "Proxy Required",
-	MissingAccount:                "Missing Account",
-	MaxAccountConnectionsExceeded: "Maximum Account Connections Exceeded",
-	MaxSubscriptionsExceeded:      "Maximum Subscriptions Exceeded",
-	MaxConnectionsExceeded:        "Maximum Connections Exceeded",
-	MaxPayloadExceeded:            "Maximum Message Payload Exceeded",
-	MaxControlLineExceeded:        "Maximum Control Line Exceeded",
-	ServerShutdown:                "Server Shutdown",
-	Kicked:                        "Kicked",
-	duplicateClientID:             "Duplicate Client ID",
-	NoRespondersRequiresHeaders:   "No Responders Requires Headers",
-}
-
-// String returns the text for users.
-func (r Reason) String() string {
-	if int(r) < len(reasonTexts) && reasonTexts[r] != "" {
-		return reasonTexts[r]
-	}
-	return "Unknown State"
-}
-
-// Error makes Reason an error, which Conn.Close takes and Handler.Closed returns.
-func (r Reason) Error() string { return r.String() }
 
 // reasonOf converts the error with which the loop closed a connection.
 func reasonOf(err error, writing bool) Reason {

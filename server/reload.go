@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"peregrine/account"
 	"peregrine/config"
 	"peregrine/internal/parts/resolver"
 )
@@ -84,9 +83,7 @@ func (s *Server) Reload(o Options) error {
 		}
 	}
 	s.startWatchingHubs()
-	s.recheckPinned(account.Standard, old.TLS, o.TLS)
-	s.recheckPinned(account.WebSocket, old.HTTP.tls(), o.HTTP.tls())
-	s.reloadMQTT(old, &o)
+	s.reloadListeners(old, &o)
 	s.evict(o.MaxConn)
 	s.evictFrom()
 	return s.reloadJetStream()
@@ -138,10 +135,7 @@ func fixed(old, o *Options) error {
 	if old.replicates() != o.replicates() {
 		return errors.New("config reload not supported for turning JetStream on or off in a cluster: restart the server")
 	}
-	if err := checkMQTTReload(old.MQTT, o.MQTT); err != nil {
-		return err
-	}
-	if err := checkHTTPReload(old.HTTP, o.HTTP); err != nil {
+	if err := checkListenersReload(old, o); err != nil {
 		return err
 	}
 	if o.ServerName != "" && o.ServerName != old.ServerName {

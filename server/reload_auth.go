@@ -17,7 +17,7 @@ func (c *session) reviewIdentity(before, after *Options) {
 	c.applyLimits()
 	switch {
 	case c.stage.closing || c.auth.held(): // a held session is authenticated again when its answer comes
-	case !c.stage.connected && c.mqtt != nil: // its first packet is a CONNECT in any case
+	case !c.stage.connected && !c.speaksNATS: // it begins with a login in any case
 	case !c.stage.connected && !c.auth.awaiting && c.authRequired():
 		// The client has not logged in yet, and now it has to. It loses the
 		// subscriptions that it made without a login.
@@ -47,13 +47,13 @@ func (c *session) reviewLogin(before, after *Options) {
 	case login.Reconnect:
 		c.close(ClientClosed)
 	case login.Reauthenticate:
-		c.authenticate(c.reviewSubs)
+		c.authenticate(c.protocol.ReviewSubscriptions)
 	case login.Update:
 		rules := c.Rules()
 		if err := c.become(id); err != nil {
 			c.denied(err)
 		} else if c.Rules() != rules {
-			c.reviewSubs()
+			c.protocol.ReviewSubscriptions()
 		}
 	}
 }

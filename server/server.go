@@ -3,7 +3,6 @@ package server
 import (
 	"fmt"
 	"net"
-	"net/netip"
 	"runtime"
 	"runtime/debug"
 	"strconv"
@@ -36,22 +35,18 @@ type Server struct {
 	log  Logger
 	id   string
 
-	group    *loop.Group
-	listener atomic.Pointer[loop.Listener] // for clients
-	port     atomic.Int32                  // for clients, known before the listener opens; 0 with DontListen
-	workers  []*worker
-	hub      *delivery.Hub // delivers all messages
-	accounts *liveAccounts
-	global   *liveAccount
-	logins   *login.Service
-	tokens   *resolver.Accounts // the accounts of operator mode; nil without operators
-	started  time.Time
+	group     *loop.Group
+	endpoints []*endpoint  // one for each row of listenerTable
+	port      atomic.Int32 // for clients, known before the listener opens; 0 with DontListen
+	workers   []*worker
+	hub       *delivery.Hub // delivers all messages
+	accounts  *liveAccounts
+	global    *liveAccount
+	logins    *login.Service
+	tokens    *resolver.Accounts // the accounts of operator mode; nil without operators
+	started   time.Time
 
-	tls           atomic.Pointer[listenerTLS] // for new connections; nil: TLS is off
-	linkTLS       atomic.Pointer[linkSides]   // for new links
-	webSocket     webSocketListener
-	mqtt          mqttListener
-	http          httpListener
+	linkTLS       atomic.Pointer[linkSides] // for new links
 	rates         ratelimit.Table
 	handshakes    rateLimit
 	peerCache     peerCache
@@ -135,13 +130,14 @@ func New(o Options, log Logger) (*Server, error) {
 	s.accounts = newLiveAccounts(s.hub, o.Directory)
 	s.global = s.accounts.find(account.Global)
 	s.opts.Store(&o)
+	s.createListeners()
 	if err := s.prepareLogins(pair); err != nil {
 		return nil, err
 	}
 	s.links.Set(cluster.Config{
 		Hub: s.hub, Log: log, Account: s.accounts.named, Accounts: s.accounts.all, CheckPassword: s.logins.CheckLinkPassword,
 		WriteDeadline: o.WriteDeadline, MaxControlLine: codec.LinkControlLineFor(o.MaxControlLine),
-		System: func() string { return s.directory().System() }, AwaitRetained: s.awaitRetained,
+		System: func() string { return s.directory().System() }, AwaitRetained: s.mqtt().AwaitRetained,
 	})
 	s.accounts.setLearned(s.links.Learned)
 	s.linkAll(book)
@@ -295,20 +291,17 @@ func (s *Server) baseInfo() Info {
 	return info
 }
 
-// accept runs on the listener's goroutine.
-func (s *Server) accept(fd int, peer netip.AddrPort) { s.adopt(fd, peer, account.Standard) }
-
-// adopt starts a session for a socket. It returns false, with the socket closed, if the
-// server has stopped. Any goroutine.
-func (s *Server) adopt(fd int, peer netip.AddrPort, kind account.ConnectionTypes) bool {
-	return s.adoptWith(fd, func(w *worker, c *loop.Conn, full bool) loop.Handler { return w.open(c, peer, kind, full) })
-}
-
-// adoptWith is adopt with the function that opens the session. full tells it that the server has too many connections.
-func (s *Server) adoptWith(fd int, open func(w *worker, c *loop.Conn, full bool) loop.Handler) bool {
+// countConnection counts a new client, and reports whether the server has too many connections with that client.
+func (s *Server) countConnection() (full bool) {
 	n := s.connections.Add(1)
 	s.totalConns.Add(1)
-	full := s.options().MaxConn < 0 || n > int64(s.options().MaxConn)
+	return s.options().MaxConn < 0 || n > int64(s.options().MaxConn)
+}
+
+// adopt gives a socket to a loop, where open starts its session; full is the result of countConnection. adopt returns
+// false, with the socket closed, if the server has stopped. Any goroutine may call it.
+func (s *Server) adopt(fd int, open func(w *worker, c *loop.Conn, full bool) loop.Handler) bool {
+	full := s.countConnection()
 	id := s.group.NextID()
 	ok := s.group.Adopt(fd, id, func(c *loop.Conn) loop.Handler {
 		return open(c.Loop().Local.(*worker), c, full)

@@ -11,17 +11,22 @@ import (
 	"peregrine/codec"
 	"peregrine/codec/websocket"
 	"peregrine/delivery"
-	"peregrine/internal/parts/mqtt"
 	"peregrine/loop"
+	"peregrine/server/internal/listener"
 )
 
 // session is one client's side of the protocol.
 type session struct {
 	delivery.Client // publishes and receives
 
-	w        *worker                 // fixed at open
-	kind     account.ConnectionTypes // fixed at open: one kind
-	lastSeen atomic.Int64            // loop time of the last verb except PONG; other loops read it
+	// Fixed at open.
+	w          *worker
+	endpoint   *endpoint // the listener whose settings apply
+	protocol   listener.Protocol
+	kind       account.ConnectionTypes // one kind
+	speaksNATS bool                    // the client gets PING and -ERR, and may leave out a login that is not required
+
+	lastSeen atomic.Int64 // loop time of the last verb except PONG; other loops read it
 
 	// Owned by the loop.
 	auth     authState
@@ -31,9 +36,8 @@ type session struct {
 	stage    stage
 	late     bool // the client has passed its last write deadline
 	pinging  pinging
-	request  *request   // of a WebSocket client; nil: nothing in it counts for the login
-	mqtt     *mqtt.Conn // nil: the client speaks NATS
-	throttle *throttle  // nil: no limit of rate
+	request  *request  // of a WebSocket client; nil: nothing in it counts for the login
+	throttle *throttle // nil: no limit of rate
 	prev     *session
 	next     *session
 }
@@ -45,19 +49,9 @@ type stage struct {
 	closing   bool
 }
 
-// open starts a session on the worker's loop and returns it as the connection's
-// handler.
-func (w *worker) open(c *loop.Conn, peer netip.AddrPort, kind account.ConnectionTypes, full bool) loop.Handler {
-	s := w.newSession(c, peer, kind, nil)
-	if !s.tooLate() {
-		s.greet(full)
-	}
-	return s
-}
-
-// openWeb is open for a connection that the upgrade to WebSocket has prepared.
-func (w *worker) openWeb(c *loop.Conn, peer netip.AddrPort, p *websocket.Peer, full bool) *session {
-	s := w.newSession(c, peer, account.WebSocket, webDoor(p))
+// openWeb starts the session of a NATS client after its upgrade to WebSocket.
+func (w *worker) openWeb(e *endpoint, c *loop.Conn, peer netip.AddrPort, p *websocket.Peer, full bool) *session {
+	s := w.newSession(e, c, peer, account.WebSocket, forwarded(doorWebSocket, p))
 	s.request = w.srv.options().readRequest(p)
 	if s.tooLate() {
 		return s
@@ -81,8 +75,23 @@ func (c *session) tooLate() bool {
 	return true
 }
 
-func (w *worker) newSession(c *loop.Conn, peer netip.AddrPort, kind account.ConnectionTypes, door *delivery.Door) *session {
-	s := &session{w: w, kind: kind}
+// admit closes a new session, and returns false, if the server is leaving or full.
+func (c *session) admit(full bool) bool {
+	if c.tooLate() {
+		return false
+	}
+	if full {
+		c.tooManyConnections()
+	}
+	return !full
+}
+
+// settings returns the options in o of the session's listener.
+func (c *session) settings(o *Options) clientSettings { return c.endpoint.spec.settings(o) }
+
+func (w *worker) newSession(e *endpoint, c *loop.Conn, peer netip.AddrPort, kind account.ConnectionTypes, door *delivery.Door) *session {
+	s := &session{w: w, endpoint: e, kind: kind, speaksNATS: true}
+	s.protocol = natsProtocol{s}
 	s.Door = door
 	s.Dispatcher, s.Conn, s.Peer, s.Opened, s.Account = w.Dispatcher, c, peer, time.Now(), w.srv.global
 	o := w.srv.options()
@@ -211,14 +220,13 @@ func (c *session) close(r Reason) {
 		return
 	}
 	c.stage.closing = true
-	if c.mqtt != nil {
-		c.mqtt.Closing(mqttCode(r), r.String())
-	}
+	c.protocol.Closing(r)
 	c.Conn.Close(r)
 }
 
 // Closed implements loop.Handler.
 func (c *session) Closed(_ *loop.Conn, err error) {
+	c.protocol.Ended()
 	c.stage.closing = true
 	w := c.w
 	r := c.closedEarly(reasonOf(err, false), err)
@@ -294,21 +302,21 @@ func (c *session) subInfos(max int) []SubInfo {
 	return out
 }
 
-// send queues bytes of the NATS protocol for the client. An MQTT client gets none of them.
+// send queues bytes of the NATS protocol for the client. A client of another protocol gets none of them.
 func (c *session) send(b []byte) {
-	if c.mqtt == nil {
+	if c.speaksNATS {
 		c.Send(b)
 	}
 }
 
 func (c *session) sendErr(text string) {
-	if c.w.Trace && c.mqtt == nil {
+	if c.w.Trace && c.speaksNATS {
 		c.tracef("->> [-ERR %s]", text)
 	}
 	c.send(codec.AppendErr(nil, text))
 }
 
-var okLine = []byte("+OK\r\n")
+var okLine = codec.AppendOK(nil)
 
 // ok answers a verb with +OK if the client is in verbose mode.
 func (c *session) ok() {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"peregrine/internal/helpers/watchdog"
+	"peregrine/server/internal/listener"
 	"peregrine/system"
 )
 
@@ -48,14 +49,12 @@ func (s *Server) stopParts(running bool) {
 	if running {
 		<-s.prepared
 		s.drainJetStream(true)
-		s.stopMQTT()
+		s.eachListener(listener.Listener.Drain)
 		s.sys.Farewell(system.Subject(shutdownEventOf, s.id), shutdownFlush)
 	}
 	close(s.quit)
 	if running {
-		s.closeClientPort()
-		s.closeWebSocket()
-		s.http.leave()
+		s.eachListener(listener.Listener.StopAccepting)
 		if j := s.jetStream.Load(); j != nil {
 			j.js.Farewell(shutdownFlush) // before the links end, because pulls also wait on other servers
 		}
@@ -70,7 +69,7 @@ func (s *Server) stopParts(running bool) {
 		}
 		s.log.Debugf("Client accept loop exiting..")
 		s.closeAll()
-		s.http.close()
+		s.eachListener(listener.Listener.Close)
 		s.extension.switching.Lock()
 		s.stopJetStream()
 		s.extension.switching.Unlock()

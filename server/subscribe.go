@@ -56,13 +56,8 @@ func (c *session) unsubscribe(f *codec.Frame) {
 	c.Unsubscribe(f)
 }
 
-// reviewSubs ends the subscriptions that new permissions do not allow, and tells the
-// client.
-func (c *session) reviewSubs() {
-	if c.mqtt != nil {
-		c.reviewFilters()
-		return
-	}
+// ReviewSubscriptions implements listener.Protocol. It tells the client about each subscription that ends.
+func (c natsProtocol) ReviewSubscriptions() {
 	for _, sub := range c.ReviewSubs() {
 		text, where := quoted("Permissions Violation for Subscription to ", []byte(sub.Subject)), ""
 		if sub.Queue != "" {

@@ -9,7 +9,6 @@ import (
 	"peregrine/cluster"
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/parts/mqtt"
 	"peregrine/sublist"
 )
 
@@ -126,7 +125,7 @@ func (s *Server) subscribers(acc *liveAccount, subject, queue string, grouped bo
 		return int32(min(n, math.MaxInt32))
 	}
 	counts := func(sub *delivery.Subscription) bool {
-		return (sub.Client != nil || mqtt.OfClient(sub) || cluster.OfLeafNode(sub)) && (!grouped || sub.Queue == queue)
+		return (s.ofClient(sub) || cluster.OfLeafNode(sub)) && (!grouped || sub.Queue == queue)
 	}
 	var r sublist.Result[delivery.Subscription]
 	acc.Interest.Match([]byte(subject), &r)

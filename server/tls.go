@@ -11,10 +11,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"peregrine/account"
 	"peregrine/certs"
 	"peregrine/loop"
 	"peregrine/monitor"
@@ -51,34 +49,26 @@ type listenerTLS struct {
 
 // setTLS applies the TLS options in o to later connections. It may wait for
 // OCSP responders. On an error nothing has changed.
-func (s *Server) setTLS(o *Options, running bool) error {
-	next, err := s.prepareTLS(o, o.TLS, "Client")
-	if err != nil {
-		return err
-	}
-	var web *listenerTLS
-	if w := o.WebSocket; w != nil {
-		if web, err = s.prepareTLS(o, w.TLS, "Websocket"); err != nil {
-			next.close()
+func (s *Server) setTLS(o *Options, running bool) (err error) {
+	next := make([]*listenerTLS, len(s.endpoints))
+	defer func() {
+		if err != nil {
+			for _, c := range next {
+				c.close()
+			}
+		}
+	}()
+	for i, e := range s.endpoints {
+		next[i], err = s.prepareTLS(o, e.spec.settings(o).tls, e.spec.name)
+		if err != nil {
 			return err
 		}
+		if next[i] != nil && e.spec.adaptTLS != nil {
+			e.spec.adaptTLS(next[i])
+		}
 	}
-	devices, err := s.prepareTLS(o, o.MQTT.tls(), "MQTT")
+	links, err := s.prepareLinks(o)
 	if err != nil {
-		next.close()
-		web.close()
-		return err
-	}
-	api, err := s.prepareHTTPTLS(o)
-	var links *linkSides
-	if err == nil {
-		links, err = s.prepareLinks(o)
-	}
-	if err != nil {
-		next.close()
-		web.close()
-		devices.close()
-		api.close()
 		return err
 	}
 	old := s.linkTLS.Swap(links)
@@ -86,12 +76,12 @@ func (s *Server) setTLS(o *Options, running bool) error {
 	if running {
 		links.run()
 	}
-	for at, c := range map[*atomic.Pointer[listenerTLS]]*listenerTLS{&s.tls: next, &s.webSocket.tls: web, &s.mqtt.tls: devices, &s.http.tls: api} {
-		if old := at.Swap(c); old != nil {
+	for i, e := range s.endpoints {
+		if old := e.tls.Swap(next[i]); old != nil {
 			go old.close()
 		}
 		if running {
-			c.run()
+			next[i].run()
 		}
 	}
 	return nil
@@ -154,10 +144,9 @@ func (s *Server) staple(o *Options, t *TLSOptions, kind string, config *tls.Conf
 
 // closeTLS stops the goroutines that serve TLS.
 func (s *Server) closeTLS() {
-	s.tls.Load().close()
-	s.webSocket.tls.Load().close()
-	s.mqtt.tls.Load().close()
-	s.http.tls.Load().close()
+	for _, e := range s.endpoints {
+		e.tls.Load().close()
+	}
 	s.linkTLS.Load().close()
 	s.peerCache.close()
 }
@@ -218,7 +207,7 @@ type TLSStats struct {
 
 // TLSStats returns how clients use TLS. Any goroutine may call it.
 func (s *Server) TLSStats() TLSStats {
-	t, checks := s.tls.Load(), s.linkTLS.Load().checksPeers()
+	t, checks := s.nats().tls.Load(), s.linkTLS.Load().checksPeers()
 	var st TLSStats
 	if t != nil {
 		st = TLSStats{
@@ -238,11 +227,11 @@ func (s *Server) TLSStats() TLSStats {
 // Browsers are asked for a certificate only if certificates are checked by
 // OCSP.
 func (s *Server) MonitorTLS() *tls.Config {
-	if s.tls.Load() == nil {
+	if s.nats().tls.Load() == nil {
 		return nil
 	}
 	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		if t := s.tls.Load(); t != nil {
+		if t := s.nats().tls.Load(); t != nil {
 			return t.pages, nil
 		}
 		return nil, errors.New("TLS was turned off")
@@ -303,7 +292,7 @@ func (c *session) Secured(_ *loop.Conn, err error) {
 	state, _ := c.Conn.TLSState()
 	if err == nil {
 		o := c.preface.tls.o
-		if now := c.tlsOf(c.w.srv.options()); now != nil { // a reload may have changed the pinned keys since the handshake began
+		if now := c.settings(c.w.srv.options()).tls; now != nil { // a reload may have changed the pinned keys since the handshake began
 			o = now
 		}
 		var note string
@@ -393,15 +382,16 @@ func peerCert(cert *x509.Certificate) PeerCert {
 	return PeerCert{Subject: cert.Subject.String(), KeySum: certs.KeySum(cert), CertSum: hex.EncodeToString(sum[:])}
 }
 
-// recheckPinned closes connections of one kind whose keys are no longer pinned.
-func (s *Server) recheckPinned(kind account.ConnectionTypes, old, new *TLSOptions) {
+// recheckPinned closes the listener's connections whose keys are no longer pinned. Connections over WebSocket stay.
+func (e *endpoint) recheckPinned(old, new *TLSOptions) {
 	if old == nil || new == nil || slices.Equal(old.Pinned, new.Pinned) {
 		return
 	}
-	for _, w := range s.workers {
+	for _, w := range e.srv.workers {
 		w.Loop.Post(func() {
 			w.each(func(c *session) {
-				if state := c.tlsState(); state != nil && !c.stage.closing && c.kind == kind && !c.overWeb() {
+				upgraded := c.preface.tls == nil && c.pipe() == nil // a handshake, if any, was part of the upgrade
+				if state := c.tlsState(); state != nil && !c.stage.closing && c.endpoint == e && !upgraded {
 					c.isPinned(new, state)
 				}
 			})
@@ -450,10 +440,9 @@ func (t *TLSOptions) rateLimit() int64 {
 
 // startTLS keeps OCSP staples fresh and logs whether clients have to use TLS.
 func (s *Server) startTLS() {
-	s.tls.Load().run()
-	s.webSocket.tls.Load().run()
-	s.mqtt.tls.Load().run()
-	s.http.tls.Load().run()
+	for _, e := range s.endpoints {
+		e.tls.Load().run()
+	}
 	s.linkTLS.Load().run()
 	t := s.options().TLS
 	if t == nil {

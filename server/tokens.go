@@ -255,7 +255,7 @@ func (c *session) tooManySubs() {
 func (c *session) adopt(id *account.Identity) {
 	c.Who = id
 	c.SetPermissions(id.Permissions)
-	c.reviewSubs()
+	c.protocol.ReviewSubscriptions()
 }
 
 // closeWith sends the client an error and closes the session.

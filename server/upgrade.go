@@ -20,24 +20,25 @@ import (
 //	                                                      ▼ │ another try
 //	                                                     refusal
 type webUpgrade struct {
-	w      *worker
-	conn   *loop.Conn
-	peer   netip.AddrPort
-	tls    *listenerTLS // nil: none, or the handshake is over
-	proxy  bool         // a PROXY header may come
-	skip   int          // bytes of that header that say nothing
-	buf    []byte       // the part of a request that is there
-	held   int          // bytes of it that webSocketListener.held counts
-	timer  loop.Timer
-	secure bool // TLS is on and the handshake is not over
-	ended  bool
+	listener *webSocketListener
+	w        *worker
+	conn     *loop.Conn
+	peer     netip.AddrPort
+	tls      *listenerTLS // nil: none, or the handshake is over
+	proxy    bool         // a PROXY header may come
+	skip     int          // bytes of that header that say nothing
+	buf      []byte       // the part of a request that is there
+	held     int          // bytes of it that webSocketListener.held counts
+	timer    loop.Timer
+	secure   bool // TLS is on and the handshake is not over
+	ended    bool
 }
 
 // openUpgrade returns the handler of a new connection.
-func (w *worker) openUpgrade(c *loop.Conn, peer netip.AddrPort) loop.Handler {
+func (w *worker) openUpgrade(l *webSocketListener, c *loop.Conn, peer netip.AddrPort) loop.Handler {
 	s := w.srv
 	o := s.options()
-	u := &webUpgrade{w: w, conn: c, peer: peer, tls: s.webSocket.tls.Load(), proxy: o.takesHeaderFrom(peer.Addr())}
+	u := &webUpgrade{listener: l, w: w, conn: c, peer: peer, tls: l.tls.Load(), proxy: o.takesHeaderFrom(peer.Addr())}
 	u.secure = u.tls != nil
 	c.SetLimits(s.clientLimits.Load())
 	timeout := o.WebSocket.HandshakeTimeout
@@ -87,7 +88,7 @@ func (u *webUpgrade) hold(n int) {
 	if u.ended {
 		n = 0
 	}
-	all := u.w.srv.webSocket.held.Add(int64(n - u.held))
+	all := u.listener.held.Add(int64(n - u.held))
 	if u.held = n; n > 0 && all > requestsMax {
 		u.conn.Close(io.EOF)
 	}
@@ -161,7 +162,7 @@ func (u *webUpgrade) send(b []byte) {
 func (u *webUpgrade) answer(b []byte) (left []byte) {
 	s := u.w.srv
 	for len(b) > 0 {
-		r := s.webSocket.terms.Answer(b, time.Now())
+		r := u.listener.terms.Answer(b, time.Now())
 		if r.Used == 0 {
 			return b
 		}
@@ -198,18 +199,16 @@ func (u *webUpgrade) accept(p *websocket.Peer) {
 		u.conn.Close(io.EOF)
 		return
 	}
-	n := s.connections.Add(1)
-	s.totalConns.Add(1)
-	full := s.options().MaxConn < 0 || n > int64(s.options().MaxConn)
+	full := s.countConnection()
 	frames := newWebFrames(p, s.options().MaxPayload)
 	u.conn.StartFraming(frames)
-	if p.Kind == websocket.MQTT {
-		c := u.w.openMQTT(u.conn, u.peer, p, full)
+	if open := u.listener.protocols[p.Kind]; open != nil {
+		c := open(u, p, full)
 		frames.client, frames.BinaryOnly = c.session, true
 		u.conn.SetHandler(c)
 		return
 	}
-	frames.client = u.w.openWeb(u.conn, u.peer, p, full)
+	frames.client = u.w.openWeb(u.listener.endpoint, u.conn, u.peer, p, full)
 	u.conn.SetHandler(frames.client)
 }
 
@@ -221,7 +220,7 @@ func (u *webUpgrade) end() {
 	u.ended = true
 	u.hold(0)
 	u.w.Loop.Cancel(&u.timer)
-	u.w.srv.webSocket.waiting.Add(-1)
+	u.listener.waiting.Add(-1)
 }
 
 // Closed implements loop.Handler.

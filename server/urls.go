@@ -42,12 +42,13 @@ func (s *Server) clientURLs(info *Info) []string {
 
 // webSocketURLs returns the addresses of this server for clients over WebSocket.
 func (s *Server) webSocketURLs() []string {
-	if s.webSocketListener() == nil {
+	bound := s.WebSocketAddr()
+	if bound == nil {
 		return nil
 	}
 	o := s.options().WebSocket
-	host, port, _ := config.SplitAdvertised(o.Advertise) // checked by startWebSocket
-	return urlsOf(cmp.Or(host, o.Host), cmp.Or(port, s.webSocket.port))
+	host, port, _ := config.SplitAdvertised(o.Advertise) // checked by webSocketListener.Open
+	return urlsOf(cmp.Or(host, o.Host), cmp.Or(port, bound.Port))
 }
 
 // listURLs tells clients the servers of the cluster, unless that is turned off. In lame duck mode, this one is not among

@@ -14,6 +14,7 @@ import (
 	"peregrine/config"
 	"peregrine/delivery"
 	"peregrine/loop"
+	"peregrine/server/internal/listener"
 )
 
 // WebSocketOptions describe the listener for WebSocket clients. It does not change while
@@ -56,8 +57,13 @@ const upgradeTimeout = time.Minute
 // requestsMax bounds the bytes of all incomplete requests together.
 const requestsMax = 32 << 20
 
-// complete works out who may come in.
-func (w *WebSocketOptions) complete(o *Options) (err error) {
+// completeWebSocket works out who may come in.
+func completeWebSocket(o *Options) (err error) {
+	if o.WebSocket == nil {
+		return nil
+	}
+	w := new(*o.WebSocket)
+	o.WebSocket = w
 	w.directory, err = o.Directory.Variant(func(c *account.Contents) {
 		if w.authorizes() {
 			c.User, c.Password, c.Token, c.NoAuthUser = w.User, w.Password, w.Token, w.NoAuthUser
@@ -79,18 +85,40 @@ func (w *WebSocketOptions) terms() *websocket.Terms {
 	}
 }
 
-// webSocketListener is the listener for WebSocket clients. The zero value has none.
-type webSocketListener struct {
-	listener *loop.Listener              // guarded by Server.mu
-	tls      atomic.Pointer[listenerTLS] // nil: none
-	terms    *websocket.Terms            // fixed at Start
-	port     int
-	waiting  atomic.Int64 // connections that have not sent their whole request
-	held     atomic.Int64 // bytes of requests that are not complete
+func webSocketSettings(o *Options) clientSettings {
+	w := o.WebSocket
+	if w == nil {
+		return clientSettings{}
+	}
+	return clientSettings{tls: w.TLS, directory: w.directory, authTimeout: w.AuthTimeout, pingInterval: w.PingInterval}
 }
 
-// startWebSocket opens the listener, if there is to be one. Nothing is accepted yet.
-func (s *Server) startWebSocket() error {
+// webSocketListener is the listener for WebSocket clients.
+type webSocketListener struct {
+	*endpoint
+	listener.Defaults
+	listener.Socket
+
+	// Fixed before the first connection.
+	terms     *websocket.Terms
+	protocols map[websocket.Kind]webProtocol // of other listeners
+
+	waiting atomic.Int64 // connections that have not sent their whole request
+	held    atomic.Int64 // bytes of requests that are not complete
+}
+
+// webProtocol starts the session of a client that has asked for a protocol other than NATS.
+type webProtocol func(u *webUpgrade, p *websocket.Peer, full bool) adaptedSession
+
+func newWebSocketListener(e *endpoint) listener.Listener {
+	return &webSocketListener{endpoint: e, protocols: make(map[websocket.Kind]webProtocol)}
+}
+
+func (s *Server) webSocket() *webSocketListener { return listenerOf[*webSocketListener](s) }
+
+// Open implements listener.Listener.
+func (l *webSocketListener) Open() error {
+	s := l.srv
 	o := s.options().WebSocket
 	if o == nil {
 		return nil
@@ -98,80 +126,49 @@ func (s *Server) startWebSocket() error {
 	if _, _, err := config.SplitAdvertised(o.Advertise); err != nil {
 		return fmt.Errorf("Unable to get websocket connect URLs: %w", err) //nolint:staticcheck // the text is the reference's
 	}
-	port := max(o.Port, 0)
-	address := net.JoinHostPort(o.Host, strconv.Itoa(port))
-	ln, err := loop.Listen(address)
-	if err != nil {
+	if err := l.Listen(o.Host, max(o.Port, 0)); err != nil {
 		return fmt.Errorf("Unable to listen for websocket connections: %w", err) //nolint:staticcheck // the text is the reference's
 	}
-	l := &s.webSocket
-	l.terms, l.port = o.terms(), ln.Addr().Port
-	l.terms.MQTT = s.options().MQTT != nil
-	s.mu.Lock()
-	l.listener = ln
-	s.mu.Unlock()
+	l.terms = o.terms()
 	s.refreshInfo()
 	scheme := "ws"
 	if o.TLS != nil {
 		scheme = "wss"
 	}
-	s.log.Noticef("Listening for websocket clients on %s://%s", scheme, net.JoinHostPort(o.Host, strconv.Itoa(ln.Addr().Port)))
+	s.log.Noticef("Listening for websocket clients on %s://%s", scheme, net.JoinHostPort(o.Host, strconv.Itoa(l.Addr().Port)))
 	if o.TLS == nil {
 		s.log.Warnf("Websocket not configured with TLS. DO NOT USE IN PRODUCTION!")
 	}
 	return nil
 }
 
-// serveWebSocket begins to accept.
-func (s *Server) serveWebSocket() error {
-	ln := s.webSocketListener()
-	if ln == nil {
+// Serve implements listener.Listener.
+func (l *webSocketListener) Serve() error {
+	if l.Addr() == nil {
 		return nil
 	}
-	return ln.Serve(s.acceptWebSocket, func(err error, retry time.Duration) {
-		if retry == 0 {
-			s.log.Fatalf("websocket listener error: %v", err)
-			return
-		}
-		s.log.Errorf("Temporary Client Accept Error (%v), sleeping %dms", err, retry.Milliseconds())
-	})
-}
-
-func (s *Server) webSocketListener() *loop.Listener {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.webSocket.listener
-}
-
-// closeWebSocket stops accepting.
-func (s *Server) closeWebSocket() {
-	if ln := s.webSocketListener(); ln != nil {
-		ln.Close()
-	}
+	l.terms.MQTT = l.protocols[websocket.MQTT] != nil
+	return l.Accept(listener.AcceptLog{Log: l.srv.log, Clients: "Client", Fatal: "websocket listener error"}, l.startUpgrade)
 }
 
 // WebSocketAddr returns the address for WebSocket clients, nil without one.
-func (s *Server) WebSocketAddr() *net.TCPAddr {
-	if ln := s.webSocketListener(); ln != nil {
-		return ln.Addr()
-	}
-	return nil
-}
+func (s *Server) WebSocketAddr() *net.TCPAddr { return s.webSocket().Addr() }
 
-// acceptWebSocket runs on the listener's goroutine.
-func (s *Server) acceptWebSocket(fd int, peer netip.AddrPort) {
+// startUpgrade runs on the listener's goroutine.
+func (l *webSocketListener) startUpgrade(fd int, peer netip.AddrPort) {
+	s := l.srv
 	// A stranger who sends no request costs little, but does cost: there are at most as
 	// many as there may be clients.
-	if n := s.webSocket.waiting.Add(1); n > int64(s.options().MaxConn) {
-		s.webSocket.waiting.Add(-1)
+	if n := l.waiting.Add(1); n > int64(s.options().MaxConn) {
+		l.waiting.Add(-1)
 		loop.CloseFD(fd)
 		return
 	}
 	ok := s.group.Adopt(fd, s.group.NextID(), func(c *loop.Conn) loop.Handler {
-		return c.Loop().Local.(*worker).openUpgrade(c, peer)
+		return c.Loop().Local.(*worker).openUpgrade(l, c, peer)
 	})
 	if !ok {
-		s.webSocket.waiting.Add(-1)
+		l.waiting.Add(-1)
 		loop.CloseFD(fd)
 	}
 }
@@ -241,12 +238,12 @@ func closeStatus(r Reason) websocket.Status {
 // doorWebSocket is the door of clients that no proxy speaks for.
 var doorWebSocket = &delivery.Door{Type: "websocket", Tag: "wid"}
 
-// webDoor returns the door of a client.
-func webDoor(p *websocket.Peer) *delivery.Door {
+// forwarded returns names with the client's address as a proxy has reported it, if one has.
+func forwarded(names *delivery.Door, p *websocket.Peer) *delivery.Door {
 	if !p.Forwarded.IsValid() {
-		return doorWebSocket
+		return names
 	}
-	d := *doorWebSocket
+	d := *names
 	d.Via = p.Forwarded.String()
 	if p.Forwarded.Is6() {
 		d.Via = "[" + d.Via + "]"

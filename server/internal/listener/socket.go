@@ -1,0 +1,63 @@
+package listener
+
+import (
+	"net"
+	"net/netip"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"peregrine/internal/helpers/logging"
+	"peregrine/loop"
+)
+
+// Socket is the TCP port of a listener. Until Listen succeeds, the other methods do nothing. Any goroutine may use it.
+type Socket struct {
+	bound atomic.Pointer[loop.Listener]
+}
+
+// AcceptLog describes the log lines for errors of accept. Their texts are nats-server's and differ by listener.
+type AcceptLog struct {
+	Log     logging.FatalLog
+	Clients string // names the clients in the line for a temporary error
+	Fatal   string // begins the line for an error that ends the listener
+}
+
+// Listen binds the port; 0 is any free one.
+func (s *Socket) Listen(host string, port int) error {
+	ln, err := loop.Listen(net.JoinHostPort(host, strconv.Itoa(port)))
+	if err == nil {
+		s.bound.Store(ln)
+	}
+	return err
+}
+
+// Addr returns the bound address, or nil before Listen.
+func (s *Socket) Addr() *net.TCPAddr {
+	if ln := s.bound.Load(); ln != nil {
+		return ln.Addr()
+	}
+	return nil
+}
+
+// Accept starts a goroutine that passes each new connection to adopt.
+func (s *Socket) Accept(l AcceptLog, adopt func(fd int, peer netip.AddrPort)) error {
+	ln := s.bound.Load()
+	if ln == nil {
+		return nil
+	}
+	return ln.Serve(adopt, func(err error, retry time.Duration) {
+		if retry == 0 {
+			l.Log.Fatalf("%s: %v", l.Fatal, err)
+			return
+		}
+		l.Log.Errorf("Temporary %s Accept Error (%v), sleeping %dms", l.Clients, err, retry.Milliseconds())
+	})
+}
+
+// StopAccepting implements Listener. It waits for the goroutine of Accept.
+func (s *Socket) StopAccepting() {
+	if ln := s.bound.Load(); ln != nil {
+		ln.Close()
+	}
+}

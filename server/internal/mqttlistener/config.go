@@ -1,0 +1,105 @@
+package mqttlistener
+
+import (
+	"context"
+	"net"
+	"net/url"
+	"time"
+
+	"peregrine/delivery"
+	"peregrine/internal/helpers/logging"
+	"peregrine/internal/parts/mqtt/broker"
+	"peregrine/internal/parts/peers"
+	"peregrine/jetstream/api"
+	"peregrine/server/internal/listener"
+)
+
+// Config contains what a Listener needs of its server. Any goroutine may call the functions.
+type Config struct {
+	Host    listener.Host
+	Hub     *delivery.Hub
+	Log     logging.FatalLog
+	Version string // of the compatible nats-server
+
+	Options   func() *Options // the present ones; nil: MQTT is off
+	Server    func() Server
+	Accounts  func() []*delivery.Account
+	Account   func(name string) *delivery.Account // nil: there is none
+	JetStream func(*delivery.Account) bool        // reports whether the account has JetStream on this server
+	Flush     func(*delivery.Account, func())     // see mqtt.Config.Flush
+}
+
+// Options are the fields of server.MQTTOptions that do not concern the login, with their defaults. They are immutable.
+type Options struct {
+	Host string
+	Port int // -1 is any free one
+	TLS  bool
+
+	AckWait, InactiveThreshold, APITimeout time.Duration
+	MaxAckPending, StreamReplicas          int
+	MaxQueuedMessages, MaxQueuedBytes      int64
+	RejectQoS2, DowngradeQoS2              bool
+	WillOnTakeover, WithoutJetStream       bool
+	Domain                                 string
+}
+
+// Server describes the server at one moment.
+type Server struct {
+	ID, Name   string
+	Domain     string // of its JetStream
+	Linked     bool   // it has links to other servers
+	Replicated bool   // its JetStream is part of a cluster
+	MaxPayload int
+	Routes     []*url.URL    // the configured ones
+	Levels     *peers.Levels // nil without a JetStream cluster
+}
+
+// storedRoom is the size of the header lines that JetStream adds when it sends a stored message, at most, in bytes.
+const storedRoom = 512
+
+// settings returns the present settings for the sessions of an account.
+func (c *Config) settings(a *delivery.Account) *broker.Settings {
+	o, s := c.Options(), c.Server()
+	b := &broker.Settings{
+		Account: a.Name, Origin: api.Hash(s.Name), APIPrefix: api.Prefix + ".", Linked: s.Linked, Local: c.JetStream(a),
+		Replicated: s.Replicated, Replicas: o.StreamReplicas,
+		Timeout: o.APITimeout, AckWait: o.AckWait, MaxAckPending: o.MaxAckPending,
+		Inactive: o.InactiveThreshold, WillOnTakeover: o.WillOnTakeover,
+		QueueMessages: max(o.MaxQueuedMessages, 0), QueueBytes: max(o.MaxQueuedBytes, 0),
+	}
+	if s.Name != s.ID {
+		b.ServerName = s.Name
+	}
+	if o.WithoutJetStream {
+		b.Streamless, b.Linked = true, false
+	}
+	if o.Domain != "" {
+		b.APIPrefix = "$JS." + o.Domain + ".API."
+	}
+	if !c.streamsHere(a) && s.MaxPayload > 0 { // a larger message would close the link
+		b.StoredMax = max(s.MaxPayload-storedRoom, storedRoom)
+	}
+	return b
+}
+
+// streamsHere reports whether this server has the streams of an account's sessions.
+func (c *Config) streamsHere(a *delivery.Account) bool {
+	domain := c.Options().Domain
+	return c.JetStream(a) && (domain == "" || domain == c.Server().Domain)
+}
+
+// replicasMax bounds the number of replicas that the server chooses.
+const replicasMax = 3
+
+// replicas counts the addresses of the configured routes, as nats-server does. It waits for the resolver.
+func (c *Config) replicas() (n int) {
+	ctx, cancel := context.WithTimeout(context.Background(), c.Options().APITimeout)
+	defer cancel()
+	for _, route := range c.Server().Routes {
+		if n < replicasMax {
+			addresses, _ := net.DefaultResolver.LookupHost(ctx, route.Hostname()) // an unknown name has none
+			n += len(addresses)
+		}
+	}
+	return min(max(n, 1), replicasMax) // gateways or an extended domain replicate without routes
+}

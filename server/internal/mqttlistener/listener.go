@@ -1,0 +1,155 @@
+package mqttlistener
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"peregrine/account"
+	"peregrine/codec/websocket"
+	"peregrine/delivery"
+	"peregrine/internal/parts/mqtt"
+	"peregrine/internal/parts/peers"
+	"peregrine/internal/parts/survey"
+	"peregrine/server/internal/listener"
+)
+
+// Listener is the listener for MQTT clients.
+type Listener struct {
+	listener.Defaults
+	listener.Socket
+	config  Config
+	service atomic.Pointer[mqtt.Service] // nil until the port is open
+}
+
+var _ listener.SubscriptionOwner = (*Listener)(nil)
+
+// New returns a listener whose port is not open yet.
+func New(c Config) *Listener { return &Listener{config: c} }
+
+// Open implements listener.Listener.
+func (l *Listener) Open() error {
+	c := &l.config
+	o := c.Options()
+	if o == nil {
+		return nil
+	}
+	if err := l.Listen(o.Host, max(o.Port, 0)); err != nil {
+		return fmt.Errorf("Unable to listen for MQTT connections: %w", err) //nolint:staticcheck // the text is the reference's
+	}
+	l.service.Store(mqtt.New(mqtt.Config{
+		Hub: c.Hub, Log: c.Log, Version: "peregrine (nats-server " + c.Version + ")",
+		Settings: c.settings, Replicas: c.replicas, Flush: c.Flush,
+		StoresWills: l.storesWills,
+	}))
+	c.Host.AdoptWebSockets(websocket.MQTT, l.clientType(account.MQTTWS, "mid_ws"))
+	scheme := "mqtt"
+	if o.TLS {
+		scheme = "tls"
+	}
+	c.Log.Noticef("Listening for MQTT clients on %s://%s", scheme, net.JoinHostPort(o.Host, strconv.Itoa(l.Addr().Port)))
+	return nil
+}
+
+// storesWills reports whether all servers that share this JetStream know the records of wills.
+func (l *Listener) storesWills() bool {
+	return l.config.Server().Levels.AllHave(peers.LevelWills)
+}
+
+func (l *Listener) clientType(kind account.ConnectionTypes, logTag string) *listener.ClientType {
+	return &listener.ClientType{Kind: kind, Names: delivery.Door{Type: "mqtt", Tag: logTag}, NewProtocol: l.newProtocol}
+}
+
+// Serve implements listener.Listener. It first recovers the persistent sessions in this server's streams.
+func (l *Listener) Serve() error {
+	c, service := &l.config, l.service.Load()
+	if service == nil {
+		return nil
+	}
+	for _, a := range c.Accounts() {
+		if c.streamsHere(a) && !c.Options().WithoutJetStream {
+			service.Recover(a)
+		}
+	}
+	clients := l.clientType(account.MQTT, "mid")
+	log := listener.AcceptLog{Log: c.Log, Clients: "MQTT", Fatal: "MQTT Accept error"}
+	return l.Accept(log, func(fd int, peer netip.AddrPort) { c.Host.Adopt(fd, peer, clients) })
+}
+
+// Reload implements listener.Listener.
+func (l *Listener) Reload(before, after *account.Directory) {
+	service := l.service.Load()
+	if service == nil {
+		return
+	}
+	service.Reload(func(a *delivery.Account) bool { return l.config.Account(a.Name) == a })
+	// Users who were removed or have other permissions lose the retained messages that they could not publish now.
+	changed := make(map[string]map[string]*account.User)
+	before.Users(func(was *account.User) bool {
+		is, name := after.User(was.ID()), was.AccountName()
+		if is != nil && is.AccountName() != name {
+			is = nil
+		}
+		if is == nil || is.Permissions.Rules() != nil && (was.Permissions.Rules() == nil || !is.Permissions.Rules().PublishesLike(was.Permissions.Rules())) {
+			if changed[name] == nil {
+				changed[name] = make(map[string]*account.User)
+			}
+			changed[name][was.ID()] = is
+		}
+		return true
+	})
+	for name, users := range changed {
+		service.ReviewRetained(l.config.Account(name), func(user string, subject []byte) bool {
+			is, listed := users[user]
+			return !listed || is != nil && is.Permissions.Rules().MayPublish(subject)
+		})
+	}
+}
+
+// Drain implements listener.Listener. It closes the clients, and waits until their wills and their progress are stored.
+func (l *Listener) Drain() {
+	service := l.service.Load()
+	if service == nil {
+		return
+	}
+	l.StopAccepting()
+	service.Leave()
+	l.config.Host.CloseSessions()
+	for deadline := time.Now().Add(l.config.Options().APITimeout); !service.Idle(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			l.config.Log.Warnf("Timed out waiting for MQTT clients to close")
+			return
+		}
+	}
+}
+
+// Owns implements listener.SubscriptionOwner.
+func (l *Listener) Owns(sub *delivery.Subscription) bool { return mqtt.OfClient(sub) }
+
+// AwaitRetained implements cluster.Config.AwaitRetained.
+func (l *Listener) AwaitRetained(account string, done func()) {
+	if service := l.service.Load(); service != nil {
+		service.AwaitRetained(l.config.Account(account), done)
+	} else {
+		done()
+	}
+}
+
+// Queues describes the queues of the sessions.
+func (l *Listener) Queues() survey.MQTTQueues {
+	if service := l.service.Load(); service != nil {
+		return service.Queues()
+	}
+	return survey.MQTTQueues{}
+}
+
+// Sessions returns the number of sessions that this server owns, with or without a connection.
+func (l *Listener) Sessions() int {
+	if service := l.service.Load(); service != nil {
+		return service.Sessions()
+	}
+	return 0
+}
