@@ -51,13 +51,6 @@ func (s *Shared) forget(key permissionKey) {
 	}
 }
 
-// len returns the number of permissions in use.
-func (s *Shared) len() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.kept)
-}
-
 // key returns a hash that differs for different permissions.
 func (p *Permissions) key() permissionKey {
 	h := sha256.New()

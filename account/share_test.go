@@ -68,3 +68,10 @@ func TestSharedForgets(t *testing.T) {
 	}
 	runtime.KeepAlive(kept)
 }
+
+// len returns the number of permissions in use.
+func (s *Shared) len() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.kept)
+}

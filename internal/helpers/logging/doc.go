@@ -29,7 +29,7 @@
 //   - I4 Flush, Reopen, Close and Fatalf offer all lines queued before them to the
 //     sink. They wait for at most flushPatience.
 //   - I5 A level that is off costs one atomic load (plus the caller's boxing of
-//     arguments: hot paths ask DebugOn or TraceOn first).
+//     arguments: hot paths check their own copy of the level first).
 //   - I6 A line that repeats more than repeatBurst times in repeatWindow is left
 //     out. When the window ends, a line tells how many were left out. Fatal, debug
 //     and trace lines are never left out.

@@ -148,15 +148,6 @@ func (c *Change) Commit() error {
 // Cancel closes the sink that Prepare opened.
 func (c *Change) Cancel() { _ = c.dest.close() } // nothing was written to it
 
-// Apply is Prepare and Commit in one.
-func (l *Logger) Apply(o Options) error {
-	c, err := l.Prepare(o)
-	if err != nil {
-		return err
-	}
-	return c.Commit()
-}
-
 func (l *Logger) queueChange(c *change) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -207,28 +198,6 @@ func (l *Logger) Tracef(format string, args ...any) {
 	}
 	l.put(levelTrace, format, args)
 }
-
-// DebugOn reports whether debug lines are written.
-func (l *Logger) DebugOn() bool { return l.debug.Load() }
-
-// TraceOn reports whether trace lines are written.
-func (l *Logger) TraceOn() bool { return l.trace.Load() }
-
-// SetDebug turns debug lines on or off from now on.
-func (l *Logger) SetDebug(on bool) { l.debug.Store(on) }
-
-// SetTrace turns trace lines on or off from now on.
-func (l *Logger) SetTrace(on bool) { l.trace.Store(on) }
-
-// SetPayloadMax changes Options.PayloadMax from now on.
-func (l *Logger) SetPayloadMax(bytes int) { l.payloadMax.Store(int64(bytes)) }
-
-// Dropped returns the number of lines that were dropped because the queue was
-// full.
-func (l *Logger) Dropped() uint64 { return l.dropped.Load() }
-
-// WriteErrors returns the number of failed writes to the sink.
-func (l *Logger) WriteErrors() uint64 { return l.failed.Load() }
 
 // put formats one line and queues it.
 func (l *Logger) put(lv level, format string, args []any) {

@@ -107,9 +107,8 @@ func TestLevelsOff(t *testing.T) {
 	l := New(&s, Options{NoTime: true})
 	l.Debugf("no")
 	l.Tracef("no")
-	l.SetDebug(true)
-	l.SetTrace(true)
-	if !l.DebugOn() || !l.TraceOn() {
+	l.setLevels(Options{Debug: true, Trace: true})
+	if !l.debug.Load() || !l.trace.Load() {
 		t.Error("levels stay off")
 	}
 	l.Debugf("yes")
@@ -300,3 +299,19 @@ func BenchmarkNotice(b *testing.B) {
 type nullSink struct{}
 
 func (*nullSink) Write(p []byte) (int, error) { return len(p), nil }
+
+// Apply is Prepare and Commit in one.
+func (l *Logger) Apply(o Options) error {
+	c, err := l.Prepare(o)
+	if err != nil {
+		return err
+	}
+	return c.Commit()
+}
+
+// Dropped returns the number of lines that were dropped because the queue was
+// full.
+func (l *Logger) Dropped() uint64 { return l.dropped.Load() }
+
+// WriteErrors returns the number of failed writes to the sink.
+func (l *Logger) WriteErrors() uint64 { return l.failed.Load() }
