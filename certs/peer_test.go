@@ -73,7 +73,7 @@ func TestPeerAnswers(t *testing.T) {
 				change(&o)
 				c.set(r)
 				o.transport = r
-				begun := time.Now()
+				begun := time.Now() // the virtual clock of synctest, which does not depend on the machine
 				err := NewPeers(o, false, nil, d, d).Verify(chain(leaf, a.cert))
 				if took := time.Since(begun); took > o.Timeout {
 					t.Errorf("%s: it took %v", name, took)

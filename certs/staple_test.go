@@ -144,7 +144,7 @@ func TestStapleAnswers(t *testing.T) {
 			c.set(r)
 			folder := t.TempDir()
 			o := &Options{Certificates: []tls.Certificate{cert}, CertFile: "cert.pem", Authorities: []*x509.Certificate{a.cert}}
-			begun := time.Now()
+			begun := time.Now() // the virtual clock of synctest, which does not depend on the machine
 			st, err := NewStapler(StapleOptions{Kind: "Client", Folder: folder, transport: r}, o, d)
 			if took := time.Since(begun); took > 2*stapleTimeout {
 				t.Errorf("%s: it took %v", name, took)
