@@ -218,6 +218,8 @@ func (r *Rules) Responses() *ResponsePermission {
 }
 
 // DenyPublish returns a copy of p that also denies publishing to subjects. p may be nil.
+//
+// Deprecated: Use Deny.
 func (p *Permissions) DenyPublish(subjects ...string) *Permissions { return p.Deny(subjects, nil) }
 
 // Deny returns a copy of p that denies further subjects. p may be nil.

@@ -89,10 +89,16 @@ const (
 )
 
 // NewMesh returns the mesh of one server. seed makes its random choices repeatable.
+//
+// Deprecated: The links do this themselves.
 func NewMesh(o MeshOptions, seed uint64) *Mesh { return route.NewMesh(o, seed) }
 
 // Agree returns the compression of a link for the modes of both servers. ok is false if the other server's mode is unknown.
+//
+// Deprecated: The links do this themselves.
 func Agree(own, other string) (mode string, ok bool) { return compress.Agree(own, other) }
 
 // Compresses reports whether a mode changes the bytes of a link.
+//
+// Deprecated: The links do this themselves.
 func Compresses(mode string) bool { return compress.Compresses(mode) }

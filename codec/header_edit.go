@@ -172,6 +172,8 @@ func HeaderDeletePrefix(hdr []byte, prefix string) []byte {
 
 // HeaderDeleteStatus replaces the status line by one without a code, in place. It
 // returns the block, or nil if no line is left.
+//
+// Deprecated: The server does not use this function.
 func HeaderDeleteStatus(hdr []byte) []byte {
 	end := bytes.Index(hdr, crlfBytes)
 	if end <= len(headerMagic) || string(hdr[:len(headerMagic)]) != headerMagic {

@@ -17,6 +17,8 @@ import (
 // Dial connects to address, "host:port", with d, and returns a descriptor for Group.AdoptLink. It
 // tries the addresses of a name in random order, so that servers that dial the same name spread over
 // them. It waits, so it must not be called on a loop.
+//
+// Deprecated: Dial with package net, and pass the connection to Descriptor.
 func Dial(ctx context.Context, d *net.Dialer, address string) (fd int, peer netip.AddrPort, err error) {
 	c, err := dialAny(ctx, d, address)
 	if err != nil {

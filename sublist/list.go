@@ -146,6 +146,8 @@ type Subscription[T any] struct {
 // RemoveBatch ends many subscriptions, for example of a closed connection. It returns
 // the number of those that existed. Each takes less than a microsecond: to keep turns
 // short, pass a few thousand at a time.
+//
+// Deprecated: Call Remove for each subscription.
 func (l *List[T]) RemoveBatch(subs []Subscription[T]) int {
 	n := 0
 	for i := range subs {

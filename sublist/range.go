@@ -14,12 +14,16 @@ func (l *List[T]) Range(f func(subject, queue string, sub *T) bool) {
 
 // RangeWithin is Range for the subscriptions that pattern covers: every message for
 // them also matches pattern. It examines every subject of the list.
+//
+// Deprecated: Use Range, and compare the subjects in its callback.
 func (l *List[T]) RangeWithin(pattern string, f func(subject, queue string, sub *T) bool) {
 	l.rangeIf(func(subject string) bool { return subsetMatch(subject, pattern) }, f)
 }
 
 // RangeColliding is Range for the subscriptions that have a subject in common with
 // pattern. It examines every subject of the list.
+//
+// Deprecated: Use Range, and compare the subjects in its callback.
 func (l *List[T]) RangeColliding(pattern string, f func(subject, queue string, sub *T) bool) {
 	l.rangeIf(func(subject string) bool { return collide(subject, pattern) }, f)
 }
@@ -35,6 +39,8 @@ func (l *List[T]) rangeIf(want func(string) bool, f func(subject, queue string, 
 
 // ReverseMatch fills r with the subscriptions that pattern covers: literal subjects
 // that match pattern, and narrower patterns. r is the caller's scratch, as for Match.
+//
+// Deprecated: Use Range, and compare the subjects in its callback.
 func (l *List[T]) ReverseMatch(pattern string, r *Result[T]) {
 	var sets []*set[T]
 	l.entries(func(e *entry[T]) bool {

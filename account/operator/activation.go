@@ -64,6 +64,8 @@ func (a *Account) ActivationsEnd(now time.Time) (first time.Time) {
 
 // ImportsFrom reports whether the account imports anything from the account
 // other.
+//
+// Deprecated: Search Claims.Imports.
 func (a *Account) ImportsFrom(other string) bool {
 	return slices.ContainsFunc(a.Claims.Imports, func(im *jwt.Import) bool { return im != nil && im.Account == other })
 }
