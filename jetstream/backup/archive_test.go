@@ -78,14 +78,12 @@ func TestArchive(t *testing.T) {
 func TestArchiveOfTheStore(t *testing.T) {
 	want := messages(20)
 	s := store.NewMemory(store.Options{})
-	//lint:ignore SA1019 The deprecated codec must keep the same format.
 	if err := s.Restore(bytes.NewReader(write(t, want)), nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	if msgs, _ := s.Held(); msgs != 20 {
 		t.Error(msgs)
 	}
-	//lint:ignore SA1019 The deprecated codec must keep the same format.
 	sn, err := s.Snapshot(nil, nil)
 	if err != nil {
 		t.Fatal(err)
