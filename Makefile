@@ -240,7 +240,7 @@ sim: ## simulate SERVERS (1, or a list such as 3,3,3,5) servers on all processor
 # The test compiles the server itself, so the tag is in the environment.
 .PHONY: sim-traps
 sim-traps: export GOFLAGS += -tags=invariants
-sim-traps: ## plant 32 ways to lose data or break the rules of queues and MQTT in the server, and let the simulation find each
+sim-traps: ## plant 35 ways to lose data or break the rules of queues and MQTT in the server, and let the simulation find each
 	$(GO) test -count=1 -v -timeout 70m -run 'TestTraps$$' ./internal/testworld/sim -traps
 
 .PHONY: sim-raft

@@ -24,9 +24,15 @@ func (x *stage) online(l login) *client {
 // status returns the newest value of a device.
 func (x *stage) status(id string) string {
 	x.t.Helper()
+	return x.newest("status/" + id)
+}
+
+// newest returns the first value that a new subscriber of a topic gets.
+func (x *stage) newest(topic string) string {
+	x.t.Helper()
 	c := x.insist(login{})
 	defer c.conn.Close()
-	c.send(c.subscribePacket(1, nil, "status/"+id, 0))
+	c.send(c.subscribePacket(1, nil, topic, 0))
 	p := c.read()
 	if p.text == "SUBACK 00" { // a live message may precede it
 		p = c.read()
@@ -199,7 +205,7 @@ func TestWillsInARollingUpdate(t *testing.T) {
 	program = harness.Binary(t, harness.Peregrine)
 	c.Start(2)
 	c.AwaitHealth(c.All()...)
-	harness.Poll(t, "the will has its record", func() bool { return stored(t, nc, "$MQTT_sess") == 1 })
+	harness.Poll(t, "the will has its record", func() bool { return hasWillRecord(t, nc, "waits") })
 	c.Kill(1)
 	x.awaitOffline("waits")
 }

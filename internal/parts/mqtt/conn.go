@@ -83,6 +83,7 @@ type Conn struct {
 	lastPacket  int64 // loop time
 	timer       loop.Timer
 	aliases     [][]byte // the subject of each topic alias
+	rank        string   // see broker.Resumed
 	received    broker.IDSet
 	suspended   map[string]broker.Subscription // filters of the session that the connection may not have
 	filters     int                            // includes the suspended ones, and so does filterBytes

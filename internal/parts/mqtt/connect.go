@@ -66,7 +66,7 @@ func (c *Conn) onConnect(p *mqtt.Packet) {
 	if c.assignedID = c.clientID == ""; c.assignedID {
 		c.clientID = rand.Text()[:22] // nobody can guess it and take the session
 	}
-	c.link.CleanStart = in.CleanStart
+	c.link.CleanStart, c.link.AssignedID = in.CleanStart, c.assignedID
 	c.session.Login(string(in.User), string(in.Password))
 }
 
@@ -123,7 +123,7 @@ func (c *Conn) accepted(r broker.Resumed) {
 	if c.closing {
 		return
 	}
-	c.stage, c.received, c.limits = connected, r.Received, c.session.Limits()
+	c.stage, c.received, c.rank, c.limits = connected, r.Received, r.Rank, c.session.Limits()
 	if c.send(mqtt.AppendConnAck(c.scratch().out, c.version, r.Present && !c.v31, mqtt.Success, c.connAckProperties())); c.closing {
 		return
 	}

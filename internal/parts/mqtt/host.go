@@ -150,6 +150,8 @@ func (h host) listen(subject, group string, r delivery.Receiver) (stop func()) {
 	return l.Close
 }
 
+func (h host) Fences() bool { return h.service.Fences() }
+
 func (h host) Interested(subject []byte) bool { return delivery.Interested(h.account, subject) }
 
 // Random does not use the source of the home's loop, because broker.New calls it on the loop of the first client.
@@ -171,8 +173,17 @@ type picker struct{ *home }
 
 // Receive implements delivery.Receiver.
 func (p picker) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription) bool {
+	if m.TraceOnly() || p.late(d, m) {
+		return false
+	}
 	qos := qosOf(m)
-	return qos > 0 && !m.TraceOnly() && wanted(m, sub) && p.pick(d, m, sub, qos)
+	return qos > 0 && wanted(m, sub) && p.pick(d, m, sub, qos)
+}
+
+// late reports whether m follows a newer value of its client, see broker.Broker.Late. It runs on the loop of d.
+func (h *home) late(d *delivery.Dispatcher, m *delivery.Message) bool {
+	header := m.Header()
+	return message.Retain(header) && h.broker.Late(m.Subject, header, d.Loop.Now())
 }
 
 // qosOf returns the highest QoS at which a message may be delivered. A message of another account has QoS 0, as in nats-server.

@@ -174,6 +174,12 @@ func (c *Conn) tooLarge(f *codec.Frame) bool {
 func (c *Conn) frame(p *mqtt.Packet, subject, reply []byte, mark string) *codec.Frame {
 	s := c.scratch()
 	s.content = message.AppendHeader(s.content[:0], p, mark, unixMillis)
+	if p.Retain && c.rank != "" {
+		s.content = message.WithRank(s.content, c.rank)
+		if c.limits.Payload >= 0 && len(s.content)+len(p.Payload) > c.limits.Payload { // the rank must not lower the limit
+			s.content = message.AppendHeader(s.content[:0], p, mark, unixMillis)
+		}
+	}
 	header := len(s.content)
 	s.content = append(s.content, p.Payload...)
 	s.sizes = codec.AppendUint(s.sizes[:0], uint64(header))

@@ -29,6 +29,8 @@ type Config struct {
 	Flush func(acc *delivery.Account, done func())
 	// StoresWills is broker.Host.StoresWills.
 	StoresWills func() bool
+	// Fences is broker.Host.Fences.
+	Fences func() bool
 }
 
 // Service is MQTT on one server. Any goroutine may call its methods.

@@ -41,6 +41,9 @@ func (f *filter) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *deliv
 	if o.QoS > 0 {
 		qos = qosOf(m)
 	}
+	if c.home.late(d, m) {
+		return true // no other member of a group may get it instead
+	}
 	if c.recent.active.Load() {
 		detour = c.recent.note(o.Filter, m.Subject, !m.Imported() && message.Retain(m.Header()), qos == 0)
 	}

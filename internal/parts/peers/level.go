@@ -22,9 +22,12 @@ const (
 	LevelQueues Level = 2
 	// LevelWills adds the records of MQTT's wills.
 	LevelWills Level = 3
+	// LevelFences adds the records that fence the former connections of an MQTT client. From this level on, no stream has
+	// strong reads because of its name.
+	LevelFences Level = 4
 
 	// LevelLatest is the level of this program.
-	LevelLatest = LevelWills
+	LevelLatest = LevelFences
 )
 
 // Levels tells which frames and records a server may use now. The meta group writes it, and any goroutine may read it. A nil

@@ -124,6 +124,12 @@ var trapEdits = []edit{
 	{"internal/parts/mqtt/broker/scan.go", "return l.watching &&", "return !trap(31) && l.watching &&"},
 
 	{"internal/parts/mqtt/broker/directory.go", "		b.keepFilters(s, rec.Filters)\n", "if trap(32) { b.dropFilters(s) }\nb.keepFilters(s, rec.Filters)\n"},
+
+	{"internal/parts/mqtt/broker/retained.go", "if j.tenure.guarded() &&", "if !trap(33) && j.tenure.guarded() &&"},
+
+	{"internal/parts/mqtt/broker/publish.go", "if j.tenure.guarded() {", "if !trap(34) && j.tenure.guarded() {"},
+
+	{"internal/parts/mqtt/message/rank.go", "if plain(header) {", "if trap(35) || plain(header) {"},
 }
 
 // trapSource is added to each package with an edit.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/sublist"
@@ -21,6 +22,9 @@ const (
 
 	ownPrefix  = "peregrine."
 	mqttPrefix = "peregrine.mqtt." // keys of the MQTT broker
+	// mqttLayout marks the streams of sessions in all releases. It implies strong reads, because the broker of a leaf node
+	// may be older than the feature level tells.
+	mqttLayout = mqttPrefix + "layout"
 )
 
 // keyLimitsMax bounds the entries of max_ack_pending_per_subject. Each message is compared with all of them.
@@ -193,11 +197,15 @@ func CheckStream(c *api.StreamConfig) *api.Error {
 }
 
 // StrongReads reports whether only the leader answers the direct gets of a stream, after a quorum has confirmed it.
-func StrongReads(c *api.StreamConfig) bool { return c.Metadata[Reads] == "strong" || AlwaysStrong(c) }
+func StrongReads(c *api.StreamConfig, levels *peers.Levels) bool {
+	return c.Metadata[Reads] == "strong" || c.Metadata[mqttLayout] != "" || StrongByName(c, levels)
+}
 
-// AlwaysStrong reports whether all releases read a stream strongly without the metadata. Earlier releases and nats-server
-// have made the streams of MQTT without it.
-func AlwaysStrong(c *api.StreamConfig) bool { return strings.HasPrefix(c.Name, "$MQTT_") }
+// StrongByName reports whether a stream has strong reads for the sake of an older server. The MQTT brokers of releases below
+// peers.LevelFences expect them of each stream with this prefix. Later brokers add the metadata before their first read.
+func StrongByName(c *api.StreamConfig, levels *peers.Levels) bool {
+	return !levels.AllHave(peers.LevelFences) && strings.HasPrefix(c.Name, "$MQTT_")
+}
 
 // UnknownOfConsumer returns the keys with Peregrine's prefix that have no effect on a consumer, in order.
 func UnknownOfConsumer(metadata map[string]string) []string {

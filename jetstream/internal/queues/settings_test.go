@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/sublist"
@@ -17,6 +18,22 @@ func TestKeysOfTheShortForm(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(s.Keys, want) {
 		t.Errorf("got %+v and %v, want %+v", s.Keys, err, want)
 	}
+}
+
+func TestStrongReads(t *testing.T) {
+	f := func(name string, metadata map[string]string, lowest peers.Level, want bool) {
+		t.Helper()
+		levels := new(peers.Levels)
+		levels.SetMembers([]peers.MemberLevel{{Level: peers.LevelLatest}, {Level: lowest}})
+		if got := StrongReads(&api.StreamConfig{Name: name, Metadata: metadata}, levels); got != want {
+			t.Errorf("got %t", got)
+		}
+	}
+	f("S", nil, peers.LevelWills, false)
+	f("$MQTT_rmsgs", nil, peers.LevelWills, true)
+	f("$MQTT_rmsgs", nil, peers.LevelFences, false)
+	f("S", map[string]string{Reads: "strong"}, peers.LevelFences, true)
+	f("S", map[string]string{"peregrine.mqtt.layout": "1"}, peers.LevelFences, true)
 }
 
 // The rules of consumers rely on what Parse accepts, and an error is short for any input.

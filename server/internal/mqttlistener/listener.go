@@ -43,7 +43,8 @@ func (l *Listener) Open() error {
 	l.service.Store(mqtt.New(mqtt.Config{
 		Hub: c.Hub, Log: c.Log, Version: "peregrine (nats-server " + c.Version + ")",
 		Settings: c.settings, Replicas: c.replicas, Flush: c.Flush,
-		StoresWills: l.storesWills,
+		StoresWills: func() bool { return l.allHave(peers.LevelWills) },
+		Fences:      func() bool { return l.allHave(peers.LevelFences) },
 	}))
 	c.Host.AdoptWebSockets(websocket.MQTT, l.clientType(account.MQTTWS, "mid_ws"))
 	scheme := "mqtt"
@@ -54,9 +55,9 @@ func (l *Listener) Open() error {
 	return nil
 }
 
-// storesWills reports whether all servers that share this JetStream know the records of wills.
-func (l *Listener) storesWills() bool {
-	return l.config.Server().Levels.AllHave(peers.LevelWills)
+// allHave reports whether all servers that share this JetStream have a feature level.
+func (l *Listener) allHave(level peers.Level) bool {
+	return l.config.Server().Levels.AllHave(level)
 }
 
 func (l *Listener) clientType(kind account.ConnectionTypes, logTag string) *listener.ClientType {

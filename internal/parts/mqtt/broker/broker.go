@@ -30,6 +30,8 @@ type Host interface {
 	Flush(done func())
 	// StoresWills reports whether all servers know the records of wills.
 	StoresWills() bool
+	// Fences reports whether all servers know the records of tenures, and their fences.
+	Fences() bool
 	// WillMessage returns the message for a will whose connection is not on this server. kept is the value of
 	// Nmqtt-Kept. The result owns its memory. ok is false if the will must not be published.
 	WillMessage(w *Will, kept string) (m message.Message, ok bool)
@@ -83,6 +85,7 @@ type Broker struct {
 	retention retention
 	flushes   flushes
 	presence  presence
+	tenures   tenures
 	queues    Queues
 
 	sessions map[string]*session // by key
@@ -141,6 +144,7 @@ func (b *Broker) End() (next int64) {
 	}
 	b.tickStreams()
 	b.tickPresence()
+	b.reviewTenures()
 	b.expireFlush()
 	b.feedStarved()
 	for more := true; more; more = len(b.touched) > 0 {
@@ -159,7 +163,7 @@ func (b *Broker) End() (next int64) {
 	for _, at := range [...]int64{b.requests.deadline(), b.requests.repeatAt, b.streams.checkAt, b.directory.pollAt, b.presence.tickAt, b.flushes.deadline} {
 		next = earlier(next, at)
 	}
-	return next
+	return earlier(next, b.tenures.reviewAt)
 }
 
 // stepSessions bounds the timers of one step.

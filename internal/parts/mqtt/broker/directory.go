@@ -138,6 +138,10 @@ func (b *Broker) apply(seq uint64, body []byte) {
 		return
 	}
 	o := b.hear(rec.Writer)
+	if id, ok := strings.CutPrefix(rec.ID, tenurePrefix); ok && rec.Tenure != nil {
+		b.applyTenure(id, seq, rec.Tenure)
+		return
+	}
 	if name, ok := strings.CutPrefix(rec.ID, brokerPrefix); ok {
 		b.challenged(name)
 		return
@@ -269,6 +273,13 @@ func (b *Broker) forgetAll() {
 			b.remove(s)
 		}
 	}
+	for _, list := range b.tenures.byKey { // a CONNECT that waits needs a rank of the new stream
+		for _, t := range list {
+			t.fenced = t.phase != held
+		}
+	}
+	b.tenures = tenures{}
+	b.retention.ranks.Reset()
 	b.abandonRequests()
 }
 

@@ -33,14 +33,17 @@
 //	erase.go      the end of a session
 //	will.go       the last writer of a will's record publishes it
 //	presence.go   when a broker takes the will of another one
+//	tenure.go     the connections of a client id have ranks
+//	fence.go      a retained message of a lower rank follows none of a higher rank
 //	scan.go       a new subscription gets each retained message live or from the stream
 //	queue.go      the size of a queue, and its limit
 //
-// In a cluster of Peregrine, only the confirmed leader answers the direct gets of these streams, so no read is outdated.
+// The metadata of the streams asks for strong reads. In a cluster of Peregrine, only the confirmed leader then answers their
+// direct gets, so no read is outdated.
 //
 // # Ownership
 //
-// One goroutine calls all methods. A step is Begin, any number of other calls, and End.
+// One goroutine calls all methods but Late. A step is Begin, any number of other calls, and End.
 //
 // # Invariants
 //
@@ -56,13 +59,14 @@
 //	I10 A connection gets its CONNACK after the will of an earlier one, unless that will is dropped.
 //	I11 A broker that has lost a client id publishes no will for it, repeats none of its writes, and reads no more of its packets after a pause.
 //	I12 A subscription gets each retained message live or from the stream, and no stored value after a newer one.
+//	I13 A message with RETAIN does not replace or follow the value of a later connection of its client, or its will.
 //
 // # Format
 //
 // This is layout 1. The metadata of both streams names the layout and the id, which is random, so the streams of
 // two JetStream domains never store each other's messages. <key> is 22 digits of the SHA-256 of the client id.
 //
-//	$MQTT_sess    $MQTT.<id>.sess.<key>        records of a session: JSON, see record.go; also of its will, with another key
+//	$MQTT_sess    $MQTT.<id>.sess.<key>        records of a session: JSON, see record.go; wills and tenures have other keys
 //	              $MQTT.<id>.news.<key>        republished records; every server follows them
 //	              $MQTT.<id>.connect           not stored: heartbeats, and clients that have connected
 //	$MQTT_msgs    $MQTT.<id>.msgs.<key>.q      entries, see entry.go
@@ -70,9 +74,11 @@
 //	              $MQTT.<id>.msgs.<key>.out    the window, see progress.go
 //	              $MQTT.<id>.msgs.<key>.own    the last claim; only its sequence counts
 //	              $MQTT.<id>.msgs.<key>.off-<key of a filter>    entries of a suspended filter, see suspend.go
+//	              $MQTT.<id>.msgs.fence.<tenure>    the fence of a tenure, see fence.go
 //	              $MQTT.<id>.kept.<subject>    not stored: markers of shared subscriptions
 //	              $MQTT.<id>.push.<key>        republished entries; the server with the connection listens
 //	$MQTT_rmsgs   $MQTT.rmsgs.<subject>        retained messages, in the layout of nats-server
+//	              $MQTT.rmsgs.$MQTT.fence.<tenure>  the same fence for this stream
 //
 // The streams republish only after a server with links has opened them.
 //

@@ -15,10 +15,11 @@ type Job struct {
 
 	QoS uint8
 	// Chooses makes the broker serve each queue group that Routed does not name.
-	Chooses  bool
-	Retains  bool // is for the host
-	begun    bool
-	answered bool
+	Chooses   bool
+	Retains   bool // is for the host
+	begun     bool
+	answered  bool
+	retaining bool // the write of its retained message has no answer yet
 
 	// Answer is the packet that the client gets when the job is done; 0: none. The next three fields are its content.
 	Answer mqtt.Type
@@ -34,8 +35,9 @@ type Job struct {
 	// Cost is for the host.
 	Cost int
 
-	waits   int // writes and other work that the answer waits for
-	holders int // entries in memory that refer to Message
+	waits   int     // writes and other work that the answer waits for
+	holders int     // entries in memory that refer to Message
+	tenure  *tenure // of a message with RETAIN; nil: none
 	err     error
 	done    func(error) // of a job that the broker has made itself, in place of Host.Finished
 }
@@ -67,6 +69,9 @@ func (b *Broker) finish(j *Job, err error) {
 	if j.err != nil && j.QoS > 0 && j.Answer != 0 && j.closes() {
 		j.Link.failed = true
 	}
+	if err != nil && j.tenure != nil && !refused(err) {
+		j.tenure.doubted = true
+	}
 	if j.waits--; j.waits > 0 {
 		return
 	}
@@ -78,6 +83,7 @@ func (b *Broker) finish(j *Job, err error) {
 		if b.host.Finished(j); j.Link != nil {
 			j.Link.unanswered--
 			b.willJobFinished(j.Link, j.err)
+			b.releaseTenure(j.Link.tenure)
 		}
 		return
 	}
@@ -89,6 +95,7 @@ func (b *Broker) finish(j *Job, err error) {
 	}
 	if l.jobs = l.jobs[n:]; len(l.jobs) == 0 {
 		l.jobs = nil
+		b.releaseTenure(l.tenure)
 	}
 }
 

@@ -35,8 +35,9 @@ type Peer interface {
 type Resumed struct {
 	Present       bool
 	Subscriptions []Subscription
-	Received      IDSet // QoS 2 messages without a PUBREL
-	Unrecorded    bool  // the will has no record yet, so a crash would lose it
+	Received      IDSet  // QoS 2 messages without a PUBREL
+	Unrecorded    bool   // the will has no record yet, so a crash would lose it
+	Rank          string // for the messages with RETAIN, see message.WithRank; "": former connections may not be fenced
 }
 
 // Forever is the expiry interval of a session that does not expire.
@@ -55,9 +56,11 @@ type Link struct {
 	Expiry     uint32 // of the session, in seconds
 	Will       *Will  // nil: none
 	WillDenied bool   // the user may not publish the will, so it gets no record
+	AssignedID bool   // the server has chosen ClientID
 
 	session       *session // nil before admit, and after the link has lost its session
 	bequest       *session // has the state of its will; nil: none
+	tenure        *tenure  // nil: none
 	jobs          []*Job   // in the order of their answers (I2)
 	since         int64    // Unix milliseconds of the CONNECT
 	arrived       int64    // see Broker.arrival
@@ -69,6 +72,7 @@ type Link struct {
 	resumes       bool // the session has existed before
 	ready         bool
 	closed        bool // nothing is sent any more
+	gone          bool // no packet follows
 	takenOver     bool
 	ended         bool // the takeover has ended the session
 	failed        bool // a message of the client was not stored, so its later ones must not be stored either
@@ -91,6 +95,9 @@ func (b *Broker) Connect(l *Link) {
 	b.links++
 	b.startPresence()
 	l.since, l.arrived = b.now.UnixMillis, b.arrival()
+	if b.needsTenure(l) && b.recordsTenures() { // the write runs beside the other requests of the CONNECT
+		l.tenure = b.beginTenure(keyOf(l.ClientID), l)
+	}
 	if b.outdated() { // a clean start has to find the session that it ends
 		b.whenCurrent(func(error) { b.enter(l) })
 		return
@@ -168,9 +175,11 @@ func (b *Broker) Ready(l *Link, denied []string) {
 // Gone reports that the connection of a link parses no more packets. It is the last call for the link, except for its will.
 func (b *Broker) Gone(l *Link, f Farewell) {
 	b.links--
-	l.closed = true
+	l.closed, l.gone = true, true
 	s := l.session
-	if b.endWill(l, f); s == nil || s.link != l {
+	b.endWill(l, f)
+	b.releaseTenure(l.tenure)
+	if s == nil || s.link != l {
 		if s != nil {
 			s.next, l.session = nil, nil
 			b.advance(s)

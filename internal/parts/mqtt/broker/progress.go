@@ -84,7 +84,7 @@ func (b *Broker) writeWindow(s *session) {
 		b.advance(s)
 	}
 	if b.settings.Linked {
-		b.writeProgress(s, windowToken, b.payload, stored)
+		b.writeProgress(s, windowToken, b.payload, nil, stored)
 	} else {
 		b.write([]byte(b.subjectOf(s, windowToken)), []byte(rollupHeader), b.payload, stored)
 	}

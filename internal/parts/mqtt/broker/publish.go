@@ -49,6 +49,10 @@ func (b *Broker) match(j *Job, err error) {
 		}
 		return
 	}
+	if j.tenure.lost() || j.Answer != 0 && j.Link.tenure.lost() {
+		j.err = errFenced
+		return
+	}
 	if l := j.Link; l != nil {
 		if t := b.targets[Pick{Subject: string(j.Message.Subject)}]; t != nil && !t.indexed() {
 			b.addMembers(t, j)
@@ -78,13 +82,15 @@ func (b *Broker) match(j *Job, err error) {
 
 // copyForNATSServers publishes the copy from which a nats-server with MQTT serves its subscriptions of QoS 1 and 2.
 func (b *Broker) copyForNATSServers(j *Job) {
-	if !b.settings.Linked {
-		return
-	}
-	b.subject = append(append(b.subject[:0], "$MQTT.msgs."...), j.Message.Subject...)
-	if b.host.Interested(b.subject) {
+	if b.settings.Linked && b.natsServerListens(j.Message.Subject) {
 		b.publish(b.subject, nil, j.Message.Header, j.Message.Payload, 0)
 	}
+}
+
+// natsServerListens reports whether a nats-server with MQTT wants the copy of a message. It leaves the copy's subject in b.subject.
+func (b *Broker) natsServerListens(subject []byte) bool {
+	b.subject = append(append(b.subject[:0], "$MQTT.msgs."...), subject...)
+	return b.host.Interested(b.subject)
 }
 
 func (b *Broker) addMembers(t *target, j *Job) {
@@ -207,6 +213,9 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 	if b.settings.Linked {
 		j.waits++
 		m := message.Message{Subject: b.subject, Header: b.appendEntryTTL(nil, e), Payload: b.payload}
+		if j.tenure.guarded() {
+			m.Header = j.tenure.appendGuard(m.Header, b.streams.messages.stored+entryFence)
+		}
 		b.queueWrite(write{Message: m, written: written{s, *e}, joined: batch.id != ""})
 		return
 	}
@@ -279,7 +288,7 @@ func (b *Broker) writeReceived(s *session, j *Job, batch *atomicBatch) {
 	s.writes++
 	f.receivedDirty, b.payload = false, f.received.appendTo(b.payload[:0])
 	if b.settings.Linked {
-		b.writeProgress(s, receivedToken, b.payload, func(_ uint64, err error) {
+		b.writeProgress(s, receivedToken, b.payload, j, func(_ uint64, err error) {
 			if err != nil { // the stream may have the batch all the same
 				b.lose(s, f, err)
 			}

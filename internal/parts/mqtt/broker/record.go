@@ -30,6 +30,8 @@ type record struct {
 	Will  *Will `json:"will,omitempty"`
 	Due   int64 `json:"due,omitempty"`   // Unix milliseconds; 0: the client is connected
 	Lease int64 `json:"lease,omitempty"` // milliseconds within which the writer publishes the will
+
+	Tenure *tenureRecord `json:"tenure,omitempty"` // see tenure.go
 }
 
 // saving is the state of a session's records. At most one write is under way; later changes wait and share the next one.

@@ -42,7 +42,7 @@ type requestKind uint8
 
 const (
 	sessionRequest requestKind = iota // the server does not stop before the answer
-	syncRequest                       // Broker.sync
+	syncRequest                       // Broker.sync, and the records of tenures
 	lookupRequest                     // Broker.open
 )
 

@@ -17,6 +17,7 @@ type retention struct {
 	open        int
 	waiting     []retainedWaiter
 	count       retainedCount
+	ranks       message.Ranks // see Broker.Late
 }
 
 // newest is the last value of a topic. A repeated write sends it instead of its own value, which would replace a later one.
@@ -44,7 +45,12 @@ func (b *Broker) retain(j *Job, l *Link) {
 	r := message.Retained{Message: *m, QoS: j.QoS, Origin: b.settings.Origin, User: l.User}
 	header := r.AppendHeader(b.header[:0])
 	if expires := message.Expires(m.Header); expires != 0 && b.streams.retainedTTL {
-		header = codec.AppendHeaderEnd(b.appendTTL(header[:len(header)-len("\r\n")], expires))
+		header = codec.AppendHeaderEnd(b.appendTTL(reopened(header), expires))
+	}
+	j.tenure = l.tenure
+	// A replicated stream of nats-server refuses a condition while an earlier write with the same one is in flight.
+	if j.tenure.guarded() && !b.natsServerListens(m.Subject) {
+		header = codec.AppendHeaderEnd(j.tenure.appendGuard(reopened(header), retainedFence))
 	}
 	if b.header = header; !b.fits(len(header) + len(m.Payload)) {
 		b.complain("store a retained message", errTooLarge)
@@ -52,8 +58,10 @@ func (b *Broker) retain(j *Job, l *Link) {
 		return
 	}
 	j.waits++
+	j.retaining = true
 	b.subject = append(append(b.subject[:0], retainedPrefix...), m.Subject...)
 	b.writeRetained(l, &message.Message{Subject: b.subject, Header: header, Payload: m.Payload}, func(_ uint64, err error) {
+		j.retaining = false
 		if err != nil {
 			b.complain("store a retained message", err)
 		} else if len(m.Payload) == 0 {
@@ -86,13 +94,15 @@ func (b *Broker) writeRetained(l *Link, m *message.Message, done func(seq uint64
 			b.publish(n.Subject, reply, n.Header, n.Payload, id)
 			return
 		}
+		l.doubt()
 		reply = bytes.Clone(reply)
 		b.sync(func(err error) { // the client may have moved and published a newer value (I11)
 			switch {
 			case answered || err != nil:
-			case n.link.fenced:
+			case n.link.fenced || n.link.tenure.lost():
 				b.answered(id, nil, errFenced)
 			default:
+				n.link.doubt()
 				b.publish(n.Subject, reply, n.Header, n.Payload, id)
 			}
 		})
@@ -100,6 +110,12 @@ func (b *Broker) writeRetained(l *Link, m *message.Message, done func(seq uint64
 	b.start(request{size: len(m.Payload), shared: true, again: again, stored: func(seq uint64, err error) {
 		if n.writes, answered = n.writes-1, true; n.writes == 0 {
 			delete(t.unconfirmed, string(n.Subject))
+		}
+		if _, fenced := conflictAt(err); fenced {
+			err = errFenced
+			if again.count == 0 { // a repetition may have had the value of another client
+				b.displace(l)
+			}
 		}
 		t.ended(number)
 		done(seq, err)

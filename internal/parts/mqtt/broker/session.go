@@ -12,7 +12,7 @@ import (
 
 // session is the state of one client id.
 //
-//	CONNECT ─▶ next ─▶ the old link is gone ─▶ erase, for a clean start ─▶ wills ─▶ link ─▶ save ─▶ claim ─▶ load ─▶ Accept ─▶ Ready
+//	CONNECT ─▶ next ─▶ the old link is gone ─▶ erase, for a clean start ─▶ wills ─▶ fences ─▶ link ─▶ save ─▶ claim ─▶ load ─▶ Accept ─▶ Ready
 type session struct {
 	id, key string
 	link    *Link // nil: no connection on this server
@@ -109,7 +109,7 @@ func (b *Broker) advance(s *session) {
 	case s.erasing:
 		b.erase(s)
 	case l != nil:
-		if b.exchangeWill(s, l) {
+		if b.exchangeWill(s, l) && b.establishLink(s, l) {
 			b.attach(s, l)
 		}
 	case !s.exists && s.will == nil:
@@ -159,7 +159,7 @@ func (b *Broker) attach(s *session, l *Link) {
 }
 
 func (b *Broker) accept(s *session, l *Link, present bool) {
-	r := Resumed{Present: present, Received: s.flight.received.clone()}
+	r := Resumed{Present: present, Received: s.flight.received.clone(), Rank: b.rankOf(l.tenure)}
 	if w := s.will; l.Will != nil && w != nil {
 		r.Unrecorded = !w.recorded
 	}

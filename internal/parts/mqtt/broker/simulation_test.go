@@ -55,6 +55,8 @@ func (w *world) Random() uint64                     { return w.random.Uint64() }
 
 func (w *world) StoresWills() bool { return true }
 
+func (w *world) Fences() bool { return true }
+
 func (w *world) WillMessage(*Will, string) (m message.Message, ok bool) {
 	w.fail("there is no will")
 	return m, false
@@ -420,7 +422,7 @@ func (w *world) complete() bool {
 	}
 	queues := w.js.streams["$MQTT_msgs"]
 	return !slices.ContainsFunc(w.servers, func(s *server) bool { return s.jobs != 0 }) &&
-		!slices.ContainsFunc(queues.messages, func(m fakeMessage) bool { return m.Subject[len(m.Subject)-1] == 'q' })
+		!slices.ContainsFunc(queues.messages, func(m fakeMessage) bool { return string(m.Subject[len(m.Subject)-2:]) == queueToken })
 }
 
 func simulate(t *testing.T, seed uint64, servers int) {

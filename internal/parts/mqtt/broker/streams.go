@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -20,6 +21,9 @@ const (
 	layoutVersion = "1"
 	idLength      = 8
 )
+
+// All three streams have this metadata, because an outdated answer would lose or repeat a message.
+const readsKey, strongReads = "peregrine.reads", "strong"
 
 const (
 	retainedStream = "$MQTT_rmsgs"
@@ -250,12 +254,12 @@ func (b *Broker) openStream(kind *streamKind, then func(stream)) {
 		}
 		prefix := "$MQTT." + meta[idKey] + "."
 		st := stream{info.Config.Name, meta[idKey], prefix + kind.token + ".", prefix + kind.republished + ".", true, info.State.LastSeq}
+		changes := map[string]any{}
 		if info.Config.Republish == nil && b.settings.Linked {
-			b.update(info, "republish", kind.republish(st.id), func() { then(st) })
-			return
+			changes["republish"] = kind.republish(st.id)
 		}
-		st.pushes = info.Config.Republish != nil
-		then(st)
+		st.pushes = info.Config.Republish != nil || b.settings.Linked
+		b.update(info, changes, func(*streamInfo) { then(st) })
 	}
 	b.lookUp(other, use, func() {
 		b.lookUp(usual, func(info *streamInfo) {
@@ -293,31 +297,48 @@ func (kind *streamKind) republish(id string) *api.Republish {
 	return &api.Republish{Source: prefix + kind.token + "." + kind.source, Destination: prefix + kind.republished + ".{{wildcard(1)}}"}
 }
 
-// update changes one setting of a stream, and keeps all others.
-func (b *Broker) update(info *streamInfo, key string, value any, then func()) {
+// update changes some settings of a stream, and keeps all others. A server with links also asks for strong reads, which the
+// streams of earlier releases and of nats-server lack.
+func (b *Broker) update(info *streamInfo, changes map[string]any, then func(*streamInfo)) {
+	if b.settings.Linked && info.Config.Metadata[readsKey] != strongReads {
+		metadata := map[string]string{}
+		maps.Copy(metadata, info.Config.Metadata)
+		metadata[readsKey], changes["metadata"] = strongReads, metadata
+	}
+	if len(changes) == 0 {
+		then(info)
+		return
+	}
 	var whole struct{ Config map[string]json.RawMessage }
 	_ = json.Unmarshal(info.text, &whole) // manage has read the same text
-	whole.Config[key] = encoded(value)
-	b.manage("UPDATE."+info.Config.Name, whole.Config, func(*streamInfo) { then() }, 0, nil)
+	for key, value := range changes {
+		whole.Config[key] = encoded(value)
+	}
+	b.manage("UPDATE."+info.Config.Name, whole.Config, then, 0, nil)
 }
 
 func (b *Broker) config(name, subject string) *api.StreamConfig {
 	return &api.StreamConfig{
 		Name: name, Subjects: []string{subject}, Storage: api.StorageFile, Replicas: max(b.settings.Replicas, 1),
 		AllowDirect: true, AllowMsgTTL: true,
-		Metadata: map[string]string{"peregrine.reads": "strong"}, // an outdated answer would lose or repeat a message
+		Metadata: map[string]string{readsKey: strongReads},
 	}
 }
 
-// openRetained finds or creates the stream of retained messages. A stream of nats-server gets direct gets turned on.
+// openRetained finds or creates the stream of retained messages. A stream of nats-server gets the settings that it lacks.
 func (b *Broker) openRetained(then func()) {
 	use := func(info *streamInfo) {
-		b.streams.retainedTTL = info.Config.AllowTTL
-		if info.Config.AllowDirect {
-			then()
-			return
+		changes := map[string]any{}
+		if !info.Config.AllowDirect {
+			changes["allow_direct"] = true
 		}
-		b.update(info, "allow_direct", true, then)
+		if !info.Config.AllowTTL && b.settings.Linked { // fences expire
+			changes["allow_msg_ttl"] = true
+		}
+		b.update(info, changes, func(info *streamInfo) {
+			b.streams.retainedTTL = info.Config.AllowTTL
+			then()
+		})
 	}
 	b.lookUp(retainedStream, use, func() {
 		c := b.config(retainedStream, retainedPrefix+">")

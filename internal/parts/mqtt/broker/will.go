@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"peregrine/codec/mqtt"
+	"peregrine/internal/parts/mqtt/message"
 )
 
 // A will has a record of its own, so it outlives its server, and a clean session needs no stored queue for it. The record
@@ -43,10 +44,11 @@ const (
 
 // willState is the will of a client id, and the state of its record.
 type willState struct {
-	will  *Will  // nil in the phase noWill
-	link  *Link  // that has brought it, or has replaced it; nil: it is from a record
-	owner *owner // nil: this broker
-	seq   uint64 // of the last record
+	will   *Will   // nil in the phase noWill
+	link   *Link   // that has brought it, or has replaced it; nil: it is from a record
+	owner  *owner  // nil: this broker
+	tenure *tenure // of a retained will without its connection; nil: none yet
+	seq    uint64  // of the last record
 
 	at      int64 // when a waiting will is due
 	lease   time.Duration
@@ -61,6 +63,7 @@ type willState struct {
 	writing  bool
 	failed   bool // the last write
 	lost     bool // the message was not stored
+	ousting  bool // the lease is written again when the tenure is established
 	early    bool // see previewWill
 }
 
@@ -76,7 +79,10 @@ func (b *Broker) storable(w *willState) bool {
 	return w.will != nil && !b.settings.Streamless && (w.link == nil || !w.link.WillDenied && (w.exists || b.host.StoresWills()))
 }
 
-func (w *willState) drop() { w.will, w.phase, w.dirty, w.retryAt = nil, noWill, true, 0 }
+func (w *willState) drop() {
+	w.will, w.phase, w.dirty, w.retryAt = nil, noWill, true, 0
+	w.tenure, w.ousting = nil, false
+}
 
 // exchangeWill settles the will of the former connection, and stores that of l. It reports whether l may go on (I10).
 func (b *Broker) exchangeWill(s *session, l *Link) bool {
@@ -173,6 +179,9 @@ func (b *Broker) tendWill(s *session) {
 	} else if w.phase == fencing {
 		b.previewWill(w)
 	}
+	if w.ousting && b.establish(w.tenure) {
+		w.ousting, w.dirty = false, true
+	}
 	switch {
 	case w.writing:
 	case !w.dirty && w.phase == noWill:
@@ -244,9 +253,14 @@ func (b *Broker) willWritten(s *session, w *willState, rec *record, link *Link, 
 		}
 	default:
 		w.exists, w.failed, w.recorded = rec.Will != nil, false, rec.Will != nil && w.link == link
-		if fence && b.now.Nanos-sent < int64(w.lease) {
+		switch {
+		case !fence || w.ousting:
+		case w.link == nil && w.will.Retain && (w.tenure == nil || w.tenure.fenced):
+			// Only now is it certain that the former owner does not publish the will, which a fence would suppress.
+			w.tenure, w.ousting = b.beginTenure(s.key, nil), true
+		case b.now.Nanos-sent < int64(w.lease):
 			b.sendWill(s, w)
-		} else if fence {
+		default:
 			w.lease, w.dirty = min(2*w.lease, repeatTime), true
 		}
 	}
@@ -271,8 +285,11 @@ func (b *Broker) sendWill(s *session, w *willState) {
 		return
 	}
 	// The link stands for the former connection in the writes.
-	w.phase, w.link = storing, &Link{User: w.will.User, Expiry: w.will.Delay, bequest: s, closed: true, unanswered: 1}
+	w.phase, w.link = storing, &Link{User: w.will.User, Expiry: w.will.Delay, bequest: s, closed: true, gone: true, unanswered: 1}
 	l, will := w.link, w.will
+	if t := w.tenure; t != nil {
+		l.tenure, t.link, w.tenure, w.ousting = t, l, nil, false
+	}
 	j := &Job{QoS: will.QoS, done: func(err error) {
 		l.unanswered--
 		b.willJobFinished(l, err)
@@ -281,6 +298,7 @@ func (b *Broker) sendWill(s *session, w *willState) {
 	var ok bool
 	if j.Message, ok = b.host.WillMessage(will, b.streams.messages.id); ok {
 		if will.Retain {
+			j.Message.Header = message.WithRank(j.Message.Header, b.rankOf(l.tenure))
 			b.retain(j, l)
 		}
 		if will.QoS > 0 {
@@ -312,12 +330,14 @@ func (b *Broker) willJobFinished(l *Link, err error) {
 		return
 	}
 	if w.lost && w.recorded {
-		if w.phase, w.at = waiting, b.now.Nanos; l.Peer == nil {
+		w.phase, w.at = waiting, b.now.Nanos
+		if l.Peer == nil || l.tenure.lost() || err == errFenced { // the next attempt needs a new tenure
 			w.link = nil
 		}
 	} else {
 		w.drop()
 	}
+	b.releaseTenure(l.tenure)
 	b.wakeAt(s, b.now.Nanos)
 }
 

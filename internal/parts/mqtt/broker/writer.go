@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"strconv"
 
@@ -20,13 +21,14 @@ type writer struct {
 	ids   uint64 // see newMessageID
 }
 
-// write is one message for the stream of messages. It has either a written entry, or the last two fields.
+// write is one message for the stream of messages. It has either a written entry, or the last three fields.
 type write struct {
 	message.Message      // owned; Header has only lines
 	joined          bool // the next write has to be in the same batch
 	written         written
 
 	flight *flight // whose claim has to be the last one (I8)
+	cause  *Job    // has changed the received ids; nil: none
 	stored func(seq uint64, err error)
 }
 
@@ -53,23 +55,27 @@ func (b *Broker) queueWrite(w write) {
 	b.writer.queue = append(b.writer.queue, w)
 }
 
-// writeProgress replaces the received ids or the window of a session. payload is borrowed.
-func (b *Broker) writeProgress(s *session, token string, payload []byte, stored func(seq uint64, err error)) {
+// writeProgress replaces the received ids or the window of a session. payload is borrowed. cause may be nil.
+func (b *Broker) writeProgress(s *session, token string, payload []byte, cause *Job, stored func(seq uint64, err error)) {
 	lines := codec.AppendHeaderLine(nil, "Nats-Rollup", "sub")
 	lines = codec.AppendHeaderLine(lines, "Nats-Expected-Last-Subject-Sequence", strconv.FormatUint(s.flight.claim, 10))
 	lines = codec.AppendHeaderLine(lines, "Nats-Expected-Last-Subject-Sequence-Subject", b.subjectOf(s, claimToken))
 	m := message.Message{Subject: []byte(b.subjectOf(s, token)), Header: lines, Payload: payload}
-	b.queueWrite(write{Message: m, flight: s.flight, stored: stored})
+	b.queueWrite(write{Message: m, flight: s.flight, cause: cause, stored: stored})
 }
 
-// unitEnd returns the end of the joined writes that begin at from, and whether they must not be sent: their flight is lost, or an
-// earlier message of their publisher has failed (I7).
+// unitEnd returns the end of the joined writes that begin at from, and whether they must not be sent: their flight or tenure
+// is lost, or an earlier message of their publisher has failed (I7).
 func (w *writer) unitEnd(from int) (end int, lost bool) {
 	for end = from; w.queue[end].joined; end++ {
 	}
-	f, j := w.queue[end].flight, w.queue[from].written.job
-	return end + 1, f != nil && f.lost || j != nil && j.Answer != 0 && j.Link.failed
+	f, j := w.queue[end].flight, cmp.Or(w.queue[from].written.job, w.queue[end].cause)
+	return end + 1, f != nil && f.lost || j != nil && (j.QoS > 0 && j.Answer != 0 && j.Link.failed || j.tenure.lost())
 }
+
+// early reports whether w has the packet id of a QoS 2 message whose retained message may still fail. With the id in the
+// stream, the next server would acknowledge the client's second attempt without storing anything.
+func (w *write) early() bool { return w.cause != nil && w.cause.retaining }
 
 // sendWrites starts the next batch, unless one is under way.
 func (b *Broker) sendWrites() {
@@ -80,6 +86,9 @@ func (b *Broker) sendWrites() {
 			continue
 		}
 		w.sent = w.nextBatch()
+		if w.sent == 0 {
+			return
+		}
 		b.sendBatch(b.newMessageID())
 	}
 }
@@ -91,7 +100,7 @@ func (w *writer) nextBatch() (n int) {
 	}
 	for size := 0; n < len(w.queue) && size < batchBytes; {
 		end, lost := w.unitEnd(n)
-		if lost || n > 0 && end > w.limit {
+		if lost || w.queue[end-1].early() || n > 0 && end > w.limit {
 			break
 		}
 		for ; n < end; n++ {

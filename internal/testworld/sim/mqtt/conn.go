@@ -34,7 +34,8 @@ type conn struct {
 	outbound   int64 // likewise for the client
 	silent     bool  // no packet arrives any more, in either direction
 	onRevoke   func()
-	unrecorded bool // see broker.Resumed
+	unrecorded bool   // see broker.Resumed
+	rank       string // likewise
 
 	// The client's side.
 	accepted, present, ended bool
@@ -102,7 +103,7 @@ func (c *conn) Accept(r broker.Resumed) {
 		if c.closed {
 			return
 		}
-		c.connected, c.held, c.received, c.unrecorded = true, false, r.Received, r.Unrecorded
+		c.connected, c.held, c.received, c.unrecorded, c.rank = true, false, r.Received, r.Unrecorded, r.Rank
 		c.travel(&c.outbound, func() { c.accepted, c.present = true, r.Present })
 		for _, sub := range r.Subscriptions {
 			c.addFilter(sub)
@@ -143,6 +144,9 @@ func (c *conn) addFilter(sub broker.Subscription) {
 	parsed, _ := topic.ParseFilter(sub.Filter)
 	f := &filter{qos: sub.QoS}
 	c.filters[sub.Filter], f.stop = f, c.server.Subscribe(parsed.Subject, func(m node.Message) {
+		if c.server.broker.Late([]byte(m.To), m.Header, c.server.now()) {
+			return
+		}
 		if c.notes != nil && message.Retain(m.Header) {
 			c.notes[[2]string{sub.Filter, m.To}] = c.mark + 1
 		}
@@ -183,6 +187,7 @@ func (c *conn) publish(p *mqtt.Packet, answer mqtt.Type) {
 	}
 	j := &broker.Job{Link: &c.link, Answer: answer, ID: p.ID, Message: s.compose(p, kept), QoS: p.QoS, Retains: p.Retain}
 	if p.Retain {
+		j.Message.Header = message.WithRank(j.Message.Header, c.rank)
 		s.retaining++
 		s.post(func() { s.broker.Retain(j) })
 	}

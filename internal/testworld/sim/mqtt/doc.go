@@ -8,6 +8,7 @@
 //	client.go    a client that follows the standard
 //	wills.go     devices with "online" and a will "offline", which move, vanish and say DISCONNECT
 //	retained.go  subscriptions that begin while their topics are retained
+//	meters.go    clients that retain rising numbers, and move without waiting for their acknowledgements
 //	queues.go    numbered messages of QoS 1 and 2 to kept sessions that move
 //
 // # What a fault excuses

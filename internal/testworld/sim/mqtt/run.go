@@ -52,6 +52,7 @@ func Start(s *virtual.Scheduler, world Servers, bursts []int64) *Run {
 	r.startWills()
 	r.startRetained()
 	r.startQueues()
+	r.startMeters()
 	return r
 }
 

@@ -120,6 +120,9 @@ func (s *server) Listen(subject string) func() {
 
 func (s *server) Watch(subject, _ string) func() {
 	return s.Subscribe(subject, func(m node.Message) {
+		if s.broker.Late([]byte(m.To), m.Header, s.now()) {
+			return
+		}
 		if qos := message.QoS(m.Header); qos > 0 && !s.publishing {
 			j := &broker.Job{Message: *messageOf(m), QoS: qos, Picks: []broker.Pick{{Subject: subject}}}
 			s.post(func() { s.broker.Publish(j) })
@@ -161,6 +164,7 @@ func (s *server) Finished(j *broker.Job) {
 func (s *server) Mark(_, _ string) func()          { return func() {} }
 func (s *server) Replicas(done func(int))          { s.post(func() { done(s.run.replicas) }) }
 func (s *server) StoresWills() bool                { return s.Has(peers.LevelWills) }
+func (s *server) Fences() bool                     { return s.Has(peers.LevelFences) }
 func (s *server) Interested(subject []byte) bool   { return s.Listening(string(subject)) }
 func (s *server) Random() uint64                   { return s.run.random.Uint64() }
 func (s *server) Noticef(format string, a ...any)  { s.log(format, a) }

@@ -148,12 +148,13 @@ func (d *device) verify() {
 	})
 }
 
-// inDoubt reports whether a message may have been on its way for a long time, because it or its CONNECT has had no
-// acknowledgement, or because it has had no record.
+// inDoubt reports whether a message may have been on its way for a long time, because it has had neither an
+// acknowledgement nor a fence, its CONNECT has had no acknowledgement, or it has had no record.
 func (d *device) inDoubt(payload string) bool {
 	word, digits, ok := strings.Cut(payload, " ")
 	a := d.attempts[number([]byte(digits))]
-	return ok && (word == "online" && !a.confirmed || a.acceptedAt == 0 || a.conn.unrecorded)
+	fenced := a.conn.rank != "" && d.attempts[len(d.attempts)-1].conn.rank != ""
+	return ok && (word == "online" && !a.confirmed && !fenced || a.acceptedAt == 0 || a.conn.unrecorded)
 }
 
 func (d *device) retained() (payload string) {

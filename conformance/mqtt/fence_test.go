@@ -1,0 +1,175 @@
+package mqtt
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"peregrine/conformance/harness"
+)
+
+// lastValues reads messages until one has the topic end, and returns the last payload of each other topic.
+func (c *client) lastValues(end string) map[string]string {
+	c.t.Helper()
+	values := map[string]string{}
+	for {
+		p := c.read()
+		words := strings.Fields(p.text)
+		if words[0] != "PUBLISH" {
+			c.t.Fatalf("got %q", p.text)
+		}
+		if p.qos == 1 {
+			c.send(pubAck(p.id))
+		}
+		if words[1] == end {
+			return values
+		}
+		values[words[1]] = p.payload
+	}
+}
+
+// TestFormerConnectionsAreFenced cuts a server off, which then reads a retained message of each client. The clients move and
+// publish newer values, or get their wills. The routes deliver the old messages afterwards.
+func TestFormerConnectionsAreFenced(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, harness.ClusterOptions{Size: 3, Cuttable: true}, ", stream_replicas: 3")
+	x, next, former := c.server(0).plain(t, 5), c.server(1).plain(t, 5), c.server(2).plain(t, 4)
+	for i, at := range []*stage{x, next, former} {
+		at.awaitLevel(fmt.Sprint("first", i))
+	}
+	type move struct {
+		login
+		qos         int
+		late, newer string
+		old         *client
+	}
+	var moves []move
+	for qos := range 3 { // a message of QoS 1 or 2 waits for a read, and so do all behind it
+		for kind := range 4 {
+			for _, values := range [][2]string{{"late", "newer"}, {"late", ""}, {"", "newer"}, {"late", "offline"}} {
+				l := device(fmt.Sprint("d", len(moves)), kind%2 == 1)
+				if kind >= 2 && values[1] != "offline" {
+					l.will = nil
+				}
+				moves = append(moves, move{l, qos, values[0], values[1], former.insist(l)})
+			}
+		}
+	}
+	stays, witness := former.insist(login{id: "stays"}), former.insist(login{}).sub("status/+", 0)
+	watchers := map[string]*client{
+		"QoS 0":      x.clean("direct").sub("status/+", 0),
+		"clean":      x.clean("clean").sub("status/+", 1),
+		"persistent": x.kept("persistent").sub("status/+", 1),
+	}
+
+	heal := c.Cut(2)
+	stays.send(stays.publishPacket(msg{topic: "other", payload: "stays", retain: true}))
+	for _, m := range moves {
+		m.old.send(m.old.publishPacket(msg{topic: "status/" + m.id, payload: m.late, qos: m.qos, id: 1, retain: true}))
+		witness.read()
+	}
+	want := map[string]string{}
+	for _, m := range moves {
+		want["status/"+m.id] = m.newer
+		if m.newer != "offline" {
+			next.insist(m.login).publish(msg{topic: "status/" + m.id, payload: m.newer, qos: 1, retain: true})
+		}
+	}
+	for _, m := range moves {
+		if m.newer == "offline" {
+			x.awaitOffline(m.id)
+		}
+	}
+	heal()
+	c.AwaitHealth(c.All()...)
+	heard(t, former.server, x.server)
+	stays.retain("status/end", 1, "end") // follows all that the server has held
+
+	for name, w := range watchers {
+		if got := w.lastValues("status/end"); !maps.Equal(got, want) {
+			t.Errorf("the subscriber %q ends with %v, want %v", name, got, want)
+		}
+	}
+	maps.DeleteFunc(want, func(_, value string) bool { return value == "" })
+	reader := x.clean("").sub("status/+", 0)
+	if got := reader.lastValues("status/end"); !maps.Equal(got, want) {
+		t.Fatalf("%v is retained, want %v", got, want)
+	}
+	x.clean("").sub("other", 0).receive("other q0 retain: stays")
+	harness.Poll(t, "the count of retained messages leaves out the fences", func() bool {
+		return x.newest("$SYS/broker/retained messages/count") == fmt.Sprint(len(want)+2)
+	})
+}
+
+// awaitLevel waits until the server knows the feature level of its cluster, and so stores wills.
+func (x *stage) awaitLevel(id string) {
+	x.t.Helper()
+	c, nc := x.insist(device(id, false)), x.nats()
+	harness.Poll(x.t, "the will has its record", func() bool { return hasWillRecord(x.t, nc, id) })
+	c.disconnect()
+}
+
+// hasWillRecord reports whether the stream of sessions has the will of a device.
+func hasWillRecord(t *testing.T, nc *nats.Conn, id string) bool {
+	t.Helper()
+	for seq := 1; ; seq++ {
+		m, err := nc.Request("$JS.API.DIRECT.GET.$MQTT_sess", fmt.Appendf(nil, `{"seq": %d, "next_by_subj": ">"}`, seq), 10*time.Second)
+		if err != nil || len(m.Data) == 0 {
+			return false
+		}
+		if strings.Contains(string(m.Data), `"will":{"subject":"status.`+id+`"`) {
+			return true
+		}
+	}
+}
+
+// TestBrokerAsksForStrongReads finds a stream of retained messages as nats-server or an earlier release has made it.
+func TestBrokerAsksForStrongReads(t *testing.T) {
+	t.Parallel()
+	x := run(t, harness.Peregrine, hubBlock+fmt.Sprintf(mqttBlock, "")).plain(t, 5)
+	nc := x.nats()
+	config := `{"name": "$MQTT_rmsgs", "subjects": ["$MQTT.rmsgs.>"], "max_msgs_per_subject": 1, "metadata": {"owner": "me"}}`
+	must(nc.Request("$JS.API.STREAM.CREATE.$MQTT_rmsgs", []byte(config), patience))
+	x.clean("c")
+	var info struct {
+		Config struct {
+			Metadata map[string]string
+			TTL      bool `json:"allow_msg_ttl"`
+		}
+	}
+	err := json.Unmarshal(must(nc.Request("$JS.API.STREAM.INFO.$MQTT_rmsgs", nil, patience)).Data, &info)
+	if got := info.Config; err != nil || got.Metadata["peregrine.reads"] != "strong" || got.Metadata["owner"] != "me" || !got.TTL {
+		t.Errorf("got %+v and %v", got, err)
+	}
+}
+
+// TestGoingBackWithFences starts the previous release on streams that have fences and the records of connections.
+func TestGoingBackWithFences(t *testing.T) {
+	t.Parallel()
+	previous, ok := harness.PreviousBinary(t)
+	if !ok {
+		t.Skip("the previous release needs the history of git, or PREVIOUS_BIN")
+	}
+	program := harness.Binary(t, harness.Peregrine)
+	c := startCluster(t, harness.ClusterOptions{Size: 3, Command: func(int) []string { return []string{program} }}, ", stream_replicas: 3")
+	for i := range 2 {
+		x := c.server(i).plain(t, 5)
+		x.awaitLevel(fmt.Sprint("first", i))
+		x.insist(login{id: "moves"}).retain("a", 1, fmt.Sprint(i))
+	}
+	if n := stored(t, harness.Connect(t, c.Servers[0]), "$MQTT_rmsgs"); n < 2 {
+		t.Fatalf("the stream has %d messages, want a value and a fence", n)
+	}
+	c.Stop(2)
+	program = previous
+	c.Start(2)
+	c.AwaitHealth(c.All()...)
+	old := c.server(2).plain(t, 5).insist(login{id: "moves"})
+	old.retain("b", 1, "old")
+	old.sub("#", 0).receive("a q0 retain: 1", "b q0 retain: old")
+}
