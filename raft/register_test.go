@@ -277,7 +277,9 @@ func (m *register) restore(from ServerID, offer []byte, values []uint64) {
 		restored()
 		restored = func() {}
 	}
-	m.store(c, values, restored)
+	if !m.starved {
+		m.store(c, values, restored)
+	}
 }
 
 func (m *register) Changed() {

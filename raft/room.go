@@ -66,7 +66,9 @@ func (r *Replica) Needed() bool {
 // other voters are up. The group then has everything that the replica has.
 func (r *Replica) Superseded() bool {
 	down := func(id ReplicaID) bool { return !r.reachable(id) }
-	return r.role == Follower && r.leader != 0 && r.goal() > r.window.last() && !r.members.joint() && !r.stranded() &&
+	// During an install the library hears of no new leader, and a full disk can keep the install from ending.
+	hasLeader := r.leader != 0 || r.applyState == installing && r.heard.term > r.term
+	return r.role == Follower && hasLeader && r.goal() > r.window.last() && !r.members.joint() && !r.stranded() &&
 		!r.Needed() && !slices.ContainsFunc(r.members.Voters, down)
 }
 

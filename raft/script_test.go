@@ -131,6 +131,8 @@ func (s *script) onServer(name string, a *server) {
 		"restore":    func() { a.disk = s.backups[a] },
 		"checkpoint": func() { a.do(m.freeLog) },
 		"records":    func() { s.logf("%v has %d records", a, len(a.disk.records)) },
+		"superseded": func() { s.logf("%v is superseded: %v", a, m.replica.Superseded()) },
+		"starve":     func() { a.starved = true },
 		"transfer":   func() { a.do(func() { s.must(m.replica.Transfer(0)) }) },
 	}
 	if actions[name] == nil {

@@ -167,6 +167,8 @@ type server struct {
 	shards    []*Shard
 	registers map[GroupID]*register
 	wakeAt    time.Duration
+
+	starved bool // the write of a snapshot never ends
 }
 
 func (s *server) String() string { return string(rune('a' + s.slot)) }
