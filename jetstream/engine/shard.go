@@ -263,7 +263,7 @@ func (s *Shard) Step(now int64) (more bool) {
 	return proceeds || replicates && s.groupsDue() || more && (s.failed != nil || !s.Full())
 }
 
-// checkOwner panics in builds tagged invariants if the caller is neither in a step of the shard nor holds it. It checks
+// checkOwner panics in builds tagged invariants if the shard is neither in a step nor held. It checks
 // nothing before Start and from Close on, because the engine's caller may use the shards then.
 func (s *Shard) checkOwner() {
 	if invariant.Enabled && s.engine.join != nil && !s.engine.closing.Load() {

@@ -1,9 +1,6 @@
 package invariant
 
-import (
-	"iter"
-	"testing"
-)
+import "testing"
 
 func panics(f func()) (did bool) {
 	defer func() { did = recover() != nil }()
@@ -34,16 +31,7 @@ func TestOwner(t *testing.T) {
 	o.Acquire()
 	o.Check()
 	want("a second owner", panics(o.Acquire))
-	other := make(chan bool)
-	go func() { other <- panics(o.Check) }()
-	want("use by another goroutine", <-other)
-	onCoroutine := func() {
-		next, stop := iter.Pull(func(func(int) bool) { o.Check() })
-		defer stop()
-		next()
-	}
-	onCoroutine()
 	o.Release()
-	want("use by a coroutine without an owner", panics(onCoroutine))
+	want("use after the release", panics(o.Check))
 	want("a second release", panics(o.Release))
 }

@@ -1,50 +1,33 @@
 package invariant
 
-import (
-	"bytes"
-	"runtime"
-	"runtime/debug"
-	"sync/atomic"
-)
+import "sync/atomic"
 
-// Owner checks that one goroutine at a time uses some state, and only between Acquire and Release. It is not a lock.
+// Owner checks that some state has one owner at a time, and is used only between Acquire and Release. It is not a lock.
 // The zero value has no owner.
+//
+// Owner does not tell goroutines apart, because the tasks of an owner run on coroutines. In the simulation nothing runs
+// beside the owner, and elsewhere the race detector finds such a use.
 type Owner struct {
-	goroutine atomic.Uint64 // 0: none
+	held atomic.Bool
 }
 
 // Acquire makes the caller the owner. It panics if there is an owner already.
 func (o *Owner) Acquire() {
-	if Enabled && !o.goroutine.CompareAndSwap(0, goroutineID()) {
+	if Enabled && o.held.Swap(true) {
 		panic("invariant: the state has an owner already")
 	}
 }
 
 // Release ends the ownership that Acquire began.
 func (o *Owner) Release() {
-	if Enabled && o.goroutine.Swap(0) == 0 {
-		panic("invariant: the state has no owner")
+	if Enabled && !o.held.Swap(false) {
+		panic("invariant: the state is released twice")
 	}
 }
 
-// Check panics unless the caller is the owner. A coroutine of iter.Pull passes while there is an owner, because the runtime
-// does not tell which goroutine has resumed it.
+// Check panics if the state has no owner.
 func (o *Owner) Check() {
-	if Enabled && o.goroutine.Load() != goroutineID() && (o.goroutine.Load() == 0 || !onCoroutine()) {
-		panic("invariant: the caller does not own the state")
+	if Enabled && !o.held.Load() {
+		panic("invariant: the state is used without its owner")
 	}
-}
-
-func onCoroutine() bool { return bytes.Contains(debug.Stack(), []byte("\ncreated by iter.Pull")) }
-
-// goroutineID reads the number in the first line of the caller's stack, "goroutine 17 [running]:".
-func goroutineID() (id uint64) {
-	var line [32]byte
-	for _, c := range line[len("goroutine "):runtime.Stack(line[:], false)] {
-		if c < '0' || c > '9' {
-			break
-		}
-		id = id*10 + uint64(c-'0')
-	}
-	return id
 }

@@ -44,7 +44,7 @@ func (s *Shard) Wall() int64 { return s.leaders.Wall() }
 // SetOwnerCheck takes the function behind CheckOwner. The engine calls it at its start.
 func (s *Shard) SetOwnerCheck(check func()) { s.checkOwner = check }
 
-// CheckOwner panics in builds tagged invariants if the caller neither runs nor holds the shard.
+// CheckOwner panics in builds tagged invariants if the shard is neither in a step nor held.
 func (s *Shard) CheckOwner() { s.checkOwner() }
 
 // SetHasReplicas says whether the shard has data of a cluster. Only then does a full log refuse messages.
