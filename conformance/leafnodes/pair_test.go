@@ -60,5 +60,6 @@ func startLeaf(t *testing.T, seat harness.Seat, name string, s settings, port st
 		remote = "url: \"nats://HUB\"\n" + remote
 	}
 	text := fmt.Sprintf("server_name: %s\nhttp: \"127.0.0.1:-1\"\nleafnodes {\n  reconnect: \"50ms\"\n  remotes: [ {\n%s\n} %s ]\n  %s\n}\n%s\n", name, remote, s.others, s.leafNodes, s.leaf)
-	return harness.Start(t, seat, "-c", harness.File(t, name, strings.ReplaceAll(text, "HUB", port)))
+	text = strings.NewReplacer("//HUB", "//"+port, "@HUB", "@"+port).Replace(text) // a random key may contain HUB
+	return harness.Start(t, seat, "-c", harness.File(t, name, text))
 }
