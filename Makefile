@@ -82,6 +82,8 @@ package: build ## build packages for Linux, with checksums, in bin/packages (ARC
 test suites quick vet lint: export CGO_ENABLED := 0
 test suites quick vet lint: export GOFLAGS += -trimpath
 
+# The analysers and the compiler make much garbage. Tests must not inherit these settings.
+FEW_COLLECTIONS := GOGC=400 GOMEMLIMIT=2GiB
 TEST := $(GO) test -vet=off -timeout 20m
 SUBMAKE := $(MAKE) --no-print-directory
 SIM := internal/testworld/sim
@@ -95,7 +97,7 @@ except = $$($(GO) list -e ./... | grep -vxF $(1:%=-e peregrine/%))
 # Many tests wait for servers. vet and staticcheck use the idle time.
 .PHONY: test
 test: format ## formatting, vet, staticcheck and all tests of all modules
-	@tools/beside 19 '$(SUBMAKE) vet lint' '$(SUBMAKE) suites'
+	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) vet lint' '$(SUBMAKE) suites'
 
 # The simulations have virtual time, so other work does not disturb them. The programs that conformance/ starts are compiled
 # before its tests, because a compiler would starve their servers.
@@ -103,7 +105,7 @@ test: format ## formatting, vet, staticcheck and all tests of all modules
 suites: ## all tests of all modules, without formatting, vet and staticcheck
 	tools/beside 0 '$(SUBMAKE) browser mosquitto' '$(TEST) $(call except,$(SIM))'
 	tools/beside 5 '$(TEST) -tags invariants ./$(SIM) ./raft $(TAGGED)' 'cd benchmarks && $(TEST) -count=1 ./...'
-	cd conformance && $(GO) build -buildvcs=false tool peregrine
+	cd conformance && $(FEW_COLLECTIONS) $(GO) build -buildvcs=false tool peregrine
 	GO=$(GO) conformance/run -vet=off -timeout 20m
 
 .PHONY: quick
