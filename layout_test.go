@@ -164,7 +164,6 @@ var edges = map[string]string{
 	"jetstream/internal/leader → jetstream/internal/queues":   "settings of queues, letters and their targets",
 	"jetstream/internal/meta → internal/parts/peers":          "strong reads need a feature level",
 	"jetstream/internal/meta → jetstream/internal/queues":     "checks the metadata of streams",
-	"jetstream/internal/queues → internal/parts/peers":        "older servers expect strong reads of some streams",
 	"jetstream/internal/queues → codec":                       "the headers of letters",
 	"jetstream/internal/queues → jetstream/api":               "configurations and errors",
 	"jetstream/internal/queues → jetstream/consumer":          "limits of keys; failed messages",

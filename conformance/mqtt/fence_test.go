@@ -106,6 +106,45 @@ func TestFormerConnectionsAreFenced(t *testing.T) {
 	})
 }
 
+// TestNoLateOnlineWithoutRetain is the same for devices that retain neither their state nor their will.
+func TestNoLateOnlineWithoutRetain(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, harness.ClusterOptions{Size: 3, Cuttable: true}, ", stream_replicas: 3")
+	x, former := c.server(0).plain(t, 5), c.server(2).plain(t, 4)
+	for i := range 3 {
+		c.server(i).plain(t, 5).awaitLevel(fmt.Sprint("first", i))
+	}
+	var devices [3]*client
+	for qos := range devices {
+		l := device(fmt.Sprint(qos), false)
+		l.will.retain = false
+		devices[qos] = former.insist(l)
+	}
+	stays, witness := former.insist(login{id: "stays"}), former.insist(login{}).sub("status/+", 0)
+	wills := x.clean("wills").sub("status/+", 0)
+	watchers := []*client{x.clean("direct").sub("status/+", 0), x.clean("clean").sub("status/+", 1), x.kept("kept").sub("status/+", 1)}
+
+	heal := c.Cut(2)
+	for qos, d := range devices {
+		d.send(d.publishPacket(msg{topic: fmt.Sprint("status/", qos), payload: "online", qos: qos, id: 1}))
+		witness.read()
+	}
+	for seen := map[string]bool{}; len(seen) < len(devices); {
+		seen[wills.read().text] = true
+	}
+	heal()
+	c.AwaitHealth(c.All()...)
+	heard(t, former.server, x.server)
+	stays.retain("status/end", 1, "end") // follows all that the server has held
+
+	want := map[string]string{"status/0": "offline", "status/1": "offline", "status/2": "offline"}
+	for i, w := range watchers {
+		if got := w.lastValues("status/end"); !maps.Equal(got, want) {
+			t.Errorf("subscriber %d ends with %v", i, got)
+		}
+	}
+}
+
 // awaitLevel waits until the server knows the feature level of its cluster, and so stores wills.
 func (x *stage) awaitLevel(id string) {
 	x.t.Helper()
@@ -128,8 +167,8 @@ func hasWillRecord(t *testing.T, nc *nats.Conn, id string) bool {
 	}
 }
 
-// TestBrokerAsksForStrongReads finds a stream of retained messages as nats-server or an earlier release has made it.
-func TestBrokerAsksForStrongReads(t *testing.T) {
+// TestBrokerLetsFencesExpire finds a stream of retained messages as nats-server has made it.
+func TestBrokerLetsFencesExpire(t *testing.T) {
 	t.Parallel()
 	x := run(t, harness.Peregrine, hubBlock+fmt.Sprintf(mqttBlock, "")).plain(t, 5)
 	nc := x.nats()
@@ -143,7 +182,7 @@ func TestBrokerAsksForStrongReads(t *testing.T) {
 		}
 	}
 	err := json.Unmarshal(must(nc.Request("$JS.API.STREAM.INFO.$MQTT_rmsgs", nil, patience)).Data, &info)
-	if got := info.Config; err != nil || got.Metadata["peregrine.reads"] != "strong" || got.Metadata["owner"] != "me" || !got.TTL {
+	if got := info.Config; err != nil || got.Metadata["owner"] != "me" || !got.TTL {
 		t.Errorf("got %+v and %v", got, err)
 	}
 }

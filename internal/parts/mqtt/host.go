@@ -182,8 +182,7 @@ func (p picker) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delive
 
 // late reports whether m follows a newer value of its client, see broker.Broker.Late. It runs on the loop of d.
 func (h *home) late(d *delivery.Dispatcher, m *delivery.Message) bool {
-	header := m.Header()
-	return message.Retain(header) && h.broker.Late(m.Subject, header, d.Loop.Now())
+	return h.broker.Late(m.Subject, m.Header(), d.Loop.Now())
 }
 
 // qosOf returns the highest QoS at which a message may be delivered. A message of another account has QoS 0, as in nats-server.

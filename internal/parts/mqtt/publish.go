@@ -174,7 +174,7 @@ func (c *Conn) tooLarge(f *codec.Frame) bool {
 func (c *Conn) frame(p *mqtt.Packet, subject, reply []byte, mark string) *codec.Frame {
 	s := c.scratch()
 	s.content = message.AppendHeader(s.content[:0], p, mark, unixMillis)
-	if p.Retain && c.rank != "" {
+	if c.rank != "" && c.link.Ranks(subject, p.Retain) {
 		s.content = message.WithRank(s.content, c.rank)
 		if c.limits.Payload >= 0 && len(s.content)+len(p.Payload) > c.limits.Payload { // the rank must not lower the limit
 			s.content = message.AppendHeader(s.content[:0], p, mark, unixMillis)

@@ -22,8 +22,7 @@ const (
 	LevelQueues Level = 2
 	// LevelWills adds the records of MQTT's wills.
 	LevelWills Level = 3
-	// LevelFences adds the records that fence the former connections of an MQTT client. From this level on, no stream has
-	// strong reads because of its name.
+	// LevelFences adds the records that fence the former connections of an MQTT client.
 	LevelFences Level = 4
 
 	// LevelLatest is the level of this program.
@@ -71,14 +70,6 @@ func (l *Levels) Require(level Level, feature string) error {
 		return fmt.Errorf("%s needs feature level %d on all servers, and this server does not know their levels yet", feature, level)
 	}
 	return fmt.Errorf("%s needs feature level %d on all servers: update or remove %s", feature, level, strings.Join(old, ", "))
-}
-
-// Lowest returns the lowest level of all members.
-func (l *Levels) Lowest() Level {
-	if l == nil {
-		return LevelLatest
-	}
-	return Level(l.lowest.Load())
 }
 
 // A MemberLevel is the level of one member.

@@ -202,6 +202,4 @@ func (d *directGet) send(header, payload []byte) {
 }
 
 // Linearizable reports whether only the leader answers the direct gets of a stream, after a quorum has confirmed it.
-func (st *Stream) Linearizable() bool {
-	return queues.StrongReads(st.handle.Config(), st.shard.config.Env.Levels)
-}
+func (st *Stream) Linearizable() bool { return queues.StrongReads(st.handle.Config()) }

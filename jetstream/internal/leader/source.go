@@ -207,7 +207,7 @@ func (src *Source) afterChange() {
 func (src *Source) originIsStrong() bool {
 	s := src.stream
 	origin := s.set.shared.Streams.Stream(s.handle.Account, src.config.Name)
-	return origin != nil && queues.StrongReads(origin, s.env.Levels)
+	return origin != nil && queues.StrongReads(origin)
 }
 
 // unsaved reports whether the link differs from the stored position.

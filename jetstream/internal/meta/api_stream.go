@@ -33,7 +33,7 @@ func (a *Account) checkMetadata(cfg *api.StreamConfig) *api.Error {
 	if err := queues.CheckStream(cfg); err != nil {
 		return err
 	}
-	if cfg.Metadata[queues.Reads] != "" && !queues.StrongByName(cfg, a.m.env.Levels) {
+	if queues.StrongReads(cfg) && !queues.AlwaysStrong(cfg) {
 		if err := a.m.env.Levels.Require(peers.LevelQueues, queues.Reads); err != nil {
 			return api.ErrStreamInvalidConfig.WithError(err)
 		}

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/sublist"
@@ -22,9 +21,9 @@ const (
 
 	ownPrefix  = "peregrine."
 	mqttPrefix = "peregrine.mqtt." // keys of the MQTT broker
-	// mqttLayout marks the streams of sessions in all releases. It implies strong reads, because the broker of a leaf node
-	// may be older than the feature level tells.
-	mqttLayout = mqttPrefix + "layout"
+
+	mqttLayout   = mqttPrefix + "layout" // marks the streams of sessions
+	mqttRetained = "$MQTT.rmsgs.>"       // the subjects of retained messages, whose stream nats-server may have made
 )
 
 // keyLimitsMax bounds the entries of max_ack_pending_per_subject. Each message is compared with all of them.
@@ -197,14 +196,12 @@ func CheckStream(c *api.StreamConfig) *api.Error {
 }
 
 // StrongReads reports whether only the leader answers the direct gets of a stream, after a quorum has confirmed it.
-func StrongReads(c *api.StreamConfig, levels *peers.Levels) bool {
-	return c.Metadata[Reads] == "strong" || c.Metadata[mqttLayout] != "" || StrongByName(c, levels)
-}
+func StrongReads(c *api.StreamConfig) bool { return c.Metadata[Reads] == "strong" || AlwaysStrong(c) }
 
-// StrongByName reports whether a stream has strong reads for the sake of an older server. The MQTT brokers of releases below
-// peers.LevelFences expect them of each stream with this prefix. Later brokers add the metadata before their first read.
-func StrongByName(c *api.StreamConfig, levels *peers.Levels) bool {
-	return !levels.AllHave(peers.LevelFences) && strings.HasPrefix(c.Name, "$MQTT_")
+// AlwaysStrong reports whether a stream has one of the stored formats of MQTT. All releases read these strongly without the
+// setting, and their brokers rely on that, also those of leaf nodes, whose release no feature level tells.
+func AlwaysStrong(c *api.StreamConfig) bool {
+	return c.Metadata[mqttLayout] != "" || len(c.Subjects) > 0 && c.Subjects[0] == mqttRetained
 }
 
 // UnknownOfConsumer returns the keys with Peregrine's prefix that have no effect on a consumer, in order.

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/sublist"
@@ -21,19 +20,16 @@ func TestKeysOfTheShortForm(t *testing.T) {
 }
 
 func TestStrongReads(t *testing.T) {
-	f := func(name string, metadata map[string]string, lowest peers.Level, want bool) {
+	f := func(c api.StreamConfig, want bool) {
 		t.Helper()
-		levels := new(peers.Levels)
-		levels.SetMembers([]peers.MemberLevel{{Level: peers.LevelLatest}, {Level: lowest}})
-		if got := StrongReads(&api.StreamConfig{Name: name, Metadata: metadata}, levels); got != want {
+		if got := StrongReads(&c); got != want {
 			t.Errorf("got %t", got)
 		}
 	}
-	f("S", nil, peers.LevelWills, false)
-	f("$MQTT_rmsgs", nil, peers.LevelWills, true)
-	f("$MQTT_rmsgs", nil, peers.LevelFences, false)
-	f("S", map[string]string{Reads: "strong"}, peers.LevelFences, true)
-	f("S", map[string]string{"peregrine.mqtt.layout": "1"}, peers.LevelFences, true)
+	f(api.StreamConfig{Name: "$MQTT_own", Subjects: []string{"own"}}, false)
+	f(api.StreamConfig{Metadata: map[string]string{Reads: "strong"}}, true)
+	f(api.StreamConfig{Metadata: map[string]string{"peregrine.mqtt.layout": "1"}}, true)
+	f(api.StreamConfig{Subjects: []string{"$MQTT.rmsgs.>"}}, true)
 }
 
 // The rules of consumers rely on what Parse accepts, and an error is short for any input.

@@ -24,6 +24,12 @@ const (
 	entryFence    = "fence."
 )
 
+// Ranks reports whether a message of l gets a rank, and is fenced. Beside retained messages, those on the topic of the will
+// describe a state. subject is the one before mappings. The goroutine of the connection may call Ranks.
+func (l *Link) Ranks(subject []byte, retain bool) bool {
+	return retain || l.Will != nil && l.Will.Subject == string(subject)
+}
+
 // oust fences the tenures of a client id that have a lower rank than t. This broker's own writes are in order without a fence.
 func (b *Broker) oust(t *tenure) {
 	open, failure := 0, error(nil)

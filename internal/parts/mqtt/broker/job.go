@@ -37,7 +37,7 @@ type Job struct {
 
 	waits   int     // writes and other work that the answer waits for
 	holders int     // entries in memory that refer to Message
-	tenure  *tenure // of a message with RETAIN; nil: none
+	tenure  *tenure // of a fenced message, see Link.Ranks; nil: none
 	err     error
 	done    func(error) // of a job that the broker has made itself, in place of Host.Finished
 }

@@ -37,7 +37,7 @@ type Resumed struct {
 	Subscriptions []Subscription
 	Received      IDSet  // QoS 2 messages without a PUBREL
 	Unrecorded    bool   // the will has no record yet, so a crash would lose it
-	Rank          string // for the messages with RETAIN, see message.WithRank; "": former connections may not be fenced
+	Rank          string // see Link.Ranks and message.WithRank; "": former connections may not be fenced
 }
 
 // Forever is the expiry interval of a session that does not expire.

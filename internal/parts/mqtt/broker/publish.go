@@ -33,6 +33,9 @@ type fanOut struct {
 func (b *Broker) Publish(j *Job) {
 	b.begin(j)
 	b.fan.job = j
+	if l := j.Link; l != nil && l.Will != nil && l.tenure != nil && message.HasRank(j.Message.Header) {
+		j.tenure = l.tenure
+	}
 	if j.Link != nil && b.outdated() {
 		b.whenCurrent(func(err error) { b.match(j, err) })
 		return

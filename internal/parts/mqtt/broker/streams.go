@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -22,7 +21,7 @@ const (
 	idLength      = 8
 )
 
-// All three streams have this metadata, because an outdated answer would lose or repeat a message.
+// New streams have this metadata, because an outdated answer would lose or repeat a message.
 const readsKey, strongReads = "peregrine.reads", "strong"
 
 const (
@@ -297,14 +296,8 @@ func (kind *streamKind) republish(id string) *api.Republish {
 	return &api.Republish{Source: prefix + kind.token + "." + kind.source, Destination: prefix + kind.republished + ".{{wildcard(1)}}"}
 }
 
-// update changes some settings of a stream, and keeps all others. A server with links also asks for strong reads, which the
-// streams of earlier releases and of nats-server lack.
+// update changes some settings of a stream, and keeps all others.
 func (b *Broker) update(info *streamInfo, changes map[string]any, then func(*streamInfo)) {
-	if b.settings.Linked && info.Config.Metadata[readsKey] != strongReads {
-		metadata := map[string]string{}
-		maps.Copy(metadata, info.Config.Metadata)
-		metadata[readsKey], changes["metadata"] = strongReads, metadata
-	}
 	if len(changes) == 0 {
 		then(info)
 		return

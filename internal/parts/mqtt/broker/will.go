@@ -47,7 +47,7 @@ type willState struct {
 	will   *Will   // nil in the phase noWill
 	link   *Link   // that has brought it, or has replaced it; nil: it is from a record
 	owner  *owner  // nil: this broker
-	tenure *tenure // of a retained will without its connection; nil: none yet
+	tenure *tenure // of a will without its connection; nil: none yet
 	seq    uint64  // of the last record
 
 	at      int64 // when a waiting will is due
@@ -255,7 +255,7 @@ func (b *Broker) willWritten(s *session, w *willState, rec *record, link *Link, 
 		w.exists, w.failed, w.recorded = rec.Will != nil, false, rec.Will != nil && w.link == link
 		switch {
 		case !fence || w.ousting:
-		case w.link == nil && w.will.Retain && (w.tenure == nil || w.tenure.fenced):
+		case w.link == nil && (w.tenure == nil || w.tenure.fenced):
 			// Only now is it certain that the former owner does not publish the will, which a fence would suppress.
 			w.tenure, w.ousting = b.beginTenure(s.key, nil), true
 		case b.now.Nanos-sent < int64(w.lease):
@@ -297,8 +297,8 @@ func (b *Broker) sendWill(s *session, w *willState) {
 	b.begin(j)
 	var ok bool
 	if j.Message, ok = b.host.WillMessage(will, b.streams.messages.id); ok {
+		j.tenure, j.Message.Header = l.tenure, message.WithRank(j.Message.Header, b.rankOf(l.tenure))
 		if will.Retain {
-			j.Message.Header = message.WithRank(j.Message.Header, b.rankOf(l.tenure))
 			b.retain(j, l)
 		}
 		if will.QoS > 0 {

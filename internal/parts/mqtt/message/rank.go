@@ -22,6 +22,9 @@ func WithRank(header []byte, rank string) []byte {
 	return codec.AppendHeaderEnd(appendLine(header[:len(header)-len("\r\n")], keyRank, rank))
 }
 
+// HasRank reports whether a header block has a rank.
+func HasRank(header []byte) bool { return !plain(header) && codec.HeaderGet(header, keyRank) != nil }
+
 // Ranks remembers the highest rank with which each client has lately published to each subject. Any goroutine may use it.
 type Ranks struct {
 	mu           sync.Mutex // guards the rest

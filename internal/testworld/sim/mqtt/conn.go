@@ -186,8 +186,10 @@ func (c *conn) publish(p *mqtt.Packet, answer mqtt.Type) {
 		kept = s.broker.KeptMark()
 	}
 	j := &broker.Job{Link: &c.link, Answer: answer, ID: p.ID, Message: s.compose(p, kept), QoS: p.QoS, Retains: p.Retain}
-	if p.Retain {
+	if c.link.Ranks(j.Message.Subject, p.Retain) {
 		j.Message.Header = message.WithRank(j.Message.Header, c.rank)
+	}
+	if p.Retain {
 		s.retaining++
 		s.post(func() { s.broker.Retain(j) })
 	}
