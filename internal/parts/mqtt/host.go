@@ -173,7 +173,7 @@ type picker struct{ *home }
 
 // Receive implements delivery.Receiver.
 func (p picker) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription) bool {
-	if m.TraceOnly() || p.late(d, m) {
+	if m.TraceOnly() || message.MayHaveRank(m.HeaderLen) && p.late(d, m) {
 		return false
 	}
 	qos := qosOf(m)

@@ -182,15 +182,26 @@ func (c *Conn) frame(p *mqtt.Packet, subject, reply []byte, mark string) *codec.
 	}
 	header := len(s.content)
 	s.content = append(s.content, p.Payload...)
-	s.sizes = codec.AppendUint(s.sizes[:0], uint64(header))
+	s.sizes = appendSize(s.sizes[:0], uint(header))
 	split := len(s.sizes)
-	s.sizes = codec.AppendUint(s.sizes, uint64(len(s.content)))
+	s.sizes = appendSize(s.sizes, uint(len(s.content)))
 	f := &s.frame
 	f.Op, f.Subject, f.Reply, f.Payload, f.Size, f.HeaderLen = codec.OpHPub, subject, nil, s.content, len(s.content), header
 	if f.HdrToken, f.SizeToken = s.sizes[:split], s.sizes[split:]; len(reply) > 0 {
 		f.Reply = reply
 	}
 	return f
+}
+
+// appendSize is codec.AppendUint with a shortcut for the usual sizes of headers and messages.
+func appendSize(dst []byte, n uint) []byte {
+	switch {
+	case n < 10 || n >= 1000:
+		return codec.AppendUint(dst, uint64(n))
+	case n < 100:
+		return append(dst, byte('0'+n/10), byte('0'+n%10))
+	}
+	return append(dst, byte('0'+n/100), byte('0'+n/10%10), byte('0'+n%10))
 }
 
 // pass gives a message that the client may publish to its receivers and to the broker.

@@ -41,7 +41,7 @@ func (f *filter) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *deliv
 	if o.QoS > 0 {
 		qos = qosOf(m)
 	}
-	if c.home.late(d, m) {
+	if message.MayHaveRank(m.HeaderLen) && c.home.late(d, m) {
 		return true // no other member of a group may get it instead
 	}
 	if c.recent.active.Load() {

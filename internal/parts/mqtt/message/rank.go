@@ -22,6 +22,9 @@ func WithRank(header []byte, rank string) []byte {
 	return codec.AppendHeaderEnd(appendLine(header[:len(header)-len("\r\n")], keyRank, rank))
 }
 
+// MayHaveRank reports whether a header block of this size has room for a rank. It saves most messages the search.
+func MayHaveRank(size int) bool { return size > plainSize }
+
 // HasRank reports whether a header block has a rank.
 func HasRank(header []byte) bool { return !plain(header) && codec.HeaderGet(header, keyRank) != nil }
 
