@@ -129,7 +129,7 @@ func (m *member) whyClosed(s *assignment.Stream) string {
 	return "stream not found"
 }
 
-// replaces reports whether a stream still has a member in a former data directory of this server.
+// replaces reports whether a stream still has a replica in a former data directory of this server.
 func (m *member) replaces(s *assignment.Stream) bool {
 	view := m.node.View()
 	self := view.Server(view.Self())

@@ -16,8 +16,8 @@
 //	transfer  jobs beside all of these: snapshots and restores
 //	reads     the readers: messages from disk
 //
-// In a cluster, cluster.go adds the identity of the data directory (founding), the frames of other servers (fabric),
-// the meta group (metagroup), requests for other servers (forward) and snapshots (catchup).
+// In a cluster, cluster.go adds the identity of the data directory (bootstrap), the frames of other servers (fabric),
+// the meta group (metagroup), the local replicas (lifecycle), requests for other servers (forward) and snapshots (catchup).
 //
 // Any goroutine may use the other packages. port has the messaging core and the runtime, directory the
 // handles of accounts and streams, endpoint the table of the API, call one request, health the errors

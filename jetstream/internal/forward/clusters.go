@@ -41,7 +41,7 @@ func (r *Router) nearest() []string {
 	return append([]string{own}, others...)
 }
 
-// withAlternates returns the body of an answer. The info of a stream with mirrors gets the member "alternates".
+// withAlternates returns the body of an answer. The info of a stream with mirrors gets the field "alternates".
 func (q *request) withAlternates(answer *message) []byte {
 	if answer.outcome != call.Succeeded || !strings.HasPrefix(q.Subject, "$JS.API.STREAM.INFO.") {
 		return answer.Body

@@ -30,8 +30,8 @@
 //
 //	no leader for leaderTime                     10008
 //	a line gets no answer for answerTime         10008; as long as answers come, its requests wait for their turn
-//	a consumer of a later version                a stopped member answers, at once if all members are stopped
-//	all members of the stream are down           10118, or 10119 for a request about a consumer
+//	a consumer of a later version                a stopped replica answers, at once if all replicas are stopped
+//	all replicas of the stream are down           10118, or 10119 for a request about a consumer
 //	the leadership ends before the answer        reads and changes of streams are sent again, others get 10008
 //	a leader gives no part of a list             the list names its streams as missing
 //	too many pending requests                    their clients are not read

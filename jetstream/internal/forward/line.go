@@ -172,7 +172,7 @@ func (l *line) leader() peers.ServerID {
 		case s == nil || s.Restoring || s.Unsupported != "":
 		case s.Group != 0:
 			server = view.Leader(s.ID)
-		case !view.Offline(s): // the only member also knows why it does not serve the stream
+		case !view.Offline(s): // the only replica also knows why it does not serve the stream
 			server = s.Assigned[0].Replica.Server()
 		}
 	}
@@ -223,8 +223,8 @@ func (r *Router) mayReturn(s *assignment.Stream) bool {
 	return r.now-r.linkedAt < offlineTime || slices.ContainsFunc(s.Servers(), r.reaches)
 }
 
-// askStopped sends the request to a member that is stopped by a consumer of a later version, unless another member may
-// still take the stream over. Each attempt goes to the next such member, because only one of them can delete the consumer.
+// askStopped sends the request to a replica that is stopped by a consumer of a later version, unless another replica may
+// still take the stream over. Each attempt goes to the next such replica, because only one of them can delete the consumer.
 func (q *request) askStopped(s *assignment.Stream) bool {
 	r := q.line.router
 	servers, _, all := r.view.Stopped(s)

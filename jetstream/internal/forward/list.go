@@ -65,7 +65,7 @@ func (q *request) continueList() {
 	}
 }
 
-// mayHaveLeader reports whether a stream still exists, a majority of its members is up, and one of them can serve it.
+// mayHaveLeader reports whether a stream still exists, a majority of its replicas is up, and one of them can serve it.
 func (r *Router) mayHaveLeader(s *assignment.Stream) bool {
 	up := 0
 	for _, m := range s.Assigned {

@@ -61,7 +61,7 @@ const (
 	// offlineTime lets a server that has just started connect to its peers before it reports a stream as offline.
 	// A stream whose servers have been gone for longer is reported at once.
 	offlineTime = 500 * time.Millisecond
-	// unsupportedTime lets a server of a later version take over a stream that some members cannot serve.
+	// unsupportedTime lets a server of a later version take over a stream that some replicas cannot serve.
 	unsupportedTime = 3 * time.Second
 	// formerTime is the time that a former leader has for its last answers.
 	formerTime = time.Second

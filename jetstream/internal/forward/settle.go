@@ -79,7 +79,7 @@ func (r *Router) settled(s settling) bool {
 // ackPattern returns a pattern to which only the leader of a stream subscribes, after its subscription to pull requests.
 func ackPattern(stream string) string { return "$JS.ACK." + stream + ".*.*.*.*.*.*" }
 
-// pullPattern returns a pattern to which all members of a stream subscribe.
+// pullPattern returns a pattern to which all replicas of a stream subscribe.
 func pullPattern(stream string) string { return "$JS.API.CONSUMER.MSG.NEXT." + stream + ".*" }
 
 // exactPlace is a place that can tell a subscription from a wider one, such as a client's subscription to ">".

@@ -9,8 +9,8 @@ import (
 	"peregrine/jetstream/internal/port"
 )
 
-// A leader that loses its quorum says so once, and a leader that dies says nothing. So the remaining members report a
-// stream for as long as it has no leader. Among members that reach each other, only the first one does.
+// A leader that loses its quorum says so once, and a leader that dies says nothing. So the remaining replicas report a
+// stream for as long as it has no leader. Among replicas that reach each other, only the first one does.
 
 // quorumCheck is the time between two checks. A stream is reported at its third check without a leader, and then at
 // every second one. So its advisories are at least 10 s apart, as in nats-server.

@@ -81,7 +81,7 @@ func (a *Account) answerUnsupported(r *Request, name string) bool {
 	return true
 }
 
-// Unsupported is host.Stream.Unsupported for the local member of a stream, which need not exist. Any goroutine may call it.
+// Unsupported is lifecycle.Unsupported for the local replica of a stream, which need not exist. Any goroutine may call it.
 func Unsupported(a *directory.Account, stream string) *replica.Stored {
 	if handle := a.Stream([]byte(stream)); handle != nil {
 		return lifecycle.Unsupported(host.Of(handle))

@@ -14,5 +14,5 @@
 // # Format
 //
 // An entry is the byte EntryVersion followed by JSON. An asset whose entry has a later version or
-// unknown members is offline, and its data stays unchanged.
+// unknown fields is offline, and its data stays unchanged.
 package replica

@@ -56,7 +56,7 @@ func encode(entry any) []byte {
 }
 
 // ReadStream decodes the entry of a stream. unsupported is the reason why this version cannot serve
-// the stream, or empty. With such a reason, e has the members that this version understands.
+// the stream, or empty. With such a reason, e has the fields that this version understands.
 func ReadStream(b []byte) (e *StreamEntry, unsupported string, err error) {
 	e = new(StreamEntry)
 	if readKnown(b, e) {
@@ -82,13 +82,13 @@ func ReadConsumer(b []byte) (e *ConsumerEntry, unsupported string, err error) {
 	return e, unsupported, err
 }
 
-// readKnown decodes an entry of this version that has no unknown members. That is the usual case,
+// readKnown decodes an entry of this version that has no unknown fields. That is the usual case,
 // and a start reads many entries. If readKnown returns false, readUnknown finds the reason.
 func readKnown(b []byte, entry any) bool {
 	return len(b) > 0 && b[0] == EntryVersion && api.Decode(b[1:], entry, true) == nil
 }
 
-// readUnknown decodes the configuration of an entry into config, and its other members into entry.
+// readUnknown decodes the configuration of an entry into config, and its other fields into entry.
 func readUnknown[C api.StreamConfig | api.ConsumerConfig](b []byte, entry any, config *C) (unsupported string, err error) {
 	if len(b) == 0 {
 		return "", errors.New("nothing tells what it is")
