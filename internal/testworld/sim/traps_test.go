@@ -59,7 +59,7 @@ var trapEdits = []edit{
 	{"jetstream/internal/lifecycle/growth.go", "reportSettled() {\n", `reportSettled() {
 		if a := r.wanted; trap(11) && r.changing() {
 			r.change.ForceSettled(a)
-			r.report(func(e assignment.ReplicaEvents) { e.Settled(a.Revision) })
+			r.step(changeCommitted{a.Revision}, nil)
 		}
 		`},
 	{"jetstream/internal/growth/change.go", "func leaves(", "func (c *Change) ForceSettled(a *assignment.Stream) { if trap(11) { c.settled = a } }\nfunc leaves("},
