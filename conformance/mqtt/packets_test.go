@@ -193,11 +193,13 @@ var _ = add(
 	}},
 	script{name: "packets in pieces", play: func(x *stage) {
 		c := x.dial()
-		all := append(append(c.connectPacket(login{id: "a"}), c.subscribePacket(1, nil, "~/a", 0)...), pingReq...)
+		all := append(append(c.connectPacket(login{id: "a"}), c.subscribePacket(1, nil, "~/a", 0)...), pingReq[0])
 		for i := range all {
 			c.send(all[i : i+1])
 		}
-		c.expect("CONNACK 00", "SUBACK 00", "PINGRESP")
+		c.expect("CONNACK 00", "SUBACK 00")
+		c.send(pingReq[1:]) // only now, because the standard lets a PINGRESP overtake a SUBACK
+		c.expect("PINGRESP")
 		for _, size := range []int{0, 100, 127, 128, 16383, 16384, 70_000, 600_000} {
 			payload := strings.Repeat("x", size)
 			whole := c.publishPacket(msg{topic: "~/a", payload: payload})
