@@ -111,7 +111,7 @@ suites: ## all tests of all modules, without formatting, vet and staticcheck
 .PHONY: quick
 quick: format ## a first check: formatting, vet, the fast packages, eight simulated runs, a stock client against the program
 	$(GO) vet ./...
-	$(TEST) -short $(call except,$(SLOW))
+	$(TEST) $(call except,$(SLOW))
 	$(TEST) -tags invariants -run 'TestSeeds$$' ./$(SIM) -servers 1,3 -runs 8
 	cd conformance && $(TEST) -count=1 ./smoke
 
