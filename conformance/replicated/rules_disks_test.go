@@ -120,10 +120,13 @@ var diskRules = []clusterRule{
 			p.shows(i, "/jsz", "3", "meta_cluster.cluster_size")
 		}
 		w.Stop(2)
+		w.Start(2) // the first heartbeat of a run tells the peers where the log ends
+		w.AwaitHealth(w.All()...)
+		w.Stop(2)
 		p.spoil(w.Dir(2)+"/jetstream/log/seg-*", truncated)
 		w.Start(2)
-		w.AwaitHealth(w.All()...)
 		w.Servers[2].Await("JetStream restarts")
+		w.AwaitHealth(w.All()...)
 		p.equal("2", p.via(0).publish("a", "").Seq)
 	}},
 	{"a server on the wrong volume waits for the right one", func(t *testing.T) {
