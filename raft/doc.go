@@ -52,7 +52,7 @@
 // An answer without an entry also waits for Replica.Confirm if it must be linearizable, unless it has a Witness. A turn that exceeds
 // EntryBytesMax proposes a run of entries. A new leader may cut that run, so a follower applies only complete runs,
 // drops an open run when Entry.Term changes, and begins no checkpoint within a run. Replica.ProposeLazily lets an entry
-// share the frame and the syncs of the next one.
+// share the frame and the syncs of the next one, and Replica.MarkUnread saves the frames that tell its commit.
 //
 // Following. Machine.Apply gets each committed entry once, in order. A former leader does not get its own entries again.
 // If they were overwritten, it gets Machine.Reload.

@@ -10,7 +10,9 @@ import (
 
 // A leaderState is the state of one leadership.
 type leaderState struct {
-	skipped int // ticks since the last one, see tickDue
+	skipped int  // ticks since the last one, see tickDue
+	ticking bool // the library handles a tick now
+	unread  unread
 
 	followers []follower // all other members
 	trimmed   Index      // see Status.Trimmed
@@ -47,6 +49,8 @@ type follower struct {
 	match         Index             // a copy from the library
 	state         tracker.StateType // a copy from the library
 	commit        Index             // the commit index that it has reported; 0 makes the leader ask
+	told          Index             // the commit index in the last append to it
+	tickMatch     Index             // match at the last tick
 	reads         uint64            // the highest count of reads in its answers to beats
 	absent        bool              // its server does not run it
 	wantsSnapshot bool              // Machine.SendSnapshot is due
@@ -162,8 +166,14 @@ func (r *Replica) tick() {
 	}
 	ls.asked = ls.confirmed // asks again, because a change of members can leave the library's question open
 	r.keepQuorum()
-	if !r.do((*etcd.RawNode).Tick) || r.lead == nil {
+	ls.ticking = true
+	running := r.do((*etcd.RawNode).Tick)
+	ls.ticking = false
+	if !running || r.lead == nil {
 		return
+	}
+	for i := range ls.followers {
+		ls.followers[i].tickMatch = ls.followers[i].match
 	}
 	r.watchTransfer()
 	// A snapshot waits for the commit of the leader's state, and that commit may wait for the snapshot's receiver.

@@ -201,7 +201,7 @@ func (r *Replica) send(m *pb.Message) {
 	case kindAppendAnswer, kindBeatAnswer:
 		b.commit = r.commit
 	case kindBeat:
-		if r.spares(r.lead.follower(b.to)) {
+		if f := r.lead.follower(b.to); r.spares(f) || r.omitsBeat(f) {
 			return
 		}
 		b.logTerm, b.index = r.window.term(b.commit), r.commit
@@ -213,6 +213,12 @@ func (r *Replica) send(m *pb.Message) {
 		// tick asks for it if no entry follows, and the append after the answer to that tick repairs losses.
 		f := r.lead.follower(b.to)
 		b.flag = len(b.entries) == 0 && !r.shard.repairing && f != nil && f.state == tracker.StateReplicate
+		if b.flag && r.omitsCommit(f, b.commit) {
+			return
+		}
+		if f != nil {
+			f.told = min(b.commit, b.index+Index(len(b.entries)))
+		}
 		b.extra = uint64(r.floor)
 		for len(b.entries) > appendEntriesMax {
 			first := b

@@ -18,6 +18,7 @@ type leadership struct {
 	mark     Mark   // number of captured records
 	safe     Mark
 	stored   Mark       // of the newest record that belongs to no consumer
+	notable  Mark       // of the newest record that is more than a message, see markUnread
 	inFlight []proposal // not committed, oldest first
 }
 
@@ -79,6 +80,9 @@ func (c *groupContent) capture(owner uint64, kind uint8, head, body []byte) {
 	g.stream.shard.groups.captured += len(head) + len(body)
 	if owner == 0 {
 		g.stored = g.mark
+	}
+	if owner != 0 || kind != store.LogMessage && kind != recordID {
+		g.notable = g.mark
 	}
 }
 
@@ -147,6 +151,7 @@ func (g *Group) propose() {
 	if g.flags&entryErases != 0 {
 		g.noteErasure()
 	}
+	g.markUnread()
 	g.content.reach = Reach{Term: g.term, Index: index}
 	g.inFlight = append(g.inFlight, proposal{index, g.mark, !lazy})
 	if lazy {

@@ -79,3 +79,16 @@ func (g *Group) watchLingering() {
 
 // lingers reports whether all records that the log has not taken may wait.
 func (s *Shard) lingers() bool { return s.groups.lingers == s.mark && s.mark > s.handed }
+
+// leaderReader is a GroupApp that knows where its messages are read.
+type leaderReader interface {
+	// ReadsOnlyAtLeader reports that followers answer no request for messages.
+	ReadsOnlyAtLeader() bool
+}
+
+// markUnread lets followers apply the newest entry late, if it has only messages and followers serve none.
+func (g *Group) markUnread() {
+	if app, ok := g.app.(leaderReader); ok && g.notable <= g.safe && app.ReadsOnlyAtLeader() {
+		g.raft.MarkUnread()
+	}
+}

@@ -168,6 +168,15 @@ func (r *Replica) Awaited() engine.Mark {
 	return engine.Mark(r.lane.Needed())
 }
 
+// ReadsOnlyAtLeader lets the engine tell followers late that messages are committed.
+func (r *Replica) ReadsOnlyAtLeader() bool {
+	if r.log == nil {
+		return false
+	}
+	config := r.stream.Handle().Config()
+	return !config.AllowDirect && !config.MirrorDirect
+}
+
 // Proceed implements engine.GroupApp.
 func (r *Replica) Proceed() { r.shard.Engine().Ring() }
 

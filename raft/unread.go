@@ -1,0 +1,35 @@
+package raft
+
+import "go.etcd.io/raft/v3/tracker"
+
+// When messages come alone, telling followers the commit index takes a third of all frames, and each frame wakes its
+// receiver. If nobody reads an entry on the followers, they learn of its commit with the next entry or within two ticks.
+// This is only a loss of messages, so it changes no guarantee.
+
+// unread is the newest run of such entries: those after from, up to to.
+type unread struct{ from, to Index }
+
+// MarkUnread reports that nobody waits for followers to apply the newest proposal.
+func (r *Replica) MarkUnread() {
+	if r.lead == nil {
+		return
+	}
+	u := &r.lead.unread
+	if u.to+1 < r.tip.index {
+		u.from = r.tip.index - 1
+	}
+	u.to = r.tip.index
+}
+
+// omitsCommit reports whether a commit index has no news for a follower but unread entries.
+func (r *Replica) omitsCommit(f *follower, commit Index) bool {
+	u := r.lead.unread
+	return u.from <= f.told && commit <= u.to
+}
+
+// omitsBeat reports whether a tick has nothing to ask a follower: it has confirmed the last entry since the tick before.
+func (r *Replica) omitsBeat(f *follower) bool {
+	ls := r.lead
+	return f != nil && ls.ticking && f.state == tracker.StateReplicate && f.match > f.tickMatch && f.match == r.window.last() &&
+		f.commit != 0 && ls.confirmed == r.round && r.omitsCommit(f, f.match)
+}
