@@ -76,7 +76,7 @@ func (l *Loop) Received(fd, n int, err error) {
 	case n > 0:
 		l.current = c
 		l.polling.asked(c.id, n, l.turnAt)
-		l.relaying.read(c)
+		l.relaying.read(c, l.turnAt)
 		c.read(n)
 		l.relaying.passed = l.turn.quiet() && l.turn.output > 0 && !c.dirty
 	}

@@ -23,6 +23,8 @@ import (
 const (
 	// relayTime is enough for the work of both clients, if they use a stock library.
 	relayTime = 250 * time.Microsecond
+	// A pair that pauses for relayPause has time, and polls would double the cost of its messages.
+	relayPause = 2 * relayTime
 	// A poll that takes relayLate has lost its processor. If that happens twice within lateApart
 	// polls, the rest after it doubles, from lateRestMin up to lateRestMax messages.
 	relayLate   = 3 * relayTime
@@ -35,6 +37,7 @@ const (
 type relaying struct {
 	peers  [2]peer // the connections that were read last, newest first
 	row    int     // reads in a row that fit a pair, at most pollRow
+	readAt int64   // loop time of the last read
 	passed bool    // the last read had a small message for another client, and no poll has followed
 
 	rest      int // polls that are still left out because one has lost its processor
@@ -50,7 +53,11 @@ type peer struct {
 }
 
 // read records a read from c, before the handler runs.
-func (r *relaying) read(c *Conn) {
+func (r *relaying) read(c *Conn, now int64) {
+	if now-r.readAt > int64(relayPause) {
+		r.row = 0
+	}
+	r.readAt = now
 	p := &r.peers[0]
 	if p.id != c.id {
 		*p, r.peers[1] = r.peers[1], *p

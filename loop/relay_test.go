@@ -18,7 +18,7 @@ func TestPollsOnlyForPairs(t *testing.T) {
 			if c.id = uint64(1 + i%clients); hear {
 				c.outMsgs.Add(1)
 			}
-			r.read(c)
+			r.read(c, 0)
 			if r.passed = true; r.due() {
 				polls++
 				r.endedAfter(took(i), took(i) != relayTime)
@@ -69,5 +69,20 @@ func TestPollAfterPassingOn(t *testing.T) {
 	}
 	if on, off, oneWay := looks(false, true), looks(true, true), looks(false, false); on != 19-pollRow || off+oneWay != 0 {
 		t.Errorf("%d looks, %d without polling, %d without answers", on, off, oneWay)
+	}
+}
+
+func TestNoPollForAPairThatPauses(t *testing.T) {
+	for pause, want := range map[time.Duration]bool{relayPause: true, 2 * relayPause: false} {
+		var r relaying
+		pair := [2]*Conn{{id: 1}, {id: 2}}
+		for i := range 20 {
+			r.read(pair[i%2], int64(i/2)*int64(pause))
+			pair[1-i%2].outMsgs.Add(1)
+		}
+		r.passed = true
+		if got := r.due(); got != want {
+			t.Errorf("with pauses of %v, the loop polls: %v", pause, got)
+		}
 	}
 }
