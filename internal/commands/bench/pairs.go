@@ -260,7 +260,7 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 	}
 	defer func() { p.stop() }()
 	p.Dir, p.data = st.dir, st.data
-	if s.pinned { // after the start, because a server inherits the generator's CPUs
+	if s.pinned && c.Peregrine { // after the start, because a server inherits the generator's CPUs
 		defer pinSelf(place.allowed)
 		if err := pinSelf([]int{place.clients}); err != nil {
 			return Result{}, err

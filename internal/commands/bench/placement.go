@@ -24,7 +24,7 @@ func placeApart(serverCPUs []int) (placement, error) {
 	for _, cpu := range slices.Backward(allowed) {
 		if cpu != p.server {
 			p.clients = cpu
-			p.note = fmt.Sprintf("Peregrine with --loops 1 --pin-cpus %d --busy-poll always, nats-server with all its threads on CPU %[1]d, clients on CPU %d",
+			p.note = fmt.Sprintf("Peregrine with --loops 1 --pin-cpus %d --busy-poll always, and its clients on CPU %d; nats-server and its clients on all CPUs",
 				p.server, p.clients)
 			return p, nil
 		}
@@ -33,12 +33,10 @@ func placeApart(serverCPUs []int) (placement, error) {
 }
 
 // pin puts Peregrine's only loop on the server's CPU and makes it poll. nats-server has no
-// such flags, so its whole process gets that CPU.
+// such flags, and is fastest where the system places it.
 func (p placement) pin(c Command) Command {
 	if c.Peregrine {
 		c.Args = slices.Concat(c.Args, []string{"--loops", "1", "--pin-cpus", strconv.Itoa(p.server), "--busy-poll", "always"})
-	} else {
-		c.CPUs = []int{p.server}
 	}
 	return c
 }

@@ -85,7 +85,7 @@ var realWork = asRealWork([]*Scenario{
 		Doc: "Ten publishers with a message under way each.", run: storing{pubs: 10, window: 1, payload: 128, streams: 1}.run},
 }, []*Scenario{
 	{Name: "real-rr-pinned", Title: "request/reply, 1 pair, 64 B, pinned", Main: "lat_p50_us", pinned: true, AtLeast: 1600 * time.Millisecond,
-		Doc: "The server has one CPU, on which Peregrine polls; the clients have another one.", run: requests{pairs: 1, payload: 64}.run},
+		Doc: "Peregrine polls on one CPU, and its clients have another one. nats-server is not pinned.", run: requests{pairs: 1, payload: 64}.run},
 	{Name: "real-rr", Title: "request/reply, 1 pair, 64 B, defaults", Main: "lat_p50_us", AtLeast: 1600 * time.Millisecond,
 		Doc: "The system places server and clients.", run: requests{pairs: 1, payload: 64}.run},
 })

@@ -50,7 +50,7 @@ func TestPlacement(t *testing.T) {
 	if err != nil || p.server == p.clients || !slices.Contains(p.allowed, p.server) || !slices.Contains(p.allowed, p.clients) {
 		t.Fatalf("%+v, %v", p, err)
 	}
-	if c := p.pin(Command{}); !slices.Equal(c.CPUs, []int{p.server}) || len(c.Args) > 0 {
+	if c := p.pin(Command{}); len(c.CPUs) > 0 || len(c.Args) > 0 {
 		t.Errorf("nats-server: %+v", c)
 	}
 	if other, _ := placeApart([]int{p.clients}); other.server != p.clients || other.clients == other.server {

@@ -139,7 +139,7 @@ type Scenario struct {
 	replicas    bool          // a scenario about queues, everyday rates or MQTT has three servers
 	memoryLimit int64         // bytes that the server is told to keep to; 0: no limit
 	smallDisk   bool          // the streams are on a file system of smallDiskBytes
-	pinned      bool          // the server has one CPU, the generator another one
+	pinned      bool          // Peregrine has one CPU, the generator another one
 	takes       time.Duration // rough time of a run of fixed work, for the progress line
 
 	// Scenarios with the same sharing run together when several of them are chosen.
