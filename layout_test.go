@@ -54,7 +54,7 @@ var order = []string{
 	// Replication.
 	"jetstream/internal/fabric", "raft", "internal/parts/peers",
 	// Helpers.
-	"internal/helpers/invariant", "internal/helpers/fair", "internal/helpers/share", "internal/helpers/step", "internal/parts/survey", "internal/helpers/watchdog", "internal/helpers/logging", "internal/helpers/machine", "internal/formats/storedir", "internal/helpers/base62", "internal/helpers/minheap", "internal/helpers/nonce", "internal/helpers/postquantum", "vfs", "internal/helpers/aio", "internal/helpers/park",
+	"internal/helpers/invariant", "internal/helpers/fair", "internal/helpers/share", "internal/helpers/step", "internal/parts/survey", "internal/helpers/watchdog", "internal/helpers/logging", "internal/helpers/machine", "internal/formats/storedir", "internal/helpers/base62", "internal/helpers/nonce", "internal/helpers/postquantum", "vfs", "internal/helpers/aio", "internal/helpers/park", "internal/helpers/minheap",
 }
 
 // edges lists all imports between packages of this module, and of other modules, each
@@ -86,17 +86,20 @@ var edges = map[string]string{
 	"cmd/peregrine → jetstream":                    "the titles of streams in a data directory",
 	"cmd/peregrine → internal/parts/assembly":      "makes a server of a configuration",
 
-	"cmd/peregrine → internal/helpers/park":        "lets the parts of the server share a thread",
-	"jetstream → internal/helpers/park":            "the controller and the router wait for work",
-	"jetstream/engine → internal/helpers/park":     "shards wait for work",
-	"jetstream/commitlog → internal/helpers/park":  "the committer waits for work",
-	"jetstream/commitlog → internal/helpers/aio":   "submits small batches",
-	"jetstream/store → internal/helpers/park":      "frees the thread's other work before a page fault",
-	"loop/epoll → internal/helpers/park":           "loops with little work wait for events",
-	"vfs → internal/helpers/park":                  "frees the thread's other work before a read",
-	"internal/helpers/aio → internal/helpers/park": "waits for the end of a write",
-	"internal/helpers/aio → " + unix:               "asynchronous I/O",
-	"internal/helpers/park → " + unix:              "eventfd and timerfd",
+	"cmd/peregrine → internal/helpers/park":            "lets the parts of the server share a thread",
+	"jetstream → internal/helpers/park":                "the controller and the router wait for work",
+	"jetstream/engine → internal/helpers/park":         "shards wait for work",
+	"jetstream/commitlog → internal/helpers/park":      "the committer waits for work",
+	"jetstream/commitlog → internal/helpers/aio":       "submits small batches",
+	"jetstream/store → internal/helpers/park":          "frees the thread's other work before a page fault",
+	"loop/epoll → internal/helpers/park":               "loops with little work wait for events",
+	"loop → internal/helpers/park":                     "wakes a loop for its timers",
+	"internal/helpers/park → internal/helpers/minheap": "orders timers",
+	"loop/enginetest → internal/helpers/park":          "runs the tests with loops that share a thread",
+	"vfs → internal/helpers/park":                      "frees the thread's other work before a read",
+	"internal/helpers/aio → internal/helpers/park":     "waits for the end of a write",
+	"internal/helpers/aio → " + unix:                   "asynchronous I/O",
+	"internal/helpers/park → " + unix:                  "eventfd and timerfd",
 
 	"internal/commands/bench → codec/websocket": "clients over WebSocket",
 	"internal/commands/bench → " + hdrhistogram: "latency distributions",

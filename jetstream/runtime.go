@@ -61,7 +61,7 @@ func (native) Yield()                    { runtime.Gosched() }
 func (native) clocks() (steady, wall int64) { return clock.System() }
 
 func (native) After(d time.Duration, f func()) (stop func()) {
-	t := time.AfterFunc(d, f)
+	t := park.AfterFunc(d, f)
 	return func() { t.Stop() }
 }
 
@@ -107,17 +107,15 @@ type goroutine struct {
 
 func (native) newStepper(step func() bool) stepper {
 	g := &goroutine{bell: park.NewBell(), ended: make(chan struct{})}
-	go func() {
+	go g.bell.Run(func() {
 		defer close(g.ended)
-		g.bell.Open(false)
-		defer g.bell.Close()
 		for last := false; !last; {
 			g.bell.Wait()
 			for last = g.stopping.Load(); step(); {
 				g.bell.Continues()
 			}
 		}
-	}()
+	})
 	return g
 }
 

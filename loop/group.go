@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"peregrine/internal/helpers/park"
 )
 
 // Config holds the number of loops and the functions that they call.
@@ -120,7 +122,7 @@ func NewGroup(cfg Config) (*Group, error) {
 		l.together.least = togetherMin
 		l.fine.init(fineTick, 0)
 		l.coarse.init(coarseTick, 0)
-		l.wakeTimer = time.AfterFunc(time.Hour, l.ring)
+		l.wakeTimer = park.AfterFunc(time.Hour, l.ring)
 		l.wakeTimer.Stop()
 		g.loops = append(g.loops, l)
 	}

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"peregrine/internal/helpers/park"
 )
 
 const (
@@ -57,7 +59,7 @@ type Loop struct {
 	stallNanos atomic.Int64
 	mailLoad   atomic.Int64 // cost of the items in the mailbox, see load
 	owed       atomic.Int64 // cost of the backlog at the end of the last turn
-	wakeTimer  *time.Timer
+	wakeTimer  park.Timer
 
 	// Owned by the loop.
 	turnAt    int64 // loop time at which the turn began

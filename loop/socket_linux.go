@@ -9,7 +9,7 @@ import (
 
 // writev writes iov to a non-blocking socket. It uses RawSyscall, which costs
 // less, because the call cannot block. If it writes less than all bytes, it
-// returns an error: ErrAgain if the socket is full. sendto and recvfrom skip the
+// returns an error: ErrAgain if the socket is full. sendto, sendmsg and recvfrom skip the
 // checks for files that write and read make.
 func writev(fd int, iov [][]byte) (n int, err error) {
 	var vecs [iovMax]unix.Iovec
@@ -32,7 +32,9 @@ func writev(fd int, iov [][]byte) (n int, err error) {
 		if count == 1 {
 			r, _, e = unix.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(vecs[0].Base)), uintptr(total), unix.MSG_NOSIGNAL, 0, 0)
 		} else {
-			r, _, e = unix.RawSyscall(unix.SYS_WRITEV, uintptr(fd), uintptr(unsafe.Pointer(&vecs[0])), uintptr(count))
+			message := unix.Msghdr{Iov: &vecs[0]}
+			message.SetIovlen(count)
+			r, _, e = unix.RawSyscall(unix.SYS_SENDMSG, uintptr(fd), uintptr(unsafe.Pointer(&message)), unix.MSG_NOSIGNAL)
 		}
 		switch {
 		case e == unix.EINTR:

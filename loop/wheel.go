@@ -150,7 +150,7 @@ func (l *Loop) Cancel(t *Timer) {
 	t.fn = nil
 }
 
-// scheduleWake makes the Go runtime ring the bell when the next timer is due.
+// scheduleWake makes wakeTimer ring the bell when the next timer is due.
 func (l *Loop) scheduleWake() {
 	next := l.fine.next()
 	if n := l.coarse.next(); n != 0 && (next == 0 || n < next) {

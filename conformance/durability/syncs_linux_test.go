@@ -21,6 +21,9 @@ import (
 // installs a filter for system calls, sends its listener to this socket, and becomes the server.
 const launcherSocket = "DURABILITY_LAUNCHER_SOCKET"
 
+// launcherSubmits in that environment allows asynchronous writes. The kernel then asks about each submission too.
+const launcherSubmits = "DURABILITY_LAUNCHER_SUBMITS"
+
 func TestMain(m *testing.M) {
 	if socket := os.Getenv(launcherSocket); socket != "" {
 		fmt.Fprintln(os.Stderr, "launcher:", launch(socket, os.Args[1:]))
@@ -47,6 +50,9 @@ func launch(socket string, command []string) error {
 		{Code: result, K: unix.SECCOMP_RET_ALLOW},
 		{Code: result, K: unix.SECCOMP_RET_USER_NOTIF},
 	}
+	if os.Getenv(launcherSubmits) != "" {
+		filter[1].K, filter[2].K = unix.SYS_IO_SUBMIT, unix.SECCOMP_RET_USER_NOTIF
+	}
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return err
 	}
@@ -70,7 +76,8 @@ type syncs struct {
 	socket string
 	bad    atomic.Pointer[string] // syncs of names that contain this fail; nil: none
 	failed atomic.Int64
-	kept   sync.Map // folders whose names are on the disk: their parents were synced after they were made
+	before atomic.Pointer[func(call int32)] // runs before each decision; may be nil
+	kept   sync.Map                         // folders whose names are on the disk: their parents were synced after they were made
 }
 
 // keep notes that the folders in a folder survive a power cut from now on.
@@ -151,6 +158,9 @@ func (s *syncs) answer(conn *net.UnixConn) {
 		var asked notification
 		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fds[0]), unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&asked))); errno != 0 {
 			continue // the thread has ended, or a signal came
+		}
+		if before := s.before.Load(); before != nil {
+			(*before)(asked.number)
 		}
 		d := decision{id: asked.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
 		name, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", asked.pid, asked.args[0]))

@@ -27,16 +27,13 @@ func (l *Log) openAsync() {
 	case !l.files.metaFile.Direct():
 		l.blocking = errors.New("the file system has no direct I/O")
 	default:
-		l.async, l.blocking = aio.New(file.Fd())
-	}
-	if l.async != nil {
-		l.commit.Open(false)
+		l.async, l.blocking = aio.New(file.Fd(), l.commit)
 	}
 }
 
 func (l *Log) closeAsync() {
 	if l.async != nil {
-		l.commit.Close()
+		l.commit.Leave() // io_destroy waits
 		l.async.Close()
 		l.async = nil
 	}

@@ -250,7 +250,7 @@ func (l *Log) transfer(t transfer) error {
 	if done, err := l.submit(t); done {
 		return err
 	}
-	park.Share()
+	l.commit.Leave()
 	if len(t.directs) > 0 {
 		if err := putDirects(t.directs); err != nil {
 			return err

@@ -15,13 +15,18 @@ import (
 func (l *Log) startGoroutines() timer {
 	var running sync.WaitGroup
 	l.join = running.Wait
-	l.openAsync()
+	opened := make(chan struct{})
 	running.Go(func() {
-		defer l.closeAsync()
-		l.loop(l.commit, l.Step)
+		l.commit.Run(func() {
+			l.openAsync()
+			defer l.closeAsync()
+			close(opened)
+			l.loop(l.commit, l.Step)
+		})
 	})
+	<-opened
 	running.Go(func() { l.loop(l.preparer, l.Prepare) })
-	return time.AfterFunc(time.Hour, l.onTimer)
+	return park.AfterFunc(time.Hour, l.onTimer)
 }
 
 // loop works until there is nothing to do, and then waits for the bell.

@@ -28,7 +28,7 @@ func (e *Engine) startGoroutines() {
 	}
 	spawn(&workers, e.options.Workers, e.worker)
 	for _, s := range e.shards {
-		loops.Go(s.loop)
+		loops.Go(func() { s.bell.Run(s.loop) })
 	}
 }
 
@@ -45,8 +45,6 @@ func (e *Engine) worker() {
 
 // loop runs steps until the shard is closed.
 func (s *Shard) loop() {
-	s.bell.Open(true)
-	defer s.bell.Close()
 	for {
 		s.step.Lock()
 		begun := time.Now()

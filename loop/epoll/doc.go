@@ -16,7 +16,7 @@
 //	  ▲        │ no                                 │ nothing
 //	  └────────┴────────────────────────────────────┴──▶ wait for ever, P given up
 //
-// While the loop has little work, it waits in Go's network poller instead (park_linux.go).
+// While the process has little work, the loop shares a thread with other parts instead (park_linux.go).
 //
 // Before all of this, the loop may make the engine look for a while, because the next request of
 // a client is about to come, or because it must not sleep (loop.Poller).

@@ -42,7 +42,7 @@ type Engine struct {
 
 	parking parking
 
-	look0  func() bool // pollOnce, allocated once
+	look0  func() bool // lookOnce, allocated once
 	found  int         // results of lookOnce
 	failed error
 }
@@ -65,10 +65,7 @@ func New() (loop.Engine, error) {
 		return nil, os.NewSyscallError("eventfd", err)
 	}
 	e := &Engine{poll: poll, bell: bell, events: make([]unix.EpollEvent, eventsMin)}
-	e.look0, e.parking.look = e.pollOnce, e.lookOnce
-	if e.parking.spare = -1; park.Enabled() {
-		e.parking.takeSpare(poll)
-	}
+	e.look0, e.parking.bell = e.lookOnce, park.NewBell()
 	err = unix.EpollCtl(poll, unix.EPOLL_CTL_ADD, bell, &unix.EpollEvent{Fd: int32(bell), Events: unix.EPOLLIN | unix.EPOLLET})
 	if err != nil {
 		_ = e.Close()
@@ -78,11 +75,20 @@ func New() (loop.Engine, error) {
 }
 
 // Run implements loop.Engine.
-func (e *Engine) Run(ev loop.Events) error {
+func (e *Engine) Run(ev loop.Events) (err error) {
 	e.ev = ev
 	e.poller, _ = ev.(loop.Poller)
 	e.parking.loop, _ = ev.(parker)
-	defer e.parking.end(e.poll)
+	if e.parking.loop == nil || e.parking.loop.Pinned() {
+		return e.serve()
+	}
+	e.parking.bell.Run(func() { err = e.serve() })
+	return err
+}
+
+// serve handles events until the loop returns an error.
+func (e *Engine) serve() error {
+	defer e.endParking()
 	for {
 		n, err := e.wait()
 		if err != nil {
@@ -98,7 +104,7 @@ func (e *Engine) Run(ev loop.Events) error {
 			}
 		}
 		if woken {
-			if err := ev.Woken(); err != nil {
+			if err := e.ev.Woken(); err != nil {
 				return err
 			}
 		}
@@ -110,13 +116,11 @@ func (e *Engine) Run(ev loop.Events) error {
 
 // wait returns when there are events. See doc.go for how it waits.
 func (e *Engine) wait() (n int, err error) {
-	e.parking.load.Continues()
 	if e.poller != nil && e.poller.Poll(e.look0) {
 		return e.found, e.failed
 	}
 	if e.busy > 0 {
-		park.Share()
-		e.parking.end(e.poll)
+		e.endParking()
 		for range looks {
 			if n, err = e.look(0); n > 0 || err != nil {
 				return n, err
@@ -128,10 +132,10 @@ func (e *Engine) wait() (n int, err error) {
 		}
 		e.busy = 0
 	}
-	if e.park() {
-		return e.found, e.failed
+	if e.mayPark() {
+		return e.park()
 	}
-	defer e.parking.load.Woke()
+	e.endParking()
 	for {
 		n, err = e.sleep()
 		if err != unix.EINTR {
@@ -140,14 +144,9 @@ func (e *Engine) wait() (n int, err error) {
 	}
 }
 
-// pollOnce is lookOnce for a loop that keeps its thread.
-func (e *Engine) pollOnce() bool {
-	park.Share()
-	return e.lookOnce()
-}
-
 // lookOnce reports whether there are events, or an error.
 func (e *Engine) lookOnce() bool {
+	e.leave()
 	e.found, e.failed = e.look(0)
 	return e.found > 0 || e.failed != nil
 }
@@ -200,6 +199,9 @@ func (e *Engine) note(n int) {
 
 // Wake implements loop.Engine. Any goroutine.
 func (e *Engine) Wake() error {
+	if e.parking.wake() {
+		return nil
+	}
 	one := uint64(1)
 	for {
 		_, _, errno := unix.RawSyscall(unix.SYS_WRITE, uintptr(e.bell), uintptr(unsafe.Pointer(&one)), 8)
@@ -285,6 +287,5 @@ func (e *Engine) Write(fd int, iov [][]byte) (int, error) {
 
 // Close implements loop.Engine.
 func (e *Engine) Close() error {
-	e.parking.dropSpare()
 	return errors.Join(unix.Close(e.bell), unix.Close(e.poll))
 }

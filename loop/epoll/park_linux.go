@@ -1,6 +1,7 @@
 package epoll
 
 import (
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -8,73 +9,87 @@ import (
 	"peregrine/internal/helpers/park"
 )
 
-// parker is a loop that may wait in Go's network poller.
+// parker is a loop that may share its thread.
 type parker interface {
 	Pinned() bool
 	Rescheduled()
 }
 
-// parking is the state of an engine that waits in Go's network poller while it has little work, see package park.
+// parking is the state of an engine that shares a thread while the process has little work, see package park.
 type parking struct {
-	loop    parker // nil: the engine does not park
-	load    park.Load
-	watch   *park.Watch   // nil while the engine waits by itself, because each event would also wake the poller
-	spare   int           // a descriptor in place of that of watch, so that their number does not depend on the load; -1: none
-	endedAt time.Duration // since started
-	look    func() bool   // Engine.lookOnce, allocated once
+	bell  *park.Bell
+	rings atomic.Bool // Wake uses bell instead of the eventfd
+	woken atomic.Bool // it has done so
+
+	// Owned by the loop.
+	loop    parker
+	watched bool          // the epoll instance rings bell; that slows each event down, so it ends under load
+	endedAt time.Duration // of watched, since started
 }
 
-// parkPause is the least time between the end of parking and its next beginning. Both take several system calls.
+// parkPause is the least time between the end of parking and its next beginning, at which the kernel visits each socket.
 const parkPause = 100 * time.Millisecond
 
-// park waits for events in the poller. It returns false if the engine has to wait by itself.
-func (e *Engine) park() bool {
+// wake reports whether it has woken the loop. Any goroutine may call it.
+func (p *parking) wake() bool {
+	if !p.rings.Load() {
+		return false
+	}
+	p.woken.Store(true)
+	p.bell.Ring()
+	return p.rings.Load() // otherwise leave may have missed woken
+}
+
+// mayPark reports whether the next wait is Engine.park.
+func (e *Engine) mayPark() bool {
 	p := &e.parking
-	if !p.load.Sleeps() || p.loop == nil || p.loop.Pinned() {
-		p.end(e.poll)
-		park.Share()
+	if !p.bell.Light() {
 		return false
 	}
-	if p.watch == nil && !p.begin(e.poll) || !p.watch.Wait(p.look) {
-		return false
+	if !p.watched {
+		if now := time.Since(started); p.endedAt == 0 || now-p.endedAt >= parkPause {
+			p.watched, p.endedAt = p.bell.Watch(e.poll, park.Level) == nil, now
+		}
 	}
-	if p.watch.Slept() {
-		p.load.Woke()
-		p.loop.Rescheduled()
-	}
-	return true
+	return p.watched
 }
 
-func (p *parking) begin(poll int) bool {
-	now := time.Since(started)
-	if now-p.endedAt < parkPause {
-		return false
+// park lets other parts run until there are events. A call of Wake becomes an event of the eventfd.
+func (e *Engine) park() (n int, err error) {
+	p := &e.parking
+	p.rings.Store(true)
+	if p.bell.Park() {
+		n, err = e.look(0)
 	}
-	p.watch, _ = park.NewWatch(poll) // the process may have no descriptor left
-	if p.endedAt = now; p.watch != nil {
-		p.dropSpare()
+	p.loop.Rescheduled()
+	if p.woken.Swap(false) {
+		if n == len(e.events) {
+			e.events = append(e.events, unix.EpollEvent{})
+		}
+		e.events[n] = unix.EpollEvent{Fd: int32(e.bell)}
+		n++
 	}
-	return p.watch != nil
+	return n, err
 }
 
-func (p *parking) takeSpare(poll int) {
-	var err error
-	if p.spare, err = unix.FcntlInt(uintptr(poll), unix.F_DUPFD_CLOEXEC, 0); err != nil {
-		p.spare = -1
+// leave gives the loop a thread of its own, and makes Wake visible to epoll.
+func (e *Engine) leave() {
+	p := &e.parking
+	if !p.rings.Load() {
+		return
+	}
+	p.bell.Leave()
+	p.rings.Store(false)
+	if p.woken.Swap(false) {
+		_ = e.Wake() // the eventfd is open, so this cannot fail
 	}
 }
 
-func (p *parking) dropSpare() {
-	if p.spare >= 0 {
-		_ = unix.Close(p.spare)
-		p.spare = -1
-	}
-}
-
-func (p *parking) end(poll int) {
-	if p.watch != nil {
-		p.takeSpare(poll)
-		p.watch.Close()
-		p.watch, p.endedAt = nil, time.Since(started)
+// endParking is leave for a longer time.
+func (e *Engine) endParking() {
+	e.leave()
+	if p := &e.parking; p.watched {
+		p.bell.Unwatch()
+		p.watched, p.endedAt = false, time.Since(started)
 	}
 }

@@ -1,11 +1,11 @@
 // Package aio writes to a file with Linux's asynchronous I/O, so that no thread waits for the disk.
 //
 // A write has RWF_DSYNC: its completion promises the written bytes, and the metadata that are needed to read them, but
-// not earlier writes to the file. It ends with an event in Go's network poller, see package park.
+// not earlier writes to the file. Its end rings a bell, see package park.
 //
 // The submission is asynchronous only for direct I/O within the file's size, on ext4 and XFS. Even there it can wait
 // for the journal, for a full queue of the device or for a frozen file system, and RWF_NOWAIT does not cover all of
-// these. So the runtime is told of the call, and gives the thread's other work away if it lasts.
+// these. So the runtime is told of the call, and the watchdog of package park gives the thread's other work away if it lasts.
 //
 // # Sources
 //

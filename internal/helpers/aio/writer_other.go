@@ -2,13 +2,17 @@
 
 package aio
 
-import "errors"
+import (
+	"errors"
+
+	"peregrine/internal/helpers/park"
+)
 
 // A Writer exists only on Linux.
 type Writer struct{}
 
 // New returns an error.
-func New(uintptr) (*Writer, error) { return nil, errors.New("the system is not Linux") }
+func New(uintptr, *park.Bell) (*Writer, error) { return nil, errors.New("the system is not Linux") }
 
 // WriteSync writes nothing.
 func (*Writer) WriteSync(uintptr, []byte, int64) (done bool, err error) { return false, nil }

@@ -1,7 +1,10 @@
 package park
 
 import (
-	"sync"
+	"errors"
+	"fmt"
+	"iter"
+	"runtime/debug"
 	"sync/atomic"
 	"time"
 )
@@ -10,15 +13,8 @@ import (
 type Bell struct {
 	state atomic.Uint32
 	wake  chan struct{}
-
-	life   sync.RWMutex // held for writing while signal changes
-	signal *Signal      // nil: the owner cannot park
-
-	// Owned by the owner.
-	alarm *alarm      // with signal, if Open was asked for timeouts
-	timer *time.Timer // nil before the first timeout
-	load  Load
-	rung  func() bool // Rung, allocated once
+	part  atomic.Pointer[part] // nil outside Run
+	timer *time.Timer          // nil before the first timeout
 }
 
 // These are the states of a Bell.
@@ -26,48 +22,44 @@ const (
 	silent = iota
 	rung
 	onChannel // the owner waits for wake
-	parked    // the owner waits for signal
+	parked    // the owner waits for the carrier
 )
 
-// NewBell returns a bell whose owner does not park before Open.
-func NewBell() *Bell {
-	b := &Bell{wake: make(chan struct{}, 1)}
-	b.rung = b.Rung
-	return b
+// leaveAfter is the time of work from which a thread of its own costs a part little.
+const leaveAfter = 500 * time.Microsecond
+
+// NewBell returns a bell whose owner does not park outside Run.
+func NewBell() *Bell { return &Bell{wake: make(chan struct{}, 1)} }
+
+// Run calls owner, and returns when that has ended. After Enable, owner is a part. Neither the caller nor a waiting
+// part may be locked to a thread.
+func (b *Bell) Run(owner func()) {
+	if c := shared.Load(); c != nil {
+		b.runOn(c, owner)
+	} else {
+		owner()
+	}
 }
 
-// Open lets the owner park until Close, if parking is enabled and the process has descriptors left. timeouts means
-// that the owner calls WaitFor.
-func (b *Bell) Open(timeouts bool) {
-	if !Enabled() {
-		return
-	}
-	signal, err := NewSignal()
-	if err != nil {
-		return
-	}
-	if timeouts {
-		if b.alarm, err = newAlarm(b.Ring); err != nil {
-			signal.Close()
-			return
-		}
-	}
-	b.life.Lock()
-	defer b.life.Unlock()
-	b.signal = signal
+func (b *Bell) runOn(c *carrier, owner func()) {
+	p := &part{carrier: c, bell: b, fd: -1, away: true, ended: make(chan struct{})}
+	p.resume, _ = iter.Pull(func(yield func(time.Duration) bool) { // it runs to its end, so nothing is left to stop
+		defer keepStack()
+		p.yield = yield
+		owner()
+	})
+	c.add(p)
+	b.part.Store(p)
+	c.resume(p, monotonic())
+	<-p.ended
+	b.part.Store(nil)
+	c.remove(p)
 }
 
-// Close frees the descriptors. The bell still works afterwards.
-func (b *Bell) Close() {
-	if b.alarm != nil {
-		b.alarm.close()
-		b.alarm = nil
-	}
-	b.life.Lock()
-	defer b.life.Unlock()
-	if b.signal != nil {
-		b.signal.Close()
-		b.signal = nil
+// keepStack adds the stack to a panic, because iter.Pull would show only that of the carrier.
+func keepStack() {
+	if reason := recover(); reason != nil {
+		panic(fmt.Sprintf("%v\n\n%s", reason, debug.Stack()))
 	}
 }
 
@@ -80,11 +72,8 @@ func (b *Bell) Ring() {
 	case onChannel:
 		b.wake <- struct{}{}
 	case parked:
-		b.life.RLock()
-		if b.signal != nil {
-			b.signal.Raise()
-		}
-		b.life.RUnlock()
+		p := b.part.Load()
+		p.carrier.enqueue(p)
 	}
 }
 
@@ -94,37 +83,74 @@ func (b *Bell) Rung() bool { return b.state.Load() == rung }
 // Clear undoes Ring, and reports whether there was one.
 func (b *Bell) Clear() bool { return b.state.CompareAndSwap(rung, silent) }
 
-// Continues is Load.Continues for the owner.
-func (b *Bell) Continues() { b.load.Continues() }
+// Continues reports that the owner goes on without a wait, see I2.
+func (b *Bell) Continues() {
+	if p := b.part.Load(); p != nil && p.carrier.running.Load() == p && monotonic()-p.resumedAt > leaveAfter {
+		p.carrier.replace(p)
+	}
+}
+
+// Leave makes sure that no other part has to wait for the owner before it parks again.
+func (b *Bell) Leave() {
+	if p := b.part.Load(); p != nil {
+		p.carrier.replace(p)
+	}
+}
 
 // Light reports whether the owner would park now.
-func (b *Bell) Light() bool { return b.load.Sleeps() }
+func (b *Bell) Light() bool {
+	p := b.part.Load()
+	return p != nil && p.carrier.load.light(monotonic())
+}
 
 // Wait waits for Ring.
 func (b *Bell) Wait() { b.WaitFor(0) }
 
 // WaitFor waits for Ring, but at most for d unless that is 0. It may return earlier.
 func (b *Bell) WaitFor(d time.Duration) {
-	if b.Clear() {
+	switch {
+	case b.Clear():
 		b.Continues()
 		return
-	}
-	if b.load.Sleeps() && b.signal != nil {
-		b.park(d)
-	} else {
+	case b.Light():
+		b.part.Load().yield(d)
+	default:
+		b.Leave()
 		b.block(d)
 	}
-	b.state.Store(silent)
-	b.load.Woke()
+	b.state.Swap(silent)
 }
 
-func (b *Bell) park(d time.Duration) {
-	if d > 0 {
-		b.alarm.set(d)
+// Park is Wait for a part that parks under any load. It reports whether the descriptor of Watch has rung the bell.
+func (b *Bell) Park() (readable bool) {
+	p := b.part.Load()
+	p.yield(0)
+	b.state.Swap(silent)
+	return p.readable.Swap(false)
+}
+
+// A Trigger says when a descriptor rings a bell.
+type Trigger bool
+
+// These are the triggers.
+const (
+	Level Trigger = false // as long as it is readable and the owner is parked
+	Edge  Trigger = true  // once for each event, which is the end of a write to a disk
+)
+
+// Watch lets one descriptor ring the bell until Unwatch, which must precede its close. It fails unless the owner is a part.
+func (b *Bell) Watch(fd int, trigger Trigger) error {
+	p := b.part.Load()
+	if p == nil {
+		return errors.ErrUnsupported
 	}
-	if b.state.CompareAndSwap(silent, parked) {
-		b.signal.Wait(b.rung)
-	}
+	return p.carrier.watch(p, fd, trigger)
+}
+
+// Unwatch undoes a Watch that has succeeded.
+func (b *Bell) Unwatch() {
+	p := b.part.Load()
+	p.carrier.unwatch(p)
 }
 
 func (b *Bell) block(d time.Duration) {

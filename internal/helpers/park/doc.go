@@ -1,26 +1,30 @@
-// Package park lets goroutines with little work share one thread.
+// Package park runs the parts of a server on one thread while they have little work.
 //
-// A goroutine that is woken through a channel or that returns from a blocking system call starts another thread of the
-// runtime, or its monitor. Each such start costs more than a message. A parked goroutine waits for a descriptor in
-// Go's network poller instead. The thread that finds the descriptor ready runs the goroutine itself:
+// Waking a thread costs more than a message. So loops, shards and the committer are coroutines, and one goroutine, the
+// carrier, resumes those that have work. A switch between them needs neither the kernel nor Go's scheduler:
 //
-//	poller ─▶ loop ─ring─▶ poller ─▶ shard ─ring─▶ poller ─▶ committer ─▶ poller sleeps      all on one thread
+//	poller ─▶ loop ─ring─▶ shard ─ring─▶ committer ─▶ poller ─▶ committer ─ring─▶ shard ─ring─▶ loop ─▶ poller
 //
 // # Words
 //
-//	park      wait in Go's network poller
-//	light     a goroutine that sleeps most of the time (Load); goroutines park only while all are light
-//	share     start a thread that watches the poller (Share)
+//	part      a function that Bell.Run runs as a coroutine; it owns that bell
+//	park      return to the carrier until the bell rings
+//	leave     keep the thread and start a new carrier; the part is then away until it parks again
+//	light     the process needs less than one processor (load.go); parts park only then
+//	hold      wait without telling Go's scheduler, which keeps its monitor thread at its slowest pace
 //
 // # Invariants
 //
 //	I1  Nothing parks before Enable, so a program that embeds a server keeps Go's usual scheduling.
-//	I2  No thread may be watching the poller while a goroutine from it runs. Such a goroutine calls Share before it
-//	    waits for a disk, and when it has worked for longer than shareAfter.
-//	I3  A parked goroutine holds no processor, so it delays no garbage collection.
+//	I2  A part leaves before it waits for anything but its bell, and when it has worked for leaveAfter. A part that
+//	    fails to do so delays the others for stuckAfter: then a watchdog makes it leave.
+//	I3  There is one carrier, and at most one goroutine runs a part.
+//	I4  Parts run in the order in which their bells have rung, and events are fetched after pollEvery.
+//	I5  An idle carrier holds no processor and has no timer of its own. The runtime's signal ends a hold, so a hold
+//	    delays no garbage collection.
 //
 // # Sources
 //
-// findRunnable and sysmon in the runtime's proc.go; epoll(7), eventfd(2), timerfd_create(2). Only speed depends on
-// the former. The measurements are in docs/decisions.
+// iter.Pull; sysmon and retake in the runtime's proc.go, on which only speed depends; epoll(7), eventfd(2),
+// timerfd_create(2). The measurements are in docs/decisions.
 package park

@@ -1,7 +1,9 @@
 package park
 
 import (
+	"cmp"
 	"os"
+	"strings"
 	"syscall"
 	"time"
 	"unsafe"
@@ -9,136 +11,166 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const possible = true
+// poller has the descriptors of a carrier. Only the carrier calls wait, hold and look.
+//
+//	Go's network poller ◀─ gate ◀─ epoll ◀─ bell, alarm, descriptors of parts
+//
+// The gate is an epoll instance that is muted during holds. Otherwise each event would also wake a thread of the runtime.
+// Calls that cannot block are raw, because any other call wakes the runtime's monitor thread.
+type poller struct {
+	epoll, gate     int
+	bell            int // eventfd; it is edge-triggered and never read
+	alarm, watchdog int // timerfds
 
-// A Watch is a descriptor in Go's network poller. One goroutine waits for it.
-type Watch struct {
-	file  *os.File
-	conn  syscall.RawConn
-	ready func() bool        // of the present Wait
-	check func(uintptr) bool // calls ready; allocated once
-	calls int
+	gateConn syscall.RawConn
+	found    func(uintptr) bool // for gateConn, allocated once
+	mayHold  bool               // the runtime's signal can end a hold
+	holds    bool
+	events   [32]unix.EpollEvent
+	keys     []int32
 }
 
-// NewWatch adds a copy of a descriptor to the poller, and makes both non-blocking. Each event of the descriptor
-// wakes a thread until Close.
-func NewWatch(fd int) (*Watch, error) {
-	if err := unix.SetNonblock(fd, true); err != nil {
-		return nil, os.NewSyscallError("fcntl", err)
+func newPoller() (p *poller, err error) {
+	var opened []int
+	keep := func(fd int, failed error) int {
+		if failed == nil {
+			opened = append(opened, fd)
+		}
+		err = cmp.Or(err, failed)
+		return fd
 	}
-	own, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
-	if err != nil {
-		return nil, os.NewSyscallError("fcntl", err)
+	p = &poller{
+		epoll:    keep(unix.EpollCreate1(unix.EPOLL_CLOEXEC)),
+		bell:     keep(unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)),
+		alarm:    keep(unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_CLOEXEC)),
+		watchdog: keep(unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_CLOEXEC)),
+		mayHold:  !strings.Contains(os.Getenv("GODEBUG"), "asyncpreemptoff=1"),
 	}
-	return adopt(own)
-}
-
-// adopt adds a non-blocking descriptor to the poller. It closes the descriptor after an error.
-func adopt(fd int) (*Watch, error) {
-	w := &Watch{file: os.NewFile(uintptr(fd), "parking")}
-	err := w.file.SetDeadline(time.Time{}) // fails if the poller has refused the file
 	if err == nil {
-		w.conn, err = w.file.SyscallConn()
+		err = cmp.Or(p.add(p.bell, keyWake, Edge), p.add(p.alarm, keyAlarm, Edge))
+	}
+	if err == nil {
+		err = p.openGate()
 	}
 	if err != nil {
-		_ = w.file.Close()
-		return nil, err
-	}
-	w.check = func(uintptr) bool {
-		if w.calls++; w.calls > 1 && !unwatched.Load() {
-			unwatched.Store(true)
+		for _, fd := range opened {
+			_ = unix.Close(fd)
 		}
-		return w.ready()
-	}
-	return w, nil
-}
-
-// Wait calls ready, and again after each event of the descriptor, until it returns true. The result is false after Close.
-func (w *Watch) Wait(ready func() bool) bool {
-	w.ready, w.calls = ready, 0
-	return w.conn.Read(w.check) == nil
-}
-
-// Slept reports whether the last Wait has parked.
-func (w *Watch) Slept() bool { return w.calls > 1 }
-
-// Close ends a Wait, and frees the descriptor. Any goroutine may call it.
-func (w *Watch) Close() { _ = w.file.Close() }
-
-// A Signal is an eventfd in the poller. It is never read, because the poller reports each write.
-type Signal struct {
-	*Watch
-	FD int
-}
-
-// NewSignal returns a new Signal.
-func NewSignal() (*Signal, error) {
-	fd, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
-	if err != nil {
-		return nil, os.NewSyscallError("eventfd", err)
-	}
-	w, err := adopt(fd)
-	if err != nil {
 		return nil, err
 	}
-	return &Signal{w, fd}, nil
+	p.found = func(uintptr) bool { return len(p.look()) > 0 }
+	return p, nil
 }
 
-// Raise causes an event. Any goroutine may call it before Close.
-func (s *Signal) Raise() {
+func (p *poller) openGate() (err error) {
+	if p.gate, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
+		return err
+	}
+	err = cmp.Or(unix.SetNonblock(p.gate, true), control(p.gate, unix.EPOLL_CTL_ADD, p.epoll, 0, unix.EPOLLIN))
+	file := os.NewFile(uintptr(p.gate), "gate")
+	err = cmp.Or(err, file.SetDeadline(time.Time{})) // fails if Go's poller has refused the file
+	if err == nil {
+		p.gateConn, err = file.SyscallConn()
+	}
+	if err != nil {
+		_ = file.Close()
+	}
+	return err
+}
+
+// wait returns the keys of the next events, which are borrowed until the next call.
+func (p *poller) wait() []int32 {
+	p.setHolds(false)
+	_ = p.gateConn.Read(p.found) // fails only for a closed file
+	return p.keys
+}
+
+// hold is wait without telling the runtime. It returns no keys after the limit, or after a signal.
+func (p *poller) hold(limit time.Duration) []int32 {
+	p.setHolds(true)
+	goyield()
+	return p.fetch(int(limit.Milliseconds()))
+}
+
+func (p *poller) setHolds(holds bool) {
+	if holds != p.holds {
+		p.holds = holds
+		mute(p.gate, p.epoll, 0, holds)
+	}
+}
+
+// look is wait without waiting.
+func (p *poller) look() []int32 { return p.fetch(0) }
+
+func (p *poller) fetch(ms int) []int32 {
+	p.keys = p.keys[:0]
+	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.epoll), uintptr(unsafe.Pointer(&p.events)), uintptr(len(p.events)), uintptr(ms), 0, 0)
+	if errno != 0 { // a signal has ended a hold
+		return nil
+	}
+	for _, e := range p.events[:n] {
+		p.keys = append(p.keys, e.Fd)
+	}
+	return p.keys
+}
+
+// wake ends the present wait, or the next one.
+func (p *poller) wake() {
 	one := uint64(1)
-	_, _, _ = unix.RawSyscall(unix.SYS_WRITE, uintptr(s.FD), uintptr(unsafe.Pointer(&one)), 8) // fails only after 2^64 calls
+	_, _, _ = unix.RawSyscall(unix.SYS_WRITE, uintptr(p.bell), uintptr(unsafe.Pointer(&one)), 8) // fails only after 2^64 calls
 }
 
-// alarm is a timer in the poller. A timer of the runtime would start two threads and the monitor.
-type alarm struct {
-	watch *Watch
-	fd    int
-	due   time.Duration // since origin
-	ended chan struct{}
-}
-
-// newAlarm returns an alarm that calls ring on a goroutine of its own.
-func newAlarm(ring func()) (*alarm, error) {
-	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
-	if err != nil {
-		return nil, os.NewSyscallError("timerfd_create", err)
+func (p *poller) add(fd int, key int32, trigger Trigger) error {
+	events := uint32(unix.EPOLLIN)
+	if trigger == Edge {
+		events |= unix.EPOLLET
 	}
-	w, err := adopt(fd)
-	if err != nil {
-		return nil, err
+	return control(p.epoll, unix.EPOLL_CTL_ADD, fd, key, events)
+}
+
+func (p *poller) remove(fd int) { _ = control(p.epoll, unix.EPOLL_CTL_DEL, fd, 0, 0) }
+
+// mute stops or resumes the reports of a descriptor with the trigger Level.
+func (p *poller) mute(fd int, key int32, muted bool) { mute(p.epoll, fd, key, muted) }
+
+func mute(epoll, fd int, key int32, muted bool) {
+	events := uint32(unix.EPOLLIN)
+	if muted {
+		events = 0
 	}
-	a := &alarm{watch: w, fd: fd, ended: make(chan struct{})}
-	go func() {
-		defer close(a.ended)
-		for expired := a.expired; w.Wait(expired); {
-			ring()
-		}
-	}()
-	return a, nil
+	_ = control(epoll, unix.EPOLL_CTL_MOD, fd, key, events) // fails only if fd has just been removed
 }
 
-func (a *alarm) expired() bool {
-	var count uint64
-	_, _, errno := unix.RawSyscall(unix.SYS_READ, uintptr(a.fd), uintptr(unsafe.Pointer(&count)), 8)
-	return errno == 0
+func control(epoll, op, fd int, key int32, events uint32) error {
+	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(epoll, op, fd, &unix.EpollEvent{Fd: key, Events: events}))
 }
 
-// alarmSlack is the delay of an alarm that is not worth a system call.
-const alarmSlack = 500 * time.Microsecond
+// setAlarm causes an event with keyAlarm after d.
+func (p *poller) setAlarm(d time.Duration) { setTimer(p.alarm, d, 0) }
 
-// set makes the alarm ring after d, or earlier.
-func (a *alarm) set(d time.Duration) {
-	now := time.Since(origin)
-	if a.due > now && a.due <= now+d+alarmSlack {
-		return
-	}
-	a.due = now + d
-	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(d))}
-	_, _, _ = unix.RawSyscall6(unix.SYS_TIMERFD_SETTIME, uintptr(a.fd), 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0) // fails only for bad arguments
+// setWatchdog ends awaitWatchdog once in each period. 0 stops that.
+func (p *poller) setWatchdog(period time.Duration) { setTimer(p.watchdog, period, period) }
+
+// awaitWatchdog blocks a thread, because no thread may be watching Go's network poller while a part runs.
+func (p *poller) awaitWatchdog() {
+	var count [8]byte
+	_, _ = unix.Read(p.watchdog, count[:]) // an early return does no harm
 }
 
-func (a *alarm) close() {
-	a.watch.Close()
-	<-a.ended
+func setTimer(fd int, first, period time.Duration) {
+	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(first)), Interval: unix.NsecToTimespec(int64(period))}
+	_, _, _ = unix.RawSyscall6(unix.SYS_TIMERFD_SETTIME, uintptr(fd), 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0) // fails only for bad arguments
 }
+
+// processTime returns the CPU time of the process.
+func processTime() time.Duration {
+	var t unix.Timespec
+	_, _, _ = unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_PROCESS_CPUTIME_ID, uintptr(unsafe.Pointer(&t)), 0) // fails only for bad arguments
+	return time.Duration(t.Nano())
+}
+
+// goyield begins a new time slice, so the monitor does not interrupt the carrier. Unlike runtime.Gosched, it wakes no
+// thread. The runtime keeps this function and its signature for other packages, see go.dev/issue/67401.
+//
+//go:linkname goyield runtime.goyield
+func goyield()

@@ -7,27 +7,20 @@ import (
 	"time"
 )
 
-const possible = false
+// A poller exists only on Linux, so nothing calls its methods here.
+type poller struct{ mayHold bool }
 
-// A Signal exists only on Linux.
-type Signal struct{}
+func newPoller() (*poller, error) { return nil, errors.ErrUnsupported }
 
-// NewSignal returns errors.ErrUnsupported.
-func NewSignal() (*Signal, error) { return nil, errors.ErrUnsupported }
+func (*poller) hold(time.Duration) []int32    { return nil }
+func (*poller) wait() []int32                 { return nil }
+func (*poller) look() []int32                 { return nil }
+func (*poller) wake()                         {}
+func (*poller) add(int, int32, Trigger) error { return errors.ErrUnsupported }
+func (*poller) remove(int)                    {}
+func (*poller) mute(int, int32, bool)         {}
+func (*poller) setAlarm(time.Duration)        {}
+func (*poller) setWatchdog(time.Duration)     {}
+func (*poller) awaitWatchdog()                {}
 
-// Wait returns false.
-func (*Signal) Wait(func() bool) bool { return false }
-
-// Raise does nothing.
-func (*Signal) Raise() {}
-
-// Close does nothing.
-func (*Signal) Close() {}
-
-type alarm struct{}
-
-func newAlarm(func()) (*alarm, error) { return nil, errors.ErrUnsupported }
-
-func (*alarm) set(time.Duration) {}
-
-func (*alarm) close() {}
+func processTime() time.Duration { return 0 }

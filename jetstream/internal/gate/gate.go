@@ -157,7 +157,9 @@ func (l *loop) arm() {
 	}
 	l.armed = true
 	core := l.core
-	l.env.After(interval+time.Duration(len(l.ordered))*queueInterval, func() { core.Post(l.review) })
+	earliest := l.clock() + time.Duration(len(l.ordered))*queueInterval
+	due := earliest.Truncate(interval) + interval // together with the other loops and the heartbeats
+	l.env.After(due-l.clock(), func() { core.Post(l.review) })
 }
 
 // review lets each queue follow its stream's leader, and removes those without work.

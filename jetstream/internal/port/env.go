@@ -22,7 +22,7 @@ type Runtime interface {
 	Random() uint64
 	// Go runs f beside the caller. f may wait for the disk, but not for other work.
 	Go(f func())
-	// After runs f like Go when d has passed, unless stop is called before.
+	// After runs f beside the caller when d has passed, unless stop is called before. f must not block.
 	After(d time.Duration, f func()) (stop func())
 	// Wait returns when done is closed.
 	Wait(done <-chan struct{})

@@ -1,0 +1,71 @@
+package park
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// window is the least time over which load and wake-ups are measured.
+	window = 50 * time.Millisecond
+	// The process becomes heavy above heavyPercent of one processor, and light again below lightPercent.
+	heavyPercent, lightPercent = 70, 50
+)
+
+// load tells from the CPU time of the process whether one thread is enough. Any goroutine may use it.
+type load struct {
+	cpuTime func() time.Duration
+	begun   atomic.Int64 // of the window
+	heavy   atomic.Bool
+
+	mu   sync.Mutex    // held while a window ends
+	used time.Duration // cpuTime at begun
+}
+
+func (l *load) light(now time.Duration) bool {
+	if now-time.Duration(l.begun.Load()) >= window && l.mu.TryLock() {
+		l.measure(now)
+		l.mu.Unlock()
+	}
+	return !l.heavy.Load()
+}
+
+func (l *load) measure(now time.Duration) {
+	span := now - time.Duration(l.begun.Load())
+	if span < window { // another goroutine has ended the window
+		return
+	}
+	used := l.cpuTime()
+	percent := (used - l.used) / (span / 100)
+	l.heavy.Store(percent > heavyPercent || l.heavy.Load() && percent > lightPercent)
+	l.used = used
+	l.begun.Store(int64(now))
+}
+
+// While the carrier holds, the runtime's monitor thread wakes 100 times a second. Otherwise each wake-up passes Go's
+// scheduler, and each write to the disk wakes the monitor twice or more. The rates are events in a second.
+const (
+	// The carrier holds from holdFrom on, and down to half of that.
+	holdFrom = 400
+	// From shortFrom on, pauses are so rare that the watchdog stays on during holds.
+	shortFrom = 3000
+	// The end of a write counts as writeEvents further events.
+	writeEvents = 4
+)
+
+// pace measures the rate of the carrier's events. The carrier owns it.
+type pace struct {
+	begun  time.Duration
+	events int // since begun
+	rate   int
+	holds  bool
+}
+
+// update sets rate and holds if enough time has passed.
+func (p *pace) update(now time.Duration) {
+	if span := now - p.begun; span >= 4*window {
+		rate := int(time.Duration(p.events) * time.Second / span)
+		*p = pace{begun: now, rate: rate, holds: rate >= holdFrom || p.holds && rate >= holdFrom/2}
+	}
+}
