@@ -143,13 +143,14 @@ func serverAuth[T any](what string, at func(*T) **Authorization, part Part, afte
 	e := nested("authorization", "interface conversion: interface {} is %s, not map[string]interface {}", at, &authorizationBlock,
 		Spec{Unset: "none", Reload: Live, Part: part, Doc: "Login for connections in both directions."})
 	all := e.rows
-	e.rows = func(path string, find func(*Options) *T) []Option {
-		var rows []Option
+	e.rows = func(path string, find func(*Options) *T) []draft {
+		var rows []draft
 		for _, o := range all(path, find) {
-			switch o.Name() {
+			switch o.path[strings.LastIndexByte(o.path, '.')+1:] {
 			case "user", "password", "timeout":
-				if !strings.Contains(o.Path, "[]") {
-					o.Part, o.Flag, o.Log = part, CommandFlag{}, ""
+				if !strings.Contains(o.path, "[]") {
+					o.spec = new(*o.spec)
+					o.spec.Part, o.spec.Flag, o.spec.Log = part, CommandFlag{}, ""
 					rows = append(rows, o)
 				}
 			}

@@ -23,13 +23,8 @@ func (o *Options) Fill(target any) { o.fill(target, false) }
 func (o *Options) FillZero(target any) { o.fill(target, true) }
 
 func (o *Options) fill(target any, zeroOnly bool) {
-	rows := make(map[string]*Option)
-	table := Table()
-	for i := range table {
-		rows[table[i].Path] = &table[i]
-	}
 	eachTagged(target, func(path string, field reflect.Value) {
-		row := rows[path]
+		row := optionAt(path)
 		if row == nil {
 			panic(fmt.Sprintf("config: %T names the option %q, which does not exist", target, path))
 		}

@@ -179,7 +179,7 @@ func nested[T, B any](name, wrong string, at func(*T) **B, b *block[B], s Spec) 
 			}
 			return *at(t)
 		},
-		rows: func(path string, find func(*Options) *T) []Option {
+		rows: func(path string, find func(*Options) *T) []draft {
 			if find == nil {
 				return b.rows(path+".", nil)
 			}
@@ -202,7 +202,7 @@ func nested[T, B any](name, wrong string, at func(*T) **B, b *block[B], s Spec) 
 // of b.
 func listed[T, B any](e entry[T], b *block[B], items func(*T) []*B) entry[T] {
 	e.kind = kindBlocks
-	e.rows = func(path string, _ func(*Options) *T) []Option { return b.rows(path+"[].", nil) }
+	e.rows = func(path string, _ func(*Options) *T) []draft { return b.rows(path+"[].", nil) }
 	e.down = func(r *reader, _ string, into *T) {
 		for _, item := range items(into) {
 			b.complete(r, "", item)
@@ -217,7 +217,7 @@ func inside[T, B any](e entry[T], b *block[B]) entry[T] {
 	if e.Range == "" {
 		e.Range = "see the keys below"
 	}
-	e.rows = func(path string, _ func(*Options) *T) []Option { return b.rows(path+".", nil) }
+	e.rows = func(path string, _ func(*Options) *T) []draft { return b.rows(path+".", nil) }
 	return e
 }
 

@@ -133,9 +133,8 @@ var limits = []limit{
 
 // checkLimits returns an error for the first of these rules that is broken.
 func (o *Options) checkLimits() error {
-	values := make(map[string]any)
-	for _, row := range Table() {
-		values[row.Path], _ = row.Get(o)
-	}
-	return checkLimits(func(path string) any { return values[path] })
+	return checkLimits(func(path string) any {
+		value, _ := optionAt(path).Get(o)
+		return value
+	})
 }

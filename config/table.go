@@ -103,9 +103,9 @@ type entry[T any] struct {
 	name string
 	kind string
 	read func(r *reader, k key, into *T)
-	get  func(*T) any                                     // nil if the option has no single value
-	set  func(*T, string) error                           // sets the option from the text of a flag; nil without a flag
-	rows func(path string, at func(*Options) *T) []Option // the options inside
+	get  func(*T) any                                    // nil if the option has no single value
+	set  func(*T, string) error                          // sets the option from the text of a flag; nil without a flag
+	rows func(path string, at func(*Options) *T) []draft // the options inside
 	// down sets the defaults of the options inside.
 	down func(r *reader, path string, into *T)
 }
@@ -225,20 +225,30 @@ func literal(text string) *grammar.Value {
 	return t.Get("v")
 }
 
+// draft is an Option that refers to its Spec. Each enclosing block copies the rows inside it, and copies of whole options would
+// leave a megabyte of garbage at each start.
+type draft struct {
+	path, kind, owner string
+	spec              *Spec // shared with the entry
+	get               func(*Options) any
+	set               func(*Options, string) error
+	keys              int
+}
+
 // rows returns the options of the block and the options inside them. at returns
 // the block's struct, or nil if the block is absent; at is nil inside lists.
-func (b *block[T]) rows(prefix string, at func(*Options) *T) []Option {
-	insides, size := make([][]Option, len(b.entries)), len(b.entries)
+func (b *block[T]) rows(prefix string, at func(*Options) *T) []draft {
+	insides, size := make([][]draft, len(b.entries)), len(b.entries)
 	for i := range b.entries {
 		if e := &b.entries[i]; e.rows != nil {
 			insides[i] = e.rows(prefix+e.name, at)
 			size += len(insides[i])
 		}
 	}
-	all := make([]Option, 0, size) // growing it would leave megabytes of garbage at each start
+	all := make([]draft, 0, size)
 	for i := range b.entries {
 		e := &b.entries[i]
-		o := Option{Path: prefix + e.name, Type: e.kind, Spec: e.Spec, owner: reflect.TypeFor[T]().Name()}
+		o := draft{path: prefix + e.name, kind: e.kind, spec: &e.Spec, owner: reflect.TypeFor[T]().Name()}
 		if at != nil && e.get != nil {
 			o.get = func(opts *Options) any {
 				if t := at(opts); t != nil {
@@ -260,11 +270,25 @@ func (b *block[T]) rows(prefix string, at func(*Options) *T) []Option {
 // then its keys. Callers must not change the options.
 func Table() []Option { return table() }
 
+// optionAt returns the row of the table with a path, or nil.
+func optionAt(path string) *Option {
+	rows := Table()
+	for i := range rows {
+		if rows[i].Path == path {
+			return &rows[i]
+		}
+	}
+	return nil
+}
+
 var table = sync.OnceValue(func() []Option {
-	all := topBlock.rows("", func(o *Options) *Options { return o })
-	for i := range all {
+	drafts := topBlock.rows("", func(o *Options) *Options { return o })
+	all := make([]Option, len(drafts))
+	for i, d := range drafts {
 		o := &all[i]
-		if o.Flags = o.Flag.Names; o.Part.Missing() {
+		*o = Option{Path: d.path, Type: d.kind, Spec: *d.spec, owner: d.owner, get: d.get, set: d.set, keys: d.keys}
+		o.Flags = o.Flag.Names
+		if o.Part.Missing() {
 			o.Waiting = o.Part
 		}
 	}

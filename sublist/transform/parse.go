@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // kind is the kind of a destination token.
@@ -35,7 +36,7 @@ type piece struct {
 // function is a function that a token may contain between braces.
 type function struct {
 	kind  kind
-	call  *regexp.Regexp // matches a call and captures its arguments
+	call  func() *regexp.Regexp // matches a call and captures its arguments
 	parse func(f *function, token string, args []string) (piece, error)
 }
 
@@ -55,13 +56,13 @@ var functions = []function{
 
 // calls returns an expression for a call of the function whose name consists of
 // words. Each word may begin with a capital, and blanks may surround the name and
-// the arguments.
-func calls(words ...string) *regexp.Regexp {
+// the arguments. The first use compiles the expression.
+func calls(words ...string) func() *regexp.Regexp {
 	name := ""
 	for _, w := range words {
 		name += "[" + w[:1] + strings.ToUpper(w[:1]) + "]" + w[1:]
 	}
-	return regexp.MustCompile(`\{\{\s*` + name + `\s*\((.*)\)\s*\}\}`)
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{\{\s*` + name + `\s*\((.*)\)\s*\}\}`) })
 }
 
 var commas = regexp.MustCompile(`,\s*`)
@@ -74,7 +75,7 @@ func braced(token string) bool {
 // known reports whether a braced token calls an existing function.
 func known(token string) bool {
 	for i := range functions {
-		if functions[i].call.MatchString(token) {
+		if functions[i].call().MatchString(token) {
 			return true
 		}
 	}
@@ -94,7 +95,7 @@ func parseToken(token string) (piece, error) {
 	}
 	for i := range functions {
 		f := &functions[i]
-		if m := f.call.FindStringSubmatch(token); m != nil {
+		if m := f.call().FindStringSubmatch(token); m != nil {
 			return f.parse(f, token, commas.Split(m[1], -1))
 		}
 	}

@@ -1,0 +1,25 @@
+//go:build unix
+
+package main
+
+import (
+	"regexp"
+	"strconv"
+	"testing"
+)
+
+// TestPackagesAllocateLittleAtTheStart: every server pays for these bytes, whatever it uses. They are about 1,650 KiB.
+func TestPackagesAllocateLittleAtTheStart(t *testing.T) {
+	const bytesMax = 2200 << 10
+	t.Setenv("GODEBUG", "inittrace=1")
+	_, log := startChild(t, "-v").waitEnd()
+	sum := 0
+	for _, line := range regexp.MustCompile(`(?m)^init .* (\d+) bytes`).FindAllStringSubmatch(log, -1) {
+		n, _ := strconv.Atoi(line[1])
+		sum += n
+	}
+	t.Logf("the initialisation allocates %d bytes", sum)
+	if sum == 0 || sum > bytesMax {
+		t.Errorf("want 1 to %d bytes:\n%s", bytesMax, log)
+	}
+}
