@@ -17,7 +17,7 @@ import (
 type HandlerQueue struct {
 	hub      *Hub
 	name     string // in the log
-	in       chan *waitingMessage
+	in       *backlog
 	bytes    atomic.Int64
 	bytesMax int64
 	dropped  atomic.Int64
@@ -32,7 +32,8 @@ type waitingMessage struct {
 	msg  *OwnedMessage
 	h    *handler
 	size int64
-	of   *Account // the account whose share the message uses; nil: none
+	of   *Account        // the account whose share the message uses; nil: none
+	next *waitingMessage // in the backlog
 }
 
 // NewQueue starts a queue that holds at most msgsMax messages with together bytesMax
@@ -45,7 +46,7 @@ func (h *Hub) NewQueue(name string, msgsMax int, bytesMax int64) *HandlerQueue {
 // one account wait at a time.
 func (h *Hub) NewSharedQueue(name string, msgsMax int, bytesMax int64, share int) *HandlerQueue {
 	q := &HandlerQueue{
-		hub: h, name: name, in: make(chan *waitingMessage, msgsMax), bytesMax: bytesMax,
+		hub: h, name: name, in: newBacklog(msgsMax), bytesMax: bytesMax,
 		share: share, waiting: make(map[*Account]int),
 	}
 	h.queuesMu.Lock()
@@ -66,7 +67,7 @@ func (h *Hub) Queues() (all []QueueStats) {
 	h.queuesMu.Lock()
 	defer h.queuesMu.Unlock()
 	for _, q := range h.queues {
-		all = append(all, QueueStats{Name: q.name, Waiting: len(q.in), Running: int(q.running.Load())})
+		all = append(all, QueueStats{Name: q.name, Waiting: q.in.len(), Running: int(q.running.Load())})
 	}
 	return all
 }
@@ -74,7 +75,8 @@ func (h *Hub) Queues() (all []QueueStats) {
 func (q *HandlerQueue) run() {
 	for {
 		select {
-		case d := <-q.in:
+		case <-q.in.ready:
+			d := q.in.pop()
 			q.bytes.Add(-d.size)
 			q.leave(d.of)
 			if !d.h.l.sub.closed.Load() {
@@ -172,13 +174,11 @@ func (h *handler) Receive(_ *Dispatcher, m *Message, sub *Subscription) bool {
 		q.leave(of)
 		return q.full(size, m)
 	}
-	select {
-	case q.in <- &waitingMessage{msg: m.copyFor(acc), h: h, size: size, of: of}:
-		return true
-	default:
+	if !q.in.push(&waitingMessage{msg: m.copyFor(acc), h: h, size: size, of: of}) {
 		q.leave(of)
 		return q.full(size, m)
 	}
+	return true
 }
 
 func (q *HandlerQueue) full(size int64, m *Message) bool {

@@ -17,7 +17,7 @@ const (
 // and the log says so.
 type Queue struct {
 	log     logging.DebugLog
-	in      chan queued
+	in      chan *queued
 	events  atomic.Int64
 	dropped atomic.Int64
 }
@@ -30,7 +30,7 @@ type queued struct {
 
 // NewQueue returns an empty queue. Run empties it.
 func NewQueue(log logging.DebugLog) *Queue {
-	return &Queue{log: log, in: make(chan queued, waitingMax)}
+	return &Queue{log: log, in: make(chan *queued, waitingMax)}
 }
 
 // Send takes ownership of r. The goroutine of Run later passes its report to publish. dest is
@@ -39,7 +39,7 @@ func (q *Queue) Send(r *Record, dest string, publish func(header, report []byte)
 	n := int64(len(r.events))
 	if q.events.Add(n) <= eventsMax || n > eventsMax && q.events.Load() == n {
 		select {
-		case q.in <- queued{r, dest, publish}:
+		case q.in <- &queued{r, dest, publish}:
 			return
 		default:
 		}

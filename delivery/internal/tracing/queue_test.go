@@ -19,7 +19,7 @@ func (l *lastWarning) Warnf(format string, args ...any) { l.line = fmt.Sprintf(f
 // A flood of traces costs no more memory than the queue's bounds.
 func TestTraceQueueIsBounded(t *testing.T) {
 	log := new(lastWarning)
-	q := &Queue{log: log, in: make(chan queued, 4)}
+	q := &Queue{log: log, in: make(chan *queued, 4)}
 	small := &Record{events: make([]any, 1)}
 	for range 10 {
 		q.Send(small, "d", nil)
@@ -31,7 +31,7 @@ func TestTraceQueueIsBounded(t *testing.T) {
 		t.Error("the log does not say so")
 	}
 	// One that is larger than all may be goes alone.
-	q = &Queue{log: log, in: make(chan queued, 4)}
+	q = &Queue{log: log, in: make(chan *queued, 4)}
 	large := &Record{events: make([]any, eventsMax+1)}
 	q.Send(large, "d", nil)
 	q.Send(large, "d", nil)
