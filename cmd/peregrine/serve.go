@@ -62,6 +62,7 @@ func serve(s *settings, stderr io.Writer) int {
 	defer p.guardStop()()
 	reserveProcessors(p.server.Options().Loops, p.server.Options().LinkLoops, options.JetStream != nil)
 	shareThreads(options.Engine, p.server.Options().Loops)
+	machine.PrepareProgramPages()
 	if err := p.start(signals); err != nil {
 		if p.pidFile != nil {
 			p.pidFile.restore()

@@ -8,6 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// PrepareProgramPages opens the descriptor that ReturnProgramPages keeps. A server calls it before it listens, so that the number
+// of its descriptors is settled when it reports that it is ready.
+func PrepareProgramPages() { _, _ = userfaultFD() }
+
 // ReturnProgramPages takes the pages of the program's file out of the resident memory. Half of them serve only the start. The
 // others stay in the page cache, and come back with one minor fault at their next use.
 func ReturnProgramPages() {
@@ -17,6 +21,8 @@ func ReturnProgramPages() {
 		return
 	}
 	for _, m := range unchangedMappings(string(smaps), program) {
+		// After an error, pages come back together with their neighbours.
+		_ = stopFaultAround(m)
 		_, _, _ = unix.Syscall(unix.SYS_MADVISE, m.from, m.to-m.from, unix.MADV_DONTNEED) // after an error the pages stay
 	}
 }

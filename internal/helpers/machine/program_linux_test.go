@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"unsafe"
 )
 
 func TestUnchangedMappings(t *testing.T) {
@@ -38,5 +39,10 @@ func TestReturnProgramPages(t *testing.T) {
 	ReturnProgramPages()
 	if after := shared(); after >= before {
 		t.Errorf("%d pages of files were resident, and now %d are", before, after)
+	}
+	_, err := userfaultFD()
+	flags := smapsField(t, uintptr(unsafe.Pointer(unsafe.StringData("a constant of the program"))), "VmFlags:")
+	if slices.Contains(flags, "uw") != (err == nil) {
+		t.Errorf("the mapping has the flags %v, and the error of userfaultfd is %v", flags, err)
 	}
 }
