@@ -54,6 +54,7 @@ type core struct {
 	events  []event
 
 	prepare preparing
+	round   round
 	stats   Stats
 }
 
@@ -85,7 +86,8 @@ type segment struct {
 	pins    *Owner // owners whose oldest needed record is in this segment
 	dirty   bool   // written since its last sync
 	damaged bool   // a part is fenced; the file is kept as evidence
-	raw     bool   // a part of the file was never written, see prewrite
+	raw     bool   // it became active under a heavy load, and a part of the file was never written
+	filled  int64  // the file was written up to here at some time, with zeros or batches
 	wiped   int64  // the file contains zeros up to here, after its headers
 	made    made
 }
@@ -140,6 +142,13 @@ func (c *core) active() *segment { return c.live[len(c.live)-1] }
 
 func (c *core) liveBytes() (n int64) {
 	for _, s := range c.live {
+		n += s.size
+	}
+	return n
+}
+
+func (c *core) freeBytes() (n int64) {
+	for _, s := range c.free {
 		n += s.size
 	}
 	return n
@@ -269,16 +278,18 @@ func (c *core) roll(need int64, urgent bool) *segment {
 		return nil
 	}
 	s := c.ready
-	if s == nil || need > s.size-s.next {
+	if s == nil || c.prepare.filling || need > s.size-s.next {
 		c.prepare.starve(vfs.AlignUp(segmentHead + need))
 		return nil
 	}
 	c.ready = nil
+	s.raw = s.filled < s.size && c.flood > 0 // without a flood, another segment would be a waste
 	c.live = append(c.live, s)
 	c.prepare.retryAt = 0
 	c.stats.Rolls++
 	c.press()
 	c.left()
+	c.beginRound()
 	return s
 }
 
@@ -330,10 +341,11 @@ func (c *core) settle() {
 	}
 }
 
-// A batch of largeBatch bytes shows a heavy load, which lasts until floodEnds smaller ones have
-// followed.
+// A batch of largeBatch bytes shows a heavy load. That lasts for one smaller batch for each floodBytes of
+// the large ones, and for floodEnds at most. So the one large batch after a pause of the disk changes little.
 const (
 	largeBatch = 32 << 10
+	floodBytes = 512
 	floodEnds  = 1 << 10
 )
 
@@ -350,9 +362,9 @@ func (c *core) closeBatch() transfer {
 	t := transfer{directs: o.directs, target: s, buf: o.memory[:padded], off: o.off, slot: o.slot, end: at(s.number, o.off+int64(o.used))}
 	t.sync = c.options.SyncInterval == 0 || c.syncDue
 	c.syncDue = false
-	s.dirty = true
+	s.dirty, s.filled = true, max(s.filled, s.next)
 	if padded >= largeBatch {
-		c.flood = floodEnds
+		c.flood = min(c.flood+padded/floodBytes, floodEnds)
 	} else if c.flood > 0 {
 		c.flood--
 	}
@@ -369,6 +381,7 @@ func (c *core) closeBatch() transfer {
 	c.stats.Batches++
 	c.stats.Records += uint64(c.flight.count)
 	c.stats.Bytes += uint64(padded)
+	c.advanceRound()
 	c.room()
 	return t
 }

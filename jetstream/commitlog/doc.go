@@ -11,7 +11,8 @@
 //	           interval, when it is written or staged.
 //	staged     copied to a mapped file, which survives the end of the process (staging.go)
 //	segment    one preallocated file, reused when no owner needs its records. Under a light
-//	           load it is filled with zeros beforehand, which makes syncs faster.
+//	           load it is filled with zeros beforehand, which makes syncs faster (prewrite.go).
+//	round      early checkpoints of one owner after the other, under a light load (reuse.go)
 //	rest       a time without load, in which the log returns its disk space (size.go)
 //	position   segment number and offset
 //	tail       the end of the log
@@ -52,6 +53,7 @@
 //	   also with a sync interval. So every replayed reference is good.
 //	I8 When a Forget is done, no file holds a record from before it, except for files
 //	   in quarantine.
+//	I9 A segment gets no zeros once it is active, until it is free again.
 //
 // # Format, version 1
 //

@@ -26,7 +26,7 @@ const (
 
 const fileFlags = vfs.Write | vfs.Direct
 
-// prewriteBytes is the size of one write when a new segment is filled.
+// prewriteBytes is the size of one write when a whole segment is filled or overwritten.
 const prewriteBytes = 1 << 20
 
 // files manages the log's directory. It belongs to the goroutine that runs
@@ -121,6 +121,9 @@ func (f *files) run(t task, log uint64) (*segment, error) {
 			}
 		}
 		return nil, f.wipe(t.segment)
+	case taskFill:
+		s := t.segment
+		return nil, f.overwrite(s.file, s.filled, t.size, t.size == s.size)
 	case taskRemove:
 		return nil, f.remove(t.segment)
 	case taskQuarantine:
@@ -146,32 +149,29 @@ func (e *metaError) Unwrap() error { return e.error }
 
 // segmentFile creates or reuses the file for a taskMake.
 func (f *files) segmentFile(t task, log uint64) (*segment, error) {
-	s := &segment{number: t.number, bind: binding(log, t.number), next: segmentHead, size: t.size, made: t.made}
+	s := &segment{number: t.number, bind: binding(log, t.number), next: segmentHead, filled: segmentHead, size: t.size, made: t.made}
 	h := segmentHeader{log: log, number: t.number, size: t.size, made: t.made}
 	if old := t.segment; old != nil {
 		s.slot, s.name, s.file = old.slot, old.name, old.file
 		s.size = max(old.size, t.size)
+		s.filled = max(old.filled, old.wiped)
 		h.slot, h.size = s.slot, s.size
-		return s, f.recycle(s, h, old)
+		return s, f.recycle(s, h, t)
 	}
 	s.slot, s.name = t.slot, segmentName(t.slot)
 	h.slot = t.slot
-	return s, f.create(s, h)
+	return s, f.create(s, h, t)
 }
 
 // recycle gives an existing file a new segment number. The two copies of its
 // header change one after the other; the first sync also covers a larger size.
-func (f *files) recycle(s *segment, h segmentHeader, old *segment) error {
-	if s.size > old.size {
+func (f *files) recycle(s *segment, h segmentHeader, t task) error {
+	if s.size > t.segment.size {
 		if err := s.file.Allocate(0, s.size); err != nil {
 			return err
 		}
 	}
-	from := old.size
-	if old.raw {
-		from = segmentHead
-	}
-	if err := f.prewrite(s, from); err != nil {
+	if err := f.prewrite(s, t); err != nil {
 		return err
 	}
 	for i := range 2 {
@@ -184,7 +184,7 @@ func (f *files) recycle(s *segment, h segmentHeader, old *segment) error {
 }
 
 // create creates a file. The file gets its name only when it is complete.
-func (f *files) create(s *segment, h segmentHeader) error {
+func (f *files) create(s *segment, h segmentHeader, t task) error {
 	fresh := f.path(s.name + freshSuffix)
 	if err := f.fs.Remove(fresh); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -194,7 +194,7 @@ func (f *files) create(s *segment, h segmentHeader) error {
 		return err
 	}
 	s.file = file
-	if err := f.fill(s, h); err != nil {
+	if err := f.fill(s, h, t); err != nil {
 		file.Close()
 		f.fs.Remove(fresh) // frees the space; if it fails, the next attempt removes the file
 		return err
@@ -211,7 +211,7 @@ func (f *files) create(s *segment, h segmentHeader) error {
 }
 
 // fill allocates and fills a new file and writes its headers.
-func (f *files) fill(s *segment, h segmentHeader) error {
+func (f *files) fill(s *segment, h segmentHeader, t task) error {
 	if err := s.file.Allocate(0, h.size); err != nil {
 		return err
 	}
@@ -220,19 +220,10 @@ func (f *files) fill(s *segment, h segmentHeader) error {
 	if _, err := s.file.WriteAt(f.block, 0); err != nil {
 		return err
 	}
-	if err := f.prewrite(s, segmentHead); err != nil {
+	if err := f.prewrite(s, t); err != nil {
 		return err
 	}
 	return s.file.Sync()
-}
-
-// prewrite fills a segment with zeros from an offset on, so that later writes change no
-// metadata of the file system. It stops early if an Append waits for the segment, or while the log
-// writes large batches. Such changes cost little for them, but zeros delay their syncs.
-func (f *files) prewrite(s *segment, from int64) error {
-	whole, err := f.zero(s.file, from, s.size, true)
-	s.raw = !whole
-	return err
 }
 
 // remove deletes a free segment. If a crash restores it, it is a free segment

@@ -1,7 +1,5 @@
 package commitlog
 
-import "peregrine/vfs"
-
 // Forget removes erased records from the disk. Otherwise a record would stay in its
 // segment's file even if no owner needs it, and a reused file would still contain old
 // records after the new ones. So the log continues in a new segment and asks the owners
@@ -52,7 +50,7 @@ func (c *core) leaving() bool {
 
 // leaves reports whether the next batch begins another segment for that reason.
 func (c *core) leaves() bool {
-	return c.leaving() && c.ready != nil && !c.reaches(c.options.LiveBytesMax)
+	return c.leaving() && c.ready != nil && !c.prepare.filling && !c.fillDue() && !c.reaches(c.options.LiveBytesMax)
 }
 
 // left asks for checkpoints that free the marked segments, once the log has left
@@ -89,32 +87,9 @@ func (c *core) forgotten() {
 func (f *files) wipe(s *segment) error {
 	from := max(s.wiped, segmentHead)
 	to := min(from+wipeBytes, s.size)
-	if _, err := f.zero(s.file, from, to, false); err != nil {
-		return err
-	}
-	if err := s.file.SyncData(); err != nil {
+	if err := f.overwrite(s.file, from, to, true); err != nil {
 		return err
 	}
 	s.wiped = to
 	return nil
-}
-
-// zero fills a range with zeros. With hurried, it stops early, and returns false, when hurry is
-// set.
-func (f *files) zero(file vfs.File, from, to int64, hurried bool) (whole bool, err error) {
-	if size := min(to-from, prewriteBytes); int64(len(f.zeros)) < size {
-		f.pages = vfs.NewPages(int(size))
-		f.zeros = f.pages.Bytes()[:size] // never written, so that it takes no memory
-	}
-	for from < to {
-		if hurried && f.hurry.Load() {
-			return false, nil
-		}
-		n := min(to-from, int64(len(f.zeros)))
-		if _, err := file.WriteAt(f.zeros[:n], from); err != nil {
-			return false, err
-		}
-		from += n
-	}
-	return true, nil
 }

@@ -458,6 +458,7 @@ func (o *opening) finish(r *recovery) (*Log, error) {
 	c.hold, c.missing = len(r.damages) > 0, o.missing
 	c.wipe, c.noted = f.meta.wipe, f.meta.wipe
 	for _, s := range o.segments {
+		s.filled = filledOf(s)
 		if r.used[s] {
 			s.next = s.size // full
 			c.live = append(c.live, s)
@@ -497,7 +498,7 @@ func (o *opening) activate(c *core) error {
 		}
 		return nil
 	}
-	t := task{kind: taskMake, size: o.options.SegmentBytesMin, first: f.meta.first, wipe: c.wipe, made: made{synced: c.synced, epoch: c.epoch}}
+	t := task{kind: taskMake, atOnce: true, size: o.options.SegmentBytesMin, first: f.meta.first, wipe: c.wipe, made: made{synced: c.synced, epoch: c.epoch}}
 	t.segment = c.takeFree(c.findFree(t.size))
 	c.prepare.number++
 	t.number = c.prepare.number

@@ -14,6 +14,7 @@ type Owner struct {
 	older    *Owner   // neighbours in that list
 	newer    *Owner
 	asked    Position // largest position for which a checkpoint was requested
+	askedAt  uint64   // time of the open request of a round; 0: none
 	released bool
 }
 
@@ -32,6 +33,7 @@ func (o *Owner) Need(p Position) {
 		return
 	}
 	l.core.unpin(o)
+	l.core.checkpointed(o)
 	if p <= o.last {
 		l.core.pin(o, p)
 	}
@@ -148,10 +150,15 @@ func (c *core) ask(n int) {
 	before := at(c.live[n].number, segmentHead)
 	for _, s := range c.live[:n] {
 		for o := s.pins; o != nil; o = o.newer {
-			if o.writer != nil && o.asked < before {
-				o.asked = before
-				c.events = append(c.events, event{kind: eventCheckpoint, writer: o.writer, owner: o, position: before})
-			}
+			c.askOwner(o, before)
 		}
+	}
+}
+
+// askOwner asks an owner for a checkpoint, once for each position.
+func (c *core) askOwner(o *Owner, before Position) {
+	if o.writer != nil && o.asked < before {
+		o.asked = before
+		c.events = append(c.events, event{kind: eventCheckpoint, writer: o.writer, owner: o, position: before})
 	}
 }

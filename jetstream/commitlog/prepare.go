@@ -25,6 +25,11 @@ type preparing struct {
 	retries bool   // the owner calls Retry, so a batch without space can wait
 	lifted  bool   // see Lift
 	restEnd uint64 // value of Stats.Bytes at which the last Rest ends
+
+	// The zeros of the ready segment, see prewrite.go.
+	filling     bool  // a piece is being written
+	fillAt      int64 // offset in the active segment at which the next piece is due
+	fillRefused bool  // the disk had no space for a piece
 }
 
 // starve records that an Append waits for a segment of at least want bytes.
@@ -42,6 +47,7 @@ const (
 	taskQuarantine                 // move the file, which is evidence of damage, to quarantine
 	taskWipe                       // overwrite the next piece of the file
 	taskNote                       // change only the metadata
+	taskFill                       // write the next piece of zeros to the ready segment
 )
 
 // task is one piece of work for the preparer.
@@ -50,7 +56,8 @@ type task struct {
 	segment *segment // nil: create a new file
 	slot    uint64   // of a new file
 	number  uint64   // the segment's new number
-	size    int64    // its new size
+	size    int64    // its new size; for taskFill, the end of the piece
+	atOnce  bool     // taskMake writes all zeros itself
 	first   uint64   // oldest segment with records
 	wipe    uint64   // core.wipe
 	made    made     // state of the log for the segment's header
@@ -59,7 +66,7 @@ type task struct {
 // taskDue reports whether nextTask would return a task.
 func (c *core) taskDue() bool {
 	return !c.prepare.running && c.stopped == nil &&
-		(c.makeDue() || c.noted != c.wipe ||
+		(c.makeDue() || c.fillDue() || c.noted != c.wipe ||
 			len(c.free) > 0 && !c.waits() && (c.findDamaged() >= 0 || c.findMarked() >= 0 || c.findSurplus() >= 0 || c.findBallast() >= 0))
 }
 
@@ -112,6 +119,7 @@ func (c *core) nextTask() (task, bool) {
 		}
 		t.kind = taskMake
 		t.size = c.nextSize()
+		t.atOnce = c.tight || p.failed // without preallocation, only zeros reserve the space
 		if i := c.findFree(t.size); i >= 0 && (p.starved || !c.shrinking() || !c.large(c.free[i])) {
 			t.segment = c.takeFree(i)
 		}
@@ -121,6 +129,8 @@ func (c *core) nextTask() (task, bool) {
 			p.slot++
 			t.slot = p.slot
 		}
+	case c.fillDue():
+		t.kind, t.segment, t.size = taskFill, c.ready, c.beginFill()
 	case !c.waits() && c.findDamaged() >= 0:
 		t.kind = taskQuarantine
 		t.segment = c.takeFree(c.findDamaged())
@@ -151,11 +161,12 @@ func (c *core) makeDue() bool {
 }
 
 // nextSize returns the size of the next segment. It grows when the log has several
-// segments. On a full disk it is small, because a small segment may still fit.
+// segments. On a full disk it is small, because a small segment may still fit. Under a light load it
+// is small too, so that few zeros are written ahead.
 func (c *core) nextSize() int64 {
 	size := c.active().size
 	switch {
-	case c.tight || c.prepare.failed || c.shrinking():
+	case c.tight || c.prepare.failed || c.shrinking(), c.flood == 0 && c.liveBytes() <= c.pressure():
 		size = 0
 	case len(c.live) > 3:
 		size *= 2
@@ -178,11 +189,7 @@ func (c *core) findSurplus() int {
 	if i >= 0 || len(c.free) <= freeKept {
 		return i
 	}
-	bytes := int64(0)
-	for _, s := range c.free {
-		bytes += s.size
-	}
-	if bytes <= c.pressure() {
+	if c.freeBytes() <= c.pressure() {
 		return -1
 	}
 	if i = c.findFree(0); i >= 0 && c.free[i].number == c.prepare.number {
@@ -231,10 +238,9 @@ func (c *core) taskDone(t task, made *segment, err error) {
 	if err == nil {
 		c.noted = t.wipe
 	}
-	if made != nil {
-		made.raw = made.raw && c.flood > 0 // after a hurry without a flood, another segment would be a waste
-	}
 	switch {
+	case t.kind == taskFill:
+		c.fillDone(t, err)
 	case err == nil && t.kind == taskWipe:
 		c.free = append(c.free, t.segment)
 		c.forgotten()
@@ -242,10 +248,8 @@ func (c *core) taskDone(t task, made *segment, err error) {
 		c.free = append(c.free, made)
 	case err == nil && t.kind == taskMake:
 		c.ready, p.failed = made, false
-		if p.starved && made.size >= p.want {
-			p.starved, p.want = false, 0
-			c.room()
-		}
+		p.fillAt, p.fillRefused = 0, false
+		c.offerReady()
 	case err == nil:
 		p.failed = false
 	case isFull(err):
@@ -262,6 +266,16 @@ func (c *core) taskDone(t task, made *segment, err error) {
 		}
 	default:
 		c.stop(err)
+	}
+}
+
+// offerReady ends the wait for a segment if the ready one is large enough.
+func (c *core) offerReady() {
+	p := &c.prepare
+	if p.starved && c.ready != nil && c.ready.size >= p.want {
+		p.starved, p.want = false, 0
+		p.fillAt = segmentMax // a piece would make the Append wait again
+		c.room()
 	}
 }
 

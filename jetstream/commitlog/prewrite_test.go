@@ -1,6 +1,8 @@
 package commitlog
 
 import (
+	"bytes"
+	"syscall"
 	"testing"
 
 	"peregrine/vfs"
@@ -38,4 +40,113 @@ func TestPrewriteAfterFlood(t *testing.T) {
 		t.Error("small batches go to a segment that is not prewritten")
 	}
 	must(t, log.Close())
+}
+
+// steady is a log with the default sizes under a light load. It counts what the log writes.
+type steady struct {
+	silent
+	t      *testing.T
+	log    *Log
+	writer *Writer
+	owners []*Owner
+	serial int
+
+	delay int              // number of batches that a checkpoint takes
+	due   map[int][]*Owner // checkpoints by the batch at which they end
+	asks  int
+
+	preparing bool
+	zeros     int64
+	inZeros   func() error // runs before each write of zeros
+}
+
+func newSteady(t *testing.T, owners int, options Options) *steady {
+	s := &steady{t: t, due: map[int][]*Owner{}, inZeros: func() error { return nil }}
+	disk := vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault {
+		if !s.preparing || c.Op != vfs.OpWrite || c.Off < segmentHead {
+			return vfs.Fault{}
+		}
+		s.zeros += c.Len
+		return vfs.Fault{Err: s.inZeros()}
+	})
+	var err error
+	s.log, _, err = Open(disk, testDir, options, Replay{})
+	must(t, err)
+	t.Cleanup(func() { must(t, s.log.Close()) })
+	s.writer = s.log.NewWriter(s)
+	for i := range owners {
+		s.owners = append(s.owners, s.writer.Owner(OwnerID(1+i)))
+	}
+	return s
+}
+
+// Checkpoint implements Events.
+func (s *steady) Checkpoint(o *Owner, _ Position) {
+	s.asks++
+	s.due[s.serial+s.delay] = append(s.due[s.serial+s.delay], o)
+}
+
+// write appends batches of one block until they fill n bytes. It returns the most zeros and the most
+// requests for checkpoints that one batch has caused.
+func (s *steady) write(n int) (zeros int64, asks int) {
+	for range n / vfs.BlockSize {
+		zerosBefore, asksBefore := s.zeros, s.asks
+		s.serial++
+		var b Batch
+		b.Add(s.owners[s.serial%len(s.owners)], 1, []byte("light"))
+		must(s.t, s.writer.Append(&b))
+		for s.log.Step() {
+		}
+		for _, o := range s.due[s.serial] {
+			o.Need(s.log.Committed())
+		}
+		for s.preparing = true; s.preparing; {
+			s.preparing = s.log.Prepare()
+		}
+		zeros, asks = max(zeros, s.zeros-zerosBefore), max(asks, s.asks-asksBefore)
+	}
+	return zeros, asks
+}
+
+func TestZerosKeepStepWithBatches(t *testing.T) {
+	s := newSteady(t, 100, Options{})
+	for written := int64(1 << 20); written <= 24<<20; written += 1 << 20 {
+		most, _ := s.write(1 << 20)
+		if most > pieceMax || s.zeros > written+1<<20 {
+			t.Fatalf("after %d bytes: %d zeros, %d at once", written, s.zeros, most)
+		}
+		if active := s.log.core.active(); active.filled != active.size {
+			t.Fatalf("segment %d is active with %d of %d bytes filled", active.number, active.filled, active.size)
+		}
+	}
+}
+
+// I9: an Append that needs the ready segment waits for the piece that is being written.
+func TestZerosNeverMeetRecords(t *testing.T) {
+	s := newSteady(t, 1, Options{})
+	var b Batch
+	b.Add(s.owners[0], 1, bytes.Repeat([]byte{1}, 3<<20))
+	var during error
+	s.inZeros = func() error {
+		during = s.writer.Append(&b)
+		return nil
+	}
+	s.write(2 << 20)
+	if during != ErrFull {
+		t.Fatalf("Append during a piece: %v", during)
+	}
+	must(t, s.writer.Append(&b))
+	for s.log.Step() || s.log.Prepare() {
+	}
+	_, _, err := s.log.NewReader().Read(b.Position(0))
+	must(t, err)
+}
+
+func TestZerosWithoutSpace(t *testing.T) {
+	s := newSteady(t, 1, Options{})
+	s.inZeros = func() error { return syscall.ENOSPC }
+	s.write(5 << 20)
+	if s.zeros != pieceMax {
+		t.Errorf("tried %d bytes of zeros, want one piece", s.zeros)
+	}
 }

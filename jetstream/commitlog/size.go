@@ -68,10 +68,7 @@ func (l *Log) Oversized() bool {
 func (c *core) shrinking() bool { return c.stats.Bytes < c.prepare.restEnd && c.oversized() }
 
 func (c *core) oversized() bool {
-	bytes := c.liveBytes()
-	for _, s := range c.free {
-		bytes += s.size
-	}
+	bytes := c.liveBytes() + c.freeBytes()
 	if c.ready != nil {
 		bytes += c.ready.size
 	}
