@@ -15,10 +15,11 @@ type diskFile struct {
 	*os.File
 	disk    *Disk
 	name    string
-	fd      int         // descriptor of File, for calls that os.File does not have
-	aligned bool        // opened with Direct, so transfers must be aligned
-	direct  atomic.Bool // transfers bypass the page cache
-	closed  atomic.Bool // the system may have reused fd for another file
+	fd      int          // descriptor of File, for calls that os.File does not have
+	aligned bool         // opened with Direct, so transfers must be aligned
+	direct  atomic.Bool  // transfers bypass the page cache
+	closed  atomic.Bool  // the system may have reused fd for another file
+	unit    atomic.Int64 // see Sector; 0: not known yet
 }
 
 func newDiskFile(d *Disk, name string, f *os.File, aligned, direct bool) *diskFile {
@@ -60,7 +61,7 @@ func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 // WriteAt implements File.
 func (f *diskFile) WriteAt(p []byte, off int64) (int, error) {
 	if f.aligned {
-		if err := checkAligned("write", f.name, p, off); err != nil {
+		if err := checkWrite(f, p, off); err != nil {
 			return 0, err
 		}
 	}

@@ -14,6 +14,8 @@ const directFlag = 0
 
 func directWorks(*os.File) bool { return false }
 
+func sectorOf(int) int64 { return BlockSize }
+
 func refusesDirect(error) bool { return false }
 
 func clearDirect(int) error { return unix.ENOTSUP }

@@ -17,6 +17,7 @@ type Mem struct {
 	root    *node
 	locks   lockTable
 	crashed bool
+	sector  int64 // see SetSector
 }
 
 // node is a file or a directory. Its durable state is the state at the last
@@ -98,7 +99,7 @@ func (m *Mem) Open(name string, flag Flag) (File, error) {
 		n = &node{}
 		dir.change(nameChange{name: path.Base(name), node: n})
 	}
-	return &memFile{fs: m, node: n, name: name, flag: flag}, nil
+	return &memFile{fs: m, unit: m.sector, node: n, name: name, flag: flag}, nil
 }
 
 // change applies and records a change of names.

@@ -14,7 +14,8 @@ type memFile struct {
 	node   *node
 	name   string
 	flag   Flag
-	closed bool // guarded by fs.mu
+	unit   int64 // Mem.sector at the opening
+	closed bool  // guarded by fs.mu
 }
 
 // enter locks the file system. The caller must unlock it even after an error.
@@ -90,7 +91,7 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 // write records and applies a write. The caller holds fs.mu.
 func (f *memFile) write(p []byte, off int64) (int, error) {
 	if f.Direct() {
-		if err := checkAligned("write", f.name, p, off); err != nil {
+		if err := checkWrite(f, p, off); err != nil {
 			return 0, err
 		}
 	}

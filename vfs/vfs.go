@@ -8,7 +8,8 @@ import (
 )
 
 // BlockSize is the unit of direct I/O. On files opened with Direct, offsets,
-// lengths and buffer addresses must be multiples of it.
+// lengths and buffer addresses must be multiples of it. Only the length of a write may have a
+// smaller unit, see Sector.
 const BlockSize = 4096
 
 // Flag holds the options of FS.Open. The zero value opens an existing file for

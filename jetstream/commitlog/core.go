@@ -80,6 +80,7 @@ type segment struct {
 	name    string
 	file    vfs.File
 	size    int64
+	sector  int64 // see vfs.Sector
 	bind    uint64
 	next    int64  // offset for the next batch
 	begins  link   // end and checksum that its first batch continues; 0: unknown
@@ -359,7 +360,7 @@ func (c *core) closeBatch() transfer {
 	c.evidence = c.synced
 	s := o.segment
 	s.next = o.off + int64(padded)
-	t := transfer{directs: o.directs, target: s, buf: o.memory[:padded], off: o.off, slot: o.slot, end: at(s.number, o.off+int64(o.used))}
+	t := transfer{directs: o.directs, target: s, buf: o.memory[:o.writeBytes()], off: o.off, slot: o.slot, end: at(s.number, o.off+int64(o.used))}
 	t.sync = c.options.SyncInterval == 0 || c.syncDue
 	c.syncDue = false
 	s.dirty, s.filled = true, max(s.filled, s.next)
@@ -384,6 +385,17 @@ func (c *core) closeBatch() transfer {
 	c.advanceRound()
 	c.room()
 	return t
+}
+
+// writeBytes returns the length of the batch's write. A small batch leaves out the sectors of its last block that it
+// does not use. In space that was never written, the file system would add them and wait for that.
+func (o *batchBuffer) writeBytes() int64 {
+	s, used := o.segment, int64(o.used)
+	padded := vfs.AlignUp(used)
+	if padded >= largeBatch || o.off+padded > s.filled {
+		return padded
+	}
+	return (used + s.sector - 1) / s.sector * s.sector
 }
 
 // onlyWriter returns the writer of the batch that is being written, or nil if the batch has

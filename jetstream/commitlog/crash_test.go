@@ -24,6 +24,7 @@ type life struct {
 	openings int
 	acts     int
 	sector   int
+	device   int64               // the sector that the disk reports
 	skip     func(vfs.Call) bool // syncs that a mutant leaves out
 }
 
@@ -34,10 +35,11 @@ func lives(t testing.TB) []life {
 	all := []life{
 		{seed: seed, options: always, openings: 3, acts: 90},
 		{seed: seed + 1, options: interval, openings: 3, acts: 90, sector: 4096},
+		{seed: seed + 3, options: always, openings: 2, acts: 90, device: 512},
 		{seed: seed + 2, options: interval, openings: 4, acts: 40},
 	}
 	if testing.Short() || raced {
-		all = all[:2]
+		all = all[:3]
 		for i := range all {
 			all[i].openings, all[i].acts = 2, 60
 		}
@@ -45,9 +47,15 @@ func lives(t testing.TB) []life {
 	return all
 }
 
+func (l life) disk() *vfs.Mem {
+	mem := vfs.NewMem()
+	mem.SetSector(l.device)
+	return mem
+}
+
 // calls runs the script to its end and returns how many calls it makes.
 func (l life) calls() (int64, error) {
-	fsys := vfs.NewFaulty(vfs.NewMem(), nil)
+	fsys := vfs.NewFaulty(l.disk(), nil)
 	err := newWorld(fsys, l.options, l.seed).script(l.openings, l.acts)
 	return fsys.Calls(), err
 }
@@ -59,7 +67,7 @@ const killed = -1
 // crashes runs the script and cuts the power, for a copy of the disk, inside each call
 // and at the end. It checks what the log is then and that it still works.
 func (l life) crashes(survive float64) (failed error) {
-	mem := vfs.NewMem()
+	mem := l.disk()
 	var w *world
 	cut := func(n int64) error {
 		if failed != nil {
@@ -69,6 +77,9 @@ func (l life) crashes(survive float64) (failed error) {
 		after := mem.Clone() // its locks are gone
 		if survive != killed {
 			after = after.Crash(random, vfs.CrashOptions{Survive: survive, Sector: l.sector})
+		}
+		if n%3 == 0 { // the directory goes on with either size
+			after.SetSector(512)
 		}
 		if err := w.fork(random).goOn(after, n%2 == 0, l.skip); err != nil {
 			failed = fmt.Errorf("crash at call %d of seed %d, %.0f %% survive: %w", n, l.seed, survive*100, err)
@@ -141,7 +152,7 @@ func TestFaultAtEveryCall(t *testing.T) {
 }
 
 func (l life) fault(n int64, fault vfs.Fault) error {
-	mem := vfs.NewMem()
+	mem := l.disk()
 	fsys := vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
 		if c.Number == n {
 			return fault
@@ -201,7 +212,7 @@ func TestEverySyncIsNeeded(t *testing.T) {
 		return false
 	}
 	for _, l := range lives(t) {
-		fsys := vfs.NewFaulty(vfs.NewMem(), func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && note(c)} })
+		fsys := vfs.NewFaulty(l.disk(), func(c vfs.Call) vfs.Fault { return vfs.Fault{Skip: c.Op.Syncs() && note(c)} })
 		must(t, newWorld(fsys, l.options, l.seed).script(l.openings, l.acts))
 	}
 	must(t, evidenceScenario(t, note))

@@ -61,10 +61,13 @@
 //
 //	meta           │ metadata │ metadata │                     4 KiB each
 //	seg-NNNNNN.log │ header │ header │ batch │ batch │ … │      4 KiB each
-//	batch          │ header 64 B │ record │ record │ … │ zeros to 4 KiB │
+//	batch          │ header 64 B │ record │ record │ … │ padding to 4 KiB │
 //	record         │ header 32 B │ payload │ zeros to 8 B │
 //	staging        with a sync interval, until a clean end: the two newest batches
 //	quarantine/    files kept as evidence
+//
+// Padding is zeros to the end of the device's sector. The rest of the block may keep its earlier
+// content, and has no meaning.
 //
 // Every sum begins with the binding of log identity and segment number, and with the
 // offset. So flipped bits, stale blocks from an earlier use of the file and misdirected

@@ -23,6 +23,9 @@ type newStreams struct {
 	list   []*StreamAsset // streams whose folders are not durable, oldest first
 	asked  int            // number of those that were asked to make their folders
 	oldest atomic.Uint64  // mark of the entry of the first one; 0: none
+
+	askedAt   int64 // time of the last request
+	askedMark Mark  // the shard's mark at that time
 }
 
 // unfiled describes a stream whose folder is not durable yet.
@@ -78,19 +81,37 @@ func (s *Shard) filed(m Mark) bool {
 	return oldest == 0 || oldest > max(m, 1)
 }
 
+// A folder takes several syncs, and the log's syncs queue up behind those. So up to foldersInTurn folders are made one
+// after the other, and folderPause apart while the shard writes records.
+const (
+	foldersInTurn = 128
+	folderPause   = int64(20e6)
+)
+
 // askFolders makes the new streams make their folders if the catalog waits for them.
-func (s *Shard) askFolders() {
+func (s *Shard) askFolders(now int64) {
 	n := &s.disk.fresh
 	if n.asked == len(n.list) || !s.engine.snapshotWaits.Load() {
 		return
 	}
-	for _, st := range n.list[n.asked:] {
+	end := len(n.list)
+	if end <= foldersInTurn && !s.closing && !s.Full() && s.engine.options.Log.SyncInterval == 0 {
+		if n.asked > 0 {
+			return
+		}
+		if s.mark != n.askedMark && now > n.askedAt && now < n.askedAt+folderPause {
+			s.Wake(n.askedAt + folderPause)
+			return
+		}
+		end = 1
+	}
+	for _, st := range n.list[n.asked:end] {
 		if st.unfiled != nil {
 			st.unfiled.due = true
 			s.enqueue(&st.asset)
 		}
 	}
-	n.asked = len(n.list)
+	n.asked, n.askedAt, n.askedMark = end, now, s.mark
 	s.bell.Ring()
 }
 

@@ -102,7 +102,7 @@ func (e *Engine) DiskFull() bool { return e.room.crowded.Load() }
 // watch measures the free space, and retries writes that failed for lack of space. Only
 // the first shard measures.
 func (s *Shard) watch(now int64) {
-	s.askFolders()
+	s.askFolders(now)
 	s.reclaim(now)
 	w, room := &s.disk, &s.engine.room
 	if s.DiskFull() || s.refused { // a shard that was at rest has planned its next tick much later

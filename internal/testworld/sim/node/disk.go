@@ -14,6 +14,7 @@ import (
 type disk struct {
 	node      *Node
 	random    virtual.Random
+	devices   virtual.Random // draws the size of sectors for each process
 	mem       *vfs.Mem
 	foreign   int64 // bytes that another program has taken
 	slowUntil int64
@@ -28,7 +29,7 @@ type disk struct {
 }
 
 func newDisk(n *Node) *disk {
-	return &disk{node: n, random: n.s.Random(n.name + " disk"), mem: vfs.NewMem()}
+	return &disk{node: n, random: n.s.Random(n.name + " disk"), devices: n.s.Random(n.name + " device"), mem: vfs.NewMem()}
 }
 
 // mounted is the disk as one process sees it.
@@ -40,6 +41,7 @@ type mounted struct {
 // mount returns the file system for a process. It is dead after replace.
 func (d *disk) mount(p *process) vfs.FS {
 	mem := d.mem
+	mem.SetSector(virtual.Pick[int64](d.devices, 512, 4096))
 	return mounted{vfs.NewFaulty(mem, func(c vfs.Call) vfs.Fault {
 		if d.mem != mem {
 			return vfs.Fault{}
