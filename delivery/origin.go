@@ -36,11 +36,12 @@ type Origin struct {
 	silent atomic.Bool // see SetSilent
 
 	// Owned by the loop.
-	Account *Account          // account in which the origin publishes
-	Who     *account.Identity // nil until a login has succeeded
-	Echo    bool              // the origin receives its own messages
-	asked   *infoCache        // nil until a request crosses accounts
-	holds   int               // see Hold
+	Account   *Account          // account in which the origin publishes
+	Who       *account.Identity // nil until a login has succeeded
+	Echo      bool              // the origin receives its own messages
+	asked     *infoCache        // nil until a request crosses accounts
+	described *description      // nil until InfoJSON
+	holds     int               // see Hold
 
 	budgetTurn  uint32 // see spendBudget
 	budgetSpent uint8

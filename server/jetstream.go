@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
 	"strings"
 	"sync"
@@ -296,10 +295,7 @@ type incoming struct {
 type streamClient delivery.Origin
 
 // Describe implements jetstream.Client.
-func (c *streamClient) Describe() []byte {
-	b, _ := json.Marshal((*delivery.Origin)(c).Info(true))
-	return b
-}
+func (c *streamClient) Describe() []byte { return (*delivery.Origin)(c).InfoJSON() }
 
 // streamReceiver passes messages from loops to JetStream.
 type streamReceiver struct {

@@ -121,7 +121,7 @@ const (
 
 // Client is the publisher of a message.
 type Client interface {
-	// Describe returns a description as JSON.
+	// Describe returns a description as JSON. The caller does not change it.
 	Describe() []byte
 }
 
