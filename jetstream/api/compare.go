@@ -89,7 +89,7 @@ func (s *StreamSource) toUTC() {
 
 // Equal reports whether both configurations mean the same, as Equal of StreamConfig does.
 func (c *ConsumerConfig) Equal(other *ConsumerConfig) bool {
-	return bytes.Equal(c.plain(), other.plain())
+	return c == other || bytes.Equal(c.plain(), other.plain())
 }
 
 func (c *ConsumerConfig) plain() []byte {
