@@ -125,6 +125,9 @@ func (l *line) advance() {
 		}
 		l.waiting[0], l.waiting = nil, l.waiting[1:]
 	}
+	if len(l.waiting) > 0 || l.key.role != endpoint.StreamLeader {
+		l.router.urgent = true
+	}
 	if len(l.waiting)+len(l.sent)+l.leaving == 0 && l.router.lines[l.key] == l {
 		delete(l.router.lines, l.key)
 	}
@@ -361,6 +364,7 @@ func (l *line) checkSent() {
 		} else if q.orphaned == 0 {
 			q.orphaned = max(r.now, 1)
 		}
+		r.urgent = r.urgent || q.orphaned != 0
 		silent := q.orphaned != 0 && q.Number != 0 && !r.view.Up(q.attempt.server)
 		if silent || !r.open(q.attempt.channel) || q.orphaned != 0 && r.now-q.orphaned >= formerTime || r.now-q.sentAt >= answerTime {
 			r.forget(q.attempt)

@@ -74,6 +74,8 @@ const (
 
 	// pollInterval is the time between checks of the pending requests, and between the attempts of one request.
 	pollInterval = 20 * time.Millisecond
+	// calmInterval replaces pollInterval while all requests are with their leaders. Events report a change of that.
+	calmInterval = 250 * time.Millisecond
 	// settleInterval is the time between checks of the interest, whose changes are not announced.
 	settleInterval = time.Millisecond
 )
@@ -103,6 +105,7 @@ type Router struct {
 	lastID   uint64
 	settling []settling
 	changed  bool          // all lines need a check
+	urgent   bool          // a line needs a check after pollInterval
 	alarm    time.Duration // the time of the next timer; 0: none runs
 	pollAt   time.Duration
 	frame    []byte
@@ -200,8 +203,10 @@ func (r *Router) Step() bool {
 	switch {
 	case len(r.settling) > 0:
 		r.wakeAt(r.now + settleInterval)
-	case len(r.lines) > 0:
+	case len(r.lines) > 0 && r.urgent:
 		r.wakeAt(r.pollAt)
+	case len(r.lines) > 0:
+		r.wakeAt(r.now + calmInterval)
 	default:
 		r.ordered = nil
 	}
@@ -209,6 +214,7 @@ func (r *Router) Step() bool {
 }
 
 func (r *Router) checkLines() {
+	r.urgent = false
 	r.ordered = slices.DeleteFunc(r.ordered, func(l *line) bool { return r.lines[l.key] != l })
 	for _, l := range r.ordered {
 		l.checkSent()

@@ -424,3 +424,20 @@ func FuzzFrames(f *testing.F) {
 		}
 	})
 }
+
+func TestAnsweredRequestsShareFewTimers(t *testing.T) {
+	w, origin, _ := withStream(t)
+	const requests = 100
+	timers := map[time.Duration]bool{}
+	for range requests {
+		origin.ask("CONSUMER.CREATE.S", "a")
+		for _, timer := range w.timers {
+			timers[timer.at] = true
+		}
+		origin.expect(pollInterval, "2:a")
+	}
+	if len(timers) > requests/10 {
+		t.Errorf("%d timers for %d requests", len(timers), requests)
+	}
+	w.idle()
+}

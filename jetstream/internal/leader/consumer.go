@@ -170,7 +170,11 @@ func (c *Consumer) afterChange() {
 		}
 	}
 	c.recount()
-	if at := c.rules.NextTick(c.set.now); at != 0 {
+	switch at := c.rules.NextTick(c.set.now); {
+	case at == 0:
+	case !c.handle.Acks && c.config.IsPush(): // each delivery postpones the heartbeat
+		c.set.timers.Move(&c.timer, at, c.set.now)
+	default:
 		c.set.timers.Arm(&c.timer, at, c.set.now)
 	}
 }

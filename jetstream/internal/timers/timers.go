@@ -68,6 +68,16 @@ func (h *Heap) Arm(t *Timer, at, now int64) {
 	}
 }
 
+// Move is Arm, but it also postpones a timer that would fire more than a second too early. That saves a wake-up, and a
+// busy owner still changes the heap rarely.
+func (h *Heap) Move(t *Timer, at, now int64) {
+	if t.at > now && at != nanos.Never && at-t.at > int64(time.Second) {
+		h.set(t, at)
+		return
+	}
+	h.Arm(t, at, now)
+}
+
 // set arms t for exactly this time, which is not 0.
 func (h *Heap) set(t *Timer, at int64) {
 	armed := t.at != 0

@@ -77,3 +77,20 @@ func TestTimersWithProgress(t *testing.T) {
 		t.Errorf("%d ticks in %d turns", busy.ticks, turns)
 	}
 }
+
+func TestMovedTimerStaysAheadOfABusyOwner(t *testing.T) {
+	const step, heartbeat = int64(100e6), int64(5e9)
+	h, timer := NewHeap(nil), New(nil)
+	times := map[int64]bool{}
+	for now := step; now <= 200*step; now += step {
+		h.Move(&timer, now+heartbeat, now)
+		at, _ := h.Next()
+		if at <= now+step || at > now+heartbeat {
+			t.Fatalf("at %d the timer is armed for %d", now, at)
+		}
+		times[at] = true
+	}
+	if len(times) > 20 {
+		t.Errorf("the timer has moved %d times in 20 s", len(times))
+	}
+}
