@@ -33,3 +33,24 @@ func (r *Replica) omitsBeat(f *follower) bool {
 	return f != nil && ls.ticking && f.state == tracker.StateReplicate && f.match > f.tickMatch && f.match == r.window.last() &&
 		f.commit != 0 && ls.confirmed == r.round && r.omitsCommit(f, f.match)
 }
+
+// lackedMax bounds the entries that LacksOnly examines.
+const lackedMax = 8
+
+// LacksOnly reports whether a follower holds its leader's entries up to index, and ignorable is true for each one that the
+// machine lacks. index must be above Tip. data is borrowed.
+func (r *Replica) LacksOnly(index Index, ignorable func(data []byte) bool) bool {
+	w := &r.window
+	if r.role != Follower || r.Ahead() || r.rebuilding() || index <= w.applied || index > w.applied+lackedMax {
+		return false
+	}
+	if term := w.term(index); term == 0 || term < max(r.term, r.heard.term) { // the leader may have other entries there
+		return false
+	}
+	for _, e := range w.between(w.applied, index) {
+		if !ignorable(e.Data) {
+			return false
+		}
+	}
+	return true
+}

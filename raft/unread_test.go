@@ -48,3 +48,26 @@ func TestUnreadEntriesNeedNoFramesForTheirCommit(t *testing.T) {
 		t.Error("the leader does not become idle")
 	}
 }
+
+func TestLacksOnlyTrustsTheEntriesOfTheNewestLeader(t *testing.T) {
+	c := newTrio(t, 1)
+	c.run(1010 * ms)
+	leader, follower := c.replicas[0][0], c.replicas[1][0]
+	index, err := leader.Propose([]byte("a"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	leader.MarkUnread()
+	c.run(10 * ms)
+	expect := func(index Index, ignorable string, want bool) {
+		t.Helper()
+		if got := follower.LacksOnly(index, func(data []byte) bool { return string(data) == ignorable }); got != want {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+	expect(index, "a", true)
+	expect(index, "b", false)
+	expect(index+1, "a", false)
+	follower.raiseGoal(follower.term+1, index)
+	expect(index, "a", false)
+}

@@ -13,6 +13,7 @@ type leadership struct {
 	term     raft.Term
 	open     []byte // the entry that collects records; nil: there are none
 	flags    byte   // of open
+	watcher  uint64 // the key of a consumer in open, see MarkWatcher; 0: none
 	steps    uint64 // of the store at the last proposal
 	deferred bool   // a step has ended in the middle of a call of the store, with open records
 	mark     Mark   // number of captured records
@@ -152,6 +153,9 @@ func (g *Group) propose() {
 		g.noteErasure()
 	}
 	g.markUnread()
+	if g.changesOnlyWatcher() {
+		g.raft.MarkUnread()
+	}
 	g.content.reach = Reach{Term: g.term, Index: index}
 	g.inFlight = append(g.inFlight, proposal{index, g.mark, !lazy})
 	if lazy {
@@ -162,7 +166,7 @@ func (g *Group) propose() {
 
 func (g *Group) dropOpen() {
 	g.stream.shard.groups.recycle(g.open)
-	g.open, g.flags, g.deferred = nil, 0, false
+	g.open, g.flags, g.watcher, g.deferred = nil, 0, 0, false
 }
 
 // commitConsumers captures the changes of consumers that the application has not logged yet.

@@ -24,9 +24,11 @@ const (
 	LevelWills Level = 3
 	// LevelFences adds the records that fence the former connections of an MQTT client.
 	LevelFences Level = 4
+	// LevelWatchers adds no frame and no record. The gets of a follower do not wait for entries that change only consumers.
+	LevelWatchers Level = 5
 
 	// LevelLatest is the level of this program.
-	LevelLatest = LevelFences
+	LevelLatest = LevelWatchers
 )
 
 // Levels tells which frames and records a server may use now. The meta group writes it, and any goroutine may read it. A nil

@@ -94,3 +94,20 @@ func TestAClientOfAFollowerWithAFullDiskReadsItsOwnWrites(t *testing.T) {
 		}
 	})
 }
+
+// The followers hear of no commit for the watcher's entry, and the paused leader sends no tick.
+func TestAGetAfterANewWatcherNeedsNoLeader(t *testing.T) {
+	play(t, 3, 2, func(c *scene) {
+		c.create("S", "file", 3)
+		_, members := c.settle("S")
+		c.via = members[1]
+		c.publish("S", 1, 1)
+		c.Sleep(time.Second)
+		c.call("CONSUMER.CREATE.S.W", `{"stream_name":"S","config":{"name":"W","ack_policy":"none","mem_storage":true}}`, nil)
+		members[0].Pause(2 * time.Second)
+		begun := c.Now()
+		m, found := c.last("S")
+		took := time.Duration(c.Now() - begun)
+		c.require(found && took < 200*time.Millisecond, "the get takes %v: %s", took, m.Header)
+	})
+}

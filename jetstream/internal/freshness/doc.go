@@ -1,7 +1,7 @@
 // Package freshness decides when a replica may answer a direct get.
 //
 // A replica holds a direct get until it has applied all entries that it has heard of, and has what the get needs.
-// That costs nothing while the stream is not written.
+// A few entries that change only consumers do not count. So a get does not wait while the stream is not written.
 //
 //	get ─▶ entries to apply, an open need, or an election? ─ no ─▶ answer
 //	             │ yes

@@ -152,7 +152,7 @@ func (g *Guard) decides(index raft.Index) bool {
 	case r.Leader() == g.replica.Self(): // Lead follows
 		return false
 	default:
-		return !g.current || r.Tip() >= min(index, r.Horizon())
+		return !g.current || g.group.HasMessagesAt(min(index, r.Horizon()))
 	}
 }
 

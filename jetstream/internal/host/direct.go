@@ -48,6 +48,11 @@ func (st *Stream) serveDirect(i *Item) {
 		d.send([]byte(status), nil)
 		return
 	}
+	part := 1
+	if d.get.Batch {
+		part = DirectPart
+	}
+	d.found = make([]stream.Found, 0, part)
 	d.next()
 }
 
@@ -81,9 +86,6 @@ func parseDirect(subject, body []byte) (*api.MsgGetRequest, string) {
 // next sends the next messages.
 func (d *directGet) next() {
 	for d.epoch == d.stream.epoch {
-		if d.found == nil {
-			d.found = make([]stream.Found, 0, DirectPart)
-		}
 		found, more := d.stream.finder.Next(d.get, d.found[:0])
 		for i := range found {
 			if !found[i].View.Hot() {

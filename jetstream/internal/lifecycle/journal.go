@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/output"
@@ -55,6 +56,8 @@ type groupJournal struct {
 	log   *groupLog
 	lane  *output.Lane
 
+	watchers map[engine.ID]*engine.ConsumerAsset // created in this leadership
+
 	lastSeq  store.Seq   // at the last call of DeliveryMark
 	lastMark output.Mark // covers the record of lastSeq
 }
@@ -64,7 +67,30 @@ func (j *groupJournal) ReadMark() output.Mark { return output.Mark(j.group.Mark(
 
 func (j *groupJournal) DefineConsumer(e *replica.ConsumerEntry) (*engine.ConsumerAsset, error) {
 	defer j.awaitCatalog(j.group.Mark(), &e.Config)
-	return j.Journal.DefineConsumer(e)
+	c, err := j.Journal.DefineConsumer(e)
+	if err == nil && replica.IsWatcher(&e.Config) {
+		if j.watchers == nil {
+			j.watchers = map[engine.ID]*engine.ConsumerAsset{}
+		}
+		j.watchers[c.ID()] = c
+		j.markWatcher(c)
+	}
+	return c, err
+}
+
+func (j *groupJournal) DeleteConsumer(id engine.ID) {
+	j.Journal.DeleteConsumer(id)
+	if c := j.watchers[id]; c != nil {
+		delete(j.watchers, id)
+		j.markWatcher(c)
+	}
+}
+
+// markWatcher saves the frames that tell a commit, unless a follower of an earlier release would hold its gets for them.
+func (j *groupJournal) markWatcher(c *engine.ConsumerAsset) {
+	if j.log.shard.Env().Levels.AllHave(peers.LevelWatchers) {
+		j.group.MarkWatcher(c)
+	}
 }
 
 func (j *groupJournal) RedefineConsumer(c *engine.ConsumerAsset, e *replica.ConsumerEntry) {

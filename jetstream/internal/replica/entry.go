@@ -24,6 +24,11 @@ type StreamEntry catalog.Stream[api.StreamConfig]
 // ConsumerEntry is the entry of a consumer, or of the position of a source.
 type ConsumerEntry catalog.Consumer[api.ConsumerConfig]
 
+// IsWatcher reports whether a consumer is of the kind that clients create for one watcher or ordered reader.
+func IsWatcher(cfg *api.ConsumerConfig) bool {
+	return cfg.Durable == "" && cfg.MemoryStorage && cfg.AckPolicy == api.AckNone && !cfg.Direct && !cfg.Sourcing
+}
+
 // SourceEntry identifies the source whose position a consumer of the engine stores.
 type SourceEntry = catalog.Source
 

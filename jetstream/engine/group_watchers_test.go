@@ -1,0 +1,47 @@
+package engine
+
+import (
+	"testing"
+	"time"
+)
+
+func TestOnlyEntriesOfOneWatcherAreAppliedLate(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	c.create(1)
+	leader := c.commit(1, c.publish(1, 10))
+	create := func(g *Group) *ConsumerAsset {
+		x, err := g.Stream().Shard().CreateConsumer(g.Stream(), []byte("c"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return x
+	}
+	expect := func(wantLate int, beside func(*Group)) {
+		t.Helper()
+		c.run(time.Second)
+		leader.write(func(g *Group) {
+			g.MarkWatcher(create(g))
+			beside(g)
+			leader.awaited = g.Mark()
+			if got, want := changesOnlyConsumers(g.open), g.stored <= g.safe; got != want {
+				t.Errorf("changesOnlyConsumers is %v", got)
+			}
+		})
+		c.run(0)
+		late, index := 0, leader.g.raft.Tip()
+		for _, n := range c.nodes {
+			g := n.replicas[1].g
+			late += int(index - g.raft.Tip())
+			if !g.HasMessagesAt(index) {
+				t.Error("a get has to wait")
+			}
+		}
+		if late != wantLate || leader.g.Safe() != leader.g.Mark() {
+			t.Errorf("%d late replicas, want %d; %d of %d records are safe", late, wantLate, leader.g.Safe(), leader.g.Mark())
+		}
+		c.agree(1)
+	}
+	expect(2, func(*Group) {})
+	expect(0, func(g *Group) { create(g) })
+	expect(0, c.publish(1, 10))
+}
