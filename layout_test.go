@@ -95,7 +95,6 @@ var edges = map[string]string{
 	"loop/epoll → internal/helpers/park":               "loops with little work wait for events",
 	"loop → internal/helpers/park":                     "wakes a loop for its timers",
 	"internal/helpers/park → internal/helpers/minheap": "orders timers",
-	"loop/enginetest → internal/helpers/park":          "runs the tests with loops that share a thread",
 	"vfs → internal/helpers/park":                      "frees the thread's other work before a read",
 	"internal/helpers/aio → internal/helpers/park":     "waits for the end of a write",
 	"internal/helpers/aio → " + unix:                   "asynchronous I/O",
@@ -1005,17 +1004,18 @@ var testEdges = map[string]string{
 
 	"delivery → loop/gnet": "an engine for the loops under test",
 
-	"monitor → config":             "compares /varz with the option table",
-	"config → config/corpus":       "the shared corpus of configuration files",
-	"server → " + xcrypto:          "creates password hashes",
-	"server → loop/gnet":           "an engine for the server under test",
-	"server → loop/epoll":          "an engine for the server under test, chosen by ENGINE",
-	"server → loop/uring":          "an engine for the server under test, chosen by ENGINE",
-	"loop/enginetest → loop":       "the interface under test",
-	"loop/enginetest → loop/epoll": "one of the engines under test",
-	"loop/enginetest → loop/gnet":  "one of the engines under test",
-	"loop/enginetest → loop/uring": "one of the engines under test",
-	"loop/enginetest → " + unix:    "creates sockets",
+	"monitor → config":                        "compares /varz with the option table",
+	"config → config/corpus":                  "the shared corpus of configuration files",
+	"server → " + xcrypto:                     "creates password hashes",
+	"server → loop/gnet":                      "an engine for the server under test",
+	"server → loop/epoll":                     "an engine for the server under test, chosen by ENGINE",
+	"server → loop/uring":                     "an engine for the server under test, chosen by ENGINE",
+	"loop/enginetest → loop":                  "the interface under test",
+	"loop/enginetest → internal/helpers/park": "runs the tests with loops that share a thread",
+	"loop/enginetest → loop/epoll":            "one of the engines under test",
+	"loop/enginetest → loop/gnet":             "one of the engines under test",
+	"loop/enginetest → loop/uring":            "one of the engines under test",
+	"loop/enginetest → " + unix:               "creates sockets",
 }
 
 // Other modules, by their path in go.mod.
