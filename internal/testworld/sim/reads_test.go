@@ -64,7 +64,7 @@ func TestAReplicaThatIsCutOffAnswersNoReplacedValue(t *testing.T) {
 				away := members[map[string]int{"follower": 1}[role]]
 				reader := away.Dial(false)
 				reader.Subscribe("answer.*")
-				c.away(10*time.Second, away)
+				c.away(30*time.Second, away)    // the connections stay open for a quarter of that; closed ones look like servers that have ended
 				c.Sleep(500 * time.Millisecond) // no other leader can be elected before
 				for i := range 100 {
 					reader.Publish(node.Message{To: "$JS.API.DIRECT.GET.S.S", Reply: fmt.Sprint("answer.", i)})
