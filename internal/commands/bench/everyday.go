@@ -22,6 +22,10 @@ const (
 	everydayPayload = 512
 	// callerRate is the number of calls that one caller makes in a second, at most.
 	callerRate = 50
+	// everydayTime covers the periodic work of both servers.
+	everydayTime = 2 * time.Second
+	// setUpTime is the time after which Peregrine has made the folders of 100 new streams.
+	setUpTime = 3500 * time.Millisecond
 )
 
 var everydayScenarios = concat(
@@ -37,7 +41,7 @@ var everydayScenarios = concat(
 
 // onOneAndThree returns a scenario for one server, and the same for three servers with three replicas.
 func onOneAndThree(name, title, doc string, work func(*day)) []*Scenario {
-	one := Scenario{Name: "everyday-" + name, Title: title, Doc: doc, Main: "cpu_us_per_msg", Group: groupEveryday}
+	one := Scenario{Name: "everyday-" + name, Title: title, Doc: doc, Main: "cpu_us_per_msg", Group: groupEveryday, AtLeast: everydayTime}
 	if name == "rest" {
 		one.Main = "rss_all_mb"
 	}
@@ -144,6 +148,9 @@ func (d *day) stream(config jetstream.StreamConfig) {
 func (d *day) publish(streams, rate int) {
 	for i := range streams {
 		d.stream(jetstream.StreamConfig{Name: "S" + strconv.Itoa(i)})
+	}
+	if streams > 1 {
+		d.check(d.pause(d.shortened(setUpTime)))
 	}
 	payload := make([]byte, everydayPayload)
 	d.addCallers(rate, func(i int) func() error {

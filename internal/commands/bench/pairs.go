@@ -157,8 +157,10 @@ func (b *Bench) feasible(s *Scenario) error {
 func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error) {
 	o := b.Options
 	o.Duration = max(o.Duration, s.AtLeast)
-	if s.Group == groupReal {
+	if s.Group == groupReal || s.Group == groupEveryday {
 		o.Duration = max(b.Options.Duration, o.shortened(s.AtLeast))
+	}
+	if s.Group == groupReal {
 		o.Patience *= realPatience
 	}
 	if s.parts != nil && s.sharing.waitOnly {
