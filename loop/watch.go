@@ -41,6 +41,8 @@ type watch struct {
 	slice int64 // loop time from which the loop has run without yielding
 	told  int64 // loop time of the last call of LongTurn, 0 if there was none
 
+	parked bool // since the last turn, see Rescheduled
+
 	// Written by the loop, read by monitors.
 	longest atomic.Int64
 	busy    atomic.Int64                      // duration of all turns up to the last reading
@@ -58,9 +60,10 @@ func (l *Loop) keepThread() {
 	switch {
 	case pause >= int64(yieldEvery):
 		w.slice = l.turnAt
-	case pause < int64(watchEvery) && l.turn.quiet():
+	case (pause < int64(watchEvery) || w.parked) && l.turn.quiet():
 		pause = min(pause, int64(quietPause))
 	}
+	w.parked = false
 	if w.apart += pause; w.apart >= int64(watchEvery) {
 		w.read()
 	}
@@ -80,8 +83,9 @@ func (l *Loop) releaseThread() {
 // Pinned reports whether the loop has a thread and a CPU of its own.
 func (l *Loop) Pinned() bool { return l.cpu >= 0 }
 
-// Rescheduled tells the loop that its engine has waited in Go's scheduler, which is as good as a yield.
-func (l *Loop) Rescheduled() { l.watch.slice = l.now() }
+// Rescheduled tells the loop that its engine has given its thread to others, which is as good as a yield. That thread
+// has little work, so even a longer pause counts as quietPause.
+func (l *Loop) Rescheduled() { l.watch.slice, l.watch.parked = l.now(), true }
 
 // read reads the thread's clock.
 func (w *watch) read() {

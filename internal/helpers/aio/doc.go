@@ -9,5 +9,5 @@
 //
 // # Sources
 //
-// io_setup(2), io_submit(2), io_getevents(2), and pwritev2(2) for the flags.
+// io_setup(2), io_submit(2), io_getevents(2), and pwritev2(2) for the flags; the kernel's fs/aio.c for the ring.
 package aio

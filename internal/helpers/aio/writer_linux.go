@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"runtime"
+	"sync/atomic"
 	"syscall"
 	"unsafe"
 
@@ -14,7 +15,7 @@ import (
 
 // A Writer has one write under way at most. One goroutine owns it.
 type Writer struct {
-	context uintptr
+	context *ring
 	bell    *park.Bell
 	signal  int // eventfd; it is edge-triggered and never read
 	request request
@@ -38,7 +39,16 @@ type event struct {
 	result, _ int64
 }
 
+// ring is the head of struct aio_ring, which the kernel maps at the address of a context. The events follow it.
+type ring struct {
+	_, size               uint32 // id and number of events
+	head, tail            atomic.Uint32
+	magic, _              uint32
+	incompatible, headLen uint32
+}
+
 const (
+	ringMagic   = 0xa10a10a1
 	opWrite     = 1 // IOCB_CMD_PWRITE
 	withEventFD = 1 // IOCB_FLAG_RESFD
 )
@@ -79,7 +89,7 @@ func (w *Writer) WriteSync(fd uintptr, p []byte, off int64) (done bool, err erro
 		op: opWrite, writeFlags: unix.RWF_DSYNC, fd: uint32(fd), flags: withEventFD, eventFD: uint32(w.signal),
 		buf: uint64(uintptr(unsafe.Pointer(&p[0]))), size: uint64(len(p)), offset: uint64(off),
 	}
-	if _, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, w.context, 1, uintptr(unsafe.Pointer(&w.list))); errno != 0 {
+	if _, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, uintptr(unsafe.Pointer(w.context)), 1, uintptr(unsafe.Pointer(&w.list))); errno != 0 {
 		return false, nil
 	}
 	if errno := w.await(); errno != 0 {
@@ -93,18 +103,37 @@ func (w *Writer) WriteSync(fd uintptr, p []byte, off int64) (done bool, err erro
 
 // await returns when the write has ended.
 func (w *Writer) await() syscall.Errno {
-	var now unix.Timespec
-	w.bell.Wait()
 	for {
-		n, _, errno := unix.RawSyscall6(unix.SYS_IO_GETEVENTS, w.context, 0, 1, uintptr(unsafe.Pointer(&w.event)), uintptr(unsafe.Pointer(&now)), 0)
-		switch {
-		case errno == unix.EINTR:
-		case errno != 0 || n == 1:
+		w.bell.Wait()
+		if ended, errno := w.reap(); ended || errno != 0 {
 			return errno
-		default:
-			w.bell.Wait()
 		}
 	}
+}
+
+// reap takes the event of the write, if there is one. It needs no system call unless the ring has an unknown layout.
+func (w *Writer) reap() (ended bool, errno syscall.Errno) {
+	r := w.context
+	if r.magic != ringMagic || r.incompatible != 0 {
+		return w.fetch()
+	}
+	head := r.head.Load()
+	if head == r.tail.Load() {
+		return false, 0
+	}
+	w.event = unsafe.Slice((*event)(unsafe.Add(unsafe.Pointer(r), r.headLen)), r.size)[head]
+	r.head.Store((head + 1) % r.size)
+	return true, 0
+}
+
+// fetch is reap with a system call.
+func (w *Writer) fetch() (ended bool, errno syscall.Errno) {
+	var now unix.Timespec
+	n, _, errno := unix.RawSyscall6(unix.SYS_IO_GETEVENTS, uintptr(unsafe.Pointer(w.context)), 0, 1, uintptr(unsafe.Pointer(&w.event)), uintptr(unsafe.Pointer(&now)), 0)
+	if errno == unix.EINTR {
+		return w.fetch()
+	}
+	return n == 1, errno
 }
 
 // Close frees the Writer.
@@ -114,4 +143,8 @@ func (w *Writer) Close() {
 	_ = unix.Close(w.signal)
 }
 
-func (w *Writer) destroy() { _, _, _ = unix.Syscall(unix.SYS_IO_DESTROY, w.context, 0, 0) }
+func (w *Writer) destroy() {
+	context := uintptr(unsafe.Pointer(w.context))
+	w.context = nil // the heap may get that address
+	_, _, _ = unix.Syscall(unix.SYS_IO_DESTROY, context, 0, 0)
+}

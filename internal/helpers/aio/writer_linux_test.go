@@ -52,7 +52,11 @@ func TestEachWriteIsInTheFileWhenItReturns(t *testing.T) {
 }
 
 func testEachWriteIsInTheFileWhenItReturns(t *testing.T, f *os.File, w *Writer, memory []byte) {
-	for i := range 20 {
+	size := int(w.context.size)
+	for i := range size + 40 {
+		if i == size+20 { // after a whole turn of the ring
+			w.context.incompatible = 1
+		}
 		want, off := bytes.Repeat([]byte{byte(i + 1)}, block), int64(i%8*block)
 		copy(memory, want)
 		if i%2 == 0 {
