@@ -1,6 +1,11 @@
 package engine
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"peregrine/jetstream/commitlog"
+	"peregrine/jetstream/store"
+)
 
 // directChoice decides which messages of a stream go to their block at once. Such a message is
 // written once instead of twice, but its batch needs two syncs instead of one.
@@ -10,9 +15,17 @@ import "sync/atomic"
 //	from directBulk    in a run of such messages, like the chunks of an object; with a sync
 //	                   interval, only if the publishers do not wait for each acknowledgement
 //	from directLeast   in a run, if the publishers do not wait for each acknowledgement
+//	smaller ones       in shared chunks, during a flood; the store sets their least size
 type directChoice struct {
 	fixed bool // StreamOptions.DirectBytes decides alone
 	run   int  // bytes of recent messages from directLeast on, less those of smaller ones
+
+	// A flood begins when floodChunks chunks of a stream arrive before the first of their messages is durable.
+	// A sync of the stream's file then costs less than a second write.
+	first   Mark // of that message
+	arrived int  // bytes since that message
+	flood   int  // bytes until the flood ends, unless it begins again
+	least   int  // floodChunks in bytes
 }
 
 const (
@@ -20,6 +33,9 @@ const (
 	directBulk   = 120 << 10
 	directLeast  = 30 << 10 // the padding of such a message is at most an eighth of it
 	directRun    = 4 << 20  // value of run at which a run begins
+
+	floodChunks = 4
+	floodLength = 8 // in units of directChoice.least
 )
 
 // logged counts a record of size bytes that goes to the log.
@@ -35,16 +51,58 @@ func (c *directChoice) logged(size int) {
 func (a *asset) TakesDirect(size int) bool {
 	s, c := a.shard, &a.stream.direct
 	switch {
-	case a.stream.unfiled != nil:
+	case !a.stream.mayWriteDirectly():
 		return false
-	case a.stream.Messages.Garbage() > max(s.engine.room.bytes.Load()/16, 1<<20):
-		return false // checkpoints are behind, and only a full log makes publishers wait for them
 	case c.fixed || size >= directAlways:
 		return true
 	case c.run < directRun:
 		return false
 	}
 	return a.marked > s.durable || size >= directBulk && s.engine.options.Log.SyncInterval <= 0
+}
+
+// mayWriteDirectly reports whether the stream has its folder, and its checkpoints keep up. Only a full log makes
+// publishers wait for them.
+func (st *StreamAsset) mayWriteDirectly() bool {
+	return st.unfiled == nil && st.Messages.Garbage() <= max(st.shard.engine.room.bytes.Load()/16, 1<<20)
+}
+
+// Shares is called by the store only. It reports whether a record goes to a direct chunk with its neighbours.
+func (a *asset) Shares(size int) bool {
+	s, c := a.shard, &a.stream.direct
+	if s.sealer != nil || s.failed != nil || s.engine.options.Log.SyncInterval > 0 { // a sealer would read a reference too early
+		return false
+	}
+	if c.first <= s.durable {
+		c.first, c.arrived = s.mark+1, 0
+	}
+	c.arrived += size
+	c.flood = max(c.flood-size, 0)
+	if c.arrived >= c.least {
+		c.flood = floodLength * c.least
+	}
+	return c.flood > 0 && a.marked > s.durable && a.stream.mayWriteDirectly()
+}
+
+// AppendShared is called by the store only. It logs the reference to a record in a shared chunk.
+func (a *asset) AppendShared(kind uint8, reference []byte, size int, d *store.Direct, end func()) {
+	s := a.shard
+	a.stream.wrote(size, false)
+	s.add(a.owner, commitlog.Kind(kind), nil, reference)
+	a.marked = s.mark
+	if end != nil {
+		s.sharing = append(s.sharing, end)
+	}
+	s.batches[len(s.batches)-1].AddDirect(d, size)
+}
+
+// endSharing completes the shared chunks and their references, before the log gets them.
+func (s *Shard) endSharing() {
+	for _, end := range s.sharing {
+		end()
+	}
+	clear(s.sharing)
+	s.sharing = s.sharing[:0]
 }
 
 // Runs implements store.SelectiveLog. A consumer will read the messages soon.

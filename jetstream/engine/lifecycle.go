@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"path"
 
@@ -57,7 +58,7 @@ func (s *Shard) newID() ID { return s.engine.catalog.newID(s.index, len(s.engine
 
 func (s *Shard) newStream(id ID, meta []byte, o StreamOptions) *StreamAsset {
 	e := s.engine
-	st := &StreamAsset{consumers: map[ID]*ConsumerAsset{}, cache: o.CacheBytes, direct: directChoice{fixed: o.DirectBytes != 0},
+	st := &StreamAsset{consumers: map[ID]*ConsumerAsset{}, cache: o.CacheBytes, direct: directChoice{fixed: o.DirectBytes != 0, least: floodChunks * cmp.Or(o.Options.ChunkBytes, 128<<10)},
 		home: store.Files{FS: e.fs, Dir: path.Join(streamDir(id), consumersDir), Random: e.options.Random, Logf: e.options.Logf}}
 	if st.cache <= 0 {
 		st.cache = 4 << 20

@@ -71,6 +71,7 @@ type Shard struct {
 	end     commitlog.Position // end of this shard's records in the log
 	batches []*commitlog.Batch // not taken by the log yet, oldest first; the last one collects records
 	spare   []*commitlog.Batch
+	sharing []func() // see endSharing
 	flights []flight // taken by the log and not on disk, oldest first
 	landed  int      // number of committed batches in flights
 
@@ -372,6 +373,7 @@ func (s *Shard) wake() {
 
 // flush passes the collected batches to the log until it refuses one.
 func (s *Shard) flush() {
+	s.endSharing()
 	for len(s.batches) > 0 && s.failed == nil {
 		b := s.batches[0]
 		if s.refused || s.relief {

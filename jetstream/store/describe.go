@@ -16,7 +16,7 @@ func DescribeRecord(kind uint8, payload []byte) string {
 	switch kind {
 	case logMessage:
 		return describeMessage(payload)
-	case logReference:
+	case logReference, logShared:
 		return describeReference(payload)
 	case logLimits:
 		if l, ok := limitsOf(payload); ok {

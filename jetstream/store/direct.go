@@ -32,7 +32,7 @@ type SelectiveLog interface {
 	Runs() *atomic.Int32
 }
 
-// A Direct is a chunk with one large message that is written to its block's file
+// A Direct is a chunk with one large message, or a sharedChunk. It is written to its block's file
 // when the log writes the record that refers to it.
 //
 //	append ─▶ chunk with its place ─▶ log: Write, Sync, the record ─▶ done
@@ -192,21 +192,31 @@ func (s *Messages) directLog(size int) DirectLog {
 	if selective, ok := log.(SelectiveLog); ok && !selective.TakesDirect(size) {
 		return nil
 	}
-	if s.roomy -= int64(size); s.roomy < 0 {
+	if !s.roomForDirect(size) {
+		return nil
+	}
+	return log
+}
+
+// roomForDirect counts a direct write of size bytes, unless the disk is too full for it.
+func (s *Messages) roomForDirect(size int) bool {
+	s.roomy -= int64(size)
+	if s.roomy < 0 {
 		space, err := s.files.FS.Space()
 		if err != nil || space.Free < directFree+directLook+int64(size) {
 			s.roomy = 0
-			return nil
+			return false
 		}
 		s.roomy = directLook
 	}
-	return log
+	return true
 }
 
 // setDirect sets the size from which records are written directly.
 func (s *Messages) setDirect() {
 	if s.codec != nil && s.plain() && s.files.DirectBytes > 0 {
 		s.directMin = max(s.files.DirectBytes, recordMin)
+		s.sharedMin = s.options.ChunkBytes / sharedMost
 	}
 }
 
@@ -216,17 +226,9 @@ func (s *Messages) plain() bool { return s.codec.seal == nil && !s.files.Compres
 // placeDirect puts a message into a chunk of its own, which the log will write
 // to the block's file, and logs a reference to it.
 func (s *Messages) placeDirect(log DirectLog, b *block, m *Message, size int) {
-	s.settleDirect()
-	p := place{off: b.size, stored: uint32(size)}
-	if b.direct == nil {
-		b.direct = &directFile{fs: s.files.FS, dir: s.files.Dir, name: s.path(b.fileName())}
-	}
-	d, before := &Direct{file: b.direct, off: p.off}, (*Direct)(nil)
-	if n := len(s.pending); n > 0 {
-		if last := s.pending[n-1].c; last.direct.file == d.file && last.place.off+last.place.room() == d.off {
-			before = last.direct
-		}
-	}
+	s.endShared()
+	d := s.newDirect(b)
+	p, before := place{off: d.off, stored: uint32(size)}, directBefore(s.pending, d)
 	s.directMemory(d, before, int(p.room()))
 	buf := d.buf
 	clear(buf[chunkHead+size:])
@@ -240,9 +242,7 @@ func (s *Messages) placeDirect(log DirectLog, b *block, m *Message, size int) {
 	if d.run == nil {
 		c.mem = record
 	}
-	b.chunks = append(b.chunks, c)
-	s.pending = append(s.pending, pendingChunk{b, c})
-	b.pending++
+	s.addPending(b, c)
 	s.hot(b)
 	if s.cached += len(c.mem); s.cached > s.files.CacheBytes {
 		s.evict(nil)
@@ -250,6 +250,32 @@ func (s *Messages) placeDirect(log DirectLog, b *block, m *Message, size int) {
 	head := appendReference(s.scratch.log[:0], m, b, p, s.identity)
 	log.AppendDirect(logReference, head, d, len(buf))
 	s.scratch.log = head[:0]
+}
+
+// newDirect returns a Direct without memory, for the end of a block's file.
+func (s *Messages) newDirect(b *block) *Direct {
+	s.settleDirect()
+	if b.direct == nil {
+		b.direct = &directFile{fs: s.files.FS, dir: s.files.Dir, name: s.path(b.fileName())}
+	}
+	return &Direct{file: b.direct, off: b.size}
+}
+
+// directBefore returns the last of the pending chunks if d follows it in the file, or nil.
+func directBefore(pending []pendingChunk, d *Direct) *Direct {
+	if n := len(pending); n > 0 {
+		if last := pending[n-1].c; last.direct.file == d.file && last.place.off+last.place.room() == d.off {
+			return last.direct
+		}
+	}
+	return nil
+}
+
+// addPending adds a chunk that the log will write to a block.
+func (s *Messages) addPending(b *block, c *chunk) {
+	b.chunks = append(b.chunks, c)
+	s.pending = append(s.pending, pendingChunk{b, c})
+	b.pending++
 }
 
 // settleDirect handles the chunks that the log has written.
@@ -302,9 +328,10 @@ const referenceHead = 32
 
 // appendReference encodes the log record for a message that was written directly.
 //
-// Shape, little-endian: block u32 | generation u32 | offset u64 | stored u32 | zero
+// Shape, little-endian: block u32 | generation u32 | offset u64 | stored u32 | within
 // u32 | sum of the chunk's head u64 | head of the record (putRecordHead) | subject |
-// xxh64 of all before it u64, turned by bind.
+// xxh64 of all before it u64, turned by bind. within is the offset of the record in a
+// shared chunk; it is zero for logReference.
 func appendReference(dst []byte, m *Message, b *block, p place, bind uint64) []byte {
 	from := len(dst)
 	dst = little.AppendUint32(dst, b.id)
@@ -324,13 +351,14 @@ func appendReference(dst []byte, m *Message, b *block, p place, bind uint64) []b
 type reference struct {
 	id, generation uint32
 	place          place
+	within         uint32  // offset of the record in its chunk
 	size           int     // of the record
 	header         bool    // there is one
 	message        Message // without header and payload
 }
 
 // referenceOf decodes the output of appendReference. Errors: ErrCorrupt.
-func referenceOf(b []byte, bind uint64) (r reference, err error) {
+func referenceOf(kind uint8, b []byte, bind uint64) (r reference, err error) {
 	end := len(b) - recordSum
 	if end < referenceHead+recordHead || xxhash.Sum64(b[:end])^bind != little.Uint64(b[end:]) {
 		return r, ErrCorrupt
@@ -341,7 +369,12 @@ func referenceOf(b []byte, bind uint64) (r reference, err error) {
 	r.size = int(little.Uint32(head))
 	subject, header := int(little.Uint16(head[4:])), int(little.Uint32(head[8:]))
 	payload := r.size - recordMin - subject - header
-	if r.size > RecordBytesMax || r.size != int(r.place.stored) || header > HeaderBytesMax || payload < 0 ||
+	fits := r.size == int(r.place.stored)
+	if kind == logShared {
+		r.within = little.Uint32(b[20:])
+		fits = r.place.stored <= chunkBytesMax && int64(r.within)+int64(r.size) <= int64(r.place.stored)
+	}
+	if r.size > RecordBytesMax || !fits || header > HeaderBytesMax || payload < 0 ||
 		end-referenceHead-recordHead != subject || r.place.off < 0 || r.place.off%vfs.BlockSize != 0 ||
 		r.place.off > 1<<40 || !r.place.written() || r.id == 1<<32-1 {
 		return r, ErrCorrupt
@@ -372,8 +405,18 @@ func (s *Messages) replayReference(r *reference) error {
 	if !s.plain() {
 		s.erasing[b] = true // it is not encrypted, but should be
 	}
+	b.size = max(b.size, r.place.off+r.place.room())
+	if r.within > 0 {
+		c := r.continued(b)
+		if c == nil { // the log has lost an earlier reference
+			return s.replayCopy(r)
+		}
+		return s.arrive(&r.message, r.size, r.header, func() {
+			s.cached -= len(c.mem) // a read during the replay has kept only the earlier records
+			c.size, c.mem = c.size+uint32(r.size), nil
+		})
+	}
 	return s.arrive(&r.message, r.size, r.header, func() {
-		b.size = max(b.size, r.place.off+r.place.room())
 		b.chunks = append(b.chunks, &chunk{start: b.end, size: uint32(r.size), place: r.place, done: true, told: true})
 	})
 }
@@ -388,11 +431,11 @@ func (s *Messages) CheckReferences(visit func(seq Seq, file string, off int64, e
 				continue
 			}
 			slot := sort.Search(len(b.ix.offset), func(i int) bool { return b.ix.offset[i] > c.start }) - 1
-			if slot < 0 || b.ix.subject[slot]&slotAbsent != 0 {
-				continue
-			}
-			if _, err := s.readChunk(nil, b, kindRecords, c.place); err != nil {
-				visit(b.first+Seq(slot), s.path(b.fileName()), c.place.off, err)
+			_, err := s.readChunk(nil, b, kindRecords, c.place)
+			for ; err != nil && slot >= 0 && slot < b.slots && b.ix.offset[slot] < c.start+c.size; slot++ {
+				if b.ix.subject[slot]&slotAbsent == 0 {
+					visit(b.first+Seq(slot), s.path(b.fileName()), c.place.off, err)
+				}
 			}
 		}
 	}
@@ -437,7 +480,10 @@ func (s *Messages) replayCopy(r *reference) error {
 		return err
 	}
 	var m Message
-	if err := recordOf(records, &m, s.identity); err != nil {
+	if len(records) != int(r.place.stored) {
+		return ErrCorrupt
+	}
+	if err := recordOf(records[r.within:][:r.size], &m, s.identity); err != nil {
 		return err
 	}
 	return s.insert(&m)

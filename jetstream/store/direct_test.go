@@ -185,21 +185,21 @@ func TestReferenceDamaged(t *testing.T) {
 	b := &block{id: 7}
 	whole := appendReference(nil, &Message{Seq: 9, Subject: []byte("a.b"), Header: []byte("h"), Payload: make([]byte, 2000)}, b,
 		place{off: 8192, stored: 2044, sum: 5}, 3)
-	r, err := referenceOf(whole, 3)
+	r, err := referenceOf(logReference, whole, 3)
 	if err != nil || r.id != 7 || r.message.Seq != 9 || string(r.message.Subject) != "a.b" || !r.header || r.size != 2044 {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	for i := range 8 * len(whole) {
 		bad := bytes.Clone(whole)
 		bad[i/8] ^= 1 << (i % 8)
-		if _, err := referenceOf(bad, 3); !errors.Is(err, ErrCorrupt) {
+		if _, err := referenceOf(logReference, bad, 3); !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("bit %d: %v", i, err)
 		}
-		if _, err := referenceOf(whole[:i/8], 3); !errors.Is(err, ErrCorrupt) {
+		if _, err := referenceOf(logReference, whole[:i/8], 3); !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("cut to %d: %v", i/8, err)
 		}
 	}
-	if _, err := referenceOf(whole, 4); !errors.Is(err, ErrCorrupt) {
+	if _, err := referenceOf(logReference, whole, 4); !errors.Is(err, ErrCorrupt) {
 		t.Fatalf("of another stream: %v", err)
 	}
 }

@@ -107,6 +107,7 @@ type disk struct {
 	reclaiming
 	patching
 	reusing reusing
+	shared  sharedChunk
 	partial partial
 }
 

@@ -26,6 +26,8 @@
 //	              ▼                            ▼
 //	          write job ─▶ block file     checkpoint ─▶ Log.Need
 //
+// In a flood, messages of middle size take the way of large ones, but several of them share a chunk (shared.go).
+//
 // A large message (Files.DirectBytes) is written once: it gets a chunk of its own with a
 // place in the block's file, and the log gets a reference to it. Before the log writes the
 // reference, it writes and syncs the chunk, with the file's name (Direct). Until then the

@@ -33,6 +33,7 @@ const (
 	logLost                 // pairs of uvarints: first, last; found damaged, see Scrub
 	logReference            // see appendReference
 	logBatch                // uvarints: first and last sequence of messages that follow
+	logShared               // like logReference, for a record in a sharedChunk
 )
 
 // log logs a change that consists of numbers.
@@ -75,7 +76,7 @@ func (s *Messages) logSet(set *seqset.Set) {
 // nor Removed. payload is borrowed. Errors: ErrCorrupt if the record does not fit
 // the state, ErrVersion, and those of the change.
 func (s *Messages) Replay(kind uint8, payload []byte) error {
-	if kind < logMessage || kind > logBatch {
+	if kind < logMessage || kind > logShared {
 		return unknownRecord(kind)
 	}
 	log, removed := s.options.Log, s.options.Removed
@@ -84,8 +85,8 @@ func (s *Messages) Replay(kind uint8, payload []byte) error {
 	if kind == logMessage {
 		return s.replayMessages(payload)
 	}
-	if kind == logReference {
-		r, err := referenceOf(payload, s.identity)
+	if kind == logReference || kind == logShared {
+		r, err := referenceOf(kind, payload, s.identity)
 		if err != nil || r.message.Seq <= s.last {
 			return ErrCorrupt
 		}

@@ -42,6 +42,7 @@ type Messages struct {
 	residence residence // of a stream in memory
 
 	directMin int // size from which records may be written directly
+	sharedMin int // size from which smaller ones may share a direct chunk
 
 	*disk // nil for a stream in memory
 }
@@ -77,7 +78,7 @@ func NewMemory(o Options) *Messages {
 }
 
 func newStream(o Options) *Messages {
-	return &Messages{options: o.withDefaults(), directMin: math.MaxInt}
+	return &Messages{options: o.withDefaults(), directMin: math.MaxInt, sharedMin: math.MaxInt}
 }
 
 // Append stores m after the last message and sets m.Seq. m is borrowed. With
@@ -159,6 +160,8 @@ func (s *Messages) blockFor(m *Message, size int, onDisk func()) *block {
 			s.placeDirect(log, b, m, size)
 			return b
 		}
+	} else if size >= s.sharedMin && s.placeShared(b, m, size) {
+		return b
 	}
 	record := s.place(b, m, size)
 	if s.options.Log != nil {

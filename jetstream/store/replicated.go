@@ -75,7 +75,7 @@ func (s *Messages) ReplayFrom(from Origin, kind uint8, payload []byte) error {
 	switch {
 	case s.stopped != nil:
 		return s.stopped
-	case kind == logLost || kind == logReference:
+	case kind == logLost || kind == logReference || kind == logShared:
 		return ErrCorrupt
 	}
 	defer s.restore(s.replayFor(from))

@@ -1,0 +1,124 @@
+package store
+
+import (
+	"bytes"
+
+	"github.com/cespare/xxhash/v2"
+
+	"peregrine/vfs"
+)
+
+// sharingLog is a DirectLog that lets several messages share a direct chunk. A chunk for each
+// message of 16 KiB would waste a fifth of the file on padding.
+type sharingLog interface {
+	// Shares reports whether a record of size bytes should go to a shared chunk. It is asked
+	// once for each record of a suitable size.
+	Shares(size int) bool
+	// AppendShared adds the reference to a record of size bytes in d. The first reference of a chunk
+	// comes with end. The log must call end before it reads a reference or uses d.
+	AppendShared(kind uint8, reference []byte, size int, d *Direct, end func())
+}
+
+// sharedChunk is a direct chunk that still takes records. Its length and checksum are unknown
+// until it ends, so its head and its references are completed then. Each reference names the
+// whole chunk, and so stays valid if a crash loses the later ones.
+type sharedChunk struct {
+	b          *block
+	c          *chunk // nil: no chunk is open
+	at         address
+	references [][]byte
+}
+
+// sharedMost is the most records in a shared chunk. With the default size of chunks, each has at least 8 KiB.
+const sharedMost = 16
+
+// placeShared puts a message into a shared chunk, and logs a reference to it. It returns false if
+// the message has to take another way.
+func (s *Messages) placeShared(b *block, m *Message, size int) bool {
+	log, ok := s.options.Log.(sharingLog)
+	if !ok || s.full || size > s.options.ChunkBytes || !log.Shares(size) || !s.roomForDirect(size) {
+		return false
+	}
+	var end func()
+	if !s.shared.takes(b, size, s.options.ChunkBytes) {
+		s.beginShared(b)
+		end = s.endShared
+	}
+	c := s.shared.c
+	within := c.size
+	c.size += uint32(size)
+	c.place.stored = c.size
+	c.mem = c.direct.buf[chunkHead:][:c.size:c.size]
+	putRecord(c.mem[within:], m, s.identity)
+	b.size = c.place.off + c.place.room()
+
+	reference := appendReference(make([]byte, 0, referenceHead+recordMin+len(m.Subject)), m, b, c.place, s.identity)
+	little.PutUint32(reference[20:], within)
+	s.shared.references = append(s.shared.references, reference)
+	log.AppendShared(logShared, reference, size, c.direct, end)
+	s.hot(b)
+	s.cached += size
+	if s.cached > s.files.CacheBytes {
+		s.evict(nil)
+	}
+	return true
+}
+
+// takes reports whether the next record of b fits, and directly follows the chunk in both the block and its file.
+func (o *sharedChunk) takes(b *block, size, limit int) bool {
+	c := o.c
+	return c != nil && o.b == b && o.unchanged() && int(c.size)+size <= limit &&
+		len(b.chunks) > 0 && b.chunks[len(b.chunks)-1] == c && b.size == c.place.off+c.place.room()
+}
+
+// unchanged reports whether neither a truncation nor an erasure has touched the records.
+func (o *sharedChunk) unchanged() bool {
+	return len(o.c.mem) == int(o.c.place.stored) && &o.c.mem[0] == &o.c.direct.buf[chunkHead]
+}
+
+// beginShared adds an empty shared chunk to a block.
+func (s *Messages) beginShared(b *block) {
+	s.endShared()
+	d := s.newDirect(b)
+	d.buf = vfs.DirtyBuffer(int(place{stored: uint32(s.options.ChunkBytes)}.room()))
+	// Any sum marks the place as taken, so that no job writes the chunk.
+	c := &chunk{start: b.end, place: place{off: d.off, sum: 1}, done: true, direct: d}
+	s.addPending(b, c)
+	s.shared.b, s.shared.c, s.shared.at = b, c, address{b.id, b.generation, d.off}
+}
+
+// endShared completes the open shared chunk, if there is one.
+func (s *Messages) endShared() {
+	o := &s.shared
+	if o.c == nil {
+		return
+	}
+	c, d, p := o.c, o.c.direct, &o.c.place
+	buf := d.buf[:p.room()]
+	if len(buf) < len(d.buf)/2 && o.unchanged() { // the cache counts only the records
+		buf = bytes.Clone(buf)
+		c.mem = buf[chunkHead:][:c.size:c.size]
+	}
+	d.buf = buf
+	clear(buf[chunkHead+p.stored:])
+	p.sum = s.codec.putChunkHead(buf, kindRecords, p.stored, c.start, o.at, xxhash.Sum64(buf[chunkHead:][:p.stored]))
+	for _, r := range o.references {
+		end := len(r) - recordSum
+		little.PutUint32(r[16:], p.stored)
+		little.PutUint64(r[24:], p.sum)
+		little.PutUint64(r[end:], xxhash.Sum64(r[:end])^s.identity)
+	}
+	if before := directBefore(s.pending[:len(s.pending)-1], d); before != nil {
+		before.next.Store(d) // from now on the log may write d
+	}
+	clear(o.references)
+	*o = sharedChunk{references: o.references[:0]}
+}
+
+// continued returns the last chunk of b if the record of r is the next one in that chunk, or nil.
+func (r *reference) continued(b *block) *chunk {
+	if n := len(b.chunks); n > 0 && b.chunks[n-1].place == r.place && b.chunks[n-1].size == r.within {
+		return b.chunks[n-1]
+	}
+	return nil
+}
