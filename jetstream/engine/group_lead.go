@@ -21,6 +21,7 @@ type leadership struct {
 	stored   Mark       // of the newest record that belongs to no consumer
 	notable  Mark       // of the newest record that is more than a message, see markUnread
 	inFlight []proposal // not committed, oldest first
+	backlog  backlog
 }
 
 // proposal is the last entry of the records up to a mark.
@@ -28,6 +29,8 @@ type proposal struct {
 	index raft.Index
 	mark  Mark
 	round bool // it does not linger, so it ends a round of replication
+	bytes int
+	at    int64 // Unix nanoseconds
 }
 
 // expiryRetry is the time after which a leader that may not write tries again to remove expired messages.
@@ -49,6 +52,9 @@ func (g *Group) MayWrite() error {
 	}
 	if !g.Leads() || !g.content.live {
 		return raft.ErrNotLeader
+	}
+	if g.backlogged() {
+		return raft.ErrBusy
 	}
 	return g.raft.MayPropose()
 }
@@ -157,7 +163,8 @@ func (g *Group) propose() {
 		g.raft.MarkUnread()
 	}
 	g.content.reach = Reach{Term: g.term, Index: index}
-	g.inFlight = append(g.inFlight, proposal{index, g.mark, !lazy})
+	g.inFlight = append(g.inFlight, proposal{index, g.mark, !lazy, len(g.open), g.stream.shard.stepped})
+	g.backlog.uncommitted += len(g.open)
 	if lazy {
 		g.touch()
 	}
@@ -201,6 +208,7 @@ func (m *groupMachine) Release(committed raft.Index, confirmed raft.Round) {
 	n := 0
 	for ; n < len(g.inFlight) && g.inFlight[n].index <= committed; n++ {
 		g.safe = g.inFlight[n].mark
+		g.backlog.committed(g.inFlight[n], g.stream.shard.stepped)
 	}
 	g.inFlight = slices.Delete(g.inFlight, 0, n)
 	g.app.Release(g.safe, confirmed)
@@ -213,7 +221,7 @@ func (g *Group) follow() {
 		return
 	}
 	g.become(roleFollower)
-	g.inFlight = nil
+	g.inFlight, g.backlog = nil, backlog{}
 	g.stream.shard.timers.set(g.stream, 0)
 	g.app.Follow()
 	g.commitConsumers()

@@ -114,6 +114,9 @@ func (g *Group) advance(now int64) {
 	if g.err != nil {
 		return
 	}
+	if g.backlog.waits {
+		g.watchBacklog()
+	}
 	if g.state == reloadBackoff {
 		g.awaitRetry(now)
 	}
@@ -247,7 +250,7 @@ func (g *Group) due() bool {
 	case g.reloading():
 		return g.state == reloadDue && !st.busy && !st.shard.closing
 	}
-	return g.open != nil || g.role == roleAhead && !g.raft.Ahead() || g.stalled && !g.suspended() ||
+	return g.open != nil || g.backlog.waits && !g.exceedsBacklog() || g.role == roleAhead && !g.raft.Ahead() || g.stalled && !g.suspended() ||
 		(g.wanted || len(g.snapshots) > 0) && g.mayCapture() || g.snapshotInstall != nil && g.snapshotInstall.due()
 }
 

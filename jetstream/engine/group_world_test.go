@@ -63,6 +63,7 @@ type member struct {
 	held      []heldAnswer
 	told      []string
 	replaced  int
+	proceeds  int
 	snapshots int
 	confirmed raft.Round
 	stopped   error
@@ -451,7 +452,7 @@ func (m *member) Applied(ch Change) {
 func (m *member) Replaced()         { m.replaced++; m.verify("a reload") }
 func (m *member) Follow()           { m.held = nil }
 func (m *member) Stopped(err error) { m.stopped = err }
-func (m *member) Proceed()          {}
+func (m *member) Proceed()          { m.proceeds++ }
 func (m *member) Changed()          {}
 
 // dumpGroup describes all that replicas keep equal, except for the ids of messages.

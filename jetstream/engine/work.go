@@ -127,6 +127,9 @@ func (s *Shard) done(a *asset, j *store.Job) {
 	if a.removed {
 		return
 	}
+	if g := a.groupOf(); g != nil {
+		g.shedFlood()
+	}
 	if a.stream != nil {
 		a.stream.Measure()
 	}

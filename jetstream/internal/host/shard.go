@@ -66,6 +66,9 @@ const (
 	TurnBytes = 1 << 20
 )
 
+// taskBytes limits the items of one task. A group can end its entry only between tasks.
+const taskBytes = 128 << 10
+
 // New returns the application for a shard of the engine.
 func New(config *Config, e *engine.Shard) *Shard {
 	s := &Shard{config: config, engine: e, streams: map[engine.ID]*Stream{}, timers: timers.NewHeap(config.Env.Log)}
@@ -126,7 +129,8 @@ func (s *Shard) serveItems() (more bool) {
 	for len(s.work) > 0 && items < TurnItems && bytes < TurnBytes && s.work[0].notBefore <= s.leaders.Turn() {
 		b := s.work[0]
 		from, st := s.next, b.items[s.next].stream
-		for ; s.next < len(b.items) && items < TurnItems && bytes < TurnBytes && b.items[s.next].stream == st; s.next++ {
+		end := min(bytes+taskBytes, TurnBytes)
+		for ; s.next < len(b.items) && items < TurnItems && bytes < end && b.items[s.next].stream == st; s.next++ {
 			items, bytes = items+1, bytes+int(b.items[s.next].Size())
 		}
 		if st.submit(task{items: b.items[from:s.next]}) {

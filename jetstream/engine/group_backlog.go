@@ -1,0 +1,90 @@
+package engine
+
+// A flood of messages of middle size is limited by the disk, so deep queues gain nothing for it. Each byte under way has
+// copies in frames, entries, batches and checkpoints of every replica, and the log takes messages faster than jobs
+// write their blocks. So the leader of such a stream waits early, and its publishers wait with it:
+//
+//	the open entry         from burstBytes on, until the step has proposed it
+//	uncommitted entries    from uncommittedMax on, and as much more for each commitTime that a commit takes at best
+//	unwritten chunks       from unwrittenMax on, while a job runs
+//
+// Smaller messages are limited by the processor, so a pause would be lost time. Larger ones need the deep queues to overlap.
+const (
+	middleLeast, middleMost = 8 << 10, 64 << 10 // mean size of the stream's messages
+
+	uncommittedMax = 1 << 20
+	commitTime     = int64(4e6)
+	unwrittenMax   = 4 << 20
+	// backlogTimeout ends a wait for a long job or a lost quorum. Only the limits for all streams hold then.
+	backlogTimeout = int64(250e6)
+)
+
+// backlog is the state of that wait.
+type backlog struct {
+	until int64 // its timeout, Unix nanoseconds; 0: the leader is within these limits
+	waits bool  // the application waits for GroupApp.Proceed
+
+	uncommitted int   // bytes of Group.inFlight
+	quickest    int64 // shortest recent time from a proposal to its commit; distant members or slow disks make it long
+	sampled     int64 // time of the last commit
+}
+
+// committed counts the commit of a proposal. Old samples fade by a millisecond in each second.
+func (b *backlog) committed(p proposal, now int64) {
+	b.uncommitted -= p.bytes
+	b.quickest, b.sampled = max(min(now-p.at, b.quickest+(now-b.sampled)/1000), 0), now
+}
+
+// middleSized reports whether the stream has files and messages of middle size.
+func (st *StreamAsset) middleSized() bool {
+	if st.owner == nil || st.paused() {
+		return false
+	}
+	msgs, bytes := st.Messages.Held()
+	return bytes >= msgs*middleLeast && bytes < msgs*middleMost
+}
+
+// backlogged reports whether a leader has to wait. If so, it schedules watchBacklog.
+func (g *Group) backlogged() bool {
+	b, s := &g.backlog, g.stream.shard
+	if !g.stream.middleSized() || !g.exceedsBacklog() {
+		b.until = 0
+		return false
+	}
+	if b.until == 0 || b.until > s.stepped+backlogTimeout { // the clock may be set back
+		b.until = s.stepped + backlogTimeout
+	}
+	if s.stepped >= b.until {
+		return false
+	}
+	b.waits = true
+	g.touch()
+	s.Wake(b.until)
+	return true
+}
+
+func (g *Group) exceedsBacklog() bool {
+	st, most := g.stream, unwrittenMax
+	if len(st.consumers) > 0 {
+		most += st.cache
+	}
+	b := &g.backlog
+	return len(g.open) >= burstBytes || int64(b.uncommitted/uncommittedMax) > b.quickest/commitTime || st.busy && st.Messages.Footprint().Recent > most
+}
+
+// watchBacklog ends the wait of the application.
+func (g *Group) watchBacklog() {
+	g.backlog.waits = false
+	if g.Leads() && !g.backlogged() {
+		g.app.Proceed()
+		g.stream.shard.bell.Ring()
+	}
+}
+
+// shedFlood is called after a job. It empties the cache of a replica that messages of middle size only pass through,
+// because it serves no consumer. Chunks that are read often stay, see StreamAsset.Keep.
+func (g *Group) shedFlood() {
+	if st := g.stream; st.middleSized() && (len(st.consumers) == 0 || !g.Leads()) {
+		st.Messages.Shed(unwrittenMax / 2)
+	}
+}
