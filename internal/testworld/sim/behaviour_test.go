@@ -177,8 +177,8 @@ func TestFullLogRefusesInsteadOfHoldingClients(t *testing.T) {
 		c.lead("S", single[0])
 		flood, e := single[0].Dial(false), c.ear(single[0], "answers")
 		c.away(10*time.Second, single[0])
-		for range 200 {
-			flood.Publish(node.Message{To: "S", Payload: make([]byte, 8<<10)})
+		for range 400 { // with larger messages, the leader would wait before the log is full
+			flood.Publish(node.Message{To: "S", Payload: make([]byte, 4<<10)})
 		}
 		c.Sleep(200 * time.Millisecond)
 		for range 20 {
