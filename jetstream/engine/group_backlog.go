@@ -12,9 +12,9 @@ package engine
 const (
 	middleLeast, middleMost = 8 << 10, 64 << 10 // mean size of the stream's messages
 
-	uncommittedMax = 1 << 20
-	commitTime     = int64(4e6)
-	unwrittenMax   = 4 << 20
+	uncommittedMax = 768 << 10
+	commitTime     = int64(5e6)
+	unwrittenMax   = 3 << 20
 	// backlogTimeout ends a wait for a long job or a lost quorum. Only the limits for all streams hold then.
 	backlogTimeout = int64(250e6)
 )

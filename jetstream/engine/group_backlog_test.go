@@ -52,7 +52,7 @@ func TestFloodOfMiddleSizeWaitsEarly(t *testing.T) {
 	}
 	f(middleSize, uncommittedMax, uncommittedMax, deafFollowers)
 	f(2<<10, 3<<20, 4<<20, deafFollowers)
-	f(middleSize, 3<<20, unwrittenMax, func(n *node, leads bool) { n.frozen = leads })
+	f(middleSize, unwrittenMax*3/4, unwrittenMax, func(n *node, leads bool) { n.frozen = leads })
 }
 
 func TestWaitOfAFloodEnds(t *testing.T) {
