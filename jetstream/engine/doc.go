@@ -73,7 +73,8 @@
 // group is created, and version 2 from then on. Version 2 adds the groups of catalog entries
 // (groupEntry), their log records (entryVersion) and the attachments of their states
 // (groupCheckpoint). The consumers of a group have no files. A stream can become a group
-// in place, see growth.
+// in place, see growth. References to shared chunks have no version of their own, because a clean
+// stop leaves none to replay. An older engine that finds one does not open its stream.
 //
 // # Failure
 //

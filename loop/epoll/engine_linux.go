@@ -25,6 +25,9 @@ const (
 	// milliseconds.
 	busyWait = 1
 
+	// eventsShared is the number of events after which a loop checks whether other parts have waited too long for its thread.
+	eventsShared = 8
+
 	eventsMin = 128
 	eventsMax = 4096
 )
@@ -96,6 +99,9 @@ func (e *Engine) serve() error {
 		}
 		woken := false
 		for i := range n {
+			if i%eventsShared == eventsShared-1 {
+				e.parking.bell.Continues()
+			}
 			at := &e.events[i]
 			if int(at.Fd) == e.bell {
 				woken = true
