@@ -4,13 +4,18 @@ package main
 
 import (
 	"regexp"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"testing"
 )
 
 // TestPackagesAllocateLittleAtTheStart: every server pays for these bytes, whatever it uses. They are about 1,650 KiB.
 func TestPackagesAllocateLittleAtTheStart(t *testing.T) {
-	const bytesMax = 2200 << 10
+	bytesMax := 2200 << 10
+	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		bytesMax *= 2 // such a build allocates about 2,700 KiB
+	}
 	t.Setenv("GODEBUG", "inittrace=1")
 	_, log := startChild(t, "-v").waitEnd()
 	sum := 0
