@@ -303,6 +303,9 @@ func TestLogOfLinks(t *testing.T) {
 				s.Await(closed + `.* - Remote: a$`)
 			}
 			for _, line := range s.Log.Lines() {
+				if seat(0) == harness.Reference && strings.HasSuffix(line, "Route connection created") {
+					continue // nats-server sometimes dials back the server that has joined it
+				}
 				// A handshake that takes too long is repeated.
 				if m := about.FindStringSubmatch(line); m != nil && (!strings.Contains(line, "connection closed") || strings.Contains(line, " - Remote: ")) {
 					out = append(out, s.name+": "+reason.ReplaceAllString(secret.ReplaceAllString(names.Replace(m[1]), "…"), "closed"))
