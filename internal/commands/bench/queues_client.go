@@ -139,9 +139,13 @@ func (q *queue) drain(c jetstream.Consumer, n int, h handler) span {
 	seen, err := q.across(func() error {
 		for _, worker := range workers {
 			_, err := worker.Consume(func(m jetstream.Msg) {
-				if counts, err := h(m); err != nil {
+				counts, err := h(m)
+				switch {
+				case counted.Load() >= int64(n):
+					// The stream may have more messages. Their handlers run while the connections are being closed.
+				case err != nil:
 					q.fail(err)
-				} else if counts && counted.Add(1) == int64(n) {
+				case counts && counted.Add(1) == int64(n):
 					close(done)
 				}
 			})
