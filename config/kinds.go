@@ -81,6 +81,8 @@ func size[T any, N number](name string, at func(*T) *N, s Spec) entry[T] {
 func fit[N number](n int64) N {
 	var lowest, highest int64 = math.MinInt64, math.MaxInt64
 	switch any(N(0)).(type) {
+	case int:
+		lowest, highest = math.MinInt, math.MaxInt
 	case int32:
 		lowest, highest = math.MinInt32, math.MaxInt32
 	case uint8:
@@ -293,7 +295,7 @@ func unset(s Spec, words string) Spec {
 func parseAddress(v *grammar.Value) (host string, port int, err error) {
 	switch v.Kind {
 	case grammar.Int:
-		return "", int(v.Int), nil
+		return "", fit[int](v.Int), nil
 	case grammar.String:
 		host, text, err := net.SplitHostPort(v.Str)
 		if err != nil {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -58,7 +59,7 @@ func (s *Server) startJetStream() error {
 	}
 	settings := *o.JetStream
 	settings.ServerName, settings.ClusterName, settings.ServerID = o.ServerName, o.ClusterName, s.id
-	settings.Version, settings.MaxPayload, settings.MaxPending = Version, int(o.MaxPayload), int(o.MaxPending)
+	settings.Version, settings.MaxPayload, settings.MaxPending = Version, int(o.MaxPayload), int(min(o.MaxPending, math.MaxInt))
 	if err := j.open(settings); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 
@@ -133,7 +134,7 @@ func limitsOf(def *account.Definition, byDefault bool) *jetstream.AccountLimits 
 
 func limitsIn(l *account.JetStreamLimits) api.AccountLimits {
 	return api.AccountLimits{
-		MaxMemory: l.MaxMemory, MaxStorage: l.MaxStore, MaxStreams: int(l.MaxStreams), MaxConsumers: int(l.MaxConsumers), MaxAckPending: int(l.MaxAckPending),
+		MaxMemory: l.MaxMemory, MaxStorage: l.MaxStore, MaxStreams: int(min(l.MaxStreams, math.MaxInt)), MaxConsumers: int(min(l.MaxConsumers, math.MaxInt)), MaxAckPending: int(min(l.MaxAckPending, math.MaxInt)),
 		MemoryMaxStreamBytes: l.MemoryMaxStreamBytes, StorageMaxStreamBytes: l.StoreMaxStreamBytes, MaxBytesRequired: l.MaxBytesRequired,
 	}
 }

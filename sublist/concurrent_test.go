@@ -323,6 +323,9 @@ func TestWatchOrder(t *testing.T) {
 }
 
 func TestShardsFillCacheLines(t *testing.T) {
+	if unsafe.Sizeof(uintptr(0)) < 8 {
+		t.Skip("the layout is made for pointers of 64 bits")
+	}
 	if a, b := unsafe.Sizeof(literals[sub]{}), unsafe.Sizeof(wildShard[sub]{}); a != 64 || b != 64 {
 		t.Errorf("shards take %d and %d bytes", a, b)
 	}

@@ -83,6 +83,9 @@ func (c *cursor) text() []byte {
 }
 
 // int reads an integer without a fraction or an exponent.
+// smallInt reads a number for an int, which may have 32 bits.
+func (c *cursor) smallInt() int { return int(min(max(c.int(), math.MinInt), math.MaxInt)) }
+
 func (c *cursor) int() int64 {
 	minus := c.take('-')
 	i := 0

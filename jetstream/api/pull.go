@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -81,7 +82,7 @@ func parseInt(b []byte) (int, bool) {
 	if len(b) == 0 || len(b) > 20 {
 		return 0, false
 	}
-	if n, ok := parseUint(b); ok && int(n) >= 0 {
+	if n, ok := parseUint(b); ok && n <= math.MaxInt {
 		return int(n), true
 	}
 	n, err := strconv.Atoi(string(b))
@@ -97,9 +98,9 @@ func plainPull(body []byte) (r PullRequest, ok bool) {
 		case "expires":
 			r.Expires = time.Duration(c.int())
 		case "batch":
-			r.Batch = int(c.int())
+			r.Batch = c.smallInt()
 		case "max_bytes":
-			r.MaxBytes = int(c.int())
+			r.MaxBytes = c.smallInt()
 		case "no_wait":
 			r.NoWait = c.bool()
 		case "idle_heartbeat":
@@ -113,7 +114,7 @@ func plainPull(body []byte) (r PullRequest, ok bool) {
 		case "min_ack_pending":
 			r.MinAckPending = c.int()
 		case "priority":
-			r.Priority = int(c.int())
+			r.Priority = c.smallInt()
 		default:
 			return r, false
 		}

@@ -24,7 +24,7 @@ var testConsumer = &Consumer{
 
 func messages(n int) (all []store.Message) {
 	for i := range n {
-		m := store.Message{Seq: store.Seq(3 * (i + 1)), Time: int64(1e18 + i), Subject: fmt.Appendf(nil, "a.%d", i%3), Payload: bytes.Repeat([]byte{'x'}, i*7%100)}
+		m := store.Message{Seq: store.Seq(3 * (i + 1)), Time: 1e18 + int64(i), Subject: fmt.Appendf(nil, "a.%d", i%3), Payload: bytes.Repeat([]byte{'x'}, i*7%100)}
 		if i%2 == 0 {
 			m.Header = []byte("NATS/1.0\r\nA: b\r\n\r\n")
 		}

@@ -87,7 +87,7 @@ func recordSum(b []byte, bind uint64, off int64, payload uint64) uint64 {
 func recordHeadOf(b []byte) recordHeader {
 	b = b[:recordHead]
 	return recordHeader{
-		length: int(little.Uint32(b)),
+		length: int(min(little.Uint32(b), 1<<30)), // a damaged length must not overflow an int of 32 bits
 		kind:   Kind(b[4]),
 		flags:  b[5],
 		owner:  OwnerID(little.Uint64(b[8:])),

@@ -236,7 +236,7 @@ func (w *window) salvage(off, end int64, budget *int64) (int64, uint64, bool, er
 			return 0, 0, false, err
 		}
 		h := recordHeadOf(b)
-		if h.flags&^flagsKnown != 0 || b[6]|b[7] != 0 || off+int64(recordSize(h.length)) > end {
+		if h.flags&^flagsKnown != 0 || b[6]|b[7] != 0 || h.length > RecordBytesMax || off+int64(recordSize(h.length)) > end {
 			continue // most places are ruled out here, without a hash
 		}
 		*budget -= int64(recordSize(h.length))

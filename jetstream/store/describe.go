@@ -32,7 +32,7 @@ func describeMessage(b []byte) string {
 	if n := recordLen(b); n == 0 || n != len(b) {
 		return fmt.Sprintf("message, not valid, %d bytes", len(b))
 	}
-	subject, header := int(little.Uint16(b[4:])), int(little.Uint32(b[8:]))
+	subject, header := int(little.Uint16(b[4:])), lengthAt(b[8:])
 	rest := len(b) - recordMin - subject - header
 	if rest < 0 {
 		return fmt.Sprintf("message, not valid, %d bytes", len(b))

@@ -366,8 +366,8 @@ func referenceOf(kind uint8, b []byte, bind uint64) (r reference, err error) {
 	r.id, r.generation = little.Uint32(b), little.Uint32(b[4:])
 	r.place = place{off: int64(little.Uint64(b[8:])), stored: little.Uint32(b[16:]), sum: little.Uint64(b[24:])}
 	head := b[referenceHead : referenceHead+recordHead]
-	r.size = int(little.Uint32(head))
-	subject, header := int(little.Uint16(head[4:])), int(little.Uint32(head[8:]))
+	r.size = lengthAt(head)
+	subject, header := int(little.Uint16(head[4:])), lengthAt(head[8:])
 	payload := r.size - recordMin - subject - header
 	fits := r.size == int(r.place.stored)
 	if kind == logShared {

@@ -97,7 +97,7 @@ func openRecord(b []byte, m *Message) error {
 		return ErrCorrupt
 	}
 	end := len(b) - recordSum
-	subject, header := int(little.Uint16(b[4:])), int(little.Uint32(b[8:]))
+	subject, header := int(little.Uint16(b[4:])), lengthAt(b[8:])
 	if subject+header > end-recordHead {
 		return ErrCorrupt
 	}
@@ -143,3 +143,6 @@ func (m *Message) deadline() (int64, bool) {
 	}
 	return nanos.Add(m.Time, int64(m.TTL)*1e9), true
 }
+
+// lengthAt reads a length that may be damaged. The result is above all limits then, but sums of it fit an int of 32 bits.
+func lengthAt(b []byte) int { return int(min(little.Uint32(b), 1<<29)) }

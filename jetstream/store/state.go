@@ -219,8 +219,8 @@ func (s *Messages) decodeBlock(r *reader) {
 	b := &block{id: uint32(r.number(math.MaxUint32))}
 	b.generation = uint32(r.number(math.MaxUint32))
 	b.first = Seq(r.number(uint64(firstStale)))
-	b.slots, b.live = int(r.number(math.MaxUint32)), int(r.number(math.MaxUint32))
-	b.bytes, b.end = int(r.number(math.MaxUint32)), uint32(r.number(math.MaxUint32))
+	b.slots, b.live = int(r.number(math.MaxInt32)), int(r.number(math.MaxInt32))
+	b.bytes, b.end = int(r.number(math.MaxInt32)), uint32(r.number(math.MaxUint32))
 	b.sealed, b.ordered = r.flag(), r.flag()
 	if r.flag() {
 		s.erasing[b] = true
@@ -228,7 +228,7 @@ func (s *Messages) decodeBlock(r *reader) {
 	b.minTime, b.maxTime = r.signed(), r.signed()
 	b.size = int64(r.number(1 << 50))
 	for range r.count(11) {
-		p := indexPart{chunks: int(r.number(math.MaxUint32))}
+		p := indexPart{chunks: int(r.number(math.MaxInt32))}
 		if p.place = r.place(); p.chunks < b.indexed() || !p.place.written() || p.place.off+p.place.room() > b.size {
 			r.bad = true
 		}

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"math"
 	"time"
 
 	"peregrine/jetstream/api"
@@ -14,7 +15,7 @@ func (s *Stream) State() (api.StreamState, error) {
 		Msgs: st.Msgs, Bytes: st.Bytes,
 		FirstSeq: uint64(st.First), FirstTime: timeOf(st.FirstTime),
 		LastSeq: uint64(st.Last), LastTime: timeOf(st.LastTime),
-		NumSubjects: st.Subjects, NumDeleted: int(st.NumDeleted),
+		NumSubjects: st.Subjects, NumDeleted: int(min(st.NumDeleted, math.MaxInt)),
 		Consumers: s.visible(),
 	}, err
 }

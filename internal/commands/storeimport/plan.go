@@ -1,6 +1,7 @@
 package storeimport
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -228,7 +229,7 @@ func convertState(s *natsstore.ConsumerState, holdsSpent bool) store.ConsumerCha
 			pending = append(pending, store.PendingMessage{Stream: store.Seq(seq), Time: spentTime, Deliveries: deliveries(max(again, 1) - 1)})
 		}
 	}
-	slices.SortFunc(pending, func(a, b store.PendingMessage) int { return int(a.Stream) - int(b.Stream) })
+	slices.SortFunc(pending, func(a, b store.PendingMessage) int { return cmp.Compare(a.Stream, b.Stream) })
 	pending = slices.CompactFunc(pending, func(a, b store.PendingMessage) bool { return a.Stream == b.Stream })
 	return store.ConsumerChange{Delivered: s.Delivered, AckFloor: s.AckFloor, Pending: pending}
 }

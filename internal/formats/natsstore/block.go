@@ -153,9 +153,9 @@ func (c *content) cut(at int) bool {
 		return false
 	}
 	// A flipped bit in the length looks the same. The record is then intact with another length.
-	for bit := 1; bit < headerBit; bit <<= 1 {
+	for bit := uint32(1); bit < headerBit; bit <<= 1 {
 		other := h
-		if other.Size ^= bit; other.Size >= HeadBytes+h.content()+sumBytes && other.Size <= len(c.data)-at && c.matches(at, &other) {
+		if other.Size ^= int(bit); other.Size >= HeadBytes+h.content()+sumBytes && other.Size <= len(c.data)-at && c.matches(at, &other) {
 			return false
 		}
 	}

@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"peregrine/jetstream/api"
@@ -74,7 +75,7 @@ func (r *Replica) copy(details bool) *Copy {
 	if details && r.Follows() && r.group.Readable() {
 		if s, err := messages.State(); err == nil {
 			c.State.FirstTime, c.State.LastTime = nanos.Time(s.FirstTime), nanos.Time(s.LastTime)
-			c.State.NumSubjects, c.State.NumDeleted = s.Subjects, int(s.NumDeleted)
+			c.State.NumSubjects, c.State.NumDeleted = s.Subjects, int(min(s.NumDeleted, math.MaxInt))
 		}
 	}
 	return c

@@ -152,7 +152,7 @@ func (s *Salvage) reportLost(lost *seqset.Set) {
 	}
 	env, out := s.shard.Env(), s.shard.Output().Queue(nil)
 	env.Log.Errorf("JetStream %s has lost %d messages between the sequences %d and %d: they are damaged on all replicas (see docs/operations.md#messages-are-lost)", s.stream.Title(), lost.Len(), listed[0], last)
-	for _, advisory := range leader.LossAdvisories(env, s.stream.Handle(), int(lost.Len()), listed) {
+	for _, advisory := range leader.LossAdvisories(env, s.stream.Handle(), int(min(lost.Len(), math.MaxInt)), listed) {
 		out.Add(0, advisory)
 	}
 }
