@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,11 +51,13 @@ var order = []string{
 	"jetstream/commitlog", "jetstream/internal/clock", "jetstream/internal/nanos", "jetstream/internal/bookmark",
 	// Messages: from a publisher to its receivers.
 	"delivery", "delivery/internal/latency", "delivery/internal/tracing", "account/claimstore", "account/operator", "account",
-	"loop/epoll", "loop/uring", "loop/gnet", "loop", "codec/mqtt", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
+	"loop/epoll", "loop/uring", "loop/gnet", "loop", "loop/internal/netsock", "codec/mqtt", "codec/websocket", "codec/proxyproto", "codec", "sublist/transform", "sublist",
 	// Replication.
 	"jetstream/internal/fabric", "raft", "internal/parts/peers",
 	// Helpers.
-	"internal/helpers/invariant", "internal/helpers/fair", "internal/helpers/share", "internal/helpers/step", "internal/parts/survey", "internal/helpers/watchdog", "internal/helpers/logging", "internal/helpers/machine", "internal/formats/storedir", "internal/helpers/base62", "internal/helpers/nonce", "internal/helpers/postquantum", "vfs", "internal/helpers/aio", "internal/helpers/park", "internal/helpers/minheap",
+	"internal/helpers/invariant", "internal/helpers/fair", "internal/helpers/share", "internal/helpers/step", "internal/parts/survey", "internal/helpers/watchdog", "internal/helpers/logging", "internal/formats/storedir", "internal/helpers/base62", "internal/helpers/nonce", "internal/helpers/postquantum", "vfs", "internal/helpers/machine/aio", "internal/helpers/park", "internal/helpers/minheap",
+	// The system.
+	"internal/helpers/machine", "internal/helpers/machine/poller", "internal/helpers/machine/probe", "internal/helpers/machine/rawsock", "internal/helpers/machine/systemlog",
 }
 
 // edges lists all imports between packages of this module, and of other modules, each
@@ -86,23 +89,49 @@ var edges = map[string]string{
 	"cmd/peregrine → jetstream":                    "the titles of streams in a data directory",
 	"cmd/peregrine → internal/parts/assembly":      "makes a server of a configuration",
 
-	"cmd/peregrine → internal/helpers/park":            "lets the parts of the server share a thread",
-	"jetstream → internal/helpers/park":                "the controller and the router wait for work",
-	"jetstream/engine → internal/helpers/park":         "shards wait for work",
-	"jetstream/commitlog → internal/helpers/park":      "the committer waits for work",
-	"jetstream/commitlog → internal/helpers/aio":       "submits small batches",
-	"jetstream/store → internal/helpers/park":          "frees the thread's other work before a page fault",
-	"loop/epoll → internal/helpers/park":               "loops with little work wait for events",
-	"loop → internal/helpers/park":                     "wakes a loop for its timers",
-	"internal/helpers/park → internal/helpers/minheap": "orders timers",
-	"vfs → internal/helpers/park":                      "frees the thread's other work before a read",
-	"internal/helpers/aio → internal/helpers/park":     "waits for the end of a write",
-	"internal/helpers/aio → " + unix:                   "asynchronous I/O",
-	"internal/helpers/park → " + unix:                  "eventfd and timerfd",
+	"account/claimstore → internal/helpers/machine":                 "opens files and folders",
+	"cmd/peregrine → internal/helpers/machine/systemlog":            "a service reports why it does not start",
+	"config → internal/helpers/machine":                             "the reason for refusing cert_store",
+	"internal/commands/bench → internal/helpers/machine":            "signals, and the CPU time of the generator",
+	"internal/commands/bench → internal/helpers/machine/probe":      "measures and pins servers",
+	"internal/commands/bench → internal/helpers/machine/rawsock":    "the sockets of the generator",
+	"internal/commands/storebench → internal/helpers/machine":       "its own CPU time",
+	"internal/commands/storebench → internal/helpers/machine/probe": "empties the page cache",
+	"internal/commands/storeimport → internal/helpers/machine":      "owners of files, and full disks",
+	"internal/helpers/logging → internal/helpers/machine":           "opens a file that can be rotated",
+	"internal/helpers/logging → internal/helpers/machine/systemlog": "syslog and the event log",
+	"internal/helpers/park → internal/helpers/machine/poller":       "the carrier waits for events",
+	"internal/parts/assembly → internal/helpers/machine":            "the engines of this system",
+	"internal/testworld/sim/node → internal/helpers/machine":        "errors of the simulated disk",
+	"jetstream/engine → internal/helpers/machine":                   "recognises a failing device",
+	"jetstream/internal/health → internal/helpers/machine":          "recognises a read-only disk",
+	"jetstream/internal/lifecycle → internal/helpers/machine":       "tells failed calls from damage",
+	"jetstream/store → internal/helpers/machine":                    "recognises a failing device",
+	"loop → loop/internal/netsock":                                  "the sockets on Windows",
+	"loop/gnet → loop/internal/netsock":                             "the poller on Windows",
+	"vfs → internal/helpers/machine":                                "opens files and folders, and classifies errors",
+
+	"cmd/peregrine → " + unix:                      "the service of Windows",
+	"internal/helpers/machine/poller → " + unix:    "epoll, eventfd and timerfd",
+	"internal/helpers/machine/probe → " + unix:     "clocks, affinity and mounts",
+	"internal/helpers/machine/rawsock → " + unix:   "blocking sockets and epoll",
+	"internal/helpers/machine/systemlog → " + unix: "the event log",
+
+	"cmd/peregrine → internal/helpers/park":                "lets the parts of the server share a thread",
+	"jetstream → internal/helpers/park":                    "the controller and the router wait for work",
+	"jetstream/engine → internal/helpers/park":             "shards wait for work",
+	"jetstream/commitlog → internal/helpers/park":          "the committer waits for work",
+	"jetstream/commitlog → internal/helpers/machine/aio":   "submits small batches",
+	"jetstream/store → internal/helpers/park":              "frees the thread's other work before a page fault",
+	"loop/epoll → internal/helpers/park":                   "loops with little work wait for events",
+	"loop → internal/helpers/park":                         "wakes a loop for its timers",
+	"internal/helpers/park → internal/helpers/minheap":     "orders timers",
+	"vfs → internal/helpers/park":                          "frees the thread's other work before a read",
+	"internal/helpers/machine/aio → internal/helpers/park": "waits for the end of a write",
+	"internal/helpers/machine/aio → " + unix:               "asynchronous I/O",
 
 	"internal/commands/bench → codec/websocket": "clients over WebSocket",
 	"internal/commands/bench → " + hdrhistogram: "latency distributions",
-	"internal/commands/bench → " + unix:         "epoll and processor affinity of the generator",
 	"internal/commands/bench → " + natsgo:       "the stock client of the failover scenarios",
 	"internal/commands/bench → " + jose:         "signs the tokens of clients",
 	"internal/commands/bench → " + xcrypto:      "hashes the password of a client",
@@ -282,7 +311,6 @@ var edges = map[string]string{
 	"internal/commands/storebench → jetstream/engine":    "measures the whole storage engine",
 	"internal/commands/storebench → jetstream/store":     "the messages to store",
 	"internal/commands/storebench → vfs":                 "measures the disk alone",
-	"internal/commands/storebench → " + unix:             "empties the page cache",
 
 	"internal/parts/assembly → account":                      "creates the directory of users and accounts",
 	"internal/parts/assembly → internal/helpers/postquantum": "refuses such credentials of a remote",
@@ -930,6 +958,10 @@ var edges = map[string]string{
 
 // testEdges lists imports that only the tests of a package may have.
 var testEdges = map[string]string{
+	"internal/helpers/park → " + unix:                "ids of threads, and pipes",
+	"jetstream/commitlog → internal/helpers/machine": "the CPU time of benchmarks",
+	"internal/commands/bench → " + unix:              "raises the peak of memory",
+
 	"internal/commands/migrate → internal/testworld/filled":     "a consumer's state with every piece",
 	"internal/commands/storeimport → internal/testworld/filled": "a consumer's state with every piece",
 	"jetstream/consumer → internal/testworld/filled":            "a consumer's state with every piece",
@@ -1055,6 +1087,7 @@ type source struct {
 	file    string
 	test    bool
 	imports []string
+	text    string
 }
 
 func TestImportsPointDownwards(t *testing.T) {
@@ -1144,6 +1177,30 @@ func TestInternalShowsItsKinds(t *testing.T) {
 	}
 }
 
+// systemFolders may have code that differs by system, and use the system's own interfaces.
+var systemFolders = []string{"loop/", "vfs/", "internal/helpers/machine/", "cmd/"}
+
+const systems = `(unix|linux|darwin|freebsd|windows|amd64|arm64|arm)`
+
+var (
+	systemName    = regexp.MustCompile(`_` + systems + `\.go$`)
+	systemTag     = regexp.MustCompile(`(?m)^//go:build .*\b` + systems + `\b`)
+	systemBranch  = regexp.MustCompile(`runtime\.GO(OS|ARCH) [=!]=|switch runtime\.GO(OS|ARCH)`)
+	systemPackage = regexp.MustCompile(`^(syscall|log/syslog|golang.org/x/sys/.*)$`)
+)
+
+func TestSystemsDifferInFewPlaces(t *testing.T) {
+	for _, s := range sources(t) {
+		if s.test || slices.ContainsFunc(systemFolders, func(folder string) bool { return strings.HasPrefix(s.file, folder) }) {
+			continue
+		}
+		if systemName.MatchString(s.file) || systemTag.MatchString(s.text) || systemBranch.MatchString(s.text) ||
+			slices.ContainsFunc(s.imports, systemPackage.MatchString) {
+			t.Errorf("%s depends on the system; move that part to one of %q", s.file, systemFolders)
+		}
+	}
+}
+
 // Templates call methods by name. With them the linker keeps all exported methods, and the program is an eighth larger.
 func TestProgramUsesNoTemplates(t *testing.T) {
 	for _, s := range sources(t) {
@@ -1160,14 +1217,18 @@ func TestLatticeHasNoCircles(t *testing.T) {
 		from, to, _ := strings.Cut(edge, " → ")
 		next[from] = append(next[from], to)
 	}
+	cleared := map[string]bool{}
 	var walk func(at string, trail []string)
 	walk = func(at string, trail []string) {
 		if slices.Contains(trail, at) {
 			t.Fatalf("circle: %s → %s", strings.Join(trail, " → "), at)
 		}
 		for _, to := range next[at] {
-			walk(to, append(slices.Clone(trail), at))
+			if !cleared[to] {
+				walk(to, append(slices.Clone(trail), at))
+			}
 		}
+		cleared[at] = true
 	}
 	for from := range next {
 		walk(from, nil)
@@ -1235,11 +1296,15 @@ func sources(t *testing.T) (all []source) {
 		case filepath.Ext(name) != ".go":
 			return nil
 		}
-		parsed, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ImportsOnly)
+		text, err := os.ReadFile(name)
 		if err != nil {
 			return err
 		}
-		s := source{folder: filepath.ToSlash(filepath.Dir(name)), file: filepath.ToSlash(name), test: strings.HasSuffix(name, "_test.go")}
+		parsed, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ImportsOnly)
+		if err != nil {
+			return err
+		}
+		s := source{folder: filepath.ToSlash(filepath.Dir(name)), file: filepath.ToSlash(name), test: strings.HasSuffix(name, "_test.go"), text: string(text)}
 		for _, spec := range parsed.Imports {
 			imported, err := strconv.Unquote(spec.Path.Value)
 			if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"peregrine/config/grammar"
+	"peregrine/internal/helpers/machine"
 )
 
 // TLS has the options of a TLS block. Its files are read together with the configuration.
@@ -92,7 +93,7 @@ var tlsFields = map[string]string{
 }
 
 // notWindows is the reason why the keys for the Windows store have no effect.
-const notWindows = "nats-server reads that store on Windows only"
+const notWindows = "Peregrine does not read the certificate store of Windows"
 
 // tlsEntries returns the keys of a TLS block. If part is set, all of them
 // belong to that part.
@@ -350,8 +351,7 @@ func readCertStore(r *reader, k key, t *TLS) {
 	case !contains([]string{"windowscurrentuser", "windowslocalmachine"}, strings.ToLower(k.Str)):
 		r.errorf(k.Value, "cert store type not implemented")
 	default:
-		// This program cannot read the certificate store of any system.
-		r.errorf(k.Value, "cert_store not compatible with current operating system")
+		r.errorf(k.Value, "%s", machine.NoCertStore)
 	}
 }
 

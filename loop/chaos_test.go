@@ -1,3 +1,5 @@
+//go:build unix
+
 package loop
 
 import (
@@ -109,7 +111,7 @@ func (c *chaos) act() {
 	case n == 18 && c.rng.IntN(4) == 0 && len(c.subs) < 20:
 		c.subscriber(c.rng.IntN(len(c.engines)))
 	case n == 19:
-		c.sleep(time.Duration(c.rng.IntN(int(3 * time.Second))))
+		c.sleep(time.Duration(c.rng.Int64N(int64(3 * time.Second))))
 	}
 }
 

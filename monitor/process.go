@@ -4,6 +4,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"peregrine/internal/helpers/machine"
 )
 
 // sampleInterval is the minimum time between two readings of the processor
@@ -32,7 +34,7 @@ func (p *processSampler) sample(now time.Time) processFigures {
 	if !p.at.IsZero() && elapsed < sampleInterval {
 		return p.last
 	}
-	used, resident := processUsage()
+	used, resident := machine.CPUTime(), machine.Resident()
 	if !p.at.IsZero() {
 		p.last.cpu = math.Round(1000*float64(used-p.used)/float64(elapsed)) / 10
 	}

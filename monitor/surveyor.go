@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
+	"peregrine/internal/helpers/machine"
 	"peregrine/internal/parts/survey"
 )
 
@@ -43,7 +44,7 @@ func (s surveyor) Server() *survey.Server {
 		Health: s.health(), Links: s.links(), LostHubs: source.LostHubs(), Certificates: certificates(&id),
 		RouteURLs: len(slices.Compact(slices.Sorted(slices.Values(id.Cluster.URLs)))),
 	}
-	out.CPUTime, out.Memory = processUsage()
+	out.CPUTime, out.Memory = machine.CPUTime(), machine.Resident()
 	if q, ok := source.(surveyedMQTT); ok {
 		out.MQTTQueues = q.MQTTQueues()
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"peregrine/internal/helpers/machine"
 	"peregrine/internal/helpers/park"
 )
 
@@ -103,9 +104,9 @@ func (d *Disk) Open(name string, flag Flag) (File, error) {
 }
 
 // openMode opens a file, with direct I/O if that is wanted and possible.
-func (d *Disk) openMode(full string, mode int, wantDirect bool) (f *os.File, direct bool, err error) {
+func (d *Disk) openMode(full string, mode int, wantDirect bool) (f *systemFile, direct bool, err error) {
 	if wantDirect && !d.options.Buffered && directFlag != 0 {
-		f, err = os.OpenFile(full, mode|directFlag, 0o640)
+		f, err = openFile(full, mode|directFlag)
 		if err == nil && directWorks(f) {
 			return f, true, nil
 		}
@@ -118,7 +119,7 @@ func (d *Disk) openMode(full string, mode int, wantDirect bool) (f *os.File, dir
 		d.logRefusal(full)
 		mode &^= os.O_EXCL // the refused attempt may have created the file
 	}
-	f, err = os.OpenFile(full, mode, 0o640)
+	f, err = openFile(full, mode)
 	return f, false, err
 }
 
@@ -135,7 +136,7 @@ func (d *Disk) Remove(name string) error {
 	if err != nil {
 		return err
 	}
-	return wrap(os.Remove(full))
+	return wrap(d.remove(full))
 }
 
 // Rename implements FS.
@@ -148,7 +149,7 @@ func (d *Disk) Rename(from, to string) error {
 	if err != nil {
 		return err
 	}
-	return wrap(os.Rename(source, target))
+	return wrap(d.rename(source, target))
 }
 
 // MkdirAll implements FS.
@@ -166,13 +167,13 @@ func (d *Disk) List(dir string) ([]Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := os.ReadDir(full)
+	found, err := d.readDir(full)
 	if err != nil {
 		return nil, wrap(err)
 	}
 	entries := make([]Entry, 0, len(found))
 	for _, e := range found {
-		info, err := e.Info()
+		info, err := os.Lstat(filepath.Join(full, e.Name())) // on Windows, the listing has old sizes of open files
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // the file was removed since the folder was listed
 		}
@@ -203,7 +204,7 @@ func (d *Disk) SyncDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.Open(full)
+	f, err := machine.OpenDirPath(full)
 	if err != nil {
 		return wrap(err)
 	}

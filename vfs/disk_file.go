@@ -1,29 +1,28 @@
 package vfs
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"sync/atomic"
-	"syscall"
 
 	"peregrine/internal/helpers/park"
 )
 
 // diskFile is an open file of a Disk.
 type diskFile struct {
-	*os.File
+	*systemFile
 	disk    *Disk
 	name    string
-	fd      int          // descriptor of File, for calls that os.File does not have
+	fd      int          // descriptor of the file, for calls that os.File does not have
 	aligned bool         // opened with Direct, so transfers must be aligned
 	direct  atomic.Bool  // transfers bypass the page cache
 	closed  atomic.Bool  // the system may have reused fd for another file
 	unit    atomic.Int64 // see Sector; 0: not known yet
 }
 
-func newDiskFile(d *Disk, name string, f *os.File, aligned, direct bool) *diskFile {
-	file := &diskFile{File: f, disk: d, name: name, fd: int(f.Fd()), aligned: aligned}
+func newDiskFile(d *Disk, name string, f *systemFile, aligned, direct bool) *diskFile {
+	file := &diskFile{systemFile: f, disk: d, name: name, fd: int(f.Fd()), aligned: aligned}
 	file.direct.Store(direct)
 	return file
 }
@@ -37,7 +36,7 @@ func (f *diskFile) Fd() uintptr { return uintptr(f.fd) }
 // Close implements File.
 func (f *diskFile) Close() error {
 	f.closed.Store(true)
-	return wrap(f.File.Close())
+	return wrap(f.systemFile.Close())
 }
 
 // Direct implements File.
@@ -51,9 +50,9 @@ func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 			return 0, err
 		}
 	}
-	n, err := f.File.ReadAt(p, off)
+	n, err := f.systemFile.ReadAt(p, off)
 	if f.refused(err) {
-		n, err = f.File.ReadAt(p, off)
+		n, err = f.systemFile.ReadAt(p, off)
 	}
 	return n, err // callers compare with io.EOF, so it is not wrapped
 }
@@ -65,9 +64,9 @@ func (f *diskFile) WriteAt(p []byte, off int64) (int, error) {
 			return 0, err
 		}
 	}
-	n, err := f.File.WriteAt(p, off)
+	n, err := f.systemFile.WriteAt(p, off)
 	if f.refused(err) {
-		n, err = f.File.WriteAt(p, off)
+		n, err = f.systemFile.WriteAt(p, off)
 	}
 	return n, wrap(err)
 }
@@ -83,7 +82,7 @@ func (f *diskFile) refused(err error) bool {
 		return false
 	}
 	f.direct.Store(false)
-	f.disk.logRefusal(f.File.Name())
+	f.disk.logRefusal(f.systemFile.Name())
 	return true
 }
 
@@ -95,30 +94,11 @@ func (f *diskFile) WriteSync(p []byte, off int64) error {
 	return f.SyncData()
 }
 
-// SyncData implements File.
-func (f *diskFile) SyncData() error { return syncFailed(f.callSync("fdatasync", fdatasync)) }
-
 // Sync implements File.
-func (f *diskFile) Sync() error { return syncFailed(wrap(f.File.Sync())) }
-
-func (f *diskFile) callSync(op string, call func(fd int) error) error {
-	if f.closed.Load() {
-		return fmt.Errorf("vfs: %s %s: %w", op, f.name, fs.ErrClosed)
-	}
-	for {
-		err := call(f.fd)
-		if err == syscall.EINTR {
-			continue
-		}
-		if err != nil {
-			return fmt.Errorf("vfs: %s %s: %w", op, f.name, err)
-		}
-		return nil
-	}
-}
+func (f *diskFile) Sync() error { return syncFailed(wrap(f.systemFile.Sync())) }
 
 // Truncate implements File.
-func (f *diskFile) Truncate(size int64) error { return wrap(f.File.Truncate(size)) }
+func (f *diskFile) Truncate(size int64) error { return wrap(f.systemFile.Truncate(size)) }
 
 // Allocate implements File.
 func (f *diskFile) Allocate(off, n int64) error {
@@ -148,6 +128,9 @@ func (f *diskFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
+// mappedBytes is the size of all open Mappings of the process.
+var mappedBytes atomic.Int64
+
 // Map implements File.
 func (f *diskFile) Map(size int64) (Mapping, error) {
 	if size == 0 {
@@ -160,8 +143,13 @@ func (f *diskFile) Map(size int64) (Mapping, error) {
 	if size < 0 || size > have {
 		return nil, fmt.Errorf("vfs: map %s: %d of %d bytes: %w", f.name, size, have, ErrFault)
 	}
+	if mappedBytes.Add(size) > mappedMax {
+		mappedBytes.Add(-size)
+		return nil, fmt.Errorf("vfs: map %s: beyond %d mapped bytes: %w", f.name, int64(mappedMax), errors.ErrUnsupported)
+	}
 	b, err := mapFile(f.fd, size)
 	if err != nil {
+		mappedBytes.Add(-size)
 		return nil, fmt.Errorf("vfs: map %s: %w", f.name, err)
 	}
 	return &diskMapping{b: b}, nil
@@ -178,6 +166,7 @@ func (m *diskMapping) Close() error {
 	if b == nil {
 		return nil
 	}
+	mappedBytes.Add(-int64(len(b)))
 	return wrap(unmap(b))
 }
 

@@ -4,11 +4,48 @@ package vfs
 
 import (
 	"errors"
+	"fmt"
+	"io/fs"
+	"math/bits"
 	"os"
+	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
+
+// systemFile is an open file that can be renamed and removed.
+type systemFile = os.File
+
+func openFile(name string, flag int) (*systemFile, error) { return os.OpenFile(name, flag, 0o640) }
+
+func (*Disk) remove(name string) error                   { return os.Remove(name) }
+func (*Disk) rename(from, to string) error               { return os.Rename(from, to) }
+func (*Disk) readDir(name string) ([]fs.DirEntry, error) { return os.ReadDir(name) }
+
+func inode(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
+
+// SyncData implements File.
+func (f *diskFile) SyncData() error { return syncFailed(f.callSync("fdatasync", fdatasync)) }
+
+func (f *diskFile) callSync(op string, call func(fd int) error) error {
+	if f.closed.Load() {
+		return fmt.Errorf("vfs: %s %s: %w", op, f.name, fs.ErrClosed)
+	}
+	for {
+		err := call(f.fd)
+		if err == syscall.EINTR {
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("vfs: %s %s: %w", op, f.name, err)
+		}
+		return nil
+	}
+}
+
+// mappedMax bounds mappedBytes: 256 MiB with 32 bits, where the heap needs the addresses, and else more than any disk.
+const mappedMax = 1 << (bits.UintSize - 4)
 
 func mapFile(fd int, size int64) ([]byte, error) {
 	return unix.Mmap(fd, 0, int(size), unix.PROT_READ, unix.MAP_SHARED)

@@ -44,6 +44,10 @@
 // Another program may remove or move files that are in use. While a Disk holds a lock, it refuses
 // changes if its root is no longer the same directory; see Disk.Verify and Disk.Displaced.
 //
+// On Windows, Disk uses the page cache and FlushFileBuffers, also for directories, and maps no
+// files. names_windows.go says how it renames and removes open files. Sources: [MS-FSA] 2.1.5.7, and Microsoft's
+// pages about FlushFileBuffers, LockFileEx, FILE_RENAME_INFORMATION and FILE_DISPOSITION_INFORMATION_EX.
+//
 // # Crashing at every call
 //
 // Run the work once on NewFaulty(mem, hook), with a hook that returns Fault{Crash: true,

@@ -36,7 +36,7 @@ func (e *LockError) Unwrap() error { return ErrLocked }
 // diskLock is a held lock. An exclusive lock has the holder's process number and host name in
 // its file until Close.
 type diskLock struct {
-	file   *os.File
+	file   *systemFile
 	disk   *Disk
 	signed bool
 }
@@ -52,7 +52,7 @@ func (d *Disk) Lock(name string) (io.Closer, error) {
 	if d.options.ReadOnly {
 		mode = os.O_RDONLY
 	}
-	f, err := os.OpenFile(full, mode, 0o640)
+	f, err := openFile(full, mode)
 	if err != nil {
 		return nil, wrap(err)
 	}
@@ -85,7 +85,7 @@ func (l *diskLock) Close() error {
 }
 
 // holder describes the process that has signed a lock file, or returns "".
-func holder(f *os.File) string {
+func holder(f *systemFile) string {
 	var b [300]byte
 	n, _ := f.ReadAt(b[:], 0)
 	line, whole := strings.CutSuffix(string(b[:n]), "\n")

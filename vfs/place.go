@@ -17,6 +17,7 @@ var ErrDisplaced = errors.New("was removed, moved or replaced by another program
 func (d *Disk) anchor() {
 	d.locks.Add(1)
 	if info, err := os.Stat(d.root); err == nil {
+		os.SameFile(info, info) // on Windows, the first comparison reads the id
 		d.anchored.CompareAndSwap(nil, &info)
 	}
 }
@@ -49,10 +50,10 @@ func displaced(was fs.FileInfo, full string) bool {
 
 // Displaced reports whether name no longer leads to an open file or a lock of this disk.
 func (d *Disk) Displaced(open any, name string) bool {
-	var f *os.File
+	var f *systemFile
 	switch open := open.(type) {
 	case *diskFile:
-		f = open.File
+		f = open.systemFile
 	case *diskLock:
 		f = open.file
 	default:
@@ -84,9 +85,5 @@ func (d *Disk) Stamp(dir string) Stamp {
 	if err != nil {
 		return Stamp{}
 	}
-	stamp := Stamp{Changed: info.ModTime().UnixNano(), Size: info.Size()}
-	if st, ok := info.Sys().(*syscall.Stat_t); ok {
-		stamp.Inode = st.Ino
-	}
-	return stamp
+	return Stamp{Inode: inode(info), Changed: info.ModTime().UnixNano(), Size: info.Size()}
 }

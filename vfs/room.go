@@ -3,7 +3,8 @@ package vfs
 import (
 	"errors"
 	"math/rand/v2"
-	"syscall"
+
+	"peregrine/internal/helpers/machine"
 )
 
 // NoRoom tells whether a call failed because the disk is full, or a quota, and may be
@@ -11,7 +12,7 @@ import (
 // covered is presumed lost, whatever the reason.
 func NoRoom(err error) bool {
 	var failed *syncError
-	return (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) && !errors.As(err, &failed)
+	return machine.IsFull(err) && !errors.As(err, &failed)
 }
 
 // Reserve makes a file occupy size bytes of the disk, so that removing the file frees them.

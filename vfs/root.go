@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"peregrine/internal/helpers/machine"
 )
 
 // MakeDir creates a directory for data outside of a Disk, and its parents, if they do
@@ -34,17 +36,17 @@ func makeRoot(root string, mode fs.FileMode, sync func(dir string) error) error 
 }
 
 // syncAbove syncs a directory that may belong to another user. It ignores directories
-// that this process may not read, and file systems that cannot sync directories.
+// that this process may not open, and file systems that cannot sync directories.
 func syncAbove(dir string) error {
-	f, err := os.Open(dir)
-	if errors.Is(err, fs.ErrPermission) {
+	f, err := machine.OpenDirPath(dir)
+	if errors.Is(err, fs.ErrPermission) || machine.IsReadOnly(err) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if err := f.Sync(); err != nil && !errors.Is(err, syscall.EINVAL) && !errors.Is(err, syscall.ENOTSUP) && !errors.Is(err, syscall.EROFS) {
+	if err := f.Sync(); err != nil && !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) && !machine.IsReadOnly(err) {
 		return err
 	}
 	return nil

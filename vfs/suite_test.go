@@ -284,6 +284,9 @@ func suiteDirectories(t *testing.T, fsys FS) {
 func suiteMap(t *testing.T, fsys FS) {
 	f := create(t, fsys, "a", "hello")
 	m, err := f.Map(4)
+	if mappedMax == 0 && errors.Is(err, errors.ErrUnsupported) { // a disk of Windows
+		return
+	}
 	must(t, err)
 	if string(m.Bytes()) != "hell" {
 		t.Fatalf("mapped %q", m.Bytes())

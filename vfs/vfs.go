@@ -112,7 +112,8 @@ type File interface {
 	// files opened without Direct, and if the file system refuses direct I/O.
 	Direct() bool
 	// Map maps the first size bytes read-only. The file must be at least that
-	// long and must not change while it is mapped.
+	// long and must not change while it is mapped. A Disk returns errors.ErrUnsupported
+	// on Windows, and with 32 bits when 256 MiB are mapped; the caller then uses ReadAt.
 	Map(size int64) (Mapping, error)
 	// Name returns the name with which the file was opened.
 	Name() string

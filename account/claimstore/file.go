@@ -6,15 +6,14 @@ import (
 	"math/rand/v2"
 	"os"
 	"strings"
-	"syscall"
 
 	"peregrine/account/operator"
+	"peregrine/internal/helpers/machine"
 )
 
 // read returns the content of a file. It refuses files that cannot be tokens.
 func (s *Store) read(name string) (string, error) {
-	// Without O_NONBLOCK, opening a pipe in place of a file would wait.
-	f, err := s.root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
+	f, err := s.root.OpenFile(name, os.O_RDONLY|machine.PlainFile, 0)
 	if err != nil {
 		return "", err
 	}
@@ -77,7 +76,7 @@ func (s *Store) write(name, token string) (err error) {
 
 // syncDir syncs the folder, so that new names survive a crash.
 func (s *Store) syncDir() error {
-	d, err := s.root.Open(".")
+	d, err := machine.OpenDir(s.root)
 	if err != nil {
 		return err
 	}

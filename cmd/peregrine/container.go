@@ -20,11 +20,11 @@ const containerReserve = 10
 // machine.NoLimit is none.
 type memoryLimits struct {
 	environment int64 // GOMEMLIMIT
-	container   int64
+	container   int64 // or the address space, if that is smaller
 }
 
 func findMemoryLimits() memoryLimits {
-	l := memoryLimits{environment: debug.SetMemoryLimit(-1), container: machine.ContainerMemory()}
+	l := memoryLimits{environment: debug.SetMemoryLimit(-1), container: min(machine.ContainerMemory(), machine.AddressSpace())}
 	if os.Getenv("GOMEMLIMIT") == "off" {
 		l.container = machine.NoLimit
 	}
@@ -52,9 +52,14 @@ func (p *process) limitMemory(o *config.Options) {
 }
 
 // tellMemoryLimit logs the memory limit if it results from the container's
-// memory.
+// memory or the address space.
 func (p *process) tellMemoryLimit() {
-	if limit, ofContainer := p.memory.forProcess(p.options.Peregrine.MemoryLimit); ofContainer {
+	limit, ofContainer := p.memory.forProcess(p.options.Peregrine.MemoryLimit)
+	switch {
+	case !ofContainer:
+	case p.memory.container == machine.AddressSpace():
+		p.log.Noticef("Memory limit: %d MiB, because this program has addresses of 32 bits", limit>>20)
+	default:
 		p.log.Noticef("Memory limit: %d MiB, of the container's %d MiB", limit>>20, p.memory.container>>20)
 	}
 }

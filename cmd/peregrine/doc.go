@@ -20,6 +20,8 @@
 // LameDuck, and returns when Wait does. Signals that arrive while the server starts
 // are answered at once, except for those that need a running server: they wait.
 //
+// On Windows, the controls of the service manager take the place of signals (service_windows.go).
+//
 // # Invariants
 //
 //   - I1 The option table is the only place that knows an option: parsing, help

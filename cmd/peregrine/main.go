@@ -92,7 +92,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	case s.reloadFile != "":
 		return refuse(stderr, errNotWithCheck)
 	}
-	return serve(s, stderr)
+	return launch(s, stderr)
 }
 
 // refuse reports why the program does not start.

@@ -10,11 +10,11 @@ import (
 	"os"
 	"os/signal"
 	"strings"
-	"syscall"
 	"text/tabwriter"
 	"time"
 
 	"peregrine/internal/commands/migrate"
+	"peregrine/internal/helpers/machine"
 )
 
 const migrateUsage = `
@@ -72,7 +72,7 @@ func migrateCommand(args []string, stdout, stderr io.Writer) int {
 		progress.end()
 		fmt.Fprintf(stdout, "Caught up. Stop the clients now; the copy ends when the source has not changed for %s.\n", o.Quiet)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, machine.Terminate)
 	defer stop()
 	results, err := migrate.Run(ctx, o)
 	progress.end()

@@ -23,6 +23,8 @@ type settings struct {
 
 	flags   []config.Flag // options of the configuration, in the order in which they apply
 	refused []string      // messages about options that the program refuses
+
+	service serviceManager // nil: the process is no service of Windows
 }
 
 // option is one command line option. It belongs either to this program alone or

@@ -39,7 +39,7 @@ func (p *process) reload() error {
 	}
 	var newLog *logging.Change
 	if changes.Need(config.ByLog) {
-		if newLog, err = p.log.Prepare(assembly.LogOptions(next)); err != nil {
+		if newLog, err = p.log.Prepare(p.settings.logOptions(next)); err != nil {
 			return err
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -23,7 +22,7 @@ func serve(s *settings, stderr io.Writer) int {
 	// Without a handler, HUP would end the program while it reads the file.
 	signals := make(chan os.Signal, 16)
 	trapReload(signals)
-	defer signal.Stop(signals)
+	defer releaseSignals(signals)
 	o, warnings, err := s.load()
 	for _, warning := range warnings {
 		if err == nil { // otherwise the warnings are part of the error
@@ -45,7 +44,7 @@ func serve(s *settings, stderr io.Writer) int {
 		return refuse(stderr, err)
 	}
 	options.BeforeListen = p.beforeListen
-	log, err := logging.Open(assembly.LogOptions(o))
+	log, err := logging.Open(s.logOptions(o))
 	if err != nil {
 		return refuse(stderr, err)
 	}
@@ -71,6 +70,9 @@ func serve(s *settings, stderr io.Writer) int {
 	}
 	if !p.stopping {
 		p.writePorts()
+		if s.service != nil {
+			s.service.ready()
+		}
 	}
 	go func() {
 		p.server.Wait()
@@ -89,6 +91,19 @@ func serve(s *settings, stderr io.Writer) int {
 		return 1
 	}
 	return 0
+}
+
+// A serviceManager has started the process, and has no standard error for it.
+type serviceManager interface {
+	// ready reports that the server accepts clients.
+	ready()
+}
+
+// logOptions returns the options of the log. A service without a log file uses the log of the system.
+func (s *settings) logOptions(o *config.Options) logging.Options {
+	options := assembly.LogOptions(o)
+	options.Syslog = options.Syslog || s.service != nil
+	return options
 }
 
 // process is the running server with its log, its monitor and its files.

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"io"
 	"os"
 	"os/signal"
 	"syscall"
@@ -27,3 +28,9 @@ func trapSignals(c chan<- os.Signal) {
 		signal.Notify(c, sig)
 	}
 }
+
+// releaseSignals undoes trapReload and trapSignals.
+func releaseSignals(c chan<- os.Signal) { signal.Stop(c) }
+
+// launch is serve. Only Windows starts a service in another way than a program.
+func launch(s *settings, stderr io.Writer) int { return serve(s, stderr) }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"os"
-	"os/signal"
 	"time"
 
 	"peregrine/internal/helpers/watchdog"
@@ -45,7 +44,7 @@ func (p *process) guardStop() (end func()) {
 		}
 	}()
 	return func() {
-		signal.Stop(signals)
+		releaseSignals(signals)
 		close(ended)
 	}
 }

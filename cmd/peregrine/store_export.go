@@ -9,9 +9,9 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"syscall"
 
 	"peregrine/internal/commands/storeimport"
+	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream/inspect"
 	"peregrine/vfs"
 )
@@ -52,7 +52,7 @@ func storeExport(args []string, stdout, stderr io.Writer) int {
 		return status
 	}
 	progress := r.show(stdout, stderr)
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, machine.Terminate)
 	defer stop()
 	report, err := r.run(ctx)
 	progress.end()

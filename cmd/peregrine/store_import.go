@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"text/tabwriter"
 	"time"
 	"unicode"
@@ -21,6 +20,7 @@ import (
 	"peregrine/internal/commands/storeimport"
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
+	"peregrine/internal/helpers/machine"
 	"peregrine/internal/parts/assembly"
 	"peregrine/jetstream"
 )
@@ -69,7 +69,7 @@ func storeImport(args []string, stdout, stderr io.Writer) int {
 		return status
 	}
 	progress := r.show(stdout, stderr)
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, machine.Terminate)
 	defer stop()
 	begun := time.Now()
 	report, err := storeimport.Run(ctx, r.Options)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/internal/helpers/aio"
+	"peregrine/internal/helpers/machine/aio"
 	"peregrine/internal/helpers/park"
 	"peregrine/vfs"
 )

@@ -5,10 +5,10 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
+	"peregrine/internal/helpers/machine"
 	"peregrine/vfs"
 )
 
@@ -124,7 +124,7 @@ func benchWindow(b *testing.B, window, owners int, options Options) {
 	sent := 0
 	b.ResetTimer()
 	b.ReportAllocs()
-	before := cpuTime(b)
+	before := machine.CPUTime()
 	for sent < b.N {
 		n := min(chunk, window, b.N-sent)
 		for i := range n {
@@ -143,16 +143,9 @@ func benchWindow(b *testing.B, window, owners int, options Options) {
 	s.wait(b, ends[(sent-1)%window])
 	b.StopTimer()
 	stats := log.Stats()
-	b.ReportMetric(float64((cpuTime(b)-before).Nanoseconds())/float64(b.N), "cpu-ns/op")
+	b.ReportMetric(float64((machine.CPUTime()-before).Nanoseconds())/float64(b.N), "cpu-ns/op")
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "records/s")
 	b.ReportMetric(float64(stats.Records)/float64(stats.Batches), "records/batch")
-}
-
-// cpuTime is what the process has used, the kernel's part included.
-func cpuTime(b *testing.B) time.Duration {
-	var usage syscall.Rusage
-	must(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
 // BenchmarkSingle is one synchronous append after the other, and beside it a

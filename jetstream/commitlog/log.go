@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/helpers/aio"
+	"peregrine/internal/helpers/machine/aio"
 	"peregrine/internal/helpers/park"
 	"peregrine/vfs"
 )

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"syscall"
 
+	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
@@ -49,7 +49,7 @@ func InspectCatalog(fsys vfs.FS, keys []store.Key) (*Inspection, error) {
 		case errors.Is(err, fs.ErrNotExist):
 			missing++
 			continue
-		case err != nil && !errors.Is(err, vfs.ErrTooLong) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.EIO):
+		case err != nil && !errors.Is(err, vfs.ErrTooLong) && !errors.Is(err, io.ErrUnexpectedEOF) && !machine.IsIOFailure(err):
 			return nil, err
 		}
 		in.Bytes += int64(len(b))

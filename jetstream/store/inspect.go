@@ -9,8 +9,8 @@ import (
 	"path"
 	"slices"
 	"sort"
-	"syscall"
 
+	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/vfs"
 )
@@ -202,7 +202,7 @@ func (in *inspection) states() (bool, error) {
 }
 
 // unreadable reports whether an error means damaged data or a damaged disk.
-func unreadable(err error) bool { return isBroken(err) || errors.Is(err, syscall.EIO) }
+func unreadable(err error) bool { return isBroken(err) || machine.IsIOFailure(err) }
 
 // summary copies the figures of the state into the result.
 func (in *inspection) summary() error {

@@ -1,3 +1,5 @@
+//go:build unix
+
 package enginetest
 
 import (
@@ -189,7 +191,7 @@ func testListenerWithoutDescriptors(t *testing.T) {
 	}
 	_ = unix.Close(free)
 	low := old
-	low.Cur = uint64(free)
+	setLimit(&low.Cur, free)
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &low); err != nil {
 		t.Skipf("the limit of descriptors cannot be set here: %v", err)
 	}
@@ -255,3 +257,6 @@ func testListenerClose(t *testing.T) {
 		t.Error("listening on a bad address succeeds")
 	}
 }
+
+// setLimit hides that the limits of FreeBSD have a sign.
+func setLimit[T int64 | uint64](limit *T, n int) { *limit = T(n) }

@@ -1,5 +1,6 @@
 // Package gnet implements loop.Engine with the poller that the gnet library
-// exports (epoll, kqueue).
+// exports (epoll, kqueue). On Windows, gnet has no poller and serves its sockets through
+// package net. So does this engine, with loop/internal/netsock.
 //
 // # Words
 //

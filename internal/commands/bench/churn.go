@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // churn is saturated one-to-one traffic beside a neighbour. Rate times a
@@ -63,8 +65,8 @@ func (s span) plus(t span) span {
 	}
 	s.wall += t.wall
 	s.others += t.others
-	s.server = CPU{User: s.server.User + t.server.User, Sys: s.server.Sys + t.server.Sys}
-	s.self = CPU{User: s.self.User + t.self.User, Sys: s.self.Sys + t.self.Sys}
+	s.server = probe.CPU{User: s.server.User + t.server.User, Sys: s.server.Sys + t.server.Sys}
+	s.self = probe.CPU{User: s.self.User + t.self.User, Sys: s.self.Sys + t.self.Sys}
 	for i := range t.got {
 		s.got[i] += t.got[i]
 	}
@@ -136,7 +138,7 @@ func lineReply(line []byte) []byte {
 // run sends each request at its intended time. If the server is slow, the
 // delayed requests follow in a burst, so their number stays the same.
 func (n *neighbour) run() error {
-	defer pacingThread()()
+	defer probe.PacingThread()()
 	interval := int64(time.Second) / int64(n.rate)
 	next := nanotime()
 	var asked, dropped uint64

@@ -16,8 +16,10 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
+
+	"peregrine/internal/helpers/machine"
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // Exit codes of Main.
@@ -53,7 +55,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	if len(args) > 0 && args[0] == bareVerb {
 		return bareMain(args[1:], stderr)
 	}
-	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, machine.Terminate)
 	defer cancel()
 	s, err := parse(ctx, args, stderr)
 	switch {
@@ -289,7 +291,7 @@ func (s *settings) useURL(address, ca string, pid int) error {
 		}
 	}
 	if pid != 0 {
-		if _, err := readCPU(pid); err != nil {
+		if _, err := probe.ReadCPU(pid); err != nil {
 			return fmt.Errorf("--pid: %w", err)
 		}
 	}

@@ -9,12 +9,14 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // run measures, prints and writes the files.
 func (s *settings) run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if len(s.clientCPU) > 0 {
-		if err := pinSelf(s.clientCPU); err != nil {
+		if err := probe.PinSelf(s.clientCPU); err != nil {
 			fmt.Fprintln(stderr, "bench:", err)
 			return exitUsage
 		}

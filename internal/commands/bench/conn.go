@@ -2,6 +2,7 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -10,10 +11,9 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"peregrine/internal/helpers/machine/rawsock"
 )
 
 // defaultPatience is the time for which a server may send nothing, or take
@@ -26,10 +26,9 @@ const defaultPatience = 10 * time.Second
 // owner at a time: the publisher's goroutine, or the reader thread if there is
 // no publisher. Its read side belongs to a reader thread after watch.
 type conn struct {
-	fd       int
-	file     *os.File // keeps fd open
+	fd       rawsock.Socket // -1 if raw is set
 	tls      *tls.Conn
-	raw      net.Conn      // the connection below tls, or one that speaks WebSocket
+	raw      net.Conn      // the connection below tls, one that speaks WebSocket, or any without package rawsock
 	patience time.Duration // over TLS: time limit of a write, and of an expected answer
 	info     serverInfo
 
@@ -89,12 +88,7 @@ func open(t *Target) (*conn, error) {
 	}
 	dialer := net.Dialer{Timeout: t.patience()}
 	if t.segment > 0 {
-		dialer.Control = func(_, _ string, c syscall.RawConn) (err error) {
-			if e := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, t.segment) }); e != nil {
-				return e
-			}
-			return err
-		}
+		dialer.Control = rawsock.LimitSegment(t.segment)
 	}
 	nc, err := dialer.Dial("tcp", address)
 	if err != nil {
@@ -108,11 +102,10 @@ func open(t *Target) (*conn, error) {
 		c := &conn{fd: -1, patience: t.patience()}
 		return c, c.openTLS(nc, t.TLS)
 	}
-	c, err := adopt(nc)
+	c, err := adopt(nc, t.patience())
 	if err != nil {
 		return nil, err
 	}
-	c.setTimeouts(t.patience())
 	line, err := c.readLine()
 	if err == nil {
 		err = c.readInfo(line)
@@ -128,26 +121,20 @@ func open(t *Target) (*conn, error) {
 	return c, nil
 }
 
-// adopt takes nc over from Go's network poller. TCPConn.File would register its copy with that
-// poller again. Each arriving message would then wake a second thread, at the sender's cost.
-func adopt(nc net.Conn) (*conn, error) {
-	defer nc.Close()
-	raw, err := nc.(*net.TCPConn).SyscallConn()
+// adopt makes a connection without TLS of nc. A patience of 0 is no limit.
+func adopt(nc net.Conn, patience time.Duration) (*conn, error) {
+	if !rawsock.Available {
+		if patience > 0 {
+			nc.SetReadDeadline(time.Now().Add(patience))
+		}
+		return &conn{fd: -1, raw: nc, patience: cmp.Or(patience, time.Hour)}, nil
+	}
+	fd, err := rawsock.Adopt(nc)
 	if err != nil {
 		return nil, err
 	}
-	var fd int
-	if failed := raw.Control(func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }); failed != nil {
-		return nil, failed
-	}
-	if err != nil {
-		return nil, os.NewSyscallError("dup", err)
-	}
-	if err := unix.SetNonblock(fd, false); err != nil {
-		unix.Close(fd)
-		return nil, os.NewSyscallError("fcntl", err)
-	}
-	return &conn{file: os.NewFile(uintptr(fd), "socket"), fd: fd}, nil
+	fd.SetTimeouts(patience)
+	return &conn{fd: fd}, nil
 }
 
 func (c *conn) openTLS(nc net.Conn, conf *tls.Config) error {
@@ -268,18 +255,8 @@ func (c *conn) peek(b []byte) (int, error) {
 	if c.raw != nil {
 		return 1, nil
 	}
-	for {
-		n, _, err := unix.Recvfrom(c.fd, b, unix.MSG_PEEK)
-		switch err {
-		case nil:
-			return max(n, 1), nil // at the end of the stream, read reports it
-		case unix.EINTR:
-		case unix.EAGAIN:
-			return 0, errSilent
-		default:
-			return 0, os.NewSyscallError("recv", err)
-		}
-	}
+	n, err := c.fd.Peek(b)
+	return max(n, 1), timedOut(err, errSilent) // at the end of the stream, read reports it
 }
 
 var (
@@ -295,18 +272,16 @@ func (c *conn) read(b []byte) (int, error) {
 	if c.raw != nil {
 		return c.readTLS(b)
 	}
-	for {
-		n, err := unix.Read(c.fd, b)
-		switch err {
-		case nil:
-			return n, nil
-		case unix.EINTR:
-		case unix.EAGAIN:
-			return 0, errSilent
-		default:
-			return 0, os.NewSyscallError("read", err)
-		}
+	n, err := c.fd.Read(b)
+	return n, timedOut(err, errSilent)
+}
+
+// timedOut replaces the error of a timeout by instead.
+func timedOut(err, instead error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return instead
 	}
+	return err
 }
 
 func (c *conn) readTLS(b []byte) (int, error) {
@@ -315,10 +290,7 @@ func (c *conn) readTLS(b []byte) (int, error) {
 		r = c.tls
 	}
 	n, err := r.Read(b)
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = errSilent
-	}
-	return n, err
+	return n, timedOut(err, errSilent)
 }
 
 // write sends all of b, which is borrowed.
@@ -330,31 +302,23 @@ func (c *conn) write(b []byte) error {
 		}
 		c.raw.SetWriteDeadline(time.Now().Add(c.patience))
 		_, err := w.Write(b)
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			err = errFull
-		}
-		return err
+		return timedOut(err, errFull)
 	}
 	for len(b) > 0 {
-		n, err := unix.Write(c.fd, b)
-		switch err {
-		case nil:
-			b = b[n:]
-		case unix.EINTR:
-		case unix.EAGAIN:
-			return errFull
-		default:
-			return os.NewSyscallError("write", err)
+		n, err := c.fd.Write(b)
+		if err != nil {
+			return timedOut(err, errFull)
 		}
+		b = b[n:]
 	}
 	return nil
 }
 
 // setTimeouts limits the duration of each system call; 0 is no limit.
 func (c *conn) setTimeouts(d time.Duration) {
-	tv := unix.NsecToTimeval(int64(d))
-	unix.SetsockoptTimeval(c.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &tv)
-	unix.SetsockoptTimeval(c.fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &tv)
+	if c.fd >= 0 {
+		c.fd.SetTimeouts(d)
+	}
 }
 
 // hangUp closes both directions and wakes goroutines that are blocked on c. The
@@ -368,7 +332,7 @@ func (c *conn) hangUp() {
 	case c.raw != nil:
 		c.raw.Close()
 	default:
-		unix.Shutdown(c.fd, unix.SHUT_RDWR)
+		c.fd.Shutdown()
 	}
 }
 
@@ -384,7 +348,7 @@ func (c *conn) close() {
 	if c.raw != nil {
 		c.raw.Close()
 	}
-	if c.file != nil {
-		c.file.Close()
+	if c.fd >= 0 {
+		c.fd.Close()
 	}
 }

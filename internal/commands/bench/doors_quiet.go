@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // The quiet clients of the group doors.
@@ -85,7 +87,7 @@ func (s tokenStorm) run(r *run) error {
 func (r *run) logInAll(logins []login) error {
 	done, began := make(chan error), time.Now()
 	go func() {
-		giveWay()
+		probe.GiveWay()
 		done <- r.connectAll(logins)
 	}()
 	err := <-done

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // Environment describes the machine and the generator.
@@ -27,10 +29,10 @@ func readEnvironment() Environment {
 		CPU: "unknown", Cores: runtime.NumCPU(), OS: runtime.GOOS + "/" + runtime.GOARCH, Kernel: "unknown",
 		Governor: "unknown", Go: runtime.Version(), Generator: buildCommit(),
 	}
-	if v := procField("/proc/cpuinfo", "model name"); v != "" {
+	if v := probe.Field("/proc/cpuinfo", "model name"); v != "" {
 		e.CPU = v
 	}
-	if v := procField("/proc/meminfo", "MemTotal"); v != "" {
+	if v := probe.Field("/proc/meminfo", "MemTotal"); v != "" {
 		var kb int64
 		fmt.Sscan(v, &kb)
 		e.MemoryMB = kb >> 10
@@ -42,19 +44,6 @@ func readEnvironment() Environment {
 		e.Governor = strings.TrimSpace(string(b))
 	}
 	return e
-}
-
-func procField(path, key string) string {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return ""
-	}
-	for line := range strings.Lines(string(b)) {
-		if k, v, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(k) == key {
-			return strings.TrimSpace(v)
-		}
-	}
-	return ""
 }
 
 // buildCommit returns the revision from which this program was built, with a

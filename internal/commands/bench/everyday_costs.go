@@ -4,6 +4,8 @@ import (
 	"errors"
 	"runtime"
 	"time"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // costs are the counters of all servers together, and of the machine.
@@ -15,21 +17,21 @@ type costs struct {
 
 func (d *day) costs() (c costs) {
 	for _, pid := range d.target.pids() {
-		written, errWritten := readWritten(pid)
-		resident, peak, errMemory := readMemory(pid)
+		written, errWritten := probe.ReadWritten(pid)
+		resident, peak, errMemory := probe.ReadMemory(pid)
 		d.check(errors.Join(errWritten, errMemory))
-		c.switches, c.written, c.resident, c.peak = c.switches+readSwitches(pid), c.written+written, c.resident+resident, c.peak+peak
+		c.switches, c.written, c.resident, c.peak = c.switches+probe.ReadSwitches(pid), c.written+written, c.resident+resident, c.peak+peak
 	}
-	m, err := readMachine()
+	m, err := probe.ReadMachine()
 	d.check(err)
-	c.unused = m.all - m.busy + m.stolen // the kernel measures these exactly, and only samples the rest
+	c.unused = m.All - m.Busy + m.Stolen // the kernel measures these exactly, and only samples the rest
 	return c
 }
 
 // measureCosts records the costs of work for each of the messages that it counts.
 func (d *day) measureCosts(work func() (messages int, err error)) {
 	for _, pid := range d.target.pids() {
-		d.check(resetPeak(pid))
+		d.check(probe.ResetPeak(pid))
 	}
 	before, messages := d.costs(), 0
 	seen, err := d.across(func() (err error) {

@@ -4,12 +4,15 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"slices"
-	"syscall"
 	"text/tabwriter"
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"peregrine/internal/helpers/machine"
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // The failover scenarios run all kinds of stock clients at once, let one server fail, and report the longest pause of each kind.
@@ -26,7 +29,7 @@ const (
 type fault struct {
 	leader bool
 	name   string
-	signal syscall.Signal // 0: the server is cut off
+	signal os.Signal // nil: the server is cut off
 }
 
 var failovers = failoverScenarios()
@@ -35,10 +38,10 @@ func failoverScenarios() (list []*Scenario) {
 	for _, role := range []string{"leader", "follower"} {
 		for _, f := range []struct {
 			name, title string
-			signal      syscall.Signal
+			signal      os.Signal
 		}{
-			{"kill", "is killed", syscall.SIGKILL}, {"stop", "is stopped", syscall.SIGTERM}, {"lame-duck", "enters lame duck mode", syscall.SIGUSR2},
-			{"freeze", "is frozen", syscall.SIGSTOP}, {"cut", "is cut off", 0},
+			{"kill", "is killed", os.Kill}, {"stop", "is stopped", machine.Terminate}, {"lame-duck", "enters lame duck mode", probe.LameDuck},
+			{"freeze", "is frozen", probe.Freeze}, {"cut", "is cut off", nil},
 		} {
 			fault := &fault{leader: role == "leader", name: f.name, signal: f.signal}
 			list = append(list, &Scenario{
@@ -111,7 +114,7 @@ func (f *fault) run(r *run) error {
 
 func (f *fault) begin(r *run, c *stockClients) error {
 	victim := r.target.members[loser]
-	if f.signal != 0 {
+	if f.signal != nil {
 		c.restart()
 		return victim.cmd.Process.Signal(f.signal)
 	}

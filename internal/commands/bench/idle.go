@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // idle measures the resident memory of connections that hold one subscription
@@ -94,7 +96,7 @@ func (r *run) dialEach(n int, begin func(k int, c *conn) error) ([]*conn, error)
 func (r *run) settledMemory() (int64, error) {
 	var last int64
 	for range 15 {
-		now, _, err := readMemory(r.target.PID)
+		now, _, err := probe.ReadMemory(r.target.PID)
 		if err != nil {
 			return 0, err
 		}

@@ -3,6 +3,8 @@ package bench
 import (
 	"fmt"
 	"time"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // keeping is streams and consumers that are there and do nothing: what they cost in
@@ -87,7 +89,7 @@ func (s resting) run(r *run) error {
 	if err := r.pause(restAfter); err != nil {
 		return err
 	}
-	used, err := exactCPU(r.target.PID)
+	used, err := probe.ExactCPU(r.target.PID)
 	if err != nil {
 		return err
 	}
@@ -95,7 +97,7 @@ func (s resting) run(r *run) error {
 	if err != nil {
 		return err
 	}
-	now, err := exactCPU(r.target.PID)
+	now, err := probe.ExactCPU(r.target.PID)
 	if err != nil {
 		return err
 	}

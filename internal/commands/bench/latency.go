@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // paced is traffic at a fixed rate, independent of the server: message i is due
@@ -131,7 +133,7 @@ func (g *pacedGroup) due(i uint64) int64 {
 // publish sends each message when it is due. If it is late, it sends all
 // messages that are due with one write.
 func (g *pacedGroup) publish() error {
-	defer pacingThread()()
+	defer probe.PacingThread()()
 	p := publisher{r: g.r, c: g.c}
 	b := newBlock(g.subject, "", g.payload, blockBytes, 1<<20)
 	frame := len(b.bytes) / b.frames

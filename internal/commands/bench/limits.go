@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"golang.org/x/sys/unix"
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // ErrNeedsProcess is returned by scenarios that measure the server's process,
@@ -19,16 +19,9 @@ var ErrSkipped = errors.New("skipped")
 // raises the soft limit if possible.
 func (r *run) allowFiles(n int) error {
 	need := uint64(n + 200)
-	var lim unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &lim); err != nil {
-		return err
+	limit, err := probe.AllowFiles(need)
+	if err == nil && limit < need {
+		return fmt.Errorf("%w: %d connections need %d open files, the limit is %d", ErrSkipped, n, need, limit)
 	}
-	if lim.Cur >= need {
-		return nil
-	}
-	if lim.Max < need {
-		return fmt.Errorf("%w: %d connections need %d open files, the limit is %d", ErrSkipped, n, need, lim.Max)
-	}
-	lim.Cur = lim.Max
-	return unix.Setrlimit(unix.RLIMIT_NOFILE, &lim)
+	return err
 }

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // linked says that there are two servers of one cluster. Publishers and those who ask use the first
@@ -107,9 +109,9 @@ func (t *Target) pids() []int {
 }
 
 // cpu returns the CPU time of all servers.
-func (t *Target) cpu() (all CPU, err error) {
+func (t *Target) cpu() (all probe.CPU, err error) {
 	for _, pid := range t.pids() {
-		one, err := readCPU(pid)
+		one, err := probe.ReadCPU(pid)
 		if err != nil {
 			return all, err
 		}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // routePing measures how fast a server answers the PINGs of another server of its cluster while clients keep it busy.
@@ -63,7 +65,7 @@ func (r *run) dialRoute() (*conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnreachable, err)
 	}
-	c, err := adopt(nc)
+	c, err := adopt(nc, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +103,7 @@ var errManyPings = errors.New("the server has left thousands of PINGs unanswered
 
 // ping sends PINGs at a fixed rate, and answers those of the server.
 func (p *routePeer) ping(stop *atomic.Bool) error {
-	defer pacingThread()()
+	defer probe.PacingThread()()
 	for next := nanotime(); !stop.Load(); {
 		next += int64(time.Second) / int64(p.rate)
 		sleepUntil(next)

@@ -3,14 +3,16 @@ package bench
 import (
 	"fmt"
 	"time"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // snapshot holds the counters of one moment.
 type snapshot struct {
 	at       time.Time
-	server   CPU
+	server   probe.CPU
 	exact    time.Duration // the server's CPU time without rounding
-	self     CPU
+	self     probe.CPU
 	machine  time.Duration // CPU time of all processes; 0: unknown
 	progress []uint64
 }
@@ -23,8 +25,8 @@ func (r *run) snapshot(flows []*flow) (snapshot, error) {
 			return s, err
 		}
 		s.exact = r.target.exactCPU(s.server)
-		m, _ := readMachine()
-		s.machine = m.busy
+		m, _ := probe.ReadMachine()
+		s.machine = m.Busy
 	}
 	for _, f := range flows {
 		s.progress = append(s.progress, f.got.Load())
@@ -34,11 +36,11 @@ func (r *run) snapshot(flows []*flow) (snapshot, error) {
 
 // exactCPU returns the CPU time of all servers without rounding. On a system
 // without such a clock it returns the sum of rounded.
-func (t *Target) exactCPU(rounded CPU) (all time.Duration) {
+func (t *Target) exactCPU(rounded probe.CPU) (all time.Duration) {
 	for _, pid := range t.pids() {
-		one, err := exactCPU(pid)
+		one, err := probe.ExactCPU(pid)
 		if err != nil {
-			return rounded.total()
+			return rounded.Total()
 		}
 		all += one
 	}
@@ -48,16 +50,16 @@ func (t *Target) exactCPU(rounded CPU) (all time.Duration) {
 // span is the difference of two snapshots.
 type span struct {
 	wall   time.Duration
-	server CPU
+	server probe.CPU
 	exact  time.Duration // the sum of server without rounding
-	self   CPU
+	self   probe.CPU
 	others time.Duration // CPU time of processes other than server and generator
 	got    []uint64      // by flow
 }
 
 func (a snapshot) until(b snapshot) span {
-	s := span{wall: b.at.Sub(a.at), server: b.server.minus(a.server), exact: b.exact - a.exact, self: b.self.minus(a.self)}
-	s.others = max(0, b.machine-a.machine-s.exact-s.self.total())
+	s := span{wall: b.at.Sub(a.at), server: b.server.Minus(a.server), exact: b.exact - a.exact, self: b.self.Minus(a.self)}
+	s.others = max(0, b.machine-a.machine-s.exact-s.self.Total())
 	for i := range a.progress {
 		s.got = append(s.got, b.progress[i]-a.progress[i])
 	}
@@ -148,7 +150,7 @@ func (r *run) record(s span, messages float64, frameBytes int) {
 // used.
 func (r *run) recordShares(s span) {
 	sec := s.wall.Seconds()
-	r.values["generator_cores"] = s.self.total().Seconds() / sec
+	r.values["generator_cores"] = s.self.Total().Seconds() / sec
 	if r.target.PID != 0 {
 		r.values["server_cores"] = s.exact.Seconds() / sec
 		r.values[othersCores] = s.others.Seconds() / sec
@@ -159,7 +161,7 @@ func (r *run) recordMemory() {
 	if r.target.PID == 0 {
 		return
 	}
-	if _, peak, err := readMemory(r.target.PID); err == nil {
+	if _, peak, err := probe.ReadMemory(r.target.PID); err == nil {
 		r.values["rss_peak_mb"] = float64(peak) / (1 << 20)
 	}
 }

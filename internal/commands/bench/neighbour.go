@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // besideFlood measures quiet clients beside a busy one. Requesters send rate
@@ -143,7 +145,7 @@ var errManyRequests = errors.New("the server has left thousands of requests unan
 
 // ask sends the requests of all pairs in turn.
 func (q *quietPairs) ask() error {
-	defer pacingThread()()
+	defer probe.PacingThread()()
 	interval := int64(1e9) / int64(q.rate)
 	next := nanotime()
 	for i := 0; !q.r.stop.Load(); i++ {

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // Bench describes a set of measurements: the servers, the number of pairs and
@@ -97,13 +99,13 @@ func (b *Bench) runPair(ctx context.Context, c *Comparison, pair int) ([]Result,
 			seat = len(seats) - 1 - i
 		}
 		b.Progress(fmt.Sprintf("%s  pair %d/%d  %s", c.Scenario.Name, pair+1, b.Pairs, seats[seat].Name))
-		before, _ := readMachine()
+		before, _ := probe.ReadMachine()
 		res, err := b.once(ctx, c.Scenario, seats[seat])
 		if err != nil {
 			return nil, err
 		}
-		if after, err := readMachine(); err == nil {
-			res.Values[stolenPct] = after.stolenSince(before)
+		if after, err := probe.ReadMachine(); err == nil {
+			res.Values[stolenPct] = after.StolenSince(before)
 		}
 		runs[seat] = res
 	}
@@ -263,8 +265,8 @@ func (b *Bench) once(ctx context.Context, s *Scenario, c Command) (Result, error
 	defer func() { p.stop() }()
 	p.Dir, p.data = st.dir, st.data
 	if s.pinned && c.Peregrine { // after the start, because a server inherits the generator's CPUs
-		defer pinSelf(place.allowed)
-		if err := pinSelf([]int{place.clients}); err != nil {
+		defer probe.PinSelf(place.allowed)
+		if err := probe.PinSelf([]int{place.clients}); err != nil {
 			return Result{}, err
 		}
 	}

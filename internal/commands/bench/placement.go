@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // placement gives the server one CPU and the generator another one.
@@ -16,7 +18,7 @@ type placement struct {
 // placeApart chooses the first of the server's CPUs and the last other CPU of the generator.
 // Without serverCPUs, the server may use the generator's CPUs.
 func placeApart(serverCPUs []int) (placement, error) {
-	allowed, err := allowedCPUs()
+	allowed, err := probe.AllowedCPUs()
 	if err != nil {
 		return placement{}, fmt.Errorf("%w: %w", ErrSkipped, err)
 	}

@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -156,7 +155,7 @@ func keysFailOver(r *run) error {
 		killed := r.target.members[victim]
 		r.target.members = r.target.members[:victim] // the others are still measured
 		start := time.Now()
-		q.check(killed.cmd.Process.Signal(syscall.SIGKILL))
+		q.check(killed.cmd.Process.Signal(os.Kill))
 		q.drain(c, 1, func(m jetstream.Msg) (bool, error) {
 			if keyOf(m) != keys {
 				return false, fmt.Errorf("the new leader delivers on %s, which is pending", m.Subject())

@@ -3,26 +3,13 @@ package bench
 import (
 	"context"
 	"time"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // Two things disturb a measurement: other processes of the machine, and the host of a virtual
 // machine. The former can be seen before a run. The latter shows only while the processors have work,
 // so a pair is judged after it has run. The figures of the servers play no part in that.
-
-// machine holds CPU times of all processors together, since the system started.
-type machine struct {
-	all    time.Duration
-	busy   time.Duration // without idle time; it includes the kernel's own work and stolen time
-	stolen time.Duration // the host ran something else although the processor had work
-}
-
-// stolenSince returns the part of the time since before that the host has taken, in percent.
-func (m machine) stolenSince(before machine) float64 {
-	if m.all <= before.all {
-		return 0
-	}
-	return 100 * float64(m.stolen-before.stolen) / float64(m.all-before.all)
-}
 
 const (
 	// stolenPct is the metric for stolen time. It covers the whole life of a server, as its longest turn does.
@@ -60,21 +47,21 @@ func mostStolen(runs []Result) float64 { return spreadOf(column(runs, stolenPct)
 // a moment. It gives up at the deadline; the report then shows the disturbance.
 func (b *Bench) awaitQuiet(ctx context.Context, deadline time.Time) error {
 	for time.Now().Before(deadline) {
-		before, err := readMachine()
+		before, err := probe.ReadMachine()
 		if err != nil {
 			return nil // the system does not tell
 		}
-		self := selfCPU().total()
+		self := selfCPU().Total()
 		select {
 		case <-time.After(quietLook):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		after, err := readMachine()
+		after, err := probe.ReadMachine()
 		if err != nil {
 			return nil
 		}
-		others := after.busy - before.busy - (selfCPU().total() - self)
+		others := after.Busy - before.Busy - (selfCPU().Total() - self)
 		if others.Seconds() < disturbedCores*quietLook.Seconds() {
 			return nil
 		}

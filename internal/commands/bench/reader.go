@@ -2,12 +2,11 @@ package bench
 
 import (
 	"fmt"
-	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sys/unix"
+	"peregrine/internal/helpers/machine/rawsock"
 )
 
 // readBytes is the size of a reader thread's buffer: large enough that a
@@ -21,8 +20,8 @@ const wakeToken = 1<<31 - 1
 // reader is a thread that reads hundreds of connections. One wake-up serves all
 // connections that have data, as in a client with an event loop.
 type reader struct {
-	poll *poller
-	wake [2]int // a pipe; a byte in it ends the thread
+	poll *rawsock.Poller   // nil: each connection has a goroutine
+	wake [2]rawsock.Socket // a pipe; a byte in it ends the thread
 	stop atomic.Bool
 	done sync.WaitGroup
 	fail func(error)
@@ -32,20 +31,19 @@ type reader struct {
 }
 
 func newReader(fail func(error)) (*reader, error) {
-	p, err := newPoller()
+	if !rawsock.Available {
+		return &reader{fail: fail}, nil
+	}
+	p, err := rawsock.NewPoller()
 	if err != nil {
 		return nil, err
 	}
 	r := &reader{poll: p, fail: fail}
-	var ends [2]int
-	if err := unix.Pipe(ends[:]); err != nil {
-		p.close()
-		return nil, os.NewSyscallError("pipe", err)
+	if r.wake, err = rawsock.Pipe(); err != nil {
+		p.Close()
+		return nil, err
 	}
-	unix.CloseOnExec(ends[0])
-	unix.CloseOnExec(ends[1])
-	r.wake = ends
-	if err := p.add(r.wake[0], wakeToken); err != nil {
+	if err := p.Add(r.wake[0], wakeToken); err != nil {
 		return nil, err
 	}
 	r.done.Add(1)
@@ -64,7 +62,7 @@ func (r *reader) watch(c *conn, f feeder) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.conns = append(r.conns, c)
-	return r.poll.add(c.fd, len(r.conns)-1)
+	return r.poll.Add(c.fd, len(r.conns)-1)
 }
 
 func (r *reader) run() {
@@ -75,7 +73,7 @@ func (r *reader) run() {
 	var ready []int
 	for !r.stop.Load() {
 		var err error
-		ready, err = r.poll.wait(ready[:0], 1000)
+		ready, err = r.poll.Wait(ready[:0], 1000)
 		if err != nil {
 			r.fail(err)
 			return
@@ -88,7 +86,7 @@ func (r *reader) run() {
 			c := r.conns[token]
 			r.mu.Unlock()
 			if err := r.readOnce(c, buf); err != nil {
-				r.poll.remove(c.fd)
+				r.poll.Remove(c.fd)
 				if !c.closing.Load() {
 					r.fail(err)
 				}
@@ -128,9 +126,13 @@ func (r *reader) readTLS(c *conn) {
 // close ends the thread. Call hangUp on its connections first.
 func (r *reader) close() {
 	r.stop.Store(true)
-	unix.Write(r.wake[1], []byte{0})
+	if r.poll == nil {
+		r.done.Wait()
+		return
+	}
+	r.wake[1].Write([]byte{0})
 	r.done.Wait()
-	r.poll.close()
-	unix.Close(r.wake[0])
-	unix.Close(r.wake[1])
+	r.poll.Close()
+	r.wake[0].Close()
+	r.wake[1].Close()
 }

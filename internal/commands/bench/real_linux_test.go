@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // A phase has its own peak of memory. Its disk space leaves out holes, and includes a
@@ -23,7 +25,7 @@ func TestPhaseMeasuresOnlyItself(t *testing.T) {
 	debug.FreeOSMemory()
 	earlier, err := unix.Mmap(-1, 0, 128*mebibyte, unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_POPULATE)
 	must(err)
-	now, _, err := readMemory(os.Getpid())
+	now, _, err := probe.ReadMemory(os.Getpid())
 	must(errors.Join(err, unix.Munmap(earlier)))
 
 	dir := t.TempDir()

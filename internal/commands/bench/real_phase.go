@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"peregrine/internal/helpers/machine/probe"
 )
 
 const mebibyte = 1 << 20
@@ -27,10 +27,10 @@ func (o Options) shortened(full time.Duration) time.Duration {
 // memory and bytes written during work, and its disk space afterwards.
 func (r *run) phase(work func() error, flows ...*flow) (span, error) {
 	pid := r.target.PID
-	if err := resetPeak(pid); err != nil {
+	if err := probe.ResetPeak(pid); err != nil {
 		return span{}, err
 	}
-	before, err := readWritten(pid)
+	before, err := probe.ReadWritten(pid)
 	if err != nil {
 		return span{}, err
 	}
@@ -38,7 +38,7 @@ func (r *run) phase(work func() error, flows ...*flow) (span, error) {
 	if err != nil {
 		return s, err
 	}
-	after, errWritten := readWritten(pid)
+	after, errWritten := probe.ReadWritten(pid)
 	space, errSpace := r.target.diskSpace()
 	r.values["cpu_ms"] = milliseconds(s.exact)
 	r.values["written_mb"] = float64(after-before) / mebibyte
@@ -82,25 +82,24 @@ func (r *run) awaitCalm() error {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / 1e6 }
 
-// statBlock is the unit in which stat(2) counts the space of a file.
-const statBlock = 512
-
 // diskSpace returns the bytes that are allocated to the server's store_dir.
 func (t *Target) diskSpace() (int64, error) {
 	if t.data == "" {
 		return 0, nil
 	}
 	var space int64
-	err := filepath.WalkDir(t.data, func(path string, _ fs.DirEntry, err error) error {
-		var st unix.Stat_t
+	err := filepath.WalkDir(t.data, func(_ string, entry fs.DirEntry, err error) error {
+		var info fs.FileInfo
 		if err == nil {
-			err = unix.Lstat(path, &st)
+			info, err = entry.Info()
 		}
 		if errors.Is(err, fs.ErrNotExist) { // the server has just deleted it
 			return nil
 		}
-		space += st.Blocks * statBlock
+		if err == nil {
+			space += probe.Allocated(info)
+		}
 		return err
 	})
-	return space + deletedSpace(t.PID, t.data), err
+	return space + probe.DeletedSpace(t.PID, t.data), err
 }

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"peregrine/internal/helpers/machine/rawsock"
 )
 
 // scripted returns a client that reads answers and whose requests go nowhere.
@@ -21,7 +23,7 @@ func scripted(t testing.TB, answers ...string) *client {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { null.Close() })
-	return &client{c: &conn{fd: int(null.Fd())}, in: bufio.NewReader(strings.NewReader(strings.Join(answers, ""))), inbox: "in", patience: time.Minute}
+	return &client{c: &conn{fd: rawsock.Socket(null.Fd())}, in: bufio.NewReader(strings.NewReader(strings.Join(answers, ""))), inbox: "in", patience: time.Minute}
 }
 
 func answerTo(subject, body string) string {

@@ -73,7 +73,7 @@ func serveRelay(l net.Listener, threads int) error {
 		if err != nil {
 			return nil
 		}
-		raw, err := adopt(nc)
+		raw, err := adopt(nc, 0)
 		if err != nil {
 			continue
 		}

@@ -9,8 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 const (
@@ -35,10 +36,10 @@ var replicated = []*Scenario{
 		run: consuming{messages: 400_000, payload: 128, acks: true}.run},
 	{Name: "replicated-kill", Title: "three replicas: the leader is killed", Main: "failover_s", Group: groupReplicated, Sync: syncDefaults,
 		Doc: "From SIGKILL to the next acknowledgement. A client of another server publishes every 10 ms.",
-		run: failing{streams: 1, signal: syscall.SIGKILL}.run},
+		run: failing{streams: 1, signal: os.Kill}.run},
 	{Name: "replicated-pause", Title: "three replicas: the leader is paused", Main: "failover_s", Group: groupReplicated, Sync: syncDefaults,
 		Doc: "The same with SIGSTOP. The other servers see the same as with a leader that is cut off: silence on open connections.",
-		run: failing{streams: 1, signal: syscall.SIGSTOP}.run},
+		run: failing{streams: 1, signal: probe.Freeze}.run},
 	{Name: "replicated-stepdown", Title: "three replicas: the leader steps down", Main: "publish_max_ms", Group: groupReplicated, Sync: syncDefaults,
 		Doc:   "Two servers hand the leadership to each other six times. A client of the third one publishes every millisecond, and repeats a message after 250 ms.",
 		takes: 5 * time.Second, run: stepDown},
@@ -47,10 +48,10 @@ var replicated = []*Scenario{
 		AtLeast: 3 * time.Second, takes: 20 * time.Second, run: catchUp},
 	{Name: "replicated-idle", Title: "three replicas: 1,000 idle streams", Main: "idle_cpu_pct", Group: groupReplicated, Sync: syncDefaults,
 		Doc:     "CPU of all servers and memory of the largest one. Then a server is killed: the time until all streams acknowledge again.",
-		AtLeast: 5 * time.Second, run: failing{streams: 1000, signal: syscall.SIGKILL}.run},
+		AtLeast: 5 * time.Second, run: failing{streams: 1000, signal: os.Kill}.run},
 	{Name: replicatedMany, Title: "three replicas: 10,000 streams with 100,000 consumers", Main: "rss_server_mb", Group: groupReplicated, Sync: syncDefaults,
 		Doc:     "The same with ten consumers for each stream. It is far beyond the advice for nats-server, and not part of a set.",
-		AtLeast: 5 * time.Second, run: failing{streams: 10_000, consumers: 10, signal: syscall.SIGKILL}.run},
+		AtLeast: 5 * time.Second, run: failing{streams: 10_000, consumers: 10, signal: os.Kill}.run},
 }
 
 // onceReplicated runs s on three fresh servers.
@@ -72,7 +73,7 @@ func (b *Bench) onceReplicated(ctx context.Context, s *Scenario, c Command, o Op
 	}
 	var between *proxies
 	advertised := routes[:]
-	if s.fault != nil && s.fault.signal == 0 {
+	if s.fault != nil && s.fault.signal == nil {
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
 		if between, err = startProxies(ctx, routes[:]); err != nil {

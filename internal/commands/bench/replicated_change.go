@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"syscall"
 	"time"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 const (
@@ -128,7 +129,7 @@ func fillLarge(r *run, n int) error {
 	if err := r.await(f, uint64(n)); err != nil {
 		return err
 	}
-	syscall.Sync()
+	probe.SyncAll()
 	return nil
 }
 
@@ -230,7 +231,7 @@ func samplePrivateMemory(pids ...int) func() []int64 {
 	go func() {
 		for {
 			for i, pid := range pids {
-				peaks[i] = max(peaks[i], readPrivateMemory(pid))
+				peaks[i] = max(peaks[i], probe.ReadPrivateMemory(pid))
 			}
 			select {
 			case stop <- struct{}{}:

@@ -4,16 +4,18 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"sync/atomic"
-	"syscall"
 	"time"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // failing is replicated streams whose last server fails. Several streams first show what they cost while they are idle.
 type failing struct {
 	streams   int
 	consumers int // of each stream
-	signal    syscall.Signal
+	signal    os.Signal
 }
 
 func (s failing) subject(i int) string { return fmt.Sprintf("bench.%05d", i) }
@@ -74,12 +76,12 @@ func (s failing) idle(r *run, m *manager) error {
 	}
 	r.values["idle_cpu_pct"] = 100 * seen.exact.Seconds() / seen.wall.Seconds()
 	for _, pid := range r.target.pids() {
-		resident, _, err := readMemory(pid)
+		resident, _, err := probe.ReadMemory(pid)
 		if err != nil {
 			return err
 		}
 		r.values["rss_server_mb"] = max(r.values["rss_server_mb"], float64(resident)/(1<<20))
-		r.values["own_server_mb"] = max(r.values["own_server_mb"], float64(readPrivateMemory(pid))/(1<<20))
+		r.values["own_server_mb"] = max(r.values["own_server_mb"], float64(probe.ReadPrivateMemory(pid))/(1<<20))
 	}
 	return nil
 }

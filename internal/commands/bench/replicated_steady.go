@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 const (
@@ -53,7 +55,7 @@ func (r *run) publishSteadily(subject string) (*steady, error) {
 func (p *steady) due(message int) int64 { return p.start + int64(message)*int64(steadyPeriod) }
 
 func (p *steady) publish() error {
-	defer pacingThread()()
+	defer probe.PacingThread()()
 	var out []byte
 	for tick := 0; !p.client.c.closing.Load(); tick++ {
 		sleepUntil(p.due(tick))

@@ -13,7 +13,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
-	"golang.org/x/sys/unix"
+
+	"peregrine/internal/helpers/machine"
 )
 
 // Options set the duration and the load of each run.
@@ -149,7 +150,7 @@ func (r *run) explain(err error) error {
 
 // lost reports whether err means the end of a connection.
 func lost(err error) bool {
-	for _, e := range []error{errClosed, errUnreachable, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, unix.ECONNRESET, unix.EPIPE} {
+	for _, e := range []error{errClosed, errUnreachable, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, machine.ErrReset, machine.ErrBrokenPipe} {
 		if errors.Is(err, e) {
 			return true
 		}

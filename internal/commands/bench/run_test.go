@@ -156,12 +156,15 @@ func TestServersAreStopped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pid := p.PID
-	if err := syscall.Kill(pid, 0); err != nil {
+	running, err := os.FindProcess(p.PID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := running.Signal(syscall.Signal(0)); err != nil {
 		t.Fatalf("it should run: %v", err)
 	}
 	p.stop()
-	if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
+	if err := running.Signal(syscall.Signal(0)); !errors.Is(err, os.ErrProcessDone) {
 		t.Fatalf("it should be gone: %v", err)
 	}
 }

@@ -14,8 +14,10 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
+
+	"peregrine/internal/helpers/machine"
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // Target is a server under load.
@@ -112,7 +114,7 @@ func (c Command) launch(ctx context.Context, args []string, port int) (*process,
 	cmd.Env = append(os.Environ(), c.Env...)
 	tail := &tailBuffer{}
 	cmd.Stdout, cmd.Stderr = tail, tail
-	dieWithParent(cmd)
+	probe.DieWithParent(cmd)
 	p := &process{cmd: cmd, done: make(chan struct{}), tail: tail}
 	started := make(chan error)
 	go p.run(c.CPUs, started)
@@ -136,7 +138,7 @@ func (p *process) run(cpus []int, started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	defer close(p.done)
-	err := onCPUs(cpus, p.cmd.Start)
+	err := probe.OnCPUs(cpus, p.cmd.Start)
 	started <- err
 	if err == nil {
 		p.cmd.Wait()
@@ -167,7 +169,7 @@ func (p *process) awaitReady(ctx context.Context, address string) error {
 // stop ends the server, first by a signal that it can handle, and waits until
 // it has ended.
 func (p *process) stop() {
-	p.cmd.Process.Signal(syscall.SIGTERM)
+	p.cmd.Process.Signal(machine.Terminate)
 	select {
 	case <-p.done:
 	case <-time.After(3 * time.Second):

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // smallDiskBytes is the size of the device below a small file system. The file system's own
@@ -16,7 +18,7 @@ func checkSmallDisk(dir string) error {
 	if dir == "" {
 		return nil
 	}
-	size, err := fileSystemBytes(dir)
+	size, err := probe.FileSystemBytes(dir)
 	if err != nil {
 		return fmt.Errorf("--small-disk: %s: %w", dir, err)
 	}
@@ -43,7 +45,7 @@ func (b *Bench) moveToSmallDisk(st *store) error {
 	if err := os.Mkdir(point, 0o700); err != nil {
 		return err
 	}
-	note, unmount, err := mountSmallDisk(point, filepath.Join(st.dir, "disk.img"))
+	note, unmount, err := probe.MountSmallDisk(point, filepath.Join(st.dir, "disk.img"), smallDiskBytes)
 	if err != nil {
 		return fmt.Errorf("%w: needs a file system of 64 MiB: name a folder on one with --small-disk, or run as root (%w)", ErrSkipped, err)
 	}

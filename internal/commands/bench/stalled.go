@@ -1,6 +1,11 @@
 package bench
 
-import "time"
+import (
+	"math"
+	"time"
+
+	"peregrine/internal/helpers/machine/probe"
+)
 
 // stalled is subscribers that do not read while messages are sent to all of
 // them: the memory that the server needs for what waits. Afterwards they read
@@ -26,7 +31,7 @@ func (s stalled) run(r *run) error {
 	if err := r.allowFiles(s.readers + s.messages); err != nil {
 		return err
 	}
-	f := r.newFlow(1 << 40)
+	f := r.newFlow(math.MaxInt)
 	near := *r.target
 	near.segment = ethernetSegment
 	r.target = &near
@@ -62,7 +67,7 @@ func (s stalled) run(r *run) error {
 	if err := r.pause(calm); err != nil {
 		return err
 	}
-	now, _, err := readMemory(r.target.PID)
+	now, _, err := probe.ReadMemory(r.target.PID)
 	r.values["rss_after_mb"] = float64(now) / (1 << 20)
 	return err
 }

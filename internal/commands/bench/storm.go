@@ -37,7 +37,7 @@ func (s storm) run(r *run) error {
 	r.recordShares(seen)
 	r.recordMemory()
 	if r.target.PID != 0 && count > 0 {
-		r.values["cpu_us_per_conn"] = float64(seen.server.total()/time.Microsecond) / float64(count)
+		r.values["cpu_us_per_conn"] = float64(seen.server.Total()/time.Microsecond) / float64(count)
 	}
 	return nil
 }

@@ -109,7 +109,7 @@ func (s shape) group(r *run, g int) (*flow, error) {
 		window = max(4, r.Window/(ackBlocks*len(s.block(r, g).bytes))/s.groups)
 	}
 	if s.unthrottled {
-		window = math.MaxInt64
+		window = math.MaxInt
 	}
 	f := r.newFlow(window)
 	for range s.subs {

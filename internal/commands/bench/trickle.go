@@ -3,6 +3,8 @@ package bench
 import (
 	"bytes"
 	"fmt"
+
+	"peregrine/internal/helpers/machine/probe"
 )
 
 // trickle measures many clients that each send little. Every client has a subject
@@ -46,7 +48,7 @@ func (t trickle) subject(i int) string { return fmt.Sprintf("trickle.%04d", i) }
 
 // publish owns the write sides of all clients.
 func (t trickle) publish(r *run, f *flow, clients []*conn) error {
-	defer pacingThread()()
+	defer probe.PacingThread()()
 	rnd := r.random()
 	frame := pubFrame(nil, t.subject(0), "", t.payload)
 	name := frame[bytes.IndexByte(frame, '.')+1:][:4]

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"peregrine/internal/helpers/machine/probe"
 	"peregrine/jetstream/commitlog"
 	"peregrine/vfs"
 )
@@ -169,5 +170,5 @@ func environment(dir string) []string {
 		}
 		e = append(e, label+" "+text)
 	}
-	return append(e, "file system "+fileSystem(dir))
+	return append(e, "file system "+probe.FileSystem(dir))
 }

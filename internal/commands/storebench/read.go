@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"peregrine/internal/helpers/machine/probe"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
@@ -100,7 +101,7 @@ func (c *config) coldRead(r *results, size int) error {
 			from, to := part(n)
 			return ours.add(readCold(e.Shards()[0], from, to-from))
 		}}
-		if err := forget(filepath.Join(c.dir, "cold")); err != nil {
+		if err := probe.Forget(filepath.Join(c.dir, "cold")); err != nil {
 			return err
 		}
 		first := (i + i/coldSlices) % 2

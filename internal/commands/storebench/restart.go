@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"peregrine/internal/helpers/machine/probe"
 	"peregrine/jetstream/engine"
 	"peregrine/vfs"
 )
@@ -96,7 +97,7 @@ func measureRestart(c *config, r *results) error {
 
 // reopen opens the directory and checks that all messages are there.
 func (c *config) reopen(disk vfs.FS, dir string) (*engine.Engine, time.Duration, error) {
-	if err := forget(dir); err != nil {
+	if err := probe.Forget(dir); err != nil {
 		return nil, 0, err
 	}
 	runtime.GC()

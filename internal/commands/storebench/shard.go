@@ -3,9 +3,9 @@ package storebench
 import (
 	"fmt"
 	"runtime"
-	"syscall"
 	"time"
 
+	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
@@ -188,11 +188,9 @@ type cost struct {
 }
 
 func measureCost() cost {
-	var usage syscall.Rusage
-	syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // cannot fail with these arguments
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	return cost{cpu: time.Duration(usage.Utime.Nano() + usage.Stime.Nano()), mallocs: m.Mallocs, heap: m.TotalAlloc, at: time.Now()}
+	return cost{cpu: machine.CPUTime(), mallocs: m.Mallocs, heap: m.TotalAlloc, at: time.Now()}
 }
 
 func (c cost) since(b cost) cost {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"peregrine/internal/formats/storedir"
+	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
@@ -59,7 +60,7 @@ func Export(ctx context.Context, o ExportOptions) (*Report, error) {
 	if c.disk, err = vfs.OpenDisk(target, vfs.DiskOptions{}); err != nil {
 		return nil, err
 	}
-	c.handOver = func() error { return giveTo(filepath.Join(target, storedir.Importing), o.SourcePath) }
+	c.handOver = func() error { return machine.GiveTo(filepath.Join(target, storedir.Importing), o.SourcePath) }
 	return &c.report, c.building(func() error { return c.export(ctx) })
 }
 

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"syscall"
 
 	"peregrine/codec"
 	"peregrine/internal/formats/catalog"
+	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
@@ -222,7 +222,7 @@ func (w *writer) wait() error {
 		w.running = nil
 	}
 	if w.msgs.Full() {
-		return syscall.ENOSPC
+		return machine.ErrFull
 	}
 	return w.msgs.Stopped()
 }

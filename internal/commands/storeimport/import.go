@@ -9,6 +9,7 @@ import (
 
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
+	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream"
 	"peregrine/vfs"
 )
@@ -89,7 +90,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	native, parent := filepath.Join(dir, storedir.Native), dir
 	if contents.Imported {
 		parent = filepath.Dir(contents.Data)
-	} else if separate(native, dir) {
+	} else if machine.Separate(native, dir) {
 		parent = native
 	}
 	disk, err := vfs.OpenDisk(parent, vfs.DiskOptions{ReadOnly: o.DryRun})
@@ -99,7 +100,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	c := &conversion{
 		Options: o, source: os.DirFS(native), sourcePath: native, disk: disk,
 		unused:   func() error { return checkUnused(native) },
-		handOver: func() error { return giveTo(filepath.Join(parent, storedir.Importing), native) },
+		handOver: func() error { return machine.GiveTo(filepath.Join(parent, storedir.Importing), native) },
 	}
 	c.report.Data, c.report.Inside = filepath.Join(parent, storedir.Imported), parent == native
 	err = c.run(ctx)

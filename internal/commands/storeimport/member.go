@@ -13,6 +13,7 @@ import (
 
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
+	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream/api"
 	"peregrine/vfs"
 )
@@ -203,5 +204,5 @@ func amend(o *Options, data string) error {
 	if err := writeMember(disk, m); err != nil {
 		return err
 	}
-	return giveTo(filepath.Join(data, storedir.MemberName), data)
+	return machine.GiveTo(filepath.Join(data, storedir.MemberName), data)
 }

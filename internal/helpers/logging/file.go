@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"peregrine/internal/helpers/machine"
 )
 
 // logFileMode lets the group read the log, as with nats-server.
@@ -44,7 +46,7 @@ func openFile(o Options) (destination, error) {
 // reopen opens the path and closes the previous file. On an error the previous
 // file stays open.
 func (f *logFile) reopen() error {
-	file, err := os.OpenFile(f.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, logFileMode)
+	file, err := machine.OpenFile(f.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, logFileMode)
 	if err != nil {
 		return err
 	}

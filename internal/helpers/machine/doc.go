@@ -1,4 +1,5 @@
 // Package machine tells how much of the machine this process may use, and gives back memory and CPU time that it does not need.
+// With the packages below it, it also hides the differences between systems from all code but loop, vfs and cmd.
 //
 // # Words
 //
@@ -13,5 +14,6 @@
 // # Sources
 //
 // Linux: cgroups(7), madvise(2), proc_pid_mountinfo(5), proc_pid_smaps(5), linux/userfaultfd.h, linux/userfaultfd_k.h,
-// admin-guide/cgroup-v2 and admin-guide/cgroup-v1/memory. macOS: sysctl(3).
+// admin-guide/cgroup-v2 and admin-guide/cgroup-v1/memory. macOS: sysctl(3). Windows: CreateFile, FlushFileBuffers, GetProcessTimes,
+// GlobalMemoryStatusEx.
 package machine

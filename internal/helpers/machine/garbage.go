@@ -4,7 +4,6 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
-	"syscall"
 	"time"
 )
 
@@ -21,7 +20,7 @@ const (
 // ReturnGarbage gives unused memory back to the system whenever the process becomes calm after work, until stop is
 // closed. Go alone would keep that memory for minutes. Between two collections of the runtime, nothing wakes up.
 func ReturnGarbage(stop <-chan struct{}) {
-	janitor{collected: nextCollection, after: time.After, cpu: cpuTime, heap: readHeap, release: releaseMemory}.run(stop)
+	janitor{collected: nextCollection, after: time.After, cpu: CPUTime, heap: readHeap, release: releaseMemory}.run(stop)
 }
 
 // janitor has what ReturnGarbage needs of the runtime.
@@ -71,12 +70,6 @@ func nextCollection() <-chan struct{} {
 	done := make(chan struct{})
 	runtime.AddCleanup(new(*byte), func(done chan struct{}) { close(done) }, done)
 	return done
-}
-
-func cpuTime() time.Duration {
-	var u syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // fails only for bad arguments
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 // readHeap returns the bytes that the last collection has found in use. unused is the free memory that the process

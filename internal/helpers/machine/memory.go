@@ -13,14 +13,23 @@ import (
 const NoLimit = math.MaxInt64
 
 // UsableMemory returns the bytes that this process may use, or 0 if that is unknown. The
-// result is the least of the machine's memory, ContainerMemory, ProcessLimit
+// result is the least of the machine's memory, ContainerMemory, AddressSpace, ProcessLimit
 // (GOMEMLIMIT) and configured. A configured limit of 0 or less is none.
 func UsableMemory(configured int64) int64 {
 	return least(PhysicalMemory(), ProcessLimit(), configured)
 }
 
 // PhysicalMemory is UsableMemory without the limits that only guide the garbage collector.
-func PhysicalMemory() int64 { return least(installedMemory(), ContainerMemory()) }
+func PhysicalMemory() int64 { return least(installedMemory(), ContainerMemory(), AddressSpace()) }
+
+// AddressSpace returns the memory in bytes for which the process has addresses, or NoLimit. A program of 32 bits has 2 to
+// 4 GiB of addresses, and needs some for its code, its threads and mapped files.
+func AddressSpace() int64 {
+	if strconv.IntSize == 32 {
+		return 1536 << 20
+	}
+	return NoLimit
+}
 
 // least returns the lowest of the limits that are set, or 0.
 func least(limits ...int64) (n int64) {

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"peregrine/internal/helpers/machine/poller"
 )
 
 const (
@@ -16,12 +18,6 @@ const (
 	shortHold, longHold = 6 * time.Millisecond, 100 * time.Millisecond
 	// alarmSlack is the delay of a timeout that is not worth a system call.
 	alarmSlack = 500 * time.Microsecond
-)
-
-// Events of the poller carry the index of a part, or one of these keys.
-const (
-	keyWake = -1 - iota
-	keyAlarm
 )
 
 // part is the coroutine of a bell's owner.
@@ -48,7 +44,7 @@ type part struct {
 
 // carrier runs parked parts. That role passes to a new goroutine whenever a part leaves.
 type carrier struct {
-	poller  *poller
+	poller  *poller.Poller // its keys are the indexes of parts
 	load    load
 	timers  timers
 	running atomic.Pointer[part] // the goroutine that sets it to nil decides who has the role
@@ -56,7 +52,7 @@ type carrier struct {
 	mu          sync.Mutex
 	parts       []*part // by index, with gaps
 	first, last *part   // the queue of parts whose bells have rung
-	asleep      bool    // a part in the queue needs poller.wake
+	asleep      bool    // a part in the queue needs poller.Wake
 	alarmAt     time.Duration
 
 	// Owned by the goroutine with the role.
@@ -68,7 +64,7 @@ type carrier struct {
 
 // startCarrier starts a carrier, which runs until the process ends.
 func startCarrier(cpuTime func() time.Duration) (*carrier, error) {
-	p, err := newPoller()
+	p, err := poller.New()
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +73,7 @@ func startCarrier(cpuTime func() time.Duration) (*carrier, error) {
 	go c.carry()
 	go func() {
 		for {
-			p.awaitWatchdog()
+			p.AwaitWatchdog()
 			c.share()
 		}
 	}()
@@ -95,7 +91,7 @@ func (c *carrier) carry() {
 		}
 		if c.watchedAt == 0 || now-c.watchedAt > rewindAfter {
 			c.watchedAt = now
-			c.poller.setWatchdog(stuckAfter)
+			c.poller.SetWatchdog(stuckAfter)
 		}
 		c.running.Store(p)
 		if !c.resume(p, now) {
@@ -138,7 +134,7 @@ func (c *carrier) park(p *part, timeout time.Duration) {
 		c.setAlarm(p.due)
 	}
 	if p.muted {
-		c.poller.mute(p.fd, p.index, false)
+		c.poller.Mute(p.fd, p.index, false)
 	}
 	p.away, p.muted = false, false
 	c.mu.Unlock()
@@ -158,7 +154,7 @@ func (c *carrier) enqueue(p *part) {
 	c.last, c.asleep = p, false
 	c.mu.Unlock()
 	if asleep {
-		c.poller.wake()
+		c.poller.Wake()
 	}
 }
 
@@ -180,7 +176,7 @@ func (c *carrier) poll(now time.Duration, idle bool) {
 	if idle {
 		keys = c.wait(now)
 	} else {
-		keys = c.poller.look()
+		keys = c.poller.Look()
 	}
 	c.polledAt = monotonic()
 	c.pace.events += len(keys)
@@ -200,23 +196,23 @@ func (c *carrier) poll(now time.Duration, idle bool) {
 // wait waits for events. It may return without any.
 func (c *carrier) wait(now time.Duration) (keys []int32) {
 	c.pace.update(now)
-	holds := c.pace.holds && c.poller.mayHold && c.load.light(now)
+	holds := c.pace.holds && c.poller.MayHold && c.load.light(now)
 	if holds && c.pace.rate >= shortFrom && now+shortHold < c.watchedAt+stuckAfter-time.Millisecond {
-		return c.poller.hold(shortHold)
+		return c.poller.Hold(shortHold)
 	}
 	if c.watchedAt != 0 {
 		c.watchedAt = 0
-		c.poller.setWatchdog(0)
+		c.poller.SetWatchdog(0)
 	}
 	if holds {
-		return c.poller.hold(longHold)
+		return c.poller.Hold(longHold)
 	}
-	return c.poller.wait()
+	return c.poller.Wait()
 }
 
 // event collects the parts whose wait ends with an event. The caller holds the lock.
 func (c *carrier) event(key int32) {
-	if key == keyAlarm {
+	if key == poller.KeyAlarm {
 		c.expire()
 	}
 	if key < 0 {
@@ -226,7 +222,7 @@ func (c *carrier) event(key int32) {
 	case p == nil || p.fd < 0: // the event is older than Unwatch
 	case p.away && p.trigger == Level: // the poller would report it again and again
 		p.muted = true
-		c.poller.mute(p.fd, key, true)
+		c.poller.Mute(p.fd, key, true)
 	default:
 		if p.trigger == Edge {
 			c.pace.events += writeEvents
@@ -258,7 +254,7 @@ func (c *carrier) expire() {
 func (c *carrier) setAlarm(at time.Duration) {
 	if c.alarmAt == 0 || at+alarmSlack < c.alarmAt {
 		c.alarmAt = at
-		c.poller.setAlarm(max(at-monotonic(), 1))
+		c.poller.SetAlarm(max(at-monotonic(), 1))
 	}
 }
 
@@ -280,7 +276,7 @@ func (c *carrier) remove(p *part) {
 
 func (c *carrier) watch(p *part, fd int, trigger Trigger) error {
 	c.setDescriptor(p, fd, trigger)
-	err := c.poller.add(fd, p.index, trigger) // without the lock: the kernel visits each socket of an epoll instance
+	err := c.poller.Add(fd, p.index, trigger == Edge) // without the lock: the kernel visits each socket of an epoll instance
 	if err != nil {
 		c.setDescriptor(p, -1, Level)
 	}
@@ -288,7 +284,7 @@ func (c *carrier) watch(p *part, fd int, trigger Trigger) error {
 }
 
 func (c *carrier) unwatch(p *part) {
-	c.poller.remove(p.fd)
+	c.poller.Remove(p.fd)
 	c.setDescriptor(p, -1, Level)
 }
 

@@ -4,12 +4,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"peregrine/internal/helpers/machine/poller"
 )
 
 // shared is the carrier of the process. It is nil before Enable.
 var shared atomic.Pointer[carrier]
 
-var startShared = sync.OnceValues(func() (*carrier, error) { return startCarrier(processTime) })
+var startShared = sync.OnceValues(func() (*carrier, error) { return startCarrier(poller.ProcessTime) })
 
 // Enable lets parts park that start from now on. It does nothing unless the system is Linux and has descriptors left.
 func Enable() {

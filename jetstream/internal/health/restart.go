@@ -3,7 +3,8 @@ package health
 import (
 	"errors"
 	"io/fs"
-	"syscall"
+
+	"peregrine/internal/helpers/machine"
 )
 
 // Halt records that a part on which all streams depend has stopped until the next start. The first reason stays.
@@ -19,5 +20,5 @@ func (r *Registry) Halted() error {
 
 // concernsAll reports whether the error that has stopped one stream or consumer is about the whole directory.
 func concernsAll(err error) bool {
-	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
+	return errors.Is(err, fs.ErrPermission) || machine.IsReadOnly(err)
 }

@@ -3,8 +3,8 @@ package lifecycle
 import (
 	"bytes"
 	"errors"
-	"syscall"
 
+	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
@@ -36,7 +36,7 @@ func (c *Cluster) takeCompanions(stored []*replica.Stored) {
 			c.stored = append(c.stored, assignment.Stored{ID: id, Account: found.Entry.Account, Name: found.Entry.Config.Name})
 		}
 		// If one copy of a file is damaged and the system has refused the other, the next start may read that one.
-		damaged := (errors.Is(found.Err, store.ErrCorrupt) || errors.Is(found.Err, engine.ErrCorrupt)) && !errors.As(found.Err, new(syscall.Errno))
+		damaged := (errors.Is(found.Err, store.ErrCorrupt) || errors.Is(found.Err, engine.ErrCorrupt)) && !machine.IsSystemError(found.Err)
 		if damaged {
 			s.Env().Log.Errorf("JetStream stream '%s > %s' has lost its consumers: %v", found.Entry.Account, found.Entry.Config.Name, found.Err)
 		}

@@ -3,9 +3,9 @@ package node
 import (
 	"fmt"
 	"path"
-	"syscall"
 	"time"
 
+	"peregrine/internal/helpers/machine"
 	"peregrine/internal/testworld/sim/virtual"
 	"peregrine/vfs"
 )
@@ -97,11 +97,11 @@ func (d *disk) decide(mem *vfs.Mem, c vfs.Call) vfs.Fault {
 		n.s.Count(map[bool]string{false: "I/O error", true: "failed read"}[c.Op == vfs.OpRead])
 		d.failed()
 		d.shutDown = d.shutDown || c.Op == vfs.OpSyncDir
-		return vfs.Fault{Err: syscall.EIO, Short: d.random.Int64N(c.Len+1) * int64(writes(c))}
+		return vfs.Fault{Err: machine.ErrIO, Short: d.random.Int64N(c.Len+1) * int64(writes(c))}
 	case d.foreign > 0 && d.growth(c) > d.free():
 		n.record("no space")
 		n.s.Count("write without space")
-		return vfs.Fault{Err: syscall.ENOSPC}
+		return vfs.Fault{Err: machine.ErrFull}
 	case n.plants.SkipCall != nil && n.plants.SkipCall(c):
 		return vfs.Fault{Skip: true}
 	case c.Op.Syncs():

@@ -1,0 +1,10 @@
+//go:build unix && !linux
+
+package vfs
+
+import "golang.org/x/sys/unix"
+
+func adviseHuge([]byte) {}
+
+// blockUnit returns the size of the blocks that statfs counts.
+func blockUnit(st *unix.Statfs_t) int64 { return int64(st.Bsize) }
