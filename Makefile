@@ -33,8 +33,11 @@ comma := ,
 ROUNDS ?= 10
 BASE ?=
 KILLS ?= 100
-ARCHES ?= amd64 arm64
+ARCHES ?= amd64 arm64 armhf
 FORMATS ?= deb rpm tar
+# A choice of ARCHES or FORMATS asks for Linux alone.
+OTHERS ?= $(if $(filter-out file,$(origin ARCHES) $(origin FORMATS)),,windows-amd64 darwin-amd64 darwin-arm64 freebsd-amd64)
+PACKAGED = $(ARCHES:%=linux-%) $(OTHERS)
 
 .PHONY: help
 help: ## show this list
@@ -64,27 +67,37 @@ uninstall: ## remove what install has put there, except for the configuration
 	packaging/install --remove
 
 .PHONY: package
-package: build ## build packages for Linux, with checksums, in bin/packages (ARCHES="amd64 arm64" FORMATS="deb rpm tar")
+package: build ## build packages for all systems, with checksums, in bin/packages (only Linux: ARCHES="amd64 arm64 armhf" FORMATS="deb rpm tar")
 	@rm -rf $(BIN)/stage $(BIN)/packages
-	@for arch in $(ARCHES); do \
-		stage=$(BIN)/stage/$$arch; mkdir -p $$stage; \
-		echo "building for linux/$$arch"; \
-		GOOS=linux GOARCH=$$arch $(BUILD) -o $$stage/peregrine ./cmd/peregrine; \
+	@for platform in $(PACKAGED); do \
+		stage=$(BIN)/stage/$$platform arch=$${platform#*-}; mkdir -p $$stage; \
+		echo "building for $$platform"; \
+		GOOS=$${platform%-*} GOARCH=$${arch%hf} GOARM=7 $(BUILD) -o $$stage/peregrine ./cmd/peregrine; \
 		for prefix in /usr /usr/local; do \
 			DESTDIR=$$stage/$$(basename $$prefix) PREFIX=$$prefix SYSCONFDIR=/etc packaging/install $$stage/peregrine $(PEREGRINE) >/dev/null; \
 		done; \
 	done
-	$(GO) -C tools build -buildvcs=false -tags nfpm -o "$(abspath $(BIN))/stage/package" ./package
-	$(BIN)/stage/package -program $(PEREGRINE) -release "$(RELEASE)" -formats "$(FORMATS)" -out $(BIN)/packages $(ARCHES:%=$(BIN)/stage/%)
+	$(FEW_COLLECTIONS) $(GO) -C tools build -buildvcs=false -tags nfpm -o "$(abspath $(BIN))/stage/package" ./package
+	$(BIN)/stage/package -program $(PEREGRINE) -release "$(RELEASE)" -formats "$(FORMATS)" -out $(BIN)/packages $(PACKAGED:%=$(BIN)/stage/%)
 	@rm -rf $(BIN)/stage
 
+# The second build has another folder, umask and time zone.
+.PHONY: package-twice
+package-twice: ## build the packages of this commit in two clones, and fail unless their bytes are the same (needs git)
+	@top=$$(mktemp -d); trap 'rm -rf "$$top"' EXIT; \
+	(umask 022; git clone -q . "$$top/first"; TZ=UTC $(SUBMAKE) -C "$$top/first" package BIN=bin); \
+	(umask 077; git clone -q . "$$top/the/second"; TZ=Asia/Tokyo $(SUBMAKE) -C "$$top/the/second" package BIN=bin); \
+	diff "$$top/first/bin/packages/SHA256SUMS" "$$top/the/second/bin/packages/SHA256SUMS"; \
+	cat "$$top/first/bin/packages/SHA256SUMS"
+
 # With the settings of `make build`, all steps share one compilation of each package, and so do all checkouts.
-test suites quick vet lint: export CGO_ENABLED := 0
-test suites quick vet lint: export GOFLAGS += -trimpath
+test suites quick vet crossvet lint platforms: export CGO_ENABLED := 0
+test suites quick vet crossvet lint platforms windows arm: export GOFLAGS += -trimpath
 
 # The analysers and the compiler make much garbage. Tests must not inherit these settings.
 FEW_COLLECTIONS := GOGC=400 GOMEMLIMIT=2GiB
-TEST := $(GO) test -vet=off -timeout 20m
+TEST_FLAGS := -vet=off -timeout 20m -exec "env -u GOGC -u GOMEMLIMIT"
+TEST := $(FEW_COLLECTIONS) $(GO) test $(TEST_FLAGS)
 SUBMAKE := $(MAKE) --no-print-directory
 SIM := internal/testworld/sim
 # The packages that have files for builds with the tag invariants.
@@ -96,17 +109,17 @@ except = $$($(GO) list -e ./... | grep -vxF $(1:%=-e peregrine/%))
 
 # Many tests wait for servers. vet and staticcheck use the idle time.
 .PHONY: test
-test: format ## formatting, vet, staticcheck and all tests of all modules
-	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) vet lint' '$(SUBMAKE) suites'
+test: format ## formatting, vet for all platforms, staticcheck and all tests of all modules
+	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) crossvet lint' '$(SUBMAKE) suites'
 
 # The simulations have virtual time, so other work does not disturb them. The programs that conformance/ starts are compiled
 # before its tests, because a compiler would starve their servers.
 .PHONY: suites
 suites: ## all tests of all modules, without formatting, vet and staticcheck
-	tools/beside 0 '$(SUBMAKE) browser mosquitto' '$(TEST) $(call except,$(SIM))'
+	tools/beside 0 '$(SUBMAKE) browser mosquitto' '$(TEST) $(call except,$(SIM) raft)'
 	tools/beside 5 '$(TEST) -tags invariants ./$(SIM) ./raft $(TAGGED)' 'cd benchmarks && $(TEST) -count=1 ./...'
 	cd conformance && $(FEW_COLLECTIONS) $(GO) build -buildvcs=false tool peregrine
-	GO=$(GO) conformance/run -vet=off -timeout 20m
+	$(FEW_COLLECTIONS) GO=$(GO) conformance/run $(TEST_FLAGS)
 
 .PHONY: quick
 quick: format ## a first check: formatting, vet, the fast packages, eight simulated runs, a stock client against the program
@@ -148,10 +161,28 @@ format: ## fail when a file is not gofmt-ed
 vet: ## go vet in all modules
 	$(GO) vet ./...
 	$(GO) vet -tags invariants $(TAGGED)
-	@for module in $(MODULES) tools; do echo "$(GO) vet ./...  (in $$module)"; ( cd $$module && $(GO) vet ./... ); done
+	@for module in $(MODULES) tools; do echo "$(GO) vet ./...  (in $$module)"; ( cd $$module && $(GO) vet -tags platforms ./... ); done
 
 # tools/ is a module of its own: what it needs stays out of the product's go.mod.
 STATICCHECK := $(GO) tool -modfile="$(CURDIR)/tools/go.mod" staticcheck
+
+PLATFORMS ?= windows/amd64 darwin/arm64 freebsd/amd64 linux/arm64 linux/arm
+
+# Without Go's caches, this takes a fraction of the time of go vet.
+.PHONY: crossvet
+crossvet: ## the checks of go vet in all modules, and in the root module also for Windows, macOS, FreeBSD and ARM
+	@crossvet=$$($(GO) -C tools tool -n crossvet) here=$$($(GO) env GOOS)/$$($(GO) env GOARCH); \
+	"$$crossvet" -platforms "$$here $(PLATFORMS)" ./...; \
+	"$$crossvet" -platforms $$here -tags invariants $(TAGGED); \
+	for module in $(MODULES) tools; do ( cd $$module && "$$crossvet" -platforms $$here -tags platforms ./... ); done
+
+# The programs are thrown away, so the compiler skips its optimiser.
+.PHONY: platforms
+platforms: ## build the program for Windows, macOS, FreeBSD and ARM
+	@for platform in $(PLATFORMS); do \
+		echo "build for $$platform"; \
+		GOOS=$${platform%/*} GOARCH=$${platform#*/} $(FEW_COLLECTIONS) $(GO) build -buildvcs=false -gcflags='all=-N -l' -o /dev/null ./cmd/peregrine; \
+	done
 
 .PHONY: macos
 macos: ## go vet of the root module as on macOS
@@ -159,7 +190,7 @@ macos: ## go vet of the root module as on macOS
 
 .PHONY: lint
 lint: ## staticcheck in all modules
-	@for module in . $(MODULES) tools; do echo "staticcheck ./...  (in $$module)"; ( cd $$module && $(STATICCHECK) ./... ); done
+	@for module in . $(MODULES) tools; do echo "staticcheck ./...  (in $$module)"; ( cd $$module && $(STATICCHECK) $$([ $$module != conformance ] || echo -tags=platforms) ./... ); done
 
 # One file of tools/package imports nfpm. Analysing that library takes longer than the rest of tools/.
 .PHONY: lint-nfpm
@@ -194,8 +225,28 @@ sweep: ## damage every byte of the storage engine's files and cut them at every 
 	$(GO) test -count=1 -timeout 120m -run 'TestCorruptionEverywhere|TestInspectDamage|TestCopiesDamaged|TestTailFlipped|TestEveryByteFlipped|TestEveryTruncation|TestDamage$$' \
 		./jetstream/store ./jetstream/engine ./jetstream/commitlog ./jetstream/inspect -whole
 
+.PHONY: windows
+windows: ## test peregrine.exe under Wine (needs Debian's wine64 and gcc-mingw-w64-x86-64-win32)
+	GO=$(GO) tools/emulate windows
+
+.PHONY: arm
+arm: ## test the programs for arm64 and for ARMv7 under QEMU (needs Debian's qemu-user-static)
+	GO=$(GO) tools/emulate arm64 arm
+
+# LAST_RELEASE is the newest revision in conformance/promise.
+LAST_RELEASE ?= 211e3de2
+.PHONY: update
+update: ## update a cluster under load from LAST_RELEASE and from the oldest release that may run beside this one, and go back (needs git)
+	git cat-file -e '$(LAST_RELEASE)^{commit}'
+	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -run TestUpdateFrom -timeout 30m
+	cd conformance && SOAK=1 PREVIOUS_REVISION=$(LAST_RELEASE) $(GO) test -count=1 -v ./replicated -run TestUpdateFromThePreviousRelease -timeout 30m
+
+.PHONY: release-check
+release-check: ## all that make test has no time for, with a line for each check and logs in bin/release-check (CHECKS="race kill" runs some)
+	@tools/release-check $(BIN)/release-check $(CHECKS)
+
 .PHONY: check
-check: test lint-nfpm race invariants ## what review runs
+check: test platforms lint-nfpm race invariants ## what review runs
 
 .PHONY: reference
 reference: ## build bin/nats-server, the version that the tests compare with

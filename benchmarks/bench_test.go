@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 func build(folder, path, pkg string) {
 	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", path, pkg)
 	cmd.Dir = folder
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=400") // the compiler makes much garbage
 	if out, err := cmd.CombinedOutput(); err != nil {
 		panic("build " + pkg + ": " + err.Error() + "\n" + string(out))
 	}

@@ -50,6 +50,8 @@
 //	SOAK=1 go test . ./load -timeout 1h the heavier variants
 //	SEED=1 go test . -run Random      the same random sessions again
 //
+// Tests with the build tag platforms need Wine or QEMU; make windows and make arm run them.
+//
 // PEREGRINE_BIN and REFERENCE_BIN name binaries to use instead of building
 // them; the same binary may sit in both seats to try out the tests themselves.
 //

@@ -112,7 +112,7 @@ func build(name string, src source) (string, error) {
 	// Without a revision: nats-server, built as a dependency, has none to show either.
 	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", output, src.pkg)
 	cmd.Dir = filepath.Join(root, src.module)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=400") // the compiler makes much garbage
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
 	if err := cmd.Run(); err != nil {

@@ -30,7 +30,8 @@ func HasFlag(tb testing.TB, seat Seat, flag string) bool {
 	listed := regexp.MustCompile(`(?m)(^|[\s,])--?` + name + `($|[\s,=])`).MatchString(text.(string))
 	if listed && strings.TrimLeft(flag, "-") == "c" {
 		missing := filepath.Join(tb.TempDir(), "missing.conf")
-		return strings.Contains(ask(tb, path, "-c", missing), "no such file or directory")
+		answer := ask(tb, path, "-c", missing)
+		return strings.Contains(answer, "no such file or directory") || strings.Contains(answer, "File not found")
 	}
 	return listed
 }

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,7 +13,7 @@ import (
 const PreviousRelease = "3b144cf8"
 
 // PreviousBinary returns the program of PreviousRelease: the file that PREVIOUS_BIN names, or else a build from the history of
-// this checkout. A checkout builds it once. ok is false if the checkout has no history with that revision.
+// this checkout. PREVIOUS_REVISION names another revision. A checkout builds it once. ok is false if the checkout has no history with that revision.
 func PreviousBinary(tb testing.TB) (path string, ok bool) {
 	tb.Helper()
 	const env = "PREVIOUS_BIN"
@@ -20,7 +21,7 @@ func PreviousBinary(tb testing.TB) (path string, ok bool) {
 	if os.Getenv(env) != "" {
 		path, err = locate("", source{env: env})
 	} else {
-		path, err = buildRevision(PreviousRelease)
+		path, err = buildRevision(cmp.Or(os.Getenv("PREVIOUS_REVISION"), PreviousRelease))
 	}
 	if err != nil {
 		tb.Fatalf("release %s: %v", PreviousRelease, err)
@@ -64,7 +65,7 @@ func buildRevision(revision string) (string, error) {
 		{"go", "build", "-buildvcs=false", "-o", program + ".part", "./cmd/peregrine"},
 	} {
 		cmd := exec.Command(args[0], args[1:]...)
-		cmd.Dir, cmd.Env = tree, append(os.Environ(), "CGO_ENABLED=0")
+		cmd.Dir, cmd.Env = tree, append(os.Environ(), "CGO_ENABLED=0", "GOGC=400") // the compiler makes much garbage
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return "", fmt.Errorf("%v: %w\n%s", args, err, out)
 		}

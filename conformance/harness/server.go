@@ -62,8 +62,22 @@ func Start(tb testing.TB, seat Seat, flags ...string) *Server {
 // TryStart is Start for tests that handle a failure themselves.
 func TryStart(tb testing.TB, seat Seat, flags ...string) (*Server, error) {
 	tb.Helper()
-	s := Launch(tb, seat, slices.Concat([]string{"-a", "127.0.0.1", "-p", "-1"}, engineFlags(seat), flags)...)
-	return s.awaitReady()
+	return tryProgram(tb, seat, Binary(tb, seat), flags)
+}
+
+// StartProgram is Start with another program in the seat of Peregrine.
+func StartProgram(tb testing.TB, program string, flags ...string) *Server {
+	tb.Helper()
+	s, err := tryProgram(tb, Peregrine, program, flags)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return s
+}
+
+func tryProgram(tb testing.TB, seat Seat, program string, flags []string) (*Server, error) {
+	tb.Helper()
+	return Run(tb, seat, slices.Concat([]string{program, "-a", "127.0.0.1", "-p", "-1"}, engineFlags(seat), flags)...).awaitReady()
 }
 
 // awaitReady waits until the server accepts clients, and reads its addresses from the log.
@@ -178,6 +192,9 @@ func (s *Server) Port() int {
 // server may end. If the server has already ended, that is not an error here; the
 // test sees it in the exit code.
 func (s *Server) Signal(sig os.Signal) {
+	if s.Seat == Peregrine && underWine() {
+		sig = s.consoleSignal(sig)
+	}
 	if sig != syscall.SIGUSR1 && sig != syscall.SIGHUP {
 		s.expectEnd()
 	}

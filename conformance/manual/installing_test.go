@@ -40,7 +40,7 @@ func TestInstall(t *testing.T) {
 // The packages contain the program that the other tests use, so only this machine's architecture is built.
 func TestPackages(t *testing.T) {
 	t.Parallel()
-	p := Open(t, "docs/installing.md", "Packages for Linux")
+	p := Open(t, "docs/installing.md", "Packages")
 	p.Shell("export ARCHES=" + runtime.GOARCH + " RELEASE=7")
 	p.RunRest()
 	version := regexp.MustCompile(`peregrine (\d+\.\d+\.\d+)[+)]`).FindStringSubmatch(p.Shell("peregrine --version"))
@@ -63,6 +63,9 @@ func TestPackages(t *testing.T) {
 	hasLine(t, p.Dir+"/control/conffiles", "/etc/peregrine/peregrine.conf")
 	hasLine(t, p.Dir+"/root/usr/lib/systemd/system/peregrine.service", "ExecStart=/usr/bin/peregrine -c /etc/peregrine/peregrine.conf")
 	hasLine(t, p.Dir+"/root/usr/share/man/man1/peregrine.1", `.TH PEREGRINE 1 "" "Peregrine `+version[1]+`" "User Commands"`)
+	for _, docs := range []string{"root/usr/share/doc/peregrine/", "local/share/doc/peregrine/"} {
+		p.Shell("grep 'go.etcd.io/raft/v3 v.*: LICENSE' " + docs + "THIRD-PARTY-LICENSES.txt && grep -c 'The Go Authors' " + docs + "THIRD-PARTY-LICENSES.txt")
+	}
 	p.Shell("test ! -e root/var") // a removal would take it away
 
 	// The reader turns JetStream on. The test moves the data folder, and keeps the ports on loopback.

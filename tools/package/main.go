@@ -25,15 +25,46 @@ type release struct {
 	time    time.Time // of all files
 }
 
-// A packager writes the package of a stage to w, and returns the name for its file.
-type packager func(w io.Writer, r release, stage string) (name string, err error)
+// A stage is the folder with the files for one platform.
+type stage struct{ dir, system, arch string }
 
-var packagers = map[string]packager{"tar": writeTar}
+// openStage reads the platform from a name such as linux-armhf.
+func openStage(dir string) stage {
+	system, arch, _ := strings.Cut(filepath.Base(dir), "-")
+	return stage{dir, system, arch}
+}
+
+// formats returns the formats for the stage's system, given those for Linux.
+func (s stage) formats(linux []string) []string {
+	switch s.system {
+	case "linux":
+		return linux
+	case "windows":
+		return []string{"zip"}
+	}
+	return []string{"tar"}
+}
+
+// local returns the folder with the installation for archives.
+func (s stage) local() string { return filepath.Join(s.dir, "local", "usr", "local") }
+
+// archiveName returns the name of an archive without its ending, which is also the name of its top folder.
+func (s stage) archiveName(r release) string {
+	return fmt.Sprintf("peregrine-%s-%s-%s-%s", r.version, r.number, s.system, s.arch)
+}
+
+// undated is the time of the files if the program names no commit. Zip has no times before 1980.
+var undated = time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC)
+
+// A packager writes the package of a stage to w, and returns the name for its file.
+type packager func(w io.Writer, r release, s stage) (name string, err error)
+
+var packagers = map[string]packager{"tar": writeTar, "zip": writeZip}
 
 func main() {
 	program := flag.String("program", "", "a Peregrine that runs on this machine")
 	number := flag.String("release", "", "the release number (default: the time of the program's commit, else 1)")
-	formats := flag.String("formats", "deb rpm tar", "formats, separated by blanks")
+	formats := flag.String("formats", "deb rpm tar", "formats for Linux, separated by blanks")
 	out := flag.String("out", "", "the folder for the packages")
 	flag.Parse()
 	r, err := readRelease(*program, *number)
@@ -65,7 +96,7 @@ func readRelease(program, number string) (release, error) {
 	if err != nil {
 		return release{}, err
 	}
-	r := release{version: string(match[1]), number: cmp.Or(number, "1"), time: time.Now()}
+	r := release{version: string(match[1]), number: cmp.Or(number, "1"), time: undated}
 	for _, setting := range build.Settings {
 		if commit, err := time.Parse(time.RFC3339, setting.Value); setting.Key == "vcs.time" && err == nil {
 			r.time, r.number = commit, cmp.Or(number, commit.UTC().Format("20060102150405"))
@@ -83,7 +114,7 @@ func writeAll(out string, r release, formats, stages []string) error {
 		return errors.New("name at least one format and one architecture")
 	}
 	for _, format := range formats {
-		if packagers[format] == nil {
+		if packagers[format] == nil || format == "zip" {
 			return fmt.Errorf("unknown format %q: choose from deb, rpm and tar", format)
 		}
 	}
@@ -91,15 +122,19 @@ func writeAll(out string, r release, formats, stages []string) error {
 		return err
 	}
 	var sums []byte
-	for _, stage := range stages {
-		for _, format := range formats {
+	for _, dir := range stages {
+		s := openStage(dir)
+		if err := addLicences(s); err != nil {
+			return fmt.Errorf("licences of %s: %w", dir, err)
+		}
+		for _, format := range s.formats(formats) {
 			var content bytes.Buffer
-			name, err := packagers[format](&content, r, stage)
+			name, err := packagers[format](&content, r, s)
 			if err == nil {
 				err = os.WriteFile(filepath.Join(out, name), content.Bytes(), 0o644)
 			}
 			if err != nil {
-				return fmt.Errorf("%s of %s: %w", format, stage, err)
+				return fmt.Errorf("%s of %s: %w", format, dir, err)
 			}
 			fmt.Println(filepath.Join(out, name))
 			sums = fmt.Appendf(sums, "%x  %s\n", sha256.Sum256(content.Bytes()), name)

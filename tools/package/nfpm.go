@@ -16,7 +16,7 @@ import (
 
 const description = `NATS server with JetStream
 Peregrine works with the clients, tools and configuration files of nats-server,
-and needs a fraction of its CPU time and memory.`
+and needs a fraction of its CPU time under load.`
 
 // compression is the one that every dpkg and rpm can read. Level 9 takes three times as long, for files that are 0.2 % smaller.
 const compression = "gzip:6"
@@ -27,13 +27,13 @@ func init() {
 }
 
 func withNFPM(format nfpm.Packager) packager {
-	return func(w io.Writer, r release, stage string) (string, error) {
-		contents, err := listContents(filepath.Join(stage, "usr"))
+	return func(w io.Writer, r release, s stage) (string, error) {
+		contents, err := listContents(filepath.Join(s.dir, "usr"))
 		if err != nil {
 			return "", err
 		}
 		info := nfpm.WithDefaults(&nfpm.Info{
-			Name: "peregrine", Version: r.version, Release: r.number, MTime: r.time, Arch: filepath.Base(stage),
+			Name: "peregrine", Version: r.version, Release: r.number, MTime: r.time, Arch: strings.Replace(s.arch, "armhf", "arm7", 1),
 			Description: description, Maintainer: "Peregrine developers", License: "Apache-2.0", Section: "net", Priority: "optional",
 			DisableGlobbing: true,
 			Overridables: nfpm.Overridables{

@@ -4,23 +4,22 @@ import (
 	"archive/tar"
 	"compress/gzip"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // writeTar writes an archive that can be unpacked over /usr/local. It has no entries for folders, because they would
 // change the owners and modes of existing ones. It has the configuration only as an example, because tar would
 // overwrite the user's.
-func writeTar(w io.Writer, r release, stage string) (string, error) {
-	top := fmt.Sprintf("peregrine-%s-%s-linux-%s", r.version, r.number, filepath.Base(stage))
-	root := filepath.Join(stage, "local", "usr", "local")
+func writeTar(w io.Writer, r release, s stage) (string, error) {
+	top, root := s.archiveName(r), s.local()
 	compressed := gzip.NewWriter(w)
 	archive := tar.NewWriter(compressed)
 	err := walk(root, func(name string, info fs.FileInfo) error {
-		if info.IsDir() {
+		if info.IsDir() || s.system != "linux" && strings.HasPrefix(name, "lib/systemd/") {
 			return nil
 		}
 		content, err := os.ReadFile(filepath.Join(root, name))

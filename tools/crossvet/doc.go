@@ -1,0 +1,7 @@
+// Command crossvet runs the analysers of go vet on packages and their tests, for several platforms. "make crossvet" runs it.
+//
+//	crossvet -platforms "darwin/arm64 windows/amd64" ./...
+//
+// It reads dependencies from their source, and parses each file once for all platforms. go vet would first compile
+// everything for each platform, and take several times as long.
+package main
