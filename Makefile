@@ -91,8 +91,8 @@ package-twice: ## build the packages of this commit in two clones, and fail unle
 	cat "$$top/first/bin/packages/SHA256SUMS"
 
 # With the settings of `make build`, all steps share one compilation of each package, and so do all checkouts.
-test suites quick vet crossvet lint platforms: export CGO_ENABLED := 0
-test suites quick vet crossvet lint platforms windows arm: export GOFLAGS += -trimpath
+test suites programs quick vet crossvet lint platforms: export CGO_ENABLED := 0
+test suites programs quick vet crossvet lint platforms windows arm: export GOFLAGS += -trimpath
 
 # The analysers and the compiler make much garbage. Tests must not inherit these settings.
 FEW_COLLECTIONS := GOGC=400 GOMEMLIMIT=2GiB
@@ -107,10 +107,10 @@ SLOW := $(SIM) internal/commands/bench jetstream jetstream/commitlog jetstream/e
 # $(call except,FOLDERS) lists the other packages of the root module.
 except = $$($(GO) list -e ./... | grep -vxF $(1:%=-e peregrine/%))
 
-# Many tests wait for servers. vet and staticcheck use the idle time.
+# Many tests use one processor, or wait for servers. The compiler, vet and staticcheck use the idle time.
 .PHONY: test
 test: format ## formatting, vet for all platforms, staticcheck and all tests of all modules
-	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) crossvet lint' '$(SUBMAKE) suites'
+	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) programs crossvet lint' '$(SUBMAKE) suites'
 
 # The simulations have virtual time, so other work does not disturb them. The programs that conformance/ starts are compiled
 # before its tests, because a compiler would starve their servers.
@@ -118,8 +118,13 @@ test: format ## formatting, vet for all platforms, staticcheck and all tests of 
 suites: ## all tests of all modules, without formatting, vet and staticcheck
 	tools/beside 0 '$(SUBMAKE) browser mosquitto' '$(TEST) $(call except,$(SIM) raft)'
 	tools/beside 5 '$(TEST) -tags invariants ./$(SIM) ./raft $(TAGGED)' 'cd benchmarks && $(TEST) -count=1 ./...'
-	cd conformance && $(FEW_COLLECTIONS) $(GO) build -buildvcs=false tool peregrine
+	$(SUBMAKE) programs
 	$(FEW_COLLECTIONS) GO=$(GO) conformance/run $(TEST_FLAGS)
+
+.PHONY: programs
+programs:
+	cd conformance && $(FEW_COLLECTIONS) $(GO) build -buildvcs=false tool peregrine
+	$(FEW_COLLECTIONS) $(GO) -C tools build -buildvcs=false -tags nfpm -o /dev/null ./package
 
 .PHONY: quick
 quick: format ## a first check: formatting, vet, the fast packages, eight simulated runs, a stock client against the program
