@@ -1,6 +1,8 @@
 package handover
 
 import (
+	"time"
+
 	"peregrine/jetstream/internal/host"
 	"peregrine/raft"
 )
@@ -17,6 +19,8 @@ type Stream interface {
 // Replica is the local replica of the stream.
 type Replica interface {
 	Self() raft.ReplicaID
+	// Now returns the shard's steady time, in nanoseconds.
+	Now() int64
 	// Term returns the term in which the replica leads, or 0.
 	Term() raft.Term
 	// Status and Transfer are those of raft.Replica, and Tell is that of engine.Group.
@@ -43,7 +47,12 @@ type Handover struct {
 	attempt   *attempt // as the leader; may be nil
 	standby   *standby // as the successor; may be nil
 	unflushed int      // hand-overs that have ended, and whose messages may still arrive
+	endedAt   int64    // of the last of these
 }
+
+// copiesTimeout bounds the time in which a leader drops publishes after a hand-over. A flush can wait for minutes if a
+// routed server without JetStream hangs.
+const copiesTimeout = 4 * time.Second
 
 // New returns a Handover with nothing in flight. It must not be copied after its first use.
 func New(s Stream, r Replica) Handover { return Handover{stream: s, replica: r} }
@@ -71,8 +80,14 @@ func (h *Handover) End() {
 		s.end()
 	}
 	h.replica.Resubscribe()
-	h.unflushed++
+	h.unflushed, h.endedAt = h.unflushed+1, h.replica.Now()
 	h.stream.AfterFlush(a != nil && a.far || s != nil && s.far, h.flushed)
+}
+
+// expectsCopies reports whether a publish may be a late copy of one that another leader has stored without a note.
+// A leader drops such a publish, as a crash would.
+func (h *Handover) expectsCopies() bool {
+	return h.unflushed > 0 && h.replica.Now()-h.endedAt < int64(copiesTimeout)
 }
 
 func (h *Handover) flushed() {

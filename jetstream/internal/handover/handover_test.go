@@ -136,6 +136,43 @@ func TestSuccessorGivesUp(t *testing.T) {
 	}
 }
 
+// On a busy server, the copies of a hand-over can still wait in the routes when the replica begins to lead.
+func TestNewLeaderDropsTheCopiesOfAnEndedHandOver(t *testing.T) {
+	for name, ended := range map[string]func(*testing.T) *side{
+		"the successor has given up": func(t *testing.T) *side {
+			_, next := standingBy(t)
+			next.Pass(nearTimeout + standbyTimeout)
+			next.Want("stands by false", "end signal", "resubscribe", "flush")
+			return next
+		},
+		"the former leader leads again": func(t *testing.T) *side {
+			old, _ := standingBy(t)
+			old.term, old.leads = 0, false
+			old.End()
+			old.Want("end watch", "resubscribe", "flush")
+			return old
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := ended(t)
+			s.win(raft.CauseTransfer)
+			s.get(publish("taken by the other leader"), item(host.ItemAck, "", "ack"))
+			s.Want("serve ack")
+			s.endFlush()
+			s.Want()
+			s.get(publish("new"))
+			s.Want("serve new")
+		})
+		t.Run(name+", and the flush hangs", func(t *testing.T) {
+			s := ended(t)
+			s.win(raft.CauseTransfer)
+			s.Pass(copiesTimeout)
+			s.get(publish("new"))
+			s.Want("serve new")
+		})
+	}
+}
+
 func TestOnlyTheNamedReplicaOfTheTermStandsBy(t *testing.T) {
 	old, third, later := newSide(t, a), newSide(t, c), newSide(t, b)
 	old.begin(b, nil)

@@ -159,7 +159,7 @@ func (h *Handover) Intercept(i *host.Item) bool {
 		return false
 	}
 	if !h.StandsBy() {
-		return !st.Leads()
+		return !st.Leads() || i.Kind == host.ItemPublish && h.expectsCopies()
 	}
 	if onlyOnce(i) && (!st.Leads() || len(h.standby.taken) > 0) {
 		sum = fingerprint(i)

@@ -75,6 +75,9 @@ func (s *Script) runTasks() {
 	}
 }
 
+// Now returns the time of the script, in nanoseconds.
+func (s *Script) Now() int64 { return s.now }
+
 // The next methods implement host.Runner. Lines of the log are effects.
 
 func (s *Script) Title() string                          { return "S" }
