@@ -109,13 +109,13 @@ except = $$($(GO) list -e ./... | grep -vxF $(1:%=-e peregrine/%))
 
 # Many tests use one processor, or wait for servers. The compiler, vet and staticcheck use the idle time.
 .PHONY: test
-test: format ## formatting, vet for all platforms, staticcheck and all tests of all modules
-	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) programs crossvet lint' '$(SUBMAKE) suites'
+test: format ## formatting, vet and a build for all platforms, staticcheck and all tests of all modules
+	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) programs crossvet lint platforms' '$(SUBMAKE) suites'
 
 # The simulations have virtual time, so other work does not disturb them. The programs that conformance/ starts are compiled
 # before its tests, because a compiler would starve their servers.
 .PHONY: suites
-suites: ## all tests of all modules, without formatting, vet and staticcheck
+suites: ## all tests of all modules, without formatting, vet, staticcheck and other platforms
 	tools/beside 0 '$(SUBMAKE) browser mosquitto' '$(TEST) $(call except,$(SIM) raft)'
 	tools/beside 5 '$(TEST) -tags invariants ./$(SIM) ./raft $(TAGGED)' 'cd benchmarks && $(TEST) -count=1 ./...'
 	$(SUBMAKE) programs
@@ -181,12 +181,12 @@ crossvet: ## the checks of go vet in all modules, and in the root module also fo
 	"$$crossvet" -platforms $$here -tags invariants $(TAGGED); \
 	for module in $(MODULES) tools; do ( cd $$module && "$$crossvet" -platforms $$here -tags platforms ./... ); done
 
-# The programs are thrown away, so the compiler skips its optimiser.
+# The programs are thrown away, so the compiler skips its optimiser and the debug information.
 .PHONY: platforms
 platforms: ## build the program for Windows, macOS, FreeBSD and ARM
 	@for platform in $(PLATFORMS); do \
 		echo "build for $$platform"; \
-		GOOS=$${platform%/*} GOARCH=$${platform#*/} $(FEW_COLLECTIONS) $(GO) build -buildvcs=false -gcflags='all=-N -l' -o /dev/null ./cmd/peregrine; \
+		GOOS=$${platform%/*} GOARCH=$${platform#*/} $(FEW_COLLECTIONS) $(GO) build -buildvcs=false -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o /dev/null ./cmd/peregrine; \
 	done
 
 .PHONY: macos
@@ -239,7 +239,7 @@ arm: ## test the programs for arm64 and for ARMv7 under QEMU (needs Debian's qem
 	GO=$(GO) tools/emulate arm64 arm
 
 # LAST_RELEASE is the newest revision in conformance/promise.
-LAST_RELEASE ?= 211e3de2
+LAST_RELEASE ?= 8d557b57
 .PHONY: update
 update: ## update a cluster under load from LAST_RELEASE and from the oldest release that may run beside this one, and go back (needs git)
 	git cat-file -e '$(LAST_RELEASE)^{commit}'
@@ -251,7 +251,7 @@ release-check: ## all that make test has no time for, with a line for each check
 	@tools/release-check $(BIN)/release-check $(CHECKS)
 
 .PHONY: check
-check: test platforms lint-nfpm race invariants ## what review runs
+check: test lint-nfpm race invariants ## what review runs
 
 .PHONY: reference
 reference: ## build bin/nats-server, the version that the tests compare with

@@ -117,6 +117,10 @@ func (u *update) noReplicaIsLost(i int) {
 // refusesNewFeature asks a new server for something that the previous release would get wrong.
 func (u *update) refusesNewFeature(leader int, old string) {
 	u.Helper()
+	if revision := os.Getenv("PREVIOUS_REVISION"); revision != "" {
+		u.Logf("feature levels are not checked, because %s may have them all", revision)
+		return
+	}
 	c := u.load.log.sibling("new").via(leader)
 	c.create("")
 	c.lead(theStream, leader)
