@@ -123,7 +123,7 @@ type LinkParser struct {
 // incomplete: the caller offers the same bytes again, followed by more. Errors are of type
 // *Error, and end the use of the parser.
 func (p *LinkParser) Next(b []byte, f *LinkFrame) (n int, err error) {
-	if p.need > len(b) {
+	if p.need-len(b) >= len(crlf) { // a wrong CR is refused without waiting for the LF
 		return 0, nil
 	}
 	most := p.lineMax()

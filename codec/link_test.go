@@ -101,6 +101,7 @@ var linkTranscripts = []struct {
 	{name: "no size", in: "RMSG ACC foo\r\n", refused: true},
 	{name: "size below 0", in: "RMSG ACC foo -1\r\n", refused: true},
 	{name: "payload longer than its size", in: "RMSG ACC foo 1\r\nhi\r\n", refused: true},
+	{name: "payload without a CR at the end of the input", in: "RMSG ACC foo 1\r\nhi", refused: true},
 	{name: "verb of another dialect", parser: LinkParser{Dialect: LeafNode}, in: "RS+ ACC foo\r\n", refused: true},
 	{name: "verb of a client", in: "SUB foo 1\r\n", refused: true},
 	{name: "wrong verb without an end", in: "GET / HTTP/1.1", refused: true},
