@@ -218,12 +218,13 @@ engine: ## tests of the loops, the server and all of conformance with another en
 
 .PHONY: fuzz
 fuzz: ## every fuzz test for FUZZTIME (10s)
-	@for package in $$($(GO) list ./...); do \
-		for target in $$($(GO) test -list '^Fuzz' "$$package" | grep '^Fuzz' || true); do \
+	@failed=; for package in $$($(GO) list ./...); do \
+		for target in $$(grep -hsoE '^func Fuzz[A-Za-z0-9_]*' ".$${package#peregrine}"/*_test.go | cut -c6-); do \
 			echo "$$package $$target"; \
-			$(GO) test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) "$$package"; \
+			$(GO) test -vet=off -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) "$$package" || failed+=" $$target"; \
 		done; \
-	done
+	done; \
+	[ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
 .PHONY: sweep
 sweep: ## damage every byte of the storage engine's files and cut them at every length (an hour; test takes a sample)
