@@ -106,3 +106,16 @@ func TestServerStartsWithAStreamThatItCannotOpen(t *testing.T) {
 		c.publish("S", 6, 6)
 	})
 }
+
+// The log has the new limits of an update before its configuration. A power cut can tear the write between them.
+func TestTornUpdateLeavesNoHiddenLimit(t *testing.T) {
+	play(t, 1, 20, func(c *scene) {
+		c.call("STREAM.CREATE.S", `{"name":"S"}`, nil)
+		c.Sleep(time.Second)
+		c.nodes[0].EndAt(node.Trigger{Nth: 1, Name: "log/seg", Changes: true}, node.PowerCut)
+		c.try(node.Message{To: "$JS.API.STREAM.UPDATE.S", Payload: fmt.Appendf(nil, `{"name":"S","max_msgs":1,"description":%q}`, strings.Repeat("x", 4000))}, nil)
+		c.publish("S", 1, 2)
+		info := c.infoOf("S")
+		c.require(info.State.Msgs == 2 || info.Config.MaxMsgs == 1, "the stream has %d of 2 messages with max_msgs %d", info.State.Msgs, info.Config.MaxMsgs)
+	})
+}

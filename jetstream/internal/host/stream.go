@@ -119,7 +119,7 @@ func (st *Stream) StartLeader(entry *replica.StreamEntry, consumers []replica.St
 	}
 	err := replica.CheckSupported(consumers) // a leader of a later version may have added a consumer
 	if err == nil {
-		err = st.journal.UpgradeLimits(&entry.Config)
+		err = st.journal.AlignLimits(&entry.Config)
 	}
 	if err == nil {
 		err = st.lead(entry)

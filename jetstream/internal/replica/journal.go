@@ -43,10 +43,11 @@ func Create(shard *engine.Shard, entry *StreamEntry, keys []store.Key, done func
 	shard.CreateStream(encode(entry), entry.Options(keys), done)
 }
 
-// UpgradeLimits corrects the limits of a store that an earlier version has written.
-func (j *Journal) UpgradeLimits(cfg *api.StreamConfig) error {
+// AlignLimits gives the store the limits of the stream's configuration. They can differ if an earlier version has
+// written the store, or if a crash has kept the limits of an update without its configuration.
+func (j *Journal) AlignLimits(cfg *api.StreamConfig) error {
 	limits := stream.Limits(cfg)
-	if m := j.Messages(); m.Stopped() == nil && m.Limits().IgnoreTTL != limits.IgnoreTTL {
+	if m := j.Messages(); m.Stopped() == nil && m.Limits() != limits {
 		return m.SetLimits(limits)
 	}
 	return nil
