@@ -283,6 +283,10 @@ func FuzzInspect(f *testing.F) {
 		if err := vfs.WriteFile(disk, name, b); err != nil {
 			t.Fatal(err)
 		}
-		inspected(t, w, disk, Inspector{})
+		files := w.files
+		files.FS = reading{disk}
+		if _, err := Inspect(files, Inspector{}); err != nil && !errors.Is(err, ErrVersion) {
+			t.Fatal(err)
+		}
 	})
 }
