@@ -1,7 +1,9 @@
 package store
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"peregrine/vfs"
@@ -83,6 +85,34 @@ func TestBatchWhole(t *testing.T) {
 			}
 			add(again, "x", "y")
 			want, replayed = hold(again), own.records
+		}
+	}
+}
+
+// A skipped sequence moves the first sequence of an empty stream.
+func TestIncompleteBatchThatBeginsWithASkip(t *testing.T) {
+	disk, log := vfs.NewMem(), &memoryLog{}
+	s, _, err := Open(Options{Log: log}, Files{FS: disk, Dir: "s"})
+	if err == nil {
+		err = appendBatch(s, []Message{{}, {Subject: []byte("a")}, {Subject: []byte("b")}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for n := range len(log.records) {
+		own := &memoryLog{records: slices.Clone(log.records[:n])}
+		for round := range 2 { // the second time with what the first opening has logged
+			again, report, err := Open(Options{Log: own}, Files{FS: disk.Clone(), Dir: "s"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, rec := range own.records[report.Position:] {
+				err = errors.Join(err, again.Replay(rec.kind, rec.payload))
+			}
+			err = errors.Join(err, again.Recovered())
+			if first, last := again.Bounds(); err != nil || first > 1 || last != 0 {
+				t.Errorf("%d records, round %d: sequences %d to %d, %v", n, round, first, last, err)
+			}
 		}
 	}
 }

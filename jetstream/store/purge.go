@@ -141,7 +141,8 @@ func (s *Messages) Truncate(seq Seq) error {
 	if s.stopped != nil {
 		return s.stopped
 	}
-	if seq > s.last || seq+1 < s.first {
+	undoesBatch := s.batch.last != 0 && seq+1 == s.batch.first // its skipped sequences may have moved the first one
+	if seq > s.last || seq+1 < s.first && !undoesBatch {
 		return fmt.Errorf("%w: truncate to %d in %d–%d", ErrSequence, seq, s.first, s.last)
 	}
 	if err := s.truncate(seq); err != nil {
