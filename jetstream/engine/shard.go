@@ -507,6 +507,10 @@ func (s *Shard) wantAll() {
 	}
 	for _, st := range s.list {
 		want(&st.asset)
+		if st.unfiled != nil { // the last catalog waits for the folder, perhaps only after this shard has ended
+			st.unfiled.due = true
+			s.enqueue(&st.asset)
+		}
 	}
 	for c := range byID(s.consumers) {
 		c.commit()
