@@ -119,3 +119,14 @@ func TestTornUpdateLeavesNoHiddenLimit(t *testing.T) {
 		c.require(info.State.Msgs == 2 || info.Config.MaxMsgs == 1, "the stream has %d of 2 messages with max_msgs %d", info.State.Msgs, info.Config.MaxMsgs)
 	})
 }
+
+// These faults need an order of events that no script controls. A change of the server's steps gives the seeds other runs.
+func TestSeedsThatFoundFaults(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a batch get goes on after the log has dropped a part": 1397,
+		"a key gets a new value while a get reads the old one": 1891,
+		"a shard ends before the catalog asks for its folders": 2836,
+	} {
+		t.Run(name, func(t *testing.T) { check(t, Options{Seed: seed, Servers: 1}) })
+	}
+}

@@ -24,6 +24,8 @@ type directGet struct {
 	stream    *Stream
 	epoch     Epoch         // in which the get began
 	out       *output.Queue // of that epoch
+	gaps      uint64        // of out, when the get began
+	request   *api.MsgGetRequest
 	get       *stream.Get
 	to        []byte
 	loop      int
@@ -34,7 +36,7 @@ type directGet struct {
 // serveDirect starts a direct get.
 func (st *Stream) serveDirect(i *Item) {
 	subject, reply, header, body := i.Parts()
-	d := &directGet{stream: st, epoch: st.epoch, out: st.out, to: bytes.Clone(reply), loop: int(i.Loop)}
+	d := &directGet{stream: st, epoch: st.epoch, out: st.out, gaps: st.out.Gaps(), to: bytes.Clone(reply), loop: int(i.Loop)}
 	d.witnessed = st.grouped && st.Linearizable() && st.guard.Witnessed(header, i.Own)
 	if call.LevelTooHigh(header) {
 		d.send([]byte(api.StatusRequiredAPILevel), nil)
@@ -42,6 +44,7 @@ func (st *Stream) serveDirect(i *Item) {
 	}
 	r, status := parseDirect(subject, body)
 	if status == "" {
+		d.request = r
 		d.get, status = st.finder.Direct(r, st.shard.config.Env.MaxPending)
 	}
 	if status != "" {
@@ -86,6 +89,10 @@ func parseDirect(subject, body []byte) (*api.MsgGetRequest, string) {
 // next sends the next messages.
 func (d *directGet) next() {
 	for d.epoch == d.stream.epoch {
+		if d.interrupted() {
+			d.send([]byte(statusUnreadable), nil)
+			return
+		}
 		found, more := d.stream.finder.Next(d.get, d.found[:0])
 		for i := range found {
 			if !found[i].View.Hot() {
@@ -112,6 +119,25 @@ func (d *directGet) next() {
 	}
 }
 
+// interrupted reports whether a part of a batch may have been dropped. The client must not take these messages for removed.
+func (d *directGet) interrupted() bool { return d.get.Batch && d.out.Gaps() != d.gaps }
+
+// findSuccessor repeats a single get whose message was removed during the read. A key may have got a new value meanwhile.
+func (d *directGet) findSuccessor(removed store.Seq) {
+	st := d.stream
+	get, status := st.finder.Direct(d.request, st.shard.config.Env.MaxPending)
+	if status != "" {
+		d.send([]byte(status), nil)
+		return
+	}
+	found, _ := st.finder.Next(get, d.found[:0])
+	if len(found) == 0 || found[0].View.Seq() <= removed {
+		d.finish(false)
+		return
+	}
+	d.read(found, false)
+}
+
 // later leaves the next messages until other gets have had their turn.
 func (d *directGet) later() {
 	g := &d.stream.shard.gets
@@ -128,8 +154,12 @@ func (d *directGet) read(found []stream.Found, more bool) {
 		views[i] = found[i].View
 	}
 	d.stream.ReadForGet(views, func(msgs []store.Message, err error) {
-		if err != nil {
+		if err != nil || d.interrupted() {
 			d.send([]byte(statusUnreadable), nil)
+			return
+		}
+		if !d.get.Batch && msgs[0].Seq == 0 && d.epoch == d.stream.epoch && d.stream.stores() {
+			d.findSuccessor(views[0].Seq())
 			return
 		}
 		sent := false

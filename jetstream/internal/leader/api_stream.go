@@ -93,10 +93,20 @@ func GetMessage(s *Stream, c *call.Call) {
 		s.listLetters(c, r)
 		return
 	}
+	s.getMessage(c, 0)
+}
+
+// getMessage answers with a message above the sequence removed. If the message is removed while it is read, its subject may have
+// a newer one.
+func (s *Stream) getMessage(c *call.Call, removed store.Seq) {
 	r := c.Request.(*api.MsgGetRequest)
 	v, err := s.rules.Find(r)
 	if err != nil {
 		c.Fail(err)
+		return
+	}
+	if v.Seq() <= removed {
+		c.Fail(api.ErrNoMessageFound.Err())
 		return
 	}
 	var m store.Message
@@ -108,8 +118,10 @@ func GetMessage(s *Stream, c *call.Call) {
 		switch {
 		case err != nil:
 			c.Fail(api.ErrStreamGeneral.With("the message cannot be read from disk"))
-		case msgs[0].Seq == 0:
+		case msgs[0].Seq == 0 && s.gone:
 			c.Fail(api.ErrNoMessageFound.Err())
+		case msgs[0].Seq == 0:
+			s.getMessage(c, v.Seq())
 		default:
 			answerMessage(c, &msgs[0], r.NoHeaders)
 		}

@@ -45,7 +45,8 @@ type Lane struct {
 	closed  bool
 	dropped []Waiter // of the batches that Close has dropped
 	failed  bool
-	sealed  Mark // if failed: the log's mark at the end of the last turn
+	sealed  Mark   // if failed: the log's mark at the end of the last turn
+	gaps    uint64 // counts the batches that were dropped because the log has failed
 }
 
 // NewLane returns a lane for the output that waits for log.
@@ -78,6 +79,7 @@ func (l *Lane) Fail() {
 			return false
 		}
 		l.bytes -= b.bytes
+		l.gaps++
 		return true
 	})
 }
@@ -103,7 +105,10 @@ func (l *Lane) seal() {
 	b, mark, before := l.open, l.log.Mark(), l.sealed
 	l.open, l.sealed = nil, mark
 	switch {
-	case b == nil, l.closed, l.failed && b.wholeTurn && mark != before:
+	case b == nil, l.closed:
+		return
+	case l.failed && b.wholeTurn && mark != before:
+		l.gaps++
 		return
 	case l.failed:
 		b.need = 0

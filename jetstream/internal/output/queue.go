@@ -60,6 +60,15 @@ func (q *Queue) Safe() bool {
 	return l == nil || l.log.Mark() == l.log.Safe() && !l.closed
 }
 
+// Gaps returns a number that grows when a failed log drops output. Later output still leaves, so an answer of many messages
+// must end then.
+func (q *Queue) Gaps() uint64 {
+	if q.lane == nil {
+		return 0
+	}
+	return q.lane.gaps
+}
+
 // batch returns the batch for output that waits for the whole turn.
 func (q *Queue) batch() *batch {
 	if q.lane == nil {

@@ -162,4 +162,7 @@ func TestFailedLane(t *testing.T) {
 	q.Add(0, to("changed"))
 	c.set.Seal()
 	c.expect("refusal get")
+	if gaps := q.Gaps(); gaps != 2 {
+		t.Errorf("%d gaps, want 2", gaps)
+	}
 }
