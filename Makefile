@@ -109,13 +109,13 @@ except = $$($(GO) list -e ./... | grep -vxF $(1:%=-e peregrine/%))
 
 # Many tests use one processor, or wait for servers. The compiler, vet and staticcheck use the idle time.
 .PHONY: test
-test: format ## formatting, vet and a build for all platforms, staticcheck and all tests of all modules
-	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) programs crossvet lint platforms' '$(SUBMAKE) suites'
+test: format ## formatting, vet for all platforms, staticcheck and all tests of all modules
+	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) programs crossvet lint' '$(SUBMAKE) suites'
 
 # The simulations have virtual time, so other work does not disturb them. The programs that conformance/ starts are compiled
 # before its tests, because a compiler would starve their servers.
 .PHONY: suites
-suites: ## all tests of all modules, without formatting, vet, staticcheck and other platforms
+suites: ## all tests of all modules, without formatting, vet and staticcheck
 	tools/beside 0 '$(SUBMAKE) browser mosquitto' '$(TEST) $(call except,$(SIM) raft)'
 	tools/beside 5 '$(TEST) -tags invariants ./$(SIM) ./raft $(TAGGED)' 'cd benchmarks && $(TEST) -count=1 ./...'
 	$(SUBMAKE) programs
@@ -181,7 +181,8 @@ crossvet: ## the checks of go vet in all modules, and in the root module also fo
 	"$$crossvet" -platforms $$here -tags invariants $(TAGGED); \
 	for module in $(MODULES) tools; do ( cd $$module && "$$crossvet" -platforms $$here -tags platforms ./... ); done
 
-# The programs are thrown away, so the compiler skips its optimiser and the debug information.
+# The programs are thrown away, so the compiler skips its optimiser and the debug information. With empty caches, the builds
+# still take more than five minutes of two cores, which `make test` does not have.
 .PHONY: platforms
 platforms: ## build the program for Windows, macOS, FreeBSD and ARM
 	@for platform in $(PLATFORMS); do \
@@ -252,7 +253,7 @@ release-check: ## all that make test has no time for, with a line for each check
 	@tools/release-check $(BIN)/release-check $(CHECKS)
 
 .PHONY: check
-check: test lint-nfpm race invariants ## what review runs
+check: test platforms lint-nfpm race invariants ## what review runs
 
 .PHONY: reference
 reference: ## build bin/nats-server, the version that the tests compare with
