@@ -46,7 +46,7 @@ type Lane struct {
 	dropped []Waiter // of the batches that Close has dropped
 	failed  bool
 	sealed  Mark   // if failed: the log's mark at the end of the last turn
-	gaps    uint64 // counts the batches that were dropped because the log has failed
+	gaps    uint64 // counts the drops of output because the log has failed
 }
 
 // NewLane returns a lane for the output that waits for log.
@@ -74,14 +74,14 @@ func (l *Lane) Needed() Mark { return l.needed }
 func (l *Lane) Fail() {
 	l.failed, l.sealed = true, l.log.Mark()
 	l.activate()
-	l.held = slices.DeleteFunc(l.held, func(b *batch) bool {
-		if b.need <= l.log.Safe() {
-			return false
-		}
+	first := slices.IndexFunc(l.held, func(b *batch) bool { return b.need > l.log.Safe() })
+	if first < 0 {
+		return
+	}
+	for _, b := range l.held[first:] { // a later batch may have the rest of an answer
 		l.bytes -= b.bytes
-		l.gaps++
-		return true
-	})
+	}
+	l.held, l.gaps = slices.Delete(l.held, first, len(l.held)), l.gaps+1
 }
 
 func (l *Lane) openBatch() *batch {

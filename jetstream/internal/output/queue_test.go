@@ -166,3 +166,18 @@ func TestFailedLane(t *testing.T) {
 		t.Errorf("%d gaps, want 2", gaps)
 	}
 }
+
+// The two messages could be parts of one answer.
+func TestFailedLaneDropsTheOutputBehindAGap(t *testing.T) {
+	c := newTestCore(t)
+	q := c.set.Queue(c.set.Local())
+	c.local.mark++
+	q.Add(0, to("first"))
+	c.set.Seal()
+	q.AddAfter(0, 0, to("second"))
+	c.set.Seal()
+	c.set.Local().Fail()
+	q.Add(0, to("refusal"))
+	c.set.Seal()
+	c.expect("refusal")
+}
