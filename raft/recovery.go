@@ -59,6 +59,14 @@ func (rec *Recovery) Record(record []byte) {
 	}
 }
 
+// Replaces reports whether Record would ignore a record, because the checkpoint replaces it. The head that Log.Append has
+// got is enough for both.
+func (rec *Recovery) Replaces(head []byte) bool {
+	r := reader{rest: head}
+	r.number()
+	return r.counter() <= rec.serial && !r.bad && !rec.gaps.passed
+}
+
 // Damage reports a damaged range of the log at this place between the records. The caller leaves out ranges that end
 // before the checkpoint's position. The replica has lost state unless a later record proves that none of its own
 // records was in the range.

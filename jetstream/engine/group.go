@@ -51,6 +51,7 @@ type Group struct {
 
 	leadership
 	checkpoints
+	direct directEntries
 
 	// Reloads.
 	reloadTo  raft.Index // the index that raft has named
@@ -177,8 +178,9 @@ func (s *Shard) createGroup(spec GroupSpec, meta []byte, o StreamOptions) (*Grou
 
 // newGroup returns a group without content.
 func (s *Shard) newGroup(id ID, spec GroupSpec, meta []byte, o StreamOptions) *Group {
+	direct := directEntries{least: o.DirectBytes}
 	o.DirectBytes = -1 // an entry has to carry its messages
-	g := &Group{stream: s.newStream(id, meta, o), spec: spec, options: o, first: meta, app: unserved{}}
+	g := &Group{stream: s.newStream(id, meta, o), spec: spec, options: o, first: meta, app: unserved{}, direct: direct}
 	g.stream.group = g
 	return g
 }

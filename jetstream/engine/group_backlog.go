@@ -8,6 +8,7 @@ package engine
 //	uncommitted entries    from uncommittedMax on, and as much more for each commitTime that a commit takes at best
 //	unwritten chunks       from unwrittenMax on, while a job runs
 //
+// The first two limits are twice as high for short entries, which need two syncs and have fewer copies.
 // Smaller messages are limited by the processor, so a pause would be lost time. Larger ones need the deep queues to overlap.
 const (
 	middleLeast, middleMost = 8 << 10, 64 << 10 // mean size of the stream's messages
@@ -68,8 +69,11 @@ func (g *Group) exceedsBacklog() bool {
 	if len(st.consumers) > 0 {
 		most += st.cache
 	}
-	b := &g.backlog
-	return len(g.open) >= burstBytes || int64(b.uncommitted/uncommittedMax) > b.quickest/commitTime || st.busy && st.Messages.Footprint().Recent > most
+	b, scale := &g.backlog, 1
+	if g.direct.flood > 0 {
+		scale = 2
+	}
+	return len(g.open) >= scale*burstBytes || int64(b.uncommitted/(scale*uncommittedMax)) > b.quickest/commitTime || st.busy && st.Messages.Footprint().Recent > most
 }
 
 // watchBacklog ends the wait of the application.

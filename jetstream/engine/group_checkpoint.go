@@ -189,7 +189,7 @@ func (m *groupMachine) Checkpoint(c raft.Checkpoint) {
 // the records before the result.
 func (c *groupContent) End() uint64 {
 	g, st := c.group, c.group.stream
-	st.begun = st.marked
+	st.begun, g.direct.bytes = st.marked, 0
 	if c.live && !g.installing() {
 		g.next = g.capture()
 	}

@@ -39,6 +39,7 @@ type groupContent struct {
 	misread  bool // err is an error of the messages
 	reach    Reach
 	copies   map[store.Seq][]byte // during the opening of the messages, see refetch
+	restored []byte               // scratch for recoverShort
 }
 
 // appliedEntry describes the last entry that was applied.
@@ -80,7 +81,7 @@ func (g *Group) install(c *groupContent) {
 			old.messages.Close()
 		}
 	}
-	g.content, c.live = c, true
+	g.content, c.live, c.restored = c, true, nil
 	st.Messages, st.meta = c.messages, c.meta
 	st.Messages.LimitBlocks(s.engine.blockMax())
 	for _, consumer := range c.consumers {
@@ -246,6 +247,13 @@ func (g *Group) Values(visit func(name string, value []byte)) {
 // Tell adds bytes to the changes of this step that only the applications of followers get, in
 // Change.Told. A replica that restarts, reloads or gets a snapshot may miss them. data is borrowed.
 func (g *Group) Tell(data []byte) { g.content.capture(0, recordTold, nil, data) }
+
+// TellLate is Tell for data that a follower needs only when it becomes the leader. It causes no frame that tells the commit.
+func (g *Group) TellLate(data []byte) {
+	notable := g.notable
+	g.Tell(data)
+	g.notable = notable
+}
 
 // apply replays a committed entry. After an error, see groupContent.err, it does nothing.
 func (c *groupContent) apply(e raft.Entry) { c.applyPaced(e, nil) }

@@ -18,7 +18,9 @@ import (
 
 // G3, G4: after a power cut in any call of the file system, a replica has the content of one committed
 // entry, and all entries that it has confirmed. The node leads, reloads and takes a snapshot.
-func TestGroupCrashAtEveryCall(t *testing.T) {
+func TestGroupCrashAtEveryCall(t *testing.T) { groupCrashAtEveryCall(t, func(*cluster) {}) }
+
+func groupCrashAtEveryCall(t *testing.T, change func(*cluster)) {
 	seeds.Each(t, 2, func(t *testing.T, seed uint64) {
 		crashes, armed := 0, false
 		var c *cluster
@@ -34,8 +36,11 @@ func TestGroupCrashAtEveryCall(t *testing.T) {
 				return fault
 			}
 		}
-		c = newCluster(t, seed, func(c *cluster) { forgetful(c); c.hook = hook })
+		c = newCluster(t, seed, func(c *cluster) { forgetful(c); c.hook = hook; change(c) })
 		c.create(1)
+		if c.direct {
+			c.run(folderTime)
+		}
 		armed = true
 		m := c.commit(1, c.anything)
 		if m.n.id != 2 {

@@ -40,8 +40,9 @@ var errGrowthSlow = errors.New("engine: the checkpoint of the stream takes too l
 //
 // The application must pass the messages of the group to this shard until the next opening.
 func (s *Shard) GrowGroup(st *StreamAsset, spec GroupSpec, o StreamOptions, done func(*Group, error)) {
+	direct := directEntries{least: o.DirectBytes}
 	o.DirectBytes = -1
-	g := &Group{stream: st, spec: spec, options: o, app: unserved{}}
+	g := &Group{stream: st, spec: spec, options: o, app: unserved{}, direct: direct}
 	st.growth = &growth{asset: &st.asset, group: g, done: done}
 	s.groups.growths = append(s.groups.growths, st.growth)
 	s.timers.set(st, 0)

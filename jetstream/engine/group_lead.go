@@ -47,7 +47,8 @@ func (g *Group) Safe() Mark { return g.safe }
 // must not be called in the middle of such work. Errors: raft.ErrNotLeader; raft.ErrBusy, after
 // which GroupApp.Proceed or GroupApp.Follow is called.
 func (g *Group) MayWrite() error {
-	if g.deferred { // a series of long calls must not keep the records back
+	// A series of long calls must not keep the records back.
+	if g.deferred || len(g.open) >= directOpenMax && g.mayShorten() {
 		g.propose()
 	}
 	if !g.Leads() || !g.content.live {

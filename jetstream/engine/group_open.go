@@ -86,6 +86,8 @@ func (p *opening) replayGroupTail(g *Group) {
 func (g *Group) replay(kind commitlog.Kind, data []byte) {
 	switch c := g.content; {
 	case c.err != nil:
+	case kind == kindRaftShort:
+		g.replayShort(data)
 	case kind != kindRaft && kind != kindRaftErase:
 		c.err = fmt.Errorf("%w: a log record of kind %d", ErrVersion, kind)
 	default:

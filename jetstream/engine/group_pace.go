@@ -51,6 +51,8 @@ func (g *Group) mayLinger() bool {
 
 // proposePiece proposes one entry of a series.
 func (g *Group) proposePiece(piece []byte, lazy bool) (raft.Index, error) {
+	g.direct.proposing = true
+	defer func() { g.direct.proposing = false }()
 	if !lazy {
 		return g.raft.Propose(piece)
 	}

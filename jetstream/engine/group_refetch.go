@@ -164,7 +164,7 @@ func (j *reloadJob) readSurviving() {
 		return
 	}
 	rec := c.newRecovery(raftState)
-	_ = j.journal.read(j.group.stream.shard.engine, j.synced, rec, true) // it leaves unreadable records out
+	_ = j.journal.read(c, j.synced, rec, true) // it leaves unreadable records out
 	_ = rec.Finish()
 	c.salvage(rec)
 	c.reach.Index, c.reach.Term = rec.Applied()

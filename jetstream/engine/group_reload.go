@@ -15,6 +15,7 @@ import (
 const (
 	kindRaft      = commitlog.Kind(64)
 	kindRaftErase = commitlog.Kind(65) // an entry with an erasure
+	kindRaftShort = commitlog.Kind(66) // an entry that refers to its messages, see group_direct.go
 )
 
 // journal finds the records of a group since its checkpoint, oldest first. A reload reads only these,
@@ -25,11 +26,14 @@ type journal struct {
 	positions []commitlog.Position
 }
 
-type heldRecord struct{ head, body []byte }
+type heldRecord struct {
+	kind       commitlog.Kind
+	head, body []byte
+}
 
-func (j *journal) hold(head, body []byte) {
+func (j *journal) hold(kind commitlog.Kind, head, body []byte) {
 	const overhead = 64
-	j.held = append(j.held, heldRecord{slices.Clone(head), body})
+	j.held = append(j.held, heldRecord{kind, slices.Clone(head), body})
 	j.heldBytes += overhead + len(head) + len(body)
 }
 
@@ -39,14 +43,25 @@ func (j *journal) dropBefore(position commitlog.Position) {
 	*j = journal{positions: append([]commitlog.Position(nil), j.positions[n:]...)}
 }
 
-// read passes the records before a position to rec. With tolerant, it leaves unreadable ones out. Any goroutine may call
-// it on a copy of the journal.
-func (j journal) read(e *Engine, before commitlog.Position, rec *raft.Recovery, tolerant bool) error {
+// read passes the records before a position to rec, which builds c. With tolerant, it leaves unreadable ones out. Any
+// goroutine may call it on a copy of the journal.
+func (j journal) read(c *groupContent, before commitlog.Position, rec *raft.Recovery, tolerant bool) error {
+	take := func(kind commitlog.Kind, record []byte) (err error) {
+		if kind == kindRaftShort {
+			_, err = c.recoverShort(rec, record)
+		} else {
+			rec.Record(record)
+		}
+		return err
+	}
 	var whole []byte
 	for _, r := range j.held {
 		whole = append(append(whole[:0], r.head...), r.body...)
-		rec.Record(whole)
+		if err := take(r.kind, whole); err != nil && !tolerant {
+			return err
+		}
 	}
+	e := c.group.stream.shard.engine
 	reader, opener := e.log.NewReader(), recordOpener{ring: e.ring}
 	n, _ := slices.BinarySearch(j.positions, before)
 	for _, p := range j.positions[:n] {
@@ -55,8 +70,9 @@ func (j journal) read(e *Engine, before commitlog.Position, rec *raft.Recovery, 
 			r.Data, err = opener.open(r.Owner, r.Kind&^kindSealed, r.Data)
 		}
 		if err == nil {
-			rec.Record(r.Data)
-		} else if !tolerant {
+			err = take(r.Kind, r.Data)
+		}
+		if err != nil && !tolerant {
 			return err
 		}
 	}
@@ -70,7 +86,7 @@ func (l *groupLog) Append(head, body []byte) raft.Mark {
 	g := (*Group)(l)
 	st, s := g.stream, g.stream.shard
 	if st.owner == nil {
-		g.journal.hold(head, body)
+		g.journal.hold(kindRaft, head, body)
 		if !g.wanted && g.journal.heldBytes > g.heldMax() {
 			g.wantCheckpoint()
 		}
@@ -80,7 +96,9 @@ func (l *groupLog) Append(head, body []byte) raft.Mark {
 	if hasFlag(body, entryErases) {
 		kind = kindRaftErase
 	}
-	s.add(st.owner, kind, head, body)
+	if !g.logShort(head, body) {
+		s.add(st.owner, kind, head, body)
+	}
 	st.marked, s.groups.marked = s.mark, s.mark
 	s.countRecord(len(head) + len(body))
 	if s.failed == nil {
@@ -126,7 +144,7 @@ func (m *groupMachine) Reload(upTo raft.Index) {
 // startReload gives the reload to a worker, as soon as the old store is left alone.
 func (g *Group) startReload() {
 	st, s := g.stream, g.stream.shard
-	if st.busy || st.paused() {
+	if st.busy || st.paused() || g.awaitsShortEntries() {
 		g.touch()
 		return
 	}
@@ -177,7 +195,7 @@ func (j *reloadJob) run() {
 	}
 	if j.err == nil {
 		j.recovery = raft.NewReload(raftState, j.upTo, j.content.apply)
-		j.err = j.journal.read(j.group.stream.shard.engine, j.synced, j.recovery, false)
+		j.err = j.journal.read(j.content, j.synced, j.recovery, false)
 	}
 	if j.err == nil {
 		_ = j.recovery.Finish() // Reloaded reports its error

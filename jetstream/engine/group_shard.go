@@ -248,7 +248,7 @@ func (g *Group) due() bool {
 	case g.err != nil || st.paused():
 		return false
 	case g.reloading():
-		return g.state == reloadDue && !st.busy && !st.shard.closing
+		return g.state == reloadDue && !st.busy && !st.shard.closing && !g.awaitsShortEntries()
 	}
 	return g.open != nil || g.backlog.waits && !g.exceedsBacklog() || g.role == roleAhead && !g.raft.Ahead() || g.stalled && !g.suspended() ||
 		(g.wanted || len(g.snapshots) > 0) && g.mayCapture() || g.snapshotInstall != nil && g.snapshotInstall.due()

@@ -212,7 +212,9 @@ func TestJoiningReplicaGetsEverything(t *testing.T) {
 
 // One fault after another, on three groups. The members compare themselves with the history of their
 // group after each entry, promotion, reload, snapshot and opening.
-func TestGroupsUnderFaults(t *testing.T) {
+func TestGroupsUnderFaults(t *testing.T) { groupsUnderFaults(t, func(*cluster) {}) }
+
+func groupsUnderFaults(t *testing.T, change func(*cluster)) {
 	seeds.Each(t, groupSeeds(), func(t *testing.T, seed uint64) {
 		c := newCluster(t, seed, func(c *cluster) {
 			c.windowBytes = []int{0, 1, 20_000}[seed%3]
@@ -220,6 +222,7 @@ func TestGroupsUnderFaults(t *testing.T) {
 			if seed%4 == 1 {
 				encrypted(c)
 			}
+			change(c)
 		})
 		const groups = 3
 		for id := range raft.GroupID(groups) {

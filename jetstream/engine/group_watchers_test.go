@@ -45,3 +45,27 @@ func TestOnlyEntriesOfOneWatcherAreAppliedLate(t *testing.T) {
 	expect(0, func(g *Group) { create(g) })
 	expect(0, c.publish(1, 10))
 }
+
+func TestLateNoteNeedsNoFrameForItsCommit(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) { c.unread = true })
+	c.create(1)
+	leader := c.commit(1, c.publish(1, 10))
+	for _, late := range []bool{true, false} {
+		c.run(time.Second)
+		follower := c.follower(1)
+		follower.told = nil
+		leader.write(func(g *Group) {
+			if c.publish(1, 10)(g); late {
+				g.TellLate([]byte("note"))
+			} else {
+				g.Tell([]byte("note"))
+			}
+		})
+		if c.run(0); leader.g.Safe() != leader.g.Mark() || (len(follower.told) == 0) != late {
+			t.Errorf("late: %v; %d of %d records are safe, and a follower has %q", late, leader.g.Safe(), leader.g.Mark(), follower.told)
+		}
+		if c.run(time.Second); len(follower.told) != 1 {
+			t.Errorf("late: %v; in the end a follower has %q", late, follower.told)
+		}
+	}
+}

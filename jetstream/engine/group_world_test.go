@@ -31,6 +31,8 @@ type cluster struct {
 	hook        func(*node) vfs.Hook
 	windowBytes int
 	disk        func(*node) vfs.FS // instead of node.disk
+	direct      bool               // the replicas may log short entries
+	unread      bool               // followers serve no messages
 
 	transfers  []*transfer
 	pieceBytes int
@@ -70,7 +72,9 @@ type member struct {
 	awaited   Mark // tests that leave it at 0 let all entries of consumers linger
 }
 
-func (m *member) Awaited() Mark { return m.awaited }
+func (m *member) Awaited() Mark           { return m.awaited }
+func (m *member) WritesDirectly() bool    { return m.n.c.direct }
+func (m *member) ReadsOnlyAtLeader() bool { return m.n.c.unread }
 
 // heldAnswer stands for the acknowledgement of the changes up to a mark.
 type heldAnswer struct {
@@ -84,6 +88,7 @@ type history struct {
 	proposed map[raft.Index][]string
 	chosen   map[raft.Index]string // a follower has applied it, or a leader has acknowledged it
 	acked    raft.Index
+	ackedIn  raft.Term // the newest term with an acknowledgement
 }
 
 func newCluster(t testing.TB, seed uint64, change func(*cluster)) *cluster {
@@ -119,6 +124,11 @@ func (n *node) open() {
 	o.Log.Identity = uint64(n.id)
 	e, report, err := Open(fsys, o)
 	must(c.t, err)
+	for _, r := range report.Stores {
+		if c.direct && len(r.Quarantined) > 0 {
+			c.t.Fatalf("node %d does not know %v", n.id, r.Quarantined)
+		}
+	}
 	n.start++
 	r, err := raft.NewShard(raft.Options{Identity: raft.Identity{Server: n.id, Start: n.start, Run: n.start}, Transport: n, WindowBytes: c.windowBytes, Seed: c.r.Uint64()})
 	must(c.t, err)
@@ -415,8 +425,9 @@ func (m *member) verify(after string) {
 	}
 }
 
-func (m *member) Lead(raft.Term) {
-	if h := m.history(); h != nil && m.g.Raft().Tip() < h.acked {
+// A leader that is cut off may lead again in its old term after a reload. It commits nothing then.
+func (m *member) Lead(term raft.Term) {
+	if h := m.history(); h != nil && term >= h.ackedIn && m.g.Raft().Tip() < h.acked {
 		m.n.c.t.Fatalf("node %d leads at entry %d, but %d was acknowledged", m.n.id, m.g.Raft().Tip(), h.acked)
 	}
 	m.verify("its promotion")
@@ -427,6 +438,7 @@ func (m *member) Release(safe Mark, confirmed raft.Round) {
 	for ; len(m.held) > 0 && m.held[0].mark <= safe; m.held = m.held[1:] {
 		m.choose(m.held[0].index, m.held[0].dump)
 		m.history().acked = max(m.history().acked, m.held[0].index)
+		m.history().ackedIn = max(m.history().ackedIn, m.g.term)
 	}
 }
 

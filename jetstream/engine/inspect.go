@@ -112,6 +112,8 @@ func (in *Inspection) Describe(r commitlog.Record) string {
 		return "catalog: not valid"
 	case r.Owner != catalogOwner && (kind == kindRaft || kind == kindRaftErase):
 		return fmt.Sprintf("raft: vote or entry, %d bytes", len(data))
+	case r.Owner != catalogOwner && kind == kindRaftShort:
+		return fmt.Sprintf("raft: entry whose messages are in their blocks, %d bytes", len(data))
 	case r.Owner == catalogOwner:
 		return fmt.Sprintf("catalog: change %d, %x", kind, data[:min(len(data), 16)])
 	}

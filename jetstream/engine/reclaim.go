@@ -75,7 +75,11 @@ func (s *Shard) garbageMax(st *StreamAsset) int64 {
 	case e.room.pressed.Load():
 		return min(e.room.bytes.Load()/128, 16<<20) + 1
 	}
-	return min(max(st.space.usage.Live/16, 16<<20), e.room.bytes.Load()/32+1)
+	least := int64(16 << 20)
+	if g := st.group; g != nil && g.direct.flood > 0 { // the checkpoint has the entries under way, in two copies
+		least = directCheckpoint / 2
+	}
+	return min(max(st.space.usage.Live/16, least), e.room.bytes.Load()/32+1)
 }
 
 // waste returns the bytes that a stream holds beyond the allowed part of dead ones.

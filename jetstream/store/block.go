@@ -57,6 +57,7 @@ type chunk struct {
 	mem   []byte // the records; nil: must be read from disk
 	place place  // position on disk; zero if it is not written
 	done  bool   // accepts no more records
+	taken bool   // a job writes it
 	told  bool   // known from the log since the opening, and in no checkpoint yet
 
 	popular bool  // in memory because of Keep
@@ -270,6 +271,11 @@ func (b *block) push(offset, word, back uint32) {
 // larger gap a new block begins.
 const gapMax = 1024
 
+// takes reports whether the last block may get seq, whatever its size.
+func (b *block) takes(seq Seq) bool {
+	return !b.sealed && b.ix != nil && seq-b.next() <= gapMax && b.slots < slotsMax-gapMax
+}
+
 // roomFor returns the block to which seq will be appended.
 func (s *Messages) roomFor(seq Seq, size int) *block {
 	limit := s.options.BlockBytes
@@ -279,8 +285,7 @@ func (s *Messages) roomFor(seq Seq, size int) *block {
 	limit = s.blockBytes(limit)
 	if n := len(s.blocks); n > 0 {
 		b := s.blocks[n-1]
-		if !b.sealed && b.ix != nil && (b.end == 0 || int(b.end)+size <= limit) && seq-b.next() <= gapMax &&
-			b.slots < slotsMax-gapMax {
+		if b.takes(seq) && (b.end == 0 || int(b.end)+size <= limit || s.expects(b)) {
 			return b
 		}
 		s.seal(b)

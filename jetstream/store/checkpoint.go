@@ -22,6 +22,7 @@ type checkpoint struct {
 	sizes    []uint32 // sizes of their chunks
 	garbage  int      // number of files that it no longer needs
 	freed    int64    // their size
+	direct   *Direct  // the log must write it first, because it could bring a removed file back; nil: none
 	partial  bool     // the file of a partial state goes, too
 }
 
@@ -35,6 +36,7 @@ func (s *Messages) checkpointJob() *Job {
 		s.garbage = append(slices.DeleteFunc(s.garbage, func(g garbage) bool { return slices.Contains(pinned, g) }), pinned...)
 		c.garbage, c.freed = c.garbage-len(pinned), c.freed-bytes
 	}
+	c.direct = s.newestOfEntries()
 	if s.options.Log != nil {
 		c.position = s.options.Log.End()
 	}

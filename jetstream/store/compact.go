@@ -24,7 +24,7 @@ func (s *Messages) wasteful() []*block {
 		if forced && !b.sealed {
 			s.seal(b)
 		}
-		if b.bad || s.awaitsPatch(b) || s.blockPending(b) || !b.sealed || (!forced && !worth(b, i == 0) && (b.live == 0 || !s.thin(b))) || b.end == 0 {
+		if b.bad || s.awaitsPatch(b) || s.blockPending(b) || !b.sealed || (!forced && !s.worth(b, i == 0) && (b.live == 0 || !s.thin(b))) || b.end == 0 {
 			continue
 		}
 		if b.settled() {
@@ -50,10 +50,10 @@ func (b *block) settled() bool {
 }
 
 // worth reports whether rewriting a block would save enough space. The oldest
-// block will probably be removed as a whole soon.
-func worth(b *block, oldest bool) bool {
+// block will probably be removed as a whole soon, above all if it has lost only its oldest messages.
+func (s *Messages) worth(b *block, oldest bool) bool {
 	if oldest {
-		return b.live > 0 && b.bytes < int(b.end)/8
+		return b.live > 0 && b.bytes < int(b.end)/8 && s.first+Seq(b.live) != b.next()
 	}
 	return b.live > 0 && b.bytes < int(b.end)/2
 }

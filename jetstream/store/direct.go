@@ -32,7 +32,7 @@ type SelectiveLog interface {
 	Runs() *atomic.Int32
 }
 
-// A Direct is a chunk with one large message, or a sharedChunk. It is written to its block's file
+// A Direct is a chunk with one large message, a sharedChunk or an entryChunk. It is written to its block's file
 // when the log writes the record that refers to it.
 //
 //	append ─▶ chunk with its place ─▶ log: Write, Sync, the record ─▶ done
@@ -40,11 +40,14 @@ type SelectiveLog interface {
 // Until then, the chunk stays in memory and its place is not read.
 type Direct struct {
 	file *directFile
-	buf  []byte     // the complete chunk
+	buf  []byte     // the complete chunk; with pieces, only its head
 	run  *directRun // holds buf; nil: buf is on the heap
 	off  int64
 	next atomic.Pointer[Direct] // the chunk right behind this one in the file, or nil
 	done atomic.Bool            // the chunk is on disk
+
+	pieces [][]byte // the records of an entryChunk; they are borrowed
+	room   int      // size of such a chunk in the file
 
 	// Owned by the caller of the methods.
 	written bool // the next Sync of the file covers the chunk, or an earlier one has
@@ -100,9 +103,9 @@ func (d *Direct) writeRun() (err error) {
 	default:
 		p := writePages(0)
 		defer spareWrites.Put(p)
-		n := copy(p.Bytes(), d.buf)
-		for next := d.next.Load(); next != nil && next.run == nil && n+len(next.buf) <= writeBytes; next = next.next.Load() {
-			n += copy(p.Bytes()[n:], next.buf)
+		n := d.copyTo(p.Bytes())
+		for next := d.next.Load(); next != nil && next.run == nil && n+max(len(next.buf), next.room) <= writeBytes; next = next.next.Load() {
+			n += next.copyTo(p.Bytes()[n:])
 			count++
 		}
 		_, err = f.file.WriteAt(p.Bytes()[:n], d.off)
@@ -112,6 +115,19 @@ func (d *Direct) writeRun() (err error) {
 		d = d.next.Swap(nil)
 	}
 	return err
+}
+
+// copyTo copies the complete chunk, and returns its size.
+func (d *Direct) copyTo(dst []byte) int {
+	n := copy(dst, d.buf)
+	if d.pieces == nil {
+		return n
+	}
+	for _, piece := range d.pieces {
+		n += copy(dst[n:], piece)
+	}
+	clear(dst[n:d.room])
+	return d.room
 }
 
 // writeLarge copies b to pages and writes them, which costs less than writing b from
@@ -145,7 +161,7 @@ func (d *Direct) Sync() error {
 	if d.run != nil {
 		d.run.release(d)
 	} else {
-		d.buf = nil
+		d.buf, d.pieces = nil, nil
 	}
 	return nil
 }
@@ -407,7 +423,7 @@ func (s *Messages) replayReference(r *reference) error {
 	}
 	b.size = max(b.size, r.place.off+r.place.room())
 	if r.within > 0 {
-		c := r.continued(b)
+		c := b.continued(r.place, r.within)
 		if c == nil { // the log has lost an earlier reference
 			return s.replayCopy(r)
 		}

@@ -55,7 +55,7 @@ func (s *Messages) Work() *Job {
 	var j *Job
 	switch {
 	case s.next != nil:
-		if s.options.Log == nil || s.options.Log.Committed() >= s.next.position {
+		if d := s.next.direct; (d == nil || d.done.Load()) && (s.options.Log == nil || s.options.Log.Committed() >= s.next.position) {
 			j = s.stateJob(s.next)
 		}
 	case s.want:
@@ -204,7 +204,7 @@ func (s *Messages) targetOf(b *block, sync bool) *target {
 		switch {
 		case c.place.written():
 		case c.done || i+1 < len(b.chunks):
-			c.done = true
+			c.done, c.taken = true, true
 			t.items = append(t.items, item{c: c, mem: c.mem, start: c.start})
 		default:
 			all = false

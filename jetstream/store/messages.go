@@ -44,6 +44,8 @@ type Messages struct {
 	directMin int // size from which records may be written directly
 	sharedMin int // size from which smaller ones may share a direct chunk
 
+	reserved *reservations // nil until a replica writes an entry directly
+
 	*disk // nil for a stream in memory
 }
 
@@ -152,6 +154,11 @@ func (s *Messages) blockFor(m *Message, size int, onDisk func()) *block {
 		b.fill(m.Seq)
 		onDisk()
 		return b
+	}
+	if s.hasReserved() {
+		if b := s.takeReserved(m.Seq, size); b != nil {
+			return b
+		}
 	}
 	b := s.roomFor(m.Seq, size)
 	b.fill(m.Seq)

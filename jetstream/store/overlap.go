@@ -22,6 +22,7 @@ type Overlap struct {
 // stream has no message that can be read, nothing is compared.
 func (s *Messages) Overlap() (o *Overlap, after Seq) {
 	defer s.restore(s.replayFor(Origin{}))
+	s.dropReserved()
 	o = &Overlap{stream: s, after: s.last, last: s.last}
 	seq, err := s.scanLast(Filter{}, s.last, s.first)
 	if err == nil {

@@ -132,6 +132,12 @@ func erased(b []byte, bind uint64) (Seq, bool) {
 	return Seq(little.Uint64(b[16:])), xxhash.Sum64(b[:end])^bind == little.Uint64(b[end:])
 }
 
+// recordSeq returns the sequence in a record's head.
+func recordSeq(b []byte) Seq { return Seq(little.Uint64(b[16:])) }
+
+// sumOf returns the sum at the end of a record.
+func sumOf(record []byte) uint64 { return little.Uint64(record[len(record)-recordSum:]) }
+
 // recordTime returns the timestamp in a record's head.
 func recordTime(b []byte) int64 { return int64(little.Uint64(b[24:])) }
 

@@ -202,7 +202,7 @@ func (s *Messages) tidy(b *block) {
 			s.squeeze(b)
 		}
 	}
-	if b.live > 0 || b.gone || (last && !b.sealed && b.end < 1<<16) {
+	if b.live > 0 || b.gone || (last && !b.sealed && (b.end < 1<<16 || s.expects(b))) {
 		return
 	}
 	i := s.blockOf(b.first)

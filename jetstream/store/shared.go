@@ -115,9 +115,9 @@ func (s *Messages) endShared() {
 	*o = sharedChunk{references: o.references[:0]}
 }
 
-// continued returns the last chunk of b if the record of r is the next one in that chunk, or nil.
-func (r *reference) continued(b *block) *chunk {
-	if n := len(b.chunks); n > 0 && b.chunks[n-1].place == r.place && b.chunks[n-1].size == r.within {
+// continued returns the last chunk of b if it has this place and ends at the offset within, or nil.
+func (b *block) continued(p place, within uint32) *chunk {
+	if n := len(b.chunks); n > 0 && b.chunks[n-1].place == p && b.chunks[n-1].size == within {
 		return b.chunks[n-1]
 	}
 	return nil

@@ -68,8 +68,9 @@ func (s *Messages) freeze(position uint64) *frozenState {
 		dst = binary.AppendUvarint(dst, v)
 	}
 	f := &frozenState{front: dst, deleted: s.deleted.Clone(), lost: s.lost.Clone(), wheel: s.wheel.Clone()}
-	dst = binary.AppendUvarint(nil, uint64(len(s.garbage)))
-	for _, g := range s.garbage {
+	unneeded := append(s.plannedFiles(), s.garbage...)
+	dst = binary.AppendUvarint(nil, uint64(len(unneeded)))
+	for _, g := range unneeded {
 		dst = binary.AppendUvarint(dst, uint64(len(g.name)))
 		dst = append(dst, g.name...)
 		dst = binary.AppendUvarint(dst, boolean(g.wipe)+2*boolean(g.evidence))

@@ -26,9 +26,11 @@ const (
 	LevelFences Level = 4
 	// LevelWatchers adds no frame and no record. The gets of a follower do not wait for entries that change only consumers.
 	LevelWatchers Level = 5
+	// LevelShortEntries adds the log records that refer to the messages of an entry. A clean stop leaves none to replay.
+	LevelShortEntries Level = 6
 
 	// LevelLatest is the level of this program.
-	LevelLatest = LevelWatchers
+	LevelLatest = LevelShortEntries
 )
 
 // Levels tells which frames and records a server may use now. The meta group writes it, and any goroutine may read it. A nil

@@ -33,6 +33,7 @@ type Options struct {
 	faults   []fault // if set, the run has only these
 	queues   bool    // the run has the workloads of load.Plan.Queues; otherwise every seventh seed has them
 	mqtt     bool    // the run has the clients of package mqtt instead of all others
+	direct   bool    // small messages and entries are written to their blocks at once
 	kept     bool    // only queues selects those workloads
 	remote   bool    // with changes: a second cluster joins
 	single   bool    // with changes and without loss: streams begin with one replica
@@ -65,6 +66,9 @@ func Run(o Options) Result {
 	}
 	if o.hasQueues() && settings.Servers == 1 || o.mqtt { // their checks need every promise
 		settings.SyncInterval = 0
+	}
+	if o.direct {
+		settings.WriteDirectly(virtual.Pick(s.Random("direct"), 1, 300, 2000))
 	}
 	if o.Adjust != nil {
 		o.Adjust(&settings)

@@ -26,6 +26,7 @@ var (
 	sizes      = flag.String("servers", "1", "size of the cluster; 1: no cluster. The seeds take the sizes of a list such as 3,3,5 in turn")
 	onlyQueues = flag.Bool("queues", false, "all seeds have order by key, dead letters and strong reads")
 	onlyMQTT   = flag.Bool("mqtt", false, "all seeds have MQTT clients instead of the others")
+	onlyDirect = flag.Bool("direct", false, "all seeds write small messages and entries to their blocks at once")
 	trace      = flag.String("tracefile", "", "file for the trace of -seed, which then runs alone")
 )
 
@@ -56,14 +57,15 @@ func check(t *testing.T, o Options) Result {
 	r := Run(o)
 	if r.Failure != nil {
 		t.Errorf("seed %d: %v\nsettings: %+v\nrepeat it with: make sim SERVERS=%d SEED=%d%s TRACE=trace.txt",
-			o.Seed, r.Failure, r.Settings, r.Settings.Servers, o.Seed, map[bool]string{true: " QUEUES=1"}[o.queues]+map[bool]string{true: " MQTT=1"}[o.mqtt])
+			o.Seed, r.Failure, r.Settings, r.Settings.Servers, o.Seed, map[bool]string{true: " QUEUES=1"}[o.queues]+map[bool]string{true: " MQTT=1"}[o.mqtt]+
+				map[bool]string{true: " DIRECT=1"}[o.direct])
 	}
 	return r
 }
 
 func TestSeeds(t *testing.T) {
 	first, n := seeds.Of(t, 1), *runs
-	fixed := n == 0 && !*onlyMQTT && *sizes == "1" && flag.Lookup("seed").Value.String() == "0"
+	fixed := n == 0 && !*onlyMQTT && !*onlyDirect && *sizes == "1" && flag.Lookup("seed").Value.String() == "0"
 	switch {
 	case *trace != "":
 		traceSeed(t, first)
@@ -112,6 +114,8 @@ func TestClusterSeeds(t *testing.T) {
 	}
 }
 
+func TestClustersWithDirectWrites(t *testing.T) { focus(t, "direct write", Options{direct: true}) }
+
 // focus runs some seeds with chosen faults, and with three and five servers unless o names a size. At least one run must
 // have the event with the name counted.
 func focus(t *testing.T, counted string, o Options) {
@@ -154,7 +158,7 @@ func runSeeds(t *testing.T, sizes string, first, n uint64) map[string]int {
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for seed, ok := take(); ok; seed, ok = take() {
-				r := check(t, Options{Seed: seed, Servers: serversOf(t, sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT})
+				r := check(t, Options{Seed: seed, Servers: serversOf(t, sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT, direct: *onlyDirect})
 				mu.Lock()
 				for name, count := range r.Counts {
 					counts[name] += count
@@ -173,7 +177,7 @@ func runSeeds(t *testing.T, sizes string, first, n uint64) map[string]int {
 }
 
 func traceSeed(t *testing.T, seed uint64) {
-	r := check(t, Options{Seed: seed, Servers: serversOf(t, *sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT, Trace: traceFile(t)})
+	r := check(t, Options{Seed: seed, Servers: serversOf(t, *sizes, seed), queues: *onlyQueues, mqtt: *onlyMQTT, direct: *onlyDirect, Trace: traceFile(t)})
 	t.Logf("digest %016x, settings %+v", r.Digest, r.Settings)
 }
 
@@ -205,7 +209,7 @@ func TestKeptSeeds(t *testing.T) {
 		if strings.TrimSpace(line) == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		o := Options{kept: true, queues: strings.Contains(line, " queues"), mqtt: strings.Contains(line, " mqtt")}
+		o := Options{kept: true, queues: strings.Contains(line, " queues"), mqtt: strings.Contains(line, " mqtt"), direct: strings.Contains(line, " direct")}
 		if _, err := fmt.Sscan(line, &o.Servers, &o.Seed); err != nil {
 			t.Fatalf("testdata/seeds.txt: %v", err)
 		}

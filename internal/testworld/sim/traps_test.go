@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"flag"
@@ -9,6 +10,8 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -44,7 +47,7 @@ var trapEdits = []edit{
 			s.rules.Sweep(s.set.now, 1<<20, new(effects))
 		}`},
 
-	{"jetstream/engine/group_checkpoint.go", "st.begun = st.marked\n", "st.begun = st.marked\nif trap(8) { st.owner.Need(st.shard.end) }\n"},
+	{"jetstream/engine/group_checkpoint.go", "= st.marked, 0\n", "= st.marked, 0\nif trap(8) { st.owner.Need(st.shard.end) }\n"},
 
 	{"jetstream/engine/group_install.go", "content: g.content.freeze()}\n", "content: g.content.freeze()}\nif trap(9) { g.raft.Restored() }\n"},
 
@@ -170,11 +173,27 @@ func TestTraps(t *testing.T) {
 	if t.Failed() || !*withTraps && os.Getenv("SOAK") == "" {
 		return
 	}
-	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-count=1", "-v", "-timeout=1h",
-		"-overlay", writeOverlay(t, root, files), "-run", "^TestPlantedTraps$/^("+cmp.Or(os.Getenv("TRAPS"), ".*")+")$", ".")
-	run.Stdout, run.Stderr = t.Output(), t.Output()
-	if err := run.Run(); err != nil {
-		t.Error(err)
+	program := filepath.Join(t.TempDir(), "planted.test")
+	if out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-c", "-o", program, "-overlay", writeOverlay(t, root, files), ".").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	chosen := regexp.MustCompile("^(" + cmp.Or(os.Getenv("TRAPS"), ".*") + ")$")
+	for n := 1; n <= trapCount; n++ {
+		if name := strconv.Itoa(n); chosen.MatchString(name) {
+			t.Run(name, func(t *testing.T) { findTrap(t, program, name) })
+		}
+	}
+}
+
+// trapCount is the number of traps. The planted test checks it.
+const trapCount = 35
+
+// findTrap starts a process, because one variable selects the trap.
+func findTrap(t *testing.T, program, name string) {
+	t.Parallel()
+	out, err := exec.CommandContext(t.Context(), program, "-test.v", "-test.timeout=1h", "-test.run=^TestPlantedTraps$/^"+name+"$").CombinedOutput()
+	if t.Logf("%s", out); err != nil || !bytes.Contains(out, []byte("found by seed")) {
+		t.Errorf("the trap is not found: %v", err)
 	}
 }
 

@@ -111,7 +111,7 @@ func (s *Successor) PublishOnce(i *host.Item) {
 	if ack.Duplicate {
 		note[noteTicketBytes-1] = 1
 	}
-	s.group.Tell(note)
+	s.group.TellLate(note)
 	s.hearTicket(note)
 	s.shard.Scratch().Return(note)
 }

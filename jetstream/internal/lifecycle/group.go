@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"errors"
 
+	"peregrine/internal/parts/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
@@ -166,6 +167,11 @@ func (r *Replica) Awaited() engine.Mark {
 		return 0
 	}
 	return engine.Mark(r.lane.Needed())
+}
+
+// WritesDirectly lets the engine write large messages only once, unless a server has still to be updated.
+func (r *Replica) WritesDirectly() bool {
+	return r.shard.Env().Levels.AllHave(peers.LevelShortEntries)
 }
 
 // ReadsOnlyAtLeader lets the engine tell followers late that messages are committed.

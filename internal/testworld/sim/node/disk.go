@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"path"
+	"strings"
 	"time"
 
 	"peregrine/internal/helpers/machine"
@@ -56,7 +57,11 @@ func (m mounted) Space() (vfs.Space, error) {
 	if _, err := m.FS.Space(); err != nil {
 		return vfs.Space{}, err
 	}
-	return vfs.Space{Total: diskBytes, Free: m.disk.free()}, nil
+	space := vfs.Space{Total: diskBytes, Free: m.disk.free()}
+	if m.disk.node.settings.Roomy && m.disk.foreign == 0 {
+		space.Total, space.Free = space.Total+roomyBytes, space.Free+roomyBytes
+	}
+	return space, nil
 }
 
 // replace takes the disk away from its process. With powerCut, unsynced data survives by chance.
@@ -84,6 +89,9 @@ func (d *disk) decide(mem *vfs.Mem, c vfs.Call) vfs.Fault {
 	}
 	if n.s.Recording() {
 		n.s.Record(n.name+" "+c.Op.String(), c.Name, fmt.Appendf(nil, "%d+%d", c.Off, c.Len))
+	}
+	if c.Op == vfs.OpWrite && path.Ext(c.Name) == ".blk" && strings.HasSuffix(n.s.Task(), "log committer") {
+		n.s.Count("direct write")
 	}
 	switch {
 	case d.endAt.fires(c):

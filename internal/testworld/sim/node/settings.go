@@ -28,6 +28,7 @@ type Settings struct {
 	Block, Chunk, Cache    int   // of streams that were opened from disk
 	Direct                 int   // size from which a message of such a stream skips the log
 	Memory                 int64 // for streams in files
+	Roomy                  bool  // the disk has room for direct writes, unless another program fills it
 	// Pending, ReplicatedPending and Definitions limit the state of a stream's consumers. 0 keeps the limit of a real server.
 	Pending, ReplicatedPending, Definitions int
 	// OldRelease reports whether a server announces no feature level in its next start. It may be nil.
@@ -65,6 +66,9 @@ func Draw(r virtual.Random, servers int) Settings {
 	}
 }
 
+// WriteDirectly lets messages and entries skip the log from a size on.
+func (s *Settings) WriteDirectly(from int) { s.Roomy, s.Cipher, s.Direct = true, store.NoCipher, from }
+
 // Plants put faults into a server, to prove that the checks find them. All are optional.
 type Plants struct {
 	// Engine changes the options of the engine.
@@ -79,6 +83,7 @@ type Plants struct {
 
 const (
 	diskBytes    = 256 << 20
+	roomyBytes   = 1 << 30 // more, see Settings.Roomy
 	reserveBytes = 256 << 10
 	spareBytes   = 128 << 10
 )

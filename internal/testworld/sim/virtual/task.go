@@ -24,6 +24,14 @@ type task struct {
 // ended is the panic that unwinds a task when the run is over.
 type ended struct{}
 
+// Task returns the name of the running task, or "".
+func (s *Scheduler) Task() string {
+	if s.current == nil {
+		return ""
+	}
+	return s.current.name
+}
+
 // Spawn runs f as a task.
 func (s *Scheduler) Spawn(name string, f func()) { s.At(s.now, s.newTask(name, f).resume) }
 

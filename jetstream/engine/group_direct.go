@@ -1,0 +1,138 @@
+package engine
+
+import (
+	"errors"
+
+	"peregrine/jetstream/store"
+	"peregrine/raft"
+)
+
+// A replica writes the messages of a large entry straight to their block, and logs only a short form of the entry, see
+// store.Messages.ShortenEntry. Each replica decides alone. Such an entry needs two syncs, so it pays only in a flood:
+//
+//	an entry with two chunks of messages    begins a flood
+//	an entry with a quarter of a chunk      is written directly in a flood, which ends after floodEntries smaller entries
+//
+// The messages must have a sixteenth of a chunk on average, which is 8 KiB. With smaller ones, the processor is the limit.
+//
+// Shape of the record: length of raft's head (uvarint) | that head | the short entry.
+
+// directEntries is the part of a group for that.
+type directEntries struct {
+	least     int  // see StreamOptions.DirectBytes
+	flood     int  // number of entries until the flood ends
+	proposing bool // raft handles an own entry now
+	marked    Mark // of the newest short entry
+	bytes     int  // of such entries since the last checkpoint began
+}
+
+const (
+	floodEntries = 16
+	// directCheckpoint is the size of short entries that causes a checkpoint. They do not fill the log, but a start reads them.
+	directCheckpoint = 128 << 20
+	// directOpenMax is the size at which a leader proposes its open entry before the end of the step. The entries of a run
+	// cut messages apart, and are never short.
+	directOpenMax = 768 << 10
+)
+
+// directWriter is a GroupApp that allows short entries.
+type directWriter interface {
+	// WritesDirectly reports that the log may get records which older releases do not know.
+	WritesDirectly() bool
+}
+
+// mayShorten reports whether the group may give a short entry to the log now.
+func (g *Group) mayShorten() bool {
+	st, s := g.stream, g.stream.shard
+	app, ok := g.app.(directWriter)
+	return ok && g.direct.least >= 0 && st.owner != nil && s.sealer == nil && s.failed == nil && !s.closing && !s.refused && !s.relief &&
+		g.content.live && g.snapshotInstall == nil && g.long == nil && !st.paused() && st.mayWriteDirectly() && app.WritesDirectly()
+}
+
+// logShort adds the short form of an entry to the log. It returns false if the log has to take the whole entry.
+func (g *Group) logShort(head, entry []byte) bool {
+	st, s, d := g.stream, g.stream.shard, &g.direct
+	chunk := st.direct.least / floodChunks
+	least := 2 * chunk
+	if d.least > 0 {
+		least = d.least
+	} else if d.flood > 0 {
+		least, d.flood = chunk/4, d.flood-1
+	}
+	if len(entry) < max(least, pieceHead+8) || entry[0] != entryVersion || entry[1]&^entryLong != 0 || !g.mayShorten() {
+		return false
+	}
+	offsets, bytes := messagesOf(entry)
+	if bytes < least || d.least == 0 && bytes < len(offsets)*(chunk/16) {
+		return false
+	}
+	d.flood = floodEntries
+	var directs []*store.Direct
+	var sizes []int
+	record := append(appendNumbers(s.scratch[:0], uint64(len(head))), head...)
+	record = st.Messages.ShortenEntry(record, entry, offsets, little.Uint64(entry[pieceHead:]), d.proposing, func(chunk *store.Direct, n int) {
+		directs, sizes = append(directs, chunk), append(sizes, n)
+	})
+	if record == nil {
+		return false
+	}
+	s.add(st.owner, kindRaftShort, record, nil)
+	for i, chunk := range directs {
+		s.batches[len(s.batches)-1].AddDirect(chunk, sizes[i])
+	}
+	if cap(record) <= smallBufferBytes {
+		s.scratch = record
+	}
+	d.marked = s.mark
+	if d.bytes += bytes; d.bytes >= directCheckpoint && !st.want {
+		g.wantCheckpoint()
+	}
+	return true
+}
+
+// messagesOf returns the offsets and the size of the messages in an entry that is a whole series.
+func messagesOf(entry []byte) (offsets []int, bytes int) {
+	f := fields{rest: entry[pieceHead:]}
+	for f.take(8); len(f.rest) > 0; {
+		if owner, kind, data := f.record(); !f.bad && owner == 0 && kind == store.LogMessage {
+			offsets, bytes = append(offsets, len(entry)-len(f.rest)-len(data)), bytes+len(data)
+		}
+	}
+	return offsets, bytes
+}
+
+// awaitsShortEntries reports whether the log still has to write short entries. A reload waits for them, because only their
+// records tell the new store which places are taken.
+func (g *Group) awaitsShortEntries() bool { return g.direct.marked > g.stream.shard.synced }
+
+// recoverShort passes the record of a short entry to a recovery. It returns the size of the entry, or 0 if the
+// checkpoint replaces it. Errors: ErrCorrupt, store.ErrCorrupt, and those of the file system.
+func (c *groupContent) recoverShort(rec *raft.Recovery, record []byte) (n int, err error) {
+	f := fields{rest: record}
+	head := f.bytes()
+	if f.bad {
+		return 0, errEntry
+	}
+	if rec.Replaces(head) { // its chunks may be gone
+		rec.Record(head)
+		return 0, nil
+	}
+	if c.restored, err = c.messages.RestoreEntry(append(c.restored[:0], head...), f.rest); err != nil {
+		return 0, err
+	}
+	rec.Record(c.restored)
+	return len(c.restored), nil
+}
+
+// replayShort is recoverShort during the opening. A damaged chunk counts as a damaged record of the log.
+func (g *Group) replayShort(record []byte) {
+	c := g.content
+	n, err := c.recoverShort(g.recovery, record)
+	switch g.direct.bytes += n; {
+	case errors.Is(failure(err), raft.ErrLostState):
+		g.stream.shard.engine.options.Logf("engine: an entry of group %d cannot be read: %v", g.spec.Group, err)
+		g.recovery.Damage()
+	case err != nil:
+		c.err = err
+	}
+}

@@ -1,0 +1,229 @@
+package store
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"math"
+
+	"github.com/cespare/xxhash/v2"
+
+	"peregrine/vfs"
+)
+
+// A replica must have an entry on disk before the entry is committed. To write large messages only once, it puts them into
+// direct chunks at that moment, and logs a short form of the entry, which refers to the chunks.
+//
+//	leader     has stored the messages ─▶ their chunks become direct ones
+//	follower   builds chunks from the entry ─▶ … commit … ─▶ the replay of a message takes its place (reserved.go)
+//	recovery   reads the chunks, which gives the whole entry again ─▶ the same replay
+//
+// Shape of a short entry; numbers are uvarints unless they have a size:
+//
+//	identity of the leader's store u64 | number of chunks | chunk … | the rest of the entry
+//	chunk   block | generation | place (appendPlace) | number of records | record …
+//	record  length of the entry's bytes since the last record | these bytes | offset of the record in the chunk
+
+// directEntryMax bounds a record in such a chunk, so that the chunk fits into one write.
+const directEntryMax = writeBytes - vfs.BlockSize
+
+// entryChunk is a direct chunk with some neighbouring records of an entry.
+type entryChunk struct {
+	b       *block
+	place   place
+	direct  *Direct
+	records []entryRecord
+}
+
+// entryRecord is a record at an offset of its entry, and at one of its chunk.
+type entryRecord struct {
+	at, size int
+	within   uint32
+}
+
+// ShortenEntry appends the short form of an entry of raft to dst, or returns nil if the log has to take the whole entry. offsets are
+// the beginnings of the entry's records of messages, in order. from is the identity of the store that has made them. stored means that
+// this stream has done so just now; otherwise it will get them by ReplayFrom if the entry is committed.
+//
+// The log must write each Direct that add gets, before the short form. The entry is borrowed until then.
+func (s *Messages) ShortenEntry(dst, entry []byte, offsets []int, from uint64, stored bool, add func(d *Direct, n int)) []byte {
+	if s.disk == nil || s.stopped != nil || s.full || s.partial.held || !s.plain() || len(offsets) == 0 {
+		return nil
+	}
+	records := make([]entryRecord, len(offsets))
+	for i, at := range offsets {
+		if records[i] = (entryRecord{at: at, size: recordLen(entry[at:])}); records[i].size == 0 || records[i].size > directEntryMax {
+			return nil
+		}
+	}
+	if !s.roomForDirect(len(entry)) {
+		return nil
+	}
+	var chunks []entryChunk
+	if stored {
+		chunks = s.makeDirect(entry, records)
+	} else {
+		chunks = s.reserve(entry, records, from)
+	}
+	if len(chunks) == 0 {
+		return nil
+	}
+	dst = binary.AppendUvarint(little.AppendUint64(dst, from), uint64(len(chunks)))
+	end := 0
+	for _, c := range chunks {
+		add(c.direct, int(c.place.room()))
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(c.b.id)), uint64(c.b.generation))
+		dst = binary.AppendUvarint(appendPlace(dst, c.place), uint64(len(c.records)))
+		for _, r := range c.records {
+			dst = append(binary.AppendUvarint(dst, uint64(r.at-end)), entry[end:r.at]...)
+			dst, end = binary.AppendUvarint(dst, uint64(r.within)), r.at+r.size
+		}
+	}
+	return append(dst, entry[end:]...)
+}
+
+// makeDirect lets the log write the chunks that have these records. It leaves out those that a job has taken.
+func (s *Messages) makeDirect(entry []byte, records []entryRecord) (chunks []entryChunk) {
+	s.settleDirect()
+	var last *chunk // of chunks
+	for _, r := range records {
+		b, c, within := s.holderOf(entry[r.at:][:r.size])
+		if c == nil || c != last && (c.taken || c.place.written() || len(c.mem) > directEntryMax) {
+			continue
+		}
+		if c != last {
+			c.direct, c.place = s.directOf(b, [][]byte{c.mem}, c.start)
+			c.done, last = true, c
+			s.pending = append(s.pending, pendingChunk{b, c})
+			b.pending++
+			s.flushed = min(s.flushed+uint64(c.size), s.placed)
+			s.cached += len(c.mem)
+			s.hot(b)
+			chunks = append(chunks, entryChunk{b: b, place: c.place, direct: c.direct})
+		}
+		k := &chunks[len(chunks)-1]
+		k.records = append(k.records, entryRecord{r.at, r.size, within})
+	}
+	if s.cached > s.files.CacheBytes {
+		s.evict(nil)
+	}
+	return chunks
+}
+
+// holderOf returns the chunk in memory that has a record of this stream, and the record's offset there. Without one, c is nil.
+func (s *Messages) holderOf(record []byte) (b *block, c *chunk, within uint32) {
+	seq := recordSeq(record)
+	i := s.blockOf(seq)
+	if i < 0 || seq >= s.blocks[i].next() || s.blocks[i].ix == nil {
+		return nil, nil, 0
+	}
+	b = s.blocks[i]
+	from, to := b.record(int(seq - b.first))
+	if int(to-from) != len(record) {
+		return nil, nil, 0
+	}
+	c = b.chunkAt(from)
+	if int(to-c.start) > len(c.mem) || !bytes.Equal(c.mem[from-c.start:to-c.start], record) { // after a truncation or an erasure
+		return nil, nil, 0
+	}
+	return b, c, from - c.start
+}
+
+// directOf gives a chunk the next place in the file of a block. Its records are the concatenation of pieces, which must not change.
+func (s *Messages) directOf(b *block, pieces [][]byte, start uint32) (*Direct, place) {
+	var sum xxhash.Digest
+	sum.Reset()
+	d := s.newDirect(b)
+	p := place{off: d.off}
+	for _, piece := range pieces {
+		sum.Write(piece)
+		p.stored += uint32(len(piece))
+	}
+	d.buf, d.pieces, d.room = make([]byte, chunkHead), pieces, int(p.room())
+	p.sum = s.codec.putChunkHead(d.buf, kindRecords, p.stored, start, address{b.id, b.generation, p.off}, sum.Sum64())
+	b.size += p.room()
+	r := s.reservations()
+	if before := r.newest; before != nil && before.file == d.file && before.off+int64(before.room) == d.off {
+		before.next.Store(d) // from now on the log may write d
+	}
+	r.newest = d
+	return d, p
+}
+
+// RestoreEntry appends the entry that ShortenEntry has made short to dst. It is a part of the replay of the log, and keeps the
+// stream from overwriting the chunks. Errors: ErrCorrupt, and those of the file system.
+func (s *Messages) RestoreEntry(dst, short []byte) ([]byte, error) {
+	r := &reader{b: short}
+	from := r.take(8)
+	if s.disk == nil || r.bad {
+		return dst, ErrCorrupt
+	}
+	files := entryFiles{s: s}
+	defer files.close()
+	rebind, limit := little.Uint64(from)^s.identity, len(dst)+restoredMax
+	for range r.count(14) {
+		at := address{block: uint32(r.number(math.MaxUint32 - 1)), generation: uint32(r.number(math.MaxUint32))}
+		p := r.place()
+		if at.off = p.off; r.bad || !p.written() || p.stored > directEntryMax {
+			return dst, ErrCorrupt
+		}
+		b := s.claim(at, p)
+		content, err := files.read(at, p)
+		if err != nil {
+			return dst, err
+		}
+		for range r.count(2) {
+			dst = append(dst, r.take(r.count(1))...)
+			within := uint32(r.number(uint64(len(content))))
+			record := content[within:][:recordLen(content[within:])]
+			if r.bad || len(record) == 0 || len(dst) > limit {
+				return dst, ErrCorrupt
+			}
+			dst = little.AppendUint64(append(dst, record[:len(record)-recordSum]...), sumOf(record)^rebind)
+			if b != nil {
+				s.await(reservedRecord{b, at.generation, p, within, recordSeq(record), sumOf(record)})
+			}
+		}
+	}
+	if r.bad {
+		return dst, ErrCorrupt
+	}
+	return append(dst, r.b...), nil
+}
+
+// restoredMax bounds an entry, because a damaged short one could name the same record many times.
+const restoredMax = 8 << 20
+
+// entryFiles reads the chunks of one entry, which mostly are in one file.
+type entryFiles struct {
+	s    *Messages
+	name string
+	file vfs.File // nil: none is open
+	buf  []byte
+}
+
+// read returns the records of a chunk, which are borrowed until the next call.
+func (f *entryFiles) read(at address, p place) (records []byte, err error) {
+	if name := f.s.path(blockName(at.block, at.generation)); f.file == nil || name != f.name {
+		f.close()
+		file, err := f.s.files.FS.Open(name, 0)
+		if isBroken(err) {
+			return nil, fmt.Errorf("store: %s is missing: %w", name, ErrCorrupt)
+		} else if err != nil {
+			return nil, fmt.Errorf("store: open %s: %w", name, err)
+		}
+		f.name, f.file = name, file
+	}
+	n := chunkHead + int(p.stored)
+	if cap(f.buf) < n {
+		f.buf = make([]byte, n)
+	}
+	return readInto(nil, f.buf[:n], f.file, f.s.codec, kindRecords, at, p)
+}
+
+func (f *entryFiles) close() {
+	if f.file != nil {
+		f.file.Close() // it was only read
+		f.file = nil
+	}
+}
