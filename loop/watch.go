@@ -60,7 +60,7 @@ func (l *Loop) keepThread() {
 	switch {
 	case pause >= int64(yieldEvery):
 		w.slice = l.turnAt
-	case (pause < int64(watchEvery) || w.parked) && l.turn.quiet():
+	case w.parked || pause < int64(watchEvery) && l.turn.quiet():
 		pause = min(pause, int64(quietPause))
 	}
 	w.parked = false

@@ -14,7 +14,8 @@ const (
 	pollEvery = 250 * time.Microsecond
 	// stuckAfter is the period of the watchdog, which is set again after rewindAfter.
 	stuckAfter, rewindAfter = 10 * time.Millisecond, 2 * time.Millisecond
-	// A short hold ends before the watchdog would fire. A long one is ended by the runtime's monitor after 10 to 20 ms.
+	// A short hold ends before the watchdog would fire, which so stays on during a burst of events. A long one is ended by
+	// the runtime's monitor after 10 to 20 ms.
 	shortHold, longHold = 6 * time.Millisecond, 100 * time.Millisecond
 	// alarmSlack is the delay of a timeout that is not worth a system call.
 	alarmSlack = 500 * time.Microsecond
@@ -197,7 +198,7 @@ func (c *carrier) poll(now time.Duration, idle bool) {
 func (c *carrier) wait(now time.Duration) (keys []int32) {
 	c.pace.update(now)
 	holds := c.pace.holds && c.poller.MayHold && c.load.light(now)
-	if holds && c.pace.rate >= shortFrom && now+shortHold < c.watchedAt+stuckAfter-time.Millisecond {
+	if holds && now+shortHold < c.watchedAt+stuckAfter-time.Millisecond {
 		return c.poller.Hold(shortHold)
 	}
 	if c.watchedAt != 0 {

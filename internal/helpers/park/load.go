@@ -48,8 +48,6 @@ func (l *load) measure(now time.Duration) {
 const (
 	// The carrier holds from holdFrom on, and down to half of that.
 	holdFrom = 400
-	// From shortFrom on, pauses are so rare that the watchdog stays on during holds.
-	shortFrom = 3000
 	// The end of a write counts as writeEvents further events.
 	writeEvents = 4
 )
@@ -58,14 +56,13 @@ const (
 type pace struct {
 	begun  time.Duration
 	events int // since begun
-	rate   int
 	holds  bool
 }
 
-// update sets rate and holds if enough time has passed.
+// update sets holds if enough time has passed.
 func (p *pace) update(now time.Duration) {
 	if span := now - p.begun; span >= 4*window {
 		rate := int(time.Duration(p.events) * time.Second / span)
-		*p = pace{begun: now, rate: rate, holds: rate >= holdFrom || p.holds && rate >= holdFrom/2}
+		*p = pace{begun: now, holds: rate >= holdFrom || p.holds && rate >= holdFrom/2}
 	}
 }
