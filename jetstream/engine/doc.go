@@ -74,7 +74,8 @@
 // (groupEntry), their log records (entryVersion) and the attachments of their states
 // (groupCheckpoint). The consumers of a group have no files. A stream can become a group
 // in place, see growth. References to shared chunks have no version of their own, because a clean
-// stop leaves none to replay. An older engine that finds one does not open its stream.
+// stop leaves none to replay. An older engine that finds one does not open its stream. The same
+// holds for the short entries of a group (group_direct.go).
 //
 // # Failure
 //

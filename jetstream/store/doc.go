@@ -124,7 +124,7 @@
 // records of a Pin, see CatchUp and Overlap. The state of a replicated stream ends with an attachment, so
 // that one write stores messages and consumers of the same moment. Freeze is the checkpoint of
 // a stream in memory. A replica replaces damaged messages by those of its peers, see patch.go
-// and refill.go. remains.go is for a replica whose log has lost records.
+// and refill.go. entry.go and reserved.go write the large messages of an entry only once. remains.go is for a replica whose log has lost records.
 //
 // # Failure
 //
