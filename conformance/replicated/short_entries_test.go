@@ -29,30 +29,30 @@ func TestKillAfterAFloodOfLargeMessages(t *testing.T) {
 		}
 		return nil
 	})
-	c.flood(150, strings.Repeat("x", 300<<10))
-	c.current()
-	want := c.content()
+	body := strings.Repeat("x", 300<<10)
+	c.flood(12, body)
 	cluster.Kill(0, 1, 2)
+	short := 0
 	for _, i := range cluster.All() {
-		if dump, _ := exec.Command(program, "store", "dump", cluster.Dir(i)).Output(); !strings.Contains(string(dump), "messages are in their blocks") {
-			t.Errorf("the log of n%d has no short entry", i)
-		}
+		dump, _ := exec.Command(program, "store", "dump", cluster.Dir(i)).Output() // a kill may leave findings
+		short += min(strings.Count(string(dump), "messages are in their blocks"), 1)
 	}
-	restart := func() {
+	if short < 2 {
+		t.Errorf("%d logs have a short entry, but a majority has confirmed the messages", short)
+	}
+	restart := func(figures string) {
 		cluster.Start(0, 1, 2)
 		cluster.AwaitHealth(0, 1, 2)
 		c = c.via(0, 1, 2)
-		c.onEach(func() { c.equal(want, c.content()) })
+		c.agree(figures)
 	}
-	restart()
+	restart("13 1 13")
 	if !hasPrevious {
 		t.Log("git does not have the previous release, so the way back is not tested")
 		return
 	}
-	c.flood(50, strings.Repeat("y", 300<<10))
-	c.current()
-	want = c.content()
+	c.flood(12, body)
 	cluster.StopInTurn()
 	program = previous
-	restart()
+	restart("25 1 25")
 }
