@@ -66,7 +66,6 @@ func (g *Group) logShort(head, entry []byte) bool {
 	if bytes < least || d.least == 0 && bytes < len(offsets)*(chunk/16) {
 		return false
 	}
-	d.flood = floodEntries
 	var directs []*store.Direct
 	var sizes []int
 	record := append(appendNumbers(s.scratch[:0], uint64(len(head))), head...)
@@ -83,7 +82,7 @@ func (g *Group) logShort(head, entry []byte) bool {
 	if cap(record) <= smallBufferBytes {
 		s.scratch = record
 	}
-	d.marked = s.mark
+	d.marked, d.flood = s.mark, floodEntries
 	if d.bytes += bytes; d.bytes >= directCheckpoint && !st.want {
 		g.wantCheckpoint()
 	}
