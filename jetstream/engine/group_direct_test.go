@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -52,13 +53,24 @@ func copiesOf(t *testing.T, n *node, dir, text string) (copies int) {
 	return copies
 }
 
+// withShortEntries runs a test of faults, which must have logged a short entry in at least one cluster.
+func withShortEntries(t *testing.T, test func(*testing.T, func(*cluster)), change func(*cluster)) {
+	var all []*cluster
+	test(t, func(c *cluster) { change(c); all = append(all, c) })
+	if !slices.ContainsFunc(all, func(c *cluster) bool { return c.shortened }) {
+		t.Error("no run has a short entry")
+	}
+}
+
 func TestShortEntriesUnderFaults(t *testing.T) {
-	groupsUnderFaults(t, func(c *cluster) {
+	withShortEntries(t, groupsUnderFaults, func(c *cluster) {
 		c.direct, c.stream.DirectBytes, c.stream.Memory = true, []int{1, 1, 800, 0}[c.r.IntN(4)], false
 	})
 }
 
-func TestShortEntriesCrashAtEveryCall(t *testing.T) { groupCrashAtEveryCall(t, allShort) }
+func TestShortEntriesCrashAtEveryCall(t *testing.T) {
+	withShortEntries(t, groupCrashAtEveryCall, allShort)
+}
 
 // The sizes are the defaults. The restart in the middle must not write the messages again either.
 func TestFloodIsWrittenOnceOnEachReplica(t *testing.T) {

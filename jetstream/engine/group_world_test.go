@@ -32,6 +32,7 @@ type cluster struct {
 	windowBytes int
 	disk        func(*node) vfs.FS // instead of node.disk
 	direct      bool               // the replicas may log short entries
+	shortened   bool               // a leader has done so
 	unread      bool               // followers serve no messages
 
 	transfers  []*transfer
@@ -394,6 +395,7 @@ func (m *member) changed() {
 	}
 	dump := dumpGroup(m.n.c.t, m.g)
 	if m.g.proposeAll(); m.g.content.live {
+		m.n.c.shortened = m.n.c.shortened || m.g.direct.marked > 0
 		index := m.g.Raft().Tip()
 		h.proposed[index] = append(h.proposed[index], dump)
 		m.held = append(m.held, heldAnswer{m.g.Mark(), index, dump})
