@@ -290,6 +290,11 @@ func directBefore(pending []pendingChunk, d *Direct) *Direct {
 // addPending adds a chunk that the log will write to a block.
 func (s *Messages) addPending(b *block, c *chunk) {
 	b.chunks = append(b.chunks, c)
+	s.notePending(b, c)
+}
+
+// notePending counts a chunk of b that the log will write.
+func (s *Messages) notePending(b *block, c *chunk) {
 	s.pending = append(s.pending, pendingChunk{b, c})
 	b.pending++
 }
@@ -427,14 +432,17 @@ func (s *Messages) replayReference(r *reference) error {
 		if c == nil { // the log has lost an earlier reference
 			return s.replayCopy(r)
 		}
-		return s.arrive(&r.message, r.size, r.header, func() {
-			s.cached -= len(c.mem) // a read during the replay has kept only the earlier records
-			c.size, c.mem = c.size+uint32(r.size), nil
-		})
+		return s.arrive(&r.message, r.size, r.header, func() { s.lengthen(c, r.size) })
 	}
 	return s.arrive(&r.message, r.size, r.header, func() {
 		b.chunks = append(b.chunks, &chunk{start: b.end, size: uint32(r.size), place: r.place, done: true, told: true})
 	})
+}
+
+// lengthen adds the next record of a chunk that is on disk.
+func (s *Messages) lengthen(c *chunk, size int) {
+	s.cached -= len(c.mem) // a read has kept only the earlier records
+	c.size, c.mem = c.size+uint32(size), nil
 }
 
 // CheckReferences reads the messages of which the log had only references during

@@ -39,6 +39,7 @@ type entryChunk struct {
 type entryRecord struct {
 	at, size int
 	within   uint32
+	sum      uint64 // in this stream; only reserve sets it
 }
 
 // ShortenEntry appends the short form of an entry of raft to dst, or returns nil if the log has to take the whole entry. offsets are
@@ -94,15 +95,14 @@ func (s *Messages) makeDirect(entry []byte, records []entryRecord) (chunks []ent
 		if c != last {
 			c.direct, c.place = s.directOf(b, [][]byte{c.mem}, c.start)
 			c.done, last = true, c
-			s.pending = append(s.pending, pendingChunk{b, c})
-			b.pending++
+			s.notePending(b, c)
 			s.flushed = min(s.flushed+uint64(c.size), s.placed)
 			s.cached += len(c.mem)
 			s.hot(b)
 			chunks = append(chunks, entryChunk{b: b, place: c.place, direct: c.direct})
 		}
 		k := &chunks[len(chunks)-1]
-		k.records = append(k.records, entryRecord{r.at, r.size, within})
+		k.records = append(k.records, entryRecord{at: r.at, size: r.size, within: within})
 	}
 	if s.cached > s.files.CacheBytes {
 		s.evict(nil)

@@ -71,7 +71,7 @@ func (o *Overlap) begin(record []byte) ([]byte, error) {
 
 // compare checks the records of the messages that the stream has had, and returns the others.
 func (o *Overlap) compare(from Origin, records []byte) (rest []byte, err error) {
-	for n := recordLen(records); n > 0 && Seq(little.Uint64(records[16:])) <= o.last; n = recordLen(records) {
+	for n := recordLen(records); n > 0 && recordSeq(records) <= o.last; n = recordLen(records) {
 		var m Message
 		if err := recordOf(records[:n], &m, from.Identity); err != nil {
 			return nil, err

@@ -199,7 +199,7 @@ func (p *Pin) appendChunk(dst []byte) ([]byte, error) {
 		if n == 0 {
 			return dst, fmt.Errorf("store: a record in block %d of %s: %w", b.id, p.files.Dir, ErrCorrupt)
 		}
-		if seq := Seq(little.Uint64(records[16:])); seq > p.after && seq >= p.first && seq <= p.last && !p.deleted.Contains(uint64(seq)) {
+		if seq := recordSeq(records); seq > p.after && seq >= p.first && seq <= p.last && !p.deleted.Contains(uint64(seq)) {
 			dst = append(dst, records[:n]...)
 		}
 		records = records[n:]

@@ -158,7 +158,7 @@ func (s *Messages) plausible(b *block, ix *columns, records []byte, budget *int)
 	if n == 0 {
 		return false
 	}
-	seq := Seq(little.Uint64(records[16:]))
+	seq := recordSeq(records)
 	if seq < b.first+Seq(len(ix.offset)) || seq >= b.next() {
 		return false
 	}

@@ -44,15 +44,15 @@ func (s *Messages) reserve(entry []byte, records []entryRecord, from uint64) (ch
 		for ; n < len(records) && (n == 0 || size+records[n].size <= min(s.options.ChunkBytes, directEntryMax)); n++ {
 			r := &records[n]
 			record := entry[r.at:][:r.size]
-			sums = little.AppendUint64(sums, sumOf(record)^from^s.identity)
+			r.sum = sumOf(record) ^ from ^ s.identity
+			sums = little.AppendUint64(sums, r.sum)
 			pieces = append(pieces, record[:r.size-recordSum], sums[len(sums)-recordSum:])
 			r.within, size = uint32(size), size+r.size
 		}
 		c := entryChunk{b: s.blockToReserve(size), records: records[:n]}
 		c.direct, c.place = s.directOf(c.b, pieces[first:], 0)
 		for _, r := range c.records {
-			record := entry[r.at:][:r.size]
-			s.await(reservedRecord{c.b, c.b.generation, c.place, r.within, recordSeq(record), sumOf(record) ^ from ^ s.identity})
+			s.await(reservedRecord{c.b, c.b.generation, c.place, r.within, recordSeq(entry[r.at:]), r.sum})
 		}
 		chunks, records = append(chunks, c), records[n:]
 	}
@@ -197,8 +197,7 @@ func (s *Messages) occupy(r *reservedRecord, size int) bool {
 	if r.within == 0 {
 		b.chunks = append(b.chunks, &chunk{start: b.end, size: uint32(size), place: r.place, done: true})
 	} else if c := b.continued(r.place, r.within); c != nil {
-		s.cached -= len(c.mem) // a read has kept only the earlier records
-		c.size, c.mem = c.size+uint32(size), nil
+		s.lengthen(c, size)
 	} else {
 		return false
 	}
