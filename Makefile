@@ -242,7 +242,7 @@ windows: ## test peregrine.exe under Wine (needs Debian's wine64 and gcc-mingw-w
 arm: ## test the programs for arm64 and for ARMv7 under QEMU (needs Debian's qemu-user-static)
 	GO=$(GO) tools/emulate arm64 arm
 
-LAST_RELEASE ?= 59b3034f
+LAST_RELEASE ?= 7c4201c9
 .PHONY: update
 update: ## update a cluster under load from LAST_RELEASE and from the oldest release that may run beside this one, and go back (needs git)
 	git cat-file -e '$(LAST_RELEASE)^{commit}'
