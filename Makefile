@@ -90,9 +90,11 @@ package-twice: ## build the packages of this commit in two clones, and fail unle
 	diff "$$top/first/bin/packages/SHA256SUMS" "$$top/the/second/bin/packages/SHA256SUMS"; \
 	cat "$$top/first/bin/packages/SHA256SUMS"
 
-# With the settings of `make build`, all steps share one compilation of each package, and so do all checkouts.
+# With these settings, all steps share one compilation of each package, and so do all checkouts.
 test suites programs quick vet crossvet lint platforms: export CGO_ENABLED := 0
 test suites programs quick vet crossvet lint platforms windows arm: export GOFLAGS += -trimpath
+# No debugger reads these programs, and the compiler needs a tenth of its time for the debug information.
+test suites programs quick vet crossvet lint: export GOFLAGS += -gcflags=all=-dwarf=false
 
 # The analysers and the compiler make much garbage. Tests must not inherit these settings.
 FEW_COLLECTIONS := GOGC=400 GOMEMLIMIT=2GiB
@@ -109,8 +111,8 @@ except = $$($(GO) list -e ./... | grep -vxF $(1:%=-e peregrine/%))
 
 # Many tests use one processor, or wait for servers. The compiler, vet and staticcheck use the idle time.
 .PHONY: test
-test: format ## formatting, vet for all platforms, staticcheck and all tests of all modules
-	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) programs crossvet lint' '$(SUBMAKE) suites'
+test: format ## formatting, vet and builds for all platforms, staticcheck and all tests of all modules
+	@tools/beside 19 '$(FEW_COLLECTIONS) $(SUBMAKE) programs crossvet lint platforms' '$(SUBMAKE) suites'
 
 # The simulations have virtual time, so other work does not disturb them. The programs that conformance/ starts are compiled
 # before its tests, because a compiler would starve their servers.
@@ -181,8 +183,7 @@ crossvet: ## the checks of go vet in all modules, and in the root module also fo
 	"$$crossvet" -platforms $$here -tags invariants $(TAGGED); \
 	for module in $(MODULES) tools; do ( cd $$module && "$$crossvet" -platforms $$here -tags platforms ./... ); done
 
-# The programs are thrown away, so the compiler skips its optimiser and the debug information. With empty caches, the builds
-# still take more than five minutes of two cores, which `make test` does not have.
+# The programs are thrown away, so the compiler skips its optimiser and the debug information.
 .PHONY: platforms
 platforms: ## build the program for Windows, macOS, FreeBSD and ARM
 	@for platform in $(PLATFORMS); do \
@@ -254,7 +255,7 @@ release-check: ## all that make test has no time for, with a line for each check
 	@tools/release-check $(BIN)/release-check $(CHECKS)
 
 .PHONY: check
-check: test platforms lint-nfpm race invariants ## what review runs
+check: test lint-nfpm race invariants ## what review runs
 
 .PHONY: reference
 reference: ## build bin/nats-server, the version that the tests compare with
