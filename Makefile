@@ -231,8 +231,8 @@ fuzz: ## every fuzz test for FUZZTIME (10s)
 	[ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
 .PHONY: sweep
-sweep: ## damage every byte of the storage engine's files and cut them at every length (an hour; test takes a sample)
-	$(GO) test -count=1 -timeout 120m -run 'TestCorruptionEverywhere|TestInspectDamage|TestCopiesDamaged|TestTailFlipped|TestEveryByteFlipped|TestEveryTruncation|TestDamage$$' \
+sweep: ## damage every byte of the storage engine's files, cut them at every length, and fail every disk call (an hour; test takes a sample)
+	$(GO) test -count=1 -timeout 120m -run 'TestFaultAtEveryCall|TestCorruptionEverywhere|TestInspectDamage|TestCopiesDamaged|TestTailFlipped|TestEveryByteFlipped|TestEveryTruncation|TestDamage$$' \
 		./jetstream/store ./jetstream/engine ./jetstream/commitlog ./jetstream/inspect -whole
 
 .PHONY: windows

@@ -70,12 +70,16 @@ func TestCrashAtEveryCall(t *testing.T) {
 }
 
 // A fault at any call is an error, never a lie: what was told to be durable is
-// there afterwards.
+// there afterwards. Without -whole, every third call fails.
 func TestFaultAtEveryCall(t *testing.T) {
+	step := int64(max(3, stride))
+	if seeds.Whole() {
+		step = 1
+	}
 	seeds.Each(t, 2, func(t *testing.T, seed uint64) {
 		doubts := 0
 		for _, fault := range []error{syscall.EIO, syscall.ENOSPC} {
-			for n := int64(1); ; n += stride {
+			for n := int64(1); ; n += step {
 				w, disk, hit := newSim(seed), vfs.NewMem(), false
 				r := rand.New(rand.NewPCG(seed, uint64(n)))
 				w.run(vfs.NewFaulty(disk, func(c vfs.Call) vfs.Fault {

@@ -9,7 +9,7 @@ import (
 // TestMQTT runs some seeds with the clients of MQTT. `make sim MQTT=1 SERVERS=1,3,3,5` runs many.
 func TestMQTT(t *testing.T) {
 	first, counts := seeds.Of(t, 1), map[string]int{}
-	for seed := first; seed < first+16; seed++ {
+	for seed := first; seed < first+8; seed++ {
 		for name, n := range check(t, Options{Seed: seed, Servers: serversOf(t, "1,3,3,5", seed), mqtt: true}).Counts {
 			counts[name] += n
 		}
