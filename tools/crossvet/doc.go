@@ -2,7 +2,6 @@
 //
 //	crossvet -platforms "darwin/arm64 windows/amd64" ./...
 //
-// It reads dependencies from their source. go vet would first compile everything for each platform, and take several
-// times as long. For platforms other than this machine's, it skips the function bodies of dependencies, so the analysers
-// do not learn there which functions of a library wrap Printf.
+// It reads dependencies from their source, and parses each file once for all platforms. go vet would first compile
+// everything for each platform, and take several times as long.
 package main

@@ -3,10 +3,13 @@ package main
 import (
 	"flag"
 	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"os"
-	"runtime"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/tools/go/analysis"
 	"golang.org/x/tools/go/analysis/checker"
@@ -38,16 +41,11 @@ func main() {
 
 func check(platform, tags string, patterns []string) error {
 	system, arch, _ := strings.Cut(platform, "/")
-	config := &packages.Config{
-		Mode: packages.LoadAllSyntax | packages.NeedModule, Tests: true,
+	all, err := packages.Load(&packages.Config{
+		Mode: packages.LoadAllSyntax | packages.NeedModule, Tests: true, Fset: files, ParseFile: parseOnce,
 		Env:        append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0"),
 		BuildFlags: []string{"-tags=" + tags},
-	}
-	load := packages.Load
-	if system != runtime.GOOS || arch != runtime.GOARCH {
-		load = loadShallow
-	}
-	all, err := load(config, patterns...)
+	}, patterns...)
 	if err != nil {
 		return err
 	}
@@ -70,4 +68,16 @@ func findings(graph *checker.Graph) string {
 	text := new(strings.Builder)
 	_ = graph.PrintText(text, -1) // a Builder never fails
 	return "\n" + text.String()
+}
+
+var (
+	files  = token.NewFileSet()
+	parsed sync.Map // by name: func() (*ast.File, error)
+)
+
+func parseOnce(files *token.FileSet, name string, text []byte) (*ast.File, error) {
+	parse, _ := parsed.LoadOrStore(name, sync.OnceValues(func() (*ast.File, error) {
+		return parser.ParseFile(files, name, text, parser.ParseComments)
+	}))
+	return parse.(func() (*ast.File, error))()
 }
