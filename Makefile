@@ -323,7 +323,7 @@ soak: ## the long variants of the load tests, and ten times the usual streams an
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -parallel 1 -run 'OfManyStreams|WithManyConsumers|LongRoundTrip|TestSupercluster' -timeout 1h
 	SOAK=1 $(GO) test -tags invariants -count=1 ./internal/testworld/sim -run TestCrashWhileASingleServerJoins -runs 3 -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./mqtt -run 'TestKill|TestReader|TestReconnect|TestCluster' -timeout 1h
-	SOAK=1 $(GO) test -count=1 ./internal/parts/mqtt/broker -timeout 1h
+	SOAK=1 $(GO) test -count=1 ./internal/protocols/mqtt/broker -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream -run 'TestThree' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./jetstream/clients -run '/three' -timeout 1h
 	cd conformance && SOAK=1 $(GO) test -count=1 -v ./replicated -run 'TestStreamsAndConsumers|TestGetAfterPut|TestUsersWork' -timeout 1h

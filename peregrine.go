@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 
 	"peregrine/config"
-	"peregrine/internal/helpers/logging"
-	"peregrine/internal/parts/assembly"
+	"peregrine/internal/assembly"
+	"peregrine/internal/base/logging"
 	"peregrine/monitor"
 	"peregrine/server"
 )

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/internal/helpers/base62"
+	"peregrine/internal/base/base62"
 )
 
 // Contents is the input of a Directory. The zero value lets every client into the

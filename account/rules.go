@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/internal/helpers/share"
+	"peregrine/internal/base/share"
 	"peregrine/sublist"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/helpers/logging"
+	"peregrine/internal/base/logging"
 )
 
 // Logger writes log lines. Its methods must not block.

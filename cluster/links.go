@@ -10,7 +10,7 @@ import (
 	"peregrine/cluster/internal/relay"
 	"peregrine/cluster/internal/route"
 	"peregrine/delivery"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )
 

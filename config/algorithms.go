@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"peregrine/config/grammar"
-	"peregrine/internal/helpers/postquantum"
+	"peregrine/internal/base/postquantum"
 )
 
 // The names of Ed25519 in the headers of tokens. In allowed_algorithms, the first one stands for both.

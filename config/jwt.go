@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
-	"peregrine/internal/helpers/postquantum"
+	"peregrine/internal/base/postquantum"
 )
 
 // jwtVersion is the newest version of JWTs that this server understands.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"peregrine/config/grammar"
-	"peregrine/internal/parts/oidc"
+	"peregrine/internal/auth/oidc"
 )
 
 // OIDC has the options of one issuer of OpenID Connect tokens. Its files are read together with the configuration.

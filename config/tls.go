@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/config/grammar"
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 )
 
 // TLS has the options of a TLS block. Its files are read together with the configuration.

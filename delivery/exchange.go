@@ -6,7 +6,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery/internal/latency"
-	"peregrine/internal/helpers/base62"
+	"peregrine/internal/base/base62"
 	"peregrine/sublist"
 )
 

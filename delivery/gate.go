@@ -6,7 +6,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // In a JetStream cluster, the publishes of clients pass a peers.Gate before any receiver has them. The gate may keep a publish

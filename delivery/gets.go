@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"peregrine/codec"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/sublist"
 )
 

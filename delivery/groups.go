@@ -1,7 +1,7 @@
 package delivery
 
 import (
-	"peregrine/internal/helpers/share"
+	"peregrine/internal/base/share"
 	"peregrine/sublist"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery/internal/tracing"
-	"peregrine/internal/helpers/logging"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/base/logging"
+	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 	"peregrine/sublist"
 )

@@ -9,7 +9,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // A mark tells what a stream has to do with a message. On a route it is the name of a queue group that nobody can join, so a

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"peregrine/codec"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 func FuzzMarks(f *testing.F) {

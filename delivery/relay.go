@@ -5,7 +5,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 	"peregrine/sublist"
 )

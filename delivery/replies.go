@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/internal/helpers/base62"
+	"peregrine/internal/base/base62"
 )
 
 // Bounds of a reply table.

@@ -5,7 +5,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
-	"peregrine/internal/helpers/share"
+	"peregrine/internal/base/share"
 	"peregrine/sublist"
 )
 

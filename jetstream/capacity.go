@@ -3,7 +3,7 @@ package jetstream
 import (
 	"cmp"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/vfs"

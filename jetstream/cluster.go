@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"peregrine/internal/formats/storedir"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/bootstrap"

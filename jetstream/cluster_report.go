@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/internal/parts/peers"
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/peers"
+	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"peregrine/internal/base/watchdog"
 	"peregrine/internal/formats/storedir"
-	"peregrine/internal/helpers/watchdog"
-	"peregrine/internal/parts/drive"
+	"peregrine/internal/seams/drive"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/budget"

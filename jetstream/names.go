@@ -1,7 +1,7 @@
 package jetstream
 
 import (
-	"peregrine/internal/helpers/logging"
+	"peregrine/internal/base/logging"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/front"

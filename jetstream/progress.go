@@ -3,7 +3,7 @@ package jetstream
 import (
 	"fmt"
 
-	"peregrine/internal/helpers/watchdog"
+	"peregrine/internal/base/watchdog"
 	"peregrine/jetstream/engine"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"peregrine/internal/helpers/watchdog"
+	"peregrine/internal/base/watchdog"
 	"peregrine/jetstream/api"
 	"peregrine/vfs"
 )

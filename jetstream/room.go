@@ -3,7 +3,7 @@ package jetstream
 import (
 	"sync"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/port"

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/helpers/park"
-	"peregrine/internal/parts/drive"
+	"peregrine/internal/base/park"
+	"peregrine/internal/seams/drive"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/clock"
 	"peregrine/jetstream/internal/port"

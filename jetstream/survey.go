@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"runtime"
 
-	"peregrine/internal/parts/drive"
+	"peregrine/internal/seams/drive"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/jetstream/internal/budget"

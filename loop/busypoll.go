@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"time"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 )
 
 // PollAlways is the value of Config.BusyPoll with which loops never sleep.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/park"
 )
 
 // Config holds the number of loops and the functions that they call.

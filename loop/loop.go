@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/park"
 )
 
 const (

@@ -3,7 +3,7 @@ package loop
 import (
 	"time"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 )
 
 // In request/reply between two clients, the loop that has passed on a message receives the next

@@ -3,7 +3,7 @@ package loop
 import (
 	"sync"
 
-	"peregrine/internal/helpers/fair"
+	"peregrine/internal/base/fair"
 )
 
 // shakes lets a few TLS handshakes compute at the same time, so that a flood of them

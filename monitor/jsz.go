@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 )
 
 // JetStream gives the monitor the figures of the server's streams. Results of type any

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/internal/helpers/logging"
+	"peregrine/internal/base/logging"
 )
 
 // Limits on HTTP clients. The limits on headers are nats-server's. The time

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 )
 
 // sampleInterval is the minimum time between two readings of the processor

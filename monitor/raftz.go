@@ -7,7 +7,7 @@ import (
 	"maps"
 	"net/http"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 )
 
 // clusteredJetStream is a JetStream that can be a member of a cluster.

@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 )
 
 // search collects the receivers of one subject.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
-	"peregrine/internal/helpers/machine"
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/base/machine"
+	"peregrine/internal/seams/survey"
 )
 
 // surveyor shows the source to the metrics and the dashboard. It implements sample.Source.

@@ -5,8 +5,8 @@ import (
 	"runtime"
 	"time"
 
-	"peregrine/internal/helpers/machine"
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/base/machine"
+	"peregrine/internal/seams/survey"
 )
 
 // tlsTimeoutSeconds is the value that nats-server shows without TLS.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // A ServerID names a server together with its data directory.

@@ -1,6 +1,6 @@
 package raft
 
-import "peregrine/internal/parts/peers"
+import "peregrine/internal/seams/peers"
 
 // A Machine is the replicated state of one replica, such as a stream with its consumers.
 //

@@ -8,7 +8,7 @@ import (
 	etcd "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"peregrine/internal/helpers/minheap"
+	"peregrine/internal/base/minheap"
 )
 
 // A Shard runs the replicas of many groups. One goroutine owns it and its replicas.

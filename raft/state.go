@@ -1,6 +1,6 @@
 package raft
 
-import "peregrine/internal/helpers/invariant"
+import "peregrine/internal/base/invariant"
 
 // This file has the states of a Replica. The library decides the Role: follower, candidate or leader. The replica adds
 // three states beside the Role:

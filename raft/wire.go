@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // WireVersion is the version of the frames that this program writes and reads.

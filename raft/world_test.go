@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/helpers/minheap"
+	"peregrine/internal/base/minheap"
 )
 
 const ms = time.Millisecond

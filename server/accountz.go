@@ -8,7 +8,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery"
-	"peregrine/internal/parts/resolver"
+	"peregrine/internal/auth/resolver"
 	"peregrine/monitor"
 	"peregrine/sublist/transform"
 	"peregrine/system"

@@ -9,8 +9,8 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec"
-	"peregrine/internal/helpers/nonce"
-	"peregrine/internal/parts/login"
+	"peregrine/internal/auth/login"
+	"peregrine/internal/base/nonce"
 	"peregrine/loop"
 )
 

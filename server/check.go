@@ -2,7 +2,7 @@ package server
 
 import (
 	"peregrine/certs"
-	"peregrine/internal/parts/resolver"
+	"peregrine/internal/auth/resolver"
 )
 
 // Check returns the reason why a server with these options would not start, or

@@ -6,7 +6,7 @@
 // embeds a delivery.Client, which publishes and receives. A worker is the server's
 // state on one loop: its sessions and its delivery.Dispatcher.
 //
-// Package internal/parts/login decides who a client is, and internal/parts/resolver keeps the accounts
+// Package internal/auth/login decides who a client is, and internal/auth/resolver keeps the accounts
 // of operator mode. This package is their Host: it passes credentials in, and applies the
 // outcome to the session.
 //

@@ -1,6 +1,6 @@
 package server
 
-import "peregrine/internal/parts/survey"
+import "peregrine/internal/seams/survey"
 
 // Doors returns the counters of the HTTP API, of tokens and of limits of rate. Any goroutine may call it.
 func (s *Server) Doors() survey.Doors {

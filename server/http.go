@@ -11,7 +11,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery"
-	"peregrine/internal/parts/httpapi"
+	"peregrine/internal/protocols/httpapi"
 	"peregrine/loop"
 	"peregrine/server/internal/listener"
 )

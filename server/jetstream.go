@@ -11,7 +11,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/delivery"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream"
 	"peregrine/sublist"
 )

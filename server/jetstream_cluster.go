@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"peregrine/cluster"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // The values of LeafNodeOptions.ExtensionHint.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 	"peregrine/jetstream"
 	"peregrine/jetstream/api"
 	"peregrine/monitor"

@@ -1,6 +1,6 @@
 package server
 
-import "peregrine/internal/parts/survey"
+import "peregrine/internal/seams/survey"
 
 // Survey returns all streams and consumers for the metrics and the dashboard. It waits for the shards.
 func (m streamMonitor) Survey() *survey.JetStream {

@@ -9,8 +9,8 @@ import (
 	"peregrine/account/operator"
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/parts/login"
-	"peregrine/internal/parts/resolver"
+	"peregrine/internal/auth/login"
+	"peregrine/internal/auth/resolver"
 	"peregrine/loop"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"peregrine/account"
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 	"peregrine/server/internal/listener"
 	"peregrine/server/internal/mqttlistener"
 )

@@ -12,9 +12,9 @@ import (
 	"peregrine/account"
 	"peregrine/certs"
 	"peregrine/config"
-	"peregrine/internal/helpers/machine"
-	"peregrine/internal/parts/oidc"
-	"peregrine/internal/parts/ratelimit"
+	"peregrine/internal/auth/oidc"
+	"peregrine/internal/auth/ratelimit"
+	"peregrine/internal/base/machine"
 	"peregrine/jetstream"
 	"peregrine/loop"
 )

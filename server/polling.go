@@ -6,7 +6,7 @@ import (
 	"math"
 	"runtime"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 	"peregrine/loop"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"peregrine/account"
 	"peregrine/codec/proxyproto"
-	"peregrine/internal/helpers/fair"
+	"peregrine/internal/base/fair"
 )
 
 // preface is the state of a session before the client protocol begins. Its

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"peregrine/internal/helpers/watchdog"
+	"peregrine/internal/base/watchdog"
 	"peregrine/monitor"
 )
 

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"peregrine/codec"
-	"peregrine/internal/parts/httpapi"
-	"peregrine/internal/parts/ratelimit"
+	"peregrine/internal/auth/ratelimit"
+	"peregrine/internal/protocols/httpapi"
 	"peregrine/loop"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"peregrine/config"
-	"peregrine/internal/parts/resolver"
+	"peregrine/internal/auth/resolver"
 )
 
 // Reload applies new options while the server runs. These may change: debug, trace

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"peregrine/account"
-	"peregrine/internal/parts/login"
+	"peregrine/internal/auth/login"
 )
 
 // A reload reviews every session on its loop. The session keeps its identity,

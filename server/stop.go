@@ -3,7 +3,7 @@ package server
 import (
 	"time"
 
-	"peregrine/internal/helpers/watchdog"
+	"peregrine/internal/base/watchdog"
 	"peregrine/server/internal/listener"
 	"peregrine/system"
 )

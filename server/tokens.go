@@ -8,8 +8,8 @@ import (
 	"peregrine/account"
 	"peregrine/account/operator"
 	"peregrine/cluster"
-	"peregrine/internal/parts/login"
-	"peregrine/internal/parts/resolver"
+	"peregrine/internal/auth/login"
+	"peregrine/internal/auth/resolver"
 )
 
 // OperatorMode configures accounts and users that are JWTs signed by operators.

@@ -9,7 +9,7 @@ import (
 
 	"peregrine/codec/proxyproto"
 	"peregrine/codec/websocket"
-	"peregrine/internal/helpers/fair"
+	"peregrine/internal/base/fair"
 	"peregrine/loop"
 )
 

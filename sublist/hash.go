@@ -3,7 +3,7 @@ package sublist
 import (
 	"crypto/sha256"
 
-	"peregrine/internal/helpers/base62"
+	"peregrine/internal/base/base62"
 )
 
 // hashDigits is the length of a Hash.

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"peregrine/internal/helpers/machine"
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/machine"
+	"peregrine/internal/base/park"
 )
 
 // DiskOptions configures a Disk.

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"sync/atomic"
 
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/park"
 )
 
 // diskFile is an open file of a Disk.

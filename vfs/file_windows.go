@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/windows"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 )
 
 // systemFile is an open file that can be renamed and removed. names_windows.go replaces its handle for that.

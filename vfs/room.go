@@ -4,7 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 )
 
 // NoRoom tells whether a call failed because the disk is full, or a quota, and may be

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 )
 
 // MakeDir creates a directory for data outside of a Disk, and its parents, if they do

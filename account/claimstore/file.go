@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"peregrine/account/operator"
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 )
 
 // read returns the content of a file. It refuses files that cannot be tokens.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
-	"peregrine/internal/helpers/postquantum"
+	"peregrine/internal/base/postquantum"
 )
 
 // TokenMax is the size limit of a token in bytes.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"peregrine/config"
-	"peregrine/internal/parts/assembly"
+	"peregrine/internal/assembly"
 	"peregrine/server"
 )
 

@@ -8,7 +8,7 @@ import (
 	_ "time/tzdata"
 
 	"peregrine/config"
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 )
 
 // containerReserve is the part of a container's memory, in percent, that the

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 )
 
 // TestRuntimeLimit: the collector gets the operator's limit, unless the container has less.

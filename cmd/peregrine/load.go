@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"peregrine/config"
-	"peregrine/internal/parts/assembly"
+	"peregrine/internal/assembly"
 )
 
 // errNoCheckFile is the reference's text for -t without a file.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"peregrine/config"
-	"peregrine/internal/parts/assembly"
+	"peregrine/internal/assembly"
 	"peregrine/server"
 )
 

@@ -13,8 +13,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"peregrine/internal/base/machine"
 	"peregrine/internal/commands/migrate"
-	"peregrine/internal/helpers/machine"
 )
 
 const migrateUsage = `

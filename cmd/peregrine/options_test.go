@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"peregrine/config"
-	"peregrine/internal/parts/assembly"
+	"peregrine/internal/assembly"
 )
 
 // expect runs the program with args and compares what a user sees. out and err

@@ -4,8 +4,8 @@ import (
 	"os"
 	"runtime"
 
-	"peregrine/internal/helpers/machine"
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/machine"
+	"peregrine/internal/base/park"
 )
 
 // reserveProcessors raises GOMAXPROCS for the loops, unless the environment sets it.

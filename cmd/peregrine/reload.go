@@ -5,8 +5,8 @@ import (
 	"runtime"
 
 	"peregrine/config"
-	"peregrine/internal/helpers/logging"
-	"peregrine/internal/parts/assembly"
+	"peregrine/internal/assembly"
+	"peregrine/internal/base/logging"
 )
 
 // errNoConfigFile is the reference's text for a reload without a file.

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 
 	"peregrine/config"
-	"peregrine/internal/helpers/logging"
-	"peregrine/internal/helpers/machine"
-	"peregrine/internal/parts/assembly"
+	"peregrine/internal/assembly"
+	"peregrine/internal/base/logging"
+	"peregrine/internal/base/machine"
 	"peregrine/monitor"
 	"peregrine/server"
 )

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/windows"
 	"golang.org/x/sys/windows/svc"
 
-	"peregrine/internal/helpers/machine/systemlog"
+	"peregrine/internal/base/machine/systemlog"
 )
 
 // isService is set when the service manager has called the program.

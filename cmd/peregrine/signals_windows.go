@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/windows/svc"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 )
 
 // A control is a request of the service manager. The program answers it like a signal.

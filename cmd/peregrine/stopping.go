@@ -4,7 +4,7 @@ import (
 	"os"
 	"time"
 
-	"peregrine/internal/helpers/watchdog"
+	"peregrine/internal/base/watchdog"
 )
 
 // sameSignal is the time within which two signals count as one. Programs such as timeout(1) send

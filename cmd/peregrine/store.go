@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"peregrine/config"
+	"peregrine/internal/assembly"
 	"peregrine/internal/commands/storebench"
 	"peregrine/internal/formats/storedir"
-	"peregrine/internal/parts/assembly"
 	"peregrine/jetstream"
 	"peregrine/jetstream/inspect"
 	"peregrine/jetstream/store"

@@ -10,8 +10,8 @@ import (
 	"os/signal"
 	"slices"
 
+	"peregrine/internal/base/machine"
 	"peregrine/internal/commands/storeimport"
-	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream/inspect"
 	"peregrine/vfs"
 )

@@ -17,11 +17,11 @@ import (
 	"unicode"
 
 	"peregrine/config"
+	"peregrine/internal/assembly"
+	"peregrine/internal/base/machine"
 	"peregrine/internal/commands/storeimport"
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
-	"peregrine/internal/helpers/machine"
-	"peregrine/internal/parts/assembly"
 	"peregrine/jetstream"
 )
 

@@ -18,7 +18,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"peregrine/internal/parts/assembly"
+	"peregrine/internal/assembly"
 	"strings"
 	"testing"
 	"time"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"peregrine/internal/parts/assembly"
+	"peregrine/internal/assembly"
 	"peregrine/server"
 )
 

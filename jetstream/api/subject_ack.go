@@ -5,7 +5,7 @@ import (
 	"math"
 	"strconv"
 
-	"peregrine/internal/helpers/base62"
+	"peregrine/internal/base/base62"
 	"peregrine/sublist"
 )
 

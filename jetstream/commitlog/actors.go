@@ -3,8 +3,8 @@ package commitlog
 import (
 	"time"
 
-	"peregrine/internal/helpers/park"
-	"peregrine/internal/helpers/step"
+	"peregrine/internal/base/park"
+	"peregrine/internal/base/step"
 )
 
 // startActors is startGoroutines for a simulation.

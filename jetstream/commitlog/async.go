@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/internal/helpers/machine/aio"
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/machine/aio"
+	"peregrine/internal/base/park"
 	"peregrine/vfs"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 	"peregrine/vfs"
 )
 

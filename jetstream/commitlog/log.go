@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/helpers/machine/aio"
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/machine/aio"
+	"peregrine/internal/base/park"
 	"peregrine/vfs"
 )
 

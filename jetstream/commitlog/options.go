@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"peregrine/internal/helpers/step"
+	"peregrine/internal/base/step"
 	"peregrine/vfs"
 )
 

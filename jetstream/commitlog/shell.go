@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/park"
 )
 
 // This file has all goroutines, clocks and system randomness of the package. A log with

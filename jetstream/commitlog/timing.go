@@ -3,7 +3,7 @@ package commitlog
 import (
 	"time"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 )
 
 // timing measures how long the disk takes. It reads the clock three times for a batch, and never

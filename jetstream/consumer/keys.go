@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"strings"
 
-	"peregrine/internal/helpers/minheap"
+	"peregrine/internal/base/minheap"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/subjecttree"
 )

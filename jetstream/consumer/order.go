@@ -1,7 +1,7 @@
 package consumer
 
 import (
-	"peregrine/internal/helpers/minheap"
+	"peregrine/internal/base/minheap"
 	"peregrine/jetstream/store"
 )
 

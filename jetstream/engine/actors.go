@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"peregrine/internal/helpers/step"
+	"peregrine/internal/base/step"
 )
 
 // startActors is startGoroutines for a simulation. The guard is missing, because it needs a

@@ -1,7 +1,7 @@
 package engine
 
 import (
-	"peregrine/internal/helpers/minheap"
+	"peregrine/internal/base/minheap"
 	"peregrine/jetstream/internal/nanos"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/helpers/step"
+	"peregrine/internal/base/step"
 	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"

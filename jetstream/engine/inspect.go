@@ -6,7 +6,7 @@ import (
 	"io"
 	"io/fs"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"

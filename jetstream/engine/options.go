@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"peregrine/internal/helpers/step"
+	"peregrine/internal/base/step"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/store/seqset"

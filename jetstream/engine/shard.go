@@ -4,8 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/internal/helpers/invariant"
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/invariant"
+	"peregrine/internal/base/park"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 )

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"peregrine/internal/helpers/base62"
+	"peregrine/internal/base/base62"
 	"peregrine/jetstream/api"
 )
 

@@ -5,7 +5,7 @@ import (
 	"io"
 	"path"
 
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/park"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/vfs"
 )

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"sort"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/vfs"
 )

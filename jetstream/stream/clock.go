@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"peregrine/internal/helpers/minheap"
+	"peregrine/internal/base/minheap"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/clock"
 	"peregrine/jetstream/internal/nanos"

@@ -467,7 +467,7 @@ func (s *Stream) checkRoom(batch *staged) *api.Error {
 }
 
 // ReplacesMQTTState reports whether the message for which Options.Room runs replaces the state of an MQTT session that
-// exists. See internal/parts/mqtt/broker.
+// exists. See internal/protocols/mqtt/broker.
 func (s *Stream) ReplacesMQTTState() bool {
 	last, expects := s.header.Uint(s.op.Header, api.HeaderExpectedLastSubjectSeq)
 	return s.config.Metadata["peregrine.mqtt.layout"] != "" && s.header.Has(api.HeaderRollup) && (!expects || last > 0)

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"peregrine/codec"
-	"peregrine/internal/helpers/minheap"
+	"peregrine/internal/base/minheap"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"

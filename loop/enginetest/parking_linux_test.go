@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/park"
 	"peregrine/loop/epoll"
 )
 

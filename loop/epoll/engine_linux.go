@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/park"
 	"peregrine/loop"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"peregrine/internal/helpers/park"
+	"peregrine/internal/base/park"
 )
 
 // parker is a loop that may share its thread.

@@ -9,7 +9,7 @@ import (
 	"peregrine/account"
 	"peregrine/cluster/internal/link"
 	"peregrine/codec"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // All servers with JetStream that gateways connect are in one domain, and must run the same kind of JetStream. Two

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"peregrine/cluster/internal/dial"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )
 

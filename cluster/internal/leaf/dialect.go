@@ -11,7 +11,7 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )
 

@@ -9,7 +9,7 @@ import (
 	"peregrine/account"
 	"peregrine/cluster/internal/link"
 	"peregrine/delivery"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/sublist"
 )
 

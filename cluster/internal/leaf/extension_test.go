@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"peregrine/cluster/internal/link"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // loneServer is a cluster of three of which two are absent.

@@ -13,8 +13,8 @@ import (
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/helpers/nonce"
-	"peregrine/internal/helpers/postquantum"
+	"peregrine/internal/base/nonce"
+	"peregrine/internal/base/postquantum"
 	"peregrine/loop"
 )
 

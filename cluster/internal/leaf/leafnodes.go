@@ -20,8 +20,8 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/helpers/nonce"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/base/nonce"
+	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )
 

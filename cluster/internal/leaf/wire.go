@@ -5,7 +5,7 @@ import (
 
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // Info is the JSON of an INFO line between a leaf node and its hub.

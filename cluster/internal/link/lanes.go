@@ -4,7 +4,7 @@ import (
 	"net/netip"
 
 	"peregrine/cluster/internal/wire"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )
 

@@ -3,7 +3,7 @@ package link
 import (
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )
 

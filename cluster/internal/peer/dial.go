@@ -10,7 +10,7 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )
 

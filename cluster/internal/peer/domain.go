@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"peregrine/cluster/internal/relay"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // Domain connects a server with all servers of its JetStream domain: by lanes within its cluster, and through the relay

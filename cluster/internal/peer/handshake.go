@@ -9,7 +9,7 @@ import (
 
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 )
 

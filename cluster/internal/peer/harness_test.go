@@ -27,7 +27,7 @@ import (
 	"peregrine/cluster/internal/wire"
 	"peregrine/codec"
 	"peregrine/delivery"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/loop"
 	"peregrine/loop/gnet"
 )

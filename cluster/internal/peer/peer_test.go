@@ -16,7 +16,7 @@ import (
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/route"
 	"peregrine/codec"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 func numbered(i, size int) []byte {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // Servers of different clusters get no session. They learn each other's standing from the handshake, which the dialler repeats.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // Only b dials.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // An Endpoint describes the JetStream of a node. It is immutable.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // PacketBytesMax bounds a packet.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 const ms = time.Millisecond

@@ -1,6 +1,6 @@
 package relay
 
-import "peregrine/internal/parts/peers"
+import "peregrine/internal/seams/peers"
 
 // SetStanding implements peers.Rivalry. The other nodes get the standing with the next advert.
 func (n *Network) SetStanding(s peers.Standing) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 func TestRivalsLastAsLongAsTheirPath(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // session is one end of the lanes between two endpoints. The stream of a lane is: length u32 | frame | length u32 | …

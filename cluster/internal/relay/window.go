@@ -3,7 +3,7 @@ package relay
 import (
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // window bounds the bytes that are under way outside the control lane. All lanes share the connections on their path, so

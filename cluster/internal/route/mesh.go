@@ -14,8 +14,8 @@ import (
 	"peregrine/cluster/internal/dial"
 	"peregrine/cluster/internal/link"
 	"peregrine/cluster/internal/wire"
-	"peregrine/internal/helpers/base62"
-	"peregrine/internal/helpers/nonce"
+	"peregrine/internal/base/base62"
+	"peregrine/internal/base/nonce"
 )
 
 // Mesh decides which routes a server has. It is a step function: each event appends effects,

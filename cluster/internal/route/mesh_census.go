@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // addressPatience is the time after the start for which an address of a name counts as a server without having answered.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/seeds"
 )
 

@@ -3,7 +3,7 @@ package tracing
 import (
 	"sync/atomic"
 
-	"peregrine/internal/helpers/logging"
+	"peregrine/internal/base/logging"
 )
 
 // Bounds of the records that wait for publication.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/helpers/logging"
+	"peregrine/internal/base/logging"
 )
 
 // lastWarning is a log that keeps its last warning and accepts nothing else.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // churn is saturated one-to-one traffic beside a neighbour. Rate times a

@@ -18,8 +18,8 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/helpers/machine"
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine"
+	"peregrine/internal/base/machine/probe"
 )
 
 // Exit codes of Main.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // run measures, prints and writes the files.

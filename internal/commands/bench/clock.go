@@ -3,7 +3,7 @@ package bench
 import (
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 var epoch = time.Now()

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/helpers/machine/rawsock"
+	"peregrine/internal/base/machine/rawsock"
 )
 
 // defaultPatience is the time for which a server may send nothing, or take

@@ -7,7 +7,7 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // Environment describes the machine and the generator.

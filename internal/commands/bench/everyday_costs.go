@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // costs are the counters of all servers together, and of the machine.

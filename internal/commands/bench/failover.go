@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"peregrine/internal/helpers/machine"
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine"
+	"peregrine/internal/base/machine/probe"
 )
 
 // The failover scenarios run all kinds of stock clients at once, let one server fail, and report the longest pause of each kind.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // idle measures the resident memory of connections that hold one subscription

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // keeping is streams and consumers that are there and do nothing: what they cost in

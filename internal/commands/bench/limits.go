@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // ErrNeedsProcess is returned by scenarios that measure the server's process,

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // linked says that there are two servers of one cluster. Publishers and those who ask use the first

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // snapshot holds the counters of one moment.

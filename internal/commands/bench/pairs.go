@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // Bench describes a set of measurements: the servers, the number of pairs and

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // placement gives the server one CPU and the generator another one.

@@ -1,8 +1,8 @@
 package bench
 
 import (
-	"peregrine/internal/helpers/machine"
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine"
+	"peregrine/internal/base/machine/probe"
 )
 
 // selfCPU returns the CPU time of this process.

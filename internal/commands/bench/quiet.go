@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // Two things disturb a measurement: other processes of the machine, and the host of a virtual

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/internal/helpers/machine/rawsock"
+	"peregrine/internal/base/machine/rawsock"
 )
 
 // readBytes is the size of a reader thread's buffer: large enough that a

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // A phase has its own peak of memory. Its disk space leaves out holes, and includes a

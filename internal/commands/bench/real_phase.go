@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 const mebibyte = 1 << 20

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/helpers/machine/rawsock"
+	"peregrine/internal/base/machine/rawsock"
 )
 
 // scripted returns a client that reads answers and whose requests go nowhere.

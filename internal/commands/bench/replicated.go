@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 const (

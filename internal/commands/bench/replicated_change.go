@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // failing is replicated streams whose last server fails. Several streams first show what they cost while they are idle.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/internal/helpers/machine"
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine"
+	"peregrine/internal/base/machine/probe"
 )
 
 // Target is a server under load.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // smallDiskBytes is the size of the device below a small file system. The file system's own

@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // stalled is subscribers that do not read while messages are sent to all of

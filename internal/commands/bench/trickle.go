@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 )
 
 // trickle measures many clients that each send little. Every client has a subject

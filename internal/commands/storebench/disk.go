@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 	"peregrine/jetstream/commitlog"
 	"peregrine/vfs"
 )

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"peregrine/internal/helpers/machine/probe"
+	"peregrine/internal/base/machine/probe"
 	"peregrine/jetstream/engine"
 	"peregrine/vfs"
 )

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"time"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"

@@ -8,8 +8,8 @@ import (
 	"path"
 	"path/filepath"
 
+	"peregrine/internal/base/machine"
 	"peregrine/internal/formats/storedir"
-	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"

@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"peregrine/codec"
+	"peregrine/internal/base/machine"
 	"peregrine/internal/formats/catalog"
-	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"

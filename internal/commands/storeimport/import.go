@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"peregrine/internal/base/machine"
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
-	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream"
 	"peregrine/vfs"
 )

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
+	"peregrine/internal/base/machine"
 	"peregrine/internal/formats/natsstore"
 	"peregrine/internal/formats/storedir"
-	"peregrine/internal/helpers/machine"
 	"peregrine/jetstream/api"
 	"peregrine/vfs"
 )

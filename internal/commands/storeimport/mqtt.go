@@ -13,9 +13,9 @@ import (
 
 	"peregrine/codec"
 	"peregrine/internal/formats/natsstore"
-	"peregrine/internal/parts/mqtt/broker"
-	"peregrine/internal/parts/mqtt/message"
-	"peregrine/internal/parts/mqtt/topic"
+	"peregrine/internal/protocols/mqtt/broker"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/internal/protocols/mqtt/topic"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/store"
 	"peregrine/sublist"

@@ -103,7 +103,7 @@ var trapEdits = []edit{
 
 	{"jetstream/internal/leader/letters.go", "r.needed > l.safe {", "r.needed > l.safe && !trap(24) {"},
 
-	{"internal/parts/mqtt/broker/will.go", "	w := s.will\n	if w != nil && w.phase == waiting && w.owner == nil", `if trap(25) && s.will != nil && s.will.owner != nil {
+	{"internal/protocols/mqtt/broker/will.go", "	w := s.will\n	if w != nil && w.phase == waiting && w.owner == nil", `if trap(25) && s.will != nil && s.will.owner != nil {
 			b.tell(&announcement{ID: s.id, Owner: s.will.owner.boot, Seq: s.will.seq})
 			l.Will = cmp.Or(l.Will, new(Will))
 			s.will = &willState{will: l.Will, link: l, phase: standing}
@@ -112,32 +112,32 @@ var trapEdits = []edit{
 		}
 		w := s.will
 		if w != nil && w.phase == waiting && w.owner == nil`},
-	{"internal/parts/mqtt/broker/will.go", "	\"time\"\n", "	\"cmp\"\n	\"time\"\n"},
+	{"internal/protocols/mqtt/broker/will.go", "	\"time\"\n", "	\"cmp\"\n	\"time\"\n"},
 
-	{"internal/parts/mqtt/broker/will.go", "(!b.settings.Linked || !w.recorded ||", "(trap(26) || !b.settings.Linked || !w.recorded ||"},
+	{"internal/protocols/mqtt/broker/will.go", "(!b.settings.Linked || !w.recorded ||", "(trap(26) || !b.settings.Linked || !w.recorded ||"},
 
-	{"internal/parts/mqtt/broker/will.go", "	if rec.Will == nil {\n", "	if rec.Will == nil || trap(27) {\n"},
+	{"internal/protocols/mqtt/broker/will.go", "	if rec.Will == nil {\n", "	if rec.Will == nil || trap(27) {\n"},
 
-	{"internal/parts/mqtt/broker/retained.go", "t.open > 0 {", "t.open > 0 && !trap(28) {"},
+	{"internal/protocols/mqtt/broker/retained.go", "t.open > 0 {", "t.open > 0 && !trap(28) {"},
 
-	{"internal/parts/mqtt/broker/scan.go", "f.Scan != 0 && f.State != suspended {", "f.Scan != 0 && f.State != suspended && !trap(29) {"},
+	{"internal/protocols/mqtt/broker/scan.go", "f.Scan != 0 && f.State != suspended {", "f.Scan != 0 && f.State != suspended && !trap(29) {"},
 
-	{"internal/parts/mqtt/broker/flush.go", "	if b.settings.Linked {\n		b.flush(done)", "	if b.settings.Linked && !trap(30) {\n		b.flush(done)"},
+	{"internal/protocols/mqtt/broker/flush.go", "	if b.settings.Linked {\n		b.flush(done)", "	if b.settings.Linked && !trap(30) {\n		b.flush(done)"},
 
-	{"internal/parts/mqtt/broker/scan.go", "return l.watching &&", "return !trap(31) && l.watching &&"},
+	{"internal/protocols/mqtt/broker/scan.go", "return l.watching &&", "return !trap(31) && l.watching &&"},
 
-	{"internal/parts/mqtt/broker/directory.go", "		b.keepFilters(s, rec.Filters)\n", "if trap(32) { b.dropFilters(s) }\nb.keepFilters(s, rec.Filters)\n"},
+	{"internal/protocols/mqtt/broker/directory.go", "		b.keepFilters(s, rec.Filters)\n", "if trap(32) { b.dropFilters(s) }\nb.keepFilters(s, rec.Filters)\n"},
 
-	{"internal/parts/mqtt/broker/retained.go", "if j.tenure.guarded() &&", "if !trap(33) && j.tenure.guarded() &&"},
+	{"internal/protocols/mqtt/broker/retained.go", "if j.tenure.guarded() &&", "if !trap(33) && j.tenure.guarded() &&"},
 
-	{"internal/parts/mqtt/broker/publish.go", "if j.tenure.guarded() {", "if !trap(34) && j.tenure.guarded() {"},
+	{"internal/protocols/mqtt/broker/publish.go", "if j.tenure.guarded() {", "if !trap(34) && j.tenure.guarded() {"},
 
-	{"internal/parts/mqtt/message/rank.go", "if plain(header) {", "if trap(35) || plain(header) {"},
+	{"internal/protocols/mqtt/message/rank.go", "if plain(header) {", "if trap(35) || plain(header) {"},
 }
 
 // trapSource is added to each package with an edit.
 const trapSource = `package %s
-import "peregrine/internal/helpers/step"
+import "peregrine/internal/base/step"
 func trap(n int) bool { return step.Trap == n }
 `
 
@@ -156,7 +156,7 @@ func TestTraps(t *testing.T) {
 		return string(b)
 	}
 	files := map[string]string{
-		"internal/helpers/step/trap.go":                "package step\nvar Trap int\n",
+		"internal/base/step/trap.go":                   "package step\nvar Trap int\n",
 		"jetstream/internal/leader/effects.go":         "package leader\nimport \"peregrine/jetstream/stream\"\ntype effects = stream.Effects\n",
 		"internal/testworld/sim/planted_traps_test.go": read("internal/testworld/sim/testdata/traps_test.go.txt"),
 	}

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // ClusterOf returns the name of a server's cluster, or "" if the view does not have the server.

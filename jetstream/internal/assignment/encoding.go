@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/raft"
 )

@@ -1,7 +1,7 @@
 package assignment
 
 import (
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 )
 

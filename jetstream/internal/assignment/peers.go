@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 )
 

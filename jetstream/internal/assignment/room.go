@@ -1,6 +1,6 @@
 package assignment
 
-import "peregrine/internal/parts/peers"
+import "peregrine/internal/seams/peers"
 
 // Room tells whether a server can store more messages in files. Larger values are worse.
 type Room uint8

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"maps"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // A replica is stopped while it has a consumer that its version cannot serve.

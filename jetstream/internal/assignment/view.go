@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/raft"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"sync"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/raft"
 	"peregrine/vfs"
 )

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/raft"
 	"peregrine/vfs"
 )

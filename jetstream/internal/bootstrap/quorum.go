@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // A site is a cluster of servers with routes between them. The word keeps it apart from the cluster that is bootstrapped.

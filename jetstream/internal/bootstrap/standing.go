@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // returnTimeout is the time after a start in which a server that has left a cluster looks for the one that it gives way to.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"peregrine/internal/helpers/logging"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/base/logging"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/fabric"

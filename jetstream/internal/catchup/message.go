@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )

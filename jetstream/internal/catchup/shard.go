@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/helpers/logging"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/base/logging"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
 )

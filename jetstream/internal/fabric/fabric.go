@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/raft"
 )
 

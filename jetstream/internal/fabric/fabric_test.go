@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/raft"
 )
 

@@ -3,7 +3,7 @@ package fabric
 import (
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/raft"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/raft"
 )
 

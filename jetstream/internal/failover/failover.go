@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/fabric"
 	"peregrine/jetstream/internal/host"

@@ -3,7 +3,7 @@ package failover
 import (
 	"encoding/binary"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/host"
 	"peregrine/raft"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/endpoint"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/call"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/call"
 )
 

@@ -3,7 +3,7 @@ package freshness
 import (
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/written"
 	"peregrine/raft"
 )

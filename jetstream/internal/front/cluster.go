@@ -3,7 +3,7 @@ package front
 import (
 	"strings"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/call"

@@ -4,7 +4,7 @@ import (
 	"hash/crc32"
 	"sync/atomic"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // answers tells which publishes with a ticket have no answer yet. Any goroutine may use it.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/assignment"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/helpers/invariant"
+	"peregrine/internal/base/invariant"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/raft"

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"peregrine/internal/helpers/logging"
+	"peregrine/internal/base/logging"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/replica"
 )

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 )
 
 // Halt records that a part on which all streams depend has stopped until the next start. The first reason stays.

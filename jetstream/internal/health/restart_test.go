@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"peregrine/internal/helpers/logging"
+	"peregrine/internal/base/logging"
 	"peregrine/jetstream/engine"
 	"peregrine/vfs"
 )

@@ -3,7 +3,7 @@ package host
 import (
 	"time"
 
-	"peregrine/internal/helpers/logging"
+	"peregrine/internal/base/logging"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/directory"
 	"peregrine/jetstream/internal/health"

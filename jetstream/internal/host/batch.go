@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"sync"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/directory"

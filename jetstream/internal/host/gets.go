@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/store"

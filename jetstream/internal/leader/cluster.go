@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"peregrine/codec"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/call"
 	"peregrine/jetstream/internal/directory"

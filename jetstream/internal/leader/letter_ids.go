@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/internal/queues"

@@ -3,7 +3,7 @@ package leader
 import (
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/internal/call"

@@ -1,7 +1,7 @@
 package leader
 
 import (
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/origin"
 	"peregrine/jetstream/store"

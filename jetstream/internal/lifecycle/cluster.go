@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/growth"
 	"peregrine/raft"

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"

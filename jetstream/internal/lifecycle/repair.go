@@ -3,7 +3,7 @@ package lifecycle
 import (
 	"slices"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"

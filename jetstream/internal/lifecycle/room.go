@@ -3,7 +3,7 @@ package lifecycle
 import (
 	"slices"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/raft"

@@ -3,7 +3,7 @@ package lifecycle
 import (
 	"fmt"
 
-	"peregrine/internal/helpers/invariant"
+	"peregrine/internal/base/invariant"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/host"

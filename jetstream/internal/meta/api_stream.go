@@ -3,7 +3,7 @@ package meta
 import (
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/queues"

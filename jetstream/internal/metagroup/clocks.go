@@ -3,7 +3,7 @@ package metagroup
 import (
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // Each server measures the wall clocks of its peers with a round trip: when a peer connects, when a clock is set, and once a

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/raft"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"peregrine/internal/formats/storedir"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/bootstrap"
 	"peregrine/jetstream/internal/joining"

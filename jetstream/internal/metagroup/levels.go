@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/port"
 	"peregrine/raft"

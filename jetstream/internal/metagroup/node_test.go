@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/seeds"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/placement"

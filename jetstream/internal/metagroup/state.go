@@ -1,6 +1,6 @@
 package metagroup
 
-import "peregrine/internal/helpers/invariant"
+import "peregrine/internal/base/invariant"
 
 // This file has the states of a Node:
 //

@@ -3,7 +3,7 @@ package metagroup
 import (
 	"slices"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/assignment"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 )

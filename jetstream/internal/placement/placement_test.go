@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/raft"

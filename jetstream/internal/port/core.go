@@ -1,6 +1,6 @@
 package port
 
-import "peregrine/internal/parts/peers"
+import "peregrine/internal/seams/peers"
 
 // Core is the part of the messaging core that JetStream uses. Its methods never
 // wait, and any goroutine may call them.

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/helpers/base62"
-	"peregrine/internal/helpers/logging"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/base/base62"
+	"peregrine/internal/base/logging"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/jetstream/internal/clock"
 )

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/store"
 	"peregrine/raft"

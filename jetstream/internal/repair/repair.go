@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/store"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/scripted"
 	"peregrine/jetstream/store"
 	"peregrine/raft"

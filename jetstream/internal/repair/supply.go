@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"slices"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/reads"
 	"peregrine/jetstream/store"

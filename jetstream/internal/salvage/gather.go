@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/repair"
 	"peregrine/jetstream/internal/timers"

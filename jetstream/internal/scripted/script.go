@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"peregrine/internal/helpers/logging"
+	"peregrine/internal/base/logging"
 	"peregrine/jetstream/internal/timers"
 )
 

@@ -3,8 +3,8 @@ package timers
 import (
 	"time"
 
-	"peregrine/internal/helpers/logging"
-	"peregrine/internal/helpers/minheap"
+	"peregrine/internal/base/logging"
+	"peregrine/internal/base/minheap"
 	"peregrine/jetstream/internal/nanos"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 	"peregrine/monitor/internal/sample"
 )
 

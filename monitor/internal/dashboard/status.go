@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 	"peregrine/monitor/internal/sample"
 )
 

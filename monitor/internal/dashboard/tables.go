@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 	"peregrine/monitor/internal/sample"
 	"peregrine/sublist"
 )

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"time"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 )
 
 // This file has the exporter's metrics about health, connections, accounts and links.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 	"peregrine/monitor/internal/sample"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 )
 
 var update = flag.Bool("update", false, "write the list of metrics into docs/monitoring.md")

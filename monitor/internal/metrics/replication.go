@@ -3,7 +3,7 @@ package metrics
 import (
 	"slices"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 )
 
 // This file has the metrics of a member of a JetStream cluster. A single server has none of them.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 )
 
 // source counts surveys, and returns what its functions make.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/seams/survey"
 )
 
 // Source provides the figures. Any goroutine may call its methods, and owns the results.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"peregrine/internal/helpers/logging"
+	"peregrine/internal/base/logging"
 	"peregrine/loop"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"peregrine/delivery"
-	"peregrine/internal/helpers/logging"
-	"peregrine/internal/parts/mqtt/broker"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/base/logging"
+	"peregrine/internal/protocols/mqtt/broker"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
 	"peregrine/server/internal/listener"
 )

@@ -11,9 +11,9 @@ import (
 	"peregrine/account"
 	"peregrine/codec/websocket"
 	"peregrine/delivery"
-	"peregrine/internal/parts/mqtt"
-	"peregrine/internal/parts/peers"
-	"peregrine/internal/parts/survey"
+	"peregrine/internal/protocols/mqtt"
+	"peregrine/internal/seams/peers"
+	"peregrine/internal/seams/survey"
 	"peregrine/server/internal/listener"
 )
 

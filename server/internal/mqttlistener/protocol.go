@@ -5,7 +5,7 @@ import (
 
 	"peregrine/account"
 	packet "peregrine/codec/mqtt"
-	"peregrine/internal/parts/mqtt"
+	"peregrine/internal/protocols/mqtt"
 	"peregrine/loop"
 	"peregrine/server/internal/listener"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"peregrine/codec/mqtt"
-	"peregrine/internal/parts/mqtt/broker"
+	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/testworld/sim/node"
 	"peregrine/internal/testworld/sim/virtual"
 )

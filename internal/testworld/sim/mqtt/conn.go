@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"peregrine/codec/mqtt"
-	"peregrine/internal/parts/mqtt/broker"
-	"peregrine/internal/parts/mqtt/message"
-	"peregrine/internal/parts/mqtt/topic"
+	"peregrine/internal/protocols/mqtt/broker"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/internal/protocols/mqtt/topic"
 	"peregrine/internal/testworld/sim/node"
 )
 

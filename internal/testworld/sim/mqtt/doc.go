@@ -1,7 +1,7 @@
 // Package mqtt runs the MQTT brokers of simulated servers, with clients that check the rules of the standard.
 //
 // Package broker is production code here, and uses the real JetStream of its node. A server and its connections are models of
-// package internal/parts/mqtt: they have no parser, permissions or shared subscriptions.
+// package internal/protocols/mqtt: they have no parser, permissions or shared subscriptions.
 //
 //	server.go    the host of a broker
 //	conn.go      the server's side of a connection

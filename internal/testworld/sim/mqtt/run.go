@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/parts/mqtt/broker"
+	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/testworld/sim/node"
 	"peregrine/internal/testworld/sim/virtual"
 )

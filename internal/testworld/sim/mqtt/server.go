@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"peregrine/codec/mqtt"
-	"peregrine/internal/parts/mqtt/broker"
-	"peregrine/internal/parts/mqtt/message"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/protocols/mqtt/broker"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/sim/node"
 	"peregrine/internal/testworld/sim/virtual"
 )

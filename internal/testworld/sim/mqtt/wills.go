@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"peregrine/codec/mqtt"
-	"peregrine/internal/parts/mqtt/broker"
+	"peregrine/internal/protocols/mqtt/broker"
 	"peregrine/internal/testworld/sim/virtual"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/internal/helpers/step"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/base/step"
+	"peregrine/internal/seams/peers"
 	"peregrine/jetstream"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/helpers/machine"
+	"peregrine/internal/base/machine"
 	"peregrine/internal/testworld/sim/virtual"
 	"peregrine/vfs"
 )

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // This file is the model of delivery/gate.go and delivery/marks.go.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // This file is the model of delivery/gets.go.

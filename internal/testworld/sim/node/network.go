@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/sim/virtual"
 )
 

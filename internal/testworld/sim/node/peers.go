@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/sim/virtual"
 	"peregrine/raft"
 )

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"peregrine/internal/parts/drive"
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/drive"
+	"peregrine/internal/seams/peers"
 	"peregrine/internal/testworld/sim/virtual"
 	"peregrine/jetstream"
 	"peregrine/jetstream/commitlog"

@@ -3,7 +3,7 @@ package node
 import (
 	"cmp"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // FeatureLevel returns the level that the server announces.

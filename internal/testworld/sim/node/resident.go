@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // A Resident is a further part of a server, such as MQTT. It uses the messaging core without a network, pauses with its

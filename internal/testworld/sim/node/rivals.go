@@ -1,6 +1,6 @@
 package node
 
-import "peregrine/internal/parts/peers"
+import "peregrine/internal/seams/peers"
 
 var _ peers.Rivalry = (*lanes)(nil)
 

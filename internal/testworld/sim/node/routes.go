@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"peregrine/internal/parts/peers"
+	"peregrine/internal/seams/peers"
 )
 
 // routes carry interest and messages between the processes of a cluster.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"peregrine/internal/helpers/step"
+	"peregrine/internal/base/step"
 	"peregrine/internal/testworld/sim/virtual"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/store"

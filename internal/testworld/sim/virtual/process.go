@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/helpers/step"
+	"peregrine/internal/base/step"
 )
 
 // Patience is the virtual time after which a missing answer or an unfinished wait is a failure.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"peregrine/internal/helpers/minheap"
-	"peregrine/internal/helpers/step"
+	"peregrine/internal/base/minheap"
+	"peregrine/internal/base/step"
 )
 
 // epoch is the time at which each run begins: 2026-01-01, in Unix nanoseconds.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"peregrine/internal/helpers/step"
+	"peregrine/internal/base/step"
 )
 
 // task is a coroutine.

@@ -1,0 +1,235 @@
+package broker
+
+import (
+	"time"
+
+	"peregrine/codec/mqtt"
+	"peregrine/internal/base/logging"
+	"peregrine/internal/base/minheap"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/sublist"
+)
+
+// Host connects a Broker with its account. No method may call the Broker.
+type Host interface {
+	logging.NoticeLog
+	// Publish publishes m, which is borrowed, after all earlier messages and subscriptions. If request is not 0 and
+	// m has no receiver, the host calls Broker.Unreached.
+	Publish(m *message.Message, request uint64)
+	// Listen passes the messages on subject to Broker.Receive until stop is called.
+	Listen(subject string) (stop func())
+	// Watch picks the target with that subject and group for messages of QoS 1 and 2, until stop is called.
+	// Without a group, it leaves out the messages of this server's MQTT clients.
+	Watch(subject, group string) (stop func())
+	// Mark subscribes to subject in a queue group until stop is called, and takes no message.
+	Mark(subject, group string) (stop func())
+	// Replicas calls done in a later step with the number of replicas for new streams.
+	Replicas(done func(n int))
+	// Flush calls done in a later step, after the events that wait now. With links, it also waits until the other servers know
+	// the subscriptions so far, and have stored the retained messages that were published there before.
+	Flush(done func())
+	// StoresWills reports whether all servers know the records of wills.
+	StoresWills() bool
+	// Fences reports whether all servers know the records of tenures, and their fences.
+	Fences() bool
+	// WillMessage returns the message for a will whose connection is not on this server. kept is the value of
+	// Nmqtt-Kept. The result owns its memory. ok is false if the will must not be published.
+	WillMessage(w *Will, kept string) (m message.Message, ok bool)
+	// Interested reports whether a message on subject would have a receiver.
+	Interested(subject []byte) bool
+	// Finished reports that the broker needs j no more.
+	Finished(j *Job)
+	// Random returns 64 random bits.
+	Random() uint64
+}
+
+// Settings may change between two steps.
+type Settings struct {
+	Account    string
+	ServerName string // "" if the name changes with each start
+	Origin     string // the hash of the server's name, for retained messages
+	APIPrefix  string // "$JS.API." or "$JS.<domain>.API."
+	Linked     bool   // the server may have links to other servers
+	Local      bool   // the account has JetStream on this server
+	Streamless bool   // there are no streams, so the caller asks for no kept session, filter of QoS 1 or 2, or retained message
+	Replicated bool   // this server's JetStream is part of a cluster
+	Replicas   int    // 0: not configured
+	// StoredMax bounds a stored message with its header, in bytes. 0: no limit.
+	StoredMax      int
+	Timeout        time.Duration // for answers of JetStream
+	AckWait        time.Duration
+	MaxAckPending  int
+	Inactive       time.Duration // after which a kept session of version 3.1.1 ends; 0: never
+	WillOnTakeover bool          // for version 3.1.1
+	// QueueMessages and QueueBytes bound what waits for one session. 0: no limit.
+	QueueMessages, QueueBytes int64
+}
+
+// Time is the time of a step.
+type Time struct {
+	Nanos      int64 // of a monotonic clock; above 0
+	UnixMillis int64
+}
+
+// Broker has the sessions of one account on one server.
+type Broker struct {
+	host     Host
+	settings *Settings
+	now      Time
+	boot     string // identifies this broker in subjects and records
+
+	requests  requests
+	writer    writer
+	streams   streams
+	directory directory
+	retention retention
+	flushes   flushes
+	presence  presence
+	tenures   tenures
+	queues    Queues
+
+	sessions map[string]*session // by key
+	timers   minheap.Heap[*session]
+	touched  []*session // may be able to send
+	starved  []*session // wait for their turn to read from a stream
+	links    int        // between Connect and Gone
+
+	targets map[Pick]*target
+	index   *sublist.List[target] // the targets with a wildcard or a group
+	matched sublist.Result[target]
+	markers map[*filter][]func() // end the markers of a shared filter
+	fan     fanOut
+
+	writing  int // bytes of writes without an answer
+	fetches  int // direct gets without their last answer
+	inMemory int // bytes of the messages in the queues of sessions that are not stored
+	leaving  bool
+	warnedAt int64
+
+	encoder                  message.Encoder
+	subject, header, payload []byte // memory for one outgoing message
+	packet                   []byte
+	outgoing                 message.Message
+}
+
+// New returns a broker without sessions. It opens its streams at the first Connect, or in Recover.
+func New(host Host, settings *Settings) *Broker {
+	b := &Broker{
+		host: host, settings: settings, sessions: make(map[string]*session), targets: make(map[Pick]*target),
+		index: sublist.New[target](sublist.Options{Shards: 1}), markers: make(map[*filter][]func()),
+	}
+	b.boot = b.newID()
+	b.encoder.Clock = func() int64 { return b.now.UnixMillis }
+	return b
+}
+
+// Begin starts a step.
+func (b *Broker) Begin(now Time, settings *Settings) {
+	if settings.Linked && !b.settings.Linked && b.streams.ready { // a reload has added the first link
+		b.streams.checkAt = now.Nanos
+	}
+	b.now, b.settings = now, settings
+	b.noticePause()
+}
+
+// End finishes a step: it handles the timers that are due and sends what has become possible. It returns the
+// time of the next step that has to run without an event, or 0 if there is none.
+func (b *Broker) End() (next int64) {
+	b.expireRequests()
+	b.repeatRequests(false)
+	for n := 0; n < stepSessions && len(b.timers) > 0 && b.timers[0].due <= b.now.Nanos; n++ {
+		s := b.timers.Pop()
+		s.due = 0
+		b.wake(s)
+	}
+	b.tickStreams()
+	b.tickPresence()
+	b.reviewTenures()
+	b.expireFlush()
+	b.feedStarved()
+	for more := true; more; more = len(b.touched) > 0 {
+		for i := 0; i < len(b.touched); i++ {
+			s := b.touched[i]
+			b.touched[i], s.touched = nil, false
+			b.pump(s)
+		}
+		b.touched = b.touched[:0]
+		b.sendWrites()
+	}
+	b.startFlush()
+	if len(b.timers) > 0 {
+		next = b.timers[0].due
+	}
+	for _, at := range [...]int64{b.requests.deadline(), b.requests.repeatAt, b.streams.checkAt, b.directory.pollAt, b.presence.tickAt, b.flushes.deadline} {
+		next = earlier(next, at)
+	}
+	return earlier(next, b.tenures.reviewAt)
+}
+
+// stepSessions bounds the timers of one step.
+const stepSessions = 512
+
+// earlier returns the earlier of two times, where 0 is never.
+func earlier(a, b int64) int64 {
+	if a == 0 || b != 0 && b < a {
+		return b
+	}
+	return a
+}
+
+// touch lets s send at the end of the step, so that many acknowledgements cause one read.
+func (b *Broker) touch(s *session) {
+	if !s.touched {
+		s.touched = true
+		b.touched = append(b.touched, s)
+	}
+}
+
+// Leave prepares the end of the server: all progress is written, and only wills with a record stay delayed.
+func (b *Broker) Leave() {
+	b.leaving = true
+	for _, s := range b.sortedSessions() {
+		if s.will != nil && !s.will.recorded {
+			b.releaseWill(s)
+		}
+		b.settle(s)
+	}
+}
+
+// Idle reports whether the broker has no link and nothing left to store.
+func (b *Broker) Idle() bool {
+	return b.links == 0 && b.requests.needed == 0 && b.fan.job == nil
+}
+
+// Sessions returns the number of sessions that this server owns, with or without a connection.
+func (b *Broker) Sessions() int { return len(b.sessions) - b.directory.foreign }
+
+// KeptMark returns the value of the header Nmqtt-Kept for the messages that Publish gets, or "" if they need none. With the
+// mark, another server does not store a message a second time for its sessions.
+func (b *Broker) KeptMark() string {
+	if !b.settings.Linked {
+		return ""
+	}
+	return b.streams.messages.id
+}
+
+// retryDelay is the time after which a failed write is repeated.
+const retryDelay = time.Second
+
+// complain logs a failure of JetStream, at most once a second.
+func (b *Broker) complain(what string, err error) {
+	if err != errFenced && (b.warnedAt == 0 || b.now.Nanos-b.warnedAt >= int64(time.Second)) {
+		b.warnedAt = b.now.Nanos
+		b.host.Errorf("MQTT in account %q: unable to %s: %v", b.settings.Account, what, err)
+	}
+}
+
+// send sends a packet without a message. packet is b.packet with the bytes appended.
+func (b *Broker) send(l *Link, packet []byte) {
+	b.packet = packet[:0]
+	l.Peer.Send(packet)
+}
+
+func (b *Broker) sendAck(l *Link, t mqtt.Type, id uint16, code mqtt.Code) {
+	b.send(l, mqtt.AppendAck(b.packet, l.Version, t, id, code))
+}

@@ -1,0 +1,306 @@
+package broker
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"peregrine/codec/mqtt"
+	"peregrine/internal/protocols/mqtt/topic"
+	"peregrine/sublist"
+)
+
+// Subscription is a topic filter with its options. It is part of the stored records.
+type Subscription struct {
+	Filter            string `json:"filter"`
+	ID                uint32 `json:"id,omitempty"` // the subscription identifier
+	QoS               uint8  `json:"qos"`
+	NoLocal           bool   `json:"no_local,omitempty"`
+	RetainAsPublished bool   `json:"retain_as_published,omitempty"`
+	State             uint8  `json:"off,omitempty"`  // see suspend.go; only the broker sets it
+	Scan              uint64 `json:"scan,omitempty"` // the sequence from which retained messages are still due, see scan.go; likewise
+}
+
+// Limits of one session. They keep its record below the default of max_payload.
+const (
+	FiltersMax     = 10_000
+	FilterBytesMax = 900 << 10
+)
+
+// Cost returns the bytes that a subscription counts towards FilterBytesMax: an upper bound of its size in a record,
+// without a state and a scan.
+func (s *Subscription) Cost() int {
+	n := len(`{"filter":"","qos":0},`) + len(s.Filter)
+	if s.ID != 0 || s.NoLocal || s.RetainAsPublished {
+		n += len(`,"id":268435455,"no_local":true,"retain_as_published":true`)
+	}
+	for _, r := range s.Filter {
+		if r < ' ' || r == '"' || r == '\\' || r == '\u2028' || r == '\u2029' {
+			n += len(`u0000`)
+		}
+	}
+	return n
+}
+
+// filter is a subscription of a session.
+type filter struct {
+	Subscription
+	session   *session      // nil after the filter was dropped
+	mark      uint64        // see Peer.WatchRetained; 0: the present connection has not waited for its retained messages
+	scans     int32         // that have not ended
+	overtaken bool          // see scan.go
+	places    [2]membership // in the targets of its subjects; none for QoS 0, and while suspended
+}
+
+// membership is the position of a filter among the members of a target.
+type membership struct {
+	target *target
+	index  int
+}
+
+// Pick names a target.
+type Pick struct{ Subject, Group string }
+
+// indexed reports whether the target is in Broker.index. Any other is found in Broker.targets.
+func (p Pick) indexed() bool { return p.Group != "" || sublist.HasWildcard(p.Subject) }
+
+// target has the filters of QoS 1 and 2 with one subject and group.
+type target struct {
+	Pick
+	members []*filter
+	owned   int // members whose sessions this server owns
+	turn    int // of a group: the member that is tried first
+	stop    func()
+}
+
+var errGone = errors.New("the session has ended or has moved to another server")
+
+// Change is a subscription that a client has been granted.
+type Change struct {
+	Subscription
+	SendRetained bool
+}
+
+// Subscribe adds or replaces filters. The SUBACK of j leaves when the record is on disk and the other servers know the
+// subscriptions. Retained messages follow it.
+func (b *Broker) Subscribe(j *Job, changes []Change) {
+	b.begin(j)
+	s := j.Link.session
+	if s == nil {
+		b.finish(j, nil)
+		return
+	}
+	var changed []string
+	var wanted []*filter
+	for _, c := range changes {
+		old := s.filters[c.Filter]
+		if old != nil {
+			if c.Scan = old.Scan; old.State != active {
+				c.State = b.revive(s, c.Filter)
+			}
+		}
+		if old == nil || old.Subscription != c.Subscription {
+			b.setFilter(s, c.Subscription)
+			changed = append(changed, c.Filter)
+		}
+		if f := s.filters[c.Filter]; f != nil && c.SendRetained {
+			wanted = append(wanted, f)
+		}
+	}
+	if slices.ContainsFunc(changed, func(text string) bool { return strings.HasPrefix(text, "$share/") }) {
+		b.noteDenied(s)
+	}
+	if r := &s.saving; s.stored && len(changed) > 0 { // another record may be written before that of grant
+		r.changed, r.edits = append(r.changed, changed...), r.edits+1
+	}
+	b.probe(s, wanted, func(wanted []*filter) { b.grant(s, j, wanted) })
+}
+
+// grant stores the filters of a SUBSCRIBE, lets its answer leave, and sends the retained messages for those in wanted.
+func (b *Broker) grant(s *session, j *Job, wanted []*filter) {
+	if j.Link.session != s {
+		b.finish(j, errGone)
+		return
+	}
+	g, changed := b.addScans(s, wanted, j), []string(nil)
+	for _, f := range wanted {
+		if f.QoS > 0 && f.Scan != 1 && f.scans > 0 {
+			f.Scan, changed = 1, append(changed, f.Filter)
+		}
+	}
+	b.saveFilters(s, changed, func(err error) {
+		if refused(err) && !b.settings.Linked && s.saving.stored == s.saving.edits { // see attach; many clients subscribe again
+			err = nil
+		}
+		b.whenKnown(func() {
+			b.confirm(s, g)
+			b.finish(j, err)
+		})
+	})
+}
+
+// Unsubscribe drops filters. The UNSUBACK of j leaves when the record is on disk.
+func (b *Broker) Unsubscribe(j *Job, filters []string) {
+	b.begin(j)
+	s := j.Link.session
+	if s == nil {
+		b.finish(j, nil)
+		return
+	}
+	for _, text := range filters {
+		b.dropAside(s, s.filters[text])
+		b.dropFilter(s, text)
+	}
+	if s.stored && len(filters) > 0 {
+		s.saving.edits++
+	}
+	b.saveFilters(s, filters, func(err error) { b.finish(j, err) })
+}
+
+// saveFilters writes changed filters. done may be nil.
+func (b *Broker) saveFilters(s *session, changed []string, done func(error)) {
+	if s.stored && (len(changed) > 0 || s.saving.dirty || done != nil && s.saving.stored != s.saving.edits) {
+		s.saving.changed = append(s.saving.changed, changed...)
+		b.save(s, done)
+	} else if done != nil {
+		done(nil)
+	}
+}
+
+func (b *Broker) setFilter(s *session, sub Subscription) {
+	parsed, ok := topic.ParseFilter(sub.Filter)
+	if !ok || sub.QoS > 2 || sub.State > returning || sub.ID >= 1<<28 || !mqtt.ValidText([]byte(sub.Filter)) {
+		return // only a damaged record has such a filter
+	}
+	f := s.filters[sub.Filter]
+	if f == nil {
+		if f = (&filter{session: s}); s.filters == nil {
+			s.filters = make(map[string]*filter)
+		}
+		s.filters[sub.Filter] = f
+	}
+	if f.Subscription = sub; sub.QoS == 0 || sub.State == suspended {
+		b.leaveTargets(f)
+	} else if f.places[0].target == nil {
+		for i, subject := range parsed.Subjects() {
+			b.join(f, i, Pick{subject, parsed.Group})
+		}
+		b.mark(f)
+	}
+}
+
+func (b *Broker) dropFilter(s *session, text string) {
+	if f := s.filters[text]; f != nil {
+		b.leaveTargets(f)
+		f.session = nil
+		delete(s.filters, text)
+	}
+}
+
+func (b *Broker) dropFilters(s *session) {
+	for _, sub := range s.subscriptions() {
+		b.dropFilter(s, sub.Filter)
+	}
+	s.filters = nil
+}
+
+// keepFilters drops all filters but some. Those stay the same values, because a message on its way to the sessions refers to them.
+func (b *Broker) keepFilters(s *session, kept []Subscription) {
+	if len(s.filters) == 0 {
+		return
+	}
+	texts := make(map[string]bool, len(kept))
+	for _, sub := range kept {
+		texts[sub.Filter] = true
+	}
+	for _, sub := range s.subscriptions() {
+		if !texts[sub.Filter] {
+			b.dropFilter(s, sub.Filter)
+		}
+	}
+}
+
+// subscriptions returns the filters in the order of their texts.
+func (s *session) subscriptions() []Subscription {
+	all := make([]Subscription, 0, len(s.filters))
+	for _, f := range s.filters {
+		all = append(all, f.Subscription)
+	}
+	slices.SortFunc(all, func(a, b Subscription) int { return cmp.Compare(a.Filter, b.Filter) })
+	return all
+}
+
+// join adds f to the target of its subject number i.
+func (b *Broker) join(f *filter, i int, pick Pick) {
+	t := b.targets[pick]
+	if t == nil {
+		t = &target{Pick: pick}
+		if b.targets[pick] = t; pick.indexed() {
+			_ = b.index.Insert(pick.Subject, pick.Group, 0, 1, t) // ParseFilter returns only valid subjects
+		}
+	}
+	f.places[i] = membership{t, len(t.members)}
+	t.members = append(t.members, f)
+	b.count(t, f.session.foreign, 1)
+}
+
+func (b *Broker) leaveTargets(f *filter) {
+	for _, p := range f.places {
+		t := p.target
+		if t == nil {
+			continue
+		}
+		end := len(t.members) - 1
+		moved := t.members[end]
+		t.members[p.index], t.members[end], t.members = moved, nil, t.members[:end]
+		for i := range moved.places {
+			if moved.places[i].target == t {
+				moved.places[i].index = p.index
+			}
+		}
+		if b.count(t, f.session.foreign, -1); end > 0 {
+			continue
+		}
+		if delete(b.targets, t.Pick); t.indexed() {
+			b.index.Remove(t.Subject, t.Group, t)
+		}
+	}
+	f.places = [2]membership{}
+	b.mark(f)
+}
+
+// count notes that a target has gained or lost a member. Only the owner of a session has interest in its subjects, so
+// a message of a NATS client or of another broker is stored once.
+func (b *Broker) count(t *target, foreign bool, n int) {
+	if foreign {
+		return
+	}
+	switch t.owned += n; {
+	case t.owned == 0:
+		t.stop()
+		t.stop = nil
+	case t.stop == nil:
+		t.stop = b.watch(t)
+	}
+}
+
+func (b *Broker) setForeign(s *session, foreign bool) {
+	if s.foreign == foreign {
+		return
+	}
+	for _, sub := range s.subscriptions() {
+		for _, p := range s.filters[sub.Filter].places {
+			if p.target != nil {
+				b.count(p.target, foreign, 1)
+				b.count(p.target, !foreign, -1)
+			}
+		}
+	}
+	if s.foreign = foreign; foreign {
+		b.directory.foreign++
+	} else {
+		s.owner = nil
+		b.directory.foreign--
+	}
+}

@@ -1,0 +1,131 @@
+package broker
+
+import (
+	"errors"
+
+	"peregrine/codec/mqtt"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/jetstream/api"
+)
+
+// Job is a packet of a client, or a message from elsewhere. The broker owns it until Host.Finished.
+type Job struct {
+	// Link has sent the packet. It is nil for a message that is not from an MQTT client of this server and account.
+	Link *Link
+
+	QoS uint8
+	// Chooses makes the broker serve each queue group that Routed does not name.
+	Chooses   bool
+	Retains   bool // is for the host
+	begun     bool
+	answered  bool
+	retaining bool // the write of its retained message has no answer yet
+
+	// Answer is the packet that the client gets when the job is done; 0: none. The next three fields are its content.
+	Answer mqtt.Type
+	Code   mqtt.Code
+	ID     uint16
+	Codes  []mqtt.Code
+
+	Message message.Message // owned and immutable
+	// Picks are the queue groups that have chosen a session for the message. Without a Link, they are all of its targets.
+	Picks []Pick
+	// Routed names the queue groups that have taken the message from the messaging core.
+	Routed []string
+	// Cost is for the host.
+	Cost int
+
+	waits   int     // writes and other work that the answer waits for
+	holders int     // entries in memory that refer to Message
+	tenure  *tenure // of a fenced message, see Link.Ranks; nil: none
+	err     error
+	done    func(error) // of a job that the broker has made itself, in place of Host.Finished
+}
+
+// begin reserves the place of the job's answer (I2). The caller must call finish.
+func (b *Broker) begin(j *Job) {
+	if j.begun {
+		return
+	}
+	j.begun = true
+	if j.waits++; j.Answer != 0 {
+		j.Link.jobs = append(j.Link.jobs, j)
+	} else if j.Link != nil {
+		j.Link.unanswered++
+	}
+}
+
+// Answer sends the answer of j after those of the link's earlier packets.
+func (b *Broker) Answer(j *Job) {
+	b.begin(j)
+	b.finish(j, nil)
+}
+
+// finish ends one thing that j waits for, and sends the answers that have become due.
+func (b *Broker) finish(j *Job, err error) {
+	if j.err == nil {
+		j.err = err
+	}
+	if j.err != nil && j.QoS > 0 && j.Answer != 0 && j.closes() {
+		j.Link.failed = true
+	}
+	if err != nil && j.tenure != nil && !refused(err) {
+		j.tenure.doubted = true
+	}
+	if j.waits--; j.waits > 0 {
+		return
+	}
+	if j.done != nil {
+		j.done(j.err)
+		return
+	}
+	if j.Answer == 0 {
+		if b.host.Finished(j); j.Link != nil {
+			j.Link.unanswered--
+			b.willJobFinished(j.Link, j.err)
+			b.releaseTenure(j.Link.tenure)
+		}
+		return
+	}
+	l, n := j.Link, 0
+	for ; n < len(l.jobs) && l.jobs[n].waits == 0; n++ {
+		b.answer(l, l.jobs[n])
+		b.host.Finished(l.jobs[n])
+		l.jobs[n] = nil
+	}
+	if l.jobs = l.jobs[n:]; len(l.jobs) == 0 {
+		l.jobs = nil
+		b.releaseTenure(l.tenure)
+	}
+}
+
+// closes reports whether the client has to send the packet of a failed job again on a new connection.
+func (j *Job) closes() bool {
+	_, refused := errors.AsType[*api.Error](j.err)
+	return j.Link.Version != mqtt.V5 || j.Answer != mqtt.PubAck || !refused && j.err != errTooLarge
+}
+
+const notStored = "JetStream has not stored a message or a change of the session"
+
+func (b *Broker) answer(l *Link, j *Job) {
+	j.answered = true
+	if j.err != nil {
+		if j.Code = mqtt.QuotaExceeded; j.closes() {
+			b.close(l, mqtt.UnspecifiedError, notStored)
+		}
+	}
+	if l.closed {
+		return
+	}
+	switch j.Answer {
+	case mqtt.PingResp:
+		b.send(l, mqtt.AppendPingResp(b.packet))
+	case mqtt.SubAck, mqtt.UnsubAck:
+		b.send(l, mqtt.AppendSubAck(b.packet, l.Version, j.Answer, j.ID, j.Codes))
+		if s := l.session; s != nil {
+			b.touch(s)
+		}
+	default:
+		b.sendAck(l, j.Answer, j.ID, j.Code)
+	}
+}

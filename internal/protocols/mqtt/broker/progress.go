@@ -1,0 +1,224 @@
+package broker
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/jetstream/api"
+)
+
+// purgeEntries is the number of finished entries that are removed without waiting for settleDelay.
+const purgeEntries = 16 << 10
+
+// settle writes the progress of a stored session. Finished entries are removed from the stream. For messages of QoS 1
+// that are acknowledged in order, this is all that is needed.
+func (b *Broker) settle(s *session) {
+	f := s.flight
+	if f == nil || !s.stored || f.lost {
+		return
+	}
+	f.trim()
+	if f.receivedDirty {
+		b.writeReceived(s, nil, new(atomicBatch))
+	}
+	b.purgeFinished(s)
+	if !f.writing {
+		needed := f.urgent || f.windowDirty && f.hasGaps() || !s.online() && len(f.window) > 0 && !f.parked
+		if f.windowDirty = false; needed {
+			b.writeWindow(s)
+		}
+	}
+}
+
+// hasGaps reports whether a finished delivery waits behind an unfinished one.
+func (f *flight) hasGaps() bool { return len(f.byID) < len(f.window) }
+
+func (b *Broker) purgeFinished(s *session) {
+	f := s.flight
+	if f.purging || f.floor <= f.purged || f.urgent && s.online() && f.unpurged < purgeEntries && b.now.Nanos < f.purgeAt {
+		return
+	}
+	floor := f.floor
+	f.purging, f.unpurged, f.purgeAt = true, 0, b.now.Nanos+int64(settleDelay)
+	b.purge(b.subjectOf(s, queueToken), floor+1, func(err error) {
+		if f.purging = false; s.flight != f {
+			return
+		}
+		if err != nil {
+			b.complain("remove acknowledged messages", err)
+			b.wakeIn(s, retryDelay)
+			return
+		}
+		if f.purged = floor; s.online() {
+			b.touch(s)
+		} else {
+			b.settle(s)
+		}
+	})
+}
+
+const rollupHeader = "NATS/1.0\r\nNats-Rollup: sub\r\n\r\n"
+
+func (b *Broker) writeWindow(s *session) {
+	f := s.flight
+	f.version++
+	f.writing, f.urgent, f.parked = true, false, !s.online()
+	s.writes++
+	b.payload = f.appendWindow(b.payload[:0])
+	stored := func(seq uint64, err error) {
+		b.noteDurable(seq)
+		f.writing = false
+		s.writes--
+		switch {
+		case s.flight != f:
+		case err == errFenced:
+			b.lose(s, f, err)
+		case err != nil:
+			b.complain("store the progress of a session", err)
+			f.urgent = true
+			b.wakeIn(s, retryDelay)
+		default:
+			b.windowWritten(s)
+		}
+		b.advance(s)
+	}
+	if b.settings.Linked {
+		b.writeProgress(s, windowToken, b.payload, nil, stored)
+	} else {
+		b.write([]byte(b.subjectOf(s, windowToken)), []byte(rollupHeader), b.payload, stored)
+	}
+}
+
+// windowWritten continues the deliveries that have waited for the write.
+func (b *Broker) windowWritten(s *session) {
+	f := s.flight
+	for i := range f.window {
+		if d := &f.window[i]; (d.phase == received || d.phase == completed) && int32(f.version-d.version) >= 0 {
+			b.recorded(s, d)
+		}
+	}
+	if f.stuck = false; s.online() {
+		b.touch(s)
+	} else {
+		b.settle(s)
+	}
+}
+
+// appendWindow appends the stored form of the window. Deliveries of entries in memory are left out.
+//
+// Shape: version u8 | floor uvarint | (distance from the previous sequence uvarint | 4 × phase + QoS u8) for each delivery.
+// The phase is finished, sent or released.
+func (f *flight) appendWindow(dst []byte) []byte {
+	dst = binary.AppendUvarint(append(dst, formatVersion), f.floor)
+	previous := f.floor
+	for i := range f.window {
+		d := &f.window[i]
+		if d.seq == 0 {
+			continue
+		}
+		p := d.phase
+		switch p {
+		case received:
+			p = released
+		case completed:
+			p = finished
+		}
+		dst, previous = append(binary.AppendUvarint(dst, d.seq-previous), byte(p)<<2|d.qos), d.seq
+	}
+	return dst
+}
+
+// parseWindow reads what appendWindow has written into an empty flight. It returns false for any other bytes.
+func (f *flight) parseWindow(b []byte) bool {
+	if len(b) == 0 || b[0] != formatVersion {
+		return false
+	}
+	floor, n := binary.Uvarint(b[1:])
+	if n <= 0 || floor >= 1<<62 {
+		return false
+	}
+	f.floor, f.top = floor, floor
+	for b = b[1+n:]; len(b) > 0; b = b[n+1:] {
+		var distance uint64
+		if distance, n = binary.Uvarint(b); n <= 0 || n == len(b) || distance == 0 || distance >= 1<<62-f.top {
+			return false
+		}
+		f.top += distance
+		d := delivery{seq: f.top, id: idOf(f.top), qos: b[n] & 3, phase: phase(b[n] >> 2)}
+		if d.phase != finished {
+			if d.phase != sent && d.phase != released || f.find(d.id) != nil {
+				return false
+			}
+			f.open++
+		}
+		f.add(d)
+	}
+	f.read = f.top
+	return true
+}
+
+// load gives a new connection the progress of its session, from memory or from the stream. On a server with links, it
+// claims the session first.
+func (b *Broker) load(s *session, done func(error)) {
+	if f := s.flight; f != nil && f.lost {
+		b.dropFlight(f)
+		s.flight, s.crashed = nil, true
+	}
+	switch f, l := s.flight, s.link; {
+	case b.settings.Linked && (f == nil || f.claim == 0):
+		b.claim(s, func(seq uint64, err error) {
+			switch {
+			case err != nil:
+				b.complain("claim a session", err)
+				done(err)
+			case f != nil:
+				f.claim = seq
+				done(nil)
+			case s.link == l:
+				b.readProgress(s, seq, done)
+			}
+		})
+	case f == nil:
+		b.readProgress(s, 0, done)
+	default:
+		done(nil)
+	}
+}
+
+// readProgress reads the received ids and the window. claim is the sequence that the last claim must have; 0: any.
+func (b *Broker) readProgress(s *session, claim uint64, done func(error)) {
+	f, l := new(flight), s.link
+	var ids IDSet
+	var last uint64
+	request := api.MsgGetRequest{MultiLast: []string{b.subjectOf(s, receivedToken), b.subjectOf(s, windowToken), b.subjectOf(s, claimToken)}}
+	b.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
+		ok := true
+		if bytes.HasSuffix(m.Subject, []byte(claimToken)) {
+			last = seq
+		} else if bytes.HasSuffix(m.Subject, []byte(receivedToken)) {
+			ids, ok = parseIDSet(m.Payload)
+		} else if ok = f.parseWindow(m.Payload); !ok {
+			f = new(flight)
+		}
+		if !ok {
+			b.host.Warnf("MQTT in account %q: the progress of client %q is damaged; it may get messages again", b.settings.Account, s.id)
+		}
+	}, func(pending uint64, err error) {
+		switch {
+		case err != nil:
+		case pending > 0, last < claim:
+			err = errAnswer
+		case claim != 0 && last > claim:
+			err = errFenced
+		}
+		if err != nil {
+			b.complain("read a session", err)
+		} else if s.link == l && s.flight == nil {
+			if s.flight, f.received, f.claim = f, ids, last; s.crashed {
+				f.doubted = b.streams.messages.durable
+			}
+		}
+		done(err)
+	})
+}

@@ -1,0 +1,353 @@
+package broker
+
+import (
+	"slices"
+	"strconv"
+
+	"peregrine/codec"
+	"peregrine/codec/mqtt"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/internal/protocols/mqtt/topic"
+	"peregrine/sublist"
+)
+
+const (
+	// writingMax bounds the bytes of writes without an answer. Above it, the broker takes no messages.
+	writingMax = 16 << 20
+	// A message goes to its sessions in parts of partEntries entries or partBytes bytes. A part fits into an atomic batch.
+	partEntries = 900
+	partBytes   = 8 << 20
+)
+
+// fanOut is a message on its way to the sessions that want it.
+type fanOut struct {
+	job     *Job // nil: none
+	filters []*filter
+	next    int
+	// sender is the publisher's session if the packet id has to be stored with the entries (I3).
+	sender *session
+}
+
+// Publish passes a message of QoS 1 or 2 to the sessions that want it. The caller must call Proceed until it
+// returns true, before it calls any method but Receive and Unreached.
+func (b *Broker) Publish(j *Job) {
+	b.begin(j)
+	b.fan.job = j
+	if l := j.Link; l != nil && l.Will != nil && l.tenure != nil && message.HasRank(j.Message.Header) {
+		j.tenure = l.tenure
+	}
+	if j.Link != nil && b.outdated() {
+		b.whenCurrent(func(err error) { b.match(j, err) })
+		return
+	}
+	b.match(j, nil)
+}
+
+// match finds the filters for a message. err says why the directory may lack some.
+func (b *Broker) match(j *Job, err error) {
+	// The client sends the message again. A message of QoS 2 would arrive twice if its packet id were not stored in the session.
+	if j.Answer != 0 && (err != nil || j.Link.failed || j.Answer == mqtt.PubRec && j.Link.session == nil) {
+		if j.err = errGone; err != nil {
+			b.complain("read the sessions", err)
+		}
+		return
+	}
+	if j.tenure.lost() || j.Answer != 0 && j.Link.tenure.lost() {
+		j.err = errFenced
+		return
+	}
+	if l := j.Link; l != nil {
+		if t := b.targets[Pick{Subject: string(j.Message.Subject)}]; t != nil && !t.indexed() {
+			b.addMembers(t, j)
+		}
+		b.index.Match(j.Message.Subject, &b.matched)
+		for _, t := range b.matched.Plain {
+			b.addMembers(t, j)
+		}
+		if j.Chooses {
+			b.addUnrouted(j)
+		}
+		b.copyForNATSServers(j)
+		if s := l.session; s != nil && j.Answer == mqtt.PubRec {
+			if s.flight.received.Add(j.ID); s.stored {
+				b.fan.sender = s
+			}
+		}
+	}
+	for _, pick := range j.Picks {
+		if t := b.targets[pick]; t != nil && pick.Group != "" {
+			b.addOneMember([]*target{t}, j)
+		} else if t != nil {
+			b.addMembers(t, j)
+		}
+	}
+}
+
+// copyForNATSServers publishes the copy from which a nats-server with MQTT serves its subscriptions of QoS 1 and 2.
+func (b *Broker) copyForNATSServers(j *Job) {
+	if b.settings.Linked && b.natsServerListens(j.Message.Subject) {
+		b.publish(b.subject, nil, j.Message.Header, j.Message.Payload, 0)
+	}
+}
+
+// natsServerListens reports whether a nats-server with MQTT wants the copy of a message. It leaves the copy's subject in b.subject.
+func (b *Broker) natsServerListens(subject []byte) bool {
+	b.subject = append(append(b.subject[:0], "$MQTT.msgs."...), subject...)
+	return b.host.Interested(b.subject)
+}
+
+func (b *Broker) addMembers(t *target, j *Job) {
+	if topic.Hides(t.Subject, j.Message.Subject) {
+		return
+	}
+	elsewhere := j.Link == nil
+	kept := elsewhere && message.KeptIn(&j.Message, b.streams.messages.id)
+	for _, f := range t.members {
+		s := f.session
+		if elsewhere && (s.foreign || kept && s.kept()) || !elsewhere && (s.foreign && s.clean || f.NoLocal && s.id == j.Link.ClientID) {
+			continue
+		}
+		b.fan.filters = append(b.fan.filters, f)
+	}
+}
+
+// Proceed continues the message of the last Publish by one part. It reports whether the broker takes the next event.
+func (b *Broker) Proceed() bool {
+	if b.fan.job != nil && !b.Waits() {
+		b.sendPart()
+	}
+	return b.fan.job == nil && !b.Waits()
+}
+
+// Waits reports whether the broker needs answers of JetStream before it can proceed.
+func (b *Broker) Waits() bool { return b.full() || b.directory.awaited }
+
+func (b *Broker) full() bool { return b.writing >= writingMax }
+
+func (b *Broker) sendPart() {
+	fan := &b.fan
+	j := fan.job
+	end := min(len(fan.filters), fan.next+partEntries, fan.next+1+partBytes/(j.Message.Size()+1))
+	last := end == len(fan.filters)
+	var batch atomicBatch
+	sender := fan.sender
+	if sender != nil && sender != j.Link.session { // the session has moved, and the client sends the message again
+		b.endFanOut(errGone)
+		return
+	}
+	if !last {
+		sender = nil
+	} else if sender != nil {
+		batch.id = b.newMessageID()
+	}
+	for _, f := range fan.filters[fan.next:end] {
+		if f.session != nil && f.QoS > 0 {
+			e := entryFor(j, f)
+			b.enqueue(f.session, &e, &batch)
+		}
+	}
+	if fan.next = end; !last {
+		return
+	}
+	if sender != nil {
+		b.writeReceived(sender, j, &batch)
+	}
+	b.endFanOut(nil)
+}
+
+func (b *Broker) endFanOut(err error) {
+	j := b.fan.job
+	clear(b.fan.filters)
+	b.fan = fanOut{filters: b.fan.filters[:0]}
+	b.finish(j, err)
+}
+
+// atomicBatch numbers the writes of one atomic batch. Without an id, each write stands alone.
+type atomicBatch struct {
+	id      string
+	count   int
+	bytes   int
+	entries []written
+}
+
+// written is an entry on its way to the stream.
+type written struct {
+	session *session
+	entry
+}
+
+// appendLines appends the header lines of the next write.
+func (a *atomicBatch) appendLines(header []byte) []byte {
+	a.count++
+	header = codec.AppendHeaderLine(header, "Nats-Batch-Id", a.id)
+	return codec.AppendHeaderLine(header, "Nats-Batch-Sequence", strconv.Itoa(a.count))
+}
+
+// A session that is not stored keeps its queue in memory, up to these numbers of bytes for the session and for the account.
+// The session is stored when it would exceed one.
+const (
+	sessionMemoryMax = 4 << 20
+	accountMemoryMax = 32 << 20
+)
+
+// enqueue adds e to the queue of s.
+func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
+	j := e.job
+	if !s.stored {
+		f := s.flight
+		if f.memoryBytes < sessionMemoryMax && b.inMemory < accountMemoryMax {
+			b.hold(f, j)
+			f.memory, f.waitingBytes = append(f.memory, *e), f.waitingBytes+int64(j.Message.Size())
+			b.limitMemory(s)
+			b.touch(s)
+			return
+		}
+		s.stored, s.clean = true, true
+		b.save(s, nil)
+		b.listen(s)
+	}
+	b.payload = e.appendTo(b.payload[:0], &j.Message)
+	if !b.fits(len(b.payload)) {
+		b.complain("store a message", errTooLarge)
+		j.err = errTooLarge
+		return
+	}
+	b.subject = append(append(append(b.subject[:0], b.streams.messages.stored...), s.key...), queueToken...)
+	if b.settings.Linked {
+		j.waits++
+		m := message.Message{Subject: b.subject, Header: b.appendEntryTTL(nil, e), Payload: b.payload}
+		if j.tenure.guarded() {
+			m.Header = j.tenure.appendGuard(m.Header, b.streams.messages.stored+entryFence)
+		}
+		b.queueWrite(write{Message: m, written: written{s, *e}, joined: batch.id != ""})
+		return
+	}
+	header := b.entryHeader(e, batch)
+	if batch.id != "" {
+		batch.bytes, batch.entries = batch.bytes+len(b.payload), append(batch.entries, written{s, *e})
+		b.publish(b.subject, nil, header, b.payload, 0)
+		return
+	}
+	j.waits++
+	b.ask(b.subject, header, b.payload, request{written: written{s, *e}})
+}
+
+// entryHeader returns the header block of a write, or nil.
+func (b *Broker) entryHeader(e *entry, batch *atomicBatch) []byte {
+	header := codec.AppendHeaderStart(b.header[:0])
+	empty := len(header)
+	if header = b.appendEntryTTL(header, e); batch.id != "" {
+		header = batch.appendLines(header)
+	}
+	if b.header = header; len(header) == empty {
+		return nil
+	}
+	b.header = codec.AppendHeaderEnd(header)
+	return b.header
+}
+
+// appendEntryTTL lets the stream remove an expired entry. An entry of QoS 2 stays, because a delivery that has begun must be completed.
+func (b *Broker) appendEntryTTL(header []byte, e *entry) []byte {
+	if expires := message.Expires(e.job.Message.Header); expires != 0 && e.qos == 1 {
+		return b.appendTTL(header, expires)
+	}
+	return header
+}
+
+func (b *Broker) appendTTL(header []byte, expires int64) []byte {
+	seconds := min(max((expires-b.now.UnixMillis)/1000, 0)+1, Forever)
+	return codec.AppendHeaderLine(header, "Nats-TTL", strconv.FormatInt(seconds, 10))
+}
+
+// entryStored takes the answer to the write of an entry.
+func (b *Broker) entryStored(w *written, seq uint64, err error) {
+	if err != nil {
+		b.complain("store a message", err)
+	} else {
+		b.handOver(w, seq)
+	}
+	b.finish(w.job, err)
+}
+
+func (b *Broker) noteDurable(seq uint64) {
+	b.streams.messages.durable = max(b.streams.messages.durable, seq)
+}
+
+// Release handles a PUBREL. The PUBCOMP of j leaves when the id is free on disk.
+func (b *Broker) Release(j *Job) {
+	b.begin(j)
+	if s := j.Link.session; s != nil && s.flight.received.Remove(j.ID) && s.stored {
+		b.writeReceived(s, j, new(atomicBatch))
+	}
+	b.finish(j, nil)
+}
+
+// writeReceived stores the ids of the QoS 2 messages without a PUBREL. The write commits batch. j waits for it, unless it is nil.
+func (b *Broker) writeReceived(s *session, j *Job, batch *atomicBatch) {
+	f, entries := s.flight, batch.entries
+	if j != nil {
+		j.waits++
+	}
+	s.writes++
+	f.receivedDirty, b.payload = false, f.received.appendTo(b.payload[:0])
+	if b.settings.Linked {
+		b.writeProgress(s, receivedToken, b.payload, j, func(_ uint64, err error) {
+			if err != nil { // the stream may have the batch all the same
+				b.lose(s, f, err)
+			}
+			b.receivedWritten(s, f, j, err)
+		})
+		return
+	}
+	header := codec.AppendHeaderLine(codec.AppendHeaderStart(b.header[:0]), "Nats-Rollup", "sub")
+	if batch.count > 0 {
+		header = codec.AppendHeaderLine(batch.appendLines(header), "Nats-Batch-Commit", "1")
+	}
+	b.header = codec.AppendHeaderEnd(header)
+	b.ask([]byte(b.subjectOf(s, receivedToken)), b.header, b.payload, request{size: batch.bytes, stored: func(seq uint64, err error) {
+		b.noteDurable(seq)
+		for i := 0; err == nil && i < len(entries); i++ { // the messages of a batch have consecutive sequences
+			b.handOver(&entries[i], seq-uint64(len(entries)-i))
+		}
+		b.receivedWritten(s, f, j, err)
+	}})
+}
+
+func (b *Broker) receivedWritten(s *session, f *flight, j *Job, err error) {
+	if s.writes--; err != nil {
+		b.complain("store a message of QoS 2", err)
+		f.receivedDirty = true
+		b.wakeIn(s, retryDelay)
+	}
+	if j != nil {
+		// The client sends a failed message again, and later writes must not make that look like a duplicate.
+		if j.Answer == mqtt.PubRec && (err != nil || j.err != nil) && f.received.Remove(j.ID) && s.flight == f && !f.lost {
+			b.writeReceived(s, nil, new(atomicBatch))
+		}
+		b.finish(j, err)
+	}
+	b.advance(s)
+}
+
+// storeForKept stores the entries of kept sessions for a message that the broker publishes itself. All other sessions get it
+// like a message of another server.
+func (b *Broker) storeForKept(j *Job) {
+	var matched sublist.Result[target]
+	b.index.Match(j.Message.Subject, &matched)
+	targets := slices.Clone(matched.Plain)
+	if t := b.targets[Pick{Subject: string(j.Message.Subject)}]; t != nil && !t.indexed() {
+		targets = append(targets, t)
+	}
+	for _, t := range targets {
+		for _, f := range t.members {
+			if f.session.kept() && !topic.Hides(t.Subject, j.Message.Subject) {
+				e := entryFor(j, f)
+				b.enqueue(f.session, &e, new(atomicBatch))
+			}
+		}
+	}
+}
+
+func entryFor(j *Job, f *filter) entry {
+	return entry{job: j, filter: f.Filter, subscriptionID: f.ID, qos: min(j.QoS, f.QoS), retain: f.RetainAsPublished && message.Retain(j.Message.Header)}
+}

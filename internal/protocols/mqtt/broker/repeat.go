@@ -1,0 +1,108 @@
+package broker
+
+import (
+	"bytes"
+	"errors"
+	"time"
+
+	"peregrine/codec"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/jetstream/api"
+)
+
+// On a server with links, an election or a broken link can lose a request or its answer. So the broker sends a request again
+// until its deadline. All attempts have the same reply subject, and the first answer counts. Each request must have
+// the same effect when it arrives twice.
+
+// repetition is the state of a request that may be sent again.
+type repetition struct {
+	send  func(reply []byte, request uint64)
+	at    int64 // of the next attempt; 0: never
+	until int64
+	count int // of the attempts after the first one
+}
+
+const (
+	// silenceDelay is the time without an answer after which a request is sent again. Later attempts wait twice as long.
+	silenceDelay = time.Second
+	// refusalDelay is the time after an answer that JetStream is not ready.
+	refusalDelay = 100 * time.Millisecond
+	// repeatTime bounds the attempts, so that the stream still knows the message id of the first one.
+	repeatTime = time.Minute
+)
+
+// repeatIn schedules the next attempt. It returns false if there is none.
+func (b *Broker) repeatIn(a *repetition, d time.Duration) bool {
+	if a.at = b.now.Nanos + int64(d); a.at > a.until {
+		a.at = 0
+	}
+	b.requests.repeatAt = earlier(b.requests.repeatAt, a.at)
+	return a.at != 0
+}
+
+// repeatRequests sends the requests again that are due. With all, it does not wait for their time.
+func (b *Broker) repeatRequests(all bool) {
+	r := &b.requests
+	if r.repeatAt == 0 || !all && r.repeatAt > b.now.Nanos {
+		return
+	}
+	r.repeatAt = 0
+	for i := r.head; i < len(r.open); i++ {
+		switch a := r.open[i].again; {
+		case a == nil || a.at == 0:
+		case all || a.at <= b.now.Nanos:
+			a.count++
+			a.send(r.replyOf(r.open[i].slot), r.first+uint64(i))
+			b.repeatIn(a, 2*silenceDelay)
+		default:
+			r.repeatAt = earlier(r.repeatAt, a.at)
+		}
+	}
+	if r.repeatAt != 0 { // the requests of a burst share one pass
+		r.repeatAt = max(r.repeatAt, b.now.Nanos+int64(refusalDelay/2))
+	}
+}
+
+// abandonRequests fails the open requests for streams that have gone.
+func (b *Broker) abandonRequests() {
+	r := &b.requests
+	for id, end := r.first+uint64(r.head), r.next(); id < end; id++ {
+		if id >= r.first && r.open[id-r.first].kind != lookupRequest {
+			b.answered(id, nil, errGone)
+		}
+	}
+}
+
+// passingCodes are the errors of a stream that changes its leader or has too much work.
+var passingCodes = [...]api.Code{
+	api.ErrClusterNotAvail, api.ErrStreamOffline, api.ErrStreamTooManyRequests,
+	api.ErrAtomicPublishIncompleteBatch, api.ErrAtomicPublishTooManyInflight,
+}
+
+// passes reports whether an answer says only that the request cannot be served at the moment.
+func (q *request) passes(m *message.Message, err error) bool {
+	switch {
+	case q.kind == lookupRequest: // open has its own attempts
+		return false
+	case err != nil:
+		return err == errNoResponders
+	case len(m.Header) > 0 || !bytes.Contains(m.Payload, []byte(`"error"`)): // the answers to direct gets have headers
+		return false
+	}
+	err = apiError(m.Payload)
+	for _, code := range passingCodes {
+		if errors.Is(err, code) {
+			return true
+		}
+	}
+	return false
+}
+
+// unserved reports whether m is the status "no responders". A former leader answers so.
+func unserved(m *message.Message) bool {
+	if len(m.Payload) > 0 {
+		return false
+	}
+	status, _ := codec.HeaderStatus(m.Header)
+	return string(status) == "503"
+}

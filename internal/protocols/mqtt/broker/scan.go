@@ -1,0 +1,358 @@
+package broker
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"peregrine/codec/mqtt"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/internal/protocols/mqtt/topic"
+	"peregrine/jetstream/api"
+	"peregrine/sublist"
+)
+
+// A new subscription gets each retained message live or from the stream, and never an older value after a newer one (I12).
+//
+//	record ─▶ flush ─▶ confirm, SUBACK ─▶ flush ─▶ reads
+//
+// After the first flush, all servers deliver to the subscription, and the connection notes the topics that arrive live.
+// Their stored values are left out. The second flush ends the writes of all earlier messages, so the reads find them.
+// The record of a session has the position of each scan with QoS 1 or 2, and the next connection continues there.
+//
+// Another server may store the entry of a newer value just before that of a stored one. Only this connection knows that, so the
+// position then stays until the entry is removed.
+
+// scans are the retained messages that a connection waits for.
+type scans struct {
+	all     []scan
+	busy    bool   // a read or its entries are under way
+	upTo    uint64 // the entries of the last read have at most this sequence
+	retryAt int64  // after JetStream has refused an entry
+}
+
+// scan sends the retained messages for one subject of a filter.
+type scan struct {
+	filter  *filter
+	subject string
+	gate    *gate
+	next    uint64 // the sequence at which the next read of a wildcard begins
+	left    uint64 // messages that may still be sent, plus 1; 0: unknown. It ends a scan of topics that are written all the time.
+	ended   bool
+}
+
+// gate holds the scans of one SUBSCRIBE or CONNECT back.
+type gate struct {
+	link    *Link
+	filters []*filter
+	suback  *Job // the messages follow its answer; nil: none
+	open    bool
+}
+
+const (
+	// scanMessages bounds the messages of one read. A read may name 1,024 subjects.
+	scanMessages = 512
+	// scanRequestBytes bounds the subjects of one read.
+	scanRequestBytes = 64 << 10
+	// scansMax bounds the scans of a session, if its client repeats SUBSCRIBE without reading.
+	scansMax = 4 * FiltersMax
+)
+
+func subjectsOf(f *filter) []string {
+	parsed, _ := topic.ParseFilter(f.Filter)
+	return parsed.Subjects()
+}
+
+// probe calls then with the filters that may have retained messages. A scan costs a stored session a second record, and most
+// devices subscribe to topics without one. Only a server without links can tell that before the first record.
+func (b *Broker) probe(s *session, wanted []*filter, then func([]*filter)) {
+	if len(wanted) != 1 || wanted[0].QoS == 0 || !s.stored || s.scans != nil || b.settings.Linked || b.fetches >= 4*fetchesMax {
+		then(wanted)
+		return
+	}
+	subjects := subjectsOf(wanted[0])
+	open, empty := len(subjects), true
+	for _, subject := range subjects {
+		request := api.MsgGetRequest{Seq: 1, NextFor: retainedPrefix + subject, Batch: 1}
+		b.fetch(retainedStream, request, func(uint64, *message.Message) { empty = false }, func(_ uint64, err error) {
+			if open, empty = open-1, empty && err == nil; open == 0 && empty {
+				then(nil)
+			} else if open == 0 {
+				then(wanted)
+			}
+		})
+	}
+}
+
+// addScans returns the gate of the new scans, or nil if there are none.
+func (b *Broker) addScans(s *session, filters []*filter, suback *Job) *gate {
+	if len(filters) == 0 {
+		return nil
+	}
+	if s.scans == nil {
+		s.scans = new(scans)
+	}
+	g := &gate{link: s.link, filters: filters, suback: suback}
+	for _, f := range filters {
+		from := uint64(1)
+		if suback == nil {
+			from = f.Scan
+		}
+		for _, subject := range subjectsOf(f) {
+			if len(s.scans.all) < scansMax {
+				s.scans.all, f.scans = append(s.scans.all, scan{filter: f, subject: subject, gate: g, next: from}), f.scans+1
+			}
+		}
+	}
+	return g
+}
+
+// resumeScans continues the scans of earlier connections.
+func (b *Broker) resumeScans(s *session) {
+	var due []*filter
+	for _, f := range s.filters {
+		if f.scans, f.mark, f.overtaken = 0, 0, false; f.Scan != 0 && f.State != suspended {
+			due = append(due, f)
+		}
+	}
+	slices.SortFunc(due, func(f, g *filter) int { return cmp.Compare(f.Filter, g.Filter) })
+	if g := b.addScans(s, due, nil); g != nil {
+		b.whenKnown(func() { b.confirm(s, g) })
+	}
+}
+
+// confirm follows the first flush. g may be nil.
+func (b *Broker) confirm(s *session, g *gate) {
+	if g == nil || s.link != g.link {
+		return
+	}
+	mark := s.link.Peer.WatchRetained()
+	for _, f := range g.filters {
+		f.mark = mark
+	}
+	s.link.watching, g.filters = true, nil
+	b.flush(func() {
+		g.open = true
+		b.touch(s)
+	})
+}
+
+// superseded reports whether e is a stored value, and the connection has got a newer one. Only a live message has the header of RETAIN.
+func superseded(l *Link, by *filter, e *entry, m *message.Message) bool {
+	return l.watching && e.retain && by.mark != 0 && !message.Retain(m.Header) && l.Peer.Superseded(by.Filter, m.Subject, by.mark)
+}
+
+// endWatch ends the notes of the connection when all stored values have left its queue.
+func (b *Broker) endWatch(s *session) {
+	switch f := s.flight; {
+	case !s.link.watching || s.scans != nil:
+	case f.behind || len(f.memory) > 0 || f.purged < min(s.link.overtakenUpTo, f.top):
+		b.wakeIn(s, settleDelay)
+	default:
+		s.link.watching = false
+		s.link.Peer.EndWatch()
+		b.endOvertaken(s)
+	}
+}
+
+// endOvertaken removes the positions of the scans that have ended, but had entries behind newer ones.
+func (b *Broker) endOvertaken(s *session) {
+	if s.link.overtakenUpTo == 0 {
+		return
+	}
+	var changed []string
+	for text, f := range s.filters {
+		if f.overtaken {
+			f.overtaken, f.Scan, changed = false, 0, append(changed, text)
+		}
+	}
+	s.link.overtakenUpTo = 0
+	b.saveFilters(s, changed, nil)
+}
+
+// continueScan reads the next retained messages when the client has taken the previous ones.
+func (b *Broker) continueScan(s *session) {
+	c := s.scans
+	if c == nil || c.busy {
+		return
+	}
+	for len(c.all) > 0 && (c.all[0].ended || c.all[0].filter.session == nil) {
+		c.all = c.all[1:]
+	}
+	messages, bytes := b.scanLimits()
+	switch f := s.flight; {
+	case len(c.all) == 0:
+		s.scans = nil
+		b.wakeIn(s, settleDelay)
+	case c.retryAt > b.now.Nanos:
+		b.wakeAt(s, c.retryAt)
+	case !c.all[0].ready() || b.congested(s):
+	case len(f.memory) >= messages || len(f.memory) > 0 && f.waitingBytes >= int64(bytes) || f.behind && f.read < c.upTo:
+	case b.mayFetch(s):
+		b.readRetained(s, c)
+	}
+}
+
+// scanLimits returns the bounds of one read. The entries of two reads fit into a limited queue.
+func (b *Broker) scanLimits() (messages, bytes int) {
+	half := func(limit int64, most int) int {
+		if limit == 0 {
+			return most
+		}
+		return int(min(max(limit/2, 1), int64(most)))
+	}
+	return half(b.settings.QueueMessages, scanMessages), half(b.settings.QueueBytes, fetchBytes)
+}
+
+func (c *scan) ready() bool { return c.gate.open && (c.gate.suback == nil || c.gate.suback.answered) }
+
+// scanRead is one read of retained messages, with the entries that it has caused.
+type scanRead struct {
+	session *session
+	scans   *scans
+	indexes map[string]int // of the scans without a wildcard, by subject; nil: the read is for the first scan, which has one
+	waits   int
+	found   uint64
+	next    uint64
+	pending uint64
+	failed  uint64 // the lowest sequence whose entry was not stored; 0: none
+	again   []int  // scans whose entry was not stored
+	ended   []int
+}
+
+// request returns the direct get for the first scan and those that can share it.
+func (r *scanRead) request(limit, bytes int) api.MsgGetRequest {
+	all := r.scans.all
+	if sublist.HasWildcard(all[0].subject) {
+		return api.MsgGetRequest{Seq: all[0].next, NextFor: retainedPrefix + all[0].subject, Batch: limit}
+	}
+	var subjects []string
+	r.indexes = make(map[string]int, min(len(all), limit))
+	for i := 0; i < len(all) && len(subjects) < limit; i++ {
+		c := &all[i]
+		if c.ended || c.filter.session == nil {
+			continue
+		}
+		_, twice := r.indexes[c.subject]
+		if bytes -= len(retainedPrefix+`"",`) + len(c.subject); i > 0 && (twice || bytes < 0 || !c.ready() || sublist.HasWildcard(c.subject)) {
+			break
+		}
+		r.indexes[c.subject], subjects = i, append(subjects, retainedPrefix+c.subject)
+	}
+	if len(subjects) == 1 {
+		return api.MsgGetRequest{Seq: 1, NextFor: subjects[0], Batch: 1}
+	}
+	return api.MsgGetRequest{MultiLast: subjects}
+}
+
+func (b *Broker) readRetained(s *session, c *scans) {
+	r, room := &scanRead{session: s, scans: c, waits: 1}, scanRequestBytes
+	if most := b.settings.StoredMax; most > 0 {
+		room = min(room, most/8) // a byte may need an escape
+	}
+	messages, bytes := b.scanLimits()
+	request := r.request(messages, room)
+	request.MaxBytes, c.busy = bytes, true
+	s.writes++
+	b.fetch(retainedStream, request, func(seq uint64, m *message.Message) {
+		if s.scans == c && s.online() {
+			b.sendRetained(r, seq, m)
+		} else if r.failed == 0 {
+			r.failed = seq
+		}
+	}, func(pending uint64, err error) {
+		if r.pending = pending; err != nil || r.failed != 0 {
+			r.pending++
+		}
+		if err != nil && s.scans == c {
+			b.complain("read retained messages", err)
+			b.close(s.link, mqtt.UnspecifiedError, "JetStream has not sent the retained messages")
+		}
+		b.scanned(r)
+	})
+}
+
+func (b *Broker) sendRetained(r *scanRead, seq uint64, m *message.Message) {
+	subject, ok := cutPrefix(m.Subject, retainedPrefix)
+	i, known := r.indexes[string(subject)]
+	if r.found, r.next = r.found+1, seq+1; !ok || !known && r.indexes != nil {
+		return
+	}
+	if known {
+		r.ended = append(r.ended, i)
+	}
+	s, c := r.session, &r.scans.all[i]
+	value, ok := message.ParseRetained(subject, m.Header, m.Payload)
+	f, l := c.filter, s.link
+	e := entry{filter: f.Filter, subscriptionID: f.ID, qos: min(value.QoS, f.QoS), retain: true}
+	switch {
+	case !ok || f.session == nil || topic.Hides(c.subject, subject):
+	case e.qos == 0:
+		b.deliver(s, f, &e, &value.Message, 0, false)
+	case !superseded(s.link, f, &e, &value.Message):
+		r.waits++
+		e.job = &Job{Message: value.Clone(), done: func(err error) {
+			if err != nil && err != errTooLarge {
+				r.failed, r.again = uint64(earlier(int64(r.failed), int64(seq))), append(r.again, i)
+			}
+			if r.scans.upTo = b.streams.messages.durable; b.settings.Linked && (s.link != l || superseded(l, f, &e, &e.job.Message)) {
+				f.overtaken, l.overtakenUpTo = true, r.scans.upTo
+			}
+			b.scanned(r)
+		}}
+		b.begin(e.job)
+		b.enqueue(s, &e, new(atomicBatch))
+		b.finish(e.job, nil)
+	}
+}
+
+// scanned ends one thing that r waits for. After the last one, the scans advance, also if the connection has ended.
+func (b *Broker) scanned(r *scanRead) {
+	if r.waits--; r.waits > 0 {
+		return
+	}
+	s, c := r.session, r.scans
+	if c.busy = false; len(r.again) > 0 {
+		c.retryAt = b.now.Nanos + int64(retryDelay)
+	}
+	var changed []string
+	switch first := &c.all[0]; {
+	case r.indexes != nil && r.pending == 0:
+		r.ended = slices.Sorted(maps.Values(r.indexes))
+	case r.indexes != nil:
+	case first.advance(r):
+		r.ended = []int{0}
+	case first.filter.Scan != 0 && !first.filter.overtaken && !slices.ContainsFunc(c.all[1:], first.repeatedBy):
+		first.filter.Scan, changed = first.next, []string{first.filter.Filter}
+	}
+	for _, i := range r.ended {
+		if f := c.all[i].filter; !slices.Contains(r.again, i) && !c.all[i].ended {
+			if c.all[i].ended, f.scans = true, f.scans-1; f.scans == 0 && f.Scan != 0 && !f.overtaken {
+				f.Scan, changed = 0, append(changed, f.Filter)
+			}
+		}
+	}
+	if s.writes--; len(changed) > 0 && s.stored && !s.foreign {
+		b.saveFilters(s, changed, nil)
+	}
+	b.touch(s)
+	b.advance(s)
+}
+
+func (c *scan) repeatedBy(other scan) bool {
+	return other.filter == c.filter && other.subject == c.subject
+}
+
+// advance moves the scan of a wildcard behind the messages of r. It reports whether the scan has ended.
+func (c *scan) advance(r *scanRead) bool {
+	if r.failed != 0 {
+		c.next = r.failed
+		return false
+	}
+	if c.next = max(c.next, r.next); c.left == 0 {
+		c.left = r.pending + 1
+	} else {
+		c.left -= min(c.left-1, r.found)
+	}
+	return r.pending == 0 || c.left == 1
+}

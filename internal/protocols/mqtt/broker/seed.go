@@ -1,0 +1,68 @@
+package broker
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+
+	"peregrine/internal/base/base62"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/jetstream/api"
+)
+
+// A Seed encodes sessions that come from another server, for a program that writes the two streams while no
+// broker runs. The streams have the names that a broker prefers to those of nats-server.
+type Seed struct {
+	Sessions, Messages *api.StreamConfig
+
+	broker Broker
+}
+
+// SeedFirstSeq is the lowest sequence that a message may have in Seed.Messages. The sequences below it stand for
+// the packet ids of Seed.Released (I4).
+const SeedFirstSeq = 0xffff + 1
+
+// NewSeed returns a Seed with new ids.
+func NewSeed() *Seed {
+	s := &Seed{broker: Broker{settings: new(Settings)}}
+	describe := func(kind *streamKind, st *stream) *api.StreamConfig {
+		id := base62.Random(idLength, rand.Uint64)
+		st.stored = "$MQTT." + id + "." + kind.token + "."
+		return s.broker.configWith(kind, "$MQTT_peregrine_"+kind.token, id)
+	}
+	s.Sessions, s.Messages = describe(&sessionsKind, &s.broker.streams.sessions), describe(&messagesKind, &s.broker.streams.messages)
+	return s
+}
+
+// Record returns the message of Seed.Sessions for a client that has disconnected at the time left, in Unix
+// milliseconds. expiry is in seconds, or Forever.
+func (s *Seed) Record(client string, filters []Subscription, expiry uint32, left int64) (subject string, payload []byte) {
+	return s.broker.streams.sessions.stored + keyOf(client), encoded(&record{ID: client, Writer: "import", Expiry: expiry, Left: left, Filters: filters})
+}
+
+func (s *Seed) subject(client, token string) string {
+	return s.broker.subjectOf(&session{key: keyOf(client)}, token)
+}
+
+// Entry returns the message of Seed.Messages that queues m for a filter of a client. qos is 1 or 2.
+func (s *Seed) Entry(client, filter string, qos uint8, m *message.Message) (subject string, payload []byte) {
+	return s.subject(client, queueToken), (&entry{filter: filter, qos: qos}).appendTo(nil, m)
+}
+
+// Received returns the message of Seed.Messages with the ids of a client's QoS 2 messages that have no PUBREL yet.
+func (s *Seed) Received(client string, ids map[uint16]bool) (subject string, payload []byte) {
+	var set IDSet
+	for _, id := range slices.Sorted(maps.Keys(ids)) {
+		set.Add(id)
+	}
+	return s.subject(client, receivedToken), set.appendTo(nil)
+}
+
+// Released returns the message of Seed.Messages with the ids for which a client gets a PUBREL. No id is 0.
+func (s *Seed) Released(client string, ids map[uint16]bool) (subject string, payload []byte) {
+	var f flight
+	for _, id := range slices.Sorted(maps.Keys(ids)) {
+		f.add(delivery{seq: uint64(id), id: id, qos: 2, phase: released})
+	}
+	return s.subject(client, windowToken), f.appendWindow(nil)
+}

@@ -1,0 +1,264 @@
+package broker
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"time"
+
+	"peregrine/account"
+	"peregrine/codec/mqtt"
+	"peregrine/internal/base/base62"
+)
+
+// session is the state of one client id.
+//
+//	CONNECT ─▶ next ─▶ the old link is gone ─▶ erase, for a clean start ─▶ wills ─▶ fences ─▶ link ─▶ save ─▶ claim ─▶ load ─▶ Accept ─▶ Ready
+type session struct {
+	id, key string
+	link    *Link // nil: no connection on this server
+	next    *Link // waits until link is gone and all writes have ended
+
+	filters map[string]*filter // by their text
+	denied  *account.Rules     // of the last user, as far as they concern shared filters; nil: none
+	former  *[]Subscription    // the filters before the end, until the end is stored
+	expiry  uint32             // seconds
+	left    int64              // Unix milliseconds of the disconnect; 0: connected
+
+	exists  bool // false before the first CONNECT is taken, and after the end
+	stored  bool
+	clean   bool // the session is stored only because its queue has outgrown the memory; other servers store nothing for it
+	foreign bool // another server is the owner
+	crashed bool // the last owner has not written the disconnect, so the stored window may be incomplete
+	erasing bool // the session has ended, but its stored state remains
+	busy    bool // erase is running
+	touched bool // in Broker.touched
+	starved bool // in Broker.starved
+
+	// epoch changes when the session ends or moves to another server. Answers to earlier requests change nothing then.
+	epoch  uint32
+	saving saving
+	flight *flight // nil if only the stream knows the progress
+	scans  *scans  // nil: the connection waits for no retained message
+	gauge  *gauge  // nil: no stored entry has had to wait
+	writes int     // of the claim, the received ids, the window and moved entries, without an answer
+
+	will       *willState // nil: none
+	owner      *owner     // of a foreign session
+	claimedAt  int64      // see noteClaim
+	pollAt     int64
+	stopPushes func()
+
+	due   int64 // 0: not in Broker.timers
+	index int
+}
+
+// Before implements minheap.Element.
+func (s *session) Before(other *session) bool { return s.due < other.due }
+
+// SetIndex implements minheap.Element.
+func (s *session) SetIndex(i int) { s.index = i }
+
+// kept reports whether the server of a publisher stores the entries of the session, whichever server owns it.
+func (s *session) kept() bool { return s.stored && !s.clean }
+
+// keyOf returns the token that stands for a client id in subjects. It has 131 bits, so ids do not collide.
+func keyOf(id string) string {
+	sum := sha256.Sum256([]byte(id))
+	key := base62.Append(make([]byte, 0, 22), 10, binary.BigEndian.Uint64(sum[:]))
+	key = base62.Append(key, 10, binary.BigEndian.Uint64(sum[8:]))
+	return string(base62.Append(key, 2, binary.BigEndian.Uint64(sum[16:])))
+}
+
+// session finds or makes the session of a client id. advance removes it again if it stays unused.
+func (b *Broker) session(id string) *session {
+	key := keyOf(id)
+	s := b.sessions[key]
+	if s == nil {
+		s = &session{id: id, key: key}
+		b.sessions[key] = s
+	}
+	return s
+}
+
+func (b *Broker) remove(s *session) {
+	if b.sessions[s.key] == s {
+		b.setForeign(s, false)
+		b.dropGauge(s)
+		delete(b.sessions, s.key)
+	}
+	if s.due != 0 {
+		b.timers.Remove(s.index)
+		s.due = 0
+	}
+}
+
+// advance takes the next step of a will, and that of a session without a connection if nothing is under way.
+func (b *Broker) advance(s *session) {
+	if s.next != nil && b.abandoned(s, s.next) {
+		b.refuseNext(s, mqtt.ServerUnavailable, "the client id has been used on another server while this CONNECT waited")
+	}
+	b.tendWill(s)
+	if s.link != nil || s.busy || s.saving.writing || s.writes > 0 || !b.streams.ready && s.exists && !b.settings.Streamless {
+		return
+	}
+	l := s.next
+	if l != nil && s.exists && (l.CleanStart || s.expiry == 0 || b.expired(s, 0)) {
+		b.end(s)
+	}
+	switch {
+	case s.erasing:
+		b.erase(s)
+	case l != nil:
+		if b.exchangeWill(s, l) && b.establishLink(s, l) {
+			b.attach(s, l)
+		}
+	case !s.exists && s.will == nil:
+		b.remove(s)
+	}
+}
+
+// attach gives a session its connection.
+func (b *Broker) attach(s *session, l *Link) {
+	present := s.exists
+	s.link, s.next, s.exists = l, nil, true
+	s.expiry, s.left = b.expiryOf(l, l.Expiry), 0
+	if b.setForeign(s, false); !present {
+		s.flight, s.crashed, s.clean, s.denied = new(flight), false, false, nil
+	}
+	if s.stored = s.stored || s.expiry > 0; !s.stored {
+		b.announce(s)
+		b.accept(s, l, present)
+		return
+	}
+	epoch := s.epoch
+	// step continues the CONNECT after a request, unless the link has lost the session meanwhile.
+	step := func(next func()) func(error) {
+		return func(err error) {
+			switch {
+			case s.link != l || s.epoch != epoch:
+			case err != nil:
+				if !present {
+					s.expiry = 0
+				}
+				b.close(l, mqtt.ServerUnavailable, "the session cannot be stored")
+			default:
+				next()
+			}
+		}
+	}
+	loaded := step(func() {
+		l.recorded = true
+		b.load(s, step(func() { b.accept(s, l, present) }))
+	})
+	b.save(s, func(err error) {
+		if refused(err) && present && !b.settings.Linked { // the disk is full, and the client's acknowledgements make room
+			err = nil
+		}
+		loaded(err)
+	})
+}
+
+func (b *Broker) accept(s *session, l *Link, present bool) {
+	r := Resumed{Present: present, Received: s.flight.received.clone(), Rank: b.rankOf(l.tenure)}
+	if w := s.will; l.Will != nil && w != nil {
+		r.Unrecorded = !w.recorded
+	}
+	if len(s.filters) > 0 {
+		r.Subscriptions = s.subscriptions()
+		for i := range r.Subscriptions {
+			r.Subscriptions[i].State, r.Subscriptions[i].Scan = active, 0
+		}
+	}
+	l.accepted, l.resumes = true, present
+	l.Peer.Accept(r)
+}
+
+// end ends a session without a connection. advance erases what is stored of it.
+func (b *Broker) end(s *session) {
+	if s.stored && b.settings.Linked {
+		s.former = new(s.subscriptions())
+	}
+	b.dropFilters(s)
+	b.forgetProgress(s)
+	s.erasing = s.erasing || s.stored
+	s.exists, s.stored = false, false
+	b.releaseWill(s)
+}
+
+// forgetProgress drops the window and all writes that have not begun.
+func (b *Broker) forgetProgress(s *session) {
+	s.epoch++
+	b.dropGauge(s)
+	if f := s.flight; f != nil {
+		b.dropFlight(f)
+		s.flight = nil
+	}
+	r := &s.saving
+	waiting := r.waiting
+	r.dirty, r.credit, r.changed, r.waiting = false, 0, nil, nil
+	for _, done := range waiting {
+		done(errGone)
+	}
+}
+
+// foreignGrace is how much later a session expires on a server that is not its owner. The owner usually comes first.
+const foreignGrace = 5 * time.Second
+
+// untilExpiry returns the time that a session has left. ok is false if it does not expire.
+func (b *Broker) untilExpiry(s *session) (left time.Duration, ok bool) {
+	if !s.exists || s.left == 0 || s.expiry == Forever {
+		return 0, false
+	}
+	gone := min(max(b.now.UnixMillis-s.left, 0), Forever*1000)
+	return time.Duration(int64(s.expiry)*1000-gone) * time.Millisecond, true
+}
+
+func (b *Broker) expired(s *session, grace time.Duration) bool {
+	left, ok := b.untilExpiry(s)
+	return ok && left+grace <= 0
+}
+
+func (s *session) grace() time.Duration {
+	if s.foreign {
+		return foreignGrace
+	}
+	return 0
+}
+
+func (b *Broker) scheduleExpiry(s *session) {
+	if left, ok := b.untilExpiry(s); ok {
+		b.wakeIn(s, max(left+s.grace(), time.Millisecond))
+	}
+}
+
+func (b *Broker) wakeIn(s *session, d time.Duration) { b.wakeAt(s, b.now.Nanos+int64(d)) }
+
+// wakeAt calls wake at that time or earlier. Each call of wake schedules all that is still to come.
+func (b *Broker) wakeAt(s *session, at int64) {
+	switch {
+	case s.due == 0:
+		s.due = at
+		b.timers.Push(s)
+	case at < s.due:
+		s.due = at
+		b.timers.Fix(s.index)
+	}
+}
+
+// wake does the timed work of a session.
+func (b *Broker) wake(s *session) {
+	if !b.streams.ready && !b.settings.Streamless { // a later record may renew the session
+		b.wakeIn(s, retryDelay)
+		return
+	}
+	if b.expired(s, s.grace()) {
+		b.end(s)
+	}
+	b.scheduleExpiry(s)
+	b.writeRecord(s)
+	if s.flight != nil {
+		b.tickFlight(s)
+	}
+	b.measure(s)
+	b.advance(s)
+}

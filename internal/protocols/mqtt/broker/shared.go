@@ -1,0 +1,182 @@
+package broker
+
+import (
+	"slices"
+	"strings"
+
+	"peregrine/account"
+	"peregrine/internal/protocols/mqtt/topic"
+	"peregrine/sublist"
+)
+
+// A shared subscription is a queue group, so the messaging core chooses a member. If it chose one on another server, the
+// publisher's PUBACK would not cover the entry. So each subscription that stands for stored sessions has a marker: a
+// subscription below MarkerPrefix, in a group of its own. A group with as many markers as members has only stored
+// sessions. The publisher's server keeps such a group from the core, and its broker chooses the member (I1).
+
+// MarkerPrefix returns the tokens that precede the subjects of markers. mark is the result of Broker.KeptMark.
+func MarkerPrefix(mark string) string { return "$MQTT." + mark + ".kept." }
+
+// MarkerSuffix follows the name of a group in the name of its markers' group. No shared subscription has such a name.
+const MarkerSuffix = "/kept"
+
+func (b *Broker) addMarker(p Pick) (stop func()) {
+	return b.host.Mark(MarkerPrefix(b.streams.messages.id)+p.Subject, p.Group+MarkerSuffix)
+}
+
+// watch gives the broker the messages for a target.
+func (b *Broker) watch(t *target) (stop func()) {
+	if t.Group == "" || !b.settings.Linked {
+		return b.host.Watch(t.Subject, t.Group)
+	}
+	unmark := b.addMarker(t.Pick)
+	unwatch := b.host.Watch(t.Subject, t.Group)
+	return func() {
+		unwatch()
+		unmark()
+	}
+}
+
+// mark adds or removes the markers for the subscriptions that the connection has for f.
+func (b *Broker) mark(f *filter) {
+	s, t := f.session, f.places[0].target
+	stops, marked := b.markers[f]
+	switch wanted := t != nil && t.Group != "" && b.settings.Linked && s.online() && s.kept(); {
+	case wanted && !marked:
+		for _, p := range f.places {
+			if p.target != nil {
+				b.markers[f] = append(b.markers[f], b.addMarker(p.target.Pick))
+			}
+		}
+	case marked && !wanted:
+		delete(b.markers, f)
+		for _, stop := range stops {
+			stop()
+		}
+	}
+}
+
+// markAll follows the start or the end of a connection.
+func (b *Broker) markAll(s *session) {
+	if b.settings.Linked || len(b.markers) > 0 {
+		for _, f := range s.filters {
+			b.mark(f)
+		}
+	}
+}
+
+// addUnrouted chooses a member of each matching group that the messaging core has not served.
+func (b *Broker) addUnrouted(j *Job) {
+	for i := range b.matched.Groups {
+		if g := &b.matched.Groups[i]; !slices.Contains(j.Routed, g.Name) {
+			b.addOneMember(g.Members, j)
+		}
+	}
+}
+
+// The ranks of the members of a group.
+const (
+	rankNever = iota
+	rankAbsent
+	rankBusy
+	rankReady
+)
+
+// addOneMember chooses among the sessions of a group in turn. It prefers a session that can take the message now, and
+// then one with a connection. The targets have the same group.
+func (b *Broker) addOneMember(targets []*target, j *Job) {
+	var chosen *target
+	best, bestRank, first := 0, rankNever, 0
+	if len(targets) > 1 {
+		first = int(b.host.Random() % uint64(len(targets)))
+	}
+	for k := range targets {
+		t := targets[(first+k)%len(targets)]
+		if topic.Hides(t.Subject, j.Message.Subject) {
+			continue
+		}
+		for n := 0; n < len(t.members) && bestRank < rankReady; n++ {
+			i := (t.turn + n) % len(t.members)
+			if rank := b.rank(t.members[i].session, t.Group, j); rank > bestRank {
+				chosen, best, bestRank = t, i, rank
+			}
+		}
+	}
+	if chosen != nil {
+		chosen.turn = best + 1
+		b.fan.filters = append(b.fan.filters, chosen.members[best])
+	}
+}
+
+func (b *Broker) rank(s *session, group string, j *Job) int {
+	rules := s.denied
+	if s.link != nil {
+		rules = s.link.Rules
+	}
+	switch {
+	case s.foreign && s.clean, rules != nil && !rules.MayReceive(j.Message.Subject, group):
+		return rankNever
+	case s.foreign && s.left == 0, s.online() && s.flight.open+len(s.flight.memory) < b.windowOf(s.link):
+		return rankReady
+	case s.online():
+		return rankBusy
+	}
+	return rankAbsent
+}
+
+// deniedMax bounds the denied subjects in a record, in bytes. With more, a session takes no part in its groups while it is absent.
+const deniedMax = 4 << 10
+
+// deniedFor returns the entries of a deny list that overlap one of the shared filters.
+func deniedFor(rules *account.Rules, filters map[string]*filter) (denied []string) {
+	if rules == nil || rules.Permissions().Subscribe == nil {
+		return nil
+	}
+	size := 0
+	for _, entry := range rules.Permissions().Subscribe.Deny {
+		subject, _, _ := strings.Cut(strings.Join(strings.Fields(entry), " "), " ")
+		if sublist.IsValidSubject(subject) && overlapsGroup(subject, filters) {
+			denied, size = append(denied, entry), size+len(entry)+len(`"",`)
+		}
+	}
+	if size > deniedMax {
+		return []string{">"}
+	}
+	return denied
+}
+
+func overlapsGroup(subject string, filters map[string]*filter) bool {
+	for _, f := range filters {
+		for _, p := range f.places {
+			if p.target != nil && p.target.Group != "" && sublist.SubjectsCollide(subject, p.target.Subject) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// noteDenied remembers what the user of a connected session may not get, for the time of its absence and for other servers.
+func (b *Broker) noteDenied(s *session) {
+	if s.setDenied(deniedFor(s.link.Rules, s.filters)) && s.stored {
+		s.saving.dirty = true
+	}
+}
+
+// setDenied sets the subjects that a session must not get from its groups. It reports whether they have changed.
+func (s *session) setDenied(denied []string) bool {
+	if slices.Equal(denied, s.deniedSubjects()) {
+		return false
+	}
+	if s.denied = nil; len(denied) > 0 {
+		s.denied = (*account.Permissions)(nil).Deny(nil, denied).Rules()
+	}
+	return true
+}
+
+func (s *session) deniedSubjects() []string {
+	if s.denied == nil {
+		return nil
+	}
+	return s.denied.Permissions().Subscribe.Deny
+}

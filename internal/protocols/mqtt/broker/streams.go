@@ -1,0 +1,414 @@
+package broker
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"peregrine/codec/mqtt"
+	"peregrine/internal/base/base62"
+	"peregrine/jetstream/api"
+)
+
+// The metadata of the streams of sessions and messages.
+const (
+	layoutKey     = "peregrine.mqtt.layout"
+	idKey         = "peregrine.mqtt.id"
+	layoutVersion = "1"
+	idLength      = 8
+)
+
+// New streams have this metadata, because an outdated answer would lose or repeat a message.
+const readsKey, strongReads = "peregrine.reads", "strong"
+
+const (
+	retainedStream = "$MQTT_rmsgs"
+	retainedPrefix = "$MQTT.rmsgs."
+)
+
+// stream is the stream of sessions or of messages.
+type stream struct {
+	name, id    string
+	stored      string // prefix of its subjects
+	republished string // prefix of the subjects to which it republishes
+	pushes      bool   // it republishes
+	durable     uint64 // a sequence up to which all messages are on disk
+}
+
+// streams is the state of the broker's streams.
+type streams struct {
+	sessions, messages stream
+	domain             string // of the streams, if the server has links
+	retainedTTL        bool   // the stream of retained messages accepts Nats-TTL
+
+	replicas  int      // for new streams; 0: not counted yet
+	elections []func() // end the subscriptions to the advisories about new leaders
+
+	ready   bool    // all records have been read
+	opening bool    // the streams are being looked up
+	early   []*Link // wait for ready
+	earlyAt int64   // when the first of them has come
+	checkAt int64   // when the streams are looked up again; 0: never
+}
+
+// streamKind describes the stream of sessions or of messages.
+type streamKind struct {
+	token       string // in its name and its subjects
+	tail        string // the wildcards after the token
+	source      string // the part of these that is republished
+	republished string
+}
+
+var (
+	sessionsKind = streamKind{"sess", "*", "*", "news"}
+	messagesKind = streamKind{"msgs", "*.*", "*.q", "push"}
+)
+
+// streamInfo is the part of the answer to STREAM.INFO that the broker reads.
+type streamInfo struct {
+	Config struct {
+		Name        string            `json:"name"`
+		Replicas    int               `json:"num_replicas"`
+		AllowDirect bool              `json:"allow_direct"`
+		Republish   *api.Republish    `json:"republish"`
+		AllowTTL    bool              `json:"allow_msg_ttl"`
+		Metadata    map[string]string `json:"metadata"`
+	} `json:"config"`
+	State struct {
+		LastSeq uint64 `json:"last_seq"`
+	} `json:"state"`
+	text []byte // the whole answer; borrowed
+}
+
+var errNoStreams = errors.New("the account has no MQTT streams")
+
+func (b *Broker) newID() string { return base62.Random(idLength, b.host.Random) }
+
+// Recover reads the sessions of earlier runs, if the account has any. They get the messages of other servers
+// and of NATS clients from then on, and they expire.
+func (b *Broker) Recover() { b.open() }
+
+// open looks the streams up, and reads all records unless they are known. It creates streams only for clients.
+func (b *Broker) open() {
+	st := &b.streams
+	if st.opening {
+		return
+	}
+	st.opening, st.checkAt, st.replicas = true, 0, 0
+	synced, durable := b.directory.synced, st.messages.durable
+	b.openStream(&sessionsKind, func(sessions stream) {
+		b.openStream(&messagesKind, func(messages stream) {
+			setBack := sessions.durable < synced || messages.durable < durable
+			b.openRetained(func() { b.learnDomain(func() { b.adopt(sessions, messages, setBack) }) })
+		})
+	})
+}
+
+// learnDomain asks for the domain of the streams. A retained message crosses links, and each domain acknowledges it.
+func (b *Broker) learnDomain(then func()) {
+	if !b.settings.Linked {
+		then()
+		return
+	}
+	b.callAs(lookupRequest, "INFO", nil, func(answer []byte, err error) {
+		if err != nil {
+			b.opened(fmt.Errorf("INFO: %w", err))
+			return
+		}
+		b.streams.domain = domainOf(answer)
+		then()
+	})
+}
+
+// adopt begins to use the streams that open has found. setBack means that one has lost its newest messages, as after a restore.
+func (b *Broker) adopt(sessions, messages stream, setBack bool) {
+	st := &b.streams
+	if sessions.id != st.sessions.id || messages.id != st.messages.id || setBack {
+		if st.sessions.id != "" {
+			b.host.Warnf("MQTT in account %q: a stream of the sessions was deleted or restored; all clients have to connect again", b.settings.Account)
+		}
+		st.ready = false
+		b.forgetAll()
+		st.sessions, st.messages = sessions, messages
+		b.follow()
+	}
+	if st.messages.pushes = messages.pushes; b.settings.Linked {
+		b.followElections()
+		b.startPresence()
+		b.readAllAgain()
+	}
+	b.sync(b.opened)
+}
+
+// readAllAgain lets all connected sessions read their queues, because pushes may have been lost or have just been turned on.
+func (b *Broker) readAllAgain() {
+	var online []*session
+	for _, s := range b.sessions {
+		if s.online() && s.stored {
+			online = append(online, s)
+		}
+	}
+	slices.SortFunc(online, func(s, t *session) int { return cmp.Compare(s.key, t.key) })
+	for _, s := range online {
+		b.listen(s)
+		b.readAgain(s)
+	}
+}
+
+// electedPrefix precedes the name of a stream in the subject of the advisory about its new leader.
+const electedPrefix = "$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED."
+
+func (b *Broker) followElections() {
+	st := &b.streams
+	old := st.elections
+	st.elections = nil
+	for _, name := range [...]string{st.sessions.name, st.messages.name, retainedStream} {
+		st.elections = append(st.elections, b.host.Listen(electedPrefix+name))
+	}
+	for _, stop := range old {
+		stop()
+	}
+}
+
+// elected follows a change of a leader. The former one may have taken requests, pushes and news with it.
+func (b *Broker) elected() {
+	b.repeatRequests(true)
+	b.presence.disturbedAt = b.now.Nanos
+	b.streams.checkAt = earlier(b.streams.checkAt, b.now.Nanos+int64(openDelay))
+}
+
+// opened ends open.
+func (b *Broker) opened(err error) {
+	st := &b.streams
+	early := st.early
+	st.opening, st.early, st.ready = false, nil, st.ready || err == nil
+	switch {
+	case err == errNoStreams && len(early) > 0: // the clients have come during Recover
+		st.early = early
+		b.open()
+		return
+	case len(early) > 0 && b.comingUp(err) && b.now.Nanos-st.earlyAt < int64(b.settings.Timeout):
+		st.early, st.checkAt = early, b.now.Nanos+int64(openDelay)
+		return
+	case err != nil && err != errNoStreams && (st.ready || len(early) > 0):
+		b.complain("open the streams", err)
+	}
+	// A cluster may be starting or electing.
+	if set := b.settings; err != nil && err != errNoStreams && !b.leaving && (set.Replicated && set.Local || set.Linked && st.ready) {
+		st.checkAt = b.now.Nanos + int64(recoverDelay)
+	}
+	for _, l := range early {
+		if st.ready {
+			b.admit(l)
+		} else {
+			b.close(l, mqtt.ServerUnavailable, "JetStream is not available for the account")
+		}
+	}
+}
+
+// openDelay is the time between two attempts to reach a JetStream that is coming up.
+const openDelay = 50 * time.Millisecond
+
+// recoverDelay is that time while no client waits.
+const recoverDelay = 2 * time.Second
+
+// comingUp reports whether an error may end soon. A link may be connecting, and an account with a token gets its JetStream
+// only after its first login.
+func (b *Broker) comingUp(err error) bool {
+	return (b.settings.Local || b.settings.Linked) &&
+		(errors.Is(err, errNoResponders) || errors.Is(err, api.ErrNotEnabledForAccount) || errors.Is(err, api.ErrClusterNotAvail))
+}
+
+// suspectStreams schedules a look at the streams after a request has had no answer: an operator may have deleted one.
+func (b *Broker) suspectStreams() {
+	if st := &b.streams; st.ready && !st.opening && st.checkAt == 0 && b.links > 0 {
+		st.checkAt = b.now.Nanos + int64(retryDelay)
+	}
+}
+
+func (b *Broker) tickStreams() {
+	if st := &b.streams; st.checkAt != 0 && st.checkAt <= b.now.Nanos {
+		if st.checkAt = 0; st.opening {
+			st.checkAt = b.now.Nanos + int64(refusalDelay)
+		}
+		b.open()
+	}
+	if d := &b.directory; d.pollAt != 0 && d.pollAt <= b.now.Nanos {
+		d.pollAt = 0
+		b.sync(nil)
+	}
+}
+
+// openStream finds or creates a stream and calls then. After an error it calls opened instead.
+func (b *Broker) openStream(kind *streamKind, then func(stream)) {
+	usual, other := "$MQTT_"+kind.token, "$MQTT_peregrine_"+kind.token
+	use := func(info *streamInfo) {
+		meta := info.Config.Metadata
+		if _, ok := base62.Parse([]byte(meta[idKey])); meta[layoutKey] != layoutVersion || !ok || len(meta[idKey]) != idLength {
+			b.opened(fmt.Errorf("stream %s has layout %q, but this version knows only layout %s", info.Config.Name, meta[layoutKey], layoutVersion))
+			return
+		}
+		prefix := "$MQTT." + meta[idKey] + "."
+		st := stream{info.Config.Name, meta[idKey], prefix + kind.token + ".", prefix + kind.republished + ".", true, info.State.LastSeq}
+		changes := map[string]any{}
+		if info.Config.Republish == nil && b.settings.Linked {
+			changes["republish"] = kind.republish(st.id)
+		}
+		st.pushes = info.Config.Republish != nil || b.settings.Linked
+		b.update(info, changes, func(*streamInfo) { then(st) })
+	}
+	b.lookUp(other, use, func() {
+		b.lookUp(usual, func(info *streamInfo) {
+			if info.Config.Metadata[layoutKey] != "" {
+				use(info)
+				return
+			}
+			if b.links > 0 {
+				b.host.Warnf("MQTT in account %q: stream %s belongs to nats-server and is left as it is; this server uses %s",
+					b.settings.Account, usual, other)
+			}
+			b.create(b.configOf(kind, other), use)
+		}, func() { b.create(b.configOf(kind, usual), use) })
+	})
+}
+
+func (b *Broker) configOf(kind *streamKind, name string) *api.StreamConfig {
+	return b.configWith(kind, name, b.newID())
+}
+
+func (b *Broker) configWith(kind *streamKind, name, id string) *api.StreamConfig {
+	prefix := "$MQTT." + id + "."
+	c := b.config(name, prefix+kind.token+"."+kind.tail)
+	if b.settings.Linked {
+		c.Republish = kind.republish(id)
+	}
+	c.AllowRollup, c.AllowAtomic = true, kind == &messagesKind
+	c.Metadata[layoutKey], c.Metadata[idKey] = layoutVersion, id
+	return c
+}
+
+// republish returns the setting with which other servers learn of new messages. A stream gets it from the first server with links.
+func (kind *streamKind) republish(id string) *api.Republish {
+	prefix := "$MQTT." + id + "."
+	return &api.Republish{Source: prefix + kind.token + "." + kind.source, Destination: prefix + kind.republished + ".{{wildcard(1)}}"}
+}
+
+// update changes some settings of a stream, and keeps all others.
+func (b *Broker) update(info *streamInfo, changes map[string]any, then func(*streamInfo)) {
+	if len(changes) == 0 {
+		then(info)
+		return
+	}
+	var whole struct{ Config map[string]json.RawMessage }
+	_ = json.Unmarshal(info.text, &whole) // manage has read the same text
+	for key, value := range changes {
+		whole.Config[key] = encoded(value)
+	}
+	b.manage("UPDATE."+info.Config.Name, whole.Config, then, 0, nil)
+}
+
+func (b *Broker) config(name, subject string) *api.StreamConfig {
+	return &api.StreamConfig{
+		Name: name, Subjects: []string{subject}, Storage: api.StorageFile, Replicas: max(b.settings.Replicas, 1),
+		AllowDirect: true, AllowMsgTTL: true,
+		Metadata: map[string]string{readsKey: strongReads},
+	}
+}
+
+// openRetained finds or creates the stream of retained messages. A stream of nats-server gets the settings that it lacks.
+func (b *Broker) openRetained(then func()) {
+	use := func(info *streamInfo) {
+		changes := map[string]any{}
+		if !info.Config.AllowDirect {
+			changes["allow_direct"] = true
+		}
+		if !info.Config.AllowTTL && b.settings.Linked { // fences expire
+			changes["allow_msg_ttl"] = true
+		}
+		b.update(info, changes, func(info *streamInfo) {
+			b.streams.retainedTTL = info.Config.AllowTTL
+			then()
+		})
+	}
+	b.lookUp(retainedStream, use, func() {
+		c := b.config(retainedStream, retainedPrefix+">")
+		c.MaxMsgsPerSubject = 1
+		b.create(c, use)
+	})
+}
+
+func (b *Broker) lookUp(name string, found func(*streamInfo), missing func()) {
+	b.manage("INFO."+name, nil, func(info *streamInfo) {
+		if want := b.settings.Replicas; want > 0 && want != info.Config.Replicas && !b.streams.ready {
+			b.host.Warnf("MQTT stream %q replicas mismatch: current is %d but configuration is %d for '%s > %s'",
+				name, info.Config.Replicas, want, b.settings.Account, name)
+		}
+		found(info)
+	}, api.ErrStreamNotFound, missing)
+}
+
+func (b *Broker) create(c *api.StreamConfig, then func(*streamInfo)) {
+	if b.links == 0 {
+		b.opened(errNoStreams)
+		return
+	}
+	if st := &b.streams; b.settings.Replicas == 0 && b.settings.Replicated {
+		if c.Replicas = st.replicas; st.replicas == 0 {
+			b.host.Replicas(func(n int) {
+				st.replicas = n
+				b.create(c, then)
+			})
+			return
+		}
+	}
+	b.manage("CREATE."+c.Name, c, then, api.ErrStreamNameExist, func() { // another server was faster
+		b.manage("INFO."+c.Name, nil, then, 0, nil)
+	})
+}
+
+// manage calls an endpoint that answers with the description of a stream. The error expected calls otherwise.
+func (b *Broker) manage(endpoint string, body any, then func(*streamInfo), expected api.Code, otherwise func()) {
+	b.callAs(lookupRequest, "STREAM."+endpoint, body, func(answer []byte, err error) {
+		info := &streamInfo{text: answer}
+		if err == nil && (json.Unmarshal(answer, info) != nil || info.Config.Name == "") {
+			err = errAnswer
+		}
+		switch {
+		case err == nil:
+			then(info)
+		case otherwise != nil && errors.Is(err, expected):
+			otherwise()
+		default:
+			b.opened(fmt.Errorf("STREAM.%s: %w", endpoint, err))
+		}
+	})
+}
+
+// purge removes the messages on subject from the stream of messages: those below a sequence, or all if below is 0.
+func (b *Broker) purge(subject string, below uint64, done func(error)) {
+	b.call("STREAM.PURGE."+b.streams.messages.name, &api.StreamPurgeRequest{Subject: subject, Sequence: below},
+		func(_ []byte, err error) { done(err) })
+}
+
+// The last tokens of a session's subjects in the stream of messages.
+const (
+	queueToken    = ".q"
+	receivedToken = ".in"
+	windowToken   = ".out"
+	claimToken    = ".own"
+	asideToken    = ".off-" // the key of a filter follows
+)
+
+func (b *Broker) subjectOf(s *session, token string) string {
+	return b.streams.messages.stored + s.key + token
+}
+
+// pollInterval is the time between two reads of a connected session's queue, on a server with links. A push that a broken link
+// has lost is found by the next push, or by this read. The directory is read as often.
+const pollInterval = 30 * time.Second
+
+// firstPoll is that time after a CONNECT, when other servers may not know the subscription to the pushes yet.
+const firstPoll = time.Second

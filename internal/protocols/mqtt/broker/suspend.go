@@ -1,0 +1,174 @@
+package broker
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"peregrine/account"
+	"peregrine/codec"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/jetstream/api"
+)
+
+// A session keeps a filter that the permissions or limits of its connection do not allow. Such a filter gets no new messages.
+// Its entries would block the queue, so they move to a subject of their own. They return when a connection may have the filter.
+//
+//	active ─ not allowed ─▶ suspended ─ allowed ─▶ returning ─ no entry is left ─▶ active
+
+// The values of Subscription.State.
+const (
+	active = iota
+	suspended
+	returning
+)
+
+// Review gives a link new permissions. denied names all filters of the session that the connection may not have.
+func (b *Broker) Review(l *Link, rules *account.Rules, denied []string) {
+	l.Rules = rules
+	s := l.session
+	if s == nil || !l.ready {
+		return
+	}
+	slices.Sort(denied)
+	var changed []string
+	for text, f := range s.filters {
+		if _, is := slices.BinarySearch(denied, text); is != (f.State == suspended) || f.State == returning {
+			changed = append(changed, text)
+		}
+	}
+	slices.Sort(changed)
+	s.flight.returning = nil
+	for _, text := range changed {
+		sub := s.filters[text].Subscription
+		if _, is := slices.BinarySearch(denied, text); is {
+			sub.State = suspended
+		} else {
+			sub.State = b.revive(s, text)
+		}
+		b.setFilter(s, sub)
+	}
+	b.noteDenied(s)
+	b.saveFilters(s, changed, nil)
+}
+
+// revive returns the next state of a filter that is not active and has become allowed.
+func (b *Broker) revive(s *session, text string) uint8 {
+	if !s.stored {
+		return active
+	}
+	if f := s.flight; len(f.returning) < FiltersMax || !slices.Contains(f.returning, text) {
+		f.returning = append(f.returning, text)
+	}
+	b.touch(s)
+	return returning
+}
+
+func (b *Broker) asideSubject(s *session, filter string) string {
+	return b.subjectOf(s, asideToken+keyOf(filter))
+}
+
+// move stores a copy of the entry with the sequence seq. The message id prevents a second copy after a crash.
+func (b *Broker) move(s *session, subject string, seq uint64, payload []byte, done func(seq uint64, err error)) {
+	f := s.flight
+	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Msg-Id", "moved-"+strconv.FormatUint(seq, 10))
+	f.moving++
+	s.writes++
+	b.write([]byte(subject), codec.AppendHeaderEnd(header), payload, func(seq uint64, err error) {
+		f.moving--
+		if s.writes--; err != nil {
+			b.complain("move a message of a suspended filter", err)
+		}
+		b.noteDurable(seq)
+		done(seq, err)
+		b.touch(s)
+		b.advance(s)
+	})
+}
+
+// setAside moves an entry of a suspended filter out of the queue. The window treats the entry as sent until the copy is stored.
+func (b *Broker) setAside(s *session, by *filter, seq uint64, e entry, m *message.Message) {
+	f := s.flight
+	e.filter = by.Filter
+	f.open++
+	b.move(s, b.asideSubject(s, by.Filter), seq, e.appendTo(nil, m), func(_ uint64, err error) {
+		if d := f.find(idOf(seq)); err == nil && s.flight == f && d != nil && d.seq == seq {
+			b.finishDelivery(s, d)
+			f.stuck = false
+		}
+	})
+}
+
+// returnEntries moves the next entries of a returning filter to the end of the queue.
+func (b *Broker) returnEntries(s *session) {
+	f := s.flight
+	for len(f.returning) > 0 && (s.filters[f.returning[0]] == nil || s.filters[f.returning[0]].State != returning) {
+		f.returning = f.returning[1:]
+	}
+	switch {
+	case len(f.returning) == 0 || f.moving > 0:
+		return
+	case f.returnAt > b.now.Nanos:
+		b.wakeAt(s, f.returnAt)
+		return
+	case !b.mayFetch(s):
+		return
+	}
+	r := &returnRead{session: s, flight: f, filter: f.returning[0], waits: 1}
+	f.moving++
+	request := api.MsgGetRequest{Seq: 1, NextFor: b.asideSubject(s, r.filter), Batch: scanMessages}
+	b.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
+		if s.flight != f {
+			return
+		}
+		r.last, r.waits = seq, r.waits+1
+		b.move(s, b.subjectOf(s, queueToken), seq, m.Payload, func(seq uint64, err error) {
+			if err == nil && s.flight == f && s.online() {
+				b.arrived(s, seq, seq, func() bool { return false })
+			}
+			b.returned(r, err)
+		})
+	}, func(_ uint64, err error) { b.returned(r, err) })
+}
+
+// returnRead is one read of the entries of a returning filter.
+type returnRead struct {
+	session *session
+	flight  *flight
+	filter  string
+	last    uint64 // the sequence of the last entry that was found
+	waits   int    // the read, and the writes of the copies
+	err     error
+}
+
+// returned ends one thing that r waits for.
+func (b *Broker) returned(r *returnRead, err error) {
+	s, f := r.session, r.flight
+	if r.err = cmp.Or(r.err, err); r.waits > 1 {
+		r.waits--
+		return
+	}
+	end := func(err error) {
+		if f.moving--; err != nil {
+			f.returnAt = b.now.Nanos + int64(retryDelay)
+		}
+		b.touch(s)
+	}
+	switch by := s.filters[r.filter]; {
+	case r.err != nil || s.flight != f:
+	case r.last != 0:
+		b.purge(b.asideSubject(s, r.filter), r.last+1, end)
+		return
+	case by != nil && by.State == returning:
+		by.State = active
+		b.saveFilters(s, []string{r.filter}, nil)
+	}
+	end(r.err)
+}
+
+// dropAside removes the entries of a filter that the client has dropped. After a failure they stay until the end of the session.
+func (b *Broker) dropAside(s *session, f *filter) {
+	if f != nil && f.State != active && s.stored {
+		b.purge(b.asideSubject(s, f.Filter), 0, func(error) {})
+	}
+}

@@ -1,0 +1,367 @@
+package mqtt
+
+import (
+	"bytes"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"peregrine/codec/mqtt"
+	"peregrine/delivery"
+	"peregrine/internal/protocols/mqtt/broker"
+	"peregrine/loop"
+)
+
+// Session is the server's side of a connection. A Conn calls it on its loop.
+type Session interface {
+	// Login logs the client in. It calls Conn.LoggedIn, now or later, or closes the connection. The client is held meanwhile.
+	Login(user, password string)
+	Limits() Limits
+	// Spend counts a published message against the limits of rate. It may hold the client.
+	Spend(size int)
+	// Close closes the connection. code is Success after a DISCONNECT.
+	Close(code mqtt.Code)
+}
+
+// Limits are the present limits of a connection.
+type Limits struct {
+	Payload       int   // bytes of header and payload; negative: no limit
+	ServerPayload int   // the same for a message with the headers that the server adds
+	Subscriptions int64 // negative: no limit
+	Tokens        int   // of a subscription's subject; 0: no limit
+	RejectQoS2    bool
+	DowngradeQoS2 bool
+	Streamless    bool // nothing can be stored: subscriptions have QoS 0, sessions are clean, and no message is retained
+}
+
+// stage is the progress of a connection.
+type stage uint8
+
+const (
+	awaitingConnect stage = iota
+	loggingIn
+	awaitingSession // the broker has the link
+	connected       // the CONNACK is sent
+)
+
+// Conn is the protocol of one connection.
+type Conn struct {
+	service *Service
+	client  *delivery.Client
+	session Session
+
+	// Fixed before the broker gets the link, readable anywhere. The broker owns the rest of link.
+	link      broker.Link
+	home      *home
+	version   mqtt.Version
+	packetMax uint32 // of the client
+	clientID  string
+
+	// Shared with the home's loop.
+	cost      atomic.Int64 // of the unfinished events
+	throttled atomic.Bool  // the client is held until cost has fallen
+	recent    recent
+
+	// Owned by the home's loop.
+	staged     int // bytes that the broker has sent in the step stagedStep
+	stagedStep uint64
+
+	// Owned by the connection's loop.
+	parser      mqtt.Parser
+	limits      Limits
+	stage       stage
+	closing     bool
+	parsing     bool // Data is running
+	assignedID  bool
+	v31         bool // see mqtt.Login
+	bridge      bool
+	revoked     bool // a DISCONNECT has dropped the will
+	wantsInbox  bool
+	complained  bool   // the log has a line about a refused filter of the last packet
+	expiry      uint32 // of the session, in seconds
+	keepAlive   time.Duration
+	lastPacket  int64 // loop time
+	timer       loop.Timer
+	aliases     [][]byte // the subject of each topic alias
+	rank        string   // see broker.Resumed
+	received    broker.IDSet
+	suspended   map[string]broker.Subscription // filters of the session that the connection may not have
+	filters     int                            // includes the suspended ones, and so does filterBytes
+	filterBytes int
+	status      *statusFeed // nil: no filter has matched a topic of the status
+}
+
+// NewConn starts the protocol for a client, on its loop.
+func (s *Service) NewConn(client *delivery.Client, session Session) *Conn {
+	return &Conn{service: s, client: client, session: session}
+}
+
+// ClientID returns the client id, or "" before the CONNECT.
+func (c *Conn) ClientID() string { return c.clientID }
+
+func (c *Conn) loop() *loop.Loop { return c.client.Dispatcher.Loop }
+
+func (c *Conn) scratch() *scratch { return c.service.scratch[c.client.Dispatcher.Index] }
+
+// Data handles the packets in b, which is borrowed. The results are those of loop.Handler.
+func (c *Conn) Data(b []byte) (consumed, need int) {
+	if c.closing {
+		return len(b), 0
+	}
+	d, p := c.client.Dispatcher, &c.scratch().packet
+	d.Sender, c.limits, c.parsing = &c.client.Origin, c.session.Limits(), true
+	if c.parser.MaxSize = c.sizeMax(); c.stage == connected {
+		c.checkLease()
+	}
+	for consumed < len(b) && !c.closing && !c.client.Held() {
+		size, err := c.parser.Next(b[consumed:], p)
+		if err != nil {
+			c.refuse(err, b[consumed:])
+			break
+		}
+		if size == 0 || size > len(b)-consumed {
+			need = size
+			break
+		}
+		consumed, c.lastPacket = consumed+size, d.Loop.Now()
+		if c.handle(p); d.Loop.Spent() {
+			break
+		}
+	}
+	d.PublishTally(&c.client.Origin)
+	if c.parsing = false; c.closing {
+		c.leave()
+		return len(b), 0
+	}
+	return consumed, need
+}
+
+// checkLease holds the connection after a pause of the process, until the broker knows whether the client has moved.
+func (c *Conn) checkLease() {
+	if lease := c.home.lease.Load(); lease != 0 && c.loop().Now() > lease && !c.client.Held() {
+		c.client.Hold()
+		c.home.run(func(b *broker.Broker) { b.AwaitLease(func() { (*peer)(c).onLoop(c.client.Release) }) })
+	}
+}
+
+func (c *Conn) handle(p *mqtt.Packet) {
+	if c.client.Dispatcher.Trace {
+		c.trace(p)
+	}
+	switch p.Type {
+	case mqtt.Publish:
+		c.onPublish(p)
+	case mqtt.PubAck, mqtt.PubRec, mqtt.PubComp:
+		c.post(event{kind: ackEvent, conn: c, packet: p.Type, id: p.ID, code: p.Code}, ackCost)
+	case mqtt.PubRel:
+		c.onRelease(p)
+	case mqtt.Subscribe:
+		c.onSubscribe(p)
+	case mqtt.Unsubscribe:
+		c.onUnsubscribe(p)
+	case mqtt.PingReq:
+		c.onPing()
+	case mqtt.Connect:
+		c.onConnect(p)
+	case mqtt.Disconnect:
+		c.onDisconnect(p)
+	case mqtt.Auth:
+		c.violation(mqtt.ProtocolError, "AUTH without an authentication method")
+	}
+}
+
+func (c *Conn) trace(p *mqtt.Packet) {
+	switch p.Type {
+	case mqtt.Publish:
+		c.client.Tracef("<<- [PUBLISH %q QoS=%d dup=%t retain=%t pi=%d size=%d]", p.Topic, p.QoS, p.Dup, p.Retain, p.ID, len(p.Payload))
+	case mqtt.Connect:
+		c.client.Tracef("<<- [CONNECT level=%d clientID=%q clean=%t keepAlive=%d]", c.parser.Version, p.Login.ClientID, p.Login.CleanStart, p.Login.KeepAlive)
+	default:
+		c.client.Tracef("<<- [%s pi=%d]", p.Type, p.ID)
+	}
+}
+
+// post passes an event to the broker. The connection is not read while its events, or those of its account, cost too much.
+func (c *Conn) post(e event, cost int) {
+	c.home.cost.Add(int64(cost))
+	c.cost.Add(int64(cost))
+	c.home.post(e)
+	if c.cost.Load() > connCostMax && !c.throttled.Swap(true) {
+		// The broker may have finished everything before it could see the flag.
+		if c.client.Hold(); c.cost.Load() < connCostMax/2 && c.throttled.Swap(false) {
+			c.client.Release()
+		}
+	}
+	if cost > jobCost {
+		c.home.throttle(&c.client.Origin)
+	}
+}
+
+// answer sends a packet after the answers to all earlier ones.
+func (c *Conn) answer(kind eventKind, t mqtt.Type, id uint16, code mqtt.Code) {
+	c.post(event{kind: kind, job: &broker.Job{Link: &c.link, Answer: t, ID: id, Code: code, Cost: jobCost}}, jobCost)
+}
+
+func (c *Conn) onPing() {
+	if c.cost.Load() > 0 {
+		c.answer(answerEvent, mqtt.PingResp, 0, 0)
+		return
+	}
+	c.send(mqtt.AppendPingResp(c.scratch().out))
+}
+
+// send queues a packet that was appended to scratch.out.
+func (c *Conn) send(packet []byte) {
+	if c.scratch().out = packet[:0]; len(packet) > 0 {
+		c.client.Send(packet)
+	}
+}
+
+// watchKeepAlive closes the connection if no packet has come for one and a half times the keep alive interval.
+func (c *Conn) watchKeepAlive() {
+	l := c.loop()
+	if c.client.Held() { // the packets wait in the socket
+		c.lastPacket = l.Now()
+	}
+	if left := time.Duration(c.lastPacket-l.Clock()) + c.keepAlive*3/2; left > 0 {
+		l.AfterFunc(&c.timer, precisely(left), c.watchKeepAlive)
+		return
+	}
+	c.client.Debugf("No packet within one and a half times the keep alive of %v", c.keepAlive)
+	c.close(mqtt.KeepAliveTimeout, "keep alive timeout")
+}
+
+// refuse closes the connection because of the packet at the start of b.
+func (c *Conn) refuse(err error, b []byte) {
+	e, _ := errors.AsType[*mqtt.Error](err)
+	switch {
+	case c.stage == awaitingConnect && bytes.HasPrefix(b, []byte("GET ")):
+		c.violation(e.Code, "MQTT clients over websocket must connect to the Websocket port, not the MQTT port")
+	case c.stage == awaitingConnect:
+		c.version = c.parser.Version
+		fallthrough
+	default:
+		c.violation(e.Code, e.Reason)
+	}
+}
+
+// violation logs an error of the client and closes the connection.
+func (c *Conn) violation(code mqtt.Code, reason string) {
+	c.client.Errorf("%s", reason)
+	c.close(code, reason)
+}
+
+func (c *Conn) close(code mqtt.Code, reason string) {
+	if !c.closing {
+		c.Closing(code, reason)
+		c.session.Close(code)
+	}
+}
+
+// Closing tells the client why the server closes the connection, if its version has a way.
+func (c *Conn) Closing(code mqtt.Code, reason string) {
+	if c.closing {
+		return
+	}
+	properties := mqtt.Properties(nil).Append(mqtt.Property{ID: mqtt.ReasonString, Value: []byte(reason)})
+	if c.packetMax > 0 && int64(len(properties)+packetRoom) > int64(c.packetMax) {
+		properties = nil
+	}
+	switch out := c.scratch().out; {
+	case code == mqtt.Success:
+	case c.stage == connected:
+		c.send(mqtt.AppendDisconnect(out, c.version, code, properties))
+	case c.version != 0 || code == mqtt.UnsupportedVersion:
+		c.send(mqtt.AppendConnAck(out, c.version, false, connAckCode(code), properties))
+	}
+	c.Closed()
+}
+
+// packetRoom is the size of a CONNACK or DISCONNECT without its properties, at most, in bytes.
+const packetRoom = 8
+
+// connAckCode replaces the codes that only a DISCONNECT may have.
+func connAckCode(code mqtt.Code) mqtt.Code {
+	switch code {
+	case mqtt.ServerShuttingDown, mqtt.AdministrativeAction:
+		return mqtt.ServerUnavailable
+	case mqtt.SessionTakenOver:
+		return mqtt.UnspecifiedError
+	case mqtt.MaximumConnectTime:
+		return mqtt.NotAuthorized
+	}
+	return code
+}
+
+// Closed ends the protocol. It may be called more than once, and during Data.
+func (c *Conn) Closed() {
+	if c.closing {
+		return
+	}
+	c.closing = true
+	if c.status != nil {
+		c.loop().Cancel(&c.status.timer)
+	}
+	if c.loop().Cancel(&c.timer); !c.parsing {
+		c.leave()
+	}
+}
+
+// leave posts the last event of the connection.
+func (c *Conn) leave() {
+	if c.stage < awaitingSession {
+		return
+	}
+	f := broker.Farewell{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected}
+	c.home.run(func(b *broker.Broker) { b.Gone(&c.link, f) })
+}
+
+// peer is a Conn as the broker sees it. It implements broker.Peer; the methods run on the home's loop.
+type peer Conn
+
+func (p *peer) Send(packet []byte) {
+	l := p.home.d.Loop
+	if q := l.Queue(p.client.Conn, len(packet)); q != nil {
+		l.Append(q, packet)
+	}
+}
+
+func (p *peer) SendMessage(head, payload []byte) {
+	h := p.home
+	if p.stagedStep != h.steps {
+		p.staged, p.stagedStep = 0, h.steps
+	}
+	p.staged += len(head) + len(payload)
+	payload, shared := h.output.share(payload)
+	h.d.QueueEncoded(p.client.Conn, head, payload, shared)
+}
+
+func (p *peer) Backlog() int {
+	if p.stagedStep != p.home.steps {
+		return int(p.client.Conn.Pending())
+	}
+	return int(p.client.Conn.Pending()) + p.staged
+}
+
+// onLoop runs f on the connection's loop, after the packets of this step.
+func (p *peer) onLoop(f func()) {
+	p.home.d.Loop.AfterFlush(func() { p.client.Dispatcher.Loop.PostTask(f) })
+}
+
+func (p *peer) Accept(r broker.Resumed) { p.onLoop(func() { (*Conn)(p).accepted(r) }) }
+
+func (p *peer) Close(code mqtt.Code, reason string) {
+	p.onLoop(func() { (*Conn)(p).displaced(code, reason) })
+}
+
+func (p *peer) PublishWill() {
+	p.home.work.Add(1)
+	p.onLoop(func() {
+		c := (*Conn)(p)
+		c.publishWill()
+		c.loop().AfterFlush(func() {
+			c.home.run(func(b *broker.Broker) { b.WillPublished(&c.link) })
+			c.home.work.Add(-1)
+		})
+	})
+}

@@ -1,0 +1,235 @@
+package mqtt
+
+import (
+	"bytes"
+	"math/rand/v2"
+
+	"peregrine/delivery"
+	"peregrine/internal/base/logging"
+	"peregrine/internal/protocols/mqtt/broker"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/internal/protocols/mqtt/topic"
+	"peregrine/loop"
+)
+
+// host is a home as its broker sees it. It implements broker.Host.
+type host struct {
+	*home
+	logging.NoticeLog
+}
+
+// output collects what a step sends.
+type output struct {
+	batch  *batch // nil: the step has published nothing
+	spare  []*batch
+	mapped []byte
+	origin delivery.Origin // names the account whose counters get the messages to clients
+
+	// A large payload is copied once for all of its receivers.
+	payload []byte
+	shared  *loop.Shared
+}
+
+// batch holds the messages that one step publishes.
+type batch struct {
+	delivery.Batch
+	requests  []uint64 // for each message
+	delivered func()
+}
+
+// Limits of the batches that a home keeps for later steps.
+const (
+	spareBatches  = 4
+	spareMessages = 4 << 10
+)
+
+func (h host) Publish(m *message.Message, request uint64) {
+	o, subject := &h.output, m.Subject
+	// Mappings lead the API of a domain to this server, or the plain API to another domain.
+	if ms := h.account.Mappings.Load(); ms != nil && bytes.HasPrefix(subject, []byte("$JS.")) {
+		var changed bool
+		if o.mapped, changed = ms.Map(o.mapped[:0], subject, "", nil); changed && len(o.mapped) > 0 {
+			subject = o.mapped
+		}
+	}
+	if o.batch == nil {
+		o.batch = h.newBatch()
+	}
+	o.batch.Add(&delivery.Outgoing{Account: h.account, Subject: subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Asks: true})
+	o.batch.requests = append(o.batch.requests, request)
+}
+
+func (h *home) newBatch() *batch {
+	o := &h.output
+	if n := len(o.spare); n > 0 {
+		b := o.spare[n-1]
+		o.spare = o.spare[:n-1]
+		return b
+	}
+	b := new(batch)
+	b.delivered = func() {
+		for i, request := range b.requests {
+			if request != 0 && !b.Reached(i) {
+				h.mu.Lock()
+				h.replies.items = append(h.replies.items, reply{unreached: request})
+				h.unlockAndRing()
+			}
+		}
+		if b.Reset(); len(o.spare) < spareBatches && len(b.requests) <= spareMessages {
+			b.requests, o.spare = b.requests[:0], append(o.spare, b)
+		}
+	}
+	return b
+}
+
+// flush ends the output of a step.
+func (h *home) flush() {
+	o := &h.output
+	if b := o.batch; b != nil {
+		if o.batch = nil; !h.d.Deliver(&b.Batch, b.delivered) {
+			b.Reset()
+		}
+	}
+	o.unshare()
+	h.d.PublishTally(&o.origin)
+}
+
+// shareMin is the size in bytes from which receivers share a payload.
+const shareMin = 4 << 10
+
+// share returns a large payload in a buffer that queues can refer to.
+func (o *output) share(payload []byte) ([]byte, *loop.Shared) {
+	if len(payload) < shareMin {
+		return payload, nil
+	}
+	if len(payload) != len(o.payload) || &payload[0] != &o.payload[0] {
+		o.unshare()
+		o.payload, o.shared = payload, loop.NewShared(len(payload))
+		copy(o.shared.Bytes(), payload)
+	}
+	return o.shared.Bytes()[:len(payload)], o.shared
+}
+
+func (o *output) unshare() {
+	if o.shared != nil {
+		o.shared.Release()
+		o.payload, o.shared = nil, nil
+	}
+}
+
+func (h host) Listen(subject string) (stop func()) { return h.listen(subject, "", h.home) }
+
+func (h host) Watch(subject, group string) (stop func()) {
+	return h.listen(subject, group, picker{h.home})
+}
+
+func (h host) Mark(subject, group string) (stop func()) { return h.listen(subject, group, marker{}) }
+
+func (h host) Replicas(done func(n int)) {
+	go func() {
+		n := h.service.Replicas()
+		h.run(func(*broker.Broker) { done(n) })
+	}()
+}
+
+func (h host) Flush(done func()) {
+	after := func() { h.run(func(*broker.Broker) { done() }) }
+	if h.settings.Load().Linked {
+		h.service.Flush(h.account, after)
+	} else {
+		after()
+	}
+}
+
+func (h host) listen(subject, group string, r delivery.Receiver) (stop func()) {
+	l, err := delivery.Listen(h.account, subject, group, r)
+	if err != nil {
+		h.Errorf("MQTT in account %q: unable to subscribe to %q: %v", h.account.Name, subject, err)
+		return func() {}
+	}
+	return l.Close
+}
+
+func (h host) Fences() bool { return h.service.Fences() }
+
+func (h host) Interested(subject []byte) bool { return delivery.Interested(h.account, subject) }
+
+// Random does not use the source of the home's loop, because broker.New calls it on the loop of the first client.
+func (h host) Random() uint64 { return rand.Uint64() }
+
+func (h host) Finished(j *broker.Job) {
+	if j.Retains {
+		h.retaining.Add(-1)
+	}
+	var c *Conn
+	if j.Link != nil {
+		c = (*Conn)(j.Link.Peer.(*peer))
+	}
+	h.finished(c, j.Cost)
+}
+
+// picker receives the messages for the targets of a broker.
+type picker struct{ *home }
+
+// Receive implements delivery.Receiver.
+func (p picker) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription) bool {
+	if m.TraceOnly() || message.MayHaveRank(m.HeaderLen) && p.late(d, m) {
+		return false
+	}
+	qos := qosOf(m)
+	return qos > 0 && wanted(m, sub) && p.pick(d, m, sub, qos)
+}
+
+// late reports whether m follows a newer value of its client, see broker.Broker.Late. It runs on the loop of d.
+func (h *home) late(d *delivery.Dispatcher, m *delivery.Message) bool {
+	return h.broker.Late(m.Subject, m.Header(), d.Loop.Now())
+}
+
+// qosOf returns the highest QoS at which a message may be delivered. A message of another account has QoS 0, as in nats-server.
+func qosOf(m *delivery.Message) uint8 {
+	if m.Imported() {
+		return 0
+	}
+	return message.QoS(m.Header())
+}
+
+// wanted reports whether an MQTT filter with the subject of sub gets m. Deliveries of JetStream consumers are left
+// out, as in nats-server: the client has got the message when it was published.
+func wanted(m *delivery.Message, sub *delivery.Subscription) bool {
+	return !topic.Hides(sub.Subject, m.Subject) && !bytes.HasPrefix(m.Reply, []byte("$JS.ACK."))
+}
+
+// pick passes a message of QoS 1 or 2 to the target with the subject and the group of sub.
+func (h *home) pick(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription, qos uint8) bool {
+	pick := broker.Pick{Subject: sub.Subject, Group: sub.Queue}
+	if j := h.service.scratch[d.Index].job; j != nil {
+		if pick.Group != "" { // the broker finds the other targets itself
+			j.Picks = append(j.Picks, pick)
+		}
+		return true
+	}
+	if !h.admits(m.From) {
+		return false
+	}
+	borrowed := message.Message{Subject: m.Subject, Reply: m.Reply, Header: m.Header(), Payload: m.Body()}
+	j := &broker.Job{Message: borrowed.Clone(), QoS: qos, Picks: []broker.Pick{pick}, Cost: jobCost + borrowed.Size()}
+	h.cost.Add(int64(j.Cost))
+	if h.post(event{kind: publishEvent, job: j}); isClient(m.From) {
+		h.throttle(m.From)
+	}
+	return true
+}
+
+func isClient(o *delivery.Origin) bool { return o != nil && o.Owner == nil }
+
+// admits reports whether the home takes a message. A client is held instead of losing one. A link is not, because the answers of
+// JetStream may come over the same link.
+func (h *home) admits(from *delivery.Origin) bool {
+	if isClient(from) || h.cost.Load() <= 2*accountCostMax {
+		return true
+	}
+	if n := h.dropped.Add(1); n&(n-1) == 0 {
+		h.service.Log.Warnf("MQTT in account %q cannot keep up; %d messages of other servers or of streams were dropped so far", h.account.Name, n)
+	}
+	return false
+}

@@ -1,0 +1,178 @@
+package mqtt
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"peregrine/codec"
+	"peregrine/codec/mqtt"
+	"peregrine/delivery"
+	"peregrine/internal/base/logging"
+	"peregrine/internal/protocols/mqtt/broker"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/internal/seams/survey"
+)
+
+// Config contains what a Service needs of its server.
+type Config struct {
+	Hub *delivery.Hub // its loops are running
+	Log logging.NoticeLog
+	// Version is the value of $SYS/broker/version.
+	Version string
+	// Settings returns the present settings for an account. Any goroutine calls it.
+	Settings func(*delivery.Account) *broker.Settings
+	// Replicas returns the number of replicas for new streams in a cluster, if none is configured. It may block.
+	Replicas func() int
+	// Flush does the part of broker.Host.Flush that concerns other servers. done may run on any goroutine.
+	Flush func(acc *delivery.Account, done func())
+	// StoresWills is broker.Host.StoresWills.
+	StoresWills func() bool
+	// Fences is broker.Host.Fences.
+	Fences func() bool
+}
+
+// Service is MQTT on one server. Any goroutine may call its methods.
+type Service struct {
+	Config
+	scratch []*scratch // by loop
+	started time.Time
+
+	mu      sync.Mutex // guards the rest
+	homes   map[*delivery.Account]*home
+	leaving bool
+	storm   storm
+}
+
+// scratch is the memory that the connections of one loop share.
+type scratch struct {
+	packet         mqtt.Packet
+	frame          codec.Frame
+	encoder        message.Encoder
+	subject, reply []byte
+	content        []byte // header and payload of frame
+	sizes          []byte // their lengths as text
+	out            []byte // a packet to send
+	// job is the message of QoS 1 or 2 that a connection of the loop is publishing; nil: none.
+	job    *broker.Job
+	groups groups
+}
+
+// scratchMax is the size in bytes up to which memory for messages is kept for the next one.
+const scratchMax = 2 << 20
+
+func unixMillis() int64 { return time.Now().UnixMilli() }
+
+// New returns a service without connections.
+func New(c Config) *Service {
+	s := &Service{Config: c, started: time.Now(), homes: make(map[*delivery.Account]*home)}
+	for range c.Hub.Dispatchers() {
+		s.scratch = append(s.scratch, &scratch{encoder: message.Encoder{Clock: unixMillis}})
+	}
+	return s
+}
+
+// home returns the home of an account, with its present settings.
+func (s *Service) home(acc *delivery.Account) *home {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := s.homes[acc]
+	if h == nil {
+		h = newHome(s, acc)
+		if s.homes[acc] = h; s.leaving {
+			h.run((*broker.Broker).Leave)
+		}
+	}
+	h.settings.Store(s.Settings(acc))
+	s.storm.note()
+	return h
+}
+
+func (s *Service) all() []*home {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.homes))
+}
+
+// Recover revives the stored sessions of an account before any of its clients connects.
+func (s *Service) Recover(acc *delivery.Account) { s.home(acc).run((*broker.Broker).Recover) }
+
+// Reload applies new settings. It forgets the accounts for which exists is false.
+func (s *Service) Reload(exists func(*delivery.Account) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for acc, h := range s.homes {
+		if exists(acc) {
+			h.settings.Store(s.Settings(acc))
+			h.ring()
+		} else {
+			h.retired.Store(true)
+			delete(s.homes, acc)
+		}
+	}
+}
+
+// ReviewRetained deletes the retained messages of an account that this server has stored and that mayPublish refuses.
+// mayPublish runs on a loop.
+func (s *Service) ReviewRetained(acc *delivery.Account, mayPublish func(user string, subject []byte) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if h := s.homes[acc]; h != nil {
+		h.run(func(b *broker.Broker) { b.ReviewRetained(mayPublish) })
+	}
+}
+
+// AwaitRetained calls done, on any goroutine, when the retained messages that the clients of an account have published so far are stored.
+func (s *Service) AwaitRetained(acc *delivery.Account, done func()) {
+	s.mu.Lock()
+	h := s.homes[acc]
+	s.mu.Unlock()
+	if h == nil || h.retaining.Load() == 0 {
+		done()
+		return
+	}
+	h.run(func(b *broker.Broker) { b.AwaitRetained(done) })
+}
+
+// droppingShown is the time for which a session counts as losing messages.
+const droppingShown = time.Minute
+
+// Queues describes the queues of the sessions of all accounts.
+func (s *Service) Queues() (all survey.MQTTQueues) {
+	latest := unixMillis() - droppingShown.Milliseconds()
+	for _, h := range s.all() {
+		q := h.queues.Load()
+		if all.Dropped += q.Dropped; q.DroppedAt > latest {
+			all.Dropping, latest = survey.MQTTQueue{Account: h.account.Name, Client: q.Dropping}, q.DroppedAt
+		}
+		if q.LongestMessages > all.Longest.Messages {
+			all.Longest = survey.MQTTQueue{Account: h.account.Name, Client: q.Longest, Messages: q.LongestMessages}
+		}
+	}
+	return all
+}
+
+// Leave prepares the end of the server, see broker.Broker.Leave.
+func (s *Service) Leave() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.leaving = true
+	s.storm.stop()
+	for _, h := range s.homes {
+		h.run((*broker.Broker).Leave)
+	}
+}
+
+// Idle reports whether all connections have ended and all of their work is stored.
+func (s *Service) Idle() bool {
+	return !slices.ContainsFunc(s.all(), func(h *home) bool { return h.work.Load() > 0 })
+}
+
+// Sessions returns the number of sessions that this server owns, with or without a connection.
+func (s *Service) Sessions() (n int) {
+	for _, h := range s.all() {
+		n += int(h.sessions.Load())
+	}
+	return n
+}

@@ -1,0 +1,98 @@
+package mqtt
+
+import (
+	"bytes"
+	"slices"
+
+	"peregrine/codec"
+	"peregrine/codec/mqtt"
+	"peregrine/delivery"
+	"peregrine/internal/protocols/mqtt/broker"
+	"peregrine/internal/protocols/mqtt/message"
+	"peregrine/internal/protocols/mqtt/topic"
+	"peregrine/sublist"
+)
+
+func (c *Conn) readWill(in *mqtt.Login) {
+	subject, ok := topic.AppendSubject(nil, in.WillTopic)
+	_, replyOK := replyOf(nil, in.WillProperties, subject)
+	switch {
+	case !ok || !replyOK:
+		c.violation(mqtt.TopicNameInvalid, "the will topic or its response topic is not valid")
+	case in.WillQoS == 2 && c.limits.RejectQoS2:
+		c.violation(mqtt.QoSNotSupported, "server does not accept QoS2 for Will messages")
+	case in.WillRetain && c.refusesRetain():
+	default:
+		delay, _ := in.WillProperties.Get(mqtt.WillDelay)
+		c.link.Will = &broker.Will{
+			Subject: string(subject), Payload: bytes.Clone(in.WillPayload), Properties: slices.Clone(in.WillProperties),
+			Delay: delay.Number, QoS: in.WillQoS, Retain: in.WillRetain,
+		}
+	}
+}
+
+// mayStoreWill reports whether another server may publish the will in the client's name.
+func (c *Conn) mayStoreWill() bool {
+	subject := c.client.Mapped(&codec.Frame{Subject: []byte(c.link.Will.Subject)}, nil).Subject
+	rules := c.client.Rules()
+	return ordinary(subject) && (rules == nil || rules.MayPublish(subject))
+}
+
+// ordinary reports whether a message on subject commands no server. A stored will has no user whose rights could be checked.
+func ordinary(subject []byte) bool {
+	for _, prefix := range [...]string{"$JS.", "$MQTT.", "$NRG.", "$GR.", "_GR_.", "$SYS."} {
+		if bytes.HasPrefix(subject, []byte(prefix)) {
+			return bytes.HasPrefix(subject, []byte("$SYS.broker."))
+		}
+	}
+	return len(subject) > 0
+}
+
+// publishWill runs after the end of the connection.
+func (c *Conn) publishWill() {
+	w, s := c.link.Will, c.scratch()
+	subject := []byte(w.Subject)
+	s.reply, _ = replyOf(s.reply[:0], w.Properties, subject)
+	if c.publish(packetOf(w), subject, s.reply, 0) == mqtt.PacketTooLarge {
+		c.client.Errorf("The will is not published, because it exceeds the maximum payload")
+	}
+	c.client.Dispatcher.PublishTally(&c.client.Origin)
+}
+
+func packetOf(w *broker.Will) *mqtt.Packet {
+	return &mqtt.Packet{QoS: w.QoS, Retain: w.Retain, Properties: w.Properties, Payload: w.Payload}
+}
+
+func (h host) StoresWills() bool { return h.service.StoresWills() }
+
+func (h host) WillMessage(w *broker.Will, kept string) (m message.Message, ok bool) {
+	m.Subject = []byte(w.Subject)
+	if !sublist.IsValidSubject(w.Subject) || sublist.HasWildcard(w.Subject) || w.QoS > 2 || !wellFormed(w.Properties) {
+		h.Warnf("MQTT in account %q: a stored will is damaged and is dropped", h.account.Name)
+		return m, false
+	}
+	p := packetOf(w)
+	if message.Sparkplug(m.Subject) == message.Death {
+		p.Payload = message.Stamped(p.Payload, unixMillis())
+	}
+	if m.Reply, ok = replyOf(nil, w.Properties, m.Subject); !ok || len(m.Reply) > 0 && (delivery.ReservedReply(m.Reply) || topic.Reserved(m.Reply)) {
+		return m, false
+	}
+	if ms := h.account.Mappings.Load(); ms != nil {
+		if mapped, changed := ms.Map(nil, m.Subject, "", nil); changed {
+			m.Subject = mapped
+		}
+	}
+	m.Header, m.Payload = message.AppendHeader(nil, p, kept, unixMillis), p.Payload
+	message.Seal(m.Header, m.Subject)
+	return m, ordinary(m.Subject)
+}
+
+func wellFormed(ps mqtt.Properties) bool {
+	for len(ps) > 0 {
+		if _, ok := ps.Next(); !ok {
+			return false
+		}
+	}
+	return true
+}
