@@ -171,7 +171,7 @@ vet: ## go vet in all modules
 	@for module in $(MODULES) tools; do echo "$(GO) vet ./...  (in $$module)"; ( cd $$module && $(GO) vet -tags platforms ./... ); done
 
 # tools/ is a module of its own: what it needs stays out of the product's go.mod.
-STATICCHECK := $(GO) tool -modfile="$(CURDIR)/tools/go.mod" staticcheck
+STATICCHECK := "$$($(GO) -C "$(CURDIR)/tools" tool -n staticcheck)"
 
 PLATFORMS ?= windows/amd64 darwin/arm64 freebsd/amd64 linux/arm64 linux/arm
 
