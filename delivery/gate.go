@@ -91,8 +91,8 @@ func (d *Dispatcher) ask(g *gating, acc *Account, m *Message, noResponders bool)
 	admission := g.Admit(d.Index, l, p)
 	switch admission {
 	case peers.Admitted:
-		if p.Ticket.Number != 0 || p.Leader != 0 {
-			m.marking = l.newMarking(markTicket, p.Ticket)
+		if p.IdempotencyKey.Number != 0 || p.Leader != 0 {
+			m.marking = l.newMarking(markIdempotent, p.IdempotencyKey)
 			m.marking.leader = p.Leader
 		}
 	case peers.KeptFull:
@@ -184,7 +184,7 @@ func (l *gateLoop) replay(p *peers.Publish, servers []peers.LinkID) (reached boo
 	l.batch.Add(&Outgoing{Account: acc, Subject: p.Subject, Reply: p.Reply, Header: p.Header, Payload: p.Payload})
 	item := &l.batch.items[0]
 	item.frame(&d.mapFrame)
-	d.msg = Message{Frame: &d.mapFrame, shared: item.shared, marking: l.newMarking(markReplay, p.Ticket)}
+	d.msg = Message{Frame: &d.mapFrame, shared: item.shared, marking: l.newMarking(markReplay, p.IdempotencyKey)}
 	for _, sub := range d.cache.MatchInto(acc.Interest, p.Subject, &d.scratch).Plain {
 		if id, ok := serverOf(sub); ok && id != peers.FarServer && slices.Contains(servers, id) && d.receive(&d.msg, sub) {
 			reached = true

@@ -54,7 +54,7 @@ func (d *Dispatcher) offerGet(m *Message, g *sublist.Group[Subscription]) bool {
 		d.stamps[d.depth] = nil
 	}
 	header, _ := m.Content()
-	d.stamps[d.depth] = (*w).Stamp(d.stamps[d.depth][:0], acc.Name, m.Subject, header)
+	d.stamps[d.depth] = (*w).AppendHeader(d.stamps[d.depth][:0], acc.Name, m.Subject, header)
 	m.stamped = len(d.stamps[d.depth]) > 0
 	return false
 }

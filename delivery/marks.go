@@ -16,27 +16,27 @@ import (
 // server that does not know marks delivers the message as usual.
 //
 //	$JS.MARK.s           for all receivers except streams
-//	$JS.MARK.t<ticket>   for all receivers; the stream notes the ticket
-//	$JS.MARK.r<ticket>   for streams alone
+//	$JS.MARK.t<key>   for all receivers; the stream notes the idempotency key
+//	$JS.MARK.r<key>   for streams alone
 //
-// A ticket is in hexadecimal digits: origin u64 | number u64 | term u64 | again u8, little-endian.
+// An idempotency key is in hexadecimal digits: origin u64 | number u64 | term u64 | again u8, little-endian.
 const markPrefix = "$JS.MARK."
 
 const (
-	markSkip   = 's'
-	markTicket = 't'
-	markReplay = 'r'
+	markSkip       = 's'
+	markIdempotent = 't'
+	markReplay     = 'r'
 
-	ticketBytes = 25
+	idempotencyKeyBytes = 25
 )
 
-// marking is the mark of a message with its ticket.
+// marking is the mark of a message with its idempotency key.
 type marking struct {
 	mark   byte
-	ticket peers.Ticket
+	key    peers.IdempotencyKey
 	leader peers.LinkID // if not 0, the mark is markSkip for all other servers
 	name   string       // on a route; it may point into room
-	room   [len(markPrefix) + 1 + 2*ticketBytes]byte
+	room   [len(markPrefix) + 1 + 2*idempotencyKeyBytes]byte
 }
 
 // These markings differ only in the reason.
@@ -55,16 +55,16 @@ func isStream(sub *Subscription) bool {
 // isMark reports whether the name of a queue group is reserved for marks.
 func isMark(queue string) bool { return strings.HasPrefix(queue, markPrefix) }
 
-// Ticket returns the ticket that a stream has to note, or nil. The result is borrowed like the message.
-func (m *Message) Ticket() *peers.Ticket {
-	if m.marking == nil || m.marking.ticket.Number == 0 {
+// Ticket returns the idempotency key that a stream has to note, or nil. The result is borrowed like the message.
+func (m *Message) Ticket() *peers.IdempotencyKey {
+	if m.marking == nil || m.marking.key.Number == 0 {
 		return nil
 	}
-	return &m.marking.ticket
+	return &m.marking.key
 }
 
 // newMarking returns a marking that is valid until the end of the present message.
-func (l *gateLoop) newMarking(mark byte, t peers.Ticket) *marking {
+func (l *gateLoop) newMarking(mark byte, t peers.IdempotencyKey) *marking {
 	for len(l.markings) <= l.d.depth {
 		l.markings = append(l.markings, new(marking))
 	}
@@ -73,16 +73,16 @@ func (l *gateLoop) newMarking(mark byte, t peers.Ticket) *marking {
 	return s
 }
 
-func (s *marking) set(mark byte, t peers.Ticket) {
-	var raw [ticketBytes]byte
+func (s *marking) set(mark byte, t peers.IdempotencyKey) {
+	var raw [idempotencyKeyBytes]byte
 	for i, n := range [...]uint64{t.Origin, t.Number, t.Term} {
 		binary.LittleEndian.PutUint64(raw[8*i:], n)
 	}
 	if t.Again {
-		raw[ticketBytes-1] = 1
+		raw[idempotencyKeyBytes-1] = 1
 	}
 	name := hex.AppendEncode(append(append(s.room[:0], markPrefix...), mark), raw[:])
-	s.mark, s.ticket, s.leader, s.name = mark, t, 0, unsafe.String(&name[0], len(name))
+	s.mark, s.key, s.leader, s.name = mark, t, 0, unsafe.String(&name[0], len(name))
 }
 
 // skips reports whether the streams of a server must leave the message alone.
@@ -91,7 +91,7 @@ func (s *marking) skips(server peers.LinkID) bool {
 }
 
 // findMark returns the first mark among the queue groups of a message, or 0.
-func findMark(groups codec.Names) (mark byte, t peers.Ticket) {
+func findMark(groups codec.Names) (mark byte, t peers.IdempotencyKey) {
 	for len(groups) > 0 {
 		var name []byte
 		name, groups = groups.Next()
@@ -100,11 +100,11 @@ func findMark(groups codec.Names) (mark byte, t peers.Ticket) {
 		case !ok || len(rest) == 0:
 		case rest[0] == markSkip:
 			return markSkip, t
-		case (rest[0] == markTicket || rest[0] == markReplay) && len(rest) == 1+2*ticketBytes:
-			var raw [ticketBytes]byte
+		case (rest[0] == markIdempotent || rest[0] == markReplay) && len(rest) == 1+2*idempotencyKeyBytes:
+			var raw [idempotencyKeyBytes]byte
 			if _, err := hex.Decode(raw[:], rest[1:]); err == nil {
 				le := binary.LittleEndian
-				return rest[0], peers.Ticket{Origin: le.Uint64(raw[:]), Number: le.Uint64(raw[8:]), Term: le.Uint64(raw[16:]), Again: raw[24] != 0}
+				return rest[0], peers.IdempotencyKey{Origin: le.Uint64(raw[:]), Number: le.Uint64(raw[8:]), Term: le.Uint64(raw[16:]), Again: raw[24] != 0}
 			}
 		}
 	}
@@ -119,9 +119,9 @@ func (d *Dispatcher) arrives(g *gating, m *Message, groups codec.Names, r *Recei
 	case len(groups) == 0:
 		return len(m.Reply) > 0 || !peers.LooksAnswered(m.Payload) || !g.Answered(peers.LinkID(m.From.Conn.ID()), m.Subject)
 	}
-	mark, ticket := findMark(groups)
+	mark, key := findMark(groups)
 	if mark != 0 {
-		m.marking = g.on(d).newMarking(mark, ticket)
+		m.marking = g.on(d).newMarking(mark, key)
 	}
 	if mark != markReplay {
 		return true

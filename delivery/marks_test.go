@@ -16,7 +16,7 @@ func FuzzMarks(f *testing.F) {
 			return
 		}
 		var m marking
-		want := peers.Ticket{Origin: origin, Number: number, Term: term, Again: again}
+		want := peers.IdempotencyKey{Origin: origin, Number: number, Term: term, Again: again}
 		m.set(markReplay, want)
 		if mark, got := findMark(codec.Names("workers " + m.name)); mark != markReplay || got != want || !isMark(m.name) {
 			t.Fatalf("%q is read as %q with %+v", m.name, mark, got)

@@ -41,11 +41,11 @@ type member struct {
 	router   *forward.Router
 	routing  stepper // runs the router
 
-	metaGroup *lifecycle.MetaGroup
-	started   time.Time
-	cache     reportCache
-	routes    routeCheck
-	forgetful atomic.Bool // the last call of rememberPeers has failed
+	metaGroup      *lifecycle.MetaGroup
+	started        time.Time
+	cache          reportCache
+	routes         routeCheck
+	rememberFailed atomic.Bool // the last call of rememberPeers has failed
 }
 
 // clusterOf returns nil for a single server.
@@ -204,7 +204,7 @@ func (m *member) update(change func(*bootstrap.Identity)) error {
 // rememberPeers stores how far the data directories of the peers have come, so that an older copy of one is refused.
 func (m *member) rememberPeers() {
 	err := m.update(func(id *bootstrap.Identity) { id.Known = m.fabric.Known() })
-	if failed := m.forgetful.Swap(err != nil); err != nil && !failed {
+	if failed := m.rememberFailed.Swap(err != nil); err != nil && !failed {
 		m.js.env.Log.Warnf("JetStream cannot %v", err)
 	}
 	m.fabric.Remembered(err == nil)

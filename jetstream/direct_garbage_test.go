@@ -25,7 +25,7 @@ func TestSingleGetTakesNoMemoryForABatch(t *testing.T) {
 		runtime.ReadMemStats(&after)
 		least = min(least, after.TotalAlloc-before.TotalAlloc)
 	}
-	batch := uint64(host.DirectPart * unsafe.Sizeof(stream.Found{}))
+	batch := uint64(host.DirectPage * unsafe.Sizeof(stream.Found{}))
 	t.Logf("a get allocates %d bytes, and a batch takes %d", least, batch)
 	if least >= batch {
 		t.Fail()

@@ -64,7 +64,7 @@ func (c *testCore) verdict(subject, payload string) Verdict {
 
 // Gets wait while the disk is busy with others. Publishers go on meanwhile, and each get has its answer in the end.
 func TestGetsWait(t *testing.T) {
-	const messages, size = 3 * host.DirectPart, host.GetsReadingMax / host.DirectPart // one part fills the limit
+	const messages, size = 3 * host.DirectPage, host.GetsReadingMax / host.DirectPage // one page fills the limit
 	c := newColdCore(t, api.StreamConfig{}, messages, size, ownSubject)
 	reading, goOn := make(chan bool), make(chan bool)
 	hook := func(call vfs.Call) {

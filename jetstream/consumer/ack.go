@@ -260,7 +260,7 @@ func (c *Consumer) repeat(seq store.Seq) {
 	if _, ok := c.queued[seq]; ok {
 		return
 	}
-	c.openLedger()
+	c.openPendingIndex()
 	if c.queued == nil {
 		c.queued = map[store.Seq]uint64{}
 	}

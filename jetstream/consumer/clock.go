@@ -10,7 +10,7 @@ import (
 func (c *Consumer) Shift(by int64) {
 	nanos.Shift(by, &c.used, &c.lastActive, &c.lastAck, &c.requests.soonest)
 	c.requests.each(func(r *request) { nanos.Shift(by, &r.expires, &r.beat) })
-	if c.special != &noSpecial {
+	if c.modeState != &emptyModeState {
 		nanos.Shift(by, &c.push.since, &c.push.beat, &c.push.free, &c.pin.at, &c.pin.until, &c.replay.wake, &c.replay.sent)
 	}
 	if c.pending == 0 {

@@ -42,19 +42,19 @@ type Consumer struct {
 	hint    store.Seq // while counted is set, no message from next up to it matches; 0: unknown
 	drained store.Seq // the stream's last sequence when nothing was left to deliver
 
-	pending  int // messages that wait for an acknowledgement, without spent ones
-	repeated int // pending messages that were delivered more than once
-	spent    int // messages that have reached MaxDeliver and still hold interest
-	*ledger      // noLedger while nothing is pending
+	pending       int // messages that wait for an acknowledgement, without spent ones
+	repeated      int // pending messages that were delivered more than once
+	spent         int // messages that have reached MaxDeliver and still hold interest
+	*pendingIndex     // emptyPendingIndex while nothing is pending
 
-	ahead *lookahead // the next messages; may be nil
-	desk  *desk      // nil: unused lately
+	ahead  *lookahead      // the next messages; may be nil
+	buffer *deliveryBuffer // nil: unused lately
 
 	keys    *keyOrder // nil without keys
 	letters *Letters  // nil without dead letters
 
-	requests requestList
-	*special // noSpecial for most pull consumers
+	requests   requestList
+	*modeState // emptyModeState for most pull consumers
 
 	paused      int64 // end of the pause; 0: not paused
 	used        int64 // time of the last request, delivery or acknowledgement
@@ -65,17 +65,17 @@ type Consumer struct {
 	floorBehind bool // see raiseFloor
 }
 
-// ledger has the pending messages in several orders.
-type ledger struct {
+// pendingIndex has the pending messages in several orders.
+type pendingIndex struct {
 	order  seqQueue
 	again  seqQueue             // messages to deliver again
 	queued map[store.Seq]uint64 // the messages in again with their places, counted from its first entry ever
 	due    dueHeap              // deadlines of pending messages
 }
 
-// special is the state that only some kinds of consumers have: those that push, that pin
+// modeState is the state that only some kinds of consumers have: those that push, that pin
 // clients, and that replay messages at their original speed.
-type special struct {
+type modeState struct {
 	push   pushState
 	pin    pinState
 	replay replayState
@@ -83,26 +83,26 @@ type special struct {
 
 // Consumers share these, so that an idle one needs little memory. They are never changed.
 var (
-	noLedger  ledger
-	noSpecial special
+	emptyPendingIndex pendingIndex
+	emptyModeState    modeState
 )
 
-// openLedger makes the ledger ready for changes.
-func (c *Consumer) openLedger() {
-	if c.ledger == &noLedger {
-		c.ledger = new(ledger)
+// openPendingIndex makes the pending index ready for changes.
+func (c *Consumer) openPendingIndex() {
+	if c.pendingIndex == &emptyPendingIndex {
+		c.pendingIndex = new(pendingIndex)
 	}
 }
 
-// specialize makes the special state ready for changes, if the configuration needs it.
-func (c *Consumer) specialize() {
-	if c.special == &noSpecial && (c.cfg.Push() || c.cfg.Original || c.cfg.Priority == PriorityPinned) {
-		c.special = new(special)
+// openModeState makes the mode state ready for changes, if the configuration needs it.
+func (c *Consumer) openModeState() {
+	if c.modeState == &emptyModeState && (c.cfg.Push() || c.cfg.Original || c.cfg.Priority == PriorityPinned) {
+		c.modeState = new(modeState)
 	}
 }
 
-// desk is the memory for a delivery.
-type desk struct {
+// deliveryBuffer is the memory for a delivery.
+type deliveryBuffer struct {
 	message  store.Message
 	prefix   []byte // beginning of the reply subjects for acknowledgements
 	ack      []byte // the reply subject
@@ -120,10 +120,10 @@ func (c *Consumer) Cool() bool {
 		c.keys.cool()
 	}
 	c.ahead = c.ahead.clear()
-	c.desk = nil
+	c.buffer = nil
 	c.state.Shrink()
 	if c.pending+c.spent == 0 {
-		c.ledger = &noLedger
+		c.pendingIndex = &emptyPendingIndex
 	}
 	return true
 }
@@ -140,8 +140,8 @@ const spentTime = math.MaxInt64
 // New returns a consumer. now is the present time.
 func New(o Options, now int64) *Consumer {
 	c := &Consumer{name: o.Name, cfg: o.Config, start: o.Start, msgs: o.Messages, state: o.State, port: o.Port, used: now,
-		lastActive: o.LastDelivery, lastAck: o.LastAck, ledger: &noLedger, special: &noSpecial}
-	c.specialize()
+		lastActive: o.LastDelivery, lastAck: o.LastAck, pendingIndex: &emptyPendingIndex, modeState: &emptyModeState}
+	c.openModeState()
 	if c.cfg.Push() {
 		c.push.init(c.cfg, now)
 	}
@@ -172,7 +172,7 @@ func (c *Consumer) resume(now int64) {
 		return true
 	})
 	if c.pending > 0 {
-		c.openLedger()
+		c.openPendingIndex()
 		c.rebuildDue()
 	}
 	if c.cfg.Original {
@@ -448,10 +448,10 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	// The position stays, also after a restart. Messages below it are not
 	// delivered, even if they match only the new filter.
 	c.start.Next = max(c.start.Next, c.next)
-	c.specialize()
+	c.openModeState()
 	c.push.update(c, old, now)
 	if old.AccountHash != cfg.AccountHash {
-		c.desk = nil // it has the beginning of the reply subjects
+		c.buffer = nil // it has the beginning of the reply subjects
 	}
 	if old.AckWait != cfg.AckWait || len(old.Backoff)+len(cfg.Backoff) > 0 {
 		c.rebuildDue()
@@ -493,12 +493,12 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	at := store.Position{Stream: seq - 1}
 	c.state.Stand(at, at)
 	c.pending, c.repeated, c.spent = 0, 0, 0
-	c.ledger = &noLedger
+	c.pendingIndex = &emptyPendingIndex
 	c.ahead = c.ahead.clear()
 	c.start.Next, c.next, c.counted, c.drained = seq, seq, false, 0
 	c.replaceBacklog(nil)
 	if c.keys != nil {
-		c.keys = &keyOrder{shelf: c.keys.shelf}
+		c.keys = &keyOrder{cache: c.keys.cache}
 	}
 	c.findSkipped(seq - 1)
 	c.arrange(now)

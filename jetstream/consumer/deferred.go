@@ -185,7 +185,7 @@ func (c *Consumer) advance(k *key, now int64) {
 		k.count--
 		c.keys.deferred--
 	} else {
-		c.keys.doubted = append(c.keys.doubted, k)
+		c.keys.uncounted = append(c.keys.uncounted, k)
 	}
 	c.saveKey(k)
 }
@@ -248,10 +248,10 @@ func (c *Consumer) searchKey(k *key, all bool) error {
 // countKeys counts the deferred messages and the backlog, if that is necessary. It returns false if the store has failed.
 func (c *Consumer) countKeys() bool {
 	o := c.keys
-	for _, k := range o.doubted {
+	for _, k := range o.uncounted {
 		o.counted = o.counted && (k.from == 0 || c.searchKey(k, true) == nil)
 	}
-	if o.doubted = nil; o.counted {
+	if o.uncounted = nil; o.counted {
 		return true
 	}
 	keys, names := slices.Clone(o.deferring), make([]string, len(o.deferring))
@@ -336,7 +336,7 @@ func (c *Consumer) deferred() uint64 {
 func (c *Consumer) listUpcoming(yield func(store.Seq) bool) {
 	o := c.keys
 	long := o.deferred > uint64(2*len(o.deferring)+keyNext) // looking at the keys is worth its time
-	from, _ := o.placeOf(o.shelf.readTo + 1)
+	from, _ := o.placeOf(o.cache.readTo + 1)
 	for _, next := range o.upcoming[o.head+from:] {
 		if long {
 			if k := c.keyOf(next.subject); k != nil && k.count >= keyNext {

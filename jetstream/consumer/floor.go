@@ -13,7 +13,7 @@ import (
 // reorders reports whether the first deliveries may have another order than the stream.
 func (c *Consumer) reorders() bool { return c.keys != nil || c.letters != nil }
 
-// sortPending builds the orders of the ledger from the stored state.
+// sortPending builds the orders of the pending index from the stored state.
 func (c *Consumer) sortPending() {
 	if c.pending == 0 {
 		return
@@ -22,7 +22,7 @@ func (c *Consumer) sortPending() {
 	if c.reorders() {
 		slices.SortStableFunc(all, func(a, b store.PendingMessage) int { return cmp.Compare(a.Delivery, b.Delivery) })
 	}
-	c.openLedger()
+	c.openPendingIndex()
 	c.order = seqQueue{}
 	for _, p := range all {
 		c.order.push(p.Stream)

@@ -28,15 +28,15 @@ type keyOrder struct {
 	deferring minheap.Heap[deferringKey] // keys with deferred messages, the oldest first
 	open      minheap.Heap[openKey]      // keys with room and a waiting message, the oldest first
 
-	deferred uint64 // messages of all keys, if counted is set
-	counted  bool   // all keys and the backlog know their numbers of messages
-	doubted  []*key // these have to count their messages again
-	advised  bool   // the advisory about the limit was sent, and at least half as many keys still wait
+	deferred  uint64 // messages of all keys, if counted is set
+	counted   bool   // all keys and the backlog know their numbers of messages
+	uncounted []*key // these have to count their messages again
+	advised   bool   // the advisory about the limit was sent, and at least half as many keys still wait
 
 	backlog  *backlog // may be nil
 	upcoming []located
 	head     int // of upcoming
-	shelf    shelf
+	cache    readCache
 	spare    []*key
 
 	// The argument and the results of the last call of nameOf.
@@ -216,7 +216,7 @@ func (o *keyOrder) oldest() store.Seq {
 
 // cool frees the memory that only a consumer in use needs.
 func (o *keyOrder) cool() {
-	o.upcoming, o.head, o.shelf, o.spare = nil, 0, shelf{}, nil
+	o.upcoming, o.head, o.cache, o.spare = nil, 0, readCache{}, nil
 	if o.byName.len == 0 {
 		o.byName, o.ofPending, o.deferring, o.open = keyTable{}, holderTable{}, nil, nil
 	}
@@ -233,7 +233,7 @@ func (c *Consumer) loadKeys() {
 	}
 	o := &keyOrder{backlog: backlog}
 	if c.keys = o; old != nil {
-		o.shelf, o.advised = old.shelf, old.advised
+		o.cache, o.advised = old.cache, old.advised
 	}
 	if backlog != nil {
 		c.skip, c.gone, c.next = nil, nil, max(c.next, backlog.end)

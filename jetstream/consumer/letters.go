@@ -206,7 +206,7 @@ func (l *Letters) revive(p store.PendingMessage, now int64) {
 	c := l.c
 	p.Time = now
 	c.state.Put(p)
-	c.openLedger()
+	c.openPendingIndex()
 	c.spent--
 	if c.pending++; p.Deliveries > 1 {
 		c.repeated++

@@ -7,7 +7,7 @@ import "slices"
 func (c *Consumer) newest() (candidate, outcome) {
 	for len(c.skip) > 0 {
 		want := c.skip[0]
-		seq, result := c.ahead.first(&c.desk.message)
+		seq, result := c.ahead.first(&c.buffer.message)
 		switch {
 		case result == reading:
 			return candidate{}, reading

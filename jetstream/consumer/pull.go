@@ -175,7 +175,7 @@ func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 		}
 		return 0, ""
 	}
-	c.dropUnheard()
+	c.dropUninterested()
 	wanted := int64(0)
 	c.requests.each(func(r *request) { wanted += int64(r.Batch) })
 	if there < wanted {
@@ -184,8 +184,8 @@ func (c *Consumer) refuseNoWait(q *Request) (code int, text string) {
 	return 0, ""
 }
 
-// dropUnheard removes the requests whose clients no longer listen.
-func (c *Consumer) dropUnheard() {
+// dropUninterested removes the requests whose clients no longer listen.
+func (c *Consumer) dropUninterested() {
 	c.requests.each(func(r *request) {
 		if !c.port.Listening(r.To) {
 			c.requests.remove(r)

@@ -34,12 +34,12 @@ func (p *pushState) init(cfg *Config, now int64) {
 	if cfg.FlowControl {
 		p.window = windowFirst
 	}
-	p.rest(cfg, now)
+	p.planHeartbeat(cfg, now)
 }
 
-// rest schedules the next heartbeat, which is needed only if no message leaves
+// planHeartbeat schedules the next heartbeat, which is needed only if no message leaves
 // before.
-func (p *pushState) rest(cfg *Config, now int64) {
+func (p *pushState) planHeartbeat(cfg *Config, now int64) {
 	p.beat = 0
 	if cfg.Push() && cfg.Heartbeat > 0 {
 		p.beat = nanos.Add(now, cfg.Heartbeat)
@@ -82,7 +82,7 @@ func (c *Consumer) Interest(up bool, tag int, now int64) {
 		if c.cfg.FlowControl {
 			p.window = windowFirst
 		}
-		p.rest(c.cfg, now)
+		p.planHeartbeat(c.cfg, now)
 	}
 }
 
@@ -109,7 +109,7 @@ func (p *pushState) sent(c *Consumer, size int, now int64) {
 	if c.cfg.RateBits > 0 {
 		p.free = max(p.free, now) + sendTime(c.cfg, size)
 	}
-	p.rest(c.cfg, now)
+	p.planHeartbeat(c.cfg, now)
 	if p.window == 0 {
 		return
 	}

@@ -58,10 +58,10 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 		if !c.ready(now) {
 			return c.examineAhead(now)
 		}
-		if c.desk == nil {
-			c.desk = &desk{prefix: api.AppendAckPrefix(nil, c.cfg.Domain, c.cfg.AccountHash, c.cfg.Stream, c.name)}
+		if c.buffer == nil {
+			c.buffer = &deliveryBuffer{prefix: api.AppendAckPrefix(nil, c.cfg.Domain, c.cfg.AccountHash, c.cfg.Stream, c.name)}
 		}
-		if n := c.pour(now, budget, &bytes); n > 0 {
+		if n := c.deliverBulk(now, budget, &bytes); n > 0 {
 			budget -= n - 1
 			continue
 		}
@@ -69,7 +69,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 		if next, result = c.find(now); result != found {
 			break
 		}
-		if !c.timely(&c.desk.message, now) {
+		if !c.isDue(&c.buffer.message, now) {
 			return false
 		}
 		c.appendAck(&next)
@@ -107,8 +107,8 @@ func (c *Consumer) ready(now int64) bool {
 
 // size returns the size of c.desk.message for limits in bytes.
 func (c *Consumer) size() int {
-	m := &c.desk.message
-	return len(m.Subject) + len(c.desk.ack) + len(m.Header) + len(m.Payload)
+	m := &c.buffer.message
+	return len(m.Subject) + len(c.buffer.ack) + len(m.Header) + len(m.Payload)
 }
 
 // find finds the next message: first messages to repeat, then returned ones, then skipped ones (the
@@ -157,10 +157,10 @@ func (c *Consumer) find(now int64) (candidate, outcome) {
 // load reads one message into c.desk.message. The outcome is nothing if it was
 // removed.
 func (c *Consumer) load(seq store.Seq) outcome {
-	if c.letters != nil && c.letters.Returned(seq, &c.desk.message) {
+	if c.letters != nil && c.letters.Returned(seq, &c.buffer.message) {
 		return found
 	}
-	if got, result := c.ahead.take(seq, &c.desk.message); got {
+	if got, result := c.ahead.take(seq, &c.buffer.message); got {
 		return result
 	}
 	v, err := c.msgs.View(seq)
@@ -168,7 +168,7 @@ func (c *Consumer) load(seq store.Seq) outcome {
 		return nothing
 	}
 	if v.Hot() {
-		if v.Load(&c.desk.message) != nil {
+		if v.Load(&c.buffer.message) != nil {
 			return nothing
 		}
 		return found
@@ -181,9 +181,9 @@ func (c *Consumer) load(seq store.Seq) outcome {
 	return reading
 }
 
-// timely reports whether a message may leave now. It is for consumers that keep
+// isDue reports whether a message may leave now. It is for consumers that keep
 // the original time between messages.
-func (c *Consumer) timely(m *store.Message, now int64) bool {
+func (c *Consumer) isDue(m *store.Message, now int64) bool {
 	r := &c.replay
 	if !c.cfg.Original || r.until == 0 {
 		return true
@@ -216,15 +216,15 @@ func (c *Consumer) appendAck(next *candidate) {
 	if next.source != fromAgain && rest > 0 {
 		rest--
 	}
-	c.desk.ack = c.desk.acks.Append(c.desk.ack[:0], c.desk.prefix, &api.Ack{
-		Deliveries: uint64(next.pending.Deliveries) + 1, StreamSeq: uint64(c.shown(next.seq)), ConsumerSeq: uint64(delivery), Time: c.desk.message.Time, Pending: rest,
+	c.buffer.ack = c.buffer.acks.Append(c.buffer.ack[:0], c.buffer.prefix, &api.Ack{
+		Deliveries: uint64(next.pending.Deliveries) + 1, StreamSeq: uint64(c.shown(next.seq)), ConsumerSeq: uint64(delivery), Time: c.buffer.message.Time, Pending: rest,
 	})
 }
 
 // deliver sends c.desk.message and records the delivery.
 func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
-	d := &c.desk.delivery
-	*d = Delivery{To: to, Message: &c.desk.message, Ack: c.desk.ack, Count: next.pending.Deliveries + 1, HeadersOnly: c.cfg.HeadersOnly}
+	d := &c.buffer.delivery
+	*d = Delivery{To: to, Message: &c.buffer.message, Ack: c.buffer.ack, Count: next.pending.Deliveries + 1, HeadersOnly: c.cfg.HeadersOnly}
 	if r != nil {
 		d.Tag = r.Tag
 		c.pin.mark(c, d, r, now)
@@ -273,7 +273,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 		p := store.PendingMessage{Stream: next.seq, Delivery: at.Delivery, Time: now, Deliveries: 1}
 		c.state.Put(p)
 		c.pending++
-		c.openLedger()
+		c.openPendingIndex()
 		c.order.push(next.seq)
 		if next.key != nil {
 			c.hold(next.seq, next.key)
@@ -303,7 +303,7 @@ func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 // following returns the next message that was not examined yet.
 func (c *Consumer) following() (candidate, outcome) {
 	for {
-		seq, result := c.ahead.first(&c.desk.message)
+		seq, result := c.ahead.first(&c.buffer.message)
 		if result != nothing {
 			if result == found && c.ahead.behind() {
 				c.readOn()
@@ -394,7 +394,7 @@ func (c *Consumer) add(views []store.View, next store.Seq) {
 // owns their memory from now on.
 func (c *Consumer) Fetched(msgs []store.Message) {
 	if c.keys.reading() {
-		c.keys.shelf.fetched(msgs, c.readBytes())
+		c.keys.cache.fetched(msgs, c.readBytes())
 	} else {
 		c.ahead = c.ahead.fetched(msgs)
 	}

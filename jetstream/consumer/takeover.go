@@ -14,8 +14,8 @@ const (
 	// firstBeat is the time after TakeOver at which an idle push consumer sends a heartbeat. The heartbeat shows
 	// its client that the last deliveries are missing.
 	firstBeat = 20 * time.Millisecond
-	// briskTime is the longest time between the last acknowledgement, the last delivery and a failure for RepeatLost.
-	briskTime = int64(250 * time.Millisecond)
+	// activeTime is the longest time between the last acknowledgement, the last delivery and a failure for RepeatLost.
+	activeTime = int64(250 * time.Millisecond)
 )
 
 // Waiting calls visit for each waiting request. expires is 0 for a request without an expiry.
@@ -50,7 +50,7 @@ func (c *Consumer) TakeOver(sent store.Position, rewind bool, now int64) Info {
 //
 // Call Run afterwards.
 func (c *Consumer) RepeatLost(before Info, failed, now int64) {
-	from := failed - briskTime
+	from := failed - activeTime
 	switch {
 	case before.LastAck < from:
 		return

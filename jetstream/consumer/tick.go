@@ -31,11 +31,11 @@ func (c *Consumer) Tick(now int64) {
 				p.ask(c)
 			}
 		}
-		p.rest(c.cfg, now)
+		p.planHeartbeat(c.cfg, now)
 	}
 	if at := c.push.burstEnd(c); at != 0 && at <= now {
 		c.push.ask(c)
-		c.push.rest(c.cfg, now)
+		c.push.planHeartbeat(c.cfg, now)
 	}
 	if at := c.endsAt(now); at != 0 && at <= now {
 		c.port.Advise(&Advisory{Event: Ended})
@@ -128,7 +128,7 @@ type Info struct {
 
 // Info returns the state at the time now. It drops requests whose clients have left.
 func (c *Consumer) Info(now int64) Info {
-	c.dropUnheard()
+	c.dropUninterested()
 	c.deferred() // counting may end a key
 	c.raiseFloor()
 	i := Info{Delivered: c.state.Delivered(), AckFloor: c.state.AckFloor(), LastDelivery: c.lastActive, LastAck: c.lastAck,

@@ -171,7 +171,7 @@ func (l *Link) Answered(number int, header, body []byte, now int64) {
 			l.level, l.plain = 0, true
 		}
 		l.send(now)
-	case r.Error != nil && r.Error.Code == api.ErrClusterNotAvail && l.mayHurry(now):
+	case r.Error != nil && r.Error.Code == api.ErrClusterNotAvail && l.mayAskEarly(now):
 		l.problem = r.Error
 		l.interrupted(now)
 	case r.Error != nil:

@@ -37,7 +37,7 @@ func (l *Link) Received(m *Message, now int64) {
 	}
 	l.heard = now
 	next := ack.ConsumerSeq == l.delivered+1
-	if l.doubts(&ack) {
+	if l.suspectsRewind(&ack) {
 		l.again(now)
 		return
 	}

@@ -91,24 +91,24 @@ type Link struct {
 	level  int // API level that the request requires; 0: any
 	plain  bool
 
-	consumer  string
-	deliver   string // deliver subject of the consumer
-	seq       uint64 // sequence in the origin of the last handled message
-	delivered uint64 // last sequence of the consumer
-	counted   uint64 // sequence in the origin of the last delivery
-	heard     int64
-	linked    int64 // time of the last call of Linked
-	hurried   int64 // see mayHurry
-	lag       uint64
-	problem   *api.Error
-	identity  string
-	recreated bool   // the origin is a new stream with the old name
-	stalled   string // the flow control subject for whose answer the consumer waits
-	beat      int64  // time between the heartbeats of the consumer
-	stalls    int    // number of heartbeats that have reported this wait
+	consumer   string
+	deliver    string // deliver subject of the consumer
+	seq        uint64 // sequence in the origin of the last handled message
+	delivered  uint64 // last sequence of the consumer
+	counted    uint64 // sequence in the origin of the last delivery
+	heard      int64
+	linked     int64 // time of the last call of Linked
+	earlyUntil int64 // see mayAskEarly
+	lag        uint64
+	problem    *api.Error
+	identity   string
+	recreated  bool   // the origin is a new stream with the old name
+	stalled    string // the flow control subject for whose answer the consumer waits
+	beat       int64  // time between the heartbeats of the consumer
+	stalls     int    // number of heartbeats that have reported this wait
 
-	bookmark, doubted bookmark.Bookmark // see rewind.go
-	diverged          bool              // the origin of a mirror has refused the bookmark
+	bookmark, suspected bookmark.Bookmark // see rewind.go
+	diverged            bool              // the origin of a mirror has refused the bookmark
 
 	buffer struct{ plain, value, header, subject []byte } // memory for the copy
 }
@@ -122,8 +122,8 @@ const (
 	silenceLinked = int64(3 * time.Second)  // after Linked
 	failureRest   = int64(10 * time.Second) // added for each failure in a row
 	failureMost   = int64(2 * time.Minute)
-	hurryRest     = int64(10 * time.Second)
-	hurrySpread   = 20 * time.Millisecond
+	earlyInterval = int64(10 * time.Second)
+	earlySpread   = 20 * time.Millisecond
 	heartbeat     = time.Second
 	ackWaitForced = 22 * time.Hour
 )
@@ -171,14 +171,14 @@ func (l *Link) again(now int64) {
 // interrupted is like again, after a loss that a change of the origin's leader can cause. The next leader is there
 // by then, so the link asks at once unless that has happened too often.
 func (l *Link) interrupted(now int64) {
-	if l.again(now); l.stage == resting && l.mayHurry(now) {
-		l.hurried = max(l.hurried, now) + hurryRest
-		l.at = now + 1 + int64(l.o.Random()%uint64(hurrySpread))
+	if l.again(now); l.stage == resting && l.mayAskEarly(now) {
+		l.earlyUntil = max(l.earlyUntil, now) + earlyInterval
+		l.at = now + 1 + int64(l.o.Random()%uint64(earlySpread))
 	}
 }
 
-// mayHurry allows two early requests in a row, and then one for each hurryRest.
-func (l *Link) mayHurry(now int64) bool { return l.hurried <= now+hurryRest }
+// mayAskEarly allows two early requests in a row, and then one for each earlyInterval.
+func (l *Link) mayAskEarly(now int64) bool { return l.earlyUntil <= now+earlyInterval }
 
 // failed is like again, after a failed request.
 func (l *Link) failed(problem *api.Error, now int64) {

@@ -27,14 +27,14 @@ func (l *Link) noteSkipped(c *api.ConsumerInfo, start uint64) {
 	}
 }
 
-// doubts reports whether a delivery with a copied sequence is a new message. A durable consumer outlives the messages of
-// its stream, and then delivers without a request. doubts is true once for each bookmark, because only the origin can decide.
-func (l *Link) doubts(ack *api.Ack) bool {
+// suspectsRewind reports whether a delivery with a copied sequence is a new message. A durable consumer outlives the messages of
+// its stream, and then delivers without a request. suspectsRewind is true once for each bookmark, because only the origin can decide.
+func (l *Link) suspectsRewind(ack *api.Ack) bool {
 	b := l.bookmark
-	if b.Time == 0 || ack.StreamSeq > b.Seq || ack.Time <= b.Time || l.doubted == b {
+	if b.Time == 0 || ack.StreamSeq > b.Seq || ack.Time <= b.Time || l.suspected == b {
 		return false
 	}
-	l.doubted = b
+	l.suspected = b
 	return true
 }
 

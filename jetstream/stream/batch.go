@@ -94,18 +94,18 @@ func (b *batches) expect(deadline int64) {
 type atomicBatch struct {
 	id       string
 	last     uint64 // sequence of the last message within the batch
-	room     *batchRoom
+	buffer   *batchBuffer
 	headers  api.HeaderSet // of all messages
 	deadline int64
 }
 
-// batchRoom holds the messages of a batch.
-type batchRoom struct {
+// batchBuffer holds the messages of a batch.
+type batchBuffer struct {
 	bytes    []byte // subject, header and payload of each message
 	messages []batchMessage
 }
 
-// batchMessage describes a message in a batchRoom.
+// batchMessage describes a message in a batchBuffer.
 type batchMessage struct {
 	subject, header, payload uint32 // lengths
 	headers                  api.HeaderSet
@@ -116,7 +116,7 @@ type batchMessage struct {
 const batchMessageBytes = 20
 
 // next returns message i, whose bytes begin at from, and the end of these bytes.
-func (r *batchRoom) next(i, from int) (m Message, end int) {
+func (r *batchBuffer) next(i, from int) (m Message, end int) {
 	p := &r.messages[i]
 	header := from + int(p.subject)
 	payload := header + int(p.header)
@@ -215,7 +215,7 @@ func (s *Stream) atomicBatch(id []byte, seq, size uint64, out *Effects) (*atomic
 	case len(s.batches.atomic) >= limits.perStream(atomicPerStream) || !limits.AtomicSlots.take(1):
 		return nil, api.ErrAtomicPublishTooManyInflight.Err()
 	}
-	b := &atomicBatch{id: string(id), room: out.room()}
+	b := &atomicBatch{id: string(id), buffer: out.batchBuffer()}
 	s.batches.atomic = append(s.batches.atomic, b)
 	return b, nil
 }
@@ -223,7 +223,7 @@ func (s *Stream) atomicBatch(id []byte, seq, size uint64, out *Effects) (*atomic
 // stage stores a message until the commit. It returns false if the server's
 // memory for batches is used up.
 func (s *Stream) stage(b *atomicBatch, m *Message) bool {
-	h, r, header := &s.header, b.room, m.Header
+	h, r, header := &s.header, b.buffer, m.Header
 	if h.Has(api.HeaderRequiredAPILevel) {
 		s.buffer.header = s.storedHeader(s.buffer.header, m, api.SetOf(api.HeaderRequiredAPILevel))
 		header = s.buffer.header
@@ -247,11 +247,11 @@ func (s *Stream) dropBatch(b *atomicBatch, reason string, out *Effects, err *api
 	i := slices.Index(s.batches.atomic, b)
 	s.batches.atomic = slices.Delete(s.batches.atomic, i, i+1)
 	s.options.Batches.AtomicSlots.give(1)
-	size := len(b.room.bytes) + len(b.room.messages)*batchMessageBytes
+	size := len(b.buffer.bytes) + len(b.buffer.messages)*batchMessageBytes
 	s.options.Batches.Memory.give(int64(size))
 	s.batches.bytes -= size
-	out.reuse(b.room)
-	b.room = nil
+	out.reuse(b.buffer)
+	b.buffer = nil
 	if reason != "" {
 		out.Abandoned = append(out.Abandoned, Abandoned{b.id, reason})
 	}
@@ -282,10 +282,10 @@ func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack 
 	ops := &out.decided
 	defer ops.reset()
 	var purges []Op
-	for i, from := 0, 0; i < len(b.room.messages); i++ {
+	for i, from := 0, 0; i < len(b.buffer.messages); i++ {
 		var m Message
-		m, from = b.room.next(i, from)
-		if staged := &b.room.messages[i]; staged.plain {
+		m, from = b.buffer.next(i, from)
+		if staged := &b.buffer.messages[i]; staged.plain {
 			s.header.Set, s.header.Status = staged.headers, false // nobody looks at the values
 		} else {
 			s.read(m.Header)
@@ -297,7 +297,7 @@ func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack 
 		if ack.Error != nil {
 			return ack
 		}
-		if end && i == len(b.room.messages)-1 && s.op.Kind == OpStore {
+		if end && i == len(b.buffer.messages)-1 && s.op.Kind == OpStore {
 			s.setHeader(api.HeaderBatchCommit, "1")
 		}
 		last++
@@ -351,7 +351,7 @@ func (d *decided) reset() {
 	if cap(d.list) > 2*opsMost {
 		d.list = nil
 	}
-	if cap(d.memory) > roomMost {
+	if cap(d.memory) > bufferBytesMost {
 		d.memory = nil
 	}
 }

@@ -24,7 +24,7 @@ func (s *Stream) Shift(by, now int64) {
 		nanos.Shift(by, &b.deadline)
 	}
 	if by < -clock.Future {
-		s.hastenSchedules(now)
+		s.advanceSchedules(now)
 	}
 }
 
@@ -43,7 +43,7 @@ func (d *ids) shift(by int64) {
 	}
 }
 
-func (s *Stream) hastenSchedules(now int64) {
+func (s *Stream) advanceSchedules(now int64) {
 	var sooner minheap.Heap[dueAt]
 	for _, due := range s.schedules.heap {
 		var m store.Message

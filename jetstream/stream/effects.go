@@ -18,34 +18,34 @@ type Effects struct {
 	// messages on this subject would be requests or acknowledgements. Empty: none.
 	Suppressed []byte
 
-	memory  []byte
-	rooms   []*batchRoom // memory for the next batches
-	decided decided
+	memory       []byte
+	batchBuffers []*batchBuffer // memory for the next batches
+	decided      decided
 }
 
 // A batch of small messages takes a few hundred KiB, which would be garbage at once.
 const (
-	roomsMost = 4
-	roomMost  = 1 << 20 // bytes of each
+	buffersMost     = 4
+	bufferBytesMost = 1 << 20 // bytes of each
 )
 
-// room returns memory for a batch.
-func (e *Effects) room() *batchRoom {
-	n := len(e.rooms)
+// batchBuffer returns memory for a batch.
+func (e *Effects) batchBuffer() *batchBuffer {
+	n := len(e.batchBuffers)
 	if n == 0 {
-		return &batchRoom{}
+		return &batchBuffer{}
 	}
-	r := e.rooms[n-1]
-	e.rooms = e.rooms[:n-1]
+	r := e.batchBuffers[n-1]
+	e.batchBuffers = e.batchBuffers[:n-1]
 	return r
 }
 
 // reuse takes the memory of a batch that has ended. Its content stays until the next call of
-// room.
-func (e *Effects) reuse(r *batchRoom) {
-	if cap(r.bytes) <= roomMost && cap(r.messages) <= 2*opsMost && len(e.rooms) < roomsMost {
+// batchBuffer.
+func (e *Effects) reuse(r *batchBuffer) {
+	if cap(r.bytes) <= bufferBytesMost && cap(r.messages) <= 2*opsMost && len(e.batchBuffers) < buffersMost {
 		r.bytes, r.messages = r.bytes[:0], r.messages[:0]
-		e.rooms = append(e.rooms, r)
+		e.batchBuffers = append(e.batchBuffers, r)
 	}
 }
 

@@ -78,7 +78,7 @@ func (s *Stream) start(r *api.MsgGetRequest) (store.Seq, error) {
 // messages.
 const multiMost = 1024
 
-// A Get is a direct get in progress. Next returns its messages in several parts. The
+// A Get is a direct get in progress. Next returns its messages in several pages. The
 // messages of a multi get are all selected at the beginning.
 //
 //	r := Direct(…) ─▶ Next ─▶ … ─▶ Next: done ─▶ for a batch, a last frame: 204 EOB

@@ -250,7 +250,7 @@ func (s *Stream) checkConditions(m *Message) *api.Error {
 	if !h.Set.Any(conditions) {
 		return nil
 	}
-	if err := s.checkNature(m, false); err != nil {
+	if err := s.checkKind(m, false); err != nil {
 		return err
 	}
 	if err := s.checkSubjectSequence(nil); err != nil {
@@ -278,7 +278,7 @@ func (s *Stream) checkStaged(m *Message, now int64, batch *staged) *api.Error {
 	if !h.Set.Any(^batchHeaders) && !s.config.AllowMsgCounter {
 		return nil
 	}
-	if err := s.checkNature(m, true); err != nil {
+	if err := s.checkKind(m, true); err != nil {
 		return err
 	}
 	if op.ID = h.Value(op.Header, api.HeaderMsgID); len(op.ID) > 0 {
@@ -306,9 +306,9 @@ func (s *Stream) checkStaged(m *Message, now int64, batch *staged) *api.Error {
 	return s.checkLate(m, batch)
 }
 
-// checkNature looks at what kind of message the headers make: whether the stream takes such. strict
+// checkKind looks at what kind of message the headers make: whether the stream takes such. strict
 // also refuses a time to live that cannot be read; otherwise setTTL does.
-func (s *Stream) checkNature(m *Message, strict bool) *api.Error {
+func (s *Stream) checkKind(m *Message, strict bool) *api.Error {
 	op, h := &s.op, &s.header
 	if h.Has(api.HeaderIncr) {
 		if err := s.checkIncrement(m); err != nil {

@@ -17,9 +17,9 @@ type removal struct {
 // removals holds the consequences of removed messages that are still to be
 // handled.
 type removals struct {
-	list    []removal // not reported to consumers yet
-	crowded bool      // there were more than fit into list
-	markers []string  // subjects that need a delete marker
+	list       []removal // not reported to consumers yet
+	overflowed bool      // there were more than fit into list
+	markers    []string  // subjects that need a delete marker
 }
 
 // removalsMost is the number of removals that are reported one by one. If there are
@@ -40,9 +40,9 @@ func (s *Stream) removed(r store.Removal) {
 func (s *Stream) note(seq store.Seq, subject string) {
 	r := &s.removals
 	switch {
-	case r.crowded || !s.members.concerned(seq):
+	case r.overflowed || !s.members.concerned(seq):
 	case len(r.list) >= removalsMost:
-		r.list, r.crowded = r.list[:0], true
+		r.list, r.overflowed = r.list[:0], true
 	default:
 		r.list = append(r.list, removal{seq, subject})
 	}
@@ -58,7 +58,7 @@ func isMarker(header []byte) bool {
 // Removals reports whether Tick should handle removed messages. The engine removes
 // expired messages by itself.
 func (s *Stream) Removals() bool {
-	return len(s.removals.list) > 0 || s.removals.crowded || len(s.removals.markers) > 0
+	return len(s.removals.list) > 0 || s.removals.overflowed || len(s.removals.markers) > 0
 }
 
 // subjectConsumer is a Consumer that also wants the subject of a removed message.
@@ -69,8 +69,8 @@ type subjectConsumer interface {
 // tellRemovals informs consumers about removed messages.
 func (s *Stream) tellRemovals(now int64) {
 	r := &s.removals
-	if r.crowded {
-		r.crowded = false
+	if r.overflowed {
+		r.overflowed = false
 		s.tellPurge(now)
 	}
 	for i := range r.list {

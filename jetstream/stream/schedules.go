@@ -185,7 +185,7 @@ func (s *Stream) schedule(m *store.Message) {
 	}
 	if next, ok := sch.Next(time.Unix(0, m.Time), time.Unix(0, m.Time)); ok {
 		s.schedules.add(dueAt{nanos.Of(next), m.Seq})
-		s.tidySchedules()
+		s.compactSchedules()
 	}
 }
 
@@ -266,9 +266,9 @@ func producedHeader(header []byte, scheduler, next, ttl, rollup string) []byte {
 	return header
 }
 
-// tidySchedules drops entries without a message. It runs when there are twice as many
+// compactSchedules drops entries without a message. It runs when there are twice as many
 // entries as after the last time.
-func (s *Stream) tidySchedules() {
+func (s *Stream) compactSchedules() {
 	const few = 1024
 	q := &s.schedules
 	if len(q.heap) < max(q.full, few) {

@@ -6,7 +6,7 @@ import "sync/atomic"
 // no leader. JetStream implements it, and the messaging core calls it.
 type Gate interface {
 	// Admit decides about a publish before any receiver has it. It runs on the loop with that index, which core stands for. p is
-	// borrowed, and Admit may set its ticket and leader. The core may leave out publishes while Alert is 0.
+	// borrowed, and Admit may set its idempotency key and leader. The core may leave out publishes while Alert is 0.
 	Admit(loop int, core Loop, p *Publish) Admission
 	// Alert returns a counter that is positive while a stream may lack a leader.
 	Alert() *atomic.Int32
@@ -46,7 +46,7 @@ type Publish struct {
 	Place                           any // the account as the core knows it
 	Subject, Reply, Header, Payload []byte
 	NoResponders                    bool // the publisher understands that status
-	Ticket                          Ticket
+	IdempotencyKey                  IdempotencyKey
 	Leader                          LinkID // if not 0, the streams of all other servers leave the publish alone
 }
 
@@ -56,7 +56,7 @@ type Admission uint8
 const (
 	// Unrelated means that the publish is for no replicated stream.
 	Unrelated Admission = iota
-	// Admitted lets the publish go to all receivers. It has to carry its ticket to its leader, if it has these.
+	// Admitted lets the publish go to all receivers. It has to carry its idempotency key to its leader, if it has these.
 	Admitted
 	// Kept means that the gate passes the publish to its stream later. Only the other receivers get it now.
 	Kept
@@ -66,10 +66,10 @@ const (
 	Refused
 )
 
-// A Ticket lets a stream recognise a publish that the server of the client sends again. The zero value is no ticket.
-type Ticket struct {
-	Origin uint64 // a random number for one loop of one run of a server
-	Number uint64 // rises with each ticket of the origin, from 1
+// An IdempotencyKey lets a stream recognise a publish that the server of the client sends again. The zero value is no key.
+type IdempotencyKey struct {
+	Origin uint64 // the producer: a random number for one loop of one run of a server
+	Number uint64 // rises with each idempotency key of the producer, from 1
 	// Again is set if a former leader may have stored the publish. That leader's term was Term or a later one.
 	Again bool
 	Term  uint64

@@ -7,9 +7,9 @@ type Writes interface {
 	// Acknowledged gets the payload of each message from another server for which LooksAcknowledged is true, before any
 	// receiver has the message. It reports whether the payload acknowledges a publish to a stream of the cluster.
 	Acknowledged(account string, payload []byte) bool
-	// Stamp appends the header block with which a direct get of an own client goes to another server. header is the
-	// client's block, and may be empty. Stamp appends nothing if the get needs no other block.
-	Stamp(dst []byte, account string, subject, header []byte) []byte
+	// AppendHeader appends the header block with which a direct get of an own client goes to another server. header is the
+	// client's block, and may be empty. AppendHeader appends nothing if the get needs no other block.
+	AppendHeader(dst []byte, account string, subject, header []byte) []byte
 }
 
 const (

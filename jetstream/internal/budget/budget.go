@@ -15,8 +15,8 @@ type Budget struct {
 	held    atomic.Int64 // memory of streams in memory
 	readers atomic.Int64 // number of store.Readers that consumers have
 
-	mu   sync.Mutex   // guards changes of part
-	part atomic.Int64 // a shard's share of a 32nd of the free memory, as a power of two
+	mu    sync.Mutex   // guards changes of share
+	share atomic.Int64 // a shard's share of a 32nd of the free memory, as a power of two
 }
 
 // New returns the budget for a heap of that size. wake makes all shards run a turn.
@@ -42,8 +42,8 @@ func (b *Budget) divide() {
 	const floor, ceiling = 512 << 10, 64 << 20
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	part := int64(1) << (bits.Len64(uint64(min(max(b.Free()/(32*b.shards), floor), ceiling))) - 1)
-	if old := b.part.Swap(part); old != 0 && old != part {
+	share := int64(1) << (bits.Len64(uint64(min(max(b.Free()/(32*b.shards), floor), ceiling))) - 1)
+	if old := b.share.Swap(share); old != 0 && old != share {
 		b.wake() // a shard may wait because of the old limit
 	}
 }
@@ -57,13 +57,13 @@ func (b *Budget) Exhausted() bool {
 }
 
 // Inbox returns the default size of the messages that may wait for a shard.
-func (b *Budget) Inbox() int64 { return min(b.part.Load(), 32<<20) }
+func (b *Budget) Inbox() int64 { return min(b.share.Load(), 32<<20) }
 
 // Output returns the size of a shard's undelivered messages at which its consumers and gets wait.
-func (b *Budget) Output() int64 { return b.part.Load() }
+func (b *Budget) Output() int64 { return b.share.Load() }
 
 // Fetched returns the memory that the consumers of a shard keep for messages from disk.
-func (b *Budget) Fetched() int64 { return min(b.part.Load(), 3<<20) }
+func (b *Budget) Fetched() int64 { return min(b.share.Load(), 3<<20) }
 
 // Window returns the largest window of flow control. A client that stops reading leaves so many
 // bytes in the server.

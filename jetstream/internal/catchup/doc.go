@@ -1,4 +1,4 @@
-// Package catchup moves snapshots from leaders to replicas that the window of entries no longer reaches. The engine
+// Package catchup moves snapshots from leaders to replicas that need entries which the leader has dropped. The engine
 // reads and installs the bytes of a snapshot. This package decides when they travel, and how fast.
 //
 //	leader                                   receiver

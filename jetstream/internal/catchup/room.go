@@ -11,15 +11,15 @@ import (
 // the answer changes as soon as the stream has removed enough.
 const roomPause = time.Second
 
-// rationed is a replica whose disk may lack space. Its methods are those of engine.Group.
-type rationed interface {
+// spaceLimited is a replica whose disk may lack space. Its methods are those of engine.Group.
+type spaceLimited interface {
 	AdmitSnapshot(last store.Seq, incoming, total uint64) error
 	SnapshotFits(written uint64) error
 }
 
 // admit asks the replica whether its disk has space for the transfer.
 func (x *receiving) admit(r replica) error {
-	if disk, ok := r.(rationed); ok {
+	if disk, ok := r.(spaceLimited); ok {
 		return disk.AdmitSnapshot(x.ask.last, x.ask.beyond(r.Extent().last), x.ask.bytes)
 	}
 	return nil
@@ -27,7 +27,7 @@ func (x *receiving) admit(r replica) error {
 
 // watchRoom ends a transfer that has filled the disk.
 func (x *receiving) watchRoom() {
-	if disk, ok := x.shard.find(x.ask.group).(rationed); ok && !x.ended {
+	if disk, ok := x.shard.find(x.ask.group).(spaceLimited); ok && !x.ended {
 		if err := disk.SnapshotFits(x.written); err != nil {
 			x.refuse(err)
 		}

@@ -83,10 +83,10 @@ type environment struct {
 type shard struct {
 	environment
 
-	size   atomic.Int64 // of inbox, in bytes
-	mu     sync.Mutex   // guards inbox
-	inbox  []event
-	jammed atomic.Bool // a frame may wait for room in a lane
+	size      atomic.Int64 // of inbox, in bytes
+	mu        sync.Mutex   // guards inbox
+	inbox     []event
+	congested atomic.Bool // a frame may wait for room in a lane
 
 	// Owned by the shard.
 	sender
@@ -144,7 +144,7 @@ func (s *shard) deliver(from peers.ServerID, m message) error {
 
 // post queues an event. Any goroutine may call it.
 func (s *shard) post(e event) {
-	if e.change == changeRoom && !s.jammed.Load() {
+	if e.change == changeRoom && !s.congested.Load() {
 		return
 	}
 	s.mu.Lock()
@@ -254,12 +254,12 @@ func (s *shard) transmit(to peers.ServerID, m *message) bool {
 		return false
 	}
 	s.frame = m.appendTo(s.frame[:0])
-	s.jammed.Store(true) // the report of room can come before Send returns
+	s.congested.Store(true) // the report of room can come before Send returns
 	sent := s.network.Send(to, peers.LaneSnapshots, s.frame)
 	if !sent {
 		s.full[to] = true
 	}
-	s.jammed.Store(len(s.full) > 0)
+	s.congested.Store(len(s.full) > 0)
 	return sent
 }
 

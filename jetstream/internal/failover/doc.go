@@ -7,7 +7,7 @@
 //	deliveries that awaited their commit  repeats the deliveries of the entries that it has to commit itself
 //	deliveries on a route                 repeats the last deliveries when later ones are acknowledged first
 //	acknowledgements                      repeats the last deliveries of a consumer that stays at its MaxAckPending
-//	answers to publishes                  answers a repeated publish without storing it again, see tickets.go
+//	answers to publishes                  answers a repeated publish without storing it again, see idempotency.go
 //
 // The stream's shard owns all state but the copies of pull requests, which loops add.
 package failover

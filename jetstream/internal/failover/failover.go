@@ -31,7 +31,7 @@ type Shared struct {
 	Peer func(peers.ServerID) (fabric.PeerStatus, bool)
 	// CopyBytes is the size of the copies of pull requests on all shards.
 	CopyBytes *atomic.Int64
-	receipts  receipts
+	results   resultCache
 }
 
 // Successor has what a replica needs to know when it follows another one as the leader.
@@ -42,7 +42,7 @@ type Successor struct {
 	replica Replica
 	group   *engine.Group // nil until SetGroup
 
-	ledger *ledger        // see tickets.go
+	dedup  *dedupTable    // see idempotency.go
 	known  raft.ReplicaID // the present leader, as of the last call of WatchLeader
 	former raft.ReplicaID // the last leader before that; 0: none since the replica was opened
 	lostAt int64          // the last sign of life of former, in Unix nanoseconds
@@ -82,7 +82,7 @@ func (s *Successor) Hear(note []byte) {
 	if len(note) >= 17 && note[0] == noteNoCopies {
 		s.answerForLeader(raft.ReplicaID(le.Uint64(note[1:])), raft.Term(le.Uint64(note[9:])))
 	}
-	s.hearTicket(note)
+	s.hearKey(note)
 }
 
 // Close stops the timers and forgets the copies.

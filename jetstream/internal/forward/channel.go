@@ -20,7 +20,7 @@ type channel struct {
 }
 
 const (
-	// outboxBytesMax bounds the answers for one peer. The origin bounds its requests itself.
+	// outboxBytesMax bounds the answers for one peer. The requester bounds its requests itself.
 	outboxBytesMax = 64 << 20
 	// inboxBytesMax bounds the frames in the mailbox.
 	inboxBytesMax = 16 << 20
@@ -135,7 +135,7 @@ func described(infos []*api.StreamInfo) call.Result {
 	return call.Result{Outcome: call.Succeeded, Body: body}
 }
 
-// answer sends a result to the origin of its request.
+// answer sends a result to the requester of its request.
 func (r *Router) answer(to *channel, id uint64, result call.Result) {
 	if to != nil && (to.bytes >= outboxBytesMax || len(result.Body) > messageBytesMax-1<<20) {
 		result = call.Result{Outcome: call.Lost}

@@ -14,7 +14,7 @@ import (
 	"peregrine/jetstream/internal/call"
 )
 
-// Only the origin of a request knows how far the clusters are from the client.
+// Only the requester of a request knows how far the clusters are from the client.
 
 // nearest returns the cluster of this server, followed by the clusters behind its gateways, the nearest first.
 // The streams of leaf nodes and those of their hub do not overflow to each other.
@@ -47,7 +47,7 @@ func (q *request) withAlternates(answer *message) []byte {
 		return answer.Body
 	}
 	body, closed := bytes.CutSuffix(answer.Body, []byte("}"))
-	list := q.line.router.alternates(q.Account.Name, q.Args[0])
+	list := q.queue.router.alternates(q.Account.Name, q.Args[0])
 	if !closed || list == nil {
 		return answer.Body
 	}

@@ -3,39 +3,39 @@
 //
 // # Words
 //
-//	origin   the server that has taken the request from its client
-//	line     the pending requests of one origin and one account: for one stream, for the meta leader, or for lists
-//	window   the requests of a line that are sent, and whose answers have not reached the client's connection
+//	requester  the server that has taken the request from its client
+//	queue      the pending requests of one requester and one account: for one stream, for the meta leader, or for lists
+//	window     the requests of a queue that are sent, and whose answers have not reached the client's connection
 //
 // # Ownership
 //
 // A Router is a step function with a mailbox. Any goroutine may call its exported methods, except for Step.
 //
-//	origin   Take ─▶ line ─▶ window ─▶ frame ──┐          ┌─▶ wait for view and interest ─▶ client
-//	leader                 Local.Serve ◀───────┘─▶ frame ─┘
+//	requester   Take ─▶ queue ─▶ window ─▶ frame ──┐          ┌─▶ wait for view and interest ─▶ client
+//	leader                     Local.Serve ◀───────┘─▶ frame ─┘
 //
-// A request for a leader on the origin takes the same way, without the frames.
+// A request for a leader on the requester takes the same way, without the frames.
 //
 // # Invariants
 //
-//	I1 Each request gets exactly one answer, unless its endpoint is mute or the origin stops.
+//	I1 Each request gets exactly one answer, unless its endpoint is mute or the requester stops.
 //	I2 A request with an effect is sent again only after the answer that nothing was done, or with a number: see repeat.go.
 //	I3 "Not found" and "offline" are said only when the view has all that the meta leader had decided, and
-//	   "not found" only when no request of the origin may still create the stream.
-//	I4 The answer to a change of the streams leaves when the origin knows the change and the stream's subscriptions.
+//	   "not found" only when no request of the requester may still create the stream.
+//	I4 The answer to a change of the streams leaves when the requester knows the change and the stream's subscriptions.
 //	   So the next request or message of the client finds the stream. This wait lasts at most settleTime.
-//	I5 The requests of a line are sent in order. No line waits for another one.
+//	I5 The requests of a queue are sent in order. No queue waits for another one.
 //
 // # Failure
 //
 //	no leader for leaderTime                     10008
-//	a line gets no answer for answerTime         10008; as long as answers come, its requests wait for their turn
+//	a queue gets no answer for answerTime        10008; as long as answers come, its requests wait for their turn
 //	a consumer of a later version                a stopped replica answers, at once if all replicas are stopped
 //	all replicas of the stream are down           10118, or 10119 for a request about a consumer
 //	the leadership ends before the answer        reads and changes of streams are sent again, others get 10008
 //	a leader gives no part of a list             the list names its streams as missing
 //	too many pending requests                    their clients are not read
-//	too many answers for a peer that is slow     the origin treats these like the end of a leadership
+//	too many answers for a peer that is slow     the requester treats these like the end of a leadership
 //
 // # Format
 //

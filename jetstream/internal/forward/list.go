@@ -14,7 +14,7 @@ import (
 	"peregrine/sublist"
 )
 
-// list is one page of STREAM.LIST. The origin takes the page from its view, and asks each leader for its streams.
+// list is one page of STREAM.LIST. The requester takes the page from its view, and asks each leader for its streams.
 type list struct {
 	paged    api.Paged
 	streams  []*assignment.Stream
@@ -30,20 +30,20 @@ type listResponse struct {
 }
 
 func (q *request) startList() {
-	r, request := q.line.router, q.Request.(*api.StreamListRequest)
+	r, request := q.queue.router, q.Request.(*api.StreamListRequest)
 	streams := slices.DeleteFunc(r.view.Streams(q.Account.Name), func(s *assignment.Stream) bool {
 		collides := func(subject string) bool { return sublist.SubjectsCollide(subject, request.Subject) }
 		return s.Restoring || request.Subject != "" && !slices.ContainsFunc(s.Config.Subjects, collides)
 	})
 	from, to, paged := api.Page(request.Offset, len(streams), api.ListLimit)
 	q.list = &list{paged, slices.Clone(streams[from:to]), map[string]json.RawMessage{}, map[peers.ServerID]*attempt{}, r.now + listTime}
-	q.line.sent = append(q.line.sent, q)
+	q.queue.sent = append(q.queue.sent, q)
 	q.continueList()
 }
 
 // continueList asks for the infos that are missing. It answers when no further info can be expected.
 func (q *request) continueList() {
-	r, l := q.line.router, q.list
+	r, l := q.queue.router, q.list
 	expected, names := false, map[peers.ServerID][]string{}
 	for _, s := range l.streams {
 		if l.infos[s.Name()] != nil || !r.mayHaveLeader(s) {
@@ -78,7 +78,7 @@ func (r *Router) mayHaveLeader(s *assignment.Stream) bool {
 }
 
 func (q *request) askForInfos(server peers.ServerID, names []string) {
-	r, l := q.line.router, q.list
+	r, l := q.queue.router, q.list
 	if old := l.asked[server]; old != nil {
 		r.forget(old)
 	}
@@ -92,12 +92,12 @@ func (q *request) askForInfos(server peers.ServerID, names []string) {
 		delete(l.asked, server)
 		q.retryAt = r.now + pollInterval
 		q.continueList()
-		q.line.advance()
+		q.queue.advance()
 	})
 }
 
 func (q *request) finishList() {
-	r, l := q.line.router, q.list
+	r, l := q.queue.router, q.list
 	for _, a := range l.asked {
 		r.forget(a)
 	}
@@ -121,8 +121,8 @@ func (q *request) finishList() {
 			}
 		}
 	}
-	q.line.removeSent(q)
-	q.line.proceed()
+	q.queue.removeSent(q)
+	q.queue.proceed()
 	q.Answer(response)
 	q.end()
 }

@@ -19,7 +19,7 @@ const repeatTime = 30 * time.Second
 func (q *request) changesStream() bool {
 	name, ok := strings.CutPrefix(q.Subject, "$JS.API.STREAM.")
 	name, _, _ = strings.Cut(name, ".")
-	return ok && q.line.key.role == endpoint.MetaLeader && (name == "CREATE" || name == "UPDATE" || name == "DELETE")
+	return ok && q.queue.key.role == endpoint.MetaLeader && (name == "CREATE" || name == "UPDATE" || name == "DELETE")
 }
 
 // knowsNumbers reports whether a server recognises repeated requests.
@@ -30,7 +30,7 @@ func (r *Router) knowsNumbers(server peers.ServerID) bool {
 
 // numberFor gives the request its number for an attempt at a server, or takes the number away.
 func (q *request) numberFor(server peers.ServerID) {
-	switch r := q.line.router; {
+	switch r := q.queue.router; {
 	case !q.changesStream() || !r.knowsNumbers(server):
 		q.Number = 0
 	case q.Number == 0:
@@ -40,10 +40,10 @@ func (q *request) numberFor(server peers.ServerID) {
 
 // mayRepeat reports whether a request whose answer is lost may be sent again.
 func (q *request) mayRepeat() bool {
-	return q.Number != 0 && q.line.router.now-q.arrived < repeatTime
+	return q.Number != 0 && q.queue.router.now-q.arrived < repeatTime
 }
 
 // overtakes reports whether a request to a server could pass an earlier one, which a former leader has and may lose.
-func (l *line) overtakes(server peers.ServerID) bool {
+func (l *queue) overtakes(server peers.ServerID) bool {
 	return slices.ContainsFunc(l.sent, func(q *request) bool { return q.Number != 0 && q.attempt.server != server })
 }

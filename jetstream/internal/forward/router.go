@@ -67,15 +67,15 @@ const (
 	formerTime = time.Second
 	// listTime bounds the wait for the leaders of a list.
 	listTime = 2 * time.Second
-	// settleTime bounds the wait of an answer for the view and the interest of its origin.
+	// settleTime bounds the wait of an answer for the view and the interest of its requester.
 	settleTime = time.Second
-	// answerTime bounds the wait for an answer, and the wait in a line that gets no answers. A purge of a large stream may take that long.
+	// answerTime bounds the wait for an answer, and the wait in a queue that gets no answers. A purge of a large stream may take that long.
 	answerTime = time.Minute
 
 	// pollInterval is the time between checks of the pending requests, and between the attempts of one request.
 	pollInterval = 20 * time.Millisecond
-	// calmInterval replaces pollInterval while all requests are with their leaders. Events report a change of that.
-	calmInterval = 250 * time.Millisecond
+	// idleInterval replaces pollInterval while all requests are with their leaders. Events report a change of that.
+	idleInterval = 250 * time.Millisecond
 	// settleInterval is the time between checks of the interest, whose changes are not announced.
 	settleInterval = time.Millisecond
 )
@@ -98,14 +98,14 @@ type Router struct {
 	now      time.Duration
 	channels map[peers.ServerID]*channel
 	linkedAt time.Duration // the last change of channels
-	lines    map[lineKey]*line
-	ordered  []*line         // the lines by age, and some that have ended
-	changing map[lineKey]int // the pending requests to the meta leader, by the line of their stream
+	queues   map[queueKey]*queue
+	ordered  []*queue         // the queues by age, and some that have ended
+	changing map[queueKey]int // the pending requests to the meta leader, by the queue of their stream
 	attempts map[uint64]*attempt
 	lastID   uint64
 	settling []settling
-	changed  bool          // all lines need a check
-	urgent   bool          // a line needs a check after pollInterval
+	changed  bool          // all queues need a check
+	urgent   bool          // a queue needs a check after pollInterval
 	alarm    time.Duration // the time of the next timer; 0: none runs
 	pollAt   time.Duration
 	frame    []byte
@@ -115,7 +115,7 @@ type Router struct {
 func New(config Config) *Router {
 	return &Router{
 		config: config, view: config.View, lastID: config.Env.Random(), // an answer to an earlier run must match no attempt
-		channels: map[peers.ServerID]*channel{}, lines: map[lineKey]*line{}, attempts: map[uint64]*attempt{}, changing: map[lineKey]int{},
+		channels: map[peers.ServerID]*channel{}, queues: map[queueKey]*queue{}, attempts: map[uint64]*attempt{}, changing: map[queueKey]int{},
 	}
 }
 
@@ -197,25 +197,25 @@ func (r *Router) Step() bool {
 	}
 	if notified || r.changed || r.now >= r.pollAt {
 		r.changed, r.pollAt = false, r.now+pollInterval
-		r.checkLines()
+		r.checkQueues()
 	}
 	r.settle()
 	switch {
 	case len(r.settling) > 0:
 		r.wakeAt(r.now + settleInterval)
-	case len(r.lines) > 0 && r.urgent:
+	case len(r.queues) > 0 && r.urgent:
 		r.wakeAt(r.pollAt)
-	case len(r.lines) > 0:
-		r.wakeAt(r.now + calmInterval)
+	case len(r.queues) > 0:
+		r.wakeAt(r.now + idleInterval)
 	default:
 		r.ordered = nil
 	}
 	return true
 }
 
-func (r *Router) checkLines() {
+func (r *Router) checkQueues() {
 	r.urgent = false
-	r.ordered = slices.DeleteFunc(r.ordered, func(l *line) bool { return r.lines[l.key] != l })
+	r.ordered = slices.DeleteFunc(r.ordered, func(l *queue) bool { return r.queues[l.key] != l })
 	for _, l := range r.ordered {
 		l.checkSent()
 		l.advance()

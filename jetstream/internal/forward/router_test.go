@@ -19,8 +19,8 @@ import (
 
 const moment = 100 * time.Millisecond
 
-// withStream returns a world whose stream S is led by server 2, with the origin and that leader.
-func withStream(t *testing.T) (w *world, origin, leader *server) {
+// withStream returns a world whose stream S is led by server 2, with the requester and that leader.
+func withStream(t *testing.T) (w *world, requester, leader *server) {
 	w = newWorld(t)
 	w.assign(2, "S", 2, 1, 3)
 	return w, w.servers[1], w.servers[2]
@@ -42,7 +42,7 @@ func (s *server) say(o call.Outcome) {
 	s.serve = func(_ call.Forwarded, relay func(call.Result)) { relay(call.Result{Outcome: o}) }
 }
 
-func TestOnlyTheOriginAnswers(t *testing.T) {
+func TestOnlyTheRequesterAnswers(t *testing.T) {
 	w, _, _ := withStream(t)
 	for _, s := range w.servers[1:] {
 		s.ask("STREAM.PURGE.S", "a")
@@ -54,53 +54,53 @@ func TestOnlyTheOriginAnswers(t *testing.T) {
 }
 
 func TestMuteRequestGetsNoAnswer(t *testing.T) {
-	w, origin, leader := withStream(t)
+	w, requester, leader := withStream(t)
 	leader.say(call.Muted)
-	origin.ask("CONSUMER.RESET.S.C", "")
+	requester.ask("CONSUMER.RESET.S.C", "")
 	w.idle()
 }
 
 func TestRequestsWaitForAnElection(t *testing.T) {
-	w, origin, _ := withStream(t)
-	origin.sync = func(done func(bool)) { done(false) } // the meta group has no leader either
+	w, requester, _ := withStream(t)
+	requester.sync = func(done func(bool)) { done(false) } // the meta group has no leader either
 	w.elect(2, 0, 1)
-	origin.ask("STREAM.PURGE.S", "a")
-	origin.ask("STREAM.PURGE.S", "b")
-	origin.expect(leaderTime - moment)
+	requester.ask("STREAM.PURGE.S", "a")
+	requester.ask("STREAM.PURGE.S", "b")
+	requester.expect(leaderTime - moment)
 	w.elect(2, 3, 2)
-	origin.expect(0, "3:a", "3:b")
+	requester.expect(0, "3:a", "3:b")
 
 	w.elect(2, 0, 2)
-	origin.ask("STREAM.PURGE.S", "a")
-	origin.ask("STREAM.INFO.S", "b")
-	origin.expect(leaderTime+moment, "10008", "10008")
+	requester.ask("STREAM.PURGE.S", "a")
+	requester.ask("STREAM.INFO.S", "b")
+	requester.expect(leaderTime+moment, "10008", "10008")
 	w.idle()
 }
 
 func TestRequestsWaitForAMetaLeader(t *testing.T) {
-	w, origin, _ := withStream(t)
-	origin.view.SetMeta(assignment.MetaStatus{Since: origin.Now()})
-	origin.ask("STREAM.UPDATE.S", "")
-	origin.expect(leaderTime - moment)
-	origin.expect(2*moment, "10008")
+	w, requester, _ := withStream(t)
+	requester.view.SetMeta(assignment.MetaStatus{Since: requester.Now()})
+	requester.ask("STREAM.UPDATE.S", "")
+	requester.expect(leaderTime - moment)
+	requester.expect(2*moment, "10008")
 	w.run(leaderlessTime)
-	origin.ask("STREAM.UPDATE.S", "")
-	origin.expect(0, "10008")
+	requester.ask("STREAM.UPDATE.S", "")
+	requester.expect(0, "10008")
 	w.idle()
 }
 
 func TestRefusedRequestsAreSentAgainInOrder(t *testing.T) {
-	w, origin, leader := withStream(t)
+	w, requester, leader := withStream(t)
 	leader.say(call.NotLeader)
-	origin.ask("STREAM.PURGE.S", "a")
-	origin.ask("STREAM.PURGE.S", "b")
-	origin.expect(moment)
+	requester.ask("STREAM.PURGE.S", "a")
+	requester.ask("STREAM.PURGE.S", "b")
+	requester.expect(moment)
 	w.elect(2, 3, 2)
-	origin.expect(moment, "3:a", "3:b")
+	requester.expect(moment, "3:a", "3:b")
 
 	w.servers[3].say(call.NotLeader)
-	origin.ask("STREAM.PURGE.S", "c")
-	origin.expect(leaderTime+moment, "10008")
+	requester.ask("STREAM.PURGE.S", "c")
+	requester.expect(leaderTime+moment, "10008")
 	w.idle()
 }
 
@@ -108,13 +108,13 @@ func TestRefusedRequestsAreSentAgainInOrder(t *testing.T) {
 func TestLeadershipEndsBeforeTheAnswer(t *testing.T) {
 	ends := func(name string, want string, end func(*world)) {
 		t.Run(name, func(t *testing.T) {
-			w, origin, leader := withStream(t)
+			w, requester, leader := withStream(t)
 			late := leader.hold()
-			origin.ask("STREAM.PURGE.S", "change")
-			origin.ask("STREAM.INFO.S", "read")
+			requester.ask("STREAM.PURGE.S", "change")
+			requester.ask("STREAM.INFO.S", "read")
 			leader.serve = leader.echo
 			end(w)
-			origin.expect(formerTime+moment, "10008", want)
+			requester.expect(formerTime+moment, "10008", want)
 			if all := slices.Concat(leader.served, w.servers[3].served); !slices.Equal(all, []string{"change", "read", "read"}) {
 				t.Fatalf("the leaders have got %q", all)
 			}
@@ -129,63 +129,63 @@ func TestLeadershipEndsBeforeTheAnswer(t *testing.T) {
 }
 
 func TestAnswerOfAFormerLeaderCounts(t *testing.T) {
-	w, origin, leader := withStream(t)
+	w, requester, leader := withStream(t)
 	answer := leader.hold()
-	origin.ask("STREAM.LEADER.STEPDOWN.S", "a")
+	requester.ask("STREAM.LEADER.STEPDOWN.S", "a")
 	w.elect(2, 3, 2)
-	origin.expect(moment)
+	requester.expect(moment)
 	answer()
-	origin.expect(0, "2:a")
+	requester.expect(0, "2:a")
 	w.idle()
 }
 
 func TestSilentLeaderEndsInAnError(t *testing.T) {
-	w, origin, leader := withStream(t)
+	w, requester, leader := withStream(t)
 	leader.hold()
-	origin.ask("STREAM.PURGE.S", "")
-	origin.ask("STREAM.INFO.S", "")
-	origin.expect(answerTime - moment)
-	origin.expect(2*moment, "10008", "10008")
+	requester.ask("STREAM.PURGE.S", "")
+	requester.ask("STREAM.INFO.S", "")
+	requester.expect(answerTime - moment)
+	requester.expect(2*moment, "10008", "10008")
 	w.idle()
 }
 
 // The time limits are for a leader that is missing or silent. A request that only waits for its turn is served.
-func TestLongLineIsServed(t *testing.T) {
-	w, origin, _ := withStream(t)
+func TestLongQueueIsServed(t *testing.T) {
+	w, requester, _ := withStream(t)
 	leader := w.servers[3]
 	leader.serve = func(f call.Forwarded, relay func(call.Result)) {
 		leader.After(answerTime*2/3, func() { leader.echo(f, relay) })
 	}
 	election := func() {
-		origin.view.SetMeta(assignment.MetaStatus{Since: origin.Now()})
+		requester.view.SetMeta(assignment.MetaStatus{Since: requester.Now()})
 		w.run(moment)
-		origin.view.SetMeta(assignment.MetaStatus{Leader: 3})
+		requester.view.SetMeta(assignment.MetaStatus{Leader: 3})
 	}
-	origin.view.SetMeta(assignment.MetaStatus{Since: origin.Now()})
+	requester.view.SetMeta(assignment.MetaStatus{Since: requester.Now()})
 	for range 3 * window {
-		origin.ask("STREAM.UPDATE.S", "a")
+		requester.ask("STREAM.UPDATE.S", "a")
 	}
 	election()
 	w.run(answerTime*4/3 - moment/2) // the second election ends after the second window
 	election()
-	origin.expect(answerTime, slices.Repeat([]string{"3:a"}, 3*window)...)
+	requester.expect(answerTime, slices.Repeat([]string{"3:a"}, 3*window)...)
 	w.idle()
 }
 
 func TestRequestForAStoppedStreamGoesToItsMembersInTurn(t *testing.T) {
-	w, origin, first := withStream(t)
+	w, requester, first := withStream(t)
 	w.assign(3, "T", 2, 3)
 	w.elect(3, 0, 1)
-	origin.view.SetStopped(3, 2, "why")
-	origin.ask("CONSUMER.INFO.T.C", "a")
-	origin.expect(unsupportedTime - moment) // the other member may take the stream over
-	origin.expect(2*moment, "2:a")
+	requester.view.SetStopped(3, 2, "why")
+	requester.ask("CONSUMER.INFO.T.C", "a")
+	requester.expect(unsupportedTime - moment) // the other member may take the stream over
+	requester.expect(2*moment, "2:a")
 
-	origin.view.SetStopped(3, 3, "why")
+	requester.view.SetStopped(3, 3, "why")
 	first.say(call.NotLeader)
-	origin.ask("CONSUMER.DELETE.T.C", "b")
-	origin.expect(moment, "3:b")
-	if got := origin.list(0, ""); got != "2 [S@n2] [T]" {
+	requester.ask("CONSUMER.DELETE.T.C", "b")
+	requester.expect(moment, "3:b")
+	if got := requester.list(0, ""); got != "2 [S@n2] [T]" {
 		t.Errorf("the list is %s", got)
 	}
 	w.idle()
@@ -194,107 +194,107 @@ func TestRequestForAStoppedStreamGoesToItsMembersInTurn(t *testing.T) {
 // I3.
 func TestUnknownStreamNeedsASync(t *testing.T) {
 	w := newWorld(t)
-	origin := w.servers[1]
+	requester := w.servers[1]
 	var synced func(bool)
-	origin.sync = func(done func(bool)) { synced = done }
-	origin.ask("STREAM.INFO.S", "a")
-	origin.expect(moment)
+	requester.sync = func(done func(bool)) { synced = done }
+	requester.ask("STREAM.INFO.S", "a")
+	requester.expect(moment)
 	w.assign(2, "S", 2, 1, 3)
 	synced(true)
-	origin.expect(0, "2:a")
+	requester.expect(0, "2:a")
 
-	origin.ask("STREAM.INFO.T", "")
+	requester.ask("STREAM.INFO.T", "")
 	synced(true)
-	origin.expect(0, "absent")
-	origin.ask("STREAM.INFO.T", "")
+	requester.expect(0, "absent")
+	requester.ask("STREAM.INFO.T", "")
 	synced(false)
-	origin.expect(0, "10008")
+	requester.expect(0, "10008")
 	w.idle()
 }
 
 func TestOfflineStream(t *testing.T) {
 	w := newWorld(t)
-	origin := w.servers[1]
+	requester := w.servers[1]
 	w.assign(2, "S", 2)
 	w.link(1, 2, false)
 	for _, subject := range []string{"STREAM.INFO.S", "CONSUMER.INFO.S.C", "CONSUMER.CREATE.S.C", "CONSUMER.INFO.S.CREATE"} {
-		origin.ask(subject, "")
+		requester.ask(subject, "")
 	}
-	origin.expect(offlineTime+moment, "10118", "10119", "10118", "10119")
-	origin.ask("STREAM.INFO.S", "")
-	origin.expect(0, "10118")
+	requester.expect(offlineTime+moment, "10118", "10119", "10118", "10119")
+	requester.ask("STREAM.INFO.S", "")
+	requester.expect(0, "10118")
 	w.link(1, 3, false)
 	w.link(1, 3, true) // as after a start
-	origin.ask("STREAM.INFO.S", "a")
+	requester.ask("STREAM.INFO.S", "a")
 	w.link(1, 2, true)
-	origin.expect(0, "2:a")
+	requester.expect(0, "2:a")
 	w.idle()
 }
 
 // I4.
 func TestAnswerWaitsForViewAndInterest(t *testing.T) {
-	w, origin, _ := withStream(t)
+	w, requester, _ := withStream(t)
 	head := assignment.Delta{Head: &assignment.Head{Revision: 5}}
 	w.servers[3].view.Apply(head)
-	origin.ask("STREAM.CREATE.S", "a")
-	origin.expect(moment)
-	origin.view.Apply(head)
-	origin.deaf = true
-	origin.expect(moment)
-	origin.deaf = false
-	origin.expect(settleInterval, "3:a")
+	requester.ask("STREAM.CREATE.S", "a")
+	requester.expect(moment)
+	requester.view.Apply(head)
+	requester.deaf = true
+	requester.expect(moment)
+	requester.deaf = false
+	requester.expect(settleInterval, "3:a")
 
-	origin.deaf = true
-	origin.ask("STREAM.CREATE.S", "b")
-	origin.expect(settleTime+moment, "3:b")
+	requester.deaf = true
+	requester.ask("STREAM.CREATE.S", "b")
+	requester.expect(settleTime+moment, "3:b")
 	w.idle()
 }
 
 // I5, and the bounds.
-func TestSlowStreamFillsOnlyItsOwnLine(t *testing.T) {
-	w, origin, leader := withStream(t)
+func TestSlowStreamFillsOnlyItsOwnQueue(t *testing.T) {
+	w, requester, leader := withStream(t)
 	w.assign(3, "T", 3, 1, 2)
 	answer := leader.hold()
 	var want []string
 	for i := 1; i <= requestsMax; i++ {
-		if full := origin.ask("STREAM.MSG.GET.S", fmt.Sprint("m", i)) == port.TakenFull; full != (i == requestsMax) {
+		if full := requester.ask("STREAM.MSG.GET.S", fmt.Sprint("m", i)) == port.TakenFull; full != (i == requestsMax) {
 			t.Fatalf("request %d: full is %t", i, full)
 		}
 		want = append(want, fmt.Sprint("2:m", i))
 	}
-	origin.ask("STREAM.INFO.T", "a")
-	origin.expect(0, "3:a")
+	requester.ask("STREAM.INFO.T", "a")
+	requester.expect(0, "3:a")
 
-	origin.slowLoop = true
+	requester.slowLoop = true
 	answer()
-	origin.expect(moment, want[:window]...)
-	if len(leader.served) != window || origin.rooms != 0 {
+	requester.expect(moment, want[:window]...)
+	if len(leader.served) != window || requester.rooms != 0 {
 		t.Fatalf("the leader has got %d requests before the loop has delivered an answer", len(leader.served))
 	}
-	origin.slowLoop = false
-	for _, done := range origin.undeliver {
+	requester.slowLoop = false
+	for _, done := range requester.undeliver {
 		done()
 	}
-	if origin.expect(0, want[window:]...); origin.rooms != 1 {
-		t.Fatalf("clients were released %d times", origin.rooms)
+	if requester.expect(0, want[window:]...); requester.rooms != 1 {
+		t.Fatalf("clients were released %d times", requester.rooms)
 	}
 	w.idle()
 }
 
 // I5.
-func TestSlowChangesFillOnlyTheLineOfTheirAccount(t *testing.T) {
-	w, origin, _ := withStream(t)
+func TestSlowChangesFillOnlyTheQueueOfTheirAccount(t *testing.T) {
+	w, requester, _ := withStream(t)
 	metaLeader := w.servers[3]
 	answer := metaLeader.hold()
 	for range window {
-		origin.ask("STREAM.UPDATE.S", "a")
+		requester.ask("STREAM.UPDATE.S", "a")
 	}
 	metaLeader.serve = metaLeader.echo
-	origin.account = directory.New("", nil).NewAccount(otherAccount{origin})
-	origin.ask("STREAM.UPDATE.S", "b")
-	origin.expect(settleTime+moment, "3:b")
+	requester.account = directory.New("", nil).NewAccount(otherAccount{requester})
+	requester.ask("STREAM.UPDATE.S", "b")
+	requester.expect(settleTime+moment, "3:b")
 	answer()
-	origin.expect(0, slices.Repeat([]string{"3:a"}, window)...)
+	requester.expect(0, slices.Repeat([]string{"3:a"}, window)...)
 	w.idle()
 }
 
@@ -303,33 +303,33 @@ type otherAccount struct{ *server }
 func (otherAccount) Name() string { return "B" }
 
 func TestLargeMessagesPassAFullLane(t *testing.T) {
-	w, origin, leader := withStream(t)
+	w, requester, leader := withStream(t)
 	body := strings.Repeat("0123456789abcde", peers.FrameBytesMax/14)
 	leader.frames = 3
-	origin.ask("STREAM.INFO.S", body)
-	origin.ask("STREAM.INFO.S", "small")
-	origin.expect(moment)
+	requester.ask("STREAM.INFO.S", body)
+	requester.ask("STREAM.INFO.S", "small")
+	requester.expect(moment)
 	leader.frames = -1
 	leader.router.Room(1, peers.LaneRequests)
-	origin.expect(0, "2:"+body, "2:small")
+	requester.expect(0, "2:"+body, "2:small")
 	w.idle()
 }
 
 func TestAnswersForASlowPeerAreBounded(t *testing.T) {
-	w, origin, leader := withStream(t)
+	w, requester, leader := withStream(t)
 	large := make([]byte, 8<<20)
 	leader.frames = 0
 	leader.serve = func(_ call.Forwarded, relay func(call.Result)) {
 		relay(call.Result{Outcome: call.Succeeded, Body: large})
 	}
 	for range 12 {
-		origin.ask("STREAM.PURGE.S", "")
+		requester.ask("STREAM.PURGE.S", "")
 	}
 	if n := leader.router.channels[1].bytes; n > outboxBytesMax+len(large) {
 		t.Fatalf("%d bytes wait", n)
 	}
 	w.link(1, 2, false)
-	origin.expect(0, slices.Repeat([]string{"10008"}, 12)...)
+	requester.expect(0, slices.Repeat([]string{"10008"}, 12)...)
 	w.idle()
 }
 
@@ -351,13 +351,13 @@ func (s *server) list(d time.Duration, request string) string {
 }
 
 func TestLists(t *testing.T) {
-	w, origin, _ := withStream(t)
+	w, requester, _ := withStream(t)
 	w.assign(3, "R", 3)
 	w.assign(4, "Q", 1, 2)
 	w.assign(5, "T", 2)
 	check := func(d time.Duration, request, want string) {
 		t.Helper()
-		if got := origin.list(d, request); got != want {
+		if got := requester.list(d, request); got != want {
 			t.Errorf("%s: got %s, want %s", request, got, want)
 		}
 	}
@@ -371,14 +371,14 @@ func TestLists(t *testing.T) {
 	w.servers[3].mute = false
 
 	w.link(1, 2, false)
-	origin.After(moment, func() { origin.view.SetLeader(2, 3, 2, 2) })
+	requester.After(moment, func() { requester.view.SetLeader(2, 3, 2, 2) })
 	check(2*moment, "", "4 [Q@ R@n3 S@n3 T@] [Q T]")
 	check(0, "", "4 [Q@ R@n3 S@n3 T@] [Q T]") // streams without a majority cause no wait
 
 	for id := range assignment.ID(300) {
 		w.assign(10+id, fmt.Sprintf("Z%03d", id), 3)
 	}
-	if page := origin.list(0, ""); strings.Count(page, "@") != api.ListLimit || !strings.HasPrefix(page, "304 ") {
+	if page := requester.list(0, ""); strings.Count(page, "@") != api.ListLimit || !strings.HasPrefix(page, "304 ") {
 		t.Errorf("first page: %s", page)
 	}
 	w.idle()
@@ -411,30 +411,30 @@ func FuzzFrames(f *testing.F) {
 		f.Add(frame, frame[:len(frame)-3])
 	}
 	f.Fuzz(func(t *testing.T, first, second []byte) {
-		w, origin, leader := withStream(t)
+		w, requester, leader := withStream(t)
 		leader.hold()
-		origin.ask("STREAM.PURGE.S", "") // the first attempt has id 8
+		requester.ask("STREAM.PURGE.S", "") // the first attempt has id 8
 		for _, frame := range [][]byte{first, second} {
-			_ = origin.router.Receive(2, peers.LaneRequests, frame)
+			_ = requester.router.Receive(2, peers.LaneRequests, frame)
 		}
 		w.run(0)
 		w.link(1, 2, false)
-		if len(origin.answers) > 1 || origin.router.Pending() != 0 {
-			t.Fatalf("answers %q, %d pending", origin.answers, origin.router.Pending())
+		if len(requester.answers) > 1 || requester.router.Pending() != 0 {
+			t.Fatalf("answers %q, %d pending", requester.answers, requester.router.Pending())
 		}
 	})
 }
 
 func TestAnsweredRequestsShareFewTimers(t *testing.T) {
-	w, origin, _ := withStream(t)
+	w, requester, _ := withStream(t)
 	const requests = 100
 	timers := map[time.Duration]bool{}
 	for range requests {
-		origin.ask("CONSUMER.CREATE.S", "a")
+		requester.ask("CONSUMER.CREATE.S", "a")
 		for _, timer := range w.timers {
 			timers[timer.at] = true
 		}
-		origin.expect(pollInterval, "2:a")
+		requester.expect(pollInterval, "2:a")
 	}
 	if len(timers) > requests/10 {
 		t.Errorf("%d timers for %d requests", len(timers), requests)

@@ -22,10 +22,10 @@ type settling struct {
 	deadline time.Duration
 }
 
-// leave passes the answer to the client, now or when the origin has caught up.
+// leave passes the answer to the client, now or when the requester has caught up.
 func (r *Router) leave(q *request, answer *message) {
 	s := settling{q, answer, r.now + settleTime}
-	if q.line.key.role == endpoint.MetaLeader && !r.settled(s) {
+	if q.queue.key.role == endpoint.MetaLeader && !r.settled(s) {
 		r.settling = append(r.settling, s)
 		return
 	}
@@ -33,7 +33,7 @@ func (r *Router) leave(q *request, answer *message) {
 }
 
 func (s settling) deliver() {
-	if q, changed := s.request, s.request.line.router.config.Changed; changed != nil && s.answer.outcome == call.Succeeded && q.changesMessages() {
+	if q, changed := s.request, s.request.queue.router.config.Changed; changed != nil && s.answer.outcome == call.Succeeded && q.changesMessages() {
 		changed(q.Account.Name, q.Args[0])
 	}
 	s.request.deliver(call.Result{Header: s.answer.Header, Body: s.request.withAlternates(s.answer)})

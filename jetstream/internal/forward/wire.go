@@ -35,7 +35,7 @@ const (
 type message struct {
 	kind     kind
 	outcome  call.Outcome
-	id       uint64 // the origin draws it for each attempt
+	id       uint64 // the requester draws it for each attempt
 	revision uint64 // of the leader's view at the time of the answer
 	account  string
 	call.Forwarded

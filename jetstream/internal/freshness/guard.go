@@ -59,10 +59,10 @@ type Guard struct {
 
 type heldGet struct {
 	host.Item
-	index   raft.Index // the newest entry that the follower had heard of
-	need    written.Need
-	since   time.Duration
-	lagging time.Duration // since then it waits for committed entries; 0: not yet
+	index     raft.Index // the newest entry that the follower had heard of
+	watermark written.Watermark
+	since     time.Duration
+	lagging   time.Duration // since then it waits for committed entries; 0: not yet
 }
 
 // A getVerdict says what becomes of a direct get now.
@@ -122,17 +122,17 @@ func (g *Guard) Readable() bool {
 
 // Fresh reports whether a direct get that arrives now can be answered at once.
 func (g *Guard) Fresh(in *port.Incoming) bool {
-	return g.group == nil || len(g.held) == 0 && g.judge(g.needOf(in.Subject, in.Header, host.OwnGet(in)), ^raft.Index(0)) == getAnswered
+	return g.group == nil || len(g.held) == 0 && g.judge(g.watermarkOf(in.Subject, in.Header, host.OwnGet(in)), ^raft.Index(0)) == getAnswered
 }
 
-// judge decides about a get that has a need, and has to show the entries up to index.
-func (g *Guard) judge(need written.Need, index raft.Index) getVerdict {
+// judge decides about a get that has a watermark, and has to show the entries up to index.
+func (g *Guard) judge(watermark written.Watermark, index raft.Index) getVerdict {
 	switch {
 	case !g.decides(index) || g.current && g.replica.Replaying():
 		return getWaits
 	case !g.stream.Leads() && !g.current:
 		return getDeclined
-	case need == written.Need{} || g.shows(need):
+	case watermark == written.Watermark{} || g.shows(watermark):
 		return getAnswered
 	case g.alone:
 		return getDeclined
@@ -167,9 +167,9 @@ func (g *Guard) Hold(i *host.Item) bool {
 		return false
 	}
 	subject, _, header, _ := i.Parts()
-	need, verdict := g.needOf(subject, header, i.Own), getWaits
+	watermark, verdict := g.watermarkOf(subject, header, i.Own), getWaits
 	if len(g.held) == 0 {
-		verdict = g.judge(need, ^raft.Index(0))
+		verdict = g.judge(watermark, ^raft.Index(0))
 	}
 	if verdict == getAnswered || verdict == getDeclined || g.group.Raft() == nil {
 		i.Declined = verdict != getAnswered
@@ -180,11 +180,11 @@ func (g *Guard) Hold(i *host.Item) bool {
 		g.fallBehind(g.group.Raft().Horizon())
 		return false
 	}
-	h := heldGet{Item: *i, index: g.group.Raft().Horizon(), need: need, since: g.now()}
+	h := heldGet{Item: *i, index: g.group.Raft().Horizon(), watermark: watermark, since: g.now()}
 	h.Data, h.Held = bytes.Clone(i.Data), true
 	g.held, g.shared.held = append(g.held, h), g.shared.held+h.Size()
 	if verdict == getAsks {
-		g.ask(h.since)
+		g.askReadIndex(h.since)
 	}
 	g.lookAgain()
 	return true
@@ -207,7 +207,7 @@ func (g *Guard) Review() {
 	if g.group == nil || g.group.Raft() == nil {
 		return
 	}
-	g.hearAnswer()
+	g.hearReadIndex()
 	leaderless := g.group.Raft().Leader() == 0
 	if !leaderless {
 		g.leaderless, g.alone = 0, false
@@ -272,14 +272,14 @@ func (g *Guard) releaseGets(now time.Duration) {
 func (g *Guard) settle(h *heldGet, now time.Duration) bool {
 	verdict := getDeclined
 	if g.group.Raft() != nil {
-		verdict = g.judge(h.need, h.index)
+		verdict = g.judge(h.watermark, h.index)
 	}
 	if verdict == getAnswered || verdict == getDeclined {
 		h.Declined = verdict == getDeclined
 		return true
 	}
 	if verdict == getAsks {
-		g.ask(now)
+		g.askReadIndex(now)
 	}
 	if h.lagging == 0 && g.lags(verdict, now) {
 		h.lagging = now

@@ -7,9 +7,9 @@ import (
 	"peregrine/internal/seams/peers"
 )
 
-// answers tells which publishes with a ticket have no answer yet. Any goroutine may use it.
+// answers tells which publishes with an idempotency key have no answer yet. Any goroutine may use it.
 //
-// A slot is 0, or: hash of the reply subject, 32 bits | repeated, 1 bit | tag, 31 bits. The tag is the ticket's number until the
+// A slot is 0, or: hash of the reply subject, 32 bits | repeated, 1 bit | tag, 31 bits. The tag is the idempotency key's number until the
 // publish is sent again. Then it is the link to the former leader, and the slot may be reused.
 type answers struct {
 	buckets [1 << 11][8]atomic.Uint64

@@ -3,9 +3,10 @@
 //
 // # Words
 //
-//	leader   a server that subscribes to the flow control of the stream, and is not silent; a hand-over has two
-//	queue    the state of one stream on one loop; it exists only while that loop has publishes for the stream
-//	ticket   the number of a publish to another server, by which the next leader knows whether it is stored
+//	leader            a server that subscribes to the flow control of the stream, and is not silent; a hand-over has two
+//	queue             the state of one stream on one loop; it exists only while that loop has publishes for the stream
+//	idempotency key   the number of a publish to another server, by which the next leader knows whether it is stored
+//	suspecting        the leader has stopped answering, but no server counts it as down yet
 //
 // # States of a queue
 //
@@ -13,8 +14,8 @@
 //	   ▲                        │
 //	   └──────── a leader ──────┘ gets the unanswered publishes, and then the kept ones
 //
-//	passing ◀── an answer ── doubting ── no leader, or another one ──▶ waiting
-//	   └───── doubtTime ────────▲
+//	passing ◀── an answer ── suspecting ── no leader, or another one ──▶ waiting
+//	   └──── suspectTime ───────▲
 //
 // # Ownership
 //
@@ -25,7 +26,7 @@
 //
 //	I1 The publishes of one loop reach a stream in their order.
 //	I2 No stream gets a kept publish before its replay, so "no responders" for it is true.
-//	I3 A publish is sent again only with its ticket, and only while it has no answer.
+//	I3 A publish is sent again only with its idempotency key, and only while it has no answer.
 //	I4 Only the stream gets a replay. All other receivers have had the publish when it came.
 //	I5 While a leader owes answers, no other one takes a publish that the gate has seen, even if a subscriber brings it there.
 //
@@ -33,5 +34,5 @@
 //
 //	the wait               waitMax: the publishes get "no responders", and so do later ones until there is a leader
 //	kept publishes         keptBytesMax, keptMax for each loop: publishers are not read; at twice as much, the stream misses the publish
-//	copies for tickets     copyBytesMax for each loop, copyMax for one, for at most ticketLife: the publish gets no ticket
+//	copies to send again   copyBytesMax for each loop, copyMax for one, for at most resendTime: the publish gets no key
 package gate

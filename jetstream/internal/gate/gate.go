@@ -16,18 +16,18 @@ const (
 	waitMax = 2 * time.Second
 	// alertTime is the time after the loss of a server in which the core shows all publishes to the gate.
 	alertTime = 3 * time.Second
-	// doubtTime is the time without any answer of a leader after which the core shows all publishes, too.
-	doubtTime = 50 * time.Millisecond
-	// doubtLeast is the time for which a doubt must precede another leader. The gate has not seen all earlier publishes, so they
+	// suspectTime is the time without any answer of a leader after which the core shows all publishes, too.
+	suspectTime = 50 * time.Millisecond
+	// suspicionLeast is the time for which a suspicion must precede another leader. The gate has not seen all earlier publishes, so they
 	// must have arrived before that leader has subscribed.
-	doubtLeast = 50 * time.Millisecond
+	suspicionLeast = 50 * time.Millisecond
 
 	// These bound the kept publishes of one loop.
 	keptBytesMax, keptMax = 8 << 20, 1 << 15
 
-	// ticketLife is the time for which a publish may be sent again. Stock clients have given up by then.
-	ticketLife = 5 * time.Second
-	// copyMax bounds a publish with a ticket, and copyBytesMax those of one loop.
+	// resendTime is the time for which a publish may be sent again. Stock clients have given up by then.
+	resendTime = 5 * time.Second
+	// copyMax bounds a publish with an idempotency key, and copyBytesMax those of one loop.
 	copyMax, copyBytesMax = 2 << 20, 8 << 20
 
 	// A loop looks at its queues at these intervals: while one of them waits, and otherwise. Each queue adds queueInterval.
@@ -56,7 +56,7 @@ type loop struct {
 	armed   bool     // a review will come
 	full    bool     // publishers wait for Resume
 
-	origin, lastNumber   uint64 // of tickets
+	origin, lastNumber   uint64 // of idempotency keys
 	kept                 int
 	keptBytes, copyBytes int
 
@@ -132,7 +132,7 @@ func (g *Gate) Admit(index int, core peers.Loop, p *peers.Publish) peers.Admissi
 	}
 	if q.state != refusing && routed(l.leaders) && g.env.Levels.AllHave(peers.LevelFailover) {
 		if repeatable(s, p) {
-			q.issueTicket(p, now)
+			q.assignKey(p, now)
 		}
 		if len(q.sent) > 0 { // I5
 			p.Leader = q.leader

@@ -50,7 +50,7 @@ func (b *bench) Leaders(dst []peers.LinkID, _ any, _ string) []peers.LinkID {
 }
 
 func (b *bench) Replay(p *peers.Publish, pattern string) {
-	b.replayed = append(b.replayed, fmt.Sprintf("%s again=%v stream=%v", p.Reply, p.Ticket.Again, pattern != ""))
+	b.replayed = append(b.replayed, fmt.Sprintf("%s again=%v stream=%v", p.Reply, p.IdempotencyKey.Again, pattern != ""))
 }
 
 func (b *bench) publish(reply string, size int) peers.Admission {
@@ -70,7 +70,7 @@ func (b *bench) pass(d time.Duration) {
 
 func (b *bench) expect(t *testing.T, want ...string) {
 	t.Helper()
-	if b.pass(2 * ticketLife); !slices.Equal(b.replayed, want) {
+	if b.pass(2 * resendTime); !slices.Equal(b.replayed, want) {
 		t.Errorf("replayed %q, want %q", b.replayed, want)
 	}
 	if l := &b.loops[0]; len(b.due) > 0 || len(l.queues) > 0 || l.kept+l.keptBytes+l.copyBytes != 0 || b.alert.Load() != 0 {
@@ -118,7 +118,7 @@ func TestLeaderThatComesEarlyGetsUnansweredPublishes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(1)
 			b.publish("first", 1)
-			b.pass(2 * (doubtTime + doubtLeast))
+			b.pass(2 * (suspectTime + suspicionLeast))
 			b.leaders = []peers.LinkID{1, 2}
 			b.publish("second", 1)
 			if b.pass(waitMax / 2); len(b.replayed) > 0 {
@@ -134,7 +134,7 @@ func TestLeaderThatComesEarlyGetsUnansweredPublishes(t *testing.T) {
 func TestNoPublishWaitsForAFarLeader(t *testing.T) {
 	b := newBench(1)
 	b.publish("first", 1)
-	b.pass(2 * (doubtTime + doubtLeast))
+	b.pass(2 * (suspectTime + suspicionLeast))
 	b.leaders = []peers.LinkID{1, peers.FarServer}
 	if got := b.publish("second", 1); got != peers.Admitted {
 		t.Errorf("the admission is %d", got)
@@ -145,7 +145,7 @@ func TestNoPublishWaitsForAFarLeader(t *testing.T) {
 func TestNothingIsSentAgainAfterAShortDoubt(t *testing.T) {
 	b := newBench(1)
 	b.publish("first", 1)
-	b.pass(doubtTime + doubtLeast/2) // leader 2 may have a publish that the gate has not seen
+	b.pass(suspectTime + suspicionLeast/2) // leader 2 may have a publish that the gate has not seen
 	b.leaders = []peers.LinkID{2}
 	b.expect(t)
 }
@@ -164,11 +164,11 @@ func TestAnswersEndTheDoubt(t *testing.T) {
 	b := newBench(1)
 	b.publish("first", 1)
 	b.publish("second", 1)
-	if b.pass(2 * doubtTime); b.alert.Load() == 0 {
+	if b.pass(2 * suspectTime); b.alert.Load() == 0 {
 		t.Error("the gate does not see all publishes")
 	}
 	b.Answered(1, []byte("first"))
-	if b.pass(doubtTime / 2); b.alert.Load() != 0 {
+	if b.pass(suspectTime / 2); b.alert.Load() != 0 {
 		t.Error("the gate doubts a leader that answers")
 	}
 	b.expect(t)

@@ -13,10 +13,10 @@ import (
 type state uint8
 
 const (
-	passing  state = iota
-	doubting       // passing, but the leader has stopped answering
-	waiting        // until the queue is empty again
-	refusing       // the wait is over, and there is still no leader
+	passing    state = iota
+	suspecting       // passing, but the leader has stopped answering
+	waiting          // until the queue is empty again
+	refusing         // the wait is over, and there is still no leader
 )
 
 // queue is the state of one stream on one loop.
@@ -27,13 +27,13 @@ type queue struct {
 	place   any
 
 	state  state
-	since  time.Duration // the beginning of the wait or the doubt
+	since  time.Duration // the beginning of the wait or the suspicion
 	usedAt time.Duration // the last publish
 	held   []*message    // kept publishes, oldest first
 
 	leader  peers.LinkID // has got the publishes in sent
 	term    uint64       // of that leader, or an earlier one
-	sent    []*message   // publishes with a ticket, oldest first; some may have their answer
+	sent    []*message   // publishes with an idempotency key, oldest first; some may have their answer
 	pruneAt int          // the length of sent at which all answered publishes leave it
 
 	answeredAt time.Duration // the last answer, or the first publish that awaits one
@@ -86,7 +86,7 @@ func repeatable(s *stream, p *peers.Publish) bool {
 }
 
 // alerts reports whether a queue in this state has to see all publishes.
-func (s state) alerts() bool { return s == waiting || s == doubting }
+func (s state) alerts() bool { return s == waiting || s == suspecting }
 
 func (q *queue) enter(next state) {
 	if q.state.alerts() {
@@ -111,7 +111,7 @@ func (q *queue) observe(leaders []peers.LinkID, now time.Duration) {
 		if q.aloneAt = now; q.state == refusing {
 			q.enter(passing)
 		}
-	case q.state == doubting && q.aloneAt-q.since >= doubtLeast && q.expectsLeader(q.id) && !slices.Contains(leaders, peers.FarServer):
+	case q.state == suspecting && q.aloneAt-q.since >= suspicionLeast && q.expectsLeader(q.id) && !slices.Contains(leaders, peers.FarServer):
 		// Other servers have found the leader silent before this one. The new leader has no later publish (I5).
 		q.enter(waiting)
 		q.since = now
@@ -123,13 +123,13 @@ func (q *queue) observe(leaders []peers.LinkID, now time.Duration) {
 	}
 }
 
-// doubt begins or ends the doubt about a leader.
-func (q *queue) doubt(now time.Duration) {
-	switch stalled := len(q.sent) > 0 && now-q.answeredAt >= doubtTime; {
+// suspect begins or ends the suspicion of a leader.
+func (q *queue) suspect(now time.Duration) {
+	switch stalled := len(q.sent) > 0 && now-q.answeredAt >= suspectTime; {
 	case q.state == passing && stalled:
-		q.enter(doubting)
+		q.enter(suspecting)
 		q.since = now
-	case q.state == doubting && !stalled:
+	case q.state == suspecting && !stalled:
 		q.enter(passing)
 	}
 }
@@ -150,8 +150,8 @@ func (q *queue) keep(s *stream, p *peers.Publish) peers.Admission {
 	return peers.KeptFull
 }
 
-// issueTicket gives a publish a ticket and copies it, if there is room.
-func (q *queue) issueTicket(p *peers.Publish, now time.Duration) {
+// assignKey gives a publish an idempotency key and copies it, if there is room.
+func (q *queue) assignKey(p *peers.Publish, now time.Duration) {
 	if len(q.sent) >= q.pruneAt || !q.sent[len(q.sent)-1].answer.open() {
 		q.prune(now)
 	}
@@ -166,7 +166,7 @@ func (q *queue) issueTicket(p *peers.Publish, now time.Duration) {
 		q.answeredAt = now
 	}
 	q.lastNumber++
-	p.Ticket = peers.Ticket{Origin: q.origin, Number: q.lastNumber}
+	p.IdempotencyKey = peers.IdempotencyKey{Origin: q.origin, Number: q.lastNumber}
 	m := newMessage(p)
 	m.sentAt, m.answer = now, answer
 	q.sent, q.copyBytes = append(q.sent, m), q.copyBytes+sizeOf(p)
@@ -179,7 +179,7 @@ func (q *queue) prune(now time.Duration) {
 		if answered {
 			q.answeredAt = now
 		}
-		over := answered || now-m.sentAt > ticketLife
+		over := answered || now-m.sentAt > resendTime
 		if over {
 			q.dropCopy(m)
 		}
@@ -205,7 +205,7 @@ func (q *queue) forgetSent() {
 func (q *queue) review(leaders []peers.LinkID, now time.Duration, budget int) int {
 	q.prune(now)
 	if q.observe(leaders, now); q.state != waiting {
-		q.doubt(now)
+		q.suspect(now)
 		return budget
 	}
 	pattern, next := q.pattern, passing
@@ -241,7 +241,7 @@ func (q *queue) review(leaders []peers.LinkID, now time.Duration, budget int) in
 func (q *queue) sendAgain() (n int) {
 	for _, m := range q.sent {
 		if m.answer.repeat(q.leader) {
-			m.Ticket.Again, m.Ticket.Term = true, q.term
+			m.IdempotencyKey.Again, m.IdempotencyKey.Term = true, q.term
 			m.NoResponders = false // the former leader may have stored it
 			q.core.Replay(&m.Publish, q.pattern)
 			n++

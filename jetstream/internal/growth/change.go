@@ -18,15 +18,15 @@ type Raft interface {
 // Change is the work of one leadership on the voters of its group. Each leadership begins with the zero value. Assignments
 // are immutable, so they are compared by their addresses.
 type Change struct {
-	steered *assignment.Stream // raft has got its voters
-	settled *assignment.Stream // the last one for which Settle has returned true
+	requested *assignment.Stream // raft has got its voters
+	settled   *assignment.Stream // the last one for which Settle has returned true
 }
 
-// Steer makes raft work towards the voters of an assignment. stored is the revision in the stream's own entry.
+// Reconcile makes raft work towards the voters of an assignment. stored is the revision in the stream's own entry.
 //
-// Steer ignores an assignment that is older than that, because it may name replicas that are deleted by now. It also waits
+// Reconcile ignores an assignment that is older than that, because it may name replicas that are deleted by now. It also waits
 // for the end of a salvage, before which no other replica may lead.
-func (c *Change) Steer(group Raft, a *assignment.Stream, self assignment.AssignedReplica, stored uint64) error {
+func (c *Change) Reconcile(group Raft, a *assignment.Stream, self assignment.AssignedReplica, stored uint64) error {
 	if stored > a.Revision || stored == 0 && a.Salvaged {
 		return nil
 	}
@@ -34,13 +34,13 @@ func (c *Change) Steer(group Raft, a *assignment.Stream, self assignment.Assigne
 	if leaves(a, self) {
 		voters = append(voters, self.Replica)
 	}
-	steer := group.SetVoters
+	reconcile := group.SetVoters
 	if len(a.Leaving) == 0 { // no copy goes, so nothing needs to wait for a new server that is down
-		steer = group.SetVotersByMajority
+		reconcile = group.SetVotersByMajority
 	}
-	err := steer(voters)
+	err := reconcile(voters)
 	if err == nil {
-		c.steered = a
+		c.requested = a
 	} else if !errors.Is(err, raft.ErrNotLeader) {
 		return err
 	}
@@ -66,7 +66,7 @@ func (c *Change) Settle(group Raft, a *assignment.Stream, self assignment.Assign
 }
 
 func (c *Change) votersCommitted(group Raft, a *assignment.Stream) bool {
-	return c.InFlight(a) && c.steered == a && group.Status().Settled
+	return c.InFlight(a) && c.requested == a && group.Status().Settled
 }
 
 func leaves(a *assignment.Stream, self assignment.AssignedReplica) bool {

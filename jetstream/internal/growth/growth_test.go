@@ -45,8 +45,8 @@ func (w *world) set(how string, ids []raft.ReplicaID) error {
 	return w.refusal
 }
 
-func (w *world) steer(a *assignment.Stream, stored uint64) {
-	if err := w.change.Steer(w, a, self, stored); err != nil {
+func (w *world) reconcile(a *assignment.Stream, stored uint64) {
+	if err := w.change.Reconcile(w, a, self, stored); err != nil {
 		w.Record("error")
 	}
 }
@@ -105,7 +105,7 @@ func TestChangeSettlesOnceAfterItsVotersAndItsRevision(t *testing.T) {
 	w, a := newWorld(t), changeTo(1, 2, 3)
 	w.status.Settled = true // with the old voters
 	w.review(a, 2)
-	w.steer(a, 1)
+	w.reconcile(a, 1)
 	w.Want("most of 1 2 3")
 	w.status.Settled = false
 	w.review(a, 2)
@@ -120,7 +120,7 @@ func TestChangeSettlesOnceAfterItsVotersAndItsRevision(t *testing.T) {
 
 func TestLeaderThatLeavesVotesUntilItHandsOver(t *testing.T) {
 	w, a := newWorld(t), changeTo(2, 3, 4)
-	w.steer(a, 2)
+	w.reconcile(a, 2)
 	w.review(a, 2)
 	w.Want("all of 2 3 4 1")
 	w.status.Settled = true
@@ -130,20 +130,20 @@ func TestLeaderThatLeavesVotesUntilItHandsOver(t *testing.T) {
 
 func TestOldAssignmentsAndUnfinishedSalvagesChangeNoVoter(t *testing.T) {
 	w, a := newWorld(t), changeTo(1, 2, 3)
-	w.steer(a, 3)
+	w.reconcile(a, 3)
 	a.Salvaged = true
-	w.steer(a, 0)
+	w.reconcile(a, 0)
 	w.Want()
-	w.steer(a, 2)
+	w.reconcile(a, 2)
 	w.Want("most of 1 2 3")
 }
 
 func TestRefusedChangeDoesNotSettle(t *testing.T) {
 	w, a := newWorld(t), changeTo(1, 2, 3)
 	w.status.Settled, w.refusal = true, raft.ErrNotLeader
-	w.steer(a, 2)
+	w.reconcile(a, 2)
 	w.refusal = raft.ErrInvalid
-	w.steer(a, 2)
+	w.reconcile(a, 2)
 	w.review(a, 2)
 	w.Want("most of 1 2 3", "most of 1 2 3", "error")
 }

@@ -26,7 +26,7 @@ func (s *Shard) Env() *port.Env { return s.config.Env }
 // Engine returns the shard of the engine.
 func (s *Shard) Engine() *engine.Shard { return s.engine }
 
-// Output returns the lanes and queues of the shard.
+// Output returns the barriers and queues of the shard.
 func (s *Shard) Output() *output.Set { return s.output }
 
 // Leaders returns the leaders of the shard.

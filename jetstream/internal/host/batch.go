@@ -43,18 +43,18 @@ const (
 
 // Item is one message for a shard.
 type Item struct {
-	Kind     ItemKind
-	trial    bool // the message is only checked, not stored
-	Held     bool // the get has waited for a replica, or need not wait
-	Own      bool // the get comes from a client of this server
-	Declined bool // the replica may lack a write that the get has to show
-	Loop     int32
-	stream   *Stream
-	Consumer *directory.Consumer // for ItemAck, ItemFlow and ItemPull
-	request  *request            // for ItemCall
-	source   *leader.Source      // for ItemSource
-	Traced   func(port.Traced)   // for ItemPublish; nil if nobody asked
-	Ticket   peers.Ticket        // for ItemPublish
+	Kind           ItemKind
+	trial          bool // the message is only checked, not stored
+	Held           bool // the get has waited for a replica, or need not wait
+	Own            bool // the get comes from a client of this server
+	Declined       bool // the replica may lack a write that the get has to show
+	Loop           int32
+	stream         *Stream
+	Consumer       *directory.Consumer  // for ItemAck, ItemFlow and ItemPull
+	request        *request             // for ItemCall
+	source         *leader.Source       // for ItemSource
+	Traced         func(port.Traced)    // for ItemPublish; nil if nobody asked
+	IdempotencyKey peers.IdempotencyKey // for ItemPublish
 
 	Data                            []byte // subject, reply, header and payload, one after the other
 	SubjectLen, ReplyLen, HeaderLen uint32
@@ -88,7 +88,7 @@ func (b *Batch) Len() int { return len(b.items) }
 func (b *Batch) AddPublish(st *Stream, in *port.Incoming) port.Verdict {
 	i := b.add(ItemPublish, st, in)
 	if in.Ticket != nil {
-		i.Ticket = *in.Ticket
+		i.IdempotencyKey = *in.Ticket
 	}
 	if in.Trace != nil {
 		i.Traced = in.Trace.Stores(st.handle.Name)

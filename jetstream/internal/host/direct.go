@@ -15,8 +15,8 @@ import (
 // DirectPrefix begins the subject of a direct get, after the prefix of the API.
 const DirectPrefix = "DIRECT.GET."
 
-// DirectPart is the number of messages of a direct get that are looked up at a time.
-const DirectPart = 64
+// DirectPage is the number of messages of a direct get that are looked up at a time.
+const DirectPage = 64
 
 // directGet is a direct get in progress. The shard looks up a few messages at a time, and other
 // goroutines read them from disk, so a large request delays no other one.
@@ -51,11 +51,11 @@ func (st *Stream) serveDirect(i *Item) {
 		d.send([]byte(status), nil)
 		return
 	}
-	part := 1
+	page := 1
 	if d.get.Batch {
-		part = DirectPart
+		page = DirectPage
 	}
-	d.found = make([]stream.Found, 0, part)
+	d.found = make([]stream.Found, 0, page)
 	d.next()
 }
 
@@ -119,7 +119,7 @@ func (d *directGet) next() {
 	}
 }
 
-// interrupted reports whether a part of a batch may have been dropped. The client must not take these messages for removed.
+// interrupted reports whether a page of a batch may have been dropped. The client must not take these messages for removed.
 func (d *directGet) interrupted() bool { return d.get.Batch && d.out.Gaps() != d.gaps }
 
 // findSuccessor repeats a single get whose message was removed during the read. A key may have got a new value meanwhile.

@@ -15,13 +15,13 @@ import (
 // bytes may cost megabytes, so a shard works only on a few at a time. The others wait here,
 // where they do not delay publishers.
 //
-//	inbox ─▶ waiting ─▶ a part is sent, or read and sent ─▶ done
+//	inbox ─▶ waiting ─▶ a page is sent, or read and sent ─▶ done
 //	                        ▲            │
 //	                        └── begun ◀──┘
 type gets struct {
 	// Owned by the shard.
 	waiting []Item   // oldest first; they own their memory
-	begun   []func() // each sends the next part of an answer
+	begun   []func() // each sends the next page of an answer
 	reading int      // bytes that reads from disk need now
 
 	// Written by the shard, read by loops.
@@ -108,7 +108,7 @@ func (s *Shard) roomForGets() bool {
 // ReadForGet implements leader.Host.
 //
 // A single message is read alone. Its whole chunk is read and stays in memory if the chunk is popular,
-// or cannot be read in parts. Many messages are read in order, and are not asked for again.
+// or cannot be read in pages. Many messages are read in order, and are not asked for again.
 func (st *Stream) ReadForGet(views []store.View, done func([]store.Message, error)) {
 	messages := st.asset.Messages
 	if len(views) == 1 {

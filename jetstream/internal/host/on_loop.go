@@ -75,7 +75,7 @@ func (i *Item) light() bool {
 // answer. The calling loop must have no batch for this shard, because the get would overtake it.
 func (st *Stream) GetNow(in *port.Incoming) bool {
 	s := st.shard
-	if len(in.Header) > 0 && !written.OnlyStamp(in.Header) || in.Trace != nil {
+	if len(in.Header) > 0 && !written.OnlyOwnHeader(in.Header) || in.Trace != nil {
 		return false
 	}
 	key, seq, ok := parseSimpleGet(in)

@@ -13,22 +13,22 @@ import (
 
 // One request can cost a walk of millions of subjects. So that other streams of the shard do not
 // wait for it, all work of a stream runs as a task on a coroutine. The store counts its steps,
-// and suspends the coroutine when the stream has had its part of a turn. The stream is then paused:
+// and suspends the coroutine when the stream has had its time slice. The stream is then paused:
 // nothing else touches it, so the request sees and leaves the same state as without a pause.
 //
 //	task ─▶ stream paused? ─ yes ─▶ backlog ─▶ in order, in a turn after the pause
 //	            │ no
 //	            ▼
-//	        coroutine ─▶ part used up: paused ─▶ Proceed: one more part in each step ─▶ done
+//	        coroutine ─▶ slice used up: paused ─▶ Proceed: one more slice in each step ─▶ done
 //
 // Only one of the shard and its coroutines runs at any time, so they need no lock.
 type pauses struct {
-	current *coroutine // runs now; nil if the shard itself does
-	idle    *coroutine // has no task; may be nil
-	busy    []*Stream  // paused or with a backlog; the first one proceeds next
-	hurried bool       // tasks run to their end
-	step    uint64     // number of this step of the engine
-	spent   int        // periods of all streams in this step, see store.Messages.Pace
+	current  *coroutine // runs now; nil if the shard itself does
+	idle     *coroutine // has no task; may be nil
+	busy     []*Stream  // paused or with a backlog; the first one proceeds next
+	runToEnd bool       // tasks run to their end
+	step     uint64     // number of this step of the engine
+	spent    int        // periods of all streams in this step, see store.Messages.Pace
 }
 
 // pauseState is a stream's part of pauses.
@@ -201,7 +201,7 @@ func (st *Stream) resume() {
 // pace is the stream's function for store.Messages.Pace.
 func (st *Stream) pace(periods int) {
 	p, own := &st.shard.pauses, &st.pause
-	if p.current == nil || p.current.stream != st || p.hurried {
+	if p.current == nil || p.current.stream != st || p.runToEnd {
 		return
 	}
 	if own.step != p.step {
@@ -218,7 +218,7 @@ func (st *Stream) pace(periods int) {
 // this stream alone.
 func (st *Stream) Offload(f func()) {
 	s, c := st.shard, st.shard.pauses.current
-	if c == nil || c.stream != st || s.pauses.hurried {
+	if c == nil || c.stream != st || s.pauses.runToEnd {
 		f()
 		return
 	}
@@ -351,7 +351,7 @@ func (p *pauses) prune() {
 func (s *Shard) Proceed(now int64, closing bool) (more bool) {
 	p := &s.pauses
 	if slices.ContainsFunc(p.busy, (*Stream).Paused) {
-		p.hurried = closing
+		p.runToEnd = closing
 		s.leaders.BeginTurn(now)
 		more = s.resumeSome()
 		s.endTurn()
@@ -374,11 +374,11 @@ func (s *Shard) resumeSome() (more bool) {
 	p, served := &s.pauses, 0
 	for k, st := range p.busy {
 		c := st.pause.suspended
-		if c == nil || c.blocked() && !p.hurried {
+		if c == nil || c.blocked() && !p.runToEnd {
 			continue
 		}
 		more = true
-		if p.hurried || st.pause.step != p.step && (served == 0 || p.spent < shardPeriods) {
+		if p.runToEnd || st.pause.step != p.step && (served == 0 || p.spent < shardPeriods) {
 			st.resume()
 			served = k + 1
 		}
@@ -399,10 +399,10 @@ func (s *Shard) endPauses() {
 // EndPause is endPauses for one stream. No task may be running.
 func (st *Stream) EndPause() {
 	if p := &st.shard.pauses; st.Paused() {
-		was := p.hurried
-		p.hurried = true
+		was := p.runToEnd
+		p.runToEnd = true
 		st.resume()
-		p.hurried = was
+		p.runToEnd = was
 		st.shard.engine.Ring() // for its backlog
 	}
 }

@@ -28,7 +28,7 @@ func refuse(items []Item, out *output.Queue) {
 			i.request.call.Fail(api.ErrClusterNotAvail.Err())
 		case len(reply) == 0:
 		case i.Kind != ItemDirect && st.grouped && st.overlap.Active(): // the other server may take the message
-		case i.Kind == ItemPublish && (i.Ticket.Again || st.grouped && !st.replica.OnlyLeader()): // another leader may have stored it
+		case i.Kind == ItemPublish && (i.IdempotencyKey.Again || st.grouped && !st.replica.OnlyLeader()): // another leader may have stored it
 		case i.Kind == ItemPublish:
 			body := api.AppendPubAck(st.shard.scratch.Take(), &refusal)
 			out.Answer(int(i.Loop), st.handle.Account.Place, reply, body)

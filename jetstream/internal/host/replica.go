@@ -23,7 +23,7 @@ type Replica interface {
 	OnlyLeader() bool
 	// ReadMark returns the mark for which the answer to a direct get waits.
 	ReadMark() output.Mark
-	// PublishOnce serves a publish with a ticket. It returns false if the stream has no use for tickets.
+	// PublishOnce serves a publish with an idempotency key. It returns false if the stream has no use for such keys.
 	PublishOnce(*Item) bool
 	// AwaitRepair calls retry as a task when the read of a damaged message may work.
 	AwaitRepair(seq store.Seq, retry func())
@@ -73,14 +73,14 @@ type Epoch uint64
 // Epoch returns the present epoch.
 func (st *Stream) Epoch() Epoch { return st.epoch }
 
-// BeginEpoch ends the present epoch. The output of the next one waits in lane; with nil it does not wait.
-func (st *Stream) BeginEpoch(lane *output.Lane) {
+// BeginEpoch ends the present epoch. The output of the next one waits behind barrier; with nil it does not wait.
+func (st *Stream) BeginEpoch(barrier *output.Barrier) {
 	st.epoch++
-	st.out = new(st.shard.output.Queue(lane))
+	st.out = new(st.shard.output.Queue(barrier))
 }
 
-// SwitchLane lets the further output of the present epoch wait in another lane.
-func (st *Stream) SwitchLane(lane *output.Lane) { *st.out = st.shard.output.Queue(lane) }
+// SwitchBarrier lets the further output of the present epoch wait behind another barrier.
+func (st *Stream) SwitchBarrier(barrier *output.Barrier) { *st.out = st.shard.output.Queue(barrier) }
 
 // SetGrouped says whether the stream is a group or is becoming one. Its tasks then need Replica.Admit.
 func (st *Stream) SetGrouped(grouped bool) { st.grouped = grouped }

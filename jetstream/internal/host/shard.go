@@ -162,7 +162,7 @@ func (st *Stream) serve(i *Item) {
 	case !st.Leads() || i.Kind == ItemAbsent || i.Kind == ItemDirect:
 		st.answerAbsent(i)
 	case i.Kind == ItemPublish:
-		if i.Ticket.Number != 0 && st.replica != nil && st.replica.PublishOnce(i) {
+		if i.IdempotencyKey.Number != 0 && st.replica != nil && st.replica.PublishOnce(i) {
 			return
 		}
 		m := stream.Message{Subject: subject, Reply: reply, Header: header, Payload: payload, Trial: i.trial}

@@ -87,7 +87,7 @@ func (st *Stream) Attach(asset *engine.StreamAsset) {
 	s := st.shard
 	st.asset = asset
 	st.journal = replica.NewJournal(s.config.Engine, asset, st.handle.Config(), s.output.Local())
-	st.BeginEpoch(st.journal.Lane())
+	st.BeginEpoch(st.journal.Barrier())
 }
 
 // lead starts the leader of an attached stream.

@@ -6,7 +6,7 @@
 //
 // Everything here runs on the shard of its stream, and belongs to that shard. The few exceptions say
 // "any goroutine" and only post work to the shard. A leader reaches the rest of the server through
-// these borders:
+// these interfaces:
 //
 //	Journal       stores its changes, and says which of them are safe
 //	output.Queue  holds its messages until then

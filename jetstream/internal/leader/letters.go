@@ -99,20 +99,20 @@ func (l *letterSender) proceed() {
 	l.sendReady()
 }
 
-// parts returns the number of rounds that may be under way. A target that refuses gets one at a time.
-func (l *letterSender) parts() int {
+// roundsAllowed returns the number of rounds that may be under way. A target that refuses gets one at a time.
+func (l *letterSender) roundsAllowed() int {
 	if l.failures > 0 {
 		return 1
 	}
 	return roundsMax
 }
 
-func (l *letterSender) hasRoom() bool { return len(l.rounds) < l.parts() }
+func (l *letterSender) hasRoom() bool { return len(l.rounds) < l.roundsAllowed() }
 
 // begin makes a round of the next letters, and starts to read their messages.
 func (l *letterSender) begin(letters *consumer.Letters) {
 	r := letterRounds.Get().(*letterRound)
-	for size := 0; len(r.failures) < sentLetters/l.parts() && size < sentBytes/l.parts(); {
+	for size := 0; len(r.failures) < sentLetters/l.roundsAllowed() && size < sentBytes/l.roundsAllowed(); {
 		seq, ok := l.next()
 		if !ok {
 			break

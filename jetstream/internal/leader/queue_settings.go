@@ -159,7 +159,7 @@ func (c *Consumer) strict() bool {
 
 // cannotStore reports whether changes of the consumer do not become safe any more. Output does not wait for them then.
 func (c *Consumer) cannotStore() bool {
-	return c.asset.State.Stopped() != nil || c.stream.journal.Lane() != nil && c.set.shared.Health.Failure() != ""
+	return c.asset.State.Stopped() != nil || c.stream.journal.Barrier() != nil && c.set.shared.Health.Failure() != ""
 }
 
 // Circles implements consumer.LetterPort.

@@ -99,7 +99,7 @@ func (s *Set) Lead(o Options) (*Stream, error) {
 }
 
 // Replicate lets a leader go on whose stream has become a group. It takes the parts of o that belong to a group. The
-// caller has given the stream's output the lane of the new journal.
+// caller has given the stream's output the barrier of the new journal.
 func (s *Stream) Replicate(o Options) {
 	s.journal, s.activity = o.Journal, o.Activity
 	s.rules.Replicate(o.IDs)
@@ -269,14 +269,14 @@ func (s *Stream) Resign() {
 }
 
 // Demote ends a leadership that another server may have taken over. It changes no store. The caller has
-// closed the stream's output; waiting pull requests get their answer through farewell, and so do
+// closed the stream's output; waiting pull requests get their answer through the queue final, and so do
 // those whose messages were dropped.
-func (s *Stream) Demote(farewell *output.Queue) {
+func (s *Stream) Demote(final *output.Queue) {
 	if s.gone {
 		return
 	}
 	closed := s.out
-	s.out, s.told = farewell, map[string]bool{}
+	s.out, s.told = final, map[string]bool{}
 	for _, c := range s.byName() {
 		c.end(textDemoted)
 		s.handle.RemoveConsumer(c.handle.Name)
@@ -284,7 +284,7 @@ func (s *Stream) Demote(farewell *output.Queue) {
 	for _, w := range closed.Unanswered() {
 		if !s.told[w.To] {
 			s.told[w.To] = true
-			farewell.Add(w.Loop, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(w.To), Header: []byte(api.StatusLeadershipChange)})
+			final.Add(w.Loop, &port.Outgoing{Place: s.handle.Account.Place, To: []byte(w.To), Header: []byte(api.StatusLeadershipChange)})
 		}
 	}
 	s.out, s.told = closed, nil
@@ -301,8 +301,8 @@ func (s *Stream) Delete() {
 }
 
 // DeleteThrough is Delete for a stream whose own queue is closed.
-func (s *Stream) DeleteThrough(farewell *output.Queue) {
-	s.out = farewell
+func (s *Stream) DeleteThrough(final *output.Queue) {
+	s.out = final
 	s.Delete()
 }
 

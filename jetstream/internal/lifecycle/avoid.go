@@ -24,8 +24,8 @@ func (c *Cluster) Reconsider() {
 	}
 }
 
-// unwilling reports whether another server should lead the group.
-func (l *leaderState) unwilling() bool {
+// avoidsLeading reports whether another server should lead the group.
+func (l *leaderState) avoidsLeading() bool {
 	view := l.cluster.config.View
 	return l.cluster.draining.Load() || view.Avoids(view.Self(), l.account)
 }

@@ -25,11 +25,11 @@ type streamData struct {
 	definitions *definitions // may be nil
 	unopened    []engine.ID  // companions that the engine could not open this time
 
-	doubted  bool            // see openGroup
-	retired  []*engine.Group // see retired.go; oldest first
-	salvaged bool            // the group has begun with a damaged replica, so the retired ones may have more
-	removal  uint32          // assignment.Stream.Removal, as the last replica has known it
-	measured bool            // makeRoom has looked at the disk
+	lossReported bool            // see openGroup
+	retired      []*engine.Group // see retired.go; oldest first
+	salvaged     bool            // the group has begun with a damaged replica, so the retired ones may have more
+	removal      uint32          // assignment.Stream.Removal, as the last replica has known it
+	measured     bool            // makeRoom has looked at the disk
 
 	creating bool
 	waiting  []func(*streamData) // for the end of the creation
@@ -116,8 +116,8 @@ func (d *streamData) deletePresent() {
 // replica, see retired.go. entry describes a new replica.
 func (d *streamData) openGroup(spec engine.GroupSpec, entry *replica.StreamEntry, limits store.Limits, done func(*engine.Group, error)) {
 	// The only records of a new replica are in the log, so damage can leave no trace of one that has voted.
-	if at := d.shard.Config().LogDamaged; !at.IsZero() && entry.Created.Before(at) && d.asset == nil && !d.doubted {
-		d.doubted = true
+	if at := d.shard.Config().LogDamaged; !at.IsZero() && entry.Created.Before(at) && d.asset == nil && !d.lossReported {
+		d.lossReported = true
 		done(nil, fmt.Errorf("%w: it may have been in a damaged range of the log", raft.ErrLostState))
 		return
 	}
@@ -148,34 +148,34 @@ func (d *streamData) openGroup(spec engine.GroupSpec, entry *replica.StreamEntry
 	})
 }
 
-// asideRetry is the time between two looks at the last checkpoint of a stream that moves to quarantine.
-const asideRetry = 10 * time.Millisecond
+// quarantineRetry is the time between two looks at the last checkpoint of a stream that moves to quarantine.
+const quarantineRetry = 10 * time.Millisecond
 
-// aside is the move of a stream without a group to quarantine. Other work on the data waits for it.
-type aside struct {
+// quarantineMove is the move of a stream without a group to quarantine. Other work on the data waits for it.
+type quarantineMove struct {
 	data  *streamData
 	timer timers.Timer
 	then  func() // begins a creation, or calls created
 }
 
 func (d *streamData) setAside(then func()) {
-	a := &aside{data: d, then: then}
+	a := &quarantineMove{data: d, then: then}
 	a.timer, d.creating = timers.New(a), true
 	a.Fire()
 }
 
 // Title implements timers.Owner.
-func (a *aside) Title() string { return "a stream that moves to quarantine" }
+func (a *quarantineMove) Title() string { return "a stream that moves to quarantine" }
 
 // Fire implements timers.Owner.
-func (a *aside) Fire() (more bool) {
+func (a *quarantineMove) Fire() (more bool) {
 	d, s := a.data, a.data.shard
 	if !s.Engine().SetAside(d.asset) {
-		s.ArmIn(&a.timer, asideRetry)
+		s.ArmIn(&a.timer, quarantineRetry)
 		return false
 	}
 	s.ClearHealth(d.asset.ID())
-	d.asset, d.stored, d.doubted = nil, nil, true // it had no group, so it has never voted
+	d.asset, d.stored, d.lossReported = nil, nil, true // it had no group, so it has never voted
 	a.then()
 	return false
 }

@@ -22,7 +22,7 @@
 //
 // # Invariants
 //
-//	I1 Each epoch of a group's replica has an output lane of its own, which is closed when the epoch ends. So nothing
+//	I1 Each epoch of a group's replica has an output barrier of its own, which is closed when the epoch ends. So nothing
 //	   that a former leader has not committed can leave.
 //	I2 Only the leader and its successor subscribe to a stream and its consumers, but all replicas get the pull requests.
 //	I3 A follower answers direct gets only from a committed state, after it has applied the entries that it has heard of.

@@ -28,7 +28,7 @@ func (r *Replica) groupOpened(g *engine.Group, err error) {
 	default:
 		r.setGroup(g)
 		r.stream.Attach(g.Stream())
-		r.successor.ResetLedger()
+		r.successor.ResetDedup()
 		r.tellLiving()
 		r.becomeFollower()
 		g.SetApp(r)
@@ -45,7 +45,7 @@ func (r *Replica) setGroup(g *engine.Group) {
 func (r *Replica) leaveGroup(deleted bool) {
 	r.leave()
 	if r.stream.Led() && deleted {
-		r.lane.Close()
+		r.barrier.Close()
 		r.stream.DeleteLeader(true)
 	}
 	r.demote()
@@ -55,12 +55,12 @@ func (r *Replica) leaveGroup(deleted bool) {
 
 // beginEpoch drops the held output and the expected events. The output of the new epoch waits for log.
 func (r *Replica) beginEpoch(log output.Log) {
-	if r.lane != nil {
-		r.lane.Close()
+	if r.barrier != nil {
+		r.barrier.Close()
 	}
-	r.lane, r.turns.busyAt = r.shard.Output().NewLane(log), 0
+	r.barrier, r.turns.busyAt = r.shard.Output().NewBarrier(log), 0
 	r.gets.Reset()
-	r.stream.BeginEpoch(r.lane)
+	r.stream.BeginEpoch(r.barrier)
 	r.shard.Engine().Ring() // for the backlog
 }
 
@@ -102,7 +102,7 @@ func (r *Replica) Follow() {
 // demote drops the held output, ends the leader if there is one, and tells the controller.
 func (r *Replica) demote() {
 	r.gets.NoteLed()
-	r.lane.Close()
+	r.barrier.Close()
 	r.stream.EndPause() // its changes are not proposed any more, so the group reloads
 	r.stream.Demote()
 	r.becomeFollower()
@@ -155,7 +155,7 @@ func (r *Replica) Release(_ engine.Mark, confirmed raft.Round) {
 		return
 	}
 	r.log.confirmed = output.Round(confirmed)
-	r.lane.Release()
+	r.barrier.Release()
 	if r.turns.busyAt != 0 {
 		r.shard.Engine().Ring()
 	}
@@ -166,7 +166,7 @@ func (r *Replica) Awaited() engine.Mark {
 	if r.log == nil {
 		return 0
 	}
-	return engine.Mark(r.lane.Needed())
+	return engine.Mark(r.barrier.Needed())
 }
 
 // WritesDirectly lets the engine write large messages only once, unless a server has still to be updated.
@@ -204,7 +204,7 @@ func (r *Replica) Applied(c engine.Change) {
 
 // Replaced implements engine.GroupApp.
 func (r *Replica) Replaced() {
-	r.successor.ResetLedger()
+	r.successor.ResetDedup()
 	if r.Growing() { // no Follow ends the leader from before the group
 		r.enter(following)
 		r.demote()

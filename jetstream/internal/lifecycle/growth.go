@@ -42,7 +42,7 @@ func (r growthPort) converted(g *engine.Group, err error) {
 		r.conversion.Fail(err)
 	default:
 		r.setGroup(g)
-		r.lane = r.shard.Output().NewLane(committedLog{})
+		r.barrier = r.shard.Output().NewBarrier(committedLog{})
 		r.stream.SetReplicated()
 		r.data.dropDefinitions()
 		r.tellLiving()
@@ -56,9 +56,9 @@ func (r growthPort) converted(g *engine.Group, err error) {
 func (r *Replica) leadOn() {
 	r.enter(leading)
 	r.reported = 0
-	r.lane.Close()
-	r.lane = r.shard.Output().NewLane(r.log)
-	r.stream.SwitchLane(r.lane)
+	r.barrier.Close()
+	r.barrier = r.shard.Output().NewBarrier(r.log)
+	r.stream.SwitchBarrier(r.barrier)
 	var o leader.Options
 	r.turns.CompleteOptions(&o)
 	r.stream.Leader().Replicate(o)
@@ -75,7 +75,7 @@ func (r *Replica) setVoters() {
 	if err != nil {
 		return // the start of the leader reports it
 	}
-	if err := r.change.Steer(r.group.Raft(), r.wanted, r.self, entry.Revision); err != nil {
+	if err := r.change.Reconcile(r.group.Raft(), r.wanted, r.self, entry.Revision); err != nil {
 		r.stream.Log().Errorf("JetStream %s cannot change its members: %v", r.stream.Title(), err)
 	}
 }

@@ -52,9 +52,9 @@ func (committedLog) Safe() output.Mark { return 0 }
 // groupJournal is the leader.Journal of a group. The engine turns the records into raft entries.
 type groupJournal struct {
 	*replica.Journal
-	group *engine.Group
-	log   *groupLog
-	lane  *output.Lane
+	group   *engine.Group
+	log     *groupLog
+	barrier *output.Barrier
 
 	watchers map[engine.ID]*engine.ConsumerAsset // created in this leadership
 
@@ -62,8 +62,8 @@ type groupJournal struct {
 	lastMark output.Mark // covers the record of lastSeq
 }
 
-func (j *groupJournal) Lane() *output.Lane    { return j.lane }
-func (j *groupJournal) ReadMark() output.Mark { return output.Mark(j.group.Mark()) }
+func (j *groupJournal) Barrier() *output.Barrier { return j.barrier }
+func (j *groupJournal) ReadMark() output.Mark    { return output.Mark(j.group.Mark()) }
 
 func (j *groupJournal) DefineConsumer(e *replica.ConsumerEntry) (*engine.ConsumerAsset, error) {
 	defer j.awaitCatalog(j.group.Mark(), &e.Config)
@@ -108,7 +108,7 @@ func (j *groupJournal) awaitCatalog(before engine.Mark, cfg *api.ConsumerConfig)
 	l.unsaved = append(l.unsaved, before)
 	l.shard.AfterSafe(func() {
 		l.unsaved = l.unsaved[1:]
-		j.lane.Release()
+		j.barrier.Release()
 	})
 }
 

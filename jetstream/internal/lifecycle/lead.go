@@ -82,7 +82,7 @@ func (r *Replica) stepSalvage() (complete bool) {
 	}
 	if r.state != salvaging {
 		r.enter(salvaging)
-		r.salvage = salvage.New(r.stream, repairPort{r}, r.expect(partSalvaged{}).finish)
+		r.salvage = salvage.New(r.stream, repairPort{r}, r.expect(rangeSalvaged{}).finish)
 	}
 	complete, err := r.salvage.Step()
 	if err != nil {

@@ -32,7 +32,7 @@ func (l *leaderState) begin(term raft.Term) {
 	l.term, l.retry, l.retries = term, timers.New(l), 0
 	l.cluster.countLeaders(1)
 	l.cluster.elections.Add(1)
-	if l.unwilling() || l.lacksRoom(l.cluster.config.View.Self()) {
+	if l.avoidsLeading() || l.lacksRoom(l.cluster.config.View.Self()) {
 		l.shard.ArmIn(&l.retry, drainRetry)
 	}
 }
@@ -62,7 +62,7 @@ func (l *leaderState) handOver(to raft.ReplicaID) error {
 // bestSuccessor returns the reachable voter with the most entries whose server is willing to lead, or 0. It prefers
 // servers with room.
 func (l *leaderState) bestSuccessor() raft.ReplicaID {
-	if to := l.roomySuccessor(); to != 0 {
+	if to := l.successorWithRoom(); to != 0 {
 		return to
 	}
 	status := l.group.Raft().Status()
@@ -75,16 +75,16 @@ func (l *leaderState) bestSuccessor() raft.ReplicaID {
 	return best.Replica
 }
 
-// drain hands the leadership over and delays campaigns, for as long as this server is unwilling or lacks room.
+// drain hands the leadership over and delays campaigns, for as long as this server avoids leading or lacks room.
 func (l *leaderState) drain() {
-	unwilling, full := l.unwilling(), l.lacksRoom(l.cluster.config.View.Self())
+	avoidsLeading, full := l.avoidsLeading(), l.lacksRoom(l.cluster.config.View.Self())
 	if l.group != nil && l.group.Raft() != nil {
-		l.group.Raft().SetReluctant(unwilling || full)
+		l.group.Raft().SetReluctant(avoidsLeading || full)
 	}
-	if l.term == 0 || !unwilling && !full {
+	if l.term == 0 || !avoidsLeading && !full {
 		return
 	}
-	if (unwilling || l.roomySuccessor() != 0) && !l.endsWithServer() {
+	if (avoidsLeading || l.successorWithRoom() != 0) && !l.endsWithServer() {
 		_ = l.handOver(0) // no other voter may be reachable at the moment
 	}
 	l.shard.ArmIn(&l.retry, l.nextRetry())

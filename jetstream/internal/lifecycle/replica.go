@@ -27,12 +27,12 @@ type Replica struct {
 	stream *host.Stream
 	handle *Handle // only the controller may look into it
 
-	state  state
-	err    error // reason for the state failed
-	wanted *assignment.Stream
-	self   assignment.AssignedReplica // in wanted
-	data   *streamData
-	lane   *output.Lane // of a group's present epoch; it is closed when the epoch ends
+	state   state
+	err     error // reason for the state failed
+	wanted  *assignment.Stream
+	self    assignment.AssignedReplica // in wanted
+	data    *streamData
+	barrier *output.Barrier // of a group's present epoch; it is closed when the epoch ends
 	leadership
 	damagedStarts int // leaderships in a row that damage has kept from starting
 

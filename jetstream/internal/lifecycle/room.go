@@ -27,8 +27,8 @@ func (l *leaderState) losesRoom(server peers.ServerID) bool {
 	return l.lacksRoom(server) && !l.lacksRoom(l.cluster.config.View.Self())
 }
 
-// roomySuccessor returns the current voter with the most entries whose server has room and is willing to lead, or 0.
-func (l *leaderState) roomySuccessor() raft.ReplicaID {
+// successorWithRoom returns the current voter with the most entries whose server has room and is willing to lead, or 0.
+func (l *leaderState) successorWithRoom() raft.ReplicaID {
 	view, status := l.cluster.config.View, l.group.Raft().Status()
 	var best raft.FollowerStatus
 	for _, f := range status.Followers {

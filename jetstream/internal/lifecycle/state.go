@@ -65,8 +65,8 @@ var transitions = invariant.Transitions[state]{
 		closed,
 	},
 	salvaging: {
-		recovering, // the last partSalvaged
-		restoring,  // the last partSalvaged, if a restore has created the stream
+		recovering, // the last rangeSalvaged
+		restoring,  // the last rangeSalvaged, if a restore has created the stream
 		following,  // Follow
 		closed,
 	},
@@ -117,8 +117,8 @@ type event any
 type (
 	// startDue is the task in which a leader may start. since is the time of the first such task, or 0.
 	startDue struct{ since int64 }
-	// partSalvaged is the end of one part of a salvage.
-	partSalvaged struct{}
+	// rangeSalvaged is the end of one range of a salvage.
+	rangeSalvaged struct{}
 	// recovered is the end of the leader's start. restored ends a restore, and is nil without one.
 	recovered struct{ restored func(error) }
 	// configured is the leader's verdict on a revision.
@@ -150,7 +150,7 @@ func (r *Replica) step(e event, err error) {
 	switch e := e.(type) {
 	case startDue:
 		r.start(e)
-	case partSalvaged:
+	case rangeSalvaged:
 		if err != nil {
 			r.stepDown(err)
 		} else {

@@ -52,7 +52,7 @@ func TestEventCountsOnlyInItsEpoch(t *testing.T) {
 		}
 	}
 	f(func(*Replica) {}, true)
-	f(func(r *Replica) { r.stream.SwitchLane(nil) }, true) // the stream has become a group
+	f(func(r *Replica) { r.stream.SwitchBarrier(nil) }, true) // the stream has become a group
 	f(func(r *Replica) { r.stream.BeginEpoch(nil) }, false)
 	f(func(r *Replica) { r.state = closed }, false)
 }

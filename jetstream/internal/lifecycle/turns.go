@@ -38,7 +38,7 @@ func (t *turns) Admit() bool {
 		return false
 	case l == nil:
 		return true
-	case t.group.MayWrite() != nil || t.lane.Held() > s.Config().Budget.Output()/2:
+	case t.group.MayWrite() != nil || t.barrier.Held() > s.Config().Budget.Output()/2:
 		t.busyAt = cmp.Or(t.busyAt, s.Now())
 		s.ArmAt(&t.timer, t.busyAt+t.timeout())
 		return false
@@ -118,7 +118,7 @@ func (t *turns) Failover() *leader.Failover { return t.successor.Deliveries() }
 func (t *turns) CompleteOptions(o *leader.Options) {
 	o.Cluster = leaderPort{t.Replica}
 	if t.group != nil {
-		o.Journal = &groupJournal{Journal: t.stream.Journal(), group: t.group, log: t.log, lane: t.lane}
+		o.Journal = &groupJournal{Journal: t.stream.Journal(), group: t.group, log: t.log, barrier: t.barrier}
 		o.IDs, o.Activity = t.group, t.group
 	} else if t.stream.InMemory() {
 		o.Journal = memoryJournal{t.stream.Journal(), companion{t.Replica}}

@@ -4,16 +4,16 @@
 //
 //	mark       a position in a log; records up to the safe mark survive a crash
 //	queue      the output of one stream, in order
-//	lane       the held output of all queues that wait for the same log
+//	barrier    the held output of all queues that wait for the same log
 //	batch      the messages of one turn that leave together, sorted by loop
 //	in flight  sent to a loop, and not delivered yet
 //
 // # Ownership
 //
-// A Set with its lanes and queues belongs to one shard. Any goroutine may call Set.Send, Set.Reserve
+// A Set with its barriers and queues belongs to one shard. Any goroutine may call Set.Send, Set.Reserve
 // and Set.Delivered.
 //
-//	Queue.Add ──────▶ open batch of its lane ─ Seal ─▶ held ─ safe ─▶ in flight ─▶ delivered
+//	Queue.Add ──────▶ its barrier's open batch ─ Seal ─▶ held ─ safe ─▶ in flight ─▶ delivered
 //	                        ▲ no                                          ▲
 //	Queue.AddAfter ─▶ mark safe, and queue empty? ─ yes ─▶ ready batch ───┘ Seal
 //
@@ -27,11 +27,11 @@
 //	I2 A message of AddAfter leaves after its mark is safe.
 //	I3 The messages of one queue leave for one loop in the order in which they were added.
 //	I4 No queue waits for a log other than its own.
-//	I5 After Lane.Close, no message of that lane leaves.
+//	I5 After Barrier.Close, no message of that barrier leaves.
 //
 // # Failure
 //
-// After Lane.Fail, held messages are dropped, because their changes never become safe. Later
+// After Barrier.Fail, held messages are dropped, because their changes never become safe. Later
 // messages leave at once, so reads and refusals go on. The exception is a turn that has added
 // records: its batch is dropped if Add was used.
 package output

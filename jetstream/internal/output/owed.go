@@ -8,26 +8,26 @@ type Waiter struct {
 
 // Owe notes that the newest message of the queue is for a waiter, see Unanswered.
 func (q *Queue) Owe(w Waiter) {
-	if q.lane == nil || q.lane.open == nil || q.lane.open.number != q.last {
+	if q.barrier == nil || q.barrier.open == nil || q.barrier.open.number != q.last {
 		return
 	}
-	if b := q.lane.open; len(b.owed) == 0 || b.owed[len(b.owed)-1] != w {
+	if b := q.barrier.open; len(b.owed) == 0 || b.owed[len(b.owed)-1] != w {
 		b.owed = append(b.owed, w)
 	}
 }
 
-// Unanswered returns the waiters whose messages the closed lane of the queue has dropped. A waiter may appear
+// Unanswered returns the waiters whose messages the closed barrier of the queue has dropped. A waiter may appear
 // several times.
 func (q *Queue) Unanswered() []Waiter {
-	if q.lane == nil {
+	if q.barrier == nil {
 		return nil
 	}
-	q.lane.Close() // for messages since the first Close
-	return q.lane.dropped
+	q.barrier.Close() // for messages since the first Close
+	return q.barrier.dropped
 }
 
 // drop notes the waiters of a batch that never leaves. b may be nil.
-func (l *Lane) drop(b *batch) {
+func (l *Barrier) drop(b *batch) {
 	if b != nil {
 		l.dropped = append(l.dropped, b.owed...)
 	}

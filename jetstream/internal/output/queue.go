@@ -4,14 +4,14 @@ import "peregrine/jetstream/internal/port"
 
 // Queue is the output of one stream. All methods copy their messages.
 type Queue struct {
-	set  *Set
-	lane *Lane  // nil if the stream has no log
-	last uint64 // number of the newest batch of the lane with output of this queue
+	set     *Set
+	barrier *Barrier // nil if the stream has no log
+	last    uint64   // number of the newest batch of the barrier with output of this queue
 }
 
-// Queue returns an empty queue whose output waits in lane. With a nil lane, output leaves at the
+// Queue returns an empty queue whose output waits behind barrier. With a nil barrier, output leaves at the
 // end of the turn.
-func (s *Set) Queue(lane *Lane) Queue { return Queue{set: s, lane: lane} }
+func (s *Set) Queue(barrier *Barrier) Queue { return Queue{set: s, barrier: barrier} }
 
 // Add adds a message for a loop. The message waits for all changes up to the end of this turn.
 func (q *Queue) Add(loop int, m *port.Outgoing) { q.set.add(q.batch(), loop, m) }
@@ -30,7 +30,7 @@ func (q *Queue) Then(f func()) {
 // AddAfter is the exception to Add: the message waits only for mark, and for the earlier output of
 // the queue. The caller must know that the message reveals no later change.
 func (q *Queue) AddAfter(mark Mark, loop int, m *port.Outgoing) {
-	l := q.lane
+	l := q.barrier
 	if l == nil || q.last <= l.left && mark <= l.log.Safe() && !l.closed {
 		q.set.add(q.set.readyBatch(), loop, m)
 		return
@@ -50,31 +50,31 @@ func (q *Queue) Overtake(loop int, m *port.Outgoing) { q.set.add(q.set.readyBatc
 
 // Idle reports whether the queue holds no output, and all records of its log are safe.
 func (q *Queue) Idle() bool {
-	l := q.lane
+	l := q.barrier
 	return q.set.ready == nil && (l == nil || q.last <= l.left) && q.Safe()
 }
 
 // Safe reports whether all records of the queue's log are safe. Output may still wait for a confirmation.
 func (q *Queue) Safe() bool {
-	l := q.lane
+	l := q.barrier
 	return l == nil || l.log.Mark() == l.log.Safe() && !l.closed
 }
 
 // Gaps returns a number that grows when a failed log drops output. Later output still leaves, so an answer of many messages
 // must end then.
 func (q *Queue) Gaps() uint64 {
-	if q.lane == nil {
+	if q.barrier == nil {
 		return 0
 	}
-	return q.lane.gaps
+	return q.barrier.gaps
 }
 
 // batch returns the batch for output that waits for the whole turn.
 func (q *Queue) batch() *batch {
-	if q.lane == nil {
+	if q.barrier == nil {
 		return q.set.readyBatch()
 	}
-	b := q.lane.openBatch()
+	b := q.barrier.openBatch()
 	b.wholeTurn, b.answers, q.last = true, true, b.number
 	return b
 }

@@ -67,8 +67,8 @@ func to(subject string) *port.Outgoing { return &port.Outgoing{To: []byte(subjec
 // I1 to I3: output waits for the whole turn, and the exception never overtakes its own stream.
 func TestOutputWaitsInOrder(t *testing.T) {
 	c := newTestCore(t)
-	lane := c.set.Local()
-	a, b, inMemory := c.set.Queue(lane), c.set.Queue(lane), c.set.Queue(nil)
+	barrier := c.set.Local()
+	a, b, inMemory := c.set.Queue(barrier), c.set.Queue(barrier), c.set.Queue(nil)
 	a.Add(0, to("a.ack"))
 	a.AddAfter(0, 0, to("a.delivery"))
 	a.Then(func() { c.sent = append(c.sent, "a.call") })
@@ -84,16 +84,16 @@ func TestOutputWaitsInOrder(t *testing.T) {
 	b.AddAfter(3, 0, to("b.new"))
 	c.set.Seal()
 	c.local.safe = 1
-	lane.Release()
+	barrier.Release()
 	c.expect("")
 	c.local.safe = 2
-	lane.Release()
+	barrier.Release()
 	c.expect("a.ack a.delivery a.call a.later")
 	c.local.safe = 3
-	lane.Release()
+	barrier.Release()
 	c.expect("b.new")
-	if !a.Idle() || !c.set.Empty() || lane.Held() != 0 {
-		t.Errorf("%d bytes are still held", lane.Held())
+	if !a.Idle() || !c.set.Empty() || barrier.Held() != 0 {
+		t.Errorf("%d bytes are still held", barrier.Held())
 	}
 }
 
@@ -113,18 +113,18 @@ func TestQueuesShareBatches(t *testing.T) {
 func TestStalledLane(t *testing.T) {
 	c := newTestCore(t)
 	room, log := c.set.Room(), &testLog{mark: 1}
-	lane := c.set.NewLane(log)
-	stalled, other := c.set.Queue(lane), c.set.Queue(c.set.Local())
+	barrier := c.set.NewBarrier(log)
+	stalled, other := c.set.Queue(barrier), c.set.Queue(c.set.Local())
 	stalled.AddAfter(WholeTurn, 0, to("stalled"))
 	other.Add(0, to("other"))
 	c.set.Seal()
 	c.expect("other")
-	if c.set.Room() != room || lane.Held() == 0 {
-		t.Errorf("the shard has lost %d bytes of room, the lane holds %d", room-c.set.Room(), lane.Held())
+	if c.set.Room() != room || barrier.Held() == 0 {
+		t.Errorf("the shard has lost %d bytes of room, the lane holds %d", room-c.set.Room(), barrier.Held())
 	}
-	lane.Close()
+	barrier.Close()
 	log.safe = 1
-	lane.Release()
+	barrier.Release()
 	stalled.AddAfter(0, 0, to("late"))
 	stalled.Then(func() { t.Error("a function of a closed lane runs") })
 	c.set.Seal()
@@ -135,15 +135,15 @@ func TestStalledLane(t *testing.T) {
 func TestAnswersWaitForConfirmation(t *testing.T) {
 	c := newTestCore(t)
 	log := new(testSharedLog)
-	lane := c.set.NewLane(log)
-	q := c.set.Queue(lane)
+	barrier := c.set.NewBarrier(log)
+	q := c.set.Queue(barrier)
 	q.AddAfter(WholeTurn, 0, to("heartbeat"))
 	c.set.Seal()
 	q.Add(0, to("info"))
 	c.set.Seal()
 	c.expect("heartbeat")
 	log.confirmed = log.asked
-	lane.Release()
+	barrier.Release()
 	c.expect("info")
 }
 

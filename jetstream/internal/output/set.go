@@ -15,9 +15,9 @@ type Set struct {
 	wake   func()
 
 	// Owned by the shard.
-	local     *Lane
-	active    []*Lane // lanes that have output of this turn, or have failed
-	ready     *batch  // output of this turn that waits for nothing; may be nil
+	local     *Barrier
+	active    []*Barrier // barriers that have output of this turn, or have failed
+	ready     *batch     // output of this turn that waits for nothing; may be nil
 	spare     []*batch
 	turnBytes int64
 
@@ -26,7 +26,7 @@ type Set struct {
 
 // batch holds messages that leave together.
 type batch struct {
-	number    uint64 // in its lane, from 1
+	number    uint64 // in its barrier, from 1
 	need      Mark   // the batch leaves when this mark is safe
 	wholeTurn bool   // Seal raises need to the newest mark
 	answers   bool   // it has output of Add, Answer or Then
@@ -51,26 +51,26 @@ const (
 // NewSet returns the output of a shard whose own log is local. wake makes the shard run a turn.
 func NewSet(core port.Core, b *budget.Budget, local Log, wake func()) *Set {
 	s := &Set{core: core, budget: b, wake: wake}
-	s.local = s.NewLane(local)
+	s.local = s.NewBarrier(local)
 	return s
 }
 
-// Local returns the lane of the shard's own log.
-func (s *Set) Local() *Lane { return s.local }
+// Local returns the barrier of the shard's own log.
+func (s *Set) Local() *Barrier { return s.local }
 
 // TurnBytes returns the size of the messages of this turn.
 func (s *Set) TurnBytes() int64 { return s.turnBytes }
 
 // Room returns the bytes that the shard may still add to the undelivered output of earlier turns.
 // The result is negative if consumers and gets have to wait; the shard is woken when that ends.
-// Other lanes than Local do not count, because one stalled log must not stop the whole shard. The
-// owner of such a lane bounds it, see Lane.Held.
+// Other barriers than Local do not count, because one stalled log must not stop the whole shard. The
+// owner of such a barrier bounds it, see Barrier.Held.
 func (s *Set) Room() int64 { return s.budget.Output() - s.inFlight.Load() - s.local.bytes }
 
 // Congested reports whether the messages in flight alone exceed the limit.
 func (s *Set) Congested() bool { return s.inFlight.Load() > s.budget.Output() }
 
-// Empty reports whether the ready batch and the local lane hold no output.
+// Empty reports whether the ready batch and the local barrier hold no output.
 func (s *Set) Empty() bool { return s.ready == nil && s.local.empty() }
 
 // Seal ends the batches of this turn, and sends all batches that need not wait.
@@ -84,7 +84,7 @@ func (s *Set) Seal() {
 		l.seal()
 		l.Release()
 	}
-	s.active = slices.DeleteFunc(s.active, func(l *Lane) bool {
+	s.active = slices.DeleteFunc(s.active, func(l *Barrier) bool {
 		l.active = l.failed || l.open != nil
 		return !l.active
 	})

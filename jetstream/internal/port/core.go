@@ -103,7 +103,7 @@ type Incoming struct {
 	// Client published the message; nil for the server itself.
 	Client Client
 	// Ticket is set if the server of the client may send the message again.
-	Ticket *peers.Ticket
+	Ticket *peers.IdempotencyKey
 }
 
 // Verdict is the result of Take.

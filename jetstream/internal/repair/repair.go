@@ -75,9 +75,9 @@ type repair struct {
 	patched  int
 	answered []peers.ServerID // since the last timer
 	// These count the timers since the last message has arrived, while the replica is incomplete.
-	inVain, refused, leading int
-	waiting                  []func() // reads
-	retry                    timers.Timer
+	unanswered, refused, leading int
+	waiting                      []func() // reads
+	retry                        timers.Timer
 }
 
 const (
@@ -88,8 +88,8 @@ const (
 	// SuppliedMax is the size of the largest message that fits into an answer.
 	SuppliedMax = 7 << 20
 	// An incomplete replica gives up after refusedMax timers in which all others have answered without a message, or after
-	// inVainMax timers in which its group had a leader. An incomplete leader tries to hand over for leadingMax timers.
-	refusedMax, inVainMax, leadingMax = 12, 40, 8
+	// unansweredMax timers in which its group had a leader. An incomplete leader tries to hand over for leadingMax timers.
+	refusedMax, unansweredMax, leadingMax = 12, 40, 8
 )
 
 var (
@@ -169,7 +169,7 @@ func (r *repair) take(from peers.ServerID, a *Frame) {
 	}
 	r.patched += n
 	if n > 0 {
-		r.inVain, r.refused = 0, 0
+		r.unanswered, r.refused = 0, 0
 		r.resumeReads()
 		r.ask()
 		return
@@ -270,11 +270,11 @@ func (r *repair) reviewIncomplete() {
 	// A replica that is down may have the only copy. Raft's leader may be waiting for that copy itself, and then sends no snapshot.
 	down := slices.ContainsFunc(r.replica.Others(), func(id peers.ServerID) bool { return !r.replica.Up(id) })
 	if leader := r.replica.Status().Leader; down && !r.intact[leader.Server()] {
-		r.inVain = 0
+		r.unanswered = 0
 	} else if leader != 0 {
-		r.inVain++
+		r.unanswered++
 	}
-	if r.refused >= refusedMax || r.inVain >= inVainMax {
+	if r.refused >= refusedMax || r.unanswered >= unansweredMax {
 		r.group.Abandon(errNoCopy)
 	}
 }

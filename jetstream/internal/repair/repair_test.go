@@ -170,8 +170,8 @@ func TestIncompleteReplicaGivesUpUnlessTheLastCopyMayBeDown(t *testing.T) {
 		}
 	}
 	f(0, func(w *world) { w.lacks(2, 3); w.lacks(3, 3) }, refusedMax)
-	f(0, func(*world) {}, inVainMax)
-	f(3, func(w *world) { w.lacks(2) }, inVainMax) // an intact leader can send a snapshot
+	f(0, func(*world) {}, unansweredMax)
+	f(3, func(w *world) { w.lacks(2) }, unansweredMax) // an intact leader can send a snapshot
 	f(3, func(w *world) { w.lacks(2, 3) }, 0)
 	f(0, func(w *world) { w.status.Leader = 0 }, 0)
 }

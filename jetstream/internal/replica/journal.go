@@ -21,21 +21,21 @@ func (l Log) Safe() output.Mark { return output.Mark(l.Shard.Durable()) }
 // the commit log of its shard. A stream in memory has no log. Journal implements leader.Journal,
 // which describes the methods.
 type Journal struct {
-	engine *engine.Engine
-	asset  *engine.StreamAsset
-	lane   *output.Lane // nil for a stream in memory
+	engine  *engine.Engine
+	asset   *engine.StreamAsset
+	barrier *output.Barrier // nil for a stream in memory
 
 	lastSeq  store.Seq   // at the last call of DeliveryMark
 	lastMark output.Mark // covers the record of lastSeq
 }
 
-// NewJournal returns the journal of a stream of the engine. lane holds the output that waits for the
+// NewJournal returns the journal of a stream of the engine. barrier holds the output that waits for the
 // log of the stream's shard.
-func NewJournal(e *engine.Engine, asset *engine.StreamAsset, cfg *api.StreamConfig, lane *output.Lane) *Journal {
+func NewJournal(e *engine.Engine, asset *engine.StreamAsset, cfg *api.StreamConfig, barrier *output.Barrier) *Journal {
 	if cfg.Storage == api.StorageMemory {
-		lane = nil
+		barrier = nil
 	}
-	return &Journal{engine: e, asset: asset, lane: lane}
+	return &Journal{engine: e, asset: asset, barrier: barrier}
 }
 
 // Create creates a stream on a shard. done runs on the shard, perhaps before Create returns.
@@ -83,14 +83,14 @@ func (j *Journal) DeleteConsumer(id engine.ID) {
 
 // Admit implements leader.Journal.
 func (j *Journal) Admit() *api.Error {
-	if j.lane != nil && j.engine.DiskFull() {
+	if j.barrier != nil && j.engine.DiskFull() {
 		return api.ErrInsufficientResources.Err()
 	}
 	return nil
 }
 
-// Lane implements leader.Journal.
-func (j *Journal) Lane() *output.Lane { return j.lane }
+// Barrier implements leader.Journal.
+func (j *Journal) Barrier() *output.Barrier { return j.barrier }
 
 // ReadMark implements leader.Journal. A get shows only the store of messages, so the records of
 // consumers and of other streams do not matter.

@@ -40,7 +40,7 @@ func (s *Salvage) Step() (complete bool, err error) {
 	if s.gathering != nil {
 		return false, nil
 	}
-	complete, err = s.copyPart()
+	complete, err = s.copyRange()
 	if err == nil && !complete && s.gathering == nil {
 		s.stream.Do(func() { s.proceed(nil) })
 	}
@@ -53,8 +53,8 @@ const (
 	salvageBytes    = 1 << 20
 )
 
-// copyPart copies the next part, or begins to gather it.
-func (s *Salvage) copyPart() (complete bool, err error) {
+// copyRange copies the next range, or begins to gather it.
+func (s *Salvage) copyRange() (complete bool, err error) {
 	source, own := s.replica.BestRetired()
 	if source == nil {
 		return true, nil

@@ -5,6 +5,6 @@
 //
 //   - A timer fires once in a turn. Only an owner that reports progress runs again, and all owners
 //     together do so at most turnRepeats times.
-//   - If a tick without progress asks for a time that is over, the timer rests. The rest
-//     doubles with each such tick, up to restMost.
+//   - If a tick without progress asks for a time that is over, the timer backs off. The delay
+//     doubles with each such tick, up to backoffMost.
 package timers

@@ -19,11 +19,11 @@ type Owner interface {
 
 // Timer is the time at which an Owner has work. It is in a Heap at most once.
 type Timer struct {
-	owner Owner
-	at    int64 // 0: not armed
-	rest  int64 // the timer does not fire before this time
-	index int32 // in the heap, while armed
-	idle  uint8 // ticks in a row that left work overdue without progress
+	owner   Owner
+	at      int64 // 0: not armed
+	backoff int64 // the timer does not fire before this time
+	index   int32 // in the heap, while armed
+	idle    uint8 // ticks in a row that left work overdue without progress
 }
 
 // New returns a timer that is not armed. The timer must not be copied after its first use.
@@ -36,10 +36,10 @@ func (t *Timer) Before(other *Timer) bool { return t.at < other.at }
 func (t *Timer) SetIndex(i int) { t.index = int32(i) }
 
 const (
-	turnRepeats = 128
-	restLeast   = int64(time.Millisecond)
-	restDoubles = 10
-	restMost    = restLeast << restDoubles
+	turnRepeats    = 128
+	backoffLeast   = int64(time.Millisecond)
+	backoffDoubles = 10
+	backoffMost    = backoffLeast << backoffDoubles
 )
 
 // Heap holds the armed timers.
@@ -59,8 +59,8 @@ func (h *Heap) Arm(t *Timer, at, now int64) {
 	}
 	if at <= now {
 		at = now
-		if t.rest <= now+restMost { // else the clock was set back
-			at = max(at, t.rest)
+		if t.backoff <= now+backoffMost { // else the clock was set back
+			at = max(at, t.backoff)
 		}
 	}
 	if t.at == 0 || at < t.at {
@@ -91,7 +91,7 @@ func (h *Heap) set(t *Timer, at int64) {
 // Shift moves all timers along with a clock that has jumped.
 func (h *Heap) Shift(by int64) {
 	for _, t := range h.armed {
-		nanos.Shift(by, &t.at, &t.rest)
+		nanos.Shift(by, &t.at, &t.backoff)
 	}
 }
 
@@ -117,16 +117,16 @@ func (h *Heap) Fire(now int64) (more bool) {
 	for len(h.armed) > 0 && h.armed[0].at <= now {
 		t := h.armed[0]
 		h.Disarm(t)
-		t.rest = 0
+		t.backoff = 0
 		progress := t.owner.Fire()
-		t.rest = now + 1
+		t.backoff = now + 1
 		if t.at == 0 || t.at > now {
 			t.idle = 0
 			continue
 		}
 		switch {
 		case !progress:
-			t.rest = now + h.idled(t)
+			t.backoff = now + h.idled(t)
 		case repeats > 0:
 			repeats--
 			t.idle = 0
@@ -134,7 +134,7 @@ func (h *Heap) Fire(now int64) (more bool) {
 		default:
 			t.idle, more = 0, true
 		}
-		h.set(t, t.rest)
+		h.set(t, t.backoff)
 	}
 	return more
 }
@@ -142,12 +142,12 @@ func (h *Heap) Fire(now int64) (more bool) {
 // idled counts a tick that left work overdue without progress, and returns how long the timer
 // rests. A long series of such ticks is a fault of the server, which idled logs once.
 func (h *Heap) idled(t *Timer) int64 {
-	rest := restLeast << min(t.idle, restDoubles)
-	if t.idle == restDoubles {
+	backoff := backoffLeast << min(t.idle, backoffDoubles)
+	if t.idle == backoffDoubles {
 		h.log.Errorf("JetStream %s has overdue work and makes no progress; it is tried again each second", t.owner.Title())
 	}
-	t.idle = min(t.idle, restDoubles) + 1
-	return rest
+	t.idle = min(t.idle, backoffDoubles) + 1
+	return backoff
 }
 
 // Len returns the number of armed timers.

@@ -18,9 +18,9 @@ type Table struct {
 	clock func() time.Duration
 
 	recent atomic.Pointer[entry] // of the last acknowledgement
-	// strayAt is the last time at which a write was not kept, because its stream was unknown or has been dropped. Each new
+	// untrackedAt is the last time at which a write was not kept, because its stream was unknown or has been dropped. Each new
 	// entry begins with a change at that time.
-	strayAt atomic.Int64
+	untrackedAt atomic.Int64
 
 	followers sync.Map // Follower by raft.GroupID
 
@@ -35,10 +35,10 @@ type key struct{ account, stream string }
 type entry struct {
 	key
 
-	mu    sync.Mutex // guards the rest
-	id    assignment.ID
-	need  Need
-	acked bool // need.Acked is outdated
+	mu        sync.Mutex // guards the rest
+	id        assignment.ID
+	watermark Watermark
+	acked     bool // watermark.Acked is outdated
 }
 
 // entriesLeast is the number of entries below which none is dropped.
@@ -49,7 +49,7 @@ func New(find func(account string, name []byte) *assignment.Stream, clock func()
 	return &Table{find: find, clock: clock, entries: map[key]*entry{}, dropAt: entriesLeast}
 }
 
-// Now returns the present time for needs, which is never 0.
+// Now returns the present time for watermarks, which is never 0.
 func (t *Table) Now() time.Duration { return max(t.clock(), 1) }
 
 // Acknowledged implements peers.Writes.
@@ -61,7 +61,7 @@ func (t *Table) Acknowledged(account string, payload []byte) bool {
 	e := t.recent.Load()
 	if e == nil || e.stream != string(name) || e.account != account {
 		if e = t.entry(account, name); e == nil {
-			t.noteStray()
+			t.noteUntracked()
 			return false
 		}
 		t.recent.Store(e)
@@ -112,20 +112,20 @@ func parseEscapedAck(payload []byte) (stream []byte, seq uint64, ok bool) {
 // earlier publishes then count as a change, so a sequence that is too high does not stay.
 func (t *Table) note(e *entry, seq uint64) {
 	e.mu.Lock()
-	if seq < e.need.Seq {
-		e.need.Changed = t.Now()
+	if seq < e.watermark.Seq {
+		e.watermark.Changed = t.Now()
 	}
-	e.need.Seq, e.acked = seq, true
+	e.watermark.Seq, e.acked = seq, true
 	e.mu.Unlock()
 }
 
-func (t *Table) noteStray() { t.strayAt.Store(int64(t.Now())) }
+func (t *Table) noteUntracked() { t.untrackedAt.Store(int64(t.Now())) }
 
 // Led reports that a leadership on this server ends, which has acknowledged no sequence above last.
 func (t *Table) Led(account, stream string, last uint64) {
 	if e := t.entry(account, []byte(stream)); e != nil {
 		e.mu.Lock()
-		e.need.Seq, e.acked = max(e.need.Seq, last), true
+		e.watermark.Seq, e.acked = max(e.watermark.Seq, last), true
 		e.mu.Unlock()
 	}
 }
@@ -134,34 +134,34 @@ func (t *Table) Led(account, stream string, last uint64) {
 func (t *Table) Changed(account, stream string) {
 	e := t.entry(account, []byte(stream))
 	if e == nil {
-		t.noteStray()
+		t.noteUntracked()
 		return
 	}
 	e.mu.Lock()
-	e.need.Changed = t.Now()
+	e.watermark.Changed = t.Now()
 	e.mu.Unlock()
 }
 
-// Need returns the need of a get from a client of this server. id is that of the stream that would answer.
-func (t *Table) Need(account string, stream []byte, id assignment.ID) Need {
+// Watermark returns the watermark of a get from a client of this server. id is that of the stream that would answer.
+func (t *Table) Watermark(account string, stream []byte, id assignment.ID) Watermark {
 	e := t.entry(account, stream)
 	if e == nil {
-		return Need{Changed: t.Now()}
+		return Watermark{Changed: t.Now()}
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.acked {
-		e.need.Acked = t.Now()
+		e.watermark.Acked = t.Now()
 	}
 	if e.id != id {
-		e.need.Changed = t.Now()
+		e.watermark.Changed = t.Now()
 	}
 	e.acked, e.id = false, id
-	return e.need
+	return e.watermark
 }
 
-// Stamp implements peers.Writes.
-func (t *Table) Stamp(dst []byte, account string, subject, header []byte) []byte {
+// AppendHeader implements peers.Writes.
+func (t *Table) AppendHeader(dst []byte, account string, subject, header []byte) []byte {
 	name := StreamOf(subject)
 	s := t.find(account, name)
 	if s == nil || s.Group == 0 {
@@ -170,8 +170,8 @@ func (t *Table) Stamp(dst []byte, account string, subject, header []byte) []byte
 	if w, ok := t.witness(s.Group); ok {
 		return appendWitness(dst, header, w)
 	}
-	need := t.Need(account, name, s.ID)
-	return appendStamp(dst, header, need, t.Now())
+	watermark := t.Watermark(account, name, s.ID)
+	return appendWatermark(dst, header, watermark, t.Now())
 }
 
 // StreamOf returns the name of the stream in the subject of a direct get, or nil.
@@ -205,7 +205,7 @@ func (t *Table) entry(account string, stream []byte) *entry {
 	if len(t.entries) >= t.dropAt {
 		t.dropDeleted()
 	}
-	e = &entry{key: k, id: s.ID, need: Need{Changed: time.Duration(t.strayAt.Load())}}
+	e = &entry{key: k, id: s.ID, watermark: Watermark{Changed: time.Duration(t.untrackedAt.Load())}}
 	t.entries[k] = e
 	return e
 }
@@ -215,7 +215,7 @@ func (t *Table) dropDeleted() {
 	before := len(t.entries)
 	maps.DeleteFunc(t.entries, func(k key, _ *entry) bool { return t.find(k.account, []byte(k.stream)) == nil })
 	if t.dropAt = max(2*len(t.entries), entriesLeast); len(t.entries) < before {
-		t.noteStray()
+		t.noteUntracked()
 		t.recent.Store(nil)
 	}
 }

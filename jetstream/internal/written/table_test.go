@@ -32,9 +32,9 @@ func begin(names ...string) *fixture {
 
 func (f *fixture) ack(a api.PubAck) bool { return f.Acknowledged("A", api.AppendPubAck(nil, &a)) }
 
-func (f *fixture) needs(t *testing.T, stream string, want Need) {
+func (f *fixture) needs(t *testing.T, stream string, want Watermark) {
 	t.Helper()
-	if got := f.Need("A", []byte(stream), f.streams[stream].ID); got != want {
+	if got := f.Watermark("A", []byte(stream), f.streams[stream].ID); got != want {
 		t.Errorf("a get of %s needs %+v, want %+v", stream, got, want)
 	}
 }
@@ -45,11 +45,11 @@ func TestAllFormsOfAcknowledgementsCount(t *testing.T) {
 		{Stream: "S", Seq: 7, Value: "12"}, {Stream: "S", Seq: 7, Batch: `","seq":1`, Count: 2}, {Stream: `a"<ü`, Seq: 7},
 	} {
 		f := begin(a.Stream)
-		f.needs(t, a.Stream, Need{})
+		f.needs(t, a.Stream, Watermark{})
 		if !f.ack(a) {
 			t.Errorf("%+v is no acknowledgement", a)
 		}
-		f.needs(t, a.Stream, Need{Seq: 7, Acked: f.now})
+		f.needs(t, a.Stream, Watermark{Seq: 7, Acked: f.now})
 	}
 }
 
@@ -58,17 +58,17 @@ func TestASequenceThatIsTooHighDoesNotStay(t *testing.T) { // I2
 	f.ack(api.PubAck{Stream: "S", Seq: 1000})
 	f.now += time.Second
 	f.ack(api.PubAck{Stream: "S", Seq: 2})
-	f.needs(t, "S", Need{Seq: 2, Acked: f.now, Changed: f.now})
+	f.needs(t, "S", Watermark{Seq: 2, Acked: f.now, Changed: f.now})
 }
 
 func TestWritesToStreamsThatAreNotKnownYetCount(t *testing.T) {
 	f := begin()
 	f.ack(api.PubAck{Stream: "S", Seq: 1})
 	f.streams["S"] = &assignment.Stream{ID: 1}
-	f.needs(t, "S", Need{Changed: f.now})
+	f.needs(t, "S", Watermark{Changed: f.now})
 	f.now += time.Second
 	f.streams["S"] = &assignment.Stream{ID: 2}
-	f.needs(t, "S", Need{Changed: f.now})
+	f.needs(t, "S", Watermark{Changed: f.now})
 }
 
 func TestEntriesOfDeletedStreamsGo(t *testing.T) {
@@ -89,16 +89,16 @@ func TestAStampCarriesAgesAndKeepsOtherHeaders(t *testing.T) {
 	f.now += 64 * time.Second
 	f.ack(api.PubAck{Stream: "S", Seq: 7})
 	subject := []byte("$JS.API.DIRECT.GET.S.key")
-	alone, beside := f.Stamp(nil, "A", subject, nil), f.Stamp(nil, "A", subject, []byte("NATS/1.0\r\nA: b\r\n\r\n"))
-	if want := string(alone[:len(alone)-2]) + "A: b\r\n\r\n"; string(beside) != want || !OnlyStamp(alone) || OnlyStamp(beside) {
+	alone, beside := f.AppendHeader(nil, "A", subject, nil), f.AppendHeader(nil, "A", subject, []byte("NATS/1.0\r\nA: b\r\n\r\n"))
+	if want := string(alone[:len(alone)-2]) + "A: b\r\n\r\n"; string(beside) != want || !OnlyOwnHeader(alone) || OnlyOwnHeader(beside) {
 		t.Errorf("the headers are %q and %q", alone, beside)
 	}
 	for now, changed := range map[time.Duration]time.Duration{100 * time.Second: 37 * time.Second, time.Second: 1} {
-		if got, ok := Stamped(beside, now); !ok || got != (Need{7, now, changed}) {
+		if got, ok := ParseWatermark(beside, now); !ok || got != (Watermark{7, now, changed}) {
 			t.Errorf("at %v, %q needs %+v", now, beside, got)
 		}
 	}
-	if got, ok := Stamped(nil, time.Second); ok || got != (Need{Changed: time.Second}) {
+	if got, ok := ParseWatermark(nil, time.Second); ok || got != (Watermark{Changed: time.Second}) {
 		t.Errorf("a get without a stamp needs %+v", got)
 	}
 }
@@ -112,9 +112,9 @@ func TestAWitnessReplacesTheStampWhileAFollowerHasOne(t *testing.T) {
 	subject := []byte("$JS.API.DIRECT.GET.S.key")
 	check := func(want bool) {
 		t.Helper()
-		header := f.Stamp(nil, "A", subject, nil)
+		header := f.AppendHeader(nil, "A", subject, nil)
 		got, witnessed := Witnessed(header)
-		if _, stamped := Stamped(header, f.now); witnessed != want || stamped == want || !OnlyStamp(header) || want && got != raft.Witness(*replica) {
+		if _, parsed := ParseWatermark(header, f.now); witnessed != want || parsed == want || !OnlyOwnHeader(header) || want && got != raft.Witness(*replica) {
 			t.Errorf("the header is %q", header)
 		}
 	}
@@ -134,14 +134,14 @@ func TestAcknowledgementsAndStampsAllocateNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(10, func() {
 		f.Acknowledged("A", s)
 		f.Acknowledged("A", u)
-		Stamped(f.Stamp(room, "A", subject, nil), f.now)
+		ParseWatermark(f.AppendHeader(room, "A", subject, nil), f.now)
 	}); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
 
 func FuzzAcknowledgementsAndStamps(f *testing.F) {
-	for _, seed := range []string{`{"stream":"S","seq":1}`, `{"stream":"\"`, `{"stream":"S","seq":`, stampHead + "1 99999999999999999999 3\r\n\r\n", stampHead, witnessHead + "1 2 3\r\n\r\n"} {
+	for _, seed := range []string{`{"stream":"S","seq":1}`, `{"stream":"\"`, `{"stream":"S","seq":`, watermarkHead + "1 99999999999999999999 3\r\n\r\n", watermarkHead, witnessHead + "1 2 3\r\n\r\n"} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -151,7 +151,7 @@ func FuzzAcknowledgementsAndStamps(f *testing.F) {
 				t.Errorf("%+v is read as %+v", w, again)
 			}
 		}
-		if n, _ := Stamped(b, time.Hour); min(n.Acked, n.Changed) < 0 || n.After(time.Hour) != (Need{}) {
+		if n, _ := ParseWatermark(b, time.Hour); min(n.Acked, n.Changed) < 0 || n.After(time.Hour) != (Watermark{}) {
 			t.Errorf("no question settles %+v", n)
 		}
 	})

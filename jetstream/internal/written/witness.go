@@ -13,7 +13,7 @@ type Follower interface {
 	Witness() (raft.Witness, bool)
 }
 
-// AddFollower gives the gets for the group of f a witness instead of a stamp, until RemoveFollower.
+// AddFollower gives the gets for the group of f a witness instead of a watermark, until RemoveFollower.
 func (t *Table) AddFollower(f Follower) {
 	w, _ := f.Witness()
 	t.followers.Store(w.Group, f)

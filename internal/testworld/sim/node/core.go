@@ -20,7 +20,7 @@ type Message struct {
 	Header  []byte
 	Payload []byte
 	mark    mark
-	ticket  peers.Ticket
+	key     peers.IdempotencyKey
 	leader  peers.LinkID // see peers.Publish
 	system  bool         // it travels in the system account
 	Sent    int64        // time at which JetStream has released the message
@@ -197,8 +197,8 @@ func (c *core) take(l *loop, s *subscription, m *Message, from source) bool {
 	if from.conn != nil {
 		in.Client = ownClient{}
 	}
-	if m.ticket.Number != 0 {
-		in.Ticket = new(m.ticket)
+	if m.key.Number != 0 {
+		in.Ticket = new(m.key)
 	}
 	borrowed, rooms := in, c.rooms
 	verdict := s.receiver.Take(&in)

@@ -51,7 +51,7 @@ func (c *core) publish(conn *Conn, m *Message, i int) (taken bool) {
 	}
 	again := *m
 	kept = c.admit(g, conn, &again)
-	if m.ticket.Number != 0 || again.ticket.Number != 0 {
+	if m.key.Number != 0 || again.key.Number != 0 {
 		g.Answered(peers.OwnServer, []byte(m.Reply))
 	}
 	return kept
@@ -65,7 +65,7 @@ func (c *core) admit(g peers.Gate, conn *Conn, m *Message) (kept bool) {
 	for _, b := range [][]byte{p.Subject, p.Reply, p.Header, p.Payload} {
 		clear(b) // so that the gate cannot keep them unnoticed
 	}
-	if m.ticket, m.leader = p.Ticket, p.Leader; admission == peers.Unrelated || admission == peers.Admitted {
+	if m.key, m.leader = p.IdempotencyKey, p.Leader; admission == peers.Unrelated || admission == peers.Admitted {
 		return false
 	}
 	m.mark, conn.stopped = markSkip, conn.stopped || admission == peers.KeptFull
@@ -85,7 +85,7 @@ func (c *core) forRoute(l *loop, e *end, m *Message) *Message {
 	routed.leader = 0
 	switch {
 	case m.leader == e.id:
-	case m.leader != 0, g != nil && e.silent() && !m.system && m.ticket.Number == 0 && g.Guards(l.index, c.account.Name(), []byte(m.To)):
+	case m.leader != 0, g != nil && e.silent() && !m.system && m.key.Number == 0 && g.Guards(l.index, c.account.Name(), []byte(m.To)):
 		routed.mark = markSkip
 	}
 	return &routed
@@ -130,8 +130,8 @@ func (l gateLoop) Replay(p *peers.Publish, pattern string) {
 	if c.process.dead {
 		return
 	}
-	m := &Message{To: string(p.Subject), Reply: string(p.Reply), Header: bytes.Clone(p.Header), Payload: bytes.Clone(p.Payload), mark: markReplay, ticket: p.Ticket}
-	if p.Ticket.Again {
+	m := &Message{To: string(p.Subject), Reply: string(p.Reply), Header: bytes.Clone(p.Header), Payload: bytes.Clone(p.Payload), mark: markReplay, key: p.IdempotencyKey}
+	if p.IdempotencyKey.Again {
 		c.process.node.s.Count("publish that is sent again")
 	}
 	servers := l.Leaders(nil, nil, pattern)

@@ -37,7 +37,7 @@ func (c *core) stamped(m *Message, served []string) *Message {
 		return m
 	}
 	stamped := *m
-	if header := w.Stamp(nil, c.account.Name(), []byte(m.To), m.Header); len(header) > 0 {
+	if header := w.AppendHeader(nil, c.account.Name(), []byte(m.To), m.Header); len(header) > 0 {
 		stamped.Header = header
 	}
 	return &stamped

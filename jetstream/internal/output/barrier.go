@@ -29,8 +29,8 @@ type SharedLog interface {
 	Confirmed() Round
 }
 
-// Lane holds the batches that wait for one log, oldest first.
-type Lane struct {
+// Barrier holds the batches that wait for one log, oldest first.
+type Barrier struct {
 	set    *Set
 	log    Log
 	shared SharedLog // log, if it is one
@@ -40,7 +40,7 @@ type Lane struct {
 	opened uint64 // number of the newest batch
 	left   uint64 // all batches up to this number were sent or dropped
 	needed Mark   // the highest mark that a batch has waited for
-	active bool   // the lane is in Set.active
+	active bool   // the barrier is in Set.active
 
 	closed  bool
 	dropped []Waiter // of the batches that Close has dropped
@@ -49,14 +49,14 @@ type Lane struct {
 	gaps    uint64 // counts the drops of output because the log has failed
 }
 
-// NewLane returns a lane for the output that waits for log.
-func (s *Set) NewLane(log Log) *Lane {
+// NewBarrier returns a barrier for the output that waits for log.
+func (s *Set) NewBarrier(log Log) *Barrier {
 	shared, _ := log.(SharedLog)
-	return &Lane{set: s, log: log, shared: shared}
+	return &Barrier{set: s, log: log, shared: shared}
 }
 
-// Close drops the held output and all later output of the lane's queues, with their functions.
-func (l *Lane) Close() {
+// Close drops the held output and all later output of the barrier's queues, with their functions.
+func (l *Barrier) Close() {
 	for _, b := range l.held {
 		l.drop(b)
 	}
@@ -64,14 +64,14 @@ func (l *Lane) Close() {
 	l.closed, l.open, l.held, l.bytes = true, nil, nil, 0
 }
 
-// Held returns the size of the output of earlier turns that waits in the lane.
-func (l *Lane) Held() int64 { return l.bytes }
+// Held returns the size of the output of earlier turns that waits in the barrier.
+func (l *Barrier) Held() int64 { return l.bytes }
 
 // Needed returns the highest mark that the output of earlier turns has waited for.
-func (l *Lane) Needed() Mark { return l.needed }
+func (l *Barrier) Needed() Mark { return l.needed }
 
 // Fail reports that no further record of the log becomes safe.
-func (l *Lane) Fail() {
+func (l *Barrier) Fail() {
 	l.failed, l.sealed = true, l.log.Mark()
 	l.activate()
 	first := slices.IndexFunc(l.held, func(b *batch) bool { return b.need > l.log.Safe() })
@@ -84,7 +84,7 @@ func (l *Lane) Fail() {
 	l.held, l.gaps = slices.Delete(l.held, first, len(l.held)), l.gaps+1
 }
 
-func (l *Lane) openBatch() *batch {
+func (l *Barrier) openBatch() *batch {
 	if l.open == nil {
 		l.opened++
 		l.open = l.set.newBatch()
@@ -94,14 +94,14 @@ func (l *Lane) openBatch() *batch {
 	return l.open
 }
 
-func (l *Lane) activate() {
+func (l *Barrier) activate() {
 	if !l.active {
 		l.active, l.set.active = true, append(l.set.active, l)
 	}
 }
 
 // seal ends the batch of this turn.
-func (l *Lane) seal() {
+func (l *Barrier) seal() {
 	b, mark, before := l.open, l.log.Mark(), l.sealed
 	l.open, l.sealed = nil, mark
 	switch {
@@ -123,7 +123,7 @@ func (l *Lane) seal() {
 
 // Release sends batches in order, up to the first one that still has to wait. The owner of the log calls
 // it when the log has advanced.
-func (l *Lane) Release() {
+func (l *Barrier) Release() {
 	n, safe := 0, l.log.Safe()
 	for ; n < len(l.held) && l.held[n].need <= safe && l.confirmed(l.held[n].round); n++ {
 		l.bytes -= l.held[n].bytes
@@ -140,7 +140,7 @@ func (l *Lane) Release() {
 	}
 }
 
-func (l *Lane) confirmed(r Round) bool { return r == 0 || r <= l.shared.Confirmed() }
+func (l *Barrier) confirmed(r Round) bool { return r == 0 || r <= l.shared.Confirmed() }
 
-// empty reports whether the lane holds no output.
-func (l *Lane) empty() bool { return l.open == nil && len(l.held) == 0 }
+// empty reports whether the barrier holds no output.
+func (l *Barrier) empty() bool { return l.open == nil && len(l.held) == 0 }

@@ -8,9 +8,9 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// shelf has the messages that a consumer with keys has read from disk. Unlike a lookahead, it gives them out in any order.
-type shelf struct {
-	reads  []shelfRead  // oldest first
+// readCache has the messages that a consumer with keys has read from disk. Unlike a lookahead, it gives them out in any order.
+type readCache struct {
+	reads  []cachedRead // oldest first
 	asked  []store.Seq  // of the read under way
 	views  []store.View // scratch
 	bytes  int          // of all reads
@@ -18,21 +18,21 @@ type shelf struct {
 	readTo store.Seq    // the last message of that read
 }
 
-type shelfRead struct {
+type cachedRead struct {
 	seqs   []store.Seq     // ascending
 	msgs   []store.Message // like seqs; one without a sequence could not be read
 	memory []byte          // of msgs
 }
 
-func (r *shelfRead) bytes() int { return cap(r.memory) + cap(r.msgs)*aheadEntry }
+func (r *cachedRead) bytes() int { return cap(r.memory) + cap(r.msgs)*aheadEntry }
 
-// A shelf keeps at most shelfReads reads, and the size of shelfFull full ones.
-const shelfReads, shelfFull = 16, 3
+// A read cache keeps at most cachedReadsMax reads, and the size of cachedFullReads full ones.
+const cachedReadsMax, cachedFullReads = 16, 3
 
 // reading reports whether a read is under way. o may be nil.
-func (o *keyOrder) reading() bool { return o != nil && o.shelf.asked != nil }
+func (o *keyOrder) reading() bool { return o != nil && o.cache.asked != nil }
 
-func (s *shelf) find(seq store.Seq) *store.Message {
+func (s *readCache) find(seq store.Seq) *store.Message {
 	for i := len(s.reads) - 1; i >= 0; i-- {
 		r := &s.reads[i]
 		if seq < r.seqs[0] || seq > r.seqs[len(r.seqs)-1] {
@@ -49,19 +49,19 @@ func (s *shelf) find(seq store.Seq) *store.Message {
 }
 
 // fetched keeps copies of the messages, because later reads use their memory again.
-func (s *shelf) fetched(msgs []store.Message, readBytes int) {
+func (s *readCache) fetched(msgs []store.Message, readBytes int) {
 	size := 0
 	for i := range msgs {
 		size += len(msgs[i].Subject) + len(msgs[i].Header) + len(msgs[i].Payload)
 	}
-	var old shelfRead
-	for len(s.reads) == shelfReads || len(s.reads) > 1 && s.bytes+size+len(s.asked)*aheadEntry > shelfFull*readBytes {
+	var old cachedRead
+	for len(s.reads) == cachedReadsMax || len(s.reads) > 1 && s.bytes+size+len(s.asked)*aheadEntry > cachedFullReads*readBytes {
 		old = s.reads[0]
 		s.bytes -= old.bytes()
 		s.reads = slices.Delete(s.reads, 0, 1)
 	}
 	clear(old.msgs)
-	r := shelfRead{s.asked, reuse(old.msgs, len(s.asked)), reuse(old.memory, size)}
+	r := cachedRead{s.asked, reuse(old.msgs, len(s.asked)), reuse(old.memory, size)}
 	memory := r.memory[:0]
 	own := func(b []byte) []byte {
 		memory = append(memory, b...)
@@ -84,9 +84,9 @@ func reuse[T any](old []T, n int) []T {
 
 // loadListed is load for a consumer with keys. A read from disk includes the first messages of soon.
 func (c *Consumer) loadListed(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
-	switch m := c.keys.shelf.find(seq); {
+	switch m := c.keys.cache.find(seq); {
 	case m != nil && m.Seq == seq && !c.msgs.Missing(seq):
-		c.desk.message = *m
+		c.buffer.message = *m
 		return found
 	case m != nil:
 		return c.load(seq)
@@ -94,13 +94,13 @@ func (c *Consumer) loadListed(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
 	switch v, err := c.msgs.View(seq); {
 	case err != nil:
 		return nothing
-	case v.Hot() && v.Load(&c.desk.message) == nil:
+	case v.Hot() && v.Load(&c.buffer.message) == nil:
 		return found
 	case v.Hot():
 		return nothing
 	case !c.ahead.busy() && !c.keys.reading():
-		if seq >= c.frontier() { // the shelf has lost the messages that were read ahead, or never had them
-			c.keys.shelf.readTo = 0
+		if seq >= c.frontier() { // the read cache has lost the messages that were read ahead, or never had them
+			c.keys.cache.readTo = 0
 		}
 		c.readListed([]store.View{v}, soon)
 	}
@@ -109,7 +109,7 @@ func (c *Consumer) loadListed(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
 
 // readListed starts a read of views, which has one element at most, and of the first messages of soon that are on disk.
 func (c *Consumer) readListed(views []store.View, soon iter.Seq[store.Seq]) {
-	s, room := &c.keys.shelf, c.readBytes()
+	s, room := &c.keys.cache, c.readBytes()
 	views = append(s.views[:0], views...)
 	defer func() {
 		clear(views) // they would keep blocks in memory
@@ -148,10 +148,10 @@ func (c *Consumer) readListed(views []store.View, soon iter.Seq[store.Seq]) {
 // readAhead reads the next upcoming messages while those of the last read are delivered.
 func (c *Consumer) readAhead(delivering store.Seq) {
 	o := c.keys
-	if o.shelf.ahead == 0 || delivering < o.shelf.ahead || o.reading() || c.ahead.busy() {
+	if o.cache.ahead == 0 || delivering < o.cache.ahead || o.reading() || c.ahead.busy() {
 		return
 	}
-	if o.shelf.ahead = 0; !o.backlog.unexamined() && len(o.upcoming)-o.head < upcomingAhead {
+	if o.cache.ahead = 0; !o.backlog.unexamined() && len(o.upcoming)-o.head < upcomingAhead {
 		o.upcoming, o.head = slices.Delete(o.upcoming, 0, o.head), 0
 		_ = c.msgs.Walk(c.cfg.Filter, o.upcoming[len(o.upcoming)-1].seq+1, c.lastStored(), func(seq store.Seq, subject string) bool {
 			o.upcoming = append(o.upcoming, located{seq, subject})

@@ -33,9 +33,9 @@ type Journal interface {
 	// Admit returns an error if the stream may store no further message at present.
 	Admit() *api.Error
 
-	// Lane returns the lane in which output waits until the journal's records are safe. It is nil
+	// Barrier returns the barrier behind which output waits until the journal's records are safe. It is nil
 	// if no record has to be waited for.
-	Lane() *output.Lane
+	Barrier() *output.Barrier
 	// ReadMark returns the mark that must be safe before the answer to a direct get leaves.
 	ReadMark() output.Mark
 	// DeliveryMark returns the mark that must be safe before a delivery of a consumer leaves.

@@ -4,17 +4,17 @@ import (
 	"peregrine/jetstream/api"
 )
 
-// pour delivers the messages that are in memory, at most budget of them, for a push consumer
+// deliverBulk delivers the messages that are in memory, at most budget of them, for a push consumer
 // without acknowledgements. It returns their number, and subtracts their size from
 // bytes. Run does the same for any consumer and any
 // message, but needs longer for each.
-func (c *Consumer) pour(now int64, budget int, bytes *int) (n int) {
+func (c *Consumer) deliverBulk(now int64, budget int, bytes *int) (n int) {
 	l := c.ahead
 	if l == nil || !c.cfg.Push() || c.cfg.Ack != AckNone || c.cfg.Original || len(c.skip) > 0 || l.newest {
 		return 0
 	}
 	rest, last, from := c.count(), c.state.Delivered(), l.head
-	k := c.desk
+	k := c.buffer
 	d := &k.delivery
 	*d = Delivery{To: c.cfg.DeliverSubject, Tag: c.push.tag, Count: 1, HeadersOnly: c.cfg.HeadersOnly}
 	for ; n < budget && *bytes > 0 && l.head < len(l.entries) && c.push.ready(c, now); n++ {

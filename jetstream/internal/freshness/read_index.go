@@ -11,41 +11,41 @@ import (
 // readState says which writes the replica has.
 type readState struct {
 	verified     time.Duration // the replica has heard of all writes before this time
-	askedAt      time.Duration // of the last question
+	askedAt      time.Duration // of the last ReadIndex request
 	contactUntil time.Duration // see inContact
 }
 
 const (
-	// contactTime is the silence of the leader, or of its quorum, after which gets need a question. The other servers
+	// contactTime is the silence of the leader, or of its quorum, after which gets need a ReadIndex request. The other servers
 	// begin an election no earlier than two heartbeats after a cut, which is 500 ms.
 	contactTime = 400 * time.Millisecond
 	// contactReuse is the time for which one look at the heartbeats holds.
 	contactReuse = 50 * time.Millisecond
-	// questionRetry is the time after which a question without an answer is repeated.
-	questionRetry = 60 * time.Millisecond
+	// readIndexRetry is the time after which a ReadIndex request without an answer is repeated.
+	readIndexRetry = 60 * time.Millisecond
 )
 
 func (g *Guard) now() time.Duration { return g.shared.Writes.Now() }
 
-// needOf returns what the replica lacks for a direct get that arrives now, beside the entries that it has heard of.
-func (g *Guard) needOf(subject, header []byte, own bool) (need written.Need) {
+// watermarkOf returns what the replica lacks for a direct get that arrives now, beside the entries that it has heard of.
+func (g *Guard) watermarkOf(subject, header []byte, own bool) (watermark written.Watermark) {
 	st, name := g.stream, written.StreamOf(subject)
 	if string(name) != st.Handle().Name || st.Linearizable() || g.group.Raft() == nil || g.replica.Growing() {
-		return need // a mirror cannot know the writes to its origin, and the other gets reach the only leader
+		return watermark // a mirror cannot know the writes to its origin, and the other gets reach the only leader
 	}
 	now, known := g.now(), own
 	if own {
-		need = g.shared.Writes.Need(g.replica.Assignment().Account, name, g.replica.Assignment().ID)
+		watermark = g.shared.Writes.Watermark(g.replica.Assignment().Account, name, g.replica.Assignment().ID)
 	} else {
-		need, known = written.Stamped(header, now)
+		watermark, known = written.ParseWatermark(header, now)
 	}
 	switch {
-	case g.alone && (!known || need.Changed < g.leaderless-electionWait): // nobody is left to ask
-		need.Changed = 0
+	case g.alone && (!known || watermark.Changed < g.leaderless-electionWait): // nobody is left to ask
+		watermark.Changed = 0
 	case !g.alone && !g.inContact(now):
-		need.Changed = max(need.Changed, now-contactTime)
+		watermark.Changed = max(watermark.Changed, now-contactTime)
 	}
-	return need.After(g.verified)
+	return watermark.After(g.verified)
 }
 
 // Witnessed reports whether a strong get brings the proof that this replica has led when the get began.
@@ -65,13 +65,13 @@ func (g *Guard) OfferWitness(offer bool) {
 	}
 }
 
-// shows reports whether the replica has all that a get needs. A leader of an earlier release takes no question, so its
+// shows reports whether the replica has all that a get needs. A leader of an earlier release takes no ReadIndex request, so its
 // followers go by the sequence alone.
-func (g *Guard) shows(need written.Need) bool {
-	if _, last := g.stream.Asset().Messages.Bounds(); need.Seq > uint64(last) {
+func (g *Guard) shows(watermark written.Watermark) bool {
+	if _, last := g.stream.Asset().Messages.Bounds(); watermark.Seq > uint64(last) {
 		return false
 	}
-	return need.Changed == 0 || !g.alone && !g.mayAsk()
+	return watermark.Changed == 0 || !g.alone && !g.mayAsk()
 }
 
 func (g *Guard) mayAsk() bool {
@@ -97,17 +97,17 @@ func (g *Guard) inContact(now time.Duration) bool {
 	return true
 }
 
-// ask asks the leader for its commit index, unless a recent question is open. The time of a question is its number.
-func (g *Guard) ask(now time.Duration) {
-	if g.askedAt > g.verified && now < g.askedAt+questionRetry || !g.mayAsk() {
+// askReadIndex asks the leader for its commit index, unless a recent request is open. The time of a request is its number.
+func (g *Guard) askReadIndex(now time.Duration) {
+	if g.askedAt > g.verified && now < g.askedAt+readIndexRetry || !g.mayAsk() {
 		return
 	}
 	g.askedAt = now
 	g.group.Raft().AskCommit(uint64(now))
 }
 
-// hearAnswer lets the held gets wait for the entries that the leader has named, instead of their needs.
-func (g *Guard) hearAnswer() {
+// hearReadIndex lets the held gets wait for the entries that the leader has named, instead of their watermarks.
+func (g *Guard) hearReadIndex() {
 	r := g.group.Raft()
 	if time.Duration(r.Answered()) <= g.verified {
 		return
@@ -115,8 +115,8 @@ func (g *Guard) hearAnswer() {
 	g.verified = time.Duration(r.Answered())
 	for k := range g.held {
 		h := &g.held[k]
-		if left := h.need.After(g.verified); left != h.need {
-			h.need, h.index = left, r.Horizon()
+		if left := h.watermark.After(g.verified); left != h.watermark {
+			h.watermark, h.index = left, r.Horizon()
 		}
 	}
 }

@@ -8,16 +8,16 @@ import (
 	"peregrine/codec"
 )
 
-// A Need is what a replica must have before it answers a get. Its times are those of Table.Now, and 0 is "never". The
+// A Watermark is what a replica must have before it answers a get. Its times are those of Table.Now, and 0 is "never". The
 // zero value needs nothing.
-type Need struct {
+type Watermark struct {
 	Seq     uint64        // the highest acknowledged sequence
 	Acked   time.Duration // no publish was acknowledged later
 	Changed time.Duration // no other write was acknowledged later
 }
 
-// After returns the part of the need that is left for a replica with all writes up to a time.
-func (n Need) After(verified time.Duration) Need {
+// After returns the part of the watermark that is left for a replica with all writes up to a time.
+func (n Watermark) After(verified time.Duration) Watermark {
 	if n.Acked <= verified {
 		n.Seq, n.Acked = 0, 0
 	}
@@ -28,15 +28,15 @@ func (n Need) After(verified time.Duration) Need {
 }
 
 const (
-	stampKey  = "Peregrine-Written"
-	stampHead = "NATS/1.0\r\n" + stampKey + ": "
+	watermarkKey  = "Peregrine-Written"
+	watermarkHead = "NATS/1.0\r\n" + watermarkKey + ": "
 	// ageShare makes an age shorter by this fraction, which covers clocks that run at different speeds.
 	ageShare = 64
 )
 
-// appendStamp appends a header block with the stamp of a need and the lines of header, which may be empty.
-func appendStamp(dst, header []byte, n Need, now time.Duration) []byte {
-	dst = strconv.AppendUint(append(dst, stampHead...), n.Seq, 10)
+// appendWatermark appends a header block with a watermark and the lines of header, which may be empty.
+func appendWatermark(dst, header []byte, n Watermark, now time.Duration) []byte {
+	dst = strconv.AppendUint(append(dst, watermarkHead...), n.Seq, 10)
 	for _, at := range [...]time.Duration{n.Acked, n.Changed} {
 		var age int64
 		if at != 0 {
@@ -55,22 +55,22 @@ func appendLines(dst, header []byte) []byte {
 	return codec.AppendHeaderEnd(append(dst, "\r\n"...))
 }
 
-// OnlyStamp reports whether a header block has a stamp or a witness, and no other line.
-func OnlyStamp(header []byte) bool {
-	return (bytes.HasPrefix(header, []byte(stampHead)) || bytes.HasPrefix(header, []byte(witnessHead))) && bytes.Count(header, []byte{'\n'}) == 3
+// OnlyOwnHeader reports whether a header block has a watermark or a witness, and no other line.
+func OnlyOwnHeader(header []byte) bool {
+	return (bytes.HasPrefix(header, []byte(watermarkHead)) || bytes.HasPrefix(header, []byte(witnessHead))) && bytes.Count(header, []byte{'\n'}) == 3
 }
 
-// Stamped returns the need of a get that has come from another server at the time now. Without a valid stamp, ok is
+// ParseWatermark returns the watermark of a get that has come from another server at the time now. Without a valid watermark, ok is
 // false, and the get needs all writes so far.
-func Stamped(header []byte, now time.Duration) (_ Need, ok bool) {
-	numbers, ok := cutNumbers(header, stampHead)
+func ParseWatermark(header []byte, now time.Duration) (_ Watermark, ok bool) {
+	numbers, ok := cutNumbers(header, watermarkHead)
 	if !ok {
-		return Need{Changed: now}, false
+		return Watermark{Changed: now}, false
 	}
-	return Need{numbers[0], timeOf(numbers[1], now), timeOf(numbers[2], now)}, true
+	return Watermark{numbers[0], timeOf(numbers[1], now), timeOf(numbers[2], now)}, true
 }
 
-// timeOf returns the time for an age in a stamp. The way of the get only makes that time later than the true one.
+// timeOf returns the time for an age in a watermark. The way of the get only makes that time later than the true one.
 func timeOf(age uint64, now time.Duration) time.Duration {
 	if age == 0 {
 		return 0

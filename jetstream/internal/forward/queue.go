@@ -13,21 +13,21 @@ import (
 	"peregrine/jetstream/internal/endpoint"
 )
 
-// window bounds the memory of the answers to one line. It is large enough to share syncs among many requests.
+// window bounds the memory of the answers to one queue. It is large enough to share syncs among many requests.
 const window = 64
 
 // listWindow is smaller, because each list has hundreds of infos.
 const listWindow = 4
 
-type lineKey struct {
+type queueKey struct {
 	role            endpoint.Role
 	account, stream string // stream is empty for the meta leader and for lists
 }
 
-// line holds the pending requests for one leader.
-type line struct {
+// queue holds the pending requests for one leader.
+type queue struct {
 	router  *Router
-	key     lineKey
+	key     queueKey
 	waiting []*request // by number
 	sent    []*request
 	leaving int // answers on their way to the client
@@ -37,14 +37,14 @@ type line struct {
 	stalled    bool          // some waiting requests have found no leader
 }
 
-// request is a call on its origin.
+// request is a call on its requester.
 //
 //	waiting ─▶ sent ─▶ leaving
 //	   ▲─────────┘
 type request struct {
 	*call.Call
-	line    *line
-	number  uint64        // gives the order within the line
+	queue   *queue
+	number  uint64        // gives the order within the queue
 	arrived time.Duration // like all times here, on Config.Clock
 
 	sync     syncState
@@ -71,7 +71,7 @@ const (
 )
 
 func (r *Router) enter(c *call.Call, role endpoint.Role) {
-	key := lineKey{role: role, account: c.Account.Name}
+	key := queueKey{role: role, account: c.Account.Name}
 	switch role {
 	case endpoint.StreamLeader:
 		key.stream = c.Args[0]
@@ -81,13 +81,13 @@ func (r *Router) enter(c *call.Call, role endpoint.Role) {
 			return
 		}
 	}
-	l := r.lines[key]
+	l := r.queues[key]
 	if l == nil {
-		l = &line{router: r, key: key}
-		r.lines[key], r.ordered = l, append(r.ordered, l)
+		l = &queue{router: r, key: key}
+		r.queues[key], r.ordered = l, append(r.ordered, l)
 	}
 	l.last++
-	q := &request{Call: c, line: l, number: l.last, arrived: r.now}
+	q := &request{Call: c, queue: l, number: l.last, arrived: r.now}
 	l.waiting = append(l.waiting, q)
 	q.countChange(1)
 	l.advance()
@@ -95,23 +95,23 @@ func (r *Router) enter(c *call.Call, role endpoint.Role) {
 
 // countChange keeps Router.changing up to date.
 func (q *request) countChange(by int) {
-	if q.line.key.role != endpoint.MetaLeader || q.Kind.System || len(q.Args) == 0 {
+	if q.queue.key.role != endpoint.MetaLeader || q.Kind.System || len(q.Args) == 0 {
 		return
 	}
-	changing, key := q.line.router.changing, lineKey{endpoint.StreamLeader, q.Account.Name, q.Args[0]}
+	changing, key := q.queue.router.changing, queueKey{endpoint.StreamLeader, q.Account.Name, q.Args[0]}
 	if changing[key] += by; changing[key] == 0 {
 		delete(changing, key)
 	}
 }
 
-// end undoes enter and Take, for a request that has left its line.
+// end undoes enter and Take, for a request that has left its queue.
 func (q *request) end() {
 	q.countChange(-1)
-	q.line.router.release(q.Call)
+	q.queue.router.release(q.Call)
 }
 
-// advance sends or refuses waiting requests, until one has to wait. It ends a line without requests.
-func (l *line) advance() {
+// advance sends or refuses waiting requests, until one has to wait. It ends a queue without requests.
+func (l *queue) advance() {
 	room := window
 	if l.key.role == endpoint.AllLeaders {
 		room = listWindow
@@ -128,14 +128,14 @@ func (l *line) advance() {
 	if len(l.waiting) > 0 || l.key.role != endpoint.StreamLeader {
 		l.router.urgent = true
 	}
-	if len(l.waiting)+len(l.sent)+l.leaving == 0 && l.router.lines[l.key] == l {
-		delete(l.router.lines, l.key)
+	if len(l.waiting)+len(l.sent)+l.leaving == 0 && l.router.queues[l.key] == l {
+		delete(l.router.queues, l.key)
 	}
 }
 
 // start sends or refuses the request. It returns false if the request has to wait.
 func (q *request) start() bool {
-	l, r := q.line, q.line.router
+	l, r := q.queue, q.queue.router
 	if r.now < q.retryAt {
 		return false
 	}
@@ -164,8 +164,8 @@ func (q *request) start() bool {
 // leaderlessTime is the time without a meta leader after which requests do not wait for one, as in nats-server.
 const leaderlessTime = 10 * time.Second
 
-// leader returns the server for the requests of the line, or 0 if none is known or reachable.
-func (l *line) leader() peers.ServerID {
+// leader returns the server for the requests of the queue, or 0 if none is known or reachable.
+func (l *queue) leader() peers.ServerID {
 	var server peers.ServerID
 	switch view := l.router.view; l.key.role {
 	case endpoint.MetaLeader:
@@ -187,7 +187,7 @@ func (l *line) leader() peers.ServerID {
 
 // startWithoutLeader is start for a list, and for a stream that has no leader or may not exist.
 func (q *request) startWithoutLeader() bool {
-	l, r := q.line, q.line.router
+	l, r := q.queue, q.queue.router
 	l.stall()
 	s := r.view.Stream(l.key.account, []byte(l.key.stream))
 	if s == nil && r.changing[l.key] > 0 { // a sync could overtake the creation of the stream
@@ -229,7 +229,7 @@ func (r *Router) mayReturn(s *assignment.Stream) bool {
 // askStopped sends the request to a replica that is stopped by a consumer of a later version, unless another replica may
 // still take the stream over. Each attempt goes to the next such replica, because only one of them can delete the consumer.
 func (q *request) askStopped(s *assignment.Stream) bool {
-	r := q.line.router
+	r := q.queue.router
 	servers, _, all := r.view.Stopped(s)
 	servers = slices.DeleteFunc(servers, func(server peers.ServerID) bool { return !r.reaches(server) })
 	if len(servers) == 0 || !all && r.now-q.stalled < unsupportedTime {
@@ -244,8 +244,8 @@ func (q *request) createsConsumer() bool {
 	return strings.HasPrefix(name, "CREATE.") || strings.HasPrefix(name, "DURABLE.CREATE.")
 }
 
-// stall notes that the waiting requests find no leader. New requests are at the end of the line.
-func (l *line) stall() {
+// stall notes that the waiting requests find no leader. New requests are at the end of the queue.
+func (l *queue) stall() {
 	now := max(l.router.now, 1)
 	l.stalled = true
 	l.waiting[0].stalled = cmp.Or(l.waiting[0].stalled, now)
@@ -255,7 +255,7 @@ func (l *line) stall() {
 }
 
 // proceed notes an answer of the leader. The waiting requests now wait only for their turn, so their time limits begin again.
-func (l *line) proceed() {
+func (l *queue) proceed() {
 	if l.answeredAt = l.router.now; !l.stalled {
 		return
 	}
@@ -268,7 +268,7 @@ func (l *line) proceed() {
 }
 
 // startSync starts one sync for the waiting requests that have had none.
-func (l *line) startSync() {
+func (l *queue) startSync() {
 	var served []*request
 	for _, q := range l.waiting {
 		if q.sync == syncUnknown {
@@ -299,20 +299,20 @@ func (q *request) send(server peers.ServerID, absent bool) {
 	if m.Absent = absent; q.Kind.System {
 		m.kind = kindSystemRequest
 	}
-	if q.line.key.role == endpoint.MetaLeader {
-		m.Clusters = q.line.router.nearest()
+	if q.queue.key.role == endpoint.MetaLeader {
+		m.Clusters = q.queue.router.nearest()
 	}
-	q.line.sent, q.absent, q.orphaned, q.term = append(q.line.sent, q), absent, 0, q.line.term()
-	q.attempts, q.sentAt = q.attempts+1, q.line.router.now
-	q.attempt = q.line.router.ask(server, m, func(answer *message) {
+	q.queue.sent, q.absent, q.orphaned, q.term = append(q.queue.sent, q), absent, 0, q.queue.term()
+	q.attempts, q.sentAt = q.attempts+1, q.queue.router.now
+	q.attempt = q.queue.router.ask(server, m, func(answer *message) {
 		q.hear(answer)
-		q.line.advance()
+		q.queue.advance()
 	})
 }
 
 // hear handles the end of an attempt.
 func (q *request) hear(answer *message) {
-	l, r := q.line, q.line.router
+	l, r := q.queue, q.queue.router
 	l.removeSent(q)
 	switch o := answer.outcome; {
 	case o == call.Succeeded || o == call.Failed:
@@ -334,14 +334,14 @@ func (q *request) hear(answer *message) {
 	}
 }
 
-func (l *line) removeSent(q *request) {
+func (l *queue) removeSent(q *request) {
 	i := slices.Index(l.sent, q)
 	l.sent = slices.Delete(l.sent, i, i+1)
 }
 
 // deliver passes an answer to the client. The request keeps its place in the window until the loop has the answer.
 func (q *request) deliver(result call.Result) {
-	l, r := q.line, q.line.router
+	l, r := q.queue, q.queue.router
 	q.Deliver(result, func() {
 		r.post(func() {
 			l.leaving--
@@ -352,7 +352,7 @@ func (q *request) deliver(result call.Result) {
 }
 
 // checkSent gives up the attempts whose answers will not come.
-func (l *line) checkSent() {
+func (l *queue) checkSent() {
 	r, leader, term := l.router, l.leader(), l.term()
 	for _, q := range slices.Clone(l.sent) {
 		if q.list != nil {
@@ -375,7 +375,7 @@ func (l *line) checkSent() {
 
 // term returns the term of the stream's leader. A server that is elected again has dropped the answers of its earlier
 // term. The meta leader answers all its requests, so its term does not matter.
-func (l *line) term() uint64 {
+func (l *queue) term() uint64 {
 	view := l.router.view
 	if s := view.Stream(l.key.account, []byte(l.key.stream)); s != nil {
 		return uint64(view.Term(s.ID))
