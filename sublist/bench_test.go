@@ -268,7 +268,7 @@ func BenchmarkChurn(b *testing.B) {
 		}
 		l.Remove(s.subject, "", s)
 	}
-	b.ReportMetric(float64(c.matches-c.hits)/float64(c.matches), "misses/match")
+	b.ReportMetric(float64(coreOf(c).matches-coreOf(c).hits)/float64(coreOf(c).matches), "misses/match")
 }
 
 // BenchmarkMemory reports bytes per subscription beyond the caller's own: the

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math/bits"
 	"sync/atomic"
+	"unsafe"
 )
 
 // These are the limits of a cache. CacheOptions changes the first two.
@@ -31,13 +32,9 @@ type CacheOptions struct {
 	Go func(f func())
 }
 
-// Cache remembers match results for any number of lists. One loop owns it, so it takes
-// no locks. Results are exact: a match that begins after Insert or Remove has returned
-// sees the change.
-//
-// The zero value is ready to use, with the default bounds.
-type Cache[T any] struct {
-	layout[T]
+// cache is the core of a Cache.
+type cache struct {
+	layout
 	o CacheOptions
 
 	seed     uint64 // seed of digests, so that clients cannot choose subjects with the same digest
@@ -48,24 +45,24 @@ type Cache[T any] struct {
 	matches  uint64
 	hits     uint64
 	window   window
-	fetched  uint64                    // see Fetch
-	next     atomic.Pointer[layout[T]] // memory for a larger cache, see grow
-	asked    bool                      // it is being allocated
+	fetched  uint64                 // see Fetch
+	next     atomic.Pointer[layout] // memory for a larger cache, see grow
+	asked    bool                   // it is being allocated
 
-	stems  []stem[T] // by hash; nil until the first one
-	strays uint64    // subjects with a stem that had no line
-	family family[T]
+	stems  []stem // by hash; nil until the first one
+	strays uint64 // subjects with a stem that had no line
+	family family
 
-	none   Result[T]
-	finder finder[T]
-	merger merger[T]
+	none   result
+	finder finder
+	merger merger
 }
 
 // layout is the memory of a cache for a number of subjects.
-type layout[T any] struct {
+type layout struct {
 	tags    []uint64 // tags of the lines, in groups of ways
-	lines   []line[T]
-	sources []*sources[T] // beside lines; made at their first use
+	lines   []line
+	sources []*sources // beside lines; made at their first use
 	// evicted is the tag of the subject that each group has evicted last. From
 	// provenEntries on, the cache grows only if such a subject returns. Inboxes are
 	// used once; if they made the cache grow, it would no longer fit into the
@@ -75,9 +72,9 @@ type layout[T any] struct {
 
 // line is one cached subject with its result. It has all that a hit of a short subject
 // reads, and fills one line of the processor's cache. The rest is in the line's source.
-type line[T any] struct {
-	list *List[T] // nil for an unused line
-	res  *Result[T]
+type line struct {
+	list *list // nil for an unused line
+	res  *result
 	seen uint64 // the value of the list's counter of changes when the result was last checked
 	key  key
 	size int32 // length of the subject in bytes
@@ -109,7 +106,7 @@ func keyOf(s []byte) key {
 
 // digest hashes a subject for the cache. It is cheaper than hashOf, which is needed
 // only for subjects that are not cached.
-func (c *Cache[T]) digest(s []byte, k *key) uint64 {
+func (c *cache) digest(s []byte, k *key) uint64 {
 	h := c.digestEnds(k.first, k.last, len(s))
 	for i := 8; i < len(s)-8; i += 8 {
 		hi, lo := bits.Mul64(h^binary.LittleEndian.Uint64(s[i:]), c.seed|1)
@@ -119,30 +116,14 @@ func (c *Cache[T]) digest(s []byte, k *key) uint64 {
 }
 
 // digestEnds is the digest of a subject of n bytes without its middle. Up to 16 bytes, there is no middle.
-func (c *Cache[T]) digestEnds(first, last uint64, n int) uint64 {
+func (c *cache) digestEnds(first, last uint64, n int) uint64 {
 	hi, lo := bits.Mul64(first^c.seed, last^uint64(n)^0x9e3779b97f4a7c15)
 	// After one multiplication, subjects that are numbered in sequence would fall into a few groups for some seeds.
 	hi, lo = bits.Mul64(hi^lo, 0xd6e8feb86659fd93)
 	return hi ^ lo
 }
 
-// NewCache returns an empty cache.
-func NewCache[T any](o CacheOptions) *Cache[T] {
-	return &Cache[T]{o: o}
-}
-
-// Match returns the receivers of a message on subject, which is borrowed. The result is
-// shared and immutable. It is never nil, but empty if there is no interest.
-func (c *Cache[T]) Match(l *List[T], subject []byte) *Result[T] {
-	return c.MatchInto(l, subject, nil)
-}
-
-// MatchInto is like Match, but does not allocate for new subjects. If a subject is
-// new to the cache and several sets have to be merged, the result is built in
-// scratch, and stored only when the subject occurs again. The returned result may be
-// scratch, so it must be used before the next call. With a nil scratch, MatchInto is
-// Match.
-func (c *Cache[T]) MatchInto(l *List[T], subject []byte, scratch *Result[T]) *Result[T] {
+func (c *cache) matchInto(l *list, subject []byte, scratch *result) *result {
 	c.matches++
 	if c.tags == nil {
 		c.start()
@@ -160,10 +141,12 @@ func (c *Cache[T]) MatchInto(l *List[T], subject []byte, scratch *Result[T]) *Re
 	return c.lines[i].res
 }
 
-// Known returns the cached result for subject, or nil if there is none or if it is
-// outdated. It is shared and immutable.
-func (c *Cache[T]) Known(l *List[T], subject []byte) *Result[T] {
-	if c.tags == nil {
+// cacheKnown is Cache.Known. It runs for each message, so it takes the handles itself and saves a call; see handle.go.
+//
+//go:noinline
+func cacheKnown(ch cacheHandle, lh listHandle, subject []byte) unsafe.Pointer {
+	c, l := (*cache)(ch), (*list)(lh)
+	if c == nil || c.tags == nil {
 		return nil
 	}
 	if n := len(subject); n >= 8 && n <= 16 { // the usual case without calls
@@ -173,7 +156,7 @@ func (c *Cache[T]) Known(l *List[T], subject []byte) *Result[T] {
 			e.warm && e.res != nil && e.seen == l.changes.Load() {
 			c.matches++
 			c.hits++
-			return e.res
+			return unsafe.Pointer(e.res)
 		}
 	}
 	k := keyOf(subject)
@@ -183,18 +166,18 @@ func (c *Cache[T]) Known(l *List[T], subject []byte) *Result[T] {
 	}
 	c.matches++
 	c.hits++
-	return c.lines[i].res
+	return unsafe.Pointer(c.lines[i].res)
 }
 
 // first returns the first line of a tag's group, and the line of that group that is tried
 // first. Most subjects are stored in the latter, so the processor predicts the hit.
-func (c *Cache[T]) first(tag uint64) (base, at int) {
+func (c *cache) first(tag uint64) (base, at int) {
 	base = int(tag) & (len(c.tags) - 1) &^ (ways - 1)
 	return base, base + int(tag>>32)&(ways-1)
 }
 
 // find returns the line of a subject, or -1.
-func (c *Cache[T]) find(l *List[T], subject []byte, tag uint64, k *key) int {
+func (c *cache) find(l *list, subject []byte, tag uint64, k *key) int {
 	base, i := c.first(tag)
 	if c.tags[i] == tag && c.is(i, l, subject, k) {
 		return i
@@ -208,7 +191,7 @@ func (c *Cache[T]) find(l *List[T], subject []byte, tag uint64, k *key) int {
 }
 
 // is reports whether line i belongs to subject and l.
-func (c *Cache[T]) is(i int, l *List[T], subject []byte, k *key) bool {
+func (c *cache) is(i int, l *list, subject []byte, k *key) bool {
 	e := &c.lines[i]
 	return e.key.first == k.first && e.key.last == k.last && int(e.size) == len(subject) && e.list == l &&
 		(len(subject) <= 16 || e.key.second == k.second && e.key.third == k.third &&
@@ -216,7 +199,7 @@ func (c *Cache[T]) is(i int, l *List[T], subject []byte, k *key) bool {
 }
 
 // holds reports whether the result of line i, which belongs to l, is still right.
-func (c *Cache[T]) holds(i int, l *List[T]) bool {
+func (c *cache) holds(i int, l *list) bool {
 	e := &c.lines[i]
 	if now := l.changes.Load(); now != e.seen {
 		if e.res == nil || !c.source(i).fresh(l, int(e.size)) {

@@ -5,17 +5,17 @@ import "strings"
 // family remembers the result for subjects that have the same beginning and the same number of tokens, if no
 // subscription names any of the other tokens. It serves a stem whose subscriptions distinguish more than two tokens:
 // in a cluster, the leader of each stream subscribes to `$JS.ACK.<stream>.*.*.*.*.*.*`.
-type family[T any] struct {
-	list *List[T]
-	seen uint64     // the value of the list's counter of changes when the result was made
-	res  *Result[T] // nil: there is no family
+type family struct {
+	list *list
+	seen uint64  // the value of the list's counter of changes when the result was made
+	res  *result // nil: there is no family
 	dots int
 	text []byte // the common tokens and the dot behind each
 }
 
 // ofFamily returns the result of the wildcard subscriptions for s, or nil if s needs a search of its own. stem is the
 // length of its stem. A cache has one family, and replaces it seldom, because learning costs as much as a search.
-func (c *Cache[T]) ofFamily(l *List[T], s string, stem int) *Result[T] {
+func (c *cache) ofFamily(l *list, s string, stem int) *result {
 	g := &c.family
 	if g.res != nil && g.list == l && g.seen == l.changes.Load() && strings.HasPrefix(s, view(g.text)) && strings.Count(s, ".") == g.dots {
 		return g.res
@@ -27,7 +27,7 @@ func (c *Cache[T]) ofFamily(l *List[T], s string, stem int) *Result[T] {
 }
 
 // learnFamily makes the family of s the remembered one, if s has a family.
-func (c *Cache[T]) learnFamily(l *List[T], s string, stem int) {
+func (c *cache) learnFamily(l *list, s string, stem int) {
 	seen, w, f := l.changes.Load(), l.wild.Load(), &c.finder
 	if w == nil {
 		return
@@ -42,14 +42,14 @@ func (c *Cache[T]) learnFamily(l *List[T], s string, stem int) {
 		common = max(common, f.trace(sh, sh.child(nil, s[:end], hash), s, at))
 	}
 	if common < len(s) && len(f.sets) == 1 && f.sets[0].wide() == nil {
-		c.family = family[T]{l, seen, &f.sets[0].Result, strings.Count(s, "."), append(c.family.text[:0], s[:common]...)}
+		c.family = family{l, seen, &f.sets[0].result, strings.Count(s, "."), append(c.family.text[:0], s[:common]...)}
 	}
 	f.release()
 }
 
 // trace collects the sets of the trie below n that match subject from byte at on. It returns the position behind the
 // last token that the trie compares with a literal, and behind that token's dot. The subject has at most longestKey bytes.
-func (f *finder[T]) trace(s *wildShard[T], n *node[T], subject string, at int) (compared int) {
+func (f *finder) trace(s *wildShard, n *node, subject string, at int) (compared int) {
 	if n == nil {
 		return 0
 	}

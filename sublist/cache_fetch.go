@@ -8,10 +8,8 @@ const (
 	FetchMax = 32
 )
 
-// Fetch reads the memory that matches of n subjects will need, FetchMax at most. A match waits for
-// its tag and then for its line. Here no read depends on a branch, so the processor waits for all tags
-// at once, and then for all lines. Fetch changes no result, and does nothing in a small cache.
-func (c *Cache[T]) Fetch(l *List[T], n int, subject func(i int) []byte) {
+// fetch reads first all tags and then all lines of the subjects. No read depends on a branch.
+func (c *cache) fetch(l *list, n int, subject func(i int) []byte) {
 	if len(c.lines) < fetchEntries {
 		return
 	}
@@ -35,7 +33,7 @@ func (c *Cache[T]) Fetch(l *List[T], n int, subject func(i int) []byte) {
 
 // likely returns the line that has a tag, without a branch. If there is none, or more than one, it
 // returns any line of the tag's group.
-func (c *Cache[T]) likely(tag uint64) int {
+func (c *cache) likely(tag uint64) int {
 	base := int(tag) & (len(c.tags) - 1) &^ (ways - 1)
 	group := (*[ways]uint64)(c.tags[base:])
 	return base + (one(group[1] == tag) | 2*one(group[2] == tag) | 3*one(group[3] == tag))

@@ -2,11 +2,11 @@ package sublist
 
 // source is the rest of a line: the subject and the state from which the result was
 // made.
-type source[T any] struct {
+type source struct {
 	// The literal part of the state: the entry and its set, or, if there was no
 	// entry, the value of the shard's counter births.
-	lit    *entry[T]
-	set    *set[T]
+	lit    *entry
+	set    *set
 	births uint64
 
 	// wildGen is the value of the list's counter of wildcard changes.
@@ -14,7 +14,7 @@ type source[T any] struct {
 	hash    uint64
 
 	// The wide part of the set, if there is one, and its version.
-	wide   *wide[T]
+	wide   *wide
 	wideAt uint64
 
 	// These counters are compared when wildGen has changed. They show whether
@@ -31,17 +31,17 @@ type source[T any] struct {
 
 // sources are those of neighbouring lines. A loop allocates them one by one, because it has
 // no time to allocate, in one turn, all that a cache needs.
-type sources[T any] [sourcesEach]source[T]
+type sources [sourcesEach]source
 
 const sourcesEach = 64
 
-func newSources[T any]() *sources[T] { return (*sources[T])(written(make([]source[T], sourcesEach))) }
+func newSources() *sources { return (*sources)(written(make([]source, sourcesEach))) }
 
 // source returns the source of a line that is or was in use.
-func (c *Cache[T]) source(i int) *source[T] { return &c.sources[i/sourcesEach][i%sourcesEach] }
+func (c *cache) source(i int) *source { return &c.sources[i/sourcesEach][i%sourcesEach] }
 
 // subject returns the subject, which has size bytes. It is valid until the line changes.
-func (e *source[T]) subject(size int) string {
+func (e *source) subject(size int) string {
 	if size <= inlineText {
 		return view(e.text[:size])
 	}
@@ -50,7 +50,7 @@ func (e *source[T]) subject(size int) string {
 
 // fresh reports whether the line's result is still right. size is the length of the
 // subject.
-func (e *source[T]) fresh(l *List[T], size int) bool {
+func (e *source) fresh(l *list, size int) bool {
 	if total := l.wildGen.Load(); total != e.wildGen && !e.wildFresh(l, total) {
 		return false
 	}
@@ -71,7 +71,7 @@ func (e *source[T]) fresh(l *List[T], size int) bool {
 
 // wildFresh reports whether none of the wildcard changes up to total concerns a
 // prefix of the line's subject. If so, it stores total.
-func (e *source[T]) wildFresh(l *List[T], total uint64) bool {
+func (e *source) wildFresh(l *list, total uint64) bool {
 	w := l.wild.Load()
 	if w == nil || !e.wild || w.rootGen.Load() != e.rootGen {
 		return false
@@ -87,7 +87,7 @@ func (e *source[T]) wildFresh(l *List[T], total uint64) bool {
 
 // miss finds the receivers for a subject that is not cached, and stores them in
 // a line.
-func (c *Cache[T]) miss(l *List[T], subject []byte, tag uint64, k *key, scratch *Result[T]) *Result[T] {
+func (c *cache) miss(l *list, subject []byte, tag uint64, k *key, scratch *result) *result {
 	s := view(subject)
 	if !matchable(s) {
 		return &c.none
@@ -108,7 +108,7 @@ func (c *Cache[T]) miss(l *List[T], subject []byte, tag uint64, k *key, scratch 
 	c.tags[i] = tag
 	c.used++
 	if at := &c.sources[i/sourcesEach]; *at == nil {
-		*at = newSources[T]()
+		*at = newSources()
 	}
 	e, src := &c.lines[i], c.source(i)
 	e.list, e.key, e.size, e.warm = l, *k, int32(len(s)), false
@@ -124,7 +124,7 @@ func (c *Cache[T]) miss(l *List[T], subject []byte, tag uint64, k *key, scratch 
 // refill renews line i, whose result is missing or outdated. A line with an
 // outdated result starts again like a new one, because it is not worth storing a
 // result for a subject whose interest changes all the time.
-func (c *Cache[T]) refill(i int, l *List[T], scratch *Result[T]) *Result[T] {
+func (c *cache) refill(i int, l *list, scratch *result) *result {
 	e, src := &c.lines[i], c.source(i)
 	own := scratch == nil || e.res == nil
 	c.pointers -= int(src.cost)
@@ -136,7 +136,7 @@ func (c *Cache[T]) refill(i int, l *List[T], scratch *Result[T]) *Result[T] {
 // the result was made. It reads each counter before the data that the counter protects.
 // If sets have to be merged, own asks for a result that belongs to the cache; otherwise
 // the result is made in scratch.
-func (c *Cache[T]) fill(i int, l *List[T], s string, scratch *Result[T], own bool) *Result[T] {
+func (c *cache) fill(i int, l *list, s string, scratch *result, own bool) *result {
 	f, e := &c.finder, c.source(i)
 	if f.sets == nil {
 		f.init()
@@ -171,21 +171,21 @@ func (c *Cache[T]) fill(i int, l *List[T], s string, scratch *Result[T], own boo
 
 // result makes the result of line i from the sets that were found. A single set's own
 // result is shared.
-func (c *Cache[T]) result(i int, scratch *Result[T], own bool) *Result[T] {
+func (c *cache) result(i int, scratch *result, own bool) *result {
 	sets, e := c.finder.sets, &c.lines[i]
 	if len(sets) == 0 {
 		e.res = &c.none
 		return e.res
 	}
 	if len(sets) == 1 && sets[0].wide() == nil {
-		e.res = &sets[0].Result
+		e.res = &sets[0].result
 		return e.res
 	}
 	if !own {
 		c.merger.build(scratch, sets)
 		return scratch
 	}
-	res := new(Result[T])
+	res := new(result)
 	c.merger.build(res, sets)
 	e.res = res
 	cost := min(res.size(), 1<<30)
@@ -196,7 +196,7 @@ func (c *Cache[T]) result(i int, scratch *Result[T], own bool) *Result[T] {
 }
 
 // unkept finds the receivers for a subject without storing them.
-func (c *Cache[T]) unkept(l *List[T], s string, scratch *Result[T]) *Result[T] {
+func (c *cache) unkept(l *list, s string, scratch *result) *result {
 	f := &c.finder
 	if f.sets == nil {
 		f.init()
@@ -206,11 +206,11 @@ func (c *Cache[T]) unkept(l *List[T], s string, scratch *Result[T]) *Result[T] {
 	case len(f.sets) == 0:
 		return &c.none
 	case len(f.sets) == 1 && f.sets[0].wide() == nil:
-		res := &f.sets[0].Result
+		res := &f.sets[0].result
 		f.release()
 		return res
 	case scratch == nil:
-		scratch = new(Result[T])
+		scratch = new(result)
 	}
 	c.merger.build(scratch, f.sets)
 	f.release()

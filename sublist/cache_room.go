@@ -6,7 +6,7 @@ import (
 )
 
 // start allocates a cache on its first use.
-func (c *Cache[T]) start() {
+func (c *cache) start() {
 	if c.o.Entries <= 0 {
 		c.o.Entries = defaultEntries
 	}
@@ -15,13 +15,13 @@ func (c *Cache[T]) start() {
 	}
 	c.seed = rand.Uint64()
 	c.o.Entries = max(ways, 1<<bits.Len(uint(c.o.Entries-1)))
-	c.layout = newLayout[T](min(firstEntries, c.o.Entries))
+	c.layout = newLayout(min(firstEntries, c.o.Entries))
 }
 
-func newLayout[T any](n int) layout[T] {
-	return layout[T]{
-		tags: written(make([]uint64, n)), lines: written(make([]line[T], n)), evicted: written(make([]uint64, n/ways)),
-		sources: make([]*sources[T], (n+sourcesEach-1)/sourcesEach),
+func newLayout(n int) layout {
+	return layout{
+		tags: written(make([]uint64, n)), lines: written(make([]line, n)), evicted: written(make([]uint64, n/ways)),
+		sources: make([]*sources, (n+sourcesEach-1)/sourcesEach),
 	}
 }
 
@@ -41,7 +41,7 @@ type window struct {
 }
 
 // worth reports whether a new subject with this tag gets a line.
-func (c *Cache[T]) worth(tag uint64) bool {
+func (c *cache) worth(tag uint64) bool {
 	w := &c.window
 	if n := c.matches - w.matches; n >= windowMatches {
 		*w = window{c.matches, c.hits, (c.hits-w.hits)*worthHits < n}
@@ -52,7 +52,7 @@ func (c *Cache[T]) worth(tag uint64) bool {
 // claim returns an unused line for a tag. If there is none, the cache grows, or
 // evicts a line if it may not grow. A line without hits is evicted first, so
 // subjects that occur once do not displace frequent ones.
-func (c *Cache[T]) claim(tag uint64) int {
+func (c *cache) claim(tag uint64) int {
 	for {
 		if i := c.vacant(tag); i >= 0 {
 			return i
@@ -78,7 +78,7 @@ func (c *Cache[T]) claim(tag uint64) int {
 
 // tooSmall reports whether the cache should grow because a subject finds its group full. returns
 // means that the group has evicted this subject last.
-func (c *Cache[T]) tooSmall(returns bool) bool {
+func (c *cache) tooSmall(returns bool) bool {
 	switch n := len(c.lines); {
 	case n >= c.o.Entries:
 		return false
@@ -91,7 +91,7 @@ func (c *Cache[T]) tooSmall(returns bool) bool {
 }
 
 // vacant returns an unused line for a tag, or -1 if the tag's group is full.
-func (c *Cache[T]) vacant(tag uint64) int {
+func (c *cache) vacant(tag uint64) int {
 	base, first := c.first(tag)
 	for k := range ways {
 		if i := base + (first+k)%ways; c.lines[i].list == nil {
@@ -104,19 +104,19 @@ func (c *Cache[T]) vacant(tag uint64) int {
 // grow doubles the cache and empties it: the subjects that return find their receivers
 // again, over many turns of the loop. To move them would take one turn some milliseconds.
 // It returns false if the memory for that is still being allocated.
-func (c *Cache[T]) grow() bool {
+func (c *cache) grow() bool {
 	n := 2 * len(c.lines)
 	if c.o.Go == nil || n < asideEntries {
-		c.layout = newLayout[T](n)
+		c.layout = newLayout(n)
 	} else if next := c.next.Swap(nil); next != nil {
 		c.layout, c.asked = *next, false
 	} else {
 		if !c.asked {
 			c.asked = true
 			c.o.Go(func() {
-				next := newLayout[T](n)
+				next := newLayout(n)
 				for i := range next.sources {
-					next.sources[i] = newSources[T]()
+					next.sources[i] = newSources()
 				}
 				c.next.Store(&next)
 			})
@@ -132,24 +132,24 @@ const asideEntries = 1024
 
 // evict drops a line to make room, and stores its tag: if the subject returns, a larger
 // cache is worth its memory.
-func (c *Cache[T]) evict(i int) {
+func (c *cache) evict(i int) {
 	c.evicted[i/ways] = c.tags[i]
 	c.drop(i)
 }
 
 // drop empties a line but keeps its buffer.
-func (c *Cache[T]) drop(i int) {
+func (c *cache) drop(i int) {
 	src := c.source(i)
 	c.used--
 	c.pointers -= int(src.cost)
-	*src = source[T]{long: src.long[:0]}
-	c.lines[i] = line[T]{}
+	*src = source{long: src.long[:0]}
+	c.lines[i] = line{}
 	c.tags[i] = 0
 }
 
 // shed evicts lines with results that belong to the cache, except line keep, until
 // these results are within the limit.
-func (c *Cache[T]) shed(keep int) {
+func (c *cache) shed(keep int) {
 	for n := len(c.lines); n > 0 && c.pointers > c.o.Pointers; n-- {
 		c.hand = (c.hand + 1) & (len(c.lines) - 1)
 		if c.hand != keep && c.lines[c.hand].list != nil && c.source(c.hand).cost > 0 {
@@ -158,14 +158,12 @@ func (c *Cache[T]) shed(keep int) {
 	}
 	for i := range c.stems {
 		if st := &c.stems[i]; st.list != nil && st.seen != st.list.changes.Load() {
-			*st = stem[T]{}
+			*st = stem{}
 		}
 	}
 }
 
-// Sweep checks the next n lines and drops outdated results. Called regularly, it
-// releases subscribers that have ended.
-func (c *Cache[T]) Sweep(n int) {
+func (c *cache) sweep(n int) {
 	for n = min(n, len(c.lines)); n > 0; n-- {
 		c.hand = (c.hand + 1) & (len(c.lines) - 1)
 		e := &c.lines[c.hand]
@@ -175,8 +173,7 @@ func (c *Cache[T]) Sweep(n int) {
 	}
 }
 
-// Forget drops all results of l, a list that is no longer used.
-func (c *Cache[T]) Forget(l *List[T]) {
+func (c *cache) forget(l *list) {
 	for i := range c.lines {
 		if c.lines[i].list == l {
 			c.drop(i)
@@ -184,7 +181,7 @@ func (c *Cache[T]) Forget(l *List[T]) {
 	}
 	for i := range c.stems {
 		if c.stems[i].list == l {
-			c.stems[i] = stem[T]{}
+			c.stems[i] = stem{}
 		}
 	}
 }
@@ -198,8 +195,7 @@ type CacheStats struct {
 	TotalFanout   int // sum over entries
 }
 
-// Stats examines every line, so it is not for hot paths.
-func (c *Cache[T]) Stats() CacheStats {
+func (c *cache) stats() CacheStats {
 	st := CacheStats{Entries: c.used, Pointers: c.pointers, Matches: c.matches, Hits: c.hits}
 	for i := range c.lines {
 		if res := c.lines[i].res; res != nil {

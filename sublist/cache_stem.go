@@ -6,11 +6,11 @@ import "strings"
 // no subscription distinguishes what follows. Replies to requests and
 // acknowledgements of JetStream have a new subject each: `_INBOX.<id>.<token>`,
 // `$JS.ACK.…`. A line for each would be filled once and never used again.
-type stem[T any] struct {
-	list *List[T]
-	seen uint64     // the value of the list's counter of changes when the result was made
-	res  *Result[T] // nil: some subscription distinguishes what follows
-	one  bool       // the result is only for subjects with one more token
+type stem struct {
+	list *list
+	seen uint64  // the value of the list's counter of changes when the result was made
+	res  *result // nil: some subscription distinguishes what follows
+	one  bool    // the result is only for subjects with one more token
 	size uint8
 	text [stemText]byte // the two tokens and the dot behind each
 }
@@ -35,7 +35,7 @@ func stemEnd(s string) int {
 
 // ofStem returns the result for s from its stem, or nil if s needs a search of its own.
 // s has no empty token.
-func (c *Cache[T]) ofStem(l *List[T], s string) *Result[T] {
+func (c *cache) ofStem(l *list, s string) *result {
 	end := stemEnd(s)
 	if end == 0 || end > stemText {
 		return nil
@@ -60,9 +60,9 @@ func (c *Cache[T]) ofStem(l *List[T], s string) *Result[T] {
 }
 
 // stemOf returns the current stem with that text.
-func (c *Cache[T]) stemOf(l *List[T], text string) *stem[T] {
+func (c *cache) stemOf(l *list, text string) *stem {
 	if c.stems == nil {
-		c.stems = make([]stem[T], stemCount)
+		c.stems = make([]stem, stemCount)
 	}
 	st := &c.stems[(hashOf(text)^l.salt)%stemCount]
 	if st.list != l || st.seen != l.changes.Load() || view(st.text[:st.size]) != text {
@@ -71,38 +71,29 @@ func (c *Cache[T]) stemOf(l *List[T], text string) *stem[T] {
 	return st
 }
 
-// Siblings are subjects of three tokens that differ in the last one and have the same receivers,
-// such as the reply subjects of one client.
-type Siblings[T any] struct {
-	Result *Result[T] // shared and immutable; nil: there are no such subjects
-	list   *List[T]
-	stem   string
-}
-
-// Siblings returns the siblings that begin with the first two tokens of subject. They borrow
-// subject. Their result is that of a match at the time of this call.
-func (c *Cache[T]) Siblings(l *List[T], subject []byte) Siblings[T] {
+// siblings returns the result for the siblings of subject, and their stem.
+func (c *cache) siblings(l *list, subject []byte) (*result, string) {
 	s := view(subject)
 	end := stemEnd(s)
 	if end == 0 || end > stemText || !matchable(s) {
-		return Siblings[T]{}
+		return nil, ""
 	}
-	return Siblings[T]{c.stemOf(l, s[:end]).res, l, s[:end]}
+	return c.stemOf(l, s[:end]).res, s[:end]
 }
 
-// Has reports whether subject is one of the siblings.
-func (g *Siblings[T]) Has(subject []byte) bool {
+// hasSibling reports whether subject is stem and one more token, and has no subscription of its own.
+func (l *list) hasSibling(stem string, subject []byte) bool {
 	s := view(subject)
-	last, ok := strings.CutPrefix(s, g.stem)
-	if g.Result == nil || !ok || last == "" || strings.IndexByte(last, separator) >= 0 {
+	last, ok := strings.CutPrefix(s, stem)
+	if !ok || last == "" || strings.IndexByte(last, separator) >= 0 {
 		return false
 	}
 	hash := hashOf(s)
-	return g.list.literals(hash).find(hash, s) == nil
+	return l.literals(hash).find(hash, s) == nil
 }
 
 // learnStem finds the result for the subjects that begin with text.
-func (c *Cache[T]) learnStem(st *stem[T], l *List[T], text string) {
+func (c *cache) learnStem(st *stem, l *list, text string) {
 	st.list, st.seen, st.res, st.one = l, l.changes.Load(), &c.none, false
 	st.size = uint8(copy(st.text[:], text))
 	w := l.wild.Load()
@@ -126,7 +117,7 @@ func (c *Cache[T]) learnStem(st *stem[T], l *List[T], text string) {
 	case !same || len(f.sets) > 1:
 		st.res = nil
 	case len(f.sets) == 1:
-		if st.res = &f.sets[0].Result; f.sets[0].wide() != nil {
+		if st.res = &f.sets[0].result; f.sets[0].wide() != nil {
 			st.res = nil
 		}
 	}
@@ -135,7 +126,7 @@ func (c *Cache[T]) learnStem(st *stem[T], l *List[T], text string) {
 
 // follow collects the sets of the trie below n that match text, from byte at on, and any
 // tokens behind it. It returns false if the trie distinguishes those.
-func (f *finder[T]) follow(st *stem[T], s *wildShard[T], n *node[T], text string, at int) bool {
+func (f *finder) follow(st *stem, s *wildShard, n *node, text string, at int) bool {
 	if n == nil {
 		return true
 	}

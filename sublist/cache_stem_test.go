@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"peregrine/internal/testworld/seeds"
 )
@@ -40,9 +41,9 @@ func TestStems(t *testing.T) {
 			tokens[len(tokens)-1] = fmt.Sprint(n)
 		}
 		subject := []byte(strings.Join(tokens, "."))
-		before := c.strays
+		before := coreOf(c).strays
 		got := c.MatchInto(l, subject, &scratch)
-		if c.strays > before {
+		if coreOf(c).strays > before {
 			stems++
 		}
 		l.Match(subject, &want)
@@ -82,8 +83,8 @@ func TestStemsSpareLines(t *testing.T) {
 			t.Fatalf("%d receivers", len(r.Plain))
 		}
 	}
-	if c.used > n/stemSample+1 {
-		t.Errorf("%d lines for %d subjects", c.used, n)
+	if coreOf(c).used > n/stemSample+1 {
+		t.Errorf("%d lines for %d subjects", coreOf(c).used, n)
 	}
 }
 
@@ -114,7 +115,7 @@ func TestFamilies(t *testing.T) {
 		for i := range 40 {
 			subject := strings.Join(slices.Concat(begin, draw(1+r.IntN(3), "a", "b", fmt.Sprint(i))), ".")
 			got := c.MatchInto(l, []byte(subject), &scratch)
-			if g := &c.family; got == g.res && g.seen == l.changes.Load() {
+			if g := &coreOf(c).family; unsafe.Pointer(got) == unsafe.Pointer(g.res) && g.seen == (*list)(l.core).changes.Load() {
 				related++
 			}
 			if l.Match([]byte(subject), &want); !slices.Equal(sorted(got.Plain), sorted(want.Plain)) {

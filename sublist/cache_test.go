@@ -64,14 +64,14 @@ func TestAllocations(t *testing.T) {
 		others = append(others, s)
 	}
 	c.Match(l, subjects[0])
-	misses := c.matches - c.hits
+	misses := coreOf(c).matches - coreOf(c).hits
 	allocs(t, "hit beside churn", func() {
 		s := others[0]
 		others = others[1:]
 		l.Remove(s.subject, "", s)
 		c.Match(l, subjects[0])
 	})
-	if more := c.matches - c.hits - misses; more > 20 {
+	if more := coreOf(c).matches - coreOf(c).hits - misses; more > 20 {
 		t.Errorf("%d misses beside churn", more)
 	}
 }
@@ -99,11 +99,11 @@ func TestChurnKeepsCache(t *testing.T) {
 		l.Remove(s.subject, "", s)
 	}
 	// Hashed counters collide now and then: one in 512, for each of two prefixes.
-	misses := c.matches - c.hits
-	if misses > c.matches/50 {
-		t.Errorf("%d misses of %d", misses, c.matches)
+	misses := coreOf(c).matches - coreOf(c).hits
+	if misses > coreOf(c).matches/50 {
+		t.Errorf("%d misses of %d", misses, coreOf(c).matches)
 	}
-	if n := c.used; n != len(steady) {
+	if n := coreOf(c).used; n != len(steady) {
 		t.Errorf("%d entries", n)
 	}
 }
@@ -129,13 +129,13 @@ func TestCacheBounds(t *testing.T) {
 		if !c.Match(other, s).Empty() {
 			t.Fatal("lists mixed up")
 		}
-		before := c.hits
+		before := coreOf(c).hits
 		c.Match(l, steady)
-		if c.hits == before {
+		if coreOf(c).hits == before {
 			misses++
 		}
-		if c.pointers > 4000 || len(c.lines) > 1024 {
-			t.Fatalf("%d pointers, %d lines", c.pointers, len(c.lines))
+		if coreOf(c).pointers > 4000 || len(coreOf(c).lines) > 1024 {
+			t.Fatalf("%d pointers, %d lines", coreOf(c).pointers, len(coreOf(c).lines))
 		}
 	}
 	checkCache(t, c)
@@ -148,13 +148,13 @@ func TestCacheBounds(t *testing.T) {
 		_ = (&sub{id: i, subject: "big"}).insertInto(big)
 	}
 	first := c.Match(big, []byte("big"))
-	if c.Match(big, []byte("big")) != first || c.pointers != 5000 {
-		t.Errorf("large result not kept, %d pointers", c.pointers)
+	if c.Match(big, []byte("big")) != first || coreOf(c).pointers != 5000 {
+		t.Errorf("large result not kept, %d pointers", coreOf(c).pointers)
 	}
 	c.Forget(big)
 	checkCache(t, c)
-	if c.pointers != 0 {
-		t.Errorf("%d pointers left", c.pointers)
+	if coreOf(c).pointers != 0 {
+		t.Errorf("%d pointers left", coreOf(c).pointers)
 	}
 }
 
@@ -194,14 +194,14 @@ func TestCacheSize(t *testing.T) {
 		once.MatchInto(l, fmt.Appendf(nil, "a.%d", i), &scratch)
 		again.MatchInto(l, fmt.Appendf(nil, "a.%d", i%12_000), &scratch)
 	}
-	if len(once.lines) != provenEntries || len(again.lines) <= provenEntries {
-		t.Errorf("%d lines for subjects that come once, %d for those that come again", len(once.lines), len(again.lines))
+	if len(coreOf(once).lines) != provenEntries || len(coreOf(again).lines) <= provenEntries {
+		t.Errorf("%d lines for subjects that come once, %d for those that come again", len(coreOf(once).lines), len(coreOf(again).lines))
 	}
 	for c, want := range map[*Cache[sub]]int{again: FetchMax, NewCache[sub](CacheOptions{}): 0} {
 		asked := 0
 		c.Fetch(l, 2*FetchMax, func(i int) []byte { asked++; return fmt.Appendf(nil, "a.%d", i) })
 		if asked != want {
-			t.Errorf("a cache of %d lines fetches %d subjects, want %d", len(c.lines), asked, want)
+			t.Errorf("a cache of %d lines fetches %d subjects, want %d", len(coreOf(c).lines), asked, want)
 		}
 	}
 	stored, last := 0, windowMatches
@@ -233,12 +233,12 @@ func TestCacheGrowsElsewhere(t *testing.T) {
 			}
 		}
 	}
-	if match(); len(asked) != 1 || len(c.lines) != asideEntries/2 {
-		t.Fatalf("%d lines, memory was asked for %d times", len(c.lines), len(asked))
+	if match(); len(asked) != 1 || len(coreOf(c).lines) != asideEntries/2 {
+		t.Fatalf("%d lines, memory was asked for %d times", len(coreOf(c).lines), len(asked))
 	}
 	asked[0]()
-	if match(); len(c.lines) != asideEntries {
-		t.Errorf("%d lines after the memory was there", len(c.lines))
+	if match(); len(coreOf(c).lines) != asideEntries {
+		t.Errorf("%d lines after the memory was there", len(coreOf(c).lines))
 	}
 	checkCache(t, c)
 }
@@ -275,15 +275,15 @@ func TestCacheTellsSubjectsApart(t *testing.T) {
 func TestCacheKeepsSubjectsThatReturn(t *testing.T) {
 	l := New[sub](Options{})
 	fill(t, l, []string{"orders.*"})
-	l.salt = 1 // otherwise it depends on the tests before
+	(*list)(l.core).salt = 1 // otherwise it depends on the tests before
 	var subjects [][]byte
 	for i := range 100 {
 		subjects = append(subjects, fmt.Appendf(nil, "orders.%03d", i))
 	}
 	for seed := range uint64(300) {
 		c := NewCache[sub](CacheOptions{})
-		c.start()
-		c.seed = rand.New(rand.NewPCG(seed, 1)).Uint64()
+		coreOf(c).start()
+		coreOf(c).seed = rand.New(rand.NewPCG(seed, 1)).Uint64()
 		var scratch Result[sub]
 		for range 100 {
 			for _, s := range subjects {
@@ -297,7 +297,7 @@ func TestCacheKeepsSubjectsThatReturn(t *testing.T) {
 			}
 		}
 		if unknown > 3 { // a group may be crowded by chance
-			t.Errorf("seed %d: %d of %d subjects have no line in a cache of %d", seed, unknown, len(subjects), len(c.lines))
+			t.Errorf("seed %d: %d of %d subjects have no line in a cache of %d", seed, unknown, len(subjects), len(coreOf(c).lines))
 		}
 	}
 }

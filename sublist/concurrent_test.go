@@ -326,10 +326,10 @@ func TestShardsFillCacheLines(t *testing.T) {
 	if unsafe.Sizeof(uintptr(0)) < 8 {
 		t.Skip("the layout is made for pointers of 64 bits")
 	}
-	if a, b := unsafe.Sizeof(literals[sub]{}), unsafe.Sizeof(wildShard[sub]{}); a != 64 || b != 64 {
+	if a, b := unsafe.Sizeof(literals{}), unsafe.Sizeof(wildShard{}); a != 64 || b != 64 {
 		t.Errorf("shards take %d and %d bytes", a, b)
 	}
-	if n := unsafe.Sizeof(line[sub]{}); n != 64 {
+	if n := unsafe.Sizeof(line{}); n != 64 {
 		t.Errorf("a remembered subject takes %d bytes", n)
 	}
 }

@@ -15,6 +15,11 @@
 //
 //	published a.b.c:  table["a.b.c"]  +  tries of "", "a", "a.b"
 //
+// # Types
+//
+// List, Cache and Result are thin typed wrappers (typed_*.go) around list, cache and result, which know no type of
+// subscriber and are compiled once. handle.go connects the two.
+//
 // # Ownership
 //
 // A List is shared. Any goroutine reads it without taking locks or writing memory; a

@@ -1,7 +1,6 @@
 package sublist
 
-// AppendExact appends the plain subscriptions to exactly pattern, which must have a wildcard. Like Match, it takes no lock.
-func (l *List[T]) AppendExact(dst []*T, pattern string) []*T {
+func (l *list) appendExact(dst []*subscriber, pattern string) []*subscriber {
 	sh, ok := analyse(pattern)
 	w := l.wild.Load()
 	if !ok || !sh.wild || w == nil {
@@ -16,7 +15,7 @@ func (l *List[T]) AppendExact(dst []*T, pattern string) []*T {
 		return dst
 	}
 	if s := e.set.Load(); s != nil {
-		s.each(func(queue string, sub *T) bool {
+		s.each(func(queue string, sub *subscriber) bool {
 			if queue == "" {
 				dst = append(dst, sub)
 			}

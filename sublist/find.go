@@ -3,11 +3,11 @@ package sublist
 // finder collects the sets that match a subject. Its slices begin in arrays of
 // the struct, so an ordinary match does not allocate. The goroutine that
 // matches owns it.
-type finder[T any] struct {
-	sets  []*set[T]
-	todo  []branch[T]
-	setsA [16]*set[T]
-	todoA [16]branch[T]
+type finder struct {
+	sets  []*set
+	todo  []branch
+	setsA [16]*set
+	todoA [16]branch
 
 	// For caches: the change counters of the tries that the search has visited,
 	// with the value that each had before the visit.
@@ -18,23 +18,23 @@ type finder[T any] struct {
 
 // branch is a trie node that the search still has to visit. The tokens of the
 // subject from byte at on have to match below it.
-type branch[T any] struct {
-	node *node[T]
+type branch struct {
+	node *node
 	at   int
 }
 
-func (f *finder[T]) init() {
+func (f *finder) init() {
 	f.sets, f.todo = f.setsA[:0], f.todoA[:0]
 }
 
 // release drops the references to the sets that a search has found.
-func (f *finder[T]) release() {
+func (f *finder) release() {
 	clear(f.sets)
 	f.sets = f.sets[:0]
 }
 
 // find collects every set that matches a published subject.
-func (f *finder[T]) find(l *List[T], subject string) {
+func (f *finder) find(l *list, subject string) {
 	f.sets = f.sets[:0]
 	if !matchable(subject) {
 		return
@@ -48,7 +48,7 @@ func (f *finder[T]) find(l *List[T], subject string) {
 	f.take(sh.find(hash, subject))
 }
 
-func (f *finder[T]) take(e *entry[T]) {
+func (f *finder) take(e *entry) {
 	if e == nil {
 		return
 	}
@@ -61,10 +61,10 @@ func (f *finder[T]) take(e *entry[T]) {
 // empty token, and stores the change counters of their prefixes. Most of its
 // time is waiting for memory, so it starts loading all first cells before it
 // uses any.
-func (f *finder[T]) walkAll(w *wilds[T], subject string) {
+func (f *finder) walkAll(w *wilds, subject string) {
 	var prefixes [prefixTokens]struct {
 		hash  uint64
-		shard *wildShard[T]
+		shard *wildShard
 		size  int
 	}
 	n := 0
@@ -96,7 +96,7 @@ func (f *finder[T]) walkAll(w *wilds[T], subject string) {
 // walk matches subject from byte at on against the trie below n. It keeps a
 // list of branches instead of calling itself, because a subject may have more
 // tokens than a stack should have frames.
-func (f *finder[T]) walk(s *wildShard[T], n *node[T], subject string, at int) {
+func (f *finder) walk(s *wildShard, n *node, subject string, at int) {
 	for {
 		for n != nil && at <= len(subject) {
 			f.take(n.rest.Load())
@@ -104,7 +104,7 @@ func (f *finder[T]) walk(s *wildShard[T], n *node[T], subject string, at int) {
 			if end == len(subject) {
 				f.take(n.last.Load())
 			} else if star := n.star.Load(); star != nil {
-				f.todo = append(f.todo, branch[T]{star, end + 1})
+				f.todo = append(f.todo, branch{star, end + 1})
 			}
 			n = s.step(n, subject[at:end])
 			at = end + 1
@@ -122,7 +122,7 @@ func (f *finder[T]) walk(s *wildShard[T], n *node[T], subject string, at int) {
 }
 
 // step returns the node that a literal token leads to from n, or nil.
-func (s *wildShard[T]) step(n *node[T], token string) *node[T] {
+func (s *wildShard) step(n *node, token string) *node {
 	hints := n.hints.Load()
 	if hints == 0 {
 		return nil

@@ -231,17 +231,17 @@ func TestRandomOps(t *testing.T) {
 func checkCache(t *testing.T, c *Cache[sub]) {
 	t.Helper()
 	used, pointers := 0, 0
-	for i := range c.lines {
-		if c.lines[i].list != nil {
+	for i := range coreOf(c).lines {
+		if coreOf(c).lines[i].list != nil {
 			used++
-			pointers += int(c.source(i).cost)
+			pointers += int(coreOf(c).source(i).cost)
 		}
 	}
-	if used != c.used || pointers != c.pointers {
-		t.Fatalf("cache says %d lines, %d pointers; has %d, %d", c.used, c.pointers, used, pointers)
+	if used != coreOf(c).used || pointers != coreOf(c).pointers {
+		t.Fatalf("cache says %d lines, %d pointers; has %d, %d", coreOf(c).used, coreOf(c).pointers, used, pointers)
 	}
-	if len(c.lines) > c.o.Entries {
-		t.Fatalf("cache has %d lines, allowed %d", len(c.lines), c.o.Entries)
+	if len(coreOf(c).lines) > coreOf(c).o.Entries {
+		t.Fatalf("cache has %d lines, allowed %d", len(coreOf(c).lines), coreOf(c).o.Entries)
 	}
 }
 
@@ -289,12 +289,12 @@ func checkBare(t *testing.T, l *List[sub]) {
 	if n := l.Count(); n != 0 {
 		t.Fatalf("count %d", n)
 	}
-	for i := range l.lits {
-		if l.lits[i].table.cells.Load() != nil || l.lits[i].table.live != 0 {
+	for i := range (*list)(l.core).lits {
+		if (*list)(l.core).lits[i].table.cells.Load() != nil || (*list)(l.core).lits[i].table.live != 0 {
 			t.Fatalf("literal shard %d has a table", i)
 		}
 	}
-	w := l.wild.Load()
+	w := (*list)(l.core).wild.Load()
 	if w == nil {
 		return
 	}

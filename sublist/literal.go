@@ -7,8 +7,8 @@ import (
 
 // literals is one shard of the subjects without wildcards. Readers use table and
 // births; mu guards everything else. It is one cache line long.
-type literals[T any] struct {
-	table table[entry[T]]
+type literals struct {
+	table table[entry]
 	// births counts new entries, after each is in the table. A cache that has
 	// found no entry for a subject need not search again while births is
 	// unchanged.
@@ -26,7 +26,7 @@ type tally struct {
 }
 
 // find returns the entry of a literal subject, or nil. Any goroutine may call it.
-func (l *literals[T]) find(hash uint64, subject string) *entry[T] {
+func (l *literals) find(hash uint64, subject string) *entry {
 	cells := l.table.candidates(hash)
 	if cells == nil {
 		return nil
@@ -46,7 +46,7 @@ func (l *literals[T]) find(hash uint64, subject string) *entry[T] {
 
 // insert adds m to a subject and reports whether it was not there before. changes is
 // the list's counter.
-func (l *literals[T]) insert(hash uint64, subject string, m member[T], changes *atomic.Uint64) bool {
+func (l *literals) insert(hash uint64, subject string, m member, changes *atomic.Uint64) bool {
 	l.mu.Lock()
 	e := l.find(hash, subject)
 	var c change
@@ -70,7 +70,7 @@ func (l *literals[T]) insert(hash uint64, subject string, m member[T], changes *
 }
 
 // remove takes m off a subject and reports whether it was there.
-func (l *literals[T]) remove(hash uint64, subject string, m member[T], changes *atomic.Uint64) bool {
+func (l *literals) remove(hash uint64, subject string, m member, changes *atomic.Uint64) bool {
 	l.mu.Lock()
 	e := l.find(hash, subject)
 	if e == nil {

@@ -1,60 +1,30 @@
 package sublist
 
-// Range calls f for every subscription until f returns false. It takes no lock. It
-// includes every subscription that exists during the whole call, and perhaps some that
-// begin or end meanwhile.
-func (l *List[T]) Range(f func(subject, queue string, sub *T) bool) {
-	l.entries(func(e *entry[T]) bool {
+// rangeIf calls f for the subscriptions whose subject satisfies want, or for all if want is nil.
+func (l *list) rangeIf(want func(subject, pattern string) bool, pattern string, f func(subject, queue string, sub *subscriber) bool) {
+	l.entries(func(e *entry) bool {
 		s := e.set.Load()
-		return s == nil || s.each(func(queue string, sub *T) bool {
+		return s == nil || want != nil && !want(e.subject, pattern) || s.each(func(queue string, sub *subscriber) bool {
 			return f(e.subject, queue, sub)
 		})
 	})
 }
 
-// RangeWithin is Range for the subscriptions that pattern covers: every message for
-// them also matches pattern. It examines every subject of the list.
-//
-// Deprecated: Use Range, and compare the subjects in its callback.
-func (l *List[T]) RangeWithin(pattern string, f func(subject, queue string, sub *T) bool) {
-	l.rangeIf(func(subject string) bool { return subsetMatch(subject, pattern) }, f)
-}
-
-// RangeColliding is Range for the subscriptions that have a subject in common with
-// pattern. It examines every subject of the list.
-//
-// Deprecated: Use Range, and compare the subjects in its callback.
-func (l *List[T]) RangeColliding(pattern string, f func(subject, queue string, sub *T) bool) {
-	l.rangeIf(func(subject string) bool { return collide(subject, pattern) }, f)
-}
-
-func (l *List[T]) rangeIf(want func(string) bool, f func(subject, queue string, sub *T) bool) {
-	l.entries(func(e *entry[T]) bool {
-		s := e.set.Load()
-		return s == nil || !want(e.subject) || s.each(func(queue string, sub *T) bool {
-			return f(e.subject, queue, sub)
-		})
-	})
-}
-
-// ReverseMatch fills r with the subscriptions that pattern covers: literal subjects
-// that match pattern, and narrower patterns. r is the caller's scratch, as for Match.
-//
-// Deprecated: Use Range, and compare the subjects in its callback.
-func (l *List[T]) ReverseMatch(pattern string, r *Result[T]) {
-	var sets []*set[T]
-	l.entries(func(e *entry[T]) bool {
+// reverseMatch fills r with the subscriptions that pattern covers.
+func (l *list) reverseMatch(pattern string, r *result) {
+	var sets []*set
+	l.entries(func(e *entry) bool {
 		if s := e.set.Load(); s != nil && subsetMatch(e.subject, pattern) {
 			sets = append(sets, s)
 		}
 		return true
 	})
-	var m merger[T]
+	var m merger
 	m.build(r, sets)
 }
 
 // entries calls f for every subject subscribed to until f returns false.
-func (l *List[T]) entries(f func(*entry[T]) bool) {
+func (l *list) entries(f func(*entry) bool) {
 	for i := range l.lits {
 		if !l.lits[i].table.each(f) {
 			return
@@ -73,13 +43,13 @@ func (l *List[T]) entries(f func(*entry[T]) bool) {
 
 // entries visits the patterns of every trie node in the shard: the nodes in the
 // table, and the chains of `*` nodes below each.
-func (s *wildShard[T]) entries(f func(*entry[T]) bool) bool {
-	return s.table.each(func(n *node[T]) bool { return n.entries(f) })
+func (s *wildShard) entries(f func(*entry) bool) bool {
+	return s.table.each(func(n *node) bool { return n.entries(f) })
 }
 
-func (n *node[T]) entries(f func(*entry[T]) bool) bool {
+func (n *node) entries(f func(*entry) bool) bool {
 	for ; n != nil; n = n.star.Load() {
-		for _, e := range [...]*entry[T]{n.end.Load(), n.last.Load(), n.rest.Load()} {
+		for _, e := range [...]*entry{n.end.Load(), n.last.Load(), n.rest.Load()} {
 			if e != nil && !f(e) {
 				return false
 			}

@@ -8,9 +8,9 @@ import (
 // entry is a subscribed subject with all its subscribers. If set is nil, the
 // entry has been removed from its table or node for good; a later subscription
 // to the same subject creates a new entry.
-type entry[T any] struct {
+type entry struct {
 	subject string
-	set     atomic.Pointer[set[T]]
+	set     atomic.Pointer[set]
 }
 
 // A small set consists of immutable arrays, which are copied at each change and
@@ -24,23 +24,23 @@ const (
 
 // set holds the subscribers to one subject. A narrow set is immutable, and its
 // Result is complete. A wide set has its members in wide, and an empty Result.
-type set[T any] struct {
-	Result[T]
-	ext  *extension[T] // nil for most sets
-	loop uint16        // loop of all plain members, unless ext.loops is set
-	n    uint16        // number of members of a narrow set
+type set struct {
+	result
+	ext  *extension // nil for most sets
+	loop uint16     // loop of all plain members, unless ext.loops is set
+	n    uint16     // number of members of a narrow set
 }
 
 // extension holds fields that only few sets need.
-type extension[T any] struct {
+type extension struct {
 	loops []uint16 // loop of each plain member, if they differ
-	wide  *wide[T]
+	wide  *wide
 }
 
 // member is a subscriber with its subscription's properties. weight is at least
 // 1.
-type member[T any] struct {
-	ref    *T
+type member struct {
+	ref    *subscriber
 	queue  string // "" for a plain subscriber
 	loop   uint16
 	weight int32
@@ -55,7 +55,7 @@ type change struct {
 }
 
 // add adds m to the set of e. The caller holds the lock of e's shard.
-func (e *entry[T]) add(m member[T]) change {
+func (e *entry) add(m member) change {
 	s := e.set.Load()
 	if s == nil {
 		e.set.Store(newSet(m))
@@ -67,7 +67,7 @@ func (e *entry[T]) add(m member[T]) change {
 	if s.n >= wideMin {
 		w := widen(s)
 		c := w.add(m)
-		e.set.Store(&set[T]{ext: &extension[T]{wide: w}})
+		e.set.Store(&set{ext: &extension{wide: w}})
 		c.altered = true
 		return c
 	}
@@ -80,7 +80,7 @@ func (e *entry[T]) add(m member[T]) change {
 
 // drop removes m from the set of e. An empty set becomes nil. The caller holds
 // the lock of e's shard.
-func (e *entry[T]) drop(m member[T]) change {
+func (e *entry) drop(m member) change {
 	s := e.set.Load()
 	if s == nil {
 		return change{}
@@ -108,38 +108,38 @@ func (e *entry[T]) drop(m member[T]) change {
 
 // first is the memory of an entry with one plain subscriber, which is the usual case. One piece of memory is
 // cheaper than three, above all for the garbage collector.
-type first[T any] struct {
-	entry[T]
-	set   set[T]
-	plain [1]*T
+type first struct {
+	entry
+	set   set
+	plain [1]*subscriber
 }
 
 // newEntry returns the entry of a new subject with its first subscriber.
-func newEntry[T any](subject string, m member[T]) (*entry[T], change) {
+func newEntry(subject string, m member) (*entry, change) {
 	if m.queue != "" {
-		e := &entry[T]{subject: subject}
+		e := &entry{subject: subject}
 		return e, e.add(m)
 	}
-	f := &first[T]{plain: [1]*T{m.ref}}
+	f := &first{plain: [1]*subscriber{m.ref}}
 	f.subject = subject
 	f.set.Plain, f.set.loop, f.set.n = f.plain[:], m.loop, 1
 	f.entry.set.Store(&f.set)
 	return &f.entry, change{counted: true, altered: true, edge: true}
 }
 
-func newSet[T any](m member[T]) *set[T] {
-	s := &set[T]{n: 1}
+func newSet(m member) *set {
+	s := &set{n: 1}
 	if m.queue == "" {
-		s.Plain, s.loop = []*T{m.ref}, m.loop
+		s.Plain, s.loop = []*subscriber{m.ref}, m.loop
 	} else {
-		g := Group[T]{Name: m.queue}
+		g := group{Name: m.queue}
 		g.add(m.ref, m.weight)
-		s.Groups = []Group[T]{g}
+		s.Groups = []group{g}
 	}
 	return s
 }
 
-func (s *set[T]) wide() *wide[T] {
+func (s *set) wide() *wide {
 	if s.ext == nil {
 		return nil
 	}
@@ -147,7 +147,7 @@ func (s *set[T]) wide() *wide[T] {
 }
 
 // loopOf returns the loop of Plain[i] in a narrow set.
-func (s *set[T]) loopOf(i int) uint16 {
+func (s *set) loopOf(i int) uint16 {
 	if s.ext == nil {
 		return s.loop
 	}
@@ -155,7 +155,7 @@ func (s *set[T]) loopOf(i int) uint16 {
 }
 
 // with returns a copy of a narrow set with m added.
-func (s *set[T]) with(m member[T]) (*set[T], change) {
+func (s *set) with(m member) (*set, change) {
 	if m.queue != "" {
 		return s.withQueue(m)
 	}
@@ -166,9 +166,9 @@ func (s *set[T]) with(m member[T]) (*set[T], change) {
 	for at < len(s.Plain) && s.loopOf(at) <= m.loop {
 		at++
 	}
-	ns := &set[T]{n: s.n + 1}
+	ns := &set{n: s.n + 1}
 	ns.Groups = s.Groups
-	ns.Plain = make([]*T, 0, len(s.Plain)+1)
+	ns.Plain = make([]*subscriber, 0, len(s.Plain)+1)
 	ns.Plain = append(append(append(ns.Plain, s.Plain[:at]...), m.ref), s.Plain[at:]...)
 	if len(s.Plain) == 0 || s.ext == nil && s.loop == m.loop {
 		ns.loop = m.loop
@@ -177,16 +177,16 @@ func (s *set[T]) with(m member[T]) (*set[T], change) {
 		for i := range s.Plain {
 			loops = append(loops, s.loopOf(i))
 		}
-		ns.ext = &extension[T]{loops: slices.Insert(loops, at, m.loop)}
+		ns.ext = &extension{loops: slices.Insert(loops, at, m.loop)}
 	}
 	return ns, change{counted: true, altered: true, edge: len(s.Plain) == 0}
 }
 
-func (s *set[T]) withQueue(m member[T]) (*set[T], change) {
-	ns := &set[T]{ext: s.ext, loop: s.loop, n: s.n + 1}
+func (s *set) withQueue(m member) (*set, change) {
+	ns := &set{ext: s.ext, loop: s.loop, n: s.n + 1}
 	ns.Plain = s.Plain
 	c := change{counted: true, altered: true, edge: true}
-	ns.Groups = make([]Group[T], len(s.Groups), len(s.Groups)+1)
+	ns.Groups = make([]group, len(s.Groups), len(s.Groups)+1)
 	copy(ns.Groups, s.Groups)
 	for i := range ns.Groups {
 		g := &ns.Groups[i]
@@ -194,9 +194,9 @@ func (s *set[T]) withQueue(m member[T]) (*set[T], change) {
 			continue
 		}
 		c.edge = false
-		fresh := Group[T]{Name: g.Name, Members: make([]*T, 0, len(g.Members)+1)}
+		fresh := group{Name: g.Name, Members: make([]*subscriber, 0, len(g.Members)+1)}
 		for k, ref := range g.Members {
-			w := g.Weight(k)
+			w := g.weight(k)
 			if ref == m.ref {
 				if w == m.weight {
 					return s, change{}
@@ -213,7 +213,7 @@ func (s *set[T]) withQueue(m member[T]) (*set[T], change) {
 		*g = fresh
 		return ns, c
 	}
-	g := Group[T]{Name: m.queue}
+	g := group{Name: m.queue}
 	g.add(m.ref, m.weight)
 	ns.Groups = append(ns.Groups, g)
 	return ns, c
@@ -221,7 +221,7 @@ func (s *set[T]) withQueue(m member[T]) (*set[T], change) {
 
 // without returns a copy of a narrow set without m, or nil if no member is
 // left.
-func (s *set[T]) without(m member[T]) (*set[T], change) {
+func (s *set) without(m member) (*set, change) {
 	if m.queue != "" {
 		return s.withoutQueue(m)
 	}
@@ -233,12 +233,12 @@ func (s *set[T]) without(m member[T]) (*set[T], change) {
 	if s.n == 1 {
 		return nil, c
 	}
-	ns := &set[T]{loop: s.loop, n: s.n - 1}
+	ns := &set{loop: s.loop, n: s.n - 1}
 	ns.Groups = s.Groups
 	if len(s.Plain) == 1 {
 		return ns, c
 	}
-	ns.Plain = make([]*T, 0, len(s.Plain)-1)
+	ns.Plain = make([]*subscriber, 0, len(s.Plain)-1)
 	ns.Plain = append(append(ns.Plain, s.Plain[:at]...), s.Plain[at+1:]...)
 	if s.ext != nil {
 		loops := make([]uint16, 0, len(ns.Plain))
@@ -246,14 +246,14 @@ func (s *set[T]) without(m member[T]) (*set[T], change) {
 		if loops[0] == loops[len(loops)-1] {
 			ns.loop = loops[0]
 		} else {
-			ns.ext = &extension[T]{loops: loops}
+			ns.ext = &extension{loops: loops}
 		}
 	}
 	return ns, c
 }
 
-func (s *set[T]) withoutQueue(m member[T]) (*set[T], change) {
-	gi := slices.IndexFunc(s.Groups, func(g Group[T]) bool { return g.Name == m.queue })
+func (s *set) withoutQueue(m member) (*set, change) {
+	gi := slices.IndexFunc(s.Groups, func(g group) bool { return g.Name == m.queue })
 	if gi < 0 {
 		return s, change{}
 	}
@@ -266,7 +266,7 @@ func (s *set[T]) withoutQueue(m member[T]) (*set[T], change) {
 	if s.n == 1 {
 		return nil, c
 	}
-	ns := &set[T]{ext: s.ext, loop: s.loop, n: s.n - 1}
+	ns := &set{ext: s.ext, loop: s.loop, n: s.n - 1}
 	ns.Plain = s.Plain
 	if c.edge {
 		if len(s.Groups) > 1 {
@@ -275,10 +275,10 @@ func (s *set[T]) withoutQueue(m member[T]) (*set[T], change) {
 		return ns, c
 	}
 	ns.Groups = slices.Clone(s.Groups)
-	fresh := Group[T]{Name: g.Name, Members: make([]*T, 0, len(g.Members)-1)}
+	fresh := group{Name: g.Name, Members: make([]*subscriber, 0, len(g.Members)-1)}
 	for k, ref := range g.Members {
 		if k != at {
-			fresh.add(ref, g.Weight(k))
+			fresh.add(ref, g.weight(k))
 		}
 	}
 	ns.Groups[gi] = fresh
@@ -286,7 +286,7 @@ func (s *set[T]) withoutQueue(m member[T]) (*set[T], change) {
 }
 
 // appendPlain adds the plain members to m.
-func (s *set[T]) appendPlain(m *merger[T]) {
+func (s *set) appendPlain(m *merger) {
 	if w := s.wide(); w != nil {
 		w.appendPlain(m)
 		return
@@ -297,7 +297,7 @@ func (s *set[T]) appendPlain(m *merger[T]) {
 }
 
 // plainInto appends the plain members to dst, by loop.
-func (s *set[T]) plainInto(dst []*T) []*T {
+func (s *set) plainInto(dst []*subscriber) []*subscriber {
 	if w := s.wide(); w != nil {
 		return w.plainInto(dst)
 	}
@@ -305,7 +305,7 @@ func (s *set[T]) plainInto(dst []*T) []*T {
 }
 
 // numGroups returns roughly the number of groups that appendGroups will add.
-func (s *set[T]) numGroups() int {
+func (s *set) numGroups() int {
 	if w := s.wide(); w != nil {
 		return int(w.groups.live.Load())
 	}
@@ -313,7 +313,7 @@ func (s *set[T]) numGroups() int {
 }
 
 // appendGroups merges the queue groups into dst; index is as for Result.group.
-func (s *set[T]) appendGroups(dst *Result[T], index map[string]int) {
+func (s *set) appendGroups(dst *result, index map[string]int) {
 	if w := s.wide(); w != nil {
 		w.appendGroups(dst, index)
 		return
@@ -322,13 +322,13 @@ func (s *set[T]) appendGroups(dst *Result[T], index map[string]int) {
 		g := &s.Groups[i]
 		d := dst.group(g.Name, index)
 		for k, ref := range g.Members {
-			d.add(ref, g.Weight(k))
+			d.add(ref, g.weight(k))
 		}
 	}
 }
 
 // counts returns the number of plain and queue members.
-func (s *set[T]) counts() (plain, queue int) {
+func (s *set) counts() (plain, queue int) {
 	if w := s.wide(); w != nil {
 		return w.counts()
 	}
@@ -337,7 +337,7 @@ func (s *set[T]) counts() (plain, queue int) {
 
 // each calls f for every member until f returns false, and reports whether all
 // were visited.
-func (s *set[T]) each(f func(queue string, ref *T) bool) bool {
+func (s *set) each(f func(queue string, ref *subscriber) bool) bool {
 	if w := s.wide(); w != nil {
 		return w.each(f)
 	}

@@ -10,15 +10,15 @@ import (
 // A table that grows until it is divided, and becomes empty again, never loses a value for its readers.
 func TestDividedTable(t *testing.T) {
 	const total, firm = 2 * maxCells, 100
-	var all literals[sub]
+	var all literals
 	var changes atomic.Uint64
 	subjects := make([]string, total)
 	for i := range subjects {
 		subjects[i] = fmt.Sprint("a.", i)
 	}
-	someone := new(sub)
+	someone := new(subscriber)
 	insert := func(i int) {
-		all.insert(hashOf(subjects[i]), subjects[i], member[sub]{ref: someone, weight: 1}, &changes)
+		all.insert(hashOf(subjects[i]), subjects[i], member{ref: someone, weight: 1}, &changes)
 	}
 	for i := range firm {
 		insert(i)
@@ -44,21 +44,21 @@ func TestDividedTable(t *testing.T) {
 		t.Error("the table is not divided")
 	}
 	seen := make(map[string]int)
-	all.table.each(func(e *entry[sub]) bool { seen[e.subject]++; return true })
+	all.table.each(func(e *entry) bool { seen[e.subject]++; return true })
 	for _, s := range subjects {
 		if seen[s] != 1 {
 			t.Fatalf("each visits %s %d times", s, seen[s])
 		}
 	}
 	for i := firm; i < total; i++ {
-		if !all.remove(hashOf(subjects[i]), subjects[i], member[sub]{ref: someone}, &changes) {
+		if !all.remove(hashOf(subjects[i]), subjects[i], member{ref: someone}, &changes) {
 			t.Fatalf("%s cannot be removed", subjects[i])
 		}
 	}
 	done.Store(true)
 	readers.Wait()
 	for i := range firm {
-		all.remove(hashOf(subjects[i]), subjects[i], member[sub]{ref: someone}, &changes)
+		all.remove(hashOf(subjects[i]), subjects[i], member{ref: someone}, &changes)
 	}
 	if all.table.live != 0 || all.table.parts.Load() != nil || all.table.cells.Load() != nil {
 		t.Error("the empty table holds memory")

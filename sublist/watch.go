@@ -30,14 +30,7 @@ type Watch struct {
 // end after Stop has returned; no new call begins.
 func (w *Watch) Stop() bool { return w.stop() }
 
-// Watch calls call when the first subscription to exactly subject begins and when
-// the last one ends. It counts members of the queue group queue, or plain
-// subscriptions if queue is empty. It does not count wildcard subscriptions that
-// match subject. Before Watch returns, it calls call with the present state,
-// unless another goroutine is already doing so.
-//
-// Errors: ErrInvalidSubject when subject has a wildcard token, ErrNilWatch.
-func (l *List[T]) Watch(subject, queue string, call func(interested bool)) (*Watch, error) {
+func (l *list) watch(subject, queue string, call func(interested bool)) (*Watch, error) {
 	if HasWildcard(subject) {
 		return nil, ErrInvalidSubject
 	}
@@ -62,14 +55,14 @@ func (l *List[T]) Watch(subject, queue string, call func(interested bool)) (*Wat
 
 // interested reports whether there is a subscription that the watch counts. The
 // caller holds mu.
-func (l *literals[T]) interested(hash uint64, key interestKey) bool {
+func (l *literals) interested(hash uint64, key interestKey) bool {
 	e := l.find(hash, key.subject)
 	if e == nil {
 		return false
 	}
 	found := false
 	if s := e.set.Load(); s != nil {
-		s.each(func(queue string, _ *T) bool {
+		s.each(func(queue string, _ *subscriber) bool {
 			found = queue == key.queue
 			return !found
 		})
@@ -77,7 +70,7 @@ func (l *literals[T]) interested(hash uint64, key interestKey) bool {
 	return found
 }
 
-func (l *literals[T]) unwatch(w *Watch) bool {
+func (l *literals) unwatch(w *Watch) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	on := l.watches[w.key]
@@ -102,7 +95,7 @@ func (l *literals[T]) unwatch(w *Watch) bool {
 
 // tell queues a change at the watches for it and returns them. The caller holds
 // mu, and calls deliver for them after releasing it.
-func (l *literals[T]) tell(c change, subject, queue string, interested bool) []*Watch {
+func (l *literals) tell(c change, subject, queue string, interested bool) []*Watch {
 	if !c.edge || len(l.watches) == 0 {
 		return nil
 	}

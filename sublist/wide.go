@@ -11,48 +11,48 @@ import (
 //
 // Readers use version, plain and groups. All other fields belong to writers,
 // which hold the lock of the shard.
-type wide[T any] struct {
-	version atomic.Uint64                   // counts changes, after each change
-	plain   atomic.Pointer[[]*plainLane[T]] // ordered by loop; the list is immutable
-	groups  lane[queueLane[T]]
+type wide struct {
+	version atomic.Uint64                // counts changes, after each change
+	plain   atomic.Pointer[[]*plainLane] // ordered by loop; the list is immutable
+	groups  lane[queueLane]
 
-	places map[*T]plainPlace[T]
-	names  map[string]*queueLane[T]
+	places map[*subscriber]plainPlace
+	names  map[string]*queueLane
 }
 
-type plainLane[T any] struct {
-	lane[T]
+type plainLane struct {
+	lane[subscriber]
 	loop uint16
 }
 
-type plainPlace[T any] struct {
-	lane *plainLane[T]
+type plainPlace struct {
+	lane *plainLane
 	at   uint32
 }
 
 // queueLane is one queue group of a wide set.
-type queueLane[T any] struct {
-	lane[queueMember[T]]
+type queueLane struct {
+	lane[queueMember]
 	name   string
 	at     uint32 // place among the groups
-	places map[*T]uint32
+	places map[*subscriber]uint32
 }
 
-type queueMember[T any] struct {
-	ref    *T
+type queueMember struct {
+	ref    *subscriber
 	weight int32
 }
 
 // widen copies a narrow set into a wide one.
-func widen[T any](s *set[T]) *wide[T] {
-	w := &wide[T]{places: make(map[*T]plainPlace[T]), names: make(map[string]*queueLane[T])}
+func widen(s *set) *wide {
+	w := &wide{places: make(map[*subscriber]plainPlace), names: make(map[string]*queueLane)}
 	for i, ref := range s.Plain {
-		w.add(member[T]{ref: ref, loop: s.loopOf(i)})
+		w.add(member{ref: ref, loop: s.loopOf(i)})
 	}
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		for k, ref := range g.Members {
-			w.add(member[T]{ref: ref, queue: g.Name, weight: g.Weight(k)})
+			w.add(member{ref: ref, queue: g.Name, weight: g.weight(k)})
 		}
 	}
 	return w
@@ -60,29 +60,29 @@ func widen[T any](s *set[T]) *wide[T] {
 
 // narrow copies a wide set with few members into a narrow one, nil when there
 // are none.
-func (w *wide[T]) narrow() *set[T] {
-	var s *set[T]
-	put := func(m member[T]) {
+func (w *wide) narrow() *set {
+	var s *set
+	put := func(m member) {
 		if s == nil {
 			s = newSet(m)
 		} else {
 			s, _ = s.with(m)
 		}
 	}
-	w.eachPlain(func(ref *T, loop uint16) bool {
-		put(member[T]{ref: ref, loop: loop})
+	w.eachPlain(func(ref *subscriber, loop uint16) bool {
+		put(member{ref: ref, loop: loop})
 		return true
 	})
-	w.groups.each(func(q *queueLane[T]) bool {
-		return q.each(func(m *queueMember[T]) bool {
-			put(member[T]{ref: m.ref, queue: q.name, weight: m.weight})
+	w.groups.each(func(q *queueLane) bool {
+		return q.each(func(m *queueMember) bool {
+			put(member{ref: m.ref, queue: q.name, weight: m.weight})
 			return true
 		})
 	})
 	return s
 }
 
-func (w *wide[T]) add(m member[T]) change {
+func (w *wide) add(m member) change {
 	if m.queue != "" {
 		return w.addQueue(m)
 	}
@@ -90,33 +90,33 @@ func (w *wide[T]) add(m member[T]) change {
 		return change{}
 	}
 	l := w.laneOf(m.loop)
-	w.places[m.ref] = plainPlace[T]{l, l.add(m.ref)}
+	w.places[m.ref] = plainPlace{l, l.add(m.ref)}
 	w.version.Add(1)
 	return change{counted: true, altered: true, edge: len(w.places) == 1}
 }
 
 // laneOf returns the lane of a loop. It creates the lane for the loop's first
 // member.
-func (w *wide[T]) laneOf(loop uint16) *plainLane[T] {
+func (w *wide) laneOf(loop uint16) *plainLane {
 	lanes := w.lanes()
-	at, ok := slices.BinarySearchFunc(lanes, loop, func(l *plainLane[T], loop uint16) int {
+	at, ok := slices.BinarySearchFunc(lanes, loop, func(l *plainLane, loop uint16) int {
 		return int(l.loop) - int(loop)
 	})
 	if ok {
 		return lanes[at]
 	}
-	l := &plainLane[T]{loop: loop}
+	l := &plainLane{loop: loop}
 	grown := slices.Insert(slices.Clone(lanes), at, l)
 	w.plain.Store(&grown)
 	return l
 }
 
-func (w *wide[T]) addQueue(m member[T]) change {
+func (w *wide) addQueue(m member) change {
 	q := w.names[m.queue]
 	c := change{counted: true, altered: true}
 	if q == nil {
-		q = &queueLane[T]{name: m.queue, places: make(map[*T]uint32)}
-		q.places[m.ref] = q.add(&queueMember[T]{m.ref, m.weight})
+		q = &queueLane{name: m.queue, places: make(map[*subscriber]uint32)}
+		q.places[m.ref] = q.add(&queueMember{m.ref, m.weight})
 		q.at = w.groups.add(q)
 		w.names[m.queue] = q
 		c.edge = true
@@ -124,16 +124,16 @@ func (w *wide[T]) addQueue(m member[T]) change {
 		if (*q.lane.places.Load())[at].Load().weight == m.weight {
 			return change{}
 		}
-		q.set(at, &queueMember[T]{m.ref, m.weight})
+		q.set(at, &queueMember{m.ref, m.weight})
 		c.counted = false
 	} else {
-		q.places[m.ref] = q.add(&queueMember[T]{m.ref, m.weight})
+		q.places[m.ref] = q.add(&queueMember{m.ref, m.weight})
 	}
 	w.version.Add(1)
 	return c
 }
 
-func (w *wide[T]) drop(m member[T]) change {
+func (w *wide) drop(m member) change {
 	if m.queue != "" {
 		return w.dropQueue(m)
 	}
@@ -143,12 +143,12 @@ func (w *wide[T]) drop(m member[T]) change {
 	}
 	delete(w.places, m.ref)
 	p.lane.clear(p.at)
-	p.lane.pack(func(ref *T, at uint32) { w.places[ref] = plainPlace[T]{p.lane, at} })
+	p.lane.pack(func(ref *subscriber, at uint32) { w.places[ref] = plainPlace{p.lane, at} })
 	w.version.Add(1)
 	return change{counted: true, altered: true, edge: len(w.places) == 0}
 }
 
-func (w *wide[T]) dropQueue(m member[T]) change {
+func (w *wide) dropQueue(m member) change {
 	q := w.names[m.queue]
 	if q == nil {
 		return change{}
@@ -163,9 +163,9 @@ func (w *wide[T]) dropQueue(m member[T]) change {
 	if c.edge {
 		delete(w.names, m.queue)
 		w.groups.clear(q.at)
-		w.groups.pack(func(q *queueLane[T], at uint32) { q.at = at })
+		w.groups.pack(func(q *queueLane, at uint32) { q.at = at })
 	} else {
-		q.pack(func(m *queueMember[T], at uint32) { q.places[m.ref] = at })
+		q.pack(func(m *queueMember, at uint32) { q.places[m.ref] = at })
 	}
 	w.version.Add(1)
 	return c
@@ -173,7 +173,7 @@ func (w *wide[T]) dropQueue(m member[T]) change {
 
 // total returns the number of members. Only writers may call it. It is exact
 // and cheap only near narrowMax.
-func (w *wide[T]) total() int {
+func (w *wide) total() int {
 	n := len(w.places)
 	if n > narrowMax || len(w.names) > narrowMax {
 		return narrowMax + 1
@@ -185,16 +185,16 @@ func (w *wide[T]) total() int {
 }
 
 // lanes returns the plain lanes, loops ascending.
-func (w *wide[T]) lanes() []*plainLane[T] {
+func (w *wide) lanes() []*plainLane {
 	if p := w.plain.Load(); p != nil {
 		return *p
 	}
 	return nil
 }
 
-func (w *wide[T]) eachPlain(f func(ref *T, loop uint16) bool) bool {
+func (w *wide) eachPlain(f func(ref *subscriber, loop uint16) bool) bool {
 	for _, l := range w.lanes() {
-		if !l.each(func(ref *T) bool { return f(ref, l.loop) }) {
+		if !l.each(func(ref *subscriber) bool { return f(ref, l.loop) }) {
 			return false
 		}
 	}
@@ -204,7 +204,7 @@ func (w *wide[T]) eachPlain(f func(ref *T, loop uint16) bool) bool {
 // The following functions are used by matches. They have no closures, because
 // closures would be allocated.
 
-func (w *wide[T]) plainInto(dst []*T) []*T {
+func (w *wide) plainInto(dst []*subscriber) []*subscriber {
 	plain, _ := w.counts()
 	dst = slices.Grow(dst, plain)
 	for _, l := range w.lanes() {
@@ -218,7 +218,7 @@ func (w *wide[T]) plainInto(dst []*T) []*T {
 	return dst
 }
 
-func (w *wide[T]) appendPlain(m *merger[T]) {
+func (w *wide) appendPlain(m *merger) {
 	for _, l := range w.lanes() {
 		places := l.all()
 		for i := range places {
@@ -229,14 +229,14 @@ func (w *wide[T]) appendPlain(m *merger[T]) {
 	}
 }
 
-func (w *wide[T]) appendGroups(dst *Result[T], index map[string]int) {
+func (w *wide) appendGroups(dst *result, index map[string]int) {
 	groups := w.groups.all()
 	for i := range groups {
 		q := groups[i].Load()
 		if q == nil {
 			continue
 		}
-		var d *Group[T] // created at the first member, so that a group whose last member has just gone does not appear
+		var d *group // created at the first member, so that a group whose last member has just gone does not appear
 		places := q.all()
 		for k := range places {
 			m := places[k].Load()
@@ -252,7 +252,7 @@ func (w *wide[T]) appendGroups(dst *Result[T], index map[string]int) {
 	}
 }
 
-func (w *wide[T]) counts() (plain, queue int) {
+func (w *wide) counts() (plain, queue int) {
 	for _, l := range w.lanes() {
 		plain += int(l.live.Load())
 	}
@@ -265,9 +265,9 @@ func (w *wide[T]) counts() (plain, queue int) {
 	return plain, queue
 }
 
-func (w *wide[T]) each(f func(queue string, ref *T) bool) bool {
-	return w.eachPlain(func(ref *T, _ uint16) bool { return f("", ref) }) &&
-		w.groups.each(func(q *queueLane[T]) bool {
-			return q.each(func(m *queueMember[T]) bool { return f(q.name, m.ref) })
+func (w *wide) each(f func(queue string, ref *subscriber) bool) bool {
+	return w.eachPlain(func(ref *subscriber, _ uint16) bool { return f("", ref) }) &&
+		w.groups.each(func(q *queueLane) bool {
+			return q.each(func(m *queueMember) bool { return f(q.name, m.ref) })
 		})
 }

@@ -20,10 +20,10 @@ const generations = 512
 // The pattern `a.b.*.c` is in the trie of "a.b", `a.*` in that of "a", and
 // patterns that begin with a wildcard in that of the root. So a published subject
 // needs three tries at most, and a change affects one.
-type wilds[T any] struct {
-	root   wildShard[T] // patterns that start with a wildcard
-	top    node[T]      // their trie
-	shards []wildShard[T]
+type wilds struct {
+	root   wildShard // patterns that start with a wildcard
+	top    node      // their trie
+	shards []wildShard
 	// rootGen and gens count changes by prefix, after each change.
 	rootGen atomic.Uint64
 	gens    [generations]atomic.Uint64
@@ -33,8 +33,8 @@ type wilds[T any] struct {
 // each trie by its prefix, and every other node that follows a literal token by
 // its parent and that token. So a node with 100,000 children is as cheap to
 // change as one with two.
-type wildShard[T any] struct {
-	table table[node[T]]
+type wildShard struct {
+	table table[node]
 	mu    sync.Mutex // writers hold it
 	ids   uint32     // id of the newest node
 	tally tally
@@ -46,12 +46,12 @@ type wildShard[T any] struct {
 // pattern that is there during its whole search. A short token is stored in the
 // node itself: a match compares one token per level, and following a pointer to
 // each would take most of its time.
-type node[T any] struct {
-	parent *node[T]                 // nil for the top of a trie
-	star   atomic.Pointer[node[T]]  // for patterns with `*` here and further tokens
-	last   atomic.Pointer[entry[T]] // the pattern that ends with `*` here
-	rest   atomic.Pointer[entry[T]] // the pattern that ends with `>` here
-	end    atomic.Pointer[entry[T]] // the pattern that ends at this node
+type node struct {
+	parent *node                 // nil for the top of a trie
+	star   atomic.Pointer[node]  // for patterns with `*` here and further tokens
+	last   atomic.Pointer[entry] // the pattern that ends with `*` here
+	rest   atomic.Pointer[entry] // the pattern that ends with `>` here
+	end    atomic.Pointer[entry] // the pattern that ends at this node
 
 	// hints has a bit for each child in the table. The bit is set before the
 	// child is linked, so a clear bit saves the search. Bits stay set until the
@@ -70,8 +70,8 @@ type node[T any] struct {
 // shortToken has room for two tokens such as `_INBOX` and the id of a client.
 const shortToken = 32
 
-func newNode[T any](parent *node[T], id uint32, token string) *node[T] {
-	n := &node[T]{parent: parent, id: id, size: uint32(len(token))}
+func newNode(parent *node, id uint32, token string) *node {
+	n := &node{parent: parent, id: id, size: uint32(len(token))}
 	if len(token) <= shortToken {
 		copy(n.short[:], token)
 	} else {
@@ -81,7 +81,7 @@ func newNode[T any](parent *node[T], id uint32, token string) *node[T] {
 	return n
 }
 
-func (n *node[T]) token() string {
+func (n *node) token() string {
 	if n.size <= shortToken {
 		return view(n.short[:n.size])
 	}
@@ -90,13 +90,13 @@ func (n *node[T]) token() string {
 
 // bare reports whether n has neither patterns nor children. The caller holds
 // the shard's lock.
-func (n *node[T]) bare() bool {
+func (n *node) bare() bool {
 	return n.kids == 0 && n.star.Load() == nil && n.last.Load() == nil &&
 		n.rest.Load() == nil && n.end.Load() == nil
 }
 
 // key returns the hash of n in the table.
-func (n *node[T]) key() uint64 {
+func (n *node) key() uint64 {
 	hash := hashOf(n.token())
 	if n.parent != nil {
 		hash = childHash(n.parent.id, hash)
@@ -107,11 +107,11 @@ func (n *node[T]) key() uint64 {
 // hint returns the bit of a child in its parent's hints.
 func hint(hash uint64) uint32 { return 1 << (hash >> 40 & 31) }
 
-func newWilds[T any](shards int) *wilds[T] {
-	return &wilds[T]{shards: make([]wildShard[T], shards)}
+func newWilds(shards int) *wilds {
+	return &wilds{shards: make([]wildShard, shards)}
 }
 
-func (w *wilds[T]) shard(hash uint64) *wildShard[T] {
+func (w *wilds) shard(hash uint64) *wildShard {
 	return &w.shards[(hash>>48)&uint64(len(w.shards)-1)]
 }
 
@@ -121,24 +121,24 @@ func generation(hash uint64) uint16 { return uint16(hash>>32) % generations }
 
 // place describes the position of a pattern: its shard, the change counter of its
 // prefix, and the prefix.
-type place[T any] struct {
-	shard  *wildShard[T]
+type place struct {
+	shard  *wildShard
 	gen    *atomic.Uint64
 	prefix string
 	hash   uint64
 }
 
-func (w *wilds[T]) place(pattern string, sh shape) place[T] {
+func (w *wilds) place(pattern string, sh shape) place {
 	if sh.literals == 0 {
-		return place[T]{shard: &w.root, gen: &w.rootGen}
+		return place{shard: &w.root, gen: &w.rootGen}
 	}
 	prefix := pattern[:sh.prefix]
 	hash := hashOf(prefix)
-	return place[T]{w.shard(hash), &w.gens[generation(hash)], prefix, hash}
+	return place{w.shard(hash), &w.gens[generation(hash)], prefix, hash}
 }
 
 // child returns the child of parent for a literal token, or nil.
-func (s *wildShard[T]) child(parent *node[T], token string, hash uint64) *node[T] {
+func (s *wildShard) child(parent *node, token string, hash uint64) *node {
 	cells := s.table.candidates(hash)
 	if cells == nil {
 		return nil
@@ -158,7 +158,7 @@ func (s *wildShard[T]) child(parent *node[T], token string, hash uint64) *node[T
 
 // grow returns the child for a literal token, and creates it if necessary. The
 // caller holds mu.
-func (s *wildShard[T]) grow(parent *node[T], token string, hash uint64) *node[T] {
+func (s *wildShard) grow(parent *node, token string, hash uint64) *node {
 	n := s.child(parent, token, hash)
 	if n == nil {
 		n = s.node(parent, token)
@@ -171,14 +171,14 @@ func (s *wildShard[T]) grow(parent *node[T], token string, hash uint64) *node[T]
 	return n
 }
 
-func (s *wildShard[T]) node(parent *node[T], token string) *node[T] {
+func (s *wildShard) node(parent *node, token string) *node {
 	s.ids++
 	return newNode(parent, s.ids, token)
 }
 
 // descend follows a pattern to the node field that holds its entry. With grow
 // it creates missing nodes; without, it returns nil if a node is missing.
-func (w *wilds[T]) descend(p place[T], pattern string, grow bool) (*node[T], *atomic.Pointer[entry[T]]) {
+func (w *wilds) descend(p place, pattern string, grow bool) (*node, *atomic.Pointer[entry]) {
 	n, at := &w.top, 0
 	if p.prefix != "" {
 		at = len(p.prefix) + 1
@@ -222,7 +222,7 @@ func (w *wilds[T]) descend(p place[T], pattern string, grow bool) (*node[T], *at
 // insert adds m to a pattern and reports whether it was not there before. It
 // changes the prefix's counter before those of l, so a cache needs to compare only
 // l.changes.
-func (w *wilds[T]) insert(pattern string, sh shape, m member[T], l *List[T]) bool {
+func (w *wilds) insert(pattern string, sh shape, m member, l *list) bool {
 	p := w.place(pattern, sh)
 	p.shard.mu.Lock()
 	defer p.shard.mu.Unlock()
@@ -247,7 +247,7 @@ func (w *wilds[T]) insert(pattern string, sh shape, m member[T], l *List[T]) boo
 }
 
 // remove removes m from a pattern and reports whether it was there.
-func (w *wilds[T]) remove(pattern string, sh shape, m member[T], l *List[T]) bool {
+func (w *wilds) remove(pattern string, sh shape, m member, l *list) bool {
 	p := w.place(pattern, sh)
 	p.shard.mu.Lock()
 	defer p.shard.mu.Unlock()
@@ -275,7 +275,7 @@ func (w *wilds[T]) remove(pattern string, sh shape, m member[T], l *List[T]) boo
 	return c.counted
 }
 
-func (w *wilds[T]) has(pattern string, sh shape) bool {
+func (w *wilds) has(pattern string, sh shape) bool {
 	p := w.place(pattern, sh)
 	p.shard.mu.Lock()
 	defer p.shard.mu.Unlock()
@@ -285,7 +285,7 @@ func (w *wilds[T]) has(pattern string, sh shape) bool {
 
 // prune removes n and its ancestors as long as they have neither patterns nor
 // children.
-func (w *wilds[T]) prune(s *wildShard[T], n *node[T]) {
+func (w *wilds) prune(s *wildShard, n *node) {
 	for n != &w.top && n.bare() {
 		parent := n.parent
 		if parent != nil && parent.star.Load() == n {
