@@ -215,7 +215,7 @@ func readMsgTrace(r *reader, k key, a *Account) {
 		r.traceDest(k, &a.Trace)
 	case grammar.Map:
 		for name, v := range k.Map.All() {
-			if e := traceBlock.find(name); e != nil {
+			if e := traceBlock.keys().find(name); e != nil {
 				e.read(r, key{name: name, Value: v}, &a.Trace)
 			} else if !v.Used {
 				r.errorf(v, "Unknown field %q parsing account message trace map/struct %q", name, k.name)

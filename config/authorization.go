@@ -270,7 +270,7 @@ func (r *reader) callout(v *grammar.Value) *AuthCallout {
 	// An unknown key does not count as one of the required keys.
 	unknown := 0
 	for name := range v.Map.All() {
-		if calloutBlock.find(name) == nil {
+		if calloutBlock.keys().find(name) == nil {
 			unknown++
 		}
 	}

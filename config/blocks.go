@@ -23,7 +23,7 @@ func blockList[T, B any](name string, at func(*T) *[]*B, b *block[B], check func
 			}
 			item, before := new(B), len(r.Errors)
 			if b.read(r, v.Map, "", item); len(r.Errors) == before {
-				b.complete(r, "", item)
+				b.keys().complete(r, "", item)
 				check(r, v, item, *at(into))
 			}
 			*at(into) = append(*at(into), item)

@@ -143,7 +143,7 @@ func serverAuth[T any](what string, at func(*T) **Authorization, part Part, afte
 	e := nested("authorization", "interface conversion: interface {} is %s, not map[string]interface {}", at, &authorizationBlock,
 		Spec{Unset: "none", Reload: Live, Part: part, Doc: "Login for connections in both directions."})
 	all := e.rows
-	e.rows = func(path string, find func(*Options) *T) []draft {
+	e.rows = func(path string, find func(*Options) any) []draft {
 		var rows []draft
 		for _, o := range all(path, find) {
 			switch o.path[strings.LastIndexByte(o.path, '.')+1:] {
@@ -158,10 +158,10 @@ func serverAuth[T any](what string, at func(*T) **Authorization, part Part, afte
 		return rows
 	}
 	read := e.read
-	e.read = func(r *reader, k key, into *T) {
-		*at(into) = nil
+	e.read = func(r *reader, k key, into any) {
+		*at(into.(*T)) = nil
 		read(r, k, into)
-		a := *at(into)
+		a := *at(into.(*T))
 		switch {
 		case a == nil:
 		case a.hasUsers:
@@ -171,7 +171,7 @@ func serverAuth[T any](what string, at func(*T) **Authorization, part Part, afte
 		case a.Callout != nil:
 			r.errorf(k.Value, "%s authorization does not support callouts", what)
 		case after != nil:
-			after(r, k, into)
+			after(r, k, into.(*T))
 		}
 	}
 	return e

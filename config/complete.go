@@ -18,7 +18,7 @@ func (o *Options) Complete() error {
 	if o.Peregrine == nil {
 		o.Peregrine = new(Peregrine)
 	}
-	topBlock.complete(r, ".", o)
+	topBlock.keys().complete(r, ".", o)
 	if o.JetStream != nil {
 		o.JetStream.complete(r, o.StoreDir)
 	}

@@ -52,7 +52,7 @@ func (j *JetStream) complete(r *reader, storeDir string) {
 	}
 	j.StoreDir = filepath.Join(storeDir, "jetstream")
 	j.InfoQueue = cmp.Or(j.InfoQueue, j.RequestQueue)
-	jsLimitsBlock.complete(r, "", &j.Limits)
+	jsLimitsBlock.keys().complete(r, "", &j.Limits)
 }
 
 // DefaultStoreDir returns the folder that stands for an empty store_dir. systemd names the folder
@@ -70,9 +70,9 @@ func DefaultStoreDir() (dir string, temporary bool) {
 func (j *JetStream) InForce() *JetStream {
 	all := *j
 	r := new(reader)
-	jetStreamBlock.standards(r, &all)
-	jsLimitsBlock.standards(r, &all.Limits)
-	batchBlock.standards(r, &all.Limits.Batch)
+	jetStreamBlock.keys().standards(r, &all)
+	jsLimitsBlock.keys().standards(r, &all.Limits)
+	batchBlock.keys().standards(r, &all.Limits.Batch)
 	// Callers get the default of nats-server. The server reads the field of j, where 0 follows the usable memory.
 	all.MaxBufferedSize = cmp.Or(all.MaxBufferedSize, 128<<20)
 	return &all
@@ -139,7 +139,8 @@ var jetStreamEntry = func() entry[Options] {
 		Spec{Unset: "off", Range: "true, false, `enabled`, `disabled` or see the keys below", Reload: Partly, ReloadNote: "on and off; see the keys",
 			Flag: commandFlag(JetStreamFlags, "js jetstream", "", "Enable JetStream"), Varz: "jetstream", Part: PartJetStream, Doc: "JetStream. A block turns it on."})
 	read := e.read
-	e.read = func(r *reader, k key, o *Options) {
+	e.read = func(r *reader, k key, into any) {
+		o := into.(*Options)
 		switch k.Kind {
 		case grammar.Bool:
 			o.JetStream = &JetStream{Enabled: k.Bool, Strict: true}

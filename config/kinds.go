@@ -28,21 +28,39 @@ const (
 	kindBlocks   = "list of blocks"
 )
 
+// place finds an option in the struct of its block.
+type place struct {
+	zero any                // points to an empty struct
+	at   func(into any) any // returns a pointer to the option
+}
+
+func placeOf[T, F any](at func(*T) *F) place {
+	return place{new(T), func(into any) any { return at(into.(*T)) }}
+}
+
+func (p place) value(into any) reflect.Value { return reflect.ValueOf(p.at(into)).Elem() }
+
+func (p place) get(into any) any { return p.value(into).Interface() }
+
 // boolean makes an option that is on or off.
 func boolean[T any](name string, at func(*T) *bool, s Spec) entry[T] {
+	return entry[T]{booleanField(name, placeOf(at), &s)}
+}
+
+func booleanField(name string, p place, s *Spec) *field {
 	if s.Default == "" && s.Unset == "" {
 		s.Default = "false"
 	}
-	return entry[T]{Spec: ranged(used(s, at), "true or false"), name: name, kind: kindBool,
-		read: func(r *reader, k key, into *T) {
+	return &field{Spec: ranged(p.named(*s), "true or false"), name: name, kind: kindBool,
+		read: func(r *reader, k key, into any) {
 			if b, ok := r.boolean(k.Value); ok {
-				*at(into) = b
+				*p.at(into).(*bool) = b
 			}
 		},
-		get: func(t *T) any { return *at(t) },
-		set: func(t *T, text string) error {
+		get: p.get,
+		set: func(into any, text string) error {
 			b, err := strconv.ParseBool(text)
-			*at(t) = b
+			*p.at(into).(*bool) = b
 			return err
 		},
 	}
@@ -55,16 +73,20 @@ type number interface {
 // integer makes an option for an integer. A value that does not fit into the
 // field becomes the nearest one that does.
 func integer[T any, N number](name string, at func(*T) *N, s Spec) entry[T] {
-	return entry[T]{Spec: ranged(used(s, at), "any integer"), name: name, kind: kindInt,
-		read: func(r *reader, k key, into *T) {
+	return entry[T]{integerField[N](name, placeOf(at), &s)}
+}
+
+func integerField[N number](name string, p place, s *Spec) *field {
+	return &field{Spec: ranged(p.named(*s), "any integer"), name: name, kind: kindInt,
+		read: func(r *reader, k key, into any) {
 			if n, ok := r.integer(k.Value); ok {
-				*at(into) = fit[N](n)
+				*p.at(into).(*N) = fit[N](n)
 			}
 		},
-		get: func(t *T) any { return *at(t) },
-		set: func(t *T, text string) error {
+		get: p.get,
+		set: func(into any, text string) error {
 			n, err := strconv.ParseInt(text, 0, 64)
-			*at(t) = fit[N](n)
+			*p.at(into).(*N) = fit[N](n)
 			return err
 		},
 	}
@@ -97,15 +119,19 @@ func fit[N number](n int64) N {
 
 // text makes an option for any string.
 func text[T any](name string, at func(*T) *string, s Spec) entry[T] {
-	return entry[T]{Spec: ranged(used(s, at), "any string"), name: name, kind: kindText,
-		read: func(r *reader, k key, into *T) {
+	return entry[T]{textField(name, placeOf(at), &s)}
+}
+
+func textField(name string, p place, s *Spec) *field {
+	return &field{Spec: ranged(p.named(*s), "any string"), name: name, kind: kindText,
+		read: func(r *reader, k key, into any) {
 			if str, ok := r.str(k.Value); ok {
-				*at(into) = str
+				*p.at(into).(*string) = str
 			}
 		},
-		get: func(t *T) any { return *at(t) },
-		set: func(t *T, text string) error {
-			*at(t) = text
+		get: p.get,
+		set: func(into any, text string) error {
+			*p.at(into).(*string) = text
 			return nil
 		},
 	}
@@ -121,17 +147,18 @@ func filePath[T any](name string, at func(*T) *string, s Spec) entry[T] {
 // duration makes an option for a duration. It also accepts whole seconds, with
 // a warning. called is its name in messages.
 func duration[T any](name, called string, at func(*T) *time.Duration, s Spec) entry[T] {
-	if called == "" {
-		called = name
-	}
-	return entry[T]{Spec: ranged(used(s, at), `a string such as "10s" or "2m"; an integer is seconds, with a warning`),
+	return entry[T]{durationField(name, cmp.Or(called, name), placeOf(at), &s)}
+}
+
+func durationField(name, called string, p place, s *Spec) *field {
+	return &field{Spec: ranged(p.named(*s), `a string such as "10s" or "2m"; an integer is seconds, with a warning`),
 		name: name, kind: kindDuration,
-		read: func(r *reader, k key, into *T) {
+		read: func(r *reader, k key, into any) {
 			if d, ok := r.duration(k.Value, called); ok {
-				*at(into) = d
+				*p.at(into).(*time.Duration) = d
 			}
 		},
-		get: func(t *T) any { return *at(t) },
+		get: p.get,
 	}
 }
 
@@ -158,43 +185,47 @@ func seconds(n float64) time.Duration {
 
 // custom makes an option with its own function for reading values.
 func custom[T any](name, kind string, read func(*reader, key, *T), get func(*T) any, s Spec) entry[T] {
-	return entry[T]{Spec: ranged(s, ""), name: name, kind: kind, read: read, get: get}
+	e := &field{Spec: ranged(s, ""), name: name, kind: kind, read: func(r *reader, k key, into any) { read(r, k, into.(*T)) }}
+	if get != nil {
+		e.get = func(into any) any { return get(into.(*T)) }
+	}
+	return entry[T]{e}
 }
 
 // nested makes an option for a block. wrong is the message for other types,
 // with a verb for the type.
 func nested[T, B any](name, wrong string, at func(*T) **B, b *block[B], s Spec) entry[T] {
-	return entry[T]{Spec: ranged(used(s, at), "see the keys below"), name: name, kind: kindBlock,
-		read: func(r *reader, k key, into *T) {
+	return entry[T]{nestedField(name, wrong, placeOf(at), b.keys(), &s)}
+}
+
+func nestedField(name, wrong string, p place, b *keyTable, s *Spec) *field {
+	inner := func(into any) any {
+		if into == nil || p.value(into).IsNil() {
+			return nil
+		}
+		return p.get(into)
+	}
+	return &field{Spec: ranged(p.named(*s), "see the keys below"), name: name, kind: kindBlock,
+		read: func(r *reader, k key, into any) {
 			if k.Kind != grammar.Map {
 				r.errorf(k.Value, wrong, k.Kind)
 				return
 			}
-			if *at(into) == nil {
-				*at(into) = new(B)
+			if inner(into) == nil {
+				p.value(into).Set(reflect.New(b.owner))
 			}
-			b.read(r, k.Map, k.path, *at(into))
+			b.read(r, k.Map, k.path, inner(into))
 		},
-		get: func(t *T) any {
-			if *at(t) == nil {
-				return nil
-			}
-			return *at(t)
-		},
-		rows: func(path string, find func(*Options) *T) []draft {
+		get: inner,
+		rows: func(path string, find func(*Options) any) []draft {
 			if find == nil {
 				return b.rows(path+".", nil)
 			}
-			return b.rows(path+".", func(o *Options) *B {
-				if t := find(o); t != nil {
-					return *at(t)
-				}
-				return nil
-			})
+			return b.rows(path+".", func(o *Options) any { return inner(find(o)) })
 		},
-		down: func(r *reader, path string, into *T) {
-			if *at(into) != nil {
-				b.complete(r, path, *at(into))
+		down: func(r *reader, path string, into any) {
+			if v := inner(into); v != nil {
+				b.complete(r, path, v)
 			}
 		},
 	}
@@ -203,41 +234,49 @@ func nested[T, B any](name, wrong string, at func(*T) **B, b *block[B], s Spec) 
 // listed returns e as an option for a list of blocks. Each block has the keys
 // of b.
 func listed[T, B any](e entry[T], b *block[B], items func(*T) []*B) entry[T] {
+	e.list(b.keys(), func(into any) any { return items(into.(*T)) })
+	return e
+}
+
+// list makes e a list of blocks. items returns a slice of pointers to their structs.
+func (e *field) list(b *keyTable, items func(into any) any) {
 	e.kind = kindBlocks
-	e.rows = func(path string, _ func(*Options) *T) []draft { return b.rows(path+"[].", nil) }
-	e.down = func(r *reader, _ string, into *T) {
-		for _, item := range items(into) {
-			b.complete(r, "", item)
+	e.rows = func(path string, _ func(*Options) any) []draft { return b.rows(path+"[].", nil) }
+	e.down = func(r *reader, _ string, into any) {
+		all := reflect.ValueOf(items(into))
+		for i := range all.Len() {
+			b.complete(r, "", all.Index(i).Interface())
 		}
 	}
-	return e
 }
 
 // inside adds the keys of b to the documentation of e. e reads those keys with
 // its own function.
 func inside[T, B any](e entry[T], b *block[B]) entry[T] {
-	if e.Range == "" {
-		e.Range = "see the keys below"
-	}
-	e.rows = func(path string, _ func(*Options) *T) []draft { return b.rows(path+".", nil) }
+	e.document(b.keys())
 	return e
 }
 
-// then returns e with an additional step: f runs after each reading of a value.
+func (e *field) document(b *keyTable) {
+	e.Range = cmp.Or(e.Range, "see the keys below")
+	e.rows = func(path string, _ func(*Options) any) []draft { return b.rows(path+".", nil) }
+}
+
+// then adds a step to e and returns e: f runs after each reading of a value.
 func then[T any](e entry[T], f func(*reader, key, *T)) entry[T] {
 	read := e.read
-	e.read = func(r *reader, k key, into *T) {
+	e.read = func(r *reader, k key, into any) {
 		read(r, k, into)
-		f(r, k, into)
+		f(r, k, into.(*T))
 	}
 	return e
 }
 
-// refusing returns e with an additional check: a value for which refuse returns
+// refusing adds a check to e and returns e: a value for which refuse returns
 // true is ignored. refuse reports the error.
 func refusing[T any](e entry[T], refuse func(*reader, key) bool) entry[T] {
 	read := e.read
-	e.read = func(r *reader, k key, into *T) {
+	e.read = func(r *reader, k key, into any) {
 		if !refuse(r, k) {
 			read(r, k, into)
 		}
@@ -245,16 +284,18 @@ func refusing[T any](e entry[T], refuse func(*reader, key) bool) entry[T] {
 	return e
 }
 
-// used sets s.Use, and s.Field for options that a reload cannot change, to the name
-// of the struct field that at returns. It keeps values that s has already.
-func used[T, F any](s Spec, at func(*T) *F) Spec {
-	v := new(T)
-	found, fields := at(v), reflect.ValueOf(v).Elem()
+// used is place.named for the option that at returns.
+func used[T, F any](s Spec, at func(*T) *F) Spec { return placeOf(at).named(s) }
+
+// named sets s.Use, and s.Field for options that a reload cannot change, to the name
+// of the option's field in its struct. It keeps values that s has already.
+func (p place) named(s Spec) Spec {
+	found, fields := p.at(p.zero), reflect.ValueOf(p.zero).Elem()
 	if fields.Kind() != reflect.Struct {
 		return s
 	}
 	for i := range fields.NumField() {
-		if field := fields.Field(i); field.CanSet() && field.Addr().Interface() == any(found) {
+		if field := fields.Field(i); field.CanSet() && field.Addr().Interface() == found {
 			name := fields.Type().Field(i).Name
 			s.Use = cmp.Or(s.Use, name)
 			if s.Reload != Live {

@@ -215,9 +215,9 @@ var remoteBlock = block[LeafRemote]{entries: []entry[LeafRemote]{
 // written in the file.
 func durationAsWritten[T any](name string, at func(*T) *time.Duration, s Spec) entry[T] {
 	e := duration(name, "", at, s)
-	e.read = func(r *reader, k key, into *T) {
+	e.read = func(r *reader, k key, into any) {
 		if d, ok := r.duration(k.Value, k.name); ok {
-			*at(into) = d
+			*at(into.(*T)) = d
 		}
 	}
 	return e
@@ -249,7 +249,7 @@ var proxyTLS = func() entry[LeafProxy] {
 	usable := []string{"cert_file", "key_file", "ca_file", "insecure", "cipher_suites", "allow_insecure_cipher_suites", "curve_preferences",
 		"min_version", "timeout", "cert_store", "cert_match_by", "cert_match", "cert_match_skip_invalid", "ca_certs_match", "certs"}
 	rows := e.rows
-	e.rows = func(path string, find func(*Options) *LeafProxy) []draft {
+	e.rows = func(path string, find func(*Options) any) []draft {
 		var kept []draft
 		for _, o := range rows(path, find) {
 			if key, _, _ := strings.Cut(strings.TrimPrefix(o.path, path+"."), "."); contains(usable, key) {
@@ -259,15 +259,15 @@ var proxyTLS = func() entry[LeafProxy] {
 		return kept
 	}
 	read := e.read
-	e.read = func(r *reader, k key, p *LeafProxy) {
+	e.read = func(r *reader, k key, into any) {
 		before := len(r.Errors)
 		for name, v := range k.Map.All() {
-			if known := leafTLSBlock.find(name); known == nil || !contains(usable, known.name) {
+			if known := leafTLSBlock.keys().find(name); known == nil || !contains(usable, known.name) {
 				r.errorf(v, "%q is not supported for proxy TLS", name)
 			}
 		}
 		if len(r.Errors) == before {
-			read(r, k, p)
+			read(r, k, into)
 		}
 	}
 	return e

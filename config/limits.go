@@ -88,7 +88,7 @@ func (r *reader) lameDuck(k key) (time.Duration, bool) {
 // the error for a value, or "".
 func checked[T any](e entry[T], wrong func(int64) string) entry[T] {
 	read := e.read
-	e.read = func(r *reader, k key, into *T) {
+	e.read = func(r *reader, k key, into any) {
 		if n, ok := r.integer(k.Value); ok {
 			if why := wrong(n); why != "" {
 				r.errorf(k.Value, "%s value %s", k.name, why)

@@ -10,7 +10,8 @@ var metricsPrefixOption = func() entry[Peregrine] {
 		Spec{Unset: "`gnatsd` and `jetstream`", Range: "letters, digits and `_`, with no digit first",
 			Doc: "First word of the metrics that prometheus-nats-exporter has, like its `-prefix`. The Helm chart of NATS uses `nats`."})
 	read := e.read
-	e.read = func(r *reader, k key, p *Peregrine) {
+	e.read = func(r *reader, k key, into any) {
+		p := into.(*Peregrine)
 		if read(r, k, p); p.MetricsPrefix != "" && !metricsPrefix.MatchString(p.MetricsPrefix) {
 			r.errorf(k.Value, "metrics_prefix may have only letters, digits and _, with no digit first, not %q", p.MetricsPrefix)
 		}

@@ -29,7 +29,7 @@ func readOCSP(r *reader, k key, o *Options) {
 		// Unlike other keys, the keys of this block are case-sensitive.
 		r.blaming(k.Value, func() {
 			for name, v := range k.Map.All() {
-				if e := ocspBlock.find(name); e != nil && e.name == name {
+				if e := ocspBlock.keys().find(name); e != nil && e.name == name {
 					e.read(r, key{name: name, Value: v}, o.OCSP)
 				} else {
 					r.errorf(v, "error parsing ocsp config: unsupported field string")

@@ -165,7 +165,7 @@ func jetStreamOf(o *Options) *JetStream {
 	}
 	j := new(JetStream)
 	r := &reader{opts: New(), where: make(map[string]grammar.Pos)}
-	jetStreamBlock.complete(r, "jetstream", j)
+	jetStreamBlock.keys().complete(r, "jetstream", j)
 	j.complete(r, o.StoreDir)
 	return j
 }

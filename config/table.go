@@ -96,19 +96,22 @@ func (o *Option) Get(opts *Options) (value any, ok bool) {
 	return value, value != nil
 }
 
-// entry is an option in a block. T is the struct that holds the block's
-// options.
-type entry[T any] struct {
+// field is an option in a block. The argument into of its functions points to the struct that holds the block's options.
+type field struct {
 	Spec
 	name string
 	kind string
-	read func(r *reader, k key, into *T)
-	get  func(*T) any                                    // nil if the option has no single value
-	set  func(*T, string) error                          // sets the option from the text of a flag; nil without a flag
-	rows func(path string, at func(*Options) *T) []draft // the options inside
+	read func(r *reader, k key, into any)
+	get  func(into any) any                               // nil if the option has no single value
+	set  func(into any, text string) error                // sets the option from the text of a flag; nil without a flag
+	rows func(path string, at func(*Options) any) []draft // the options inside
 	// down sets the defaults of the options inside.
-	down func(r *reader, path string, into *T)
+	down func(r *reader, path string, into any)
 }
+
+// entry is a field of a block whose options are in a T. The type only keeps a table from mixing blocks: Go compiles generic code
+// once for each T, so the work is done by plain code.
+type entry[T any] struct{ *field }
 
 // key is a key with its value.
 type key struct {
@@ -117,7 +120,7 @@ type key struct {
 	*grammar.Value
 }
 
-// block is the table of the keys of a map.
+// block is the table of the keys of a map, whose options are in a T.
 type block[T any] struct {
 	entries []entry[T]
 	// unknown is the message for a key that is not in the table.
@@ -125,28 +128,52 @@ type block[T any] struct {
 	// strict refuses unknown keys even if a reference in the file uses them.
 	strict bool
 
-	once  sync.Once
-	index map[string]*entry[T]
+	plain keyTable
 }
 
-// find returns the entry of a key. Case does not matter.
-func (b *block[T]) find(name string) *entry[T] {
-	b.once.Do(func() {
-		b.index = make(map[string]*entry[T])
-		for i := range b.entries {
-			e := &b.entries[i]
-			b.index[e.name] = e
-			for _, alias := range e.Aliases {
-				b.index[alias] = e
-			}
+// keys returns the block without its type.
+func (b *block[T]) keys() *keyTable {
+	b.plain.once.Do(func() {
+		b.plain.owner, b.plain.unknown, b.plain.strict = reflect.TypeFor[T](), b.unknown, b.strict
+		for _, e := range b.entries {
+			b.plain.add(e.field)
 		}
 	})
-	return b.index[strings.ToLower(name)]
+	return &b.plain
 }
+
+// read reads the keys of t into a T; see keyTable.read.
+func (b *block[T]) read(r *reader, t *grammar.Table, path string, into *T) {
+	b.keys().read(r, t, path, into)
+}
+
+// keyTable is a block without its type.
+type keyTable struct {
+	once    sync.Once // fills the rest
+	owner   reflect.Type
+	fields  []*field
+	index   map[string]*field // by name and alias
+	unknown string
+	strict  bool
+}
+
+func (b *keyTable) add(e *field) {
+	if b.index == nil {
+		b.index = make(map[string]*field)
+	}
+	b.fields = append(b.fields, e)
+	b.index[e.name] = e
+	for _, alias := range e.Aliases {
+		b.index[alias] = e
+	}
+}
+
+// find returns the field of a key. Case does not matter.
+func (b *keyTable) find(name string) *field { return b.index[strings.ToLower(name)] }
 
 // read reads the keys of t into v. path is the path of t in the table, or ""
 // inside a list.
-func (b *block[T]) read(r *reader, t *grammar.Table, path string, into *T) {
+func (b *keyTable) read(r *reader, t *grammar.Table, path string, into any) {
 	for name, v := range t.All() {
 		e := b.find(name)
 		if e == nil {
@@ -181,9 +208,8 @@ func join(path, name string) string {
 }
 
 // complete sets the defaults of options that are not set.
-func (b *block[T]) complete(r *reader, path string, into *T) {
-	for i := range b.entries {
-		e := &b.entries[i]
+func (b *keyTable) complete(r *reader, path string, into any) {
+	for _, e := range b.fields {
 		// A switch is off anyway, and setting it could change other switches.
 		if e.Default != "" && e.Default != "false" && e.get != nil && b.isUnset(r, e, path, into) {
 			e.read(r, key{name: e.name, Value: literal(e.Default)}, into)
@@ -199,15 +225,15 @@ func (b *block[T]) complete(r *reader, path string, into *T) {
 }
 
 // standards sets options that are zero to their Standard.
-func (b *block[T]) standards(r *reader, into *T) {
-	for i := range b.entries {
-		if e := &b.entries[i]; e.Standard != "" && reflect.ValueOf(e.get(into)).IsZero() {
+func (b *keyTable) standards(r *reader, into any) {
+	for _, e := range b.fields {
+		if e.Standard != "" && reflect.ValueOf(e.get(into)).IsZero() {
 			e.read(r, key{name: e.name, Value: literal(e.Standard)}, into)
 		}
 	}
 }
 
-func (b *block[T]) isUnset(r *reader, e *entry[T], path string, into *T) bool {
+func (b *keyTable) isUnset(r *reader, e *field, path string, into any) bool {
 	if e.ZeroCounts && path != "" {
 		_, set := r.where[join(path, e.name)]
 		return !set
@@ -237,18 +263,17 @@ type draft struct {
 
 // rows returns the options of the block and the options inside them. at returns
 // the block's struct, or nil if the block is absent; at is nil inside lists.
-func (b *block[T]) rows(prefix string, at func(*Options) *T) []draft {
-	insides, size := make([][]draft, len(b.entries)), len(b.entries)
-	for i := range b.entries {
-		if e := &b.entries[i]; e.rows != nil {
+func (b *keyTable) rows(prefix string, at func(*Options) any) []draft {
+	insides, size := make([][]draft, len(b.fields)), len(b.fields)
+	for i, e := range b.fields {
+		if e.rows != nil {
 			insides[i] = e.rows(prefix+e.name, at)
 			size += len(insides[i])
 		}
 	}
 	all := make([]draft, 0, size)
-	for i := range b.entries {
-		e := &b.entries[i]
-		o := draft{path: prefix + e.name, kind: e.kind, spec: &e.Spec, owner: reflect.TypeFor[T]().Name()}
+	for i, e := range b.fields {
+		o := draft{path: prefix + e.name, kind: e.kind, spec: &e.Spec, owner: b.owner.Name()}
 		if at != nil && e.get != nil {
 			o.get = func(opts *Options) any {
 				if t := at(opts); t != nil {
@@ -282,7 +307,7 @@ func optionAt(path string) *Option {
 }
 
 var table = sync.OnceValue(func() []Option {
-	drafts := topBlock.rows("", func(o *Options) *Options { return o })
+	drafts := topBlock.keys().rows("", func(o *Options) any { return o })
 	all := make([]Option, len(drafts))
 	for i, d := range drafts {
 		o := &all[i]

@@ -73,10 +73,10 @@ func tlsBlockAs[T any](name string, b *block[TLS], at func(*T) **TLS, s Spec) en
 	s = unset(s, "none")
 	e := nested(name, "interface conversion: interface {} is %s, not map[string]interface {}", at, b, s)
 	read := e.read
-	e.read = func(r *reader, k key, into *T) {
+	e.read = func(r *reader, k key, into any) {
 		before := len(r.Errors)
 		read(r, k, into)
-		if t := *at(into); t != nil && len(r.Errors) == before {
+		if t := *at(into.(*T)); t != nil && len(r.Errors) == before {
 			r.checkTLS(k.Value, t)
 		}
 	}

@@ -162,7 +162,8 @@ var logOptions = []entry[Options]{
 // traceToo makes an option for a kind of trace. It also turns trace on and off.
 func traceToo(name string, at func(*Options) *bool, s Spec) entry[Options] {
 	e := boolean(name, at, s)
-	e.read = func(r *reader, k key, o *Options) {
+	e.read = func(r *reader, k key, into any) {
+		o := into.(*Options)
 		if on, ok := r.boolean(k.Value); ok {
 			*at(o), o.Trace = on, on
 		}
@@ -372,7 +373,7 @@ func readProxyAddresses(r *reader, k key, p *Peregrine) {
 // bounded returns e, an integer option, with a range: other values are refused.
 func bounded[T any](e entry[T], lowest, highest int64) entry[T] {
 	read := e.read
-	e.read = func(r *reader, k key, into *T) {
+	e.read = func(r *reader, k key, into any) {
 		if k.Kind == grammar.Int && (k.Int < lowest || k.Int > highest) {
 			r.errorf(k.Value, "%s must be between %d and %d, not %d", e.name, lowest, highest, k.Int)
 			return
@@ -386,12 +387,12 @@ func bounded[T any](e entry[T], lowest, highest int64) entry[T] {
 func oneOf[T any](name string, at func(*T) *string, words []string, s Spec) entry[T] {
 	s.Range = "`" + strings.Join(words, "`, `") + "`"
 	e := text(name, at, s)
-	e.read = func(r *reader, k key, into *T) {
+	e.read = func(r *reader, k key, into any) {
 		word, ok := r.str(k.Value)
 		switch {
 		case !ok:
 		case slices.Contains(words, strings.ToLower(word)):
-			*at(into) = strings.ToLower(word)
+			*at(into.(*T)) = strings.ToLower(word)
 		default:
 			r.errorf(k.Value, "%s must be one of %s, not %q", name, strings.Join(words, ", "), word)
 		}
