@@ -32,7 +32,7 @@ func (s *Shard) exchange() {
 }
 
 // receiveNotice handles the messages that the library does not know. They wake a leader, end the trust in one, or
-// delay reads (question.go), so a late notice costs time and never safety.
+// delay reads (read_index.go), so a late notice costs time and never safety.
 func (r *Replica) receiveNotice(b *body) {
 	f := r.lead.follower(b.from)
 	switch b.kind {
@@ -56,15 +56,15 @@ func (r *Replica) receiveNotice(b *body) {
 		}
 	case kindWake:
 		r.wake(b.from)
-		if (r.preferred || r.stranded()) && r.role != Candidate {
-			r.hastenCampaign() // another replica has been created
+		if (r.timer.preferred || r.stranded()) && r.role != Candidate {
+			r.timer.hasten() // another replica has been created
 		}
 	case kindAskCommit:
 		if f != nil && b.term == r.term {
-			r.takeQuestion(&f.question, b.from, b.extra)
+			r.readIndex.take(&f.question, b.from, b.extra)
 		}
 	case kindCommit:
-		r.hearCommit(b)
+		r.readIndex.hearCommit(b)
 	case kindAbsent:
 		if b.from == r.leader {
 			r.forgetLeader(CauseResigned)

@@ -94,9 +94,9 @@ func (r *Replica) observe(ready *etcd.Ready) {
 	if h := ready.HardState; h != nil {
 		r.commit = Index(h.GetCommit())
 		if term, vote := Term(h.GetTerm()), ReplicaID(h.GetVote()); term != r.term || vote != r.vote {
-			r.term, r.vote, r.takeOver = term, vote, false
+			r.term, r.vote, r.timer.takeOver = term, vote, false
 			r.writeVote()
-			r.postponeCampaign()
+			r.timer.postpone()
 		}
 	}
 	if s := ready.SoftState; s != nil {

@@ -59,7 +59,7 @@ func (r *Replica) receive(b *body) {
 	}
 	switch b.kind {
 	case kindAppend:
-		r.takeOver = r.takeOver && len(b.entries) == 0
+		r.timer.takeOver = r.timer.takeOver && len(b.entries) == 0
 		r.floor = Index(b.extra)
 	case kindBeat:
 		// The leader sends only a commit index that this replica has confirmed.
@@ -82,7 +82,7 @@ func (r *Replica) receive(b *body) {
 			return
 		}
 	case kindTakeOver:
-		r.takeOver = r.takeOver || b.term == r.term && b.from == r.leader
+		r.timer.takeOver = r.timer.takeOver || b.term == r.term && b.from == r.leader
 		r.touch()
 		return
 	}
@@ -177,7 +177,7 @@ func (r *Replica) peerUp(server ServerID) {
 		return
 	}
 	if r.stranded() {
-		r.hastenCampaign()
+		r.timer.hasten()
 	}
 	for _, id := range r.members.all() {
 		switch {
@@ -186,7 +186,7 @@ func (r *Replica) peerUp(server ServerID) {
 			r.wake(id)
 		default:
 			r.tell(id, kindWake, r.term)
-			r.hastenCampaign()
+			r.timer.hasten()
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	etcd "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -55,16 +54,10 @@ type Replica struct {
 	round     Round // the newest round that the machine has asked for
 	roundOpen bool  // the library has not been asked for round yet
 
-	asked, answered uint64        // see AskCommit
-	witnessed       atomic.Uint64 // see Witness
+	readIndex readIndex
+	witnessed atomic.Uint64 // see Witness
 
-	// Campaigns.
-	campaignAt  time.Duration
-	heapSlot    int   // index in Shard.campaigns plus 1, or 0
-	attempts    uint8 // determines the next delay
-	lowPriority bool  // see SetReluctant
-	preferred   bool  // the replica is the preferred first leader
-	takeOver    bool  // the leader has asked it to campaign
+	timer campaignTimer
 
 	// The lists of the shard that contain the replica.
 	dirty, postponed, waits, blocked, busy bool
@@ -99,8 +92,8 @@ func (s *Shard) Found(spec Spec, voters []ReplicaID) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.preferred = voters[0] == r.id; !r.preferred {
-		r.attempts = 2
+	if r.timer.preferred = voters[0] == r.id; !r.timer.preferred {
+		r.timer.attempts = 2
 	}
 	return r, nil
 }
@@ -149,6 +142,7 @@ func (s *Shard) open(spec Spec, state durable) (*Replica, error) {
 	}
 	r := &Replica{shard: s, group: spec.Group, id: spec.Replica, machine: spec.Machine, log: spec.Log, slot: len(s.list),
 		durable: state, appliable: state.window.applied}
+	r.timer.replica, r.readIndex.replica = r, r
 	if err := r.startLibrary(); err != nil {
 		return nil, err
 	}
@@ -196,7 +190,7 @@ func (r *Replica) stop(err error) {
 	r.err, r.role, r.leader = err, Stopped, 0
 	r.showTerm()
 	r.window.reset(r.appliedPosition())
-	r.cancelCampaign()
+	r.timer.cancel()
 	r.touch()
 }
 
@@ -219,7 +213,8 @@ func (r *Replica) touch() {
 var phases = [...]func(*Replica){
 	(*Replica).deliver, (*Replica).demote, (*Replica).apply, (*Replica).requestReload, (*Replica).rescue, (*Replica).promote,
 	(*Replica).release, (*Replica).requestSnapshots, (*Replica).changeMembers, (*Replica).handOver, (*Replica).proceed,
-	(*Replica).answerQuestions, (*Replica).askForConfirmation, (*Replica).planCampaign, (*Replica).trim, (*Replica).announce,
+	func(r *Replica) { r.readIndex.answerAll() }, (*Replica).askForConfirmation, func(r *Replica) { r.timer.plan() },
+	(*Replica).trim, (*Replica).announce,
 }
 
 // advance does all work of the replica that needs no further event.

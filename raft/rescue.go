@@ -68,7 +68,7 @@ func (r *Replica) SetLiving(living []ReplicaID, lost func(ReplicaID) bool) error
 	case r.leader != 0 && lost(r.leader):
 		r.forgetLeader(CauseResigned)
 	}
-	r.hastenCampaign()
+	r.timer.hasten()
 	r.tellAll(living, kindWake, r.term)
 	return nil
 }

@@ -48,7 +48,7 @@ type Shard struct {
 	waiting   []*Replica // hold messages until a sync
 	blocked   []*Replica // wait for room in the shard before they may propose
 	busy      []*Replica // leaders that may need a tick
-	campaigns minheap.Heap[*campaign]
+	campaigns minheap.Heap[*campaignTimer]
 
 	tickAt     time.Duration
 	exchangeAt time.Duration
@@ -212,7 +212,7 @@ func (s *Shard) next() time.Duration {
 		next = min(next, s.tickAt)
 	}
 	if len(s.campaigns) > 0 {
-		next = min(next, s.campaigns[0].campaignAt)
+		next = min(next, s.campaigns[0].at)
 	}
 	return next
 }

@@ -3,6 +3,12 @@ package raft
 // A replica that must show all writes up to a moment asks its leader for the commit index (the read index of the raft
 // thesis, section 6.4). The leader answers when a quorum has confirmed it after the question.
 
+// readIndex is the state of the questions that a replica asks. On a leader, it also answers those of all members.
+type readIndex struct {
+	replica         *Replica
+	asked, answered uint64 // see AskCommit
+}
+
 // question is the open question of one member to its leader.
 type question struct {
 	number uint64 // 0: none is open
@@ -13,11 +19,11 @@ type question struct {
 // question. A question may be lost, and the leader ignores it while an earlier one is open. Machine.Changed reports the
 // answer. A release that announces no feature level takes the question for a malformed message.
 func (r *Replica) AskCommit(number uint64) {
-	r.asked = number
+	r.readIndex.asked = number
 	switch {
 	case !r.running():
 	case r.lead != nil:
-		r.takeQuestion(&r.lead.question, r.id, number)
+		r.readIndex.take(&r.lead.question, r.id, number)
 	case r.leader != 0:
 		r.shard.send(r.group, &body{kind: kindAskCommit, from: r.id, to: r.leader, term: r.term, extra: number})
 	}
@@ -25,62 +31,66 @@ func (r *Replica) AskCommit(number uint64) {
 
 // Answered returns the number of the last question that has an answer. Horizon covers each entry that was committed
 // before that question.
-func (r *Replica) Answered() uint64 { return r.answered }
+func (r *Replica) Answered() uint64 { return r.readIndex.answered }
 
 // Quorum reports whether the voters on this server and on the servers for which heard is true are a quorum.
 func (r *Replica) Quorum(heard func(ServerID) bool) bool {
 	return r.members.quorum(func(id ReplicaID) bool { return id == r.id || heard(id.Server()) })
 }
 
-// takeQuestion notes the question of a member that was in the leader's term when it asked.
-func (r *Replica) takeQuestion(q *question, from ReplicaID, number uint64) {
+// take notes the question of a member that was in the leader's term when it asked.
+func (ri *readIndex) take(q *question, from ReplicaID, number uint64) {
+	r := ri.replica
 	switch {
 	case r.serving() && r.quorumWith(from):
-		r.tellCommit(from, number) // a later leader would have needed the vote of one of the two
+		ri.tellCommit(from, number) // a later leader would have needed the vote of one of the two
 	case q.number == 0:
 		q.number = number
 		r.touch()
 	}
 }
 
-// answerQuestions asks for the confirmation of new questions, and answers those that have it.
-func (r *Replica) answerQuestions() {
+// answerAll asks for the confirmation of new questions, and answers those that have it.
+func (ri *readIndex) answerAll() {
+	r := ri.replica
 	if !r.serving() {
 		return
 	}
 	ls := r.lead
-	r.answerQuestion(&ls.question, r.id)
+	ri.answer(&ls.question, r.id)
 	for i := range ls.followers {
-		r.answerQuestion(&ls.followers[i].question, ls.followers[i].id)
+		ri.answer(&ls.followers[i].question, ls.followers[i].id)
 	}
 }
 
-func (r *Replica) answerQuestion(q *question, from ReplicaID) {
-	switch ls := r.lead; {
+func (ri *readIndex) answer(q *question, from ReplicaID) {
+	switch ls := ri.replica.lead; {
 	case q.number == 0:
 	case q.round == 0 && ls.transfer == noTransfer: // a transfer waits for the last round
-		q.round, _ = r.Confirm() // the replica serves
+		q.round, _ = ri.replica.Confirm() // the replica serves
 	case q.round != 0 && q.round <= ls.confirmed:
-		r.tellCommit(from, q.number)
+		ri.tellCommit(from, q.number)
 		*q = question{}
 	}
 }
 
-func (r *Replica) tellCommit(to ReplicaID, number uint64) {
+func (ri *readIndex) tellCommit(to ReplicaID, number uint64) {
+	r := ri.replica
 	answer := body{kind: kindCommit, from: r.id, to: to, term: r.term, commit: r.commit, extra: number}
 	if to == r.id {
-		r.hearCommit(&answer)
+		ri.hearCommit(&answer)
 	} else {
 		r.shard.send(r.group, &answer)
 	}
 }
 
 // hearCommit takes the answer to a question. The word of a leader is lost if a later one has spoken, see raiseGoal.
-func (r *Replica) hearCommit(b *body) {
-	if b.extra <= r.answered || b.extra > r.asked || b.term < r.heard.term {
+func (ri *readIndex) hearCommit(b *body) {
+	r := ri.replica
+	if b.extra <= ri.answered || b.extra > ri.asked || b.term < r.heard.term {
 		return
 	}
 	r.raiseGoal(b.term, b.commit)
-	r.answered, r.changeDue = b.extra, true
+	ri.answered, r.changeDue = b.extra, true
 	r.touch()
 }

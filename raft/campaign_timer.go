@@ -1,0 +1,100 @@
+package raft
+
+import "time"
+
+// campaignTimer decides when a replica without a leader asks for votes.
+type campaignTimer struct {
+	replica     *Replica
+	at          time.Duration
+	heapSlot    int   // index in Shard.campaigns plus 1, or 0
+	attempts    uint8 // determines the next delay
+	lowPriority bool  // see SetReluctant
+	preferred   bool  // the replica is the preferred first leader
+	takeOver    bool  // the leader has asked it to campaign
+}
+
+// Before implements minheap.Element.
+func (t *campaignTimer) Before(other *campaignTimer) bool { return t.at < other.at }
+
+// SetIndex implements minheap.Element.
+func (t *campaignTimer) SetIndex(i int) { t.heapSlot = i + 1 }
+
+// attemptsMax limits the growth of the delay between campaigns, to 8 to 16 heartbeats.
+const attemptsMax = 3
+
+// lowPriorityDelay is the further delay of campaigns with a low election priority, in heartbeats.
+const lowPriorityDelay = 10
+
+// plan sets or stops the timer for the next campaign, and completes a transfer.
+func (t *campaignTimer) plan() {
+	r := t.replica
+	able := !r.rebuilding() && r.members.votes(r.id)
+	if t.takeOver && able && r.window.applied == r.commit {
+		t.takeOver = false
+		r.step((&body{kind: kindTakeOver, from: r.leader, to: r.id, term: r.term}).toLibrary())
+		r.cause = CauseTransfer
+		return
+	}
+	switch {
+	case r.leader != 0 || r.rebuilding() || !r.mayWin():
+		t.cancel()
+	case t.heapSlot == 0:
+		t.at = r.shard.now + t.delay()*stretch(len(r.shard.campaigns))
+		r.shard.campaigns.Push(t)
+	}
+}
+
+// delay returns a random delay that grows with the attempts.
+func (t *campaignTimer) delay() time.Duration {
+	r := t.replica
+	if t.attempts == 0 && (t.preferred || len(r.members.Voters)+len(r.members.Outgoing) == 1) {
+		return 0
+	}
+	span := (r.shard.options.Heartbeat + r.roundTrip()) << t.attempts
+	delay := time.Duration(r.shard.random.Int64N(int64(span)))
+	if t.attempts > 0 {
+		delay += span
+	}
+	if t.lowPriority {
+		delay += lowPriorityDelay * (r.shard.options.Heartbeat + r.roundTrip())
+	}
+	return delay
+}
+
+// hasten returns to the shortest delay, because the next campaign has better chances than the last one.
+func (t *campaignTimer) hasten() {
+	if t.replica.leader == 0 {
+		if t.attempts > 0 {
+			t.attempts = 0
+			t.cancel()
+		}
+		t.replica.touch()
+	}
+}
+
+// postpone gives a running election time to end.
+func (t *campaignTimer) postpone() {
+	t.attempts = max(t.attempts, 1)
+	t.cancel()
+}
+
+func (t *campaignTimer) cancel() {
+	if t.heapSlot != 0 {
+		t.replica.shard.campaigns.Remove(t.heapSlot - 1)
+		t.heapSlot = 0
+	}
+}
+
+func (s *Shard) startCampaigns() {
+	for len(s.campaigns) > 0 && s.campaigns[0].at <= s.now {
+		r := s.campaigns[0].replica
+		r.timer.cancel()
+		r.timer.attempts = min(r.timer.attempts+1, attemptsMax)
+		r.touch()
+		// A new campaign would void the last one while that still waits for a slow disk.
+		if len(r.held) == 0 && !r.rebuilding() {
+			s.stats.Campaigns++
+			r.campaign()
+		}
+	}
+}
