@@ -81,7 +81,7 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 	o := s.options()
 	c := o.Cluster
 	info := cluster.RouteInfo{
-		ServerInfo: s.linkInfo(), LeafOrigin: true, LeafOriginEnds: true, ConnectURLs: s.clientURLs(s.info.Load()), WSConnectURLs: s.webSocketURLs(),
+		ServerInfo: s.linkInfo(), LeafOrigin: true, LeafOriginEnds: true, ConnectURLs: s.info.clientURLs(s.info.Load()), WSConnectURLs: s.info.webSocketURLs(),
 		Import: infoRule(c.Import), Export: infoRule(c.Export),
 	}
 	info.Host, info.FlushesAway = c.Host, o.Gateway.used() || o.LeafNode != nil || o.MQTT != nil
@@ -97,7 +97,7 @@ func (s *Server) routeOptions() cluster.RouteOptions {
 		Host: c.Host, Port: c.Port, AuthTimeout: c.AuthTimeout, PingInterval: c.PingInterval, MaxPingsOut: c.MaxPingsOut,
 		Thresholds: c.Thresholds, WriteDeadline: c.WriteDeadline, CloseSlow: c.CloseSlow, Import: c.Import, Export: c.Export,
 		ErrorReports: o.ConnectErrorReports, LostErrorReports: o.ReconnectErrorReports,
-		Servers: s.setNeighbours, URLs: s.setPeerURLs, Renamed: s.setClusterName, FoundJetStream: s.foundJetStream,
+		Servers: s.remote.setNeighbours, URLs: s.info.setPeerURLs, Renamed: s.setClusterName, FoundJetStream: s.foundJetStream,
 	}
 	r.Known, r.ByCertificate = c.TLS.known(c.User), c.TLS.maps()
 	if r.TLS = s.linkTLS.Load().route.side(); r.TLS != nil {
@@ -146,14 +146,14 @@ func madeUpName() string { return nuid.Next() }
 
 // setClusterName follows a change of the cluster's name.
 func (s *Server) setClusterName(name string) {
-	s.infoMu.Lock()
+	s.info.mu.Lock()
 	o := *s.options()
 	o.ClusterName = name
 	s.opts.Store(&o)
-	s.infoMu.Unlock()
+	s.info.mu.Unlock()
 	s.hub.SetOptions(hubOptions(&o))
-	s.refreshInfo()
-	s.tellInfo(func(*session) bool { return true })
+	s.info.refresh()
+	s.info.tell(func(*session) bool { return true })
 	if n := s.leafNodes.Load(); n != nil {
 		n.Rename()
 	}

@@ -41,7 +41,7 @@ func (s *Server) ClusterInfo() monitor.Cluster {
 	o := s.options()
 	c, r := o.Cluster, s.routes.Load()
 	if c == nil {
-		return monitor.Cluster{Others: s.elsewhere.active()}
+		return monitor.Cluster{Others: s.remote.active()}
 	}
 	m := monitor.Cluster{Name: o.ClusterName}
 	if r != nil {
@@ -50,7 +50,7 @@ func (s *Server) ClusterInfo() monitor.Cluster {
 			PoolSize: c.PoolSize, Import: ownRule(c.Import), Export: ownRule(c.Export),
 		}
 	}
-	m.Others = s.elsewhere.active()
+	m.Others = s.remote.active()
 	if info := s.info.Load(); info != nil {
 		m.ConnectURLs, m.WSConnectURLs = info.ConnectURLs, info.webURLs
 	}

@@ -161,7 +161,7 @@ func (s *Server) repeatConns() {
 		case <-s.quit:
 			return
 		case now := <-tick.C:
-			s.forgetSilent(now)
+			s.remote.forgetSilent(now)
 			for _, a := range s.accounts.all() {
 				told := a.ConnsTold.Load()
 				if a.Connections() > 0 && now.UnixNano()-told >= int64(connsInterval) {

@@ -45,9 +45,9 @@ type Info struct {
 // jsAPILevel is the JetStream API level of the compatible version.
 const jsAPILevel = 5
 
-// infoFor returns the INFO for one client. Any goroutine may call it.
-func (s *Server) infoFor(c *session) Info {
-	info := *s.info.Load()
+// forClient returns the INFO for one client. Any goroutine may call it.
+func (src *infoSource) forClient(c *session) Info {
+	info := *src.current.Load()
 	info.ClientID = c.Conn.ID()
 	info.ClientIP = c.Peer.Addr().String()
 	info.AuthRequired = c.authRequired()
@@ -55,8 +55,8 @@ func (s *Server) infoFor(c *session) Info {
 		info.TLSRequired, info.TLSAvailable, info.TLSVerify = false, false, false
 	}
 	if c.overWeb() {
-		l := s.webSocket()
-		info.Host, info.Port, info.ConnectURLs = s.options().WebSocket.Host, l.Addr().Port, info.webURLs
+		l := src.srv.webSocket()
+		info.Host, info.Port, info.ConnectURLs = src.srv.options().WebSocket.Host, l.Addr().Port, info.webURLs
 		info.TLSRequired, info.TLSAvailable, info.TLSVerify = l.terms.Secure, l.terms.Secure, false
 	}
 	return info

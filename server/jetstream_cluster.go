@@ -25,11 +25,11 @@ func (j *jetStream) joinCluster() error {
 	s, o := j.srv, j.srv.options()
 	j.closeLanes = func() {}
 	switch {
-	case !s.replicating():
+	case !s.extension.replicating():
 		return nil
 	case o.routed() && o.Cluster.Name == "" && !o.Gateway.used():
 		return errors.New("Can't start JetStream: JetStream cluster requires cluster name") //nolint:staticcheck // the text is the reference's
-	case o.routed() && len(o.Cluster.Routes) == 0 && len(s.extensions()) == 0:
+	case o.routed() && len(o.Cluster.Routes) == 0 && len(s.extension.remotes()) == 0:
 		return errors.New("Can't start JetStream: JetStream cluster requires configured routes or solicited leafnode for the system account") //nolint:staticcheck // the same
 	}
 	j.cluster, j.closeLanes = s.links.Peers(s.group, peers.Place{
@@ -60,7 +60,7 @@ func (j *jetStream) open(settings jetstream.Options) (err error) {
 		j.watchWrites()
 		return nil
 	}
-	if errors.Is(err, peers.ErrMember) && j.cluster == nil && s.mayRejoin() { // an earlier run has extended a domain
+	if errors.Is(err, peers.ErrMember) && j.cluster == nil && s.extension.mayRejoin() { // an earlier run has extended a domain
 		s.extension.member.Store(true)
 		return j.open(settings)
 	}

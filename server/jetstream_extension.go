@@ -30,16 +30,17 @@ type extension struct {
 
 	// switching is held while JetStream stops or starts in a running server.
 	switching sync.Mutex
+	hubWatch  sync.Once // starts watchHubs
 
 	mu      sync.Mutex      // guards answers
 	answers map[string]bool // by remote: the hub has accepted
 }
 
-// extensions returns the remotes that may extend the JetStream of their hubs.
-func (s *Server) extensions() []string {
-	o := s.options()
+// remotes returns the remotes that may extend the JetStream of their hubs.
+func (e *extension) remotes() []string {
+	o := e.srv.options()
 	if l := o.LeafNode; o.JetStream != nil && l != nil && l.ExtensionHint != noExtend && len(l.PlainStreams) == 0 {
-		return s.links.Extensions(l.Remotes)
+		return e.srv.links.Extensions(l.Remotes)
 	}
 	return nil
 }
@@ -53,12 +54,12 @@ func (o *Options) hint() string {
 }
 
 // replicating reports whether JetStream runs as a member of a cluster, or would after its start.
-func (s *Server) replicating() bool { return s.options().replicates() || s.extension.member.Load() }
+func (e *extension) replicating() bool { return e.srv.options().replicates() || e.member.Load() }
 
 // mayRejoin reports whether a server without routes and gateways may open the directory of a member.
-func (s *Server) mayRejoin() bool {
-	l := s.options().LeafNode
-	return l != nil && l.Port != 0 || len(s.extensions()) > 0
+func (e *extension) mayRejoin() bool {
+	l := e.srv.options().LeafNode
+	return l != nil && l.Port != 0 || len(e.remotes()) > 0
 }
 
 // leaf implements peers.Cluster.Leaf. A server that is a member only to wait for its hubs must found no cluster, even
@@ -69,7 +70,7 @@ func (e *extension) leaf() bool {
 
 // hopes reports whether a hub has accepted, or has not answered yet.
 func (e *extension) hopes() bool {
-	remotes := e.srv.extensions()
+	remotes := e.remotes()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.ContainsFunc(remotes, func(remote string) bool {
@@ -93,8 +94,8 @@ func (e *extension) joined(id peers.ClusterID) {
 func (e *extension) Offer() *peers.Offer {
 	e.switching.Lock()
 	defer e.switching.Unlock()
-	s, o := e.srv, e.srv.options()
-	if len(s.extensions()) > 0 && (s.replicating() || o.hint() == willExtend || o.domain() != "" && s.withoutStreams()) {
+	o := e.srv.options()
+	if len(e.remotes()) > 0 && (e.replicating() || o.hint() == willExtend || o.domain() != "" && e.withoutStreams()) {
 		return &peers.Offer{Cluster: e.Cluster()}
 	}
 	return nil
@@ -105,16 +106,16 @@ func (e *extension) Accept(offer peers.Offer) error {
 	<-e.srv.prepared
 	e.switching.Lock()
 	defer e.switching.Unlock()
-	s, o := e.srv, e.srv.options()
+	o := e.srv.options()
 	switch own := e.Cluster(); {
 	case len(o.LeafNode.PlainStreams) > 0:
 		return errors.New("the hub has an empty domain in default_js_domain")
-	case offer.Cluster != 0 && offer.Cluster != own && (own != 0 || !s.replicating()):
+	case offer.Cluster != 0 && offer.Cluster != own && (own != 0 || !e.replicating()):
 		return errors.New("the leaf node belongs to another JetStream cluster, and clusters never merge. Give it a domain of its own, or an empty store_dir")
-	case s.replicating():
+	case e.replicating():
 	case o.hint() == noExtend:
 		return errors.New("the hub is a single server with extension_hint: no_extend. Give each server a domain of its own")
-	case o.hint() != willExtend && !s.withoutStreams():
+	case o.hint() != willExtend && !e.withoutStreams():
 		return errors.New("the hub is a single server with streams. Set extension_hint: will_extend on the hub, or give each server a domain of its own")
 	}
 	e.hosts.Store(true)
@@ -145,11 +146,11 @@ func (e *extension) Answered(remote string, accepted bool) {
 }
 
 // awaitHub makes a new leaf node with the hint will_extend wait for its hub, so that it creates no streams of its own.
-func (s *Server) awaitHub() error {
-	if s.options().hint() != willExtend || s.replicating() || len(s.extensions()) == 0 || !s.withoutStreams() {
+func (e *extension) awaitHub() error {
+	if e.srv.options().hint() != willExtend || e.replicating() || len(e.remotes()) == 0 || !e.withoutStreams() {
 		return nil
 	}
-	return s.extension.become(true)
+	return e.become(true)
 }
 
 // become restarts JetStream as a member or as a single server. After an error, it runs as before if it can. The
@@ -182,8 +183,8 @@ func (e *extension) become(member bool) error {
 }
 
 // withoutStreams reports whether JetStream runs, and has no stream. It must not be called on a loop.
-func (s *Server) withoutStreams() bool {
-	j := s.jetStream.Load()
+func (e *extension) withoutStreams() bool {
+	j := e.srv.jetStream.Load()
 	return j != nil && j.js.Totals().Streams == 0 && len(j.js.Stored()) == 0 && len(j.js.Troubles("", "", "")) == 0
 }
 
@@ -192,7 +193,8 @@ const migrationInterval = 100 * time.Millisecond
 
 // watchHubs keeps the leaders of an account away from this server while a link to a hub is down, if the remote asks for
 // that. It returns when the server stops.
-func (s *Server) watchHubs() {
+func (e *extension) watchHubs() {
+	s := e.srv
 	ticker := time.NewTicker(migrationInterval)
 	defer ticker.Stop()
 	var avoided []string
@@ -212,8 +214,9 @@ func (s *Server) watchHubs() {
 }
 
 // startWatchingHubs starts watchHubs when the first remote needs it.
-func (s *Server) startWatchingHubs() {
+func (e *extension) startWatchingHubs() {
+	s := e.srv
 	if l := s.options().LeafNode; l != nil && s.leafNodes.Load() != nil && slices.ContainsFunc(l.Remotes, func(r *cluster.LeafRemote) bool { return r.Migrate }) {
-		s.hubWatch.Do(func() { s.hub.Go(s.watchHubs) })
+		e.hubWatch.Do(func() { s.hub.Go(e.watchHubs) })
 	}
 }

@@ -43,7 +43,7 @@ func (s *Server) LameDuck() {
 		s.Shutdown()
 		return
 	}
-	s.refreshInfo()
+	s.info.refresh()
 	for _, w := range s.workers {
 		w.Loop.Post(func() { w.each(func(c *session) { c.sendLameDuck() }) })
 	}
@@ -67,7 +67,7 @@ func (c *session) sendLameDuck() bool {
 	if !c.takesInfo() {
 		return false
 	}
-	info := c.w.srv.infoFor(c)
+	info := c.w.srv.info.forClient(c)
 	info.LameDuck = true
 	c.sendInfo(info)
 	return true

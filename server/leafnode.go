@@ -103,7 +103,7 @@ func (s *Server) startFirstRemotes() error {
 		return nil
 	}
 	if sys := s.systemAccount(); sys != nil {
-		s.listenElsewhere(sys)
+		s.remote.listen(sys)
 	}
 	if err := s.startLeafNodes(); err != nil {
 		return err
@@ -133,7 +133,7 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 			return int32(tighter(int64(s.options().MaxPayload), a.Definition.Load().Limits.Payload))
 		},
 	}
-	c.Self.WSConnectURLs = s.webSocketURLs()
+	c.Self.WSConnectURLs = s.info.webSocketURLs()
 	c.Self.JetStream, c.Self.Domain = o.JetStream != nil, o.domain()
 	if t := l.TLS; t != nil {
 		c.TLS = s.linkTLS.Load().leaf.side()

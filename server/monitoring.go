@@ -49,7 +49,7 @@ func (s *Server) listenForRequests(sys *liveAccount) {
 		}
 	}
 	if s.options().linked() {
-		s.listenElsewhere(sys)
+		s.remote.listen(sys)
 	}
 	q := &s.queues
 	listen(q.users, system.Subject(system.UserInfoOf, "*"), s.onUserInfo)

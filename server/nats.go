@@ -42,7 +42,7 @@ func (s *Server) chooseClientPort() error {
 	default:
 		s.port.Store(int32(o.Port))
 	}
-	s.refreshInfo()
+	s.info.refresh()
 	return nil
 }
 

@@ -98,7 +98,7 @@ func (c *session) onPing() {
 	if c.connect.Protocol < 1 {
 		return
 	}
-	info := c.w.srv.infoFor(c)
+	info := c.w.srv.info.forClient(c)
 	info.ConnectInfo = true
 	info.RemoteAccount = c.Account.Name
 	info.IsSystem = c.w.srv.system(c.Account)

@@ -108,7 +108,7 @@ func (c *session) await(f phase, d time.Duration, then func()) {
 // firstInfo sends the first INFO. Without TLS, behind a proxy, client_ip is
 // empty, because the server knows only the proxy's address yet.
 func (c *session) firstInfo() {
-	info := c.w.srv.infoFor(c)
+	info := c.w.srv.info.forClient(c)
 	info.AuthRequired, info.Nonce = c.authAnnounced(), c.auth.nonce
 	if c.preface.first {
 		info.TLSRequired = true

@@ -61,7 +61,7 @@ func (s *Server) Reload(o Options) error {
 	if !running {
 		return nil
 	}
-	s.refreshInfo()
+	s.info.refresh()
 	if n := s.leafNodes.Load(); n != nil && o.LeafNode != nil {
 		n.Reload(s.leafOptions())
 		if o.ClusterName != old.ClusterName {
@@ -82,7 +82,7 @@ func (s *Server) Reload(o Options) error {
 			return err
 		}
 	}
-	s.startWatchingHubs()
+	s.extension.startWatchingHubs()
 	s.reloadListeners(old, &o)
 	s.evict(o.MaxConn)
 	s.evictFrom()

@@ -2,10 +2,8 @@ package server
 
 import (
 	"fmt"
-	"net"
 	"runtime"
 	"runtime/debug"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,7 +48,7 @@ type Server struct {
 	rates         ratelimit.Table
 	handshakes    rateLimit
 	peerCache     peerCache
-	info          atomic.Pointer[Info] // the part of INFO that is the same for all clients
+	info          infoSource
 	clientLimits  atomic.Pointer[loop.Limits]
 	connections   atomic.Int64 // open or being opened
 	totalConns    atomic.Int64
@@ -79,16 +77,13 @@ type Server struct {
 	sys       *system.Account
 	jetStream atomic.Pointer[jetStream]
 	extension extension
-	hubWatch  sync.Once // starts watchHubs
 	linking   linking
 
 	links     *cluster.Links
 	routes    atomic.Pointer[cluster.Routes]    // nil: no cluster
 	leafNodes atomic.Pointer[cluster.LeafNodes] // nil: none
 	gateways  atomic.Pointer[cluster.Gateways]  // nil: none
-	infoMu    sync.Mutex                        // guards changes of info and of the cluster's name, and the next field
-	peers     peerURLs
-	elsewhere elsewhere
+	remote    remoteServers
 }
 
 // New checks the options and returns a server that does not run yet.
@@ -107,6 +102,7 @@ func New(o Options, log Logger) (*Server, error) {
 		log: log, id: id,
 		prepared: make(chan struct{}), quit: make(chan struct{}), done: make(chan struct{}), started: time.Now(),
 	}
+	s.info.srv, s.remote.srv, s.extension.srv = s, s, s
 	s.watchdog = watchdog.New(s.watched, log)
 	s.underOperators(&o)
 	book, err := plan(&o)
@@ -117,7 +113,7 @@ func New(o Options, log Logger) (*Server, error) {
 		Options: hubOptions(&o), Loops: o.allLoops(), Log: log, Quit: s.quit,
 		ServerInfo: func() any { return s.sys.Info() },
 	}
-	s.links, s.extension.srv = cluster.New(), s
+	s.links = cluster.New()
 	hub.NewLedger, hub.SendBack = s.links.NewLedger, s.links.SendBack
 	hub.Find = func(name string) *liveAccount { return s.accounts.named(name) }
 	hub.Dormant = !o.linked() // a reload may add the first link
@@ -265,30 +261,6 @@ func (s *Server) startLoops() (*loop.Group, error) {
 			s.log.Warnf("Event loop %d was busy for %v with one event, all of its clients waited", l.Index(), took.Round(time.Millisecond))
 		},
 	})
-}
-
-func (s *Server) baseInfo() Info {
-	info := Info{
-		ID: s.id, Name: s.options().ServerName, Version: Version, Proto: 1, Go: runtime.Version(),
-		Host: s.options().Host, Port: int(s.port.Load()), Headers: !s.options().NoHeaders,
-		MaxPayload: s.options().MaxPayload, APILevel: jsAPILevel, XKey: s.logins.XKey(),
-	}
-	info.Cluster = s.clusterName()
-	info.JetStream, info.Domain = s.options().JetStream != nil, s.options().domain()
-	if t := s.options().TLS; t != nil {
-		info.TLSRequired, info.TLSAvailable, info.TLSVerify = !t.AllowNonTLS, t.AllowNonTLS, t.Verify
-	}
-	if c := gitCommit(); c != "not set" {
-		info.GitCommit = c
-	}
-	if host, port, err := net.SplitHostPort(s.options().ClientAdvertise); err == nil {
-		info.Host = host
-		if n, err := strconv.Atoi(port); err == nil && n != 0 {
-			info.Port = n
-		}
-	}
-	s.listURLs(&info)
-	return info
 }
 
 // countConnection counts a new client, and reports whether the server has too many connections with that client.

@@ -30,7 +30,7 @@ func (s *Server) Start() error {
 	s.mu.Unlock()
 	s.hub.Start()
 	s.configureDoors(s.options())
-	s.refreshInfo() // the first event of the system account may leave before the client port is chosen
+	s.info.refresh() // the first event of the system account may leave before the client port is chosen
 	s.startQueues()
 	s.hub.Go(func() { s.watchdog.Run(s.quit) })
 	if err = s.startParts(); err == nil {
@@ -49,7 +49,7 @@ func (s *Server) Start() error {
 func (s *Server) startParts() error {
 	open, serve := listener.Listener.Open, listener.Listener.Serve
 	for _, step := range []func() error{
-		s.chooseClientPort, s.startResolver, s.startJetStream, s.awaitHub,
+		s.chooseClientPort, s.startResolver, s.startJetStream, s.extension.awaitHub,
 		s.startStep(open, startsBeforeLinks), s.startStep(open, startsAfterLinks),
 		s.startGateways, s.startLeafNodes, s.startCluster,
 		s.startStep(open, startsLast),
@@ -69,7 +69,7 @@ func (s *Server) serveLinks() error {
 		if err := n.Start(); err != nil {
 			return err
 		}
-		s.startWatchingHubs()
+		s.extension.startWatchingHubs()
 	}
 	if r := s.routes.Load(); r != nil {
 		if err := r.Start(); err != nil {

@@ -35,7 +35,7 @@ func (s *Server) onSubscribersRequest(m *delivery.OwnedMessage) {
 	subject, queue, grouped := strings.Cut(strings.TrimSpace(string(m.Payload)), " ")
 	queue, _, _ = strings.Cut(queue, " ")
 	n := s.subscribers(acc, subject, queue, grouped)
-	if others := s.elsewhere.servers(); others > 0 {
+	if others := s.remote.servers(); others > 0 {
 		request := subscriptionsRequest{Account: acc.Name, Subject: subject}
 		if grouped {
 			request.Queue = []byte(queue)

@@ -61,7 +61,7 @@ type resolverHost struct{ srv *Server }
 
 func (h resolverHost) Mode() *resolver.Mode  { return h.srv.options().Operator }
 func (h resolverHost) SystemAccount() string { return h.srv.directory().System() }
-func (h resolverHost) OtherServers() int     { return h.srv.elsewhere.servers() }
+func (h resolverHost) OtherServers() int     { return h.srv.remote.servers() }
 
 func (h resolverHost) GatewayCluster() string {
 	if o := h.srv.options(); o.Gateway.used() {

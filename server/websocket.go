@@ -130,7 +130,7 @@ func (l *webSocketListener) Open() error {
 		return fmt.Errorf("Unable to listen for websocket connections: %w", err) //nolint:staticcheck // the text is the reference's
 	}
 	l.terms = o.terms()
-	s.refreshInfo()
+	s.info.refresh()
 	scheme := "ws"
 	if o.TLS != nil {
 		scheme = "wss"
