@@ -51,7 +51,7 @@ var trapEdits = []edit{
 
 	{"jetstream/engine/group_install.go", "content: g.content.freeze()}\n", "content: g.content.freeze()}\nif trap(9) { g.raft.Restored() }\n"},
 
-	{"jetstream/internal/metagroup/node.go", "n.findStored()\n", `n.findStored()
+	{"jetstream/internal/metagroup/node.go", "n.local.findStored()\n", `n.local.findStored()
 		for _, id := range sortedKeys(n.local.streams) {
 			if trap(10) && n.view.ByID(id) == nil {
 				n.local.streams[id].delete()

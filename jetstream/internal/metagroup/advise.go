@@ -20,6 +20,8 @@ import (
 
 // notices holds the advisories of the last noticeTime.
 type notices struct {
+	node *Node
+
 	owed     map[uint64]*owedNotice // committed ones, by number
 	answered map[uint64]bool        // false: this server's request is under way; true: dealt with
 	recent   []uint64               // the numbers that are dealt with, oldest first
@@ -39,37 +41,39 @@ const (
 	recentMax = 1 << 14
 )
 
-// newNotice returns the notice for a change that this server is about to propose. endRequest must follow.
-func (n *Node) newNotice(action string) *assignment.Notice {
+// create returns the notice for a change that this server is about to propose. endRequest must follow.
+func (t *notices) create(action string) *assignment.Notice {
+	n := t.node
 	number := n.env.Random() >> 12
-	n.notices.answered[number] = false
+	t.answered[number] = false
 	return &assignment.Notice{Number: number, Action: action, Server: n.self, Start: n.identity.Start, Time: n.env.Time().UnixNano()}
 }
 
 // endRequest handles the result of a request with a notice.
-func (n *Node) endRequest(notice *assignment.Notice, s *assignment.Stream, err *api.Error) {
+func (t *notices) endRequest(notice *assignment.Notice, s *assignment.Stream, err *api.Error) {
 	if err == nil || err.Code != api.ErrClusterNotAvail {
-		n.closeNotice(notice, s, err == nil)
-	} else if !n.notices.answered[notice.Number] {
-		delete(n.notices.answered, notice.Number)
+		t.close(notice, s, err == nil)
+	} else if !t.answered[notice.Number] {
+		delete(t.answered, notice.Number)
 	}
 }
 
-// closeNotice sends the advisory if the change has had its effect, unless another server has dealt with the notice.
-func (n *Node) closeNotice(notice *assignment.Notice, s *assignment.Stream, effective bool) {
-	if n.notices.answered[notice.Number] {
+// close sends the advisory if the change has had its effect, unless another server has dealt with the notice.
+func (t *notices) close(notice *assignment.Notice, s *assignment.Stream, effective bool) {
+	n := t.node
+	if t.answered[notice.Number] {
 		return
 	}
 	if effective && n.config.Advise != nil {
 		n.config.Advise(s.Account, s.Name(), notice.Action)
 	}
 	m := &message{Advised: []uint64{notice.Number}}
-	n.hearAdvised(m.Advised)
+	t.hear(m.Advised)
 	n.broadcast(m)
 }
 
-func (n *Node) hearAdvised(numbers []uint64) {
-	t, now := &n.notices, n.config.Clock()
+func (t *notices) hear(numbers []uint64) {
+	now := t.node.config.Clock()
 	for _, number := range numbers {
 		delete(t.owed, number)
 		if !t.answered[number] {
@@ -87,12 +91,13 @@ func (t *notices) forget(now time.Duration) {
 	}
 }
 
-// noteNotices keeps the notices of committed changes. It runs before the view has the changes. The changes from before
+// noteCommitted keeps the notices of committed changes. It runs before the view has the changes. The changes from before
 // the start of this server are left out, because nobody may remember their advisories.
-func (n *Node) noteNotices(d assignment.Delta) {
+func (t *notices) noteCommitted(d assignment.Delta) {
+	n := t.node
 	note := func(notice *assignment.Notice, s *assignment.Stream) {
-		if n.current && notice != nil && s != nil && !n.notices.answered[notice.Number] && !n.tooOld(notice) {
-			n.notices.owed[notice.Number] = &owedNotice{Notice: notice, stream: s}
+		if n.current && notice != nil && s != nil && !t.answered[notice.Number] && !t.tooOld(notice) {
+			t.owed[notice.Number] = &owedNotice{Notice: notice, stream: s}
 		}
 	}
 	for id, s := range d.Streams {
@@ -100,44 +105,44 @@ func (n *Node) noteNotices(d assignment.Delta) {
 			note(s.Notice, s)
 		}
 	}
-	for id, t := range d.Tombstones {
-		if t != nil {
-			note(t.Notice, n.view.ByID(id))
+	for id, tombstone := range d.Tombstones {
+		if tombstone != nil {
+			note(tombstone.Notice, n.view.ByID(id))
 		}
 	}
 }
 
-func (n *Node) tooOld(notice *assignment.Notice) bool {
-	return n.env.Time().UnixNano()-notice.Time >= int64(noticeTime)
+func (t *notices) tooOld(notice *assignment.Notice) bool {
+	return t.node.env.Time().UnixNano()-notice.Time >= int64(noticeTime)
 }
 
-// reconcileNotices begins the work on the notices that are left to this server, in the order of their changes.
-func (n *Node) reconcileNotices() {
-	t := &n.notices
-	t.forget(n.config.Clock())
+// reconcile begins the work on the notices that are left to this server, in the order of their changes.
+func (t *notices) reconcile() {
+	t.forget(t.node.config.Clock())
 	var due []*owedNotice
 	for _, number := range sortedKeys(t.owed) {
 		o := t.owed[number]
-		if _, requested := t.answered[number]; n.tooOld(o.Notice) {
+		if _, requested := t.answered[number]; t.tooOld(o.Notice) {
 			delete(t.owed, number)
-		} else if !requested && !o.working && n.owes(o.Notice) {
+		} else if !requested && !o.working && t.owes(o.Notice) {
 			due = append(due, o)
 		}
 	}
 	slices.SortStableFunc(due, func(a, b *owedNotice) int { return cmp.Compare(a.Time, b.Time) })
 	for _, o := range due {
 		o.working = true
-		n.sync(func(ok bool) { // a meta leader that has advised in this server's place says so before its answer
+		t.node.syncs.await(func(ok bool) { // a meta leader that has advised in this server's place says so before its answer
 			o.working = ok
 			if ok {
-				n.settleNotice(o)
+				t.settle(o)
 			}
 		})
 	}
 }
 
 // owes reports whether this server has to deal with a notice.
-func (n *Node) owes(notice *assignment.Notice) bool {
+func (t *notices) owes(notice *assignment.Notice) bool {
+	n := t.node
 	p := n.peers[notice.Server]
 	if p != nil && p.status.Start == notice.Start && n.view.Up(notice.Server) {
 		return notice.Server == n.self
@@ -145,17 +150,17 @@ func (n *Node) owes(notice *assignment.Notice) bool {
 	return n.lead != nil
 }
 
-// settleNotice finds out whether a committed change has had its effect.
-func (n *Node) settleNotice(o *owedNotice) {
-	deleted := n.view.ByID(o.stream.ID) == nil
+// settle finds out whether a committed change has had its effect.
+func (t *notices) settle(o *owedNotice) {
+	deleted := t.node.view.ByID(o.stream.ID) == nil
 	if o.Action == api.ActionDeleted || deleted {
-		n.closeNotice(o.Notice, o.stream, o.Action == api.ActionDeleted)
+		t.close(o.Notice, o.stream, o.Action == api.ActionDeleted)
 		return
 	}
-	n.ask(o.stream, nil, func(a *answer) {
+	t.node.asked.ask(o.stream, nil, func(a *answer) {
 		o.working = false
 		if a.Error == nil || a.Error.Code != api.ErrClusterNotAvail {
-			n.closeNotice(o.Notice, o.stream, a.Error == nil)
+			t.close(o.Notice, o.stream, a.Error == nil)
 		}
 	})
 }

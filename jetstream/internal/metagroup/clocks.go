@@ -29,6 +29,8 @@ type peerClock struct {
 
 // clockState is what a server has last seen of its own clock.
 type clockState struct {
+	node *Node
+
 	own               int64 // see clock.Clock.Own
 	agreed, corrected bool
 }
@@ -43,19 +45,21 @@ const (
 	wallMax = 1<<63 - 1<<56
 )
 
-// watchClocks asks the peers whose time has come.
-func (n *Node) watchClocks() {
+// tick asks the peers whose time has come.
+func (cs *clockState) tick() {
+	n := cs.node
 	own, now := n.env.Clock.Own(), n.env.Now()
-	set := own != n.clock.own
-	n.clock.own = own
+	set := own != cs.own
+	cs.own = own
 	for _, id := range sortedKeys(n.peers) {
 		if set || now >= n.peers[id].clock.askAt {
-			n.askClock(id, set)
+			cs.ask(id, set)
 		}
 	}
 }
 
-func (n *Node) askClock(id peers.ServerID, set bool) {
+func (cs *clockState) ask(id peers.ServerID, set bool) {
+	n := cs.node
 	if p := n.peers[id]; p.member() && id != n.self && n.env.Clock != nil {
 		p.clock.asked = n.env.Now()
 		p.clock.askAt = p.clock.asked + clockInterval
@@ -63,13 +67,14 @@ func (n *Node) askClock(id peers.ServerID, set bool) {
 	}
 }
 
-func (n *Node) hearClock(from peers.ServerID, m *clockMessage) {
+func (cs *clockState) hear(from peers.ServerID, m *clockMessage) {
+	n := cs.node
 	c, now := &n.peers[from].clock, n.env.Now()
 	if m.Ask != 0 {
 		n.send(from, &message{Clock: &clockMessage{Echo: m.Ask, Wall: now + n.env.Clock.Own()}})
 	}
 	if m.Set {
-		n.askClock(from, false)
+		cs.ask(from, false)
 	}
 	if m.Echo == 0 || m.Echo != c.asked || m.Wall <= 0 || m.Wall > wallMax {
 		return
@@ -83,12 +88,13 @@ func (n *Node) hearClock(from peers.ServerID, m *clockMessage) {
 	if offset := m.Wall - (now - trip/2); !c.measured || max(offset-c.offset, c.offset-offset) > trip/2+clockDrift {
 		c.offset, c.measured = offset, true
 	}
-	n.compareClock(from)
-	n.passClocksOn()
+	cs.compare(from)
+	cs.passOn()
 }
 
-// compareClock logs when the clock of a peer leaves that of this server, and when it returns.
-func (n *Node) compareClock(id peers.ServerID) {
+// compare logs when the clock of a peer leaves that of this server, and when it returns.
+func (cs *clockState) compare(id peers.ServerID) {
+	n := cs.node
 	p, own := n.peers[id], n.env.Clock.Own()
 	far := n.env.Clock.Contradicts(p.clock.offset)
 	switch {
@@ -100,8 +106,9 @@ func (n *Node) compareClock(id peers.ServerID) {
 	p.clock.warned = far
 }
 
-// passClocksOn gives the measurements of the members to the clock.
-func (n *Node) passClocksOn() {
+// passOn gives the measurements of the members to the clock.
+func (cs *clockState) passOn() {
+	n := cs.node
 	var offsets []int64
 	for id, p := range n.peers { // SetOthers sorts them
 		if p.clock.measured && (p.member() || n.view.Server(id) != nil) {
@@ -110,14 +117,14 @@ func (n *Node) passClocksOn() {
 	}
 	c := n.env.Clock
 	agreed := c.SetOthers(offsets)
-	if agreed && !n.clock.agreed {
+	if agreed && !cs.agreed {
 		n.env.Log.Debugf("JetStream cluster: most servers agree on the time")
 	}
 	corrected := c.Contradicts(c.Offset())
-	if corrected && !n.clock.corrected {
+	if corrected && !cs.corrected {
 		n.env.Log.Warnf("JetStream cluster: the clock of this server is %s the clocks of most servers. JetStream uses their time until the clock is right (see docs/operations.md#clocks-differ)", distance(c.Own()-c.Offset()))
 	}
-	n.clock.agreed, n.clock.corrected = agreed, corrected
+	cs.agreed, cs.corrected = agreed, corrected
 }
 
 // distance describes by how much a clock is ahead of another one.

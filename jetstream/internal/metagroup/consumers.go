@@ -28,6 +28,8 @@ func (c streamConsumers) invalid() bool { return slices.Min(c.Count[:]) < 0 }
 
 // consumerCounts holds the counts of all streams of the cluster.
 type consumerCounts struct {
+	node *Node
+
 	streams map[assignment.ID]streamConsumers
 	unsent  map[assignment.ID]bool // own counts that have changed since the last tick
 	pruneAt int                    // the size of streams at which deleted streams are removed
@@ -42,7 +44,7 @@ func (n *Node) SetConsumers(id assignment.ID, count ConsumerCount) {
 	if n.consumers.streams[id] == c {
 		return
 	}
-	n.keepConsumers(c)
+	n.consumers.keep(c)
 	if n.consumers.unsent == nil {
 		n.consumers.unsent = map[assignment.ID]bool{}
 	}
@@ -52,14 +54,14 @@ func (n *Node) SetConsumers(id assignment.ID, count ConsumerCount) {
 // Consumers counts the consumers of an account on all servers. The counts of other servers may be one tick old.
 func (n *Node) Consumers(account string) (sum ConsumerCount) {
 	for _, s := range n.view.Streams(account) {
-		if !n.countsByAccount(n.view.Leader(s.ID)) {
+		if !n.consumers.countsByAccount(n.view.Leader(s.ID)) {
 			for tier, count := range n.consumers.streams[s.ID].Count {
 				sum[tier] += count
 			}
 		}
 	}
 	for id, p := range n.peers {
-		if n.countsByAccount(id) {
+		if n.consumers.countsByAccount(id) {
 			for tier, used := range p.usage[account].Tiers {
 				sum[tier] += used.Consumers
 			}
@@ -69,30 +71,32 @@ func (n *Node) Consumers(account string) (sum ConsumerCount) {
 }
 
 // countsByAccount reports whether a server is up and of a release that tells only the sum of each account.
-func (n *Node) countsByAccount(id peers.ServerID) bool {
+func (cc *consumerCounts) countsByAccount(id peers.ServerID) bool {
+	n := cc.node
 	p := n.peers[id]
 	return p != nil && id != n.self && p.member() && p.status.Level < peers.LevelFailover && n.view.Up(id)
 }
 
-// shareConsumers tells all members the counts that have changed. An older release ignores them.
-func (n *Node) shareConsumers() {
+// share tells all members the counts that have changed. An older release ignores them.
+func (cc *consumerCounts) share() {
 	var changed []streamConsumers
-	for _, id := range sortedKeys(n.consumers.unsent) {
-		if c, known := n.consumers.streams[id]; known {
+	for _, id := range sortedKeys(cc.unsent) {
+		if c, known := cc.streams[id]; known {
 			changed = append(changed, c)
 		}
 	}
-	n.consumers.unsent = nil
+	cc.unsent = nil
 	for chunk := range slices.Chunk(changed, itemsMax) {
-		n.broadcast(&message{Consumers: chunk})
+		cc.node.broadcast(&message{Consumers: chunk})
 	}
 }
 
-// repeatConsumers tells a member the counts of the streams that this server leads, and of those without a leader.
-func (n *Node) repeatConsumers(to peers.ServerID) {
+// repeat tells a member the counts of the streams that this server leads, and of those without a leader.
+func (cc *consumerCounts) repeat(to peers.ServerID) {
+	n := cc.node
 	var all []streamConsumers
-	for _, id := range sortedKeys(n.consumers.streams) {
-		c := n.consumers.streams[id]
+	for _, id := range sortedKeys(cc.streams) {
+		c := cc.streams[id]
 		if c.Relayed = !n.Leads(id); !c.Relayed || n.view.Leader(id) == 0 {
 			all = append(all, c)
 		}
@@ -102,28 +106,27 @@ func (n *Node) repeatConsumers(to peers.ServerID) {
 	}
 }
 
-// hearConsumers takes the counts of later leaderships. Within one leadership, only the leader can change a count.
-func (n *Node) hearConsumers(counts []streamConsumers) {
+// hear takes the counts of later leaderships. Within one leadership, only the leader can change a count.
+func (cc *consumerCounts) hear(counts []streamConsumers) {
 	for _, c := range counts {
-		old, known := n.consumers.streams[c.ID]
+		old, known := cc.streams[c.ID]
 		order := cmp.Or(cmp.Compare(c.BootstrapGeneration, old.BootstrapGeneration), cmp.Compare(c.Term, old.Term))
 		if !known || order > 0 || order == 0 && !c.Relayed {
 			c.Relayed = false
-			n.keepConsumers(c)
+			cc.keep(c)
 		}
 	}
 }
 
-// keepConsumers stores a count. The assignment of its stream may still be missing.
-func (n *Node) keepConsumers(c streamConsumers) {
-	all := &n.consumers
-	if all.streams == nil {
-		all.streams = map[assignment.ID]streamConsumers{}
+// keep stores a count. The assignment of its stream may still be missing.
+func (cc *consumerCounts) keep(c streamConsumers) {
+	if cc.streams == nil {
+		cc.streams = map[assignment.ID]streamConsumers{}
 	}
-	if len(all.streams) >= all.pruneAt {
-		last := n.view.Head().LastID
-		maps.DeleteFunc(all.streams, func(id assignment.ID, _ streamConsumers) bool { return id <= last && n.view.ByID(id) == nil })
-		all.pruneAt = 2*len(all.streams) + itemsMax
+	if len(cc.streams) >= cc.pruneAt {
+		last := cc.node.view.Head().LastID
+		maps.DeleteFunc(cc.streams, func(id assignment.ID, _ streamConsumers) bool { return id <= last && cc.node.view.ByID(id) == nil })
+		cc.pruneAt = 2*len(cc.streams) + itemsMax
 	}
-	all.streams[c.ID] = c
+	cc.streams[c.ID] = c
 }

@@ -39,7 +39,7 @@ func TestLateCountsOfConsumersChangeNothing(t *testing.T) {
 	hear := func(l leadership, relayed bool, count, want int) {
 		t.Helper()
 		l.ID = s.ID
-		n.hearConsumers([]streamConsumers{{l, ConsumerCount{count}, relayed}})
+		n.consumers.hear([]streamConsumers{{l, ConsumerCount{count}, relayed}})
 		if got := n.Consumers(s.Account)[0]; got != want {
 			t.Errorf("%d consumers, want %d", got, want)
 		}

@@ -14,6 +14,8 @@ import (
 
 // asked holds the open questions of this server.
 type asked struct {
+	node *Node
+
 	open map[uint64]*question // by number
 	last uint64
 }
@@ -38,56 +40,57 @@ func (n *Node) Describe(s *assignment.Stream, done func(*api.StreamInfo, *api.Er
 		done(nil, api.ErrStreamOffline.Err())
 		return
 	}
-	n.ask(s, nil, func(a *answer) { done(a.Info, a.Error) })
+	n.asked.ask(s, nil, func(a *answer) { done(a.Info, a.Error) })
 }
 
-func (n *Node) ask(s *assignment.Stream, restore *restoreRequest, done func(*answer)) {
-	if n.asked.last++; n.asked.last == 1 { // an answer to an earlier run must match no question
-		n.asked.last = n.env.Random() >> 12
+func (qs *asked) ask(s *assignment.Stream, restore *restoreRequest, done func(*answer)) {
+	n := qs.node
+	if qs.last++; qs.last == 1 { // an answer to an earlier run must match no question
+		qs.last = n.env.Random() >> 12
 	}
-	q := &question{ask{n.asked.last, s.ID, s.Revision, restore}, s.Servers(), n.config.Clock() + answerTime, done}
-	n.asked.open[q.Number] = q
+	q := &question{ask{qs.last, s.ID, s.Revision, restore}, s.Servers(), n.config.Clock() + answerTime, done}
+	qs.open[q.Number] = q
 	for _, server := range q.members {
 		n.send(server, &message{Ask: &q.ask})
 	}
 }
 
-func (n *Node) repeatQuestions(to peers.ServerID) {
-	for _, number := range sortedKeys(n.asked.open) {
-		if q := n.asked.open[number]; slices.Contains(q.members, to) {
-			n.send(to, &message{Ask: &q.ask})
+func (qs *asked) repeat(to peers.ServerID) {
+	for _, number := range sortedKeys(qs.open) {
+		if q := qs.open[number]; slices.Contains(q.members, to) {
+			qs.node.send(to, &message{Ask: &q.ask})
 		}
 	}
 }
 
-func (n *Node) hearAnswer(a *answer) {
-	if q := n.asked.open[a.Number]; q != nil && (a.Error != nil || a.Info != nil && q.Restore == nil || a.Subject != "" && q.Restore != nil) {
-		delete(n.asked.open, a.Number)
+func (qs *asked) hearAnswer(a *answer) {
+	if q := qs.open[a.Number]; q != nil && (a.Error != nil || a.Info != nil && q.Restore == nil || a.Subject != "" && q.Restore != nil) {
+		delete(qs.open, a.Number)
 		q.done(a)
 	}
 }
 
-func (n *Node) expireQuestions(now time.Duration) {
-	for _, number := range sortedKeys(n.asked.open) {
-		if q := n.asked.open[number]; q != nil && q.deadline <= now {
-			n.hearAnswer(&answer{Number: number, Error: api.ErrClusterNotAvail.Err()})
+func (qs *asked) expire(now time.Duration) {
+	for _, number := range sortedKeys(qs.open) {
+		if q := qs.open[number]; q != nil && q.deadline <= now {
+			qs.hearAnswer(&answer{Number: number, Error: api.ErrClusterNotAvail.Err()})
 		}
 	}
-	for id, list := range n.local.askers {
-		n.keepAskers(id, slices.DeleteFunc(list, func(a asker) bool { return a.deadline <= now }))
+	for id, list := range qs.node.local.askers {
+		qs.node.local.keepAskers(id, slices.DeleteFunc(list, func(a asker) bool { return a.deadline <= now }))
 	}
 }
 
-func (n *Node) keepAskers(id assignment.ID, list []asker) {
-	n.local.askers[id] = list
+func (local *localStreams) keepAskers(id assignment.ID, list []asker) {
+	local.askers[id] = list
 	if len(list) == 0 {
-		delete(n.local.askers, id)
+		delete(local.askers, id)
 	}
 }
 
-func (n *Node) hearAsk(from peers.ServerID, a ask) {
-	n.local.askers[a.ID] = append(n.local.askers[a.ID], asker{a, from, n.config.Clock() + answerTime})
-	if l := n.local.streams[a.ID]; l != nil {
+func (local *localStreams) hearAsk(from peers.ServerID, a ask) {
+	local.askers[a.ID] = append(local.askers[a.ID], asker{a, from, local.node.config.Clock() + answerTime})
+	if l := local.streams[a.ID]; l != nil {
 		l.answerAskers()
 	}
 }
@@ -116,7 +119,7 @@ func (l *localStream) answerAskers() {
 			waiting = append(waiting, a)
 		}
 	}
-	n.keepAskers(l.id, waiting)
+	n.local.keepAskers(l.id, waiting)
 }
 
 // answerAnnounced sends an answer when the routed servers know the subscriptions of the stream. So the first message of

@@ -102,30 +102,30 @@ func (n *Node) handle(from peers.ServerID, m *message) {
 	if !p.member() {
 		return
 	}
-	n.hearAdvised(m.Advised)
+	n.notices.hear(m.Advised)
 	n.hearState(from, p, m)
 	n.hearStopped(from, m)
-	n.hearConsumers(m.Consumers)
+	n.consumers.hear(m.Consumers)
 	if ls := n.lead; ls != nil {
 		for _, r := range m.Reports {
 			ls.hear(from, r)
 		}
 		if m.Sync != 0 {
-			n.answerSync(from, synced{m.Sync, ls.head.Revision, n.upIn(p.status.Cluster)})
+			n.syncs.answer(from, synced{m.Sync, ls.head.Revision, n.upIn(p.status.Cluster)})
 		}
 	}
-	n.hearJoining(from, m)
+	n.preexisting.hear(from, m)
 	if m.Clock != nil {
-		n.hearClock(from, m.Clock)
+		n.clock.hear(from, m.Clock)
 	}
 	if m.Synced != nil {
-		n.hearSynced(*m.Synced)
+		n.syncs.hear(*m.Synced)
 	}
 	if m.Ask != nil {
-		n.hearAsk(from, *m.Ask)
+		n.local.hearAsk(from, *m.Ask)
 	}
 	if m.Answer != nil {
-		n.hearAnswer(m.Answer)
+		n.asked.hearAnswer(m.Answer)
 	}
 }
 
@@ -163,7 +163,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 	case m.Status != nil:
 		p.status = *m.Status
 		n.env.Levels.SetPeer(from, p.status.Level)
-		n.heedRescues()
+		n.rescue.checkPeers()
 		n.view.SetDraining(from, p.status.Draining)
 		n.view.SetDiskFull(from, p.status.DiskFull)
 		n.view.SetAvoided(from, p.status.Avoids)
@@ -172,11 +172,11 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 		n.notify()
 	}
 	if m.Greeting && from == n.view.Meta().Leader { // its answer to a sync may be lost
-		n.requestSync()
+		n.syncs.restart()
 	}
 	if m.Greeting {
-		n.askClock(from, false)
-		n.repeatQuestions(from)
+		n.clock.ask(from, false)
+		n.asked.repeat(from)
 	}
 }
 
@@ -261,7 +261,7 @@ func (n *Node) greet(id peers.ServerID) {
 		n.transmit(&message{Advised: numbers}, id)
 	}
 	n.repeatStopped(id)
-	for leads := range slices.Chunk(n.leaderships(), itemsMax) {
+	for leads := range slices.Chunk(n.local.leaderships(), itemsMax) {
 		n.transmit(&message{Leads: leads}, id)
 	}
 	for ids := range slices.Chunk(sortedKeys(n.local.failures), itemsMax) {
@@ -272,8 +272,8 @@ func (n *Node) greet(id peers.ServerID) {
 		n.transmit(m, id)
 	}
 	n.sendUsage(sortedKeys(own.usage), func(m *message) { n.transmit(m, id) })
-	n.repeatConsumers(id)
-	n.repeatQuestions(id)
+	n.consumers.repeat(id)
+	n.asked.repeat(id)
 	if id == n.view.Meta().Leader {
 		n.addressLeader()
 	}
@@ -287,7 +287,7 @@ func (n *Node) ownStatus() nodeStatus {
 		f.MaxHAAssets = most()
 	}
 	f.Avoids, f.Leaf = n.avoids, n.config.Cluster.Leaf != nil && n.config.Cluster.Leaf()
-	f.Joining, f.DiskFull = n.joiningStatus(), n.config.DiskFull != nil && n.config.DiskFull()
+	f.Joining, f.DiskFull = n.preexisting.status(), n.config.DiskFull != nil && n.config.DiskFull()
 	f.Stall = n.stalled.stall
 	f.Rescue = n.view.Head().Rescue
 	if n.lead != nil {
@@ -323,7 +323,7 @@ func (n *Node) shareUsage() {
 	})
 	slices.Sort(changed)
 	n.sendUsage(changed, n.broadcast)
-	n.shareConsumers()
+	n.consumers.share()
 }
 
 func (n *Node) sendUsage(accounts []string, send func(*message)) {

@@ -35,7 +35,7 @@ type imported struct {
 	sending    map[reportKey]*sentReport
 }
 
-// joiningStatus describes the part of a server in bringing streams into the cluster.
+// status describes the part of a server in bringing streams into the cluster.
 type joiningStatus struct {
 	Reason   string `json:"reason,omitempty"` // see Node.Joining
 	Offering bool   `json:"offering,omitempty"`
@@ -83,99 +83,100 @@ const (
 	gatherRetry = 30 * time.Second
 )
 
-func (n *Node) startImported() {
-	m, own := n.config.Imported, &n.preexisting
+func (pre *preexistingState) startImported() {
+	n := pre.node
+	m := n.config.Imported
 	if m == nil {
 		return
 	}
-	own.peer, own.complete = api.Hash(n.env.ServerName), n.identity.Gathered
-	own.placed, own.gatherings, own.sending = map[streamName]*storedir.Placed{}, map[uint64]*preexistingStream{}, map[reportKey]*sentReport{}
+	pre.peer, pre.complete = api.Hash(n.env.ServerName), n.identity.Gathered
+	pre.placed, pre.gatherings, pre.sending = map[streamName]*storedir.Placed{}, map[uint64]*preexistingStream{}, map[reportKey]*sentReport{}
 	for _, s := range m.Streams {
-		own.placed[streamName{s.Account, s.Name}] = s
-		own.holders = append(own.holders, s.Servers...)
+		pre.placed[streamName{s.Account, s.Name}] = s
+		pre.holders = append(pre.holders, s.Servers...)
 	}
-	own.holders, own.without = sortedSet(own.holders), sortedSet(m.Without)
-	if !own.complete && len(m.Servers) > 0 && !slices.Contains(m.Servers, own.peer) {
+	pre.holders, pre.without = sortedSet(pre.holders), sortedSet(m.Without)
+	if !pre.complete && len(m.Servers) > 0 && !slices.Contains(m.Servers, pre.peer) {
 		n.env.Log.Warnf("JetStream has the replicas of a nats-server that was not named %q. The cluster uses them only under the former server_name", n.env.ServerName)
 	}
 }
 
 func sortedSet(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
 
-func (n *Node) joiningStatus() joiningStatus {
-	f := joiningStatus{Reason: n.Joining(), Offering: n.offering()}
-	if m := n.config.Imported; m != nil {
-		f.Imported, f.Complete, f.Without, f.Term, f.Index = true, n.preexisting.complete, strings.Join(n.preexisting.without, " "), m.Term, m.Index
+func (pre *preexistingState) status() joiningStatus {
+	f := joiningStatus{Reason: pre.node.Joining(), Offering: pre.offering()}
+	if m := pre.node.config.Imported; m != nil {
+		f.Imported, f.Complete, f.Without, f.Term, f.Index = true, pre.complete, strings.Join(pre.without, " "), m.Term, m.Index
 	}
 	return f
 }
 
 // importedMembers returns the connected members that have imported a folder, with this server.
-func (n *Node) importedMembers() []peers.ServerID {
+func (pre *preexistingState) importedMembers() []peers.ServerID {
+	n := pre.node
 	return slices.DeleteFunc(sortedKeys(n.peers), func(id peers.ServerID) bool { return !n.peers[id].member() || !n.peers[id].status.Joining.Imported })
 }
 
 // awaitedServers returns the old servers whose streams the cluster may lack, and which are not there.
-func (n *Node) awaitedServers() []string {
-	own := &n.preexisting
-	if n.config.Imported == nil || own.complete {
+func (pre *preexistingState) awaitedServers() []string {
+	if pre.node.config.Imported == nil || pre.complete {
 		return nil
 	}
-	missing := slices.Clone(own.holders)
-	for _, b := range own.all {
+	missing := slices.Clone(pre.holders)
+	for _, b := range pre.all {
 		if !b.gone && !b.kept {
 			missing = append(missing, b.missing...)
 		}
 	}
-	there := slices.Clone(own.without)
-	for _, id := range n.importedMembers() {
-		there = append(there, api.Hash(n.peers[id].statement.Name))
+	there := slices.Clone(pre.without)
+	for _, id := range pre.importedMembers() {
+		there = append(there, api.Hash(pre.node.peers[id].statement.Name))
 	}
 	return slices.DeleteFunc(sortedSet(missing), func(peer string) bool { return slices.Contains(there, peer) })
 }
 
-func (n *Node) reconcileImported(now time.Duration) {
-	own := &n.preexisting
-	if n.config.Imported == nil {
+func (pre *preexistingState) reconcileImported(now time.Duration) {
+	if pre.node.config.Imported == nil {
 		return
 	}
-	members, offering, complete := n.importedMembers(), n.offering(), false
+	members, offering, complete := pre.importedMembers(), pre.offering(), false
 	for _, id := range members {
-		f := n.peers[id].status.Joining
-		own.without = sortedSet(append(own.without, strings.Fields(f.Without)...))
+		f := pre.node.peers[id].status.Joining
+		pre.without = sortedSet(append(pre.without, strings.Fields(f.Without)...))
 		offering, complete = offering || f.Offering, complete || f.Complete
 	}
-	if present := fmt.Sprint(members, own.without); present != own.present {
-		own.present = present
-		for _, b := range own.all {
-			n.endGathering(b)
+	if present := fmt.Sprint(members, pre.without); present != pre.present {
+		pre.present = present
+		for _, b := range pre.all {
+			pre.endGathering(b)
 			b.due = now
 		}
 	}
-	for _, number := range sortedKeys(own.gatherings) {
-		if b := own.gatherings[number]; b.gathering.deadline <= now {
-			n.endGathering(b)
+	for _, number := range sortedKeys(pre.gatherings) {
+		if b := pre.gatherings[number]; b.gathering.deadline <= now {
+			pre.endGathering(b)
 			b.due = now
 		}
 	}
-	maps.DeleteFunc(own.sending, func(_ reportKey, r *sentReport) bool { return r.deadline <= now })
-	if !own.complete && (complete || !offering && len(n.awaitedServers()) == 0) {
-		n.completeImport(members, complete)
+	maps.DeleteFunc(pre.sending, func(_ reportKey, r *sentReport) bool { return r.deadline <= now })
+	if !pre.complete && (complete || !offering && len(pre.awaitedServers()) == 0) {
+		pre.completeImport(members, complete)
 	}
 }
 
 // completeImport runs when all servers have brought their streams. late means that the cluster has done so without this server.
-func (n *Node) completeImport(members []peers.ServerID, late bool) {
+func (pre *preexistingState) completeImport(members []peers.ServerID, late bool) {
+	n := pre.node
 	m := n.config.Imported
-	n.preexisting.complete = true
+	pre.complete = true
 	n.store(func(id *bootstrap.Identity) { id.Gathered = true }, func(bootstrap.Identity, error) {}) // another server tells it again
-	if late && slices.Contains(n.preexisting.without, n.preexisting.peer) || slices.ContainsFunc(members, func(id peers.ServerID) bool {
+	if late && slices.Contains(pre.without, pre.peer) || slices.ContainsFunc(members, func(id peers.ServerID) bool {
 		f := n.peers[id].status.Joining
 		return cmp.Or(cmp.Compare(f.Term, m.Term), cmp.Compare(f.Index, m.Index)) > 0
 	}) {
 		return // another server knows better which streams there were
 	}
-	n.sync(func(ok bool) {
+	n.syncs.await(func(ok bool) {
 		for _, s := range m.Streams {
 			if ok && !s.Converted && n.view.Stream(s.Account, []byte(s.Name)) == nil {
 				n.env.Log.Warnf("JetStream cluster lacks the stream '%s > %s', which nats-server had on the peers %q", s.Account, s.Name, s.Servers)
@@ -185,34 +186,34 @@ func (n *Node) completeImport(members []peers.ServerID, late bool) {
 }
 
 // gather queues the questions about an imported replica.
-func (n *Node) gather(b *preexistingStream, now time.Duration) {
+func (pre *preexistingState) gather(b *preexistingStream, now time.Duration) {
 	b.due = now + gatherRetry
 	if b.gathering == nil {
 		b.gathering = new(gathering)
-		n.preexisting.queue = append(n.preexisting.queue, b)
+		pre.queue = append(pre.queue, b)
 	}
 }
 
-func (n *Node) endGathering(b *preexistingStream) {
+func (pre *preexistingState) endGathering(b *preexistingStream) {
 	if g := b.gathering; g != nil {
-		delete(n.preexisting.gatherings, g.number)
+		delete(pre.gatherings, g.number)
 		b.gathering = nil
 	}
 }
 
-func (n *Node) pumpGatherings() {
-	own := &n.preexisting
-	for len(own.queue) > 0 && len(own.gatherings) < gatheringsMax {
-		b := own.queue[0]
-		own.queue = own.queue[1:]
+func (pre *preexistingState) pumpGatherings() {
+	n := pre.node
+	for len(pre.queue) > 0 && len(pre.gatherings) < gatheringsMax {
+		b := pre.queue[0]
+		pre.queue = pre.queue[1:]
 		g := b.gathering
 		if g == nil || g.number != 0 {
 			continue
 		}
-		own.number++
-		g.number, g.deadline, g.parts = n.identity.Start<<32+own.number, n.config.Clock()+answerTime, map[peers.ServerID][]byte{}
-		own.gatherings[g.number] = b
-		for _, id := range n.importedMembers() {
+		pre.number++
+		g.number, g.deadline, g.parts = n.identity.Start<<32+pre.number, n.config.Clock()+answerTime, map[peers.ServerID][]byte{}
+		pre.gatherings[g.number] = b
+		for _, id := range pre.importedMembers() {
 			g.parts[id] = nil
 			n.send(id, &message{AskReport: &reportPart{Number: g.number, Account: b.account, Name: b.name}})
 		}
@@ -220,53 +221,54 @@ func (n *Node) pumpGatherings() {
 }
 
 // hearAskReport sends a part of this server's report.
-func (n *Node) hearAskReport(from peers.ServerID, q *reportPart) {
-	m, own, key := n.config.Imported, &n.preexisting, reportKey{from, q.Number}
+func (pre *preexistingState) hearAskReport(from peers.ServerID, q *reportPart) {
+	m, key := pre.node.config.Imported, reportKey{from, q.Number}
 	if m == nil {
 		return
 	}
 	if q.Offset != 0 {
-		if r := own.sending[key]; r != nil && q.Offset > 0 && q.Offset < len(r.text) {
-			n.sendReportPart(key, r.text, q.Offset)
+		if r := pre.sending[key]; r != nil && q.Offset > 0 && q.Offset < len(r.text) {
+			pre.sendReportPart(key, r.text, q.Offset)
 		}
 		return
 	}
 	name := streamName{q.Account, q.Name}
-	r := &joining.Report{Server: own.peer, Term: m.Term, Index: m.Index, Servers: m.Servers, Stream: own.placed[name]}
+	r := &joining.Report{Server: pre.peer, Term: m.Term, Index: m.Index, Servers: m.Servers, Stream: pre.placed[name]}
 	send := func(consumers []joining.Consumer) {
 		r.Consumers = consumers
 		if text, err := json.Marshal(r); err == nil { // everything in it comes from JSON
-			n.sendReportPart(key, text, 0)
+			pre.sendReportPart(key, text, 0)
 		}
 	}
-	i := slices.IndexFunc(own.byName[name], func(b *preexistingStream) bool { return !b.gone && b.placed != nil })
+	i := slices.IndexFunc(pre.byName[name], func(b *preexistingStream) bool { return !b.gone && b.placed != nil })
 	switch {
 	case r.Stream == nil || r.Stream.Copy == nil:
 	case i < 0:
 		r.Taken = true
-	case own.byName[name][i].stored.Offline != "":
+	case pre.byName[name][i].stored.Offline != "":
 		r.Broken = true
 	default:
-		stored := own.byName[name][i].stored
+		stored := pre.byName[name][i].stored
 		r.Config = &stored.Entry.Config
-		n.config.PreexistingStreams.ReadConsumers(stored, send)
+		pre.node.config.PreexistingStreams.ReadConsumers(stored, send)
 		return
 	}
 	send(nil)
 }
 
-func (n *Node) sendReportPart(key reportKey, text []byte, offset int) {
+func (pre *preexistingState) sendReportPart(key reportKey, text []byte, offset int) {
 	end := min(offset+partBytes, len(text))
-	delete(n.preexisting.sending, key)
+	delete(pre.sending, key)
 	if end < len(text) {
-		n.preexisting.sending[key] = &sentReport{text, n.config.Clock() + answerTime}
+		pre.sending[key] = &sentReport{text, pre.node.config.Clock() + answerTime}
 	}
-	n.send(key.to, &message{Report: &reportPart{Number: key.number, Offset: offset, Data: text[offset:end], Last: end == len(text)}})
+	pre.node.send(key.to, &message{Report: &reportPart{Number: key.number, Offset: offset, Data: text[offset:end], Last: end == len(text)}})
 }
 
 // hearReport takes a part of a report. A gathering that fails ends at its deadline.
-func (n *Node) hearReport(from peers.ServerID, part *reportPart) {
-	b := n.preexisting.gatherings[part.Number]
+func (pre *preexistingState) hearReport(from peers.ServerID, part *reportPart) {
+	n := pre.node
+	b := pre.gatherings[part.Number]
 	if b == nil {
 		return
 	}
@@ -288,54 +290,55 @@ func (n *Node) hearReport(from peers.ServerID, part *reportPart) {
 	delete(g.parts, from)
 	g.reports = append(g.reports, r)
 	if len(g.parts) == 0 {
-		n.endGathering(b)
-		n.decide(b, g.reports)
-		n.pumpGatherings()
+		pre.endGathering(b)
+		pre.decide(b, g.reports)
+		pre.pumpGatherings()
 	}
 }
 
-func (n *Node) decide(b *preexistingStream, reports []*joining.Report) {
-	i := slices.IndexFunc(reports, func(r *joining.Report) bool { return r.Server == n.preexisting.peer && r.Stream != nil })
+func (pre *preexistingState) decide(b *preexistingStream, reports []*joining.Report) {
+	i := slices.IndexFunc(reports, func(r *joining.Report) bool { return r.Server == pre.peer && r.Stream != nil })
 	if i < 0 || b.gone {
 		return
 	}
-	v := joining.Decide(reports[i], reports, n.preexisting.without)
+	v := joining.Decide(reports[i], reports, pre.without)
 	b.missing, b.yields = v.Missing, v.Outcome == joining.Yield
 	switch v.Outcome {
 	case joining.Wait:
-		n.wait(b, v.Missing)
+		pre.wait(b, v.Missing)
 	case joining.Yield:
 		b.reason, b.missing = fmt.Sprintf("the nats-server peer %q has a better replica", v.Best), []string{v.Best}
 	case joining.Stray:
-		n.keep(b, "nats-server had moved it to other servers, which have no replica of it")
+		pre.keep(b, "nats-server had moved it to other servers, which have no replica of it")
 	case joining.Deleted:
 		b.busy = true
-		n.sync(func(ok bool) { // another server may have offered it a moment ago
-			s := n.view.Stream(b.account, []byte(b.name))
+		pre.node.syncs.await(func(ok bool) { // another server may have offered it a moment ago
+			s := pre.node.view.Stream(b.account, []byte(b.name))
 			b.busy = false
 			if !ok {
 				b.due = 0
 			} else if s == nil || !b.is(s) {
-				n.keep(b, "it was deleted while this server was away")
+				pre.keep(b, "it was deleted while this server was away")
 			}
 		})
 	case joining.Offer:
-		n.offerBest(b, &v)
+		pre.offerBest(b, &v)
 	}
 }
 
 // wait reports that a stream needs further servers. The log has a line for each set of them, not for each stream.
-func (n *Node) wait(b *preexistingStream, missing []string) {
+func (pre *preexistingState) wait(b *preexistingStream, missing []string) {
 	b.reason = fmt.Sprintf("it waits for the replicas of the nats-server peers %q", missing)
-	if b.reason != n.preexisting.logged {
-		n.preexisting.logged = b.reason
-		n.env.Log.Noticef("JetStream waits for the imported streams of the nats-server peers %q. If such a server will never start, "+
+	if b.reason != pre.logged {
+		pre.logged = b.reason
+		pre.node.env.Log.Noticef("JetStream waits for the imported streams of the nats-server peers %q. If such a server will never start, "+
 			"run `peregrine store import -c FILE --without NAME` here, and restart this server (docs/migrating.md)", missing)
 	}
 }
 
 // offerBest stores the merged consumers, and then offers the stream.
-func (n *Node) offerBest(b *preexistingStream, v *joining.Verdict) {
+func (pre *preexistingState) offerBest(b *preexistingStream, v *joining.Verdict) {
+	n := pre.node
 	b.busy, b.reason = true, ""
 	n.config.PreexistingStreams.SetConsumers(b.stored, v.Consumers, func(err error) {
 		b.busy = false
@@ -351,6 +354,6 @@ func (n *Node) offerBest(b *preexistingStream, v *joining.Verdict) {
 			n.env.Log.Warnf("JetStream has no position of the consumers %.100q of stream '%s > %s', so they begin again", v.Unplaced, b.account, b.name)
 		}
 		b.offered, b.skipped = v.Config, v.Skipped
-		n.sendOffer(b, n.config.Clock())
+		pre.sendOffer(b, n.config.Clock())
 	})
 }

@@ -10,6 +10,12 @@ import (
 	"peregrine/raft"
 )
 
+// featureLevels tells the rest of JetStream the feature levels of the members.
+type featureLevels struct {
+	node    *Node
+	lagging string // the last logged names of the members with a lower level
+}
+
 // ownLevel returns the feature level that this server announces. A simulation may lower it, to stand for an older release.
 func ownLevel(env *port.Env) peers.Level {
 	if core, ok := env.Core.(interface{ FeatureLevel() peers.Level }); ok {
@@ -18,12 +24,13 @@ func ownLevel(env *port.Env) peers.Level {
 	return peers.LevelLatest
 }
 
-// updateLevels publishes the feature levels of the members. An outdated view may lack a member, so it waits for a current one.
-func (n *Node) updateLevels() {
+// update publishes the feature levels of the members. An outdated view may lack a member, so it waits for a current one.
+func (fl *featureLevels) update() {
+	n := fl.node
 	if !n.current {
 		return
 	}
-	members := n.memberLevels()
+	members := fl.ofMembers()
 	n.env.Levels.SetMembers(members)
 
 	var names []string
@@ -33,27 +40,28 @@ func (n *Node) updateLevels() {
 		}
 	}
 	switch lagging := strings.Join(names, ", "); {
-	case lagging == n.lagging:
+	case lagging == fl.lagging:
 	case lagging == "":
-		n.lagging = ""
+		fl.lagging = ""
 		n.env.Log.Noticef("JetStream cluster has no server below feature level %d any more", n.level)
 	default:
-		n.lagging = lagging
+		fl.lagging = lagging
 		n.env.Log.Noticef("JetStream cluster does not use feature level %d until these servers have announced it: %s", n.level, lagging)
 	}
 }
 
 const unknownVoter = "a founding server that has not returned"
 
-// memberLevels lists this server, the recorded servers, the connected ones that wait for their record, and the voters that
+// ofMembers lists this server, the recorded servers, the connected ones that wait for their record, and the voters that
 // have never had one.
-func (n *Node) memberLevels() []peers.MemberLevel {
+func (fl *featureLevels) ofMembers() []peers.MemberLevel {
+	n := fl.node
 	members := []peers.MemberLevel{{Name: n.env.ServerName, Level: n.level}}
 	known := []peers.ServerID{n.self}
 	for _, s := range n.view.Servers() {
 		known = append(append(known, s.ID()), s.Former...)
 		if s.ID() != n.self {
-			members = append(members, peers.MemberLevel{Name: s.Name, Level: n.levelOf(s)})
+			members = append(members, peers.MemberLevel{Name: s.Name, Level: fl.of(s)})
 		}
 	}
 	for _, s := range n.view.Removed() {
@@ -71,13 +79,13 @@ func (n *Node) memberLevels() []peers.MemberLevel {
 	return members
 }
 
-// levelOf returns the level of a recorded server in its last known start. A meta leader without levels does not update the
+// of returns the level of a recorded server in its last known start. A meta leader without levels does not update the
 // record, so the record says nothing about a later start: the server may have gone back to an older release.
-func (n *Node) levelOf(s *assignment.Server) peers.Level {
-	if p := n.peers[s.ID()]; p != nil && p.status.Replica != 0 && p.status.Start >= s.LevelIn {
+func (fl *featureLevels) of(s *assignment.Server) peers.Level {
+	if p := fl.node.peers[s.ID()]; p != nil && p.status.Replica != 0 && p.status.Start >= s.LevelIn {
 		return p.status.Level
 	}
-	if n.identity.Known[s.ID()].Start > s.LevelIn {
+	if fl.node.identity.Known[s.ID()].Start > s.LevelIn {
 		return peers.LevelBase
 	}
 	return s.Level

@@ -13,6 +13,8 @@ import (
 
 // localStreams holds the streams that have a replica or data on this server.
 type localStreams struct {
+	node *Node
+
 	streams map[assignment.ID]*localStream
 	askers  map[assignment.ID][]asker
 	// deleting counts the deletions under way. A new stream of the same name waits for them.
@@ -60,16 +62,16 @@ type localStream struct {
 	restore  restoreState
 }
 
-func (s *localStreams) init() {
-	s.streams, s.askers = map[assignment.ID]*localStream{}, map[assignment.ID][]asker{}
-	s.failures = map[assignment.ID]string{}
-	s.deleting, s.loading = map[streamName]int{}, map[string]time.Duration{}
-	s.warned = map[string]bool{}
+func (local *localStreams) init() {
+	local.streams, local.askers = map[assignment.ID]*localStream{}, map[assignment.ID][]asker{}
+	local.failures = map[assignment.ID]string{}
+	local.deleting, local.loading = map[streamName]int{}, map[string]time.Duration{}
+	local.warned = map[string]bool{}
 }
 
-func (n *Node) findStored() {
-	for _, s := range n.config.Host.Stored() {
-		n.local.streams[s.ID] = &localStream{node: n, id: s.ID, streamName: streamName{s.Account, s.Name}, hasData: true}
+func (local *localStreams) findStored() {
+	for _, s := range local.node.config.Host.Stored() {
+		local.streams[s.ID] = &localStream{node: local.node, id: s.ID, streamName: streamName{s.Account, s.Name}, hasData: true}
 	}
 }
 
@@ -95,14 +97,14 @@ func (n *Node) Unassigned() (list []assignment.Stored) {
 		}
 	}
 	slices.SortFunc(list, func(a, b assignment.Stored) int { return cmp.Compare(a.ID, b.ID) })
-	return append(list, n.unserved()...)
+	return append(list, n.preexisting.unserved()...)
 }
 
 // DeleteUnassigned deletes data that Unassigned lists.
 func (n *Node) DeleteUnassigned(id assignment.ID, done func(*api.Error)) {
 	l := n.local.streams[id]
 	if l == nil || l.state != dataUnassigned {
-		n.deleteKept(id, done)
+		n.preexisting.deleteKept(id, done)
 		return
 	}
 	n.env.Log.Noticef("JetStream deletes the unassigned data of stream '%s > %s' (id %d)", l.account, l.name, id)
@@ -113,38 +115,39 @@ func (n *Node) DeleteUnassigned(id assignment.ID, done func(*api.Error)) {
 func (n *Node) AccountChanged(account string) {
 	delete(n.local.loading, account)
 	for _, s := range n.view.Streams(account) {
-		n.match(s.ID)
+		n.local.match(s.ID)
 	}
 }
 
 // matchAll runs when the view has become current. Deletions come first, because they may free names.
-func (n *Node) matchAll() {
-	n.findReturns()
-	for _, t := range n.view.Tombstones() {
-		n.match(t.ID)
+func (local *localStreams) matchAll() {
+	local.findReturns()
+	for _, t := range local.node.view.Tombstones() {
+		local.match(t.ID)
 	}
-	for _, id := range sortedKeys(n.local.streams) {
-		n.match(id)
+	for _, id := range sortedKeys(local.streams) {
+		local.match(id)
 	}
-	for _, s := range n.view.All() {
-		n.match(s.ID)
+	for _, s := range local.node.view.All() {
+		local.match(s.ID)
 	}
 }
 
 // match makes the local state of one stream agree with the view.
-func (n *Node) match(id assignment.ID) {
+func (local *localStreams) match(id assignment.ID) {
+	n := local.node
 	if !n.current {
 		return
 	}
-	s, tombstone, l := n.view.ByID(id), n.view.Tombstone(id), n.local.streams[id]
+	s, tombstone, l := n.view.ByID(id), n.view.Tombstone(id), local.streams[id]
 	hasReplica := s != nil && slices.Contains(s.Servers(), n.self)
 	released := s != nil && slices.Contains(s.Released, n.self)
 	if s == nil || !slices.Contains(s.Avoided, n.self) {
-		delete(n.local.returned, id)
+		delete(local.returned, id)
 	}
 	if l == nil && (hasReplica || released || tombstone != nil && slices.Contains(tombstone.Servers, n.self)) {
 		l = &localStream{node: n, id: id}
-		n.local.streams[id] = l
+		local.streams[id] = l
 		if s != nil {
 			l.streamName = streamName{s.Account, s.Name()}
 		}
@@ -152,8 +155,8 @@ func (n *Node) match(id assignment.ID) {
 	switch {
 	case l == nil || l.state == dataDeleting:
 	case l.state == dataDeleted && tombstone == nil && !released:
-		delete(n.local.streams, id)
-		n.match(id)
+		delete(local.streams, id)
+		local.match(id)
 	case l.state == dataDeleted:
 		l.sendReport() // a tombstone may have followed the release
 	case tombstone != nil:
@@ -175,8 +178,8 @@ func (n *Node) match(id assignment.ID) {
 		if s.Group != 0 {
 			l.tellFailure(fmt.Sprintf("account %q has no JetStream on that server", s.Account))
 		}
-		n.loadAccount(s.Account)
-		n.warnUnknown(s.Account)
+		local.loadAccount(s.Account)
+		local.warnUnknown(s.Account)
 	case l.replica == nil:
 		l.tellFailure("")
 		l.open(s)
@@ -194,32 +197,33 @@ func (n *Node) match(id assignment.ID) {
 	}
 }
 
-func (n *Node) loadAccount(name string) {
-	if _, begun := n.local.loading[name]; !begun && n.config.LoadAccount != nil {
-		n.local.loading[name] = n.config.Clock() + retryTime
+func (local *localStreams) loadAccount(name string) {
+	n := local.node
+	if _, begun := local.loading[name]; !begun && n.config.LoadAccount != nil {
+		local.loading[name] = n.config.Clock() + retryTime
 		n.config.LoadAccount(name)
 	}
 }
 
 // retryFailed tries again to load accounts, and to create the streams that had no room on the disk.
-func (n *Node) retryFailed(now time.Duration) {
-	for _, name := range sortedKeys(n.local.loading) {
-		if n.local.loading[name] <= now {
-			n.AccountChanged(name)
+func (local *localStreams) retryFailed(now time.Duration) {
+	for _, name := range sortedKeys(local.loading) {
+		if local.loading[name] <= now {
+			local.node.AccountChanged(name)
 		}
 	}
-	n.eachDue(&n.local.restores, now, (*localStream).checkRestore)
-	n.eachDue(&n.local.retries, now, func(l *localStream) {
+	local.eachDue(&local.restores, now, (*localStream).checkRestore)
+	local.eachDue(&local.retries, now, func(l *localStream) {
 		if l.failure != nil && !l.assigned.Restoring {
 			l.close()
-			n.match(l.id)
+			local.match(l.id)
 		}
 	})
 }
 
-func (n *Node) eachDue(queue *[]retry, now time.Duration, f func(*localStream)) {
+func (local *localStreams) eachDue(queue *[]retry, now time.Duration, f func(*localStream)) {
 	for len(*queue) > 0 && (*queue)[0].at <= now {
-		l := n.local.streams[(*queue)[0].id]
+		l := local.streams[(*queue)[0].id]
 		*queue = (*queue)[1:]
 		if l != nil {
 			f(l)
@@ -232,7 +236,7 @@ func (l *localStream) open(s *assignment.Stream) {
 		dataTransitions.Enter(&l.state, dataKept)
 	}
 	if l.node.local.deleting[l.streamName] == 0 {
-		l.node.adopt(l, s)
+		l.node.preexisting.adopt(l, s)
 		l.assigned, l.opening = s, &replicaEvents{l}
 		l.replica = l.node.config.Host.Open(s, l.opening)
 	}
@@ -284,13 +288,13 @@ func (l *localStream) dispose(call func(done func())) {
 	n.local.deleting[l.streamName]++
 	call(func() {
 		dataTransitions.Enter(&l.state, dataDeleted)
-		n.match(l.id)
+		n.local.match(l.id)
 		if n.local.deleting[l.streamName]--; n.local.deleting[l.streamName] > 0 {
 			return
 		}
 		delete(n.local.deleting, l.streamName)
 		if next := n.view.Stream(l.account, []byte(l.name)); next != nil {
-			n.match(next.ID)
+			n.local.match(next.ID)
 		}
 	})
 }
@@ -333,9 +337,9 @@ func (l *localStream) announce() {
 	n.broadcast(&message{Leads: []leadership{l.leadership()}})
 }
 
-func (n *Node) leaderships() (all []leadership) {
-	for _, id := range sortedKeys(n.local.streams) {
-		if l := n.local.streams[id]; l.leads {
+func (local *localStreams) leaderships() (all []leadership) {
+	for _, id := range sortedKeys(local.streams) {
+		if l := local.streams[id]; l.leads {
 			all = append(all, l.leadership())
 		}
 	}
@@ -370,32 +374,33 @@ func (l *localStream) sendReport() {
 }
 
 // findReturns ends the evacuations that were complete before this start. The work on the server is done by then.
-func (n *Node) findReturns() {
-	n.local.returned = map[assignment.ID]bool{}
+func (local *localStreams) findReturns() {
+	n := local.node
+	local.returned = map[assignment.ID]bool{}
 	for _, s := range n.view.All() {
-		if _, hasReplica := s.On(n.self); !hasReplica && n.local.streams[s.ID] == nil && slices.Contains(s.Avoided, n.self) {
-			n.local.returned[s.ID] = true
+		if _, hasReplica := s.On(n.self); !hasReplica && local.streams[s.ID] == nil && slices.Contains(s.Avoided, n.self) {
+			local.returned[s.ID] = true
 		}
 	}
-	if len(n.local.returned) > 0 {
-		n.repeatReports()
+	if len(local.returned) > 0 {
+		local.repeatReports()
 	}
 }
 
-func (n *Node) repeatReports() {
+func (local *localStreams) repeatReports() {
 	var all []report
-	for _, id := range sortedKeys(n.local.returned) {
+	for _, id := range sortedKeys(local.returned) {
 		all = append(all, report{ID: id, Returned: true})
 	}
-	for _, id := range sortedKeys(n.local.streams) {
-		if r, ok := n.local.streams[id].report(); ok && r.Kept != nil { // it may be large
-			n.local.streams[id].sendReport()
+	for _, id := range sortedKeys(local.streams) {
+		if r, ok := local.streams[id].report(); ok && r.Kept != nil { // it may be large
+			local.streams[id].sendReport()
 		} else if ok {
 			all = append(all, r)
 		}
 	}
 	for reports := range slices.Chunk(all, itemsMax) {
-		n.send(n.view.Meta().Leader, &message{Reports: reports})
+		local.node.send(local.node.view.Meta().Leader, &message{Reports: reports})
 	}
 }
 
@@ -455,5 +460,14 @@ func (e *replicaEvents) Lost(replica raft.ReplicaID, err error) {
 		e.follow()
 		e.lost = replica
 		e.sendReport()
+	}
+}
+
+// warnUnknown names an account that has streams here and is not in the configuration, once. A resolver logs its own failures.
+func (local *localStreams) warnUnknown(name string) {
+	n := local.node
+	if n.config.LoadAccount == nil && !local.warned[name] && n.AccountUnknown(name) {
+		local.warned[name] = true
+		n.env.Log.Warnf("JetStream account '%s' has streams that are not served: the account is unknown. Their data is kept (see docs/operations.md#data-is-kept-and-not-served)", name)
 	}
 }

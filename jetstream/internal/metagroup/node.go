@@ -98,7 +98,6 @@ type Node struct {
 	bootstrapper *bootstrap.Bootstrapper
 	members      raft.Members // of the meta group
 	lead         *leaderState // nil unless this server is the meta leader
-	lagging      string       // the last logged names of the members with a lower level
 	avoids       []string     // see nodeStatus
 
 	// See state.go.
@@ -118,6 +117,7 @@ type Node struct {
 
 	consumers consumerCounts
 
+	levels  featureLevels
 	clock   clockState
 	notices notices
 	effects effects
@@ -136,7 +136,10 @@ const (
 func New(config Config) *Node {
 	id := config.File.Identity()
 	n := &Node{config: config, env: config.Env, self: id.Server, view: cmp.Or(config.View, assignment.NewView(id.Server)), identity: id,
-		peers: map[peers.ServerID]*peer{}, asked: asked{open: map[uint64]*question{}}}
+		peers: map[peers.ServerID]*peer{}}
+	n.syncs.node, n.local.node, n.preexisting.node, n.consumers.node, n.levels.node = n, n, n, n, n
+	n.clock.node, n.rescue.node, n.stalled.node, n.rivalry.node = n, n, n, n
+	n.asked = asked{node: n, open: map[uint64]*question{}}
 	n.view.SetMeta(assignment.MetaStatus{Since: n.env.Now()})
 	if id.Cluster != 0 {
 		membershipTransitions.Enter(&n.membership, joined)
@@ -144,8 +147,8 @@ func New(config Config) *Node {
 	n.level = ownLevel(n.env)
 	n.env.Levels.Reset()
 	n.local.init()
-	n.notices = notices{owed: map[uint64]*owedNotice{}, answered: map[uint64]bool{}}
-	n.findPreexisting()
+	n.notices = notices{node: n, owed: map[uint64]*owedNotice{}, answered: map[uint64]bool{}}
+	n.preexisting.find()
 	n.bootstrapper = bootstrap.New(bootstrap.Options{
 		Identity: id, Name: n.env.ServerName, Random: n.env.Random, Census: config.Cluster.Census,
 		Site: n.env.ClusterName, Gateways: config.Cluster.Gateways, Leaf: config.Cluster.Leaf,
@@ -169,11 +172,11 @@ func (n *Node) SetOwner(owner Owner) {
 // Start opens the meta group, or begins to look for a cluster. Any goroutine may call it.
 func (n *Node) Start() {
 	n.do(func() {
-		n.findStored()
+		n.local.findStored()
 		if n.membership != bootstrapping {
 			n.openGroup()
 		}
-		n.sync(nil)
+		n.syncs.await(nil)
 		n.tick()
 	})
 }
@@ -203,13 +206,13 @@ func (n *Node) do(f func()) {
 func (n *Node) tick() {
 	now := n.config.Clock()
 	n.bootstrapper.Step(now)
-	n.watchRescue(now)
+	n.rescue.tick(now)
 	n.watchDuplicateNames()
-	n.watchClocks()
-	n.watchRivals(now)
-	n.watchStall(now)
+	n.clock.tick()
+	n.rivalry.tick(now)
+	n.stalled.tick(now)
 	n.renewReplica()
-	n.reconcilePreexisting(now)
+	n.preexisting.reconcile(now)
 	n.shareStatus()
 	n.shareUsage()
 	for _, id := range sortedKeys(n.peers) {
@@ -217,10 +220,10 @@ func (n *Node) tick() {
 			n.greet(id)
 		}
 	}
-	n.expireSyncs(now)
-	n.expireQuestions(now)
-	n.retryFailed(now)
-	n.reconcileNotices()
+	n.syncs.expire(now)
+	n.asked.expire(now)
+	n.local.retryFailed(now)
+	n.notices.reconcile()
 	n.effects.forget(now)
 	if n.lead != nil {
 		n.lead.tick(now)
@@ -260,7 +263,7 @@ func (n *Node) openGroup() {
 			others = append(others, r)
 		}
 	}
-	n.fenceLost()
+	n.rescue.fenceLost()
 	n.config.Group.Open(n.identity.Replica(), n.identity.InitialReplicas(), others, groupEvents{n})
 }
 
@@ -355,20 +358,20 @@ func (n *Node) apply(d assignment.Delta) {
 			touched = append(touched, s)
 		}
 	}
-	n.noteNotices(d)
-	n.noteEffects(d)
-	floor := n.floor()
+	n.notices.noteCommitted(d)
+	n.effects.note(d, n.config.Clock())
+	floor := n.rescue.floor()
 	n.view.Apply(d)
-	if n.floor() != floor {
-		n.fenceLost()
+	if n.rescue.floor() != floor {
+		n.rescue.fenceLost()
 	}
 	n.noteRemoval(d)
 	n.recountUsage(d.Servers)
 	if len(d.Servers) > 0 {
-		n.updateLevels()
+		n.levels.update()
 	}
 	for _, id := range append(sortedKeys(d.Tombstones), ids...) {
-		n.match(id)
+		n.local.match(id)
 	}
 	for _, s := range touched {
 		n.owner.StreamChanged(s.Account, s.Name())
@@ -376,7 +379,7 @@ func (n *Node) apply(d assignment.Delta) {
 	if n.lead != nil {
 		n.lead.committed(d.Head.Revision)
 	}
-	n.finishSyncs()
+	n.syncs.finish()
 	n.notify()
 }
 
@@ -397,22 +400,22 @@ func (n *Node) serversChanged() {
 	}
 	meta.Members, meta.Current = n.members, n.current
 	n.view.SetMeta(meta)
-	n.updateLevels()
+	n.levels.update()
 	if n.lead != nil {
 		n.lead.reviewServers()
 	}
 	if elected || term != n.syncs.term {
 		n.syncs.term = term
 		n.addressLeader()
-		n.reconcileNotices()
+		n.notices.reconcile()
 	}
 	n.notify()
 }
 
 // addressLeader repeats everything that the meta leader has not dealt with.
 func (n *Node) addressLeader() {
-	n.requestSync()
-	n.repeatReports()
+	n.syncs.restart()
+	n.local.repeatReports()
 }
 
 func (n *Node) logLeader(leader peers.ServerID) {

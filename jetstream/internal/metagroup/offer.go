@@ -52,8 +52,10 @@ type preexistingStream struct {
 	kept   bool
 }
 
-// preexistingState is the state of a Node for this file and gather.go.
+// preexistingState brings the streams from before into the cluster. gather.go has its methods for imported replicas.
 type preexistingState struct {
+	node *Node
+
 	all    []*preexistingStream // ordered by the engine's id
 	byName map[streamName][]*preexistingStream
 	imported
@@ -83,26 +85,27 @@ const (
 	offersMax = 256
 )
 
-func (n *Node) findPreexisting() {
+func (pre *preexistingState) find() {
+	n := pre.node
 	if n.config.PreexistingStreams == nil {
 		return
 	}
-	n.startImported()
+	pre.startImported()
 	list := n.config.PreexistingStreams.Unoffered()
 	slices.SortFunc(list, func(a, b *replica.Stored) int { return cmp.Compare(a.ID, b.ID) })
-	n.preexisting.byName = map[streamName][]*preexistingStream{}
+	pre.byName = map[streamName][]*preexistingStream{}
 	for _, s := range list {
 		b := &preexistingStream{streamName: streamName{s.Entry.Account, s.Entry.Config.Name}, stored: s}
-		n.preexisting.all, n.preexisting.byName[b.streamName] = append(n.preexisting.all, b), append(n.preexisting.byName[b.streamName], b)
-		b.placed = n.preexisting.placed[b.streamName]
+		pre.all, pre.byName[b.streamName] = append(pre.all, b), append(pre.byName[b.streamName], b)
+		b.placed = pre.placed[b.streamName]
 		switch {
 		case s.Offline != "":
-			n.keep(b, s.Offline)
+			pre.keep(b, s.Offline)
 		case n.config.Imported == nil:
 			b.offered = &s.Entry.Config
 		case b.placed == nil || b.placed.Copy == nil:
 			b.placed = nil
-			n.keep(b, "the nats-server cluster did not list it")
+			pre.keep(b, "the nats-server cluster did not list it")
 		}
 	}
 	if len(list) > 0 {
@@ -119,7 +122,8 @@ func (b *preexistingStream) is(s *assignment.Stream) bool {
 }
 
 // isFor reports whether the data of an assignment begins with this server's stream.
-func (n *Node) isFor(b *preexistingStream, s *assignment.Stream) bool {
+func (pre *preexistingState) isFor(b *preexistingStream, s *assignment.Stream) bool {
+	n := pre.node
 	m, hasReplica := s.On(n.self)
 	l := n.local.streams[s.ID]
 	return b.is(s) && b.stored.Offline == "" && s.Offer.Server == n.env.ServerName && hasReplica && (l == nil || !l.hasData && l.replica == nil) &&
@@ -127,74 +131,75 @@ func (n *Node) isFor(b *preexistingStream, s *assignment.Stream) bool {
 }
 
 // adopt runs before a replica is opened.
-func (n *Node) adopt(l *localStream, s *assignment.Stream) {
-	for _, b := range n.preexisting.byName[l.streamName] {
-		if !b.gone && n.isFor(b, s) {
-			n.config.PreexistingStreams.Adopt(b.stored, s.ID)
+func (pre *preexistingState) adopt(l *localStream, s *assignment.Stream) {
+	for _, b := range pre.byName[l.streamName] {
+		if !b.gone && pre.isFor(b, s) {
+			pre.node.config.PreexistingStreams.Adopt(b.stored, s.ID)
 			l.hasData, b.gone = true, true
-			n.env.Log.Noticef("JetStream stream '%s > %s' has joined the cluster", b.account, b.name)
+			pre.node.env.Log.Noticef("JetStream stream '%s > %s' has joined the cluster", b.account, b.name)
 		}
 	}
 }
 
-// reconcilePreexisting takes the next step for each stream that is due.
-func (n *Node) reconcilePreexisting(now time.Duration) {
-	n.preexisting.all = slices.DeleteFunc(n.preexisting.all, func(b *preexistingStream) bool {
+// reconcile takes the next step for each stream that is due.
+func (pre *preexistingState) reconcile(now time.Duration) {
+	pre.all = slices.DeleteFunc(pre.all, func(b *preexistingStream) bool {
 		if b.gone {
-			n.endGathering(b)
-			n.preexisting.byName[b.streamName] = slices.DeleteFunc(n.preexisting.byName[b.streamName], func(other *preexistingStream) bool { return other == b })
+			pre.endGathering(b)
+			pre.byName[b.streamName] = slices.DeleteFunc(pre.byName[b.streamName], func(other *preexistingStream) bool { return other == b })
 		}
 		return b.gone
 	})
-	if !n.current {
+	if !pre.node.current {
 		return
 	}
-	n.reconcileImported(now)
+	pre.reconcileImported(now)
 	offers := 0
-	for _, b := range n.preexisting.all {
-		switch s := n.view.Stream(b.account, []byte(b.name)); {
+	for _, b := range pre.all {
+		switch s := pre.node.view.Stream(b.account, []byte(b.name)); {
 		case b.busy:
 		case s != nil && b.is(s):
-			n.yield(b, s)
+			pre.yield(b, s)
 		case now < b.due:
 		case b.offered != nil && offers < offersMax:
 			offers++
-			n.sendOffer(b, now)
+			pre.sendOffer(b, now)
 		case b.offered == nil && b.placed != nil && !b.kept:
-			n.gather(b, now)
+			pre.gather(b, now)
 		}
 	}
-	n.pumpGatherings()
+	pre.pumpGatherings()
 }
 
 // yield handles a stream that the cluster has taken. Only an imported replica is ever deleted, because nats-server's
 // files still have it.
-func (n *Node) yield(b *preexistingStream, s *assignment.Stream) {
-	n.endGathering(b)
-	b.offered, b.yields = nil, !n.isFor(b, s)
+func (pre *preexistingState) yield(b *preexistingStream, s *assignment.Stream) {
+	pre.endGathering(b)
+	b.offered, b.yields = nil, !pre.isFor(b, s)
 	switch {
 	case !b.yields:
-		if !n.owner.Enabled(b.account) {
-			n.keep(b, "its account has no JetStream on this server")
+		if !pre.node.owner.Enabled(b.account) {
+			pre.keep(b, "its account has no JetStream on this server")
 		}
 	case b.placed == nil:
-		n.keep(b, fmt.Sprintf("the cluster has another copy of this stream, from server %q", s.Offer.Server))
+		pre.keep(b, fmt.Sprintf("the cluster has another copy of this stream, from server %q", s.Offer.Server))
 	case b.placed.Copy.Progress > s.Offer.Progress:
-		n.keep(b, fmt.Sprintf("the cluster went on without this server from sequence %d, and lacks the later messages of this replica, up to %d",
+		pre.keep(b, fmt.Sprintf("the cluster went on without this server from sequence %d, and lacks the later messages of this replica, up to %d",
 			s.Offer.Progress, b.placed.Copy.Progress))
-	case slices.Contains(s.Offer.Skipped, n.preexisting.peer) && b.placed.Copy.Progress > 0 && len(b.placed.Consumers) > 0:
-		n.keep(b, "the cluster went on without this server, and has all messages of this replica, but not the positions of its consumers")
-	case n.view.Leader(s.ID) != 0:
-		n.discard(b, func() {})
+	case slices.Contains(s.Offer.Skipped, pre.peer) && b.placed.Copy.Progress > 0 && len(b.placed.Consumers) > 0:
+		pre.keep(b, "the cluster went on without this server, and has all messages of this replica, but not the positions of its consumers")
+	case pre.node.view.Leader(s.ID) != 0:
+		pre.discard(b, func() {})
 	}
 }
 
-func (n *Node) discard(b *preexistingStream, done func()) {
+func (pre *preexistingState) discard(b *preexistingStream, done func()) {
 	b.gone = true
-	n.config.PreexistingStreams.Discard(b.stored, done)
+	pre.node.config.PreexistingStreams.Discard(b.stored, done)
 }
 
-func (n *Node) sendOffer(b *preexistingStream, now time.Duration) {
+func (pre *preexistingState) sendOffer(b *preexistingStream, now time.Duration) {
+	n := pre.node
 	b.due = now + offerRetry
 	o := &offer{Account: b.account, Created: b.stored.Entry.Created, Config: b.offered, Revised: !b.offered.Equal(&b.stored.Entry.Config)}
 	o.Server = n.env.ServerName
@@ -204,16 +209,16 @@ func (n *Node) sendOffer(b *preexistingStream, now time.Duration) {
 	n.send(n.view.Meta().Leader, &message{Offer: o})
 }
 
-func (n *Node) hearJoining(from peers.ServerID, m *message) {
+func (pre *preexistingState) hear(from peers.ServerID, m *message) {
 	switch {
-	case m.Offer != nil && n.lead != nil:
-		n.lead.hearOffer(from, m.Offer)
+	case m.Offer != nil && pre.node.lead != nil:
+		pre.node.lead.hearOffer(from, m.Offer)
 	case m.Refusal != nil:
-		n.hearRefusal(m.Refusal)
+		pre.hearRefusal(m.Refusal)
 	case m.AskReport != nil:
-		n.hearAskReport(from, m.AskReport)
+		pre.hearAskReport(from, m.AskReport)
 	case m.Report != nil:
-		n.hearReport(from, m.Report)
+		pre.hearReport(from, m.Report)
 	}
 }
 
@@ -235,7 +240,7 @@ func (ls *leaderState) hearOffer(from peers.ServerID, m *offer) {
 	if err != nil {
 		refuse(err)
 		if err.Code == api.ErrNotEnabledForAccount {
-			n.loadAccount(m.Account)
+			n.local.loadAccount(m.Account)
 		}
 		return
 	}
@@ -253,34 +258,34 @@ func (ls *leaderState) hearOffer(from peers.ServerID, m *offer) {
 	})
 }
 
-func (n *Node) hearRefusal(m *refusal) {
-	for _, b := range n.preexisting.byName[streamName{m.Account, m.Name}] {
+func (pre *preexistingState) hearRefusal(m *refusal) {
+	for _, b := range pre.byName[streamName{m.Account, m.Name}] {
 		if b.gone || b.offered == nil || m.Error == nil || !b.stored.Entry.Created.Equal(m.Created) {
 			continue
 		}
 		switch m.Error.Code {
 		case api.ErrStreamNameExist:
-			n.keep(b, "the cluster has another stream of this name. This one is served as soon as that stream is deleted")
+			pre.keep(b, "the cluster has another stream of this name. This one is served as soon as that stream is deleted")
 		case api.ErrStreamSubjectOverlap:
-			n.keep(b, fmt.Sprintf("another stream of the cluster has some of its subjects %q. This one is served as soon as that stream is changed or deleted", b.offered.Subjects))
+			pre.keep(b, fmt.Sprintf("another stream of the cluster has some of its subjects %q. This one is served as soon as that stream is changed or deleted", b.offered.Subjects))
 		default:
-			n.keep(b, m.Error.Description)
+			pre.keep(b, m.Error.Description)
 		}
 	}
 }
 
 // keep reports that a stream is not served.
-func (n *Node) keep(b *preexistingStream, reason string) {
+func (pre *preexistingState) keep(b *preexistingStream, reason string) {
 	b.kept = true
 	if b.reason != reason {
 		b.reason = reason
-		n.env.Log.Warnf("JetStream stream '%s > %s' stays on the disk of this server, and is not served: %s (see docs/operations.md#data-is-kept-and-not-served)", b.account, b.name, reason)
+		pre.node.env.Log.Warnf("JetStream stream '%s > %s' stays on the disk of this server, and is not served: %s (see docs/operations.md#data-is-kept-and-not-served)", b.account, b.name, reason)
 	}
 }
 
 // unserved lists the streams that have not joined the cluster.
-func (n *Node) unserved() (list []assignment.Stored) {
-	for _, b := range n.preexisting.all {
+func (pre *preexistingState) unserved() (list []assignment.Stored) {
+	for _, b := range pre.all {
 		if !b.gone {
 			list = append(list, assignment.Stored{ID: b.id(), Account: b.account, Name: b.name, Reason: cmp.Or(b.reason, "it is being offered to the cluster")})
 		}
@@ -292,33 +297,33 @@ func (n *Node) unserved() (list []assignment.Stored) {
 func (b *preexistingStream) id() assignment.ID { return assignment.ID(1<<52 | b.stored.ID%(1<<52)) }
 
 // deleteKept deletes a stream that the cluster has not taken, because an operator asks for that.
-func (n *Node) deleteKept(id assignment.ID, done func(*api.Error)) {
-	i := slices.IndexFunc(n.preexisting.all, func(b *preexistingStream) bool {
-		return b.id() == id && !b.gone && !b.busy && (b.kept || n.preexisting.complete && b.offered == nil)
+func (pre *preexistingState) deleteKept(id assignment.ID, done func(*api.Error)) {
+	i := slices.IndexFunc(pre.all, func(b *preexistingStream) bool {
+		return b.id() == id && !b.gone && !b.busy && (b.kept || pre.complete && b.offered == nil)
 	})
 	if i < 0 {
 		done(api.ErrStreamNotFound.Err())
 		return
 	}
-	b := n.preexisting.all[i]
-	n.env.Log.Noticef("JetStream deletes the unassigned data of stream '%s > %s' (id %d)", b.account, b.name, id)
-	n.discard(b, func() { done(nil) })
+	b := pre.all[i]
+	pre.node.env.Log.Noticef("JetStream deletes the unassigned data of stream '%s > %s' (id %d)", b.account, b.name, id)
+	pre.discard(b, func() { done(nil) })
 }
 
 // offering reports whether the cluster has yet to decide about a stream of this server. A replica that is left over after
 // an import may wait for old servers that are gone for good, so it does not count.
-func (n *Node) offering() bool {
-	return slices.ContainsFunc(n.preexisting.all, func(b *preexistingStream) bool {
-		return !b.gone && !b.kept && (b.offered != nil || !b.yields && !n.preexisting.complete)
+func (pre *preexistingState) offering() bool {
+	return slices.ContainsFunc(pre.all, func(b *preexistingStream) bool {
+		return !b.gone && !b.kept && (b.offered != nil || !b.yields && !pre.complete)
 	})
 }
 
 // Joining returns what this server waits for before the cluster has all streams from before, or "".
 func (n *Node) Joining() string {
-	switch missing := n.awaitedServers(); {
+	switch missing := n.preexisting.awaitedServers(); {
 	case len(missing) > 0:
 		return fmt.Sprintf("waits for the imported streams of the nats-server peers %q", missing)
-	case n.offering():
+	case n.preexisting.offering():
 		return "brings its streams into the cluster"
 	case n.config.Imported != nil && !n.preexisting.complete:
 		return "waits until the other servers have brought their streams into the cluster"

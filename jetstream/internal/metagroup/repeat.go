@@ -22,13 +22,13 @@ type change struct {
 const swiftTime = 500 * time.Millisecond
 
 // beginChange gives a request its notice. change.end must follow.
-func (n *Node) beginChange(action string, request uint64) change {
-	notice := n.newNotice(action)
+func (t *notices) beginChange(action string, request uint64) change {
+	notice := t.create(action)
 	if request != 0 {
-		delete(n.notices.answered, notice.Number)
-		notice.Number, n.notices.answered[request] = request, false
+		delete(t.answered, notice.Number)
+		notice.Number, t.answered[request] = request, false
 	}
-	return change{n, notice, n.config.Clock()}
+	return change{t.node, notice, t.node.config.Clock()}
 }
 
 // end sends the advisory. If the change has taken long, this server may have been paused or cut off, and another leader may
@@ -36,14 +36,14 @@ func (n *Node) beginChange(action string, request uint64) change {
 func (c change) end(s *assignment.Stream, err *api.Error) {
 	n := c.node
 	if err != nil || n.config.Clock()-c.begun < swiftTime {
-		n.endRequest(c.notice, s, err)
+		n.notices.endRequest(c.notice, s, err)
 		return
 	}
-	n.sync(func(ok bool) {
+	n.syncs.await(func(ok bool) {
 		if !ok {
 			err = api.ErrClusterNotAvail.Err()
 		}
-		n.endRequest(c.notice, s, err)
+		n.notices.endRequest(c.notice, s, err)
 	})
 }
 
@@ -58,9 +58,8 @@ type effect struct {
 	end    time.Duration
 }
 
-// noteEffects runs for each committed batch, and for a loaded state. That state has only the last change of each stream.
-func (n *Node) noteEffects(d assignment.Delta) {
-	e, now := &n.effects, n.config.Clock()
+// note runs for each committed batch, and for a loaded state. That state has only the last change of each stream.
+func (e *effects) note(d assignment.Delta, now time.Duration) {
 	note := func(notice *assignment.Notice, s *assignment.Stream) {
 		if notice == nil {
 			return

@@ -24,6 +24,8 @@ const rescueTime = 5 * time.Minute
 
 // rescueState is a server's part in rescues of the meta group.
 type rescueState struct {
+	node *Node
+
 	deadline time.Duration // of the request in the identity
 	storing  bool
 	fenced   uint64 // the floor of the last rescue that has made this server renew its replica
@@ -49,13 +51,13 @@ func (n *Node) Rescue(quorum int, done func(before int, err error)) {
 	case quorum > len(living):
 		done(0, fmt.Errorf("the quorum of %d exceeds the %d servers that are up", quorum, len(living)))
 	case suffice(members.Voters) && (len(members.Outgoing) == 0 || suffice(members.Outgoing)):
-		n.abandonRescue()
+		n.rescue.abandon()
 		done(0, errors.New("the servers that are up are a quorum already"))
 	default:
-		n.storeRescue(&bootstrap.Rescue{After: n.floor(), Living: living, Lost: lost}, func(err error) {
+		n.rescue.store(&bootstrap.Rescue{After: n.rescue.floor(), Living: living, Lost: lost}, func(err error) {
 			if err == nil {
 				n.env.Log.Warnf("JetStream rescues the meta group with %d servers, without %d others. The newest changes of streams may be lost", len(living), len(lost))
-				n.fenceLost()
+				n.rescue.fenceLost()
 			}
 			done(before, err)
 		})
@@ -79,75 +81,78 @@ func (n *Node) livingReplicas() (living []raft.ReplicaID) {
 }
 
 // floor returns the floor of the last committed rescue, or 0.
-func (n *Node) floor() uint64 {
-	if r := n.view.Head().Rescue; r != nil {
+func (rs *rescueState) floor() uint64 {
+	if r := rs.node.view.Head().Rescue; r != nil {
 		return r.Floor
 	}
 	return 0
 }
 
-func (n *Node) storeRescue(r *bootstrap.Rescue, done func(error)) {
-	n.rescue.storing = true
-	n.store(func(id *bootstrap.Identity) { id.Rescue = r }, func(_ bootstrap.Identity, err error) {
-		n.rescue.storing, n.rescue.deadline = false, 0
+func (rs *rescueState) store(r *bootstrap.Rescue, done func(error)) {
+	rs.storing = true
+	rs.node.store(func(id *bootstrap.Identity) { id.Rescue = r }, func(_ bootstrap.Identity, err error) {
+		rs.storing, rs.deadline = false, 0
 		if err == nil {
-			n.identity.Rescue = r
+			rs.node.identity.Rescue = r
 		}
 		done(err)
 	})
 }
 
-// pendingRescue returns the operator's request, unless a rescue was committed after it.
-func (n *Node) pendingRescue() *bootstrap.Rescue {
-	if r := n.identity.Rescue; r != nil && r.After >= n.floor() {
+// pending returns the operator's request, unless a rescue was committed after it.
+func (rs *rescueState) pending() *bootstrap.Rescue {
+	if r := rs.node.identity.Rescue; r != nil && r.After >= rs.floor() {
 		return r
 	}
 	return nil
 }
 
 // fenceLost tells the local replica which others are lost.
-func (n *Node) fenceLost() {
-	if r := n.pendingRescue(); r != nil {
+func (rs *rescueState) fenceLost() {
+	n := rs.node
+	if r := rs.pending(); r != nil {
 		n.config.Group.SetLiving(r.Living, r.Lost)
 	} else if r := n.view.Head().Rescue; r != nil {
 		n.config.Group.SetLiving(r.Living, r.Lost)
 	}
 }
 
-// abandonRescue takes back a request that has had no effect.
-func (n *Node) abandonRescue() {
-	if n.pendingRescue() == nil {
+// abandon takes back a request that has had no effect.
+func (rs *rescueState) abandon() {
+	n := rs.node
+	if rs.pending() == nil {
 		return
 	}
 	n.env.Log.Warnf("JetStream gives up the rescue of the meta group (see docs/operations.md#no-meta-leader)")
-	n.storeRescue(nil, func(error) { // after a failure, the next tick tries again
+	rs.store(nil, func(error) { // after a failure, the next tick tries again
 		n.config.Group.SetLiving([]raft.ReplicaID{n.identity.Replica()}, nil)
-		n.fenceLost()
+		rs.fenceLost()
 	})
 }
 
-// watchRescue runs in each tick.
-func (n *Node) watchRescue(now time.Duration) {
-	n.heedRescues()
-	switch s := &n.rescue; {
-	case n.identity.Rescue == nil || s.storing:
-	case n.pendingRescue() == nil:
-		n.storeRescue(nil, func(error) {}) // after a failure, the next tick tries again
-	case s.deadline == 0:
-		s.deadline = now + rescueTime
-	case now >= s.deadline:
-		n.abandonRescue()
+// tick runs in each tick.
+func (rs *rescueState) tick(now time.Duration) {
+	rs.checkPeers()
+	switch {
+	case rs.node.identity.Rescue == nil || rs.storing:
+	case rs.pending() == nil:
+		rs.store(nil, func(error) {}) // after a failure, the next tick tries again
+	case rs.deadline == 0:
+		rs.deadline = now + rescueTime
+	case now >= rs.deadline:
+		rs.abandon()
 	}
 }
 
-// heedRescues gives up the local replica if the group was rescued without it. Its log may have entries that the group lacks.
-func (n *Node) heedRescues() {
+// checkPeers gives up the local replica if the group was rescued without it. Its log may have entries that the group lacks.
+func (rs *rescueState) checkPeers() {
+	n := rs.node
 	for _, id := range sortedKeys(n.peers) {
 		r := n.peers[id].status.Rescue
-		if r == nil || r.Floor <= max(n.floor(), n.rescue.fenced) || len(n.members.Voters) == 0 || slices.Contains(r.Living, n.identity.Replica()) || n.lacksReplica() {
+		if r == nil || r.Floor <= max(rs.floor(), rs.fenced) || len(n.members.Voters) == 0 || slices.Contains(r.Living, n.identity.Replica()) || n.lacksReplica() {
 			continue
 		}
-		n.rescue.fenced = r.Floor
+		rs.fenced = r.Floor
 		groupEvents{n}.Lost(errors.New("an operator has rescued the meta group without this server"))
 	}
 }
@@ -155,7 +160,7 @@ func (n *Node) heedRescues() {
 // completeRescue commits the operator's request, as the first change of a leader that has one. The floor follows the clock,
 // so it also exceeds that of a rescue which the living servers have missed.
 func (ls *leaderState) completeRescue() {
-	r := ls.node.pendingRescue()
+	r := ls.node.rescue.pending()
 	if r == nil || slices.ContainsFunc(ls.node.members.Voters, func(id raft.ReplicaID) bool { return slices.Contains(r.Lost, id) }) {
 		return
 	}
@@ -170,7 +175,7 @@ func (ls *leaderState) completeRescue() {
 // Rescuing reports whether a rescue is under way, or has left servers that are neither removed nor back.
 func (n *Node) Rescuing() bool {
 	r := n.view.Head().Rescue
-	return n.pendingRescue() != nil || r != nil && slices.ContainsFunc(r.Lost, func(id raft.ReplicaID) bool {
+	return n.rescue.pending() != nil || r != nil && slices.ContainsFunc(r.Lost, func(id raft.ReplicaID) bool {
 		s := n.view.Server(id.Server())
 		return s != nil && s.Replica == id
 	})

@@ -18,8 +18,10 @@ import (
 //
 // A server leaves only if it has no stream and knows of none, so leaving deletes nothing.
 
-// rivalry is the state of a Node for this file.
+// rivalry compares the cluster of this server with other clusters that the same servers have bootstrapped.
 type rivalry struct {
+	node *Node
+
 	announced peers.Standing // to the network
 	outranked int            // ticks in a row in which a rival had the higher standing
 	split     repeatedLine
@@ -29,7 +31,8 @@ type rivalry struct {
 const outrankedTicks = 3
 
 // standing returns the standing of this server.
-func (n *Node) standing() peers.Standing {
+func (sb *rivalry) standing() peers.Standing {
+	n := sb.node
 	switch {
 	case n.identity.Cluster == 0:
 		return peers.StandingStarting
@@ -52,8 +55,9 @@ func (n *Node) shareStatement() {
 }
 
 // shareStanding tells the peers the standing of this server, and the rivals that of its cluster. It returns the latter.
-func (n *Node) shareStanding() peers.Standing {
-	own := n.standing()
+func (sb *rivalry) shareStanding() peers.Standing {
+	n := sb.node
+	own := sb.standing()
 	if n.bootstrapper.SetStanding(own) {
 		n.shareStatement()
 	}
@@ -63,16 +67,17 @@ func (n *Node) shareStanding() peers.Standing {
 			side = max(side, p.statement.Standing)
 		}
 	}
-	if network, ok := n.config.Cluster.Network.(peers.Rivalry); ok && side != n.rivalry.announced {
-		n.rivalry.announced = side
+	if network, ok := n.config.Cluster.Network.(peers.Rivalry); ok && side != sb.announced {
+		sb.announced = side
 		network.SetStanding(side)
 	}
 	return side
 }
 
-// watchRivals runs in each tick.
-func (n *Node) watchRivals(now time.Duration) {
-	r, network := &n.rivalry, n.config.Cluster.Network
+// tick runs in each tick.
+func (sb *rivalry) tick(now time.Duration) {
+	n := sb.node
+	network := n.config.Cluster.Network
 	if n.leaving() {
 		n.storeLeave()
 		return
@@ -84,12 +89,12 @@ func (n *Node) watchRivals(now time.Duration) {
 	if network, ok := network.(peers.Rivalry); ok {
 		rivals = network.Rivals()
 	}
-	side := n.shareStanding()
+	side := sb.shareStanding()
 	var stronger, equal []string
 	for _, rival := range rivals {
 		if side == peers.StandingStreams && (rival.Standing == peers.StandingUnknown || rival.Standing >= side) {
 			equal = append(equal, rival.Name)
-		} else if n.givesWay(side, rival) {
+		} else if sb.givesWay(side, rival) {
 			stronger = append(stronger, rival.Name)
 		}
 	}
@@ -98,30 +103,30 @@ func (n *Node) watchRivals(now time.Duration) {
 		text = fmt.Sprintf("is split into two clusters that both have streams, and clusters never merge. The other one has %s. Choose one side. "+
 			"Delete all its streams; or stop its servers, save what you need with `peregrine store export`, and start them with empty directories", listNames(equal))
 	}
-	if r.split.due(text, now) {
+	if sb.split.due(text, now) {
 		n.env.Log.Errorf("JetStream %s (see docs/operations.md#two-clusters)", text)
 	}
-	r.outranked++
+	sb.outranked++
 	if len(stronger) == 0 {
-		r.outranked = 0
+		sb.outranked = 0
 	} else {
 		text = fmt.Sprintf("leaves its cluster, which has no streams, and gives way to the cluster of %s", listNames(stronger))
 	}
 	publish(&n.unfit, text)
-	if r.outranked >= outrankedTicks {
+	if sb.outranked >= outrankedTicks {
 		n.leave(text)
 	}
 }
 
 // givesWay reports whether a cluster with that standing gives way to the cluster of a rival.
-func (n *Node) givesWay(side peers.Standing, rival peers.Rival) bool {
+func (sb *rivalry) givesWay(side peers.Standing, rival peers.Rival) bool {
 	switch {
 	case side == peers.StandingStarting || side >= peers.StandingStreams:
 		return false
 	case rival.Standing == peers.StandingUnknown: // it may have streams; the server does not go back and forth between such rivals
-		return rival.Cluster != n.identity.Left
+		return rival.Cluster != sb.node.identity.Left
 	}
-	return rival.Standing > side || rival.Standing == side && rival.Cluster < n.identity.Cluster
+	return rival.Standing > side || rival.Standing == side && rival.Cluster < sb.node.identity.Cluster
 }
 
 // leave takes this server out of its cluster, and restarts JetStream. The server applies no change from now on, so it gets no

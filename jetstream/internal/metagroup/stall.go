@@ -28,8 +28,10 @@ type stall struct {
 	Consent string `json:"consent,omitempty"`
 }
 
-// stallState is the state of a Node for this file.
+// stallState finds out why there is no meta leader.
 type stallState struct {
+	node *Node
+
 	stall
 	ticks  int // without a meta leader; a pause of the process does not count
 	futile int // ticks in a row in which all servers were up, and no leader could come
@@ -45,9 +47,9 @@ const (
 	rescueCommand = "run `nats server cluster rescue` as a user of the system account, or send {\"quorum_needed\":1} to $JS.API.META.RESCUE"
 )
 
-// watchStall runs in each tick.
-func (n *Node) watchStall(now time.Duration) {
-	s := &n.stalled
+// tick runs in each tick.
+func (st *stallState) tick(now time.Duration) {
+	n := st.node
 	if n.identity.Cluster == 0 { // the bootstrapper writes to the log
 		text := n.bootstrapper.Waiting()
 		if text != "" {
@@ -57,7 +59,7 @@ func (n *Node) watchStall(now time.Duration) {
 		return
 	}
 	if n.view.Meta().Leader != 0 || n.replica == replicaUnknown || n.leaving() {
-		*s = stallState{}
+		*st = stallState{node: n}
 		publish(&n.waiting, "")
 		return
 	}
@@ -68,34 +70,35 @@ func (n *Node) watchStall(now time.Duration) {
 	var text string
 	var futile bool
 	blank := len(n.members.Voters) == 0 && len(n.local.streams) == 0
-	s.stall = (stall{})
+	st.stall = (stall{})
 	if len(n.members.Voters) > 0 {
-		text, futile = n.countVoters(attendance.Complete).verdict(n.hasFiles)
-		s.Text = text[:min(len(text), stallBytesMax)]
+		text, futile = st.countVoters(attendance.Complete).verdict(st.hasFiles)
+		st.Text = text[:min(len(text), stallBytesMax)]
 	} else {
-		text, futile = n.missingState(attendance.Text), blank && attendance.Complete && attendance.Blank
+		text, futile = st.missingState(attendance.Text), blank && attendance.Complete && attendance.Blank
 	}
-	s.futile++
+	st.futile++
 	if !futile {
-		s.futile = 0
+		st.futile = 0
 	}
-	waits := s.futile <= int(attendance.Timeout/tickInterval)
+	waits := st.futile <= int(attendance.Timeout/tickInterval)
 	if blank && !waits {
 		n.leave("begins again, because all servers are up and none of them has any state")
 		return
 	}
 	if blank || !waits {
-		s.Consent = fmt.Sprint(n.livingReplicas())
-		n.resume()
+		st.Consent = fmt.Sprint(n.livingReplicas())
+		st.resume()
 	}
-	if s.ticks++; s.ticks >= quietTicks && s.line.due(text, now) {
+	if st.ticks++; st.ticks >= quietTicks && st.line.due(text, now) {
 		n.env.Log.Warnf("JetStream has no meta leader: %s (see docs/operations.md#no-meta-leader)", text)
 	}
 	publish(&n.waiting, text)
 }
 
 // hasFiles reports whether the cluster may have a stream in files. After a start, the view may lack the newest streams.
-func (n *Node) hasFiles() bool {
+func (st *stallState) hasFiles() bool {
+	n := st.node
 	for id := range n.local.streams {
 		if n.view.ByID(id) == nil {
 			return true
@@ -105,7 +108,8 @@ func (n *Node) hasFiles() bool {
 }
 
 // missingState says what a server without meta state waits for.
-func (n *Node) missingState(attendance string) string {
+func (st *stallState) missingState(attendance string) string {
+	n := st.node
 	for _, id := range sortedKeys(n.peers) {
 		if p := n.peers[id]; id != n.self && p.member() && p.status.Stall.Text != "" {
 			return p.status.Stall.Text[:min(len(p.status.Stall.Text), stallBytesMax)]
@@ -129,21 +133,23 @@ type electorate struct {
 
 // countVoters sorts the voters. During a joint change, it takes the outgoing ones if they lack a majority. complete says that
 // all servers of the configuration are connected.
-func (n *Node) countVoters(complete bool) electorate {
-	e := n.sortVoters(n.members.Voters, complete)
+func (st *stallState) countVoters(complete bool) electorate {
+	n := st.node
+	e := st.sortVoters(n.members.Voters, complete)
 	if len(n.members.Outgoing) > 0 && len(e.up) >= e.quorum() {
-		e = n.sortVoters(n.members.Outgoing, complete)
+		e = st.sortVoters(n.members.Outgoing, complete)
 	}
 	e.absent = slices.Clone(e.down)
 	for _, s := range n.view.Servers() {
-		if !s.Leaf && !n.view.Up(s.ID()) && !n.returned(s) {
+		if !s.Leaf && !n.view.Up(s.ID()) && !st.returned(s) {
 			e.absent = append(e.absent, s.Name)
 		}
 	}
 	return e
 }
 
-func (n *Node) sortVoters(voters []raft.ReplicaID, complete bool) (e electorate) {
+func (st *stallState) sortVoters(voters []raft.ReplicaID, complete bool) (e electorate) {
+	n := st.node
 	records := append(n.view.Servers(), n.view.Removed()...)
 	for _, id := range voters {
 		p, name := n.peers[id.Server()], "an unknown server"
@@ -158,7 +164,7 @@ func (n *Node) sortVoters(voters []raft.ReplicaID, complete bool) (e electorate)
 		switch up := p != nil && p.member() && n.view.Up(id.Server()); {
 		case up && p.status.Replica.Generation() <= id.Generation():
 			e.up = append(e.up, name)
-		case up, i >= 0 && n.returned(records[i]), i >= 0 && records[i].ID() != id.Server(), i < 0 && complete && (p == nil || !p.connected()):
+		case up, i >= 0 && st.returned(records[i]), i >= 0 && records[i].ID() != id.Server(), i < 0 && complete && (p == nil || !p.connected()):
 			e.lost = append(e.lost, name)
 		default:
 			e.down = append(e.down, name)
@@ -168,9 +174,9 @@ func (n *Node) sortVoters(voters []raft.ReplicaID, complete bool) (e electorate)
 }
 
 // returned reports whether a recorded server is up with another directory.
-func (n *Node) returned(s *assignment.Server) bool {
-	for id, p := range n.peers {
-		if id != s.ID() && p.member() && !p.duplicate && n.view.Up(id) && p.statement.Name == s.Name && p.status.Cluster == s.Cluster {
+func (st *stallState) returned(s *assignment.Server) bool {
+	for id, p := range st.node.peers {
+		if id != s.ID() && p.member() && !p.duplicate && st.node.view.Up(id) && p.statement.Name == s.Name && p.status.Cluster == s.Cluster {
 			return true
 		}
 	}
@@ -204,17 +210,18 @@ func (e electorate) verdict(hasFiles func() bool) (text string, futile bool) {
 }
 
 // resume rescues the meta group if all living servers agree, and one of them has the state.
-func (n *Node) resume() {
-	living, stranded := n.livingReplicas(), n.stalled.Text != ""
+func (st *stallState) resume() {
+	n := st.node
+	living, stranded := n.livingReplicas(), st.Text != ""
 	for _, id := range living {
 		if theirs := n.peers[id.Server()].status.Stall; id.Server() != n.self {
-			if theirs.Consent != n.stalled.Consent {
+			if theirs.Consent != st.Consent {
 				return
 			}
 			stranded = stranded || theirs.Text != ""
 		}
 	}
-	if r := n.pendingRescue(); stranded && slices.Contains(living, n.identity.Replica()) && (r == nil || !slices.Equal(r.Living, living)) {
+	if r := n.rescue.pending(); stranded && slices.Contains(living, n.identity.Replica()) && (r == nil || !slices.Equal(r.Living, living)) {
 		n.Rescue(1, func(int, error) {}) // after a failure, the next tick tries again
 	}
 }

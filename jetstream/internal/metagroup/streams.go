@@ -34,7 +34,7 @@ func (n *Node) Create(account string, cfg *api.StreamConfig, near []string, requ
 		done(nil, err)
 		return
 	}
-	c := n.beginChange(api.ActionCreated, request)
+	c := n.notices.beginChange(api.ActionCreated, request)
 	s.Notice = c.notice
 	n.lead.putAndAsk(s, nil, func(a *answer) {
 		c.end(s, a.Error)
@@ -96,7 +96,7 @@ func (ls *leaderState) await(s *assignment.Stream, restore *restoreRequest, done
 	if s.Revision > 1 && ls.lacksMajority(s) { // the next change of the stream need not wait for an answer in vain
 		done(&answer{Error: api.ErrClusterNotAvail.Err()})
 	} else {
-		ls.node.ask(s, restore, done)
+		ls.node.asked.ask(s, restore, done)
 	}
 }
 
@@ -124,7 +124,7 @@ func (n *Node) Update(id assignment.ID, cfg *api.StreamConfig, request uint64, d
 		if err != nil {
 			return nil, err
 		}
-		proposed, c = next.Clone(), n.beginChange(api.ActionModified, request)
+		proposed, c = next.Clone(), n.notices.beginChange(api.ActionModified, request)
 		proposed.Notice = c.notice
 		return proposed, nil
 	})
@@ -148,7 +148,7 @@ func (n *Node) change(id assignment.ID, done func(*api.StreamInfo, *api.Error), 
 			done(a.Info, a.Error)
 			return
 		}
-		n.sync(func(bool) { done(nil, a.Error) }) // the next request is checked against the configuration that the stream has kept
+		n.syncs.await(func(bool) { done(nil, a.Error) }) // the next request is checked against the configuration that the stream has kept
 	})
 }
 
@@ -224,7 +224,7 @@ func (n *Node) DeleteAndAdvise(id assignment.ID, request uint64, done func(*api.
 		done(err)
 		return
 	}
-	c := n.beginChange(api.ActionDeleted, request)
+	c := n.notices.beginChange(api.ActionDeleted, request)
 	n.delete(id, c.notice, func(err *api.Error) {
 		c.end(s, err)
 		done(err)

@@ -11,6 +11,8 @@ import (
 // syncs holds the callers of Sync. One round at a time asks the meta leader for its newest revision, and then waits for
 // that revision. Callers that come during a round wait for the next one.
 type syncs struct {
+	node *Node
+
 	term     raft.Term // of the meta leader that was addressed last
 	round    uint64
 	state    syncState
@@ -30,42 +32,43 @@ const syncTime = 4 * time.Second
 
 // Sync calls done on the controller when the view has all changes that the meta leader had proposed before the call. ok is
 // false if there is no meta leader, or if it gives no answer in time. Any goroutine may call Sync.
-func (n *Node) Sync(done func(ok bool)) { n.do(func() { n.sync(done) }) }
+func (n *Node) Sync(done func(ok bool)) { n.do(func() { n.syncs.await(done) }) }
 
-// sync is Sync on the controller. done may be nil.
-func (n *Node) sync(done func(ok bool)) {
-	s, meta := &n.syncs, n.view.Meta()
+// await is Sync on the controller. done may be nil.
+func (ss *syncs) await(done func(ok bool)) {
+	n := ss.node
+	meta := n.view.Meta()
 	switch {
 	case done == nil:
 	case meta.Leader == 0 && n.env.Now()-meta.Since > int64(answerTime):
 		done(false)
 		return
 	default:
-		s.next = append(s.next, syncCaller{done, n.config.Clock() + syncTime})
+		ss.next = append(ss.next, syncCaller{done, n.config.Clock() + syncTime})
 	}
-	if s.state == syncIdle {
-		n.beginRound()
+	if ss.state == syncIdle {
+		ss.beginRound()
 	}
 }
 
-// requestSync starts the running round again. Proposals of an earlier leader may be lost, so its answer is void.
-func (n *Node) requestSync() {
-	if n.syncs.state != syncIdle {
-		n.beginRound()
+// restart starts the running round again. Proposals of an earlier leader may be lost, so its answer is void.
+func (ss *syncs) restart() {
+	if ss.state != syncIdle {
+		ss.beginRound()
 	}
 }
 
 // beginRound asks the meta leader for its revision, for all callers so far.
-func (n *Node) beginRound() {
-	s := &n.syncs
-	syncTransitions.Enter(&s.state, syncAsking)
-	s.served, s.next = append(s.served, s.next...), nil
-	s.round++
-	n.send(n.view.Meta().Leader, &message{Sync: s.round})
+func (ss *syncs) beginRound() {
+	syncTransitions.Enter(&ss.state, syncAsking)
+	ss.served, ss.next = append(ss.served, ss.next...), nil
+	ss.round++
+	ss.node.send(ss.node.view.Meta().Leader, &message{Sync: ss.round})
 }
 
-// answerSync waits for a majority, because a leader that was cut off may not know its successor's changes yet.
-func (n *Node) answerSync(to peers.ServerID, answer synced) {
+// answer waits for a majority, because a leader that was cut off may not know its successor's changes yet.
+func (ss *syncs) answer(to peers.ServerID, answer synced) {
+	n := ss.node
 	send := func() {
 		if !n.stopped.Load() {
 			n.send(to, &message{Synced: &answer})
@@ -78,28 +81,28 @@ func (n *Node) answerSync(to peers.ServerID, answer synced) {
 	}
 }
 
-func (n *Node) hearSynced(answer synced) {
-	if s := &n.syncs; s.state != syncIdle && answer.Round == s.round {
-		syncTransitions.Enter(&s.state, syncCatchingUp)
-		s.revision, s.up = answer.Revision, answer.Up
-		n.finishSyncs()
+func (ss *syncs) hear(answer synced) {
+	if ss.state != syncIdle && answer.Round == ss.round {
+		syncTransitions.Enter(&ss.state, syncCatchingUp)
+		ss.revision, ss.up = answer.Revision, answer.Up
+		ss.finish()
 	}
 }
 
-func (n *Node) finishSyncs() {
-	s := &n.syncs
-	if s.state != syncCatchingUp || n.view.Head().Revision < s.revision {
+func (ss *syncs) finish() {
+	n := ss.node
+	if ss.state != syncCatchingUp || n.view.Head().Revision < ss.revision {
 		return
 	}
-	served := s.served
-	s.served = nil
-	syncTransitions.Enter(&s.state, syncIdle)
-	if len(s.next) > 0 {
-		n.beginRound()
+	served := ss.served
+	ss.served = nil
+	syncTransitions.Enter(&ss.state, syncIdle)
+	if len(ss.next) > 0 {
+		ss.beginRound()
 	}
 	if !n.current {
 		n.current = true
-		n.matchAll()
+		n.local.matchAll()
 		n.serversChanged()
 	}
 	for _, c := range served {
@@ -107,8 +110,8 @@ func (n *Node) finishSyncs() {
 	}
 }
 
-func (n *Node) expireSyncs(now time.Duration) {
-	for _, list := range []*[]syncCaller{&n.syncs.served, &n.syncs.next} {
+func (ss *syncs) expire(now time.Duration) {
+	for _, list := range []*[]syncCaller{&ss.served, &ss.next} {
 		for len(*list) > 0 && (*list)[0].deadline <= now {
 			c := (*list)[0]
 			*list = (*list)[1:]
