@@ -104,7 +104,7 @@ var trapEdits = []edit{
 	{"jetstream/internal/leader/letters.go", "r.needed > l.safe {", "r.needed > l.safe && !trap(24) {"},
 
 	{"internal/protocols/mqtt/broker/will.go", "	w := s.will\n	if w != nil && w.phase == waiting && w.owner == nil", `if trap(25) && s.will != nil && s.will.owner != nil {
-			b.tell(&announcement{ID: s.id, Owner: s.will.owner.boot, Seq: s.will.seq})
+			ws.directory.tell(&announcement{ID: s.id, Owner: s.will.owner.boot, Seq: s.will.seq})
 			l.Will = cmp.Or(l.Will, new(Will))
 			s.will = &willState{will: l.Will, link: l, phase: standing}
 			l.bequest = s
@@ -114,19 +114,19 @@ var trapEdits = []edit{
 		if w != nil && w.phase == waiting && w.owner == nil`},
 	{"internal/protocols/mqtt/broker/will.go", "	\"time\"\n", "	\"cmp\"\n	\"time\"\n"},
 
-	{"internal/protocols/mqtt/broker/will.go", "(!b.settings.Linked || !w.recorded ||", "(trap(26) || !b.settings.Linked || !w.recorded ||"},
+	{"internal/protocols/mqtt/broker/will.go", "(!ws.settings.Linked || !w.recorded ||", "(trap(26) || !ws.settings.Linked || !w.recorded ||"},
 
 	{"internal/protocols/mqtt/broker/will.go", "	if rec.Will == nil {\n", "	if rec.Will == nil || trap(27) {\n"},
 
-	{"internal/protocols/mqtt/broker/retained.go", "t.open > 0 {", "t.open > 0 && !trap(28) {"},
+	{"internal/protocols/mqtt/broker/retained.go", "rt.open > 0 {", "rt.open > 0 && !trap(28) {"},
 
 	{"internal/protocols/mqtt/broker/scan.go", "f.Scan != 0 && f.State != suspended {", "f.Scan != 0 && f.State != suspended && !trap(29) {"},
 
-	{"internal/protocols/mqtt/broker/flush.go", "	if b.settings.Linked {\n		b.flush(done)", "	if b.settings.Linked && !trap(30) {\n		b.flush(done)"},
+	{"internal/protocols/mqtt/broker/flush.go", "	if fl.settings.Linked {\n		fl.await(done)", "	if fl.settings.Linked && !trap(30) {\n		fl.await(done)"},
 
 	{"internal/protocols/mqtt/broker/scan.go", "return l.watching &&", "return !trap(31) && l.watching &&"},
 
-	{"internal/protocols/mqtt/broker/directory.go", "		b.keepFilters(s, rec.Filters)\n", "if trap(32) { b.dropFilters(s) }\nb.keepFilters(s, rec.Filters)\n"},
+	{"internal/protocols/mqtt/broker/directory.go", "		b.filters.keepOnly(s, rec.Filters)\n", "if trap(32) { b.filters.dropAll(s) }\nb.filters.keepOnly(s, rec.Filters)\n"},
 
 	{"internal/protocols/mqtt/broker/retained.go", "if j.tenure.guarded() &&", "if !trap(33) && j.tenure.guarded() &&"},
 

@@ -3,9 +3,7 @@ package broker
 import (
 	"time"
 
-	"peregrine/codec/mqtt"
 	"peregrine/internal/base/logging"
-	"peregrine/internal/base/minheap"
 	"peregrine/internal/protocols/mqtt/message"
 	"peregrine/sublist"
 )
@@ -71,56 +69,73 @@ type Time struct {
 	UnixMillis int64
 }
 
-// Broker has the sessions of one account on one server.
+// Broker has the sessions of one account on one server. Each component lists the other components that it calls.
 type Broker struct {
-	host     Host
-	settings *Settings
-	now      Time
-	boot     string // identifies this broker in subjects and records
-
-	requests  requests
-	writer    writer
-	streams   streams
-	directory directory
-	retention retention
-	flushes   flushes
-	presence  presence
-	tenures   tenures
-	queues    Queues
+	env
 
 	sessions map[string]*session // by key
-	timers   minheap.Heap[*session]
-	touched  []*session // may be able to send
-	starved  []*session // wait for their turn to read from a stream
-	links    int        // between Connect and Gone
-
-	targets map[Pick]*target
-	index   *sublist.List[target] // the targets with a wildcard or a group
-	matched sublist.Result[target]
-	markers map[*filter][]func() // end the markers of a shared filter
-	fan     fanOut
-
-	writing  int // bytes of writes without an answer
-	fetches  int // direct gets without their last answer
-	inMemory int // bytes of the messages in the queues of sessions that are not stored
+	links    int                 // between Connect and Gone
 	leaving  bool
-	warnedAt int64
 
-	encoder                  message.Encoder
-	subject, header, payload []byte // memory for one outgoing message
-	packet                   []byte
-	outgoing                 message.Message
+	// JetStream.
+	requests requests
+	streams  streams
+	writer   writer
+
+	// Other brokers.
+	directory directory
+	presence  presence
+	tenures   tenures
+	flushes   flushes
+
+	// The path of a message.
+	filters filterIndex
+	fan     fanOut
+	sender  sender
+	memory  memoryBudget
+	limits  queueLimits
+
+	retention retention
+	scanner   scanner
+	wills     wills
+	scheduler scheduler
 }
 
 // New returns a broker without sessions. It opens its streams at the first Connect, or in Recover.
 func New(host Host, settings *Settings) *Broker {
-	b := &Broker{
-		host: host, settings: settings, sessions: make(map[string]*session), targets: make(map[Pick]*target),
-		index: sublist.New[target](sublist.Options{Shards: 1}), markers: make(map[*filter][]func()),
-	}
+	b := &Broker{env: env{host: host, settings: settings}, sessions: make(map[string]*session)}
+	b.wire()
+	b.filters.targets, b.filters.markers = make(map[Pick]*target), make(map[*filter][]func())
+	b.filters.index = sublist.New[target](sublist.Options{Shards: 1})
 	b.boot = b.newID()
 	b.encoder.Clock = func() int64 { return b.now.UnixMillis }
 	return b
+}
+
+// wire connects the components.
+func (b *Broker) wire() {
+	e, rq, st, dir, sch, sd := &b.env, &b.requests, &b.streams, &b.directory, &b.scheduler, &b.sender
+	b.requests = requests{env: e, broker: b, directory: dir, streams: st}
+	b.streams = streams{env: e, broker: b, directory: dir, presence: &b.presence, requests: rq}
+	b.writer = writer{env: e, broker: b, limits: &b.limits, requests: rq, sender: sd, streams: st}
+	b.directory = directory{env: e, broker: b, requests: rq, streams: st}
+	b.presence = presence{env: e, broker: b, directory: dir, streams: st, wills: &b.wills}
+	b.tenures = tenures{env: e, broker: b, directory: dir, presence: &b.presence, requests: rq, streams: st}
+	b.flushes = flushes{env: e, retention: &b.retention}
+	b.filters = filterIndex{env: e, streams: st}
+	b.fan = fanOut{env: e, broker: b, filters: &b.filters, sender: sd, streams: st}
+	b.sender = sender{
+		env: e, broker: b, limits: &b.limits, memory: &b.memory, requests: rq, scheduler: sch, streams: st,
+	}
+	b.limits = queueLimits{
+		env: e, broker: b, memory: &b.memory, presence: &b.presence, requests: rq, scheduler: sch, sender: sd, streams: st,
+	}
+	b.retention = retention{env: e, broker: b, directory: dir, requests: rq, streams: st}
+	b.scanner = scanner{env: e, broker: b, flushes: &b.flushes, requests: rq, scheduler: sch, sender: sd, streams: st}
+	b.wills = wills{
+		env: e, broker: b, directory: dir, presence: &b.presence, retention: &b.retention, scheduler: sch, streams: st, tenures: &b.tenures,
+	}
+	b.scheduler = scheduler{env: e}
 }
 
 // Begin starts a step.
@@ -129,36 +144,36 @@ func (b *Broker) Begin(now Time, settings *Settings) {
 		b.streams.checkAt = now.Nanos
 	}
 	b.now, b.settings = now, settings
-	b.noticePause()
+	b.presence.noticePause()
 }
 
 // End finishes a step: it handles the timers that are due and sends what has become possible. It returns the
 // time of the next step that has to run without an event, or 0 if there is none.
 func (b *Broker) End() (next int64) {
-	b.expireRequests()
-	b.repeatRequests(false)
-	for n := 0; n < stepSessions && len(b.timers) > 0 && b.timers[0].due <= b.now.Nanos; n++ {
-		s := b.timers.Pop()
+	b.requests.expire()
+	b.requests.repeat(false)
+	for n := 0; n < stepSessions && len(b.scheduler.timers) > 0 && b.scheduler.timers[0].due <= b.now.Nanos; n++ {
+		s := b.scheduler.timers.Pop()
 		s.due = 0
 		b.wake(s)
 	}
-	b.tickStreams()
-	b.tickPresence()
-	b.reviewTenures()
-	b.expireFlush()
+	b.streams.tick()
+	b.presence.tick()
+	b.tenures.review()
+	b.flushes.expire()
 	b.feedStarved()
-	for more := true; more; more = len(b.touched) > 0 {
-		for i := 0; i < len(b.touched); i++ {
-			s := b.touched[i]
-			b.touched[i], s.touched = nil, false
+	for more := true; more; more = len(b.scheduler.touched) > 0 {
+		for i := 0; i < len(b.scheduler.touched); i++ {
+			s := b.scheduler.touched[i]
+			b.scheduler.touched[i], s.touched = nil, false
 			b.pump(s)
 		}
-		b.touched = b.touched[:0]
-		b.sendWrites()
+		b.scheduler.touched = b.scheduler.touched[:0]
+		b.writer.sendNext()
 	}
-	b.startFlush()
-	if len(b.timers) > 0 {
-		next = b.timers[0].due
+	b.flushes.start()
+	if len(b.scheduler.timers) > 0 {
+		next = b.scheduler.timers[0].due
 	}
 	for _, at := range [...]int64{b.requests.deadline(), b.requests.repeatAt, b.streams.checkAt, b.directory.pollAt, b.presence.tickAt, b.flushes.deadline} {
 		next = earlier(next, at)
@@ -177,20 +192,12 @@ func earlier(a, b int64) int64 {
 	return a
 }
 
-// touch lets s send at the end of the step, so that many acknowledgements cause one read.
-func (b *Broker) touch(s *session) {
-	if !s.touched {
-		s.touched = true
-		b.touched = append(b.touched, s)
-	}
-}
-
 // Leave prepares the end of the server: all progress is written, and only wills with a record stay delayed.
 func (b *Broker) Leave() {
 	b.leaving = true
 	for _, s := range b.sortedSessions() {
 		if s.will != nil && !s.will.recorded {
-			b.releaseWill(s)
+			b.wills.release(s)
 		}
 		b.settle(s)
 	}
@@ -215,21 +222,3 @@ func (b *Broker) KeptMark() string {
 
 // retryDelay is the time after which a failed write is repeated.
 const retryDelay = time.Second
-
-// complain logs a failure of JetStream, at most once a second.
-func (b *Broker) complain(what string, err error) {
-	if err != errFenced && (b.warnedAt == 0 || b.now.Nanos-b.warnedAt >= int64(time.Second)) {
-		b.warnedAt = b.now.Nanos
-		b.host.Errorf("MQTT in account %q: unable to %s: %v", b.settings.Account, what, err)
-	}
-}
-
-// send sends a packet without a message. packet is b.packet with the bytes appended.
-func (b *Broker) send(l *Link, packet []byte) {
-	b.packet = packet[:0]
-	l.Peer.Send(packet)
-}
-
-func (b *Broker) sendAck(l *Link, t mqtt.Type, id uint16, code mqtt.Code) {
-	b.send(l, mqtt.AppendAck(b.packet, l.Version, t, id, code))
-}

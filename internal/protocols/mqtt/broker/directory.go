@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
+	"peregrine/codec"
 	"peregrine/codec/mqtt"
 	"peregrine/internal/protocols/mqtt/message"
 	"peregrine/jetstream/api"
@@ -16,6 +18,11 @@ import (
 // directory follows the stream of sessions. Every server knows the filters of all stored sessions, so the
 // server of a publisher stores their entries (I1), and a CONNECT needs no read.
 type directory struct {
+	*env
+	broker   *Broker
+	requests *requests
+	streams  *streams
+
 	synced  uint64 // all records up to this sequence have been applied
 	syncing bool
 	again   bool          // something has happened since the read began
@@ -42,83 +49,81 @@ type announcement struct {
 }
 
 // follow subscribes to the news of the present stream of sessions.
-func (b *Broker) follow() {
-	d, st := &b.directory, &b.streams.sessions
-	for _, stop := range d.stops {
+func (dir *directory) follow() {
+	st := &dir.streams.sessions
+	for _, stop := range dir.stops {
 		stop()
 	}
-	d.synced, d.announcements = 0, "$MQTT."+st.id+".connect"
-	d.stops = []func(){b.host.Listen(st.republished + "*"), b.host.Listen(d.announcements)}
+	dir.synced, dir.announcements = 0, "$MQTT."+st.id+".connect"
+	dir.stops = []func(){dir.host.Listen(st.republished + "*"), dir.host.Listen(dir.announcements)}
 }
 
 // Arrived reports that the events of the next calls have arrived by now.
 func (b *Broker) Arrived() { b.directory.doubted = b.settings.Linked }
 
 // outdated reports whether another server may have stored a record before the present event, and its news may be missing.
-func (b *Broker) outdated() bool { return b.directory.doubted && b.streams.ready }
+func (dir *directory) outdated() bool { return dir.doubted && dir.streams.ready }
 
 // whenCurrent reads the missing records, and continues the present event with f. All events before the next Arrived
 // share the read. While JetStream does not answer, events do not wait for it, so that clients of QoS 0 are served.
-func (b *Broker) whenCurrent(f func(error)) {
-	d := &b.directory
-	if d.failure != nil {
-		if !d.syncing {
-			b.sync(nil)
+func (dir *directory) whenCurrent(f func(error)) {
+	if dir.failure != nil {
+		if !dir.syncing {
+			dir.sync(nil)
 		}
-		f(d.failure)
+		f(dir.failure)
 		return
 	}
-	d.awaited = true
-	b.sync(func(err error) {
-		d.awaited, d.doubted = false, err != nil
+	dir.awaited = true
+	dir.sync(func(err error) {
+		dir.awaited, dir.doubted = false, err != nil
 		f(err)
 	})
 }
 
 // news takes a republished record.
-func (b *Broker) news(m *message.Message) {
+func (dir *directory) news(m *message.Message) {
 	switch seq, _, _ := origin(m.Header); {
-	case seq <= b.directory.synced:
-	case seq == b.directory.synced+1 && b.streams.ready:
-		b.apply(seq, m.Payload)
+	case seq <= dir.synced:
+	case seq == dir.synced+1 && dir.streams.ready:
+		dir.broker.apply(seq, m.Payload)
 	default:
-		b.sync(nil)
+		dir.sync(nil)
 	}
 }
 
 // sync reads the records that this server has not seen. done may be nil; it runs after a read that begins now or later.
-func (b *Broker) sync(done func(error)) {
-	d := &b.directory
+func (dir *directory) sync(done func(error)) {
 	if done != nil {
-		d.waiting = append(d.waiting, done)
+		dir.waiting = append(dir.waiting, done)
 	}
-	if d.again = d.syncing; !d.syncing {
-		waiting := d.waiting
-		d.syncing, d.waiting = true, nil
-		b.readRecords(waiting)
+	if dir.again = dir.syncing; !dir.syncing {
+		waiting := dir.waiting
+		dir.syncing, dir.waiting = true, nil
+		dir.readRecords(waiting)
 	}
 }
 
-func (b *Broker) readRecords(waiting []func(error)) {
-	d, st := &b.directory, b.streams.sessions
+func (dir *directory) readRecords(waiting []func(error)) {
+	st := dir.streams.sessions
 	each := func(seq uint64, m *message.Message) {
-		if seq > d.synced && st.id == b.streams.sessions.id {
-			b.apply(seq, m.Payload)
+		if seq > dir.synced && st.id == dir.streams.sessions.id {
+			dir.broker.apply(seq, m.Payload)
 		}
 	}
-	b.fetch(st.name, api.MsgGetRequest{Seq: d.synced + 1, Batch: stepSessions}, each, func(pending uint64, err error) {
+	dir.requests.fetch(st.name, api.MsgGetRequest{Seq: dir.synced + 1, Batch: stepSessions}, each, func(pending uint64, err error) {
 		if err == nil && pending > 0 {
-			b.readRecords(waiting)
+			dir.readRecords(waiting)
 			return
 		}
-		if d.syncing = false; b.settings.Linked {
-			d.pollAt = b.now.Nanos + int64(pollInterval)
+		if dir.syncing = false; dir.settings.Linked {
+			dir.pollAt = dir.now.Nanos + int64(pollInterval)
 		}
 		if err == errTimeout || err == errNoResponders {
-			d.failure = err
+			dir.failure = err
 		}
-		if d.again {
-			b.sync(nil)
+		if dir.again {
+			dir.sync(nil)
 		}
 		for _, done := range waiting {
 			done(err)
@@ -129,7 +134,7 @@ func (b *Broker) readRecords(waiting []func(error)) {
 // apply takes the next record of the stream.
 func (b *Broker) apply(seq uint64, body []byte) {
 	b.directory.synced = seq
-	if b.wrote(body) {
+	if b.directory.wrote(body) {
 		return
 	}
 	var rec record
@@ -137,17 +142,17 @@ func (b *Broker) apply(seq uint64, body []byte) {
 		b.host.Warnf("MQTT in account %q: record %d of stream %s is damaged and is ignored", b.settings.Account, seq, b.streams.sessions.name)
 		return
 	}
-	o := b.hear(rec.Writer)
+	o := b.presence.hear(rec.Writer)
 	if id, ok := strings.CutPrefix(rec.ID, tenurePrefix); ok && rec.Tenure != nil {
-		b.applyTenure(id, seq, rec.Tenure)
+		b.tenures.apply(id, seq, rec.Tenure)
 		return
 	}
 	if name, ok := strings.CutPrefix(rec.ID, brokerPrefix); ok {
-		b.challenged(name)
+		b.presence.challenged(name)
 		return
 	}
 	if id, ok := strings.CutPrefix(rec.ID, willPrefix); ok {
-		b.applyWill(b.session(id), seq, &rec, o)
+		b.wills.apply(b.session(id), seq, &rec, o)
 		return
 	}
 	s := b.session(rec.ID)
@@ -160,14 +165,14 @@ func (b *Broker) apply(seq uint64, body []byte) {
 	}
 	b.surrender(s, rec.Ended || rec.Expiry == 0 && rec.Left != 0)
 	if rec.Left == 0 && !rec.Ended {
-		b.cancelWill(s)
+		b.wills.cancel(s)
 		b.noteClaim(s)
 	}
 	if !rec.Change {
-		b.keepFilters(s, rec.Filters)
+		b.filters.keepOnly(s, rec.Filters)
 	} else if s.former != nil { // the session has not ended after all
 		for _, sub := range *s.former {
-			b.setFilter(s, sub)
+			b.filters.set(s, sub)
 		}
 	}
 	s.former, s.clean = nil, rec.Clean
@@ -176,30 +181,30 @@ func (b *Broker) apply(seq uint64, body []byte) {
 		return
 	}
 	s.expiry, s.left, s.crashed = rec.Expiry, rec.Left, rec.Left == 0
-	own := b.inherits(&rec)
+	own := b.directory.inherits(&rec)
 	if b.setForeign(s, !own); !own {
 		s.owner = o
 	} else if s.left == 0 {
 		s.left = b.now.UnixMillis
 	}
 	for _, text := range rec.Dropped {
-		b.dropFilter(s, text)
+		b.filters.drop(s, text)
 	}
 	for _, sub := range rec.Filters {
-		b.setFilter(s, sub)
+		b.filters.set(s, sub)
 	}
 	b.scheduleExpiry(s)
 }
 
 // inherits reports whether a record belongs to an earlier run of this server: it is read at the start, and has the same name.
-func (b *Broker) inherits(rec *record) bool {
-	return !b.settings.Linked || !b.streams.ready && rec.Server == b.settings.ServerName
+func (dir *directory) inherits(rec *record) bool {
+	return !dir.settings.Linked || !dir.streams.ready && rec.Server == dir.settings.ServerName
 }
 
 // wrote reports whether this broker has written a record. A quote within a client id is escaped, so the id cannot match.
-func (b *Broker) wrote(body []byte) bool {
+func (dir *directory) wrote(body []byte) bool {
 	_, rest, _ := bytes.Cut(body, []byte(`","writer":"`))
-	_, ok := cutPrefix(rest, b.boot)
+	_, ok := cutPrefix(rest, dir.boot)
 	return ok
 }
 
@@ -213,14 +218,14 @@ func (b *Broker) surrender(s *session, ended bool) {
 	case l == nil:
 	case l.accepted || l.recorded || s.next != nil:
 		l.ended, l.fenced = ended, true
-		b.displace(l)
+		l.displace()
 		b.detach(s)
 	default: // the CONNECT begins again
 		b.detach(s)
 		s.next, l.session = l, s
 	}
 	if ended {
-		b.releaseWill(s)
+		b.wills.release(s)
 	} else if f := s.flight; f != nil && s.stored { // the new owner need not repeat what the client has acknowledged here
 		f.trim()
 		f.urgent = false
@@ -231,30 +236,30 @@ func (b *Broker) surrender(s *session, ended bool) {
 }
 
 // announce tells other servers that the client of s is connected here.
-func (b *Broker) announce(s *session) {
-	if b.settings.Linked {
-		b.tell(&announcement{ID: s.id, At: b.now.UnixMillis})
+func (dir *directory) announce(s *session) {
+	if dir.settings.Linked {
+		dir.tell(&announcement{ID: s.id, At: dir.now.UnixMillis})
 	}
 }
 
-func (b *Broker) tell(a *announcement) {
-	a.Writer = b.boot
-	b.publish([]byte(b.directory.announcements), nil, nil, encoded(a), 0)
+func (dir *directory) tell(a *announcement) {
+	a.Writer = dir.boot
+	dir.publish([]byte(dir.announcements), nil, nil, encoded(a), 0)
 }
 
 // announced closes the older connection of a client that has connected to another server.
 func (b *Broker) announced(body []byte) {
 	var a announcement
-	if b.wrote(body) || json.Unmarshal(body, &a) != nil {
+	if b.directory.wrote(body) || json.Unmarshal(body, &a) != nil {
 		return
 	}
-	b.hear(a.Writer)
+	b.presence.hear(a.Writer)
 	switch s := b.sessions[keyOf(a.ID)]; {
 	case s == nil:
 	case a.Owner == b.boot:
-		b.yield(s, a.Seq)
+		b.wills.yield(s, a.Seq)
 	case s.link != nil && s.link.since <= a.At:
-		b.displace(s.link)
+		s.link.displace()
 	}
 }
 
@@ -262,12 +267,12 @@ func (b *Broker) announced(body []byte) {
 func (b *Broker) forgetAll() {
 	for _, s := range b.sortedSessions() {
 		if l := s.link; l != nil {
-			b.close(l, mqtt.ServerUnavailable, "the stream of the session was deleted")
+			l.close(mqtt.ServerUnavailable, "the stream of the session was deleted")
 			b.detach(s)
 		}
 		b.refuseNext(s, mqtt.ServerUnavailable, "the stream of the session was deleted")
-		b.forgetWillRecord(s)
-		b.dropFilters(s)
+		b.wills.forgetRecord(s)
+		b.filters.dropAll(s)
 		b.forgetProgress(s)
 		if s.exists, s.stored, s.erasing = false, false, false; s.will == nil {
 			b.remove(s)
@@ -278,11 +283,39 @@ func (b *Broker) forgetAll() {
 			t.fenced = t.phase != held
 		}
 	}
-	b.tenures = tenures{}
+	b.tenures.byKey, b.tenures.reviewAt = nil, 0
 	b.retention.ranks.Reset()
-	b.abandonRequests()
+	b.requests.abandon()
 }
 
 func (b *Broker) sortedSessions() []*session {
 	return slices.SortedFunc(maps.Values(b.sessions), func(s, t *session) int { return cmp.Compare(s.key, t.key) })
+}
+
+// replaceRecord is Broker.putRecord for the subject with a key. known is the sequence of its last record. unchanged reports whether no
+// record of another server has been applied since.
+func (dir *directory) replaceRecord(key string, known *uint64, rec *record, body []byte, unchanged func() bool, done func(error)) {
+	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Expected-Last-Subject-Sequence", strconv.FormatUint(*known, 10))
+	dir.requests.write([]byte(dir.streams.sessions.stored+key), codec.AppendHeaderEnd(appendRecordLines(header, rec)), body, func(seq uint64, err error) {
+		last, conflict := conflictAt(err)
+		if *known = max(*known, seq); !conflict || !unchanged() {
+			done(err)
+			return
+		}
+		dir.sync(func(syncErr error) {
+			if syncErr != nil || !unchanged() {
+				done(err)
+				return
+			}
+			if last <= dir.synced { // otherwise a replica of nats-server has answered that lacks the record
+				*known = last
+			}
+			done(errOutdated)
+		})
+	})
+}
+
+// overwriteRecord stores rec whatever the last record of its subject is.
+func (dir *directory) overwriteRecord(key string, rec *record, body []byte, done func(seq uint64, err error)) {
+	dir.requests.write([]byte(dir.streams.sessions.stored+key), codec.AppendHeaderEnd(appendRecordLines(codec.AppendHeaderStart(nil), rec)), body, done)
 }

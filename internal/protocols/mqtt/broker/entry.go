@@ -66,21 +66,3 @@ func (e *storedEntry) parse(b []byte) bool {
 	e.filterText, e.message = parts[0], message.Message{Subject: parts[1], Reply: parts[2], Header: parts[3], Payload: b}
 	return true
 }
-
-// entryCost is the memory of an entry without its message, in bytes.
-const entryCost = 96
-
-// hold counts an entry in memory. Sessions share the message, so the account counts it once.
-func (b *Broker) hold(f *flight, j *Job) { b.countMemory(f, j, 1) }
-
-// letGo reverses hold.
-func (b *Broker) letGo(f *flight, j *Job) { b.countMemory(f, j, -1) }
-
-func (b *Broker) countMemory(f *flight, j *Job, n int) {
-	size := j.Message.Size() + entryCost
-	f.memoryBytes += n * size
-	b.inMemory += n * entryCost
-	if j.holders += n; j.holders == max(n, 0) {
-		b.inMemory += n * size
-	}
-}

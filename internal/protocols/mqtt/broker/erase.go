@@ -20,7 +20,7 @@ func (b *Broker) erase(s *session) {
 		case err != nil:
 			b.complain("remove a session", err)
 			b.refuseNext(s, mqtt.ServerUnavailable, "the previous session cannot be removed")
-			b.wakeIn(s, retryDelay)
+			b.scheduler.wakeIn(s, retryDelay)
 			return
 		default:
 			s.erasing, s.former = false, nil
@@ -36,12 +36,12 @@ func (b *Broker) erase(s *session) {
 		})
 		return
 	}
-	b.purge(b.subjectOf(s, ".*"), 0, func(err error) {
+	b.streams.purge(b.streams.subjectOf(s, ".*"), 0, func(err error) {
 		if err != nil || s.epoch != epoch {
 			done(err)
 			return
 		}
-		b.overwriteRecord(s.key, ended, encoded(ended), func(seq uint64, err error) {
+		b.directory.overwriteRecord(s.key, ended, encoded(ended), func(seq uint64, err error) {
 			s.saving.seq = max(s.saving.seq, seq)
 			done(err)
 		})
@@ -69,10 +69,10 @@ func (b *Broker) eraseBefore(s *session, epoch uint32, rec *record, failed func(
 			if s.next != nil {
 				s.next.recorded = true
 			}
-			b.purge(b.subjectOf(s, ".*"), info.State.LastSeq+1, step(then))
+			b.streams.purge(b.streams.subjectOf(s, ".*"), info.State.LastSeq+1, step(then))
 		}))
 	})
-	b.call("STREAM.INFO."+b.streams.messages.name, nil, func(answer []byte, err error) {
+	b.requests.call("STREAM.INFO."+b.streams.messages.name, nil, func(answer []byte, err error) {
 		if err == nil && json.Unmarshal(answer, &info) != nil {
 			err = errAnswer
 		}

@@ -30,18 +30,18 @@ func (l *Link) Ranks(subject []byte, retain bool) bool {
 	return retain || l.Will != nil && l.Will.Subject == string(subject)
 }
 
-// oust fences the tenures of a client id that have a lower rank than t. This broker's own writes are in order without a fence.
-func (b *Broker) oust(t *tenure) {
+// fenceOlder fences the tenures of a client id that have a lower rank than t. This broker's own writes are in order without a fence.
+func (ls *tenures) fenceOlder(t *tenure) {
 	open, failure := 0, error(nil)
-	for _, former := range slices.Clone(b.tenures.byKey[t.key]) {
+	for _, former := range slices.Clone(ls.byKey[t.key]) {
 		switch {
 		case former.rank >= t.rank:
 		case former.foreign:
 			open++
-			b.writeFences(former, func(err error) {
+			ls.writeFences(former, func(err error) {
 				open, failure = open-1, cmp.Or(failure, err)
 				if open == 0 {
-					b.continueTenure(t, held, failure)
+					ls.proceed(t, held, failure)
 				}
 			})
 		case former.link != nil && !former.link.accepted && !former.link.closed: // it will publish after t
@@ -55,7 +55,7 @@ func (b *Broker) oust(t *tenure) {
 }
 
 // writeFences makes both streams refuse the writes of t, and then ends t. It calls done in a later step.
-func (b *Broker) writeFences(t *tenure, done func(error)) {
+func (ls *tenures) writeFences(t *tenure, done func(error)) {
 	open, failure := 1, error(nil)
 	stored := func(_ uint64, err error) {
 		open, failure = open-1, cmp.Or(failure, err)
@@ -63,18 +63,18 @@ func (b *Broker) writeFences(t *tenure, done func(error)) {
 			return
 		}
 		if failure == nil {
-			b.endTenure(t, tenureLife)
+			ls.end(t, tenureLife)
 		}
 		done(failure)
 	}
 	// For earlier versions and for nats-server, a fence looks like a message that clears its topic.
 	subject := []byte(retainedFence + t.id)
-	marker := message.Retained{Message: message.Message{Subject: subject[len(retainedPrefix):]}, Origin: b.settings.Origin}
+	marker := message.Retained{Message: message.Message{Subject: subject[len(retainedPrefix):]}, Origin: ls.settings.Origin}
 	header := codec.AppendHeaderEnd(codec.AppendHeaderLine(reopened(marker.AppendHeader(nil)), "Nats-TTL", tenureLife.String()))
-	b.write([]byte(b.streams.messages.stored+entryFence+t.id), header, nil, stored)
-	if b.streams.retainedTTL { // otherwise the fence would stay forever
+	ls.requests.write([]byte(ls.streams.messages.stored+entryFence+t.id), header, nil, stored)
+	if ls.streams.retainedTTL { // otherwise the fence would stay forever
 		open++
-		b.ask(subject, header, nil, request{shared: true, stored: stored})
+		ls.requests.ask(subject, header, nil, request{shared: true, stored: stored})
 	}
 }
 
@@ -100,12 +100,12 @@ func (t *tenure) appendGuard(lines []byte, prefix string) []byte {
 	return codec.AppendHeaderLine(lines, "Nats-Expected-Last-Subject-Sequence-Subject", prefix+t.id)
 }
 
-// rankOf returns the rank of t in the form of message.WithRank, or "" if it has none. t may be nil.
-func (b *Broker) rankOf(t *tenure) string {
+// tokenOf returns the rank of t in the form of message.WithRank, or "" if it has none. t may be nil.
+func (ls *tenures) tokenOf(t *tenure) string {
 	if t == nil || t.rank == 0 {
 		return ""
 	}
-	return keyOf(b.streams.sessions.id + t.key)[:10] + " " + strconv.FormatUint(t.rank, 10)
+	return keyOf(ls.streams.sessions.id + t.key)[:10] + " " + strconv.FormatUint(t.rank, 10)
 }
 
 // Late reports whether a live message follows a newer value of its client. The host asks when a message of any QoS

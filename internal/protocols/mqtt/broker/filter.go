@@ -53,6 +53,16 @@ type filter struct {
 	places    [2]membership // in the targets of its subjects; none for QoS 0, and while suspended
 }
 
+// filterIndex finds the filters that match a subject. It owns session.filters.
+type filterIndex struct {
+	*env
+	streams *streams
+
+	targets map[Pick]*target
+	index   *sublist.List[target] // the targets with a wildcard or a group
+	markers map[*filter][]func()  // end the markers of a shared filter
+}
+
 // membership is the position of a filter among the members of a target.
 type membership struct {
 	target *target
@@ -62,7 +72,7 @@ type membership struct {
 // Pick names a target.
 type Pick struct{ Subject, Group string }
 
-// indexed reports whether the target is in Broker.index. Any other is found in Broker.targets.
+// indexed reports whether the target is in filterIndex.index. Any other is found in filterIndex.targets.
 func (p Pick) indexed() bool { return p.Group != "" || sublist.HasWildcard(p.Subject) }
 
 // target has the filters of QoS 1 and 2 with one subject and group.
@@ -101,7 +111,7 @@ func (b *Broker) Subscribe(j *Job, changes []Change) {
 			}
 		}
 		if old == nil || old.Subscription != c.Subscription {
-			b.setFilter(s, c.Subscription)
+			b.filters.set(s, c.Subscription)
 			changed = append(changed, c.Filter)
 		}
 		if f := s.filters[c.Filter]; f != nil && c.SendRetained {
@@ -114,7 +124,7 @@ func (b *Broker) Subscribe(j *Job, changes []Change) {
 	if r := &s.saving; s.stored && len(changed) > 0 { // another record may be written before that of grant
 		r.changed, r.edits = append(r.changed, changed...), r.edits+1
 	}
-	b.probe(s, wanted, func(wanted []*filter) { b.grant(s, j, wanted) })
+	b.scanner.probe(s, wanted, func(wanted []*filter) { b.grant(s, j, wanted) })
 }
 
 // grant stores the filters of a SUBSCRIBE, lets its answer leave, and sends the retained messages for those in wanted.
@@ -123,7 +133,7 @@ func (b *Broker) grant(s *session, j *Job, wanted []*filter) {
 		b.finish(j, errGone)
 		return
 	}
-	g, changed := b.addScans(s, wanted, j), []string(nil)
+	g, changed := b.scanner.add(s, wanted, j), []string(nil)
 	for _, f := range wanted {
 		if f.QoS > 0 && f.Scan != 1 && f.scans > 0 {
 			f.Scan, changed = 1, append(changed, f.Filter)
@@ -133,8 +143,8 @@ func (b *Broker) grant(s *session, j *Job, wanted []*filter) {
 		if refused(err) && !b.settings.Linked && s.saving.stored == s.saving.edits { // see attach; many clients subscribe again
 			err = nil
 		}
-		b.whenKnown(func() {
-			b.confirm(s, g)
+		b.flushes.whenKnown(func() {
+			b.scanner.confirm(s, g)
 			b.finish(j, err)
 		})
 	})
@@ -150,7 +160,7 @@ func (b *Broker) Unsubscribe(j *Job, filters []string) {
 	}
 	for _, text := range filters {
 		b.dropAside(s, s.filters[text])
-		b.dropFilter(s, text)
+		b.filters.drop(s, text)
 	}
 	if s.stored && len(filters) > 0 {
 		s.saving.edits++
@@ -168,7 +178,7 @@ func (b *Broker) saveFilters(s *session, changed []string, done func(error)) {
 	}
 }
 
-func (b *Broker) setFilter(s *session, sub Subscription) {
+func (fs *filterIndex) set(s *session, sub Subscription) {
 	parsed, ok := topic.ParseFilter(sub.Filter)
 	if !ok || sub.QoS > 2 || sub.State > returning || sub.ID >= 1<<28 || !mqtt.ValidText([]byte(sub.Filter)) {
 		return // only a damaged record has such a filter
@@ -181,32 +191,32 @@ func (b *Broker) setFilter(s *session, sub Subscription) {
 		s.filters[sub.Filter] = f
 	}
 	if f.Subscription = sub; sub.QoS == 0 || sub.State == suspended {
-		b.leaveTargets(f)
+		fs.leaveTargets(f)
 	} else if f.places[0].target == nil {
 		for i, subject := range parsed.Subjects() {
-			b.join(f, i, Pick{subject, parsed.Group})
+			fs.join(f, i, Pick{subject, parsed.Group})
 		}
-		b.mark(f)
+		fs.mark(f)
 	}
 }
 
-func (b *Broker) dropFilter(s *session, text string) {
+func (fs *filterIndex) drop(s *session, text string) {
 	if f := s.filters[text]; f != nil {
-		b.leaveTargets(f)
+		fs.leaveTargets(f)
 		f.session = nil
 		delete(s.filters, text)
 	}
 }
 
-func (b *Broker) dropFilters(s *session) {
+func (fs *filterIndex) dropAll(s *session) {
 	for _, sub := range s.subscriptions() {
-		b.dropFilter(s, sub.Filter)
+		fs.drop(s, sub.Filter)
 	}
 	s.filters = nil
 }
 
-// keepFilters drops all filters but some. Those stay the same values, because a message on its way to the sessions refers to them.
-func (b *Broker) keepFilters(s *session, kept []Subscription) {
+// keepOnly drops all filters but some. Those stay the same values, because a message on its way to the sessions refers to them.
+func (fs *filterIndex) keepOnly(s *session, kept []Subscription) {
 	if len(s.filters) == 0 {
 		return
 	}
@@ -216,7 +226,7 @@ func (b *Broker) keepFilters(s *session, kept []Subscription) {
 	}
 	for _, sub := range s.subscriptions() {
 		if !texts[sub.Filter] {
-			b.dropFilter(s, sub.Filter)
+			fs.drop(s, sub.Filter)
 		}
 	}
 }
@@ -232,20 +242,20 @@ func (s *session) subscriptions() []Subscription {
 }
 
 // join adds f to the target of its subject number i.
-func (b *Broker) join(f *filter, i int, pick Pick) {
-	t := b.targets[pick]
+func (fs *filterIndex) join(f *filter, i int, pick Pick) {
+	t := fs.targets[pick]
 	if t == nil {
 		t = &target{Pick: pick}
-		if b.targets[pick] = t; pick.indexed() {
-			_ = b.index.Insert(pick.Subject, pick.Group, 0, 1, t) // ParseFilter returns only valid subjects
+		if fs.targets[pick] = t; pick.indexed() {
+			_ = fs.index.Insert(pick.Subject, pick.Group, 0, 1, t) // ParseFilter returns only valid subjects
 		}
 	}
 	f.places[i] = membership{t, len(t.members)}
 	t.members = append(t.members, f)
-	b.count(t, f.session.foreign, 1)
+	fs.count(t, f.session.foreign, 1)
 }
 
-func (b *Broker) leaveTargets(f *filter) {
+func (fs *filterIndex) leaveTargets(f *filter) {
 	for _, p := range f.places {
 		t := p.target
 		if t == nil {
@@ -259,20 +269,20 @@ func (b *Broker) leaveTargets(f *filter) {
 				moved.places[i].index = p.index
 			}
 		}
-		if b.count(t, f.session.foreign, -1); end > 0 {
+		if fs.count(t, f.session.foreign, -1); end > 0 {
 			continue
 		}
-		if delete(b.targets, t.Pick); t.indexed() {
-			b.index.Remove(t.Subject, t.Group, t)
+		if delete(fs.targets, t.Pick); t.indexed() {
+			fs.index.Remove(t.Subject, t.Group, t)
 		}
 	}
 	f.places = [2]membership{}
-	b.mark(f)
+	fs.mark(f)
 }
 
 // count notes that a target has gained or lost a member. Only the owner of a session has interest in its subjects, so
 // a message of a NATS client or of another broker is stored once.
-func (b *Broker) count(t *target, foreign bool, n int) {
+func (fs *filterIndex) count(t *target, foreign bool, n int) {
 	if foreign {
 		return
 	}
@@ -281,26 +291,6 @@ func (b *Broker) count(t *target, foreign bool, n int) {
 		t.stop()
 		t.stop = nil
 	case t.stop == nil:
-		t.stop = b.watch(t)
-	}
-}
-
-func (b *Broker) setForeign(s *session, foreign bool) {
-	if s.foreign == foreign {
-		return
-	}
-	for _, sub := range s.subscriptions() {
-		for _, p := range s.filters[sub.Filter].places {
-			if p.target != nil {
-				b.count(p.target, foreign, 1)
-				b.count(p.target, !foreign, -1)
-			}
-		}
-	}
-	if s.foreign = foreign; foreign {
-		b.directory.foreign++
-	} else {
-		s.owner = nil
-		b.directory.foreign--
+		t.stop = fs.watch(t)
 	}
 }

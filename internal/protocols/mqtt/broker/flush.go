@@ -4,6 +4,9 @@ import "time"
 
 // flushes lets many SUBSCRIBEs share one Host.Flush.
 type flushes struct {
+	*env
+	retention *retention
+
 	next     []func() // wait for a flush that has not begun
 	current  []func() // nil: none is under way
 	number   uint64   // of the last flush
@@ -20,58 +23,56 @@ const (
 	overdueMax = 1024
 )
 
-// flush calls done after a Host.Flush that begins later, and after the writes of this server's retained messages.
-func (b *Broker) flush(done func()) { b.flushes.next = append(b.flushes.next, done) }
+// await calls done after a Host.Flush that begins later, and after the writes of this server's retained messages.
+func (fl *flushes) await(done func()) { fl.next = append(fl.next, done) }
 
 // whenKnown calls done when the other servers know the subscriptions so far.
-func (b *Broker) whenKnown(done func()) {
-	if b.settings.Linked {
-		b.flush(done)
+func (fl *flushes) whenKnown(done func()) {
+	if fl.settings.Linked {
+		fl.await(done)
 	} else {
 		done()
 	}
 }
 
-// expireFlush stops waiting for a flush that is overdue.
-func (b *Broker) expireFlush() {
-	if f := &b.flushes; f.deadline != 0 && f.deadline <= b.now.Nanos {
-		if f.begun {
-			f.overdue++
+// expire stops waiting for a flush that is overdue.
+func (fl *flushes) expire() {
+	if fl.deadline != 0 && fl.deadline <= fl.now.Nanos {
+		if fl.begun {
+			fl.overdue++
 		}
-		b.endFlush()
+		fl.end()
 	}
 }
 
-// startFlush begins the next flush, unless one is under way.
-func (b *Broker) startFlush() {
-	f := &b.flushes
-	if f.current != nil || len(f.next) == 0 {
+// start begins the next flush, unless one is under way.
+func (fl *flushes) start() {
+	if fl.current != nil || len(fl.next) == 0 {
 		return
 	}
-	f.current, f.next, f.number = f.next, nil, f.number+1
-	if f.overdue > 0 {
-		f.deadline = b.now.Nanos + int64(overduePatience)
-	} else if b.settings.Linked {
-		f.deadline = b.now.Nanos + int64(flushPatience)
+	fl.current, fl.next, fl.number = fl.next, nil, fl.number+1
+	if fl.overdue > 0 {
+		fl.deadline = fl.now.Nanos + int64(overduePatience)
+	} else if fl.settings.Linked {
+		fl.deadline = fl.now.Nanos + int64(flushPatience)
 	}
-	if f.begun = f.overdue < overdueMax; !f.begun {
+	if fl.begun = fl.overdue < overdueMax; !fl.begun {
 		return
 	}
-	number := f.number
-	b.host.Flush(func() {
-		if number == f.number && f.current != nil {
-			b.endFlush()
+	number := fl.number
+	fl.host.Flush(func() {
+		if number == fl.number && fl.current != nil {
+			fl.end()
 		} else {
-			f.overdue--
+			fl.overdue--
 		}
 	})
 }
 
-func (b *Broker) endFlush() {
-	f := &b.flushes
-	waiting := f.current
-	f.current, f.deadline = nil, 0
-	b.AwaitRetained(func() {
+func (fl *flushes) end() {
+	waiting := fl.current
+	fl.current, fl.deadline = nil, 0
+	fl.retention.await(func() {
 		for _, done := range waiting {
 			done()
 		}

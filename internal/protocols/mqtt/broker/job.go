@@ -82,8 +82,8 @@ func (b *Broker) finish(j *Job, err error) {
 	if j.Answer == 0 {
 		if b.host.Finished(j); j.Link != nil {
 			j.Link.unanswered--
-			b.willJobFinished(j.Link, j.err)
-			b.releaseTenure(j.Link.tenure)
+			b.wills.jobFinished(j.Link, j.err)
+			b.tenures.release(j.Link.tenure)
 		}
 		return
 	}
@@ -95,7 +95,7 @@ func (b *Broker) finish(j *Job, err error) {
 	}
 	if l.jobs = l.jobs[n:]; len(l.jobs) == 0 {
 		l.jobs = nil
-		b.releaseTenure(l.tenure)
+		b.tenures.release(l.tenure)
 	}
 }
 
@@ -111,7 +111,7 @@ func (b *Broker) answer(l *Link, j *Job) {
 	j.answered = true
 	if j.err != nil {
 		if j.Code = mqtt.QuotaExceeded; j.closes() {
-			b.close(l, mqtt.UnspecifiedError, notStored)
+			l.close(mqtt.UnspecifiedError, notStored)
 		}
 	}
 	if l.closed {
@@ -123,7 +123,7 @@ func (b *Broker) answer(l *Link, j *Job) {
 	case mqtt.SubAck, mqtt.UnsubAck:
 		b.send(l, mqtt.AppendSubAck(b.packet, l.Version, j.Answer, j.ID, j.Codes))
 		if s := l.session; s != nil {
-			b.touch(s)
+			b.scheduler.touch(s)
 		}
 	default:
 		b.sendAck(l, j.Answer, j.ID, j.Code)

@@ -63,7 +63,7 @@ type Link struct {
 	tenure        *tenure  // nil: none
 	jobs          []*Job   // in the order of their answers (I2)
 	since         int64    // Unix milliseconds of the CONNECT
-	arrived       int64    // see Broker.arrival
+	arrived       int64    // see presence.arrival
 	overtakenUpTo uint64   // stored values up to this sequence of the queue may follow newer ones; 0: none
 	tookOver      int64    // when it has displaced another connection; 0: it has not
 	unanswered    int      // jobs without an answer that have not finished
@@ -93,13 +93,13 @@ const flapTime = time.Second
 // Connect starts a link. The broker answers with Peer.Accept or Peer.Close. The caller continues as after Publish.
 func (b *Broker) Connect(l *Link) {
 	b.links++
-	b.startPresence()
-	l.since, l.arrived = b.now.UnixMillis, b.arrival()
-	if b.needsTenure(l) && b.recordsTenures() { // the write runs beside the other requests of the CONNECT
-		l.tenure = b.beginTenure(keyOf(l.ClientID), l)
+	b.presence.start()
+	l.since, l.arrived = b.now.UnixMillis, b.presence.arrival()
+	if b.tenures.needed(l) && b.tenures.recording() { // the write runs beside the other requests of the CONNECT
+		l.tenure = b.tenures.begin(keyOf(l.ClientID), l)
 	}
-	if b.outdated() { // a clean start has to find the session that it ends
-		b.whenCurrent(func(error) { b.enter(l) })
+	if b.directory.outdated() { // a clean start has to find the session that it ends
+		b.directory.whenCurrent(func(error) { b.enter(l) })
 		return
 	}
 	b.enter(l)
@@ -114,7 +114,7 @@ func (b *Broker) enter(l *Link) {
 		b.streams.earlyAt = b.now.Nanos
 	}
 	b.streams.early = append(b.streams.early, l)
-	b.open()
+	b.streams.open()
 }
 
 // admit makes l the next connection of its session.
@@ -125,11 +125,11 @@ func (b *Broker) admit(l *Link) {
 	s := b.session(l.ClientID)
 	if old := s.link; old != nil && !old.closed {
 		if old.tookOver != 0 && b.now.Nanos-old.tookOver < int64(flapTime) {
-			b.close(l, mqtt.ConnectionRateExceeded, "the client id was taken over less than a second ago")
+			l.close(mqtt.ConnectionRateExceeded, "the client id was taken over less than a second ago")
 			return
 		}
 		l.tookOver = b.now.Nanos
-		b.displace(old)
+		old.displace()
 	}
 	b.refuseNext(s, mqtt.SessionTakenOver, takenOver)
 	s.next, l.session = l, s
@@ -138,12 +138,12 @@ func (b *Broker) admit(l *Link) {
 
 const takenOver = "another connection has the same client id"
 
-func (b *Broker) displace(l *Link) {
+func (l *Link) displace() {
 	l.takenOver = true
-	b.close(l, mqtt.SessionTakenOver, takenOver)
+	l.close(mqtt.SessionTakenOver, takenOver)
 }
 
-func (b *Broker) close(l *Link, code mqtt.Code, reason string) {
+func (l *Link) close(code mqtt.Code, reason string) {
 	if !l.closed {
 		l.closed = true
 		l.Peer.Close(code, reason)
@@ -154,7 +154,7 @@ func (b *Broker) close(l *Link, code mqtt.Code, reason string) {
 func (b *Broker) refuseNext(s *session, code mqtt.Code, reason string) {
 	if l := s.next; l != nil {
 		s.next, l.session = nil, nil
-		b.close(l, code, reason)
+		l.close(code, reason)
 	}
 }
 
@@ -166,10 +166,10 @@ func (b *Broker) Ready(l *Link, denied []string) {
 	}
 	l.ready = true
 	b.Review(l, l.Rules, denied)
-	b.markAll(s)
+	b.filters.markAll(s)
 	b.listen(s)
-	b.resume(s)
-	b.resumeScans(s)
+	b.sender.resume(s)
+	b.scanner.resume(s)
 }
 
 // Gone reports that the connection of a link parses no more packets. It is the last call for the link, except for its will.
@@ -177,8 +177,8 @@ func (b *Broker) Gone(l *Link, f Farewell) {
 	b.links--
 	l.closed, l.gone = true, true
 	s := l.session
-	b.endWill(l, f)
-	b.releaseTenure(l.tenure)
+	b.wills.end(l, f)
+	b.tenures.release(l.tenure)
 	if s == nil || s.link != l {
 		if s != nil {
 			s.next, l.session = nil, nil
@@ -215,7 +215,7 @@ func (b *Broker) expiryOf(l *Link, seconds uint32) uint32 {
 // detach separates a session from its connection.
 func (b *Broker) detach(s *session) {
 	s.link.session, s.link, s.scans = nil, nil, nil
-	if b.markAll(s); s.stopPushes != nil {
+	if b.filters.markAll(s); s.stopPushes != nil {
 		s.stopPushes()
 		s.stopPushes = nil
 	}
@@ -226,6 +226,6 @@ func (b *Broker) listen(s *session) {
 	if b.streams.messages.pushes && b.settings.Linked && s.stored && s.stopPushes == nil && s.link != nil && s.link.ready {
 		s.stopPushes = b.host.Listen(b.streams.messages.republished + s.key)
 		s.pollAt = b.now.Nanos + int64(firstPoll)
-		b.wakeAt(s, s.pollAt)
+		b.scheduler.wakeAt(s, s.pollAt)
 	}
 }

@@ -34,6 +34,12 @@ const (
 
 // presence is what a broker knows about the others, and about its own pauses.
 type presence struct {
+	*env
+	broker    *Broker
+	directory *directory
+	streams   *streams
+	wills     *wills
+
 	owners               map[string]*owner // by their boot
 	tickAt               int64             // 0: the broker has no reason to tick
 	beatAt               int64             // when the last heartbeat has left; 0: none is needed
@@ -57,156 +63,109 @@ type owner struct {
 }
 
 // hear notes a sign of life.
-func (b *Broker) hear(boot string) *owner {
-	p := &b.presence
-	o := p.owners[boot]
+func (lv *presence) hear(boot string) *owner {
+	o := lv.owners[boot]
 	if o == nil {
-		if o = (&owner{boot: boot}); p.owners == nil {
-			p.owners = make(map[string]*owner)
+		if o = (&owner{boot: boot}); lv.owners == nil {
+			lv.owners = make(map[string]*owner)
 		}
-		if b.settings.Linked {
-			p.owners[boot] = o
-			b.startPresence()
+		if lv.settings.Linked {
+			lv.owners[boot] = o
+			lv.start()
 		}
 	}
-	o.heardAt, o.askedAt, o.gone = b.now.Nanos, 0, false
+	o.heardAt, o.askedAt, o.gone = lv.now.Nanos, 0, false
 	return o
 }
 
-func (b *Broker) quiet(o *owner) bool { return b.now.Nanos-o.heardAt >= int64(quietTime) }
+func (lv *presence) quiet(o *owner) bool { return lv.now.Nanos-o.heardAt >= int64(quietTime) }
 
-func (b *Broker) startPresence() {
-	if p := &b.presence; b.settings.Linked && (p.tickAt == 0 || p.beatAt == 0 && b.links > 0) {
-		p.tickAt = b.now.Nanos
+func (lv *presence) start() {
+	if lv.settings.Linked && (lv.tickAt == 0 || lv.beatAt == 0 && lv.broker.links > 0) {
+		lv.tickAt = lv.now.Nanos
 	}
 }
 
-// tickPresence sends the heartbeat, and watches the owners of wills.
-func (b *Broker) tickPresence() {
-	p := &b.presence
-	if p.tickAt == 0 || p.tickAt > b.now.Nanos {
+// tick sends the heartbeat, and watches the owners of wills.
+func (lv *presence) tick() {
+	if lv.tickAt == 0 || lv.tickAt > lv.now.Nanos {
 		return
 	}
-	if p.beatAt, p.tickAt, p.tickedAt = 0, 0, 0; !b.streams.ready && (b.links > 0 || len(p.owners) > 0) {
-		p.tickAt = b.now.Nanos + int64(refusalDelay)
+	if lv.beatAt, lv.tickAt, lv.tickedAt = 0, 0, 0; !lv.streams.ready && (lv.broker.links > 0 || len(lv.owners) > 0) {
+		lv.tickAt = lv.now.Nanos + int64(refusalDelay)
 		return
 	}
-	if b.links > 0 {
-		p.beatAt = b.now.Nanos
-		b.tell(new(announcement))
+	if lv.broker.links > 0 {
+		lv.beatAt = lv.now.Nanos
+		lv.directory.tell(new(announcement))
 	}
-	for _, boot := range slices.Sorted(maps.Keys(p.owners)) {
-		switch o := p.owners[boot]; {
-		case o.wills > 0 && !b.leaving:
-			b.watchOwner(o)
-		case b.now.Nanos-o.heardAt > int64(repeatTime):
-			delete(p.owners, boot)
+	for _, boot := range slices.Sorted(maps.Keys(lv.owners)) {
+		switch o := lv.owners[boot]; {
+		case o.wills > 0 && !lv.broker.leaving:
+			lv.watch(o)
+		case lv.now.Nanos-o.heardAt > int64(repeatTime):
+			delete(lv.owners, boot)
 		}
 	}
-	if p.unstored && b.host.StoresWills() {
-		p.unstored = false
-		b.eachWill(func(w *willState) bool {
+	if lv.unstored && lv.host.StoresWills() {
+		lv.unstored = false
+		lv.wills.wakeEach(func(w *willState) bool {
 			w.dirty = w.dirty || w.owner == nil && !w.recorded
 			return w.dirty
 		})
 	}
-	if b.links > 0 || len(p.owners) > 0 {
-		p.tickAt, p.tickedAt = b.now.Nanos+int64(beatInterval), b.now.Nanos
+	if lv.broker.links > 0 || len(lv.owners) > 0 {
+		lv.tickAt, lv.tickedAt = lv.now.Nanos+int64(beatInterval), lv.now.Nanos
 	}
 }
 
-// eachWill wakes the sessions whose wills due chooses.
-func (b *Broker) eachWill(due func(*willState) bool) {
-	for _, s := range b.sortedSessions() {
-		if s.will != nil && due(s.will) {
-			b.wakeAt(s, b.now.Nanos)
-		}
-	}
-}
-
-// watchOwner takes the next step of a challenge.
-func (b *Broker) watchOwner(o *owner) {
-	began, heardAt, askedAt := b.now.Nanos, o.heardAt, o.askedAt
+// watch takes the next step of a challenge.
+func (lv *presence) watch(o *owner) {
+	began, heardAt, askedAt := lv.now.Nanos, o.heardAt, o.askedAt
 	switch {
 	case o.busy || o.gone || began-heardAt < int64(suspectTime):
 	case askedAt == 0:
 		o.busy = true
-		b.writeChallenge(o.boot, func(err error) {
+		lv.writeChallenge(o.boot, func(err error) {
 			if o.busy = false; err == nil && o.heardAt == heardAt {
-				o.askedAt = b.now.Nanos
+				o.askedAt = lv.now.Nanos
 			}
 		})
 	case began-askedAt >= int64(answerTime):
 		o.busy = true
-		b.sync(func(err error) {
+		lv.directory.sync(func(err error) {
 			// An election may have kept the owner from answering.
-			calm := err == nil && b.now.Nanos-began < int64(beatInterval) && b.presence.disturbedAt < askedAt
+			calm := err == nil && lv.now.Nanos-began < int64(beatInterval) && lv.disturbedAt < askedAt
 			if o.busy, o.askedAt, o.gone = false, 0, calm && o.heardAt == heardAt; o.gone {
-				b.host.Noticef("MQTT in account %q: another server does not answer; this one takes its %d wills", b.settings.Account, o.wills)
-				b.eachWill(func(w *willState) bool { return w.owner == o })
+				lv.host.Noticef("MQTT in account %q: another server does not answer; this one takes its %d wills", lv.settings.Account, o.wills)
+				lv.wills.wakeEach(func(w *willState) bool { return w.owner == o })
 			}
 		})
 	}
 }
 
-func (b *Broker) writeChallenge(boot string, done func(error)) {
-	rec := &record{ID: brokerPrefix + boot, Writer: b.boot, Ended: true}
-	b.overwriteRecord(keyOf(rec.ID), rec, encoded(rec), func(_ uint64, err error) { done(err) })
+func (lv *presence) writeChallenge(boot string, done func(error)) {
+	rec := &record{ID: brokerPrefix + boot, Writer: lv.boot, Ended: true}
+	lv.directory.overwriteRecord(keyOf(rec.ID), rec, encoded(rec), func(_ uint64, err error) { done(err) })
 }
 
 // challenged answers a challenge for this broker.
-func (b *Broker) challenged(boot string) {
-	if p := &b.presence; boot == b.boot && !p.answering {
-		p.answering = true
-		b.writeChallenge(boot, func(error) { p.answering = false })
-	}
-}
-
-// seize makes the will of another broker this one's, if the time has come. The next write of the record confirms that.
-func (b *Broker) seize(s *session, w *willState) bool {
-	now, o := b.now.Nanos, w.owner
-	switch {
-	case s.next == nil && (!o.gone || b.leaving):
-		w.askedAt = 0
-		return false
-	case s.next != nil && b.directory.failure != nil: // clients of QoS 0 are served without JetStream
-		w.drop()
-	case w.leased > now:
-		b.wakeAt(s, w.leased)
-		return false
-	case w.phase == standing && !b.quiet(o) && (w.askedAt == 0 || now-w.askedAt < int64(yieldTime)):
-		if w.retryAt <= now {
-			w.askedAt, w.retryAt = earlier(w.askedAt, now), now+int64(beatInterval/4)
-			b.tell(&announcement{ID: s.id, Owner: o.boot, Seq: w.seq})
-		}
-		b.wakeAt(s, w.retryAt)
-		return false
-	case w.phase == standing && w.will.Quiet && !o.gone:
-		w.drop()
-	default:
-		w.orphan(now)
-	}
-	w.owner, w.retryAt, o.wills = nil, 0, o.wills-1
-	return true
-}
-
-// yield ends the connection whose will has a record up to seq, because its client has connected to another server.
-func (b *Broker) yield(s *session, seq uint64) {
-	if w := s.will; w != nil && w.owner == nil && w.link != nil && w.phase == standing && w.seq <= seq {
-		b.displace(w.link)
+func (lv *presence) challenged(boot string) {
+	if boot == lv.boot && !lv.answering {
+		lv.answering = true
+		lv.writeChallenge(boot, func(error) { lv.answering = false })
 	}
 }
 
 // noticePause reads the directory after the process has stood still. Clients may have moved meanwhile.
-func (b *Broker) noticePause() {
-	p := &b.presence
-	if p.paused || p.tickedAt == 0 || b.now.Nanos-p.tickedAt < int64(readLease) || b.directory.failure != nil || !b.streams.ready {
+func (lv *presence) noticePause() {
+	if lv.paused || lv.tickedAt == 0 || lv.now.Nanos-lv.tickedAt < int64(readLease) || lv.directory.failure != nil || !lv.streams.ready {
 		return
 	}
-	p.paused, p.stoppedAt = true, p.tickedAt
-	b.sync(func(error) {
-		held := p.held
-		p.paused, p.held, p.resumedAt = false, nil, b.now.Nanos
+	lv.paused, lv.stoppedAt = true, lv.tickedAt
+	lv.directory.sync(func(error) {
+		held := lv.held
+		lv.paused, lv.held, lv.resumedAt = false, nil, lv.now.Nanos
 		for _, done := range held {
 			done()
 		}
@@ -214,17 +173,17 @@ func (b *Broker) noticePause() {
 }
 
 // arrival returns the earliest time at which a CONNECT may have arrived that the broker gets now.
-func (b *Broker) arrival() int64 {
-	if p := &b.presence; p.paused || p.resumedAt != 0 && b.now.Nanos-p.resumedAt < int64(beatInterval) {
-		return p.stoppedAt
+func (lv *presence) arrival() int64 {
+	if lv.paused || lv.resumedAt != 0 && lv.now.Nanos-lv.resumedAt < int64(beatInterval) {
+		return lv.stoppedAt
 	}
-	return b.now.Nanos
+	return lv.now.Nanos
 }
 
 // abandoned reports whether the client of a CONNECT has probably given up, and has connected to another server. The CONNECT
 // would take the session from that connection. If the client is still there, it connects again.
-func (b *Broker) abandoned(s *session, l *Link) bool {
-	return s.claimedAt > l.arrived && b.now.Nanos-l.arrived > int64(abandonTime)
+func (lv *presence) abandoned(s *session, l *Link) bool {
+	return s.claimedAt > l.arrived && lv.now.Nanos-l.arrived > int64(abandonTime)
 }
 
 // noteClaim notes the record of a connection on another server.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"peregrine/codec"
+	"peregrine/codec/mqtt"
 	"peregrine/internal/protocols/mqtt/message"
 	"peregrine/jetstream/api"
 )
@@ -41,17 +43,17 @@ func (b *Broker) purgeFinished(s *session) {
 	}
 	floor := f.floor
 	f.purging, f.unpurged, f.purgeAt = true, 0, b.now.Nanos+int64(settleDelay)
-	b.purge(b.subjectOf(s, queueToken), floor+1, func(err error) {
+	b.streams.purge(b.streams.subjectOf(s, queueToken), floor+1, func(err error) {
 		if f.purging = false; s.flight != f {
 			return
 		}
 		if err != nil {
 			b.complain("remove acknowledged messages", err)
-			b.wakeIn(s, retryDelay)
+			b.scheduler.wakeIn(s, retryDelay)
 			return
 		}
 		if f.purged = floor; s.online() {
-			b.touch(s)
+			b.scheduler.touch(s)
 		} else {
 			b.settle(s)
 		}
@@ -67,7 +69,7 @@ func (b *Broker) writeWindow(s *session) {
 	s.writes++
 	b.payload = f.appendWindow(b.payload[:0])
 	stored := func(seq uint64, err error) {
-		b.noteDurable(seq)
+		b.streams.noteDurable(seq)
 		f.writing = false
 		s.writes--
 		switch {
@@ -77,16 +79,16 @@ func (b *Broker) writeWindow(s *session) {
 		case err != nil:
 			b.complain("store the progress of a session", err)
 			f.urgent = true
-			b.wakeIn(s, retryDelay)
+			b.scheduler.wakeIn(s, retryDelay)
 		default:
 			b.windowWritten(s)
 		}
 		b.advance(s)
 	}
 	if b.settings.Linked {
-		b.writeProgress(s, windowToken, b.payload, nil, stored)
+		b.writer.writeProgress(s, windowToken, b.payload, nil, stored)
 	} else {
-		b.write([]byte(b.subjectOf(s, windowToken)), []byte(rollupHeader), b.payload, stored)
+		b.requests.write([]byte(b.streams.subjectOf(s, windowToken)), []byte(rollupHeader), b.payload, stored)
 	}
 }
 
@@ -95,11 +97,11 @@ func (b *Broker) windowWritten(s *session) {
 	f := s.flight
 	for i := range f.window {
 		if d := &f.window[i]; (d.phase == received || d.phase == completed) && int32(f.version-d.version) >= 0 {
-			b.recorded(s, d)
+			b.sender.recorded(s, d)
 		}
 	}
 	if f.stuck = false; s.online() {
-		b.touch(s)
+		b.scheduler.touch(s)
 	} else {
 		b.settle(s)
 	}
@@ -162,7 +164,7 @@ func (f *flight) parseWindow(b []byte) bool {
 // claims the session first.
 func (b *Broker) load(s *session, done func(error)) {
 	if f := s.flight; f != nil && f.lost {
-		b.dropFlight(f)
+		b.memory.dropFlight(f)
 		s.flight, s.crashed = nil, true
 	}
 	switch f, l := s.flight, s.link; {
@@ -191,8 +193,8 @@ func (b *Broker) readProgress(s *session, claim uint64, done func(error)) {
 	f, l := new(flight), s.link
 	var ids IDSet
 	var last uint64
-	request := api.MsgGetRequest{MultiLast: []string{b.subjectOf(s, receivedToken), b.subjectOf(s, windowToken), b.subjectOf(s, claimToken)}}
-	b.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
+	request := api.MsgGetRequest{MultiLast: []string{b.streams.subjectOf(s, receivedToken), b.streams.subjectOf(s, windowToken), b.streams.subjectOf(s, claimToken)}}
+	b.requests.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
 		ok := true
 		if bytes.HasSuffix(m.Subject, []byte(claimToken)) {
 			last = seq
@@ -221,4 +223,29 @@ func (b *Broker) readProgress(s *session, claim uint64, done func(error)) {
 		}
 		done(err)
 	})
+}
+
+// claim makes the stream refuse the progress that earlier connections of the session still write (I8).
+func (b *Broker) claim(s *session, done func(seq uint64, err error)) {
+	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Rollup", "sub")
+	header = codec.AppendHeaderLine(header, "Nats-Msg-Id", b.newMessageID())
+	s.writes++
+	b.requests.write([]byte(b.streams.subjectOf(s, claimToken)), codec.AppendHeaderEnd(header), []byte{formatVersion}, func(seq uint64, err error) {
+		b.streams.noteDurable(seq)
+		s.writes--
+		done(seq, err)
+		b.advance(s)
+	})
+}
+
+// lose gives up a flight that may differ from the stream. The next connection claims the session and reads its progress.
+func (b *Broker) lose(s *session, f *flight, err error) {
+	if f.lost = true; s.flight != f || s.link == nil || s.link.closed {
+		return
+	}
+	if err == errFenced {
+		s.link.displace()
+	} else {
+		s.link.close(mqtt.UnspecifiedError, notStored)
+	}
 }

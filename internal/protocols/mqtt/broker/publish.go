@@ -19,13 +19,20 @@ const (
 	partBytes   = 8 << 20
 )
 
-// fanOut is a message on its way to the sessions that want it.
+// fanOut passes one message at a time to the sessions that want it.
 type fanOut struct {
-	job     *Job // nil: none
-	filters []*filter
-	next    int
-	// sender is the publisher's session if the packet id has to be stored with the entries (I3).
-	sender *session
+	*env
+	broker  *Broker
+	filters *filterIndex
+	sender  *sender
+	streams *streams
+
+	job    *Job // nil: none
+	chosen []*filter
+	next   int
+	// publisher is the session of the publisher if the packet id has to be stored with the entries (I3).
+	publisher *session
+	matched   sublist.Result[target]
 }
 
 // Publish passes a message of QoS 1 or 2 to the sessions that want it. The caller must call Proceed until it
@@ -36,19 +43,19 @@ func (b *Broker) Publish(j *Job) {
 	if l := j.Link; l != nil && l.Will != nil && l.tenure != nil && message.HasRank(j.Message.Header) {
 		j.tenure = l.tenure
 	}
-	if j.Link != nil && b.outdated() {
-		b.whenCurrent(func(err error) { b.match(j, err) })
+	if j.Link != nil && b.directory.outdated() {
+		b.directory.whenCurrent(func(err error) { b.fan.match(j, err) })
 		return
 	}
-	b.match(j, nil)
+	b.fan.match(j, nil)
 }
 
 // match finds the filters for a message. err says why the directory may lack some.
-func (b *Broker) match(j *Job, err error) {
+func (fan *fanOut) match(j *Job, err error) {
 	// The client sends the message again. A message of QoS 2 would arrive twice if its packet id were not stored in the session.
 	if j.Answer != 0 && (err != nil || j.Link.failed || j.Answer == mqtt.PubRec && j.Link.session == nil) {
 		if j.err = errGone; err != nil {
-			b.complain("read the sessions", err)
+			fan.complain("read the sessions", err)
 		}
 		return
 	}
@@ -57,109 +64,102 @@ func (b *Broker) match(j *Job, err error) {
 		return
 	}
 	if l := j.Link; l != nil {
-		if t := b.targets[Pick{Subject: string(j.Message.Subject)}]; t != nil && !t.indexed() {
-			b.addMembers(t, j)
+		if t := fan.filters.targets[Pick{Subject: string(j.Message.Subject)}]; t != nil && !t.indexed() {
+			fan.addMembers(t, j)
 		}
-		b.index.Match(j.Message.Subject, &b.matched)
-		for _, t := range b.matched.Plain {
-			b.addMembers(t, j)
+		fan.filters.index.Match(j.Message.Subject, &fan.matched)
+		for _, t := range fan.matched.Plain {
+			fan.addMembers(t, j)
 		}
 		if j.Chooses {
-			b.addUnrouted(j)
+			fan.addUnrouted(j)
 		}
-		b.copyForNATSServers(j)
+		fan.copyForNATSServers(j)
 		if s := l.session; s != nil && j.Answer == mqtt.PubRec {
 			if s.flight.received.Add(j.ID); s.stored {
-				b.fan.sender = s
+				fan.publisher = s
 			}
 		}
 	}
 	for _, pick := range j.Picks {
-		if t := b.targets[pick]; t != nil && pick.Group != "" {
-			b.addOneMember([]*target{t}, j)
+		if t := fan.filters.targets[pick]; t != nil && pick.Group != "" {
+			fan.addOneMember([]*target{t}, j)
 		} else if t != nil {
-			b.addMembers(t, j)
+			fan.addMembers(t, j)
 		}
 	}
 }
 
 // copyForNATSServers publishes the copy from which a nats-server with MQTT serves its subscriptions of QoS 1 and 2.
-func (b *Broker) copyForNATSServers(j *Job) {
-	if b.settings.Linked && b.natsServerListens(j.Message.Subject) {
-		b.publish(b.subject, nil, j.Message.Header, j.Message.Payload, 0)
+func (fan *fanOut) copyForNATSServers(j *Job) {
+	if fan.settings.Linked && fan.natsServerListens(j.Message.Subject) {
+		fan.publish(fan.subject, nil, j.Message.Header, j.Message.Payload, 0)
 	}
 }
 
-// natsServerListens reports whether a nats-server with MQTT wants the copy of a message. It leaves the copy's subject in b.subject.
-func (b *Broker) natsServerListens(subject []byte) bool {
-	b.subject = append(append(b.subject[:0], "$MQTT.msgs."...), subject...)
-	return b.host.Interested(b.subject)
-}
-
-func (b *Broker) addMembers(t *target, j *Job) {
+func (fan *fanOut) addMembers(t *target, j *Job) {
 	if topic.Hides(t.Subject, j.Message.Subject) {
 		return
 	}
 	elsewhere := j.Link == nil
-	kept := elsewhere && message.KeptIn(&j.Message, b.streams.messages.id)
+	kept := elsewhere && message.KeptIn(&j.Message, fan.streams.messages.id)
 	for _, f := range t.members {
 		s := f.session
 		if elsewhere && (s.foreign || kept && s.kept()) || !elsewhere && (s.foreign && s.clean || f.NoLocal && s.id == j.Link.ClientID) {
 			continue
 		}
-		b.fan.filters = append(b.fan.filters, f)
+		fan.chosen = append(fan.chosen, f)
 	}
 }
 
 // Proceed continues the message of the last Publish by one part. It reports whether the broker takes the next event.
 func (b *Broker) Proceed() bool {
 	if b.fan.job != nil && !b.Waits() {
-		b.sendPart()
+		b.fan.sendPart()
 	}
 	return b.fan.job == nil && !b.Waits()
 }
 
 // Waits reports whether the broker needs answers of JetStream before it can proceed.
-func (b *Broker) Waits() bool { return b.full() || b.directory.awaited }
+func (b *Broker) Waits() bool { return b.requests.full() || b.directory.awaited }
 
-func (b *Broker) full() bool { return b.writing >= writingMax }
+func (rq *requests) full() bool { return rq.writing >= writingMax }
 
-func (b *Broker) sendPart() {
-	fan := &b.fan
+func (fan *fanOut) sendPart() {
 	j := fan.job
-	end := min(len(fan.filters), fan.next+partEntries, fan.next+1+partBytes/(j.Message.Size()+1))
-	last := end == len(fan.filters)
+	end := min(len(fan.chosen), fan.next+partEntries, fan.next+1+partBytes/(j.Message.Size()+1))
+	last := end == len(fan.chosen)
 	var batch atomicBatch
-	sender := fan.sender
-	if sender != nil && sender != j.Link.session { // the session has moved, and the client sends the message again
-		b.endFanOut(errGone)
+	publisher := fan.publisher
+	if publisher != nil && publisher != j.Link.session { // the session has moved, and the client sends the message again
+		fan.end(errGone)
 		return
 	}
 	if !last {
-		sender = nil
-	} else if sender != nil {
-		batch.id = b.newMessageID()
+		publisher = nil
+	} else if publisher != nil {
+		batch.id = fan.newMessageID()
 	}
-	for _, f := range fan.filters[fan.next:end] {
+	for _, f := range fan.chosen[fan.next:end] {
 		if f.session != nil && f.QoS > 0 {
 			e := entryFor(j, f)
-			b.enqueue(f.session, &e, &batch)
+			fan.broker.enqueue(f.session, &e, &batch)
 		}
 	}
 	if fan.next = end; !last {
 		return
 	}
-	if sender != nil {
-		b.writeReceived(sender, j, &batch)
+	if publisher != nil {
+		fan.broker.writeReceived(publisher, j, &batch)
 	}
-	b.endFanOut(nil)
+	fan.end(nil)
 }
 
-func (b *Broker) endFanOut(err error) {
-	j := b.fan.job
-	clear(b.fan.filters)
-	b.fan = fanOut{filters: b.fan.filters[:0]}
-	b.finish(j, err)
+func (fan *fanOut) end(err error) {
+	j := fan.job
+	clear(fan.chosen)
+	fan.job, fan.chosen, fan.next, fan.publisher = nil, fan.chosen[:0], 0, nil
+	fan.broker.finish(j, err)
 }
 
 // atomicBatch numbers the writes of one atomic batch. Without an id, each write stands alone.
@@ -195,11 +195,11 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 	j := e.job
 	if !s.stored {
 		f := s.flight
-		if f.memoryBytes < sessionMemoryMax && b.inMemory < accountMemoryMax {
-			b.hold(f, j)
+		if f.memoryBytes < sessionMemoryMax && b.memory.bytes < accountMemoryMax {
+			b.memory.hold(f, j)
 			f.memory, f.waitingBytes = append(f.memory, *e), f.waitingBytes+int64(j.Message.Size())
-			b.limitMemory(s)
-			b.touch(s)
+			b.limits.limitMemory(s)
+			b.scheduler.touch(s)
 			return
 		}
 		s.stored, s.clean = true, true
@@ -219,7 +219,7 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 		if j.tenure.guarded() {
 			m.Header = j.tenure.appendGuard(m.Header, b.streams.messages.stored+entryFence)
 		}
-		b.queueWrite(write{Message: m, written: written{s, *e}, joined: batch.id != ""})
+		b.writer.add(write{Message: m, written: written{s, *e}, joined: batch.id != ""})
 		return
 	}
 	header := b.entryHeader(e, batch)
@@ -229,7 +229,7 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 		return
 	}
 	j.waits++
-	b.ask(b.subject, header, b.payload, request{written: written{s, *e}})
+	b.requests.ask(b.subject, header, b.payload, request{written: written{s, *e}})
 }
 
 // entryHeader returns the header block of a write, or nil.
@@ -246,31 +246,14 @@ func (b *Broker) entryHeader(e *entry, batch *atomicBatch) []byte {
 	return b.header
 }
 
-// appendEntryTTL lets the stream remove an expired entry. An entry of QoS 2 stays, because a delivery that has begun must be completed.
-func (b *Broker) appendEntryTTL(header []byte, e *entry) []byte {
-	if expires := message.Expires(e.job.Message.Header); expires != 0 && e.qos == 1 {
-		return b.appendTTL(header, expires)
-	}
-	return header
-}
-
-func (b *Broker) appendTTL(header []byte, expires int64) []byte {
-	seconds := min(max((expires-b.now.UnixMillis)/1000, 0)+1, Forever)
-	return codec.AppendHeaderLine(header, "Nats-TTL", strconv.FormatInt(seconds, 10))
-}
-
 // entryStored takes the answer to the write of an entry.
 func (b *Broker) entryStored(w *written, seq uint64, err error) {
 	if err != nil {
 		b.complain("store a message", err)
 	} else {
-		b.handOver(w, seq)
+		b.sender.handOver(w, seq)
 	}
 	b.finish(w.job, err)
-}
-
-func (b *Broker) noteDurable(seq uint64) {
-	b.streams.messages.durable = max(b.streams.messages.durable, seq)
 }
 
 // Release handles a PUBREL. The PUBCOMP of j leaves when the id is free on disk.
@@ -291,7 +274,7 @@ func (b *Broker) writeReceived(s *session, j *Job, batch *atomicBatch) {
 	s.writes++
 	f.receivedDirty, b.payload = false, f.received.appendTo(b.payload[:0])
 	if b.settings.Linked {
-		b.writeProgress(s, receivedToken, b.payload, j, func(_ uint64, err error) {
+		b.writer.writeProgress(s, receivedToken, b.payload, j, func(_ uint64, err error) {
 			if err != nil { // the stream may have the batch all the same
 				b.lose(s, f, err)
 			}
@@ -304,10 +287,10 @@ func (b *Broker) writeReceived(s *session, j *Job, batch *atomicBatch) {
 		header = codec.AppendHeaderLine(batch.appendLines(header), "Nats-Batch-Commit", "1")
 	}
 	b.header = codec.AppendHeaderEnd(header)
-	b.ask([]byte(b.subjectOf(s, receivedToken)), b.header, b.payload, request{size: batch.bytes, stored: func(seq uint64, err error) {
-		b.noteDurable(seq)
+	b.requests.ask([]byte(b.streams.subjectOf(s, receivedToken)), b.header, b.payload, request{size: batch.bytes, stored: func(seq uint64, err error) {
+		b.streams.noteDurable(seq)
 		for i := 0; err == nil && i < len(entries); i++ { // the messages of a batch have consecutive sequences
-			b.handOver(&entries[i], seq-uint64(len(entries)-i))
+			b.sender.handOver(&entries[i], seq-uint64(len(entries)-i))
 		}
 		b.receivedWritten(s, f, j, err)
 	}})
@@ -317,7 +300,7 @@ func (b *Broker) receivedWritten(s *session, f *flight, j *Job, err error) {
 	if s.writes--; err != nil {
 		b.complain("store a message of QoS 2", err)
 		f.receivedDirty = true
-		b.wakeIn(s, retryDelay)
+		b.scheduler.wakeIn(s, retryDelay)
 	}
 	if j != nil {
 		// The client sends a failed message again, and later writes must not make that look like a duplicate.
@@ -333,9 +316,9 @@ func (b *Broker) receivedWritten(s *session, f *flight, j *Job, err error) {
 // like a message of another server.
 func (b *Broker) storeForKept(j *Job) {
 	var matched sublist.Result[target]
-	b.index.Match(j.Message.Subject, &matched)
+	b.filters.index.Match(j.Message.Subject, &matched)
 	targets := slices.Clone(matched.Plain)
-	if t := b.targets[Pick{Subject: string(j.Message.Subject)}]; t != nil && !t.indexed() {
+	if t := b.filters.targets[Pick{Subject: string(j.Message.Subject)}]; t != nil && !t.indexed() {
 		targets = append(targets, t)
 	}
 	for _, t := range targets {

@@ -11,6 +11,20 @@ import (
 // Several brokers may write to the queue of a session, so only the stream knows its size. A broker that has seen entries wait
 // measures the queue. With a limit it reads each entry once for its size, and removes the oldest ones. Otherwise it only counts them.
 
+// queueLimits measures the queues of the sessions, and keeps them within their limits. It owns session.gauge.
+type queueLimits struct {
+	*env
+	broker    *Broker
+	memory    *memoryBudget
+	presence  *presence
+	requests  *requests
+	scheduler *scheduler
+	sender    *sender
+	streams   *streams
+
+	figures Queues
+}
+
 // gauge is what a broker knows about the stored entries that wait for a session.
 type gauge struct {
 	added, addedBytes int64 // since the last measurement began
@@ -47,7 +61,7 @@ const (
 )
 
 // Queues returns the present figures.
-func (b *Broker) Queues() Queues { return b.queues }
+func (b *Broker) Queues() Queues { return b.limits.figures }
 
 func (set *Settings) limited() bool { return set.QueueMessages > 0 || set.QueueBytes > 0 }
 
@@ -57,58 +71,58 @@ func (set *Settings) exceeds(messages, bytes int64) bool {
 }
 
 // limitMemory drops the oldest entries in memory that have no room in the window or the queue.
-func (b *Broker) limitMemory(s *session) {
+func (ql *queueLimits) limitMemory(s *session) {
 	f := s.flight
-	if !b.settings.exceeds(int64(len(f.memory)), f.waitingBytes) {
+	if !ql.settings.exceeds(int64(len(f.memory)), f.waitingBytes) {
 		return
 	}
 	if s.online() {
-		b.sendMemory(s)
+		ql.sender.sendMemory(s)
 	}
-	for b.settings.exceeds(int64(len(f.memory)), f.waitingBytes) {
-		b.letGo(f, f.takeWaiting().job)
-		b.dropped(s, 1)
+	for ql.settings.exceeds(int64(len(f.memory)), f.waitingBytes) {
+		ql.memory.release(f, f.takeWaiting().job)
+		ql.dropped(s, 1)
 	}
 }
 
-func (b *Broker) dropped(s *session, n int64) {
-	q := &b.queues
-	if q.Dropped, q.Dropping, q.DroppedAt = q.Dropped+n, s.id, b.now.UnixMillis; q.loggedAt == 0 || b.now.Nanos-q.loggedAt >= int64(reportInterval) {
-		q.loggedAt = b.now.Nanos
-		b.host.Warnf("MQTT in account %q: the queue of client %q is full, and its oldest messages are dropped; %d messages of the account so far",
-			b.settings.Account, s.id, q.Dropped)
+func (ql *queueLimits) dropped(s *session, n int64) {
+	q := &ql.figures
+	if q.Dropped, q.Dropping, q.DroppedAt = q.Dropped+n, s.id, ql.now.UnixMillis; q.loggedAt == 0 || ql.now.Nanos-q.loggedAt >= int64(reportInterval) {
+		q.loggedAt = ql.now.Nanos
+		ql.host.Warnf("MQTT in account %q: the queue of client %q is full, and its oldest messages are dropped; %d messages of the account so far",
+			ql.settings.Account, s.id, q.Dropped)
 	}
 }
 
 // served reports whether no stored entry of s waits, or another broker watches the queue.
-func (b *Broker) served(s *session) bool {
-	return !s.stored || s.online() && !s.flight.behind || s.foreign && s.left == 0 && s.owner != nil && !b.quiet(s.owner)
+func (ql *queueLimits) served(s *session) bool {
+	return !s.stored || s.online() && !s.flight.behind || s.foreign && s.left == 0 && s.owner != nil && !ql.presence.quiet(s.owner)
 }
 
 // grown notes a stored entry of that size.
-func (b *Broker) grown(s *session, size int) {
-	if b.served(s) {
+func (ql *queueLimits) grown(s *session, size int) {
+	if ql.served(s) {
 		return
 	}
 	if s.gauge == nil {
 		s.gauge = new(gauge)
 	}
-	g, set := s.gauge, b.settings
+	g, set := s.gauge, ql.settings
 	g.added, g.addedBytes = g.added+1, g.addedBytes+int64(size)
 	switch {
 	case set.exceeds(8*g.added, 8*g.addedBytes):
-		g.at = b.now.Nanos
+		g.at = ql.now.Nanos
 	case g.at == 0 && (set.limited() || g.added >= longQueue):
-		g.at = b.now.Nanos + int64(measureDelay)
+		g.at = ql.now.Nanos + int64(measureDelay)
 	default:
 		return
 	}
-	b.wakeAt(s, g.at)
+	ql.scheduler.wakeAt(s, g.at)
 }
 
-func (b *Broker) dropGauge(s *session) {
-	if s.gauge = nil; b.queues.Longest == s.id {
-		b.queues.Longest, b.queues.LongestMessages = "", 0
+func (ql *queueLimits) dropGauge(s *session) {
+	if s.gauge = nil; ql.figures.Longest == s.id {
+		ql.figures.Longest, ql.figures.LongestMessages = "", 0
 	}
 }
 
@@ -124,40 +138,40 @@ func waitingAfter(s *session) uint64 {
 }
 
 // measure begins a measurement if one is due.
-func (b *Broker) measure(s *session) {
+func (ql *queueLimits) measure(s *session) {
 	g := s.gauge
 	switch {
 	case g == nil || g.busy || g.at == 0:
 		return
-	case b.served(s) || b.leaving:
-		b.dropGauge(s)
+	case ql.served(s) || ql.broker.leaving:
+		ql.dropGauge(s)
 		return
-	case g.at > b.now.Nanos:
-		b.wakeAt(s, g.at)
+	case g.at > ql.now.Nanos:
+		ql.scheduler.wakeAt(s, g.at)
 		return
-	case b.fetches >= fetchesMax:
-		b.wakeIn(s, backlogDelay)
+	case ql.requests.fetches >= fetchesMax:
+		ql.scheduler.wakeIn(s, backlogDelay)
 		return
 	}
 	g.busy, g.at, g.added, g.addedBytes = true, 0, 0, 0
 	first := uint64(0)
-	request := api.MsgGetRequest{Seq: waitingAfter(s) + 1, NextFor: b.subjectOf(s, queueToken), Batch: 1}
-	b.fetch(b.streams.messages.name, request, func(seq uint64, _ *message.Message) { first = seq }, func(pending uint64, err error) {
+	request := api.MsgGetRequest{Seq: waitingAfter(s) + 1, NextFor: ql.streams.subjectOf(s, queueToken), Batch: 1}
+	ql.requests.fetch(ql.streams.messages.name, request, func(seq uint64, _ *message.Message) { first = seq }, func(pending uint64, err error) {
 		count := int64(pending + min(first, 1))
 		if err != nil || s.gauge != g {
-			b.measured(s, g, err)
+			ql.measured(s, g, err)
 			return
 		}
-		b.noteLength(s, count)
-		if g.forget(first); count < int64(len(g.sizes)) || !b.settings.limited() { // some have expired, or have been read
+		ql.noteLength(s, count)
+		if g.forget(first); count < int64(len(g.sizes)) || !ql.settings.limited() { // some have expired, or have been read
 			g.sizes, g.bytes, g.last = nil, 0, 0
 		}
-		if count == 0 || !b.settings.limited() {
-			b.measured(s, g, nil)
+		if count == 0 || !ql.settings.limited() {
+			ql.measured(s, g, nil)
 			return
 		}
 		g.last = max(g.last, first-1)
-		b.readSizes(s, g)
+		ql.readSizes(s, g)
 	})
 }
 
@@ -168,61 +182,61 @@ func (g *gauge) forget(before uint64) {
 	}
 }
 
-func (b *Broker) noteLength(s *session, count int64) {
-	q, g := &b.queues, s.gauge
-	if most := b.settings.QueueMessages; most > 0 {
+func (ql *queueLimits) noteLength(s *session, count int64) {
+	q, g := &ql.figures, s.gauge
+	if most := ql.settings.QueueMessages; most > 0 {
 		count = min(count, most)
 	}
 	if count >= longQueue && (count > q.LongestMessages || q.Longest == s.id) {
-		q.Longest, q.LongestMessages, g.at = s.id, count, earlier(g.at, b.now.Nanos+int64(reportInterval))
+		q.Longest, q.LongestMessages, g.at = s.id, count, earlier(g.at, ql.now.Nanos+int64(reportInterval))
 	} else if q.Longest == s.id {
 		q.Longest, q.LongestMessages = "", 0
 	}
 }
 
 // readSizes reads the next entries, and removes the oldest ones beyond the limits.
-func (b *Broker) readSizes(s *session, g *gauge) {
-	subject := b.subjectOf(s, queueToken)
-	b.fetch(b.streams.messages.name, api.MsgGetRequest{Seq: g.last + 1, NextFor: subject, Batch: readEntries}, func(seq uint64, m *message.Message) {
+func (ql *queueLimits) readSizes(s *session, g *gauge) {
+	subject := ql.streams.subjectOf(s, queueToken)
+	ql.requests.fetch(ql.streams.messages.name, api.MsgGetRequest{Seq: g.last + 1, NextFor: subject, Batch: readEntries}, func(seq uint64, m *message.Message) {
 		g.sizes, g.bytes, g.last = append(g.sizes, sized{seq, int64(len(m.Payload))}), g.bytes+int64(len(m.Payload)), seq
 	}, func(pending uint64, err error) {
 		if err != nil || s.gauge != g {
-			b.measured(s, g, err)
+			ql.measured(s, g, err)
 			return
 		}
 		g.forget(waitingAfter(s) + 1)
 		n := int64(0)
-		for ; b.settings.exceeds(int64(len(g.sizes)), g.bytes); n++ {
+		for ; ql.settings.exceeds(int64(len(g.sizes)), g.bytes); n++ {
 			g.forget(g.sizes[1].seq)
 		}
 		if n > 0 {
-			b.dropOldest(s, g, n)
+			ql.dropOldest(s, g, n)
 		}
-		if pending > 0 && !b.leaving {
-			b.readSizes(s, g)
+		if pending > 0 && !ql.broker.leaving {
+			ql.readSizes(s, g)
 		} else {
-			b.measured(s, g, nil)
+			ql.measured(s, g, nil)
 		}
 	})
 }
 
 // dropOldest removes the n entries that have just left g.sizes. Another broker may have removed and counted some.
-func (b *Broker) dropOldest(s *session, g *gauge, n int64) {
-	request := &api.StreamPurgeRequest{Subject: b.subjectOf(s, queueToken), Sequence: g.sizes[0].seq}
+func (ql *queueLimits) dropOldest(s *session, g *gauge, n int64) {
+	request := &api.StreamPurgeRequest{Subject: ql.streams.subjectOf(s, queueToken), Sequence: g.sizes[0].seq}
 	if s.online() {
 		s.flight.cut = request.Sequence
 	}
-	b.call("STREAM.PURGE."+b.streams.messages.name, request, func(answer []byte, err error) {
+	ql.requests.call("STREAM.PURGE."+ql.streams.messages.name, request, func(answer []byte, err error) {
 		var a struct{ Purged int64 }
 		if err == nil && json.Unmarshal(answer, &a) == nil && a.Purged > 0 {
-			b.dropped(s, min(n, a.Purged))
+			ql.dropped(s, min(n, a.Purged))
 		}
-		b.measured(s, nil, err)
+		ql.measured(s, nil, err)
 	})
 }
 
 // measured ends the measurement of g. After an error, the queue is measured again.
-func (b *Broker) measured(s *session, g *gauge, err error) {
+func (ql *queueLimits) measured(s *session, g *gauge, err error) {
 	if g != nil {
 		g.busy = false
 	}
@@ -230,10 +244,10 @@ func (b *Broker) measured(s *session, g *gauge, err error) {
 		return
 	}
 	if err != nil {
-		b.complain("measure the queue of a session", err)
-		g.at = b.now.Nanos + int64(retryDelay)
+		ql.complain("measure the queue of a session", err)
+		g.at = ql.now.Nanos + int64(retryDelay)
 	}
 	if g.at != 0 {
-		b.wakeAt(s, g.at)
+		ql.scheduler.wakeAt(s, g.at)
 	}
 }

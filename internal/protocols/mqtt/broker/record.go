@@ -100,35 +100,7 @@ var errOutdated = errors.New("the last record of the session is another one")
 // means that no other server has changed the session, so the caller writes a whole record again.
 func (b *Broker) putRecord(s *session, rec *record, body []byte, done func(error)) {
 	epoch := s.epoch
-	b.replaceRecord(s.key, &s.saving.seq, rec, body, func() bool { return s.epoch == epoch }, done)
-}
-
-// replaceRecord is putRecord for the subject with a key. known is the sequence of its last record. unchanged reports whether no
-// record of another server has been applied since.
-func (b *Broker) replaceRecord(key string, known *uint64, rec *record, body []byte, unchanged func() bool, done func(error)) {
-	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Expected-Last-Subject-Sequence", strconv.FormatUint(*known, 10))
-	b.write([]byte(b.streams.sessions.stored+key), codec.AppendHeaderEnd(appendRecordLines(header, rec)), body, func(seq uint64, err error) {
-		last, conflict := conflictAt(err)
-		if *known = max(*known, seq); !conflict || !unchanged() {
-			done(err)
-			return
-		}
-		b.sync(func(syncErr error) {
-			if syncErr != nil || !unchanged() {
-				done(err)
-				return
-			}
-			if last <= b.directory.synced { // otherwise a replica of nats-server has answered that lacks the record
-				*known = last
-			}
-			done(errOutdated)
-		})
-	})
-}
-
-// overwriteRecord stores rec whatever the last record of its subject is.
-func (b *Broker) overwriteRecord(key string, rec *record, body []byte, done func(seq uint64, err error)) {
-	b.write([]byte(b.streams.sessions.stored+key), codec.AppendHeaderEnd(appendRecordLines(codec.AppendHeaderStart(nil), rec)), body, done)
+	b.directory.replaceRecord(s.key, &s.saving.seq, rec, body, func() bool { return s.epoch == epoch }, done)
 }
 
 // appendRecordLines appends the header lines that remove earlier records, and the record of an ended session later.
@@ -151,7 +123,7 @@ func (b *Broker) saveFailed(s *session, err error) {
 	for _, done := range waiting {
 		done(err)
 	}
-	b.wakeIn(s, retryDelay)
+	b.scheduler.wakeIn(s, retryDelay)
 }
 
 // refused reports whether the stream has answered that it has no room for a write, or does not want it.

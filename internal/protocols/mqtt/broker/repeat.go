@@ -32,43 +32,41 @@ const (
 )
 
 // repeatIn schedules the next attempt. It returns false if there is none.
-func (b *Broker) repeatIn(a *repetition, d time.Duration) bool {
-	if a.at = b.now.Nanos + int64(d); a.at > a.until {
+func (rq *requests) repeatIn(a *repetition, d time.Duration) bool {
+	if a.at = rq.now.Nanos + int64(d); a.at > a.until {
 		a.at = 0
 	}
-	b.requests.repeatAt = earlier(b.requests.repeatAt, a.at)
+	rq.repeatAt = earlier(rq.repeatAt, a.at)
 	return a.at != 0
 }
 
-// repeatRequests sends the requests again that are due. With all, it does not wait for their time.
-func (b *Broker) repeatRequests(all bool) {
-	r := &b.requests
-	if r.repeatAt == 0 || !all && r.repeatAt > b.now.Nanos {
+// repeat sends the requests again that are due. With all, it does not wait for their time.
+func (rq *requests) repeat(all bool) {
+	if rq.repeatAt == 0 || !all && rq.repeatAt > rq.now.Nanos {
 		return
 	}
-	r.repeatAt = 0
-	for i := r.head; i < len(r.open); i++ {
-		switch a := r.open[i].again; {
+	rq.repeatAt = 0
+	for i := rq.head; i < len(rq.open); i++ {
+		switch a := rq.open[i].again; {
 		case a == nil || a.at == 0:
-		case all || a.at <= b.now.Nanos:
+		case all || a.at <= rq.now.Nanos:
 			a.count++
-			a.send(r.replyOf(r.open[i].slot), r.first+uint64(i))
-			b.repeatIn(a, 2*silenceDelay)
+			a.send(rq.replyOf(rq.open[i].slot), rq.first+uint64(i))
+			rq.repeatIn(a, 2*silenceDelay)
 		default:
-			r.repeatAt = earlier(r.repeatAt, a.at)
+			rq.repeatAt = earlier(rq.repeatAt, a.at)
 		}
 	}
-	if r.repeatAt != 0 { // the requests of a burst share one pass
-		r.repeatAt = max(r.repeatAt, b.now.Nanos+int64(refusalDelay/2))
+	if rq.repeatAt != 0 { // the requests of a burst share one pass
+		rq.repeatAt = max(rq.repeatAt, rq.now.Nanos+int64(refusalDelay/2))
 	}
 }
 
-// abandonRequests fails the open requests for streams that have gone.
-func (b *Broker) abandonRequests() {
-	r := &b.requests
-	for id, end := r.first+uint64(r.head), r.next(); id < end; id++ {
-		if id >= r.first && r.open[id-r.first].kind != lookupRequest {
-			b.answered(id, nil, errGone)
+// abandon fails the open requests for streams that have gone.
+func (rq *requests) abandon() {
+	for id, end := rq.first+uint64(rq.head), rq.next(); id < end; id++ {
+		if id >= rq.first && rq.open[id-rq.first].kind != lookupRequest {
+			rq.answered(id, nil, errGone)
 		}
 	}
 }

@@ -23,7 +23,7 @@ var (
 // request is a message to JetStream that waits for its answer. It has either a written entry, or one of the two functions.
 type request struct {
 	deadline int64 // 0: finished
-	size     int   // counts in Broker.writing
+	size     int   // counts in requests.writing
 	slot     int
 	// shared means that the streams of other domains may answer, too.
 	shared bool
@@ -42,8 +42,8 @@ type requestKind uint8
 
 const (
 	sessionRequest requestKind = iota // the server does not stop before the answer
-	syncRequest                       // Broker.sync, and the records of tenures
-	lookupRequest                     // Broker.open
+	syncRequest                       // directory.sync, and the records of tenures
+	lookupRequest                     // streams.open
 )
 
 // requests holds the open requests in the order of their ids, which is also the order of their deadlines.
@@ -51,6 +51,11 @@ const (
 // Requests use a few reply subjects again and again, because the server caches the receivers of each subject. A slot is free
 // after its last answer. If another answer may still come, for example after a timeout, the slot gets a new subject first.
 type requests struct {
+	*env
+	broker    *Broker
+	directory *directory
+	streams   *streams
+
 	open  []request
 	head  int    // the requests before this index are finished
 	first uint64 // id of open[0]
@@ -59,6 +64,8 @@ type requests struct {
 	inbox string // precedes round × slotsMax + index of a slot in its subject
 	reply []byte
 
+	writing  int   // bytes of writes without an answer
+	fetches  int   // direct gets without their last answer
 	needed   int   // open requests of the kind sessionRequest
 	repeatAt int64 // no request is sent again before this time; 0: none is
 }
@@ -72,95 +79,94 @@ type slot struct {
 // slotsMax is more than the requests that writingMax and the connections of a server can cause.
 const slotsMax = 1 << 24
 
-func (r *requests) deadline() int64 {
-	if r.head == len(r.open) {
+func (rq *requests) deadline() int64 {
+	if rq.head == len(rq.open) {
 		return 0
 	}
-	return r.open[r.head].deadline
+	return rq.open[rq.head].deadline
 }
 
 // next returns the id that the next request gets.
-func (r *requests) next() uint64 { return r.first + uint64(len(r.open)) }
+func (rq *requests) next() uint64 { return rq.first + uint64(len(rq.open)) }
 
 // add gives q a slot, and returns its reply subject. The subject is valid until the next call.
-func (r *requests) add(q *request) []byte {
-	if len(r.free) == 0 {
-		r.free, r.slots = append(r.free, len(r.slots)), append(r.slots, slot{})
+func (rq *requests) add(q *request) []byte {
+	if len(rq.free) == 0 {
+		rq.free, rq.slots = append(rq.free, len(rq.slots)), append(rq.slots, slot{})
 	}
-	q.slot, r.free = r.free[len(r.free)-1], r.free[:len(r.free)-1]
-	r.slots[q.slot].request = r.next()
-	if r.open = append(r.open, *q); q.kind == sessionRequest {
-		r.needed++
+	q.slot, rq.free = rq.free[len(rq.free)-1], rq.free[:len(rq.free)-1]
+	rq.slots[q.slot].request = rq.next()
+	if rq.open = append(rq.open, *q); q.kind == sessionRequest {
+		rq.needed++
 	}
-	return r.replyOf(q.slot)
+	return rq.replyOf(q.slot)
 }
 
-func (r *requests) replyOf(slot int) []byte {
-	r.reply = codec.AppendUint(append(r.reply[:0], r.inbox...), r.slots[slot].round*slotsMax+uint64(slot))
-	return r.reply
+func (rq *requests) replyOf(slot int) []byte {
+	rq.reply = codec.AppendUint(append(rq.reply[:0], rq.inbox...), rq.slots[slot].round*slotsMax+uint64(slot))
+	return rq.reply
 }
 
 // find returns the id of the request with that last token in its reply subject, or 0.
-func (r *requests) find(token []byte) uint64 {
+func (rq *requests) find(token []byte) uint64 {
 	n := leadingNumber(token)
-	if i := int(n % slotsMax); i < len(r.slots) && r.slots[i].round == n/slotsMax {
-		return r.slots[i].request
+	if i := int(n % slotsMax); i < len(rq.slots) && rq.slots[i].round == n/slotsMax {
+		return rq.slots[i].request
 	}
 	return 0
 }
 
 // remove finishes a request. more means that further answers may come.
-func (r *requests) remove(id uint64, more bool) {
-	q := &r.open[id-r.first]
+func (rq *requests) remove(id uint64, more bool) {
+	q := &rq.open[id-rq.first]
 	if q.kind == sessionRequest {
-		r.needed--
+		rq.needed--
 	}
-	if r.slots[q.slot].request, r.free = 0, append(r.free, q.slot); more {
-		r.slots[q.slot].round++
+	if rq.slots[q.slot].request, rq.free = 0, append(rq.free, q.slot); more {
+		rq.slots[q.slot].round++
 	}
-	for *q = (request{}); r.head < len(r.open) && r.open[r.head].deadline == 0; {
-		r.head++
+	for *q = (request{}); rq.head < len(rq.open) && rq.open[rq.head].deadline == 0; {
+		rq.head++
 	}
-	if r.head > len(r.open)/2 {
-		n := copy(r.open, r.open[r.head:])
-		clear(r.open[n:])
-		r.open, r.first, r.head = r.open[:n], r.first+uint64(r.head), 0
+	if rq.head > len(rq.open)/2 {
+		n := copy(rq.open, rq.open[rq.head:])
+		clear(rq.open[n:])
+		rq.open, rq.first, rq.head = rq.open[:n], rq.first+uint64(rq.head), 0
 	}
-	if len(r.open) == 0 && cap(r.open) > requestsKept {
-		r.open = nil
+	if len(rq.open) == 0 && cap(rq.open) > requestsKept {
+		rq.open = nil
 	}
 }
 
 // ask publishes a request. Its parts are borrowed.
-func (b *Broker) ask(subject, header, payload []byte, q request) {
-	if q.size += len(payload); !b.settings.Linked {
-		reply, id := b.register(&q)
-		b.publish(subject, reply, header, payload, id)
+func (rq *requests) ask(subject, header, payload []byte, q request) {
+	if q.size += len(payload); !rq.settings.Linked {
+		reply, id := rq.register(&q)
+		rq.publish(subject, reply, header, payload, id)
 		return
 	}
 	m := (&message.Message{Subject: subject, Header: header, Payload: payload}).Clone()
-	q.again = &repetition{send: func(reply []byte, id uint64) { b.publish(m.Subject, reply, m.Header, m.Payload, id) }}
-	b.start(q)
+	q.again = &repetition{send: func(reply []byte, id uint64) { rq.publish(m.Subject, reply, m.Header, m.Payload, id) }}
+	rq.start(q)
 }
 
 // start makes the first attempt of a request with a repetition.
-func (b *Broker) start(q request) {
-	q.again.until = b.now.Nanos + int64(repeatTime)
-	b.repeatIn(q.again, silenceDelay)
-	q.again.send(b.register(&q))
+func (rq *requests) start(q request) {
+	q.again.until = rq.now.Nanos + int64(repeatTime)
+	rq.repeatIn(q.again, silenceDelay)
+	q.again.send(rq.register(&q))
 }
 
 // register opens a request. The reply subject is valid until the next request.
-func (b *Broker) register(q *request) (reply []byte, id uint64) {
-	r := &b.requests
-	if r.inbox == "" {
-		r.inbox, r.first = "$MQTT.JSA."+b.boot+".", 1
-		b.host.Listen(r.inbox + "*")
+func (rq *requests) register(q *request) (reply []byte, id uint64) {
+	if rq.inbox == "" {
+		rq.inbox, rq.first = "$MQTT.JSA."+rq.boot+".", 1
+		rq.host.Listen(rq.inbox + "*")
 	}
-	id = r.next()
-	q.deadline, q.size = b.now.Nanos+int64(b.settings.Timeout), q.size+requestCost
-	b.writing += q.size
-	return r.add(q), id
+	id = rq.next()
+	q.deadline, q.size = rq.now.Nanos+int64(rq.settings.Timeout), q.size+requestCost
+	rq.writing += q.size
+	return rq.add(q), id
 }
 
 // requestsKept bounds the requests for which an idle broker keeps memory.
@@ -169,32 +175,22 @@ const requestsKept = 4096
 // requestCost is the memory of a request without its payload, in bytes.
 const requestCost = 256
 
-func (b *Broker) publish(subject, reply, header, payload []byte, request uint64) {
-	b.outgoing = message.Message{Subject: subject, Reply: reply, Header: header, Payload: payload}
-	b.host.Publish(&b.outgoing, request)
-}
-
-// fits reports whether a message of size bytes can reach the streams.
-func (b *Broker) fits(size int) bool {
-	return b.settings.StoredMax == 0 || size <= b.settings.StoredMax
-}
-
 // Receive takes a message on a subject of Host.Listen. m is borrowed.
 func (b *Broker) Receive(m *message.Message) {
 	if token, ok := cutPrefix(m.Subject, b.requests.inbox); ok {
 		if unserved(m) {
 			b.Unreached(b.requests.find(token))
 		} else {
-			b.answered(b.requests.find(token), m, nil)
+			b.requests.answered(b.requests.find(token), m, nil)
 		}
 	} else if key, ok := cutPrefix(m.Subject, b.streams.messages.republished); ok {
 		b.pushed(key, m)
 	} else if _, ok := cutPrefix(m.Subject, b.streams.sessions.republished); ok {
-		b.news(m)
+		b.directory.news(m)
 	} else if string(m.Subject) == b.directory.announcements {
 		b.announced(m.Payload)
 	} else if _, ok := cutPrefix(m.Subject, electedPrefix); ok {
-		b.elected()
+		b.streams.elected()
 	}
 }
 
@@ -207,50 +203,49 @@ func cutPrefix(subject []byte, prefix string) ([]byte, bool) {
 
 // Unreached reports that a request had no receiver.
 func (b *Broker) Unreached(request uint64) {
-	b.suspectStreams()
-	b.answered(request, nil, errNoResponders)
+	b.streams.suspect()
+	b.requests.answered(request, nil, errNoResponders)
 }
 
-func (b *Broker) expireRequests() {
-	for r := &b.requests; r.deadline() != 0 && r.deadline() <= b.now.Nanos; {
-		b.suspectStreams()
-		b.answered(r.first+uint64(r.head), nil, errTimeout)
+func (rq *requests) expire() {
+	for rq.deadline() != 0 && rq.deadline() <= rq.now.Nanos {
+		rq.streams.suspect()
+		rq.answered(rq.first+uint64(rq.head), nil, errTimeout)
 	}
 }
 
-func (b *Broker) answered(id uint64, m *message.Message, err error) {
-	r := &b.requests
-	if id < r.first || id >= r.next() || r.open[id-r.first].deadline == 0 {
+func (rq *requests) answered(id uint64, m *message.Message, err error) {
+	if id < rq.first || id >= rq.next() || rq.open[id-rq.first].deadline == 0 {
 		return
 	}
-	q := r.open[id-r.first]
-	if q.again != nil && q.passes(m, err) && b.repeatIn(q.again, refusalDelay) {
+	q := rq.open[id-rq.first]
+	if q.again != nil && q.passes(m, err) && rq.repeatIn(q.again, refusalDelay) {
 		return
 	}
 	if m != nil {
-		b.directory.failure = nil
+		rq.directory.failure = nil
 	}
 	if q.handle != nil {
 		if err = q.handle(m, err); err == errMore {
 			return
 		}
-	} else if q.shared && err == nil && domainOf(m.Payload) != b.streams.domain {
+	} else if q.shared && err == nil && domainOf(m.Payload) != rq.streams.domain {
 		return
 	} else {
 		var seq uint64
 		if seq, err = storedAt(m, err); q.stored != nil {
 			q.stored(seq, err)
 		} else {
-			b.entryStored(&q.written, seq, err)
+			rq.broker.entryStored(&q.written, seq, err)
 		}
 	}
-	b.writing -= q.size
-	r.remove(id, err != nil || q.shared || q.again != nil && q.again.count > 0)
+	rq.writing -= q.size
+	rq.remove(id, err != nil || q.shared || q.again != nil && q.again.count > 0)
 }
 
 // write stores a message, and calls done with its sequence.
-func (b *Broker) write(subject, header, payload []byte, done func(seq uint64, err error)) {
-	b.ask(subject, header, payload, request{stored: done})
+func (rq *requests) write(subject, header, payload []byte, done func(seq uint64, err error)) {
+	rq.ask(subject, header, payload, request{stored: done})
 }
 
 // storedAt reads the answer to a write.
@@ -300,12 +295,12 @@ func apiError(body []byte) error {
 }
 
 // call sends a request to an endpoint of the API. body is nil, or is encoded as JSON. The answer is borrowed.
-func (b *Broker) call(endpoint string, body any, done func(answer []byte, err error)) {
-	b.callAs(sessionRequest, endpoint, body, done)
+func (rq *requests) call(endpoint string, body any, done func(answer []byte, err error)) {
+	rq.callAs(sessionRequest, endpoint, body, done)
 }
 
-func (b *Broker) callAs(kind requestKind, endpoint string, body any, done func(answer []byte, err error)) {
-	b.ask([]byte(b.settings.APIPrefix+endpoint), nil, encoded(body), request{kind: kind, handle: func(m *message.Message, err error) error {
+func (rq *requests) callAs(kind requestKind, endpoint string, body any, done func(answer []byte, err error)) {
+	rq.ask([]byte(rq.settings.APIPrefix+endpoint), nil, encoded(body), request{kind: kind, handle: func(m *message.Message, err error) error {
 		var answer []byte
 		if err == nil {
 			answer, err = m.Payload, apiError(m.Payload)
@@ -337,14 +332,14 @@ const (
 
 // fetch reads messages from a stream. each gets them in order, with their stored subjects; they are borrowed.
 // done gets the number of matching messages behind them.
-func (b *Broker) fetch(stream string, r api.MsgGetRequest, each func(seq uint64, m *message.Message), done func(pending uint64, err error)) {
-	b.fetches++
+func (rq *requests) fetch(stream string, r api.MsgGetRequest, each func(seq uint64, m *message.Message), done func(pending uint64, err error)) {
+	rq.fetches++
 	r.MaxBytes = cmp.Or(r.MaxBytes, fetchBytes)
 	previous, kind := uint64(0), sessionRequest
-	if stream == b.streams.sessions.name {
+	if stream == rq.streams.sessions.name {
 		kind = syncRequest
 	}
-	b.ask([]byte(b.settings.APIPrefix+"DIRECT.GET."+stream), nil, encoded(&r), request{kind: kind, handle: func(m *message.Message, err error) error {
+	rq.ask([]byte(rq.settings.APIPrefix+"DIRECT.GET."+stream), nil, encoded(&r), request{kind: kind, handle: func(m *message.Message, err error) error {
 		pending := uint64(0)
 		if err == nil {
 			status, text := codec.HeaderStatus(m.Header)
@@ -370,7 +365,7 @@ func (b *Broker) fetch(stream string, r api.MsgGetRequest, each func(seq uint64,
 				err = fmt.Errorf("direct get: %s %s", status, text)
 			}
 		}
-		b.fetches--
+		rq.fetches--
 		done(pending, err)
 		return err
 	}})
@@ -392,26 +387,5 @@ func origin(header []byte) (seq, before uint64, subject []byte) {
 		case "Nats-Subject":
 			subject = value
 		}
-	}
-}
-
-// mayFetch reports whether s may start a direct get now. Otherwise s is touched when its turn has come.
-func (b *Broker) mayFetch(s *session) bool {
-	if b.fetches < fetchesMax && !b.full() {
-		return true
-	}
-	if !s.starved {
-		s.starved = true
-		b.starved = append(b.starved, s)
-	}
-	return false
-}
-
-func (b *Broker) feedStarved() {
-	for len(b.starved) > 0 && b.fetches < fetchesMax && !b.full() {
-		s := b.starved[0]
-		b.starved[0], b.starved = nil, b.starved[1:]
-		s.starved = false
-		b.pump(s)
 	}
 }

@@ -23,6 +23,17 @@ import (
 // Another server may store the entry of a newer value just before that of a stored one. Only this connection knows that, so the
 // position then stays until the entry is removed.
 
+// scanner sends new subscriptions their retained messages. It owns session.scans.
+type scanner struct {
+	*env
+	broker    *Broker
+	flushes   *flushes
+	requests  *requests
+	scheduler *scheduler
+	sender    *sender
+	streams   *streams
+}
+
 // scans are the retained messages that a connection waits for.
 type scans struct {
 	all     []scan
@@ -65,8 +76,8 @@ func subjectsOf(f *filter) []string {
 
 // probe calls then with the filters that may have retained messages. A scan costs a stored session a second record, and most
 // devices subscribe to topics without one. Only a server without links can tell that before the first record.
-func (b *Broker) probe(s *session, wanted []*filter, then func([]*filter)) {
-	if len(wanted) != 1 || wanted[0].QoS == 0 || !s.stored || s.scans != nil || b.settings.Linked || b.fetches >= 4*fetchesMax {
+func (sc *scanner) probe(s *session, wanted []*filter, then func([]*filter)) {
+	if len(wanted) != 1 || wanted[0].QoS == 0 || !s.stored || s.scans != nil || sc.settings.Linked || sc.requests.fetches >= 4*fetchesMax {
 		then(wanted)
 		return
 	}
@@ -74,7 +85,7 @@ func (b *Broker) probe(s *session, wanted []*filter, then func([]*filter)) {
 	open, empty := len(subjects), true
 	for _, subject := range subjects {
 		request := api.MsgGetRequest{Seq: 1, NextFor: retainedPrefix + subject, Batch: 1}
-		b.fetch(retainedStream, request, func(uint64, *message.Message) { empty = false }, func(_ uint64, err error) {
+		sc.requests.fetch(retainedStream, request, func(uint64, *message.Message) { empty = false }, func(_ uint64, err error) {
 			if open, empty = open-1, empty && err == nil; open == 0 && empty {
 				then(nil)
 			} else if open == 0 {
@@ -84,8 +95,8 @@ func (b *Broker) probe(s *session, wanted []*filter, then func([]*filter)) {
 	}
 }
 
-// addScans returns the gate of the new scans, or nil if there are none.
-func (b *Broker) addScans(s *session, filters []*filter, suback *Job) *gate {
+// add returns the gate of the new scans, or nil if there are none.
+func (sc *scanner) add(s *session, filters []*filter, suback *Job) *gate {
 	if len(filters) == 0 {
 		return nil
 	}
@@ -107,8 +118,8 @@ func (b *Broker) addScans(s *session, filters []*filter, suback *Job) *gate {
 	return g
 }
 
-// resumeScans continues the scans of earlier connections.
-func (b *Broker) resumeScans(s *session) {
+// resume continues the scans of earlier connections.
+func (sc *scanner) resume(s *session) {
 	var due []*filter
 	for _, f := range s.filters {
 		if f.scans, f.mark, f.overtaken = 0, 0, false; f.Scan != 0 && f.State != suspended {
@@ -116,13 +127,13 @@ func (b *Broker) resumeScans(s *session) {
 		}
 	}
 	slices.SortFunc(due, func(f, g *filter) int { return cmp.Compare(f.Filter, g.Filter) })
-	if g := b.addScans(s, due, nil); g != nil {
-		b.whenKnown(func() { b.confirm(s, g) })
+	if g := sc.add(s, due, nil); g != nil {
+		sc.flushes.whenKnown(func() { sc.confirm(s, g) })
 	}
 }
 
 // confirm follows the first flush. g may be nil.
-func (b *Broker) confirm(s *session, g *gate) {
+func (sc *scanner) confirm(s *session, g *gate) {
 	if g == nil || s.link != g.link {
 		return
 	}
@@ -131,9 +142,9 @@ func (b *Broker) confirm(s *session, g *gate) {
 		f.mark = mark
 	}
 	s.link.watching, g.filters = true, nil
-	b.flush(func() {
+	sc.flushes.await(func() {
 		g.open = true
-		b.touch(s)
+		sc.scheduler.touch(s)
 	})
 }
 
@@ -143,20 +154,20 @@ func superseded(l *Link, by *filter, e *entry, m *message.Message) bool {
 }
 
 // endWatch ends the notes of the connection when all stored values have left its queue.
-func (b *Broker) endWatch(s *session) {
+func (sc *scanner) endWatch(s *session) {
 	switch f := s.flight; {
 	case !s.link.watching || s.scans != nil:
 	case f.behind || len(f.memory) > 0 || f.purged < min(s.link.overtakenUpTo, f.top):
-		b.wakeIn(s, settleDelay)
+		sc.scheduler.wakeIn(s, settleDelay)
 	default:
 		s.link.watching = false
 		s.link.Peer.EndWatch()
-		b.endOvertaken(s)
+		sc.endOvertaken(s)
 	}
 }
 
 // endOvertaken removes the positions of the scans that have ended, but had entries behind newer ones.
-func (b *Broker) endOvertaken(s *session) {
+func (sc *scanner) endOvertaken(s *session) {
 	if s.link.overtakenUpTo == 0 {
 		return
 	}
@@ -167,11 +178,11 @@ func (b *Broker) endOvertaken(s *session) {
 		}
 	}
 	s.link.overtakenUpTo = 0
-	b.saveFilters(s, changed, nil)
+	sc.broker.saveFilters(s, changed, nil)
 }
 
-// continueScan reads the next retained messages when the client has taken the previous ones.
-func (b *Broker) continueScan(s *session) {
+// proceed reads the next retained messages when the client has taken the previous ones.
+func (sc *scanner) proceed(s *session) {
 	c := s.scans
 	if c == nil || c.busy {
 		return
@@ -179,29 +190,29 @@ func (b *Broker) continueScan(s *session) {
 	for len(c.all) > 0 && (c.all[0].ended || c.all[0].filter.session == nil) {
 		c.all = c.all[1:]
 	}
-	messages, bytes := b.scanLimits()
+	messages, bytes := sc.readLimits()
 	switch f := s.flight; {
 	case len(c.all) == 0:
 		s.scans = nil
-		b.wakeIn(s, settleDelay)
-	case c.retryAt > b.now.Nanos:
-		b.wakeAt(s, c.retryAt)
-	case !c.all[0].ready() || b.congested(s):
+		sc.scheduler.wakeIn(s, settleDelay)
+	case c.retryAt > sc.now.Nanos:
+		sc.scheduler.wakeAt(s, c.retryAt)
+	case !c.all[0].ready() || sc.sender.congested(s):
 	case len(f.memory) >= messages || len(f.memory) > 0 && f.waitingBytes >= int64(bytes) || f.behind && f.read < c.upTo:
-	case b.mayFetch(s):
-		b.readRetained(s, c)
+	case sc.sender.mayFetch(s):
+		sc.read(s, c)
 	}
 }
 
-// scanLimits returns the bounds of one read. The entries of two reads fit into a limited queue.
-func (b *Broker) scanLimits() (messages, bytes int) {
+// readLimits returns the bounds of one read. The entries of two reads fit into a limited queue.
+func (sc *scanner) readLimits() (messages, bytes int) {
 	half := func(limit int64, most int) int {
 		if limit == 0 {
 			return most
 		}
 		return int(min(max(limit/2, 1), int64(most)))
 	}
-	return half(b.settings.QueueMessages, scanMessages), half(b.settings.QueueBytes, fetchBytes)
+	return half(sc.settings.QueueMessages, scanMessages), half(sc.settings.QueueBytes, fetchBytes)
 }
 
 func (c *scan) ready() bool { return c.gate.open && (c.gate.suback == nil || c.gate.suback.answered) }
@@ -245,18 +256,18 @@ func (r *scanRead) request(limit, bytes int) api.MsgGetRequest {
 	return api.MsgGetRequest{MultiLast: subjects}
 }
 
-func (b *Broker) readRetained(s *session, c *scans) {
+func (sc *scanner) read(s *session, c *scans) {
 	r, room := &scanRead{session: s, scans: c, waits: 1}, scanRequestBytes
-	if most := b.settings.StoredMax; most > 0 {
+	if most := sc.settings.StoredMax; most > 0 {
 		room = min(room, most/8) // a byte may need an escape
 	}
-	messages, bytes := b.scanLimits()
+	messages, bytes := sc.readLimits()
 	request := r.request(messages, room)
 	request.MaxBytes, c.busy = bytes, true
 	s.writes++
-	b.fetch(retainedStream, request, func(seq uint64, m *message.Message) {
+	sc.requests.fetch(retainedStream, request, func(seq uint64, m *message.Message) {
 		if s.scans == c && s.online() {
-			b.sendRetained(r, seq, m)
+			sc.sendRetained(r, seq, m)
 		} else if r.failed == 0 {
 			r.failed = seq
 		}
@@ -265,14 +276,14 @@ func (b *Broker) readRetained(s *session, c *scans) {
 			r.pending++
 		}
 		if err != nil && s.scans == c {
-			b.complain("read retained messages", err)
-			b.close(s.link, mqtt.UnspecifiedError, "JetStream has not sent the retained messages")
+			sc.complain("read retained messages", err)
+			s.link.close(mqtt.UnspecifiedError, "JetStream has not sent the retained messages")
 		}
-		b.scanned(r)
+		sc.scanned(r)
 	})
 }
 
-func (b *Broker) sendRetained(r *scanRead, seq uint64, m *message.Message) {
+func (sc *scanner) sendRetained(r *scanRead, seq uint64, m *message.Message) {
 	subject, ok := cutPrefix(m.Subject, retainedPrefix)
 	i, known := r.indexes[string(subject)]
 	if r.found, r.next = r.found+1, seq+1; !ok || !known && r.indexes != nil {
@@ -288,32 +299,32 @@ func (b *Broker) sendRetained(r *scanRead, seq uint64, m *message.Message) {
 	switch {
 	case !ok || f.session == nil || topic.Hides(c.subject, subject):
 	case e.qos == 0:
-		b.deliver(s, f, &e, &value.Message, 0, false)
+		sc.sender.deliver(s, f, &e, &value.Message, 0, false)
 	case !superseded(s.link, f, &e, &value.Message):
 		r.waits++
 		e.job = &Job{Message: value.Clone(), done: func(err error) {
 			if err != nil && err != errTooLarge {
 				r.failed, r.again = uint64(earlier(int64(r.failed), int64(seq))), append(r.again, i)
 			}
-			if r.scans.upTo = b.streams.messages.durable; b.settings.Linked && (s.link != l || superseded(l, f, &e, &e.job.Message)) {
+			if r.scans.upTo = sc.streams.messages.durable; sc.settings.Linked && (s.link != l || superseded(l, f, &e, &e.job.Message)) {
 				f.overtaken, l.overtakenUpTo = true, r.scans.upTo
 			}
-			b.scanned(r)
+			sc.scanned(r)
 		}}
-		b.begin(e.job)
-		b.enqueue(s, &e, new(atomicBatch))
-		b.finish(e.job, nil)
+		sc.broker.begin(e.job)
+		sc.broker.enqueue(s, &e, new(atomicBatch))
+		sc.broker.finish(e.job, nil)
 	}
 }
 
 // scanned ends one thing that r waits for. After the last one, the scans advance, also if the connection has ended.
-func (b *Broker) scanned(r *scanRead) {
+func (sc *scanner) scanned(r *scanRead) {
 	if r.waits--; r.waits > 0 {
 		return
 	}
 	s, c := r.session, r.scans
 	if c.busy = false; len(r.again) > 0 {
-		c.retryAt = b.now.Nanos + int64(retryDelay)
+		c.retryAt = sc.now.Nanos + int64(retryDelay)
 	}
 	var changed []string
 	switch first := &c.all[0]; {
@@ -333,10 +344,10 @@ func (b *Broker) scanned(r *scanRead) {
 		}
 	}
 	if s.writes--; len(changed) > 0 && s.stored && !s.foreign {
-		b.saveFilters(s, changed, nil)
+		sc.broker.saveFilters(s, changed, nil)
 	}
-	b.touch(s)
-	b.advance(s)
+	sc.scheduler.touch(s)
+	sc.broker.advance(s)
 }
 
 func (c *scan) repeatedBy(other scan) bool {

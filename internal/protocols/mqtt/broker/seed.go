@@ -15,7 +15,7 @@ import (
 type Seed struct {
 	Sessions, Messages *api.StreamConfig
 
-	broker Broker
+	streams streams
 }
 
 // SeedFirstSeq is the lowest sequence that a message may have in Seed.Messages. The sequences below it stand for
@@ -24,24 +24,24 @@ const SeedFirstSeq = 0xffff + 1
 
 // NewSeed returns a Seed with new ids.
 func NewSeed() *Seed {
-	s := &Seed{broker: Broker{settings: new(Settings)}}
+	s := &Seed{streams: streams{env: &env{settings: new(Settings)}}}
 	describe := func(kind *streamKind, st *stream) *api.StreamConfig {
 		id := base62.Random(idLength, rand.Uint64)
 		st.stored = "$MQTT." + id + "." + kind.token + "."
-		return s.broker.configWith(kind, "$MQTT_peregrine_"+kind.token, id)
+		return s.streams.configWith(kind, "$MQTT_peregrine_"+kind.token, id)
 	}
-	s.Sessions, s.Messages = describe(&sessionsKind, &s.broker.streams.sessions), describe(&messagesKind, &s.broker.streams.messages)
+	s.Sessions, s.Messages = describe(&sessionsKind, &s.streams.sessions), describe(&messagesKind, &s.streams.messages)
 	return s
 }
 
 // Record returns the message of Seed.Sessions for a client that has disconnected at the time left, in Unix
 // milliseconds. expiry is in seconds, or Forever.
 func (s *Seed) Record(client string, filters []Subscription, expiry uint32, left int64) (subject string, payload []byte) {
-	return s.broker.streams.sessions.stored + keyOf(client), encoded(&record{ID: client, Writer: "import", Expiry: expiry, Left: left, Filters: filters})
+	return s.streams.sessions.stored + keyOf(client), encoded(&record{ID: client, Writer: "import", Expiry: expiry, Left: left, Filters: filters})
 }
 
 func (s *Seed) subject(client, token string) string {
-	return s.broker.subjectOf(&session{key: keyOf(client)}, token)
+	return s.streams.subjectOf(&session{key: keyOf(client)}, token)
 }
 
 // Entry returns the message of Seed.Messages that queues m for a filter of a client. qos is 1 or 2.

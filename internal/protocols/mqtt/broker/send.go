@@ -11,6 +11,19 @@ import (
 	"peregrine/sublist"
 )
 
+// sender moves entries into the windows of the sessions, and sends and repeats their packets.
+type sender struct {
+	*env
+	broker    *Broker
+	limits    *queueLimits
+	memory    *memoryBudget
+	requests  *requests
+	scheduler *scheduler
+	streams   *streams
+
+	starved []*session // wait for their turn to read from a stream
+}
+
 // A session sends nothing while backlogMax bytes wait for its socket. It looks again after backlogDelay.
 const (
 	backlogMax   = 1 << 20
@@ -24,61 +37,61 @@ func (b *Broker) pump(s *session) {
 		return
 	}
 	if f.trim(); s.online() {
-		b.sendMemory(s)
-		b.continueScan(s)
+		b.sender.sendMemory(s)
+		b.scanner.proceed(s)
 		f.trim()
-		b.readQueue(s)
+		b.sender.readQueue(s)
 		b.returnEntries(s)
 	}
 	switch {
 	case f.urgent, f.unpurged >= purgeEntries:
 		b.settle(s)
 	case f.unpurged > 0, f.windowDirty, f.byID != nil && len(f.window) == 0:
-		b.wakeIn(s, settleDelay)
+		b.scheduler.wakeIn(s, settleDelay)
 	}
 }
 
 // room returns the number of deliveries that s may send now. fresh is false for repetitions, which are in the window already.
-func (b *Broker) room(s *session, fresh bool) int {
-	f, limit := s.flight, b.windowOf(s.link)
+func (sd *sender) room(s *session, fresh bool) int {
+	f, limit := s.flight, sd.windowOf(s.link)
 	n := limit - f.open
 	if fresh {
 		n = min(n, limit+windowSlack-len(f.window), 0xffff-len(f.byID))
 	}
-	if n <= 0 || b.congested(s) {
+	if n <= 0 || sd.congested(s) {
 		return 0
 	}
 	return n
 }
 
-func (b *Broker) congested(s *session) bool {
+func (sd *sender) congested(s *session) bool {
 	if s.link.Peer.Backlog() < backlogMax {
 		return false
 	}
-	b.wakeIn(s, backlogDelay)
+	sd.scheduler.wakeIn(s, backlogDelay)
 	return true
 }
 
 // sendMemory sends the entries in memory, repetitions first.
-func (b *Broker) sendMemory(s *session) {
+func (sd *sender) sendMemory(s *session) {
 	f := s.flight
 	for i := 0; f.repeats > 0 && i < len(f.window) && f.window[i].seq == 0; i++ {
 		if d := &f.window[i]; d.repeat {
-			if b.room(s, false) == 0 {
+			if sd.room(s, false) == 0 {
 				return
 			}
-			b.repeat(s, d, d.entry, &d.entry.job.Message)
+			sd.repeat(s, d, d.entry, &d.entry.job.Message)
 		}
 	}
-	for len(f.memory) > 0 && b.room(s, true) > 0 {
+	for len(f.memory) > 0 && sd.room(s, true) > 0 {
 		e := f.takeWaiting()
 		for f.lastID++; f.lastID == 0 || f.find(f.lastID) != nil; {
 			f.lastID++
 		}
-		if b.deliver(s, s.filters[e.filter], &e, &e.job.Message, f.lastID, false) {
-			f.add(delivery{entry: &e, at: b.now.Nanos, id: f.lastID, qos: e.qos, phase: sent})
+		if sd.deliver(s, s.filters[e.filter], &e, &e.job.Message, f.lastID, false) {
+			f.add(delivery{entry: &e, at: sd.now.Nanos, id: f.lastID, qos: e.qos, phase: sent})
 		} else {
-			b.letGo(f, e.job)
+			sd.memory.release(f, e.job)
 		}
 	}
 	if len(f.memory) == 0 {
@@ -88,29 +101,29 @@ func (b *Broker) sendMemory(s *session) {
 
 // deliver sends the first PUBLISH of an entry. It returns false if the entry is dropped instead. by is the filter
 // of the entry, or nil if the client has unsubscribed.
-func (b *Broker) deliver(s *session, by *filter, e *entry, m *message.Message, id uint16, dup bool) bool {
-	return by != nil && by.State != suspended && !superseded(s.link, by, e, m) && b.transmit(s, by.Filter, e, m, id, dup)
+func (sd *sender) deliver(s *session, by *filter, e *entry, m *message.Message, id uint16, dup bool) bool {
+	return by != nil && by.State != suspended && !superseded(s.link, by, e, m) && sd.transmit(s, by.Filter, e, m, id, dup)
 }
 
 // repeat sends the PUBLISH of a delivery again, also after an UNSUBSCRIBE.
-func (b *Broker) repeat(s *session, d *delivery, e *entry, m *message.Message) {
+func (sd *sender) repeat(s *session, d *delivery, e *entry, m *message.Message) {
 	if by := s.filters[e.filter]; d.seq != 0 && by != nil && by.State == suspended {
-		b.setAside(s, by, d.seq, *e, m)
-	} else if !b.transmit(s, e.filter, e, m, d.id, true) {
-		b.finishDelivery(s, d)
+		sd.broker.setAside(s, by, d.seq, *e, m)
+	} else if !sd.transmit(s, e.filter, e, m, d.id, true) {
+		sd.finishDelivery(s, d)
 		return
 	}
-	d.repeat, d.at = false, b.now.Nanos
+	d.repeat, d.at = false, sd.now.Nanos
 	s.flight.repeats--
 }
 
 // transmit sends a PUBLISH, unless the client may not or cannot get it.
-func (b *Broker) transmit(s *session, filter string, e *entry, m *message.Message, id uint16, dup bool) bool {
+func (sd *sender) transmit(s *session, filter string, e *entry, m *message.Message, id uint16, dup bool) bool {
 	l := s.link
 	if l.Rules != nil && !permits(l.Rules, filter, m.Subject) {
 		return false
 	}
-	head := b.encoder.Head(m, &message.Delivery{
+	head := sd.encoder.Head(m, &message.Delivery{
 		Version: l.Version, QoS: e.qos, Dup: dup, Retain: e.retain, ID: id, SubscriptionID: e.subscriptionID, PacketMax: l.PacketMax,
 	})
 	if head == nil {
@@ -119,7 +132,7 @@ func (b *Broker) transmit(s *session, filter string, e *entry, m *message.Messag
 	l.Peer.SendMessage(head, m.Payload)
 	if e.qos > 0 {
 		if s.flight.open++; l.Version == mqtt.V311 {
-			b.wakeIn(s, b.settings.AckWait)
+			sd.scheduler.wakeIn(s, sd.settings.AckWait)
 		}
 	}
 	return true
@@ -143,19 +156,19 @@ func permits(rules *account.Rules, filter string, subject []byte) bool {
 // pushed takes a republished entry.
 func (b *Broker) pushed(key []byte, m *message.Message) {
 	seq, before, _ := origin(m.Header)
-	b.noteDurable(seq)
+	b.streams.noteDurable(seq)
 	if s := b.sessions[string(key)]; s != nil && s.online() && s.stored {
-		b.arrived(s, seq, before, func() bool { return b.offerStored(s, seq, m.Payload) })
-		b.grown(s, len(m.Payload))
+		b.sender.arrived(s, seq, before, func() bool { return b.sender.offerStored(s, seq, m.Payload) })
+		b.limits.grown(s, len(m.Payload))
 	}
 }
 
 // handOver takes an entry that the stream has confirmed. A server without links is the only writer, so it needs no push: it
 // has the message, and it knows the entry before this one.
-func (b *Broker) handOver(w *written, seq uint64) {
-	b.noteDurable(seq)
+func (sd *sender) handOver(w *written, seq uint64) {
+	sd.streams.noteDurable(seq)
 	s := w.session
-	defer b.grown(s, w.job.Message.Size())
+	defer sd.limits.grown(s, w.job.Message.Size())
 	if s.stopPushes != nil || !s.online() || !s.stored {
 		return
 	}
@@ -163,17 +176,17 @@ func (b *Broker) handOver(w *written, seq uint64) {
 	if before == 0 && s.flight.behind {
 		before = seq // unknown
 	}
-	b.arrived(s, seq, before, func() bool { return b.offer(s, seq, s.filters[w.filter], &w.entry, &w.job.Message) })
+	sd.arrived(s, seq, before, func() bool { return sd.offer(s, seq, s.filters[w.filter], &w.entry, &w.job.Message) })
 }
 
 // arrived offers a new entry to the window if the entry before it has been read (I6). Otherwise the session is behind.
-func (b *Broker) arrived(s *session, seq, before uint64, offer func() bool) {
+func (sd *sender) arrived(s *session, seq, before uint64, offer func() bool) {
 	f := s.flight
 	f.pushed = max(f.pushed, seq)
 	if seq > f.read {
 		f.behind = before > f.read || !offer() || f.pushed > seq
 	}
-	b.touch(s)
+	sd.scheduler.touch(s)
 }
 
 // reading is a direct get of entries.
@@ -183,21 +196,21 @@ type reading struct {
 }
 
 // readQueue starts a direct get if the session is behind and has room.
-func (b *Broker) readQueue(s *session) {
+func (sd *sender) readQueue(s *session) {
 	f := s.flight
 	if !f.behind || f.stuck || f.reading != nil || len(f.memory) > 0 {
 		return
 	}
-	room := b.room(s, f.repeats == 0)
-	if room == 0 || !b.mayFetch(s) {
+	room := sd.room(s, f.repeats == 0)
+	if room == 0 || !sd.mayFetch(s) {
 		return
 	}
 	r := &reading{pushed: f.pushed}
 	f.reading = r
 	current := func() bool { return s.flight == f && f.reading == r && s.online() }
-	request := api.MsgGetRequest{Seq: f.read + 1, NextFor: b.subjectOf(s, queueToken), Batch: min(room, readEntries)}
-	b.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
-		r.refused = r.refused || !current() || !b.offerStored(s, seq, m.Payload)
+	request := api.MsgGetRequest{Seq: f.read + 1, NextFor: sd.streams.subjectOf(s, queueToken), Batch: min(room, readEntries)}
+	sd.requests.fetch(sd.streams.messages.name, request, func(seq uint64, m *message.Message) {
+		r.refused = r.refused || !current() || !sd.offerStored(s, seq, m.Payload)
 	}, func(pending uint64, err error) {
 		if !current() {
 			return
@@ -205,14 +218,14 @@ func (b *Broker) readQueue(s *session) {
 		f.reading = nil
 		switch {
 		case err != nil:
-			b.complain("read the messages of a session", err)
+			sd.complain("read the messages of a session", err)
 			f.stuck = true
-			b.wakeIn(s, retryDelay)
+			sd.scheduler.wakeIn(s, retryDelay)
 		case !r.refused && pending == 0:
-			b.dropMissing(s, f.top+1)
+			sd.dropMissing(s, f.top+1)
 			f.behind = f.pushed > max(r.pushed, f.read)
 		}
-		b.touch(s)
+		sd.scheduler.touch(s)
 	})
 }
 
@@ -220,50 +233,50 @@ func (b *Broker) readQueue(s *session) {
 const readEntries = 1024
 
 // offerStored is offer for the stored form of an entry, which is borrowed. A damaged entry is dropped.
-func (b *Broker) offerStored(s *session, seq uint64, payload []byte) bool {
+func (sd *sender) offerStored(s *session, seq uint64, payload []byte) bool {
 	var e storedEntry
 	if !e.parse(payload) {
-		b.complain("read a message of a session", errAnswer)
+		sd.complain("read a message of a session", errAnswer)
 		e = storedEntry{}
 	}
 	by := s.filters[string(e.filterText)]
 	if seq <= s.flight.top {
 		e.filter = string(e.filterText)
 	}
-	return b.offer(s, seq, by, &e.entry, &e.message)
+	return sd.offer(s, seq, by, &e.entry, &e.message)
 }
 
 // offer passes the next stored entry to the window. It returns false if the entry has to wait. by is as for deliver.
-func (b *Broker) offer(s *session, seq uint64, by *filter, e *entry, m *message.Message) bool {
+func (sd *sender) offer(s *session, seq uint64, by *filter, e *entry, m *message.Message) bool {
 	f := s.flight
 	if seq <= f.read {
 		return true
 	}
 	if seq <= f.top {
 		if d := f.find(idOf(seq)); d != nil && d.seq == seq && d.repeat {
-			if f.stuck = b.room(s, false) == 0; f.stuck {
+			if f.stuck = sd.room(s, false) == 0; f.stuck {
 				return false
 			}
-			b.repeat(s, d, e, m)
+			sd.repeat(s, d, e, m)
 		}
 		f.read = seq
 		return true
 	}
-	b.dropMissing(s, seq)
-	if e.qos == 2 && seq > b.streams.messages.durable {
+	sd.dropMissing(s, seq)
+	if e.qos == 2 && seq > sd.streams.messages.durable {
 		// A direct get also finds entries that a crash would remove. The answer to a later write proves that this one stays.
 		f.stuck, f.urgent = true, true
 		return false
 	}
 	id := idOf(seq)
-	if f.stuck = len(f.memory) > 0 || b.room(s, true) == 0 || f.find(id) != nil; f.stuck {
+	if f.stuck = len(f.memory) > 0 || sd.room(s, true) == 0 || f.find(id) != nil; f.stuck {
 		return false
 	}
-	d := delivery{seq: seq, at: b.now.Nanos, id: id, qos: e.qos}
+	d := delivery{seq: seq, at: sd.now.Nanos, id: id, qos: e.qos}
 	if by != nil && by.State == suspended {
-		b.setAside(s, by, seq, *e, m)
+		sd.broker.setAside(s, by, seq, *e, m)
 		d.phase = sent
-	} else if b.deliver(s, by, e, m, id, seq <= f.doubted) {
+	} else if sd.deliver(s, by, e, m, id, seq <= f.doubted) {
 		d.phase = sent
 	}
 	f.add(d)
@@ -272,13 +285,42 @@ func (b *Broker) offer(s *session, seq uint64, by *filter, e *entry, m *message.
 }
 
 // dropMissing ends the deliveries below seq that still wait for their repetition: the stream has removed their entries.
-func (b *Broker) dropMissing(s *session, seq uint64) {
+func (sd *sender) dropMissing(s *session, seq uint64) {
 	f := s.flight
 	for i := 0; f.repeats > 0 && i < len(f.window); i++ {
 		if d := &f.window[i]; d.repeat && d.seq != 0 && d.seq < seq {
-			if b.finishDelivery(s, d); d.seq < f.cut {
-				b.dropped(s, 1)
+			if sd.finishDelivery(s, d); d.seq < f.cut {
+				sd.limits.dropped(s, 1)
 			}
 		}
+	}
+}
+
+// mayFetch reports whether s may start a direct get now. Otherwise s is touched when its turn has come.
+func (sd *sender) mayFetch(s *session) bool {
+	if sd.requests.fetches < fetchesMax && !sd.requests.full() {
+		return true
+	}
+	if !s.starved {
+		s.starved = true
+		sd.starved = append(sd.starved, s)
+	}
+	return false
+}
+
+func (b *Broker) feedStarved() {
+	for len(b.sender.starved) > 0 && b.requests.fetches < fetchesMax && !b.requests.full() {
+		s := b.sender.starved[0]
+		b.sender.starved[0], b.sender.starved = nil, b.sender.starved[1:]
+		s.starved = false
+		b.pump(s)
+	}
+}
+
+// readAgain makes a connected session look for entries whose pushes it has not got.
+func (sd *sender) readAgain(s *session) {
+	if s.online() && s.stored {
+		s.flight.behind, s.flight.reading = true, nil
+		sd.scheduler.touch(s)
 	}
 }

@@ -31,8 +31,8 @@ type session struct {
 	crashed bool // the last owner has not written the disconnect, so the stored window may be incomplete
 	erasing bool // the session has ended, but its stored state remains
 	busy    bool // erase is running
-	touched bool // in Broker.touched
-	starved bool // in Broker.starved
+	touched bool // in scheduler.touched
+	starved bool // in sender.starved
 
 	// epoch changes when the session ends or moves to another server. Answers to earlier requests change nothing then.
 	epoch  uint32
@@ -48,7 +48,7 @@ type session struct {
 	pollAt     int64
 	stopPushes func()
 
-	due   int64 // 0: not in Broker.timers
+	due   int64 // 0: not in scheduler.timers
 	index int
 }
 
@@ -83,21 +83,18 @@ func (b *Broker) session(id string) *session {
 func (b *Broker) remove(s *session) {
 	if b.sessions[s.key] == s {
 		b.setForeign(s, false)
-		b.dropGauge(s)
+		b.limits.dropGauge(s)
 		delete(b.sessions, s.key)
 	}
-	if s.due != 0 {
-		b.timers.Remove(s.index)
-		s.due = 0
-	}
+	b.scheduler.cancel(s)
 }
 
 // advance takes the next step of a will, and that of a session without a connection if nothing is under way.
 func (b *Broker) advance(s *session) {
-	if s.next != nil && b.abandoned(s, s.next) {
+	if s.next != nil && b.presence.abandoned(s, s.next) {
 		b.refuseNext(s, mqtt.ServerUnavailable, "the client id has been used on another server while this CONNECT waited")
 	}
-	b.tendWill(s)
+	b.wills.advance(s)
 	if s.link != nil || s.busy || s.saving.writing || s.writes > 0 || !b.streams.ready && s.exists && !b.settings.Streamless {
 		return
 	}
@@ -109,7 +106,7 @@ func (b *Broker) advance(s *session) {
 	case s.erasing:
 		b.erase(s)
 	case l != nil:
-		if b.exchangeWill(s, l) && b.establishLink(s, l) {
+		if b.wills.exchange(s, l) && b.tenures.acquireFor(s, l) {
 			b.attach(s, l)
 		}
 	case !s.exists && s.will == nil:
@@ -126,7 +123,7 @@ func (b *Broker) attach(s *session, l *Link) {
 		s.flight, s.crashed, s.clean, s.denied = new(flight), false, false, nil
 	}
 	if s.stored = s.stored || s.expiry > 0; !s.stored {
-		b.announce(s)
+		b.directory.announce(s)
 		b.accept(s, l, present)
 		return
 	}
@@ -140,7 +137,7 @@ func (b *Broker) attach(s *session, l *Link) {
 				if !present {
 					s.expiry = 0
 				}
-				b.close(l, mqtt.ServerUnavailable, "the session cannot be stored")
+				l.close(mqtt.ServerUnavailable, "the session cannot be stored")
 			default:
 				next()
 			}
@@ -159,7 +156,7 @@ func (b *Broker) attach(s *session, l *Link) {
 }
 
 func (b *Broker) accept(s *session, l *Link, present bool) {
-	r := Resumed{Present: present, Received: s.flight.received.clone(), Rank: b.rankOf(l.tenure)}
+	r := Resumed{Present: present, Received: s.flight.received.clone(), Rank: b.tenures.tokenOf(l.tenure)}
 	if w := s.will; l.Will != nil && w != nil {
 		r.Unrecorded = !w.recorded
 	}
@@ -178,19 +175,19 @@ func (b *Broker) end(s *session) {
 	if s.stored && b.settings.Linked {
 		s.former = new(s.subscriptions())
 	}
-	b.dropFilters(s)
+	b.filters.dropAll(s)
 	b.forgetProgress(s)
 	s.erasing = s.erasing || s.stored
 	s.exists, s.stored = false, false
-	b.releaseWill(s)
+	b.wills.release(s)
 }
 
 // forgetProgress drops the window and all writes that have not begun.
 func (b *Broker) forgetProgress(s *session) {
 	s.epoch++
-	b.dropGauge(s)
+	b.limits.dropGauge(s)
 	if f := s.flight; f != nil {
-		b.dropFlight(f)
+		b.memory.dropFlight(f)
 		s.flight = nil
 	}
 	r := &s.saving
@@ -227,28 +224,14 @@ func (s *session) grace() time.Duration {
 
 func (b *Broker) scheduleExpiry(s *session) {
 	if left, ok := b.untilExpiry(s); ok {
-		b.wakeIn(s, max(left+s.grace(), time.Millisecond))
-	}
-}
-
-func (b *Broker) wakeIn(s *session, d time.Duration) { b.wakeAt(s, b.now.Nanos+int64(d)) }
-
-// wakeAt calls wake at that time or earlier. Each call of wake schedules all that is still to come.
-func (b *Broker) wakeAt(s *session, at int64) {
-	switch {
-	case s.due == 0:
-		s.due = at
-		b.timers.Push(s)
-	case at < s.due:
-		s.due = at
-		b.timers.Fix(s.index)
+		b.scheduler.wakeIn(s, max(left+s.grace(), time.Millisecond))
 	}
 }
 
 // wake does the timed work of a session.
 func (b *Broker) wake(s *session) {
 	if !b.streams.ready && !b.settings.Streamless { // a later record may renew the session
-		b.wakeIn(s, retryDelay)
+		b.scheduler.wakeIn(s, retryDelay)
 		return
 	}
 	if b.expired(s, s.grace()) {
@@ -259,6 +242,26 @@ func (b *Broker) wake(s *session) {
 	if s.flight != nil {
 		b.tickFlight(s)
 	}
-	b.measure(s)
+	b.limits.measure(s)
 	b.advance(s)
+}
+
+func (b *Broker) setForeign(s *session, foreign bool) {
+	if s.foreign == foreign {
+		return
+	}
+	for _, sub := range s.subscriptions() {
+		for _, p := range s.filters[sub.Filter].places {
+			if p.target != nil {
+				b.filters.count(p.target, foreign, 1)
+				b.filters.count(p.target, !foreign, -1)
+			}
+		}
+	}
+	if s.foreign = foreign; foreign {
+		b.directory.foreign++
+	} else {
+		s.owner = nil
+		b.directory.foreign--
+	}
 }

@@ -20,17 +20,17 @@ func MarkerPrefix(mark string) string { return "$MQTT." + mark + ".kept." }
 // MarkerSuffix follows the name of a group in the name of its markers' group. No shared subscription has such a name.
 const MarkerSuffix = "/kept"
 
-func (b *Broker) addMarker(p Pick) (stop func()) {
-	return b.host.Mark(MarkerPrefix(b.streams.messages.id)+p.Subject, p.Group+MarkerSuffix)
+func (fs *filterIndex) addMarker(p Pick) (stop func()) {
+	return fs.host.Mark(MarkerPrefix(fs.streams.messages.id)+p.Subject, p.Group+MarkerSuffix)
 }
 
 // watch gives the broker the messages for a target.
-func (b *Broker) watch(t *target) (stop func()) {
-	if t.Group == "" || !b.settings.Linked {
-		return b.host.Watch(t.Subject, t.Group)
+func (fs *filterIndex) watch(t *target) (stop func()) {
+	if t.Group == "" || !fs.settings.Linked {
+		return fs.host.Watch(t.Subject, t.Group)
 	}
-	unmark := b.addMarker(t.Pick)
-	unwatch := b.host.Watch(t.Subject, t.Group)
+	unmark := fs.addMarker(t.Pick)
+	unwatch := fs.host.Watch(t.Subject, t.Group)
 	return func() {
 		unwatch()
 		unmark()
@@ -38,18 +38,18 @@ func (b *Broker) watch(t *target) (stop func()) {
 }
 
 // mark adds or removes the markers for the subscriptions that the connection has for f.
-func (b *Broker) mark(f *filter) {
+func (fs *filterIndex) mark(f *filter) {
 	s, t := f.session, f.places[0].target
-	stops, marked := b.markers[f]
-	switch wanted := t != nil && t.Group != "" && b.settings.Linked && s.online() && s.kept(); {
+	stops, marked := fs.markers[f]
+	switch wanted := t != nil && t.Group != "" && fs.settings.Linked && s.online() && s.kept(); {
 	case wanted && !marked:
 		for _, p := range f.places {
 			if p.target != nil {
-				b.markers[f] = append(b.markers[f], b.addMarker(p.target.Pick))
+				fs.markers[f] = append(fs.markers[f], fs.addMarker(p.target.Pick))
 			}
 		}
 	case marked && !wanted:
-		delete(b.markers, f)
+		delete(fs.markers, f)
 		for _, stop := range stops {
 			stop()
 		}
@@ -57,19 +57,19 @@ func (b *Broker) mark(f *filter) {
 }
 
 // markAll follows the start or the end of a connection.
-func (b *Broker) markAll(s *session) {
-	if b.settings.Linked || len(b.markers) > 0 {
+func (fs *filterIndex) markAll(s *session) {
+	if fs.settings.Linked || len(fs.markers) > 0 {
 		for _, f := range s.filters {
-			b.mark(f)
+			fs.mark(f)
 		}
 	}
 }
 
 // addUnrouted chooses a member of each matching group that the messaging core has not served.
-func (b *Broker) addUnrouted(j *Job) {
-	for i := range b.matched.Groups {
-		if g := &b.matched.Groups[i]; !slices.Contains(j.Routed, g.Name) {
-			b.addOneMember(g.Members, j)
+func (fan *fanOut) addUnrouted(j *Job) {
+	for i := range fan.matched.Groups {
+		if g := &fan.matched.Groups[i]; !slices.Contains(j.Routed, g.Name) {
+			fan.addOneMember(g.Members, j)
 		}
 	}
 }
@@ -84,11 +84,11 @@ const (
 
 // addOneMember chooses among the sessions of a group in turn. It prefers a session that can take the message now, and
 // then one with a connection. The targets have the same group.
-func (b *Broker) addOneMember(targets []*target, j *Job) {
+func (fan *fanOut) addOneMember(targets []*target, j *Job) {
 	var chosen *target
 	best, bestRank, first := 0, rankNever, 0
 	if len(targets) > 1 {
-		first = int(b.host.Random() % uint64(len(targets)))
+		first = int(fan.host.Random() % uint64(len(targets)))
 	}
 	for k := range targets {
 		t := targets[(first+k)%len(targets)]
@@ -97,18 +97,18 @@ func (b *Broker) addOneMember(targets []*target, j *Job) {
 		}
 		for n := 0; n < len(t.members) && bestRank < rankReady; n++ {
 			i := (t.turn + n) % len(t.members)
-			if rank := b.rank(t.members[i].session, t.Group, j); rank > bestRank {
+			if rank := fan.preference(t.members[i].session, t.Group, j); rank > bestRank {
 				chosen, best, bestRank = t, i, rank
 			}
 		}
 	}
 	if chosen != nil {
 		chosen.turn = best + 1
-		b.fan.filters = append(b.fan.filters, chosen.members[best])
+		fan.chosen = append(fan.chosen, chosen.members[best])
 	}
 }
 
-func (b *Broker) rank(s *session, group string, j *Job) int {
+func (fan *fanOut) preference(s *session, group string, j *Job) int {
 	rules := s.denied
 	if s.link != nil {
 		rules = s.link.Rules
@@ -116,7 +116,7 @@ func (b *Broker) rank(s *session, group string, j *Job) int {
 	switch {
 	case s.foreign && s.clean, rules != nil && !rules.MayReceive(j.Message.Subject, group):
 		return rankNever
-	case s.foreign && s.left == 0, s.online() && s.flight.open+len(s.flight.memory) < b.windowOf(s.link):
+	case s.foreign && s.left == 0, s.online() && s.flight.open+len(s.flight.memory) < fan.sender.windowOf(s.link):
 		return rankReady
 	case s.online():
 		return rankBusy

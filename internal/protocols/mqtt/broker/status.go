@@ -1,12 +1,6 @@
 package broker
 
-import (
-	"encoding/json"
-	"math"
-	"time"
-
-	"peregrine/jetstream/api"
-)
+import "time"
 
 // Status has the numbers of a broker.
 type Status struct {
@@ -36,28 +30,11 @@ func (b *Broker) Status(done func(Status)) {
 	if c.waiting = append(c.waiting, done); len(c.waiting) > 1 {
 		return
 	}
-	b.countRetained(func(messages int64) {
+	b.retention.countStored(func(messages int64) {
 		waiting := c.waiting
 		*c = retainedCount{messages: messages, until: b.now.Nanos + int64(countLife)}
 		for _, done := range waiting {
 			done(status())
 		}
-	})
-}
-
-// countRetained calls done with the number of retained messages, or with -1. Fences do not count.
-func (b *Broker) countRetained(done func(int64)) {
-	request := api.StreamInfoRequest{SubjectsFilter: retainedFence + "*"}
-	request.Offset = math.MaxInt32 // the answer has the number of the subjects, but no list
-	b.call("STREAM.INFO."+retainedStream, &request, func(answer []byte, err error) {
-		var info struct {
-			State struct{ Messages int64 }
-			Total int64
-		}
-		if err != nil || json.Unmarshal(answer, &info) != nil {
-			done(-1)
-			return
-		}
-		done(info.State.Messages - info.Total)
 	})
 }

@@ -40,6 +40,12 @@ type stream struct {
 
 // streams is the state of the broker's streams.
 type streams struct {
+	*env
+	broker    *Broker
+	directory *directory
+	presence  *presence
+	requests  *requests
+
 	sessions, messages stream
 	domain             string // of the streams, if the server has links
 	retainedTTL        bool   // the stream of retained messages accepts Nats-TTL
@@ -85,62 +91,58 @@ type streamInfo struct {
 
 var errNoStreams = errors.New("the account has no MQTT streams")
 
-func (b *Broker) newID() string { return base62.Random(idLength, b.host.Random) }
-
 // Recover reads the sessions of earlier runs, if the account has any. They get the messages of other servers
 // and of NATS clients from then on, and they expire.
-func (b *Broker) Recover() { b.open() }
+func (b *Broker) Recover() { b.streams.open() }
 
 // open looks the streams up, and reads all records unless they are known. It creates streams only for clients.
-func (b *Broker) open() {
-	st := &b.streams
+func (st *streams) open() {
 	if st.opening {
 		return
 	}
 	st.opening, st.checkAt, st.replicas = true, 0, 0
-	synced, durable := b.directory.synced, st.messages.durable
-	b.openStream(&sessionsKind, func(sessions stream) {
-		b.openStream(&messagesKind, func(messages stream) {
+	synced, durable := st.directory.synced, st.messages.durable
+	st.openStream(&sessionsKind, func(sessions stream) {
+		st.openStream(&messagesKind, func(messages stream) {
 			setBack := sessions.durable < synced || messages.durable < durable
-			b.openRetained(func() { b.learnDomain(func() { b.adopt(sessions, messages, setBack) }) })
+			st.openRetained(func() { st.learnDomain(func() { st.adopt(sessions, messages, setBack) }) })
 		})
 	})
 }
 
 // learnDomain asks for the domain of the streams. A retained message crosses links, and each domain acknowledges it.
-func (b *Broker) learnDomain(then func()) {
-	if !b.settings.Linked {
+func (st *streams) learnDomain(then func()) {
+	if !st.settings.Linked {
 		then()
 		return
 	}
-	b.callAs(lookupRequest, "INFO", nil, func(answer []byte, err error) {
+	st.requests.callAs(lookupRequest, "INFO", nil, func(answer []byte, err error) {
 		if err != nil {
-			b.opened(fmt.Errorf("INFO: %w", err))
+			st.opened(fmt.Errorf("INFO: %w", err))
 			return
 		}
-		b.streams.domain = domainOf(answer)
+		st.domain = domainOf(answer)
 		then()
 	})
 }
 
 // adopt begins to use the streams that open has found. setBack means that one has lost its newest messages, as after a restore.
-func (b *Broker) adopt(sessions, messages stream, setBack bool) {
-	st := &b.streams
+func (st *streams) adopt(sessions, messages stream, setBack bool) {
 	if sessions.id != st.sessions.id || messages.id != st.messages.id || setBack {
 		if st.sessions.id != "" {
-			b.host.Warnf("MQTT in account %q: a stream of the sessions was deleted or restored; all clients have to connect again", b.settings.Account)
+			st.host.Warnf("MQTT in account %q: a stream of the sessions was deleted or restored; all clients have to connect again", st.settings.Account)
 		}
 		st.ready = false
-		b.forgetAll()
+		st.broker.forgetAll()
 		st.sessions, st.messages = sessions, messages
-		b.follow()
+		st.directory.follow()
 	}
-	if st.messages.pushes = messages.pushes; b.settings.Linked {
-		b.followElections()
-		b.startPresence()
-		b.readAllAgain()
+	if st.messages.pushes = messages.pushes; st.settings.Linked {
+		st.followElections()
+		st.presence.start()
+		st.broker.readAllAgain()
 	}
-	b.sync(b.opened)
+	st.directory.sync(st.opened)
 }
 
 // readAllAgain lets all connected sessions read their queues, because pushes may have been lost or have just been turned on.
@@ -154,19 +156,18 @@ func (b *Broker) readAllAgain() {
 	slices.SortFunc(online, func(s, t *session) int { return cmp.Compare(s.key, t.key) })
 	for _, s := range online {
 		b.listen(s)
-		b.readAgain(s)
+		b.sender.readAgain(s)
 	}
 }
 
 // electedPrefix precedes the name of a stream in the subject of the advisory about its new leader.
 const electedPrefix = "$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED."
 
-func (b *Broker) followElections() {
-	st := &b.streams
+func (st *streams) followElections() {
 	old := st.elections
 	st.elections = nil
 	for _, name := range [...]string{st.sessions.name, st.messages.name, retainedStream} {
-		st.elections = append(st.elections, b.host.Listen(electedPrefix+name))
+		st.elections = append(st.elections, st.host.Listen(electedPrefix+name))
 	}
 	for _, stop := range old {
 		stop()
@@ -174,37 +175,36 @@ func (b *Broker) followElections() {
 }
 
 // elected follows a change of a leader. The former one may have taken requests, pushes and news with it.
-func (b *Broker) elected() {
-	b.repeatRequests(true)
-	b.presence.disturbedAt = b.now.Nanos
-	b.streams.checkAt = earlier(b.streams.checkAt, b.now.Nanos+int64(openDelay))
+func (st *streams) elected() {
+	st.requests.repeat(true)
+	st.presence.disturbedAt = st.now.Nanos
+	st.checkAt = earlier(st.checkAt, st.now.Nanos+int64(openDelay))
 }
 
 // opened ends open.
-func (b *Broker) opened(err error) {
-	st := &b.streams
+func (st *streams) opened(err error) {
 	early := st.early
 	st.opening, st.early, st.ready = false, nil, st.ready || err == nil
 	switch {
 	case err == errNoStreams && len(early) > 0: // the clients have come during Recover
 		st.early = early
-		b.open()
+		st.open()
 		return
-	case len(early) > 0 && b.comingUp(err) && b.now.Nanos-st.earlyAt < int64(b.settings.Timeout):
-		st.early, st.checkAt = early, b.now.Nanos+int64(openDelay)
+	case len(early) > 0 && st.comingUp(err) && st.now.Nanos-st.earlyAt < int64(st.settings.Timeout):
+		st.early, st.checkAt = early, st.now.Nanos+int64(openDelay)
 		return
 	case err != nil && err != errNoStreams && (st.ready || len(early) > 0):
-		b.complain("open the streams", err)
+		st.complain("open the streams", err)
 	}
 	// A cluster may be starting or electing.
-	if set := b.settings; err != nil && err != errNoStreams && !b.leaving && (set.Replicated && set.Local || set.Linked && st.ready) {
-		st.checkAt = b.now.Nanos + int64(recoverDelay)
+	if set := st.settings; err != nil && err != errNoStreams && !st.broker.leaving && (set.Replicated && set.Local || set.Linked && st.ready) {
+		st.checkAt = st.now.Nanos + int64(recoverDelay)
 	}
 	for _, l := range early {
 		if st.ready {
-			b.admit(l)
+			st.broker.admit(l)
 		} else {
-			b.close(l, mqtt.ServerUnavailable, "JetStream is not available for the account")
+			l.close(mqtt.ServerUnavailable, "JetStream is not available for the account")
 		}
 	}
 }
@@ -217,72 +217,72 @@ const recoverDelay = 2 * time.Second
 
 // comingUp reports whether an error may end soon. A link may be connecting, and an account with a token gets its JetStream
 // only after its first login.
-func (b *Broker) comingUp(err error) bool {
-	return (b.settings.Local || b.settings.Linked) &&
+func (st *streams) comingUp(err error) bool {
+	return (st.settings.Local || st.settings.Linked) &&
 		(errors.Is(err, errNoResponders) || errors.Is(err, api.ErrNotEnabledForAccount) || errors.Is(err, api.ErrClusterNotAvail))
 }
 
-// suspectStreams schedules a look at the streams after a request has had no answer: an operator may have deleted one.
-func (b *Broker) suspectStreams() {
-	if st := &b.streams; st.ready && !st.opening && st.checkAt == 0 && b.links > 0 {
-		st.checkAt = b.now.Nanos + int64(retryDelay)
+// suspect schedules a look at the streams after a request has had no answer: an operator may have deleted one.
+func (st *streams) suspect() {
+	if st.ready && !st.opening && st.checkAt == 0 && st.broker.links > 0 {
+		st.checkAt = st.now.Nanos + int64(retryDelay)
 	}
 }
 
-func (b *Broker) tickStreams() {
-	if st := &b.streams; st.checkAt != 0 && st.checkAt <= b.now.Nanos {
+func (st *streams) tick() {
+	if st.checkAt != 0 && st.checkAt <= st.now.Nanos {
 		if st.checkAt = 0; st.opening {
-			st.checkAt = b.now.Nanos + int64(refusalDelay)
+			st.checkAt = st.now.Nanos + int64(refusalDelay)
 		}
-		b.open()
+		st.open()
 	}
-	if d := &b.directory; d.pollAt != 0 && d.pollAt <= b.now.Nanos {
+	if d := st.directory; d.pollAt != 0 && d.pollAt <= st.now.Nanos {
 		d.pollAt = 0
-		b.sync(nil)
+		st.directory.sync(nil)
 	}
 }
 
 // openStream finds or creates a stream and calls then. After an error it calls opened instead.
-func (b *Broker) openStream(kind *streamKind, then func(stream)) {
+func (st *streams) openStream(kind *streamKind, then func(stream)) {
 	usual, other := "$MQTT_"+kind.token, "$MQTT_peregrine_"+kind.token
 	use := func(info *streamInfo) {
 		meta := info.Config.Metadata
 		if _, ok := base62.Parse([]byte(meta[idKey])); meta[layoutKey] != layoutVersion || !ok || len(meta[idKey]) != idLength {
-			b.opened(fmt.Errorf("stream %s has layout %q, but this version knows only layout %s", info.Config.Name, meta[layoutKey], layoutVersion))
+			st.opened(fmt.Errorf("stream %s has layout %q, but this version knows only layout %s", info.Config.Name, meta[layoutKey], layoutVersion))
 			return
 		}
 		prefix := "$MQTT." + meta[idKey] + "."
-		st := stream{info.Config.Name, meta[idKey], prefix + kind.token + ".", prefix + kind.republished + ".", true, info.State.LastSeq}
+		found := stream{info.Config.Name, meta[idKey], prefix + kind.token + ".", prefix + kind.republished + ".", true, info.State.LastSeq}
 		changes := map[string]any{}
-		if info.Config.Republish == nil && b.settings.Linked {
-			changes["republish"] = kind.republish(st.id)
+		if info.Config.Republish == nil && st.settings.Linked {
+			changes["republish"] = kind.republish(found.id)
 		}
-		st.pushes = info.Config.Republish != nil || b.settings.Linked
-		b.update(info, changes, func(*streamInfo) { then(st) })
+		found.pushes = info.Config.Republish != nil || st.settings.Linked
+		st.update(info, changes, func(*streamInfo) { then(found) })
 	}
-	b.lookUp(other, use, func() {
-		b.lookUp(usual, func(info *streamInfo) {
+	st.lookUp(other, use, func() {
+		st.lookUp(usual, func(info *streamInfo) {
 			if info.Config.Metadata[layoutKey] != "" {
 				use(info)
 				return
 			}
-			if b.links > 0 {
-				b.host.Warnf("MQTT in account %q: stream %s belongs to nats-server and is left as it is; this server uses %s",
-					b.settings.Account, usual, other)
+			if st.broker.links > 0 {
+				st.host.Warnf("MQTT in account %q: stream %s belongs to nats-server and is left as it is; this server uses %s",
+					st.settings.Account, usual, other)
 			}
-			b.create(b.configOf(kind, other), use)
-		}, func() { b.create(b.configOf(kind, usual), use) })
+			st.create(st.configOf(kind, other), use)
+		}, func() { st.create(st.configOf(kind, usual), use) })
 	})
 }
 
-func (b *Broker) configOf(kind *streamKind, name string) *api.StreamConfig {
-	return b.configWith(kind, name, b.newID())
+func (st *streams) configOf(kind *streamKind, name string) *api.StreamConfig {
+	return st.configWith(kind, name, st.newID())
 }
 
-func (b *Broker) configWith(kind *streamKind, name, id string) *api.StreamConfig {
+func (st *streams) configWith(kind *streamKind, name, id string) *api.StreamConfig {
 	prefix := "$MQTT." + id + "."
-	c := b.config(name, prefix+kind.token+"."+kind.tail)
-	if b.settings.Linked {
+	c := st.config(name, prefix+kind.token+"."+kind.tail)
+	if st.settings.Linked {
 		c.Republish = kind.republish(id)
 	}
 	c.AllowRollup, c.AllowAtomic = true, kind == &messagesKind
@@ -297,7 +297,7 @@ func (kind *streamKind) republish(id string) *api.Republish {
 }
 
 // update changes some settings of a stream, and keeps all others.
-func (b *Broker) update(info *streamInfo, changes map[string]any, then func(*streamInfo)) {
+func (st *streams) update(info *streamInfo, changes map[string]any, then func(*streamInfo)) {
 	if len(changes) == 0 {
 		then(info)
 		return
@@ -307,71 +307,71 @@ func (b *Broker) update(info *streamInfo, changes map[string]any, then func(*str
 	for key, value := range changes {
 		whole.Config[key] = encoded(value)
 	}
-	b.manage("UPDATE."+info.Config.Name, whole.Config, then, 0, nil)
+	st.manage("UPDATE."+info.Config.Name, whole.Config, then, 0, nil)
 }
 
-func (b *Broker) config(name, subject string) *api.StreamConfig {
+func (st *streams) config(name, subject string) *api.StreamConfig {
 	return &api.StreamConfig{
-		Name: name, Subjects: []string{subject}, Storage: api.StorageFile, Replicas: max(b.settings.Replicas, 1),
+		Name: name, Subjects: []string{subject}, Storage: api.StorageFile, Replicas: max(st.settings.Replicas, 1),
 		AllowDirect: true, AllowMsgTTL: true,
 		Metadata: map[string]string{readsKey: strongReads},
 	}
 }
 
 // openRetained finds or creates the stream of retained messages. A stream of nats-server gets the settings that it lacks.
-func (b *Broker) openRetained(then func()) {
+func (st *streams) openRetained(then func()) {
 	use := func(info *streamInfo) {
 		changes := map[string]any{}
 		if !info.Config.AllowDirect {
 			changes["allow_direct"] = true
 		}
-		if !info.Config.AllowTTL && b.settings.Linked { // fences expire
+		if !info.Config.AllowTTL && st.settings.Linked { // fences expire
 			changes["allow_msg_ttl"] = true
 		}
-		b.update(info, changes, func(info *streamInfo) {
-			b.streams.retainedTTL = info.Config.AllowTTL
+		st.update(info, changes, func(info *streamInfo) {
+			st.retainedTTL = info.Config.AllowTTL
 			then()
 		})
 	}
-	b.lookUp(retainedStream, use, func() {
-		c := b.config(retainedStream, retainedPrefix+">")
+	st.lookUp(retainedStream, use, func() {
+		c := st.config(retainedStream, retainedPrefix+">")
 		c.MaxMsgsPerSubject = 1
-		b.create(c, use)
+		st.create(c, use)
 	})
 }
 
-func (b *Broker) lookUp(name string, found func(*streamInfo), missing func()) {
-	b.manage("INFO."+name, nil, func(info *streamInfo) {
-		if want := b.settings.Replicas; want > 0 && want != info.Config.Replicas && !b.streams.ready {
-			b.host.Warnf("MQTT stream %q replicas mismatch: current is %d but configuration is %d for '%s > %s'",
-				name, info.Config.Replicas, want, b.settings.Account, name)
+func (st *streams) lookUp(name string, found func(*streamInfo), missing func()) {
+	st.manage("INFO."+name, nil, func(info *streamInfo) {
+		if want := st.settings.Replicas; want > 0 && want != info.Config.Replicas && !st.ready {
+			st.host.Warnf("MQTT stream %q replicas mismatch: current is %d but configuration is %d for '%s > %s'",
+				name, info.Config.Replicas, want, st.settings.Account, name)
 		}
 		found(info)
 	}, api.ErrStreamNotFound, missing)
 }
 
-func (b *Broker) create(c *api.StreamConfig, then func(*streamInfo)) {
-	if b.links == 0 {
-		b.opened(errNoStreams)
+func (st *streams) create(c *api.StreamConfig, then func(*streamInfo)) {
+	if st.broker.links == 0 {
+		st.opened(errNoStreams)
 		return
 	}
-	if st := &b.streams; b.settings.Replicas == 0 && b.settings.Replicated {
+	if st.settings.Replicas == 0 && st.settings.Replicated {
 		if c.Replicas = st.replicas; st.replicas == 0 {
-			b.host.Replicas(func(n int) {
+			st.host.Replicas(func(n int) {
 				st.replicas = n
-				b.create(c, then)
+				st.create(c, then)
 			})
 			return
 		}
 	}
-	b.manage("CREATE."+c.Name, c, then, api.ErrStreamNameExist, func() { // another server was faster
-		b.manage("INFO."+c.Name, nil, then, 0, nil)
+	st.manage("CREATE."+c.Name, c, then, api.ErrStreamNameExist, func() { // another server was faster
+		st.manage("INFO."+c.Name, nil, then, 0, nil)
 	})
 }
 
 // manage calls an endpoint that answers with the description of a stream. The error expected calls otherwise.
-func (b *Broker) manage(endpoint string, body any, then func(*streamInfo), expected api.Code, otherwise func()) {
-	b.callAs(lookupRequest, "STREAM."+endpoint, body, func(answer []byte, err error) {
+func (st *streams) manage(endpoint string, body any, then func(*streamInfo), expected api.Code, otherwise func()) {
+	st.requests.callAs(lookupRequest, "STREAM."+endpoint, body, func(answer []byte, err error) {
 		info := &streamInfo{text: answer}
 		if err == nil && (json.Unmarshal(answer, info) != nil || info.Config.Name == "") {
 			err = errAnswer
@@ -382,14 +382,14 @@ func (b *Broker) manage(endpoint string, body any, then func(*streamInfo), expec
 		case otherwise != nil && errors.Is(err, expected):
 			otherwise()
 		default:
-			b.opened(fmt.Errorf("STREAM.%s: %w", endpoint, err))
+			st.opened(fmt.Errorf("STREAM.%s: %w", endpoint, err))
 		}
 	})
 }
 
 // purge removes the messages on subject from the stream of messages: those below a sequence, or all if below is 0.
-func (b *Broker) purge(subject string, below uint64, done func(error)) {
-	b.call("STREAM.PURGE."+b.streams.messages.name, &api.StreamPurgeRequest{Subject: subject, Sequence: below},
+func (st *streams) purge(subject string, below uint64, done func(error)) {
+	st.requests.call("STREAM.PURGE."+st.messages.name, &api.StreamPurgeRequest{Subject: subject, Sequence: below},
 		func(_ []byte, err error) { done(err) })
 }
 
@@ -402,8 +402,8 @@ const (
 	asideToken    = ".off-" // the key of a filter follows
 )
 
-func (b *Broker) subjectOf(s *session, token string) string {
-	return b.streams.messages.stored + s.key + token
+func (st *streams) subjectOf(s *session, token string) string {
+	return st.messages.stored + s.key + token
 }
 
 // pollInterval is the time between two reads of a connected session's queue, on a server with links. A push that a broken link
@@ -412,3 +412,11 @@ const pollInterval = 30 * time.Second
 
 // firstPoll is that time after a CONNECT, when other servers may not know the subscription to the pushes yet.
 const firstPoll = time.Second
+
+func (st *streams) asideSubject(s *session, filter string) string {
+	return st.subjectOf(s, asideToken+keyOf(filter))
+}
+
+func (st *streams) noteDurable(seq uint64) {
+	st.messages.durable = max(st.messages.durable, seq)
+}

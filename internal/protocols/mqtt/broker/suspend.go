@@ -46,7 +46,7 @@ func (b *Broker) Review(l *Link, rules *account.Rules, denied []string) {
 		} else {
 			sub.State = b.revive(s, text)
 		}
-		b.setFilter(s, sub)
+		b.filters.set(s, sub)
 	}
 	b.noteDenied(s)
 	b.saveFilters(s, changed, nil)
@@ -60,12 +60,8 @@ func (b *Broker) revive(s *session, text string) uint8 {
 	if f := s.flight; len(f.returning) < FiltersMax || !slices.Contains(f.returning, text) {
 		f.returning = append(f.returning, text)
 	}
-	b.touch(s)
+	b.scheduler.touch(s)
 	return returning
-}
-
-func (b *Broker) asideSubject(s *session, filter string) string {
-	return b.subjectOf(s, asideToken+keyOf(filter))
 }
 
 // move stores a copy of the entry with the sequence seq. The message id prevents a second copy after a crash.
@@ -74,14 +70,14 @@ func (b *Broker) move(s *session, subject string, seq uint64, payload []byte, do
 	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Msg-Id", "moved-"+strconv.FormatUint(seq, 10))
 	f.moving++
 	s.writes++
-	b.write([]byte(subject), codec.AppendHeaderEnd(header), payload, func(seq uint64, err error) {
+	b.requests.write([]byte(subject), codec.AppendHeaderEnd(header), payload, func(seq uint64, err error) {
 		f.moving--
 		if s.writes--; err != nil {
 			b.complain("move a message of a suspended filter", err)
 		}
-		b.noteDurable(seq)
+		b.streams.noteDurable(seq)
 		done(seq, err)
-		b.touch(s)
+		b.scheduler.touch(s)
 		b.advance(s)
 	})
 }
@@ -91,9 +87,9 @@ func (b *Broker) setAside(s *session, by *filter, seq uint64, e entry, m *messag
 	f := s.flight
 	e.filter = by.Filter
 	f.open++
-	b.move(s, b.asideSubject(s, by.Filter), seq, e.appendTo(nil, m), func(_ uint64, err error) {
+	b.move(s, b.streams.asideSubject(s, by.Filter), seq, e.appendTo(nil, m), func(_ uint64, err error) {
 		if d := f.find(idOf(seq)); err == nil && s.flight == f && d != nil && d.seq == seq {
-			b.finishDelivery(s, d)
+			b.sender.finishDelivery(s, d)
 			f.stuck = false
 		}
 	})
@@ -109,22 +105,22 @@ func (b *Broker) returnEntries(s *session) {
 	case len(f.returning) == 0 || f.moving > 0:
 		return
 	case f.returnAt > b.now.Nanos:
-		b.wakeAt(s, f.returnAt)
+		b.scheduler.wakeAt(s, f.returnAt)
 		return
-	case !b.mayFetch(s):
+	case !b.sender.mayFetch(s):
 		return
 	}
 	r := &returnRead{session: s, flight: f, filter: f.returning[0], waits: 1}
 	f.moving++
-	request := api.MsgGetRequest{Seq: 1, NextFor: b.asideSubject(s, r.filter), Batch: scanMessages}
-	b.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
+	request := api.MsgGetRequest{Seq: 1, NextFor: b.streams.asideSubject(s, r.filter), Batch: scanMessages}
+	b.requests.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
 		if s.flight != f {
 			return
 		}
 		r.last, r.waits = seq, r.waits+1
-		b.move(s, b.subjectOf(s, queueToken), seq, m.Payload, func(seq uint64, err error) {
+		b.move(s, b.streams.subjectOf(s, queueToken), seq, m.Payload, func(seq uint64, err error) {
 			if err == nil && s.flight == f && s.online() {
-				b.arrived(s, seq, seq, func() bool { return false })
+				b.sender.arrived(s, seq, seq, func() bool { return false })
 			}
 			b.returned(r, err)
 		})
@@ -152,12 +148,12 @@ func (b *Broker) returned(r *returnRead, err error) {
 		if f.moving--; err != nil {
 			f.returnAt = b.now.Nanos + int64(retryDelay)
 		}
-		b.touch(s)
+		b.scheduler.touch(s)
 	}
 	switch by := s.filters[r.filter]; {
 	case r.err != nil || s.flight != f:
 	case r.last != 0:
-		b.purge(b.asideSubject(s, r.filter), r.last+1, end)
+		b.streams.purge(b.streams.asideSubject(s, r.filter), r.last+1, end)
 		return
 	case by != nil && by.State == returning:
 		by.State = active
@@ -169,6 +165,6 @@ func (b *Broker) returned(r *returnRead, err error) {
 // dropAside removes the entries of a filter that the client has dropped. After a failure they stay until the end of the session.
 func (b *Broker) dropAside(s *session, f *filter) {
 	if f != nil && f.State != active && s.stored {
-		b.purge(b.asideSubject(s, f.Filter), 0, func(error) {})
+		b.streams.purge(b.streams.asideSubject(s, f.Filter), 0, func(error) {})
 	}
 }

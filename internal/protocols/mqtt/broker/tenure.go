@@ -42,6 +42,13 @@ const (
 
 // tenures has the tenures of all brokers.
 type tenures struct {
+	*env
+	broker    *Broker
+	directory *directory
+	presence  *presence
+	requests  *requests
+	streams   *streams
+
 	byKey    map[string][]*tenure
 	reviewAt int64 // 0: there are none
 }
@@ -68,182 +75,181 @@ const (
 	reviewMax = 4096
 )
 
-// needsTenure reports whether a later connection or a will may follow l under its client id.
-func (b *Broker) needsTenure(l *Link) bool {
-	return b.settings.Linked && (!l.AssignedID || l.Will != nil || l.Expiry > 0)
+// needed reports whether a later connection or a will may follow l under its client id.
+func (ls *tenures) needed(l *Link) bool {
+	return ls.settings.Linked && (!l.AssignedID || l.Will != nil || l.Expiry > 0)
 }
 
-// recordsTenures reports whether other brokers may share the streams, and all servers know the records.
-func (b *Broker) recordsTenures() bool {
-	shared := b.settings.Replicated || !b.settings.Local || len(b.presence.owners) > 0
-	return shared && b.streams.ready && b.host.Fences()
+// recording reports whether other brokers may share the streams, and all servers know the records.
+func (ls *tenures) recording() bool {
+	shared := ls.settings.Replicated || !ls.settings.Local || len(ls.presence.owners) > 0
+	return shared && ls.streams.ready && ls.host.Fences()
 }
 
-// beginTenure starts to write the record of a new tenure. l is nil for a will.
-func (b *Broker) beginTenure(key string, l *Link) *tenure {
-	t := &tenure{id: b.newMessageID(), key: key, link: l}
-	contested := slices.ContainsFunc(b.tenures.byKey[key], func(o *tenure) bool { return o.foreign })
-	b.addTenure(t)
-	if contested || b.recordsTenures() {
-		b.recordTenure(t)
+// begin starts to write the record of a new tenure. l is nil for a will.
+func (ls *tenures) begin(key string, l *Link) *tenure {
+	t := &tenure{id: ls.newMessageID(), key: key, link: l}
+	contested := slices.ContainsFunc(ls.byKey[key], func(o *tenure) bool { return o.foreign })
+	ls.add(t)
+	if contested || ls.recording() {
+		ls.renew(t)
 	} else {
 		t.phase = held
 	}
 	return t
 }
 
-func (b *Broker) addTenure(t *tenure) {
-	all := &b.tenures
-	if all.byKey == nil {
-		all.byKey = make(map[string][]*tenure)
+func (ls *tenures) add(t *tenure) {
+	if ls.byKey == nil {
+		ls.byKey = make(map[string][]*tenure)
 	}
-	all.byKey[t.key] = append(all.byKey[t.key], t)
-	all.reviewAt = earlier(all.reviewAt, b.now.Nanos+int64(reviewInterval))
+	ls.byKey[t.key] = append(ls.byKey[t.key], t)
+	ls.reviewAt = earlier(ls.reviewAt, ls.now.Nanos+int64(reviewInterval))
 }
 
-// removeTenure reports whether the broker has known t.
-func (b *Broker) removeTenure(t *tenure) bool {
-	list := b.tenures.byKey[t.key]
+// remove reports whether the broker has known t.
+func (ls *tenures) remove(t *tenure) bool {
+	list := ls.byKey[t.key]
 	i := slices.Index(list, t)
 	switch {
 	case i < 0:
 		return false
 	case len(list) == 1:
-		delete(b.tenures.byKey, t.key)
+		delete(ls.byKey, t.key)
 	default:
-		b.tenures.byKey[t.key] = slices.Delete(list, i, i+1)
+		ls.byKey[t.key] = slices.Delete(list, i, i+1)
 	}
 	return true
 }
 
-// recordTenure writes or renews the record of an own tenure.
-func (b *Broker) recordTenure(t *tenure) {
+// renew writes or renews the record of an own tenure.
+func (ls *tenures) renew(t *tenure) {
 	t.stored, t.writing = true, true
-	b.writeTenure(t, false, tenureLife, func(seq uint64, err error) {
+	ls.write(t, false, tenureLife, func(seq uint64, err error) {
 		t.writing = false
 		if err == nil {
-			t.due = b.now.Nanos + int64(renewInterval)
+			t.due = ls.now.Nanos + int64(renewInterval)
 		}
-		b.releaseTenure(t)
-		if t.phase == recording && seq > b.directory.synced+1 { // a missing record may have a lower rank
-			b.sync(func(err error) { b.rankTenure(t, seq, err) })
+		ls.release(t)
+		if t.phase == recording && seq > ls.directory.synced+1 { // a missing record may have a lower rank
+			ls.directory.sync(func(err error) { ls.takeToken(t, seq, err) })
 		} else {
-			b.rankTenure(t, seq, err)
+			ls.takeToken(t, seq, err)
 		}
 	})
 }
 
-func (b *Broker) rankTenure(t *tenure, seq uint64, err error) {
+func (ls *tenures) takeToken(t *tenure, seq uint64, err error) {
 	if t.phase == recording {
 		t.rank = seq
-		b.continueTenure(t, ranked, err)
+		ls.proceed(t, ranked, err)
 	}
 }
 
-// continueTenure takes the result of a phase, and continues the CONNECT or the will that waits for it.
-func (b *Broker) continueTenure(t *tenure, next tenurePhase, err error) {
+// proceed takes the result of a phase, and continues the CONNECT or the will that waits for it.
+func (ls *tenures) proceed(t *tenure, next tenurePhase, err error) {
 	t.phase = next
 	if err != nil {
-		b.complain("fence the former connections of a client", err)
+		ls.complain("fence the former connections of a client", err)
 		t.phase, t.rank = held, 0
 	}
-	if s := b.sessions[t.key]; s != nil {
-		b.advance(s)
+	if s := ls.broker.sessions[t.key]; s != nil {
+		ls.broker.advance(s)
 	}
 }
 
-// writeTenure replaces the record of t. A server that stops does not wait for the answer.
-func (b *Broker) writeTenure(t *tenure, over bool, life time.Duration, done func(seq uint64, err error)) {
-	rec := &record{ID: tenurePrefix + t.id, Writer: b.boot, Ended: true, Tenure: &tenureRecord{t.key, t.rank, over}}
+// write replaces the record of t. A server that stops does not wait for the answer.
+func (ls *tenures) write(t *tenure, over bool, life time.Duration, done func(seq uint64, err error)) {
+	rec := &record{ID: tenurePrefix + t.id, Writer: ls.boot, Ended: true, Tenure: &tenureRecord{t.key, t.rank, over}}
 	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Rollup", "sub")
 	header = codec.AppendHeaderEnd(codec.AppendHeaderLine(header, "Nats-TTL", life.String()))
-	b.ask([]byte(b.streams.sessions.stored+keyOf(rec.ID)), header, encoded(rec), request{kind: syncRequest, stored: done})
+	ls.requests.ask([]byte(ls.streams.sessions.stored+keyOf(rec.ID)), header, encoded(rec), request{kind: syncRequest, stored: done})
 }
 
-// endTenure forgets t, and tells the other brokers with a record that has the given life.
-func (b *Broker) endTenure(t *tenure, life time.Duration) {
-	if b.removeTenure(t) && t.stored {
-		b.writeTenure(t, true, life, func(uint64, error) {}) // after a failure, the former record expires
+// end forgets t, and tells the other brokers with a record that has the given life.
+func (ls *tenures) end(t *tenure, life time.Duration) {
+	if ls.remove(t) && t.stored {
+		ls.write(t, true, life, func(uint64, error) {}) // after a failure, the former record expires
 	}
 }
 
-// establish takes the next step of a tenure, and reports whether its wait is over. Otherwise its session advances later.
-func (b *Broker) establish(t *tenure) bool {
+// acquire takes the next step of a tenure, and reports whether its wait is over. Otherwise its session advances later.
+func (ls *tenures) acquire(t *tenure) bool {
 	switch {
 	case t.fenced:
 		return true
-	case t.phase != held && b.directory.failure != nil:
+	case t.phase != held && ls.directory.failure != nil:
 		t.phase, t.rank = held, 0
 	case t.phase == ranked:
-		b.oust(t)
+		ls.fenceOlder(t)
 	}
 	return t.phase == held
 }
 
-// establishLink is establish for the next connection of s. A connection that was fenced while it waited takes a higher rank.
-func (b *Broker) establishLink(s *session, l *Link) bool {
-	if !b.needsTenure(l) {
+// acquireFor is establish for the next connection of s. A connection that was fenced while it waited takes a higher rank.
+func (ls *tenures) acquireFor(s *session, l *Link) bool {
+	if !ls.needed(l) {
 		return true
 	}
 	if old := l.tenure; old == nil || old.fenced {
-		l.tenure = b.beginTenure(s.key, l)
-		b.releaseTenure(old)
+		l.tenure = ls.begin(s.key, l)
+		ls.release(old)
 	}
-	return b.establish(l.tenure)
+	return ls.acquire(l.tenure)
 }
 
 // inUse reports whether the broker may still write for an own tenure.
-func (b *Broker) inUse(t *tenure) bool {
+func (ls *tenures) inUse(t *tenure) bool {
 	l := t.link
 	if t.writing || l != nil && l.tenure == t && (!l.gone || len(l.jobs) > 0 || l.unanswered > 0) {
 		return true
 	}
-	s := b.sessions[t.key]
+	s := ls.broker.sessions[t.key]
 	if s == nil || s.will == nil || s.will.phase == noWill {
 		return false
 	}
 	return s.will.tenure == t || s.will.link != nil && s.will.link.tenure == t
 }
 
-// releaseTenure ends an own tenure, unless it is in use. t may be nil.
-func (b *Broker) releaseTenure(t *tenure) {
+// release ends an own tenure, unless it is in use. t may be nil.
+func (ls *tenures) release(t *tenure) {
 	switch {
-	case t == nil || t.foreign || b.inUse(t):
+	case t == nil || t.foreign || ls.inUse(t):
 	case t.doubted && t.stored && !t.fenced:
-		t.foreign, t.link, t.due = true, nil, b.now.Nanos+int64(tenureLife)
+		t.foreign, t.link, t.due = true, nil, ls.now.Nanos+int64(tenureLife)
 	default:
-		b.endTenure(t, releasedLife)
+		ls.end(t, releasedLife)
 	}
 }
 
-// applyTenure takes a record that another broker has written.
-func (b *Broker) applyTenure(id string, seq uint64, rec *tenureRecord) {
-	list, expires := b.tenures.byKey[rec.Key], b.now.Nanos+int64(tenureLife)
+// apply takes a record that another broker has written.
+func (ls *tenures) apply(id string, seq uint64, rec *tenureRecord) {
+	list, expires := ls.byKey[rec.Key], ls.now.Nanos+int64(tenureLife)
 	i := slices.IndexFunc(list, func(t *tenure) bool { return t.id == id })
 	switch {
 	case i < 0 && rec.Over:
 	case i < 0:
-		b.addTenure(&tenure{id: id, key: rec.Key, rank: cmp.Or(rec.Rank, seq), due: expires, foreign: true, stored: true})
+		ls.add(&tenure{id: id, key: rec.Key, rank: cmp.Or(rec.Rank, seq), due: expires, foreign: true, stored: true})
 	case !list[i].foreign:
 		list[i].fenced = true
 	case rec.Over:
-		b.removeTenure(list[i])
+		ls.remove(list[i])
 	default:
 		list[i].due = expires
 	}
 }
 
-// reviewTenures renews and removes records, and closes the fenced connections that no announcement has reached.
-func (b *Broker) reviewTenures() {
-	all, now := &b.tenures, b.now.Nanos
-	if all.reviewAt == 0 || all.reviewAt > now {
+// review renews and removes records, and closes the fenced connections that no announcement has reached.
+func (ls *tenures) review() {
+	now := ls.now.Nanos
+	if ls.reviewAt == 0 || ls.reviewAt > now {
 		return
 	}
 	var due []*tenure
-	records := b.recordsTenures() && b.directory.failure == nil
-	for _, list := range all.byKey {
+	records := ls.recording() && ls.directory.failure == nil
+	for _, list := range ls.byKey {
 		for _, t := range list {
-			if t.due <= now && (t.foreign || records) || !t.foreign && (t.fenced || !b.inUse(t)) {
+			if t.due <= now && (t.foreign || records) || !t.foreign && (t.fenced || !ls.inUse(t)) {
 				due = append(due, t)
 			}
 		}
@@ -252,17 +258,17 @@ func (b *Broker) reviewTenures() {
 	for _, t := range due[:min(len(due), reviewMax)] {
 		switch {
 		case t.foreign:
-			b.removeTenure(t)
-		case !b.inUse(t):
-			b.releaseTenure(t)
+			ls.remove(t)
+		case !ls.inUse(t):
+			ls.release(t)
 		case t.fenced && t.link != nil && t.link.tenure == t && t.link.accepted:
-			b.displace(t.link)
+			t.link.displace()
 		case !t.fenced && !t.writing:
-			b.recordTenure(t)
+			ls.renew(t)
 		}
 	}
-	all.reviewAt = now + int64(reviewInterval)
-	if len(all.byKey) == 0 {
-		*all = tenures{}
+	ls.reviewAt = now + int64(reviewInterval)
+	if len(ls.byKey) == 0 {
+		ls.byKey, ls.reviewAt = nil, 0
 	}
 }

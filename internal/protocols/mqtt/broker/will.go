@@ -42,6 +42,18 @@ const (
 	storing // its entries and its retained message are not on disk yet
 )
 
+// wills stores and publishes the wills. It owns session.will.
+type wills struct {
+	*env
+	broker    *Broker
+	directory *directory
+	presence  *presence
+	retention *retention
+	scheduler *scheduler
+	streams   *streams
+	tenures   *tenures
+}
+
 // willState is the will of a client id, and the state of its record.
 type willState struct {
 	will   *Will   // nil in the phase noWill
@@ -64,7 +76,7 @@ type willState struct {
 	failed   bool // the last write
 	lost     bool // the message was not stored
 	ousting  bool // the lease is written again when the tenure is established
-	early    bool // see previewWill
+	early    bool // see preview
 }
 
 const (
@@ -75,8 +87,8 @@ const (
 )
 
 // storable reports whether the record of a will may have it.
-func (b *Broker) storable(w *willState) bool {
-	return w.will != nil && !b.settings.Streamless && (w.link == nil || !w.link.WillDenied && (w.exists || b.host.StoresWills()))
+func (ws *wills) storable(w *willState) bool {
+	return w.will != nil && !ws.settings.Streamless && (w.link == nil || !w.link.WillDenied && (w.exists || ws.host.StoresWills()))
 }
 
 func (w *willState) drop() {
@@ -84,11 +96,11 @@ func (w *willState) drop() {
 	w.tenure, w.ousting = nil, false
 }
 
-// exchangeWill settles the will of the former connection, and stores that of l. It reports whether l may go on (I10).
-func (b *Broker) exchangeWill(s *session, l *Link) bool {
+// exchange settles the will of the former connection, and stores that of l. It reports whether l may go on (I10).
+func (ws *wills) exchange(s *session, l *Link) bool {
 	w := s.will
 	if w != nil && w.phase == waiting && w.owner == nil && !s.exists {
-		b.releaseWill(s)
+		ws.release(s)
 		w = s.will
 	}
 	if w == nil || w.link != l {
@@ -102,45 +114,45 @@ func (b *Broker) exchangeWill(s *session, l *Link) bool {
 			w = new(willState)
 		}
 		if w.drop(); l.Will != nil {
-			l.Will.Quiet = l.Version != mqtt.V5 && !b.settings.WillOnTakeover
+			l.Will.Quiet = l.Version != mqtt.V5 && !ws.settings.WillOnTakeover
 			w.will, w.phase = l.Will, standing
 		}
 		w.link, w.recorded, w.failed, w.early, w.lease, s.will, l.bequest = l, false, false, false, 0, w, s
-		b.tendWill(s)
+		ws.advance(s)
 	}
 	// Without links, the answer for the session's record also covers an earlier one. If JetStream fails, the will waits in memory.
-	return !w.dirty && (!w.writing || !b.settings.Linked && l.Expiry > 0) || w.failed || b.directory.failure != nil
+	return !w.dirty && (!w.writing || !ws.settings.Linked && l.Expiry > 0) || w.failed || ws.directory.failure != nil
 }
 
-// endWill decides about the will of a connection that has ended.
-func (b *Broker) endWill(l *Link, f Farewell) {
+// end decides about the will of a connection that has ended.
+func (ws *wills) end(l *Link, f Farewell) {
 	s := l.bequest
 	if s == nil || s.will == nil || s.will.link != l || s.will.phase != standing {
 		return
 	}
 	w, delay := s.will, min(l.Will.Delay, f.Expiry)
-	if l.ended || b.leaving && !w.recorded {
+	if l.ended || ws.broker.leaving && !w.recorded {
 		delay = 0
 	}
 	resumed := s.link != l && l.takenOver && delay > 0 // on another server
-	if !f.Will || resumed || l.takenOver && l.Version != mqtt.V5 && !b.settings.WillOnTakeover {
+	if !f.Will || resumed || l.takenOver && l.Version != mqtt.V5 && !ws.settings.WillOnTakeover {
 		w.drop()
 		return
 	}
-	w.phase, w.at, w.dirty = waiting, b.now.Nanos+int64(delay)*int64(time.Second), w.dirty || delay > 0
+	w.phase, w.at, w.dirty = waiting, ws.now.Nanos+int64(delay)*int64(time.Second), w.dirty || delay > 0
 }
 
-// releaseWill ends the delay of a will, because its session has ended.
-func (b *Broker) releaseWill(s *session) {
+// release ends the delay of a will, because its session has ended.
+func (ws *wills) release(s *session) {
 	if w := s.will; w != nil && w.owner == nil && w.phase == waiting {
-		w.at = b.now.Nanos
-		b.tendWill(s)
+		w.at = ws.now.Nanos
+		ws.advance(s)
 	}
 }
 
-// cancelWill drops a delayed will of this server's connection, because the session goes on elsewhere.
-func (b *Broker) cancelWill(s *session) {
-	if w := s.will; w != nil && w.link != nil && w.phase == waiting && w.at > b.now.Nanos {
+// cancel drops a delayed will of this server's connection, because the session goes on elsewhere.
+func (ws *wills) cancel(s *session) {
+	if w := s.will; w != nil && w.link != nil && w.phase == waiting && w.at > ws.now.Nanos {
 		w.drop()
 	}
 }
@@ -150,36 +162,36 @@ func (b *Broker) AllowWill(l *Link, allowed bool) {
 	if s := l.bequest; l.WillDenied == allowed {
 		if l.WillDenied = !allowed; s != nil && s.will != nil && s.will.link == l {
 			s.will.dirty = true
-			b.tendWill(s)
+			b.wills.advance(s)
 		}
 	}
 }
 
-// tendWill takes the next step of a will.
-func (b *Broker) tendWill(s *session) {
+// advance takes the next step of a will.
+func (ws *wills) advance(s *session) {
 	w := s.will
 	if w == nil {
 		return
 	}
-	usable := b.streams.ready || b.settings.Streamless
+	usable := ws.streams.ready || ws.settings.Streamless
 	if !usable && (w.link == nil || w.recorded) { // a later record may replace this one
-		b.wakeIn(s, openDelay)
+		ws.scheduler.wakeIn(s, openDelay)
 		return
 	}
-	if w.owner != nil && !b.seize(s, w) {
+	if w.owner != nil && !ws.takeOver(s, w) {
 		return
 	}
-	if w.phase == waiting && w.at > b.now.Nanos {
-		b.wakeAt(s, w.at)
+	if w.phase == waiting && w.at > ws.now.Nanos {
+		ws.scheduler.wakeAt(s, w.at)
 	} else if w.phase == waiting {
-		w.phase, w.lease, w.dirty = fencing, max(w.lease, willLease), w.dirty || b.settings.Linked
+		w.phase, w.lease, w.dirty = fencing, max(w.lease, willLease), w.dirty || ws.settings.Linked
 	}
-	if w.phase == fencing && (!b.settings.Linked || !w.recorded || s.next != nil && b.directory.failure != nil) {
-		b.sendWill(s, w)
+	if w.phase == fencing && (!ws.settings.Linked || !w.recorded || s.next != nil && ws.directory.failure != nil) {
+		ws.publishNow(s, w)
 	} else if w.phase == fencing {
-		b.previewWill(w)
+		ws.preview(w)
 	}
-	if w.ousting && b.establish(w.tenure) {
+	if w.ousting && ws.tenures.acquire(w.tenure) {
 		w.ousting, w.dirty = false, true
 	}
 	switch {
@@ -187,69 +199,69 @@ func (b *Broker) tendWill(s *session) {
 	case !w.dirty && w.phase == noWill:
 		s.will = nil
 	case !w.dirty:
-	case w.retryAt > b.now.Nanos || !usable:
-		b.wakeAt(s, max(w.retryAt, b.now.Nanos+int64(openDelay)))
+	case w.retryAt > ws.now.Nanos || !usable:
+		ws.scheduler.wakeAt(s, max(w.retryAt, ws.now.Nanos+int64(openDelay)))
 	default:
-		b.writeWill(s, w)
+		ws.write(s, w)
 	}
 }
 
-func (b *Broker) writeWill(s *session, w *willState) {
-	rec := &record{ID: willPrefix + s.id, Writer: b.boot, Server: b.settings.ServerName, Ended: true}
+func (ws *wills) write(s *session, w *willState) {
+	rec := &record{ID: willPrefix + s.id, Writer: ws.boot, Server: ws.settings.ServerName, Ended: true}
 	var body []byte
-	if w.dirty = false; b.storable(w) {
+	if w.dirty = false; ws.storable(w) {
 		will := *w.will
 		if rec.Will = &will; w.link != nil {
 			will.Delay = min(will.Delay, w.link.Expiry)
 		}
 		if w.phase != standing {
-			rec.Due = b.now.UnixMillis + max(w.at-b.now.Nanos, 0)/int64(time.Millisecond)
+			rec.Due = ws.now.UnixMillis + max(w.at-ws.now.Nanos, 0)/int64(time.Millisecond)
 		}
 		if w.phase >= fencing {
 			rec.Lease = w.lease.Milliseconds()
 		}
-		if body = encoded(rec); !b.fits(len(body)) {
-			b.complain("store a will", errTooLarge)
+		if body = encoded(rec); !ws.fits(len(body)) {
+			ws.complain("store a will", errTooLarge)
 			rec.Will, rec.Due, rec.Lease, body = nil, 0, 0, nil
 		}
 	} else if w.will != nil && !w.link.WillDenied {
-		b.presence.unstored = true
+		ws.presence.unstored = true
 	}
 	if rec.Will == nil && !w.exists {
-		b.tendWill(s)
+		ws.advance(s)
 		return
 	}
 	if body == nil {
 		body = encoded(rec)
 	}
 	w.writing, w.exists = true, true
-	link, sent := w.link, b.now.Nanos
+	link, sent := w.link, ws.now.Nanos
 	done := func(err error) {
 		if w.writing = false; s.will == w {
-			b.willWritten(s, w, rec, link, sent, err)
-			b.advance(s)
+			ws.written(s, w, rec, link, sent, err)
+			ws.broker.advance(s)
 		}
 	}
-	if b.settings.Linked {
-		b.replaceRecord(keyOf(rec.ID), &w.seq, rec, body, func() bool { return s.will == w }, done)
+	if ws.settings.Linked {
+		ws.directory.replaceRecord(keyOf(rec.ID), &w.seq, rec, body, func() bool { return s.will == w }, done)
 	} else {
-		b.overwriteRecord(keyOf(rec.ID), rec, body, func(_ uint64, err error) { done(err) })
+		ws.directory.overwriteRecord(keyOf(rec.ID), rec, body, func(_ uint64, err error) { done(err) })
 	}
 }
 
-// willWritten takes the answer to the write of rec, which has begun at the time sent for the will of a link.
-func (b *Broker) willWritten(s *session, w *willState, rec *record, link *Link, sent int64, err error) {
+// written takes the answer to the write of rec, which has begun at the time sent for the will of a link.
+func (ws *wills) written(s *session, w *willState, rec *record, link *Link, sent int64, err error) {
 	fence := rec.Lease > 0 && w.phase == fencing && w.link == link
 	switch {
 	case err == errOutdated && w.recorded && w.seq == 0: // another broker has removed the record long ago
-		b.loseWill(s)
+		ws.lose(s)
 	case err == errOutdated:
 		w.dirty = true
 	case err != nil:
-		b.complain("store a will", err)
-		w.dirty, w.failed, w.retryAt = true, true, b.now.Nanos+int64(retryDelay)
+		ws.complain("store a will", err)
+		w.dirty, w.failed, w.retryAt = true, true, ws.now.Nanos+int64(retryDelay)
 		if fence && refused(err) { // the record is still this broker's
-			b.sendWill(s, w)
+			ws.publishNow(s, w)
 		}
 	default:
 		w.exists, w.failed, w.recorded = rec.Will != nil, false, rec.Will != nil && w.link == link
@@ -257,29 +269,29 @@ func (b *Broker) willWritten(s *session, w *willState, rec *record, link *Link, 
 		case !fence || w.ousting:
 		case w.link == nil && (w.tenure == nil || w.tenure.fenced):
 			// Only now is it certain that the former owner does not publish the will, which a fence would suppress.
-			w.tenure, w.ousting = b.beginTenure(s.key, nil), true
-		case b.now.Nanos-sent < int64(w.lease):
-			b.sendWill(s, w)
+			w.tenure, w.ousting = ws.tenures.begin(s.key, nil), true
+		case ws.now.Nanos-sent < int64(w.lease):
+			ws.publishNow(s, w)
 		default:
 			w.lease, w.dirty = min(2*w.lease, repeatTime), true
 		}
 	}
 }
 
-// previewWill tells the clients of a leaf node without its hub about a will that cannot be fenced. It stores nothing, because
+// preview tells the clients of a leaf node without its hub about a will that cannot be fenced. It stores nothing, because
 // the device may have moved to the hub.
-func (b *Broker) previewWill(w *willState) {
-	if w.early || w.link == nil || w.link.WillDenied || b.settings.Replicated || b.host.Interested([]byte(b.settings.APIPrefix+"INFO")) {
+func (ws *wills) preview(w *willState) {
+	if w.early || w.link == nil || w.link.WillDenied || ws.settings.Replicated || ws.host.Interested([]byte(ws.settings.APIPrefix+"INFO")) {
 		return
 	}
 	w.early = true
-	if m, ok := b.host.WillMessage(w.will, b.streams.messages.id); ok {
-		b.host.Publish(&m, 0)
+	if m, ok := ws.host.WillMessage(w.will, ws.streams.messages.id); ok {
+		ws.host.Publish(&m, 0)
 	}
 }
 
-// sendWill publishes a will.
-func (b *Broker) sendWill(s *session, w *willState) {
+// publishNow publishes a will.
+func (ws *wills) publishNow(s *session, w *willState) {
 	if w.phase, w.lost = sending, false; w.link != nil {
 		w.link.Peer.PublishWill()
 		return
@@ -292,21 +304,21 @@ func (b *Broker) sendWill(s *session, w *willState) {
 	}
 	j := &Job{QoS: will.QoS, done: func(err error) {
 		l.unanswered--
-		b.willJobFinished(l, err)
+		ws.jobFinished(l, err)
 	}}
-	b.begin(j)
+	ws.broker.begin(j)
 	var ok bool
-	if j.Message, ok = b.host.WillMessage(will, b.streams.messages.id); ok {
-		j.tenure, j.Message.Header = l.tenure, message.WithRank(j.Message.Header, b.rankOf(l.tenure))
+	if j.Message, ok = ws.host.WillMessage(will, ws.streams.messages.id); ok {
+		j.tenure, j.Message.Header = l.tenure, message.WithRank(j.Message.Header, ws.tenures.tokenOf(l.tenure))
 		if will.Retain {
-			b.retain(j, l)
+			ws.retention.retain(j, l)
 		}
 		if will.QoS > 0 {
-			b.storeForKept(j)
+			ws.broker.storeForKept(j)
 		}
-		b.host.Publish(&j.Message, 0)
+		ws.host.Publish(&j.Message, 0)
 	}
-	b.finish(j, nil)
+	ws.broker.finish(j, nil)
 }
 
 // WillPublished reports that the broker and the subscribers have the will of a link. The next connection of its session waits
@@ -314,13 +326,13 @@ func (b *Broker) sendWill(s *session, w *willState) {
 func (b *Broker) WillPublished(l *Link) {
 	if s := l.bequest; s.will != nil && s.will.link == l && s.will.phase == sending {
 		s.will.phase = storing
-		b.willJobFinished(l, nil)
+		b.wills.jobFinished(l, nil)
 		b.advance(s)
 	}
 }
 
-// willJobFinished removes the record of a will when its message is stored, or publishes the will again.
-func (b *Broker) willJobFinished(l *Link, err error) {
+// jobFinished removes the record of a will when its message is stored, or publishes the will again.
+func (ws *wills) jobFinished(l *Link, err error) {
 	s := l.bequest
 	if s == nil || s.will == nil || s.will.link != l || s.will.phase < sending {
 		return
@@ -330,20 +342,20 @@ func (b *Broker) willJobFinished(l *Link, err error) {
 		return
 	}
 	if w.lost && w.recorded {
-		w.phase, w.at = waiting, b.now.Nanos
+		w.phase, w.at = waiting, ws.now.Nanos
 		if l.Peer == nil || l.tenure.lost() || err == errFenced { // the next attempt needs a new tenure
 			w.link = nil
 		}
 	} else {
 		w.drop()
 	}
-	b.releaseTenure(l.tenure)
-	b.wakeAt(s, b.now.Nanos)
+	ws.tenures.release(l.tenure)
+	ws.scheduler.wakeAt(s, ws.now.Nanos)
 }
 
-// applyWill takes the record of a will that another broker has written, or an earlier run of this server.
-func (b *Broker) applyWill(s *session, seq uint64, rec *record, writer *owner) {
-	defer b.advance(s)
+// apply takes the record of a will that another broker has written, or an earlier run of this server.
+func (ws *wills) apply(s *session, seq uint64, rec *record, writer *owner) {
+	defer ws.broker.advance(s)
 	if w := s.will; w != nil {
 		switch {
 		case seq <= w.seq:
@@ -352,25 +364,25 @@ func (b *Broker) applyWill(s *session, seq uint64, rec *record, writer *owner) {
 			w.seq = seq
 			return
 		}
-		b.loseWill(s)
+		ws.lose(s)
 	}
 	if rec.Will == nil {
 		return
 	}
 	w := &willState{will: rec.Will, seq: seq, phase: standing, recorded: true, exists: true}
 	if s.will = w; rec.Due != 0 {
-		w.phase, w.at = waiting, b.now.Nanos+min(max(rec.Due-b.now.UnixMillis, 0), Forever*1000)*int64(time.Millisecond)
+		w.phase, w.at = waiting, ws.now.Nanos+min(max(rec.Due-ws.now.UnixMillis, 0), Forever*1000)*int64(time.Millisecond)
 	} else {
-		b.noteClaim(s)
+		ws.broker.noteClaim(s)
 	}
-	if b.inherits(rec) && (rec.Server != "" || !b.settings.Linked) {
-		w.orphan(b.now.Nanos)
+	if ws.directory.inherits(rec) && (rec.Server != "" || !ws.settings.Linked) {
+		w.orphan(ws.now.Nanos)
 		return
 	}
 	if w.owner, writer.wills = writer, writer.wills+1; rec.Lease > 0 {
-		w.at, w.leased = b.now.Nanos, b.now.Nanos+min(rec.Lease, repeatTime.Milliseconds())*int64(time.Millisecond)+int64(leaseMargin)
+		w.at, w.leased = ws.now.Nanos, ws.now.Nanos+min(rec.Lease, repeatTime.Milliseconds())*int64(time.Millisecond)+int64(leaseMargin)
 	}
-	b.startPresence()
+	ws.presence.start()
 }
 
 // orphan begins the delay of a will whose connection has ended with its server.
@@ -380,26 +392,70 @@ func (w *willState) orphan(now int64) {
 	}
 }
 
-// loseWill forgets a will, because its record is another one now. A connection that still has it is closed (I11).
-func (b *Broker) loseWill(s *session) {
+// lose forgets a will, because its record is another one now. A connection that still has it is closed (I11).
+func (ws *wills) lose(s *session) {
 	w := s.will
 	if s.will = nil; w.owner != nil {
 		w.owner.wills--
 	}
 	if l := w.link; l != nil && l != s.next {
 		l.fenced = true
-		b.displace(l)
+		l.displace()
 	}
 }
 
-// forgetWillRecord keeps only the wills of this server's connections, because the stream of the records has gone.
-func (b *Broker) forgetWillRecord(s *session) {
+// forgetRecord keeps only the wills of this server's connections, because the stream of the records has gone.
+func (ws *wills) forgetRecord(s *session) {
 	switch w := s.will; {
 	case w == nil:
 	case w.link == nil || w.link.Peer == nil:
-		b.loseWill(s)
+		ws.lose(s)
 	default:
-		s.will = &willState{will: w.will, link: w.link, phase: w.phase, at: b.now.Nanos}
-		b.wakeAt(s, b.now.Nanos)
+		s.will = &willState{will: w.will, link: w.link, phase: w.phase, at: ws.now.Nanos}
+		ws.scheduler.wakeAt(s, ws.now.Nanos)
+	}
+}
+
+// takeOver makes the will of another broker this one's, if the time has come. The next write of the record confirms that.
+func (ws *wills) takeOver(s *session, w *willState) bool {
+	now, o := ws.now.Nanos, w.owner
+	switch {
+	case s.next == nil && (!o.gone || ws.broker.leaving):
+		w.askedAt = 0
+		return false
+	case s.next != nil && ws.directory.failure != nil: // clients of QoS 0 are served without JetStream
+		w.drop()
+	case w.leased > now:
+		ws.scheduler.wakeAt(s, w.leased)
+		return false
+	case w.phase == standing && !ws.presence.quiet(o) && (w.askedAt == 0 || now-w.askedAt < int64(yieldTime)):
+		if w.retryAt <= now {
+			w.askedAt, w.retryAt = earlier(w.askedAt, now), now+int64(beatInterval/4)
+			ws.directory.tell(&announcement{ID: s.id, Owner: o.boot, Seq: w.seq})
+		}
+		ws.scheduler.wakeAt(s, w.retryAt)
+		return false
+	case w.phase == standing && w.will.Quiet && !o.gone:
+		w.drop()
+	default:
+		w.orphan(now)
+	}
+	w.owner, w.retryAt, o.wills = nil, 0, o.wills-1
+	return true
+}
+
+// yield ends the connection whose will has a record up to seq, because its client has connected to another server.
+func (ws *wills) yield(s *session, seq uint64) {
+	if w := s.will; w != nil && w.owner == nil && w.link != nil && w.phase == standing && w.seq <= seq {
+		w.link.displace()
+	}
+}
+
+// wakeEach wakes the sessions whose wills due chooses.
+func (ws *wills) wakeEach(due func(*willState) bool) {
+	for _, s := range ws.broker.sortedSessions() {
+		if s.will != nil && due(s.will) {
+			ws.scheduler.wakeAt(s, ws.now.Nanos)
+		}
 	}
 }

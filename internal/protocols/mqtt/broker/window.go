@@ -81,11 +81,11 @@ type flight struct {
 func (s *session) online() bool { return s.link != nil && s.link.ready && !s.link.closed }
 
 // windowOf returns the number of deliveries that may be unfinished.
-func (b *Broker) windowOf(l *Link) int {
+func (sd *sender) windowOf(l *Link) int {
 	if l.ReceiveMax > 0 {
-		return min(int(l.ReceiveMax), b.settings.MaxAckPending)
+		return min(int(l.ReceiveMax), sd.settings.MaxAckPending)
 	}
-	return b.settings.MaxAckPending
+	return sd.settings.MaxAckPending
 }
 
 // windowSlack is the number of finished deliveries that may wait behind an unfinished one, beyond the client's limit.
@@ -132,52 +132,52 @@ func (b *Broker) Acknowledge(l *Link, t mqtt.Type, id uint16, code mqtt.Code) {
 	}
 	switch {
 	case t == mqtt.PubAck && d != nil && d.qos == 1:
-		b.finishDelivery(s, d)
+		b.sender.finishDelivery(s, d)
 	case t == mqtt.PubComp && d != nil && d.phase == released:
 		f.open--
-		b.record(s, d, completed)
+		b.sender.record(s, d, completed)
 	case t != mqtt.PubRec:
 	case d == nil || d.qos != 2 || d.phase == completed:
 		if code < mqtt.UnspecifiedError {
 			b.sendAck(l, mqtt.PubRel, id, mqtt.PacketIDNotFound)
 		}
 	case d.phase == sent && code >= mqtt.UnspecifiedError:
-		b.finishDelivery(s, d)
+		b.sender.finishDelivery(s, d)
 	case d.phase == sent:
 		if d.repeat {
 			d.repeat, f.repeats, f.open = false, f.repeats-1, f.open+1
 		}
-		b.dropEntry(f, d)
-		b.record(s, d, received)
+		b.memory.dropEntry(f, d)
+		b.sender.record(s, d, received)
 	case d.phase == released:
 		b.sendAck(l, mqtt.PubRel, id, mqtt.Success)
 	}
 	f.stuck = false
-	b.touch(s)
+	b.scheduler.touch(s)
 }
 
 // record moves a delivery of QoS 2 to a phase that has to be on disk before the next one (I5).
-func (b *Broker) record(s *session, d *delivery, p phase) {
+func (sd *sender) record(s *session, d *delivery, p phase) {
 	f := s.flight
 	if d.phase = p; d.seq == 0 {
-		b.recorded(s, d)
+		sd.recorded(s, d)
 		return
 	}
 	d.version, f.urgent = f.version+1, true
 }
 
-func (b *Broker) recorded(s *session, d *delivery) {
+func (sd *sender) recorded(s *session, d *delivery) {
 	if d.phase == completed {
-		b.finishDelivery(s, d)
+		sd.finishDelivery(s, d)
 		return
 	}
-	if d.phase, d.at = released, b.now.Nanos; s.online() {
-		b.sendAck(s.link, mqtt.PubRel, d.id, mqtt.Success)
+	if d.phase, d.at = released, sd.now.Nanos; s.online() {
+		sd.sendAck(s.link, mqtt.PubRel, d.id, mqtt.Success)
 	}
 }
 
 // finishDelivery ends a delivery. The caller touches or trims the session.
-func (b *Broker) finishDelivery(s *session, d *delivery) {
+func (sd *sender) finishDelivery(s *session, d *delivery) {
 	f := s.flight
 	switch {
 	case d.repeat:
@@ -185,17 +185,10 @@ func (b *Broker) finishDelivery(s *session, d *delivery) {
 	case d.phase != completed:
 		f.open--
 	}
-	b.dropEntry(f, d)
+	sd.memory.dropEntry(f, d)
 	delete(f.byID, d.id)
 	d.phase, d.repeat = finished, false
 	f.windowDirty = f.windowDirty || d.seq != 0
-}
-
-func (b *Broker) dropEntry(f *flight, d *delivery) {
-	if d.entry != nil {
-		b.letGo(f, d.entry.job)
-		d.entry = nil
-	}
 }
 
 // trim removes the finished deliveries from the front of the window.
@@ -211,26 +204,17 @@ func (f *flight) trim() {
 	}
 }
 
-func (b *Broker) dropFlight(f *flight) {
-	for i := range f.window {
-		b.dropEntry(f, &f.window[i])
-	}
-	for i := range f.memory {
-		b.letGo(f, f.memory[i].job)
-	}
-}
-
 // resume repeats the last packet of each unfinished delivery on a new connection, and looks for new entries.
-func (b *Broker) resume(s *session) {
+func (sd *sender) resume(s *session) {
 	f := s.flight
-	b.repeatUntil(s, b.now.Nanos)
+	sd.repeatUntil(s, sd.now.Nanos)
 	f.reading, f.stuck, f.parked, f.pushed = nil, false, false, 0
-	f.behind = f.behind || s.link.resumes || b.settings.Linked && s.stored
-	b.touch(s)
+	f.behind = f.behind || s.link.resumes || sd.settings.Linked && s.stored
+	sd.scheduler.touch(s)
 }
 
 // repeatUntil repeats the packets that were sent up to that time. It returns the time of the oldest other packet, or 0.
-func (b *Broker) repeatUntil(s *session, until int64) (oldest int64) {
+func (sd *sender) repeatUntil(s *session, until int64) (oldest int64) {
 	f := s.flight
 	for i := range f.window {
 		switch d := &f.window[i]; {
@@ -238,8 +222,8 @@ func (b *Broker) repeatUntil(s *session, until int64) (oldest int64) {
 		case d.at > until:
 			oldest = earlier(oldest, d.at)
 		case d.phase == released:
-			d.at, oldest = b.now.Nanos, earlier(oldest, b.now.Nanos)
-			b.sendAck(s.link, mqtt.PubRel, d.id, mqtt.Success)
+			d.at, oldest = sd.now.Nanos, earlier(oldest, sd.now.Nanos)
+			sd.sendAck(s.link, mqtt.PubRel, d.id, mqtt.Success)
 		default:
 			d.repeat, f.repeats, f.open = true, f.repeats+1, f.open-1
 			if d.seq != 0 {
@@ -269,19 +253,19 @@ func (b *Broker) tickFlight(s *session) {
 		if f.ackedAt != 0 && f.ackedAt > b.now.Nanos-wait {
 			oldest = f.ackedAt
 		} else if s.link.Peer.Backlog() == 0 {
-			oldest = b.repeatUntil(s, b.now.Nanos-wait)
+			oldest = b.sender.repeatUntil(s, b.now.Nanos-wait)
 		}
 		if oldest != 0 {
-			b.wakeAt(s, oldest+wait)
+			b.scheduler.wakeAt(s, oldest+wait)
 		}
 	}
-	b.endWatch(s)
+	b.scanner.endWatch(s)
 	if s.stopPushes != nil {
 		if s.pollAt <= b.now.Nanos {
 			s.pollAt, f.behind = b.now.Nanos+int64(pollInterval), true
 		}
-		b.wakeAt(s, s.pollAt)
+		b.scheduler.wakeAt(s, s.pollAt)
 	}
 	f.stuck = false
-	b.touch(s)
+	b.scheduler.touch(s)
 }

@@ -1,0 +1,40 @@
+package broker
+
+// memoryBudget counts the messages in the queues of the sessions that are not stored.
+type memoryBudget struct {
+	bytes int
+}
+
+// entryCost is the memory of an entry without its message, in bytes.
+const entryCost = 96
+
+// hold counts an entry in memory. Sessions share the message, so the account counts it once.
+func (mem *memoryBudget) hold(f *flight, j *Job) { mem.count(f, j, 1) }
+
+// release reverses hold.
+func (mem *memoryBudget) release(f *flight, j *Job) { mem.count(f, j, -1) }
+
+func (mem *memoryBudget) count(f *flight, j *Job, n int) {
+	size := j.Message.Size() + entryCost
+	f.memoryBytes += n * size
+	mem.bytes += n * entryCost
+	if j.holders += n; j.holders == max(n, 0) {
+		mem.bytes += n * size
+	}
+}
+
+func (mem *memoryBudget) dropEntry(f *flight, d *delivery) {
+	if d.entry != nil {
+		mem.release(f, d.entry.job)
+		d.entry = nil
+	}
+}
+
+func (mem *memoryBudget) dropFlight(f *flight) {
+	for i := range f.window {
+		mem.dropEntry(f, &f.window[i])
+	}
+	for i := range f.memory {
+		mem.release(f, f.memory[i].job)
+	}
+}
