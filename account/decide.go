@@ -47,7 +47,7 @@ func (d *Directory) Decide(c *Client) Decision {
 			return d.decideNkey(c, cred.Nkey, &cred)
 		}
 	}
-	if d.certificates != nil && c.Type&(Standard|WebSocket|LeafNode|MQTT|MQTTWS) != 0 {
+	if d.certificates != nil {
 		return d.decideCertificate(c, &cred)
 	}
 	if len(d.users) > 0 {
@@ -116,6 +116,9 @@ func (d *Directory) decideUser(c *Client, u *User, cred *Credentials) Decision {
 		return d.refuse(deny(""), cred.Pass)
 	case u.ProxyRequired && c.ProxyKey == "":
 		return d.refuse(Decision{Err: &Denial{Kind: ProxyRequired}}, cred.Pass)
+	case u.Password == "" && d.certificates == nil && u.Name != d.contents.NoAuthUser && d.byCertificate(u):
+		// The name stands in the certificate, so it is no secret.
+		return d.refuse(deny(fmt.Sprintf("User %q requires a client certificate", u.Name)), cred.Pass)
 	}
 	id := d.identity(u)
 	id.User, id.Label = u.Name, "user:"+u.Name

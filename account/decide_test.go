@@ -6,6 +6,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/base64"
 	"errors"
+	"math/bits"
 	"strings"
 	"testing"
 
@@ -223,9 +224,10 @@ func TestDecideCertificates(t *testing.T) {
 	if want := `User "bob" found in connect proto, but user required from cert`; r.Warning != want {
 		t.Errorf("warning %q, want %q", r.Warning, want)
 	}
-	// Kinds of connections without a certificate of their own use names.
-	if got := outcome(d, &Client{Type: InProcess, Credentials: Credentials{User: "bob", Pass: "x"}}); got != "/user:bob" {
-		t.Errorf("in process: %q", got)
+	for kind := Standard; kind <= InProcess; kind <<= 1 {
+		if got := outcome(d, &Client{Type: kind, Credentials: Credentials{User: "ann@acme.com"}}); got != "refused" {
+			t.Errorf("%s with the name alone: %q", connectionTypeNames[bits.TrailingZeros8(uint8(kind))], got)
+		}
 	}
 }
 

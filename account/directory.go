@@ -35,6 +35,9 @@ type Contents struct {
 	AuthorizationGiven bool
 	// CertificateMap identifies users of plain connections by their certificates.
 	CertificateMap bool
+	// MappedTypes are the kinds of connections at which any listener of the server finds Users by their certificates.
+	// A user without a password who may use one of them needs the certificate at all listeners. The server sets the field.
+	MappedTypes ConnectionTypes
 }
 
 // Directory holds the users and accounts of one configuration. It is immutable and safe
@@ -99,7 +102,11 @@ func (d *Directory) Variant(change func(c *Contents)) (*Directory, error) {
 		c.NoAuthUser = ""
 	}
 	change(&c)
-	return NewDirectory(c)
+	v, err := NewDirectory(c)
+	if err == nil {
+		v.secrets.proven = d.secrets.proven
+	}
+	return v, err
 }
 
 // completeAccounts adds the accounts that always exist. If a configuration defines only
@@ -206,7 +213,7 @@ func (d *Directory) Users(f func(u *User) bool) {
 func (d *Directory) SameLogins(o *Directory) bool {
 	a, b := &d.contents, &o.contents
 	if a.User != b.User || a.Password != b.Password || a.Token != b.Token || a.NoAuthUser != b.NoAuthUser ||
-		a.ProxyRequired != b.ProxyRequired || a.CertificateMap != b.CertificateMap ||
+		a.ProxyRequired != b.ProxyRequired || a.CertificateMap != b.CertificateMap || a.MappedTypes != b.MappedTypes ||
 		len(d.users) != len(o.users) || len(d.nkeys) != len(o.nkeys) {
 		return false
 	}
@@ -255,5 +262,9 @@ func (d *Directory) PlainPasswords() bool {
 
 // byCertificate reports whether a certificate can identify u.
 func (d *Directory) byCertificate(u *User) bool {
-	return d.contents.CertificateMap && u.ConnectionTypes.Allows(Standard)
+	types := d.contents.MappedTypes
+	if d.contents.CertificateMap && types == 0 {
+		types = Standard
+	}
+	return types != 0 && u.ConnectionTypes.Allows(types)
 }

@@ -36,10 +36,7 @@ func completeHTTP(o *Options) (err error) {
 	if o.NoHeaders {
 		return errors.New("http_api cannot be used with no_header_support")
 	}
-	h.directory = o.Directory
-	if h.TLS.maps() != o.TLS.maps() {
-		h.directory, err = o.Directory.Variant(func(c *account.Contents) { c.CertificateMap = h.TLS.maps() })
-	}
+	h.directory, err = o.Directory.Variant(func(c *account.Contents) { c.CertificateMap = h.TLS.maps() })
 	return err
 }
 

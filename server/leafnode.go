@@ -61,6 +61,7 @@ func (l *LeafNodeOptions) complete(o *Options) (err error) {
 	l.directory, err = o.Directory.Variant(func(c *account.Contents) {
 		if len(l.Users) > 0 {
 			c.User, c.Password, c.Token, c.NoAuthUser, c.Users = "", "", "", "", l.Users
+			c.MappedTypes = 0 // no other listener knows these users
 		}
 		c.CertificateMap = l.TLS.maps()
 	})

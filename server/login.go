@@ -41,6 +41,40 @@ func (o *Options) login() login.Settings {
 	}
 }
 
+// completeDirectory tells the directory about all listeners, before each of them derives its own variant.
+func (o *Options) completeDirectory() (err error) {
+	if o.Directory == nil {
+		if o.Directory, err = account.NewDirectory(account.Contents{}); err != nil {
+			return err
+		}
+	}
+	if types := o.mappedTypes(); types != o.Directory.Contents().MappedTypes {
+		o.Directory, err = o.Directory.Variant(func(c *account.Contents) { c.MappedTypes = types })
+	}
+	return err
+}
+
+// mappedTypes returns the kinds of connections at which a certificate can select a user of the directory.
+func (o *Options) mappedTypes() (types account.ConnectionTypes) {
+	if !o.DontListen && o.Directory.Contents().CertificateMap {
+		types |= account.Standard
+	}
+	if o.WebSocket != nil && o.WebSocket.TLS.maps() || o.HTTP != nil && o.HTTP.TLS.maps() {
+		types |= account.WebSocket
+	}
+	if o.MQTT != nil && o.MQTT.TLS.maps() {
+		types |= account.MQTT | account.MQTTWS
+	}
+	if l := o.LeafNode; l != nil && l.Port != 0 && l.TLS.maps() && len(l.Users) == 0 {
+		types |= account.LeafNode | account.LeafNodeWS
+	}
+	// Over WebSocket, MQTT and leaf nodes map by their own blocks, but the WebSocket listener has to ask for the certificate.
+	if w := o.WebSocket; w == nil || w.TLS == nil || !w.TLS.Verify && !w.TLS.IfGiven {
+		types &^= account.MQTTWS | account.LeafNodeWS
+	}
+	return types
+}
+
 // prepareLogins creates s.tokens and s.logins. key belongs to the server's id.
 func (s *Server) prepareLogins(key nkeys.KeyPair) (err error) {
 	if s.options().Operator != nil {

@@ -217,12 +217,8 @@ func (o *Options) complete() error {
 		o.AuthTimeout = cmp.Or(o.AuthTimeout, own.Timeout+time.Second)
 	}
 	o.AuthTimeout = cmp.Or(o.AuthTimeout, DefaultAuthTimeout)
-	if o.Directory == nil {
-		open, err := account.NewDirectory(account.Contents{})
-		if err != nil {
-			return err
-		}
-		o.Directory = open
+	if err := o.completeDirectory(); err != nil {
+		return err
 	}
 	if err := o.completeListeners(); err != nil {
 		return err

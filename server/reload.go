@@ -24,6 +24,7 @@ func (s *Server) Reload(o Options) error {
 	if err := o.followLeafNodes(old); err != nil {
 		return err
 	}
+	o.DontListen = old.DontListen
 	if err := o.complete(); err != nil {
 		return err
 	}
@@ -44,7 +45,7 @@ func (s *Server) Reload(o Options) error {
 	if err := s.setTLS(&o, running); err != nil {
 		return err
 	}
-	o.Port, o.DontListen, o.ServerName, o.Program = old.Port, old.DontListen, old.ServerName, old.Program
+	o.Port, o.ServerName, o.Program = old.Port, old.ServerName, old.Program
 	if o.Cluster != nil && o.Cluster.Name == "" {
 		o.ClusterName = old.ClusterName
 	}

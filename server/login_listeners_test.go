@@ -1,0 +1,70 @@
+package server
+
+import (
+	"cmp"
+	"testing"
+
+	"peregrine/account"
+	"peregrine/certs"
+)
+
+// completed returns the options of a server with these users and listeners.
+func completed(t *testing.T, c account.Contents, listeners func(o *Options)) *Options {
+	t.Helper()
+	o := DefaultOptions()
+	o.NewEngine = newEngine
+	withUsers(t, c)(&o)
+	listeners(&o)
+	if err := o.complete(); err != nil {
+		t.Fatal(err)
+	}
+	return &o
+}
+
+// accountAt returns the account that d gives to a connection without a certificate, or "" for a refusal.
+func accountAt(d *account.Directory, kind account.ConnectionTypes, given account.Credentials) string {
+	r := d.Decide(&account.Client{Type: kind, Credentials: given})
+	if r.Err != nil {
+		return ""
+	}
+	return cmp.Or(r.Identity.Account, account.Global)
+}
+
+func TestUserOfACertificateNeedsItAtEveryListener(t *testing.T) {
+	mapping := &TLSOptions{Options: certs.Options{Verify: true}, Map: true}
+	f := func(types account.ConnectionTypes, listeners func(o *Options), admitted bool) {
+		t.Helper()
+		users := account.Contents{Users: []*account.User{{Name: "CN=admin", ConnectionTypes: types}}}
+		o := completed(t, users, listeners)
+		if got := accountAt(o.Directory, account.Standard, account.Credentials{User: "CN=admin"}) != ""; got != admitted {
+			t.Errorf("admitted by the name alone: %v", got)
+		}
+	}
+	mqtt := func(o *Options) { o.MQTT = &MQTTOptions{Port: -1, TLS: mapping} }
+	f(0, func(*Options) {}, true)
+	f(0, mqtt, false)
+	f(0, func(o *Options) { o.WebSocket = &WebSocketOptions{Port: -1, TLS: mapping} }, false)
+	f(0, func(o *Options) { o.HTTP = &HTTPOptions{Port: -1, TLS: mapping} }, false)
+	f(0, func(o *Options) { o.LeafNode = &LeafNodeOptions{Port: -1, TLS: mapping} }, false)
+	f(0, func(o *Options) { o.LeafNode = &LeafNodeOptions{TLS: mapping} }, true)
+	f(0, func(o *Options) {
+		o.LeafNode = &LeafNodeOptions{Port: -1, TLS: mapping, Users: []*account.User{{Name: "edge"}}}
+	}, true)
+	f(account.Standard, mqtt, true)
+	f(account.Standard|account.MQTTWS, mqtt, true)
+	f(account.Standard|account.MQTTWS, func(o *Options) {
+		mqtt(o)
+		o.WebSocket = &WebSocketOptions{Port: -1, TLS: &TLSOptions{Options: certs.Options{Verify: true}}}
+	}, false)
+
+	users := account.Contents{CertificateMap: true, NoAuthUser: "guest", Users: []*account.User{{Name: "CN=admin"}, {Name: "guest"}}}
+	for _, dontListen := range []bool{false, true} {
+		d := completed(t, users, func(o *Options) { o.DontListen, o.WebSocket = dontListen, &WebSocketOptions{Port: -1} }).WebSocket.directory
+		if got := accountAt(d, account.WebSocket, account.Credentials{User: "CN=admin"}) != ""; got != dontListen {
+			t.Errorf("DontListen %v: admitted over WebSocket by the name alone: %v", dontListen, got)
+		}
+		if accountAt(d, account.WebSocket, account.Credentials{}) == "" {
+			t.Error("the no_auth_user needs a certificate")
+		}
+	}
+}
