@@ -98,10 +98,12 @@ func NewDirectory(c Contents) (*Directory, error) {
 // certificates name users.
 func (d *Directory) Variant(change func(c *Contents)) (*Directory, error) {
 	c := d.contents
-	if c.NoAuthUser == d.hidden {
-		c.NoAuthUser = ""
-	}
 	change(&c)
+	if d.hidden != "" && c.NoAuthUser == d.hidden {
+		c.NoAuthUser = "" // NewDirectory adds the hidden user again
+	} else {
+		c.AuthorizationGiven = true // a door with logins of its own gets no hidden user
+	}
 	v, err := NewDirectory(c)
 	if err == nil {
 		v.secrets.proven = d.secrets.proven

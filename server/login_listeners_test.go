@@ -68,3 +68,25 @@ func TestUserOfACertificateNeedsItAtEveryListener(t *testing.T) {
 		}
 	}
 }
+
+// A file whose only account is the system account leaves the global account open, but not at a listener with logins of its own.
+func TestListenerWithOwnLoginsHasNoHiddenUser(t *testing.T) {
+	o := completed(t, account.Contents{Accounts: []*account.Definition{account.NewDefinition(account.System)}}, func(o *Options) {
+		o.WebSocket = &WebSocketOptions{Port: -1, Token: "x"}
+		o.MQTT = &MQTTOptions{Port: -1, User: "u", Password: "x"}
+		o.LeafNode = &LeafNodeOptions{Port: -1, Users: []*account.User{{Name: "u", Password: "x"}}}
+	})
+	f := func(d *account.Directory, kind account.ConnectionTypes, given account.Credentials, want string) {
+		t.Helper()
+		if got := accountAt(d, kind, given); got != want {
+			t.Errorf("account %q, want %q", got, want)
+		}
+	}
+	f(o.Directory, account.Standard, account.Credentials{}, account.Global)
+	f(o.WebSocket.directory, account.WebSocket, account.Credentials{}, "")
+	f(o.MQTT.directory, account.MQTT, account.Credentials{}, "")
+	f(o.LeafNode.directory, account.LeafNode, account.Credentials{}, "")
+	f(o.WebSocket.directory, account.WebSocket, account.Credentials{Token: "x"}, account.Global)
+	f(o.MQTT.directory, account.MQTT, account.Credentials{User: "u", Pass: "x"}, account.Global)
+	f(o.LeafNode.directory, account.LeafNode, account.Credentials{User: "u", Pass: "x"}, account.Global)
+}
