@@ -36,7 +36,17 @@ func completeHTTP(o *Options) (err error) {
 	if o.NoHeaders {
 		return errors.New("http_api cannot be used with no_header_support")
 	}
-	h.directory, err = o.Directory.Variant(func(c *account.Contents) { c.CertificateMap = h.TLS.maps() })
+	h.directory, err = o.Directory.Variant(func(c *account.Contents) {
+		// Requests count as WebSocket clients, so the logins of that listener apply. Its no_auth_user only replaces
+		// another one: a port for guests does not open the API.
+		if w := o.WebSocket; w != nil && w.authorizes() {
+			c.User, c.Password, c.Token = w.User, w.Password, w.Token
+			if c.NoAuthUser != "" {
+				c.NoAuthUser = w.NoAuthUser
+			}
+		}
+		c.CertificateMap = h.TLS.maps()
+	})
 	return err
 }
 

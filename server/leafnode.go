@@ -41,7 +41,8 @@ type LeafNodeOptions struct {
 	// ExtensionHint is "will_extend", "no_extend" or "". It says whether a leaf node and its hub share one JetStream.
 	ExtensionHint string
 
-	directory *account.Directory // the users that may connect here
+	directory    *account.Directory // the users that may connect here
+	webDirectory *account.Directory // the same for leaf nodes that come through the WebSocket port
 }
 
 // leafReconnect is the pause before a server dials a hub again.
@@ -65,7 +66,20 @@ func (l *LeafNodeOptions) complete(o *Options) (err error) {
 		}
 		c.CertificateMap = l.TLS.maps()
 	})
+	l.webDirectory = l.directory
+	// As in nats-server, the user, token and cookies of the WebSocket listener are only for clients.
+	if w := o.WebSocket; err == nil && w != nil && w.NoAuthUser != "" && len(l.Users) == 0 {
+		l.webDirectory, err = l.directory.Variant(func(c *account.Contents) { c.NoAuthUser = w.NoAuthUser })
+	}
 	return err
+}
+
+// directoryFor returns the users that may log in by a kind of connection.
+func (l *LeafNodeOptions) directoryFor(kind account.ConnectionTypes) *account.Directory {
+	if kind == account.LeafNodeWS {
+		return l.webDirectory
+	}
+	return l.directory
 }
 
 // domain returns the JetStream domain that the server belongs to. A server without JetStream may have one, too.

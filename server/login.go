@@ -112,9 +112,9 @@ func (h loginHost) Ask(q login.CalloutRequest, answer func([]byte), nobody func(
 
 // authenticateLeaf decides about a leaf node.
 func (s *Server) authenticateLeaf(link *loop.Conn, c *account.Client, done func(*account.Identity, error)) {
-	if o := s.options(); !o.login().Required(o.LeafNode.directory) {
+	if o := s.options(); !o.login().Required(o.LeafNode.directoryFor(c.Type)) {
 		done(account.NewIdentity(o.LeafNode.Account), nil)
 		return
 	}
-	s.logins.AuthenticateLink(link, func() *account.Directory { return s.options().LeafNode.directory }, c, done)
+	s.logins.AuthenticateLink(link, func() *account.Directory { return s.options().LeafNode.directoryFor(c.Type) }, c, done)
 }

@@ -90,3 +90,29 @@ func TestListenerWithOwnLoginsHasNoHiddenUser(t *testing.T) {
 	f(o.MQTT.directory, account.MQTT, account.Credentials{User: "u", Pass: "x"}, account.Global)
 	f(o.LeafNode.directory, account.LeafNode, account.Credentials{User: "u", Pass: "x"}, account.Global)
 }
+
+func TestLoginsOfTheWebSocketListenerApplyToLeafNodesAndHTTP(t *testing.T) {
+	f := func(general string, w WebSocketOptions, leaf, webLeaf, http string) {
+		t.Helper()
+		users := account.Contents{NoAuthUser: general, Accounts: []*account.Definition{account.NewDefinition("IN"), account.NewDefinition("OUT")}}
+		if w.Token == "" {
+			users.Users = []*account.User{{Name: "staff", Password: "x", Account: "IN"}, {Name: "guest", Password: "x", Account: "OUT"}}
+		}
+		o := completed(t, users, func(o *Options) {
+			o.WebSocket, o.LeafNode, o.HTTP = &w, &LeafNodeOptions{Port: -1}, &HTTPOptions{Port: -1}
+		})
+		var nothing account.Credentials
+		got := [...]string{
+			accountAt(o.LeafNode.directoryFor(account.LeafNode), account.LeafNode, nothing),
+			accountAt(o.LeafNode.directoryFor(account.LeafNodeWS), account.LeafNodeWS, nothing),
+			accountAt(o.HTTP.directory, account.WebSocket, nothing),
+		}
+		if want := [...]string{leaf, webLeaf, http}; got != want {
+			t.Errorf("accounts %q, want %q", got, want)
+		}
+	}
+	f("staff", WebSocketOptions{}, "IN", "IN", "IN")
+	f("staff", WebSocketOptions{NoAuthUser: "guest"}, "IN", "OUT", "OUT")
+	f("", WebSocketOptions{NoAuthUser: "guest"}, "", "OUT", "")
+	f("", WebSocketOptions{Token: "x"}, account.Global, account.Global, "")
+}
