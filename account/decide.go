@@ -11,6 +11,9 @@ import (
 type Decision struct {
 	Identity *Identity // the client's identity, if Proof succeeds
 	Err      error     // the reason for a refusal, a *Denial
+	// User is the configured user whom the client has named, or whom its certificate or no_auth_user has
+	// selected. It is also set for a refusal. nil: there is none.
+	User *User
 	// Proof does what may take long: it compares a hash or verifies a signature. It may
 	// run on any goroutine. nil: the decision is final. If Err is set, Proof only makes
 	// the refusal take as long as a comparison would.
@@ -67,8 +70,9 @@ func (d *Directory) Decide(c *Client) Decision {
 
 // decideNkey decides about a client that sent a public key, or that gets the
 // no_auth_user's key because it sent nothing.
-func (d *Directory) decideNkey(c *Client, key string, cred *Credentials) Decision {
+func (d *Directory) decideNkey(c *Client, key string, cred *Credentials) (r Decision) {
 	u := d.nkeys[key]
+	defer func() { r.User = u }()
 	switch {
 	case u == nil:
 		return deny("")
@@ -110,7 +114,8 @@ func VerifyNonce(key, nonce, sig string) error {
 
 // decideUser decides about a client that sent a user name; u is nil if there is no such
 // user.
-func (d *Directory) decideUser(c *Client, u *User, cred *Credentials) Decision {
+func (d *Directory) decideUser(c *Client, u *User, cred *Credentials) (r Decision) {
+	defer func() { r.User = u }()
 	switch {
 	case u == nil, !u.ConnectionTypes.Allows(c.Type):
 		return d.refuse(deny(""), cred.Pass)

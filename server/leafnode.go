@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"peregrine/account"
@@ -63,6 +64,9 @@ func (l *LeafNodeOptions) complete(o *Options) (err error) {
 		if len(l.Users) > 0 {
 			c.User, c.Password, c.Token, c.NoAuthUser, c.Users = "", "", "", "", l.Users
 			c.MappedTypes = 0 // no other listener knows these users
+			if o.Operator != nil {
+				c.Accounts = withAccountsOf(l.Users, c.Accounts)
+			}
 		}
 		c.CertificateMap = l.TLS.maps()
 	})
@@ -72,6 +76,17 @@ func (l *LeafNodeOptions) complete(o *Options) (err error) {
 		l.webDirectory, err = l.directory.Variant(func(c *account.Contents) { c.NoAuthUser = w.NoAuthUser })
 	}
 	return err
+}
+
+// withAccountsOf adds the accounts of users to a list. In operator mode the configuration does not define them.
+func withAccountsOf(users []*account.User, list []*account.Definition) []*account.Definition {
+	list = slices.Clip(list)
+	for _, u := range users {
+		if u.Account != "" && !slices.ContainsFunc(list, func(a *account.Definition) bool { return a.Name == u.Account }) {
+			list = append(list, account.NewDefinition(u.Account))
+		}
+	}
+	return list
 }
 
 // directoryFor returns the users that may log in by a kind of connection.

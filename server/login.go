@@ -112,9 +112,15 @@ func (h loginHost) Ask(q login.CalloutRequest, answer func([]byte), nobody func(
 
 // authenticateLeaf decides about a leaf node.
 func (s *Server) authenticateLeaf(link *loop.Conn, c *account.Client, done func(*account.Identity, error)) {
-	if o := s.options(); !o.login().Required(o.LeafNode.directoryFor(c.Type)) {
-		done(account.NewIdentity(o.LeafNode.Account), nil)
-		return
-	}
-	s.logins.AuthenticateLink(link, func() *account.Directory { return s.options().LeafNode.directoryFor(c.Type) }, c, done)
+	o := s.options()
+	l := o.LeafNode
+	users := login.LinkUsers{Directory: l.directoryFor(c.Type), Own: len(l.Users) > 0}
+	s.logins.AuthenticateLink(link, users, c, func(id *account.Identity, err error) {
+		if err == nil && !id.ByService && !o.login().Required(users.Directory) {
+			proxy := id.ProxyKey
+			id = account.NewIdentity(l.Account)
+			id.ProxyKey = proxy
+		}
+		done(id, err)
+	})
 }

@@ -50,7 +50,7 @@ type Callout struct {
 type Question struct {
 	Client  *account.Client
 	Proxied bool // the client came through a trusted proxy
-	// ProxyRequired is set if the client's own token demands a trusted proxy.
+	// ProxyRequired is set if the client's own token or its configured user demands a trusted proxy.
 	ProxyRequired bool
 	Info          jwt.ClientInformation
 	TLS           *jwt.ClientTLS

@@ -48,7 +48,7 @@ func (s *Service) calloutFor(c *account.Client, v finding) (service *operator.Ca
 		return service, u.Account.Judges(u.Claims.Subject)
 	}
 	o := s.host.Settings().Callout
-	if s.accounts != nil || o == nil || !o.delegates(v) {
+	if s.accounts != nil || o == nil || !isLeaf(c) && !o.delegates(v) {
 		return nil, false
 	}
 	name := o.Account
@@ -63,12 +63,15 @@ func (s *Service) calloutFor(c *account.Client, v finding) (service *operator.Ca
 		}
 		return nil, nil
 	}
-	return service, !slices.Contains(o.AuthUsers, s.configuredUser(c, v))
+	user := v.configuredUser(c)
+	return service, user == "" || !slices.Contains(o.AuthUsers, user)
 }
+
+func isLeaf(c *account.Client) bool { return c.Type&(account.LeafNode|account.LeafNodeWS) != 0 }
 
 // delegates reports whether the service decides about clients of the account in
 // v. The global account always counts, since it receives clients without an
-// account of their own.
+// account of their own. The service decides about all leaf nodes.
 func (o *CalloutOptions) delegates(v finding) bool {
 	if v.err != nil || v.id.Account == "" || v.id.Account == account.Global {
 		return true
@@ -76,30 +79,35 @@ func (o *CalloutOptions) delegates(v finding) bool {
 	return len(o.AllowedAccounts) == 0 || slices.Contains(o.AllowedAccounts, v.id.Account)
 }
 
-// configuredUser returns the name or key of the configured user that the client
-// logged in as or, if it was refused, claimed to be. It returns "" if there is no
-// such user.
-func (s *Service) configuredUser(c *account.Client, v finding) string {
-	if v.err == nil && v.id.Configured != nil {
-		return v.id.Configured.ID()
+// configuredUser returns the name or key of the user of the client's listener that the client
+// logged in as or, if it was refused, claimed to be. It returns "" if there is no such user.
+func (v finding) configuredUser(c *account.Client) string {
+	if v.configured != nil {
+		return v.configured.ID()
 	}
-	d := s.host.Settings().Directory
-	k := d.Contents()
-	id := c.Nkey
-	switch {
-	case id != "":
-	case c.Credentials.Empty():
-		id = k.NoAuthUser
-	default:
-		id = c.User
-	}
-	if u := d.User(id); u != nil {
-		return u.ID()
-	}
-	if k.Token == "" && k.User != "" && c.User == k.User {
+	if k := v.directory.Contents(); k.Token == "" && c.User == k.User {
 		return k.User
 	}
 	return ""
+}
+
+// presented returns the client as a service sees it. As in nats-server, a user that the server has selected takes the place of
+// the name that the client sent, so a service may rely on the name wherever certificates are mapped.
+func (v finding) presented(c *account.Client) *account.Client {
+	u := v.configured
+	if u == nil {
+		return c
+	}
+	as := *c
+	switch {
+	case u.Nkey != "":
+		as.Nkey = u.Nkey
+	case v.directory.Contents().CertificateMap:
+		as.User = u.Name
+	case c.User == "": // the no_auth_user
+		as.User, as.Pass = u.Name, u.Password
+	}
+	return &as
 }
 
 // service returns a service with the fields that are the same for every
@@ -108,7 +116,10 @@ func (s *Service) service(name, xkey string) *operator.Callout {
 	info := s.host.Describe()
 	return &operator.Callout{
 		Account: name, XKey: xkey, ServerKey: s.pair, CurveKey: s.curve,
-		Server: jwt.ServerID{Name: info.Name, Host: info.Host, ID: info.ID, Version: info.Version, Cluster: info.Cluster, XKey: s.xkey},
+		Server: jwt.ServerID{
+			Name: info.Name, Host: info.Host, ID: info.ID, Version: info.Version, Cluster: info.Cluster, XKey: s.xkey,
+			Tags: s.host.Settings().Tags,
+		},
 	}
 }
 
@@ -246,12 +257,16 @@ func question(c *account.Client, v finding) (*operator.Question, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating a user key: %w", err)
 	}
+	c = v.presented(c)
 	q := &operator.Question{
-		Client: c, Proxied: c.ProxyKey != "", UserKey: key, Token: c.JWT,
+		Client: c, Proxied: c.ProxyKey != "", ProxyRequired: v.needsProxy(), UserKey: key, Token: c.JWT,
 		Info: jwt.ClientInformation{Host: c.Peer.Addr().Unmap().String(), ID: c.ID, Name: c.Name, Kind: "Client", Type: clientType(c), MQTT: c.MQTTClientID},
 		TLS:  clientTLS(c.TLS),
 	}
 	q.Info.User, _ = c.Shown()
+	if isLeaf(c) {
+		q.Info.Kind, q.Info.Type = "Leafnode", ""
+	}
 	if u := v.user; u != nil {
 		q.Token, q.ProxyRequired = u.Token, u.Claims.ProxyRequired
 		q.Info.Tags, q.Info.NameTag = u.Claims.Tags, u.Claims.Name

@@ -29,6 +29,8 @@ type decision struct {
 	client  *account.Client
 	answer  func(*account.Identity, error)
 	gone    atomic.Bool // the connection has ended, so its login needs no decision
+	// ownUsers is set if the directory alone decides, without operators and auth callouts. See LinkUsers.
+	ownUsers bool
 	// notToken is the reason why a secret with the form of a JWT is no OpenID Connect token. It explains a refusal.
 	notToken error
 }
@@ -165,12 +167,23 @@ type finding struct {
 	id   *account.Identity
 	err  error
 	user *operator.User // in operator mode, if the client's token belongs to a known account
+
+	// Without operators:
+	directory  *account.Directory // of the client's listener
+	configured *account.User      // see account.Decision.User
+}
+
+// needsProxy reports whether the server's own rules demand a trusted proxy of a client that has used none.
+// An auth callout service cannot lift that.
+func (v finding) needsProxy() bool {
+	d, denied := errors.AsType[*account.Denial](v.err)
+	return denied && d.Kind == account.ProxyRequired || v.configured != nil && v.configured.ProxyRequired
 }
 
 // decide finds the client's identity by the server's own rules.
 func (l *decision) decide() {
 	s := l.service
-	if s.accounts != nil {
+	if s.accounts != nil && !l.ownUsers {
 		s.proofs.do(l, l.judge)
 		return
 	}
@@ -189,14 +202,14 @@ func (l *decision) askDirectory() {
 		r = account.Decision{Err: account.Denied("")}
 	}
 	s.noteDecision(l.client, &r)
+	v := finding{id: r.Identity, err: r.Err, directory: d, configured: r.User}
 	if r.Proof == nil {
-		l.conclude(finding{id: r.Identity, err: r.Err})
+		l.conclude(v)
 		return
 	}
 	prove := func() {
-		v := finding{id: r.Identity, err: r.Err}
 		if err := r.Proof(); err != nil {
-			v = finding{err: err}
+			v.id, v.err = nil, err
 		}
 		l.conclude(v)
 	}
@@ -269,6 +282,10 @@ func (l *decision) conclude(v finding) {
 		id := *v.id // others may share it
 		id.ProxyKey = c.ProxyKey
 		v.id = &id
+	}
+	if l.ownUsers {
+		l.concludeOwnUser(v)
+		return
 	}
 	service, asked := s.calloutFor(c, v)
 	if service == nil {

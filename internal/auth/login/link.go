@@ -8,12 +8,34 @@ import (
 	"peregrine/loop"
 )
 
+// LinkUsers are the users that may log in at a listener for other servers.
+type LinkUsers struct {
+	Directory *account.Directory
+	// Own is set if the listener has users of its own. Neither a JWT nor an auth callout service admits anybody else then.
+	Own bool
+}
+
 // AuthenticateLink decides about another server that logs in like a client, as a leaf node does.
-// directory returns the present directory of its listener. done may run on any goroutine, and does
-// not run if the server leaves while it waits for its turn.
-func (s *Service) AuthenticateLink(conn *loop.Conn, directory func() *account.Directory, c *account.Client, done func(*account.Identity, error)) {
-	l := &decision{service: s, conn: conn, from: otherServer{conn, directory}}
+// done may run on any goroutine, and does not run if the server leaves while it waits for its turn.
+func (s *Service) AuthenticateLink(conn *loop.Conn, users LinkUsers, c *account.Client, done func(*account.Identity, error)) {
+	l := &decision{service: s, conn: conn, from: otherServer{conn, users.Directory}, ownUsers: users.Own}
 	l.authenticator().Authenticate(c, done)
+}
+
+// concludeOwnUser ends a login at a listener with users of its own. In operator mode the user's account may have to be fetched.
+func (l *decision) concludeOwnUser(v finding) {
+	s := l.service
+	if v.err != nil || s.accounts == nil || v.id.Account == "" {
+		l.done(v.id, v.err)
+		return
+	}
+	l.await(&s.lookups, func() {
+		if _, err := s.accounts.Lookup(v.id.Account); err != nil {
+			l.done(nil, account.Denied("Account JWT lookup error: "+err.Error()))
+			return
+		}
+		l.done(v.id, nil)
+	})
 }
 
 // CheckLinkPassword compares the password of a route or gateway. A hash takes its turn with those
@@ -34,10 +56,10 @@ func (s *Service) CheckLinkPassword(conn *loop.Conn, peer netip.AddrPort, config
 // otherServer is the requester for a link.
 type otherServer struct {
 	conn  *loop.Conn
-	users func() *account.Directory // nil if only a password is compared
+	users *account.Directory // nil if only a password is compared
 }
 
-func (k otherServer) directory() *account.Directory { return k.users() }
+func (k otherServer) directory() *account.Directory { return k.users }
 
 // presence ends the link unless the other server still waits. Unlike a client, a server never closes
 // only its sending side.

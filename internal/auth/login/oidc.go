@@ -21,7 +21,7 @@ func (s *Service) RefusedTokens() int64 { return s.refusedTokens.Load() }
 // has rights that no rule can limit.
 func (l *decision) token() string {
 	c := l.client
-	if len(l.service.host.Settings().Issuers) == 0 || c.Type&(account.LeafNode|account.LeafNodeWS) != 0 {
+	if len(l.service.host.Settings().Issuers) == 0 || isLeaf(c) {
 		return ""
 	}
 	for _, secret := range []string{c.Token, c.Pass} {
