@@ -7,7 +7,8 @@ type Denial struct {
 	// Detail is for the debug log and for events. It contains no secrets.
 	Detail string
 	// Account is where the refusal is published, with Reason. If it is empty, the
-	// refusal is published in the client's present account with the text of Kind.
+	// refusal is published in the client's present account. Without Account, or without
+	// Reason after a judgement, the event has the text of Kind.
 	Account, Reason string
 	// Loud makes Detail an error in the log.
 	Loud bool

@@ -194,10 +194,7 @@ func (c *session) become(id *account.Identity) error {
 // denied closes the connection of a refused client. It returns the account that
 // receives the event about it, or nil, and the reason for that event.
 func (c *session) denied(err error) (acc *liveAccount, reason string) {
-	d, ok := errors.AsType[*account.Denial](err)
-	if !ok {
-		d = account.Denied(err.Error())
-	}
+	d := denialOf(err)
 	c.auth.denial = d
 	if d.Kind == account.TooManyConnections {
 		c.sendErr(errMaxAccountConnections)
@@ -219,19 +216,36 @@ func (c *session) denied(err error) (acc *liveAccount, reason string) {
 		c.errorf("authentication error")
 	}
 	c.sendErr(login.Refusal(d))
-	r := AuthenticationFailure
+	r, reason := reasonsOf(d)
+	c.close(r)
+	c.tellAuthError(r)
+	if d.Account != "" {
+		return c.w.srv.accounts.find(d.Account), reason
+	}
+	return c.Account, reason
+}
+
+// denialOf converts the error of an authenticator.
+func denialOf(err error) *account.Denial {
+	if d, ok := errors.AsType[*account.Denial](err); ok {
+		return d
+	}
+	return account.Denied(err.Error())
+}
+
+// reasonsOf returns why a refused connection is closed, and the reason for the event in an account.
+func reasonsOf(d *account.Denial) (r Reason, event string) {
+	r = AuthenticationFailure
 	switch d.Kind {
 	case account.ProxyNotTrusted:
 		r = ProxyNotTrusted
 	case account.ProxyRequired:
 		r = ProxyRequired
 	}
-	c.close(r)
-	c.tellAuthError(r)
-	if d.Account != "" {
-		return c.w.srv.accounts.find(d.Account), d.Reason
+	if d.Account != "" && (d.Reason != "" || d.Unjudged) {
+		return r, d.Reason
 	}
-	return c.Account, r.String()
+	return r, r.String()
 }
 
 // whoText returns the log's text for the session's user.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"peregrine/account"
 	"peregrine/cluster"
 	"peregrine/delivery"
 	"peregrine/monitor"
@@ -44,6 +45,31 @@ func (s *Server) onLeafNode(x *cluster.Status, o *delivery.Origin, why cluster.R
 			Sent: monitor.DataStats{Msgs: x.InMsgs, Bytes: x.InBytes}, Received: monitor.DataStats{Msgs: x.OutMsgs, Bytes: x.OutBytes},
 		}
 		s.sys.Tell(sys, subject, func(i *system.ServerInfo) any { e.Server = i; return e })
+	}
+}
+
+// tellLeafRefused publishes that a leaf node was refused: in the system account, and in that of an auth callout service.
+// Any goroutine may call it.
+func (s *Server) tellLeafRefused(c *account.Client, d *account.Denial) {
+	sys := s.systemAccount()
+	if sys == nil {
+		return
+	}
+	tell := func(where *liveAccount, subject, of, reason string) {
+		if where == nil || !system.Hears(where, subject) {
+			return
+		}
+		now := time.Now().UTC()
+		e := &disconnectEvent{Event: system.NewEvent("client_disconnect", now), Reason: reason, Client: &delivery.ClientInfo{
+			Stop: &now, Host: c.Peer.Addr().String(), ID: c.ID, Account: of, Name: c.Name, Version: c.Version, Kind: "Leafnode",
+		}}
+		e.Client.User, _ = c.Shown()
+		s.sys.Tell(where, subject, func(i *system.ServerInfo) any { e.Server = i; return e })
+	}
+	r, reason := reasonsOf(d)
+	tell(sys, system.Subject(authErrorEventOf, s.id), "", r.String())
+	if d.Account != "" {
+		tell(s.accounts.find(d.Account), authErrorInAccount, d.Account, reason)
 	}
 }
 

@@ -116,7 +116,9 @@ func (s *Server) authenticateLeaf(link *loop.Conn, c *account.Client, done func(
 	l := o.LeafNode
 	users := login.LinkUsers{Directory: l.directoryFor(c.Type), Own: len(l.Users) > 0}
 	s.logins.AuthenticateLink(link, users, c, func(id *account.Identity, err error) {
-		if err == nil && !id.ByService && !o.login().Required(users.Directory) {
+		if err != nil {
+			s.tellLeafRefused(c, denialOf(err))
+		} else if id != nil && !id.ByService && !o.login().Required(users.Directory) {
 			proxy := id.ProxyKey
 			id = account.NewIdentity(l.Account)
 			id.ProxyKey = proxy

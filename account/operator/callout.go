@@ -125,7 +125,7 @@ func (s *Callout) Answer(q *Question, body []byte, now time.Time) (*account.Iden
 		return nil, denial(err)
 	}
 	if (q.ProxyRequired || c.ProxyRequired) && !q.Proxied {
-		return nil, &account.Denial{Kind: account.ProxyRequired}
+		return nil, proxyRequired()
 	}
 	if list := issues(c, now); len(list) > 0 {
 		return nil, account.Denied("Error validating user JWT: " + list[0])
@@ -142,9 +142,13 @@ func (s *Callout) Answer(q *Question, body []byte, now time.Time) (*account.Iden
 		return nil, denial(err)
 	}
 	if c.ProxyRequired && !q.Proxied {
-		return nil, &account.Denial{Kind: account.ProxyRequired}
+		return nil, proxyRequired()
 	}
 	return s.identity(q, c, target, claims, until), nil
+}
+
+func proxyRequired() *account.Denial {
+	return &account.Denial{Kind: account.ProxyRequired, Reason: "Proxy connection required"}
 }
 
 // denial converts an error into a Denial whose text begins with a capital

@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"crypto/tls"
 	"encoding/pem"
 	"errors"
@@ -187,16 +188,15 @@ func (s *Service) callout(service *operator.Callout, c *account.Client, v findin
 func (s *Service) calloutAnswer(service *operator.Callout, q *operator.Question, body []byte) (*account.Identity, error) {
 	id, err := service.Answer(q, body, time.Now())
 	if err != nil {
-		reason := err.Error()
-		if d, ok := errors.AsType[*account.Denial](err); ok && d.Detail != "" {
-			told := &account.Denial{Kind: d.Kind, Account: service.Account, Reason: d.Detail}
+		told := &account.Denial{Account: service.Account, Reason: err.Error()}
+		if d, ok := errors.AsType[*account.Denial](err); ok {
+			told.Kind, told.Reason = d.Kind, cmp.Or(d.Reason, d.Detail, told.Reason)
 			if d.Reason != "" {
-				told.Detail, told.Loud, told.Reason = d.Detail, d.Loud, d.Reason
+				told.Detail, told.Loud = d.Detail, d.Loud
 			}
-			reason, err = told.Reason, told
 		}
-		s.log.Warnf("%s", reason)
-		return nil, err
+		s.log.Warnf("%s", told.Reason)
+		return nil, told
 	}
 	id.ProxyKey = q.Client.ProxyKey
 	return id, nil

@@ -296,6 +296,11 @@ func (l *decision) conclude(v finding) {
 		if err == nil && s.receivesQuestions(id.Account, service) {
 			id = withoutLogins(id, asked)
 		}
+		if d, ok := errors.AsType[*account.Denial](err); ok && d.Account == "" { // one of the service's own users
+			told := *d
+			told.Account = service.Account
+			err = &told
+		}
 		l.done(s.sharing(id), err)
 	}
 	if !asked {

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -142,4 +143,21 @@ func TestCalloutDecidesAboutLeafNodesOfAllAccounts(t *testing.T) {
 	if h.decide(d, named(account.LeafNode, "u", "x")); h.asked == nil || h.asked.ClientInformation.Kind != "Leafnode" {
 		t.Errorf("question about a leaf node: %v", h.asked)
 	}
+}
+
+func TestEveryRefusalAfterAnAnswerIsForTheAccountOfTheService(t *testing.T) {
+	f := func(issue func(*jwt.UserClaims), want string) {
+		t.Helper()
+		h := newCalloutHost(t)
+		h.issue = issue
+		_, denial := h.decide(directoryOf(t, account.Contents{User: "auth", Password: "x"}), named(account.Standard, "u", "x"))
+		if denial == nil || denial.Account != "AUTH" || !strings.HasPrefix(denial.Reason, want) {
+			t.Errorf("refusal %#v, want the reason %q", denial, want)
+		}
+	}
+	f(func(u *jwt.UserClaims) { u.ProxyRequired = true }, "Proxy connection required")
+	f(func(u *jwt.UserClaims) { u.Expires = 1 }, "Error validating user JWT")
+	f(func(u *jwt.UserClaims) { u.Src.Add("192.0.2.0/24") }, `Authorized user on account "AUTH" not allowed from source`)
+	f(func(u *jwt.UserClaims) { u.AllowedConnectionTypes.Add("MQTT") }, `Authorized user on account "AUTH" not allowed to use`)
+	f(func(u *jwt.UserClaims) { u.IssuerAccount = u.Subject }, "Error")
 }
