@@ -721,6 +721,7 @@ var edges = map[string]string{
 	"jetstream/engine → vfs":                    "all access to files",
 	"jetstream/engine → " + xxhash:              "checksums of the catalog",
 
+	"jetstream/store → internal/base/invariant":     "asserts its invariants",
 	"jetstream/store → jetstream/store/seqset":      "deleted sequences",
 	"jetstream/store → jetstream/store/subjecttree": "finds messages by subject",
 	"jetstream/store → jetstream/store/timewheel":   "finds expired messages",

@@ -42,7 +42,7 @@ func (s *Messages) endBatch() error {
 	s.batch = batch{}
 	for seq := b.first; seq <= b.last && s.options.Limits.MaxMsgsPerSubject > 0; seq++ {
 		at, slot, err := s.locate(seq)
-		if errors.Is(err, ErrNotFound) || s.missed(err) {
+		if errors.Is(err, ErrNotFound) || s.replayer.missed(err) {
 			continue
 		}
 		if err != nil {
@@ -57,12 +57,15 @@ func (s *Messages) endBatch() error {
 
 // Recovered ends a replay. It removes the messages of an incomplete batch. From then on,
 // changes are logged. Errors: those of the change.
-func (s *Messages) Recovered() error {
+func (s *Messages) Recovered() error { return s.replayer.recovered() }
+
+func (re *replayer) recovered() error {
+	s := re.stream
 	b := s.batch
 	if b.last == 0 || s.stopped != nil {
 		return nil
 	}
-	if s.disk != nil && s.holed {
+	if re.holed {
 		return s.endBatch() // the rest was stored and is lost
 	}
 	return s.Truncate(b.first - 1)

@@ -116,13 +116,43 @@ func (ix *columns) intern(subject string) uint32 {
 	return i
 }
 
-// blockOf returns the index of the block whose range includes seq, or -1 if seq
+// blockList has the blocks of a stream, ascending.
+type blockList []*block
+
+// indexOf returns the index of the block whose range includes seq, or -1 if seq
 // is before all blocks.
-func (s *Messages) blockOf(seq Seq) int {
-	if last := len(s.blocks) - 1; last >= 0 && s.blocks[last].first <= seq {
+func (l blockList) indexOf(seq Seq) int {
+	if last := len(l) - 1; last >= 0 && l[last].first <= seq {
 		return last
 	}
-	return sort.Search(len(s.blocks), func(i int) bool { return s.blocks[i].first > seq }) - 1
+	return sort.Search(len(l), func(i int) bool { return l[i].first > seq }) - 1
+}
+
+// slotOf returns the block and slot of a sequence, also of a removed message.
+// It returns nil if the block was removed.
+func (l blockList) slotOf(seq Seq) (*block, int) {
+	i := l.indexOf(seq)
+	if i < 0 || seq >= l[i].next() {
+		return nil, 0
+	}
+	return l[i], int(seq - l[i].first)
+}
+
+// loaded is slotOf, but returns nil if the columns are not in memory.
+func (l blockList) loaded(seq Seq) (*block, int) {
+	if b, slot := l.slotOf(seq); b != nil && b.ix != nil {
+		return b, slot
+	}
+	return nil, 0
+}
+
+// lastChunk returns the last chunk of the last block, or nil.
+func (l blockList) lastChunk() *chunk {
+	if len(l) == 0 || len(l[len(l)-1].chunks) == 0 {
+		return nil
+	}
+	chunks := l[len(l)-1].chunks
+	return chunks[len(chunks)-1]
 }
 
 // locate finds an existing message. Errors: ErrNotFound, and those of loading
@@ -134,7 +164,7 @@ func (s *Messages) locate(seq Seq) (*block, int, error) {
 	if seq < s.first || seq > s.last || s.msgs == 0 {
 		return nil, 0, ErrNotFound
 	}
-	i := s.blockOf(seq)
+	i := s.blocks.indexOf(seq)
 	if i < 0 || seq >= s.blocks[i].next() {
 		return nil, 0, ErrNotFound
 	}
@@ -166,21 +196,21 @@ func (s *Messages) raw(b *block, slot int) ([]byte, error) {
 	from, to := b.record(slot)
 	c := b.chunkAt(from)
 	if c.direct != nil {
-		s.recall(b, c)
+		s.cache.recall(b, c)
 	}
 	records := c.mem
 	if records == nil {
-		if record := s.patch(b, slot); record != nil {
+		if record := s.repairer.patchOf(b, slot); record != nil {
 			return record, nil
 		}
 		s.spend(stepsRead)
 		var err error
-		if record, ok := s.mapped(s.scratch.record[:0], b, c, from, to); ok {
+		if record, ok := s.cache.mapped(s.scratch.record[:0], b, c, from, to); ok {
 			s.scratch.record = record
 			return record, nil
 		}
 		s.spend(stepsChunk)
-		if records, err = s.chunkBytes(b, c); err != nil {
+		if records, err = s.cache.chunkBytes(b, c); err != nil {
 			var m Message
 			record := sparedRecords(err, b.file, c.place, from-c.start, to-c.start)
 			if recordOf(record, &m, s.identity) != nil {
@@ -205,16 +235,16 @@ func (b *block) fill(seq Seq) {
 // place writes a message's record at the end of a block and returns the record.
 func (s *Messages) place(b *block, m *Message, size int) []byte {
 	c := b.openChunk(size, s.options.ChunkBytes)
-	if c.mem == nil && s.disk != nil && s.reusing.on {
-		s.reuse(b, c, size)
+	if c.mem == nil && s.disk != nil && s.cache.reusing.on {
+		s.cache.reuse(b, c, size)
 	}
 	if c.mem == nil && len(b.chunks) > 1 {
 		c.mem = vfs.DirtyBuffer(chunkRoom(size, int(b.chunks[len(b.chunks)-2].size), s.options.ChunkBytes))[:0] // uninitialised, because records will fill it
 	}
 	at := len(c.mem)
 	c.mem = grow(c.mem, size, s.options.ChunkBytes)[:at+size]
-	if s.encoded != nil {
-		s.copyRecord(c.mem[at:])
+	if s.replayer.encoded != nil {
+		s.replayer.copyRecord(c.mem[at:])
 	} else {
 		putRecord(c.mem[at:], m, s.identity)
 	}
@@ -285,7 +315,7 @@ func (s *Messages) roomFor(seq Seq, size int) *block {
 	limit = s.blockBytes(limit)
 	if n := len(s.blocks); n > 0 {
 		b := s.blocks[n-1]
-		if b.takes(seq) && (b.end == 0 || int(b.end)+size <= limit || s.expects(b)) {
+		if b.takes(seq) && (b.end == 0 || int(b.end)+size <= limit || s.blockFiles.expects(b)) {
 			return b
 		}
 		s.seal(b)
@@ -296,7 +326,7 @@ func (s *Messages) roomFor(seq Seq, size int) *block {
 	}
 	s.nextBlock++
 	s.blocks = append(s.blocks, b)
-	s.due(b)
+	s.flusher.due(b)
 	return b
 }
 

@@ -12,17 +12,21 @@ type Footprint struct {
 	Columns int
 }
 
-// cache is what a stream in files knows of its memory.
+// chunkCache decides which written chunks and which columns of a stream in files stay in memory.
 //
 //	append ─▶ unwritten ─ write job ─▶ cached ─ evict, Shed ─▶ on disk alone
 //	                                   popular ◀─ Keep ──────────┘ ▲
 //	                                      └─────── Unkeep ─────────┘
-type cache struct {
-	hurry   bool   // the next job writes all chunks, however small they are
-	landed  uint64 // value of flushed when no job was running
+type chunkCache struct {
+	stream *Messages
+
+	cached  int // size of the chunks in memory that are also on disk
+	evicted Seq // blocks that begin before it have no such chunks
 	popular []popularChunk
 	extra   int // size of popular; a part of both cached and Files.CacheBytes
+	reusing reusing
 
+	wasRead    bool   // messages were looked up since the last call of Read
 	prefetched uint64 // value of placed when Prefetch had nothing left to read
 
 	columnBytes int
@@ -45,19 +49,22 @@ type popularChunk struct {
 }
 
 // Footprint returns the present figures. They are zero for a stream in memory.
-func (s *Messages) Footprint() Footprint {
-	if s.disk == nil {
+func (s *Messages) Footprint() Footprint { return s.cache.footprint() }
+
+func (cc *chunkCache) footprint() Footprint {
+	if cc == nil {
 		return Footprint{}
 	}
-	if mark := s.blockMark(); s.columnsOf != mark {
-		s.columnBytes, s.columnsOf = 0, mark
+	s := cc.stream
+	if mark := s.blockMark(); cc.columnsOf != mark {
+		cc.columnBytes, cc.columnsOf = 0, mark
 		for _, b := range s.blocks {
 			if b.sealed {
-				s.columnBytes += b.ix.size()
+				cc.columnBytes += b.ix.size()
 			}
 		}
 	}
-	return Footprint{Recent: s.unwrittenMemory() + max(s.cached-s.extra, 0), Popular: s.extra, Columns: s.columnBytes}
+	return Footprint{Recent: s.flusher.unwrittenMemory() + max(cc.cached-cc.extra, 0), Popular: cc.extra, Columns: cc.columnBytes}
 }
 
 // size returns roughly the memory of the columns. ix may be nil.
@@ -69,50 +76,22 @@ func (ix *columns) size() int {
 	return 12*cap(ix.offset) + name*len(ix.names) + id*len(ix.ids)
 }
 
-// unwrittenMemory returns roughly the memory of the chunks that are not on disk.
-func (s *Messages) unwrittenMemory() int {
-	if s.busy == nil {
-		s.landed = s.flushed
-	}
-	n := int(s.placed - s.landed)
-	if c := s.lastChunk(); c != nil && !c.place.written() {
-		return max(n-len(c.mem), 0) + cap(c.mem)
-	}
-	return n
-}
-
-func (s *Messages) lastChunk() *chunk {
-	if len(s.blocks) == 0 {
-		return nil
-	}
-	chunks := s.blocks[len(s.blocks)-1].chunks
-	if len(chunks) == 0 {
-		return nil
-	}
-	return chunks[len(chunks)-1]
-}
-
 // Shed brings Footprint.Recent down to bytes. It empties the cache as far as necessary. If that
 // is not enough, it returns true: Work then has a job that writes the other chunks, and a
 // later Shed frees them.
-func (s *Messages) Shed(bytes int) (work bool) {
-	if s.disk == nil {
+func (s *Messages) Shed(bytes int) (work bool) { return s.cache.shed(bytes) }
+
+func (cc *chunkCache) shed(bytes int) (work bool) {
+	if cc == nil {
 		return false
 	}
-	left := bytes - s.unwrittenMemory()
-	s.evictTo(max(left/2, 0), nil)
-	s.hurry = s.hurry || left < 0
-	return left < 0
-}
-
-// flushDue reports whether it is time for a write job. After Shed, it ends the last chunk, so
-// that the job writes that too.
-func (s *Messages) flushDue() bool {
-	hurry := s.hurry
-	if s.hurry = false; hurry && len(s.blocks) > 0 {
-		s.closeChunk(s.blocks[len(s.blocks)-1])
+	s := cc.stream
+	left := bytes - s.flusher.unwrittenMemory()
+	cc.evictTo(max(left/2, 0), nil)
+	if left < 0 {
+		s.flusher.hasten()
 	}
-	return hurry || s.unwritten() >= s.files.FlushBytes
+	return left < 0
 }
 
 // loadsMax is the number of loads after which ShedColumns keeps the columns of a block.
@@ -121,23 +100,25 @@ const loadsMax = 2
 
 // ShedColumns frees the columns of sealed blocks without waiting until they are unused. It
 // keeps those that were needed again after earlier calls; only Trim frees these.
-func (s *Messages) ShedColumns() {
-	if s.disk == nil || s.busy != nil {
+func (s *Messages) ShedColumns() { s.cache.shedColumns() }
+
+func (cc *chunkCache) shedColumns() {
+	if cc == nil || cc.stream.busy != nil {
 		return
 	}
-	for _, b := range s.blocks {
+	for _, b := range cc.stream.blocks {
 		if b.ix != nil && b.loads < loadsMax && b.sealed && b.settled() {
-			s.dropColumns(b)
+			cc.dropColumns(b)
 		}
 	}
 }
 
 // dropColumns frees the columns and the open files of a block.
-func (s *Messages) dropColumns(b *block) {
+func (cc *chunkCache) dropColumns(b *block) {
 	if b.ix != nil {
-		b.ix, s.columnsOf = nil, blockMark{}
+		b.ix, cc.columnsOf = nil, blockMark{}
 	}
-	s.closeFiles(b)
+	cc.stream.blockFiles.closeBlock(b)
 }
 
 // popularAfter is the number of single reads from a chunk that cost about as much as
@@ -146,8 +127,10 @@ const popularAfter = 8
 
 // Missed counts a request for one message that is not in memory. It returns true if the
 // message's chunk had so many of them that it is worth keeping.
-func (s *Messages) Missed(v *View) (popular bool) {
-	_, c := s.chunkOf(v)
+func (s *Messages) Missed(v *View) (popular bool) { return s.cache.missed(v) }
+
+func (cc *chunkCache) missed(v *View) (popular bool) {
+	_, c := cc.chunkOf(v)
 	if c == nil {
 		return false
 	}
@@ -156,13 +139,17 @@ func (s *Messages) Missed(v *View) (popular bool) {
 }
 
 // chunkOf returns the chunk of a cold view, or nil if the chunk is in memory or has moved.
-func (s *Messages) chunkOf(v *View) (*block, *chunk) {
-	i := s.blockOf(v.seq)
-	if s.disk == nil || v.cold == nil || i < 0 {
+func (cc *chunkCache) chunkOf(v *View) (*block, *chunk) {
+	if cc == nil || v.cold == nil {
+		return nil, nil
+	}
+	s := cc.stream
+	i := s.blocks.indexOf(v.seq)
+	if i < 0 {
 		return nil, nil
 	}
 	b := s.blocks[i]
-	if b.id != v.cold.id || b.generation != v.cold.generation || v.chunk >= len(b.chunks) {
+	if b.key() != v.cold.key || v.chunk >= len(b.chunks) {
 		return nil, nil
 	}
 	if c := b.chunks[v.chunk]; c.mem == nil && c.place == v.cold.places[v.chunk] {
@@ -173,39 +160,43 @@ func (s *Messages) chunkOf(v *View) (*block, *chunk) {
 
 // Keep is like Warm, but the chunk does not count for Files.CacheBytes. It stays in memory
 // until Unkeep.
-func (s *Messages) Keep(v *View, records []byte) {
-	b, c := s.chunkOf(v)
+func (s *Messages) Keep(v *View, records []byte) { s.cache.keep(v, records) }
+
+func (cc *chunkCache) keep(v *View, records []byte) {
+	b, c := cc.chunkOf(v)
 	if c == nil || len(records) < int(c.size) {
 		return
 	}
 	c.mem, c.popular = records[:c.size:c.size], true
-	s.popular = append(s.popular, popularChunk{b, b.generation, c})
-	s.cached += len(c.mem)
-	s.extend(len(c.mem))
+	cc.popular = append(cc.popular, popularChunk{b, b.generation, c})
+	cc.cached += len(c.mem)
+	cc.extend(len(c.mem))
 }
 
 // Unkeep frees the chunks that Keep has added first, until the others have at most bytes.
-func (s *Messages) Unkeep(bytes int) {
-	if s.disk == nil {
+func (s *Messages) Unkeep(bytes int) { s.cache.unkeep(bytes) }
+
+func (cc *chunkCache) unkeep(bytes int) {
+	if cc == nil {
 		return
 	}
 	n := 0
-	for ; n < len(s.popular) && s.extra > bytes; n++ {
-		p := s.popular[n]
+	for ; n < len(cc.popular) && cc.extra > bytes; n++ {
+		p := cc.popular[n]
 		if !p.b.gone && p.b.generation == p.generation { // otherwise cached is already without it
-			s.cached -= len(p.c.mem)
+			cc.cached -= len(p.c.mem)
 			p.c.mem, p.c.popular, p.c.misses = nil, false, 0
 		}
-		s.extend(-int(p.c.size))
+		cc.extend(-int(p.c.size))
 	}
-	if s.popular = slices.Delete(s.popular, 0, n); len(s.popular) == 0 {
-		s.popular = nil
+	if cc.popular = slices.Delete(cc.popular, 0, n); len(cc.popular) == 0 {
+		cc.popular = nil
 	}
 }
 
-func (s *Messages) extend(bytes int) {
-	s.extra += bytes
-	s.files.CacheBytes += bytes
+func (cc *chunkCache) extend(bytes int) {
+	cc.extra += bytes
+	cc.stream.files.CacheBytes += bytes
 }
 
 // residence is the last result of Resident, with the state of the stream at that time.
@@ -228,4 +219,110 @@ func (s *Messages) Resident() int64 {
 		r.bytes += int64(b.end) + int64(b.end)/16 + int64(b.ix.size()) // chunks are not quite full
 	}
 	return r.bytes
+}
+
+// add counts bytes of a block that are in memory and have a place on disk.
+func (cc *chunkCache) add(b *block, bytes int) {
+	cc.cached += bytes
+	cc.evicted = min(cc.evicted, b.first)
+}
+
+// forget undoes add for a chunk whose memory is given up.
+func (cc *chunkCache) forget(c *chunk) { cc.cached -= len(c.mem) }
+
+// columnsChanged reports that a sealed block has got columns.
+func (cc *chunkCache) columnsChanged() { cc.columnsOf = blockMark{} }
+
+// fit removes written chunks from an overfull cache, oldest first, until the cache is half
+// full. Readers may still use the removed memory. except may be nil.
+func (cc *chunkCache) fit(except *chunk) {
+	if most := cc.stream.files.CacheBytes; cc.cached > most {
+		cc.evictTo((most-cc.extra)/2, except)
+	}
+}
+
+// evictTo removes written chunks from memory down to so many bytes. Popular chunks stay and do not count.
+func (cc *chunkCache) evictTo(bytes int, except *chunk) {
+	s := cc.stream
+	s.direct.settle()
+	all := true // true while all blocks so far are without cached chunks
+	for _, b := range s.blocks[max(s.blocks.indexOf(cc.evicted), 0):] {
+		for _, c := range b.chunks {
+			if cc.cached-cc.extra <= bytes {
+				return
+			}
+			if c.mem == nil || !c.place.written() || c.popular {
+				continue
+			}
+			if c == except || c.isPending() {
+				all = false
+				continue
+			}
+			cc.cached -= len(c.mem)
+			c.mem, c.misses = nil, 0
+		}
+		if all {
+			cc.evicted = b.next()
+		}
+	}
+}
+
+// Read reports whether messages were looked up since the last call.
+func (s *Messages) Read() bool { return s.cache.takeRead() }
+
+func (cc *chunkCache) takeRead() bool {
+	if cc == nil {
+		return false
+	}
+	read := cc.wasRead
+	cc.wasRead = false
+	return read
+}
+
+// Trim releases memory whose content can be read from disk again: written chunks
+// beyond cacheBytes, and the columns and open files of sealed blocks that were
+// not used since the last call.
+func (s *Messages) Trim(cacheBytes int) { s.cache.trim(cacheBytes, false) }
+
+// historyMax is the largest number of values that a key-value bucket keeps of one key.
+const historyMax = 64
+
+// TrimCache is like Trim, but a key-value bucket keeps its columns. Each get or put may need any
+// block of a bucket, and loading the columns of a block costs as much as a hundred gets.
+func (s *Messages) TrimCache(cacheBytes int) {
+	history := s.options.Limits.MaxMsgsPerSubject
+	s.cache.trim(cacheBytes, history > 0 && history <= historyMax)
+}
+
+func (cc *chunkCache) trim(cacheBytes int, keepColumns bool) {
+	if cc == nil || cc.stream.paused {
+		return
+	}
+	cc.evictTo(cacheBytes, nil)
+	s := cc.stream
+	for _, b := range s.blocks {
+		if b.used {
+			b.used = false
+			continue
+		}
+		if !b.sealed || !b.settled() || s.busy != nil {
+			continue
+		}
+		if b.loads = 0; keepColumns {
+			s.blockFiles.closeBlock(b)
+		} else {
+			cc.dropColumns(b)
+		}
+	}
+	if cap(s.scratch.log) > 4096 || cap(s.searcher.memo) > 4096 || s.scratch.viewing.block != nil {
+		s.scratch = scratch{}
+		s.searcher = searcher{stream: s}
+	}
+}
+
+// put puts the records of a written chunk into memory.
+func (cc *chunkCache) put(b *block, c *chunk, records []byte) {
+	c.mem = records[:c.size:c.size]
+	cc.add(b, len(c.mem))
+	cc.fit(c)
 }

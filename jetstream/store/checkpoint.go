@@ -2,10 +2,23 @@ package store
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"peregrine/vfs"
 )
+
+// checkpointer writes the checkpoints of a stream in files, and its partial states (partial.go).
+type checkpointer struct {
+	stream *Messages
+
+	position uint64      // the last checkpoint includes all log records before it
+	proven   bool        // this process has written the last checkpoint, so it is on disk
+	want     bool        // a checkpoint was requested
+	leaving  bool        // it is the last one before Close
+	next     *checkpoint // a checkpoint whose blocks are on disk but whose state is not
+	initial  []byte      // the state of a stream from New, without identity and position
+	attached []byte      // see Report.Attachment; only during Open
+	partial  partial
+}
 
 // checkpoint is a checkpoint that is being written, with the stream's state at its beginning.
 //
@@ -26,29 +39,66 @@ type checkpoint struct {
 	partial  bool     // the file of a partial state goes, too
 }
 
-// checkpointJob starts a checkpoint.
-func (s *Messages) checkpointJob() *Job {
-	s.want = false
-	c := &checkpoint{garbage: len(s.garbage), freed: s.garbageBytes, partial: s.partial.filed}
-	if pinned, bytes := s.pinnedGarbage(); s.partial.held {
-		c = &checkpoint{}
-	} else if len(pinned) > 0 {
-		s.garbage = append(slices.DeleteFunc(s.garbage, func(g garbage) bool { return slices.Contains(pinned, g) }), pinned...)
-		c.garbage, c.freed = c.garbage-len(pinned), c.freed-bytes
+// Checkpoint requests a checkpoint. Work returns the jobs for it. When it is
+// complete, Log.Need is called.
+func (s *Messages) Checkpoint() { s.checkpoints.request() }
+
+func (cp *checkpointer) request() {
+	if cp != nil {
+		cp.want = true
 	}
-	c.direct = s.newestOfEntries()
+}
+
+// LastCheckpoint is Checkpoint for a stream that will be closed next. The next opening
+// then need not read any records.
+func (s *Messages) LastCheckpoint() { s.checkpoints.requestLast() }
+
+func (cp *checkpointer) requestLast() {
+	if cp != nil {
+		cp.want, cp.leaving = true, true
+	}
+}
+
+// due reports whether a checkpoint or a partial state comes before all other jobs.
+func (cp *checkpointer) due() bool { return cp.next != nil || cp.want || cp.savingPartial() }
+
+// job returns the next job of a checkpointer that is due, or nil if the log must commit more first.
+func (cp *checkpointer) job() *Job {
+	c, log := cp.next, cp.stream.options.Log
+	switch {
+	case c == nil && cp.want:
+		return cp.checkpointJob()
+	case c == nil:
+		return cp.partialJob()
+	case c.direct != nil && !c.direct.done.Load(), log != nil && log.Committed() < c.position:
+		return nil
+	}
+	return cp.stateJob(c)
+}
+
+// checkpointJob starts a checkpoint.
+func (cp *checkpointer) checkpointJob() *Job {
+	s := cp.stream
+	cp.want = false
+	c := &checkpoint{direct: s.direct.newest}
+	if !cp.partial.held {
+		c.garbage, c.freed = s.blockFiles.removable()
+		c.partial = cp.partial.filed
+	}
 	if s.options.Log != nil {
 		c.position = s.options.Log.End()
 	}
-	return s.blocksJob(c, func() { s.next = c })
+	return cp.blocksJob(c, func() { cp.next = c })
 }
 
 // blocksJob captures the present state in c, and returns the job that syncs its blocks. complete runs when c has all places.
-func (s *Messages) blocksJob(c *checkpoint, complete func()) *Job {
+func (cp *checkpointer) blocksJob(c *checkpoint, complete func()) *Job {
+	cp.checkBeginning()
+	s := cp.stream
 	for _, b := range s.blocks {
-		s.closeChunk(b)
+		b.closeChunk()
 	}
-	c.state = s.freeze(c.position)
+	c.state = cp.freeze(c.position)
 	for _, b := range s.blocks {
 		if b.end == 0 && b.size == 0 {
 			continue
@@ -61,11 +111,11 @@ func (s *Messages) blocksJob(c *checkpoint, complete func()) *Job {
 	}
 	erase := map[*block]bool{}
 	for _, b := range c.refs {
-		if s.tainted(b) {
+		if s.blockFiles.tainted(b) {
 			erase[b] = true
 		}
 	}
-	j := s.writeJob(true)
+	j := s.flusher.writeJob(true)
 	done := j.finish
 	j.finish = func(j *Job) {
 		done(j)
@@ -90,7 +140,7 @@ func (c *checkpoint) addBlocks(s *Messages, erase map[*block]bool) {
 		sizes = sizes[len(chunks):]
 		b.chunks = chunks
 		b.size = b.filled()
-		c.head = s.appendBlock(c.head, b, erase[now])
+		c.head = s.checkpoints.appendBlock(c.head, b, erase[now])
 	}
 	c.blocks, c.refs, c.sizes = nil, nil, nil
 }
@@ -110,12 +160,14 @@ func (b *block) filled() (end int64) {
 }
 
 // stateJob returns the job that makes a checkpoint durable.
-func (s *Messages) stateJob(c *checkpoint) *Job {
+func (cp *checkpointer) stateJob(c *checkpoint) *Job {
+	s := cp.stream
 	generation := s.generation + 1
-	key, attach := s.key, s.attachment()
-	list, proven := append([]garbage{}, s.garbage[:c.garbage]...), s.proven
+	key, attach := s.key, cp.attachment()
+	list, proven := append([]garbage{}, s.blockFiles.garbage[:c.garbage]...), cp.proven
+	named := cp.checkState(c, list)
 	return &Job{
-		retry: func() {}, // nothing to do: s.next still has the checkpoint
+		retry: func() {}, // nothing to do: cp.next still has the checkpoint
 		run: func(j *Job) error {
 			d := disk{files: j.files, key: key, codec: j.codec}
 			content, err := d.encodeState(attach(append(c.state.append(nil), c.head...)), generation)
@@ -130,14 +182,14 @@ func (s *Messages) stateJob(c *checkpoint) *Job {
 					return err
 				}
 			}
-			return j.remove(list)
+			return j.folder.removeGarbage(list)
 		},
 		finish: func(j *Job) {
-			s.generation, s.position, s.proven = generation, c.position, true
-			s.garbage = append([]garbage{}, s.garbage[c.garbage:]...)
-			s.garbageBytes -= c.freed
-			s.next, s.partial.filed = nil, s.partial.held || s.partial.filed && !c.partial
-			s.stale = s.stale && s.unsound()
+			s.generation, cp.position, cp.proven = generation, c.position, true
+			s.blockFiles.removed(c.garbage, c.freed)
+			s.blockFiles.durable = named
+			cp.next, cp.partial.filed = nil, cp.partial.held || cp.partial.filed && !c.partial
+			s.stale = s.stale && cp.unsound()
 			if s.options.Log != nil {
 				s.options.Log.Need(c.position)
 			}
@@ -148,23 +200,26 @@ func (s *Messages) stateJob(c *checkpoint) *Job {
 // Stale reports that the files should be written again although the stream has
 // not changed, because they have an old key or damage was found. It returns false
 // after one or more checkpoints, and after the jobs of Work between them.
-func (s *Messages) Stale() bool {
-	return s.disk != nil && s.stopped == nil && s.stale && len(s.pins) == 0
+func (s *Messages) Stale() bool { return s.checkpoints.isStale() }
+
+func (cp *checkpointer) isStale() bool {
+	return cp != nil && cp.stream.stopped == nil && cp.stream.stale && len(cp.stream.blockFiles.pins) == 0
 }
 
 // unsound reports whether there are still files to rewrite or to remove.
-func (s *Messages) unsound() bool {
-	for b := range s.erasing {
-		if !b.bad && b.end > 0 && !s.awaitsPatch(b) {
+func (cp *checkpointer) unsound() bool {
+	s := cp.stream
+	for b := range s.blockFiles.erasing {
+		if !b.bad && b.end > 0 && !s.repairer.awaitsPatch(b) {
 			return true
 		}
 	}
 	for _, b := range s.blocks {
-		if b.heal && !b.bad && b.end > 0 && !s.awaitsPatch(b) {
+		if b.heal && !b.bad && b.end > 0 && !s.repairer.awaitsPatch(b) {
 			return true
 		}
 	}
-	return !s.partial.held && (len(s.garbage) > 0 || s.partial.filed)
+	return !cp.partial.held && (len(s.blockFiles.garbage) > 0 || cp.partial.filed)
 }
 
 // writeState writes both copies such that one of them is valid at any time. proven

@@ -37,6 +37,9 @@ func (p place) written() bool { return p.sum != 0 }
 // room returns the size of the chunk in the file.
 func (p place) room() int64 { return vfs.AlignUp(chunkHead + int64(p.stored)) }
 
+// end returns the offset behind the chunk.
+func (p place) end() int64 { return p.off + p.room() }
+
 // address identifies the place of a chunk. The chunk's checksum depends on it.
 type address struct {
 	block      uint32

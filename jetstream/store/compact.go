@@ -11,36 +11,57 @@ import (
 // whole.
 const slotsMax = 1 << 24
 
+// compactor chooses the blocks of a stream in files that are worth rewriting, and makes the jobs for that.
+type compactor struct {
+	stream *Messages
+
+	waste     bool  // some blocks may be worth compacting
+	share     int64 // see Reclaim; 0: not running
+	unsettled bool  // Reclaim has not written the blocks yet
+	blockMax  int   // see LimitBlocks; 0: none
+}
+
+// wake reports that a block may be worth compacting.
+func (co *compactor) wake() { co.waste = true }
+
+// takeUnsettled reports once that Reclaim needs a write job first.
+func (co *compactor) takeUnsettled() bool {
+	was := co.unsettled
+	co.unsettled = false
+	return was
+}
+
 // wasteful returns neighbouring blocks that should be rewritten as one, or nil: a
 // block with erased messages or damaged records, a block of which less than half
 // is in use, a block that Reclaim concerns, or several small blocks.
-func (s *Messages) wasteful() []*block {
-	if !s.waste && len(s.erasing) == 0 {
-		s.share = 0
+func (co *compactor) wasteful() []*block {
+	s := co.stream
+	if !co.waste && len(s.blockFiles.erasing) == 0 {
+		co.share = 0
 		return nil
 	}
 	for i, b := range s.blocks {
-		forced := s.erasing[b] || b.heal
+		forced := s.blockFiles.erasing[b] || b.heal
 		if forced && !b.sealed {
 			s.seal(b)
 		}
-		if b.bad || s.awaitsPatch(b) || s.blockPending(b) || !b.sealed || (!forced && !s.worth(b, i == 0) && (b.live == 0 || !s.thin(b))) || b.end == 0 {
+		if b.bad || s.repairer.awaitsPatch(b) || s.direct.blockPending(b) || !b.sealed || (!forced && !co.worth(b, i == 0) && (b.live == 0 || !co.worthReclaiming(b))) || b.end == 0 {
 			continue
 		}
 		if b.settled() {
 			return s.blocks[i : i+1]
 		}
 		if forced {
-			s.share = 0
+			co.share = 0
 			return nil // the next checkpoint has to write it first
 		}
 	}
 	for i := range s.blocks {
-		if n := s.smallRun(i); n > 1 {
+		if n := co.smallRun(i); n > 1 {
 			return s.blocks[i : i+n]
 		}
 	}
-	s.waste, s.share = false, 0
+	co.waste, co.share = false, 0
 	return nil
 }
 
@@ -51,9 +72,9 @@ func (b *block) settled() bool {
 
 // worth reports whether rewriting a block would save enough space. The oldest
 // block will probably be removed as a whole soon, above all if it has lost only its oldest messages.
-func (s *Messages) worth(b *block, oldest bool) bool {
+func (co *compactor) worth(b *block, oldest bool) bool {
 	if oldest {
-		return b.live > 0 && b.bytes < int(b.end)/8 && s.first+Seq(b.live) != b.next()
+		return b.live > 0 && b.bytes < int(b.end)/8 && co.stream.first+Seq(b.live) != b.next()
 	}
 	return b.live > 0 && b.bytes < int(b.end)/2
 }
@@ -61,11 +82,12 @@ func (s *Messages) worth(b *block, oldest bool) bool {
 // smallRun returns the number of blocks from i on that should be merged because
 // they are small together. The largest one is at most half of them, so a
 // message is rewritten only a logarithmic number of times.
-func (s *Messages) smallRun(i int) (n int) {
+func (co *compactor) smallRun(i int) (n int) {
+	s := co.stream
 	bytes, live, largest, full := 0, 0, 0, s.blockBytes(s.options.BlockBytes)
 	for _, b := range s.blocks[i:] {
 		span := uint64(b.next() - s.blocks[i].first)
-		if !b.sealed || b.bad || b.heal || s.erasing[b] || b.live == 0 || !b.settled() || s.blockPending(b) || b.bytes > full/4 ||
+		if !b.sealed || b.bad || b.heal || s.blockFiles.erasing[b] || b.live == 0 || !b.settled() || s.direct.blockPending(b) || b.bytes > full/4 ||
 			bytes+b.bytes > full/2 || span > uint64(min(slotsMax, 1<<16+16*(live+b.live))) {
 			break
 		}
@@ -101,6 +123,9 @@ type compaction struct {
 	index  place
 }
 
+// file returns the new file.
+func (c *compaction) file() fileKey { return fileKey{c.id, c.generation} }
+
 // part is a block to rewrite, with its state at the beginning.
 type part struct {
 	b          *block
@@ -113,32 +138,32 @@ type part struct {
 	sources    []chunk
 }
 
-func (s *Messages) compactJob(blocks []*block) *Job {
+func (co *compactor) compactJob(blocks []*block) *Job {
 	first := blocks[0]
+	s := co.stream
 	c := &compaction{id: first.id, bind: s.identity, limit: s.options.ChunkBytes, first: first.first}
 	for _, b := range blocks {
 		if err := s.columns(b); err != nil {
 			s.files.Logf("store: compact: %v", err)
-			b.bad, s.share = true, 0 // the scrubber will check it
+			b.bad, co.share = true, 0 // the scrubber will check it
 			return nil
 		}
-		size, dead := s.spaceOf(b)
+		size, dead := co.spaceOf(b)
 		c.need += size - dead
-		c.wipe = c.wipe || s.tainted(b)
+		c.wipe = c.wipe || s.blockFiles.tainted(b)
 		c.evidence = c.evidence || b.heal
 		c.parts = append(c.parts, partOf(b))
-		delete(s.erasing, b)
-		delete(s.erased, b)
+		s.blockFiles.untaint(b)
 	}
 	if c.evidence {
-		c.patches = maps.Clone(s.patches)
+		c.patches = maps.Clone(s.repairer.patches)
 	}
-	c.generation = s.nextGeneration(first)
+	c.generation = s.blockFiles.nextGeneration(first)
 	return &Job{
 		retry: func() {
-			s.garbage = append(s.garbage, garbage{name: blockName(c.id, c.generation), wipe: c.wipe})
-			s.eraseAgain(c)
-			s.waste = true
+			s.blockFiles.addGarbage(garbage{file: c.file(), wipe: c.wipe})
+			co.eraseAgain(c)
+			co.waste = true
 		},
 		run: func(j *Job) error {
 			if !c.wipe && !c.evidence { // saving space is no reason to fill the disk
@@ -149,18 +174,16 @@ func (s *Messages) compactJob(blocks []*block) *Job {
 			}
 			err := c.run(j)
 			if vfs.NoRoom(err) {
-				j.files.FS.Remove(j.path(blockName(c.id, c.generation))) // frees the space; the next checkpoint tries again
+				j.folder.remove(c.file()) // frees the space; the next checkpoint tries again
 			}
 			if err != nil && isBroken(err) {
 				c.broken, err = err, nil
 			}
 			return err
 		},
-		finish: func(*Job) { s.compacted(c) },
+		finish: func(*Job) { co.compacted(c) },
 	}
 }
-
-func (g garbage) sameFile(other garbage) bool { return g.name == other.name }
 
 func partOf(b *block) part {
 	p := part{b: b, id: b.id, generation: b.generation, first: b.first, slots: b.slots, end: b.end, ix: *b.ix}
@@ -173,8 +196,8 @@ func partOf(b *block) part {
 }
 
 func (c *compaction) run(j *Job) (err error) {
-	name := j.path(blockName(c.id, c.generation))
-	target, err := j.files.FS.Open(name, vfs.Write|vfs.Create|vfs.Direct)
+	name := j.folder.path(c.file())
+	target, err := j.folder.create(c.file())
 	if err != nil {
 		return fmt.Errorf("store: compact to %s: %w", name, err)
 	}
@@ -206,7 +229,7 @@ func (c *compaction) run(j *Job) (err error) {
 		return fmt.Errorf("store: write %s: %w", name, err)
 	}
 	c.size = w.at.off
-	return j.files.FS.SyncDir(j.files.Dir)
+	return j.folder.syncNames()
 }
 
 // slotsFew is the number of slots whose columns fit into the padding of a chunk.
@@ -233,8 +256,9 @@ func (k *packer) flush() error {
 
 // part copies the existing messages of a block.
 func (k *packer) part(j *Job, p *part) error {
-	name := j.path(blockName(p.id, p.generation))
-	source, err := j.files.FS.Open(name, 0)
+	file := fileKey{p.id, p.generation}
+	name := j.folder.path(file)
+	source, err := j.source.open(file, 0)
 	if err == nil {
 		defer source.Close()
 	} else if len(k.c.patches) == 0 || !isBroken(err) { // patches may replace the whole file
@@ -287,7 +311,7 @@ func (k *packer) part(j *Job, p *part) error {
 // records returns the records of a chunk, from memory if possible. A chunk with a
 // wrong checksum may still have valid records, because each record has a checksum
 // too.
-func (c *compaction) records(j *Job, f vfs.File, p *part, from *chunk) (raw []byte, whole bool, err error) {
+func (c *compaction) records(j *Job, f blockReader, p *part, from *chunk) (raw []byte, whole bool, err error) {
 	if len(from.mem) >= int(from.size) {
 		return from.mem, true, nil
 	}
@@ -343,47 +367,46 @@ func (k *packer) column(seq Seq, word, back, size uint32) {
 }
 
 // compacted replaces the old blocks by the new one.
-func (s *Messages) compacted(c *compaction) {
+func (co *compactor) compacted(c *compaction) {
 	if c.cramped {
-		s.waste, s.share = false, 0
+		co.waste, co.share = false, 0
 		return
 	}
+	s := co.stream
 	for _, p := range c.parts {
-		c.wipe = c.wipe || s.tainted(p.b) // erased since the beginning, so both files contain the message
+		c.wipe = c.wipe || s.blockFiles.tainted(p.b) // erased since the beginning, so both files contain the message
 	}
-	fresh := garbage{name: blockName(c.id, c.generation), wipe: c.wipe}
+	fresh := garbage{file: c.file(), wipe: c.wipe}
 	if c.broken != nil {
 		s.files.Logf("store: compact: %v", c.broken)
-		s.garbage = append(s.garbage, fresh)
+		s.blockFiles.addGarbage(fresh)
 		for _, p := range c.parts {
 			p.b.bad = true
 		}
-		s.eraseAgain(c)
+		co.eraseAgain(c)
 		return
 	}
 	if c.overtaken() {
-		s.garbage = append(s.garbage, fresh)
-		s.garbageBytes += c.size
-		s.eraseAgain(c)
+		fresh.size = c.size
+		s.blockFiles.addGarbage(fresh)
+		co.eraseAgain(c)
 		return
 	}
 	b := c.parts[0].b
 	if c.evidence {
-		s.dropPatches(func(seq Seq) bool { return seq >= b.first && seq < b.next() })
+		s.repairer.dropPatches(func(seq Seq) bool { return seq >= b.first && seq < b.next() })
 	}
-	i := s.blockOf(b.first)
+	i := s.blocks.indexOf(b.first)
 	for k, p := range c.parts {
-		s.garbage = append(s.garbage, garbage{blockName(p.id, p.generation), c.wipe, c.evidence, p.b.size})
-		s.garbageBytes += p.b.size
+		s.blockFiles.addGarbage(garbage{fileKey{p.id, p.generation}, c.wipe, c.evidence, p.b.size})
 		for _, chunk := range p.b.chunks {
-			s.cached -= len(chunk.mem)
+			s.cache.forget(chunk)
 		}
-		s.closeFiles(p.b)
+		s.blockFiles.closeBlock(p.b)
 		if k > 0 {
 			b.take(p.b)
-			if s.tainted(p.b) {
-				delete(s.erasing, p.b)
-				delete(s.erased, p.b)
+			if s.blockFiles.tainted(p.b) {
+				s.blockFiles.untaint(p.b)
 				s.eraseLater(b)
 			}
 		}
@@ -398,15 +421,15 @@ func (s *Messages) compacted(c *compaction) {
 		s.stop(err)
 		return
 	}
-	s.waste = true // it may be small
+	co.waste = true // it may be small
 	s.tidy(b)
 }
 
 // eraseAgain records that the blocks still contain erased messages.
-func (s *Messages) eraseAgain(c *compaction) {
+func (co *compactor) eraseAgain(c *compaction) {
 	for _, p := range c.parts {
 		if c.wipe && !p.b.gone {
-			s.erasing[p.b] = true
+			co.stream.blockFiles.markErasing(p.b)
 		}
 	}
 }

@@ -85,8 +85,8 @@ func (m *Message) equal(other *Message) bool {
 		bytes.Equal(m.Subject, other.Subject) && bytes.Equal(m.Header, other.Header) && bytes.Equal(m.Payload, other.Payload)
 }
 
-// blockFiles are the files of messages on a disk.
-func blockFiles(t testing.TB, disk *vfs.Mem) (names []string) {
+// blockPaths are the files of messages on a disk.
+func blockPaths(t testing.TB, disk *vfs.Mem) (names []string) {
 	entries, err := disk.List("streams/s")
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +103,7 @@ func blockFiles(t testing.TB, disk *vfs.Mem) (names []string) {
 func TestCorruptionEverywhere(t *testing.T) {
 	for i, keys := range [][]Key{nil, {DeriveKey(ChaCha, "x", "y", "z")}} {
 		w, o, m := filled(t, 1, keys, i == 1)
-		for _, name := range append([]string{"streams/s/state.a", "streams/s/state.b"}, blockFiles(t, w.disk)...) {
+		for _, name := range append([]string{"streams/s/state.a", "streams/s/state.b"}, blockPaths(t, w.disk)...) {
 			e, err := w.disk.Stat(name)
 			if err != nil {
 				t.Fatal(err)
@@ -134,7 +134,7 @@ func TestCorruptionEverywhere(t *testing.T) {
 // The store remembers damaged messages after checkpoints and restarts.
 func TestLostStaysLost(t *testing.T) {
 	w, o, m := filled(t, 2, nil, false)
-	name := blockFiles(t, w.disk)[1]
+	name := blockPaths(t, w.disk)[1]
 	w.disk.Remove(name)
 	w.log.records, w.log.needed = nil, 0
 	o.Log = nil
@@ -213,7 +213,7 @@ func TestScrub(t *testing.T) {
 	w, o, _ := filled(t, 4, nil, true)
 	for _, flip := range []bool{false, true} {
 		if flip {
-			if err := w.disk.FlipBit(blockFiles(t, w.disk)[0], 8*(chunkHead+50)); err != nil {
+			if err := w.disk.FlipBit(blockPaths(t, w.disk)[0], 8*(chunkHead+50)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -262,7 +262,7 @@ func TestKeyRotation(t *testing.T) {
 			t.Fatalf("with wrong keys: %v", err)
 		}
 	}
-	for _, name := range append(blockFiles(t, w.disk), "streams/s/state.a", "streams/s/state.b") {
+	for _, name := range append(blockPaths(t, w.disk), "streams/s/state.a", "streams/s/state.b") {
 		content, err := vfs.ReadFile(w.disk, name, 1<<20)
 		if err != nil {
 			t.Fatal(err)
@@ -298,7 +298,7 @@ func TestErase(t *testing.T) {
 		w.settle(s)
 	}
 	s.Close()
-	for _, name := range blockFiles(t, w.disk) {
+	for _, name := range blockPaths(t, w.disk) {
 		content, err := vfs.ReadFile(w.disk, name, 1<<20)
 		if err != nil {
 			t.Fatal(err)
@@ -513,7 +513,7 @@ func TestMisplacedBlocks(t *testing.T) {
 	w.settle(s)
 	s.Close()
 	w.disk = w.disk.Crash(p.r, vfs.CrashOptions{})
-	names := append(blockFiles(t, w.disk), "streams/s/state.a", "streams/s/state.b")
+	names := append(blockPaths(t, w.disk), "streams/s/state.a", "streams/s/state.b")
 	tried := 0
 	for _, source := range names {
 		for _, target := range names {

@@ -46,7 +46,7 @@ func describeReference(b []byte) string {
 	}
 	head := b[referenceHead:]
 	return fmt.Sprintf("message %d %q, %d bytes in %s at %d", little.Uint64(head[16:]), head[recordHead:len(head)-recordSum],
-		little.Uint32(head), blockName(little.Uint32(b), little.Uint32(b[4:])), little.Uint64(b[8:]))
+		little.Uint32(head), fileKey{little.Uint32(b), little.Uint32(b[4:])}.name(), little.Uint64(b[8:]))
 }
 
 func describeNumbers(kind uint8, b []byte) string {

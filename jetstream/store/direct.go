@@ -3,7 +3,6 @@ package store
 import (
 	"fmt"
 	"slices"
-	"sort"
 	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
@@ -47,7 +46,7 @@ type Direct struct {
 	done atomic.Bool            // the chunk is on disk
 
 	pieces [][]byte // the records of an entryChunk; they are borrowed
-	room   int      // size of such a chunk in the file
+	room   int      // size of the complete chunk in the file
 
 	// Owned by the caller of the methods.
 	written bool // the next Sync of the file covers the chunk, or an earlier one has
@@ -56,12 +55,11 @@ type Direct struct {
 // directFile is the file of a block to which the log writes. It belongs to the
 // caller of Direct's methods, one at a time.
 type directFile struct {
-	fs    vfs.FS
-	dir   string
-	name  string
-	file  vfs.File // open between the first Write and the first Sync of a batch
-	named bool     // its name is durable
-	err   error    // the first error; later calls do nothing
+	folder blockFolder
+	key    fileKey
+	file   vfs.File // open between the first Write and the first Sync of a batch
+	named  bool     // its name is durable
+	err    error    // the first error; later calls do nothing
 }
 
 // Write implements commitlog.Direct. It also writes the chunks that follow in the file, even if
@@ -73,7 +71,7 @@ func (d *Direct) Write() error {
 	}
 	err := f.err
 	if err == nil && f.file == nil {
-		f.file, err = f.fs.Open(f.name, vfs.Write|vfs.Create|vfs.Direct)
+		f.file, err = f.folder.create(f.key)
 	}
 	if err == nil {
 		err = d.writeRun()
@@ -84,7 +82,7 @@ func (d *Direct) Write() error {
 	if !vfs.NoRoom(err) { // otherwise the write may be tried again
 		f.err = err
 	}
-	return fmt.Errorf("store: write %s at %d: %w", f.name, d.off, err)
+	return fmt.Errorf("store: write %s at %d: %w", f.folder.path(f.key), d.off, err)
 }
 
 // writeRun writes d, and as many of its neighbours as fit into one transfer.
@@ -104,7 +102,7 @@ func (d *Direct) writeRun() (err error) {
 		p := writePages(0)
 		defer spareWrites.Put(p)
 		n := d.copyTo(p.Bytes())
-		for next := d.next.Load(); next != nil && next.run == nil && n+max(len(next.buf), next.room) <= writeBytes; next = next.next.Load() {
+		for next := d.next.Load(); next != nil && next.run == nil && n+next.room <= writeBytes; next = next.next.Load() {
 			n += next.copyTo(p.Bytes()[n:])
 			count++
 		}
@@ -153,7 +151,7 @@ func (d *Direct) Sync() error {
 		f.sync()
 	}
 	if f.err != nil {
-		return fmt.Errorf("store: sync %s: %w", f.name, f.err)
+		return fmt.Errorf("store: sync %s: %w", f.folder.path(f.key), f.err)
 	}
 	if d.done.Swap(true) {
 		return nil
@@ -171,13 +169,28 @@ func (f *directFile) sync() {
 		f.err = f.file.SyncData()
 	}
 	if f.err == nil && !f.named {
-		f.err = f.fs.SyncDir(f.dir)
+		f.err = f.folder.syncNames()
 		f.named = true
 	}
 	if err := f.file.Close(); f.err == nil {
 		f.err = err
 	}
 	f.file = nil
+}
+
+// directWriter makes the chunks of a stream that the log writes, so that their messages are written once. There are three kinds:
+// one large message (placeDirect), several messages of middle size (shared.go), and the messages of a raft entry (entry.go).
+// All take the same steps, except that the chunks of a follower join their block only at the commit (reserved.go):
+//
+//	begin: the next place in the file ─▶ complete: head, link to the chunk before ─▶ the log writes it ─▶ settle
+//	  └─ track: the chunk stays in memory, and its block is neither mapped nor compacted
+type directWriter struct {
+	stream *Messages
+
+	pending []pendingChunk // oldest first
+	newest  *Direct        // the last complete chunk; nil: none
+	shared  sharedChunk
+	roomy   int64 // bytes that may be written directly before the free space is checked
 }
 
 // pendingChunk is a chunk that the log is writing.
@@ -200,7 +213,8 @@ const (
 
 // directLog returns the log for writing a message of size bytes directly, or
 // nil if it should go to the log as usual.
-func (s *Messages) directLog(size int) DirectLog {
+func (dw *directWriter) directLog(size int) DirectLog {
+	s := dw.stream
 	log, ok := s.options.Log.(DirectLog)
 	if !ok || s.full {
 		return nil
@@ -208,107 +222,109 @@ func (s *Messages) directLog(size int) DirectLog {
 	if selective, ok := log.(SelectiveLog); ok && !selective.TakesDirect(size) {
 		return nil
 	}
-	if !s.roomForDirect(size) {
+	if !dw.roomForDirect(size) {
 		return nil
 	}
 	return log
 }
 
 // roomForDirect counts a direct write of size bytes, unless the disk is too full for it.
-func (s *Messages) roomForDirect(size int) bool {
-	s.roomy -= int64(size)
-	if s.roomy < 0 {
-		space, err := s.files.FS.Space()
+func (dw *directWriter) roomForDirect(size int) bool {
+	dw.roomy -= int64(size)
+	if dw.roomy < 0 {
+		space, err := dw.stream.files.FS.Space()
 		if err != nil || space.Free < directFree+directLook+int64(size) {
-			s.roomy = 0
+			dw.roomy = 0
 			return false
 		}
-		s.roomy = directLook
+		dw.roomy = directLook
 	}
 	return true
 }
 
-// setDirect sets the size from which records are written directly.
-func (s *Messages) setDirect() {
+// setThresholds sets the size from which records are written directly.
+func (dw *directWriter) setThresholds() {
+	s := dw.stream
 	if s.codec != nil && s.plain() && s.files.DirectBytes > 0 {
 		s.directMin = max(s.files.DirectBytes, recordMin)
 		s.sharedMin = s.options.ChunkBytes / sharedMost
 	}
 }
 
-// plain reports whether chunks are neither compressed nor encrypted.
-func (s *Messages) plain() bool { return s.codec.seal == nil && !s.files.Compress }
-
 // placeDirect puts a message into a chunk of its own, which the log will write
 // to the block's file, and logs a reference to it.
-func (s *Messages) placeDirect(log DirectLog, b *block, m *Message, size int) {
-	s.endShared()
-	d := s.newDirect(b)
-	p, before := place{off: d.off, stored: uint32(size)}, directBefore(s.pending, d)
-	s.directMemory(d, before, int(p.room()))
+func (dw *directWriter) placeDirect(log DirectLog, b *block, m *Message, size int) {
+	s := dw.stream
+	dw.endShared()
+	d := dw.begin(b)
+	dw.directMemory(d, dw.before(d), int(place{stored: uint32(size)}.room()))
 	buf := d.buf
 	clear(buf[chunkHead+size:])
 	record, sum := appendRecordSums(buf[chunkHead:chunkHead:chunkHead+size], m, s.identity)
-	p.sum = s.codec.putChunkHead(buf, kindRecords, uint32(size), b.end, address{b.id, b.generation, p.off}, sum)
-	b.size += p.room()
-	if before != nil {
-		before.next.Store(d) // from now on the log may write d
-	}
-	c := &chunk{start: b.end, size: uint32(size), place: p, done: true, direct: d}
+	p := dw.complete(d, b, b.end, uint32(size), sum)
+	c := &chunk{start: b.end, size: uint32(size), place: p}
 	if d.run == nil {
 		c.mem = record
 	}
-	s.addPending(b, c)
-	s.hot(b)
-	if s.cached += len(c.mem); s.cached > s.files.CacheBytes {
-		s.evict(nil)
-	}
+	b.chunks = append(b.chunks, c)
+	dw.track(b, c, d)
+	s.cache.fit(nil)
+
 	head := appendReference(s.scratch.log[:0], m, b, p, s.identity)
 	log.AppendDirect(logReference, head, d, len(buf))
 	s.scratch.log = head[:0]
 }
 
-// newDirect returns a Direct without memory, for the end of a block's file.
-func (s *Messages) newDirect(b *block) *Direct {
-	s.settleDirect()
+// begin returns a Direct without memory, for the end of a block's file.
+func (dw *directWriter) begin(b *block) *Direct {
+	bf := dw.stream.blockFiles
+	dw.settle()
 	if b.direct == nil {
-		b.direct = &directFile{fs: s.files.FS, dir: s.files.Dir, name: s.path(b.fileName())}
+		b.direct = &directFile{folder: bf.folder, key: b.key()}
 	}
-	return &Direct{file: b.direct, off: b.size}
+	return &Direct{file: b.direct, off: bf.nextPlace(b)}
 }
 
-// directBefore returns the last of the pending chunks if d follows it in the file, or nil.
-func directBefore(pending []pendingChunk, d *Direct) *Direct {
-	if n := len(pending); n > 0 {
-		if last := pending[n-1].c; last.direct.file == d.file && last.place.off+last.place.room() == d.off {
-			return last.direct
-		}
+// before returns the chunk that d follows in its file, or nil if there is none that the log still has to write.
+func (dw *directWriter) before(d *Direct) *Direct {
+	if last := dw.newest; last != nil && last.file == d.file && last.off+int64(last.room) == d.off && !last.done.Load() {
+		return last
 	}
 	return nil
 }
 
-// addPending adds a chunk that the log will write to a block.
-func (s *Messages) addPending(b *block, c *chunk) {
-	b.chunks = append(b.chunks, c)
-	s.notePending(b, c)
+// complete writes the head of d and returns its place. The records have size bytes and the checksum sum, and begin at the
+// offset start of the block. From now on the log may write d.
+func (dw *directWriter) complete(d *Direct, b *block, start, size uint32, sum uint64) place {
+	s, p := dw.stream, place{off: d.off, stored: size}
+	p.sum = s.codec.putChunkHead(d.buf, kindRecords, size, start, d.file.key.at(d.off), sum)
+	d.room = int(p.room())
+	s.blockFiles.takeUpTo(b, p.end())
+	if before := dw.before(d); before != nil {
+		before.next.Store(d)
+	}
+	dw.newest = d
+	return p
 }
 
-// notePending counts a chunk of b that the log will write.
-func (s *Messages) notePending(b *block, c *chunk) {
-	s.pending = append(s.pending, pendingChunk{b, c})
+// track counts a chunk of b that the log will write as d. The caller then lets the cache fit.
+func (dw *directWriter) track(b *block, c *chunk, d *Direct) {
+	c.direct, c.done = d, true
+	dw.pending = append(dw.pending, pendingChunk{b, c})
 	b.pending++
+	dw.stream.cache.add(b, len(c.mem))
 }
 
-// settleDirect handles the chunks that the log has written.
-func (s *Messages) settleDirect() {
+// settle handles the chunks that the log has written.
+func (dw *directWriter) settle() {
 	n := 0
-	for n < len(s.pending) && !s.pending[n].c.isPending() {
-		s.pending[n].c.direct = nil
-		s.pending[n].b.pending--
+	for n < len(dw.pending) && !dw.pending[n].c.isPending() {
+		dw.pending[n].c.direct = nil
+		dw.pending[n].b.pending--
 		n++
 	}
 	if n > 0 {
-		s.pending = slices.Delete(s.pending, 0, n)
+		dw.pending = slices.Delete(dw.pending, 0, n)
 	}
 }
 
@@ -316,8 +332,8 @@ func (s *Messages) settleDirect() {
 func (c *chunk) isPending() bool { return c.direct != nil && !c.direct.done.Load() }
 
 // blockPending reports whether the log still has to write chunks of a block.
-func (s *Messages) blockPending(b *block) bool {
-	s.settleDirect()
+func (dw *directWriter) blockPending(b *block) bool {
+	dw.settle()
 	return b.pending > 0
 }
 
@@ -343,172 +359,4 @@ func appendRecordSums(dst []byte, m *Message, bind uint64) ([]byte, uint64) {
 	dst = little.AppendUint64(dst, d.Sum64()^bind)
 	d.Write(dst[end:])
 	return dst, d.Sum64()
-}
-
-const referenceHead = 32
-
-// appendReference encodes the log record for a message that was written directly.
-//
-// Shape, little-endian: block u32 | generation u32 | offset u64 | stored u32 | within
-// u32 | sum of the chunk's head u64 | head of the record (putRecordHead) | subject |
-// xxh64 of all before it u64, turned by bind. within is the offset of the record in a
-// shared chunk; it is zero for logReference.
-func appendReference(dst []byte, m *Message, b *block, p place, bind uint64) []byte {
-	from := len(dst)
-	dst = little.AppendUint32(dst, b.id)
-	dst = little.AppendUint32(dst, b.generation)
-	dst = little.AppendUint64(dst, uint64(p.off))
-	dst = little.AppendUint32(dst, p.stored)
-	dst = little.AppendUint32(dst, 0)
-	dst = little.AppendUint64(dst, p.sum)
-	var head [recordHead]byte
-	putRecordHead(head[:], m)
-	dst = append(dst, head[:]...)
-	dst = append(dst, m.Subject...)
-	return little.AppendUint64(dst, xxhash.Sum64(dst[from:])^bind)
-}
-
-// reference is the log record of a message that was written directly.
-type reference struct {
-	id, generation uint32
-	place          place
-	within         uint32  // offset of the record in its chunk
-	size           int     // of the record
-	header         bool    // there is one
-	message        Message // without header and payload
-}
-
-// referenceOf decodes the output of appendReference. Errors: ErrCorrupt.
-func referenceOf(kind uint8, b []byte, bind uint64) (r reference, err error) {
-	end := len(b) - recordSum
-	if end < referenceHead+recordHead || xxhash.Sum64(b[:end])^bind != little.Uint64(b[end:]) {
-		return r, ErrCorrupt
-	}
-	r.id, r.generation = little.Uint32(b), little.Uint32(b[4:])
-	r.place = place{off: int64(little.Uint64(b[8:])), stored: little.Uint32(b[16:]), sum: little.Uint64(b[24:])}
-	head := b[referenceHead : referenceHead+recordHead]
-	r.size = lengthAt(head)
-	subject, header := int(little.Uint16(head[4:])), lengthAt(head[8:])
-	payload := r.size - recordMin - subject - header
-	fits := r.size == int(r.place.stored)
-	if kind == logShared {
-		r.within = little.Uint32(b[20:])
-		fits = r.place.stored <= chunkBytesMax && int64(r.within)+int64(r.size) <= int64(r.place.stored)
-	}
-	if r.size > RecordBytesMax || !fits || header > HeaderBytesMax || payload < 0 ||
-		end-referenceHead-recordHead != subject || r.place.off < 0 || r.place.off%vfs.BlockSize != 0 ||
-		r.place.off > 1<<40 || !r.place.written() || r.id == 1<<32-1 {
-		return r, ErrCorrupt
-	}
-	m := &r.message
-	r.header = header > 0
-	m.Flagged = little.Uint16(head[6:]) == recordFlagged
-	m.TTL, m.Seq, m.Time = little.Uint32(head[12:]), Seq(little.Uint64(head[16:])), int64(little.Uint64(head[24:]))
-	m.Subject = b[referenceHead+recordHead : end : end]
-	if m.Seq == 0 || m.Seq >= firstStale {
-		return r, ErrCorrupt
-	}
-	return r, nil
-}
-
-// replayReference restores a message that is in its block's file. It does not
-// read the message, because that was durable before the record was. The block has
-// the same id as before. Earlier messages that the log contains completely may
-// now be in another block.
-func (s *Messages) replayReference(r *reference) error {
-	if s.disk == nil {
-		return ErrCorrupt
-	}
-	b := s.referred(r)
-	if b == nil {
-		return s.replayCopy(r)
-	}
-	if !s.plain() {
-		s.erasing[b] = true // it is not encrypted, but should be
-	}
-	b.size = max(b.size, r.place.off+r.place.room())
-	if r.within > 0 {
-		c := b.continued(r.place, r.within)
-		if c == nil { // the log has lost an earlier reference
-			return s.replayCopy(r)
-		}
-		return s.arrive(&r.message, r.size, r.header, func() { s.lengthen(c, r.size) })
-	}
-	return s.arrive(&r.message, r.size, r.header, func() {
-		b.chunks = append(b.chunks, &chunk{start: b.end, size: uint32(r.size), place: r.place, done: true, told: true})
-	})
-}
-
-// lengthen adds the next record of a chunk that is on disk.
-func (s *Messages) lengthen(c *chunk, size int) {
-	s.cached -= len(c.mem) // a read has kept only the earlier records
-	c.size, c.mem = c.size+uint32(size), nil
-}
-
-// CheckReferences reads the messages of which the log had only references during
-// the replay. It calls visit for each damaged one, with its place and the error. It
-// is for a stream that was just opened.
-func (s *Messages) CheckReferences(visit func(seq Seq, file string, off int64, err error)) {
-	for _, b := range s.blocks {
-		for _, c := range b.chunks {
-			if !c.told || b.ix == nil {
-				continue
-			}
-			slot := sort.Search(len(b.ix.offset), func(i int) bool { return b.ix.offset[i] > c.start }) - 1
-			_, err := s.readChunk(nil, b, kindRecords, c.place)
-			for ; err != nil && slot >= 0 && slot < b.slots && b.ix.offset[slot] < c.start+c.size; slot++ {
-				if b.ix.subject[slot]&slotAbsent == 0 {
-					visit(b.first+Seq(slot), s.path(b.fileName()), c.place.off, err)
-				}
-			}
-		}
-	}
-}
-
-// referred returns the block in a reference, which is the last one or a new one.
-// It returns nil if that block cannot take the message.
-func (s *Messages) referred(r *reference) *block {
-	for i, b := range s.blocks {
-		if b.id != r.id {
-			continue
-		}
-		if i+1 < len(s.blocks) || b.sealed || b.ix == nil || b.generation != r.generation {
-			b.size = max(b.size, r.place.off+r.place.room()) // later writes must go behind this chunk
-			return nil
-		}
-		return b
-	}
-	if n := len(s.blocks); n > 0 {
-		s.seal(s.blocks[n-1])
-	}
-	b := &block{id: r.id, first: r.message.Seq, ordered: true, ix: &columns{}}
-	b.generation, b.tried = r.generation, r.generation
-	s.nextBlock = max(s.nextBlock, r.id+1)
-	s.blocks = append(s.blocks, b)
-	s.due(b)
-	name := b.fileName()
-	s.garbage = slices.DeleteFunc(s.garbage, func(g garbage) bool { return g.name == name })
-	return b
-}
-
-// replayCopy reads the message of a reference and stores it again.
-func (s *Messages) replayCopy(r *reference) error {
-	name := s.path(blockName(r.id, r.generation))
-	f, err := s.files.FS.Open(name, 0)
-	if err != nil {
-		return fmt.Errorf("store: replay %d: %w", r.message.Seq, err)
-	}
-	defer f.Close()
-	records, err := readPlace(nil, f, s.codec, kindRecords, address{r.id, r.generation, r.place.off}, r.place)
-	if err != nil {
-		return err
-	}
-	var m Message
-	if len(records) != int(r.place.stored) {
-		return ErrCorrupt
-	}
-	if err := recordOf(records[r.within:][:r.size], &m, s.identity); err != nil {
-		return err
-	}
-	return s.insert(&m)
 }

@@ -127,10 +127,10 @@ func TestDirectDamaged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, _ := s.slotOf(22)
+	b, _ := s.blocks.slotOf(22)
 	from, _ := b.record(slot)
 	c := b.chunkAt(from)
-	if err := disk.FlipBit(s.path(b.fileName()), 8*(c.place.off+1000)); err != nil {
+	if err := disk.FlipBit(s.blockFiles.path(b), 8*(c.place.off+1000)); err != nil {
 		t.Fatal(err)
 	}
 	s, _, err = Open(o, f)
@@ -257,7 +257,7 @@ func TestScrubAfterReplay(t *testing.T) {
 	if len(s.blocks) < 2 || b.id > s.blocks[len(s.blocks)-2].id {
 		t.Fatal("blocks are in the order of their names")
 	}
-	if err := disk.FlipBit(s.path(b.fileName()), 8*(b.chunks[len(b.chunks)-1].place.off+1000)); err != nil {
+	if err := disk.FlipBit(s.blockFiles.path(b), 8*(b.chunks[len(b.chunks)-1].place.off+1000)); err != nil {
 		t.Fatal(err)
 	}
 	if sc := scrub(t, s); len(sc.Damage) != 1 || len(sc.Lost) != 1 || sc.Blocks != len(s.blocks) {
@@ -276,7 +276,7 @@ func TestDirectNotReadAhead(t *testing.T) {
 	}
 	s.Trim(0)
 	fillDirect(t, s, 41)
-	b, _ := s.slotOf(41)
+	b, _ := s.blocks.slotOf(41)
 	c := b.chunks[len(b.chunks)-1]
 	if !c.place.written() {
 		t.Fatal("it was not put directly")

@@ -26,8 +26,8 @@ const runsMax = 8
 // directMemory sets the memory of d, which has room bytes. before is the chunk in front of d in
 // the file if that is not on disk yet, else nil. A chunk without one gets memory from the heap,
 // because its publisher probably waits for each acknowledgement.
-func (s *Messages) directMemory(d, before *Direct, room int) {
-	log, selective := s.options.Log.(SelectiveLog)
+func (dw *directWriter) directMemory(d, before *Direct, room int) {
+	log, selective := dw.stream.options.Log.(SelectiveLog)
 	if selective && before != nil && room <= writeBytes {
 		if r := before.run; r != nil && r.extend(d, room) {
 			return
@@ -69,7 +69,7 @@ func (r *directRun) release(d *Direct) {
 }
 
 // recall makes a direct chunk readable: afterwards it is on disk, or its records are in c.mem.
-func (s *Messages) recall(b *block, c *chunk) {
+func (cc *chunkCache) recall(b *block, c *chunk) {
 	d := c.direct
 	if c.mem != nil || d.run == nil {
 		return
@@ -78,7 +78,6 @@ func (s *Messages) recall(b *block, c *chunk) {
 	defer d.run.mu.Unlock()
 	if d.buf != nil {
 		c.mem = bytes.Clone(d.buf[chunkHead : chunkHead+int(c.size)])
-		s.cached += len(c.mem)
-		s.hot(b)
+		cc.add(b, len(c.mem))
 	}
 }

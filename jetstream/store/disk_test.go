@@ -67,7 +67,7 @@ func TestTruncatedMapping(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := s.blocks[0]
-	if err := os.Truncate(filepath.Join(root, "s", b.fileName()), vfs.BlockSize); err != nil {
+	if err := os.Truncate(filepath.Join(root, "s", b.key().name()), vfs.BlockSize); err != nil {
 		t.Fatal(err)
 	}
 	bad := 0
@@ -143,11 +143,11 @@ func TestSavedBlocks(t *testing.T) {
 		}
 	}
 	checkpoint()
-	if last := s.blocks[len(s.blocks)-1]; len(s.blocks) < 5 || s.saved < last.first {
-		t.Fatalf("of %d blocks, those before %d are looked at no more; the last begins with %d", len(s.blocks), s.saved, last.first)
+	if last := s.blocks[len(s.blocks)-1]; len(s.blocks) < 5 || s.flusher.saved < last.first {
+		t.Fatalf("of %d blocks, those before %d are looked at no more; the last begins with %d", len(s.blocks), s.flusher.saved, last.first)
 	}
 	second := s.blocks[1]
-	if err := s.remake(second); err != nil {
+	if err := s.repairer.remake(second); err != nil {
 		t.Fatal(err)
 	}
 	checkpoint()

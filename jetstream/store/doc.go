@@ -14,6 +14,7 @@
 //	dead        bytes of removed messages in blocks, which compaction frees (Reclaim)
 //	erased      removed, with its bytes overwritten
 //	lost        should be there and cannot be read
+//	unavailable cannot be read now; neither removed nor lost
 //
 // # One engine
 //
@@ -42,6 +43,22 @@
 // read it on another goroutine instead. The memory of records never changes after it was
 // written, so readers need no lock.
 //
+// Messages itself stores, removes and loads messages, and applies the limits. It forwards all other calls to its parts:
+//
+//	searcher      finds and counts matching messages                      search.go, scan.go, find.go
+//	expiry        removes messages by age and TTL                         expire.go
+//	replayer      applies the records of a log, a leader or a Pin         journal.go
+//	blockFiles    owns the files of blocks: names, opening, places,       blockfiles.go, reserved.go
+//	              garbage and reservations
+//	chunkCache    keeps chunks and columns in memory                      cache.go
+//	flusher       writes chunks by jobs                                   flush.go
+//	directWriter  lets the log write chunks                               direct.go, shared.go, entry.go
+//	checkpointer  writes and reads the state                              checkpoint.go, state.go
+//	compactor     rewrites blocks                                         compact.go, reclaim.go
+//	repairer      finds damage, and replaces or gives up messages         scrub.go, patch.go
+//
+// A stream in memory has only the first three. Every read of a block goes through a blockSource (blockfolder.go).
+//
 // # Cost
 //
 // The cost of a query follows its answer: a search tries a scan and the subject tree in turn, see
@@ -64,6 +81,8 @@
 //	I7 A chunk that a reference in the log names is on disk, and stays until a
 //	   checkpoint behind the reference is durable. Replay uses it without reading it.
 //	I8 Messages that are stored together are all there after a replay, or none.
+//
+// Builds tagged invariants assert them, see invariants.go.
 //
 // # Format
 //

@@ -48,7 +48,11 @@ type entryRecord struct {
 //
 // The log must write each Direct that add gets, before the short form. The entry is borrowed until then.
 func (s *Messages) ShortenEntry(dst, entry []byte, offsets []int, from uint64, stored bool, add func(d *Direct, n int)) []byte {
-	if s.disk == nil || s.stopped != nil || s.full || s.partial.held || !s.plain() || len(offsets) == 0 {
+	return s.direct.shortenEntry(dst, entry, offsets, from, stored, add)
+}
+
+func (dw *directWriter) shortenEntry(dst, entry []byte, offsets []int, from uint64, stored bool, add func(d *Direct, n int)) []byte {
+	if dw == nil || dw.stream.stopped != nil || dw.stream.full || dw.stream.checkpoints.partial.held || !dw.stream.plain() || len(offsets) == 0 {
 		return nil
 	}
 	records := make([]entryRecord, len(offsets))
@@ -57,14 +61,14 @@ func (s *Messages) ShortenEntry(dst, entry []byte, offsets []int, from uint64, s
 			return nil
 		}
 	}
-	if !s.roomForDirect(len(entry)) {
+	if !dw.roomForDirect(len(entry)) {
 		return nil
 	}
 	var chunks []entryChunk
 	if stored {
-		chunks = s.makeDirect(entry, records)
+		chunks = dw.makeDirect(entry, records)
 	} else {
-		chunks = s.reserve(entry, records, from)
+		chunks = dw.reserve(entry, records, from)
 	}
 	if len(chunks) == 0 {
 		return nil
@@ -84,36 +88,34 @@ func (s *Messages) ShortenEntry(dst, entry []byte, offsets []int, from uint64, s
 }
 
 // makeDirect lets the log write the chunks that have these records. It leaves out those that a job has taken.
-func (s *Messages) makeDirect(entry []byte, records []entryRecord) (chunks []entryChunk) {
-	s.settleDirect()
+func (dw *directWriter) makeDirect(entry []byte, records []entryRecord) (chunks []entryChunk) {
+	dw.settle()
 	var last *chunk // of chunks
+	s := dw.stream
 	for _, r := range records {
-		b, c, within := s.holderOf(entry[r.at:][:r.size])
+		b, c, within := dw.holderOf(entry[r.at:][:r.size])
 		if c == nil || c != last && (c.taken || c.place.written() || len(c.mem) > directEntryMax) {
 			continue
 		}
 		if c != last {
-			c.direct, c.place = s.directOf(b, [][]byte{c.mem}, c.start)
-			c.done, last = true, c
-			s.notePending(b, c)
-			s.flushed = min(s.flushed+uint64(c.size), s.placed)
-			s.cached += len(c.mem)
-			s.hot(b)
+			d, p := dw.directOf(b, [][]byte{c.mem}, c.start)
+			c.place, last = p, c
+			dw.track(b, c, d)
+			s.flusher.skip(c.size)
 			chunks = append(chunks, entryChunk{b: b, place: c.place, direct: c.direct})
 		}
 		k := &chunks[len(chunks)-1]
 		k.records = append(k.records, entryRecord{at: r.at, size: r.size, within: within})
 	}
-	if s.cached > s.files.CacheBytes {
-		s.evict(nil)
-	}
+	s.cache.fit(nil)
 	return chunks
 }
 
 // holderOf returns the chunk in memory that has a record of this stream, and the record's offset there. Without one, c is nil.
-func (s *Messages) holderOf(record []byte) (b *block, c *chunk, within uint32) {
+func (dw *directWriter) holderOf(record []byte) (b *block, c *chunk, within uint32) {
 	seq := recordSeq(record)
-	i := s.blockOf(seq)
+	s := dw.stream
+	i := s.blocks.indexOf(seq)
 	if i < 0 || seq >= s.blocks[i].next() || s.blocks[i].ix == nil {
 		return nil, nil, 0
 	}
@@ -130,34 +132,32 @@ func (s *Messages) holderOf(record []byte) (b *block, c *chunk, within uint32) {
 }
 
 // directOf gives a chunk the next place in the file of a block. Its records are the concatenation of pieces, which must not change.
-func (s *Messages) directOf(b *block, pieces [][]byte, start uint32) (*Direct, place) {
+func (dw *directWriter) directOf(b *block, pieces [][]byte, start uint32) (*Direct, place) {
 	var sum xxhash.Digest
 	sum.Reset()
-	d := s.newDirect(b)
-	p := place{off: d.off}
+	size := 0
 	for _, piece := range pieces {
 		sum.Write(piece)
-		p.stored += uint32(len(piece))
+		size += len(piece)
 	}
-	d.buf, d.pieces, d.room = make([]byte, chunkHead), pieces, int(p.room())
-	p.sum = s.codec.putChunkHead(d.buf, kindRecords, p.stored, start, address{b.id, b.generation, p.off}, sum.Sum64())
-	b.size += p.room()
-	r := s.reservations()
-	if before := r.newest; before != nil && before.file == d.file && before.off+int64(before.room) == d.off {
-		before.next.Store(d) // from now on the log may write d
-	}
-	r.newest = d
-	return d, p
+	d := dw.begin(b)
+	d.buf, d.pieces = make([]byte, chunkHead), pieces
+	return d, dw.complete(d, b, start, uint32(size), sum.Sum64())
 }
 
 // RestoreEntry appends the entry that ShortenEntry has made short to dst. It is a part of the replay of the log, and keeps the
 // stream from overwriting the chunks. Errors: ErrCorrupt, and those of the file system.
 func (s *Messages) RestoreEntry(dst, short []byte) ([]byte, error) {
+	return s.direct.restoreEntry(dst, short)
+}
+
+func (dw *directWriter) restoreEntry(dst, short []byte) ([]byte, error) {
 	r := &reader{b: short}
 	from := r.take(8)
-	if s.disk == nil || r.bad {
+	if dw == nil || r.bad {
 		return dst, ErrCorrupt
 	}
+	s := dw.stream
 	files := entryFiles{s: s}
 	defer files.close()
 	rebind, limit := little.Uint64(from)^s.identity, len(dst)+restoredMax
@@ -167,7 +167,7 @@ func (s *Messages) RestoreEntry(dst, short []byte) ([]byte, error) {
 		if at.off = p.off; r.bad || !p.written() || p.stored > directEntryMax {
 			return dst, ErrCorrupt
 		}
-		b := s.claim(at, p)
+		b := s.blockFiles.claim(s.blocks, at, p, s.plain())
 		content, err := files.read(at, p)
 		if err != nil {
 			return dst, err
@@ -181,7 +181,7 @@ func (s *Messages) RestoreEntry(dst, short []byte) ([]byte, error) {
 			}
 			dst = little.AppendUint64(append(dst, record[:len(record)-recordSum]...), sumOf(record)^rebind)
 			if b != nil {
-				s.await(reservedRecord{b, at.generation, p, within, recordSeq(record), sumOf(record)})
+				s.blockFiles.await(reservedRecord{b, at.generation, p, within, recordSeq(record), sumOf(record)})
 			}
 		}
 	}
@@ -197,22 +197,23 @@ const restoredMax = 8 << 20
 // entryFiles reads the chunks of one entry, which mostly are in one file.
 type entryFiles struct {
 	s    *Messages
-	name string
-	file vfs.File // nil: none is open
+	key  fileKey
+	file blockReader // nil: none is open
 	buf  []byte
 }
 
 // read returns the records of a chunk, which are borrowed until the next call.
 func (f *entryFiles) read(at address, p place) (records []byte, err error) {
-	if name := f.s.path(blockName(at.block, at.generation)); f.file == nil || name != f.name {
+	if f.file == nil || at.file() != f.key {
 		f.close()
-		file, err := f.s.files.FS.Open(name, 0)
+		name := f.s.blockFiles.folder.path(at.file())
+		file, err := f.s.blockFiles.source.open(at.file(), 0)
 		if isBroken(err) {
 			return nil, fmt.Errorf("store: %s is missing: %w", name, ErrCorrupt)
 		} else if err != nil {
 			return nil, fmt.Errorf("store: open %s: %w", name, err)
 		}
-		f.name, f.file = name, file
+		f.key, f.file = at.file(), file
 	}
 	n := chunkHead + int(p.stored)
 	if cap(f.buf) < n {

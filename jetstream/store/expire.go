@@ -7,14 +7,26 @@ import (
 	"peregrine/jetstream/store/timewheel"
 )
 
+// expiry knows when the messages of a stream expire, and removes them then.
+type expiry struct {
+	stream *Messages
+
+	wheel    timewheel.Wheel // the deadlines of messages with a TTL
+	ageFrom  Seq             // MaxAge does not remove messages before it
+	ageAhead Seq             // the same for its second search, see expire_ahead.go
+}
+
 // NextExpiry returns the time of the next Expire in Unix nanoseconds, or false
 // if none is needed at present. It may be too early, but never too late.
-func (s *Messages) NextExpiry() (int64, bool, error) {
-	at, some := s.NextTTL()
+func (s *Messages) NextExpiry() (int64, bool, error) { return s.expiry.nextExpiry() }
+
+func (ex *expiry) nextExpiry() (int64, bool, error) {
+	at, some := ex.nextTTL()
+	s := ex.stream
 	if s.options.Limits.MaxAge <= 0 {
 		return at, some, nil
 	}
-	seq, err := s.nextMatch(Filter{}, s.ageFrom)
+	seq, err := s.searcher.nextMatch(Filter{}, ex.ageFrom)
 	if err == ErrNotFound {
 		return at, some, nil
 	}
@@ -32,25 +44,32 @@ func (s *Messages) NextExpiry() (int64, bool, error) {
 }
 
 // NextTTL is like NextExpiry without MaxAge. It never reads the disk.
-func (s *Messages) NextTTL() (int64, bool) {
-	if s.options.Limits.IgnoreTTL {
+func (s *Messages) NextTTL() (int64, bool) { return s.expiry.nextTTL() }
+
+func (ex *expiry) nextTTL() (int64, bool) {
+	if ex.stream.options.Limits.IgnoreTTL {
 		return 0, false
 	}
-	return s.wheel.Next()
+	return ex.wheel.Next()
 }
 
 // Expire removes messages that are expired at now because of MaxAge or their
 // TTL, at most limit of them; for TTLs the limit is at least ttlBatch. more means that others are left. Options.Removed
 // is called for each.
 func (s *Messages) Expire(now int64, limit int) (more bool, err error) {
+	return s.expiry.expire(now, limit)
+}
+
+func (ex *expiry) expire(now int64, limit int) (more bool, err error) {
+	s := ex.stream
 	if s.stopped != nil {
 		return false, s.stopped
 	}
 	s.removing = &seqset.Set{}
 	defer func() { s.removing = nil }()
-	n, more, err := s.expireTTL(now, max(limit, ttlBatch))
+	n, more, err := ex.expireTTL(now, max(limit, ttlBatch))
 	if err == nil && !more && s.options.Limits.MaxAge > 0 {
-		more, err = s.expireAges(now, limit-n)
+		more, err = ex.expireAges(now, limit-n)
 	}
 	if s.removing.Len() > 0 {
 		s.logSet(s.removing)
@@ -64,11 +83,12 @@ func (s *Messages) Expire(now int64, limit int) (more bool, err error) {
 // ttlBatch is worth one search of the timer wheel.
 const ttlBatch = 1000
 
-func (s *Messages) expireTTL(now int64, most int) (n int, more bool, err error) {
+func (ex *expiry) expireTTL(now int64, most int) (n int, more bool, err error) {
+	s := ex.stream
 	if s.options.Limits.IgnoreTTL {
 		return 0, false, nil
 	}
-	more = s.wheel.ExpireSome(now, most, func(e timewheel.Entry) {
+	more = ex.wheel.ExpireSome(now, most, func(e timewheel.Entry) {
 		if err == nil {
 			n++
 			err = s.drop(Seq(e.Seq), ByTTL)
@@ -78,25 +98,26 @@ func (s *Messages) expireTTL(now int64, most int) (n int, more bool, err error) 
 }
 
 // expireAges removes the messages that have reached MaxAge.
-func (s *Messages) expireAges(now int64, limit int) (more bool, err error) {
-	cutoff := now - int64(s.options.Limits.MaxAge)
-	if more, err = s.expireAge(&s.ageFrom, cutoff, nanos.Never, limit); more || err != nil {
+func (ex *expiry) expireAges(now int64, limit int) (more bool, err error) {
+	cutoff := now - int64(ex.stream.options.Limits.MaxAge)
+	if more, err = ex.expireAge(&ex.ageFrom, cutoff, nanos.Never, limit); more || err != nil {
 		return more, err
 	}
-	oldest, found, err := s.timeFromSeq(s.ageFrom)
-	if !found || !s.passes(oldest, now) {
+	oldest, found, err := ex.timeFromSeq(ex.ageFrom)
+	if !found || !ex.passes(oldest, now) {
 		return false, err
 	}
-	s.ageAhead = max(s.ageAhead, s.ageFrom)
-	return s.expireAge(&s.ageAhead, cutoff, now+clock.Future, limit)
+	ex.ageAhead = max(ex.ageAhead, ex.ageFrom)
+	return ex.expireAge(&ex.ageAhead, cutoff, now+clock.Future, limit)
 }
 
 // expireAge removes messages in order, up to the first one that is younger than cutoff. Messages
 // with TTLNever or with a time after future stay, and from moves past them.
-func (s *Messages) expireAge(from *Seq, cutoff, future int64, limit int) (more bool, err error) {
+func (ex *expiry) expireAge(from *Seq, cutoff, future int64, limit int) (more bool, err error) {
+	s := ex.stream
 	*from = max(*from, s.first)
 	for {
-		seq, err := s.nextMatch(Filter{}, *from)
+		seq, err := s.searcher.nextMatch(Filter{}, *from)
 		if err == ErrNotFound {
 			return false, nil
 		}

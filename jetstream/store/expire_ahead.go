@@ -15,17 +15,19 @@ import (
 func (s *Messages) LastTime() int64 { return s.lastTime }
 
 // NextExpiryAt is NextExpiry for a caller that knows the present time. It also finds the messages behind one from the future.
-func (s *Messages) NextExpiryAt(now int64) (int64, bool, error) {
-	at, some, err := s.NextExpiry()
-	age := int64(s.options.Limits.MaxAge)
+func (s *Messages) NextExpiryAt(now int64) (int64, bool, error) { return s.expiry.nextExpiryAt(now) }
+
+func (ex *expiry) nextExpiryAt(now int64) (int64, bool, error) {
+	at, some, err := ex.nextExpiry()
+	age := int64(ex.stream.options.Limits.MaxAge)
 	if err != nil || age <= 0 {
 		return at, some, err
 	}
-	oldest, found, err := s.timeFromSeq(s.ageFrom)
-	if err != nil || !found || !s.passes(oldest, now) {
+	oldest, found, err := ex.timeFromSeq(ex.ageFrom)
+	if err != nil || !found || !ex.passes(oldest, now) {
 		return at, some, err
 	}
-	stored, found, err := s.timeFromSeq(max(s.ageAhead, s.ageFrom))
+	stored, found, err := ex.timeFromSeq(max(ex.ageAhead, ex.ageFrom))
 	switch {
 	case !found: // a new message sets no timer
 		stored = now + max(int64(time.Second)-age, 0)
@@ -36,13 +38,14 @@ func (s *Messages) NextExpiryAt(now int64) (int64, bool, error) {
 }
 
 // passes reports whether the second search is in use. oldest is the time of the first message that may expire.
-func (s *Messages) passes(oldest, now int64) bool {
-	return oldest > now+clock.Future || s.ageAhead > s.ageFrom
+func (ex *expiry) passes(oldest, now int64) bool {
+	return oldest > now+clock.Future || ex.ageAhead > ex.ageFrom
 }
 
 // timeFromSeq returns the time of the first message at or after a sequence.
-func (s *Messages) timeFromSeq(from Seq) (at int64, found bool, err error) {
-	seq, err := s.nextMatch(Filter{}, from)
+func (ex *expiry) timeFromSeq(from Seq) (at int64, found bool, err error) {
+	s := ex.stream
+	seq, err := s.searcher.nextMatch(Filter{}, from)
 	if err == nil {
 		at, err = s.timeOf(seq)
 	}

@@ -139,8 +139,8 @@ func (x *patternIndex) matches(subject string, n int) bool {
 
 // widen returns the zero filter if f is known to match all subjects that the stream has now,
 // as the filter of a watcher of all keys does. Otherwise it returns f.
-func (s *Messages) widen(f Filter) Filter {
-	if len(f.patterns) == 1 && s.subjects.Covers(f.patterns[0]) {
+func (se *searcher) widen(f Filter) Filter {
+	if len(f.patterns) == 1 && se.stream.subjects.Covers(f.patterns[0]) {
 		return Filter{}
 	}
 	return f
@@ -149,7 +149,8 @@ func (s *Messages) widen(f Filter) Filter {
 // eachSubject calls visit for each matching subject of the stream once. The order follows the
 // parts of the filter. The walk ends early if visit returns false or if it would take more than
 // budget steps; then eachSubject returns false.
-func (s *Messages) eachSubject(f Filter, budget uint64, visit func(name string, v *subject) bool) bool {
+func (se *searcher) eachSubject(f Filter, budget uint64, visit func(name string, v *subject) bool) bool {
+	s := se.stream
 	end := s.steps + budget
 	step := func() bool {
 		s.spend(stepsNode)
@@ -174,7 +175,7 @@ func (s *Messages) eachSubject(f Filter, budget uint64, visit func(name string, 
 		// suggest that one walk for all others costs less, that walk follows.
 		left := uint64(len(f.patterns) - i)
 		if i > 0 && left > 1 && (s.steps-begun)/uint64(i)*left > uint64(s.subjects.Len())*(stepsNode+test) {
-			return s.eachSubject(Filter{}, end-min(s.steps, end), func(name string, v *subject) bool {
+			return se.eachSubject(Filter{}, end-min(s.steps, end), func(name string, v *subject) bool {
 				s.spend(test)
 				return !f.matchesBefore(name, len(f.patterns)) || f.matchesBefore(name, i) || visit(name, v)
 			})

@@ -19,7 +19,7 @@ func (s *Messages) Load(seq Seq, m *Message) error {
 
 // LoadLast reads the newest message that matches into m. Errors: ErrNotFound.
 func (s *Messages) LoadLast(f Filter, m *Message) error {
-	seq, err := s.lastMatch(f)
+	seq, err := s.searcher.lastMatch(f)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (e *LostError) Is(target error) bool { return target == ErrCorrupt }
 // ErrNotFound if there is none; LostError if messages before it are lost that
 // may have matched.
 func (s *Messages) LoadNext(f Filter, from Seq, m *Message) error {
-	seq, err := s.nextMatch(f, from)
+	seq, err := s.searcher.nextMatch(f, from)
 	if s.disk != nil && s.lost.Len() > 0 && (err == nil || errors.Is(err, ErrNotFound)) {
 		if err := s.lostBetween(from, seq); err != nil {
 			return err
@@ -70,7 +70,7 @@ func (s *Messages) lostBetween(from, seq Seq) error {
 // LoadPrev reads the last matching message at or before from into m. Errors:
 // ErrNotFound if there is none.
 func (s *Messages) LoadPrev(f Filter, from Seq, m *Message) error {
-	found, err := s.scanLast(f, from, s.first)
+	found, err := s.searcher.scanLast(f, from, s.first)
 	if err != nil {
 		return err
 	}
@@ -81,22 +81,27 @@ func (s *Messages) LoadPrev(f Filter, from Seq, m *Message) error {
 // message at or before upTo, ascending. upTo 0 is no limit. Errors: ErrTooMany if
 // most is positive and there are more results.
 func (s *Messages) MultiLast(f Filter, upTo Seq, most int, out []Seq) ([]Seq, error) {
+	return s.searcher.multiLast(f, upTo, most, out)
+}
+
+func (se *searcher) multiLast(f Filter, upTo Seq, most int, out []Seq) ([]Seq, error) {
+	s := se.stream
 	if upTo == 0 {
 		upTo = s.last
 	}
 	from := len(out)
-	if f = s.widen(f); f.All() && s.msgs == uint64(s.subjects.Len()) { // each message is the only one of its subject
-		n := s.countIn(s.first, upTo)
+	if f = se.widen(f); f.All() && s.msgs == uint64(s.subjects.Len()) { // each message is the only one of its subject
+		n := se.countIn(s.first, upTo)
 		if most > 0 && n > uint64(most) {
 			return out, ErrTooMany
 		}
-		return s.appendSequences(withRoom(s, out, int(n)), upTo), nil
+		return se.appendSequences(withRoom(s, out, int(n)), upTo), nil
 	}
 	var failed error
-	s.eachSubject(f, unlimited, func(name string, v *subject) bool {
+	se.eachSubject(f, unlimited, func(name string, v *subject) bool {
 		seq := v.last
 		if seq > upTo {
-			if seq, failed = s.atOrBefore(name, v, upTo); errors.Is(failed, ErrNotFound) {
+			if seq, failed = se.atOrBefore(name, v, upTo); errors.Is(failed, ErrNotFound) {
 				failed = nil
 				return true
 			}
@@ -110,12 +115,13 @@ func (s *Messages) MultiLast(f Filter, upTo Seq, most int, out []Seq) ([]Seq, er
 	if failed != nil {
 		return out[:from], failed
 	}
-	s.sort(out[from:])
+	se.sort(out[from:])
 	return out, nil
 }
 
 // appendSequences appends the sequences of all messages up to last.
-func (s *Messages) appendSequences(out []Seq, last Seq) []Seq {
+func (se *searcher) appendSequences(out []Seq, last Seq) []Seq {
+	s := se.stream
 	last = min(last, s.last)
 	next := s.first
 	upTo := func(end Seq) {
@@ -134,7 +140,8 @@ func (s *Messages) appendSequences(out []Seq, last Seq) []Seq {
 }
 
 // countIn returns the number of messages from first to last.
-func (s *Messages) countIn(first, last Seq) uint64 {
+func (se *searcher) countIn(first, last Seq) uint64 {
+	s := se.stream
 	first, last = max(first, s.first), min(last, s.last)
 	switch {
 	case first > last:
@@ -148,7 +155,10 @@ func (s *Messages) countIn(first, last Seq) uint64 {
 // SequenceFromTime returns the sequence of the first message at or after a time
 // in Unix nanoseconds. If there is none, it returns the sequence after the last
 // message.
-func (s *Messages) SequenceFromTime(t int64) (Seq, error) {
+func (s *Messages) SequenceFromTime(t int64) (Seq, error) { return s.searcher.sequenceFromTime(t) }
+
+func (se *searcher) sequenceFromTime(t int64) (Seq, error) {
+	s := se.stream
 	for _, b := range s.blocks {
 		if b.live == 0 || b.maxTime < t {
 			continue
@@ -159,7 +169,7 @@ func (s *Messages) SequenceFromTime(t int64) (Seq, error) {
 		from, failed := 0, error(nil)
 		if b.ordered {
 			from = sort.Search(b.slots, func(slot int) bool {
-				at, err := s.timeFrom(b, slot)
+				at, err := se.timeFrom(b, slot)
 				failed = errors.Join(failed, err)
 				return at >= t
 			})
@@ -186,7 +196,8 @@ func (s *Messages) SequenceFromTime(t int64) (Seq, error) {
 }
 
 // timeFrom returns the timestamp of the first record at or after a slot.
-func (s *Messages) timeFrom(b *block, slot int) (int64, error) {
+func (se *searcher) timeFrom(b *block, slot int) (int64, error) {
+	s := se.stream
 	seq := Seq(s.deleted.NextAbsent(uint64(max(b.first+Seq(slot), s.first))))
 	if seq >= b.next() {
 		return b.maxTime, nil
@@ -199,12 +210,13 @@ func (s *Messages) timeFrom(b *block, slot int) (int64, error) {
 }
 
 // nextMatch returns the first matching sequence at or after from.
-func (s *Messages) nextMatch(f Filter, from Seq) (Seq, error) {
+func (se *searcher) nextMatch(f Filter, from Seq) (Seq, error) {
+	s := se.stream
 	from = max(from, s.first)
 	if s.msgs == 0 || from > s.last {
 		return 0, ErrNotFound
 	}
-	if f = s.widen(f); f.All() {
+	if f = se.widen(f); f.All() {
 		if seq := Seq(s.deleted.NextAbsent(uint64(from))); seq <= s.last {
 			return seq, nil
 		}
@@ -217,11 +229,11 @@ func (s *Messages) nextMatch(f Filter, from Seq) (Seq, error) {
 		case v.last == from || v.count == 1:
 			return v.last, nil
 		case v.oldest() >= from:
-			return s.firstOf(v)
+			return se.firstOf(v)
 		}
 	}
 	found := Seq(0)
-	err := s.search(f, from, s.last, func(_ *block, _ int, seq Seq) bool {
+	err := se.search(f, from, s.last, func(_ *block, _ int, seq Seq) bool {
 		found = seq
 		return false
 	})
@@ -232,17 +244,18 @@ func (s *Messages) nextMatch(f Filter, from Seq) (Seq, error) {
 }
 
 // lastMatch returns the newest matching sequence. Like search, it tries the tree and a scan in turn.
-func (s *Messages) lastMatch(f Filter) (Seq, error) {
+func (se *searcher) lastMatch(f Filter) (Seq, error) {
+	s := se.stream
 	if s.msgs == 0 {
 		return 0, ErrNotFound
 	}
 	from := Seq(s.deleted.PrevAbsent(uint64(s.last)))
-	if f = s.widen(f); f.All() {
+	if f = se.widen(f); f.All() {
 		return from, nil
 	}
 	for budget := uint64(searchFirst); from >= s.first; budget *= searchGrowth {
 		last := Seq(0)
-		if s.eachSubject(f, treeBudget(budget+s.loadCost(from)), func(_ string, v *subject) bool {
+		if se.eachSubject(f, treeBudget(budget+se.loadCost(from)), func(_ string, v *subject) bool {
 			last = max(last, v.last)
 			return true
 		}) {
@@ -252,7 +265,7 @@ func (s *Messages) lastMatch(f Filter) (Seq, error) {
 			return last, nil
 		}
 		to := from - min(Seq(budget/stepsName), from-s.first)
-		if last, err := s.scanLast(f, from, to); !errors.Is(err, ErrNotFound) {
+		if last, err := se.scanLast(f, from, to); !errors.Is(err, ErrNotFound) {
 			return last, err
 		}
 		from = Seq(s.deleted.PrevAbsent(uint64(to - 1)))
@@ -271,24 +284,25 @@ func (v *subject) sparse() bool {
 }
 
 // firstOf returns a subject's oldest message.
-func (s *Messages) firstOf(v *subject) (Seq, error) {
+func (se *searcher) firstOf(v *subject) (Seq, error) {
 	if v.first&firstStale == 0 {
 		return v.first, nil
 	}
-	b, slot := s.slotOf(v.last)
+	s := se.stream
+	b, slot := s.blocks.slotOf(v.last)
 	if err := s.columns(b); err != nil {
 		return 0, err
 	}
 	name := b.nameOf(slot)
 	if v.sparse() {
-		if seq, err := s.walkBack(v.last, int(v.count)-1); err != nil || seq != 0 {
+		if seq, err := se.walkBack(v.last, int(v.count)-1); err != nil || seq != 0 {
 			if err == nil {
 				v.first = seq
 			}
 			return seq, err
 		}
 	}
-	_, err := s.scan(Filter{literals: []string{name}}, v.oldest(), v.last, unlimited, func(_ *block, _ int, seq Seq) bool {
+	_, err := se.scan(Filter{literals: []string{name}}, v.oldest(), v.last, unlimited, func(_ *block, _ int, seq Seq) bool {
 		v.first = seq
 		return false
 	})
@@ -297,8 +311,9 @@ func (s *Messages) firstOf(v *subject) (Seq, error) {
 
 // walkBack follows the chain of a subject's messages back by steps. It returns
 // 0 if the chain is interrupted.
-func (s *Messages) walkBack(seq Seq, steps int) (Seq, error) {
-	b, slot := s.slotOf(seq)
+func (se *searcher) walkBack(seq Seq, steps int) (Seq, error) {
+	s := se.stream
+	b, slot := s.blocks.slotOf(seq)
 	for b != nil && steps > 0 {
 		if err := s.columns(b); err != nil {
 			return 0, err
@@ -309,7 +324,7 @@ func (s *Messages) walkBack(seq Seq, steps int) (Seq, error) {
 		}
 		s.spend(stepsLink)
 		seq -= Seq(back)
-		if b, slot = s.slotOf(seq); b == nil {
+		if b, slot = s.blocks.slotOf(seq); b == nil {
 			return 0, nil
 		}
 		if err := s.columns(b); err != nil {
@@ -326,16 +341,16 @@ func (s *Messages) walkBack(seq Seq, steps int) (Seq, error) {
 }
 
 // before returns the newest message of a subject before seq. There must be one.
-func (s *Messages) before(name string, seq Seq) (Seq, error) {
-	if found, err := s.walkBack(seq, 1); found != 0 || err != nil {
+func (se *searcher) before(name string, seq Seq) (Seq, error) {
+	if found, err := se.walkBack(seq, 1); found != 0 || err != nil {
 		return found, err
 	}
-	return s.scanLast(Filter{literals: []string{name}}, seq-1, s.first)
+	return se.scanLast(Filter{literals: []string{name}}, seq-1, se.stream.first)
 }
 
 // atOrBefore returns the newest message of a subject at or before upTo. The subject's last
 // message must be after upTo.
-func (s *Messages) atOrBefore(name string, v *subject, upTo Seq) (Seq, error) {
+func (se *searcher) atOrBefore(name string, v *subject, upTo Seq) (Seq, error) {
 	if v.oldest() > upTo {
 		return 0, ErrNotFound
 	}
@@ -345,7 +360,7 @@ func (s *Messages) atOrBefore(name string, v *subject, upTo Seq) (Seq, error) {
 		if n == v.count {
 			return 0, ErrNotFound
 		}
-		next, err := s.walkBack(seq, 1)
+		next, err := se.walkBack(seq, 1)
 		if err != nil {
 			return 0, err
 		}
@@ -356,15 +371,5 @@ func (s *Messages) atOrBefore(name string, v *subject, upTo Seq) (Seq, error) {
 			return seq, nil
 		}
 	}
-	return s.scanLast(Filter{literals: []string{name}}, upTo, v.oldest())
-}
-
-// slotOf returns the block and slot of a sequence, also of a removed message.
-// It returns nil if the block was removed.
-func (s *Messages) slotOf(seq Seq) (*block, int) {
-	i := s.blockOf(seq)
-	if i < 0 || seq >= s.blocks[i].next() {
-		return nil, 0
-	}
-	return s.blocks[i], int(seq - s.blocks[i].first)
+	return se.scanLast(Filter{literals: []string{name}}, upTo, v.oldest())
 }

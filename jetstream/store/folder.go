@@ -19,10 +19,10 @@ func New(o Options, f Files, identity uint64) (*Messages, error) {
 	if err := s.begin(identity); err != nil {
 		return nil, err
 	}
-	state := s.appendState(nil, 0)
-	s.initial = state[len(binary.AppendUvarint(nil, identity))+1:]
-	s.generation, s.proven = 1, true
-	s.setDirect()
+	state := s.checkpoints.appendState(nil, 0)
+	s.checkpoints.initial = state[len(binary.AppendUvarint(nil, identity))+1:]
+	s.generation, s.checkpoints.proven = 1, true
+	s.direct.setThresholds()
 	return s, nil
 }
 
@@ -30,8 +30,13 @@ func New(o Options, f Files, identity uint64) (*Messages, error) {
 // the stream had then. A replay of that state begins at position. Any goroutine may call the
 // function, and again after an error. The folder above must exist.
 func (s *Messages) FirstState(position uint64) func() error {
+	return s.checkpoints.firstState(position)
+}
+
+func (cp *checkpointer) firstState(position uint64) func() error {
+	s := cp.stream
 	body := binary.AppendUvarint(binary.AppendUvarint(nil, s.identity), position)
-	content, err := s.encodeState(append(body, s.initial...), 1)
+	content, err := s.encodeState(append(body, cp.initial...), 1)
 	files := s.files
 	return func() error {
 		if err != nil {
@@ -45,19 +50,20 @@ func (s *Messages) FirstState(position uint64) func() error {
 // Another program may have removed some.
 type Census struct {
 	files   Files
-	blocks  []address
+	folder  blockFolder
+	blocks  []fileKey
 	states  [2]string
-	missing []address
+	missing []fileKey
 	// Stateless means that a copy of the state is missing.
 	Stateless bool
 }
 
 // Census lists the files that the stream needs now.
 func (s *Messages) Census() *Census {
-	c := &Census{files: s.files, states: [2]string{s.path(stateNames[0]), s.path(stateNames[1])}}
+	c := &Census{files: s.files, folder: s.blockFiles.folder, states: [2]string{s.path(stateNames[0]), s.path(stateNames[1])}}
 	for _, b := range s.blocks {
 		if b.live > 0 && len(b.chunks) > 0 && b.chunks[0].place.written() && !b.chunks[0].isPending() {
-			c.blocks = append(c.blocks, address{block: b.id, generation: b.generation})
+			c.blocks = append(c.blocks, b.key())
 		}
 	}
 	return c
@@ -79,7 +85,7 @@ func (c *Census) Run() {
 	}
 	c.Stateless = gone(c.states[0]) || gone(c.states[1])
 	for _, at := range c.blocks {
-		if gone(path.Join(c.files.Dir, blockName(at.block, at.generation))) {
+		if c.folder.missing(at) {
 			c.missing = append(c.missing, at)
 		}
 	}
@@ -90,20 +96,22 @@ func (s *Messages) Compare(c *Census) error {
 	if len(c.missing) == 0 {
 		return nil
 	}
-	missing := make(map[address]bool, len(c.missing))
+	missing := make(map[fileKey]bool, len(c.missing))
 	for _, at := range c.missing {
 		missing[at] = true
 	}
 	for _, b := range s.blocks {
-		if b.live > 0 && missing[address{block: b.id, generation: b.generation}] {
-			return fmt.Errorf("store: %s was removed or moved by another program: %w", s.path(b.fileName()), fs.ErrNotExist)
+		if b.live > 0 && missing[b.key()] {
+			return fmt.Errorf("store: %s was removed or moved by another program: %w", s.blockFiles.path(b), fs.ErrNotExist)
 		}
 	}
 	return nil
 }
 
 // Restate makes the next checkpoint create the files of the state anew.
-func (s *Messages) Restate() { s.proven, s.stale = false, true }
+func (s *Messages) Restate() { s.checkpoints.recreate() }
+
+func (cp *checkpointer) recreate() { cp.proven, cp.stream.stale = false, true }
 
 // Restate is like that of Messages.
 func (c *ConsumerState) Restate() { c.proven, c.stale = false, true }

@@ -26,7 +26,7 @@ type frozenMemory struct {
 // not change.
 func (s *Messages) Freeze() (thaw func(o Options) *Messages) {
 	f := &frozenMemory{limits: s.options.Limits, first: s.first, last: s.last, started: s.started, lastTime: s.lastTime,
-		nextBlock: s.nextBlock, deleted: s.deleted.Clone(), wheel: s.wheel.Clone()}
+		nextBlock: s.nextBlock, deleted: s.deleted.Clone(), wheel: s.expiry.wheel.Clone()}
 	for _, b := range s.blocks {
 		if b.live > 0 {
 			f.blocks = append(f.blocks, b.frozen())
@@ -53,8 +53,8 @@ func (b *block) frozen() block {
 func (f *frozenMemory) thaw(o Options) *Messages {
 	o.Limits = f.limits
 	s := newStream(o)
-	s.first, s.last, s.ageFrom, s.started, s.lastTime, s.nextBlock = f.first, f.last, f.first, f.started, f.lastTime, f.nextBlock
-	s.deleted, s.wheel = f.deleted.Clone(), f.wheel.Clone()
+	s.first, s.last, s.expiry.ageFrom, s.started, s.lastTime, s.nextBlock = f.first, f.last, f.first, f.started, f.lastTime, f.nextBlock
+	s.deleted, s.expiry.wheel = f.deleted.Clone(), f.wheel.Clone()
 	for i := range f.blocks {
 		b := new(f.blocks[i].frozen())
 		ix := b.ix

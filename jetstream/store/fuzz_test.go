@@ -16,7 +16,7 @@ func small(f *testing.F) (state, block []byte) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	block, err = vfs.ReadFile(w.disk, blockFiles(f, w.disk)[0], 1<<20)
+	block, err = vfs.ReadFile(w.disk, blockPaths(f, w.disk)[0], 1<<20)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -29,9 +29,8 @@ func FuzzState(f *testing.F) {
 	f.Add(state[stateHead : stateHead+int(little.Uint32(state[16:]))])
 	f.Fuzz(func(t *testing.T, body []byte) {
 		fsys := vfs.NewMem()
-		s := newStream(Options{})
-		s.disk = &disk{files: Files{FS: fsys, Dir: "s"}.withDefaults(), erasing: map[*block]bool{}}
-		if s.decodeState(body) != nil || s.setKeys() != nil {
+		s := newOnDisk(Options{}, Files{FS: fsys, Dir: "s"})
+		if s.checkpoints.decodeState(body) != nil || s.setKeys() != nil {
 			return
 		}
 		var r Report
@@ -180,15 +179,14 @@ func FuzzSparedChunk(f *testing.F) {
 		if len(raw) > 0 {
 			file.WriteAt(raw, chunkHead)
 		}
-		s := newStream(Options{})
-		s.identity = 9
-		s.disk = &disk{files: Files{FS: fsys}.withDefaults(), erasing: map[*block]bool{}, codec: &format{}}
+		s := newOnDisk(Options{}, Files{FS: fsys})
+		s.identity, s.codec = 9, &format{}
 		size := uint32(len(raw))
 		b := &block{first: 10, slots: 100, end: size}
 		c := &chunk{size: size, place: place{stored: size, sum: 1}}
 		b.chunks = []*chunk{c}
 		ix, end := &columns{}, uint32(0)
-		if s.scanChunk(b, ix, c, &end) == nil {
+		if s.repairer.scanChunk(b, ix, c, &end) == nil {
 			t.Fatal("a chunk without a head is good")
 		}
 		s.last = 109

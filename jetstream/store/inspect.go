@@ -102,8 +102,7 @@ type inspection struct {
 // Damage is returned as Findings and not as an error. Errors: errors of the file
 // system that are not damage, and errors returned by the functions in tell.
 func Inspect(f Files, tell Inspector) (*Inspection, error) {
-	in := &inspection{Messages: newStream(Options{}), Inspection: &Inspection{}, tell: tell, subjects: map[string]struct{}{}}
-	in.disk = &disk{files: f.withDefaults(), erasing: map[*block]bool{}, erased: map[*block]bool{}}
+	in := &inspection{Messages: newOnDisk(Options{}, f), Inspection: &Inspection{}, tell: tell, subjects: map[string]struct{}{}}
 	defer in.closeAll()
 	good, err := in.states()
 	if err != nil {
@@ -126,7 +125,7 @@ func Inspect(f Files, tell Inspector) (*Inspection, error) {
 
 func (in *inspection) closeAll() {
 	for _, b := range in.blocks {
-		in.closeFiles(b)
+		in.blockFiles.closeBlock(b)
 	}
 }
 
@@ -188,12 +187,12 @@ func (in *inspection) states() (bool, error) {
 	}
 	for _, v := range all {
 		in.generation, in.key = v.disk.generation, v.disk.key
-		err := in.decodeState(v.body)
+		err := in.checkpoints.decodeState(v.body)
 		if err == nil {
 			return true, in.summary()
 		}
 		in.find(Damage, in.path(v.name), stateHead, "the state contradicts itself: %v", err)
-		*in.Messages = Messages{options: Options{}.withDefaults(), disk: &disk{files: in.files, erasing: map[*block]bool{}, erased: map[*block]bool{}}}
+		in.Messages = newOnDisk(Options{}, in.files)
 	}
 	if !in.Locked {
 		in.find(Damage, in.files.Dir, -1, "no copy of the state can be used: the stream cannot be opened")
@@ -212,7 +211,7 @@ func (in *inspection) summary() error {
 		return err
 	}
 	i := in.Inspection
-	i.Identity, i.Generation, i.Position, i.Cipher = in.identity, in.generation, in.position, in.key.Cipher
+	i.Identity, i.Generation, i.Position, i.Cipher = in.identity, in.generation, in.checkpoints.position, in.key.Cipher
 	i.Limits = in.options.Limits
 	i.State = State{Msgs: in.msgs, Bytes: in.Messages.bytes, First: in.first, Last: in.last, LastTime: in.lastTime, NumDeleted: in.deleted.Len()}
 	in.lost.Each(0, uint64(in.last), func(r seqset.Range) bool {
@@ -229,25 +228,14 @@ func (in *inspection) folder() error {
 	if err != nil {
 		return err
 	}
-	blocks := map[uint32]*block{}
-	known := map[string]bool{}
-	for _, name := range stateNames {
-		known[name], known[vfs.Unfinished(name)] = true, true
-	}
-	for _, b := range in.blocks {
-		known[b.fileName()], blocks[b.id] = true, b
-	}
-	for _, g := range in.garbage {
-		known[g.name] = true
-	}
-	next := in.nextBlock
+	l := in.blockFiles.newListing(in.blocks, in.nextBlock)
 	for _, e := range entries {
 		full := in.path(e.Name)
 		switch {
-		case known[e.Name]:
+		case l.known[e.Name]:
 		case e.Name == quarantineDir && e.Dir:
 			in.find(Note, full, -1, "holds files that an earlier opening did not know")
-		case in.unfinished(e.Name, next, blocks):
+		case in.blockFiles.unfinished(l, e.Name):
 			in.find(Note, full, -1, "was begun after the last checkpoint: the log has what is in it")
 		default:
 			in.find(Repairable, full, -1, "nothing refers to it: it will be moved to %s", path.Join(in.files.Dir, quarantineDir))
@@ -258,7 +246,7 @@ func (in *inspection) folder() error {
 
 // block checks one block: its file, chunks, records and columns.
 func (in *inspection) block(b *block) error {
-	info := BlockInfo{File: b.fileName(), First: b.first, Next: b.next(), Msgs: b.live, Live: b.bytes,
+	info := BlockInfo{File: b.key().name(), First: b.first, Next: b.next(), Msgs: b.live, Live: b.bytes,
 		Bytes: int(b.end), Chunks: len(b.chunks), Sealed: b.sealed}
 	full := in.path(info.File)
 	if in.tell.Shallow {
@@ -282,7 +270,7 @@ func (in *inspection) block(b *block) error {
 		}
 		in.sharpen(b.next())
 		in.compare(b, full, found)
-		in.closeFiles(b)
+		in.blockFiles.closeBlock(b)
 	}
 	in.Blocks = append(in.Blocks, info)
 	return nil

@@ -120,7 +120,7 @@ func covered(in *Inspection, seq Seq) bool {
 func TestInspectDamage(t *testing.T) {
 	for i, keys := range [][]Key{nil, {DeriveKey(AES, "x", "y", "z")}} {
 		w, o, m := filled(t, 1, keys, i == 1)
-		for _, name := range append([]string{"streams/s/state.a", "streams/s/state.b"}, blockFiles(t, w.disk)...) {
+		for _, name := range append([]string{"streams/s/state.a", "streams/s/state.b"}, blockPaths(t, w.disk)...) {
 			e, err := w.disk.Stat(name)
 			if err != nil {
 				t.Fatal(err)
@@ -199,7 +199,7 @@ func TestInspectLocked(t *testing.T) {
 	if !in.Locked || worst(in.Findings) > Note || in.Bytes == 0 {
 		t.Fatalf("%+v", in)
 	}
-	name := blockFiles(t, w.disk)[0]
+	name := blockPaths(t, w.disk)[0]
 	w.disk.FlipBit(name, 100*8)
 	in = inspected(t, w, w.disk, Inspector{})
 	if worst(in.Findings) != Damage || in.Findings[len(in.Findings)-1].File != name {
@@ -253,7 +253,7 @@ func TestInspectConsumer(t *testing.T) {
 // Hostile bytes in any file end in findings.
 func FuzzInspect(f *testing.F) {
 	w, _, _ := filled(f, 1, nil, true)
-	block := blockFiles(f, w.disk)[0]
+	block := blockPaths(f, w.disk)[0]
 	for _, name := range []string{"streams/s/state.a", block} {
 		b, err := vfs.ReadFile(w.disk, name, 1<<20)
 		if err != nil {

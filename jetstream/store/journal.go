@@ -71,61 +71,76 @@ func (s *Messages) logSet(set *seqset.Set) {
 	s.scratch.log = b[:0]
 }
 
+// replayer applies records to a stream: those of its own log, those of a leader, and those of a Pin.
+type replayer struct {
+	stream *Messages
+
+	encoded []byte // record of the message that is being replayed; nil: it must be encoded
+	rebind  uint64 // turns the sum of that record into one of this stream
+	hole    bool   // records are missing since the last message
+	holed   bool   // records are missing
+	remains bool   // see remains.go
+}
+
 // Replay applies a log record to a stream that was opened from its checkpoint.
 // The records must come in order, before any other call. Replay calls neither Log
 // nor Removed. payload is borrowed. Errors: ErrCorrupt if the record does not fit
 // the state, ErrVersion, and those of the change.
-func (s *Messages) Replay(kind uint8, payload []byte) error {
+func (s *Messages) Replay(kind uint8, payload []byte) error { return s.replayer.replay(kind, payload) }
+
+func (re *replayer) replay(kind uint8, payload []byte) error {
 	if kind < logMessage || kind > logShared {
 		return unknownRecord(kind)
 	}
+	s := re.stream
 	log, removed := s.options.Log, s.options.Removed
 	s.options.Log, s.options.Removed = nil, nil
 	defer func() { s.options.Log, s.options.Removed = log, removed }()
 	if kind == logMessage {
-		return s.replayMessages(payload)
+		return re.replayMessages(payload)
 	}
 	if kind == logReference || kind == logShared {
 		r, err := referenceOf(kind, payload, s.identity)
 		if err != nil || r.message.Seq <= s.last {
 			return ErrCorrupt
 		}
-		s.overHole(r.message.Seq)
-		return s.replayReference(&r)
+		re.overHole(r.message.Seq)
+		return re.replayReference(&r)
 	}
 	if kind == logLimits {
 		l, ok := limitsOf(payload)
 		if !ok {
 			return badLimits(payload)
 		}
-		if s.isRemains() {
+		if re.remains {
 			return nil
 		}
 		return s.applyLimits(l)
 	}
-	return s.replayNumbers(kind, payload)
+	return re.replayNumbers(kind, payload)
 }
 
 func unknownRecord(kind uint8) error { return fmt.Errorf("%w: a record of kind %d", ErrVersion, kind) }
 
 // replayMessages replays the messages in one log record.
-func (s *Messages) replayMessages(b []byte) error {
+func (re *replayer) replayMessages(b []byte) error {
+	s := re.stream
 	for {
 		n := recordLen(b)
 		if n == 0 {
 			return ErrCorrupt
 		}
 		var m Message
-		if err := recordOf(b[:n], &m, s.identity^s.rebind); err != nil {
+		if err := recordOf(b[:n], &m, s.identity^re.rebind); err != nil {
 			return err
 		}
 		if m.Seq <= s.last {
 			return ErrCorrupt
 		}
-		s.overHole(m.Seq)
-		s.encoded = b[:n]
+		re.overHole(m.Seq)
+		re.encoded = b[:n]
 		err := s.insert(&m)
-		s.encoded = nil
+		re.encoded = nil
 		if err != nil {
 			return err
 		}
@@ -137,14 +152,14 @@ func (s *Messages) replayMessages(b []byte) error {
 
 // overHole handles the first message after missing log records. seq is its
 // sequence.
-func (s *Messages) overHole(seq Seq) {
-	if s.disk != nil && s.hole {
-		s.reach(seq - 1)
-		s.hole = false
+func (re *replayer) overHole(seq Seq) {
+	if re.hole {
+		re.reach(seq - 1)
+		re.hole = false
 	}
 }
 
-func (s *Messages) replayNumbers(kind uint8, b []byte) error {
+func (re *replayer) replayNumbers(kind uint8, b []byte) error {
 	for len(b) > 0 {
 		first, n := binary.Uvarint(b)
 		if n <= 0 {
@@ -158,7 +173,7 @@ func (s *Messages) replayNumbers(kind uint8, b []byte) error {
 			}
 			b = b[n:]
 		}
-		if err := s.replayOne(kind, first, second); err != nil {
+		if err := re.replayOne(kind, first, second); err != nil {
 			return err
 		}
 	}
@@ -169,18 +184,22 @@ func (s *Messages) replayNumbers(kind uint8, b []byte) error {
 // there. Messages that later records prove to have existed are marked as lost, as
 // after damage of a block. From then on it is no error to remove a missing
 // message.
-func (s *Messages) LogDamaged() {
+func (s *Messages) LogDamaged() { s.replayer.logDamaged() }
+
+func (re *replayer) logDamaged() {
+	s := re.stream
 	if s.disk == nil {
 		return
 	}
-	s.hole, s.holed = true, true
+	re.hole, re.holed = true, true
 	if _, replica := s.options.Log.(groupLog); replica {
-		s.remains, s.options.Limits = true, Limits{}
+		re.remains, s.options.Limits = true, Limits{}
 	}
 }
 
 // reach moves last up to seq, the sequence in a record after missing ones.
-func (s *Messages) reach(seq Seq) {
+func (re *replayer) reach(seq Seq) {
+	s := re.stream
 	if seq > s.last {
 		s.lost.Add(uint64(s.last)+1, uint64(seq))
 		s.pass(seq)
@@ -188,21 +207,23 @@ func (s *Messages) reach(seq Seq) {
 }
 
 // missed reports whether a record may concern a lost message.
-func (s *Messages) missed(err error) bool {
-	return s.disk != nil && (s.holed || s.lost.Len() > 0) && (errors.Is(err, ErrNotFound) || errors.Is(err, ErrCorrupt))
+func (re *replayer) missed(err error) bool {
+	s := re.stream
+	return s.disk != nil && (re.holed || s.lost.Len() > 0) && (errors.Is(err, ErrNotFound) || errors.Is(err, ErrCorrupt))
 }
 
-func (s *Messages) replayOne(kind uint8, first, second uint64) (err error) {
+func (re *replayer) replayOne(kind uint8, first, second uint64) (err error) {
 	seq := Seq(first)
-	if s.disk != nil && s.hole && seq < firstStale && Seq(second) < firstStale {
+	if re.hole && seq < firstStale && Seq(second) < firstStale {
 		switch kind {
 		case logRemove, logErase, logTruncate, logLost:
-			s.reach(max(seq, Seq(second)))
+			re.reach(max(seq, Seq(second)))
 		case logSkip:
-			s.reach(seq)
+			re.reach(seq)
 		}
 	}
-	if (kind == logRemove || kind == logErase) && s.isRemains() && Seq(max(first, second)) <= s.last {
+	s := re.stream
+	if (kind == logRemove || kind == logErase) && re.remains && Seq(max(first, second)) <= s.last {
 		s.lost.Remove(first, max(first, second))
 	}
 	switch kind {
@@ -211,9 +232,9 @@ func (s *Messages) replayOne(kind uint8, first, second uint64) (err error) {
 			return ErrCorrupt
 		}
 		for ; seq <= Seq(second) && err == nil; seq++ {
-			if err = s.removeQuiet(seq); s.missed(err) {
+			if err = s.removeQuiet(seq); re.missed(err) {
 				err = nil
-				seq = s.skipAbsent(seq)
+				seq = re.skipAbsent(seq)
 			}
 		}
 	case logLost:
@@ -221,13 +242,13 @@ func (s *Messages) replayOne(kind uint8, first, second uint64) (err error) {
 			return ErrCorrupt
 		}
 		for ; seq <= Seq(second) && err == nil; seq++ {
-			if err = s.loseOne(seq); err == ErrNotFound {
+			if err = re.loseOne(seq); err == ErrNotFound {
 				err = nil
-				seq = s.skipAbsent(seq)
+				seq = re.skipAbsent(seq)
 			}
 		}
 	case logErase:
-		if err = s.removeOne(seq, true); s.missed(err) {
+		if err = s.removeOne(seq, true); re.missed(err) {
 			err = nil
 		}
 	case logCompact:
@@ -237,7 +258,7 @@ func (s *Messages) replayOne(kind uint8, first, second uint64) (err error) {
 	case logSkip:
 		err = s.Skip(seq, int64(second))
 	case logBatch:
-		sound := seq == s.last+1 && s.batch.last == 0 || s.disk != nil && s.holed
+		sound := seq == s.last+1 && s.batch.last == 0 || re.holed
 		if !sound || first > second || Seq(second) >= firstStale {
 			return ErrCorrupt
 		}

@@ -16,7 +16,7 @@ func (s *Messages) Light(subject []byte, size int) bool {
 	}
 	l := &s.options.Limits
 	if most := uint64(l.MaxMsgsPerSubject); l.MaxMsgsPerSubject > 0 {
-		if v := s.subjects.Find(subject); v != nil && (v.count > most || v.count == most && s.lightSize(s.lightFirst(v)) == 0) {
+		if v := s.subjects.Find(subject); v != nil && (v.count > most || v.count == most && s.lightSize(s.searcher.lightFirst(v)) == 0) {
 			return false
 		}
 	}
@@ -37,18 +37,10 @@ func (s *Messages) Light(subject []byte, size int) bool {
 	return false
 }
 
-// loaded returns the block and slot of a sequence, or nil if the columns are not in memory.
-func (s *Messages) loaded(seq Seq) (*block, int) {
-	if i := s.blockOf(seq); i >= 0 && s.blocks[i].ix != nil && seq < s.blocks[i].next() {
-		return s.blocks[i], int(seq - s.blocks[i].first)
-	}
-	return nil, 0
-}
-
 // lightSize returns the reported size of a message, or 0 if its removal may read a file. The
 // removal of a message with a TTL reads its record.
 func (s *Messages) lightSize(seq Seq) uint64 {
-	b, slot := s.loaded(seq)
+	b, slot := s.blocks.loaded(seq)
 	if b == nil || b.ix.subject[slot]&(slotAbsent|slotTTL) != 0 {
 		return 0
 	}
@@ -56,13 +48,13 @@ func (s *Messages) lightSize(seq Seq) uint64 {
 }
 
 // lightFirst is like firstOf, but returns 0 instead of reading a file or searching.
-func (s *Messages) lightFirst(v *subject) Seq {
+func (se *searcher) lightFirst(v *subject) Seq {
 	if v.first&firstStale == 0 {
 		return v.first
 	}
 	seq, left := v.last, v.count
 	for range lightLinks {
-		b, slot := s.loaded(seq)
+		b, slot := se.stream.blocks.loaded(seq)
 		if b == nil {
 			break
 		}

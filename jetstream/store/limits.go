@@ -43,7 +43,7 @@ func (s *Messages) admit(m *Message, replaces bool) error {
 	if v == nil {
 		return ErrMaxBytes
 	}
-	first, err := s.firstOf(v)
+	first, err := s.searcher.firstOf(v)
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (s *Messages) enforceSubject(v *subject) error {
 		return s.shorten(v, v.count-uint64(l.MaxMsgsPerSubject))
 	}
 	if l.MaxMsgsPerSubject > 0 && v.count > uint64(l.MaxMsgsPerSubject) {
-		first, err := s.firstOf(v)
+		first, err := s.searcher.firstOf(v)
 		if err == nil {
 			err = s.drop(first, ByLimit)
 		}
@@ -91,7 +91,7 @@ func (s *Messages) shorten(v *subject, n uint64) error {
 		return s.stop(err)
 	}
 	found := withRoom(s, []Seq(nil), int(n))
-	err = s.search(Filter{literals: []string{name}}, v.oldest(), v.last, func(_ *block, _ int, seq Seq) bool {
+	err = s.searcher.search(Filter{literals: []string{name}}, v.oldest(), v.last, func(_ *block, _ int, seq Seq) bool {
 		s.spend(stepsSlot)
 		found = append(found, seq)
 		return uint64(len(found)) < n
@@ -115,6 +115,7 @@ func (s *Messages) enforceTotals() error {
 			return s.stop(err)
 		}
 	}
+	s.checkLimits()
 	return nil
 }
 
@@ -158,7 +159,7 @@ func (s *Messages) applyLimits(l Limits) error {
 	old := s.options.Limits
 	s.options.Limits = l
 	if l.MaxAge != old.MaxAge {
-		s.ageFrom = s.first
+		s.expiry.ageFrom = s.first
 	}
 	if err := s.enforceTotals(); err != nil { // before the limit of subjects, as in nats-server
 		return err
@@ -166,7 +167,7 @@ func (s *Messages) applyLimits(l Limits) error {
 	if n := l.MaxMsgsPerSubject; n > 0 && (old.MaxMsgsPerSubject <= 0 || n < old.MaxMsgsPerSubject) {
 		var over []*subject
 		surplus := s.msgs - uint64(s.subjects.Len()) // messages beyond the first of each subject
-		s.eachSubject(Filter{}, unlimited, func(_ string, v *subject) bool {
+		s.searcher.eachSubject(Filter{}, unlimited, func(_ string, v *subject) bool {
 			if v.count > uint64(n) {
 				over = push(s, over, v)
 			}

@@ -8,23 +8,28 @@ import "errors"
 
 // Next returns the sequence of the first matching message at or after from. It skips
 // lost messages. Errors: ErrNotFound, and those of loading columns.
-func (s *Messages) Next(f Filter, from Seq) (Seq, error) { return s.nextMatch(f, from) }
+func (s *Messages) Next(f Filter, from Seq) (Seq, error) { return s.searcher.nextMatch(f, from) }
 
 // Walk calls visit for the matching messages from first to last, in order, until visit returns false. It skips lost messages.
 // The subject is shared and immutable. visit must not use the store. Errors: those of loading columns.
 func (s *Messages) Walk(f Filter, first, last Seq, visit func(seq Seq, subject string) bool) error {
+	return s.searcher.walk(f, first, last, visit)
+}
+
+func (se *searcher) walk(f Filter, first, last Seq, visit func(seq Seq, subject string) bool) error {
+	s := se.stream
 	first, last = max(first, s.first), min(last, s.last)
 	if first > last {
 		return nil
 	}
-	return s.search(f, first, last, func(b *block, slot int, seq Seq) bool {
+	return se.search(f, first, last, func(b *block, slot int, seq Seq) bool {
 		s.spend(stepsLink)
 		return visit(seq, b.nameOf(slot))
 	})
 }
 
 // Last returns the sequence of the newest matching message. Errors: ErrNotFound.
-func (s *Messages) Last(f Filter) (Seq, error) { return s.lastMatch(f) }
+func (s *Messages) Last(f Filter) (Seq, error) { return s.searcher.lastMatch(f) }
 
 // LastOf returns the sequence of the newest message of a literal subject, 0 if the
 // subject has none. It does not allocate and never reads the disk.
@@ -58,17 +63,18 @@ func (s *Messages) Missing(seq Seq) bool {
 // NextHeader returns the sequence of the first message at or after from that has a
 // header block. Blocks without headers cost nothing. Errors: ErrNotFound, and those
 // of loading columns.
-func (s *Messages) NextHeader(from Seq) (Seq, error) { return s.nextMarked(from, slotHeader) }
+func (s *Messages) NextHeader(from Seq) (Seq, error) { return s.searcher.nextMarked(from, slotHeader) }
 
 // NextFlagged is like NextHeader for messages that were stored with Message.Flagged.
 // These are the few messages that the owner needs again after a restart.
 //
 // Deprecated: The server does not use it.
-func (s *Messages) NextFlagged(from Seq) (Seq, error) { return s.nextMarked(from, slotFlag) }
+func (s *Messages) NextFlagged(from Seq) (Seq, error) { return s.searcher.nextMarked(from, slotFlag) }
 
-func (s *Messages) nextMarked(from Seq, mark uint32) (Seq, error) {
+func (se *searcher) nextMarked(from Seq, mark uint32) (Seq, error) {
+	s := se.stream
 	from = max(from, s.first)
-	for i := max(s.blockOf(from), 0); i < len(s.blocks); i++ {
+	for i := max(s.blocks.indexOf(from), 0); i < len(s.blocks); i++ {
 		b := s.blocks[i]
 		if b.marks&mark == 0 || b.live == 0 || b.next() <= from {
 			continue

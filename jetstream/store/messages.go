@@ -6,7 +6,6 @@ import (
 
 	"peregrine/jetstream/store/seqset"
 	"peregrine/jetstream/store/subjecttree"
-	"peregrine/jetstream/store/timewheel"
 )
 
 // Messages stores the messages of one stream, in memory (NewMemory) or in files
@@ -22,31 +21,35 @@ type Messages struct {
 	msgs     uint64
 	bytes    uint64 // reported sizes
 
-	placed    uint64   // size of all records so far
-	blocks    []*block // ascending; the last one may be open
+	placed    uint64    // size of all records so far
+	blocks    blockList // ascending; the last one may be open
 	nextBlock uint32
 	subjects  subjecttree.Tree[subject]
 	deleted   seqset.Set // missing sequences between first and last
-	wheel     timewheel.Wheel
-	ageFrom   Seq // MaxAge does not remove messages before it
-	ageAhead  Seq // the same for its second search, see expire_ahead.go
 
-	batch    batch       // the batch that is being stored or replayed
-	removing *seqset.Set // messages that the current change has removed, for the log
-	stopped  error
-	encoded  []byte // record of the message that is being replayed; nil: it must be encoded
-	rebind   uint64 // turns the sum of that record into one of this stream
-	scratch  scratch
-	meter
-
+	batch     batch       // the batch that is being stored or replayed
+	removing  *seqset.Set // messages that the current change has removed, for the log
+	stopped   error
+	scratch   scratch
 	residence residence // of a stream in memory
+	directMin int       // size from which records may be written directly
+	sharedMin int       // size from which smaller ones may share a direct chunk
 
-	directMin int // size from which records may be written directly
-	sharedMin int // size from which smaller ones may share a direct chunk
+	// The parts of every stream, see doc.go.
+	meter
+	searcher searcher
+	expiry   expiry
+	replayer replayer
 
-	reserved *reservations // nil until a replica writes an entry directly
-
-	*disk // nil for a stream in memory
+	// The parts of a stream in files. They are nil for a stream in memory, and the methods that Messages forwards to allow that.
+	*disk
+	blockFiles  *blockFiles
+	cache       *chunkCache
+	flusher     *flusher
+	direct      *directWriter
+	checkpoints *checkpointer
+	compactor   *compactor
+	repairer    *repairer
 }
 
 // subject holds the figures of a subject that has messages.
@@ -63,12 +66,9 @@ const firstStale = Seq(1) << 63
 
 // scratch is memory that queries reuse.
 type scratch struct {
-	names    []uint8
-	subjects []*subject
-	seqs     []Seq
-	log      []byte
-	record   []byte
-	viewing  viewing
+	log     []byte
+	record  []byte
+	viewing viewing
 }
 
 // NewMemory returns an empty stream without files.
@@ -80,7 +80,9 @@ func NewMemory(o Options) *Messages {
 }
 
 func newStream(o Options) *Messages {
-	return &Messages{options: o.withDefaults(), directMin: math.MaxInt, sharedMin: math.MaxInt}
+	s := &Messages{options: o.withDefaults(), directMin: math.MaxInt, sharedMin: math.MaxInt}
+	s.searcher.stream, s.expiry.stream, s.replayer.stream = s, s, s
+	return s
 }
 
 // Append stores m after the last message and sets m.Seq. m is borrowed. With
@@ -133,13 +135,14 @@ func (s *Messages) arrive(m *Message, size int, header bool, onDisk func()) erro
 	s.last, s.lastTime, s.started = m.Seq, m.Time, true
 	if s.msgs == 0 {
 		s.first = m.Seq
-		s.ageFrom = m.Seq
+		s.expiry.ageFrom = m.Seq
 	}
 	s.msgs++
 	s.bytes += s.reported(size, header)
 	if deadline, ok := m.deadline(); ok {
-		s.wheel.Add(uint64(m.Seq), deadline)
+		s.expiry.wheel.Add(uint64(m.Seq), deadline)
 	}
+	s.checkChange(v)
 	if s.batch.last == 0 {
 		return s.enforce(v)
 	}
@@ -155,19 +158,19 @@ func (s *Messages) blockFor(m *Message, size int, onDisk func()) *block {
 		onDisk()
 		return b
 	}
-	if s.hasReserved() {
-		if b := s.takeReserved(m.Seq, size); b != nil {
+	if s.blockFiles.hasReserved() {
+		if b := s.direct.placeReserved(m.Seq, size); b != nil {
 			return b
 		}
 	}
 	b := s.roomFor(m.Seq, size)
 	b.fill(m.Seq)
 	if size >= s.directMin {
-		if log := s.directLog(size); log != nil {
-			s.placeDirect(log, b, m, size)
+		if log := s.direct.directLog(size); log != nil {
+			s.direct.placeDirect(log, b, m, size)
 			return b
 		}
-	} else if size >= s.sharedMin && s.placeShared(b, m, size) {
+	} else if size >= s.sharedMin && s.direct.placeShared(b, m, size) {
 		return b
 	}
 	record := s.place(b, m, size)
@@ -244,7 +247,7 @@ func (s *Messages) State() (State, error) {
 
 // timeOf returns the time of an existing message. Errors: those of reading it.
 func (s *Messages) timeOf(seq Seq) (int64, error) {
-	if i := s.blockOf(seq); i >= 0 && s.disk != nil {
+	if i := s.blocks.indexOf(seq); i >= 0 && s.disk != nil {
 		// If a block was never rewritten, its first sequence is that of its first record.
 		if b := s.blocks[i]; b.first == seq && b.ordered && b.generation == 0 {
 			return b.minTime, nil
@@ -286,7 +289,7 @@ func (s *Messages) columns(b *block) error {
 		return nil
 	}
 	s.spend(stepsColumn * uint64(b.slots))
-	return s.unreadable(b, s.loadColumns(b))
+	return s.unreadable(b, s.cache.loadColumns(b))
 }
 
 // nameOf returns the subject of a slot. The block's columns must be loaded.

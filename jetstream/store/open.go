@@ -6,7 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"path"
-	"slices"
 
 	"peregrine/jetstream/store/seqset"
 	"peregrine/vfs"
@@ -49,11 +48,11 @@ func Open(o Options, f Files) (*Messages, *Report, error) {
 	}
 	if !found {
 		r.Fresh = true
-		err := s.create()
-		s.setDirect()
+		err := s.checkpoints.create()
+		s.direct.setThresholds()
 		return s, r, err
 	}
-	if err := s.decodeState(body); err != nil {
+	if err := s.checkpoints.decodeState(body); err != nil {
 		return nil, nil, fmt.Errorf("store: state of %s: %w", s.files.Dir, err)
 	}
 	if err := s.setKeys(); err != nil {
@@ -64,10 +63,10 @@ func Open(o Options, f Files) (*Messages, *Report, error) {
 			s.files.Logf("store: %s: %v", s.path(s.onlyCopy), err)
 		}
 	}
-	r.Position, r.Attachment, s.attached = s.position, s.attached, nil
+	r.Position, r.Attachment, s.checkpoints.attached = s.checkpoints.position, s.checkpoints.attached, nil
 	s.lostBefore = s.lost.Len()
-	if s.findPartial(); s.partial.filed {
-		if err := s.claimStrays(); err != nil {
+	if s.checkpoints.findPartial(); s.checkpoints.partial.filed {
+		if err := s.checkpoints.claimStrays(); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -78,8 +77,8 @@ func Open(o Options, f Files) (*Messages, *Report, error) {
 		s.Close()
 		return nil, nil, err
 	}
-	s.setDirect()
-	s.ageFrom = s.first
+	s.direct.setThresholds()
+	s.expiry.ageFrom = s.first
 	return s, r, nil
 }
 
@@ -93,7 +92,10 @@ func (s *Messages) LostSinceOpen() uint64 {
 
 func newOnDisk(o Options, f Files) *Messages {
 	s := newStream(o)
-	s.disk = &disk{files: f.withDefaults(), erasing: map[*block]bool{}, erased: map[*block]bool{}}
+	s.disk = &disk{files: f.withDefaults()}
+	s.blockFiles = newBlockFiles(&s.files)
+	s.cache, s.flusher, s.direct = &chunkCache{stream: s}, &flusher{stream: s}, &directWriter{stream: s}
+	s.checkpoints, s.compactor, s.repairer = &checkpointer{stream: s}, &compactor{stream: s}, &repairer{stream: s}
 	return s
 }
 
@@ -107,7 +109,7 @@ func (s *Messages) setKeys() (err error) {
 			return err
 		}
 		for _, b := range s.blocks {
-			s.erasing[b] = true
+			s.blockFiles.markErasing(b)
 		}
 		s.stale = true
 	}
@@ -115,20 +117,11 @@ func (s *Messages) setKeys() (err error) {
 	return err
 }
 
-func (s *Messages) random() io.Reader { return orSystemRandom(s.files.Random) }
-
-func (s *Messages) newKey() error {
-	s.key.Cipher = s.files.Keys[0].Cipher
-	if _, err := io.ReadFull(s.random(), s.key.Secret[:]); err != nil {
-		return fmt.Errorf("store: random: %w", err)
-	}
-	return nil
-}
-
 // create makes a new stream durable, because the stream's identity must be on
 // disk before the first record is logged.
-func (s *Messages) create() error {
+func (cp *checkpointer) create() error {
 	var id [8]byte
+	s := cp.stream
 	if _, err := io.ReadFull(s.random(), id[:]); err != nil {
 		return fmt.Errorf("store: random: %w", err)
 	}
@@ -137,13 +130,13 @@ func (s *Messages) create() error {
 	}
 	if s.options.Log != nil {
 		// A crash may lose the end of the log, and later records then get the same positions.
-		s.position = s.options.Log.Committed()
+		cp.position = s.options.Log.Committed()
 	}
 	s.generation = 1
-	content, err := s.encodeState(s.appendState(nil, s.position), s.generation)
+	content, err := s.encodeState(cp.appendState(nil, cp.position), s.generation)
 	if err == nil {
 		err = createFolder(s.files, content)
-		s.proven = true
+		cp.proven = true
 	}
 	if err != nil {
 		return fmt.Errorf("store: create %s: %w", s.files.Dir, err)
@@ -165,79 +158,12 @@ func (s *Messages) begin(identity uint64) (err error) {
 	return err
 }
 
-// tidyFolder moves files that the state does not mention to quarantine. Files that the
-// last checkpoint stopped using stay until the next checkpoint, because after a power
-// cut the state before the last one may be the one that is read; see readState.
+// tidyFolder sorts out the files that the state does not use.
 func (s *Messages) tidyFolder(r *Report) error {
-	known := map[string]bool{quarantineDir: true}
-	for _, name := range stateNames {
-		known[name], known[vfs.Unfinished(name)] = true, true // a crash left them; the next checkpoint removes them
-	}
-	blocks := map[uint32]*block{}
-	for _, b := range s.blocks {
-		known[b.fileName()] = true
-		blocks[b.id] = b
-	}
-	entries, err := s.files.FS.List(s.files.Dir)
-	if err != nil {
-		return fmt.Errorf("store: list %s: %w", s.files.Dir, err)
-	}
-	there, sizes := map[string]bool{}, map[string]int64{}
-	for _, e := range entries {
-		there[e.Name], sizes[e.Name] = true, e.Size
-	}
-	s.garbage = slices.DeleteFunc(s.garbage, func(g garbage) bool { return !there[g.name] })
-	for _, g := range s.garbage {
-		known[g.name] = true
-		s.stale = s.stale || g.wipe
-	}
-	next := s.nextBlock
-	for _, e := range entries {
-		if known[e.Name] || s.unfinished(e.Name, next, blocks) {
-			continue
-		}
-		if err := s.quarantine(e.Name); err != nil {
-			return err
-		}
-		r.Quarantined = append(r.Quarantined, e.Name)
-	}
-	for _, g := range s.garbage {
-		s.garbageBytes += sizes[g.name]
-	}
-	return nil
-}
-
-// unfinished reports whether name is the file of a block or generation that was
-// begun after the last checkpoint. Its messages are also in the log or in the
-// previous generation, so the file is not needed. The next checkpoint removes it,
-// and until then no new file gets this name.
-func (s *Messages) unfinished(name string, next uint32, blocks map[uint32]*block) bool {
-	id, generation, ok := blockOfName(name)
-	if !ok {
-		return false
-	}
-	b := blocks[id]
-	switch {
-	case id >= next && id < 1<<32-1:
-		s.nextBlock = max(s.nextBlock, id+1)
-	case b != nil && generation > b.generation:
-		b.tried = max(b.tried, generation)
-	default:
-		return false
-	}
-	s.garbage = append(s.garbage, garbage{name: name, wipe: true})
-	return true
-}
-
-// quarantine moves a file that the state does not mention to the quarantine
-// folder.
-func (s *Messages) quarantine(name string) error {
-	to, err := s.files.setAside(name)
-	if err != nil {
-		return fmt.Errorf("store: quarantine %s: %w", name, err)
-	}
-	s.files.Logf("store: %s: nobody knows %s: moved to %s", s.files.Dir, name, to)
-	return nil
+	l := s.blockFiles.newListing(s.blocks, s.nextBlock)
+	toWipe, err := s.blockFiles.tidy(l, r)
+	s.nextBlock, s.stale = l.next, s.stale || toWipe
+	return err
 }
 
 // setAside moves a file of a stream's folder to quarantine in a way that survives

@@ -20,11 +20,14 @@ type Overlap struct {
 
 // Overlap returns the receiver for a Pin, and the sequence with which that has to be made. It may read the disk. If the
 // stream has no message that can be read, nothing is compared.
-func (s *Messages) Overlap() (o *Overlap, after Seq) {
-	defer s.restore(s.replayFor(Origin{}))
-	s.dropReserved()
+func (s *Messages) Overlap() (o *Overlap, after Seq) { return s.replayer.overlap() }
+
+func (re *replayer) overlap() (o *Overlap, after Seq) {
+	s := re.stream
+	defer re.restore(re.replayFor(Origin{}))
+	s.blockFiles.dropReserved()
 	o = &Overlap{stream: s, after: s.last, last: s.last}
-	seq, err := s.scanLast(Filter{}, s.last, s.first)
+	seq, err := s.searcher.scanLast(Filter{}, s.last, s.first)
 	if err == nil {
 		o.time, err = s.timeOf(seq)
 	}

@@ -33,34 +33,42 @@ type partial struct {
 var errPartial = fmt.Errorf("the partial state does not continue this stream: %w", ErrCorrupt)
 
 // SavePartial requests a partial state. Work returns the jobs for it. base is the last sequence of the last checkpoint.
-func (s *Messages) SavePartial(base Seq, label uint64) {
-	if s.disk != nil && !s.SavingPartial() {
-		p := &s.partial
+func (s *Messages) SavePartial(base Seq, label uint64) { s.checkpoints.savePartial(base, label) }
+
+func (cp *checkpointer) savePartial(base Seq, label uint64) {
+	if cp != nil && !cp.savingPartial() {
+		p := &cp.partial
 		p.held, p.filed = true, true
-		p.request = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(nil, uint64(base)), uint64(s.last)), label)
+		p.request = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(nil, uint64(base)), uint64(cp.stream.last)), label)
 	}
 }
 
 // SavingPartial reports whether a requested partial state is not on disk yet.
-func (s *Messages) SavingPartial() bool { return s.disk != nil && s.partial.request != nil }
+func (s *Messages) SavingPartial() bool { return s.checkpoints.savingPartial() }
+
+func (cp *checkpointer) savingPartial() bool { return cp != nil && cp.partial.request != nil }
 
 // HasPartial reports whether the stream keeps the files of a partial state.
-func (s *Messages) HasPartial() bool { return s.disk != nil && s.partial.held }
+func (s *Messages) HasPartial() bool { return s.checkpoints.hasPartial() }
+
+func (cp *checkpointer) hasPartial() bool { return cp != nil && cp.partial.held }
 
 // DropPartial gives the partial state up. The next checkpoint removes its files, unless the stream uses them.
-func (s *Messages) DropPartial() {
-	if s.HasPartial() {
-		s.partial, s.stale = partial{filed: true}, true
+func (s *Messages) DropPartial() { s.checkpoints.dropPartial() }
+
+func (cp *checkpointer) dropPartial() {
+	if cp.hasPartial() {
+		cp.partial, cp.stream.stale = partial{filed: true}, true
 	}
 }
 
 // partialJob returns the next of the two jobs that save a partial state.
-func (s *Messages) partialJob() *Job {
-	p := &s.partial
-	c, head, key := p.saving, slices.Clone(p.request), s.key
+func (cp *checkpointer) partialJob() *Job {
+	p := &cp.partial
+	c, head, key := p.saving, slices.Clone(p.request), cp.stream.key
 	if c == nil {
-		c = &checkpoint{position: s.position}
-		return s.blocksJob(c, func() {
+		c = &checkpoint{position: cp.position}
+		return cp.blocksJob(c, func() {
 			if p.request != nil {
 				p.saving = c
 			}
@@ -111,98 +119,84 @@ func readPartial(files Files, key Key, base Seq) (label uint64, state []byte, er
 }
 
 // findPartial looks for a partial state while a replica opens.
-func (s *Messages) findPartial() {
+func (cp *checkpointer) findPartial() {
+	s := cp.stream
 	if _, replica := s.options.Log.(groupLog); !replica {
 		return
 	}
 	_, _, err := readPartial(s.files, s.key, s.last)
 	if errors.Is(err, fs.ErrNotExist) {
 		_, err := s.files.FS.Stat(vfs.Unfinished(s.files.Dir + partialEnding))
-		s.partial.filed = err == nil
+		cp.partial.filed = err == nil
 	} else {
-		s.partial = partial{held: err == nil, filed: true}
+		cp.partial = partial{held: err == nil, filed: true}
 	}
-	s.stale = s.stale || s.partial.filed && !s.partial.held
+	s.stale = s.stale || cp.partial.filed && !cp.partial.held
 }
 
-// claimStrays makes each file of a block that the stream does not use garbage, and keeps new files from getting its name.
-// The old and the partial state share a folder, and neither knows all files of the other.
-func (s *Messages) claimStrays() error {
-	entries, err := s.files.FS.List(s.files.Dir)
-	if err != nil {
-		return fmt.Errorf("store: list %s: %w", s.files.Dir, err)
-	}
-	blocks, listed := map[uint32]*block{}, map[string]bool{}
-	for _, b := range s.blocks {
-		blocks[b.id], listed[b.fileName()] = b, true
-	}
-	for _, g := range s.garbage {
-		listed[g.name] = true
-	}
-	for _, e := range entries {
-		id, generation, ok := blockOfName(e.Name)
-		if !ok || id == math.MaxUint32 {
-			continue
-		}
-		s.nextBlock = max(s.nextBlock, id+1)
-		if b := blocks[id]; b != nil && generation > b.generation {
-			b.tried = max(b.tried, generation)
-		}
-		if !listed[e.Name] {
-			s.garbage = append(s.garbage, garbage{name: e.Name, wipe: true})
-		}
-	}
-	return nil
+// claimStrays is tidyFolder for a folder with a partial state.
+func (cp *checkpointer) claimStrays() error {
+	s := cp.stream
+	l := s.blockFiles.newListing(s.blocks, s.nextBlock)
+	err := s.blockFiles.claimStrays(l)
+	s.nextBlock = l.next
+	return err
 }
 
 // OpenPartial returns a function that opens the partial state, if that has the label. Any goroutine may call the function
 // while this stream has no job. The result takes the place of this stream, and needs the rest of a Pin before its first
 // checkpoint. Errors: ErrCorrupt if the state does not fit or a file is damaged, and those of the file system.
 func (s *Messages) OpenPartial(label uint64) func() (*Messages, error) {
+	return s.checkpoints.openPartial(label)
+}
+
+func (cp *checkpointer) openPartial(label uint64) func() (*Messages, error) {
+	s := cp.stream
 	p, base, identity, nextBlock := newOnDisk(s.options, s.files), s.last, s.identity, s.nextBlock
-	p.key, p.generation, p.stale, p.partial = s.key, s.generation, s.stale, s.partial
-	log, position := s.options.Log, s.position
+	p.key, p.generation, p.stale, p.checkpoints.partial = s.key, s.generation, s.stale, cp.partial
+	log, position := s.options.Log, cp.position
 	p.options.Log = nil // damage in these files is no damage of the replica
 	return func() (*Messages, error) {
 		found, state, err := readPartial(p.files, p.key, base)
 		if err == nil {
-			err = p.decodeState(state)
+			err = p.checkpoints.decodeState(state)
 		}
 		if err == nil && (found != label || p.identity != identity) {
 			err = errPartial
 		}
 		if err == nil {
 			p.nextBlock = max(p.nextBlock, nextBlock)
-			err = p.loadPartial(base)
+			err = p.checkpoints.loadPartial(base)
 		}
 		if err != nil {
 			p.Close()
 			return nil, err
 		}
-		p.options.Log, p.position, p.ageFrom = log, position, p.first
+		p.options.Log, p.checkpoints.position, p.expiry.ageFrom = log, position, p.first
 		return p, nil
 	}
 }
 
 // loadPartial reads the columns of all blocks. It reads the records of the one block to which the old state may have
 // written since.
-func (s *Messages) loadPartial(base Seq) error {
+func (cp *checkpointer) loadPartial(base Seq) error {
 	var r Report
+	s := cp.stream
 	if err := s.setKeys(); err != nil {
 		return err
 	}
-	if err := s.claimStrays(); err != nil {
+	if err := cp.claimStrays(); err != nil {
 		return err
 	}
 	if err := s.loadBlocks(&r); err != nil || len(r.Damage) > 0 {
 		return errors.Join(err, errors.Join(r.Damage...))
 	}
-	i := s.blockOf(base)
+	i := s.blocks.indexOf(base)
 	if i < 0 {
 		return nil
 	}
 	b := s.blocks[i]
-	defer s.closeFiles(b)
+	defer s.blockFiles.closeBlock(b)
 	for _, c := range b.chunks {
 		if _, err := s.readChunk(nil, b, kindRecords, c.place); err != nil {
 			return err

@@ -14,12 +14,21 @@ import (
 //
 //	Scrub ─▶ wanted ─▶ Patch ─▶ readable from memory ─▶ compaction, checkpoint
 
-// patching is the part of disk for that.
-type patching struct {
+// repairer deals with damage in the blocks of a stream. It scrubs them (scrub.go), saves the sound records of a damaged chunk
+// (recover.go), and replaces the other messages by copies or gives them up.
+type repairer struct {
+	stream *Messages
+
 	suspect    Seq // see Suspect
 	wanted     seqset.Set
 	patches    map[Seq][]byte // records
 	patchBytes int            // of all messages that were wanted since both sets were last empty
+}
+
+// rewriteSoon asks for the jobs that replace damaged blocks.
+func (rp *repairer) rewriteSoon() {
+	rp.stream.compactor.wake()
+	rp.stream.stale = true
 }
 
 // Beyond these limits, a damaged message is lost as in a stream without replicas.
@@ -32,11 +41,13 @@ const (
 func ScrubAround(seq Seq) *Scrub { return &Scrub{around: max(seq, 1), copies: true} }
 
 // Suspect returns a sequence in the block of the last read that has failed on the owner's goroutine.
-func (s *Messages) Suspect() Seq {
-	if s.disk == nil {
+func (s *Messages) Suspect() Seq { return s.repairer.lastSuspect() }
+
+func (rp *repairer) lastSuspect() Seq {
+	if rp == nil {
 		return 0
 	}
-	return s.suspect
+	return rp.suspect
 }
 
 func (s *Messages) repairs() bool {
@@ -45,24 +56,26 @@ func (s *Messages) repairs() bool {
 }
 
 // wantPatch notes a damaged message. It returns false if the message has to count as lost.
-func (s *Messages) wantPatch(seq Seq, size int) bool {
-	if !s.repairs() {
+func (rp *repairer) wantPatch(seq Seq, size int) bool {
+	if !rp.stream.repairs() {
 		return false
 	}
-	if s.patches[seq] != nil || s.wanted.Contains(uint64(seq)) {
+	if rp.patches[seq] != nil || rp.wanted.Contains(uint64(seq)) {
 		return true
 	}
-	if size > patchRecordMax || s.patchBytes+size > patchBytesMax {
+	if size > patchRecordMax || rp.patchBytes+size > patchBytesMax {
 		return false
 	}
-	s.patchBytes += size
-	s.wanted.Add(uint64(seq), uint64(seq))
+	rp.patchBytes += size
+	rp.wanted.Add(uint64(seq), uint64(seq))
 	return true
 }
 
 // Wants reports whether a message is known to be damaged, and has no patch.
-func (s *Messages) Wants(seq Seq) bool {
-	return s.disk != nil && s.wanted.Contains(uint64(seq)) && s.exists(seq)
+func (s *Messages) Wants(seq Seq) bool { return s.repairer.wants(seq) }
+
+func (rp *repairer) wants(seq Seq) bool {
+	return rp != nil && rp.wanted.Contains(uint64(seq)) && rp.stream.exists(seq)
 }
 
 func (s *Messages) exists(seq Seq) bool {
@@ -70,12 +83,15 @@ func (s *Messages) exists(seq Seq) bool {
 }
 
 // Wanted returns the first n messages that need a patch, from a sequence on.
-func (s *Messages) Wanted(from Seq, n int) (list []Seq) {
-	if s.disk == nil || s.patchBytes == 0 {
+func (s *Messages) Wanted(from Seq, n int) (list []Seq) { return s.repairer.listWanted(from, n) }
+
+func (rp *repairer) listWanted(from Seq, n int) (list []Seq) {
+	if rp == nil || rp.patchBytes == 0 {
 		return nil
 	}
 	var removed []Seq
-	s.wanted.Each(uint64(from), math.MaxInt64, func(r seqset.Range) bool {
+	s := rp.stream
+	rp.wanted.Each(uint64(from), math.MaxInt64, func(r seqset.Range) bool {
 		for seq := max(Seq(r.First), from); seq <= Seq(r.Last) && len(list) < n; seq++ {
 			if s.exists(seq) {
 				list = append(list, seq)
@@ -86,19 +102,19 @@ func (s *Messages) Wanted(from Seq, n int) (list []Seq) {
 		return len(list) < n
 	})
 	for _, seq := range removed {
-		s.wanted.Remove(uint64(seq), uint64(seq))
-		s.waste, s.stale = true, true
+		rp.wanted.Remove(uint64(seq), uint64(seq))
+		rp.rewriteSoon()
 	}
 	if len(list) == 0 {
-		s.dropPatches(func(seq Seq) bool { return !s.exists(seq) })
+		rp.dropPatches(func(seq Seq) bool { return !s.exists(seq) })
 	}
 	return list
 }
 
-func (s *Messages) dropPatches(which func(Seq) bool) {
-	maps.DeleteFunc(s.patches, func(seq Seq, _ []byte) bool { return which(seq) })
-	if len(s.patches) == 0 && s.wanted.Len() == 0 {
-		s.patches, s.patchBytes = nil, 0
+func (rp *repairer) dropPatches(which func(Seq) bool) {
+	maps.DeleteFunc(rp.patches, func(seq Seq, _ []byte) bool { return which(seq) })
+	if len(rp.patches) == 0 && rp.wanted.Len() == 0 {
+		rp.patches, rp.patchBytes = nil, 0
 	}
 }
 
@@ -118,43 +134,47 @@ func ReadPatch(records []byte, m *Message) (size int, err error) {
 
 // Patch takes the wanted messages among some results of AppendPatch, and returns their number. The caller makes sure
 // that both replicas have the same messages under these sequences. Errors: ErrCorrupt.
-func (s *Messages) Patch(records []byte) (taken int, err error) {
+func (s *Messages) Patch(records []byte) (taken int, err error) { return s.repairer.patch(records) }
+
+func (rp *repairer) patch(records []byte) (taken int, err error) {
 	var m Message
 	for len(records) > 0 {
 		n, err := ReadPatch(records, &m)
 		if err != nil {
 			return taken, err
 		}
-		if records = records[n:]; !s.Wants(m.Seq) {
+		records = records[n:]
+		if !rp.wants(m.Seq) {
 			continue
 		}
-		b, slot, err := s.locate(m.Seq)
+		b, slot, err := rp.stream.locate(m.Seq)
 		if err != nil {
 			return taken, err
 		}
 		if from, to := b.record(slot); int(to-from) != n || b.nameOf(slot) != string(m.Subject) {
 			return taken, ErrCorrupt
 		}
-		if s.patches == nil {
-			s.patches = map[Seq][]byte{}
+		if rp.patches == nil {
+			rp.patches = map[Seq][]byte{}
 		}
-		s.patches[m.Seq] = make([]byte, n)
-		putRecord(s.patches[m.Seq], &m, s.identity)
-		s.wanted.Remove(uint64(m.Seq), uint64(m.Seq))
-		s.waste, s.stale, taken = true, true, taken+1
+		rp.patches[m.Seq] = make([]byte, n)
+		putRecord(rp.patches[m.Seq], &m, rp.stream.identity)
+		rp.wanted.Remove(uint64(m.Seq), uint64(m.Seq))
+		rp.rewriteSoon()
+		taken++
 	}
 	return taken, nil
 }
 
-// patch returns the record that replaces a damaged one, or nil.
-func (s *Messages) patch(b *block, slot int) []byte {
-	if s.disk == nil || !b.heal {
+// patchOf returns the record that replaces a damaged one, or nil.
+func (rp *repairer) patchOf(b *block, slot int) []byte {
+	if rp == nil || !b.heal {
 		return nil
 	}
-	return s.patches[b.first+Seq(slot)]
+	return rp.patches[b.first+Seq(slot)]
 }
 
 // awaitsPatch reports whether a block cannot be rewritten yet.
-func (s *Messages) awaitsPatch(b *block) bool {
-	return b.heal && s.wanted.CountIn(uint64(b.first), uint64(b.next())-1) > 0
+func (rp *repairer) awaitsPatch(b *block) bool {
+	return b.heal && rp.wanted.CountIn(uint64(b.first), uint64(b.next())-1) > 0
 }

@@ -17,7 +17,7 @@ const peekMax = 8 << 10
 
 // indexed is locate for a message whose columns are in memory. It returns nil for others.
 func (s *Messages) indexed(seq Seq) (*block, int) {
-	if i := s.blockOf(seq); i < 0 || s.blocks[i].ix == nil {
+	if i := s.blocks.indexOf(seq); i < 0 || s.blocks[i].ix == nil {
 		return nil, 0
 	}
 	b, slot, _ := s.locate(seq) // no block with an error
@@ -43,18 +43,20 @@ func (s *Messages) Peek(seq Seq, m *Message) bool {
 	}
 	record := slices.Grow(s.scratch.record[:0], size)[:size]
 	s.scratch.record = record
-	if !vfs.ReadCached(b.file, record, c.place.off+chunkHead+int64(from-c.start)) || recordOf(record, m, s.identity) != nil || m.Seq != seq {
+	if !b.readCached(record, c.place.off+chunkHead+int64(from-c.start)) || recordOf(record, m, s.identity) != nil || m.Seq != seq {
 		return false
 	}
 	c.misses++
-	s.read = true
+	s.cache.wasRead = true
 	return true
 }
 
 // Attach opens the file of a message for Peek. Trim closes it again.
-func (s *Messages) Attach(v *View) {
-	if b, c := s.chunkOf(v); c != nil && v.Separate() {
-		_ = s.openFile(b) // the reader reports an error
+func (s *Messages) Attach(v *View) { s.cache.attach(v) }
+
+func (cc *chunkCache) attach(v *View) {
+	if b, c := cc.chunkOf(v); c != nil && v.Separate() {
+		_ = cc.stream.blockFiles.openFile(b) // the reader reports an error
 	}
 }
 
@@ -77,35 +79,38 @@ const (
 // Prefetch returns a function that reads newly written blocks into the page cache, or nil if there
 // is nothing to read. Any goroutine may call the function. Prefetch is for streams that keep the
 // newest small values of their subjects, and hold at most so many bytes.
-func (s *Messages) Prefetch(most int64) func() {
-	if s.disk == nil || s.options.Limits.MaxMsgsPerSubject <= 0 || s.bytes > uint64(most) || s.bytes > s.msgs*peekMax || s.placed == s.prefetched || s.busy != nil {
+func (s *Messages) Prefetch(most int64) func() { return s.cache.prefetch(most) }
+
+func (cc *chunkCache) prefetch(most int64) func() {
+	if cc == nil || cc.stream.options.Limits.MaxMsgsPerSubject <= 0 || cc.stream.bytes > uint64(most) || cc.stream.bytes > cc.stream.msgs*peekMax || cc.stream.placed == cc.prefetched || cc.stream.busy != nil {
 		return nil
 	}
 	type span struct {
-		name     string
+		file     fileKey
 		from, to int64
 	}
 	var spans []span
 	total := int64(0)
+	s := cc.stream
 	for _, b := range s.blocks {
 		if b.warm.generation != b.generation {
 			b.warm = warmth{generation: b.generation}
 		}
 		if n := b.size - b.warm.size; n >= prefetchMin && total < prefetchMax {
-			spans = append(spans, span{s.path(b.fileName()), b.warm.size, b.size})
+			spans = append(spans, span{b.key(), b.warm.size, b.size})
 			b.warm.size, total = b.size, total+n
 		}
 	}
-	if total < prefetchMax && !s.waste {
-		s.prefetched = s.placed
+	if total < prefetchMax && !s.compactor.waste {
+		cc.prefetched = s.placed
 	}
 	if total == 0 {
 		return nil
 	}
-	fsys := s.files.FS
+	source := s.blockFiles.source
 	return func() {
 		for _, p := range spans {
-			readThrough(fsys, p.name, p.from, p.to)
+			readThrough(source, p.file, p.from, p.to)
 		}
 	}
 }
@@ -118,8 +123,8 @@ type warmth struct {
 
 // readThrough reads a range of a file into the page cache. It ignores errors: a later
 // read of these bytes reports them.
-func readThrough(fsys vfs.FS, name string, from, to int64) {
-	f, err := fsys.Open(name, 0)
+func readThrough(source blockSource, file fileKey, from, to int64) {
+	f, err := source.open(file, 0)
 	if err != nil {
 		return
 	}

@@ -4,14 +4,19 @@ package store
 // lastPerSubject, it counts the subjects whose newest message is at or after
 // from.
 func (s *Messages) NumPending(f Filter, from Seq, lastPerSubject bool) (uint64, error) {
+	return s.searcher.numPending(f, from, lastPerSubject)
+}
+
+func (se *searcher) numPending(f Filter, from Seq, lastPerSubject bool) (uint64, error) {
+	s := se.stream
 	from = max(from, s.first)
 	if s.msgs == 0 || from > s.last {
 		return 0, nil
 	}
-	f = s.widen(f)
+	f = se.widen(f)
 	if lastPerSubject {
 		n := uint64(0)
-		s.eachSubject(f, unlimited, func(_ string, v *subject) bool {
+		se.eachSubject(f, unlimited, func(_ string, v *subject) bool {
 			if v.last >= from {
 				n++
 			}
@@ -19,7 +24,7 @@ func (s *Messages) NumPending(f Filter, from Seq, lastPerSubject bool) (uint64, 
 		})
 		return n, nil
 	}
-	ahead := s.countIn(from, s.last)
+	ahead := se.countIn(from, s.last)
 	if f.All() {
 		return ahead, nil
 	}
@@ -28,28 +33,28 @@ func (s *Messages) NumPending(f Filter, from Seq, lastPerSubject bool) (uint64, 
 	if ahead >= uint64(s.subjects.Len())/2 {
 		budget = unlimited
 	}
-	c := census{stream: s, from: from, whole: from == s.first, low: from}
-	if !s.eachSubject(f, budget+s.loadCost(from), c.add) {
-		return s.countMatches(f, from, s.last)
+	c := subjectSplit{stream: s, from: from, whole: from == s.first, low: from}
+	if !se.eachSubject(f, budget+se.loadCost(from), c.add) {
+		return se.countMatches(f, from, s.last)
 	}
 	if len(c.split) == 0 {
 		return c.ahead, nil
 	}
-	behind := s.countIn(c.low, from-1)
-	ahead = s.countIn(from, c.high)
+	behind := se.countIn(c.low, from-1)
+	ahead = se.countIn(from, c.high)
 	linked := c.ahead
-	if ok, err := s.followLinks(c.split, from, treeBudget(min(behind, ahead)*f.testSteps()), func(Seq) { linked++ }); ok || err != nil {
+	if ok, err := se.followLinks(c.split, from, treeBudget(min(behind, ahead)*f.testSteps()), func(Seq) { linked++ }); ok || err != nil {
 		return linked, err
 	}
 	if ahead <= behind {
-		return s.countMatches(f, from, c.high)
+		return se.countMatches(f, from, c.high)
 	}
-	n, err := s.countMatches(f, c.low, from-1)
+	n, err := se.countMatches(f, c.low, from-1)
 	return c.total - n, err
 }
 
-// census sorts subjects by where their messages are, seen from one sequence.
-type census struct {
+// subjectSplit sorts subjects by where their messages are, seen from one sequence.
+type subjectSplit struct {
 	stream    *Messages
 	from      Seq
 	whole     bool       // the stream has no message before from
@@ -59,7 +64,7 @@ type census struct {
 	low, high Seq        // bounds of these messages
 }
 
-func (c *census) add(_ string, v *subject) bool {
+func (c *subjectSplit) add(_ string, v *subject) bool {
 	c.total += v.count
 	c.low, c.high = min(c.low, v.oldest()), max(c.high, v.last)
 	switch {
@@ -73,9 +78,9 @@ func (c *census) add(_ string, v *subject) bool {
 }
 
 // countMatches counts matching messages one by one.
-func (s *Messages) countMatches(f Filter, from, to Seq) (n uint64, err error) {
-	_, err = s.scan(f, from, to, unlimited, func(*block, int, Seq) bool {
-		s.spend(stepsSlot)
+func (se *searcher) countMatches(f Filter, from, to Seq) (n uint64, err error) {
+	_, err = se.scan(f, from, to, unlimited, func(*block, int, Seq) bool {
+		se.stream.spend(stepsSlot)
 		n++
 		return true
 	})
@@ -86,15 +91,19 @@ func (s *Messages) countMatches(f Filter, from, to Seq) (n uint64, err error) {
 //
 // Deprecated: The server does not use it.
 func (s *Messages) FilteredState(f Filter, from Seq) (SimpleState, error) {
-	n, err := s.NumPending(f, from, false)
+	return s.searcher.filteredState(f, from)
+}
+
+func (se *searcher) filteredState(f Filter, from Seq) (SimpleState, error) {
+	n, err := se.stream.NumPending(f, from, false)
 	if n == 0 || err != nil {
 		return SimpleState{}, err
 	}
 	st := SimpleState{Msgs: n}
-	if st.First, err = s.nextMatch(f, from); err != nil {
+	if st.First, err = se.nextMatch(f, from); err != nil {
 		return SimpleState{}, err
 	}
-	st.Last, err = s.lastMatch(f)
+	st.Last, err = se.lastMatch(f)
 	return st, err
 }
 
@@ -102,15 +111,21 @@ func (s *Messages) FilteredState(f Filter, from Seq) (SimpleState, error) {
 // until visit returns false. The names are shared and immutable. Subjects that
 // match one pattern are visited in order.
 func (s *Messages) Subjects(f Filter, visit func(subject string, msgs uint64) bool) {
-	s.eachSubject(f, unlimited, func(name string, v *subject) bool { return visit(name, v.count) })
+	s.searcher.subjects(f, visit)
+}
+
+func (se *searcher) subjects(f Filter, visit func(subject string, msgs uint64) bool) {
+	se.eachSubject(f, unlimited, func(name string, v *subject) bool { return visit(name, v.count) })
 }
 
 // NumSubjects returns the number of matching subjects. It returns false if only Subjects can tell.
-func (s *Messages) NumSubjects(f Filter) (int, bool) {
-	if !s.widen(f).All() {
+func (s *Messages) NumSubjects(f Filter) (int, bool) { return s.searcher.numSubjects(f) }
+
+func (se *searcher) numSubjects(f Filter) (int, bool) {
+	if !se.widen(f).All() {
 		return 0, false
 	}
-	return s.subjects.Len(), true
+	return se.stream.subjects.Len(), true
 }
 
 // AppendDeleted appends each missing sequence between the first and the last message to out.
@@ -129,10 +144,14 @@ func (s *Messages) AppendDeleted(out []uint64) []uint64 {
 //
 // Deprecated: The server does not use it.
 func (s *Messages) SubjectState(name string) (SimpleState, error) {
-	v := s.subjects.FindString(name)
+	return s.searcher.subjectState(name)
+}
+
+func (se *searcher) subjectState(name string) (SimpleState, error) {
+	v := se.stream.subjects.FindString(name)
 	if v == nil {
 		return SimpleState{}, nil
 	}
-	first, err := s.firstOf(v)
+	first, err := se.firstOf(v)
 	return SimpleState{Msgs: v.count, First: first, Last: v.last}, err
 }

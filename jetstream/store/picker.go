@@ -19,10 +19,10 @@ const (
 type Picker struct {
 	chunks Reader
 
-	name string   // of file
-	file vfs.File // nil: none is open
-	buf  []byte   // a part of file
-	off  int64    // where buf begins in file
+	name string      // of file
+	file blockReader // nil: none is open
+	buf  []byte      // a part of file
+	off  int64       // where buf begins in file
 }
 
 // Load reads the message of views[0] into m. The other views are those that the caller
@@ -63,7 +63,7 @@ func (p *Picker) record(views []View) []byte {
 	b := views[0].cold
 	if p.name != b.name {
 		p.close()
-		f, err := b.files.FS.Open(b.name, 0)
+		f, err := b.source.open(b.key, 0)
 		if err != nil {
 			return nil // the reading of the chunk reports the error
 		}

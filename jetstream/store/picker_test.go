@@ -167,7 +167,7 @@ func TestPendingSet(t *testing.T) {
 // miscounted returns by how much the size of the cache exceeds that of the chunks in it. A
 // truncation leaves the size too large.
 func miscounted(s *Messages) int {
-	n := s.cached
+	n := s.cache.cached
 	for _, b := range s.blocks {
 		for _, c := range b.chunks {
 			if c.place.written() {
@@ -238,7 +238,7 @@ func TestPeek(t *testing.T) {
 		}
 		return ok
 	}
-	if peek(1); !vfs.ReadCached(s.blocks[0].file, make([]byte, 1), 0) {
+	if peek(1); !s.blocks[0].readCached(make([]byte, 1), 0) {
 		t.Skip("this file system cannot read without waiting")
 	}
 	for seq := Seq(1); seq <= n/2; seq += 50 {

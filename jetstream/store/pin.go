@@ -30,15 +30,16 @@ type Pin struct {
 	begin, end  []byte // nil once Next has returned them
 	missingFrom Seq
 	blocks      []pinnedBlock
-	order       map[string]int64 // the number of each block's file; it never changes
-	passed      atomic.Int64     // the number of files that were read
-	files       Files
+	order       map[fileKey]int64 // the number of each block's file; it never changes
+	passed      atomic.Int64      // the number of files that were read
+	dir         string            // for errors
+	source      blockSource
 	format      func() (*format, error)
 
 	codec *format
-	file  vfs.File   // of blocks[0]
-	ahead []byte     // the bytes of the file from the next chunk on, as far as they were read
-	pages *vfs.Pages // the memory of large reads
+	file  blockReader // of blocks[0]
+	ahead []byte      // the bytes of the file from the next chunk on, as far as they were read
+	pages *vfs.Pages  // the memory of large reads
 }
 
 // pinReadBytes bounds a read of several chunks. A pin reads past the page cache: each byte is needed once, and a copy of
@@ -68,16 +69,17 @@ func (s *Messages) Pin(after Seq) *Pin {
 		p.end = binary.AppendUvarint(p.end, n)
 	}
 	p.end = appendLimits(p.end, &s.options.Limits)
-	for _, b := range s.blocks[max(s.blockOf(after+1), 0):] {
+	for _, b := range s.blocks[max(s.blocks.indexOf(after+1), 0):] {
 		if b.live > 0 && b.next() > after+1 {
 			p.blocks = append(p.blocks, b.pinned(max(after+1, s.first)))
 		}
 	}
 	if s.disk != nil {
-		p.files, p.format = s.files, (&disk{files: s.files, bind: s.bind, key: s.key}).newFormat
-		s.pins, p.order = append(s.pins, p), make(map[string]int64, len(p.blocks))
+		p.dir, p.source, p.format = s.files.Dir, s.blockFiles.source, (&disk{files: s.files, bind: s.bind, key: s.key}).newFormat
+		s.blockFiles.addPin(p)
+		p.order = make(map[fileKey]int64, len(p.blocks))
 		for i, b := range p.blocks {
-			p.order[blockName(b.id, b.generation)] = int64(i)
+			p.order[fileKey{b.id, b.generation}] = int64(i)
 		}
 	}
 	return p
@@ -116,24 +118,14 @@ func (p *Pin) Release() {
 		p.pages = nil
 	}
 	if s := p.stream; s.disk != nil {
-		s.pins = slices.DeleteFunc(s.pins, func(other *Pin) bool { return other == p })
+		s.blockFiles.removePin(p)
 	}
 }
 
-// pinnedGarbage returns the garbage that pins still have to read, and its size.
-func (s *Messages) pinnedGarbage() (list []garbage, bytes int64) {
-	if len(s.pins) == 0 {
-		return nil, 0
-	}
-	for _, g := range s.garbage {
-		if slices.ContainsFunc(s.pins, func(p *Pin) bool {
-			i, known := p.order[g.name]
-			return known && i >= p.passed.Load()
-		}) {
-			list, bytes = append(list, g), bytes+g.size
-		}
-	}
-	return list, bytes
+// needs reports whether the pin still has to read a file.
+func (p *Pin) needs(file fileKey) bool {
+	i, known := p.order[file]
+	return known && i >= p.passed.Load()
 }
 
 func (p *Pin) closeFile() {
@@ -197,7 +189,7 @@ func (p *Pin) appendChunk(dst []byte) ([]byte, error) {
 	for len(records) > 0 {
 		n := recordLen(records)
 		if n == 0 {
-			return dst, fmt.Errorf("store: a record in block %d of %s: %w", b.id, p.files.Dir, ErrCorrupt)
+			return dst, fmt.Errorf("store: a record in block %d of %s: %w", b.id, p.dir, ErrCorrupt)
 		}
 		if seq := recordSeq(records); seq > p.after && seq >= p.first && seq <= p.last && !p.deleted.Contains(uint64(seq)) {
 			dst = append(dst, records[:n]...)
@@ -237,7 +229,7 @@ func (p *Pin) read(b *pinnedBlock) (records []byte, err error) {
 // readAhead reads the next chunk of a block, and those that directly follow it in the file. A short file gives fewer bytes.
 func (p *Pin) readAhead(b *pinnedBlock) (err error) {
 	if p.file == nil {
-		if p.file, err = p.files.FS.Open((&disk{files: p.files}).path(blockName(b.id, b.generation)), vfs.Direct); err != nil {
+		if p.file, err = p.source.open(fileKey{b.id, b.generation}, vfs.Direct); err != nil {
 			return err
 		}
 	}
@@ -270,13 +262,18 @@ func (p *Pin) readAhead(b *pinnedBlock) (err error) {
 // messages may have been erased, so the next Wipe overwrites them. A message that Load returns in between
 // is valid only until the next call. Errors: ErrCorrupt if the record does not fit, and those of ReplayFrom.
 func (s *Messages) CatchUp(from Origin, kind uint8, record []byte, erased bool) error {
+	return s.replayer.catchUp(from, kind, record, erased)
+}
+
+func (re *replayer) catchUp(from Origin, kind uint8, record []byte, erased bool) error {
 	if kind == logMessage {
-		return s.ReplayFrom(from, kind, record)
+		return re.replayFrom(from, kind, record)
 	}
+	s := re.stream
 	if s.stopped != nil {
 		return s.stopped
 	}
-	defer s.restore(s.replayFor(from))
+	defer re.restore(re.replayFor(from))
 	r := &reader{b: record}
 	seq := func() Seq { return Seq(r.number(uint64(firstStale) - 1)) }
 	switch kind {
@@ -285,18 +282,18 @@ func (s *Messages) CatchUp(from Origin, kind uint8, record []byte, erased bool) 
 		if r.bad || after != s.last || last < s.last || first > last+1 {
 			return ErrCorrupt
 		}
-		s.setReusing(true)
+		s.cache.setReusing(true)
 		if s.options.Limits = (Limits{}); first <= s.first {
 			return nil
 		}
-		s.taint(s.first, first-1, erased)
+		re.taint(s.first, first-1, erased)
 		_, err := s.compact(first)
 		return err
 	case pinMissing:
 		for len(r.b) > 0 {
 			first, last := seq(), seq()
-			s.taint(first, last, erased)
-			if err := s.removeRange(first, last); err != nil {
+			re.taint(first, last, erased)
+			if err := re.removeRange(first, last); err != nil {
 				return err
 			}
 		}
@@ -310,8 +307,8 @@ func (s *Messages) CatchUp(from Origin, kind uint8, record []byte, erased bool) 
 			return badLimits(r.b)
 		}
 		s.pass(last)
-		s.setReusing(false)
-		s.options.Limits, s.lastTime, s.started, s.ageFrom = limits, lastTime, started, s.first
+		s.cache.setReusing(false)
+		s.options.Limits, s.lastTime, s.started, s.expiry.ageFrom = limits, lastTime, started, s.first
 	default:
 		return unknownRecord(kind)
 	}
@@ -322,7 +319,8 @@ func (s *Messages) CatchUp(from Origin, kind uint8, record []byte, erased bool) 
 }
 
 // removeRange removes the existing messages between two sequences, without a record.
-func (s *Messages) removeRange(first, last Seq) error {
+func (re *replayer) removeRange(first, last Seq) error {
+	s := re.stream
 	for seq := first; s.msgs > 0; seq++ {
 		if seq = Seq(s.deleted.NextAbsent(uint64(max(seq, s.first)))); seq > min(last, s.last) {
 			break
@@ -335,8 +333,9 @@ func (s *Messages) removeRange(first, last Seq) error {
 }
 
 // taint makes the next Wipe rewrite the blocks with a range of sequences, if erased is set.
-func (s *Messages) taint(first, last Seq, erased bool) {
-	for i := max(s.blockOf(first), 0); erased && i < len(s.blocks) && s.blocks[i].first <= last; i++ {
+func (re *replayer) taint(first, last Seq, erased bool) {
+	s := re.stream
+	for i := max(s.blocks.indexOf(first), 0); erased && i < len(s.blocks) && s.blocks[i].first <= last; i++ {
 		s.eraseLater(s.blocks[i])
 	}
 }

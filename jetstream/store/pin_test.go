@@ -80,7 +80,7 @@ func TestCatchUpReusesOnlyMemoryThatNoReaderHas(t *testing.T) {
 		if v, hot := to.InMemory(to.last / 12 * 12); hot {
 			views = append(views, v)
 		}
-		reused = reused || len(to.reusing.free) > 0
+		reused = reused || len(to.cache.reusing.free) > 0
 	})
 	var m Message
 	for _, v := range views {
@@ -93,7 +93,7 @@ func TestCatchUpReusesOnlyMemoryThatNoReaderHas(t *testing.T) {
 			t.Fatalf("message %d differs: %v", seq, err)
 		}
 	}
-	if !reused || len(views) == 0 || to.reusing.free != nil {
-		t.Fatalf("memory was reused: %v; %d views; %d buffers are left", reused, len(views), len(to.reusing.free))
+	if !reused || len(views) == 0 || to.cache.reusing.free != nil {
+		t.Fatalf("memory was reused: %v; %d views; %d buffers are left", reused, len(views), len(to.cache.reusing.free))
 	}
 }

@@ -37,12 +37,12 @@ func (s *Messages) Purge(p Purge) (uint64, error) {
 // for each. Keep applies to the newest of all matching messages, also those
 // beyond limit.
 func (s *Messages) purge(p Purge, limit Seq) (uint64, error) {
-	doomed, err := s.doomed(p, limit)
+	doomed, err := s.searcher.doomed(p, limit)
 	if err != nil || doomed.Len() == 0 {
 		return 0, err
 	}
 	s.logSet(doomed)
-	s.endCalm()
+	s.allowPauses()
 	doomed.Each(0, uint64(firstStale), func(r seqset.Range) bool {
 		for seq := r.First; seq <= r.Last && err == nil; seq++ {
 			err = s.drop(Seq(seq), ByRequest)
@@ -56,7 +56,8 @@ func (s *Messages) purge(p Purge, limit Seq) (uint64, error) {
 }
 
 // doomed finds the messages up to limit that a purge removes.
-func (s *Messages) doomed(p Purge, limit Seq) (*seqset.Set, error) {
+func (se *searcher) doomed(p Purge, limit Seq) (*seqset.Set, error) {
+	s := se.stream
 	doomed, left := &seqset.Set{}, s.msgs
 	if p.Keep > 0 {
 		total, err := s.NumPending(p.Filter, 0, false)
@@ -73,7 +74,7 @@ func (s *Messages) doomed(p Purge, limit Seq) (*seqset.Set, error) {
 			return doomed, nil
 		}
 	}
-	err := s.search(p.Filter, s.first, limit, func(_ *block, _ int, seq Seq) bool {
+	err := se.search(p.Filter, s.first, limit, func(_ *block, _ int, seq Seq) bool {
 		s.spend(stepsNode)
 		doomed.Add(uint64(seq), uint64(seq))
 		left--
@@ -96,7 +97,7 @@ func (s *Messages) Compact(seq Seq) (uint64, error) {
 		return 0, nil
 	}
 	s.log(logCompact, uint64(seq))
-	s.endCalm()
+	s.allowPauses()
 	n, err := s.compact(seq)
 	if err != nil {
 		return n, s.stop(err)
@@ -129,7 +130,7 @@ func (s *Messages) clear() {
 	s.blocks = nil
 	s.subjects.Clear()
 	s.deleted.Clear()
-	s.wheel.Clear()
+	s.expiry.wheel.Clear()
 	s.msgs, s.bytes = 0, 0
 	s.first = s.last + 1
 }
@@ -175,7 +176,7 @@ func (s *Messages) truncate(seq Seq) error {
 	if s.msgs == 0 {
 		s.first = s.last + 1
 	}
-	s.ageFrom = min(s.ageFrom, s.first)
+	s.expiry.ageFrom = min(s.expiry.ageFrom, s.first)
 	if b, slot, err := s.locate(seq); err == nil {
 		raw, err := s.raw(b, slot)
 		if err != nil {

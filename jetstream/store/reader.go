@@ -110,7 +110,7 @@ func (r *Reader) Chunk() []byte { return r.chunk }
 
 // spared calls sparedRecords for the view's record.
 func (v *View) spared(damage error) []byte {
-	f, err := v.cold.files.FS.Open(v.cold.name, 0)
+	f, err := v.cold.source.open(v.cold.key, 0)
 	if err != nil {
 		return nil // the caller reports the damage
 	}
@@ -155,7 +155,7 @@ func (r *Reader) read(b *coldBlock, index int) error {
 // will need them soon and should not wait for the disk. Errors are ignored here;
 // the owner gets them when it reads the columns.
 func (c *coldBlock) warm() {
-	readThrough(c.files.FS, c.name, c.index.off, c.index.off+c.index.room())
+	readThrough(c.source, c.key, c.index.off, c.index.off+c.index.room())
 }
 
 // open checks a chunk of the piece and returns its records.
@@ -278,7 +278,7 @@ func (p *piece) size() int {
 func (p *piece) load(flag vfs.Flag) {
 	b := p.block
 	p.n, p.err = 0, nil
-	f, err := b.files.FS.Open(b.name, flag)
+	f, err := b.source.open(b.key, flag)
 	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			err = ErrNotFound

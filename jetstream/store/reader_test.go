@@ -175,7 +175,7 @@ func TestReadInOrderDamaged(t *testing.T) {
 	defer s.Close()
 	b := s.blocks[1]
 	c := b.chunks[7]
-	name := s.path(b.fileName())
+	name := s.blockFiles.path(b)
 	if err := fsys.FlipBit(name, 8*(c.place.off+5000)); err != nil {
 		t.Fatal(err)
 	}

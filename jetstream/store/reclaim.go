@@ -10,22 +10,17 @@ type Usage struct {
 	Garbage int64 // files that the next checkpoint removes
 }
 
-// reclaiming is the part of a stream that returns disk space.
-type reclaiming struct {
-	garbageBytes int64 // size of the files in disk.garbage
-	blockMax     int   // see LimitBlocks; 0: none
-	share        int64 // see Reclaim; 0: not running
-	unsettled    bool  // Reclaim has not written the blocks yet
-}
-
 // Usage returns the disk space of the stream. Its cost grows with the number of blocks.
-func (s *Messages) Usage() (u Usage) {
-	if s.disk == nil {
+func (s *Messages) Usage() (u Usage) { return s.compactor.usage() }
+
+func (co *compactor) usage() (u Usage) {
+	if co == nil {
 		return u
 	}
+	s := co.stream
 	u.Garbage = s.Garbage()
 	for _, b := range s.blocks {
-		size, dead := s.spaceOf(b)
+		size, dead := co.spaceOf(b)
 		u.Live += size - dead
 		u.Dead += dead
 	}
@@ -34,16 +29,16 @@ func (s *Messages) Usage() (u Usage) {
 
 // Garbage returns Usage.Garbage. Its cost is constant while the stream has no Pin.
 func (s *Messages) Garbage() int64 {
-	if s.disk == nil || s.partial.held {
+	if s.disk == nil || s.checkpoints.partial.held {
 		return 0
 	}
-	_, pinned := s.pinnedGarbage()
-	return s.garbageBytes - pinned
+	_, pinned := s.blockFiles.pinnedGarbage()
+	return s.blockFiles.garbageBytes - pinned
 }
 
 // spaceOf estimates the size of a block's file, and the part that compaction would free. The
 // part is 0 for a block that compaction has just written.
-func (s *Messages) spaceOf(b *block) (size, dead int64) {
+func (co *compactor) spaceOf(b *block) (size, dead int64) {
 	if b.end == 0 {
 		return 0, 0
 	}
@@ -53,22 +48,25 @@ func (s *Messages) spaceOf(b *block) (size, dead int64) {
 	}
 	dead = int64(float64(size) * float64(int(b.end)-b.bytes) / float64(b.end))
 	// Each checkpoint ends a chunk. After compaction, two neighbours hold more than a full one.
-	extra := len(b.chunks) - (2*int(b.end)/s.options.ChunkBytes + 1)
+	extra := len(b.chunks) - (2*int(b.end)/co.stream.options.ChunkBytes + 1)
 	return size, min(size, dead+int64(max(extra, 0))*vfs.BlockSize/2)
 }
 
 // Reclaim makes Work rewrite every block of which more than one part in share is dead, also the
 // block that takes new messages. Without Reclaim, a block must be half dead. The old files are
 // garbage afterwards. A share of 0 ends the work early.
-func (s *Messages) Reclaim(share int) {
-	if s.disk == nil || s.stopped != nil {
+func (s *Messages) Reclaim(share int) { s.compactor.reclaim(share) }
+
+func (co *compactor) reclaim(share int) {
+	if co == nil || co.stream.stopped != nil {
 		return
 	}
-	if s.share, s.unsettled = int64(share), share > 0; share == 0 {
+	if co.share, co.unsettled = int64(share), share > 0; share == 0 {
 		return
 	}
-	s.waste = true
-	if n := len(s.blocks); n > 0 && s.thin(s.blocks[n-1]) {
+	co.waste = true
+	s := co.stream
+	if n := len(s.blocks); n > 0 && co.worthReclaiming(s.blocks[n-1]) {
 		last := s.blocks[n-1]
 		s.seal(last)
 		s.tidy(last)
@@ -76,21 +74,25 @@ func (s *Messages) Reclaim(share int) {
 }
 
 // Reclaiming reports whether the work of Reclaim goes on.
-func (s *Messages) Reclaiming() bool { return s.disk != nil && s.stopped == nil && s.share > 0 }
+func (s *Messages) Reclaiming() bool { return s.compactor.reclaiming() }
 
-// thin reports whether a running Reclaim concerns a block.
-func (s *Messages) thin(b *block) bool {
-	if s.share == 0 {
+func (co *compactor) reclaiming() bool { return co != nil && co.stream.stopped == nil && co.share > 0 }
+
+// worthReclaiming reports whether a running Reclaim concerns a block.
+func (co *compactor) worthReclaiming(b *block) bool {
+	if co.share == 0 {
 		return false
 	}
-	size, dead := s.spaceOf(b)
-	return dead > size/s.share
+	size, dead := co.spaceOf(b)
+	return dead > size/co.share
 }
 
 // LimitBlocks bounds the size of new blocks below Options.BlockBytes. 0 removes the bound.
-func (s *Messages) LimitBlocks(bytes int) {
-	if s.disk != nil {
-		s.blockMax = bytes
+func (s *Messages) LimitBlocks(bytes int) { s.compactor.limitBlocks(bytes) }
+
+func (co *compactor) limitBlocks(bytes int) {
+	if co != nil {
+		co.blockMax = bytes
 	}
 }
 
@@ -103,8 +105,8 @@ func (s *Messages) blockBytes(size int) int {
 	if most := s.options.Limits.MaxBytes; most > 0 {
 		size = int(min(int64(size), max(most/8, 1<<20)))
 	}
-	if s.blockMax > 0 {
-		size = min(size, s.blockMax)
+	if s.compactor.blockMax > 0 {
+		size = min(size, s.compactor.blockMax)
 	}
 	return size
 }

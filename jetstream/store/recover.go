@@ -20,7 +20,7 @@ func (s *Messages) loadBlocks(r *Report) error {
 		known := len(r.Damage)
 		err := s.recoverBlock(b, r)
 		if err == nil && log != nil && len(r.Damage) > known {
-			err = s.refill(b, log)
+			err = s.repairer.refill(b, log)
 		}
 		if err != nil {
 			return err
@@ -34,17 +34,17 @@ func (s *Messages) loadBlocks(r *Report) error {
 			} else {
 				b.indexDue = true
 			}
-			s.closeFiles(b)
+			s.blockFiles.closeBlock(b)
 		}
 	}
-	return s.fence(r)
+	return s.repairer.fence(r)
 }
 
 // recoverBlock loads a block's columns into memory. It uses the columns on disk
 // and the records after them, or all records if the columns are damaged.
 func (s *Messages) recoverBlock(b *block, r *Report) error {
-	s.openBare(b)
-	defer s.closeFiles(b)
+	s.blockFiles.openBare(b)
+	defer s.blockFiles.closeBlock(b)
 	ix, from := &columns{}, 0
 	if len(b.parts) > 0 {
 		var err error
@@ -54,7 +54,7 @@ func (s *Messages) recoverBlock(b *block, r *Report) error {
 			err = ErrCorrupt
 		}
 		if err != nil {
-			if err := s.damaged(r, b, "columns", err); err != nil {
+			if err := s.repairer.damaged(r, b, "columns", err); err != nil {
 				return err
 			}
 			ix, from = &columns{}, 0
@@ -67,12 +67,12 @@ func (s *Messages) recoverBlock(b *block, r *Report) error {
 		end = last.start + last.size
 	}
 	for _, c := range b.chunks[from:] {
-		if err := s.scanChunk(b, ix, c, &end); err != nil {
-			if err := s.damaged(r, b, "records", err); err != nil {
+		if err := s.repairer.scanChunk(b, ix, c, &end); err != nil {
+			if err := s.repairer.damaged(r, b, "records", err); err != nil {
 				return err
 			}
 			b.indexDue, b.heal = true, true
-			s.waste, s.stale = true, true
+			s.repairer.rewriteSoon()
 		}
 	}
 	if n := len(b.parts); n > 0 && b.parts[n-1].slots > b.slots {
@@ -81,26 +81,12 @@ func (s *Messages) recoverBlock(b *block, r *Report) error {
 	return s.adopt(b, ix, end)
 }
 
-// bareBytes is the size of files from which a start reads without the page cache.
-const bareBytes = 64 << 10
-
-// openBare opens the file of a large block without the page cache, which rarely has it after
-// a start: blocks are written past the cache, too. Small blocks are read through the cache, because
-// columns would otherwise keep whole pages of memory. An error comes again with the first read.
-func (s *Messages) openBare(b *block) {
-	if b.size < bareBytes {
-		return
-	}
-	if f, err := s.files.FS.Open(s.path(b.fileName()), vfs.Direct); err == nil {
-		b.file, b.bare = f, true
-	}
-}
-
 // damaged records damage in the report. It returns errors that are not damage.
-func (s *Messages) damaged(r *Report, b *block, what string, err error) error {
+func (rp *repairer) damaged(r *Report, b *block, what string, err error) error {
 	if !isBroken(err) {
 		return err
 	}
+	s := rp.stream
 	err = fmt.Errorf("store: %s of block %d in %s: %w", what, b.id, s.files.Dir, err)
 	s.files.Logf("%v", err)
 	r.Damage = append(r.Damage, err)
@@ -111,8 +97,8 @@ func (s *Messages) damaged(r *Report, b *block, what string, err error) error {
 // last good record. A missing message gets end as its offset, which also marks
 // the end of the record before it. In a damaged chunk, scanChunk uses the records
 // whose own sums are correct, and returns the error.
-func (s *Messages) scanChunk(b *block, ix *columns, c *chunk, end *uint32) error {
-	records, damage := s.readChunk(nil, b, kindRecords, c.place)
+func (rp *repairer) scanChunk(b *block, ix *columns, c *chunk, end *uint32) error {
+	records, damage := rp.stream.readChunk(nil, b, kindRecords, c.place)
 	if damage != nil {
 		if records = sparedRecords(damage, b.file, c.place, 0, c.size); records == nil {
 			return damage
@@ -130,7 +116,7 @@ func (s *Messages) scanChunk(b *block, ix *columns, c *chunk, end *uint32) error
 	}
 	budget := salvageHashes * len(records)
 	for at := 0; at < len(records); {
-		n := s.scanRecord(b, ix, records[at:], c.start+uint32(at), *end)
+		n := rp.scanRecord(b, ix, records[at:], c.start+uint32(at), *end)
 		if n > 0 {
 			at += n
 			*end = c.start + uint32(at)
@@ -139,7 +125,7 @@ func (s *Messages) scanChunk(b *block, ix *columns, c *chunk, end *uint32) error
 		if damage == nil {
 			return fmt.Errorf("record at %d of chunk at %d: %w", at, c.place.off, ErrCorrupt)
 		}
-		for at++; at < len(records) && !s.plausible(b, ix, records[at:], &budget); at++ {
+		for at++; at < len(records) && !rp.plausible(b, ix, records[at:], &budget); at++ {
 		}
 	}
 	return damage
@@ -153,7 +139,7 @@ const salvageHashes = 16
 
 // plausible reports whether b can begin the next record of a block. It
 // subtracts the cost of the check from budget.
-func (s *Messages) plausible(b *block, ix *columns, records []byte, budget *int) bool {
+func (rp *repairer) plausible(b *block, ix *columns, records []byte, budget *int) bool {
 	n := recordLen(records)
 	if n == 0 {
 		return false
@@ -169,13 +155,14 @@ func (s *Messages) plausible(b *block, ix *columns, records []byte, budget *int)
 // scanRecord adds the record at the beginning of records to the columns and returns
 // its length, or 0 if there is no record that can come next. offset is the record's
 // place in the block, and end is the end of the previous record.
-func (s *Messages) scanRecord(b *block, ix *columns, records []byte, offset, end uint32) int {
+func (rp *repairer) scanRecord(b *block, ix *columns, records []byte, offset, end uint32) int {
 	n := recordLen(records)
 	if n == 0 {
 		return 0
 	}
 	var m Message
 	word, err := uint32(0), error(nil)
+	s := rp.stream
 	if seq, gone := erased(records[:n], s.identity); gone {
 		m, word = Message{Seq: seq}, slotAbsent|slotErased
 	} else {
@@ -312,8 +299,9 @@ func (s *Messages) countSubjects(b *block, open bool) {
 
 // fence finds messages that should exist but do not. They count as removed, but
 // reading them returns ErrCorrupt.
-func (s *Messages) fence(r *Report) error {
+func (rp *repairer) fence(r *Report) error {
 	expected := uint64(0)
+	s := rp.stream
 	if s.first <= s.last {
 		expected = uint64(s.last-s.first) + 1 - s.deleted.CountIn(uint64(s.first), uint64(s.last))
 	}
@@ -325,7 +313,7 @@ func (s *Messages) fence(r *Report) error {
 	}
 	next := s.first
 	found := func(seq Seq) {
-		s.lose(next, seq)
+		rp.lose(next, seq)
 		next = seq + 1
 	}
 	for _, b := range s.blocks {
@@ -341,7 +329,7 @@ func (s *Messages) fence(r *Report) error {
 			}
 		}
 	}
-	s.lose(next, s.last+1)
+	rp.lose(next, s.last+1)
 	if s.msgs == 0 {
 		s.first = s.last + 1
 		s.deleted.Clear()
@@ -357,7 +345,8 @@ func (s *Messages) fence(r *Report) error {
 }
 
 // lose marks the messages from first up to end that were not removed as lost.
-func (s *Messages) lose(first, end Seq) {
+func (rp *repairer) lose(first, end Seq) {
+	s := rp.stream
 	for first < end {
 		first = Seq(s.deleted.NextAbsent(uint64(first)))
 		if first >= end {
@@ -370,7 +359,7 @@ func (s *Messages) lose(first, end Seq) {
 		})
 		s.lost.Add(uint64(first), uint64(last))
 		s.deleted.Add(uint64(first), uint64(last))
-		s.wheel.Forget(uint64(first), uint64(last))
+		s.expiry.wheel.Forget(uint64(first), uint64(last))
 		first = last + 1
 	}
 }

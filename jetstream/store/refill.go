@@ -1,9 +1,6 @@
 package store
 
-import (
-	"errors"
-	"slices"
-)
+import "errors"
 
 // A block may lose messages together with their columns, as when its file is cut short or missing. The checkpoint then
 // still tells which sequences exist, but not their subjects and sizes. So a stream with replicas cannot go on with that
@@ -31,11 +28,12 @@ func (s *Messages) refiller() refillLog {
 
 // refill replaces a block whose columns lack messages of the checkpoint, if all of them have a copy. Otherwise it takes
 // the other unreadable messages out of the columns, too, so that Report.Lost has all that need a copy.
-func (s *Messages) refill(b *block, log refillLog) error {
+func (rp *repairer) refill(b *block, log refillLog) error {
 	if b.ix.present() == b.live {
 		return nil
 	}
-	defer s.closeFiles(b)
+	s := rp.stream
+	defer s.blockFiles.closeBlock(b)
 	records, complete := make([][]byte, b.slots), true
 	own := ownRecords{s: s, b: b}
 	for slot := range records {
@@ -49,12 +47,12 @@ func (s *Messages) refill(b *block, log refillLog) error {
 		}
 		if record == nil {
 			b.ix.subject[slot] |= slotAbsent
-			record = s.bound(log.Copy(seq), seq)
+			record = rp.bound(log.Copy(seq), seq)
 		}
 		records[slot], complete = record, complete && record != nil
 	}
 	if complete {
-		s.rebuild(b, records)
+		rp.rebuild(b, records)
 	}
 	return nil
 }
@@ -104,22 +102,22 @@ func (o *ownRecords) read(slot int) (record []byte, err error) {
 }
 
 // bound returns a result of AppendPatch as a record of this stream, or nil if it is not the message with a sequence.
-func (s *Messages) bound(patch []byte, seq Seq) []byte {
+func (rp *repairer) bound(patch []byte, seq Seq) []byte {
 	var m Message
 	if recordOf(patch, &m, 0) != nil || m.Seq != seq {
 		return nil
 	}
 	record := make([]byte, len(patch))
-	putRecord(record, &m, s.identity)
+	putRecord(record, &m, rp.stream.identity)
 	return record
 }
 
 // rebuild makes a block the next generation of itself, with a sound record or nil for each slot. A write job stores it.
-func (s *Messages) rebuild(b *block, records [][]byte) {
-	s.garbage = append(s.garbage, garbage{b.fileName(), s.tainted(b), true, b.size})
-	s.garbageBytes += b.size
-	delete(s.erasing, b)
-	b.generation = s.nextGeneration(b)
+func (rp *repairer) rebuild(b *block, records [][]byte) {
+	s := rp.stream
+	s.blockFiles.addGarbage(garbage{b.key(), s.blockFiles.tainted(b), true, b.size})
+	s.blockFiles.untaint(b)
+	b.generation = s.blockFiles.nextGeneration(b)
 	b.chunks, b.end, b.size, b.parts, b.heal = nil, 0, 0, nil, false
 	b.ix = &columns{ids: map[string]uint32{}}
 	var m Message
@@ -139,26 +137,16 @@ func (s *Messages) rebuild(b *block, records [][]byte) {
 	s.sealAnew(b)
 }
 
-// nextGeneration returns a generation for a new file of a block.
-func (s *Messages) nextGeneration(b *block) uint32 {
-	b.tried = max(b.tried, b.generation) + 1
-	// A crash may have left a later generation, which the next checkpoint removes (I6).
-	for slices.ContainsFunc(s.garbage, (garbage{name: blockName(b.id, b.tried)}).sameFile) {
-		b.tried++
-	}
-	return b.tried
-}
-
 // Stored is View for a replica that lags: it also finds a removed message whose record is still in its block, unless the
 // message was erased. Reading a removed message may fail without any new damage.
 func (s *Messages) Stored(seq Seq) (View, error) {
 	v, err := s.View(seq)
-	i := s.blockOf(seq)
+	i := s.blocks.indexOf(seq)
 	if !errors.Is(err, ErrNotFound) || i < 0 || seq >= s.blocks[i].next() {
 		return v, err
 	}
 	b := s.blocks[i]
-	if s.disk != nil && s.tainted(b) || s.columns(b) != nil {
+	if s.disk != nil && s.blockFiles.tainted(b) || s.columns(b) != nil {
 		return v, err
 	}
 	slot := int(seq - b.first)

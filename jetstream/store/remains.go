@@ -8,24 +8,25 @@ import "peregrine/jetstream/store/seqset"
 
 // Bound tells a replica with missing records the first and the last sequence that its leader has had at this point.
 // Errors: those of Compact.
-func (s *Messages) Bound(first, last Seq) error {
-	if !s.isRemains() || first > last+1 || last >= firstStale {
+func (s *Messages) Bound(first, last Seq) error { return s.replayer.bound(first, last) }
+
+func (re *replayer) bound(first, last Seq) error {
+	if !re.remains || first > last+1 || last >= firstStale {
 		return nil
 	}
-	if s.hole {
-		s.reach(last)
-		s.hole = false
+	if re.hole {
+		re.reach(last)
+		re.hole = false
 	}
+	s := re.stream
 	s.lost.DropBelow(uint64(first))
 	if first <= s.first {
 		return nil
 	}
-	defer s.restore(s.replayFor(Origin{}))
+	defer re.restore(re.replayFor(Origin{}))
 	_, err := s.compact(first)
 	return err
 }
-
-func (s *Messages) isRemains() bool { return s.disk != nil && s.remains }
 
 // Run returns the next sequences from one on that all exist, or that are all lost. first is 0 if there are none. Run reads
 // nothing from disk.

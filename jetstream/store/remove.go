@@ -103,7 +103,7 @@ func (s *Messages) remove(b *block, slot int) error {
 	seq := b.first + Seq(slot)
 	word := b.ix.subject[slot]
 	if word&slotTTL != 0 {
-		if err := s.stopTimer(b, slot); err != nil {
+		if err := s.expiry.stopTimer(b, slot); err != nil {
 			return err
 		}
 	}
@@ -120,7 +120,8 @@ func (s *Messages) remove(b *block, slot int) error {
 // wheel.
 func (s *Messages) strike(b *block, slot int) error {
 	seq := b.first + Seq(slot)
-	if err := s.uncount(b, slot, seq); err != nil {
+	v, err := s.uncount(b, slot, seq)
+	if err != nil {
 		return err
 	}
 	from, to := b.record(slot)
@@ -130,50 +131,52 @@ func (s *Messages) strike(b *block, slot int) error {
 	b.live--
 	b.bytes -= int(to - from)
 	s.miss(seq)
+	s.checkChange(v)
 	return nil
 }
 
 // stopTimer removes a message with a TTL from the timer wheel.
-func (s *Messages) stopTimer(b *block, slot int) error {
+func (ex *expiry) stopTimer(b *block, slot int) error {
 	var m Message
+	s := ex.stream
 	switch err := s.load(b, slot, &m); {
 	case err != nil && s.options.Log == nil && isBroken(err): // a replay needs nothing else of a damaged message
 		seq := uint64(b.first + Seq(slot))
-		s.wheel.Forget(seq, seq)
+		ex.wheel.Forget(seq, seq)
 		return nil
 	case err != nil:
 		return err
 	}
 	if deadline, ok := m.deadline(); ok {
-		s.wheel.Remove(uint64(m.Seq), deadline)
+		ex.wheel.Remove(uint64(m.Seq), deadline)
 	}
 	return nil
 }
 
-// uncount subtracts a message from the figures of its subject.
-func (s *Messages) uncount(b *block, slot int, seq Seq) error {
+// uncount subtracts a message from the figures of its subject, and returns these unless the subject is gone.
+// After an error nothing has changed.
+func (s *Messages) uncount(b *block, slot int, seq Seq) (*subject, error) {
 	name := b.nameOf(slot)
 	v := s.subjects.FindString(name)
-	v.count--
-	switch {
-	case v.count == 0:
+	if v.count == 1 {
+		v.count = 0
 		s.subjects.Delete(name)
-		return nil
-	case seq == v.last:
-		last, err := s.before(name, seq)
+		return nil, nil
+	}
+	if seq == v.last {
+		last, err := s.searcher.before(name, seq)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		v.last = last
-		if v.count == 1 {
-			v.first = last
-		}
-	case v.count == 1:
+	}
+	v.count--
+	if v.count == 1 {
 		v.first = v.last
-	case seq == v.first:
+	} else if seq == v.first {
 		v.first |= firstStale
 	}
-	return nil
+	return v, nil
 }
 
 // miss records that the message seq no longer exists.
@@ -197,15 +200,15 @@ func (s *Messages) tidy(b *block) {
 	last := s.blocks[len(s.blocks)-1] == b
 	if b.sealed && b.live > 0 && b.bytes < int(b.end)/2 {
 		if s.disk != nil {
-			s.waste = true
+			s.compactor.wake()
 		} else if b.bytes < int(b.end)/4 {
 			s.squeeze(b)
 		}
 	}
-	if b.live > 0 || b.gone || (last && !b.sealed && (b.end < 1<<16 || s.expects(b))) {
+	if b.live > 0 || b.gone || (last && !b.sealed && (b.end < 1<<16 || s.blockFiles.expects(b))) {
 		return
 	}
-	i := s.blockOf(b.first)
+	i := s.blocks.indexOf(b.first)
 	s.blocks = append(s.blocks[:i], s.blocks[i+1:]...)
 	s.discard(b)
 }

@@ -23,8 +23,8 @@ type groupLog interface {
 const magicAttachment = 0x52474750 // "PGGR"
 
 // attachment returns a function that appends the attachment to a state, if the stream has one.
-func (s *Messages) attachment() func(state []byte) []byte {
-	log, ok := s.options.Log.(groupLog)
+func (cp *checkpointer) attachment() func(state []byte) []byte {
+	log, ok := cp.stream.options.Log.(groupLog)
 	if !ok {
 		return func(state []byte) []byte { return state }
 	}
@@ -33,9 +33,9 @@ func (s *Messages) attachment() func(state []byte) []byte {
 }
 
 // takeAttachment reads the rest of a state.
-func (s *Messages) takeAttachment(r *reader) {
+func (cp *checkpointer) takeAttachment(r *reader) {
 	if len(r.b) > 4 && little.Uint32(r.b) == magicAttachment {
-		s.attached, r.b = r.b[4:], nil
+		cp.attached, r.b = r.b[4:], nil
 	}
 }
 
@@ -43,7 +43,7 @@ func (s *Messages) takeAttachment(r *reader) {
 func (s *Messages) unreadable(b *block, err error) error {
 	if log, ok := s.options.Log.(groupLog); ok && err != nil && !errors.Is(err, ErrNotFound) {
 		if s.disk != nil {
-			s.suspect = b.first
+			s.repairer.suspect = b.first
 		}
 		log.Unreadable(err, isBroken(err))
 	}
@@ -72,14 +72,19 @@ type Origin struct {
 // ReplayFrom is Replay for a record that another replica has logged. It may be called at any time
 // between other calls. Errors: those of Replay, ErrStopped.
 func (s *Messages) ReplayFrom(from Origin, kind uint8, payload []byte) error {
+	return s.replayer.replayFrom(from, kind, payload)
+}
+
+func (re *replayer) replayFrom(from Origin, kind uint8, payload []byte) error {
+	s := re.stream
 	switch {
 	case s.stopped != nil:
 		return s.stopped
 	case kind == logLost || kind == logReference || kind == logShared:
 		return ErrCorrupt
 	}
-	defer s.restore(s.replayFor(from))
-	return s.Replay(kind, payload)
+	defer re.restore(re.replayFor(from))
+	return re.replay(kind, payload)
 }
 
 // hooks are the functions of a stream's owner that a replay must not call.
@@ -90,22 +95,24 @@ type hooks struct {
 }
 
 // replayFor prepares a replay, which restore ends.
-func (s *Messages) replayFor(from Origin) hooks {
+func (re *replayer) replayFor(from Origin) hooks {
+	s := re.stream
 	h := hooks{s.options.Log, s.pace, s.offload}
-	s.options.Log, s.pace, s.offload, s.rebind = nil, from.Pace, nil, from.Identity^s.identity
+	s.options.Log, s.pace, s.offload, re.rebind = nil, from.Pace, nil, from.Identity^s.identity
 	return h
 }
 
-func (s *Messages) restore(h hooks) {
-	s.options.Log, s.pace, s.offload, s.rebind = h.log, h.pace, h.offload, 0
+func (re *replayer) restore(h hooks) {
+	s := re.stream
+	s.options.Log, s.pace, s.offload, re.rebind = h.log, h.pace, h.offload, 0
 }
 
 // copyRecord copies the record that is being replayed, and binds its sum to this stream.
-func (s *Messages) copyRecord(dst []byte) {
-	copy(dst, s.encoded)
-	if s.rebind != 0 {
-		sum := dst[len(s.encoded)-recordSum:]
-		little.PutUint64(sum, little.Uint64(sum)^s.rebind)
+func (re *replayer) copyRecord(dst []byte) {
+	copy(dst, re.encoded)
+	if re.rebind != 0 {
+		sum := dst[len(re.encoded)-recordSum:]
+		little.PutUint64(sum, little.Uint64(sum)^re.rebind)
 	}
 }
 

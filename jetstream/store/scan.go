@@ -19,16 +19,16 @@ func choose(f Filter) chooser {
 
 // enter prepares a chooser for some slots of a block whose columns are loaded. Results are
 // remembered only if names are likely to occur twice.
-func (s *Messages) enter(c *chooser, b *block, slots int) {
+func (se *searcher) enter(c *chooser, b *block, slots int) {
 	c.ix, c.memo = b.ix, nil
 	names := len(b.ix.names)
 	if c.every || names > slots/2 {
 		return
 	}
-	if cap(s.scratch.names) < names {
-		s.scratch.names = make([]uint8, names, names+names/4)
+	if cap(se.memo) < names {
+		se.memo = make([]uint8, names, names+names/4)
 	}
-	c.memo = s.scratch.names[:names]
+	c.memo = se.memo[:names]
 	clear(c.memo)
 }
 
@@ -70,10 +70,10 @@ func (c *chooser) absent(slots int) bool {
 }
 
 // count adds the work for some slots without a match to the stream's steps.
-func (s *Messages) count(c *chooser, slots int) {
+func (se *searcher) count(c *chooser, slots int) {
 	steps := c.steps + uint64(slots)*stepsSlot
 	c.steps = 0
-	s.spend(steps)
+	se.stream.spend(steps)
 }
 
 // scanRun is the number of slots after which a scan counts its steps and skips removed messages.
@@ -83,13 +83,14 @@ const scanRun = 64
 // not change the stream or start another search. If the slots without a match have cost more than
 // budget steps, scan returns the sequence at which to continue. It returns 0 if it has reached to,
 // or if visit has returned false.
-func (s *Messages) scan(f Filter, from, to Seq, budget uint64, visit func(b *block, slot int, seq Seq) bool) (Seq, error) {
+func (se *searcher) scan(f Filter, from, to Seq, budget uint64, visit func(b *block, slot int, seq Seq) bool) (Seq, error) {
+	s := se.stream
 	from, to = max(from, s.first), min(to, s.last)
 	if s.msgs == 0 || from > to {
 		return 0, nil
 	}
 	c, wasted := choose(f), uint64(0)
-	for i := max(s.blockOf(from), 0); i < len(s.blocks) && s.blocks[i].first <= to; i++ {
+	for i := max(s.blocks.indexOf(from), 0); i < len(s.blocks) && s.blocks[i].first <= to; i++ {
 		b := s.blocks[i]
 		if b.live == 0 || b.next() <= from {
 			continue
@@ -105,9 +106,9 @@ func (s *Messages) scan(f Filter, from, to Seq, budget uint64, visit func(b *blo
 		}
 		slot, end := int(from-b.first), int(min(Seq(b.slots), to-b.first+1))
 		slots := int(min(uint64(end-slot), max(budget, scanRun)))
-		if s.enter(&c, b, slots); c.absent(slots) {
+		if se.enter(&c, b, slots); c.absent(slots) {
 			wasted += c.steps
-			s.count(&c, 1)
+			se.count(&c, 1)
 			continue
 		}
 		for slot < end {
@@ -118,12 +119,12 @@ func (s *Messages) scan(f Filter, from, to Seq, budget uint64, visit func(b *blo
 				if !c.matches(word) {
 					missed++
 				} else if !visit(b, slot, b.first+Seq(slot)) {
-					s.count(&c, missed)
+					se.count(&c, missed)
 					return 0, nil
 				}
 			}
 			wasted += uint64(missed) * (stepsSlot + c.steps/scanRun)
-			s.count(&c, missed)
+			se.count(&c, missed)
 			if !present {
 				slot = int(min(Seq(s.deleted.NextAbsent(uint64(b.first)+uint64(slot))), b.next()) - b.first)
 			}
@@ -136,13 +137,14 @@ func (s *Messages) scan(f Filter, from, to Seq, budget uint64, visit func(b *blo
 }
 
 // scanLast returns the newest matching message from from down to to. Errors: ErrNotFound.
-func (s *Messages) scanLast(f Filter, from, to Seq) (Seq, error) {
+func (se *searcher) scanLast(f Filter, from, to Seq) (Seq, error) {
+	s := se.stream
 	from, to = min(from, s.last), max(to, s.first)
 	if s.msgs == 0 || from < to {
 		return 0, ErrNotFound
 	}
 	c := choose(f)
-	for i := s.blockOf(from); i >= 0 && s.blocks[i].next() > to; i-- {
+	for i := s.blocks.indexOf(from); i >= 0 && s.blocks[i].next() > to; i-- {
 		b := s.blocks[i]
 		if b.live == 0 {
 			continue
@@ -151,19 +153,19 @@ func (s *Messages) scanLast(f Filter, from, to Seq) (Seq, error) {
 			return 0, err
 		}
 		slot, end := int(min(from, b.next()-1)-b.first), int(max(to, b.first)-b.first)
-		if s.enter(&c, b, slot-end+1); c.absent(slot - end + 1) {
-			s.count(&c, 1)
+		if se.enter(&c, b, slot-end+1); c.absent(slot - end + 1) {
+			se.count(&c, 1)
 			continue
 		}
 		for slot >= end {
 			start := slot
 			for stop := max(slot-scanRun+1, end); slot >= stop; slot-- {
 				if c.matches(b.ix.subject[slot]) {
-					s.count(&c, start-slot)
+					se.count(&c, start-slot)
 					return b.first + Seq(slot), nil
 				}
 			}
-			s.count(&c, start-slot)
+			se.count(&c, start-slot)
 			if slot >= end {
 				slot = max(int(int64(s.deleted.PrevAbsent(uint64(b.first)+uint64(slot)))-int64(b.first)), -1)
 			}

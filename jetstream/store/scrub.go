@@ -47,44 +47,40 @@ const scrubBytes = 1 << 20
 // Scrub returns a job that reads the next piece of a stream's files. It returns
 // nil if everything was read (see Done) or if another job is running. As with jobs
 // of Work, any goroutine may run the job, and Finish takes its result.
-func (s *Messages) Scrub(sc *Scrub) *Job {
-	if s.disk == nil || s.stopped != nil {
+func (s *Messages) Scrub(sc *Scrub) *Job { return s.repairer.scrub(sc) }
+
+func (rp *repairer) scrub(sc *Scrub) *Job {
+	if rp == nil || rp.stream.stopped != nil {
 		sc.done = true
 		return nil
 	}
+	s := rp.stream
 	if s.busy != nil {
 		return nil
 	}
-	j := s.scrubNext(sc)
+	j := rp.scrubNext(sc)
 	if j == nil {
 		sc.done = true
 		return nil
 	}
-	var err error
-	if j.codec, err = s.newFormat(); err != nil {
-		s.stop(err)
-		return nil
-	}
-	j.files = s.files
-	s.busy = j
-	return j
+	return s.start(j)
 }
 
-func (s *Messages) scrubNext(sc *Scrub) *Job {
-	for _, b := range s.blocks {
+func (rp *repairer) scrubNext(sc *Scrub) *Job {
+	for _, b := range rp.stream.blocks {
 		if b.first < sc.from || b.size == 0 || sc.around != 0 && (sc.around < b.first || sc.around >= b.next()) {
 			continue
 		}
 		if b.id != sc.block || b.generation != sc.generation {
 			sc.block, sc.generation, sc.chunk = b.id, b.generation, 0
 		}
-		return s.scrubJob(sc, b)
+		return rp.scrubJob(sc, b)
 	}
 	if sc.copies {
 		return nil
 	}
 	sc.copies = true
-	return s.scrubStates(sc)
+	return rp.scrubStates(sc)
 }
 
 // scrubbed is a piece of a block that a job reads.
@@ -107,8 +103,8 @@ type scrubChunk struct {
 	raw         []byte // of a damaged chunk: bytes that may contain good records, or nil
 }
 
-func (s *Messages) scrubJob(sc *Scrub, b *block) *Job {
-	p := &scrubbed{b: b, generation: b.generation, name: s.path(b.fileName())}
+func (rp *repairer) scrubJob(sc *Scrub, b *block) *Job {
+	p := &scrubbed{b: b, generation: b.generation, name: rp.stream.blockFiles.path(b)}
 	bytes := int64(0)
 	for ; sc.chunk < len(b.chunks) && bytes < scrubBytes; sc.chunk++ {
 		if c := b.chunks[sc.chunk]; c.place.written() && !c.isPending() {
@@ -128,14 +124,14 @@ func (s *Messages) scrubJob(sc *Scrub, b *block) *Job {
 			if whole {
 				sc.Blocks++
 			}
-			s.scrubbed(sc, p)
+			rp.scrubbed(sc, p)
 		},
 	}
 }
 
 // run reads and checks the piece.
 func (p *scrubbed) run(j *Job) {
-	f, err := j.files.FS.Open(p.name, vfs.Direct)
+	f, err := j.source.open(fileKey{p.b.id, p.generation}, vfs.Direct)
 	if errors.Is(err, fs.ErrNotExist) {
 		for i := range p.chunks {
 			p.chunks[i].bad = err
@@ -166,7 +162,7 @@ func (p *scrubbed) run(j *Job) {
 
 // check reports whether a chunk is damaged. It reads a bad chunk a second time,
 // to exclude an error on the way from the disk.
-func (p *scrubbed) check(j *Job, f vfs.File, kind uint8, at address, want place) error {
+func (p *scrubbed) check(j *Job, f blockReader, kind uint8, at address, want place) error {
 	var damage error
 	for range 2 {
 		buf := vfs.Buffer(int(want.room()))
@@ -188,7 +184,8 @@ func (p *scrubbed) check(j *Job, f vfs.File, kind uint8, at address, want place)
 }
 
 // scrubbed fences the damage that a job found.
-func (s *Messages) scrubbed(sc *Scrub, p *scrubbed) {
+func (rp *repairer) scrubbed(sc *Scrub, p *scrubbed) {
+	s := rp.stream
 	if p.trouble != nil {
 		s.files.Logf("%v", p.trouble)
 		sc.Trouble = append(sc.Trouble, p.trouble)
@@ -198,36 +195,37 @@ func (s *Messages) scrubbed(sc *Scrub, p *scrubbed) {
 		return // the stream does not use that file any more
 	}
 	if p.indexBad != nil {
-		s.note(sc, p.indexBad)
-		if err := s.reindex(sc, b); err != nil {
-			s.failScrub(err)
+		rp.note(sc, p.indexBad)
+		if err := rp.reindex(sc, b); err != nil {
+			rp.failScrub(err)
 			return
 		}
 	}
 	lost := &seqset.Set{}
 	for i := range p.chunks {
 		if c := &p.chunks[i]; c.bad != nil {
-			s.note(sc, c.bad)
-			err := s.soundColumns(sc, b)
+			rp.note(sc, c.bad)
+			err := rp.soundColumns(sc, b)
 			if err == nil {
-				err = s.fenceChunk(b, c, lost)
+				err = rp.fenceChunk(b, c, lost)
 			}
 			if err != nil {
-				s.failScrub(err)
+				rp.failScrub(err)
 				return
 			}
 			b.heal, b.bad = true, false
-			s.waste, s.stale = true, true
+			rp.rewriteSoon()
 		}
 	}
-	s.tellLost(sc, lost)
+	rp.tellLost(sc, lost)
 	if !b.gone {
 		s.tidy(b)
 	}
 }
 
 // failScrub handles damage that could not be fenced.
-func (s *Messages) failScrub(err error) {
+func (rp *repairer) failScrub(err error) {
+	s := rp.stream
 	if err == errIncomplete {
 		s.refiller().Incomplete()
 	} else {
@@ -236,14 +234,16 @@ func (s *Messages) failScrub(err error) {
 }
 
 // note records damage in the Scrub.
-func (s *Messages) note(sc *Scrub, err error) {
+func (rp *repairer) note(sc *Scrub, err error) {
+	s := rp.stream
 	s.files.Logf("store: %s: scrub: %v", s.files.Dir, err)
 	sc.Damage = append(sc.Damage, err)
 }
 
 // tellLost logs and reports the fenced messages. They must be in the log because a
 // replay needs the same messages for the limits to remove the same ones.
-func (s *Messages) tellLost(sc *Scrub, lost *seqset.Set) {
+func (rp *repairer) tellLost(sc *Scrub, lost *seqset.Set) {
+	s := rp.stream
 	lost.Each(0, uint64(firstStale), func(r seqset.Range) bool {
 		s.log(logLost, r.First, r.Last)
 		s.files.Logf("store: %s: messages %d to %d are lost", s.files.Dir, r.First, r.Last)
@@ -254,22 +254,22 @@ func (s *Messages) tellLost(sc *Scrub, lost *seqset.Set) {
 
 // soundColumns loads the columns of a block, and rebuilds them if they are
 // damaged.
-func (s *Messages) soundColumns(sc *Scrub, b *block) error {
+func (rp *repairer) soundColumns(sc *Scrub, b *block) error {
 	if b.ix != nil {
 		return nil
 	}
-	err := s.loadColumns(b)
+	err := rp.stream.cache.loadColumns(b)
 	if err == nil || !isBroken(err) {
 		return err
 	}
-	s.note(sc, err)
-	return s.reindex(sc, b)
+	rp.note(sc, err)
+	return rp.reindex(sc, b)
 }
 
 // fenceChunk marks messages of a damaged chunk as lost, except for those whose
 // records are in memory or have a correct sum of their own. The block's columns
 // must be in memory.
-func (s *Messages) fenceChunk(b *block, c *scrubChunk, lost *seqset.Set) error {
+func (rp *repairer) fenceChunk(b *block, c *scrubChunk, lost *seqset.Set) error {
 	if c.size == 0 || b.chunkAt(c.start).mem != nil {
 		return nil
 	}
@@ -280,13 +280,13 @@ func (s *Messages) fenceChunk(b *block, c *scrubChunk, lost *seqset.Set) error {
 			continue
 		}
 		seq := b.first + Seq(slot)
-		if int(to-c.start) <= len(c.raw) && recordOf(c.raw[from-c.start:to-c.start], &m, s.identity) == nil && m.Seq == seq {
+		if int(to-c.start) <= len(c.raw) && recordOf(c.raw[from-c.start:to-c.start], &m, rp.stream.identity) == nil && m.Seq == seq {
 			continue
 		}
-		if s.wantPatch(seq, int(to-from)) {
+		if rp.wantPatch(seq, int(to-from)) {
 			continue
 		}
-		if err := s.loseSlot(b, slot); err != nil {
+		if err := rp.loseSlot(b, slot); err != nil {
 			return err
 		}
 		lost.Add(uint64(seq), uint64(seq))
@@ -296,10 +296,11 @@ func (s *Messages) fenceChunk(b *block, c *scrubChunk, lost *seqset.Set) error {
 
 // loseSlot removes an unreadable message from all figures. Reading it returns
 // ErrCorrupt from then on.
-func (s *Messages) loseSlot(b *block, slot int) error {
+func (rp *repairer) loseSlot(b *block, slot int) error {
 	seq := b.first + Seq(slot)
+	s := rp.stream
 	if b.ix.subject[slot]&slotTTL != 0 {
-		s.wheel.Forget(uint64(seq), uint64(seq))
+		s.expiry.wheel.Forget(uint64(seq), uint64(seq))
 	}
 	if err := s.strike(b, slot); err != nil {
 		return err
@@ -310,7 +311,8 @@ func (s *Messages) loseSlot(b *block, slot int) error {
 
 // loseOne is loseSlot for replay. Errors: ErrNotFound if the message does not
 // exist or is already marked as lost.
-func (s *Messages) loseOne(seq Seq) error {
+func (re *replayer) loseOne(seq Seq) error {
+	s := re.stream
 	if s.disk == nil || s.lost.Contains(uint64(seq)) {
 		return ErrNotFound
 	}
@@ -318,17 +320,19 @@ func (s *Messages) loseOne(seq Seq) error {
 	if err != nil {
 		return err
 	}
-	if err := s.loseSlot(b, slot); err != nil {
+	if err := s.repairer.loseSlot(b, slot); err != nil {
 		return err
 	}
-	b.heal, s.waste = true, true
+	b.heal = true
+	s.compactor.wake()
 	s.tidy(b)
 	return nil
 }
 
 // skipAbsent returns the last sequence of the run of missing messages that
 // begins at seq.
-func (s *Messages) skipAbsent(seq Seq) Seq {
+func (re *replayer) skipAbsent(seq Seq) Seq {
+	s := re.stream
 	if seq < s.first {
 		return s.first - 1
 	}
@@ -337,13 +341,14 @@ func (s *Messages) skipAbsent(seq Seq) Seq {
 
 // reindex requests that a block's columns are written again. If they are not in
 // memory, it rebuilds them from the records.
-func (s *Messages) reindex(sc *Scrub, b *block) error {
+func (rp *repairer) reindex(sc *Scrub, b *block) error {
+	s := rp.stream
 	if b.ix != nil {
 		b.indexDue, s.stale = true, true
-		s.due(b)
+		s.flusher.due(b)
 		return nil
 	}
-	if err := s.remake(b); err != nil {
+	if err := rp.remake(b); err != nil {
 		return err
 	}
 	if b.ix.present() == b.live {
@@ -351,20 +356,21 @@ func (s *Messages) reindex(sc *Scrub, b *block) error {
 	}
 	if s.refiller() != nil {
 		b.indexDue = false
-		s.dropColumns(b) // they would hide the messages
+		s.cache.dropColumns(b) // they would hide the messages
 		return errIncomplete
 	}
-	return s.recount(sc)
+	return rp.recount(sc)
 }
 
 // remake rebuilds a block's columns from its records and requests that they are
 // written.
-func (s *Messages) remake(b *block) error {
+func (rp *repairer) remake(b *block) error {
+	s := rp.stream
 	b.indexDue, s.stale = true, true
-	s.due(b)
+	s.flusher.due(b)
 	ix, end := &columns{}, uint32(0)
 	for _, c := range b.chunks {
-		if err := s.scanChunk(b, ix, c, &end); err != nil && !isBroken(err) {
+		if err := rp.scanChunk(b, ix, c, &end); err != nil && !isBroken(err) {
 			return err
 		}
 	}
@@ -374,7 +380,8 @@ func (s *Messages) remake(b *block) error {
 // recount counts all subjects and messages again. This is necessary when a block
 // has lost both records and columns, because nothing else tells which messages are
 // missing.
-func (s *Messages) recount(sc *Scrub) error {
+func (rp *repairer) recount(sc *Scrub) error {
+	s := rp.stream
 	s.subjects.Clear()
 	s.bytes, s.msgs = 0, 0
 	for i, b := range s.blocks {
@@ -382,8 +389,8 @@ func (s *Messages) recount(sc *Scrub) error {
 			if !isBroken(err) {
 				return err
 			}
-			s.note(sc, err)
-			if err := s.remake(b); err != nil {
+			rp.note(sc, err)
+			if err := rp.remake(b); err != nil {
 				return err
 			}
 		}
@@ -395,7 +402,7 @@ func (s *Messages) recount(sc *Scrub) error {
 		return true
 	})
 	r := &Report{Damage: sc.Damage}
-	if err := s.fence(r); err != nil {
+	if err := rp.fence(r); err != nil {
 		return err
 	}
 	fresh := &seqset.Set{}
@@ -405,15 +412,16 @@ func (s *Messages) recount(sc *Scrub) error {
 	for _, lost := range known {
 		fresh.Remove(lost.First, lost.Last)
 	}
-	s.tellLost(sc, fresh)
+	rp.tellLost(sc, fresh)
 	return nil
 }
 
 // scrubStates returns a job that checks both copies of the state. The next
 // checkpoint writes a damaged copy again.
-func (s *Messages) scrubStates(sc *Scrub) *Job {
+func (rp *repairer) scrubStates(sc *Scrub) *Job {
+	s := rp.stream
 	names := []string{s.path(stateNames[0]), s.path(stateNames[1])}
-	return scrubCopies(sc, names, stateMax, s.generation, s.note, &s.stale, func(j *Job, b []byte) (uint64, error) {
+	return scrubCopies(sc, names, stateMax, s.generation, rp.note, &s.stale, func(j *Job, b []byte) (uint64, error) {
 		_, generation, err := (&disk{files: j.files}).openState(b)
 		return generation, err
 	})

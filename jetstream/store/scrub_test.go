@@ -91,7 +91,7 @@ func whole(s *Messages, m *model) (lost int, err error) {
 
 // damage does something to a random file of messages.
 func damage(t *testing.T, w *world, r *rand.Rand) string {
-	files := blockFiles(t, w.disk)
+	files := blockPaths(t, w.disk)
 	name := files[r.IntN(len(files))]
 	e, err := w.disk.Stat(name)
 	if err != nil {
@@ -387,7 +387,7 @@ func scrubLargeBlocks(t *testing.T, hurt func(*testing.T, *vfs.Mem, string, *blo
 		if b.ix != nil || b.size < 2*scrubBytes {
 			t.Fatal("columns are in memory, or the block is small")
 		}
-		hurt(t, disk, s.path(b.fileName()), b)
+		hurt(t, disk, s.blockFiles.path(b), b)
 		if once && i == 0 {
 			continue
 		}
@@ -426,7 +426,7 @@ func TestEraseDamaged(t *testing.T) {
 	if !b.sealed || len(b.chunks) < 2 {
 		t.Fatal("a block with one chunk")
 	}
-	name := s.path(b.fileName())
+	name := s.blockFiles.path(b)
 	if err := s.Erase(b.first); err != nil {
 		t.Fatal(err)
 	}
@@ -461,7 +461,7 @@ func TestEraseWhileCompacting(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := s.blocks[0]
-	b.heal, s.waste = true, true
+	b.heal, s.compactor.waste = true, true
 	s.Checkpoint()
 	w.log.committed = w.log.End()
 	for old := b.generation; ; {
@@ -479,9 +479,9 @@ func TestEraseWhileCompacting(t *testing.T) {
 		}
 		s.Finish(j)
 	}
-	for _, g := range s.garbage {
+	for _, g := range s.blockFiles.garbage {
 		if !g.wipe {
-			t.Errorf("%s is not overwritten", g.name)
+			t.Errorf("%s is not overwritten", g.file.name())
 		}
 	}
 }

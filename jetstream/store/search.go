@@ -15,13 +15,23 @@ const (
 	searchGrowth = 4
 )
 
+// searcher finds and counts the messages that match a filter. It changes no message. Its fields are memory that searches reuse,
+// so one search runs at a time.
+type searcher struct {
+	stream *Messages
+
+	memo       []uint8 // see chooser
+	candidates []*subject
+	seqs       []Seq
+}
+
 // treeBudget returns the steps that the tree gets beside a scan of so many. It gets fewer,
 // because its work is lost if it does not reach the end.
 func treeBudget(scan uint64) uint64 { return max(scan/4, 32*stepsNode) }
 
 // loadCost returns the steps for loading the columns of the block that has seq.
-func (s *Messages) loadCost(seq Seq) uint64 {
-	if b, _ := s.slotOf(seq); b != nil && b.ix == nil {
+func (se *searcher) loadCost(seq Seq) uint64 {
+	if b, _ := se.stream.blocks.slotOf(seq); b != nil && b.ix == nil {
 		return stepsColumn * uint64(b.slots)
 	}
 	return 0
@@ -29,26 +39,27 @@ func (s *Messages) loadCost(seq Seq) uint64 {
 
 // search calls visit for the matching messages between from and to, in ascending order, until
 // visit returns false. visit must not change the stream or start another search.
-func (s *Messages) search(f Filter, from, to Seq, visit func(b *block, slot int, seq Seq) bool) (err error) {
-	if f = s.widen(f); f.All() {
-		_, err = s.scan(f, from, to, unlimited, visit)
+func (se *searcher) search(f Filter, from, to Seq, visit func(b *block, slot int, seq Seq) bool) (err error) {
+	if f = se.widen(f); f.All() {
+		_, err = se.scan(f, from, to, unlimited, visit)
 		return err
 	}
+	s := se.stream
 	from, to = max(from, s.first), min(to, s.last)
-	if s.loadCost(from) == 0 { // a consumer that keeps up finds its messages here
-		if from, err = s.scan(f, from, to, searchFirst/2, visit); from == 0 {
+	if se.loadCost(from) == 0 { // a consumer that keeps up finds its messages here
+		if from, err = se.scan(f, from, to, searchFirst/2, visit); from == 0 {
 			return err
 		}
 	}
-	subjects, known := s.scratch.subjects[:0], false
+	subjects, known := se.candidates[:0], false
 	defer func() {
 		clear(subjects)
-		s.scratch.subjects = keepSmall(subjects)
+		se.candidates = keepSmall(subjects)
 	}()
 	for budget := uint64(searchFirst); ; budget *= searchGrowth {
 		if !known {
 			clear(subjects)
-			if subjects, known = s.subjectsBetween(f, from, to, treeBudget(budget+s.loadCost(from)), subjects[:0]); known {
+			if subjects, known = se.subjectsBetween(f, from, to, treeBudget(budget+se.loadCost(from)), subjects[:0]); known {
 				from, to = narrow(subjects, from, to)
 			}
 		}
@@ -56,11 +67,11 @@ func (s *Messages) search(f Filter, from, to Seq, visit func(b *block, slot int,
 			return nil
 		}
 		if known {
-			if done, err := s.visitLinked(subjects, from, to, treeBudget(budget+s.loadCost(from)), visit); done || err != nil {
+			if done, err := se.visitLinked(subjects, from, to, treeBudget(budget+se.loadCost(from)), visit); done || err != nil {
 				return err
 			}
 		}
-		if from, err = s.scan(f, from, to, budget, visit); from == 0 {
+		if from, err = se.scan(f, from, to, budget, visit); from == 0 {
 			return err
 		}
 	}
@@ -76,10 +87,10 @@ func keepSmall[T any](list []T) []T {
 
 // subjectsBetween appends the matching subjects that may have messages between from and to. It
 // returns false if the budget was not enough to find all of them.
-func (s *Messages) subjectsBetween(f Filter, from, to Seq, budget uint64, out []*subject) ([]*subject, bool) {
-	all := s.eachSubject(f, budget, func(_ string, v *subject) bool {
+func (se *searcher) subjectsBetween(f Filter, from, to Seq, budget uint64, out []*subject) ([]*subject, bool) {
+	all := se.eachSubject(f, budget, func(_ string, v *subject) bool {
 		if v.last >= from && v.oldest() <= to {
-			out = push(s, out, v)
+			out = push(se.stream, out, v)
 		}
 		return true
 	})
@@ -96,17 +107,18 @@ func narrow(subjects []*subject, from, to Seq) (Seq, Seq) {
 }
 
 // visitLinked is search for known subjects. If it returns false, it has visited nothing.
-func (s *Messages) visitLinked(subjects []*subject, from, to Seq, budget uint64, visit func(*block, int, Seq) bool) (bool, error) {
-	seqs := s.scratch.seqs[:0]
-	all, err := s.followLinks(subjects, from, budget, func(seq Seq) {
+func (se *searcher) visitLinked(subjects []*subject, from, to Seq, budget uint64, visit func(*block, int, Seq) bool) (bool, error) {
+	seqs := se.seqs[:0]
+	s := se.stream
+	all, err := se.followLinks(subjects, from, budget, func(seq Seq) {
 		if seq <= to {
 			seqs = push(s, seqs, seq)
 		}
 	})
-	if s.scratch.seqs = keepSmall(seqs); !all {
+	if se.seqs = keepSmall(seqs); !all {
 		return false, err
 	}
-	s.sort(seqs)
+	se.sort(seqs)
 	for _, seq := range seqs {
 		b, slot, err := s.locate(seq)
 		if err != nil || !visit(b, slot, seq) {
@@ -118,7 +130,8 @@ func (s *Messages) visitLinked(subjects []*subject, from, to Seq, budget uint64,
 
 // followLinks calls found for the messages of some subjects at or after from, newest first for
 // each subject. It returns false if the budget is used up or a chain is interrupted.
-func (s *Messages) followLinks(subjects []*subject, from Seq, budget uint64, found func(Seq)) (bool, error) {
+func (se *searcher) followLinks(subjects []*subject, from Seq, budget uint64, found func(Seq)) (bool, error) {
+	s := se.stream
 	end := s.steps + budget
 	for _, v := range subjects {
 		s.spend(stepsLink)
@@ -130,7 +143,7 @@ func (s *Messages) followLinks(subjects []*subject, from Seq, budget uint64, fou
 				break
 			}
 			var err error
-			if seq, err = s.walkBack(seq, 1); seq == 0 {
+			if seq, err = se.walkBack(seq, 1); seq == 0 {
 				return false, err
 			}
 		}
@@ -139,12 +152,13 @@ func (s *Messages) followLinks(subjects []*subject, from Seq, budget uint64, fou
 }
 
 // sort sorts sequences of the stream. A long list gets a radix sort, which can pause.
-func (s *Messages) sort(seqs []Seq) {
+func (se *searcher) sort(seqs []Seq) {
 	const bits, short = 11, 1024
 	if len(seqs) <= short {
 		slices.Sort(seqs)
 		return
 	}
+	s := se.stream
 	source, target := seqs, withRoom(s, []Seq(nil), len(seqs))[:len(seqs)]
 	for shift := 0; (s.last-s.first)>>shift > 0; shift += bits {
 		var places [1 << bits]int

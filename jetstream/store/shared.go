@@ -25,7 +25,6 @@ type sharingLog interface {
 type sharedChunk struct {
 	b          *block
 	c          *chunk // nil: no chunk is open
-	at         address
 	references [][]byte
 }
 
@@ -34,33 +33,31 @@ const sharedMost = 16
 
 // placeShared puts a message into a shared chunk, and logs a reference to it. It returns false if
 // the message has to take another way.
-func (s *Messages) placeShared(b *block, m *Message, size int) bool {
+func (dw *directWriter) placeShared(b *block, m *Message, size int) bool {
+	s := dw.stream
 	log, ok := s.options.Log.(sharingLog)
-	if !ok || s.full || size > s.options.ChunkBytes || !log.Shares(size) || !s.roomForDirect(size) {
+	if !ok || s.full || size > s.options.ChunkBytes || !log.Shares(size) || !dw.roomForDirect(size) {
 		return false
 	}
 	var end func()
-	if !s.shared.takes(b, size, s.options.ChunkBytes) {
-		s.beginShared(b)
-		end = s.endShared
+	if !dw.shared.takes(b, size, s.options.ChunkBytes) {
+		dw.beginShared(b)
+		end = dw.endShared
 	}
-	c := s.shared.c
+	c := dw.shared.c
 	within := c.size
 	c.size += uint32(size)
 	c.place.stored = c.size
 	c.mem = c.direct.buf[chunkHead:][:c.size:c.size]
 	putRecord(c.mem[within:], m, s.identity)
-	b.size = c.place.off + c.place.room()
+	s.blockFiles.takeUpTo(b, c.place.end())
 
 	reference := appendReference(make([]byte, 0, referenceHead+recordMin+len(m.Subject)), m, b, c.place, s.identity)
 	little.PutUint32(reference[20:], within)
-	s.shared.references = append(s.shared.references, reference)
+	dw.shared.references = append(dw.shared.references, reference)
 	log.AppendShared(logShared, reference, size, c.direct, end)
-	s.hot(b)
-	s.cached += size
-	if s.cached > s.files.CacheBytes {
-		s.evict(nil)
-	}
+	s.cache.add(b, size)
+	s.cache.fit(nil)
 	return true
 }
 
@@ -77,19 +74,20 @@ func (o *sharedChunk) unchanged() bool {
 }
 
 // beginShared adds an empty shared chunk to a block.
-func (s *Messages) beginShared(b *block) {
-	s.endShared()
-	d := s.newDirect(b)
-	d.buf = vfs.DirtyBuffer(int(place{stored: uint32(s.options.ChunkBytes)}.room()))
+func (dw *directWriter) beginShared(b *block) {
+	dw.endShared()
+	d := dw.begin(b)
+	d.buf = vfs.DirtyBuffer(int(place{stored: uint32(dw.stream.options.ChunkBytes)}.room()))
 	// Any sum marks the place as taken, so that no job writes the chunk.
-	c := &chunk{start: b.end, place: place{off: d.off, sum: 1}, done: true, direct: d}
-	s.addPending(b, c)
-	s.shared.b, s.shared.c, s.shared.at = b, c, address{b.id, b.generation, d.off}
+	c := &chunk{start: b.end, place: place{off: d.off, sum: 1}}
+	b.chunks = append(b.chunks, c)
+	dw.track(b, c, d)
+	dw.shared.b, dw.shared.c = b, c
 }
 
 // endShared completes the open shared chunk, if there is one.
-func (s *Messages) endShared() {
-	o := &s.shared
+func (dw *directWriter) endShared() {
+	o := &dw.shared
 	if o.c == nil {
 		return
 	}
@@ -101,15 +99,12 @@ func (s *Messages) endShared() {
 	}
 	d.buf = buf
 	clear(buf[chunkHead+p.stored:])
-	p.sum = s.codec.putChunkHead(buf, kindRecords, p.stored, c.start, o.at, xxhash.Sum64(buf[chunkHead:][:p.stored]))
+	*p = dw.complete(d, o.b, c.start, p.stored, xxhash.Sum64(buf[chunkHead:][:p.stored]))
 	for _, r := range o.references {
 		end := len(r) - recordSum
 		little.PutUint32(r[16:], p.stored)
 		little.PutUint64(r[24:], p.sum)
-		little.PutUint64(r[end:], xxhash.Sum64(r[:end])^s.identity)
-	}
-	if before := directBefore(s.pending[:len(s.pending)-1], d); before != nil {
-		before.next.Store(d) // from now on the log may write d
+		little.PutUint64(r[end:], xxhash.Sum64(r[:end])^dw.stream.identity)
 	}
 	clear(o.references)
 	*o = sharedChunk{references: o.references[:0]}

@@ -51,15 +51,15 @@ type reusing struct {
 	free [][]byte
 }
 
-func (s *Messages) setReusing(on bool) {
-	if s.disk != nil {
-		s.reusing = reusing{on: on}
+func (cc *chunkCache) setReusing(on bool) {
+	if cc != nil {
+		cc.reusing = reusing{on: on}
 	}
 }
 
 // reuse gives memory to a new chunk, whose first record has size bytes. A small stream gets none, so that it stays small.
-func (s *Messages) reuse(b *block, c *chunk, size int) {
-	r, limit := &s.reusing, s.options.ChunkBytes
+func (cc *chunkCache) reuse(b *block, c *chunk, size int) {
+	r, limit := &cc.reusing, cc.stream.options.ChunkBytes
 	switch n := len(r.free) - 1; {
 	case size > limit:
 	case n >= 0:
@@ -70,8 +70,8 @@ func (s *Messages) reuse(b *block, c *chunk, size int) {
 }
 
 // recycle takes the memory of a chunk that was just written, unless a reader may have it.
-func (s *Messages) recycle(c *chunk) {
-	if r := &s.reusing; r.on && c.private && cap(c.mem) == s.options.ChunkBytes {
+func (cc *chunkCache) recycle(c *chunk) {
+	if r := &cc.reusing; r.on && c.private && cap(c.mem) == cc.stream.options.ChunkBytes {
 		r.free, c.mem = append(r.free, c.mem[:0]), nil
 	}
 	c.private = false

@@ -33,11 +33,12 @@ var stateNames = [2]string{"state.a", "state.b"}
 // first, last, started, last time, messages, bytes, next block; the set of removed messages;
 // the timer wheel; the set of lost messages; garbage: count, and for each file the length of
 // its name, its name, wipe + 2 keep; blocks: count, and each as in appendBlock.
-func (s *Messages) appendState(dst []byte, position uint64) []byte {
-	dst = s.freeze(position).append(dst)
+func (cp *checkpointer) appendState(dst []byte, position uint64) []byte {
+	dst = cp.freeze(position).append(dst)
+	s := cp.stream
 	dst = binary.AppendUvarint(dst, uint64(len(s.blocks)))
 	for _, b := range s.blocks {
-		dst = s.appendBlock(dst, b, s.tainted(b))
+		dst = cp.appendBlock(dst, b, s.blockFiles.tainted(b))
 	}
 	return dst
 }
@@ -56,7 +57,8 @@ func (f *frozenState) append(dst []byte) []byte {
 	return append(f.lost.Append(dst), f.back...)
 }
 
-func (s *Messages) freeze(position uint64) *frozenState {
+func (cp *checkpointer) freeze(position uint64) *frozenState {
+	s := cp.stream
 	dst := binary.AppendUvarint(nil, s.identity)
 	dst = binary.AppendUvarint(dst, position)
 	dst = appendLimits(dst, &s.options.Limits)
@@ -67,12 +69,12 @@ func (s *Messages) freeze(position uint64) *frozenState {
 	for _, v := range []uint64{s.msgs, s.bytes, uint64(s.nextBlock)} {
 		dst = binary.AppendUvarint(dst, v)
 	}
-	f := &frozenState{front: dst, deleted: s.deleted.Clone(), lost: s.lost.Clone(), wheel: s.wheel.Clone()}
-	unneeded := append(s.plannedFiles(), s.garbage...)
+	f := &frozenState{front: dst, deleted: s.deleted.Clone(), lost: s.lost.Clone(), wheel: s.expiry.wheel.Clone()}
+	unneeded := s.blockFiles.unneeded()
 	dst = binary.AppendUvarint(nil, uint64(len(unneeded)))
 	for _, g := range unneeded {
-		dst = binary.AppendUvarint(dst, uint64(len(g.name)))
-		dst = append(dst, g.name...)
+		name := g.file.name()
+		dst = append(binary.AppendUvarint(dst, uint64(len(name))), name...)
 		dst = binary.AppendUvarint(dst, boolean(g.wipe)+2*boolean(g.evidence))
 	}
 	f.back = dst
@@ -84,7 +86,7 @@ func (s *Messages) freeze(position uint64) *frozenState {
 // the number of chunks covered so far and its place; chunks: count, and for each its
 // size and place. A place is the offset in blocks of 4 KiB, the number of stored bytes,
 // and a u64 sum.
-func (s *Messages) appendBlock(dst []byte, b *block, erase bool) []byte {
+func (cp *checkpointer) appendBlock(dst []byte, b *block, erase bool) []byte {
 	for _, v := range []uint64{uint64(b.id), uint64(b.generation), uint64(b.first), uint64(b.slots), uint64(b.live),
 		uint64(b.bytes), uint64(b.end), boolean(b.sealed), boolean(b.ordered), boolean(erase)} {
 		dst = binary.AppendUvarint(dst, v)
@@ -174,10 +176,11 @@ func (r *reader) place() place {
 
 // decodeState is the inverse of appendState. The stream must be new. It checks
 // all values that memory use depends on. Errors: ErrCorrupt.
-func (s *Messages) decodeState(b []byte) error {
+func (cp *checkpointer) decodeState(b []byte) error {
 	r := &reader{b: b}
+	s := cp.stream
 	s.identity = r.number(math.MaxUint64)
-	s.position = r.number(math.MaxUint64)
+	cp.position = r.number(math.MaxUint64)
 	limits, ok := limitsOf(r.take(34))
 	s.options.Limits = limits
 	s.first, s.last = Seq(r.number(uint64(firstStale))), Seq(r.number(uint64(firstStale)-1))
@@ -192,39 +195,39 @@ func (s *Messages) decodeState(b []byte) error {
 	if s.deleted, r.b, err = seqset.Decode(r.b); err != nil {
 		return ErrCorrupt
 	}
-	if s.wheel, r.b, err = timewheel.Decode(r.b); err != nil {
+	if s.expiry.wheel, r.b, err = timewheel.Decode(r.b); err != nil {
 		return ErrCorrupt
 	}
 	if s.lost, r.b, err = seqset.Decode(r.b); err != nil {
 		return ErrCorrupt
 	}
 	for range r.count(2) {
-		g := garbage{name: string(r.take(r.count(1)))}
+		file, ok := keyOfName(string(r.take(r.count(1))))
 		flags := r.number(3)
-		g.wipe, g.evidence = flags&1 != 0, flags&2 != 0
-		if _, _, ok := blockOfName(g.name); !ok {
+		if !ok {
 			return ErrCorrupt // not a block's file, so it must not be removed
 		}
-		s.garbage = append(s.garbage, g)
+		s.blockFiles.addGarbage(garbage{file: file, wipe: flags&1 != 0, evidence: flags&2 != 0})
 	}
 	for range r.count(16) {
-		s.decodeBlock(r)
+		cp.decodeBlock(r)
 	}
-	if s.takeAttachment(r); r.bad || len(r.b) > 0 || s.first > s.last+1 {
+	if cp.takeAttachment(r); r.bad || len(r.b) > 0 || s.first > s.last+1 {
 		return ErrCorrupt
 	}
-	return s.checkBlocks()
+	return cp.checkBlocks()
 }
 
-func (s *Messages) decodeBlock(r *reader) {
+func (cp *checkpointer) decodeBlock(r *reader) {
 	b := &block{id: uint32(r.number(math.MaxUint32))}
 	b.generation = uint32(r.number(math.MaxUint32))
 	b.first = Seq(r.number(uint64(firstStale)))
 	b.slots, b.live = int(r.number(math.MaxInt32)), int(r.number(math.MaxInt32))
 	b.bytes, b.end = int(r.number(math.MaxInt32)), uint32(r.number(math.MaxUint32))
 	b.sealed, b.ordered = r.flag(), r.flag()
+	s := cp.stream
 	if r.flag() {
-		s.erasing[b] = true
+		s.blockFiles.markErasing(b)
 	}
 	b.minTime, b.maxTime = r.signed(), r.signed()
 	b.size = int64(r.number(1 << 50))
@@ -254,8 +257,9 @@ func (s *Messages) decodeBlock(r *reader) {
 
 // checkBlocks reports whether the blocks are consistent with each other and
 // with the totals.
-func (s *Messages) checkBlocks() error {
+func (cp *checkpointer) checkBlocks() error {
 	next, live := Seq(1), uint64(0)
+	s := cp.stream
 	for _, b := range s.blocks {
 		if b.first < next || b.next() > s.last+1 || b.id >= s.nextBlock {
 			return ErrCorrupt

@@ -24,12 +24,12 @@ const (
 
 // meter counts the steps of a stream.
 type meter struct {
-	steps   uint64
-	paceAt  uint64 // value of steps at which pace is called next
-	calmTo  uint64 // value of steps before which no call is suspended, see Unpaused
-	pace    func(periods int)
-	offload func(work func())
-	paused  bool // pace or offload is running
+	steps      uint64
+	paceAt     uint64 // value of steps at which pace is called next
+	unpausedTo uint64 // value of steps before which no call is suspended, see Unpaused
+	pace       func(periods int)
+	offload    func(work func())
+	paused     bool // pace or offload is running
 }
 
 // Steps returns the work that the stream has done since it was opened. A step takes a few
@@ -53,9 +53,9 @@ const (
 	offloadElements = 32 << 10
 )
 
-// aside runs work, through the function of Offload if it is large.
-func (m *meter) aside(large bool, work func()) {
-	if m.offload == nil || !large || m.calm() {
+// runOffloaded runs work, through the function of Offload if it is large.
+func (m *meter) runOffloaded(large bool, work func()) {
+	if m.offload == nil || !large || m.staysUnpaused() {
 		work()
 		return
 	}
@@ -70,7 +70,7 @@ func withRoom[T any](s *Messages, list []T, n int) []T {
 		return slices.Grow(list, n)
 	}
 	var grown []T
-	s.aside(true, func() { grown = slices.Grow(list, n) })
+	s.runOffloaded(true, func() { grown = slices.Grow(list, n) })
 	return grown
 }
 
@@ -91,13 +91,13 @@ const unpausedSteps = 1 << 20
 // Unpaused calls f, for changes that should reach the log together. No call is suspended until f
 // has returned, a purge is logged, or the work has become too long.
 func (s *Messages) Unpaused(f func()) {
-	outer := s.calmTo
+	outer := s.unpausedTo
 	if outer == 0 {
-		s.calmTo = s.steps + unpausedSteps
+		s.unpausedTo = s.steps + unpausedSteps
 	}
 	f()
 	if outer == 0 {
-		s.calmTo = 0
+		s.unpausedTo = 0
 		s.spend(0)
 	}
 }
@@ -106,10 +106,10 @@ func (s *Messages) Unpaused(f func()) {
 // It may call the function of Pace.
 func (s *Messages) Spend(n int) { s.spend(uint64(n) * stepsNode) }
 
-func (m *meter) calm() bool { return m.steps < m.calmTo }
+func (m *meter) staysUnpaused() bool { return m.steps < m.unpausedTo }
 
-// endCalm allows pauses for the rest of Unpaused.
-func (m *meter) endCalm() { m.calmTo = min(m.calmTo, 1) }
+// allowPauses allows pauses for the rest of Unpaused.
+func (m *meter) allowPauses() { m.unpausedTo = min(m.unpausedTo, 1) }
 
 func (m *meter) spend(steps uint64) {
 	if m.steps += steps; m.steps >= m.paceAt {
@@ -118,7 +118,7 @@ func (m *meter) spend(steps uint64) {
 }
 
 func (m *meter) endPeriod() {
-	if m.calm() {
+	if m.staysUnpaused() {
 		return
 	}
 	periods := 1 + (m.steps-m.paceAt)/paceSteps

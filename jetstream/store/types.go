@@ -39,6 +39,10 @@ var (
 	// ErrCorrupt means that stored data are damaged. The text contains the
 	// place.
 	ErrCorrupt = errors.New("store: corrupt")
+	// ErrUnavailable means that a block cannot be read now, for example for lack of file
+	// descriptors. Its messages are neither gone nor damaged, and a later call may succeed.
+	// Each method that reads a block may return it.
+	ErrUnavailable = errors.New("store: unavailable")
 	// ErrStopped rejects every change after a failed write or sync. Reading is
 	// still possible.
 	ErrStopped = errors.New("store: stopped")

@@ -18,15 +18,15 @@ type View struct {
 // coldBlock has everything needed to read a block from disk. It is shared and
 // immutable.
 type coldBlock struct {
-	files      Files
-	format     func() (*format, error) // uses only data that never change
-	bind       uint64
-	name       string
-	id         uint32
-	generation uint32
-	places     []place    // places of the chunks, zero for chunks that are not on disk
-	index      place      // place of the columns if the owner will have to load them, otherwise zero
-	next       *coldBlock // next block when reading in order, nil if it is not known yet
+	files  Files
+	format func() (*format, error) // uses only data that never change
+	bind   uint64
+	source blockSource
+	key    fileKey
+	name   string     // of the file; it also tells the blocks of different streams apart
+	places []place    // places of the chunks, zero for chunks that are not on disk
+	index  place      // place of the columns if the owner will have to load them, otherwise zero
+	next   *coldBlock // next block when reading in order, nil if it is not known yet
 }
 
 // viewing is what the owner remembers of the last view on disk, so that
@@ -52,7 +52,7 @@ func (s *Messages) View(seq Seq) (View, error) {
 //
 // Deprecated: The server does not use it.
 func (s *Messages) InMemory(seq Seq) (View, bool) {
-	i := s.blockOf(seq)
+	i := s.blocks.indexOf(seq)
 	if i < 0 || s.blocks[i].ix == nil {
 		return View{}, false
 	}
@@ -76,7 +76,7 @@ func (s *Messages) Views(f Filter, from Seq, out []View) ([]View, Seq, error) {
 		}
 	}
 	next := max(to+1, from)
-	err := s.search(f, from, to, func(b *block, slot int, seq Seq) bool {
+	err := s.searcher.search(f, from, to, func(b *block, slot int, seq Seq) bool {
 		if len(out) == cap(out) {
 			next = seq
 			return false
@@ -102,21 +102,21 @@ func (s *Messages) view(b *block, slot int) View {
 	c := b.chunks[i]
 	v := View{seq: b.first + Seq(slot), bind: s.identity, chunk: i, from: from - c.start, to: to - c.start}
 	if s.disk != nil {
-		s.read = true
+		s.cache.wasRead = true
 	}
 	if c.direct != nil {
-		s.recall(b, c)
+		s.cache.recall(b, c)
 	}
 	if c.mem != nil {
 		v.record, c.private = c.mem[v.from:v.to:v.to], false
 		return v
 	}
-	if v.record = s.patch(b, slot); v.record != nil {
+	if v.record = s.repairer.patchOf(b, slot); v.record != nil {
 		return v
 	}
-	if w.cold == nil || w.cold.generation != b.generation || i >= len(w.cold.places) || w.cold.places[i] != c.place {
+	if w.cold == nil || w.cold.key != b.key() || i >= len(w.cold.places) || w.cold.places[i] != c.place {
 		w.cold = s.coldBlock(b)
-		if next := s.blockOf(b.next()); next >= 0 && s.blocks[next] != b {
+		if next := s.blocks.indexOf(b.next()); next >= 0 && s.blocks[next] != b {
 			w.cold.next = s.coldBlock(s.blocks[next])
 		}
 	}
@@ -126,32 +126,17 @@ func (s *Messages) view(b *block, slot int) View {
 
 // Warm puts the records of a chunk into memory that Reader.Chunk returned after it read the
 // message of v. So the next messages of that chunk need no reader.
-func (s *Messages) Warm(v *View, records []byte) {
-	i := s.blockOf(v.seq)
-	if s.disk == nil || v.cold == nil || i < 0 || v.cold.name != s.path(s.blocks[i].fileName()) || v.chunk >= len(s.blocks[i].chunks) {
-		return
-	}
-	b := s.blocks[i]
-	c := b.chunks[v.chunk]
-	if c.mem != nil || c.place != v.cold.places[v.chunk] || len(records) < int(c.size) {
-		return
-	}
-	s.keep(b, c, records)
-}
+func (s *Messages) Warm(v *View, records []byte) { s.cache.warm(v, records) }
 
-// keep puts the records of a written chunk into memory.
-func (s *Messages) keep(b *block, c *chunk, records []byte) {
-	c.mem = records[:c.size:c.size]
-	s.cached += len(c.mem)
-	s.hot(b)
-	if s.cached > s.files.CacheBytes {
-		s.evict(c)
+func (cc *chunkCache) warm(v *View, records []byte) {
+	if b, c := cc.chunkOf(v); c != nil && v.cold.bind == cc.stream.identity && len(records) >= int(c.size) {
+		cc.put(b, c, records)
 	}
 }
 
 func (s *Messages) coldBlock(b *block) *coldBlock {
-	c := &coldBlock{files: s.files, format: s.disk.newFormat, bind: s.disk.bind, name: s.path(b.fileName()),
-		id: b.id, generation: b.generation}
+	c := &coldBlock{files: s.files, format: s.disk.newFormat, bind: s.disk.bind,
+		source: s.blockFiles.source, key: b.key(), name: s.blockFiles.path(b)}
 	if b.ix == nil {
 		c.index = b.index()
 	}
@@ -165,7 +150,7 @@ func (s *Messages) coldBlock(b *block) *coldBlock {
 }
 
 // address returns the address that the chunk at p must contain.
-func (c *coldBlock) address(p place) address { return address{c.id, c.generation, p.off} }
+func (c *coldBlock) address(p place) address { return c.key.at(p.off) }
 
 // Hot reports whether Load works without the disk.
 func (v *View) Hot() bool { return v.cold == nil }

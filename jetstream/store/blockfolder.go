@@ -1,0 +1,138 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+
+	"peregrine/vfs"
+)
+
+// A blockSource opens the files of one stream's blocks for reading. Every read of a block begins here, on any goroutine.
+type blockSource interface {
+	// open returns a reader, which the caller closes. With vfs.Direct, the reads are aligned and may bypass the page cache.
+	// Errors: fs.ErrNotExist if the file is gone, ErrUnavailable if a later attempt may succeed.
+	open(file fileKey, flag vfs.Flag) (blockReader, error)
+}
+
+// A blockReader is an open file of a block. Errors of ReadAt: io.EOF, ErrUnavailable.
+type blockReader interface {
+	io.ReaderAt
+	io.Closer
+}
+
+// fileKey identifies the file of one generation of a block.
+type fileKey struct{ block, generation uint32 }
+
+func (b *block) key() fileKey    { return fileKey{b.id, b.generation} }
+func (at address) file() fileKey { return fileKey{at.block, at.generation} }
+
+// at returns the address of the chunk at an offset of the file.
+func (k fileKey) at(off int64) address { return address{k.block, k.generation, off} }
+
+func (k fileKey) name() string { return fmt.Sprintf("%08x.%x.blk", k.block, k.generation) }
+
+// keyOfName is the inverse of fileKey.name.
+func keyOfName(name string) (k fileKey, ok bool) {
+	n, err := fmt.Sscanf(name, "%08x.%x.blk", &k.block, &k.generation)
+	return k, n == 2 && err == nil && name == k.name()
+}
+
+// blockFolder is the blockSource on the local disk. It also creates and removes the files. Any goroutine may use it.
+type blockFolder struct {
+	files *Files // only FS and Dir, which never change
+}
+
+func (f blockFolder) path(file fileKey) string { return path.Join(f.files.Dir, file.name()) }
+
+func (f blockFolder) open(file fileKey, flag vfs.Flag) (blockReader, error) {
+	opened, err := f.files.FS.Open(f.path(file), flag)
+	if err != nil {
+		return nil, readError(err)
+	}
+	return localFile{opened}, nil
+}
+
+// create opens a file for aligned writes. The name of a new file is durable after syncNames.
+func (f blockFolder) create(file fileKey) (vfs.File, error) {
+	return f.files.FS.Open(f.path(file), vfs.Write|vfs.Create|vfs.Direct)
+}
+
+func (f blockFolder) syncNames() error { return f.files.FS.SyncDir(f.files.Dir) }
+
+// missing reports whether a file is known not to exist.
+func (f blockFolder) missing(file fileKey) bool {
+	_, err := f.files.FS.Stat(f.path(file))
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+func (f blockFolder) remove(file fileKey) error { return f.files.FS.Remove(f.path(file)) }
+
+// removeGarbage deletes files that are no longer needed, or moves them to quarantine.
+func (f blockFolder) removeGarbage(list []garbage) error {
+	for _, g := range list {
+		name := f.path(g.file)
+		if g.evidence && !g.wipe {
+			if _, err := f.files.setAside(g.file.name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("store: quarantine %s: %w", name, err)
+			}
+			continue
+		}
+		if g.wipe {
+			if err := wipe(f.files.FS, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("store: erase %s: %w", name, err)
+			}
+		}
+		if err := f.remove(g.file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("store: remove %s: %w", name, err)
+		}
+	}
+	if len(list) == 0 {
+		return nil
+	}
+	return f.syncNames()
+}
+
+// localFile is the blockReader of a blockFolder. Only such a file can be mapped, or read from the page cache without waiting.
+type localFile struct{ vfs.File }
+
+func (f localFile) ReadAt(p []byte, off int64) (int, error) {
+	n, err := f.File.ReadAt(p, off)
+	return n, readError(err)
+}
+
+// readError marks the error of a read as ErrUnavailable, unless it shows that the data are gone or damaged.
+func readError(err error) error {
+	if err == nil || err == io.EOF || isBroken(err) {
+		return err
+	}
+	return unavailableError{err}
+}
+
+// unavailableError is ErrUnavailable with the text of its cause.
+type unavailableError struct{ cause error }
+
+func (e unavailableError) Error() string   { return e.cause.Error() }
+func (e unavailableError) Unwrap() []error { return []error{ErrUnavailable, e.cause} }
+
+// wipe overwrites a file.
+func wipe(fsys vfs.FS, name string) (err error) {
+	f, err := fsys.Open(name, vfs.Write)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	size, err := f.Size()
+	if err != nil {
+		return err
+	}
+	zeros := make([]byte, min(size, writeBytes))
+	for off := int64(0); off < size; off += int64(len(zeros)) {
+		if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), size-off)], off); err != nil {
+			return err
+		}
+	}
+	return f.Sync()
+}

@@ -1,0 +1,179 @@
+package store
+
+import (
+	"fmt"
+	"sort"
+
+	"github.com/cespare/xxhash/v2"
+
+	"peregrine/vfs"
+)
+
+const referenceHead = 32
+
+// appendReference encodes the log record for a message that was written directly.
+//
+// Shape, little-endian: block u32 | generation u32 | offset u64 | stored u32 | within
+// u32 | sum of the chunk's head u64 | head of the record (putRecordHead) | subject |
+// xxh64 of all before it u64, turned by bind. within is the offset of the record in a
+// shared chunk; it is zero for logReference.
+func appendReference(dst []byte, m *Message, b *block, p place, bind uint64) []byte {
+	from := len(dst)
+	dst = little.AppendUint32(dst, b.id)
+	dst = little.AppendUint32(dst, b.generation)
+	dst = little.AppendUint64(dst, uint64(p.off))
+	dst = little.AppendUint32(dst, p.stored)
+	dst = little.AppendUint32(dst, 0)
+	dst = little.AppendUint64(dst, p.sum)
+	var head [recordHead]byte
+	putRecordHead(head[:], m)
+	dst = append(dst, head[:]...)
+	dst = append(dst, m.Subject...)
+	return little.AppendUint64(dst, xxhash.Sum64(dst[from:])^bind)
+}
+
+// reference is the log record of a message that was written directly.
+type reference struct {
+	id, generation uint32
+	place          place
+	within         uint32  // offset of the record in its chunk
+	size           int     // of the record
+	header         bool    // there is one
+	message        Message // without header and payload
+}
+
+// referenceOf decodes the output of appendReference. Errors: ErrCorrupt.
+func referenceOf(kind uint8, b []byte, bind uint64) (r reference, err error) {
+	end := len(b) - recordSum
+	if end < referenceHead+recordHead || xxhash.Sum64(b[:end])^bind != little.Uint64(b[end:]) {
+		return r, ErrCorrupt
+	}
+	r.id, r.generation = little.Uint32(b), little.Uint32(b[4:])
+	r.place = place{off: int64(little.Uint64(b[8:])), stored: little.Uint32(b[16:]), sum: little.Uint64(b[24:])}
+	head := b[referenceHead : referenceHead+recordHead]
+	r.size = lengthAt(head)
+	subject, header := int(little.Uint16(head[4:])), lengthAt(head[8:])
+	payload := r.size - recordMin - subject - header
+	fits := r.size == int(r.place.stored)
+	if kind == logShared {
+		r.within = little.Uint32(b[20:])
+		fits = r.place.stored <= chunkBytesMax && int64(r.within)+int64(r.size) <= int64(r.place.stored)
+	}
+	if r.size > RecordBytesMax || !fits || header > HeaderBytesMax || payload < 0 ||
+		end-referenceHead-recordHead != subject || r.place.off < 0 || r.place.off%vfs.BlockSize != 0 ||
+		r.place.off > 1<<40 || !r.place.written() || r.id == 1<<32-1 {
+		return r, ErrCorrupt
+	}
+	m := &r.message
+	r.header = header > 0
+	m.Flagged = little.Uint16(head[6:]) == recordFlagged
+	m.TTL, m.Seq, m.Time = little.Uint32(head[12:]), Seq(little.Uint64(head[16:])), int64(little.Uint64(head[24:]))
+	m.Subject = b[referenceHead+recordHead : end : end]
+	if m.Seq == 0 || m.Seq >= firstStale {
+		return r, ErrCorrupt
+	}
+	return r, nil
+}
+
+// replayReference restores a message that is in its block's file. It does not
+// read the message, because that was durable before the record was. The block has
+// the same id as before. Earlier messages that the log contains completely may
+// now be in another block.
+func (re *replayer) replayReference(r *reference) error {
+	s := re.stream
+	if s.disk == nil {
+		return ErrCorrupt
+	}
+	b := re.referred(r)
+	if b == nil {
+		return re.replayCopy(r)
+	}
+	if !s.plain() {
+		s.blockFiles.markErasing(b) // it is not encrypted, but should be
+	}
+	s.blockFiles.takeUpTo(b, r.place.end())
+	if r.within > 0 {
+		c := b.continued(r.place, r.within)
+		if c == nil { // the log has lost an earlier reference
+			return re.replayCopy(r)
+		}
+		return s.arrive(&r.message, r.size, r.header, func() { s.cache.lengthen(c, r.size) })
+	}
+	return s.arrive(&r.message, r.size, r.header, func() {
+		b.chunks = append(b.chunks, &chunk{start: b.end, size: uint32(r.size), place: r.place, done: true, told: true})
+	})
+}
+
+// lengthen adds the next record of a chunk that is on disk.
+func (cc *chunkCache) lengthen(c *chunk, size int) {
+	cc.forget(c) // a read has kept only the earlier records
+	c.size, c.mem = c.size+uint32(size), nil
+}
+
+// CheckReferences reads the messages of which the log had only references during
+// the replay. It calls visit for each damaged one, with its place and the error. It
+// is for a stream that was just opened.
+func (s *Messages) CheckReferences(visit func(seq Seq, file string, off int64, err error)) {
+	for _, b := range s.blocks {
+		for _, c := range b.chunks {
+			if !c.told || b.ix == nil {
+				continue
+			}
+			slot := sort.Search(len(b.ix.offset), func(i int) bool { return b.ix.offset[i] > c.start }) - 1
+			_, err := s.readChunk(nil, b, kindRecords, c.place)
+			for ; err != nil && slot >= 0 && slot < b.slots && b.ix.offset[slot] < c.start+c.size; slot++ {
+				if b.ix.subject[slot]&slotAbsent == 0 {
+					visit(b.first+Seq(slot), s.blockFiles.path(b), c.place.off, err)
+				}
+			}
+		}
+	}
+}
+
+// referred returns the block in a reference, which is the last one or a new one.
+// It returns nil if that block cannot take the message.
+func (re *replayer) referred(r *reference) *block {
+	s := re.stream
+	for i, b := range s.blocks {
+		if b.id != r.id {
+			continue
+		}
+		if i+1 < len(s.blocks) || b.sealed || b.ix == nil || b.generation != r.generation {
+			s.blockFiles.takeUpTo(b, r.place.end()) // later writes must go behind this chunk
+			return nil
+		}
+		return b
+	}
+	if n := len(s.blocks); n > 0 {
+		s.seal(s.blocks[n-1])
+	}
+	b := &block{id: r.id, first: r.message.Seq, ordered: true, ix: &columns{}}
+	b.generation, b.tried = r.generation, r.generation
+	s.nextBlock = max(s.nextBlock, r.id+1)
+	s.blocks = append(s.blocks, b)
+	s.flusher.due(b)
+	s.blockFiles.revive(b.key())
+	return b
+}
+
+// replayCopy reads the message of a reference and stores it again.
+func (re *replayer) replayCopy(r *reference) error {
+	s := re.stream
+	f, err := s.blockFiles.source.open(fileKey{r.id, r.generation}, 0)
+	if err != nil {
+		return fmt.Errorf("store: replay %d: %w", r.message.Seq, err)
+	}
+	defer f.Close()
+	records, err := readPlace(nil, f, s.codec, kindRecords, address{r.id, r.generation, r.place.off}, r.place)
+	if err != nil {
+		return err
+	}
+	var m Message
+	if len(records) != int(r.place.stored) {
+		return ErrCorrupt
+	}
+	if err := recordOf(records[r.within:][:r.size], &m, s.identity); err != nil {
+		return err
+	}
+	return s.insert(&m)
+}
