@@ -139,9 +139,21 @@ func (a *asset) Append(kind uint8, head, body []byte) {
 		a.shard.add(a.owner, commitlog.Kind(kind), head, body)
 		a.marked = a.shard.mark
 		if erases(kind) {
-			a.shard.erased = a.marked
+			a.shard.forgets.marked = a.marked
 		}
 	}
+}
+
+// wrote counts records of a group's stream, as asset.Append does without a group.
+func (st *StreamAsset) wrote(bytes int, retimed bool) {
+	if !st.touched {
+		st.touched = true
+		st.shard.touched = append(st.shard.touched, &st.asset)
+	}
+	st.retimed = st.retimed || retimed
+	st.bytes += bytes
+	st.unmeasured += bytes
+	st.space.logged += bytes
 }
 
 // End implements store.Log. A store calls it at the beginning of a checkpoint.

@@ -16,6 +16,7 @@
 //	doomed      deleted, but with files that are still there
 //	group       the local replica of a replicated stream with its consumers, see Group;
 //	            group_state.go has its states
+//	end marker  a record that proves a group's earlier records complete, see endMarker
 //	tail        a file with log records of an asset that could not be opened
 //
 // # Ownership
@@ -31,6 +32,16 @@
 //	loops ─▶ │  ▲ Durable              ▼            ▲ jobs back
 //	         └──┼───────────── commit log ──▶ disk   │
 //	            └── committed ─────┘          workers ┘ block files, checkpoints
+//
+// A shard has parts, each with its own state:
+//
+//	replicator      runs the groups, which see the shard only as a groupHost   replicator*.go, group*.go
+//	folderMaker     makes the folders of new streams                           folder.go
+//	catalogSaver    writes the catalog's files                                 work.go
+//	memoryBalancer  keeps caches within their budgets                          memory.go
+//	reclaimer       returns disk space                                         reclaim.go
+//	erasures        has erased messages overwritten                            erase.go
+//	scrubber        looks for damage                                           scrub.go
 //
 // # Invariants
 //

@@ -24,8 +24,8 @@ type Engine struct {
 
 	catalogOwner *commitlog.Owner
 
-	unpacked      atomic.Int64 // calls of pack since its last collection
-	packing       atomic.Bool  // that collection runs
+	uncollected   atomic.Int64 // calls of collectGarbage since its last collection
+	collecting    atomic.Bool  // that collection runs
 	snapshotWaits atomic.Bool  // writing the catalog's files waits until the log has its changes
 	erased        atomic.Bool  // files contain erased messages, see erasures
 	room          diskRoom
@@ -74,7 +74,7 @@ func (e *Engine) Close() error {
 			s.bell.Ring()
 		}
 		e.join()
-		e.rescue()
+		e.restoreLog()
 	} else {
 		e.drain()
 	}

@@ -10,9 +10,12 @@ import "peregrine/jetstream/store"
 //	Erase ─▶ eraseRest ─▶ stores: Wipe ─▶ checkpoints, new blocks, zeros
 //	                  └─▶ log: Forget ─▶ new segment, checkpoints, zeros
 type erasures struct {
-	at      int64 // time of the next overwriting, Unix nanoseconds; 0: none
-	began   bool  // this process has called Forget
-	patient int   // steps for which a closing engine has waited for the log
+	shard *Shard
+
+	marked Mark  // of the newest erasure; 0: the log has all of them
+	at     int64 // time of the next overwriting, Unix nanoseconds; 0: none
+	began  bool  // this process has called Forget
+	waited int   // steps for which a closing engine has waited for the log
 }
 
 const (
@@ -22,13 +25,14 @@ const (
 	erasePolled = 500         // times
 )
 
-// noteErasures informs the first shard about erasures whose records are in the log.
+// note informs the first shard about erasures whose records are in the log.
 // Then all records of the erased messages are there too.
-func (s *Shard) noteErasures() {
-	if s.erased == 0 || s.handed < s.erased {
+func (f *erasures) note() {
+	s := f.shard
+	if f.marked == 0 || s.handed < f.marked {
 		return
 	}
-	s.erased = 0
+	f.marked = 0
 	s.engine.erased.Store(true)
 	s.engine.log.EndRest() // see restLog
 	if first := s.engine.shards[0]; first != s {
@@ -36,11 +40,12 @@ func (s *Shard) noteErasures() {
 	}
 }
 
-// forget overwrites all files that contain erased messages, if that is due. Only the
+// step overwrites all files that contain erased messages, if that is due. Only the
 // first shard does this.
-func (s *Shard) forget(now int64) {
-	s.noteErasures()
-	e, f := s.engine, &s.forgets
+func (f *erasures) step(now int64) {
+	f.note()
+	s := f.shard
+	e := s.engine
 	if s.index != 0 || s.failed != nil || !e.erased.Load() {
 		return
 	}
@@ -73,15 +78,15 @@ func (s *Shard) wipeStream(st *StreamAsset) {
 	}
 }
 
-// forgotten reports whether a closing shard may end without waiting for the log to
+// done reports whether a closing shard may end without waiting for the log to
 // overwrite erased messages. The wait is limited; the next opening continues the
 // overwriting.
-func (s *Shard) forgotten() bool {
-	f := &s.forgets
-	if s.index != 0 || f.patient >= erasePolled || !s.engine.log.Forgetting() && !s.engine.erased.Load() {
+func (f *erasures) done() bool {
+	s := f.shard
+	if s.index != 0 || f.waited >= erasePolled || !s.engine.log.Forgetting() && !s.engine.erased.Load() {
 		return true
 	}
-	f.patient++
+	f.waited++
 	return false
 }
 

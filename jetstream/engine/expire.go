@@ -127,3 +127,10 @@ func (s *Shard) expire(now int64) (more bool) {
 	}
 	return false
 }
+
+// hearsExpiry reports whether the application is ready for App.Expired. A group may lead before its stream is served,
+// and a message that expired then would get no delete marker.
+func (s *Shard) hearsExpiry(st *StreamAsset) bool {
+	app, ok := s.app.(interface{ Serves(*StreamAsset) bool })
+	return !ok || app.Serves(st)
+}

@@ -19,7 +19,9 @@ import (
 //
 //	CreateStream ─▶ log: entry, limits ─▶ folder with the first state ─▶ catalog's files
 //	                  └─ crash: the replay of the entry creates the stream again
-type newStreams struct {
+type folderMaker struct {
+	shard *Shard
+
 	list   []*StreamAsset // streams whose folders are not durable, oldest first
 	asked  int            // number of those that were asked to make their folders
 	oldest atomic.Uint64  // mark of the entry of the first one; 0: none
@@ -44,18 +46,16 @@ func (e *Engine) newMessages(id ID, o *StreamOptions) (*store.Messages, error) {
 	return store.New(o.Options, e.files(id, o), identity)
 }
 
-// lacksFolder records that the folder of a stream has to be made.
-func (s *Shard) lacksFolder(st *StreamAsset, u *unfiled) {
-	n := &s.disk.fresh
+// add records that the folder of a stream has to be made.
+func (n *folderMaker) add(st *StreamAsset, u *unfiled) {
 	st.unfiled = u
 	if n.list = append(n.list, st); len(n.list) == 1 {
 		n.oldest.Store(uint64(u.entry))
 	}
 }
 
-// needsNoFolder ends lacksFolder: the folder is durable, or the deletion of the stream is.
-func (s *Shard) needsNoFolder(st *StreamAsset) {
-	n := &s.disk.fresh
+// drop undoes add: the folder is durable, or the deletion of the stream is.
+func (n *folderMaker) drop(st *StreamAsset) {
 	st.unfiled = nil
 	done := 0
 	for done < len(n.list) && n.list[done].unfiled == nil {
@@ -69,15 +69,16 @@ func (s *Shard) needsNoFolder(st *StreamAsset) {
 	} else {
 		n.oldest.Store(uint64(n.list[0].unfiled.entry))
 	}
+	s := n.shard
 	if done > 0 && s.engine.snapshotWaits.Load() {
-		s.engine.shards[0].bell.Ring() // see saveCatalog
+		s.engine.shards[0].bell.Ring() // see catalogSaver.step
 	}
 }
 
 // filed reports whether the folders of all streams are durable whose entries have a mark up to m.
 // Any goroutine may call it.
-func (s *Shard) filed(m Mark) bool {
-	oldest := Mark(s.disk.fresh.oldest.Load())
+func (n *folderMaker) filed(m Mark) bool {
+	oldest := Mark(n.oldest.Load())
 	return oldest == 0 || oldest > max(m, 1)
 }
 
@@ -88,9 +89,9 @@ const (
 	folderPause   = int64(20e6)
 )
 
-// askFolders makes the new streams make their folders if the catalog waits for them.
-func (s *Shard) askFolders(now int64) {
-	n := &s.disk.fresh
+// ask makes the new streams make their folders if the catalog waits for them.
+func (n *folderMaker) ask(now int64) {
+	s := n.shard
 	if n.asked == len(n.list) || !s.engine.snapshotWaits.Load() {
 		return
 	}
@@ -115,10 +116,11 @@ func (s *Shard) askFolders(now int64) {
 	s.bell.Ring()
 }
 
-// awaitsFolder reports whether an asset can have no job because its stream has no folder. It
+// awaits reports whether an asset can have no job because its stream has no folder. It
 // starts making the folder if there is a reason.
-func (s *Shard) awaitsFolder(a *asset) bool {
+func (n *folderMaker) awaits(a *asset) bool {
 	st := a.stream
+	s := n.shard
 	if st == nil {
 		st = s.consumers[a.id].stream
 	}
@@ -135,13 +137,14 @@ func (s *Shard) awaitsFolder(a *asset) bool {
 	case s.synced < u.created: // a crash would leave a folder without an entry
 		s.wait(a)
 	default:
-		s.makeFolder(st)
+		n.makeFolder(st)
 	}
 	return true
 }
 
 // makeFolder starts the job that makes the folder of a stream.
-func (s *Shard) makeFolder(st *StreamAsset) {
+func (n *folderMaker) makeFolder(st *StreamAsset) {
+	s := n.shard
 	e, u, a := s.engine, st.unfiled, &st.asset
 	position, unchanged := u.position, a.marked == u.created && u.entry > 1
 	if unchanged {
@@ -166,11 +169,11 @@ func (s *Shard) makeFolder(st *StreamAsset) {
 				a.Need(uint64(position))
 				a.want = a.want && a.marked > a.saved
 			}
-			s.needsNoFolder(st)
+			n.drop(st)
 			s.enqueue(a)
 			s.wake()
 			if st.group != nil {
-				e.pack()
+				e.collectGarbage()
 			}
 		}
 	})
@@ -213,14 +216,14 @@ func (e *Engine) removeEmpty(dir string) bool {
 // makeFolders makes the folders of the streams that the replay has created.
 func (p *opening) makeFolders() error {
 	for _, s := range p.e.shards {
-		for _, st := range slices.Clone(s.disk.fresh.list) {
+		for _, st := range slices.Clone(s.folders.list) {
 			if st.unfiled == nil {
 				continue
 			}
 			if err := p.e.folderJob(st, st.unfiled.position)(); err != nil {
 				return err
 			}
-			s.needsNoFolder(st)
+			s.folders.drop(st)
 		}
 	}
 	return nil

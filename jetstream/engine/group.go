@@ -32,6 +32,8 @@ import (
 //	G5 Local damage is never proposed. The replica stops with raft.ErrLostState, and the catalog
 //	   remembers that.
 type Group struct {
+	host      groupHost
+	memory    *entryMemory
 	examining examining
 	stream    *StreamAsset
 	spec      GroupSpec
@@ -116,78 +118,18 @@ type Change struct {
 	Told      [][]byte // see Group.Tell; borrowed
 }
 
-// unserved is the application of a group that has none yet.
-type unserved struct{}
+// noApp is the application of a group that has none yet.
+type noApp struct{}
 
-func (unserved) Lead(raft.Term)              {}
-func (unserved) Release(Mark, raft.Round)    {}
-func (unserved) Proceed()                    {}
-func (unserved) Follow()                     {}
-func (unserved) Applied(Change)              {}
-func (unserved) Replaced()                   {}
-func (unserved) SendSnapshot(raft.ReplicaID) {}
-func (unserved) Changed()                    {}
-func (unserved) Stopped(error)               {}
-
-// CreateGroup creates the local replica of a group, with an empty stream. All initial voters need the same
-// meta, limits and first sequence. done runs on the shard's goroutine, perhaps before CreateGroup
-// returns. The first group raises the version of the directory, which takes a sync.
-//
-// Replicate must have been called. The next opening puts the group on the shard with the index of its id
-// modulo the number of shards. Errors: raft.ErrInvalid, raft.ErrLostState, ErrClosing, and that of Shard.Err.
-func (s *Shard) CreateGroup(spec GroupSpec, meta []byte, o StreamOptions, done func(*Group, error)) {
-	switch e := s.engine; {
-	case s.failed != nil:
-		done(nil, s.failed)
-	case s.closing:
-		done(nil, ErrClosing)
-	case s.groups.Raft == nil || len(spec.Voters) > votersMax:
-		done(nil, fmt.Errorf("%w: group %d with %d voters on shard %d", raft.ErrInvalid, spec.Group, len(spec.Voters), s.index))
-	case !e.catalog.clustered():
-		s.groups.unraised = append(s.groups.unraised, func() { s.CreateGroup(spec, meta, o, done) })
-		e.raiseVersion()
-	default:
-		done(s.createGroup(spec, meta, o))
-	}
-}
-
-func (s *Shard) createGroup(spec GroupSpec, meta []byte, o StreamOptions) (*Group, error) {
-	if s.groups.Raft.Replica(spec.Group) != nil {
-		return nil, fmt.Errorf("%w: group %d has a replica here", raft.ErrInvalid, spec.Group)
-	}
-	g := s.newGroup(s.newID(), spec, meta, o)
-	st := g.stream
-	c, err := g.newContent()
-	if err != nil {
-		return nil, err
-	}
-	g.install(c)
-	s.join(st)
-	if !o.Memory {
-		st.own()
-		s.lacksFolder(st, &unfiled{entry: s.mark + 1, created: s.mark + 1, position: s.engine.log.Synced()})
-	}
-	s.put(&entry{id: st.id, meta: meta, group: &groupEntry{spec, o.Memory, o.Options.Limits, o.Options.FirstSeq}})
-	if err := g.bootstrap(); err != nil {
-		s.DeleteStream(st)
-		return nil, err
-	}
-	s.engine.pack()
-	return g, nil
-}
-
-// newGroup returns a group without content.
-func (s *Shard) newGroup(id ID, spec GroupSpec, meta []byte, o StreamOptions) *Group {
-	direct := directEntries{least: o.DirectBytes}
-	o.DirectBytes = -1 // an entry has to carry its messages
-	g := &Group{stream: s.newStream(id, meta, o), spec: spec, options: o, first: meta, app: unserved{}, direct: direct}
-	g.stream.group = g
-	return g
-}
-
-func (e *Engine) shardOfGroup(id raft.GroupID) *Shard {
-	return e.shards[uint64(id)%uint64(len(e.shards))]
-}
+func (noApp) Lead(raft.Term)              {}
+func (noApp) Release(Mark, raft.Round)    {}
+func (noApp) Proceed()                    {}
+func (noApp) Follow()                     {}
+func (noApp) Applied(Change)              {}
+func (noApp) Replaced()                   {}
+func (noApp) SendSnapshot(raft.ReplicaID) {}
+func (noApp) Changed()                    {}
+func (noApp) Stopped(error)               {}
 
 func (g *Group) raftSpec() raft.Spec {
 	return raft.Spec{Group: g.spec.Group, Replica: g.spec.Replica, Machine: (*groupMachine)(g), Log: (*groupLog)(g), OnlyInStart: g.spec.OnlyInStart,
@@ -196,16 +138,15 @@ func (g *Group) raftSpec() raft.Spec {
 
 // bootstrap starts a replica that has never had durable raft state.
 func (g *Group) bootstrap() (err error) {
-	s := g.stream.shard
 	if g.spec.Join {
-		g.raft, err = s.groups.Raft.Join(g.raftSpec(), g.spec.Voters)
+		g.raft, err = g.host.raft().Join(g.raftSpec(), g.spec.Voters)
 	} else {
-		g.raft, err = s.groups.Raft.Found(g.raftSpec(), g.spec.Voters)
+		g.raft, err = g.host.raft().Found(g.raftSpec(), g.spec.Voters)
 	}
 	if err == nil {
 		g.enter(groupRunning)
 	}
-	s.bell.Ring()
+	g.host.ring()
 	return err
 }
 
@@ -241,6 +182,9 @@ func (g *Group) InMemory() bool { return g.options.Memory }
 // Leads reports whether the group is between GroupApp.Lead and GroupApp.Follow.
 func (g *Group) Leads() bool { return g.role == roleLeader }
 
+// live reports whether the content is valid.
+func (g *Group) live() bool { return g.content.live }
+
 // Committed reports whether the stores hold exactly the state after some committed entry. They do not while
 // the replica is ahead, reloads, receives a snapshot or replays a long entry.
 func (g *Group) Committed() bool {
@@ -252,11 +196,11 @@ func (g *Group) Readable() bool { return g.Committed() && g.raft.Current() }
 
 // SetApp sets the application. If the group leads already, SetApp calls Lead.
 func (g *Group) SetApp(app GroupApp) {
-	if g.app == (unserved{}) && g.raft != nil {
+	if g.app == (noApp{}) && g.raft != nil {
 		for _, f := range g.raft.Status().Followers {
 			if f.Snapshot { // nobody has heard the request, so raft has to repeat it
 				g.raft.SnapshotSent(f.Replica, false)
-				g.stream.shard.bell.Ring()
+				g.host.ring()
 			}
 		}
 	}
@@ -277,7 +221,7 @@ func (g *Group) unreadable(err error, damaged bool) {
 	case damaged && !g.repairs():
 		g.Stop(lostState(err))
 	case g.Leads():
-		g.stream.shard.engine.options.Logf("engine: group %d reloads after a failed read: %v", g.spec.Group, err)
+		g.host.logf("engine: group %d reloads after a failed read: %v", g.spec.Group, err)
 		g.reload()
 	}
 }
@@ -300,19 +244,17 @@ func (g *Group) Stop(err error) {
 	if g.err != nil {
 		return
 	}
-	st, s := g.stream, g.stream.shard
+	st := g.stream
 	g.close(groupStopping, err)
 	g.touch()
-	s.engine.options.Logf("engine: replica %v of group %d has stopped: %v", g.spec.Replica, g.spec.Group, err)
+	g.host.logf("engine: replica %v of group %d has stopped: %v", g.spec.Replica, g.spec.Group, err)
 	if st.owner == nil {
 		return
 	}
 	if errors.Is(err, raft.ErrLostState) {
-		x := *s.engine.catalog.find(st.id)
-		x.lost = true
-		s.put(&x)
+		g.host.saveLoss(st)
 	}
-	s.enqueue(&st.asset) // the log may wait for it
+	g.host.enqueue(st) // the log may wait for it
 }
 
 // close ends all work of the group.
@@ -336,7 +278,7 @@ func (g *Group) discard(reason error) {
 	g.mark++ // later output has seen these changes
 	g.dropOpen()
 	g.cancelCheckpoint(reason)
-	g.stream.shard.timers.set(g.stream, 0)
+	g.host.stopExpiry(g.stream)
 	if in := g.snapshotInstall; in != nil && (g.suspended() || g.err != nil) {
 		in.end(reason)
 	}
@@ -366,7 +308,7 @@ func (m *groupMachine) Apply(e raft.Entry) (done bool) {
 		g.beginLong(func(pace func(int)) { c.applyPaced(e, pace) }, func() {
 			g.replayed = true
 			g.raft.Resume()
-			st.shard.bell.Ring() // work of the application may have waited for the store
+			g.host.ring() // work of the application may have waited for the store
 		})
 		return false
 	default:
@@ -382,7 +324,7 @@ func (m *groupMachine) Apply(e raft.Entry) (done bool) {
 		return false
 	}
 	if st.want {
-		st.shard.enqueue(&st.asset)
+		g.host.enqueue(st)
 	}
 	st.wrote(c.applied.bytes, c.applied.retimed)
 	st.space.known = false
@@ -405,22 +347,10 @@ func (m *groupMachine) Changed() {
 	m.app.Changed()
 }
 
-// wrote counts records of a group's stream, as asset.Append does without a group.
-func (st *StreamAsset) wrote(bytes int, retimed bool) {
-	if !st.touched {
-		st.touched = true
-		st.shard.touched = append(st.shard.touched, &st.asset)
-	}
-	st.retimed = st.retimed || retimed
-	st.bytes += bytes
-	st.unmeasured += bytes
-	st.space.logged += bytes
-}
-
 // noteErasure makes the log overwrite the group's records so far, see erasures.
 func (g *Group) noteErasure() {
-	if s := g.stream.shard; g.stream.owner != nil {
-		s.erased = s.mark
+	if g.stream.owner != nil {
+		g.host.noteErasure()
 	} else {
 		g.wanted = true // the records in memory have the message, too
 		g.touch()

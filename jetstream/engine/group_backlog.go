@@ -47,20 +47,20 @@ func (st *StreamAsset) middleSized() bool {
 
 // backlogged reports whether a leader has to wait. If so, it schedules watchBacklog.
 func (g *Group) backlogged() bool {
-	b, s := &g.backlog, g.stream.shard
+	b := &g.backlog
 	if !g.stream.middleSized() || !g.exceedsBacklog() {
 		b.until = 0
 		return false
 	}
-	if b.until == 0 || b.until > s.stepped+backlogTimeout { // the clock may be set back
-		b.until = s.stepped + backlogTimeout
+	if b.until == 0 || b.until > g.host.now()+backlogTimeout { // the clock may be set back
+		b.until = g.host.now() + backlogTimeout
 	}
-	if s.stepped >= b.until {
+	if g.host.now() >= b.until {
 		return false
 	}
 	b.waits = true
 	g.touch()
-	s.Wake(b.until)
+	g.host.wakeAt(b.until)
 	return true
 }
 
@@ -70,7 +70,7 @@ func (g *Group) exceedsBacklog() bool {
 		most += st.cache
 	}
 	b, scale := &g.backlog, 1
-	if g.direct.flood > 0 {
+	if g.flooded() {
 		scale = 2
 	}
 	return len(g.open) >= scale*burstBytes || int64(b.uncommitted/(scale*uncommittedMax)) > b.quickest/commitTime || st.busy && st.Messages.Footprint().Recent > most
@@ -81,7 +81,7 @@ func (g *Group) watchBacklog() {
 	g.backlog.waits = false
 	if g.Leads() && !g.backlogged() {
 		g.app.Proceed()
-		g.stream.shard.bell.Ring()
+		g.host.ring()
 	}
 }
 

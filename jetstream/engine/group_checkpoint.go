@@ -1,8 +1,8 @@
 package engine
 
 import (
-	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 
 	"github.com/klauspost/compress/s2"
@@ -102,7 +102,7 @@ func (g *Group) wantCheckpoint() {
 		g.wanted = true
 	} else {
 		st.want = true
-		st.shard.enqueue(&st.asset)
+		g.host.enqueue(st)
 	}
 	g.touch()
 }
@@ -110,26 +110,25 @@ func (g *Group) wantCheckpoint() {
 // mayWork reports whether the store of a group may get a job or begin a checkpoint. Each event that
 // changes the answer puts the stream into the shard's queue again.
 func (g *Group) mayWork() bool {
-	st, s := g.stream, g.stream.shard
+	st := g.stream
 	switch {
 	case g.raft == nil:
 		if st.keepsLog() {
-			g.Stop(fmt.Errorf("the log is needed, and shard %d replicates nothing", s.index))
+			g.Stop(errors.New("the log is needed, and its shard replicates nothing"))
 		}
 		return false
 	case g.installing():
 		return true
 	case g.suspended(): // its jobs only write blocks
 		if j := st.job(); j != nil {
-			st.busy = true
-			s.submit(j.Run, func() { s.done(&st.asset, j) })
+			g.host.runJob(st, j)
 		}
 		return false
 	case g.captured != nil || g.replayed:
 		return false
 	}
 	g.reviewPartial()
-	return !s.closing || g.next != nil || !g.raft.Ahead()
+	return !g.host.closing() || g.next != nil || !g.raft.Ahead()
 }
 
 // mayCapture reports whether the content is that of one index, and raft is free for a capture.
@@ -144,9 +143,9 @@ func (g *Group) capture() *groupCheckpoint {
 		g.reload()
 		return nil
 	}
-	g.captured = &groupCheckpoint{begun: g.stream.shard.stepped, content: g.content.freeze()}
+	g.captured = &groupCheckpoint{begun: g.host.now(), content: g.content.freeze()}
 	g.touch()
-	g.stream.shard.bell.Ring() // raft has work
+	g.host.ring() // raft has work
 	return g.captured
 }
 
@@ -176,7 +175,7 @@ func (m *groupMachine) Checkpoint(c raft.Checkpoint) {
 		return
 	}
 	k.raft, g.captured, g.fullSince = c, nil, 0
-	st.shard.enqueue(&st.asset)
+	g.host.enqueue(st)
 	if k.thaw != nil {
 		g.last, g.journal = k, journal{}
 	}
@@ -193,7 +192,8 @@ func (c *groupContent) End() uint64 {
 	if c.live && !g.installing() {
 		g.next = g.capture()
 	}
-	return uint64(st.shard.end)
+	end, _ := g.host.positions()
+	return uint64(end)
 }
 
 // Committed implements store.Log.
@@ -212,13 +212,8 @@ func (c *groupContent) Need(position uint64) {
 	}
 	g.examining.copies, g.savedIndex = nil, g.next.raft.Index
 	// The next opening takes options from the meta in the catalog.
-	s, meta := st.shard, g.next.content.meta
-	if x := *s.engine.catalog.find(st.id); !bytes.Equal(x.meta, meta) {
-		x.meta = meta
-		s.put(&x)
-		s.bell.Ring()
-	}
-	g.written.begun, g.written.ended = cmp.Or(g.next.begun, s.stepped), s.stepped
+	g.host.saveMeta(st, g.next.content.meta)
+	g.written.begun, g.written.ended = cmp.Or(g.next.begun, g.host.now()), g.host.now()
 	g.next = nil
 	if g.installing() {
 		g.snapshotInstall.installed()
@@ -251,25 +246,17 @@ func (g *Group) heldMax() int {
 	return heldLeast + int(bytes/16) + consumerBytes*len(g.content.consumers)
 }
 
-// logWaits reports whether the log has no room, and may need the group's records to go. Only a shard that writes learns
-// of a full log by a refusal. An idle shard has to look, and it runs a step for each of raft's exchanges.
-func (g *Group) logWaits() bool {
-	st, s := g.stream, g.stream.shard
-	return st.owner != nil && (s.refused || s.relief || st.keepsLog() && s.engine.log.Full())
-}
-
 // watchCheckpoint ends the wait for a commit that may never come, if the log has no room meanwhile. A replica without a
 // leader does not let the log fill up first.
 func (g *Group) watchCheckpoint(now int64) {
-	s := g.stream.shard
 	switch {
-	case !g.logWaits() && (g.raft.Leader() != 0 || !g.stream.keepsLog()):
+	case !g.host.logWaits(g.stream) && (g.raft.Leader() != 0 || !g.stream.keepsLog()):
 		g.fullSince = 0
 	case g.fullSince == 0 || now < g.fullSince:
 		g.fullSince = now
-		s.Wake(now + fullLogTimeout)
+		g.host.wakeAt(now + fullLogTimeout)
 	case now < g.fullSince+fullLogTimeout:
-		s.Wake(g.fullSince + fullLogTimeout)
+		g.host.wakeAt(g.fullSince + fullLogTimeout)
 	default:
 		g.reload()
 	}

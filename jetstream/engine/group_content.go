@@ -64,18 +64,18 @@ func (g *Group) newContent() (c *groupContent, err error) {
 	if o.Memory {
 		c.messages = store.NewMemory(o.Options)
 	} else {
-		c.messages, err = g.stream.shard.engine.newMessages(g.stream.id, &o)
+		c.messages, err = g.host.newMessages(g.stream.id, &o)
 	}
 	return c, err
 }
 
 // install makes c the content of the group. The store before it must have no job.
 func (g *Group) install(c *groupContent) {
-	st, s := g.stream, g.stream.shard
+	st := g.stream
 	if old := g.content; old != nil && old != c {
 		old.live = false
 		for _, gone := range old.consumers {
-			s.unlist(gone)
+			g.host.unregister(gone)
 		}
 		if old.messages != c.messages {
 			old.messages.Close()
@@ -83,29 +83,15 @@ func (g *Group) install(c *groupContent) {
 	}
 	g.content, c.live, c.restored = c, true, nil
 	st.Messages, st.meta = c.messages, c.meta
-	st.Messages.LimitBlocks(s.engine.blockMax())
+	c.limitBlocks()
 	for _, consumer := range c.consumers {
-		s.enlist(consumer)
+		g.host.register(consumer)
 	}
 }
 
-// enlist gives the consumer of a group its local number.
-func (s *Shard) enlist(c *ConsumerAsset) {
-	if c.id == 0 {
-		c.id = s.newID()
-		s.saveConsumer(c)
-	}
-	c.stream.consumers[c.id] = c
-	s.consumers[c.id] = c
-}
-
-func (s *Shard) unlist(c *ConsumerAsset) {
-	delete(c.stream.consumers, c.id)
-	delete(s.consumers, c.id)
-	if c.removed = true; c.stream.group.options.Memory {
-		s.unsave(c.id)
-	}
-	c.close()
+func (c *groupContent) limitBlocks() {
+	block, _ := c.group.host.sizeLimits()
+	c.messages.LimitBlocks(block)
 }
 
 // consumerLog is the consumer of a group as the store.Log of its state, which has no files.
@@ -127,20 +113,18 @@ func (c *groupContent) find(key uint64) (int, bool) {
 
 // addConsumer adds a consumer whose key is larger than all keys so far.
 func (c *groupContent) addConsumer(key uint64, meta []byte) *ConsumerAsset {
-	st := c.group.stream
-	x := &ConsumerAsset{stream: st, key: key}
-	x.asset = asset{meta: meta, shard: st.shard, store: x}
+	x := c.group.stream.newMember(key, meta)
 	x.State = store.NewMemoryConsumer((*consumerLog)(x))
 	c.consumers, c.nextKey = append(c.consumers, x), key+1
 	if c.live {
-		st.shard.enlist(x)
+		c.group.host.register(x)
 	}
 	return x
 }
 
 func (c *groupContent) removeConsumer(i int) {
 	if x := c.consumers[i]; x.id != 0 {
-		x.shard.unlist(x)
+		c.group.host.unregister(x)
 	}
 	c.consumers = slices.Delete(c.consumers, i, i+1)
 }
@@ -158,7 +142,7 @@ func (g *Group) createConsumer(meta []byte) (*ConsumerAsset, error) {
 func (g *Group) updateConsumer(x *ConsumerAsset) {
 	if !x.removed {
 		g.content.capture(x.key, recordMeta, nil, x.meta)
-		x.shard.saveConsumer(x)
+		g.host.saveConsumer(x)
 	}
 }
 
@@ -179,7 +163,7 @@ func (g *Group) updateStream() {
 // may call it.
 func (g *Group) KeepActivity(x *ConsumerAsset, delivery, ack int64) {
 	if d, a := g.Activity(x); (d != delivery || a != ack) && !x.removed {
-		r := &x.shard.groups
+		r := g.memory
 		x.setActivity(delivery, ack)
 		r.scratch = x.appendActivity(r.scratch[:0])
 		g.content.capture(x.key, recordActivity, nil, r.scratch)
@@ -351,7 +335,7 @@ func (c *groupContent) replayConsumer(key uint64, kind uint8, data []byte) error
 	case kind == recordMeta:
 		x := c.consumers[i]
 		x.meta = bytes.Clone(data)
-		x.shard.saveConsumer(x)
+		c.group.host.saveConsumer(x)
 	case kind == recordDelete:
 		c.removeConsumer(i)
 	case kind == recordActivity:

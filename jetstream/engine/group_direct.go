@@ -41,17 +41,20 @@ type directWriter interface {
 	WritesDirectly() bool
 }
 
+// flooded reports whether the group writes short entries at present.
+func (g *Group) flooded() bool { return g.direct.flood > 0 }
+
 // mayShorten reports whether the group may give a short entry to the log now.
 func (g *Group) mayShorten() bool {
-	st, s := g.stream, g.stream.shard
+	st := g.stream
 	app, ok := g.app.(directWriter)
-	return ok && g.direct.least >= 0 && st.owner != nil && s.sealer == nil && s.failed == nil && !s.closing && !s.refused && !s.relief &&
+	return ok && g.direct.least >= 0 && st.owner != nil && g.host.takesShortEntries() &&
 		g.content.live && g.snapshotInstall == nil && g.long == nil && !st.paused() && st.mayWriteDirectly() && app.WritesDirectly()
 }
 
-// logShort adds the short form of an entry to the log. It returns false if the log has to take the whole entry.
-func (g *Group) logShort(head, entry []byte) bool {
-	st, s, d := g.stream, g.stream.shard, &g.direct
+// logShort adds the short form of an entry to the log. It returns its mark, or 0 if the log has to take the whole entry.
+func (g *Group) logShort(head, entry []byte) Mark {
+	st, d := g.stream, &g.direct
 	chunk := st.direct.least / floodChunks
 	least := 2 * chunk
 	if d.least > 0 {
@@ -60,33 +63,29 @@ func (g *Group) logShort(head, entry []byte) bool {
 		least, d.flood = chunk/4, d.flood-1
 	}
 	if len(entry) < max(least, pieceHead+8) || entry[0] != entryVersion || entry[1]&^entryLong != 0 || !g.mayShorten() {
-		return false
+		return 0
 	}
 	offsets, bytes := messagesOf(entry)
 	if bytes < least || d.least == 0 && bytes < len(offsets)*(chunk/16) {
-		return false
+		return 0
 	}
-	var directs []*store.Direct
-	var sizes []int
-	record := append(appendNumbers(s.scratch[:0], uint64(len(head))), head...)
+	var directs []directChunk
+	record := append(appendNumbers(g.memory.short[:0], uint64(len(head))), head...)
 	record = st.Messages.ShortenEntry(record, entry, offsets, little.Uint64(entry[pieceHead:]), d.proposing, func(chunk *store.Direct, n int) {
-		directs, sizes = append(directs, chunk), append(sizes, n)
+		directs = append(directs, directChunk{chunk, n})
 	})
 	if record == nil {
-		return false
+		return 0
 	}
-	s.add(st.owner, kindRaftShort, record, nil)
-	for i, chunk := range directs {
-		s.batches[len(s.batches)-1].AddDirect(chunk, sizes[i])
-	}
+	d.marked = g.host.appendRecord(g, kindRaftShort, record, nil, directs, len(head)+len(entry))
 	if cap(record) <= smallBufferBytes {
-		s.scratch = record
+		g.memory.short = record
 	}
-	d.marked, d.flood = s.mark, floodEntries
+	d.flood = floodEntries
 	if d.bytes += bytes; d.bytes >= directCheckpoint && !st.want {
 		g.wantCheckpoint()
 	}
-	return true
+	return d.marked
 }
 
 // messagesOf returns the offsets and the size of the messages in an entry that is a whole series.
@@ -102,7 +101,7 @@ func messagesOf(entry []byte) (offsets []int, bytes int) {
 
 // awaitsShortEntries reports whether the log still has to write short entries. A reload waits for them, because only their
 // records tell the new store which places are taken.
-func (g *Group) awaitsShortEntries() bool { return g.direct.marked > g.stream.shard.synced }
+func (g *Group) awaitsShortEntries() bool { return g.direct.marked > g.host.syncedMark() }
 
 // recoverShort passes the record of a short entry to a recovery. It returns the size of the entry, or 0 if the
 // checkpoint replaces it. Errors: ErrCorrupt, store.ErrCorrupt, and those of the file system.
@@ -129,7 +128,7 @@ func (g *Group) replayShort(record []byte) {
 	n, err := c.recoverShort(g.recovery, record)
 	switch g.direct.bytes += n; {
 	case errors.Is(failure(err), raft.ErrLostState):
-		g.stream.shard.engine.options.Logf("engine: an entry of group %d cannot be read: %v", g.spec.Group, err)
+		g.host.logf("engine: an entry of group %d cannot be read: %v", g.spec.Group, err)
 		g.recovery.Damage()
 	case err != nil:
 		c.err = err

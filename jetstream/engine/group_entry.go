@@ -140,35 +140,6 @@ func (r *run) add(e raft.Entry) (series []byte, err error) {
 	return series, nil
 }
 
-// fields reads untrusted bytes. After the first error all results are empty.
-type fields struct {
-	rest []byte
-	bad  bool
-}
-
-func (f *fields) number() uint64 {
-	v, n := binary.Uvarint(f.rest)
-	if n <= 0 {
-		*f = fields{bad: true}
-		return 0
-	}
-	f.rest = f.rest[n:]
-	return v
-}
-
-func (f *fields) take(n uint64) []byte {
-	if n > uint64(len(f.rest)) {
-		*f = fields{bad: true}
-		return nil
-	}
-	b := f.rest[:n:n]
-	f.rest = f.rest[n:]
-	return b
-}
-
-// bytes reads a length and so many bytes.
-func (f *fields) bytes() []byte { return f.take(f.number()) }
-
 func (f *fields) record() (owner uint64, kind uint8, data []byte) {
 	owner = f.number()
 	if b := f.take(1); b != nil {
@@ -176,6 +147,3 @@ func (f *fields) record() (owner uint64, kind uint8, data []byte) {
 	}
 	return owner, kind, f.bytes()
 }
-
-// done reports whether exactly all bytes were read.
-func (f *fields) done() bool { return !f.bad && len(f.rest) == 0 }

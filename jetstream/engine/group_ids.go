@@ -35,10 +35,10 @@ const (
 // KeepID stores the id of a message on all replicas, at least until the given time. id is borrowed.
 // Only the leader may call KeepID.
 func (g *Group) KeepID(id []byte, seq store.Seq, at, until int64) {
-	c, s := g.content, g.stream.shard
-	record := appendNumbers(s.groups.scratch[:0], uint64(until), uint64(seq), uint64(at), uint64(len(id)))
+	c := g.content
+	record := appendNumbers(g.memory.scratch[:0], uint64(until), uint64(seq), uint64(at), uint64(len(id)))
 	record = append(record, id...)
-	s.groups.scratch = record
+	g.memory.scratch = record
 	c.capture(0, recordID, nil, record)
 	c.ids.replay(recordID, &fields{rest: record})
 }

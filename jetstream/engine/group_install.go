@@ -70,7 +70,7 @@ func (g *Group) TakeSnapshot(from raft.ServerID, ready func(after store.Seq), do
 
 func (in *Intake) wake() {
 	in.group.touch()
-	in.group.stream.shard.bell.Ring()
+	in.group.host.ring()
 }
 
 // Write takes the next bytes of the snapshot, which are borrowed.
@@ -123,7 +123,7 @@ func (in *Intake) end(err error) {
 	g := in.group
 	in.enter(installEnded)
 	g.snapshotInstall, in.waiting, in.input, in.content, in.overlap = nil, nil, nil, nil, nil
-	g.stream.shard.enqueue(&g.stream.asset)
+	g.host.enqueue(g.stream)
 	in.wake()
 	in.done(err)
 }
@@ -147,10 +147,10 @@ func (in *Intake) due() bool {
 	case g.replayed && in.state < installReceiving: // raft must first count the entry as applied
 		return false
 	case in.state == installFreeing:
-		told := !g.hasPartial() || g.app != (unserved{}) && !st.busy // the application names the living replicas
+		told := !g.hasPartial() || g.app != (noApp{}) && !st.busy // the application names the living replicas
 		return told && !st.want && g.next == nil && g.captured == nil && !st.Messages.Pending()
 	case in.state == installReceiving:
-		return in.fresh || in.complete && !st.busy || in.err != nil || st.shard.closing || st.keepsLog()
+		return in.fresh || in.complete && !st.busy || in.err != nil || g.host.closing() || st.keepsLog()
 	}
 	return in.state == installNew
 }
@@ -169,13 +169,13 @@ func (in *Intake) advance() {
 	in.saveProgress()
 	switch {
 	case !in.due():
-	case g.Leads() || st.shard.closing:
+	case g.Leads() || g.host.closing():
 		in.fail(raft.ErrNotNeeded)
 	case in.state < installReceiving && g.raft.Ahead():
 		g.reload()
 	case in.state == installNew:
 		in.enter(installFreeing)
-		g.spoiled = g.spoiled || st.owner != nil && st.shard.engine.DiskFull()
+		g.partialInvalid = g.partialInvalid || st.owner != nil && g.host.diskFull()
 		g.reviewPartial()
 		if st.owner != nil && (st.marked > st.saved || st.owner.Oldest() != 0 || g.content.applied.index > g.savedIndex) {
 			g.wantCheckpoint()
@@ -196,7 +196,7 @@ func (in *Intake) advance() {
 		in.fail(errInstallLog)
 	default:
 		in.input, in.waiting, in.fresh = append(in.input, in.waiting...), in.waiting[:0], false
-		g.beginLong(in.replay, st.shard.bell.Ring)
+		g.beginLong(in.replay, g.host.ring)
 	}
 }
 
@@ -204,7 +204,7 @@ func (in *Intake) advance() {
 func (in *Intake) begin() {
 	st := in.group.stream
 	overlap, after := st.Messages.Overlap()
-	in.overlap, in.savedAt = overlap, st.shard.stepped
+	in.overlap, in.savedAt = overlap, in.group.host.now()
 	in.wake()
 	in.ready(after)
 }
@@ -244,7 +244,7 @@ func (in *Intake) take(kind uint8, data []byte, pace func(int)) error {
 		if index <= g.raft.Tip() {
 			// Raft answers with its own position. The leader may have missed that, and would send snapshots for ever.
 			_, _ = g.raft.Restore(in.from, f.rest)
-			g.stream.shard.bell.Ring()
+			g.host.ring()
 			return raft.ErrNotNeeded
 		}
 		in.identity, in.erased, in.offer = identity, erasures != g.content.erasures, bytes.Clone(f.rest)
@@ -307,7 +307,7 @@ func (in *Intake) installed() {
 // adopt replaces everything except the messages by the parts of a content that is not live.
 func (c *groupContent) adopt(from *groupContent) {
 	for _, gone := range c.consumers {
-		gone.shard.unlist(gone)
+		c.group.host.unregister(gone)
 	}
 	*c = *from
 	c.group.install(c)

@@ -60,13 +60,6 @@ func (g *Group) MayWrite() error {
 	return g.raft.MayPropose()
 }
 
-// hearsExpiry reports whether the application is ready for App.Expired. A group may lead before its stream is served,
-// and a message that expired then would get no delete marker.
-func (s *Shard) hearsExpiry(st *StreamAsset) bool {
-	app, ok := s.app.(interface{ Serves(*StreamAsset) bool })
-	return !ok || app.Serves(st)
-}
-
 // expires reports whether the engine removes the expired messages of a stream.
 func (st *StreamAsset) expires() bool {
 	g := st.group
@@ -81,11 +74,11 @@ func (c *groupContent) capture(owner uint64, kind uint8, head, body []byte) {
 		return
 	}
 	if g.open == nil {
-		g.open = beginEntry(g.stream.shard.groups.buffer(), c.messages.Identity())
+		g.open = beginEntry(g.memory.buffer(), c.messages.Identity())
 		g.touch()
 	}
 	g.open = appendRecord(g.open, owner, kind, head, body)
-	g.stream.shard.groups.captured += len(head) + len(body)
+	g.memory.captured += len(head) + len(body)
 	if owner == 0 {
 		g.stored = g.mark
 	}
@@ -138,7 +131,7 @@ func (g *Group) propose() {
 		return
 	}
 	if len(g.open) > seriesMax {
-		g.stream.shard.engine.options.Logf("engine: group %d gives up a change of %d bytes, which is too large", g.spec.Group, len(g.open))
+		g.host.logf("engine: group %d gives up a change of %d bytes, which is too large", g.spec.Group, len(g.open))
 		g.reload()
 		return
 	}
@@ -164,7 +157,7 @@ func (g *Group) propose() {
 		g.raft.MarkUnread()
 	}
 	g.content.reach = Reach{Term: g.term, Index: index}
-	g.inFlight = append(g.inFlight, proposal{index, g.mark, !lazy, len(g.open), g.stream.shard.stepped})
+	g.inFlight = append(g.inFlight, proposal{index, g.mark, !lazy, len(g.open), g.host.now()})
 	g.backlog.uncommitted += len(g.open)
 	if lazy {
 		g.touch()
@@ -173,7 +166,7 @@ func (g *Group) propose() {
 }
 
 func (g *Group) dropOpen() {
-	g.stream.shard.groups.recycle(g.open)
+	g.memory.recycle(g.open)
 	g.open, g.flags, g.watcher, g.deferred = nil, 0, 0, false
 }
 
@@ -186,8 +179,8 @@ func (g *Group) commitConsumers() {
 
 func (m *groupMachine) Lead(term raft.Term) {
 	g := (*Group)(m)
-	st, s := g.stream, g.stream.shard
-	if g.reloading() || s.closing {
+	st := g.stream
+	if g.reloading() || g.host.closing() {
 		return
 	}
 	if g.open != nil || g.suspended() { // the content is not the committed one
@@ -209,7 +202,7 @@ func (m *groupMachine) Release(committed raft.Index, confirmed raft.Round) {
 	n := 0
 	for ; n < len(g.inFlight) && g.inFlight[n].index <= committed; n++ {
 		g.safe = g.inFlight[n].mark
-		g.backlog.committed(g.inFlight[n], g.stream.shard.stepped)
+		g.backlog.committed(g.inFlight[n], g.host.now())
 	}
 	g.inFlight = slices.Delete(g.inFlight, 0, n)
 	g.app.Release(g.safe, confirmed)
@@ -223,7 +216,7 @@ func (g *Group) follow() {
 	}
 	g.become(roleFollower)
 	g.inFlight, g.backlog = nil, backlog{}
-	g.stream.shard.timers.set(g.stream, 0)
+	g.host.stopExpiry(g.stream)
 	g.app.Follow()
 	g.commitConsumers()
 	if g.open != nil {

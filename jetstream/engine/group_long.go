@@ -34,7 +34,7 @@ func (g *Group) beginLong(work func(pace func(periods int)), done func()) {
 
 func (g *Group) continueLong() {
 	l := g.long
-	if _, paused := l.next(); paused && !g.stream.shard.closing {
+	if _, paused := l.next(); paused && !g.host.closing() {
 		g.touch()
 		return
 	}

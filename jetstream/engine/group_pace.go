@@ -21,21 +21,10 @@ type awaiter interface {
 	Awaited() Mark
 }
 
-// turn calls the application.
-func (s *Shard) turn(now int64) (more bool) {
-	r := &s.groups
-	r.captured = 0
-	more = s.app.Turn(now)
-	for n := 1; more && n < burstTurns && len(r.dirty) > 0 && r.captured > 0 && r.captured < burstBytes && !s.Full(); n++ {
-		more = s.app.Turn(now)
-	}
-	return more
-}
-
 // mayLinger reports whether the records after the last round may wait.
 func (g *Group) mayLinger() bool {
 	app, ok := g.app.(awaiter)
-	if !ok || g.stream.shard.closing {
+	if !ok || g.host.closing() {
 		return false
 	}
 	rounds, sent := 0, g.safe
@@ -56,13 +45,7 @@ func (g *Group) proposePiece(piece []byte, lazy bool) (raft.Index, error) {
 	if !lazy {
 		return g.raft.Propose(piece)
 	}
-	s := g.stream.shard
-	alone := s.mark == max(s.handed, s.groups.lingers)
-	index, err := g.raft.ProposeLazily(piece)
-	if alone {
-		s.groups.lingers = s.mark
-	}
-	return index, err
+	return g.host.proposeLazily(g.raft, piece)
 }
 
 // watchLingering ends the wait of entries when a round has ended, or when output needs them.
@@ -76,11 +59,8 @@ func (g *Group) watchLingering() {
 		return
 	}
 	g.inFlight[n-1].round = true
-	g.stream.shard.groups.Raft.Hurry()
+	g.host.raft().Hurry()
 }
-
-// lingers reports whether all records that the log has not taken may wait.
-func (s *Shard) lingers() bool { return s.groups.lingers == s.mark && s.mark > s.handed }
 
 // leaderReader is a GroupApp that knows where its messages are read.
 type leaderReader interface {

@@ -16,8 +16,8 @@ import (
 
 // partialState is the part of a group for that.
 type partialState struct {
-	spoiled    bool       // the partial state must not be used
-	savedIndex raft.Index // of the last checkpoint that this process has written
+	partialInvalid bool       // the partial state must not be used
+	savedIndex     raft.Index // of the last checkpoint that this process has written
 
 	// Only for a stream in memory.
 	thawPartial         func(store.Options) *store.Messages
@@ -50,8 +50,8 @@ func (g *Group) dropPartial() {
 
 // reviewPartial drops a partial state that is of no use. The store must be that of the old state.
 func (g *Group) reviewPartial() {
-	if g.content.live && (g.spoiled || g.Leads()) {
-		g.spoiled = false
+	if g.content.live && (g.partialInvalid || g.Leads()) {
+		g.partialInvalid = false
 		g.dropPartial()
 	}
 }
@@ -60,7 +60,8 @@ func (g *Group) reviewPartial() {
 func (in *Intake) unsavedMax() int {
 	st := in.group.stream
 	_, held := st.Messages.Held()
-	return int(min(cmp.Or(st.shard.engine.options.Log.SegmentBytesMax, partialBytes), partialBytes)) + int(held/256)
+	_, segment := in.group.host.sizeLimits()
+	return int(min(cmp.Or(segment, partialBytes), partialBytes)) + int(held/256)
 }
 
 // saveProgress requests a partial state, if one is due.
@@ -70,10 +71,10 @@ func (in *Intake) saveProgress() {
 		return
 	}
 	_, held := st.Messages.Held()
-	if now := st.shard.stepped; in.unsaved >= in.unsavedMax() || now-in.savedAt >= partialTime+int64(held/16) {
+	if now := g.host.now(); in.unsaved >= in.unsavedMax() || now-in.savedAt >= partialTime+int64(held/16) {
 		in.unsaved, in.savedAt = 0, now
 		st.Messages.SavePartial(in.base, g.raft.Roster())
-		st.shard.enqueue(&st.asset)
+		g.host.enqueue(st)
 		in.wake()
 	}
 }
@@ -81,8 +82,8 @@ func (in *Intake) saveProgress() {
 // leavePartial decides on the partial state of a snapshot install that fails after it has changed the store.
 func (in *Intake) leavePartial(err error) {
 	g, st := in.group, in.group.stream
-	if errors.Is(failure(err), raft.ErrLostState) || st.Messages.Full() || st.owner != nil && st.shard.engine.DiskFull() {
-		g.spoiled = true
+	if errors.Is(failure(err), raft.ErrLostState) || st.Messages.Full() || st.owner != nil && g.host.diskFull() {
+		g.partialInvalid = true
 	} else if st.owner == nil {
 		g.thawPartial, g.partialLiveReplicas = st.Messages.Freeze(), g.raft.Roster()
 	}
@@ -96,16 +97,16 @@ func (in *Intake) resume() {
 	var finish func()
 	finish = func() {
 		if st.paused() {
-			st.shard.postpone(st, finish)
+			g.host.postpone(st, finish)
 			return
 		}
 		st.busy = false
-		st.shard.enqueue(&st.asset)
+		g.host.enqueue(st)
 		in.opened(opened, err)
 	}
 	open := g.partialOpener()
 	st.busy = true
-	st.shard.submit(func() { opened, err = open() }, finish)
+	g.host.submit(func() { opened, err = open() }, finish)
 }
 
 var errPartialOutdated = errors.New("the stream or its replicas have changed since")
@@ -129,21 +130,20 @@ func (g *Group) partialOpener() func() (*store.Messages, error) {
 // opened handles the result of resume.
 func (in *Intake) opened(messages *store.Messages, err error) {
 	g, st := in.group, in.group.stream
-	e := st.shard.engine
 	switch {
 	case in.state != installReceiving:
 		if messages != nil {
 			messages.Close()
 		}
 	case err != nil:
-		e.options.Logf("engine: replica %v of group %d cannot go on with its last snapshot: %v", g.spec.Replica, g.spec.Group, err)
+		g.host.logf("engine: replica %v of group %d cannot go on with its last snapshot: %v", g.spec.Replica, g.spec.Group, err)
 		g.dropPartial()
 		in.enter(installNew)
 		in.wake()
 	default:
 		st.Messages.Close()
 		g.content.messages, st.Messages, g.thawPartial = messages, messages, nil
-		messages.LimitBlocks(e.blockMax())
+		g.content.limitBlocks()
 		in.changed, in.resumed = true, true
 		in.begin()
 	}

@@ -51,7 +51,7 @@ func (g *Group) Incomplete() bool { return g.examining.incomplete || g.refetch !
 // advanceRefetch begins the reload of an incomplete follower, and ends a wait that holds up the log.
 func (g *Group) advanceRefetch() {
 	switch st := g.stream; {
-	case g.refetch != nil && st.keepsLog() && g.logWaits():
+	case g.refetch != nil && st.keepsLog() && g.host.logWaits(g.stream):
 		g.Abandon(errRefetchLog)
 	case g.examining.incomplete && !g.Leads() && g.snapshotInstall == nil && !st.want && !st.paused() && !st.Messages.Pending():
 		g.reload()
@@ -121,7 +121,7 @@ func (g *Group) Abandon(cause error) {
 func (g *Group) reloadAgain() {
 	g.enter(reloadDue)
 	g.touch()
-	g.stream.shard.bell.Ring()
+	g.host.ring()
 }
 
 // awaitCopies handles a reload that has found messages missing.
@@ -138,7 +138,7 @@ func (g *Group) awaitCopies(held *store.Messages, missing []seqset.Range) {
 	for _, r := range missing {
 		f.missing.Add(r.First, r.Last)
 	}
-	g.stream.shard.engine.options.Logf("engine: replica %v of group %d fetches %d messages between the sequences %d and %d, whose block is damaged",
+	g.host.logf("engine: replica %v of group %d fetches %d messages between the sequences %d and %d, whose block is damaged",
 		g.spec.Replica, g.spec.Group, f.missing.Len(), missing[0].First, missing[len(missing)-1].Last)
 	g.touch()
 	g.app.Changed()

@@ -61,16 +61,12 @@ func (j journal) read(c *groupContent, before commitlog.Position, rec *raft.Reco
 			return err
 		}
 	}
-	e := c.group.stream.shard.engine
-	reader, opener := e.log.NewReader(), recordOpener{ring: e.ring}
+	read := c.group.host.newLogReader()
 	n, _ := slices.BinarySearch(j.positions, before)
 	for _, p := range j.positions[:n] {
-		r, _, err := reader.Read(p)
-		if err == nil && r.Kind&kindSealed != 0 {
-			r.Data, err = opener.open(r.Owner, r.Kind&^kindSealed, r.Data)
-		}
+		kind, record, err := read(p)
 		if err == nil {
-			err = take(r.Kind, r.Data)
+			err = take(kind, record)
 		}
 		if err != nil && !tolerant {
 			return err
@@ -84,7 +80,7 @@ type groupLog Group
 
 func (l *groupLog) Append(head, body []byte) raft.Mark {
 	g := (*Group)(l)
-	st, s := g.stream, g.stream.shard
+	st := g.stream
 	if st.owner == nil {
 		g.journal.hold(kindRaft, head, body)
 		if !g.wanted && g.journal.heldBytes > g.heldMax() {
@@ -96,15 +92,11 @@ func (l *groupLog) Append(head, body []byte) raft.Mark {
 	if hasFlag(body, entryErases) {
 		kind = kindRaftErase
 	}
-	if !g.logShort(head, body) {
-		s.add(st.owner, kind, head, body)
+	mark := g.logShort(head, body)
+	if mark == 0 {
+		mark = g.host.appendRecord(g, kind, head, body, nil, len(head)+len(body))
 	}
-	st.marked, s.groups.marked = s.mark, s.mark
-	s.countRecord(len(head) + len(body))
-	if s.failed == nil {
-		s.groups.unplaced = append(s.groups.unplaced, unplaced{g, s.mark})
-	}
-	return raft.Mark(s.mark)
+	return raft.Mark(mark)
 }
 
 // errReloading stops the store of a content that is being replaced.
@@ -128,7 +120,7 @@ func (g *Group) reload() {
 		return
 	}
 	g.raft.Reload()
-	g.stream.shard.bell.Ring()
+	g.host.ring()
 }
 
 func (m *groupMachine) Reload(upTo raft.Index) {
@@ -143,19 +135,20 @@ func (m *groupMachine) Reload(upTo raft.Index) {
 
 // startReload gives the reload to a worker, as soon as the old store is left alone.
 func (g *Group) startReload() {
-	st, s := g.stream, g.stream.shard
+	st := g.stream
 	if st.busy || st.paused() || g.awaitsShortEntries() {
 		g.touch()
 		return
 	}
 	g.enter(reloadRunning)
 	st.busy = true
-	job := &reloadJob{group: g, journal: g.journal, synced: s.engine.log.Synced(), upTo: g.reloadTo, last: g.last,
+	_, synced := g.host.positions()
+	job := &reloadJob{group: g, journal: g.journal, synced: synced, upTo: g.reloadTo, last: g.last,
 		filed: st.owner != nil && (st.unfiled == nil || st.unfiled.visible), refetches: g.repairs(), copies: g.examining.copies}
 	if g.refetch != nil && g.refetch.cause != nil {
 		job.abandoned = g.refetch.cause
 	}
-	s.submit(job.run, job.finish)
+	g.host.submit(job.run, job.finish)
 }
 
 // reloadJob builds the content of a group from its checkpoint and its records.
@@ -221,7 +214,7 @@ func (j *reloadJob) open() (raftState []byte) {
 func (j *reloadJob) finish() {
 	g, st := j.group, j.group.stream
 	st.busy = false
-	st.shard.enqueue(&st.asset)
+	g.host.enqueue(st)
 	switch {
 	case j.abandoned != nil:
 		j.finishSurviving()
@@ -257,7 +250,7 @@ func (j *reloadJob) finish() {
 	g.install(j.content)
 	st.want = st.want || st.keepsLog()
 	st.space.known = false
-	st.shard.wipeStream(st)
+	g.host.wipe(st)
 	st.Measure()
 	g.app.Replaced()
 }
@@ -277,12 +270,12 @@ const (
 // planRetry schedules another reload, unless the replica has to stop. Only a replica that has stopped can free the log
 // without a checkpoint.
 func (g *Group) planRetry(err error) {
-	r, e := &g.retry, g.stream.shard.engine
-	if errors.Is(failure(err), raft.ErrLostState) || errors.Is(err, ErrVersion) || r.failures == retriesMax || g.stream.keepsLog() && g.logWaits() {
+	r := &g.retry
+	if errors.Is(failure(err), raft.ErrLostState) || errors.Is(err, ErrVersion) || r.failures == retriesMax || g.stream.keepsLog() && g.host.logWaits(g.stream) {
 		return
 	}
 	if r.failures == 0 {
-		e.options.Logf("engine: group %d cannot reload, and tries again: %v", g.spec.Group, err)
+		g.host.logf("engine: group %d cannot reload, and tries again: %v", g.spec.Group, err)
 	}
 	*r = reloadRetry{failures: r.failures + 1}
 	g.enter(reloadBackoff)
@@ -300,7 +293,7 @@ func (g *Group) awaitRetry(now int64) {
 		g.enter(reloadDue)
 		return
 	}
-	g.stream.shard.Wake(r.at)
+	g.host.wakeAt(r.at)
 	g.touch()
 }
 
@@ -308,7 +301,7 @@ func (g *Group) awaitRetry(now int64) {
 // only if these could be opened. Any goroutine may call it.
 func (g *Group) openContent(tolerant bool, copies map[store.Seq][]byte) (c *groupContent, report *store.Report, raftState []byte, err error) {
 	c, o := g.emptyContent()
-	files := g.stream.shard.engine.files(g.stream.id, &o)
+	files := g.host.files(g.stream.id, &o)
 	if there, err := store.Exists(files); err != nil {
 		return c, nil, nil, err
 	} else if !there {

@@ -14,11 +14,11 @@ import (
 
 // examining is the part of a group that scrubs blocks out of turn.
 type examining struct {
-	suspects []store.Seq  // one sequence of each block; the first one is being read
-	scrub    *store.Scrub // of the first one; may be nil
-	of       *store.Messages
-	off      bool // see ForgoRepairs
-	inVain   int  // examinations in a row that have found nothing
+	suspects    []store.Seq  // one sequence of each block; the first one is being read
+	scrub       *store.Scrub // of the first one; may be nil
+	of          *store.Messages
+	off         bool // see ForgoRepairs
+	cleanScrubs int  // examinations in a row that have found nothing
 
 	incomplete bool                 // a scrub has found damage that needs a refetch
 	copies     map[store.Seq][]byte // of the last refetch, until a checkpoint has them; a running reload reads them
@@ -26,8 +26,8 @@ type examining struct {
 
 const (
 	suspectsMax = 16
-	// A replica that cannot read although its files seem sound counts as damaged after inVainMax examinations.
-	inVainMax = 8
+	// A replica that cannot read although its files seem sound counts as damaged after cleanScrubsMax examinations.
+	cleanScrubsMax = 8
 )
 
 var errUnreadable = errors.New("some of its messages cannot be read")
@@ -56,7 +56,7 @@ func (g *Group) Examine(seq store.Seq) {
 	}
 	e.suspects = append(e.suspects, seq)
 	g.touch()
-	g.stream.shard.bell.Ring()
+	g.host.ring()
 }
 
 // unsendable handles damage that a snapshot has met. The last replica with data gets no copy from anybody, and cannot
@@ -76,28 +76,28 @@ func (g *Group) Examining() bool { return len(g.examining.suspects) > 0 }
 
 // examine starts the next piece of an examination, if the store is free.
 func (g *Group) examine() {
-	e, st, s := &g.examining, g.stream, g.stream.shard
-	if !g.content.live || g.suspended() || st.busy || st.paused() || s.closing || s.failed != nil {
+	e, st := &g.examining, g.stream
+	if !g.content.live || g.suspended() || st.busy || st.paused() || g.host.closing() || g.host.failed() {
 		return
 	}
 	if e.scrub == nil || e.of != st.Messages {
 		e.scrub, e.of = store.ScrubAround(e.suspects[0]), st.Messages
 	}
 	if j := st.Messages.Scrub(e.scrub); j != nil {
-		s.runScrub(&st.asset, j, e.scrub, func() {})
+		g.host.runScrub(st, j, e.scrub)
 		return
 	}
 	if !e.scrub.Done() {
 		return
 	}
 	if len(e.scrub.Damage) > 0 {
-		e.inVain = 0
+		e.cleanScrubs = 0
 	} else if e.scrub.Blocks > 0 && len(e.scrub.Trouble) == 0 {
-		e.inVain++
+		e.cleanScrubs++
 	}
 	e.suspects, e.scrub, e.of = e.suspects[1:], nil, nil
-	s.bell.Ring()
-	if e.inVain >= inVainMax {
+	g.host.ring()
+	if e.cleanScrubs >= cleanScrubsMax {
 		g.Stop(lostState(errUnreadable))
 	}
 }
@@ -112,6 +112,13 @@ func (g *Group) Patch(records []byte) (taken int, err error) {
 		return 0, nil
 	}
 	taken, err = g.content.messages.Patch(records)
-	g.stream.shard.enqueue(&g.stream.asset)
+	g.host.enqueue(g.stream)
 	return taken, err
+}
+
+// scrubbed runs after a scrub that has found damage.
+func (g *Group) scrubbed() {
+	if g.err == nil {
+		g.app.Changed()
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"peregrine/jetstream/store"
-	"peregrine/raft"
 )
 
 // A follower on a full disk takes no more messages, see raft.Shard.SetDiskFull. Removals reach it as entries while it
@@ -42,8 +41,8 @@ const (
 // usesReserve is a GroupApp whose changes are small, and are needed to free space.
 type usesReserve interface{ UsesReserve() }
 
-// rationed reports whether the group takes no messages on a full disk.
-func (g *Group) rationed() bool {
+// limitedOnFullDisk reports whether the group takes no messages on a full disk.
+func (g *Group) limitedOnFullDisk() bool {
 	_, exempt := g.app.(usesReserve)
 	return !exempt && !g.options.Memory
 }
@@ -52,7 +51,7 @@ func (g *Group) rationed() bool {
 func (m *groupMachine) Grows(data []byte) bool {
 	const head = pieceHead + 8
 	switch {
-	case !(*Group)(m).rationed():
+	case !(*Group)(m).limitedOnFullDisk():
 		return false
 	case hasFlag(data, entryMore|entryContinues):
 		return true
@@ -68,23 +67,22 @@ func (m *groupMachine) Grows(data []byte) bool {
 // AdmitSnapshot decides whether the disk has space for a snapshot. The leader has messages up to last, with total bytes.
 // About incoming bytes of them are new to this replica. Errors: ErrNoRoom.
 func (g *Group) AdmitSnapshot(last store.Seq, incoming, total uint64) error {
-	if !g.rationed() || g.raft == nil {
+	if !g.limitedOnFullDisk() || g.raft == nil {
 		return nil
 	}
-	s := g.stream.shard
-	e := s.engine
-	if g.snapshotInstall == nil && e.DiskFull() {
-		g.spoiled = true
+	if g.snapshotInstall == nil && g.host.diskFull() {
+		g.partialInvalid = true
 		g.reviewPartial()
 	}
 	if g.room == nil {
 		g.room = &snapshotRoom{}
 	}
-	r, free, reserve := g.room, e.room.free.Load(), e.room.reserve.Load()
+	r := g.room
+	free, reserve := g.host.diskSpace()
 	_, held := g.stream.Messages.Held()
 	allowance := uint64(max(free, reserve/4) / 2)
-	switch hasRoom := !e.DiskFull() && !s.groups.Raft.DiskFull(g.spec.Replica.Server()); {
-	case g.stream.Messages.Full() && e.DiskFull(): // a snapshot install begins with a checkpoint of the old state
+	switch hasRoom := !g.host.diskFull() && !g.host.raft().DiskFull(g.spec.Replica.Server()); {
+	case g.stream.Messages.Full() && g.host.diskFull(): // a snapshot install begins with a checkpoint of the old state
 		g.refuseSnapshot(total, held)
 		return ErrNoRoom
 	case incoming == 0, incoming <= allowance && (total < held-held/16 || g.raft.Needed()):
@@ -100,21 +98,21 @@ func (g *Group) AdmitSnapshot(last store.Seq, incoming, total uint64) error {
 
 // refuseSnapshot gives the replica up if only its own outdated messages keep it from catching up.
 func (g *Group) refuseSnapshot(total, held uint64) {
-	s, r := g.stream.shard, g.room
-	e := s.engine
+	r := g.room
 	if r.refusedSince == 0 {
-		e.options.Logf("engine: group %d lags until its disk has room", g.spec.Group)
+		g.host.logf("engine: group %d lags until its disk has room", g.spec.Group)
 	}
-	if r.refusedSince == 0 || r.refusedSince > s.stepped {
-		r.refusedSince = s.stepped
+	if r.refusedSince == 0 || r.refusedSince > g.host.now() {
+		r.refusedSince = g.host.now()
 	}
-	if s.stepped-r.refusedSince < giveUpTimeout || !g.Committed() || g.stream.paused() || !g.raft.Superseded() {
+	if g.host.now()-r.refusedSince < giveUpTimeout || !g.Committed() || g.stream.paused() || !g.raft.Superseded() {
 		return
 	}
-	free, reserve, usage := e.room.free.Load(), e.room.reserve.Load(), g.stream.Messages.Usage()
+	free, reserve := g.host.diskSpace()
+	usage := g.stream.Messages.Usage()
 	needed := float64(total) * 1.125 * float64(usage.Live) / float64(max(held, 1)) // its files may be compressed
 	outdated := needed+1.5*float64(reserve) <= float64(free+usage.Live+usage.Dead)
-	if outdated && uint64(free) < 2*held && (e.DiskFull() || r.outgrown != 0) {
+	if outdated && uint64(free) < 2*held && (g.host.diskFull() || r.outgrown != 0) {
 		g.Stop(lostState(fmt.Errorf("%w that it lacks, beside those that the stream has removed", ErrNoRoom)))
 	}
 }
@@ -122,7 +120,7 @@ func (g *Group) refuseSnapshot(total, held uint64) {
 // SnapshotFits reports whether an admitted snapshot may go on after written bytes. Errors: ErrNoRoom.
 func (g *Group) SnapshotFits(written uint64) error {
 	r := g.room
-	if r == nil || !g.stream.shard.DiskFull() || written <= r.allowance || !g.rationed() {
+	if r == nil || !g.host.diskFull() || written <= r.allowance || !g.limitedOnFullDisk() {
 		return nil
 	}
 	if _, last := g.stream.Messages.Bounds(); last == r.last { // the rest has the consumers
@@ -138,7 +136,7 @@ func (g *Group) SnapshotFits(written uint64) error {
 // next one. A snapshot that raft has taken cannot be undone, and keeps the replica out of its group. So the replica is
 // given up if that lasts.
 func (g *Group) starveInstall() {
-	in, r, now := g.snapshotInstall, g.room, g.stream.shard.stepped
+	in, r, now := g.snapshotInstall, g.room, g.host.now()
 	switch {
 	case in == nil || r == nil:
 	case in.state < installStoring && !in.complete:
@@ -147,36 +145,5 @@ func (g *Group) starveInstall() {
 		r.refusedSince = now
 	case now-r.refusedSince >= installTimeout && g.raft.Superseded():
 		g.Stop(lostState(fmt.Errorf("%w of a snapshot", ErrNoRoom)))
-	}
-}
-
-// leaveFullLog hands leaderships to servers with space if the disk has none even for the log. The application gets no
-// turn then, so it cannot do that itself.
-func (s *Shard) leaveFullLog(now int64) {
-	r := &s.groups
-	if !s.refused || !s.DiskFull() {
-		r.handOverAt = 0
-		return
-	}
-	if r.handOverAt == 0 || r.handOverAt > now+handOverEvery {
-		r.handOverAt = now + handOverEvery/4
-	}
-	if now < r.handOverAt {
-		return
-	}
-	r.handOverAt = now + handOverEvery
-	for _, st := range s.list {
-		if g := st.group; g != nil && g.Leads() {
-			g.handToRoom(r.Raft)
-		}
-	}
-}
-
-func (g *Group) handToRoom(shard *raft.Shard) {
-	status := g.raft.Status()
-	for _, f := range status.Followers {
-		if f.Match >= status.Commit && !shard.DiskFull(f.Replica.Server()) && g.raft.Transfer(f.Replica) == nil {
-			return
-		}
 	}
 }

@@ -53,7 +53,7 @@ func (g *Group) OpenSnapshot(to raft.ReplicaID, after store.Seq, ready func(*Sna
 	}
 	g.snapshots = append(g.snapshots, &Snapshot{group: g, to: to, after: after, ready: ready})
 	g.touch()
-	g.stream.shard.bell.Ring()
+	g.host.ring()
 }
 
 // pinSnapshots captures the group for the snapshots that wait. It writes no checkpoint.
@@ -97,7 +97,7 @@ func (sn *Snapshot) fail(err error) {
 func (sn *Snapshot) Next(size int, done func(piece []byte, err error)) {
 	var err error
 	sn.reading = true
-	sn.group.stream.shard.submit(func() {
+	sn.group.host.submit(func() {
 		if sn.pin != nil {
 			err = sn.fill(size)
 		}
@@ -174,6 +174,6 @@ func (sn *Snapshot) release() {
 	sn.pin = nil
 	st := sn.group.stream
 	st.space.known, st.want = false, st.want || st.Messages.Garbage() > 0
-	st.shard.enqueue(&st.asset)
-	st.shard.bell.Ring()
+	sn.group.host.enqueue(st)
+	sn.group.host.ring()
 }

@@ -79,7 +79,7 @@ func (s groupState) String() string {
 }
 
 func (g *Group) enter(next groupState) {
-	g.stream.shard.checkOwner()
+	g.host.checkOwner()
 	groupTransitions.Enter(&g.state, next)
 }
 
@@ -114,7 +114,7 @@ func (s groupRole) String() string {
 }
 
 func (g *Group) become(next groupRole) {
-	g.stream.shard.checkOwner()
+	g.host.checkOwner()
 	roleTransitions.Enter(&g.role, next)
 }
 
@@ -153,6 +153,6 @@ func (s installState) String() string {
 }
 
 func (in *Intake) enter(next installState) {
-	in.group.stream.shard.checkOwner()
+	in.group.host.checkOwner()
 	installTransitions.Enter(&in.state, next)
 }

@@ -15,9 +15,9 @@ func (g *Group) MarkWatcher(c *ConsumerAsset) {
 	}
 }
 
-func (g *Group) changesOnlyWatcher() bool {
-	return g.watcher != 0 && g.flags == 0 && len(g.open) <= watcherEntryMax &&
-		allOwners(g.open, func(owner uint64) bool { return owner == g.watcher })
+func (l *leadership) changesOnlyWatcher() bool {
+	return l.watcher != 0 && l.flags == 0 && len(l.open) <= watcherEntryMax &&
+		allOwners(l.open, func(owner uint64) bool { return owner == l.watcher })
 }
 
 // HasMessagesAt reports whether the messages of a follower have all changes up to an entry.

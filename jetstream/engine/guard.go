@@ -38,19 +38,19 @@ type guard struct {
 	failed     int  // number of rounds since the log was stopped
 }
 
-// watched is a stream with the stamps of its folders at its last census.
+// watched is a stream with the stamps of its folders at its last check.
 type watched struct {
 	id     ID
 	stamps [2]vfs.Stamp
 	seen   bool
-	rest   int64 // rounds to leave out, because a census of many files is costly
+	rest   int64 // rounds to leave out, because a check of many files is costly
 }
 
 const (
 	guardEvery   = 2 * time.Second
 	guardStreams = 64       // streams that one round looks at
 	guardIdle    = 2        // the same while nothing is written and no folder at the top changes
-	guardBytes   = 64 << 10 // size of a folder for which a census leaves out one round
+	guardBytes   = 64 << 10 // size of a folder for which a check leaves out one round
 )
 
 // verify stops the log and returns an error if the directory or the log is not in its place. Any
@@ -87,13 +87,13 @@ func (g *guard) round(e *Engine) {
 	g.alert = max(g.alert-1, 0)
 	if g.failed > 0 || e.verify() != nil {
 		if g.failed++; g.failed == 2 {
-			e.rescue()
+			e.restoreLog()
 		}
 		return
 	}
 	before := g.lacking
 	if g.lacking = g.lacks(e); g.lacking && before {
-		g.mend(e)
+		g.restore(e)
 	}
 	if e.log.Err() == nil {
 		g.visit(e, guardStreams)
@@ -106,13 +106,13 @@ func (e *Engine) missing(name string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// lacks reports whether mend has something to do.
+// lacks reports whether restore has something to do.
 func (g *guard) lacks(e *Engine) bool {
 	return e.missing(catalogNames[0]) || e.missing(catalogNames[1]) || e.missing(streamsDir) || g.disk.Displaced(e.lock, lockName)
 }
 
-// mend makes the lock, the folder of the streams and the catalog's files again.
-func (g *guard) mend(e *Engine) {
+// restore makes the lock, the folder of the streams and the catalog's files again.
+func (g *guard) restore(e *Engine) {
 	e.options.Logf("engine: another program has removed files of %s, which are written again", g.disk.Root())
 	if g.disk.Displaced(e.lock, lockName) {
 		lock, err := e.fs.Lock(lockName)
@@ -132,7 +132,7 @@ func (g *guard) mend(e *Engine) {
 	e.shards[0].bell.Ring()
 }
 
-// visit asks for a census of those of the next n streams whose folders have changed.
+// visit asks for a check of those of the next n streams whose folders have changed.
 func (g *guard) visit(e *Engine, n int) {
 	if generation := e.catalog.written(); g.generation != generation && (g.next == 0 || n == guardIdle) {
 		g.generation = generation
@@ -161,7 +161,7 @@ func (g *guard) visit(e *Engine, n int) {
 		changed[s] = append(changed[s], id)
 	}
 	for s, ids := range changed {
-		s.Do(func(s *Shard) { s.census(ids...) })
+		s.Do(func(s *Shard) { s.checkFiles(ids...) })
 	}
 	if g.next = end; end == len(g.streams) {
 		g.next = 0
@@ -187,8 +187,8 @@ func (g *guard) list(e *Engine) {
 	}
 }
 
-// streamCensus is the census of a stream and its consumers.
-type streamCensus struct {
+// fileCheck compares the files of a stream and its consumers with those that should exist.
+type fileCheck struct {
 	stream    *StreamAsset
 	messages  *store.Messages // a group may replace them meanwhile
 	own       *store.Census
@@ -196,18 +196,18 @@ type streamCensus struct {
 	err       error // of making a missing folder
 }
 
-// census looks for the files of streams and their consumers. It is a single job, so that a
+// checkFiles looks for the files of streams and their consumers. It is a single job, so that a
 // shard without other work still counts as resting.
-func (s *Shard) census(ids ...ID) {
-	var counts []*streamCensus
+func (s *Shard) checkFiles(ids ...ID) {
+	var counts []*fileCheck
 	for _, id := range ids {
 		switch st := s.streams[id]; {
 		case st == nil || st.owner == nil || st.unfiled != nil || st.stopped() != nil || s.closing:
 		case st.paused():
-			s.postpone(st, func() { s.census(id) })
+			s.postpone(st, func() { s.checkFiles(id) })
 		default:
 			st.leaving++ // keeps a deletion from removing the folder meanwhile
-			counts = append(counts, censusOf(st))
+			counts = append(counts, newFileCheck(st))
 		}
 	}
 	if len(counts) == 0 {
@@ -220,13 +220,13 @@ func (s *Shard) census(ids ...ID) {
 	}, func() {
 		for _, c := range counts {
 			c.stream.leaving--
-			s.counted(c)
+			s.filesChecked(c)
 		}
 	})
 }
 
-func censusOf(st *StreamAsset) *streamCensus {
-	n := &streamCensus{stream: st, messages: st.Messages, own: st.Messages.Census(), consumers: map[ID]*store.Census{}}
+func newFileCheck(st *StreamAsset) *fileCheck {
+	n := &fileCheck{stream: st, messages: st.Messages, own: st.Messages.Census(), consumers: map[ID]*store.Census{}}
 	for id, c := range st.consumers {
 		if census := c.State.Census(); census != nil {
 			n.consumers[id] = census
@@ -236,7 +236,7 @@ func censusOf(st *StreamAsset) *streamCensus {
 }
 
 // run looks for the files, and makes missing folders again. A worker calls it.
-func (n *streamCensus) run(e *Engine) {
+func (n *fileCheck) run(e *Engine) {
 	n.own.Run()
 	for _, c := range n.consumers {
 		c.Run()
@@ -250,14 +250,14 @@ func (n *streamCensus) run(e *Engine) {
 	}
 }
 
-// counted handles the result of a census.
-func (s *Shard) counted(n *streamCensus) {
+// filesChecked handles the result of a check.
+func (s *Shard) filesChecked(n *fileCheck) {
 	st, own, consumers := n.stream, n.own, n.consumers
 	if st.removed || s.failed != nil || st.Messages != n.messages {
 		return
 	}
 	if st.paused() {
-		s.postpone(st, func() { s.counted(n) })
+		s.postpone(st, func() { s.filesChecked(n) })
 		return
 	}
 	if err := errors.Join(n.err, st.Messages.Compare(own)); err != nil {
@@ -282,9 +282,9 @@ func (s *Shard) counted(n *streamCensus) {
 	}
 }
 
-// rescue completes a directory that has lost files of the log, so that the next start can open
+// restoreLog completes a directory that has lost files of the log, so that the next start can open
 // it. A directory that was emptied or replaced stays as it is.
-func (e *Engine) rescue() {
+func (e *Engine) restoreLog() {
 	if g := e.guard; g == nil || g.disk.Verify() != nil || e.log.Verify(g.disk) == nil {
 		return
 	}
@@ -296,16 +296,16 @@ func (e *Engine) rescue() {
 	}
 	err := e.log.Restore()
 	if err == nil && noCatalog {
-		err = e.rescueCatalog()
+		err = e.restoreCatalog()
 	}
 	if err != nil {
 		e.options.Logf("engine: cannot write the missing files again: %v", err)
 	}
 }
 
-// rescueCatalog writes the catalog's files with the streams that have a folder. The replay of
+// restoreCatalog writes the catalog's files with the streams that have a folder. The replay of
 // the log adds new streams.
-func (e *Engine) rescueCatalog() error {
+func (e *Engine) restoreCatalog() error {
 	c := newCatalog()
 	e.catalog.mu.Lock()
 	c.identity, c.next, c.position, c.generation = e.catalog.identity, e.catalog.next, e.catalog.position, e.catalog.generation

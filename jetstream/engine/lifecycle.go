@@ -42,7 +42,7 @@ func (s *Shard) CreateStream(meta []byte, o StreamOptions, done func(*StreamAsse
 	st.own()
 	s.join(st)
 	u := &unfiled{entry: s.mark + 1, position: s.engine.log.Synced()}
-	s.lacksFolder(st, u)
+	s.folders.add(st, u)
 	s.put(&entry{id: st.id, meta: meta})
 	// A replay without the folder takes the limits and the first sequence from the log. Neither
 	// change can fail in an empty stream.
@@ -168,7 +168,7 @@ func (s *Shard) DeleteStream(st *StreamAsset) {
 
 // leave undoes join.
 func (s *Shard) leave(st *StreamAsset) {
-	s.count(st, store.Footprint{})
+	s.memory.count(st, store.Footprint{})
 	delete(s.streams, st.id)
 	last := len(s.list) - 1
 	s.list[st.rank] = s.list[last]
@@ -262,7 +262,7 @@ func (s *Shard) clean() {
 			if !st.unfiled.visible && st.unfiled.entry > 1 { // no process has begun its folder
 				r.files = func() error { return nil }
 			}
-			s.needsNoFolder(st)
+			s.folders.drop(st)
 		}
 		var err error
 		s.submit(func() { err = r.files() }, func() {

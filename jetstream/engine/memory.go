@@ -41,8 +41,10 @@ type memoryTotals struct {
 
 func (t *memoryTotals) sum() int64 { return t.recent.Load() + t.popular.Load() + t.columns.Load() }
 
-// shardMemory is a shard's use of the budget for recent chunks.
-type shardMemory struct {
+// memoryBalancer keeps the streams of a shard within the budgets.
+type memoryBalancer struct {
+	shard *Shard
+
 	recent int64
 	grown  int64 // added to recent since level was computed
 	level  int   // bytes that one stream may have; 0: no limit
@@ -95,7 +97,7 @@ func (st *StreamAsset) Measure() {
 		}
 	}
 	f.Recent = max(f.Recent-recentFree, 0)
-	s.count(st, f)
+	s.memory.count(st, f)
 }
 
 // changed measures a stream that has changed in this step, unless the change is small.
@@ -106,14 +108,15 @@ func (st *StreamAsset) changed() {
 }
 
 // count replaces the stream's part of the totals.
-func (s *Shard) count(st *StreamAsset, f store.Footprint) {
+func (m *memoryBalancer) count(st *StreamAsset, f store.Footprint) {
+	s := m.shard
 	old, t := st.memory.Footprint, &s.engine.memory
 	if st.memory.Footprint, st.unmeasured = f, 0; f == old {
 		return
 	}
 	more := int64(f.Recent - old.Recent)
-	s.memory.recent += more
-	s.memory.grown += max(more, 0)
+	m.recent += more
+	m.grown += max(more, 0)
 	recent := t.recent.Add(more)
 	t.popular.Add(int64(f.Popular - old.Popular))
 	t.columns.Add(int64(f.Columns - old.Columns))
@@ -128,30 +131,30 @@ func (s *Shard) count(st *StreamAsset, f store.Footprint) {
 }
 
 // allowance returns the memory for recent chunks that the shard may have at present.
-func (s *Shard) allowance() int64 {
+func (m *memoryBalancer) allowance() int64 {
+	s := m.shard
 	most, _, _ := s.engine.budgets()
-	others := s.engine.memory.recent.Load() - s.memory.recent
+	others := s.engine.memory.recent.Load() - m.recent
 	return max(most-others, most/int64(len(s.engine.shards)))
 }
 
-// crowded reports whether messages arrive faster than jobs write them. The end of a job wakes
+// overBudget reports whether messages arrive faster than jobs write them. The end of a job wakes
 // the shard. Without jobs, waiting would not help.
-func (s *Shard) crowded() bool {
-	return s.running > 0 && s.memory.level > 0 && s.memory.recent > s.allowance()*3/2
+func (m *memoryBalancer) overBudget() bool {
+	return m.shard.running > 0 && m.level > 0 && m.recent > m.allowance()*3/2
 }
 
 // balance keeps the shard's streams within the budgets. Each step calls it.
-func (s *Shard) balance(now int64) {
-	m := &s.memory
+func (m *memoryBalancer) balance(now int64) {
 	if m.at == 0 {
-		for _, st := range s.list {
+		for _, st := range m.shard.list {
 			st.Measure() // the replay has left its records in memory
 		}
 	}
 	tick := now >= m.at
 	if m.recent > 0 {
-		if most := s.allowance(); m.recent > most && (m.level == 0 || m.grown >= most/8 || tick) {
-			s.lower(most / 4 * 3)
+		if most := m.allowance(); m.recent > most && (m.level == 0 || m.grown >= most/8 || tick) {
+			m.setLevel(most / 4 * 3)
 		} else if tick && m.recent < most/4*3 {
 			m.level += m.level / 2
 		}
@@ -161,31 +164,32 @@ func (s *Shard) balance(now int64) {
 	}
 	if tick {
 		m.at = now + trimEvery
-		s.squeeze()
-		s.returnMemory()
+		m.trimToBudgets()
+		m.returnMemory()
 	}
 }
 
-// lower sets the level at which the streams have target bytes together, and applies it.
-func (s *Shard) lower(target int64) {
+// setLevel sets the level at which the streams have target bytes together, and applies it.
+func (m *memoryBalancer) setLevel(target int64) {
 	var sizes []int
+	s := m.shard
 	for _, st := range s.list {
 		if st.memory.Recent > 0 {
 			sizes = append(sizes, st.memory.Recent)
 		}
 	}
-	s.memory.level = recentFree + max(waterline(sizes, target), 1)
+	m.level = recentFree + max(fairShare(sizes, target), 1)
 	for _, st := range s.list {
-		if st.memory.Recent > s.memory.level-recentFree {
+		if st.memory.Recent > m.level-recentFree {
 			st.Measure()
 		}
 	}
-	s.memory.grown = 0
+	m.grown = 0
 }
 
-// waterline returns the size to which the largest of sizes must shrink so that the sum is
+// fairShare returns the size to which the largest of sizes must shrink so that the sum is
 // target. It sorts sizes.
-func waterline(sizes []int, target int64) int {
+func fairShare(sizes []int, target int64) int {
 	slices.Sort(sizes)
 	for i, size := range sizes {
 		if each := target / int64(len(sizes)-i); int64(size) > each {
@@ -196,9 +200,10 @@ func waterline(sizes []int, target int64) int {
 	return recentMax
 }
 
-// squeeze frees popular chunks and columns that are beyond their budgets, because the budgets
+// trimToBudgets frees popular chunks and columns that are beyond their budgets, because the budgets
 // have shrunk or because ShedColumns has kept them.
-func (s *Shard) squeeze() {
+func (m *memoryBalancer) trimToBudgets() {
+	s := m.shard
 	_, popular, columns := s.engine.budgets()
 	t := &s.engine.memory
 	kept, trim := t.popular.Load(), t.columns.Load() > 4*columns
@@ -251,7 +256,8 @@ func (st *StreamAsset) age(read bool) {
 
 // returnMemory gives freed memory back to the system when the shard rests. An idle process
 // would keep it for minutes. The collection is not worth its time if most memory is still live.
-func (s *Shard) returnMemory() {
+func (m *memoryBalancer) returnMemory() {
+	s := m.shard
 	t := &s.engine.memory
 	peak, sum := t.peak.Load(), t.sum()
 	if s.rested == 0 || s.closing {

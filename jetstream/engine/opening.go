@@ -293,7 +293,7 @@ func (p *opening) openStream(x *entry, logged commitlog.Position) {
 	st.marked, st.saved = 0, 0
 	s.join(st)
 	if logged != 0 {
-		s.lacksFolder(st, &unfiled{entry: 1, created: 1, position: logged, visible: there})
+		s.folders.add(st, &unfiled{entry: 1, created: 1, position: logged, visible: there})
 	}
 	p.report.Streams++
 	p.files[x.id] = names

@@ -91,19 +91,6 @@ func (e *Engine) writeRecords(id ID, positions []commitlog.Position) error {
 	})
 }
 
-// keepGroup moves a group in files to quarantine. The group has stopped, and has left its shard.
-func (s *Shard) keepGroup(g *Group) {
-	st, e := g.stream, s.engine
-	st.removed = true
-	entries := s.entriesOf(st)
-	s.removals = append(s.removals, removal{a: &st.asset, mark: s.mark, prepare: func() error {
-		if err := e.writeRecords(st.id, g.journal.positions); err != nil {
-			return err
-		}
-		return e.writeEntries(st.id, entries)
-	}})
-}
-
 // prepareRemoval writes the tails of a group. After an error, the group stays in the catalog and the log until a later attempt.
 func (s *Shard) prepareRemoval(r removal) {
 	st := r.a.stream
@@ -113,7 +100,7 @@ func (s *Shard) prepareRemoval(r removal) {
 			st.unfiled.visible = true
 		}
 		if err == nil {
-			s.disown(r.a, nil, func() error { return s.engine.setAside(st.id) })
+			s.removeKeepingFiles(r.a, nil, func() error { return s.engine.setAside(st.id) })
 			s.bell.Ring()
 			return
 		}
@@ -190,4 +177,71 @@ func (e *Engine) readEntries(dir string, id ID) (entries []*entry, err error) {
 		return nil
 	})
 	return entries, err
+}
+
+// SetAside is DeleteStream for a stream without a group whose files are to move to quarantine. It returns false while
+// the files lack changes that are in the log. The caller must then try again later, and must not change the stream.
+func (s *Shard) SetAside(st *StreamAsset) bool {
+	if st.owner == nil {
+		s.DeleteStream(st)
+		return true
+	}
+	s.timers.set(st, 0) // nothing expires meanwhile
+	complete := !st.paused() && s.completeFiles(&st.asset)
+	for c := range byID(st.consumers) {
+		complete = !st.paused() && s.completeFiles(&c.asset) && complete
+	}
+	s.bell.Ring()
+	if !complete {
+		return false
+	}
+	entries := s.entriesOf(st)
+	stay := func() error { return nil } // the files of consumers move together with the folder
+	for c := range byID(st.consumers) {
+		if c.owner == nil {
+			s.deleteConsumer(c, stay)
+			continue
+		}
+		delete(st.consumers, c.id)
+		delete(s.consumers, c.id)
+		st.leaving++
+		s.removeKeepingFiles(&c.asset, st, stay)
+	}
+	s.leave(st)
+	s.removeKeepingFiles(&st.asset, nil, func() error { return errors.Join(s.engine.writeEntries(st.id, entries), s.engine.setAside(st.id)) })
+	return true
+}
+
+// completeFiles reports whether the files of an asset have all that they can get. Otherwise it requests a checkpoint.
+func (s *Shard) completeFiles(a *asset) bool {
+	if a.owner == nil || s.failed != nil || a.store.stopped() != nil {
+		return true
+	}
+	a.store.commit()
+	if a.marked <= a.saved && a.owner.Oldest() == 0 {
+		return true
+	}
+	a.want = a.want || !a.busy && !a.store.unfinished()
+	s.enqueue(a)
+	return false
+}
+
+// removeKeepingFiles is remove for an asset whose files are kept. After a crash, the opening finds files without an entry, and moves them.
+func (s *Shard) removeKeepingFiles(a *asset, of *StreamAsset, files func() error) {
+	a.removed = true
+	s.removeEntry(a.id)
+	s.drop(a.owner)
+	s.removals = append(s.removals, removal{a: a, mark: s.mark, files: files, of: of})
+}
+
+// setAside moves a stream's folder to quarantine, if there is one.
+func (e *Engine) setAside(id ID) error {
+	if e.missing(streamDir(id)) {
+		return nil
+	}
+	to, err := e.quarantine(streamsDir, consumerName(id))
+	if err == nil {
+		e.options.Logf("engine: the files of replica %016x are kept in %s", uint64(id), to)
+	}
+	return err
 }

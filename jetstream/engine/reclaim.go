@@ -13,12 +13,14 @@ import (
 //
 //	state      checkpoint for garbage    compaction                 log
 //	load       see garbageMax            of half-dead blocks        keeps free segments
-//	pressed    sooner                    sweeps from 1/8 dead on    is as small as possible
+//	low space  sooner                    sweeps from 1/8 dead on    is as small as possible
 //	idle       part of a sweep           sweeps from 1/16 dead on   shrinks
 //
-// The disk is pressed if little is free (room.go), or if the dead bytes of all streams are more
+// Space is low if little is free (room.go), or if the dead bytes of all streams are more
 // than an eighth of Options.RoomBytes.
 type reclaimer struct {
+	shard *Shard
+
 	at      int64 // time of the next survey, Unix nanoseconds; 0: after the next change
 	last    int64 // time of the last survey that at has caused
 	mark    Mark  // of the shard at that time
@@ -52,10 +54,10 @@ const (
 	calmBytes   = 32 << 10 // what a log without load writes between two surveys at most
 	calmSurveys = 2        // surveys without load after which the log or a stream is idle
 
-	// A stream is swept if more than one part in idleShare or pressedShare is dead. Blocks are
+	// A stream is swept if more than one part in idleShare or lowSpaceShare is dead. Blocks are
 	// rewritten a little earlier, so that the next sweep is not due at once.
-	idleShare    = 16
-	pressedShare = 8
+	idleShare     = 16
+	lowSpaceShare = 8
 
 	wasteMin     = 16 << 10  // waste of a stream that is not worth a sweep
 	wasteAllowed = 2 << 20   // waste of all streams that is not worth sweeps
@@ -67,16 +69,16 @@ const (
 
 // garbageMax returns the size of a stream's garbage that causes a checkpoint. It grows with the
 // stream, like the cost of a checkpoint.
-func (s *Shard) garbageMax(st *StreamAsset) int64 {
-	e := s.engine
+func (r *reclaimer) garbageMax(st *StreamAsset) int64 {
+	e := r.shard.engine
 	switch {
 	case e.DiskFull():
 		return 1
-	case e.room.pressed.Load():
+	case e.room.low.Load():
 		return min(e.room.bytes.Load()/128, 16<<20) + 1
 	}
 	least := int64(16 << 20)
-	if g := st.group; g != nil && g.direct.flood > 0 { // the checkpoint has the entries under way, in two copies
+	if g := st.group; g != nil && g.flooded() { // the checkpoint has the entries under way, in two copies
 		least = directCheckpoint / 2
 	}
 	return min(max(st.space.usage.Live/16, least), e.room.bytes.Load()/32+1)
@@ -87,9 +89,10 @@ func (p *streamSpace) waste(share int64) int64 {
 	return p.usage.Garbage + max(p.usage.Dead-p.usage.Live/share, 0)
 }
 
-// reclaim surveys the streams if that is due, and starts and ends sweeps.
-func (s *Shard) reclaim(now int64) {
-	r, room := &s.disk.reclaimer, &s.engine.room
+// step surveys the streams if that is due, and starts and ends sweeps.
+func (r *reclaimer) step(now int64) {
+	s := r.shard
+	room := &s.engine.room
 	if s.closing || s.failed != nil {
 		r.holding = false
 		return
@@ -99,19 +102,19 @@ func (s *Shard) reclaim(now int64) {
 	}
 	timed := r.at != 0 && (now >= r.at || r.at-now > surveyEvery) // the clock may be set back
 	if alarms := room.alarms.Load(); timed || alarms != r.alarms || r.written > max(room.bytes.Load()/16, 1<<20) {
-		s.survey(now, timed, alarms != r.alarms)
+		r.survey(now, timed, alarms != r.alarms)
 		r.alarms, r.written = alarms, 0
 	}
 	if len(r.queue)+len(r.sweeping) > 0 {
-		s.advanceSweeps(now)
+		r.advanceSweeps(now)
 	}
-	s.hold(now)
+	r.hold(now)
 }
 
-// reclaimAt returns the time of the reclaimer's next work if that is between now and next, else
+// nextAt returns the time of the reclaimer's next work if that is between now and next, else
 // next.
-func (s *Shard) reclaimAt(now, next int64) int64 {
-	r := &s.disk.reclaimer
+func (r *reclaimer) nextAt(now, next int64) int64 {
+	s := r.shard
 	if r.at > now {
 		next = min(next, r.at)
 	} else if r.at == 0 && r.mark != s.mark && s.failed == nil { // see Changed
@@ -124,11 +127,12 @@ func (s *Shard) reclaimAt(now, next int64) int64 {
 }
 
 // survey measures the streams that have changed, and chooses those to sweep. alarm means that
-// a measurement has found the disk pressed.
-func (s *Shard) survey(now int64, timed, alarm bool) {
-	r, e := &s.disk.reclaimer, s.engine
+// a measurement has found space low.
+func (r *reclaimer) survey(now int64, timed, alarm bool) {
+	s := r.shard
+	e := s.engine
 	if timed {
-		s.timeSurvey(now)
+		r.timeSurvey(now)
 	}
 	dead, blockMax := int64(0), e.blockMax()
 	for _, st := range s.list {
@@ -155,16 +159,17 @@ func (s *Shard) survey(now int64, timed, alarm bool) {
 	}
 	all := e.room.dead.Add(dead - r.dead)
 	r.dead = dead
-	pressed := e.room.pressed.Load() || e.DiskFull() || all > max(e.room.bytes.Load()/8, 1<<20)
-	if pressed || timed {
-		s.chooseSweeps(now, pressed)
+	lowSpace := e.room.low.Load() || e.DiskFull() || all > max(e.room.bytes.Load()/8, 1<<20)
+	if lowSpace || timed {
+		r.chooseSweeps(now, lowSpace)
 	}
 }
 
 // timeSurvey finds out whether the log has a load, and schedules the next survey unless
 // everything is at rest.
-func (s *Shard) timeSurvey(now int64) {
-	r, log := &s.disk.reclaimer, s.engine.log
+func (r *reclaimer) timeSurvey(now int64) {
+	s := r.shard
+	log := s.engine.log
 	logged := log.Stats().Bytes
 	if r.calm++; logged-r.logged > calmBytes {
 		r.calm = 0
@@ -172,7 +177,7 @@ func (s *Shard) timeSurvey(now int64) {
 	rests := s.engine.room.bytes.Load() != noBound
 	waits := rests && s.engine.erased.Load()
 	if rests && r.calm >= calmSurveys {
-		s.restLog(now)
+		r.restLog(now)
 	}
 	r.at = 0
 	if r.calm < calmSurveys || r.mark != s.mark || waits {
@@ -183,11 +188,12 @@ func (s *Shard) timeSurvey(now int64) {
 
 // restLog lets the log shrink. A removed file cannot be overwritten any more, so the overwriting
 // of erased messages begins first, earlier than usual. The first shard does both, in this order.
-func (s *Shard) restLog(now int64) {
+func (r *reclaimer) restLog(now int64) {
+	s := r.shard
 	e := s.engine
 	switch {
 	case s.index != 0:
-		e.shards[0].Do(func(first *Shard) { first.restLog(now) })
+		e.shards[0].Do(func(first *Shard) { first.reclaimer.restLog(now) })
 	case !e.erased.Load():
 		e.log.Rest()
 	case e.log.Oversized():
@@ -197,11 +203,11 @@ func (s *Shard) restLog(now int64) {
 
 // chooseSweeps fills the queue. Beside a load, one idle stream a second is swept, so that many
 // streams with rare messages do not keep the disk busy.
-func (s *Shard) chooseSweeps(now int64, pressed bool) {
-	r := &s.disk.reclaimer
+func (r *reclaimer) chooseSweeps(now int64, lowSpace bool) {
 	clear(r.queue)
 	r.queue = r.queue[:0]
 	total := int64(0)
+	s := r.shard
 	for _, st := range s.list {
 		p := &st.space
 		waste := p.waste(idleShare)
@@ -210,27 +216,26 @@ func (s *Shard) chooseSweeps(now int64, pressed bool) {
 		}
 		total += waste
 		switch {
-		case p.still >= calmSurveys || p.light && waste > wasteLarge || pressed && p.waste(pressedShare) > p.usage.Garbage+wasteMin:
+		case p.still >= calmSurveys || p.light && waste > wasteLarge || lowSpace && p.waste(lowSpaceShare) > p.usage.Garbage+wasteMin:
 			r.queue = append(r.queue, st)
 		case r.at == 0:
 			r.at = now + surveyEvery // it may be idle then
 		}
 	}
-	if !pressed && total <= min(wasteAllowed, s.engine.room.bytes.Load()/16)/int64(len(s.engine.shards)) {
+	if !lowSpace && total <= min(wasteAllowed, s.engine.room.bytes.Load()/16)/int64(len(s.engine.shards)) {
 		clear(r.queue)
 		r.queue = r.queue[:0]
 	}
 	slices.SortFunc(r.queue, func(a, b *StreamAsset) int {
 		return cmp.Or(cmp.Compare(a.space.waste(idleShare), b.space.waste(idleShare)), cmp.Compare(a.id, b.id))
 	})
-	if n := len(r.queue); n > 1 && !pressed && r.calm == 0 {
+	if n := len(r.queue); n > 1 && !lowSpace && r.calm == 0 {
 		r.queue = slices.Delete(r.queue, 0, n-1)
 	}
 }
 
 // advanceSweeps removes the sweeps that have ended, and begins others.
-func (s *Shard) advanceSweeps(now int64) {
-	r := &s.disk.reclaimer
+func (r *reclaimer) advanceSweeps(now int64) {
 	r.sweeping = slices.DeleteFunc(r.sweeping, func(st *StreamAsset) bool {
 		if !st.removed && st.stopped() == nil && (st.Messages.Reclaiming() || st.want || st.queued || st.busy) && st.space.share != 0 {
 			return false
@@ -239,6 +244,7 @@ func (s *Shard) advanceSweeps(now int64) {
 		r.at = cmp.Or(r.at, now+surveyEvery)
 		return true
 	})
+	s := r.shard
 	for n := len(r.queue); n > 0 && len(r.sweeping) < sweepsMax; n-- {
 		st := r.queue[n-1]
 		r.queue = slices.Delete(r.queue, n-1, n)
@@ -251,7 +257,7 @@ func (s *Shard) advanceSweeps(now int64) {
 		}
 		p := &st.space
 		if p.share = idleShare + idleShare/4; !p.light && p.still == 0 {
-			p.share = pressedShare + pressedShare/4
+			p.share = lowSpaceShare + lowSpaceShare/4
 		}
 		st.Messages.Reclaim(int(p.share))
 		r.sweeping = append(r.sweeping, st)
@@ -263,13 +269,13 @@ func (s *Shard) advanceSweeps(now int64) {
 // sweep is called between the checkpoints of a stream. It requests a checkpoint if garbage
 // calls for one. Otherwise it returns the next job of a sweep, or nil. That job comes before a
 // checkpoint for the log, because a busy log would never leave time for compaction.
-func (s *Shard) sweep(st *StreamAsset) *store.Job {
+func (r *reclaimer) sweep(st *StreamAsset) *store.Job {
 	p := &st.space
-	if s.closing {
+	if r.shard.closing {
 		st.Messages.Reclaim(0)
 		return nil
 	}
-	if st.Messages.Garbage() >= s.garbageMax(st) {
+	if st.Messages.Garbage() >= r.garbageMax(st) {
 		st.want = true
 		return nil
 	}
@@ -288,15 +294,16 @@ func (s *Shard) sweep(st *StreamAsset) *store.Job {
 	return nil
 }
 
-// hold keeps the application from its turns while a busy stream is swept on a pressed disk, and
+// hold keeps the application from its turns while a busy stream is swept for lack of space, and
 // while a measurement of the free space is overdue. Publishers then wait instead of being refused.
 // After holdMax the application gets one turn.
-func (s *Shard) hold(now int64) {
-	r, e := &s.disk.reclaimer, s.engine
+func (r *reclaimer) hold(now int64) {
+	s := r.shard
+	e := s.engine
 	busy := func(st *StreamAsset) bool {
 		return !st.space.light && st.space.still == 0 || st.space.logged >= calmBytes
 	}
-	wanted := len(r.sweeping) > 0 && e.room.pressed.Load() && slices.ContainsFunc(r.sweeping, busy) || e.room.left.Load() < -overdueBytes
+	wanted := len(r.sweeping) > 0 && e.room.low.Load() && slices.ContainsFunc(r.sweeping, busy) || e.room.left.Load() < -overdueBytes
 	was := r.holding
 	r.holding = wanted && !e.DiskFull() && (!was || now < r.holdEnd && r.holdEnd-now <= holdMax)
 	switch {

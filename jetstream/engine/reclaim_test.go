@@ -132,7 +132,7 @@ func TestSpaceReturns(t *testing.T) {
 			if blocks > live+live/8+wasteAllowed+int64(streams)*32<<10 || log > 8<<20+8<<10 {
 				t.Errorf("%s, %d streams, the server %s: %d bytes in streams and %d in the log for %d", way.name, streams, end, blocks, log, live)
 			}
-			if r := &s.disk.reclaimer; r.at != 0 || len(r.sweeping)+len(r.queue) > 0 {
+			if r := &s.reclaimer; r.at != 0 || len(r.sweeping)+len(r.queue) > 0 {
 				t.Errorf("%s, %d streams, the server %s: no rest: %+v", way.name, streams, end, *r)
 			}
 		}

@@ -50,7 +50,7 @@ func (p *opening) record(r commitlog.Record) error {
 		return nil
 	}
 	if g := a.groupOf(); g != nil {
-		g.journal.positions = append(g.journal.positions, r.Position)
+		p.journalPosition(g, r.Position)
 	}
 	if p.window.add(l, r.Position, kind, data); p.window.bytes >= windowBytes {
 		p.replayLater()
@@ -99,7 +99,7 @@ func (p *opening) leave(a *asset) {
 	}
 	clear(st.consumers)
 	if st.unfiled != nil {
-		a.shard.needsNoFolder(st)
+		a.shard.folders.drop(st)
 	}
 	delete(a.shard.streams, a.id)
 	a.shard.list = slices.DeleteFunc(a.shard.list, func(other *StreamAsset) bool { return other == st })

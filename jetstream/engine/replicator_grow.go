@@ -40,27 +40,30 @@ var errGrowthSlow = errors.New("engine: the checkpoint of the stream takes too l
 //
 // The application must pass the messages of the group to this shard until the next opening.
 func (s *Shard) GrowGroup(st *StreamAsset, spec GroupSpec, o StreamOptions, done func(*Group, error)) {
-	direct := directEntries{least: o.DirectBytes}
-	o.DirectBytes = -1
-	g := &Group{stream: st, spec: spec, options: o, app: unserved{}, direct: direct}
+	s.groups.grow(st, spec, o, done)
+}
+
+func (r *replicator) grow(st *StreamAsset, spec GroupSpec, o StreamOptions, done func(*Group, error)) {
+	g := r.newGroupOn(st, spec, o)
 	st.growth = &growth{asset: &st.asset, group: g, done: done}
-	s.groups.growths = append(s.groups.growths, st.growth)
+	r.growths = append(r.growths, st.growth)
+	s := r.shard
 	s.timers.set(st, 0)
 	s.engine.raiseVersion()
 	s.bell.Ring()
 }
 
 // advanceGrowths runs in each step of a shard with growths.
-func (s *Shard) advanceGrowths(now int64) {
-	for _, w := range slices.Clone(s.groups.growths) {
+func (r *replicator) advanceGrowths(now int64) {
+	for _, w := range slices.Clone(r.growths) {
 		st := w.stream
 		w.until = cmp.Or(w.until, now+growthTimeout)
 		err := w.obstacle(now)
 		if st.paused() || err == nil && !w.ready() {
-			s.Wake(now + growthPoll)
+			r.shard.Wake(now + growthPoll)
 			continue
 		}
-		st.growth, s.groups.growths = nil, slices.DeleteFunc(s.groups.growths, func(other *growth) bool { return other == w })
+		st.growth, r.growths = nil, slices.DeleteFunc(r.growths, func(other *growth) bool { return other == w })
 		if err == nil {
 			w.finish()
 			w.done(w.group, nil)
@@ -157,7 +160,7 @@ func (w *growth) finish() {
 	o := &g.options
 	s.put(&entry{id: st.id, meta: st.meta, group: &groupEntry{g.spec, o.Memory, o.Options.Limits, o.Options.FirstSeq}})
 	for _, x := range c.consumers {
-		s.takeIntoGroup(x)
+		s.groups.takeIntoGroup(x)
 	}
 	st.Messages.Relog(c)
 	if g.install(c); o.Memory {
@@ -169,14 +172,15 @@ func (w *growth) finish() {
 }
 
 // takeIntoGroup makes the state of a consumer a part of its group, and deletes its own records and files.
-func (s *Shard) takeIntoGroup(c *ConsumerAsset) {
+func (r *replicator) takeIntoGroup(c *ConsumerAsset) {
+	s := r.shard
 	if id, st := c.id, c.stream; c.owner != nil {
 		st.leaving++
 		s.remove(&asset{id: id, shard: s, owner: c.owner, store: nothing{}}, st, func() error { return s.engine.removeConsumer(id, st.id) })
 	}
 	c.owner, c.want, c.tail = nil, false, 0
 	c.State.Relog((*consumerLog)(c))
-	s.saveConsumer(c)
+	r.saveConsumer(c)
 }
 
 // regroup opens a stream again whose entry has got a group in the log, after the catalog's files were written.

@@ -1,7 +1,7 @@
 package engine
 
 import (
-	"errors"
+	"fmt"
 	"time"
 
 	"peregrine/jetstream/store"
@@ -61,15 +61,102 @@ func (f *fields) groupEntry() *groupEntry {
 	return x
 }
 
-// saveConsumer stores the meta of a consumer in the catalog, if its group is in memory.
-func (s *Shard) saveConsumer(c *ConsumerAsset) {
-	if c.stream.group.options.Memory && c.id != 0 {
-		s.put(&entry{id: c.id, stream: c.stream.id, meta: c.meta})
+// CreateGroup creates the local replica of a group, with an empty stream. All initial voters need the same
+// meta, limits and first sequence. done runs on the shard's goroutine, perhaps before CreateGroup
+// returns. The first group raises the version of the directory, which takes a sync.
+//
+// Replicate must have been called. The next opening puts the group on the shard with the index of its id
+// modulo the number of shards. Errors: raft.ErrInvalid, raft.ErrLostState, ErrClosing, and that of Shard.Err.
+func (s *Shard) CreateGroup(spec GroupSpec, meta []byte, o StreamOptions, done func(*Group, error)) {
+	s.groups.create(spec, meta, o, done)
+}
+
+func (r *replicator) create(spec GroupSpec, meta []byte, o StreamOptions, done func(*Group, error)) {
+	s := r.shard
+	switch e := s.engine; {
+	case s.failed != nil:
+		done(nil, s.failed)
+	case s.closing:
+		done(nil, ErrClosing)
+	case r.Raft == nil || len(spec.Voters) > votersMax:
+		done(nil, fmt.Errorf("%w: group %d with %d voters on shard %d", raft.ErrInvalid, spec.Group, len(spec.Voters), s.index))
+	case !e.catalog.clustered():
+		r.awaitingVersion = append(r.awaitingVersion, func() { r.create(spec, meta, o, done) })
+		e.raiseVersion()
+	default:
+		done(r.found(spec, meta, o))
 	}
 }
 
-// unsave removes an entry that has no files, or whose files are to stay.
-func (s *Shard) unsave(id ID) {
+func (r *replicator) found(spec GroupSpec, meta []byte, o StreamOptions) (*Group, error) {
+	if r.Raft.Replica(spec.Group) != nil {
+		return nil, fmt.Errorf("%w: group %d has a replica here", raft.ErrInvalid, spec.Group)
+	}
+	s := r.shard
+	g := r.newGroup(s.newID(), spec, meta, o)
+	st := g.stream
+	c, err := g.newContent()
+	if err != nil {
+		return nil, err
+	}
+	g.install(c)
+	s.join(st)
+	if !o.Memory {
+		st.own()
+		s.folders.add(st, &unfiled{entry: s.mark + 1, created: s.mark + 1, position: s.engine.log.Synced()})
+	}
+	s.put(&entry{id: st.id, meta: meta, group: &groupEntry{spec, o.Memory, o.Options.Limits, o.Options.FirstSeq}})
+	if err := g.bootstrap(); err != nil {
+		s.DeleteStream(st)
+		return nil, err
+	}
+	s.engine.collectGarbage()
+	return g, nil
+}
+
+// newGroup returns a group without content.
+func (r *replicator) newGroup(id ID, spec GroupSpec, meta []byte, o StreamOptions) *Group {
+	st := r.shard.newStream(id, meta, o)
+	st.direct.fixed = true // a group has no direct writes but those of its entries
+	g := r.newGroupOn(st, spec, o)
+	g.first, st.group = meta, g
+	return g
+}
+
+func (e *Engine) shardOfGroup(id raft.GroupID) *Shard {
+	return e.shards[uint64(id)%uint64(len(e.shards))]
+}
+
+// register gives the consumer of a group its local number.
+func (r *replicator) register(c *ConsumerAsset) {
+	s := r.shard
+	if c.id == 0 {
+		c.id = s.newID()
+		r.saveConsumer(c)
+	}
+	c.stream.consumers[c.id] = c
+	s.consumers[c.id] = c
+}
+
+func (r *replicator) unregister(c *ConsumerAsset) {
+	delete(c.stream.consumers, c.id)
+	s := r.shard
+	delete(s.consumers, c.id)
+	if c.removed = true; c.stream.group.options.Memory {
+		s.removeEntry(c.id)
+	}
+	c.close()
+}
+
+// saveConsumer stores the meta of a consumer in the catalog, if its group is in memory.
+func (r *replicator) saveConsumer(c *ConsumerAsset) {
+	if c.stream.group.options.Memory && c.id != 0 {
+		r.shard.put(&entry{id: c.id, stream: c.stream.id, meta: c.meta})
+	}
+}
+
+// removeEntry removes an entry that has no files, or whose files are to stay.
+func (s *Shard) removeEntry(id ID) {
 	s.note(catalogGone, appendID(nil, id))
 	s.engine.catalog.gone(id)
 }
@@ -77,13 +164,15 @@ func (s *Shard) unsave(id ID) {
 // raiseVersion makes the first shard write the catalog's files with the version that allows groups.
 func (e *Engine) raiseVersion() {
 	if e.catalog.raise() {
-		e.shards[0].Do(func(first *Shard) { first.saveAt = 0 })
+		e.shards[0].Do(func(first *Shard) { first.saver.saveAt = 0 })
 	}
 }
 
 // DeleteGroup is DeleteStream for the replica of a group. With keep, its files and its log
 // records move to quarantine instead of being removed.
-func (s *Shard) DeleteGroup(g *Group, keep bool) {
+func (s *Shard) DeleteGroup(g *Group, keep bool) { s.groups.remove(g, keep) }
+
+func (r *replicator) remove(g *Group, keep bool) {
 	st := g.stream
 	if g.Leads() {
 		g.become(roleFollower)
@@ -92,83 +181,31 @@ func (s *Shard) DeleteGroup(g *Group, keep bool) {
 		g.close(groupStopped, raft.ErrClosed)
 	}
 	for _, c := range g.content.consumers {
-		s.unlist(c)
+		r.unregister(c)
 	}
+	s := r.shard
 	s.leave(st)
 	switch {
 	case st.owner == nil:
-		s.unsave(st.id)
+		s.removeEntry(st.id)
 		s.remove(&st.asset, nil, nil)
 	case !keep:
 		s.remove(&st.asset, nil, func() error { return s.engine.removeStream(st.id) })
 	default:
-		s.keepGroup(g)
+		r.keepGroup(g)
 	}
 }
 
-// SetAside is DeleteStream for a stream without a group whose files are to move to quarantine. It returns false while
-// the files lack changes that are in the log. The caller must then try again later, and must not change the stream.
-func (s *Shard) SetAside(st *StreamAsset) bool {
-	if st.owner == nil {
-		s.DeleteStream(st)
-		return true
-	}
-	s.timers.set(st, 0) // nothing expires meanwhile
-	complete := !st.paused() && s.completeFiles(&st.asset)
-	for c := range byID(st.consumers) {
-		complete = !st.paused() && s.completeFiles(&c.asset) && complete
-	}
-	s.bell.Ring()
-	if !complete {
-		return false
-	}
+// keepGroup moves a group in files to quarantine. The group has stopped, and has left its shard.
+func (r *replicator) keepGroup(g *Group) {
+	s := r.shard
+	st, e := g.stream, s.engine
+	st.removed = true
 	entries := s.entriesOf(st)
-	stay := func() error { return nil } // the files of consumers move together with the folder
-	for c := range byID(st.consumers) {
-		if c.owner == nil {
-			s.deleteConsumer(c, stay)
-			continue
+	s.removals = append(s.removals, removal{a: &st.asset, mark: s.mark, prepare: func() error {
+		if err := e.writeRecords(st.id, g.journal.positions); err != nil {
+			return err
 		}
-		delete(st.consumers, c.id)
-		delete(s.consumers, c.id)
-		st.leaving++
-		s.disown(&c.asset, st, stay)
-	}
-	s.leave(st)
-	s.disown(&st.asset, nil, func() error { return errors.Join(s.engine.writeEntries(st.id, entries), s.engine.setAside(st.id)) })
-	return true
-}
-
-// completeFiles reports whether the files of an asset have all that they can get. Otherwise it requests a checkpoint.
-func (s *Shard) completeFiles(a *asset) bool {
-	if a.owner == nil || s.failed != nil || a.store.stopped() != nil {
-		return true
-	}
-	a.store.commit()
-	if a.marked <= a.saved && a.owner.Oldest() == 0 {
-		return true
-	}
-	a.want = a.want || !a.busy && !a.store.unfinished()
-	s.enqueue(a)
-	return false
-}
-
-// disown is remove for an asset whose files are kept. After a crash, the opening finds files without an entry, and moves them.
-func (s *Shard) disown(a *asset, of *StreamAsset, files func() error) {
-	a.removed = true
-	s.unsave(a.id)
-	s.drop(a.owner)
-	s.removals = append(s.removals, removal{a: a, mark: s.mark, files: files, of: of})
-}
-
-// setAside moves a stream's folder to quarantine, if there is one.
-func (e *Engine) setAside(id ID) error {
-	if e.missing(streamDir(id)) {
-		return nil
-	}
-	to, err := e.quarantine(streamsDir, consumerName(id))
-	if err == nil {
-		e.options.Logf("engine: the files of replica %016x are kept in %s", uint64(id), to)
-	}
-	return err
+		return e.writeEntries(st.id, entries)
+	}})
 }

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 
 	"peregrine/jetstream/commitlog"
@@ -18,7 +17,7 @@ func (p *opening) openGroup(x *entry, logged commitlog.Position) {
 	s := e.shardOfGroup(x.group.Group)
 	o := e.options.Stream(x.id, x.meta)
 	o.Memory, o.Options.Limits, o.Options.FirstSeq = x.group.memory, x.group.limits, x.group.firstSeq
-	g := s.newGroup(x.id, x.group.GroupSpec, x.meta, o)
+	g := s.groups.newGroup(x.id, x.group.GroupSpec, x.meta, o)
 	st := g.stream
 	var c *groupContent
 	var raftState []byte
@@ -46,7 +45,7 @@ func (p *opening) openGroup(x *entry, logged commitlog.Position) {
 	if c.messages == nil {
 		c.messages = store.NewMemory(store.Options{})
 	} else if logged != 0 {
-		s.lacksFolder(st, &unfiled{entry: 1, created: 1, position: logged, visible: there})
+		s.folders.add(st, &unfiled{entry: 1, created: 1, position: logged, visible: there})
 	}
 	if report != nil {
 		st.position = commitlog.Position(report.Position)
@@ -82,27 +81,6 @@ func (p *opening) replayGroupTail(g *Group) {
 	}
 }
 
-// replay takes a record of the commit log or of a tail.
-func (g *Group) replay(kind commitlog.Kind, data []byte) {
-	switch c := g.content; {
-	case c.err != nil:
-	case kind == kindRaftShort:
-		g.replayShort(data)
-	case kind != kindRaft && kind != kindRaftErase:
-		c.err = fmt.Errorf("%w: a log record of kind %d", ErrVersion, kind)
-	default:
-		g.recovery.Record(data)
-	}
-}
-
-// logDamaged reports a damaged range of the log that the checkpoint may not cover.
-func (g *Group) logDamaged() {
-	if c := g.content; c.err != nil { // its records were not followed, so nothing can prove them complete
-		c.err = lostState(fmt.Errorf("the log is damaged, and: %w", c.err))
-	}
-	g.recovery.Damage()
-}
-
 // finishGroups ends the replay of all groups, and marks those in the catalog that have lost state. It
 // reports whether there are new ones. The catalog's files must have them before the log forgets its
 // damage (G5).
@@ -134,24 +112,6 @@ func (p *opening) finishGroups() (lost bool) {
 	return lost
 }
 
-// recovered applies the last committed entries, and returns the reason why the replica cannot start.
-func (g *Group) recovered() error {
-	c := g.content
-	if c.err != nil && c.damage == nil && !errors.Is(failure(c.err), raft.ErrLostState) {
-		return c.err
-	}
-	err := g.recovery.Finish()
-	switch {
-	case c.damage != nil:
-		return lostState(fmt.Errorf("engine: group %d: %w", g.spec.Group, c.damage))
-	case c.err != nil:
-		return failure(c.err)
-	case errors.Is(err, raft.ErrNoState):
-		return nil
-	}
-	return err
-}
-
 // claimGroups makes the replayed contents valid. The numbers of all stored assets are known by now.
 func (p *opening) claimGroups() {
 	if !p.report.Clustered {
@@ -180,4 +140,14 @@ func (p *opening) claimGroups() {
 			}
 		}
 	}
+}
+
+// journalPosition notes the position of a group's record that the opening replays from the log.
+func (p *opening) journalPosition(g *Group, at commitlog.Position) {
+	g.journal.positions = append(g.journal.positions, at)
+}
+
+// journalRecord keeps a group's record that the opening replays from a tail, because a reload needs it again.
+func (p *opening) journalRecord(g *Group, kind commitlog.Kind, data []byte) {
+	g.journal.hold(kind, data, nil)
 }

@@ -21,17 +21,15 @@ import (
 type diskWatch struct {
 	at      int64 // time of the next measurement, Unix nanoseconds
 	running bool
-	patient int // steps for which a closing shard has waited for the log
-	fresh   newStreams
+	waited  int // steps for which a closing shard has waited for the log
 	// unprepared has the removals that wait for another attempt.
 	unprepared []removal
-	reclaimer
 }
 
 // diskRoom is the engine's knowledge of the free space on its disk.
 type diskRoom struct {
-	crowded atomic.Bool   // see Shard.DiskFull
-	pressed atomic.Bool   // less than four times the reserve is free, or will be; until it is five times
+	full    atomic.Bool   // see Shard.DiskFull
+	low     atomic.Bool   // less than four times the reserve is free, or will be; until it is five times
 	short   atomic.Bool   // a write failed for lack of space since the last measurement
 	urgent  atomic.Bool   // that write would have freed space
 	free    atomic.Int64  // bytes at the last measurement
@@ -40,7 +38,7 @@ type diskRoom struct {
 	bytes   atomic.Int64  // see Options.RoomBytes
 	dead    atomic.Int64  // dead bytes of all streams at their last surveys
 	runs    atomic.Int32  // see store.SelectiveLog
-	alarms  atomic.Uint64 // number of measurements that have found the disk pressed
+	alarms  atomic.Uint64 // number of measurements that have found space low
 
 	watcher atomic.Pointer[func(free int64)] // see OnMeasured
 
@@ -64,12 +62,12 @@ func (e *Engine) SetRoom(bytes int64) {
 	bytes = min(max(bytes, 0), noBound-1)
 	if e.room.bytes.Swap(bytes) != bytes {
 		e.log.Resize(e.room.log.Within(bytes))
-		e.lookSoon()
+		e.measureSoon()
 	}
 }
 
-// lookSoon makes the first shard measure the free space in its next step.
-func (e *Engine) lookSoon() {
+// measureSoon makes the first shard measure the free space in its next step.
+func (e *Engine) measureSoon() {
 	e.room.left.Store(0)
 	e.shards[0].bell.Ring()
 }
@@ -78,12 +76,12 @@ func (e *Engine) lookSoon() {
 // measurement then.
 func (s *Shard) freed() {
 	if e := s.engine; e.tight() && !e.room.short.Load() {
-		e.lookSoon()
+		e.measureSoon()
 	}
 }
 
 // tight reports whether the log should be as small as possible.
-func (e *Engine) tight() bool { return e.DiskFull() || e.room.pressed.Load() }
+func (e *Engine) tight() bool { return e.DiskFull() || e.room.low.Load() }
 
 const (
 	reserveDisk  = 256 << 20
@@ -97,13 +95,13 @@ const (
 func (s *Shard) DiskFull() bool { return s.engine.DiskFull() }
 
 // DiskFull is the same for all shards. Any goroutine may call it.
-func (e *Engine) DiskFull() bool { return e.room.crowded.Load() }
+func (e *Engine) DiskFull() bool { return e.room.full.Load() }
 
 // watch measures the free space, and retries writes that failed for lack of space. Only
 // the first shard measures.
 func (s *Shard) watch(now int64) {
-	s.askFolders(now)
-	s.reclaim(now)
+	s.folders.ask(now)
+	s.reclaimer.step(now)
 	w, room := &s.disk, &s.engine.room
 	if s.DiskFull() || s.refused { // a shard that was at rest has planned its next tick much later
 		w.at, s.trimAt = min(w.at, now+trimEvery), min(s.trimAt, now+trimEvery)
@@ -129,7 +127,7 @@ func (s *Shard) watch(now int64) {
 	s.starved = s.starved[:0]
 	if s.index != 0 || s.closing {
 		if s.refused && !s.closing { // the log may wait for another attempt to make a segment
-			s.engine.lookSoon()
+			s.engine.measureSoon()
 		}
 		return
 	}
@@ -140,7 +138,7 @@ func (s *Shard) watch(now int64) {
 	}
 	w.running = true
 	freed := false
-	s.submit(func() { freed = e.look() }, func() {
+	s.submit(func() { freed = e.measure() }, func() {
 		w.running = false
 		if freed {
 			w.at = 0
@@ -155,7 +153,7 @@ func (s *Shard) watch(now int64) {
 // follows at once, and after each change of DiskFull. f must not block. Any goroutine may call OnMeasured.
 func (e *Engine) OnMeasured(f func(free int64)) {
 	e.room.watcher.Store(&f)
-	e.lookSoon()
+	e.measureSoon()
 }
 
 // giveUp ends the wait of a closing shard for a log without space, or for a full log whose
@@ -169,7 +167,7 @@ func (s *Shard) giveUp() bool {
 	if !pinned && (!s.DiskFull() || !s.refused && s.synced == s.mark) {
 		return false
 	}
-	if s.disk.patient++; s.disk.patient < erasePolled {
+	if s.disk.waited++; s.disk.waited < erasePolled {
 		return false
 	}
 	s.fail(commitlog.ErrFull)
@@ -179,8 +177,8 @@ func (s *Shard) giveUp() bool {
 // Space measures the disk of the data directory. It may wait for the file system.
 func (e *Engine) Space() (vfs.Space, error) { return e.fs.Space() }
 
-// look measures the free space, and tends the spare file. It reports whether that has freed space.
-func (e *Engine) look() (freed bool) {
+// measure measures the free space, and tends the spare file. It reports whether that has freed space.
+func (e *Engine) measure() (freed bool) {
 	space, err := e.fs.Space()
 	if err != nil {
 		e.room.left.Store(1 << 20) // otherwise the next measurement follows at once
@@ -197,7 +195,7 @@ func (e *Engine) look() (freed bool) {
 	// The next measurement comes after a quarter of the room: each byte is written twice.
 	overdue := e.room.left.Swap(max((soon-reserve)/8, reserve/8, 1<<20)) < 0
 	// Until that measurement holds publishers, their messages can take twice the least reserve in the log and in blocks.
-	if e.room.pressed.Store(soon < 4*reserve || e.room.pressed.Load() && soon < 5*reserve); e.tight() {
+	if e.room.low.Store(soon < 4*reserve || e.room.low.Load() && soon < 5*reserve); e.tight() {
 		e.room.alarms.Add(1)
 	}
 	if overdue || e.tight() {
@@ -217,7 +215,7 @@ func (e *Engine) measured(free, reserve int64, short bool) {
 	if is == was {
 		return
 	}
-	e.room.crowded.Store(is)
+	e.room.full.Store(is)
 	if is {
 		e.options.Logf("Disk is almost full: %d bytes are free, new messages are refused below %d (see docs/operations.md#disk-full)", free, reserve)
 	} else {
@@ -231,7 +229,7 @@ func (e *Engine) measured(free, reserve int64, short bool) {
 // wrote counts bytes that the log has taken. They will be written to disk once
 // or twice.
 func (s *Shard) wrote(n int) {
-	s.disk.written += int64(n)
+	s.reclaimer.written += int64(n)
 	if left := s.engine.room.left.Add(int64(-n)); left <= 0 && left > int64(-n) {
 		s.engine.shards[0].bell.Ring()
 	}
@@ -241,9 +239,9 @@ func (s *Shard) wrote(n int) {
 // measurement shows that.
 func (e *Engine) noRoom(err error) {
 	e.room.short.Store(true)
-	if !e.room.crowded.Swap(true) {
+	if !e.room.full.Swap(true) {
 		e.options.Logf("Disk is full, new messages are refused: %v (see docs/operations.md#disk-full)", err)
-		e.lookSoon()
+		e.measureSoon()
 	}
 }
 

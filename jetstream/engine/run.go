@@ -112,7 +112,7 @@ func (e *Engine) Start(app func(*Shard) App) {
 			checker.SetOwnerCheck(s.checkOwner)
 		}
 	}
-	e.look() // the disk may be full before the first message
+	e.measure() // the disk may be full before the first message
 	if s := e.options.Scheduler; s != nil {
 		e.startActors(s)
 	} else {
@@ -215,7 +215,7 @@ func (s *Shard) sleep(now int64) time.Duration {
 	if s.relief || s.closing {
 		return erasePoll * time.Millisecond // nothing wakes this shard when another one frees space, or when the log has overwritten its files
 	}
-	next := s.reclaimAt(now, s.trimAt)
+	next := s.reclaimer.nextAt(now, s.trimAt)
 	if s.wakeAt > 0 {
 		next = min(next, s.wakeAt)
 	}

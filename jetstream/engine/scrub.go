@@ -16,6 +16,8 @@ import (
 // slowly enough not to disturb. The store fences damage that it finds. The damage
 // is recorded in a checkpoint, logged and passed to Options.Damaged.
 type scrubber struct {
+	shard *Shard
+
 	at      int64 // time of the next piece, Unix nanoseconds; 0: now
 	round   []*asset
 	next    int // index in round
@@ -27,15 +29,15 @@ type scrubber struct {
 // scrubLater is the time after which a busy asset is tried again.
 const scrubLater = int64(50 * time.Millisecond)
 
-// scrub starts the next piece if it is due.
-func (s *Shard) scrub(now int64) {
-	c := &s.scrubs
+// step starts the next piece if it is due.
+func (c *scrubber) step(now int64) {
+	s := c.shard
 	o := &s.engine.options
 	if o.ScrubRate < 0 || s.closing || s.failed != nil || c.running || now < c.at {
 		return
 	}
 	if c.round == nil {
-		s.beginRound(now)
+		c.beginRound(now)
 		return
 	}
 	for ; c.next < len(c.round); c.next++ {
@@ -49,14 +51,14 @@ func (s *Shard) scrub(now int64) {
 				return
 			}
 			if j := a.store.scrub(c.scrub); j != nil {
-				s.scrubPiece(a, j, now)
+				c.scrubPiece(a, j, now)
 				return
 			}
 		}
 		c.scrub = nil
 	}
 	if c.log != nil {
-		s.scrubLog(now)
+		c.scrubLog(now)
 		return
 	}
 	clear(c.round)
@@ -66,8 +68,8 @@ func (s *Shard) scrub(now int64) {
 
 // beginRound lists the files to read. The first round also starts after a rest,
 // because the opening has just read most of the data.
-func (s *Shard) beginRound(now int64) {
-	c := &s.scrubs
+func (c *scrubber) beginRound(now int64) {
+	s := c.shard
 	if c.at == 0 {
 		c.at = now + int64(s.engine.options.ScrubRest)
 		return
@@ -85,19 +87,18 @@ func (s *Shard) beginRound(now int64) {
 	}
 	if s.index == 0 {
 		c.log = s.engine.log.NewScrub()
-		s.scrubCatalog()
+		s.saver.scrub()
 	}
 }
 
 // scrubPiece runs a piece on a worker. The next one follows when the rate allows
 // it.
-func (s *Shard) scrubPiece(a *asset, j *store.Job, now int64) {
-	c := &s.scrubs
+func (c *scrubber) scrubPiece(a *asset, j *store.Job, now int64) {
 	sc, before := c.scrub, c.scrub.Bytes
 	c.running = true
-	s.runScrub(a, j, sc, func() {
+	c.shard.runScrub(a, j, sc, func() {
 		c.running = false
-		s.scrubbed(now, sc.Bytes-before)
+		c.scrubbed(now, sc.Bytes-before)
 	})
 }
 
@@ -121,24 +122,25 @@ func (s *Shard) runScrub(a *asset, j *store.Job, sc *store.Scrub, done func()) {
 			lost = len(sc.Lost) // other replicas have these messages
 		}
 		s.engine.options.Damaged(Damage{a.id, sc.Damage[damage:], sc.Lost[lost:]})
-		if g := a.groupOf(); g != nil && g.err == nil {
-			g.app.Changed()
+		if g := a.groupOf(); g != nil {
+			g.scrubbed()
 		}
 	}
 	s.submit(j.Run, finish)
 }
 
 // scrubbed schedules the next piece such that the rate is kept.
-func (s *Shard) scrubbed(now, bytes int64) {
+func (c *scrubber) scrubbed(now, bytes int64) {
+	s := c.shard
 	rate := max(s.engine.options.ScrubRate/int64(len(s.engine.shards)), 1)
-	s.scrubs.at = now + bytes*int64(time.Second)/rate
+	c.at = now + bytes*int64(time.Second)/rate
 }
 
 // scrubLog checks a piece of the log. If it is damaged, the log asks for
 // checkpoints that make the damaged records unnecessary. So data are lost only
 // if a crash comes first.
-func (s *Shard) scrubLog(now int64) {
-	c := &s.scrubs
+func (c *scrubber) scrubLog(now int64) {
+	s := c.shard
 	if s.running >= s.engine.options.Workers {
 		c.at = now + scrubLater
 		return
@@ -148,7 +150,7 @@ func (s *Shard) scrubLog(now int64) {
 	var found []commitlog.Damage
 	s.submit(func() { found, more = c.log.Next() }, func() {
 		c.running = false
-		s.scrubbed(now, c.log.Bytes-before)
+		c.scrubbed(now, c.log.Bytes-before)
 		if !more {
 			c.log = nil
 		}
@@ -162,14 +164,15 @@ func (s *Shard) scrubLog(now int64) {
 	})
 }
 
-// scrubCatalog checks both copies of the catalog. A damaged one is written
+// scrub checks both copies of the catalog. A damaged one is written
 // again.
-func (s *Shard) scrubCatalog() {
+func (w *catalogSaver) scrub() {
+	s := w.shard
 	e := s.engine
-	if s.saving || s.snapshot != nil {
+	if w.saving || w.snapshot != nil {
 		return
 	}
-	s.saving = true // so that the files are not written meanwhile
+	w.saving = true // so that the files are not written meanwhile
 	generation := e.catalog.written()
 	var damage []error
 	s.submit(func() {
@@ -187,7 +190,7 @@ func (s *Shard) scrubCatalog() {
 			}
 		}
 	}, func() {
-		s.saving = false
+		w.saving = false
 		if len(damage) == 0 {
 			return
 		}

@@ -79,37 +79,34 @@ type Shard struct {
 	relief  bool // an urgent batch was taken; wait until the log has shrunk
 	failed  error
 
-	touched       []*asset
-	due           []*asset // assets that may have a job
-	waiting       []*asset // assets that wait until the log has taken or committed their records
-	removals      []removal
-	postponed     []postponed
-	running       int // number of jobs on workers
-	timers        expiryHeap
-	wakeAt        int64 // see Wake; 0: never
-	stepped       int64 // time of the last step
-	sleepsUntil   int64 // time of the next step without a Ring
-	trimAt        int64
-	steps         int       // number of steps since the last tick, see trim
-	rested        int       // number of ticks without other work
-	tidied        int       // streams that those have reached
-	trimmed       int       // index in list
-	untrimmed     int       // streams that are due, times trimRound
-	snapshot      *snapshot // new content for the catalog's files, waits for the log
-	saving        bool      // the catalog's files are being written or checked
-	saveAt        int64
-	catalogBefore commitlog.Position // like asset.before, for the catalog
-	noted         Mark               // mark of the newest change of the catalog
-	leaned        int                // size of the catalog at the last call of FreeOSMemory
-	scrubs        scrubber
-	erased        Mark // mark of the newest erasure; 0: the log has all of them
-	forgets       erasures
-	starved       []*asset // assets whose jobs wait for disk space
-	disk          diskWatch
-	memory        shardMemory
-	groups        groups
-	closing       bool
-	idle          bool // closed, and all work is done
+	touched     []*asset
+	due         []*asset // assets that may have a job
+	waiting     []*asset // assets that wait until the log has taken or committed their records
+	removals    []removal
+	postponed   []postponed
+	running     int // number of jobs on workers
+	timers      expiryHeap
+	wakeAt      int64 // see Wake; 0: never
+	stepped     int64 // time of the last step
+	sleepsUntil int64 // time of the next step without a Ring
+	trimAt      int64
+	steps       int // number of steps since the last tick, see trim
+	rested      int // number of ticks without other work
+	tidied      int // streams that those have reached
+	trimmed     int // index in list
+	untrimmed   int // streams that are due, times trimRound
+	saver       catalogSaver
+	noted       Mark // mark of the newest change of the catalog
+	scrubs      scrubber
+	forgets     erasures
+	starved     []*asset // assets whose jobs wait for disk space
+	disk        diskWatch
+	reclaimer   reclaimer
+	folders     folderMaker
+	memory      memoryBalancer
+	groups      replicator
+	closing     bool
+	idle        bool // closed, and all work is done
 }
 
 // flight is a batch that the log has taken.
@@ -126,7 +123,10 @@ const (
 )
 
 func newShard(e *Engine, index int) *Shard {
-	return &Shard{engine: e, index: index, bell: park.NewBell(), streams: map[ID]*StreamAsset{}, consumers: map[ID]*ConsumerAsset{}}
+	s := &Shard{engine: e, index: index, bell: park.NewBell(), streams: map[ID]*StreamAsset{}, consumers: map[ID]*ConsumerAsset{}}
+	s.groups.shard, s.reclaimer.shard, s.scrubs.shard, s.forgets.shard = s, s, s, s
+	s.folders.shard, s.saver.shard, s.memory.shard = s, s, s
+	return s
 }
 
 // Index returns the shard's number, from 0.
@@ -157,7 +157,7 @@ func (s *Shard) Streams(visit func(*StreamAsset)) {
 // Full reports that the log accepts no records at the moment, or that too many wait for their
 // files. It is also true during a hold for disk space. Turn is then not called.
 func (s *Shard) Full() bool {
-	return s.refused || s.relief || s.disk.holding || s.unhanded() > loadMax || s.crowded()
+	return s.refused || s.relief || s.reclaimer.holding || s.unhanded() > loadMax || s.memory.overBudget()
 }
 
 func (s *Shard) unhanded() (n int) {
@@ -235,33 +235,33 @@ func (s *Shard) Step(now int64) (more bool) {
 	}
 	replicates := s.groups.Raft != nil
 	if replicates {
-		s.receive(now)
+		s.groups.receive(now)
 	}
 	if !s.closing && (s.failed != nil || !s.Full()) {
 		if s.app != nil {
-			more = s.turn(now)
+			more = s.groups.turn(now)
 		}
 		more = s.failed == nil && s.expire(now) || more
 	}
 	proceeds := s.proceed(now)
 	if replicates {
-		s.replicate(now)
+		s.groups.replicate(now)
 	}
-	if !s.lingers() {
+	if !s.groups.lingers() {
 		s.flush()
 	}
 	s.settle(now)
-	s.balance(now)
+	s.memory.balance(now)
 	s.clean()
 	s.work()
-	s.saveCatalog(now)
+	s.saver.step(now)
 	s.hasten()
 	s.watch(now)
-	s.forget(now)
+	s.forgets.step(now)
 	s.trim(now)
-	s.scrub(now)
+	s.scrubs.step(now)
 	s.idle = s.closing && s.finished()
-	return proceeds || replicates && s.groupsDue() || more && (s.failed != nil || !s.Full())
+	return proceeds || replicates && s.groups.due() || more && (s.failed != nil || !s.Full())
 }
 
 // checkOwner panics in builds tagged invariants if the shard is neither in a step nor held. It checks
@@ -302,8 +302,8 @@ func (s *Shard) collect() {
 func (s *Shard) asked(q ask) {
 	id := ID(q.owner)
 	if q.owner == catalogOwner {
-		s.catalogBefore = max(s.catalogBefore, q.before)
-		s.saveAt = 0
+		s.saver.before = max(s.saver.before, q.before)
+		s.saver.saveAt = 0
 		s.engine.catalog.touch()
 		return
 	}
@@ -338,7 +338,7 @@ func (s *Shard) confirm() {
 		s.landed -= n
 		s.safe.Store(uint64(s.synced))
 		if first := s.engine.shards[0]; first != s && s.engine.snapshotWaits.Load() {
-			first.bell.Ring() // see saveCatalog
+			first.bell.Ring() // see catalogSaver.step
 		}
 	}
 	if n > 0 || s.durable > durable {
@@ -413,7 +413,7 @@ func (s *Shard) flush() {
 // blocked reports whether a checkpoint, or the catalog, waits until the log has
 // taken records.
 func (s *Shard) blocked() bool {
-	if s.engine.snapshotWaits.Load() && s.noted > s.handed || s.groupsBlocked() {
+	if s.engine.snapshotWaits.Load() && s.noted > s.handed || s.groups.blocked() {
 		return true
 	}
 	for _, list := range [][]*asset{s.waiting, s.due} {
@@ -527,5 +527,5 @@ func (s *Shard) finished() bool {
 		return true
 	}
 	return len(s.batches) == 0 && len(s.due) == 0 && len(s.waiting) == 0 && len(s.removals) == 0 &&
-		s.synced == s.mark && !s.saving && s.snapshot == nil && (s.index != 0 || !s.engine.catalog.changed()) && s.forgotten()
+		s.synced == s.mark && !s.saver.saving && s.saver.snapshot == nil && (s.index != 0 || !s.engine.catalog.changed()) && s.forgets.done()
 }

@@ -94,7 +94,7 @@ func (e *Engine) endGuard() {
 		close(g.stop)
 		<-g.done
 		if e.verify() == nil && g.lacks(e) {
-			g.mend(e)
+			g.restore(e)
 		}
 	}
 }
@@ -109,20 +109,20 @@ func spawn(group *sync.WaitGroup, n int, work func()) {
 // processors returns the number of goroutines that can compute at the same time.
 func processors() int { return runtime.GOMAXPROCS(0) }
 
-// These bound the number of calls of pack between two of its collections. That number grows with the square of the
+// These bound the number of calls of collectGarbage between two collections. That number grows with the square of the
 // number of assets, up to an eighth of them, because each collection costs more in a larger heap.
 const packLeast, packSquare, packPart = 30, 32_000, 8
 
-// pack is called for each new replica and for its folder, and collects garbage while many replicas are created. A new
+// collectGarbage is called for each new replica and for its folder, and collects garbage while many replicas are created. A new
 // replica leaves many small pieces of garbage between the pieces that stay. The next replicas fill these holes, which
 // no release could give back. The collection is no job, because it would wait behind the jobs for the folders.
-func (e *Engine) pack() {
+func (e *Engine) collectGarbage() {
 	n := int64(e.catalog.len())
-	if e.unpacked.Add(1) >= max(packLeast, min(n*n/packSquare, n/packPart)) && e.guard != nil && e.packing.CompareAndSwap(false, true) {
+	if e.uncollected.Add(1) >= max(packLeast, min(n*n/packSquare, n/packPart)) && e.guard != nil && e.collecting.CompareAndSwap(false, true) {
 		go func() {
 			runtime.GC()
-			e.unpacked.Store(0)
-			e.packing.Store(false)
+			e.uncollected.Store(0)
+			e.collecting.Store(false)
 		}()
 	}
 }

@@ -157,7 +157,7 @@ func (p *opening) applyTail(a *asset, t tailItem, opener *recordOpener) error {
 		}
 	}
 	if g := a.groupOf(); g != nil {
-		g.journal.hold(kind, data, nil)
+		p.journalRecord(g, kind, data)
 	}
 	err := a.replay(kind, data)
 	if err == nil {

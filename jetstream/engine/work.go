@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"runtime/debug"
 
+	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
 )
@@ -52,7 +53,7 @@ func (s *Shard) start(a *asset) {
 		return
 	}
 	g := a.groupOf()
-	if g != nil && g.reloading() || s.awaitsFolder(a) {
+	if g != nil && g.reloading() || s.folders.awaits(a) {
 		return
 	}
 	if a.store.stopped() != nil {
@@ -70,7 +71,7 @@ func (s *Shard) start(a *asset) {
 		a.store.commit()
 	}
 	if st := a.stream; st != nil && !going {
-		if j := s.sweep(st); j != nil {
+		if j := s.reclaimer.sweep(st); j != nil {
 			a.busy = true
 			s.submit(j.Run, func() { s.done(a, j) })
 			return
@@ -97,7 +98,7 @@ func (s *Shard) start(a *asset) {
 		j = a.store.job()
 	}
 	if j == nil {
-		if going && (g == nil || g.content.live) { // else the group reloads
+		if going && (g == nil || g.live()) { // else the group reloads
 			s.wait(a)
 		}
 		return
@@ -168,34 +169,46 @@ const (
 	saveMany  = 10_000
 )
 
-// saveCatalog writes the catalog's files some time after a change, and at the end. Only
+// catalogSaver writes and checks the catalog's files. Only that of the first shard has work.
+type catalogSaver struct {
+	shard *Shard
+
+	snapshot *snapshot // new content for the files, waits for the log
+	saving   bool      // the files are being written or checked
+	saveAt   int64
+	before   commitlog.Position // like asset.before, for the catalog
+	leaned   int                // size of the catalog at the last call of FreeOSMemory
+}
+
+// step writes the catalog's files some time after a change, and at the end. Only
 // the first shard does this. The write waits until all changes in it are on disk in the
 // log, so that a crash cannot leave a change without the earlier ones. It also waits for the
 // folders of its streams (I2).
-func (s *Shard) saveCatalog(now int64) {
+func (w *catalogSaver) step(now int64) {
+	s := w.shard
 	e := s.engine
 	c := e.catalog
-	if s.index != 0 || s.saving || s.failed != nil {
+	if s.index != 0 || w.saving || s.failed != nil {
 		return
 	}
-	if s.snapshot == nil {
-		if !c.changed() || now < s.saveAt && !s.closing {
+	if w.snapshot == nil {
+		if !c.changed() || now < w.saveAt && !s.closing {
 			return
 		}
-		s.saveAt = now + saveEvery*int64(1+c.len()/saveMany)
-		s.snapshot = c.snapshot(e.log.Synced(), len(e.shards), e.ring)
+		w.saveAt = now + saveEvery*int64(1+c.len()/saveMany)
+		w.snapshot = c.snapshot(e.log.Synced(), len(e.shards), e.ring)
 		e.snapshotWaits.Store(true)
 		for _, other := range e.shards[1:] {
 			other.bell.Ring() // the records for which it waits may be in that shard
 		}
 	}
-	k := s.snapshot
+	k := w.snapshot
 	for i, other := range e.shards {
-		if Mark(other.safe.Load()) < k.marks[i] || !other.filed(k.marks[i]) {
+		if Mark(other.safe.Load()) < k.marks[i] || !other.folders.filed(k.marks[i]) {
 			return
 		}
 	}
-	s.snapshot, s.saving = nil, true
+	w.snapshot, w.saving = nil, true
 	e.snapshotWaits.Store(false)
 	s.submit(func() {
 		if k.err == nil {
@@ -205,7 +218,7 @@ func (s *Shard) saveCatalog(now int64) {
 			k.err = writeCatalog(e.fs, k.content, k.proven)
 		}
 	}, func() {
-		s.saving, k.content = false, nil // so that lean frees it
+		w.saving, k.content = false, nil // so that lean frees it
 		if vfs.NoRoom(k.err) && !s.closing {
 			s.engine.noRoom(k.err)
 			c.touch()
@@ -222,11 +235,11 @@ func (s *Shard) saveCatalog(now int64) {
 			}
 		}
 		e.catalogOwner.Need(k.position)
-		if oldest := e.catalogOwner.Oldest(); oldest != 0 && oldest < s.catalogBefore {
-			s.saveAt = 0
+		if oldest := e.catalogOwner.Oldest(); oldest != 0 && oldest < w.before {
+			w.saveAt = 0
 			c.touch()
 		}
-		s.lean()
+		w.lean()
 	})
 }
 
@@ -235,14 +248,15 @@ const leanStep = 1000
 
 // lean returns memory to the system after many streams or consumers were created. Creating
 // them leaves about as much garbage as they need themselves.
-func (s *Shard) lean() {
+func (w *catalogSaver) lean() {
+	s := w.shard
 	c := s.engine.catalog
 	n := c.len()
-	s.leaned = min(s.leaned, n)
-	if n < s.leaned+leanStep || c.changed() { // more are coming
+	w.leaned = min(w.leaned, n)
+	if n < w.leaned+leanStep || c.changed() { // more are coming
 		return
 	}
-	s.leaned = n
+	w.leaned = n
 	s.engine.log.Shrink()
 	store.DropSpare()
 	s.submit(func() {
@@ -305,7 +319,7 @@ func (s *Shard) trim(now int64) {
 		s.trimmed++
 		st.age(st.Messages.Read())
 		if st.group != nil {
-			st.group.age(now)
+			st.group.age(now + s.offset)
 		}
 	}
 }

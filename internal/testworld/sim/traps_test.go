@@ -32,7 +32,7 @@ var trapEdits = []edit{
 
 	{"raft/library.go", "r.held[0].mark <= r.shard.synced {", "(r.held[0].mark <= r.shard.synced || trap(4)) {"},
 
-	{"jetstream/engine/group_open.go", "case o.Memory:", "case o.Memory && trap(5):\nc, err = g.newContent()\nreport = &store.Report{}\ncase o.Memory:"},
+	{"jetstream/engine/replicator_open.go", "case o.Memory:", "case o.Memory && trap(5):\nc, err = g.newContent()\nreport = &store.Report{}\ncase o.Memory:"},
 	{"raft/replica.go", "func (r *Replica) lose(why string) {", "func (r *Replica) lose(why string) { if trap(5) { return };"},
 
 	{"jetstream/engine/group.go", "unreadable(err error, damaged bool) {", "unreadable(err error, damaged bool) { if trap(6) { return };"},
@@ -75,7 +75,7 @@ var trapEdits = []edit{
 	{"raft/liveness.go", "if h.start <= c.known.Start ||", "if trap(14) { c.known = Known{} }\nif h.start <= c.known.Start ||"},
 	{"raft/replica.go", "if trap(5) { return }", "if trap(5) || trap(14) { return }"},
 
-	{"jetstream/engine/group_grow.go", "x.commit()\n", "if trap(15) { x.State.Clear() }\nx.commit()\n"},
+	{"jetstream/engine/replicator_grow.go", "x.commit()\n", "if trap(15) { x.State.Clear() }\nx.commit()\n"},
 
 	{"jetstream/consumer/keys.go", "(k.pending >= k.max || k.waits())", "(k.pending >= k.max && !trap(16) || k.waits())"},
 
