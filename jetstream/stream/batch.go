@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/fastpath"
 	"peregrine/jetstream/internal/nanos"
 	"peregrine/jetstream/store"
 )
@@ -127,6 +128,11 @@ func (r *batchBuffer) next(i, from int) (m Message, end int) {
 // batchHeaders are the headers that belong to a batch. They set no conditions for a message.
 var batchHeaders = api.SetOf(api.HeaderBatchID, api.HeaderBatchSeq, api.HeaderBatchCommit)
 
+// plainBatch reports whether messages of an atomic batch with these headers take the path fastpath.PlainBatch.
+func (s *Stream) plainBatch(headers api.HeaderSet) bool {
+	return !headers.Any(^batchHeaders) && !s.forbidden.Has(fastpath.PlainBatch)
+}
+
 // publishAtomic handles a message of an atomic batch.
 func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck, Answer) {
 	h := &s.header
@@ -183,13 +189,10 @@ func (s *Stream) publishAtomic(m *Message, now int64, out *Effects) (api.PubAck,
 
 // checkBatch makes the checks that are the same for both kinds of batches.
 func (s *Stream) checkBatch(m *Message, allowed bool, disabled api.Code) *api.Error {
-	size := len(m.Header) + len(m.Payload)
-	switch {
-	case s.config.Sealed:
-		return api.ErrStreamSealed.Err()
-	case s.config.MaxMsgSize >= 0 && size > int(s.config.MaxMsgSize):
-		return api.ErrStreamMessageExceedsMaximum.Err()
-	case !allowed:
+	if err := s.checkLimits(len(m.Header) + len(m.Payload)); err != nil {
+		return err
+	}
+	if !allowed {
 		return disabled.Err()
 	}
 	return nil
@@ -276,8 +279,7 @@ func (s *Stream) Close() {
 // the batch in the log, no old message is lost, and the store removes that part.
 func (s *Stream) commit(b *atomicBatch, end bool, now int64, out *Effects) (ack api.PubAck) {
 	s.markAll(now, out) // a delete marker must not use up a sequence between the messages
-	c := s.config
-	batch := &staged{detailed: b.headers.Any(^batchHeaders) || c.AllowMsgCounter || c.DiscardNewPerSubject}
+	batch := &staged{detailed: !s.plainBatch(b.headers)}
 	_, last := s.messages.Bounds()
 	ops := &out.decided
 	defer ops.reset()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/fastpath"
 )
 
 // lightHeaders are the headers whose checks use only memory, and that remove no messages.
@@ -13,7 +14,7 @@ var lightHeaders = api.SetOf(api.HeaderMsgID, api.HeaderExpectedStream, api.Head
 // Light reports whether Publish of m reads no file and takes little time. It changes nothing
 // that a client can see.
 func (s *Stream) Light(m *Message) bool {
-	if s.transform != nil || s.config.AllowMsgCounter || s.Removals() || isFast(m.Reply) {
+	if s.forbidden.Has(fastpath.OnLoop) || s.Removals() || isFast(m.Reply) {
 		return false
 	}
 	if s.read(m.Header); s.header.Set.Any(^lightHeaders) {

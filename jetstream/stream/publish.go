@@ -150,8 +150,8 @@ func (s *Stream) decide(m *Message, now int64, batch *staged) (ack api.PubAck) {
 		}
 		ack.Value = value
 	}
-	if most := s.config.MaxMsgSize; most >= 0 && len(op.Header)+len(op.Payload) > int(most) { // with what was added
-		return refuse(api.ErrStreamMessageExceedsMaximum.Err())
+	if err := s.checkLimits(len(op.Header) + len(op.Payload)); err != nil { // with what was added
+		return refuse(err)
 	}
 	if err := s.checkRoom(nil); err != nil {
 		return refuse(err)
@@ -171,21 +171,31 @@ func (s *Stream) transformed(subject []byte) []byte {
 // rollsUp reports whether a message may remove earlier ones.
 func (s *Stream) rollsUp() bool { return s.config.AllowRollup && !s.config.DenyPurge }
 
-// checkSize checks the limits that do not depend on headers. A stream's own maximum
-// includes header and payload.
+// checkSize checks the limits that do not depend on headers.
 func (s *Stream) checkSize(op *Op) *api.Error {
 	const overhead = 34
 	size := len(op.Header) + len(op.Payload)
-	switch {
-	case s.config.Storage == api.StorageFile && size+len(op.Subject)+overhead > recordBytesMax,
-		size+len(op.Subject)+2*overhead > store.RecordBytesMax: // the store cannot refuse a part of a batch
+	if s.config.Storage == api.StorageFile && size+len(op.Subject)+overhead > recordBytesMax ||
+		size+len(op.Subject)+2*overhead > store.RecordBytesMax { // the store cannot refuse a part of a batch
 		return api.ErrStreamStoreFailed.With("message too large")
+	}
+	if err := s.checkLimits(size); err != nil {
+		return err
+	}
+	if len(op.Header) > api.MaxHeaderSize {
+		return api.ErrStreamHeaderExceedsMaximum.Err()
+	}
+	return nil
+}
+
+// checkLimits checks whether the configuration admits any message whose header and payload have that size. Single messages,
+// copies and both kinds of batches pass it.
+func (s *Stream) checkLimits(size int) *api.Error {
+	switch {
 	case s.config.Sealed:
 		return api.ErrStreamSealed.Err()
 	case s.config.MaxMsgSize >= 0 && size > int(s.config.MaxMsgSize):
 		return api.ErrStreamMessageExceedsMaximum.Err()
-	case len(op.Header) > api.MaxHeaderSize:
-		return api.ErrStreamHeaderExceedsMaximum.Err()
 	}
 	return nil
 }
@@ -275,7 +285,7 @@ func (s *Stream) checkConditions(m *Message) *api.Error {
 // another order.
 func (s *Stream) checkStaged(m *Message, now int64, batch *staged) *api.Error {
 	op, h := &s.op, &s.header
-	if !h.Set.Any(^batchHeaders) && !s.config.AllowMsgCounter {
+	if s.plainBatch(h.Set) {
 		return nil
 	}
 	if err := s.checkKind(m, true); err != nil {

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"peregrine/jetstream/api"
+	"peregrine/jetstream/internal/fastpath"
 	"peregrine/jetstream/store"
 	"peregrine/sublist/transform"
 )
@@ -46,6 +47,7 @@ type Stream struct {
 	messages  *store.Messages
 	transform *transform.Transform // for incoming subjects; nil: none
 	republish *transform.Transform // nil: none
+	forbidden fastpath.Paths       // by config
 
 	members members
 	ids     ids
@@ -108,6 +110,7 @@ func (s *Stream) adopt(c *api.StreamConfig) error {
 		}
 	}
 	s.config, s.transform, s.republish = c, input, republish
+	s.forbidden = fastpath.Forbidden(c)
 	s.ids.setWindow(int64(c.DuplicateWindow))
 	return nil
 }

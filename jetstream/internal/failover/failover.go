@@ -11,6 +11,7 @@ import (
 	"peregrine/jetstream/internal/fabric"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"
+	"peregrine/jetstream/internal/notes"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/store"
 	"peregrine/raft"
@@ -40,7 +41,7 @@ type Successor struct {
 	shard   *host.Shard
 	stream  *host.Stream
 	replica Replica
-	group   *engine.Group // nil until SetGroup
+	group   group // nil until SetGroup
 
 	dedup  *dedupTable    // see idempotency.go
 	known  raft.ReplicaID // the present leader, as of the last call of WatchLeader
@@ -70,19 +71,18 @@ func New(shared *Shared, st *host.Stream, r Replica) *Successor {
 	return s
 }
 
-// SetGroup follows the opening of the replica's group.
-func (s *Successor) SetGroup(group *engine.Group) { s.group = group }
-
 // Deliveries returns what an elected replica knows about the deliveries of the failed leader, or nil.
 func (s *Successor) Deliveries() *leader.Failover { return s.failover }
 
 // Hear handles a note of the leader, which is borrowed. It ignores the notes of other packages.
 func (s *Successor) Hear(note []byte) {
 	le := binary.LittleEndian
-	if len(note) >= 17 && note[0] == noteNoCopies {
-		s.answerForLeader(raft.ReplicaID(le.Uint64(note[1:])), raft.Term(le.Uint64(note[9:])))
+	switch kind, body := notes.Cut(note); kind {
+	case notes.NoCopies:
+		s.answerForLeader(raft.ReplicaID(le.Uint64(body)), raft.Term(le.Uint64(body[8:])))
+	case notes.Idempotent:
+		s.remember(le.Uint64(body), le.Uint64(body[8:]), le.Uint64(body[16:]), body[24] != 0)
 	}
-	s.hearKey(note)
 }
 
 // Close stops the timers and forgets the copies.
@@ -159,9 +159,6 @@ func (s *Successor) Succeed(held map[string]bool, from raft.ReplicaID, handedOve
 	}
 }
 
-// noteNoCopies is a note of a leader like those of package handover: follower u64 | term u64. That follower answers its copies.
-const noteNoCopies = 16
-
 // askForAnswers is for a leader that has not followed its predecessor, as after a quick restart. It lacks copies.
 func (s *Successor) askForAnswers() {
 	if s.former != 0 && s.former != s.replica.Self() || !s.stream.Leader().HasConsumers() {
@@ -175,11 +172,11 @@ func (s *Successor) askForAnswers() {
 	}
 	if best.Replica != 0 {
 		le := binary.LittleEndian
-		s.group.Tell(le.AppendUint64(le.AppendUint64([]byte{noteNoCopies}, uint64(best.Replica)), uint64(s.replica.Term())))
+		s.group.Tell(le.AppendUint64(le.AppendUint64(notes.NoCopies.Append(nil), uint64(best.Replica)), uint64(s.replica.Term())))
 	}
 }
 
-// answerForLeader handles a noteNoCopies.
+// answerForLeader handles a note of the kind notes.NoCopies.
 func (s *Successor) answerForLeader(follower raft.ReplicaID, term raft.Term) {
 	if follower != s.replica.Self() || term != s.group.Raft().Status().Term {
 		return

@@ -5,6 +5,7 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/notes"
 	"peregrine/raft"
 )
 
@@ -14,9 +15,6 @@ import (
 //	the key is noted                       it gets the acknowledgement that the former leader owed
 //	the key is known not to be noted       the publish is stored now
 //	the replica may have missed the note   nothing happens, and the publish gets no answer
-
-// noteIdempotent is the first byte of a note: producer u64 | number u64 | sequence u64 | duplicate u8, little-endian.
-const noteIdempotent, idempotentBytes = 32, 26
 
 const (
 	// producersMax bounds the producers of a deduplication table. A full table begins again.
@@ -69,21 +67,16 @@ func (s *Successor) ResetDedup() {
 	}
 }
 
-// hearKey handles a note, if it is about an idempotency key.
-func (s *Successor) hearKey(note []byte) {
-	if len(note) < idempotentBytes || note[0] != noteIdempotent {
-		return
-	}
+// remember keeps the content of a note of the kind notes.Idempotent.
+func (s *Successor) remember(producer, number, seq uint64, duplicate bool) {
 	if s.dedup == nil || len(s.dedup.last) >= producersMax {
 		s.ResetDedup()
 	}
-	le := binary.LittleEndian
-	e := result{s.dedup, le.Uint64(note[1:]), le.Uint64(note[9:]), le.Uint64(note[17:]), note[25] != 0}
 	if s.dedup.last == nil {
 		s.dedup.last = map[uint64]uint64{}
 	}
-	s.dedup.last[e.producer] = e.number
-	s.shared.results.add(e)
+	s.dedup.last[producer] = number
+	s.shared.results.add(result{s.dedup, producer, number, seq, duplicate})
 }
 
 // PublishOnce serves a publish with an idempotency key.
@@ -106,12 +99,15 @@ func (s *Successor) PublishOnce(i *host.Item) {
 	if ack.Seq == 0 { // nothing is stored, so the next leader may decide again
 		return
 	}
-	le := binary.LittleEndian
-	note := append(le.AppendUint64(le.AppendUint64(le.AppendUint64(append(s.shard.Scratch().Take(), noteIdempotent), t.Origin), t.Number), ack.Seq), 0)
-	if ack.Duplicate {
-		note[idempotentBytes-1] = 1
+	note, duplicate := notes.Idempotent.Append(s.shard.Scratch().Take()), byte(0)
+	for _, n := range [...]uint64{t.Origin, t.Number, ack.Seq} {
+		note = binary.LittleEndian.AppendUint64(note, n)
 	}
+	if ack.Duplicate {
+		duplicate = 1
+	}
+	note = append(note, duplicate)
 	s.group.TellLate(note)
-	s.hearKey(note)
 	s.shard.Scratch().Return(note)
+	s.remember(t.Origin, t.Number, ack.Seq, ack.Duplicate)
 }

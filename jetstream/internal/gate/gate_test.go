@@ -24,13 +24,16 @@ type bench struct {
 	resumed  bool
 }
 
-func newBench(leaders ...peers.LinkID) *bench {
+func newBench(leaders ...peers.LinkID) *bench { return newBenchWith(api.StreamConfig{}, leaders...) }
+
+func newBenchWith(cfg api.StreamConfig, leaders ...peers.LinkID) *bench {
+	cfg.Name, cfg.Subjects = "S", []string{"s.*"}
 	b := &bench{leaders: leaders}
 	view := assignment.NewView(1)
 	b.Gate = New(&port.Env{Runtime: b, Core: b}, func() time.Duration { return b.now }, view)
 	view.SetUp(0, true) // the server of the members
 	view.Apply(assignment.Delta{Streams: map[assignment.ID]*assignment.Stream{
-		2: {ID: 2, Account: "A", Config: &api.StreamConfig{Name: "S", Subjects: []string{"s.*"}}, Assigned: make([]assignment.AssignedReplica, 3)},
+		2: {ID: 2, Account: "A", Config: &cfg, Assigned: make([]assignment.AssignedReplica, 3)},
 	}})
 	return b
 }
@@ -90,6 +93,17 @@ func TestOnlyUnansweredPublishesAreSentAgain(t *testing.T) {
 	b.expect(t, "second again=true stream=true", "third again=false stream=true", "fourth again=false stream=true")
 	if b.Answered(2, []byte("second")) || !b.Answered(1, []byte("second")) {
 		t.Error("only the answer of the former leader is outdated")
+	}
+}
+
+func TestConfigurationMayForbidToSendAgain(t *testing.T) {
+	for _, cfg := range []api.StreamConfig{{NoAck: true}, {AllowMsgCounter: true}} {
+		b := newBenchWith(cfg, 1)
+		b.publish("first", 1)
+		b.leaders = nil
+		b.publish("second", 1)
+		b.leaders = []peers.LinkID{2}
+		b.expect(t, "second again=false stream=true")
 	}
 }
 

@@ -4,13 +4,15 @@ import (
 	"sync"
 
 	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/fastpath"
 	"peregrine/sublist"
 )
 
 // stream is a replicated stream in the index. It is immutable.
 type stream struct {
 	*assignment.Stream
-	pattern string // only a leader subscribes to it, after the subjects of the stream
+	pattern   string // only a leader subscribes to it, after the subjects of the stream
+	forbidden fastpath.Paths
 }
 
 // index finds the replicated stream of a subject. The controller changes it, and any goroutine may read it.
@@ -24,7 +26,7 @@ func (x *index) change(id assignment.ID, next *assignment.Stream) {
 	old := x.streams[id]
 	delete(x.streams, id)
 	if next != nil && len(next.Assigned)+len(next.Leaving) > 1 && !next.Restoring && len(next.Config.Subjects) > 0 {
-		s, list := &stream{next, "$JS.FC." + next.Name() + ".*.*"}, x.list(next.Account)
+		s, list := &stream{next, "$JS.FC." + next.Name() + ".*.*", fastpath.Forbidden(next.Config)}, x.list(next.Account)
 		if x.streams[id] = s; list == nil {
 			list = sublist.New[stream](sublist.Options{Shards: 1})
 			x.accounts.Store(next.Account, list)

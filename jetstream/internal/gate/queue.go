@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/internal/assignment"
+	"peregrine/jetstream/internal/fastpath"
 )
 
 type state uint8
@@ -81,7 +82,7 @@ func (m *message) free() {
 
 // repeatable reports whether a publish has exactly one answer, which the next leader can give from its sequence alone.
 func repeatable(s *stream, p *peers.Publish) bool {
-	return len(p.Reply) > 0 && !s.Config.NoAck && !s.Config.AllowMsgCounter && sizeOf(p) <= copyMax &&
+	return len(p.Reply) > 0 && !s.forbidden.Has(fastpath.Resend) && sizeOf(p) <= copyMax &&
 		!bytes.HasSuffix(p.Reply, []byte(".$FI")) && !bytes.Contains(p.Header, []byte("Nats-Batch-"))
 }
 

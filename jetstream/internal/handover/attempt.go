@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/base/invariant"
 	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/notes"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/raft"
 )
@@ -86,7 +87,7 @@ func (h *Handover) Note(items []host.Item) {
 	if h.attempt == nil || !h.attempt.called() {
 		return
 	}
-	note := []byte{noteTaken}
+	note := notes.Taken.Append(nil)
 	for k := range items {
 		if i := &items[k]; onlyOnce(i) {
 			note = binary.LittleEndian.AppendUint64(note, fingerprint(i))
@@ -109,7 +110,7 @@ func (a *attempt) callSuccessor() {
 	}
 	a.enter(calling)
 	le, term := binary.LittleEndian, a.replica.Term()
-	a.replica.Tell(le.AppendUint64(le.AppendUint64([]byte{noteStandBy}, uint64(a.to)), uint64(term)))
+	a.replica.Tell(le.AppendUint64(le.AppendUint64(notes.StandBy.Append(nil), uint64(a.to)), uint64(term)))
 	a.stopWatch = a.replica.WatchReady(term, a.successorReady)
 }
 
@@ -137,7 +138,7 @@ func (a *attempt) transfer() {
 func (a *attempt) cancel(reason error) {
 	a.stream.Log().Debugf("JetStream %s is not handed over: %v", a.Title(), reason)
 	if a.called() {
-		a.replica.Tell([]byte{noteCancel})
+		a.replica.Tell(notes.Cancel.Append(nil))
 	}
 	a.end()
 }

@@ -9,5 +9,6 @@
 // The successor shows that it is ready by a subscription. A flush waits for a round trip on all routes. If the two
 // servers are in different clusters, each of these round trips includes the links to other clusters.
 //
-// attempt.go has the leader's side, standby.go the successor's, and notes.go the format. The stream's shard owns all state.
+// attempt.go has the leader's side, standby.go the successor's, and package notes the format.
+// The stream's shard owns all state.
 package handover

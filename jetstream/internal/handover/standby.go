@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/base/invariant"
 	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/notes"
 	"peregrine/jetstream/internal/timers"
 	"peregrine/raft"
 )
@@ -57,18 +58,18 @@ const (
 // Hear handles a note of the leader.
 func (h *Handover) Hear(note []byte) {
 	le := binary.LittleEndian
+	kind, body := notes.Cut(note)
 	switch s := h.standby; {
-	case len(note) == 0:
-	case note[0] == noteStandBy && len(note) >= 17:
+	case kind == notes.StandBy:
 		h.End()
-		if status := h.replica.Status(); raft.ReplicaID(le.Uint64(note[1:])) == h.replica.Self() && raft.Term(le.Uint64(note[9:])) == status.Term {
+		if status := h.replica.Status(); raft.ReplicaID(le.Uint64(body)) == h.replica.Self() && raft.Term(le.Uint64(body[8:])) == status.Term {
 			h.standBy(status.Leader, status.Term)
 		}
 	case s == nil:
-	case note[0] == noteCancel:
+	case kind == notes.Cancel:
 		h.End()
-	case note[0] == noteTaken:
-		for rest := note[1:]; len(rest) >= 8; rest = rest[8:] {
+	case kind == notes.Taken:
+		for rest := body; len(rest) >= 8; rest = rest[8:] {
 			s.taken[le.Uint64(rest)]++
 		}
 		s.dropTaken()

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/notes"
 	"peregrine/jetstream/internal/scripted"
 	"peregrine/raft"
 )
@@ -56,7 +57,8 @@ func (s *side) Transfer(to raft.ReplicaID) error {
 }
 
 func (s *side) Tell(note []byte) {
-	s.Record("tell %s", map[byte]string{noteStandBy: "stand by", noteTaken: "taken", noteCancel: "cancel"}[note[0]])
+	names := map[notes.Kind]string{notes.StandBy: "stand by", notes.Taken: "taken", notes.Cancel: "cancel"}
+	s.Record("tell %s", names[notes.Kind(note[0])])
 	s.notes = append(s.notes, note)
 }
 

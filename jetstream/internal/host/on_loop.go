@@ -137,7 +137,7 @@ func (st *Stream) readNow(in *port.Incoming, seq store.Seq) bool {
 			return
 		}
 		b := s.NewBatch()                           // the shard knows whether the message has moved
-		b.add(ItemDirect, st, &request).Held = true // its need is met
+		b.add(ItemDirect, st, &request).Held = true // the store has reached its watermark
 		b.Post()
 	}})
 	return true

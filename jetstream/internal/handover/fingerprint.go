@@ -6,14 +6,6 @@ import (
 	"peregrine/jetstream/internal/host"
 )
 
-// These are the first bytes of the notes that a leader adds to its entries with engine.Group.Tell. Followers ignore
-// notes of another kind. Numbers are little-endian.
-const (
-	noteStandBy = 1 // successor u64 | term u64
-	noteTaken   = 2 // a fingerprint u64 for each message
-	noteCancel  = 3
-)
-
 // onlyOnce reports whether the item must not be taken by two leaders.
 func onlyOnce(i *host.Item) bool { return i.Kind == host.ItemPublish || i.Kind == host.ItemAck }
 
