@@ -114,7 +114,7 @@ func TestClusterSeeds(t *testing.T) {
 	}
 }
 
-func TestClustersWithDirectWrites(t *testing.T) { focus(t, "direct write", Options{direct: true}) }
+func TestClustersWithDirectWrites(t *testing.T) { focus(t, "short entry", Options{direct: true}) }
 
 // focus runs some seeds with chosen faults, and with three and five servers unless o names a size. At least one run must
 // have the event with the name counted.

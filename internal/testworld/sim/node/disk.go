@@ -8,6 +8,7 @@ import (
 
 	"peregrine/internal/base/machine"
 	"peregrine/internal/testworld/sim/virtual"
+	"peregrine/jetstream/engine"
 	"peregrine/vfs"
 )
 
@@ -48,8 +49,25 @@ func (d *disk) mount(p *process) vfs.FS {
 			return vfs.Fault{}
 		}
 		p.followSyncs()
+		p.countDirectWrite(c)
 		return d.decide(mem, c)
 	}), d}
+}
+
+// countDirectWrite counts a write of the commit log to a block. The log makes such a write for a group only with a short entry.
+func (p *process) countDirectWrite(c vfs.Call) {
+	s := p.node.s
+	if c.Op != vfs.OpWrite || path.Ext(c.Name) != ".blk" || !strings.HasSuffix(s.Task(), "log committer") || p.engine == nil {
+		return
+	}
+	s.Count("direct write")
+	for _, shard := range p.engine.Shards() {
+		shard.Streams(func(st *engine.StreamAsset) {
+			if st.Group() != nil && strings.Contains(c.Name, fmt.Sprintf("/%016x/", uint64(st.ID()))) {
+				s.Count("short entry")
+			}
+		})
+	}
 }
 
 // Space implements vfs.FS.
@@ -89,9 +107,6 @@ func (d *disk) decide(mem *vfs.Mem, c vfs.Call) vfs.Fault {
 	}
 	if n.s.Recording() {
 		n.s.Record(n.name+" "+c.Op.String(), c.Name, fmt.Appendf(nil, "%d+%d", c.Off, c.Len))
-	}
-	if c.Op == vfs.OpWrite && path.Ext(c.Name) == ".blk" && strings.HasSuffix(n.s.Task(), "log committer") {
-		n.s.Count("direct write")
 	}
 	switch {
 	case d.endAt.fires(c):
