@@ -44,3 +44,21 @@ func TestLinkedAfterRequest(t *testing.T) {
 	w.run(5 * time.Second)
 	w.whole()
 }
+
+func TestLinkBacksOffAfterEachRefusal(t *testing.T) {
+	w := newWorld(t, 1, &api.StreamSource{Name: "O"}, false)
+	w.loss = 1
+	refusal, _ := json.Marshal(&api.Response{Error: api.ErrStreamNotFound.Err()})
+	w.run(time.Second)
+	for n := 1; n <= 14; n++ {
+		w.link.Answered(w.requests[len(w.requests)-1].number, nil, refusal, w.now)
+		w.requests = nil
+		waited, want := time.Duration(0), min(time.Duration(n)*10*time.Second, 2*time.Minute)
+		for ; len(w.requests) == 0 && waited < time.Hour; waited += time.Second {
+			w.run(time.Second)
+		}
+		if waited < want || waited > want+4*time.Second {
+			t.Fatalf("the link waits %v after refusal %d, want about %v", waited, n, want)
+		}
+	}
+}

@@ -7,7 +7,6 @@ import (
 
 	"peregrine/internal/seams/peers"
 	"peregrine/jetstream/api"
-	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/fabric"
 	"peregrine/jetstream/internal/host"
@@ -46,7 +45,7 @@ type Guard struct {
 	shard   *host.Shard
 	stream  *host.Stream
 	replica Replica
-	group   *engine.Group // nil until SetGroup
+	group   group // nil until SetGroup
 
 	current    bool          // the follower has caught up, so it answers direct gets
 	missed     raft.Index    // it must apply this entry before it is current again
@@ -94,9 +93,6 @@ func New(shared *Shared, st *host.Stream, r Replica) *Guard {
 	g.timer = timers.New(g)
 	return g
 }
-
-// SetGroup follows the opening of the replica's group.
-func (g *Guard) SetGroup(group *engine.Group) { g.group = group }
 
 // Current reports whether the follower has caught up, and so subscribes to direct gets.
 func (g *Guard) Current() bool { return g.current }

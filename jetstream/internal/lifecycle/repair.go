@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"peregrine/internal/seams/peers"
-	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/repair"
@@ -25,7 +24,12 @@ func (r repairPort) MayRemove() bool               { return r.term != 0 && r.str
 func (r repairPort) Remove(lost []store.Seq)       { r.stream.Leader().GiveUp(lost) }
 func (r repairPort) HandOver()                     { _ = r.handOver(0) } // the repair tries again
 
-func (r repairPort) BestRetired() (*engine.StreamAsset, store.Seq) { return r.data.bestRetired() }
+func (r repairPort) ForgetIDs() { r.group.ForgetIDs() }
+
+func (r repairPort) BestRetired() (salvage.Retired, store.Seq) {
+	asset, last := r.data.bestRetired()
+	return salvage.RetiredOf(asset), last
+}
 
 func (r repairPort) Working() bool { return r.group != nil && !r.Closed() && r.group.Err() == nil }
 

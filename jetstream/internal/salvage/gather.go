@@ -55,7 +55,7 @@ func (g *gathering) ask() {
 	}
 	frame := g.replica.Encode(repair.Frame{Kind: repair.SalvageQuestion, Seqs: []store.Seq{g.first, g.last}})
 	if source, own := g.replica.BestRetired(); g.first <= own {
-		frame = binary.LittleEndian.AppendUint64(frame, uint64(source.Group().Reach().Term))
+		frame = binary.LittleEndian.AppendUint64(frame, uint64(source.Reach().Term))
 	}
 	for _, server := range g.silent() {
 		g.replica.Send(server, frame)
@@ -166,7 +166,7 @@ func Donate(r Replica, to peers.ServerID, question *repair.Frame) {
 	}
 	source, has := r.BestRetired()
 	if source != nil {
-		if reach := source.Group().Reach(); reach.Term < term && reach.Doubtful != 0 {
+		if reach := source.Reach(); reach.Term < term && reach.Doubtful != 0 {
 			has = min(has, reach.Doubtful-1)
 		}
 	}
@@ -174,7 +174,7 @@ func Donate(r Replica, to peers.ServerID, question *repair.Frame) {
 	var records []byte
 	var read store.Message
 	for n := 0; upTo < min(last, has) && n < salvageMessages && len(records) < repair.AnswerBytes; n++ {
-		switch seq, end, lost := source.Messages.Run(upTo + 1); {
+		switch seq, end, lost := source.Run(upTo + 1); {
 		case seq != upTo+1:
 			end = has
 			if seq != 0 {
@@ -185,7 +185,7 @@ func Donate(r Replica, to peers.ServerID, question *repair.Frame) {
 			upTo = end
 		default:
 			upTo = seq
-			if source.Messages.Load(seq, &read) == nil && len(read.Subject)+len(read.Header)+len(read.Payload) <= repair.SuppliedMax {
+			if source.Load(seq, &read) == nil && len(read.Subject)+len(read.Header)+len(read.Payload) <= repair.SuppliedMax {
 				records = store.AppendPatch(records, &read)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
 	"peregrine/jetstream/internal/host"
+	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/repair"
 	"peregrine/jetstream/internal/replica"
 	"peregrine/jetstream/store"
@@ -15,7 +16,37 @@ type Replica interface {
 	repair.Peers
 	Assignment() *assignment.Stream
 	// BestRetired returns the retired replica with the newest message, or nil.
-	BestRetired() (source *engine.StreamAsset, last store.Seq)
+	BestRetired() (source Retired, last store.Seq)
+	// ForgetIDs is that of the replica's engine.Group.
+	ForgetIDs()
+}
+
+// Retired is a replica that was replaced, and whose files are still kept.
+type Retired interface {
+	// Run and Load are those of store.Messages, and Reach is that of engine.Group.
+	Run(from store.Seq) (first, last store.Seq, lost bool)
+	Load(store.Seq, *store.Message) error
+	Reach() engine.Reach
+	Consumers(port.Runtime) []replica.StoredConsumer
+}
+
+// RetiredOf returns the stream of a retired group as a Retired. It returns nil for nil.
+func RetiredOf(asset *engine.StreamAsset) Retired {
+	if asset == nil {
+		return nil
+	}
+	return retired{asset.Messages, asset}
+}
+
+type retired struct {
+	*store.Messages
+	asset *engine.StreamAsset
+}
+
+func (r retired) Reach() engine.Reach { return r.asset.Group().Reach() }
+
+func (r retired) Consumers(rt port.Runtime) []replica.StoredConsumer {
+	return replica.ReadConsumers(r.asset, rt)
 }
 
 // Salvage is the work of one leadership.
@@ -67,7 +98,7 @@ func (s *Salvage) copyRange() (complete bool, err error) {
 		if n == salvageMessages || bytes >= salvageBytes {
 			return false, nil
 		}
-		switch seq, end, lost := source.Messages.Run(s.salvagedTo + 1); {
+		switch seq, end, lost := source.Run(s.salvagedTo + 1); {
 		case s.salvagedTo >= own:
 			s.gather(s.salvagedTo+1, last)
 			return false, nil
@@ -76,8 +107,8 @@ func (s *Salvage) copyRange() (complete bool, err error) {
 		case lost:
 			s.gather(seq, end)
 			return false, nil
-		case source.Messages.Load(seq, &read[0]) != nil:
-			s.gather(seq, lastUnreadable(source.Messages, seq, min(end, seq+salvageMessages)))
+		case source.Load(seq, &read[0]) != nil:
+			s.gather(seq, lastUnreadable(source, seq, min(end, seq+salvageMessages)))
 			return false, nil
 		default:
 			if err := st.Journal().RestoreMessages(s.replica.Assignment().Config, read[:], s.shard.Wall()); err != nil {
@@ -90,30 +121,30 @@ func (s *Salvage) copyRange() (complete bool, err error) {
 }
 
 // lastUnreadable returns the end of the unreadable messages that begin at seq, but at most limit.
-func lastUnreadable(messages *store.Messages, seq, limit store.Seq) store.Seq {
-	for seq < limit && messages.Load(seq+1, new(store.Message)) != nil {
+func lastUnreadable(source Retired, seq, limit store.Seq) store.Seq {
+	for seq < limit && source.Load(seq+1, new(store.Message)) != nil {
 		seq++
 	}
 	return seq
 }
 
 // finish keeps the sequences of lost messages from being used again, and copies the consumers.
-func (s *Salvage) finish(source *engine.StreamAsset, last store.Seq) error {
+func (s *Salvage) finish(source Retired, last store.Seq) error {
 	st, env := s.stream, s.shard.Env()
 	if _, copied := st.Asset().Messages.Bounds(); copied < last {
 		if err := st.Asset().Messages.Skip(last, s.shard.Wall()); err != nil {
 			return err
 		}
 	}
-	st.Asset().Group().ForgetIDs()
+	s.replica.ForgetIDs()
 	consumers := 0
-	for _, c := range replica.ReadConsumers(source, env) {
+	for _, c := range source.Consumers(env) {
 		if c.Err != nil {
 			continue
 		}
 		asset, err := st.Journal().DefineConsumer(c.Entry)
 		if err == nil {
-			err = asset.State.Replace(salvagedState(c.Asset.State, source.Group().Reach().Gaps))
+			err = asset.State.Replace(salvagedState(c.Asset.State, source.Reach().Gaps))
 		}
 		if err != nil {
 			return err
