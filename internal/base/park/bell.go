@@ -32,7 +32,7 @@ const leaveAfter = 500 * time.Microsecond
 func NewBell() *Bell { return &Bell{wake: make(chan struct{}, 1)} }
 
 // Run calls owner, and returns when that has ended. After Enable, owner is a part. Neither the caller nor a waiting
-// part may be locked to a thread.
+// part may be locked to a thread. Nobody can recover from a part's panic.
 func (b *Bell) Run(owner func()) {
 	if c := shared.Load(); c != nil {
 		b.runOn(c, owner)
@@ -56,10 +56,14 @@ func (b *Bell) runOn(c *carrier, owner func()) {
 	c.remove(p)
 }
 
-// keepStack adds the stack to a panic, because iter.Pull would show only that of the carrier.
+// keepStack ends the process after a panic, with the part's own stack. The panic must not reach iter.Pull, which would show
+// only the carrier's stack. If the part is locked to its thread, as a loop is during a turn, the runtime would not even
+// show the reason.
 func keepStack() {
 	if reason := recover(); reason != nil {
-		panic(fmt.Sprintf("%v\n\n%s", reason, debug.Stack()))
+		text := fmt.Sprintf("%v\n\n%s", reason, debug.Stack())
+		go func() { panic(text) }()
+		select {}
 	}
 }
 

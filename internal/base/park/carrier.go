@@ -14,9 +14,9 @@ const (
 	pollEvery = 250 * time.Microsecond
 	// stuckAfter is the period of the watchdog, which is set again after rewindAfter.
 	stuckAfter, rewindAfter = 10 * time.Millisecond, 2 * time.Millisecond
-	// A short hold ends before the watchdog would fire, which so stays on during a burst of events. A long one is ended by
-	// the runtime's monitor after 10 to 20 ms.
-	shortHold, longHold = 6 * time.Millisecond, 100 * time.Millisecond
+	// A short hold ends before the watchdog would fire, which so stays on during a burst of events. A long one limits
+	// the delay of Go's timers (I6).
+	shortHold, longHold = 6 * time.Millisecond, 10 * time.Millisecond
 	// alarmSlack is the delay of a timeout that is not worth a system call.
 	alarmSlack = 500 * time.Microsecond
 )

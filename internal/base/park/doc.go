@@ -22,6 +22,8 @@
 //	I4  Parts run in the order in which their bells have rung, and events are fetched after pollEvery.
 //	I5  An idle carrier holds no processor and has no timer of its own. The runtime's signal ends a hold, so a hold
 //	    delays no garbage collection.
+//	I6  Holds delay Go's timers and network deadlines by at most 18 ms, like a goroutine that computes. Package poller
+//	    has the argument.
 //
 // # Sources
 //

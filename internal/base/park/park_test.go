@@ -4,7 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"os/exec"
 	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -162,14 +165,33 @@ func TestAStuckPartStopsNoOther(t *testing.T) {
 	}
 }
 
+// A loop is locked to its thread during each turn.
 func TestAPanicNamesItsPlace(t *testing.T) {
+	const variable = "PARK_TEST_LOCKS"
 	enable(t, noTime)
-	defer func() {
-		if text := fmt.Sprint(recover()); !strings.Contains(text, "the reason") || !strings.Contains(text, "park_test.go") {
-			t.Errorf("the panic is %q", text)
+	if locks, err := strconv.Atoi(os.Getenv(variable)); err == nil {
+		b := NewBell()
+		b.Run(func() {
+			b.WaitFor(time.Microsecond)
+			failWithLocks(locks)
+		})
+		return
+	}
+	for locks := range 3 {
+		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=1m")
+		child.Env = append(os.Environ(), fmt.Sprint(variable, "=", locks), "GOTRACEBACK=single")
+		out, err := child.CombinedOutput()
+		if text := string(out); err == nil || !strings.Contains(text, "panic: the reason") || !strings.Contains(text, "park.failWithLocks") {
+			t.Errorf("with %d locks: %v\n%s", locks, err, text)
 		}
-	}()
-	NewBell().Run(func() { panic("the reason") })
+	}
+}
+
+func failWithLocks(locks int) {
+	for range locks {
+		runtime.LockOSThread()
+	}
+	panic("the reason")
 }
 
 func TestTimers(t *testing.T) {

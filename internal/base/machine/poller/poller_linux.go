@@ -3,6 +3,7 @@ package poller
 import (
 	"cmp"
 	"os"
+	"runtime"
 	"strings"
 	"syscall"
 	"time"
@@ -22,12 +23,13 @@ type Poller struct {
 	bell            int // eventfd; it is edge-triggered and never read
 	alarm, watchdog int // timerfds
 
-	gateConn syscall.RawConn
-	found    func(uintptr) bool // for gateConn, allocated once
-	MayHold  bool               // the runtime's signal can end a hold
-	holds    bool
-	events   [32]unix.EpollEvent
-	keys     []int32
+	gateConn  syscall.RawConn
+	found     func(uintptr) bool // for gateConn, allocated once
+	MayHold   bool               // the runtime's signal can end a hold
+	holds     bool
+	yieldedAt time.Time
+	events    [32]unix.EpollEvent
+	keys      []int32
 }
 
 // New opens a Poller, which is never closed.
@@ -86,10 +88,17 @@ func (p *Poller) Wait() []int32 {
 	return p.keys
 }
 
-// Hold is Wait without telling the runtime. It returns no keys after the limit, or after a signal.
+// yieldEvery is less than the 10 ms after which the runtime interrupts a goroutine, which might be within a loop's turn.
+const yieldEvery = 8 * time.Millisecond
+
+// Hold is Wait without telling the runtime. It returns no keys after the limit, or after a signal. A timer or a network
+// deadline of Go is late by at most yieldEvery and the limit, see the package's documentation.
 func (p *Poller) Hold(limit time.Duration) []int32 {
 	p.setHolds(true)
-	goyield()
+	if time.Since(p.yieldedAt) >= yieldEvery {
+		runtime.Gosched()
+		p.yieldedAt = time.Now()
+	}
 	return p.fetch(int(limit.Milliseconds()))
 }
 
@@ -171,9 +180,3 @@ func ProcessTime() time.Duration {
 	_, _, _ = unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_PROCESS_CPUTIME_ID, uintptr(unsafe.Pointer(&t)), 0) // fails only for bad arguments
 	return time.Duration(t.Nano())
 }
-
-// goyield begins a new time slice, so the monitor does not interrupt the carrier. Unlike runtime.Gosched, it wakes no
-// thread. The runtime keeps this function and its signature for other packages, see go.dev/issue/67401.
-//
-//go:linkname goyield runtime.goyield
-func goyield()
