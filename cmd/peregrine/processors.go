@@ -8,11 +8,12 @@ import (
 	"peregrine/internal/base/park"
 )
 
-// reserveProcessors raises GOMAXPROCS for the loops, unless the environment sets it.
+// reserveProcessors raises GOMAXPROCS for the loops, unless the environment sets it. It sets the value even if that is
+// high enough. Otherwise the runtime would lower it when the process loses CPUs, while the loops and the carrier stay.
 func reserveProcessors(loops, linkLoops int, streams bool) {
 	need := processorsNeeded(loops, linkLoops, streams, machine.CPUQuota())
-	if os.Getenv("GOMAXPROCS") == "" && runtime.GOMAXPROCS(0) < need {
-		runtime.GOMAXPROCS(need)
+	if os.Getenv("GOMAXPROCS") == "" {
+		runtime.GOMAXPROCS(max(need, runtime.GOMAXPROCS(0)))
 	}
 }
 
