@@ -7,7 +7,10 @@
 // for the journal, for a full queue of the device or for a frozen file system, and RWF_NOWAIT does not cover all of
 // these. So the runtime is told of the call, and the watchdog of package park gives the thread's other work away if it lasts.
 //
+// New refuses the releases of Linux that may skip the sync, see kernel_linux.go.
+//
 // # Sources
 //
-// io_setup(2), io_submit(2), io_getevents(2), and pwritev2(2) for the flags; the kernel's fs/aio.c for the ring.
+// io_setup(2), io_submit(2), io_getevents(2), and pwritev2(2) for the flags; the kernel's fs/aio.c for the ring, and
+// linux/aio_abi.h for the request.
 package aio

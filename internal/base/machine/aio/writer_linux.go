@@ -23,10 +23,11 @@ type Writer struct {
 	event   event
 }
 
-// request is struct iocb on a little-endian machine.
+// request is struct iocb. The kernel orders aio_key and aio_rw_flags by the machine's byte order, so that the flags are
+// always the high half of one word.
 type request struct {
 	_                    uint64 // data
-	_, writeFlags        uint32
+	flagsAndKey          uint64
 	op, _                uint16
 	fd                   uint32
 	buf, size, offset, _ uint64
@@ -51,11 +52,15 @@ const (
 	ringMagic   = 0xa10a10a1
 	opWrite     = 1 // IOCB_CMD_PWRITE
 	withEventFD = 1 // IOCB_FLAG_RESFD
+	synced      = unix.RWF_DSYNC << 32
 )
 
 // New returns a Writer for files on the file system of the descriptor fd. The error says why there is none.
 // The caller owns bell, and is a part of package park. A write may consume other rings of the bell.
 func New(fd uintptr, bell *park.Bell) (*Writer, error) {
+	if err := checkKernel(kernelRelease()); err != nil {
+		return nil, err
+	}
 	var st unix.Statfs_t
 	if err := unix.Fstatfs(int(fd), &st); err != nil {
 		return nil, os.NewSyscallError("fstatfs", err)
@@ -86,7 +91,7 @@ func New(fd uintptr, bell *park.Bell) (*Writer, error) {
 func (w *Writer) WriteSync(fd uintptr, p []byte, off int64) (done bool, err error) {
 	defer runtime.KeepAlive(p)
 	w.request = request{
-		op: opWrite, writeFlags: unix.RWF_DSYNC, fd: uint32(fd), flags: withEventFD, eventFD: uint32(w.signal),
+		op: opWrite, flagsAndKey: synced, fd: uint32(fd), flags: withEventFD, eventFD: uint32(w.signal),
 		buf: uint64(uintptr(unsafe.Pointer(&p[0]))), size: uint64(len(p)), offset: uint64(off),
 	}
 	if _, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, uintptr(unsafe.Pointer(w.context)), 1, uintptr(unsafe.Pointer(&w.list))); errno != 0 {

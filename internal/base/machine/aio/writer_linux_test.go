@@ -2,6 +2,8 @@ package aio
 
 import (
 	"bytes"
+	"encoding/binary"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -70,7 +72,7 @@ func testEachWriteIsInTheFileWhenItReturns(t *testing.T, f *os.File, w *Writer, 
 			t.Errorf("write %d reads back as %d…, %v", i, memory[0], err)
 		}
 	}
-	if w.request.writeFlags&unix.RWF_DSYNC == 0 {
+	if w.request.flagsAndKey != synced {
 		t.Error("the writes are not synced")
 	}
 }
@@ -89,7 +91,43 @@ func testABadWriteIsNoSuccess(t *testing.T, f *os.File, w *Writer, memory []byte
 	}
 }
 
+// The offsets of aio_rw_flags and aio_key are from linux/aio_abi.h.
+func TestTheSyncFlagHasItsPlaceInBothByteOrders(t *testing.T) {
+	f := func(order binary.ByteOrder, flagsAt, keyAt int) {
+		t.Helper()
+		b, err := binary.Append(nil, order, request{flagsAndKey: synced})
+		if err != nil || len(b) != 64 || order.Uint32(b[flagsAt:]) != unix.RWF_DSYNC || order.Uint32(b[keyAt:]) != 0 {
+			t.Errorf("%v: the request is %x, %v", order, b, err)
+		}
+	}
+	f(binary.LittleEndian, 12, 8)
+	f(binary.BigEndian, 8, 12)
+}
+
+func onKernel(t *testing.T, release string) {
+	before := kernelRelease
+	t.Cleanup(func() { kernelRelease = before })
+	kernelRelease = func() string { return release }
+}
+
+func TestKernelsThatMaySkipTheSyncAreRefused(t *testing.T) {
+	for release, refused := range map[string]bool{
+		"": true, "6": true, "unknown": true, "3.10.0-1160.el7.x86_64": true, "4.18.0": true, "4.19.5": true,
+		"4.20.0": false, "5.15.0-91-generic": false, "6.1.0": false, "6.14.11": false,
+		"6.15": true, "6.15.0-rc1": true, "6.15.11-200.fc42.x86_64": true, "6.16-amd64": true, "6.16.3+deb13-amd64": true,
+		"6.16.4-arch1-1": false, "6.16.12": false, "6.17.0-rc2": true, "6.17.0-0.rc1.17.fc43": true,
+		"6.17.0-5-generic": false, "6.17.1-arch1-1": false, "6.18.0-rc1": false, "7.0": false, "7.15.0": false,
+	} {
+		onKernel(t, release)
+		_, err := New(1<<30, park.NewBell()) // a sound kernel gets as far as the descriptor
+		if got := !errors.Is(err, unix.EBADF); got != refused || refused && !strings.Contains(err.Error(), release) {
+			t.Errorf("%q: the error is %v", release, err)
+		}
+	}
+}
+
 func TestOtherFileSystemsAreRefused(t *testing.T) {
+	onKernel(t, "6.12.0")
 	f, err := os.Open("/proc/self/stat")
 	if err != nil {
 		t.Fatal(err)
