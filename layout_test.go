@@ -364,7 +364,7 @@ var edges = map[string]string{
 	"internal/auth/login → account/operator":          "checks the tokens of users and the answers of auth callout services",
 	"internal/auth/login → internal/auth/resolver":    "finds the account of a token",
 	"internal/auth/login → internal/base/postquantum": "says why such a client is refused",
-	"internal/auth/login → internal/base/machine":     "many logins at once leave garbage, and must not keep a CPU",
+	"internal/auth/login → internal/base/machine":     "many logins at once must not keep a CPU",
 	"internal/auth/login → internal/base/fair":        "signatures take turns",
 	"internal/auth/login → internal/base/logging":     "the interface of the log",
 	"internal/auth/login → loop":                      "answers on the loop of the connection",

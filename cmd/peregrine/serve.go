@@ -36,9 +36,6 @@ func serve(s *settings, stderr io.Writer) int {
 	p.use(o)
 	p.memory = findMemoryLimits()
 	p.limitMemory(o)
-	if os.Getenv("GOGC") == "" {
-		machine.AllowBursts()
-	}
 	options, err := assembly.ServerOptions(o)
 	if err != nil {
 		return refuse(stderr, err)
@@ -61,7 +58,6 @@ func serve(s *settings, stderr io.Writer) int {
 	defer p.guardStop()()
 	reserveProcessors(p.server.Options().Loops, p.server.Options().LinkLoops, options.JetStream != nil)
 	shareThreads(options.Engine, p.server.Options().Loops)
-	machine.PrepareProgramPages()
 	if err := p.start(signals); err != nil {
 		if p.pidFile != nil {
 			p.pidFile.restore()
@@ -78,7 +74,6 @@ func serve(s *settings, stderr io.Writer) int {
 		p.server.Wait()
 		close(p.stopped)
 	}()
-	machine.ReturnProgramPages()
 	go machine.ReturnGarbage(p.stopped)
 	go source.WatchCertificates(&p.reloading, log)
 	for _, a := range p.later {

@@ -1,9 +1,6 @@
 package engine
 
 import (
-	"runtime"
-	"runtime/debug"
-
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
@@ -177,7 +174,6 @@ type catalogSaver struct {
 	saving   bool      // the files are being written or checked
 	saveAt   int64
 	before   commitlog.Position // like asset.before, for the catalog
-	leaned   int                // size of the catalog at the last call of FreeOSMemory
 }
 
 // step writes the catalog's files some time after a change, and at the end. Only
@@ -239,30 +235,7 @@ func (w *catalogSaver) step(now int64) {
 			w.saveAt = 0
 			c.touch()
 		}
-		w.lean()
 	})
-}
-
-// leanStep is the number of new streams and consumers after which lean does something.
-const leanStep = 1000
-
-// lean returns memory to the system after many streams or consumers were created. Creating
-// them leaves about as much garbage as they need themselves.
-func (w *catalogSaver) lean() {
-	s := w.shard
-	c := s.engine.catalog
-	n := c.len()
-	w.leaned = min(w.leaned, n)
-	if n < w.leaned+leanStep || c.changed() { // more are coming
-		return
-	}
-	w.leaned = n
-	s.engine.log.Shrink()
-	store.DropSpare()
-	s.submit(func() {
-		runtime.GC() // a sync.Pool frees its content at the second collection
-		debug.FreeOSMemory()
-	}, func() {})
 }
 
 const (

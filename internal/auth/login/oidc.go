@@ -8,7 +8,6 @@ import (
 
 	"peregrine/account"
 	"peregrine/internal/auth/oidc"
-	"peregrine/internal/base/machine"
 )
 
 // ConfigureIssuers applies the issuers of OpenID Connect tokens. nil ends all fetches of their keys. Calls must not overlap.
@@ -34,7 +33,6 @@ func (l *decision) token() string {
 
 // judgeToken runs on a worker. A secret that names no configured issuer goes on to the other kinds of logins.
 func (l *decision) judgeToken(secret string) {
-	machine.NoteGarbage()
 	l.service.proofs.yield() // this thread may have taken the CPU of the loop that woke it
 	token, err := l.service.verifier.Parse(secret)
 	if err != nil {

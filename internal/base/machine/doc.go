@@ -13,7 +13,6 @@
 //
 // # Sources
 //
-// Linux: cgroups(7), madvise(2), proc_pid_mountinfo(5), proc_pid_smaps(5), linux/userfaultfd.h, linux/userfaultfd_k.h,
-// admin-guide/cgroup-v2 and admin-guide/cgroup-v1/memory. macOS: sysctl(3). Windows: CreateFile, FlushFileBuffers, GetProcessTimes,
-// GlobalMemoryStatusEx.
+// Linux: cgroups(7), proc_pid_mountinfo(5), admin-guide/cgroup-v2 and admin-guide/cgroup-v1/memory. macOS: sysctl(3).
+// Windows: CreateFile, FlushFileBuffers, GetProcessTimes, GlobalMemoryStatusEx.
 package machine

@@ -42,7 +42,6 @@ type Service struct {
 	mu      sync.Mutex // guards the rest
 	homes   map[*delivery.Account]*home
 	leaving bool
-	storm   storm
 }
 
 // scratch is the memory that the connections of one loop share.
@@ -85,7 +84,6 @@ func (s *Service) home(acc *delivery.Account) *home {
 		}
 	}
 	h.settings.Store(s.Settings(acc))
-	s.storm.note()
 	return h
 }
 
@@ -158,7 +156,6 @@ func (s *Service) Leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.leaving = true
-	s.storm.stop()
 	for _, h := range s.homes {
 		h.run((*broker.Broker).Leave)
 	}
