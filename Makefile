@@ -119,7 +119,7 @@ test: format ## formatting, vet and builds for all platforms, staticcheck and al
 .PHONY: suites
 suites: ## all tests of all modules, without formatting, vet and staticcheck
 	tools/beside 0 '$(SUBMAKE) browser mosquitto' '$(TEST) $(call except,$(SIM) raft)'
-	tools/beside 5 '$(TEST) -tags invariants ./$(SIM) ./raft $(TAGGED)' 'cd benchmarks && $(TEST) -count=1 ./...'
+	tools/beside 5 '$(TEST) -tags invariants ./$(SIM) ./raft $(TAGGED)' 'cd tools && $(TEST) ./promise && cd ../benchmarks && $(TEST) -count=1 ./...'
 	$(SUBMAKE) programs
 	$(FEW_COLLECTIONS) GO=$(GO) conformance/run $(TEST_FLAGS)
 
@@ -243,7 +243,7 @@ windows: ## test peregrine.exe under Wine (needs Debian's wine64 and gcc-mingw-w
 arm: ## test the programs for arm64 and for ARMv7 under QEMU (needs Debian's qemu-user-static)
 	GO=$(GO) tools/emulate arm64 arm
 
-LAST_RELEASE ?= 7c4201c9
+LAST_RELEASE ?= 75665f8b
 .PHONY: update
 update: ## update a cluster under load from LAST_RELEASE and from the oldest release that may run beside this one, and go back (needs git)
 	git cat-file -e '$(LAST_RELEASE)^{commit}'

@@ -1,8 +1,8 @@
-// Command promise writes the exported API of a release as a Go file that uses every name with its
-// type. The file compiles as long as programs written for that release compile. It lets the compiler
-// judge, so a type may become an alias of another one.
+// Command promise adds the exported API of a release to a Go file that uses every promised name with its
+// type. The file compiles as long as programs written for any release compile. It lets the compiler
+// judge, so a type may become an alias of another one. No declaration ever leaves the file.
 //
-//	cd tools && go run ./promise CHECKOUT REVISION > ../conformance/promise/REVISION_test.go
+//	cd tools && go run ./promise CHECKOUT ../conformance/promise/names_test.go
 //
 // The file checks functions, variables, constants, fields and methods with their types. It also checks that
 // interfaces have no further methods and that comparable types stay comparable. It does not check values of

@@ -3,10 +3,7 @@ package main
 import (
 	"fmt"
 	"go/types"
-	"maps"
-	"path"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -20,16 +17,7 @@ type listing struct {
 func (l *listing) line(format string, args ...any) { fmt.Fprintf(&l.body, format+"\n", args...) }
 
 // qualify imports p under a name that no other package has.
-func (l *listing) qualify(p *types.Package) string {
-	if l.imports[p.Path()] == "" {
-		name := p.Name()
-		if slices.Contains(slices.Collect(maps.Values(l.imports)), name) {
-			name = path.Base(path.Dir(p.Path())) + name + strconv.Itoa(len(l.imports))
-		}
-		l.imports[p.Path()] = strings.Trim(name, ".")
-	}
-	return l.imports[p.Path()]
-}
+func (l *listing) qualify(p *types.Package) string { return importName(l.imports, p.Path(), p.Name()) }
 
 // spell writes a type. Functions lose the names of their parameters, because the compiler's names for results, such as "#rv1", are not Go.
 func (l *listing) spell(t types.Type) string {
@@ -49,7 +37,7 @@ func (l *listing) value(t types.Type, expr string) {
 }
 
 func (l *listing) addPackage(p *types.Package) {
-	l.line("\n// Package %s.\n", p.Path())
+	l.line("\n%s%s.\n", section, p.Path())
 	for _, name := range p.Scope().Names() {
 		object := p.Scope().Lookup(name)
 		if !object.Exported() {
