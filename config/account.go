@@ -160,7 +160,7 @@ func (r *reader) account(name string, v *grammar.Value, o *Options, known map[st
 	}
 }
 
-var accountBlock = block[Account]{entries: []entry[Account]{
+var accountBlock = block[*Account]{entries: []entry[*Account]{
 	custom("nkey", kindText, func(r *reader, k key, a *Account) {
 		if k.Kind != grammar.String || !isKey(nkeyAccount, k.Str) {
 			r.errorf(k.Value, "Not a valid public nkey for an account: %q", grammar.Plain(k.Value))
@@ -197,14 +197,14 @@ var accountBlock = block[Account]{entries: []entry[Account]{
 
 const accountLimits = "Unknown field %q parsing account limits"
 
-var limitsBlock = block[AccountLimits]{unknown: accountLimits, entries: []entry[AccountLimits]{
+var limitsBlock = block[*AccountLimits]{unknown: accountLimits, entries: []entry[*AccountLimits]{
 	accountLimit("max_connections", "max_conn", "Connections", func(l *AccountLimits) *int32 { return &l.Connections }, "Clients at a time."),
 	accountLimit("max_subscriptions", "max_subs", "Subscriptions", func(l *AccountLimits) *int32 { return &l.Subscriptions }, "Subscriptions at a time."),
 	accountLimit("max_payload", "max_pay", "Payload", func(l *AccountLimits) *int32 { return &l.Payload }, "Largest payload of a message in bytes."),
 	accountLimit("max_leafnodes", "max_leafs", "LeafNodes", func(l *AccountLimits) *int32 { return &l.LeafNodes }, "Leaf nodes at a time."),
 }}
 
-func accountLimit(name, alias, use string, at func(*AccountLimits) *int32, doc string) entry[AccountLimits] {
+func accountLimit(name, alias, use string, at func(*AccountLimits) *int32, doc string) entry[*AccountLimits] {
 	return integer(name, at, Spec{Aliases: []string{alias}, Default: "-1", ZeroCounts: true, Range: "-1 is unlimited", Reload: Live, Use: use, Doc: doc})
 }
 
@@ -245,7 +245,7 @@ func (r *reader) traceDest(k key, t *MsgTrace) {
 	}
 }
 
-var traceBlock = block[MsgTrace]{entries: []entry[MsgTrace]{
+var traceBlock = block[*MsgTrace]{entries: []entry[*MsgTrace]{
 	custom("dest", kindText, func(r *reader, k key, t *MsgTrace) { r.traceDest(k, t) }, nil,
 		Spec{Unset: "none", Range: "a subject without wildcards", Reload: Live, Use: "Dest", Doc: "Subject that gets the traces."}),
 	custom("sampling", "integer or percentage", func(r *reader, k key, t *MsgTrace) {
@@ -296,7 +296,7 @@ func readAccountJetStream(r *reader, k key, a *Account) {
 	}
 }
 
-var accountJetStreamBlock = block[AccountJetStream]{entries: []entry[AccountJetStream]{
+var accountJetStreamBlock = block[*AccountJetStream]{entries: []entry[*AccountJetStream]{
 	accountSize("max_memory", []string{"max_mem", "mem", "memory"}, "MaxMemory", func(j *AccountJetStream) *int64 { return &j.MaxMemory }, "Bytes of streams in memory."),
 	accountSize("max_store", []string{"max_file", "max_disk", "store", "disk"}, "MaxStore", func(j *AccountJetStream) *int64 { return &j.MaxStore }, "Bytes of streams in files."),
 	accountSize("max_streams", []string{"streams"}, "MaxStreams", func(j *AccountJetStream) *int { return &j.MaxStreams }, "Streams."),
@@ -325,7 +325,7 @@ var accountJetStreamBlock = block[AccountJetStream]{entries: []entry[AccountJetS
 	}, nil, Spec{Use: "ClusterTraffic", Default: `"system"`, Range: "`system` or `owner`", Reload: Live, Part: PartJetStream, Doc: "Has no effect, because replication has connections of its own."}),
 }}
 
-func accountSize[N number](name string, aliases []string, use string, at func(*AccountJetStream) *N, doc string) entry[AccountJetStream] {
+func accountSize[N number](name string, aliases []string, use string, at func(*AccountJetStream) *N, doc string) entry[*AccountJetStream] {
 	return custom(name, kindSize, func(r *reader, k key, j *AccountJetStream) {
 		if k.Kind != grammar.Int {
 			r.errorf(k.Value, "Expected a parseable size for %q, got %v", k.name, k.Value)

@@ -48,7 +48,7 @@ type AuthCallout struct {
 	AllowedAccounts []string
 }
 
-var accessOptions = []entry[Options]{
+var accessOptions = []entry[*Options]{
 	then(nested("authorization", "interface conversion: interface {} is %s, not map[string]interface {}",
 		func(o *Options) **Authorization { return &o.Authorization }, &authorizationBlock,
 		Spec{Unset: "none", Reload: Partly, ReloadNote: "see the keys", Doc: "Logins of clients."}),
@@ -93,7 +93,7 @@ func deref[T any](p *T) any {
 
 // authorizationBlock has the keys of authorization blocks with users: those for
 // clients, clusters and gateways.
-var authorizationBlock = block[Authorization]{entries: []entry[Authorization]{
+var authorizationBlock = block[*Authorization]{entries: []entry[*Authorization]{
 	text("user", func(a *Authorization) *string { return &a.User },
 		Spec{Aliases: []string{"username"}, Unset: "none", Reload: Live, Log: "authorization username", Flag: commandFlag(AccessFlags, "user", "<user>", "User required for connections"), Doc: "User name for all clients."}),
 	text("password", func(a *Authorization) *string { return &a.Password },
@@ -121,8 +121,8 @@ var authorizationBlock = block[Authorization]{entries: []entry[Authorization]{
 }}
 
 // authTimeout is the option for the time that a peer has to log in.
-func authTimeout[T any](complaint string, at func(*T) *time.Duration) entry[T] {
-	return custom("timeout", kindSeconds, func(r *reader, k key, into *T) {
+func authTimeout[T any](complaint string, at func(T) *time.Duration) entry[T] {
+	return custom("timeout", kindSeconds, func(r *reader, k key, into T) {
 		d, ok := r.timeout(k.Value, complaint)
 		if !ok {
 			return
@@ -131,7 +131,7 @@ func authTimeout[T any](complaint string, at func(*T) *time.Duration) entry[T] {
 			r.misuse(k.Value, k.name, highTimeout(k.Value, d))
 		}
 		*at(into) = d
-	}, func(t *T) any { return *at(t) },
+	}, func(t T) any { return *at(t) },
 		Spec{Unset: "2 s, or the TLS timeout plus 1 s", Range: "up to 60 seconds, more with a warning", Reload: Live, Log: "authorization timeout = %v",
 			Use: "Authorization.Timeout", Doc: "Time limit for a login."})
 }
@@ -180,7 +180,7 @@ func (u *User) kind() string {
 	return "user"
 }
 
-var userBlock = block[User]{entries: []entry[User]{
+var userBlock = block[*User]{entries: []entry[*User]{
 	text("user", func(u *User) *string { return &u.Name },
 		Spec{Aliases: []string{"username"}, Unset: "an `nkey` is needed", Range: "a name that no other user has", Reload: Live, Doc: "Name of the user."}),
 	text("password", func(u *User) *string { return &u.Password },
@@ -296,9 +296,9 @@ func (r *reader) callout(v *grammar.Value) *AuthCallout {
 	return c
 }
 
-var calloutBlock = block[AuthCallout]{
+var calloutBlock = block[*AuthCallout]{
 	unknown: "Unknown field %q parsing authorization callout",
-	entries: []entry[AuthCallout]{
+	entries: []entry[*AuthCallout]{
 		keyed("issuer", nkeyAccount, "Expected callout user to be a valid public account nkey, got %q", func(c *AuthCallout) *string { return &c.Issuer },
 			Spec{Unset: "required", Range: "a public account key", Field: "AuthCallout", Use: "Issuer", Doc: "Key that signs the answers."}),
 		text("account", func(c *AuthCallout) *string { return &c.Account },
@@ -314,8 +314,8 @@ var calloutBlock = block[AuthCallout]{
 
 // keyed is an option for a public nkey. wrong is the message for any other text; it may
 // have a verb for the text.
-func keyed[T any](name string, kind nkeyKind, wrong string, at func(*T) *string, s Spec) entry[T] {
-	return custom(name, kindText, func(r *reader, k key, into *T) {
+func keyed[T any](name string, kind nkeyKind, wrong string, at func(T) *string, s Spec) entry[T] {
+	return custom(name, kindText, func(r *reader, k key, into T) {
 		text, ok := r.str(k.Value)
 		if !ok {
 			return
@@ -328,12 +328,12 @@ func keyed[T any](name string, kind nkeyKind, wrong string, at func(*T) *string,
 		default:
 			r.errorf(k.Value, "%s", wrong)
 		}
-	}, func(t *T) any { return *at(t) }, used(s, at))
+	}, func(t T) any { return *at(t) }, used(s, at))
 }
 
 // names is an option that takes a list of strings.
-func names[T any](name, wrong string, at func(*T) *[]string, s Spec) entry[T] {
-	return custom(name, "list of strings", func(r *reader, k key, into *T) {
+func names[T any](name, wrong string, at func(T) *[]string, s Spec) entry[T] {
+	return custom(name, "list of strings", func(r *reader, k key, into T) {
 		if k.Kind != grammar.List {
 			r.errorf(k.Value, wrong, "*conf.token")
 			return
@@ -343,5 +343,5 @@ func names[T any](name, wrong string, at func(*T) *[]string, s Spec) entry[T] {
 				*at(into) = append(*at(into), text)
 			}
 		}
-	}, func(t *T) any { return *at(t) }, s)
+	}, func(t T) any { return *at(t) }, s)
 }

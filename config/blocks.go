@@ -1,6 +1,7 @@
 package config
 
 import (
+	"reflect"
 	"slices"
 
 	"peregrine/config/grammar"
@@ -8,9 +9,9 @@ import (
 
 // blockList makes a live option for a list of blocks. One block without brackets counts as a list. check runs for each block that
 // was read without errors, with the blocks before it.
-func blockList[T, B any](name string, at func(*T) *[]*B, b *block[B], check func(r *reader, v *grammar.Value, item *B, earlier []*B), s Spec) entry[T] {
+func blockList[T, B any](name string, at func(T) *[]B, b *block[B], check func(r *reader, v *grammar.Value, item B, earlier []B), s Spec) entry[T] {
 	s.Reload = Live
-	read := func(r *reader, k key, into *T) {
+	read := func(r *reader, k key, into T) {
 		items := k.List
 		if k.Kind != grammar.List {
 			items = []*grammar.Value{k.Value}
@@ -21,7 +22,7 @@ func blockList[T, B any](name string, at func(*T) *[]*B, b *block[B], check func
 				r.errorf(v, "%s is a list of blocks, such as [ { … } ], and has no %s", name, v.Kind)
 				continue
 			}
-			item, before := new(B), len(r.Errors)
+			item, before := reflect.New(b.keys().owner).Interface().(B), len(r.Errors)
 			if b.read(r, v.Map, "", item); len(r.Errors) == before {
 				b.keys().complete(r, "", item)
 				check(r, v, item, *at(into))
@@ -29,12 +30,12 @@ func blockList[T, B any](name string, at func(*T) *[]*B, b *block[B], check func
 			*at(into) = append(*at(into), item)
 		}
 	}
-	e := custom(name, kindBlocks, read, func(t *T) any { return *at(t) }, ranged(used(s, at), "see the keys below"))
-	return listed(e, b, func(t *T) []*B { return *at(t) })
+	e := custom(name, kindBlocks, read, func(t T) any { return *at(t) }, ranged(used(s, at), "see the keys below"))
+	return listed(e, b, func(t T) []B { return *at(t) })
 }
 
 // accountKey makes the option that names the account of a block.
-func accountKey[T any](at func(*T) *string, doc string) entry[T] {
+func accountKey[T any](at func(T) *string, doc string) entry[T] {
 	return text("account", at, Spec{Default: `"$G"`, Range: "a name; with operators a public key", Reload: Live, Doc: doc})
 }
 

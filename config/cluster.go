@@ -38,7 +38,7 @@ const routePingMax = 30 * time.Second
 // reservedCluster is a name that no cluster may have.
 const reservedCluster = "_"
 
-var clusterBlock = block[Cluster]{entries: []entry[Cluster]{
+var clusterBlock = block[*Cluster]{entries: []entry[*Cluster]{
 	clusterName("name", "cluster", PartCluster, func(c *Cluster) *string { return &c.Name },
 		Spec{Unset: "the gateway's name, else one is made up", Reload: Live, Flag: commandFlag(ClusterFlags, "cluster_name", "<name>", "Cluster name (default: made up)"), Doc: "Name of the cluster, the same on all its servers."}),
 	address("listen", func(c *Cluster) *string { return &c.Host }, func(c *Cluster) *int { return &c.Port },
@@ -120,10 +120,10 @@ var permissionsOfCluster = inside(custom("permissions", kindBlock, func(r *reade
 		Doc: "Subjects whose subscriptions are sent to the other servers (`import`), and accepted from them (`export`)."}), &permissionsBlock)
 
 // clusterName makes the option for the name of a cluster.
-func clusterName[T any](name, what string, part Part, at func(*T) *string, s Spec) entry[T] {
+func clusterName[T any](name, what string, part Part, at func(T) *string, s Spec) entry[T] {
 	s = used(s, at)
 	s.Range, s.Part = "no spaces", part
-	return custom(name, kindText, func(r *reader, k key, into *T) {
+	return custom(name, kindText, func(r *reader, k key, into T) {
 		text, ok := r.str(k.Value)
 		switch {
 		case !ok:
@@ -134,12 +134,12 @@ func clusterName[T any](name, what string, part Part, at func(*T) *string, s Spe
 		default:
 			*at(into) = text
 		}
-	}, func(t *T) any { return *at(t) }, s)
+	}, func(t T) any { return *at(t) }, s)
 }
 
 // serverAuth is the authorization block for links between servers, with one user at most.
 // Messages begin with what. after is called when the block has been read.
-func serverAuth[T any](what string, at func(*T) **Authorization, part Part, after func(*reader, key, *T)) entry[T] {
+func serverAuth[T any](what string, at func(T) **Authorization, part Part, after func(*reader, key, T)) entry[T] {
 	e := nested("authorization", "interface conversion: interface {} is %s, not map[string]interface {}", at, &authorizationBlock,
 		Spec{Unset: "none", Reload: Live, Part: part, Doc: "Login for connections in both directions."})
 	all := e.rows
@@ -159,9 +159,9 @@ func serverAuth[T any](what string, at func(*T) **Authorization, part Part, afte
 	}
 	read := e.read
 	e.read = func(r *reader, k key, into any) {
-		*at(into.(*T)) = nil
+		*at(into.(T)) = nil
 		read(r, k, into)
-		a := *at(into.(*T))
+		a := *at(into.(T))
 		switch {
 		case a == nil:
 		case a.hasUsers:
@@ -171,7 +171,7 @@ func serverAuth[T any](what string, at func(*T) **Authorization, part Part, afte
 		case a.Callout != nil:
 			r.errorf(k.Value, "%s authorization does not support callouts", what)
 		case after != nil:
-			after(r, k, into.(*T))
+			after(r, k, into.(T))
 		}
 	}
 	return e

@@ -41,11 +41,11 @@ var autoThresholds = []time.Duration{10 * time.Millisecond, 50 * time.Millisecon
 
 // compression makes an option for a Compression. on is the mode for the values
 // true, on and enabled.
-func compression[T any](on string, at func(*T) *Compression, s Spec) entry[T] {
+func compression[T any](on string, at func(T) *Compression, s Spec) entry[T] {
 	s.Range = "`off`, `accept`, `s2_auto`, `s2_fast`, `s2_better`, `s2_best`, true (" + on + "), false, or see the keys below"
 	s.Doc = "Compression of the link."
 	s = used(s, at)
-	return inside(custom("compression", "mode, boolean or block", func(r *reader, k key, into *T) {
+	return inside(custom("compression", "mode, boolean or block", func(r *reader, k key, into T) {
 		c := at(into)
 		switch k.Kind {
 		case grammar.String:
@@ -60,10 +60,10 @@ func compression[T any](on string, at func(*T) *Compression, s Spec) entry[T] {
 		default:
 			r.errorf(k.Value, "field %q should be a boolean or a structure, got %s", k.name, k.Kind)
 		}
-	}, func(t *T) any { return *at(t) }, s), &compressionBlock)
+	}, func(t T) any { return *at(t) }, s), &compressionBlock)
 }
 
-var compressionBlock = block[Compression]{entries: []entry[Compression]{
+var compressionBlock = block[*Compression]{entries: []entry[*Compression]{
 	text("mode", func(c *Compression) *string { return &c.Mode },
 		Spec{Unset: "that of the link", Range: "a mode", Reload: Live, Part: PartCluster, Doc: "The mode."}),
 	custom("rtt_thresholds", "list of durations", func(r *reader, k key, c *Compression) {

@@ -103,7 +103,7 @@ func before(a, b grammar.Pos) bool {
 
 // exported makes an option of an export. If the export already has such a key
 // under another name, the key is refused with the message twice.
-func exported(name, kind, twice string, read func(*reader, key, *exportReading), s Spec) entry[exportReading] {
+func exported(name, kind, twice string, read func(*reader, key, *exportReading), s Spec) entry[*exportReading] {
 	s.Reload = Live
 	return custom(name, kind, func(r *reader, k key, x *exportReading) {
 		if twice != "" && x.at[name] != nil {
@@ -115,7 +115,7 @@ func exported(name, kind, twice string, read func(*reader, key, *exportReading),
 	}, nil, s)
 }
 
-var exportBlock = block[exportReading]{entries: []entry[exportReading]{
+var exportBlock = block[*exportReading]{entries: []entry[*exportReading]{
 	exported("stream", kindText, "", func(r *reader, k key, x *exportReading) {
 		if k.Kind != grammar.String {
 			r.errorf(k.Value, "Expected stream name to be string, got %s", k.Kind)
@@ -211,7 +211,7 @@ func readLatency(r *reader, k key, x *exportReading) {
 	x.Latency = l
 }
 
-var latencyBlock = block[Latency]{entries: []entry[Latency]{
+var latencyBlock = block[*Latency]{entries: []entry[*Latency]{
 	custom("sampling", "integer, percentage or `headers`", func(r *reader, k key, l *Latency) {
 		var n int64
 		switch k.Kind {
@@ -315,7 +315,7 @@ func (r *reader) checkImport(m *importReading) bool {
 	return true
 }
 
-func imported(name, kind string, read func(*reader, key, *importReading), s Spec) entry[importReading] {
+func imported(name, kind string, read func(*reader, key, *importReading), s Spec) entry[*importReading] {
 	s.Reload = Live
 	return custom(name, kind, func(r *reader, k key, m *importReading) {
 		m.at[name] = k.Value
@@ -323,7 +323,7 @@ func imported(name, kind string, read func(*reader, key, *importReading), s Spec
 	}, nil, s)
 }
 
-var importBlock = block[importReading]{entries: []entry[importReading]{
+var importBlock = block[*importReading]{entries: []entry[*importReading]{
 	inside(imported("stream", kindBlock, func(r *reader, k key, m *importReading) { r.importFrom(k, m, "Stream", false) },
 		Spec{Unset: "a `service` is needed", Use: "Imports", Doc: "Stream of another account."}), &sourceBlock),
 	inside(imported("service", kindBlock, func(r *reader, k key, m *importReading) { r.importFrom(k, m, "Service", true) },
@@ -352,7 +352,7 @@ func (r *reader) importFrom(k key, m *importReading, what string, service bool) 
 	m.accounts[service] = from
 }
 
-var sourceBlock = block[[2]string]{entries: []entry[[2]string]{
+var sourceBlock = block[*[2]string]{entries: []entry[*[2]string]{
 	text("account", func(from *[2]string) *string { return &from[0] },
 		Spec{Unset: "required", Range: "an account of this file", Reload: Live, Use: "Account", Doc: "The other account."}),
 	text("subject", func(from *[2]string) *string { return &from[1] },

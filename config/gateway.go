@@ -37,7 +37,7 @@ type RemoteGateway struct {
 // gatewayPingMax is the longest ping interval of gateways.
 const gatewayPingMax = 15 * time.Second
 
-var gatewayBlock = block[Gateway]{entries: []entry[Gateway]{
+var gatewayBlock = block[*Gateway]{entries: []entry[*Gateway]{
 	clusterName("name", "gateway", PartGateway, func(g *Gateway) *string { return &g.Name },
 		Spec{Unset: "required", Field: "Gateway", Doc: "Name of this cluster."}),
 	address("listen", func(g *Gateway) *string { return &g.Host }, func(g *Gateway) *int { return &g.Port },
@@ -90,7 +90,7 @@ func readGateways(r *reader, k key, g *Gateway) {
 	}
 }
 
-var remoteGatewayBlock = block[RemoteGateway]{entries: []entry[RemoteGateway]{
+var remoteGatewayBlock = block[*RemoteGateway]{entries: []entry[*RemoteGateway]{
 	text("name", func(g *RemoteGateway) *string { return &g.Name },
 		Spec{Unset: "required", Range: "the name of a cluster", Field: "Gateway", Part: PartGateway, Doc: "Name of the cluster."}),
 	custom("url", kindText, func(r *reader, k key, g *RemoteGateway) {

@@ -16,12 +16,12 @@ type HTTPAPI struct {
 	AllowedOrigins []string // as browsers send them
 }
 
-var httpTLSBlock = block[TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, "")}
+var httpTLSBlock = block[*TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, "")}
 
 var httpAPIOption = nested("http_api", "expected http_api to be a map, got %s", func(p *Peregrine) **HTTPAPI { return &p.HTTPAPI }, &httpAPIBlock,
 	Spec{Unset: "none", Doc: "A listener for HTTP requests and server-sent events. See [http.md](http.md)."})
 
-var httpAPIBlock = block[HTTPAPI]{entries: []entry[HTTPAPI]{
+var httpAPIBlock = block[*HTTPAPI]{entries: []entry[*HTTPAPI]{
 	address("listen", func(h *HTTPAPI) *string { return &h.Host }, func(h *HTTPAPI) *int { return &h.Port },
 		Spec{Doc: "Address for HTTP requests."}),
 	text("host", func(h *HTTPAPI) *string { return &h.Host },

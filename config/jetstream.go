@@ -134,7 +134,7 @@ func fixedTPM(s Spec) Spec {
 
 // jetStreamEntry is the option jetstream, which accepts a block, a switch or a
 // word.
-var jetStreamEntry = func() entry[Options] {
+var jetStreamEntry = func() entry[*Options] {
 	e := nested("jetstream", "Expected map, bool or string to define JetStream, got %s", func(o *Options) **JetStream { return &o.JetStream }, &jetStreamBlock,
 		Spec{Unset: "off", Range: "true, false, `enabled`, `disabled` or see the keys below", Reload: Partly, ReloadNote: "on and off; see the keys",
 			Flag: commandFlag(JetStreamFlags, "js jetstream", "", "Enable JetStream"), Varz: "jetstream", Part: PartJetStream, Doc: "JetStream. A block turns it on."})
@@ -170,7 +170,7 @@ func fixedJS(field string, s Spec) Spec {
 // metaCheckpoints is the reason why the keys about the log of assignments have no effect.
 const metaCheckpoints = "the assignments share the log and the checkpoints of streams"
 
-var jetStreamBlock = block[JetStream]{entries: []entry[JetStream]{
+var jetStreamBlock = block[*JetStream]{entries: []entry[*JetStream]{
 	boolean("enabled", func(j *JetStream) *bool { return &j.Enabled },
 		Spec{Aliases: []string{"enable"}, Unset: "true", Reload: Live, Log: "JetStream", Part: PartJetStream, Doc: "Turn JetStream on or off without removing the block."}),
 	custom("store_dir", kindPath, func(r *reader, k key, _ *JetStream) {
@@ -316,7 +316,7 @@ func storageSize(v *grammar.Value) (int64, error) {
 
 // jsSize makes an option for a storage size. called is its name in messages; ""
 // is the key as written in the file.
-func jsSize(name string, aliases []string, called string, at func(*JetStream) *int64, s Spec) entry[JetStream] {
+func jsSize(name string, aliases []string, called string, at func(*JetStream) *int64, s Spec) entry[*JetStream] {
 	s = used(s, at)
 	s.Aliases, s.Part = aliases, cmp.Or(s.Part, PartJetStream)
 	if s.Range == "" {
@@ -337,7 +337,7 @@ func jsSize(name string, aliases []string, called string, at func(*JetStream) *i
 }
 
 // jsCount makes an option for a number of things.
-func jsCount[N number](name string, at func(*JetStream) *N, s Spec) entry[JetStream] {
+func jsCount[N number](name string, at func(*JetStream) *N, s Spec) entry[*JetStream] {
 	return custom(name, kindInt, func(r *reader, k key, j *JetStream) {
 		if k.Kind != grammar.Int {
 			r.errorf(k.Value, "Expected a parseable size for %q, got %v", k.name, k.Value)
@@ -347,8 +347,8 @@ func jsCount[N number](name string, at func(*JetStream) *N, s Spec) entry[JetStr
 	}, func(j *JetStream) any { return *at(j) }, used(s, at))
 }
 
-func jsCipher[T any](at func(*T) *string, part Part) entry[T] {
-	return custom("cipher", kindText, func(r *reader, k key, into *T) {
+func jsCipher[T any](at func(T) *string, part Part) entry[T] {
+	return custom("cipher", kindText, func(r *reader, k key, into T) {
 		name, ok := r.str(k.Value)
 		if !ok {
 			return
@@ -364,22 +364,22 @@ func jsCipher[T any](at func(*T) *string, part Part) entry[T] {
 		default:
 			r.errorf(k.Value, "Unknown cipher type: %q", name)
 		}
-	}, func(t *T) any { return *at(t) },
+	}, func(t T) any { return *at(t) },
 		Spec{Use: "Cipher", Default: `"chacha"`, Range: "`chacha`, `chachapoly` or `aes`", Field: "JetStreamCipher", Part: part, Doc: "Cipher for the encryption of streams."})
 }
 
 // jsLimit makes an option for a limit on requests of clients. s has its default
 // and Doc.
-func jsLimit[T any](name string, at func(*T) *int, s Spec) entry[T] {
+func jsLimit[T any](name string, at func(T) *int, s Spec) entry[T] {
 	s.Range, s.Reload, s.Part = "0 (the default) or more", Live, cmp.Or(s.Part, PartJetStream)
 	return integer(name, at, unset(s, "unlimited"))
 }
 
 // jsDuration makes an option for a duration. As in nats-server, its errors do
 // not name the key.
-func jsDuration[T any](name string, at func(*T) *time.Duration, s Spec) entry[T] {
+func jsDuration[T any](name string, at func(T) *time.Duration, s Spec) entry[T] {
 	s.Range, s.Reload, s.Part = `a string such as "2m"`, Live, PartJetStream
-	return custom(name, kindDuration, func(r *reader, k key, into *T) {
+	return custom(name, kindDuration, func(r *reader, k key, into T) {
 		text, ok := r.str(k.Value)
 		if !ok {
 			return
@@ -390,10 +390,10 @@ func jsDuration[T any](name string, at func(*T) *time.Duration, s Spec) entry[T]
 			return
 		}
 		*at(into) = d
-	}, func(t *T) any { return *at(t) }, used(unset(s, "no limit"), at))
+	}, func(t T) any { return *at(t) }, used(unset(s, "no limit"), at))
 }
 
-var jsLimitsBlock = block[JetStreamLimits]{entries: []entry[JetStreamLimits]{
+var jsLimitsBlock = block[*JetStreamLimits]{entries: []entry[*JetStreamLimits]{
 	jsLimit("max_ack_pending", func(l *JetStreamLimits) *int { return &l.MaxAckPending }, Spec{Doc: "Unacknowledged messages of a consumer."}),
 	jsLimit("max_ha_assets", func(l *JetStreamLimits) *int { return &l.MaxHAAssets }, Spec{Part: PartStreamCluster, Aside: true, Doc: "Replicated streams on this server. Their consumers do not count."}),
 	jsLimit("max_request_batch", func(l *JetStreamLimits) *int { return &l.MaxRequestBatch }, Spec{Doc: "Messages of one pull request."}),
@@ -408,14 +408,14 @@ var jsLimitsBlock = block[JetStreamLimits]{entries: []entry[JetStreamLimits]{
 	}, nil, Spec{Unset: "the standard limits", Reload: Live, Use: "Batch", Part: PartJetStream, Doc: "Batches of messages."}), &batchBlock),
 }}
 
-var batchBlock = block[BatchLimits]{entries: []entry[BatchLimits]{
+var batchBlock = block[*BatchLimits]{entries: []entry[*BatchLimits]{
 	jsLimit("max_inflight_per_stream", func(b *BatchLimits) *int { return &b.MaxInflightPerStream }, Spec{Standard: "50", Doc: "Open batches of a stream."}),
 	jsLimit("max_inflight_total", func(b *BatchLimits) *int { return &b.MaxInflightTotal }, Spec{Standard: "1000", Doc: "Open batches of the server."}),
 	jsLimit("max_msgs", func(b *BatchLimits) *int { return &b.MaxMsgs }, Spec{Standard: "1000", Doc: "Messages of a batch."}),
 	jsDuration("timeout", func(b *BatchLimits) *time.Duration { return &b.Timeout }, Spec{Standard: `"10s"`, Doc: "Time from a batch's first message to its last."}),
 }}
 
-var tpmBlock = block[TPM]{entries: []entry[TPM]{
+var tpmBlock = block[*TPM]{entries: []entry[*TPM]{
 	filePath("keys_file", func(t *TPM) *string { return &t.KeysFile }, fixedTPM(Spec{Unset: "required", Doc: "File with the sealed keys."})),
 	text("encryption_password", func(t *TPM) *string { return &t.EncryptionPassword }, fixedTPM(Spec{Unset: "none", Secret: true, Doc: "Password of the keys."})),
 	text("srk_password", func(t *TPM) *string { return &t.SRKPassword }, fixedTPM(Spec{Unset: "none", Secret: true, Doc: "Password of the storage root key."})),

@@ -34,8 +34,8 @@ type place struct {
 	at   func(into any) any // returns a pointer to the option
 }
 
-func placeOf[T, F any](at func(*T) *F) place {
-	return place{new(T), func(into any) any { return at(into.(*T)) }}
+func placeOf[T, F any](at func(T) *F) place {
+	return place{reflect.New(reflect.TypeFor[T]().Elem()).Interface(), func(into any) any { return at(into.(T)) }}
 }
 
 func (p place) value(into any) reflect.Value { return reflect.ValueOf(p.at(into)).Elem() }
@@ -43,7 +43,7 @@ func (p place) value(into any) reflect.Value { return reflect.ValueOf(p.at(into)
 func (p place) get(into any) any { return p.value(into).Interface() }
 
 // boolean makes an option that is on or off.
-func boolean[T any](name string, at func(*T) *bool, s Spec) entry[T] {
+func boolean[T any](name string, at func(T) *bool, s Spec) entry[T] {
 	return entry[T]{booleanField(name, placeOf(at), &s)}
 }
 
@@ -72,7 +72,7 @@ type number interface {
 
 // integer makes an option for an integer. A value that does not fit into the
 // field becomes the nearest one that does.
-func integer[T any, N number](name string, at func(*T) *N, s Spec) entry[T] {
+func integer[T any, N number](name string, at func(T) *N, s Spec) entry[T] {
 	return entry[T]{integerField[N](name, placeOf(at), &s)}
 }
 
@@ -93,7 +93,7 @@ func integerField[N number](name string, p place, s *Spec) *field {
 }
 
 // size makes an option for a number of bytes.
-func size[T any, N number](name string, at func(*T) *N, s Spec) entry[T] {
+func size[T any, N number](name string, at func(T) *N, s Spec) entry[T] {
 	e := integer(name, at, ranged(s, "bytes, with suffixes such as k, MB or GiB"))
 	e.kind = kindSize
 	return e
@@ -118,7 +118,7 @@ func fit[N number](n int64) N {
 }
 
 // text makes an option for any string.
-func text[T any](name string, at func(*T) *string, s Spec) entry[T] {
+func text[T any](name string, at func(T) *string, s Spec) entry[T] {
 	return entry[T]{textField(name, placeOf(at), &s)}
 }
 
@@ -138,7 +138,7 @@ func textField(name string, p place, s *Spec) *field {
 }
 
 // filePath makes an option for the path of a file or folder.
-func filePath[T any](name string, at func(*T) *string, s Spec) entry[T] {
+func filePath[T any](name string, at func(T) *string, s Spec) entry[T] {
 	e := text(name, at, ranged(s, "a path, relative to the working directory"))
 	e.kind = kindPath
 	return e
@@ -146,7 +146,7 @@ func filePath[T any](name string, at func(*T) *string, s Spec) entry[T] {
 
 // duration makes an option for a duration. It also accepts whole seconds, with
 // a warning. called is its name in messages.
-func duration[T any](name, called string, at func(*T) *time.Duration, s Spec) entry[T] {
+func duration[T any](name, called string, at func(T) *time.Duration, s Spec) entry[T] {
 	return entry[T]{durationField(name, cmp.Or(called, name), placeOf(at), &s)}
 }
 
@@ -184,17 +184,17 @@ func seconds(n float64) time.Duration {
 }
 
 // custom makes an option with its own function for reading values.
-func custom[T any](name, kind string, read func(*reader, key, *T), get func(*T) any, s Spec) entry[T] {
-	e := &field{Spec: ranged(s, ""), name: name, kind: kind, read: func(r *reader, k key, into any) { read(r, k, into.(*T)) }}
+func custom[T any](name, kind string, read func(*reader, key, T), get func(T) any, s Spec) entry[T] {
+	e := &field{Spec: ranged(s, ""), name: name, kind: kind, read: func(r *reader, k key, into any) { read(r, k, into.(T)) }}
 	if get != nil {
-		e.get = func(into any) any { return get(into.(*T)) }
+		e.get = func(into any) any { return get(into.(T)) }
 	}
 	return entry[T]{e}
 }
 
 // nested makes an option for a block. wrong is the message for other types,
 // with a verb for the type.
-func nested[T, B any](name, wrong string, at func(*T) **B, b *block[B], s Spec) entry[T] {
+func nested[T, B any](name, wrong string, at func(T) *B, b *block[B], s Spec) entry[T] {
 	return entry[T]{nestedField(name, wrong, placeOf(at), b.keys(), &s)}
 }
 
@@ -233,8 +233,8 @@ func nestedField(name, wrong string, p place, b *keyTable, s *Spec) *field {
 
 // listed returns e as an option for a list of blocks. Each block has the keys
 // of b.
-func listed[T, B any](e entry[T], b *block[B], items func(*T) []*B) entry[T] {
-	e.list(b.keys(), func(into any) any { return items(into.(*T)) })
+func listed[T, B any](e entry[T], b *block[B], items func(T) []B) entry[T] {
+	e.list(b.keys(), func(into any) any { return items(into.(T)) })
 	return e
 }
 
@@ -263,11 +263,11 @@ func (e *field) document(b *keyTable) {
 }
 
 // then adds a step to e and returns e: f runs after each reading of a value.
-func then[T any](e entry[T], f func(*reader, key, *T)) entry[T] {
+func then[T any](e entry[T], f func(*reader, key, T)) entry[T] {
 	read := e.read
 	e.read = func(r *reader, k key, into any) {
 		read(r, k, into)
-		f(r, k, into.(*T))
+		f(r, k, into.(T))
 	}
 	return e
 }
@@ -285,7 +285,7 @@ func refusing[T any](e entry[T], refuse func(*reader, key) bool) entry[T] {
 }
 
 // used is place.named for the option that at returns.
-func used[T, F any](s Spec, at func(*T) *F) Spec { return placeOf(at).named(s) }
+func used[T, F any](s Spec, at func(T) *F) Spec { return placeOf(at).named(s) }
 
 // named sets s.Use, and s.Field for options that a reload cannot change, to the name
 // of the option's field in its struct. It keeps values that s has already.
@@ -314,9 +314,9 @@ func ranged(s Spec, standard string) Spec {
 }
 
 // address makes an option that sets a host and a port.
-func address[T any](name string, host func(*T) *string, port func(*T) *int, s Spec) entry[T] {
+func address[T any](name string, host func(T) *string, port func(T) *int, s Spec) entry[T] {
 	s = used(s, port)
-	return custom(name, kindAddress, func(r *reader, k key, into *T) {
+	return custom(name, kindAddress, func(r *reader, k key, into T) {
 		h, p, err := parseAddress(k.Value)
 		if err != nil {
 			r.errorf(k.Value, "%v", err)
@@ -374,12 +374,12 @@ func (r *reader) texts(v *grammar.Value, field string) ([]string, bool) {
 }
 
 // texts makes an option for one or more strings. called is its name in messages.
-func texts[T any](name, called string, at func(*T) *[]string, s Spec) entry[T] {
-	return custom(name, kindTexts, func(r *reader, k key, into *T) {
+func texts[T any](name, called string, at func(T) *[]string, s Spec) entry[T] {
+	return custom(name, kindTexts, func(r *reader, k key, into T) {
 		if all, ok := r.texts(k.Value, called); ok {
 			*at(into) = all
 		}
-	}, func(t *T) any { return *at(t) }, ranged(used(s, at), "any strings"))
+	}, func(t T) any { return *at(t) }, ranged(used(s, at), "any strings"))
 }
 
 // timeout reads a duration, or a number of seconds that may have a fraction.

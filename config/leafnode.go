@@ -45,7 +45,7 @@ type LeafAuthorization struct {
 	Users          []*User
 }
 
-var leafBlock = block[LeafNode]{entries: []entry[LeafNode]{
+var leafBlock = block[*LeafNode]{entries: []entry[*LeafNode]{
 	address("listen", func(l *LeafNode) *string { return &l.Host }, func(l *LeafNode) *int { return &l.Port },
 		Spec{Field: "Host or Port", Part: PartLeafNode, Doc: "Address for leaf nodes."}),
 	text("host", func(l *LeafNode) *string { return &l.Host },
@@ -98,7 +98,7 @@ var leafBlock = block[LeafNode]{entries: []entry[LeafNode]{
 		&remoteBlock, func(l *LeafNode) []*LeafRemote { return l.Remotes }),
 }}
 
-var leafAuthBlock = block[LeafAuthorization]{entries: []entry[LeafAuthorization]{
+var leafAuthBlock = block[*LeafAuthorization]{entries: []entry[*LeafAuthorization]{
 	text("user", func(a *LeafAuthorization) *string { return &a.User },
 		Spec{Aliases: []string{"username"}, Unset: "none", Field: "Username", Part: PartLeafNode, Doc: "User name for all leaf nodes."}),
 	text("password", func(a *LeafAuthorization) *string { return &a.Password },
@@ -115,7 +115,7 @@ var leafAuthBlock = block[LeafAuthorization]{entries: []entry[LeafAuthorization]
 		&leafUserBlock, func(a *LeafAuthorization) []*User { return a.Users }),
 }}
 
-func fixedTimeout(e entry[LeafAuthorization]) entry[LeafAuthorization] {
+func fixedTimeout(e entry[*LeafAuthorization]) entry[*LeafAuthorization] {
 	e.Reload, e.Field, e.Log, e.Use, e.Part = Restart, "AuthTimeout", "", "Timeout", PartLeafNode
 	return e
 }
@@ -136,7 +136,7 @@ func readLeafUsers(r *reader, k key, a *LeafAuthorization) {
 	}
 }
 
-var leafUserBlock = block[User]{entries: []entry[User]{
+var leafUserBlock = block[*User]{entries: []entry[*User]{
 	text("user", func(u *User) *string { return &u.Name },
 		Spec{Aliases: []string{"username"}, Unset: "none", Field: "Users", Part: PartLeafNode, Doc: "Name of the user."}),
 	text("password", func(u *User) *string { return &u.Password },

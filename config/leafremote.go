@@ -124,7 +124,7 @@ func remote(s Spec, field string) Spec {
 	return s
 }
 
-var remoteBlock = block[LeafRemote]{entries: []entry[LeafRemote]{
+var remoteBlock = block[*LeafRemote]{entries: []entry[*LeafRemote]{
 	custom("urls", "URL or list of them", func(r *reader, k key, m *LeafRemote) {
 		switch k.Kind {
 		case grammar.List:
@@ -213,23 +213,23 @@ var remoteBlock = block[LeafRemote]{entries: []entry[LeafRemote]{
 
 // durationAsWritten makes an option for a duration. Its messages name the key as
 // written in the file.
-func durationAsWritten[T any](name string, at func(*T) *time.Duration, s Spec) entry[T] {
+func durationAsWritten[T any](name string, at func(T) *time.Duration, s Spec) entry[T] {
 	e := duration(name, "", at, s)
 	e.read = func(r *reader, k key, into any) {
 		if d, ok := r.duration(k.Value, k.name); ok {
-			*at(into.(*T)) = d
+			*at(into.(T)) = d
 		}
 	}
 	return e
 }
 
-func deny(name, alias string, at func(*LeafRemote) *[]string, doc, field string) entry[LeafRemote] {
+func deny(name, alias string, at func(*LeafRemote) *[]string, doc, field string) entry[*LeafRemote] {
 	return custom(name, kindTexts, func(r *reader, k key, m *LeafRemote) {
 		*at(m), _ = r.subjects(k.Value, false)
 	}, nil, remote(used(Spec{Aliases: []string{alias}, Unset: "none", Range: "subjects or wildcards", Doc: doc}, at), field))
 }
 
-var leafProxyBlock = block[LeafProxy]{entries: []entry[LeafProxy]{
+var leafProxyBlock = block[*LeafProxy]{entries: []entry[*LeafProxy]{
 	text("url", func(p *LeafProxy) *string { return &p.URL },
 		remote(Spec{Unset: "required", Range: "an http or https URL", Doc: "Address of the proxy."}, "Proxy")),
 	text("username", func(p *LeafProxy) *string { return &p.Username },
@@ -243,7 +243,7 @@ var leafProxyBlock = block[LeafProxy]{entries: []entry[LeafProxy]{
 
 // proxyTLS is the TLS block of a proxy. It refuses the keys that only a
 // listener needs.
-var proxyTLS = func() entry[LeafProxy] {
+var proxyTLS = func() entry[*LeafProxy] {
 	e := tlsBlockAs("tls", &leafTLSBlock, func(p *LeafProxy) **TLS { return &p.TLS },
 		Spec{Unset: "that of the machine", Reload: Live, Part: PartLeafNode, Doc: "TLS with an https proxy."})
 	usable := []string{"cert_file", "key_file", "ca_file", "insecure", "cipher_suites", "allow_insecure_cipher_suites", "curve_preferences",

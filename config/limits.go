@@ -6,7 +6,7 @@ import (
 )
 
 // limitOptions are the limits on clients.
-var limitOptions = []entry[Options]{
+var limitOptions = []entry[*Options]{
 	checked(size("max_control_line", func(o *Options) *int32 { return &o.MaxControlLine },
 		Spec{Default: "4096", Range: "up to 2147483647 bytes", Reload: Live, Log: "max_control_line = %d", Varz: "max_control_line",
 			Doc: "Longest protocol line, without the payload."}), tooBig),

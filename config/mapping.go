@@ -98,9 +98,9 @@ type destination struct {
 	weighted bool
 }
 
-var destinationBlock = block[destination]{
+var destinationBlock = block[*destination]{
 	unknown: "Unknown field %q for mapping destination", strict: true,
-	entries: []entry[destination]{
+	entries: []entry[*destination]{
 		text("destination", func(d *destination) *string { return &d.Subject },
 			Spec{Aliases: []string{"dest"}, Unset: "required", Range: "a subject, perhaps with $1 or functions such as {{wildcard(1)}}", Reload: Live, Use: "Subject", Doc: "New subject of the messages."}),
 		custom("weight", "integer or percentage", func(r *reader, k key, d *destination) {

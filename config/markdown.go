@@ -58,7 +58,7 @@ func topSections() []topSection {
 }
 
 // namesOf is the set of the names of entries.
-func namesOf(entries []entry[Options]) map[string]bool {
+func namesOf(entries []entry[*Options]) map[string]bool {
 	m := make(map[string]bool, len(entries))
 	for _, e := range entries {
 		m[e.name] = true

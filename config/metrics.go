@@ -5,7 +5,7 @@ import "regexp"
 // metricsPrefix matches what Prometheus accepts at the beginning of a name.
 var metricsPrefix = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]*$`)
 
-var metricsPrefixOption = func() entry[Peregrine] {
+var metricsPrefixOption = func() entry[*Peregrine] {
 	e := text("metrics_prefix", func(p *Peregrine) *string { return &p.MetricsPrefix },
 		Spec{Unset: "`gnatsd` and `jetstream`", Range: "letters, digits and `_`, with no digit first",
 			Doc: "First word of the metrics that prometheus-nats-exporter has, like its `-prefix`. The Helm chart of NATS uses `nats`."})

@@ -36,7 +36,7 @@ func liveMQTT(s Spec) Spec {
 	return s
 }
 
-var mqttBlock = block[MQTT]{entries: []entry[MQTT]{
+var mqttBlock = block[*MQTT]{entries: []entry[*MQTT]{
 	address("listen", func(m *MQTT) *string { return &m.Host }, func(m *MQTT) *int { return &m.Port },
 		fixedMQTT(Spec{Doc: "Address for MQTT clients."})),
 	text("host", func(m *MQTT) *string { return &m.Host },

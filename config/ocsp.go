@@ -41,7 +41,7 @@ func readOCSP(r *reader, k key, o *Options) {
 	}
 }
 
-var ocspBlock = block[OCSP]{entries: []entry[OCSP]{
+var ocspBlock = block[*OCSP]{entries: []entry[*OCSP]{
 	custom("mode", kindText, func(r *reader, k key, o *OCSP) {
 		mode, ok := r.str(k.Value)
 		switch {
@@ -118,7 +118,7 @@ const (
 	peerField  = "error parsing tls peer config, unknown field [%q]"
 )
 
-var ocspCacheBlock = block[OCSPCache]{unknown: cacheField, strict: true, entries: []entry[OCSPCache]{
+var ocspCacheBlock = block[*OCSPCache]{unknown: cacheField, strict: true, entries: []entry[*OCSPCache]{
 	custom("type", kindText, func(r *reader, k key, c *OCSPCache) {
 		switch {
 		case k.Kind != grammar.String:
@@ -213,7 +213,7 @@ var peerFields = map[string]string{
 	"unknown_is_good": "UnknownIsGood", "allow_when_ca_unreachable": "AllowWhenCAUnreachable",
 }
 
-var ocspPeerBlock = block[OCSPPeer]{unknown: peerField, strict: true, entries: []entry[OCSPPeer]{
+var ocspPeerBlock = block[*OCSPPeer]{unknown: peerField, strict: true, entries: []entry[*OCSPPeer]{
 	peerFlag("verify", func(p *OCSPPeer) *bool { return &p.Verify }, "Check the certificates of peers."),
 	peerTime("allowed_clockskew", false, func(p *OCSPPeer) *time.Duration { return &p.ClockSkew }, "30", "Allowed difference between the clocks of server and responder."),
 	peerTime("ca_timeout", true, func(p *OCSPPeer) *time.Duration { return &p.Timeout }, "2", "Time that a responder has to answer."),
@@ -223,7 +223,7 @@ var ocspPeerBlock = block[OCSPPeer]{unknown: peerField, strict: true, entries: [
 	peerFlag("allow_when_ca_unreachable", func(p *OCSPPeer) *bool { return &p.AllowWhenCAUnreachable }, "Accept certificates when no responder answers."),
 }}
 
-func peerFlag(name string, at func(*OCSPPeer) *bool, doc string) entry[OCSPPeer] {
+func peerFlag(name string, at func(*OCSPPeer) *bool, doc string) entry[*OCSPPeer] {
 	return custom(name, kindBool, func(r *reader, k key, p *OCSPPeer) {
 		if k.Kind != grammar.Bool {
 			r.errorf(k.Value, peerField, k.name)
@@ -233,7 +233,7 @@ func peerFlag(name string, at func(*OCSPPeer) *bool, doc string) entry[OCSPPeer]
 	}, nil, Spec{Default: "false", Range: "true or false", Reload: Live, Use: peerFields[name], Doc: doc})
 }
 
-func peerTime(name string, told bool, at func(*OCSPPeer) *time.Duration, deft, doc string) entry[OCSPPeer] {
+func peerTime(name string, told bool, at func(*OCSPPeer) *time.Duration, deft, doc string) entry[*OCSPPeer] {
 	return custom(name, kindSeconds, func(r *reader, k key, p *OCSPPeer) {
 		d, ok := r.ocspTime(k.Value, "error parsing tls peer config, conversion error: unexpected type", told)
 		if ok && d >= 0 {
@@ -248,7 +248,7 @@ type Proxies struct{ Trusted []*Proxy }
 // Proxy is a trusted proxy, identified by its public key.
 type Proxy struct{ Key string }
 
-var proxiesBlock = block[Proxies]{entries: []entry[Proxies]{
+var proxiesBlock = block[*Proxies]{entries: []entry[*Proxies]{
 	listed(custom("trusted", kindBlocks, func(r *reader, k key, p *Proxies) {
 		if k.Kind != grammar.List {
 			r.errorf(k.Value, "expected proxies' trusted field to be an array, got %s", k.Kind)
@@ -267,7 +267,7 @@ var proxiesBlock = block[Proxies]{entries: []entry[Proxies]{
 		&proxyBlock, func(p *Proxies) []*Proxy { return p.Trusted }),
 }}
 
-var proxyBlock = block[Proxy]{entries: []entry[Proxy]{
+var proxyBlock = block[*Proxy]{entries: []entry[*Proxy]{
 	custom("key", kindText, func(r *reader, k key, p *Proxy) {
 		var ok bool
 		if p.Key, ok = r.str(k.Value); ok && !nkeys.IsValidPublicKey(p.Key) {

@@ -32,7 +32,7 @@ type OIDCRule struct {
 var oidcOption = blockList("oidc", func(p *Peregrine) *[]*OIDC { return &p.OIDC }, &oidcBlock, checkOIDC,
 	Spec{Unset: "none", Log: "oidc", Doc: "Issuers of OpenID Connect tokens with which clients log in. See [security.md](security.md#openid-connect-and-kubernetes)."})
 
-var oidcBlock = block[OIDC]{entries: []entry[OIDC]{
+var oidcBlock = block[*OIDC]{entries: []entry[*OIDC]{
 	text("issuer", func(i *OIDC) *string { return &i.Issuer },
 		Spec{Unset: "required", Range: "an https URL, exactly as in the claim `iss`", Reload: Live, Doc: "Issuer of the tokens. The server finds its keys by discovery."}),
 	texts("audience", "audience", func(i *OIDC) *[]string { return &i.Audience },
@@ -49,7 +49,7 @@ var oidcBlock = block[OIDC]{entries: []entry[OIDC]{
 		Spec{Unset: "required", Doc: "The first rule that matches a token decides. A token without a rule is refused."}),
 }}
 
-var oidcRuleBlock = block[OIDCRule]{entries: []entry[OIDCRule]{
+var oidcRuleBlock = block[*OIDCRule]{entries: []entry[*OIDCRule]{
 	custom("claims", "map of values", readClaims, func(u *OIDCRule) any { return u.Claims },
 		Spec{Unset: "every token matches", Range: "names or JSON pointers, each with a string, an integer or a boolean", Reload: Live, Use: "Claims",
 			Doc: "Claims that a token must have. A claim that is a list matches if it contains the value."}),

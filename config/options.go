@@ -138,14 +138,14 @@ func (w WriteTimeout) String() string {
 }
 
 // writeTimeout makes the option for a write timeout policy.
-func writeTimeout[T any](at func(*T) *WriteTimeout, s Spec) entry[T] {
+func writeTimeout[T any](at func(T) *WriteTimeout, s Spec) entry[T] {
 	s.Range = "`default`, `close` or `retry`"
 	s.Doc = "Action when a write exceeds `write_deadline`."
 	if s.Default == "" {
 		s.Default = `"default"`
 	}
 	s = used(s, at)
-	return custom("write_timeout", kindText, func(r *reader, k key, into *T) {
+	return custom("write_timeout", kindText, func(r *reader, k key, into T) {
 		name, ok := r.str(k.Value)
 		if !ok {
 			return
@@ -157,7 +157,7 @@ func writeTimeout[T any](at func(*T) *WriteTimeout, s Spec) entry[T] {
 			}
 		}
 		r.errorf(k.Value, "write_timeout must be 'default', 'close' or 'retry'")
-	}, func(t *T) any { return *at(t) }, s)
+	}, func(t T) any { return *at(t) }, s)
 }
 
 // Peregrine holds the options that nats-server does not have.

@@ -32,12 +32,12 @@ type ResponsePermission struct {
 var allowedResponses = ResponsePermission{MaxMsgs: 1, Expires: 2 * time.Minute}
 
 // permissions makes an option for permissions.
-func permissions[T any](name string, aliases []string, at func(*T) **Permissions, doc string) entry[T] {
-	e := custom(name, kindBlock, func(r *reader, k key, into *T) {
+func permissions[T any](name string, aliases []string, at func(T) **Permissions, doc string) entry[T] {
+	e := custom(name, kindBlock, func(r *reader, k key, into T) {
 		if p := r.permissions(k.Value); p != nil {
 			*at(into) = p
 		}
-	}, func(t *T) any { return deref(*at(t)) },
+	}, func(t T) any { return deref(*at(t)) },
 		Spec{Aliases: aliases, Unset: "unrestricted", Range: "see the keys below", Reload: Live, Use: "User.Permissions", Doc: doc})
 	return inside(e, &permissionsBlock)
 }
@@ -63,9 +63,9 @@ func (r *reader) permissions(v *grammar.Value) *Permissions {
 
 const permissionRange = "a block has `allow` and `deny`; an empty block or list allows all"
 
-var permissionsBlock = block[Permissions]{
+var permissionsBlock = block[*Permissions]{
 	unknown: "Unknown field %q parsing permissions",
-	entries: []entry[Permissions]{
+	entries: []entry[*Permissions]{
 		inside(custom("publish", kindSubjects, func(r *reader, k key, p *Permissions) {
 			p.Publish = r.subjectPermission(k.Value, false)
 		}, nil, Spec{Aliases: []string{"pub", "import"}, Unset: "unrestricted", Range: permissionRange, Reload: Live, Use: "Publish", Doc: "Subjects to publish on. In clusters: subjects whose interest is sent."}), &choiceBlock),
@@ -109,15 +109,15 @@ type choice struct {
 	queues bool
 }
 
-var choiceBlock = block[choice]{
+var choiceBlock = block[*choice]{
 	unknown: "Unknown field name %q parsing subject permissions, only 'allow' or 'deny' are permitted",
-	entries: []entry[choice]{
+	entries: []entry[*choice]{
 		subjectList("allow", func(c *choice) *[]string { return &c.Allow }, "all", "Subjects that are allowed."),
 		subjectList("deny", func(c *choice) *[]string { return &c.Deny }, "none", "Exceptions that are not allowed."),
 	},
 }
 
-func subjectList(name string, at func(*choice) *[]string, unset, doc string) entry[choice] {
+func subjectList(name string, at func(*choice) *[]string, unset, doc string) entry[*choice] {
 	return custom(name, kindTexts, func(r *reader, k key, c *choice) {
 		*at(c), _ = r.subjects(k.Value, c.queues)
 	}, nil, Spec{Unset: unset, Range: "subjects or wildcards", Reload: Live, Use: "SubjectPermission." + strings.ToUpper(name[:1]) + name[1:], Doc: doc})
@@ -182,9 +182,9 @@ func (r *reader) responsePermission(v *grammar.Value) *ResponsePermission {
 	return &p
 }
 
-var responseBlock = block[ResponsePermission]{
+var responseBlock = block[*ResponsePermission]{
 	unknown: "Unknown field %q parsing permissions",
-	entries: []entry[ResponsePermission]{
+	entries: []entry[*ResponsePermission]{
 		custom("max", kindInt, func(r *reader, k key, p *ResponsePermission) {
 			if n, ok := r.integer(k.Value); ok && n != 0 {
 				p.MaxMsgs = fit[int](n)

@@ -26,7 +26,7 @@ const (
 var rateLimitsOption = blockList("rate_limits", func(p *Peregrine) *[]*RateLimit { return &p.RateLimits }, &rateLimitBlock, checkRateLimit,
 	Spec{Unset: "none", Log: "rate_limits", Doc: "Limits of what clients publish in a second. See [security.md](security.md#limits-of-rate)."})
 
-var rateLimitBlock = block[RateLimit]{entries: []entry[RateLimit]{
+var rateLimitBlock = block[*RateLimit]{entries: []entry[*RateLimit]{
 	accountKey(func(l *RateLimit) *string { return &l.Account }, "Account whose clients are limited."),
 	text("user", func(l *RateLimit) *string { return &l.User },
 		Spec{Unset: "all clients of the account share the limit", Range: "a user's name or public key, or `\"*\"`", Reload: Live,

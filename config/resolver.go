@@ -143,11 +143,11 @@ func (v *resolverReading) checkDir(r *reader, k key) {
 	}
 }
 
-func resolverKey(name, kind string, read func(*reader, key, *resolverReading), s Spec) entry[resolverReading] {
+func resolverKey(name, kind string, read func(*reader, key, *resolverReading), s Spec) entry[*resolverReading] {
 	return custom(name, kind, read, nil, s)
 }
 
-func resolverTime(name string, at func(*resolverReading) *time.Duration, s Spec) entry[resolverReading] {
+func resolverTime(name string, at func(*resolverReading) *time.Duration, s Spec) entry[*resolverReading] {
 	s.Range = `a string such as "10s"`
 	return resolverKey(name, kindDuration, func(r *reader, k key, v *resolverReading) {
 		text, ok := r.str(k.Value)
@@ -163,7 +163,7 @@ func resolverTime(name string, at func(*resolverReading) *time.Duration, s Spec)
 	}, s)
 }
 
-var resolverBlock = block[resolverReading]{entries: []entry[resolverReading]{
+var resolverBlock = block[*resolverReading]{entries: []entry[*resolverReading]{
 	resolverKey("type", kindText, func(r *reader, k key, v *resolverReading) { v.kind, _ = r.str(k.Value) },
 		Spec{Unset: "required", Range: "`full`, `cache` or `memory`, in any case", Field: "AccountResolver", Use: "Resolver.Type", Doc: "Store all JWTs, only the used ones, or only those in `resolver_preload`."}),
 	resolverKey("dir", kindPath, func(r *reader, k key, v *resolverReading) { v.Dir, _ = r.str(k.Value) },

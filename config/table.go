@@ -109,8 +109,8 @@ type field struct {
 	down func(r *reader, path string, into any)
 }
 
-// entry is a field of a block whose options are in a T. The type only keeps a table from mixing blocks: Go compiles generic code
-// once for each T, so the work is done by plain code.
+// entry is a field of a block. T is the pointer to the block's struct, and keeps a table from mixing blocks. Go compiles generic
+// code once for all pointer types, but once for each type of struct.
 type entry[T any] struct{ *field }
 
 // key is a key with its value.
@@ -120,7 +120,7 @@ type key struct {
 	*grammar.Value
 }
 
-// block is the table of the keys of a map, whose options are in a T.
+// block is the table of the keys of a map, whose options are in the struct that a T points to.
 type block[T any] struct {
 	entries []entry[T]
 	// unknown is the message for a key that is not in the table.
@@ -134,7 +134,7 @@ type block[T any] struct {
 // keys returns the block without its type.
 func (b *block[T]) keys() *keyTable {
 	b.plain.once.Do(func() {
-		b.plain.owner, b.plain.unknown, b.plain.strict = reflect.TypeFor[T](), b.unknown, b.strict
+		b.plain.owner, b.plain.unknown, b.plain.strict = reflect.TypeFor[T]().Elem(), b.unknown, b.strict
 		for _, e := range b.entries {
 			b.plain.add(e.field)
 		}
@@ -142,8 +142,8 @@ func (b *block[T]) keys() *keyTable {
 	return &b.plain
 }
 
-// read reads the keys of t into a T; see keyTable.read.
-func (b *block[T]) read(r *reader, t *grammar.Table, path string, into *T) {
+// read reads the keys of t into a struct; see keyTable.read.
+func (b *block[T]) read(r *reader, t *grammar.Table, path string, into T) {
 	b.keys().read(r, t, path, into)
 }
 

@@ -55,12 +55,12 @@ const (
 
 // The TLS blocks all have the same keys, but some keys work in only one of them.
 var (
-	clientTLSBlock  = block[TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, "")}
-	clusterTLSBlock = block[TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsServers, PartCluster)}
-	gatewayTLSBlock = block[TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsServers, PartGateway)}
-	leafTLSBlock    = block[TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, PartLeafNode)}
-	wsTLSBlock      = block[TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, PartWebSocket)}
-	mqttTLSBlock    = block[TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, PartMQTT)}
+	clientTLSBlock  = block[*TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, "")}
+	clusterTLSBlock = block[*TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsServers, PartCluster)}
+	gatewayTLSBlock = block[*TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsServers, PartGateway)}
+	leafTLSBlock    = block[*TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, PartLeafNode)}
+	wsTLSBlock      = block[*TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, PartWebSocket)}
+	mqttTLSBlock    = block[*TLS]{unknown: unknownTLS, strict: true, entries: tlsEntries(tlsClients, PartMQTT)}
 )
 
 const (
@@ -69,14 +69,14 @@ const (
 )
 
 // tlsBlockAs makes an option for a TLS block.
-func tlsBlockAs[T any](name string, b *block[TLS], at func(*T) **TLS, s Spec) entry[T] {
+func tlsBlockAs[T any](name string, b *block[*TLS], at func(T) **TLS, s Spec) entry[T] {
 	s = unset(s, "none")
 	e := nested(name, "interface conversion: interface {} is %s, not map[string]interface {}", at, b, s)
 	read := e.read
 	e.read = func(r *reader, k key, into any) {
 		before := len(r.Errors)
 		read(r, k, into)
-		if t := *at(into.(*T)); t != nil && len(r.Errors) == before {
+		if t := *at(into.(T)); t != nil && len(r.Errors) == before {
 			r.checkTLS(k.Value, t)
 		}
 	}
@@ -97,7 +97,7 @@ const notWindows = "Peregrine does not read the certificate store of Windows"
 
 // tlsEntries returns the keys of a TLS block. If part is set, all of them
 // belong to that part.
-func tlsEntries(use tlsUse, part Part) []entry[TLS] {
+func tlsEntries(use tlsUse, part Part) []entry[*TLS] {
 	all := tlsKeys(use, part)
 	for i := range all {
 		if field := tlsFields[all[i].name]; field != "" {
@@ -109,7 +109,7 @@ func tlsEntries(use tlsUse, part Part) []entry[TLS] {
 	return all
 }
 
-func tlsKeys(use tlsUse, part Part) []entry[TLS] {
+func tlsKeys(use tlsUse, part Part) []entry[*TLS] {
 	live := func(s Spec) Spec {
 		s.Reload, s.Part = Live, part
 		return s
@@ -118,11 +118,11 @@ func tlsKeys(use tlsUse, part Part) []entry[TLS] {
 		s.Field, s.Part = field, part
 		return s
 	}
-	file := func(name string, at func(*TLS) *string, doc, unset string) entry[TLS] {
+	file := func(name string, at func(*TLS) *string, doc, unset string) entry[*TLS] {
 		return tlsText(name, kindPath, at, tlsTrouble+"expected '"+name+"' to be filename",
 			live(Spec{Unset: unset, Range: "a PEM file", Log: "tls = enabled", Doc: doc}))
 	}
-	return []entry[TLS]{
+	return []entry[*TLS]{
 		file("cert_file", func(t *TLS) *string { return &t.CertFile }, "Certificate, followed by its intermediate certificates.", "no certificate"),
 		file("key_file", func(t *TLS) *string { return &t.KeyFile }, "Key of the certificate.", "no certificate"),
 		file("ca_file", func(t *TLS) *string { return &t.CAFile }, "Authorities that sign peers' certificates.", "the system's"),
@@ -226,7 +226,7 @@ func (t *TLS) verify() any {
 }
 
 // tlsFlag makes a boolean option with its own error message.
-func tlsFlag(name string, set func(*TLS, bool), get func(*TLS) any, s Spec) entry[TLS] {
+func tlsFlag(name string, set func(*TLS, bool), get func(*TLS) any, s Spec) entry[*TLS] {
 	s.Default, s.Range = "false", "true or false"
 	return custom(name, kindBool, func(r *reader, k key, t *TLS) {
 		if k.Kind != grammar.Bool {
@@ -238,7 +238,7 @@ func tlsFlag(name string, set func(*TLS, bool), get func(*TLS) any, s Spec) entr
 }
 
 // tlsText makes a string option with its own error message.
-func tlsText(name, kind string, at func(*TLS) *string, wrong string, s Spec) entry[TLS] {
+func tlsText(name, kind string, at func(*TLS) *string, wrong string, s Spec) entry[*TLS] {
 	return custom(name, kind, func(r *reader, k key, t *TLS) {
 		if k.Kind != grammar.String || k.Str == "" && name == "cert_match" {
 			r.errorf(k.Value, "%s", wrong)
@@ -287,7 +287,7 @@ func readCerts(r *reader, k key, t *TLS) {
 }
 
 // certPairBlock documents the keys that readCerts reads.
-var certPairBlock = block[CertPair]{entries: []entry[CertPair]{
+var certPairBlock = block[*CertPair]{entries: []entry[*CertPair]{
 	filePath("cert_file", func(c *CertPair) *string { return &c.CertFile },
 		Spec{Unset: "required", Reload: Live, Doc: "Certificate."}),
 	filePath("key_file", func(c *CertPair) *string { return &c.KeyFile },

@@ -11,13 +11,13 @@ import (
 )
 
 // topBlock is the table of the keys outside all blocks.
-var topBlock = block[Options]{entries: slices.Concat(
+var topBlock = block[*Options]{entries: slices.Concat(
 	clientOptions, monitorOptions, logOptions, limitOptions,
 	accessOptions, operatorOptions, partOptions, peregrineOptions,
 )}
 
 // clientOptions are the options for client connections.
-var clientOptions = []entry[Options]{
+var clientOptions = []entry[*Options]{
 	address("listen", func(o *Options) *string { return &o.Host }, func(o *Options) *int { return &o.Port },
 		Spec{Field: "Host or Port", Use: "Port", Doc: "Address for clients. An empty host is every interface."}),
 	text("host", func(o *Options) *string { return &o.Host },
@@ -92,7 +92,7 @@ func readMetadata(r *reader, k key, o *Options) {
 }
 
 // monitorOptions are the options for files and ports that operators use.
-var monitorOptions = []entry[Options]{
+var monitorOptions = []entry[*Options]{
 	address("http", func(o *Options) *string { return &o.HTTPHost }, func(o *Options) *int { return &o.HTTPPort },
 		Spec{Unset: "none", Field: "HTTPHost or HTTPPort", Use: "HTTPPort", Doc: "Address of the monitoring pages."}),
 	integer("http_port", func(o *Options) *int { return &o.HTTPPort },
@@ -120,7 +120,7 @@ var monitorOptions = []entry[Options]{
 }
 
 // logOptions are the options of the log.
-var logOptions = []entry[Options]{
+var logOptions = []entry[*Options]{
 	boolean("debug", func(o *Options) *bool { return &o.Debug },
 		Spec{Reload: Live, Taken: ByLog, Log: "debug = %v", Flag: commandFlag(LogFlags, "D debug", "", "Enable debugging output"), Doc: "Log debug lines."}),
 	boolean("trace", func(o *Options) *bool { return &o.Trace },
@@ -160,7 +160,7 @@ var logOptions = []entry[Options]{
 }
 
 // traceToo makes an option for a kind of trace. It also turns trace on and off.
-func traceToo(name string, at func(*Options) *bool, s Spec) entry[Options] {
+func traceToo(name string, at func(*Options) *bool, s Spec) entry[*Options] {
 	e := boolean(name, at, s)
 	e.read = func(r *reader, k key, into any) {
 		o := into.(*Options)
@@ -173,7 +173,7 @@ func traceToo(name string, at func(*Options) *bool, s Spec) entry[Options] {
 
 // operatorOptions are the options of operator mode, in which accounts are JSON
 // web tokens.
-var operatorOptions = []entry[Options]{
+var operatorOptions = []entry[*Options]{
 	custom("operator", "path or JWT, or list of them", readOperators, func(o *Options) any { return operatorIDs(o.Operators) },
 		Spec{Aliases: []string{"operators", "root", "roots", "root_operator", "root_operators"}, Unset: "accounts come from this file",
 			Range: "files with operator JWTs, or the JWTs", Field: "TrustedOperators", Use: "Operators",
@@ -200,7 +200,7 @@ var operatorOptions = []entry[Options]{
 }
 
 // partOptions are the blocks of other parts of the server.
-var partOptions = []entry[Options]{
+var partOptions = []entry[*Options]{
 	nested("cluster", "Expected map to define cluster, got %s", func(o *Options) **Cluster { return &o.Cluster }, &clusterBlock,
 		Spec{Unset: "none", Reload: Partly, ReloadNote: "adding, removing and moving it is refused", Part: PartCluster, Varz: "cluster", Doc: "Routes to other servers."}),
 	nested("gateway", "Expected gateway to be a map, got %s", func(o *Options) **Gateway { return &o.Gateway }, &gatewayBlock,
@@ -280,12 +280,12 @@ func readFeatureFlags(r *reader, k key, o *Options) {
 }
 
 // peregrineOptions are the options that nats-server does not have.
-var peregrineOptions = []entry[Options]{
+var peregrineOptions = []entry[*Options]{
 	nested("peregrine", "expected peregrine to be a map, got %s", func(o *Options) **Peregrine { return &o.Peregrine }, &peregrineBlock,
 		Spec{Unset: "the defaults below", Reload: Partly, ReloadNote: "see the keys", Doc: "Options that nats-server does not have."}),
 }
 
-var peregrineBlock = block[Peregrine]{entries: []entry[Peregrine]{
+var peregrineBlock = block[*Peregrine]{entries: []entry[*Peregrine]{
 	bounded(integer("loops", func(p *Peregrine) *int { return &p.Loops },
 		Spec{Unset: "one for each usable CPU", Range: "0 (the default) to 256", Flag: commandFlag(LoopFlags, "loops", "<number>", "Event loops (default: one per CPU)"),
 			Doc: "Event loops for clients."}), 0, 256),
@@ -384,7 +384,7 @@ func bounded[T any](e entry[T], lowest, highest int64) entry[T] {
 }
 
 // oneOf makes an option whose value is one of the given words.
-func oneOf[T any](name string, at func(*T) *string, words []string, s Spec) entry[T] {
+func oneOf[T any](name string, at func(T) *string, words []string, s Spec) entry[T] {
 	s.Range = "`" + strings.Join(words, "`, `") + "`"
 	e := text(name, at, s)
 	e.read = func(r *reader, k key, into any) {
@@ -392,7 +392,7 @@ func oneOf[T any](name string, at func(*T) *string, words []string, s Spec) entr
 		switch {
 		case !ok:
 		case slices.Contains(words, strings.ToLower(word)):
-			*at(into.(*T)) = strings.ToLower(word)
+			*at(into.(T)) = strings.ToLower(word)
 		default:
 			r.errorf(k.Value, "%s must be one of %s, not %q", name, strings.Join(words, ", "), word)
 		}

@@ -38,12 +38,12 @@ type SimpleAuth struct {
 }
 
 // simpleAuth makes the option for a SimpleAuth.
-func simpleAuth[T any](at func(*T) **SimpleAuth, part Part, field string) entry[T] {
+func simpleAuth[T any](at func(T) **SimpleAuth, part Part, field string) entry[T] {
 	fixed := func(s Spec) Spec {
 		s.Field, s.Part = field, part
 		return s
 	}
-	b := &block[SimpleAuth]{entries: []entry[SimpleAuth]{
+	b := &block[*SimpleAuth]{entries: []entry[*SimpleAuth]{
 		text("user", func(a *SimpleAuth) *string { return &a.User },
 			fixed(Spec{Aliases: []string{"username"}, Unset: "none", Doc: "User name for all clients."})),
 		text("password", func(a *SimpleAuth) *string { return &a.Password },
@@ -71,7 +71,7 @@ func fixedWS(s Spec) Spec {
 	return s
 }
 
-var webSocketBlock = block[WebSocket]{entries: []entry[WebSocket]{
+var webSocketBlock = block[*WebSocket]{entries: []entry[*WebSocket]{
 	address("listen", func(w *WebSocket) *string { return &w.Host }, func(w *WebSocket) *int { return &w.Port },
 		fixedWS(Spec{Doc: "Address for WebSocket clients."})),
 	text("host", func(w *WebSocket) *string { return &w.Host },
