@@ -26,7 +26,11 @@ type Rules struct {
 }
 
 // subjects is a compiled list of permitted or denied subjects.
-type subjects = sublist.List[choice]
+//
+// The type of the list shows in no field and no method, or each importer of this package would compile the list's methods again.
+type subjects struct{ list any }
+
+func listOf(s *subjects) *sublist.List[choice] { return s.list.(*sublist.List[choice]) }
 
 // choice is one entry of such a list.
 type choice struct{ subject, queue string }
@@ -93,7 +97,7 @@ func (r *Rules) list(name string, entries []string, queues bool) (*subjects, []c
 			all = append(all, *c)
 		}
 	}
-	return l, all
+	return &subjects{l}, all
 }
 
 // Permissions returns the source of the rules; nil for nil rules.
@@ -115,7 +119,7 @@ func (r *Rules) LimitsPublish() bool { return r.pubAllow != nil || r.pubDeny != 
 // It ignores the permission to answer requests. It does not allocate.
 func (r *Rules) MayPublish(subject []byte) bool {
 	if r.pubAllow != nil {
-		if n, _ := r.pubAllow.NumInterest(subject); n == 0 {
+		if n, _ := listOf(r.pubAllow).NumInterest(subject); n == 0 {
 			return false
 		}
 	}
@@ -128,7 +132,7 @@ func (r *Rules) DeniesPublish(subject []byte) bool {
 	if r.pubDeny == nil {
 		return false
 	}
-	n, _ := r.pubDeny.NumInterest(subject)
+	n, _ := listOf(r.pubDeny).NumInterest(subject)
 	return n > 0
 }
 
@@ -159,7 +163,7 @@ func covering(l *subjects, filter string) (plain bool, queues []string) {
 	// Match takes the wildcards of filter for ordinary tokens, so it also finds "a.*" for "a.>".
 	covers := func(c *choice) bool { return !endsInFullWildcard(filter) || endsInFullWildcard(c.subject) }
 	var found sublist.Result[choice]
-	l.Match([]byte(filter), &found)
+	listOf(l).Match([]byte(filter), &found)
 	for _, g := range found.Groups {
 		if slices.ContainsFunc(g.Members, covers) {
 			queues = append(queues, g.Name)
@@ -175,11 +179,11 @@ func endsInFullWildcard(subject string) bool {
 // denies reports whether the deny list contains subject for that queue.
 func (r *Rules) denies(subject []byte, queue string) bool {
 	if queue == "" {
-		n, _ := r.subDeny.NumInterest(subject)
+		n, _ := listOf(r.subDeny).NumInterest(subject)
 		return n > 0
 	}
 	var found sublist.Result[choice]
-	r.subDeny.Match(subject, &found)
+	listOf(r.subDeny).Match(subject, &found)
 	return len(found.Plain) > 0 || slices.ContainsFunc(found.Groups, func(g sublist.Group[choice]) bool { return isQueue(queue, g.Name) })
 }
 

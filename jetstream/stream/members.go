@@ -46,8 +46,8 @@ func (m *Member) Consumer() Consumer { return m.consumer }
 // the number of all.
 type members struct {
 	all   []*Member
-	every []*Member             // members without filters
-	list  *sublist.List[Member] // members with filters, by filter; nil if there are none
+	every []*Member // members without filters
+	list  any       // members with filters, by filter; nil if there are none. See filtersOf.
 
 	result sublist.Result[Member]
 	found  []*Member
@@ -78,9 +78,9 @@ func (ms *members) enlist(m *Member) error {
 		ms.list = sublist.New[Member](sublist.Options{Shards: 1})
 	}
 	for i, filter := range m.filters {
-		if err := ms.list.Insert(filter, "", 0, 1, m); err != nil {
+		if err := filtersOf(ms).Insert(filter, "", 0, 1, m); err != nil {
 			for _, filter := range m.filters[:i] {
-				ms.list.Remove(filter, "", m)
+				filtersOf(ms).Remove(filter, "", m)
 			}
 			return err
 		}
@@ -99,7 +99,7 @@ func (ms *members) remove(m *Member) {
 		ms.every = slices.Delete(ms.every, i, i+1)
 	}
 	for _, filter := range m.filters {
-		ms.list.Remove(filter, "", m)
+		filtersOf(ms).Remove(filter, "", m)
 	}
 	if len(ms.every) == len(ms.all) {
 		ms.list, ms.result, ms.found = nil, sublist.Result[Member]{}, nil
@@ -112,7 +112,7 @@ func (ms *members) match(subject []byte) []*Member {
 	if ms.list == nil {
 		return ms.every
 	}
-	ms.list.Match(subject, &ms.result)
+	filtersOf(ms).Match(subject, &ms.result)
 	if len(ms.every) == 0 && len(ms.result.Plain) < 2 {
 		return ms.result.Plain
 	}
@@ -141,3 +141,7 @@ func (ms *members) concerned(seq store.Seq) bool {
 	}
 	return seq >= ms.floor
 }
+
+// filtersOf returns ms.list. Its type shows in no field and no method, or each importer of this package would compile the list's
+// methods again.
+func filtersOf(ms *members) *sublist.List[Member] { return ms.list.(*sublist.List[Member]) }

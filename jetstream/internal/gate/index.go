@@ -26,7 +26,7 @@ func (x *index) change(id assignment.ID, next *assignment.Stream) {
 	old := x.streams[id]
 	delete(x.streams, id)
 	if next != nil && len(next.Assigned)+len(next.Leaving) > 1 && !next.Restoring && len(next.Config.Subjects) > 0 {
-		s, list := &stream{next, "$JS.FC." + next.Name() + ".*.*", fastpath.Forbidden(next.Config)}, x.list(next.Account)
+		s, list := &stream{next, "$JS.FC." + next.Name() + ".*.*", fastpath.Forbidden(next.Config)}, listOf(x, next.Account)
 		if x.streams[id] = s; list == nil {
 			list = sublist.New[stream](sublist.Options{Shards: 1})
 			x.accounts.Store(next.Account, list)
@@ -38,13 +38,13 @@ func (x *index) change(id assignment.ID, next *assignment.Stream) {
 	if old == nil {
 		return
 	}
-	list := x.list(old.Account)
+	list := listOf(x, old.Account)
 	for _, subject := range old.Config.Subjects {
 		list.Remove(subject, "", old)
 	}
 }
 
-func (x *index) list(account string) *sublist.List[stream] {
+func listOf(x *index, account string) *sublist.List[stream] {
 	value, _ := x.accounts.Load(account)
 	list, _ := value.(*sublist.List[stream])
 	return list
@@ -52,7 +52,7 @@ func (x *index) list(account string) *sublist.List[stream] {
 
 // find returns nil if no replicated stream has the subject. scratch is the caller's memory.
 func (x *index) find(account string, subject []byte, scratch *sublist.Result[stream]) *stream {
-	list := x.list(account)
+	list := listOf(x, account)
 	if list == nil {
 		return nil
 	}
