@@ -170,7 +170,36 @@ func TestMappingsAndImports(t *testing.T) {
 			return
 		}
 		a.receive("bar q1: will")
-		b.receive("from/bar q0: m", "from/bar q0: will")
+		b.receive("from/bar q1: m", "from/bar q1: will")
 		b.ping()
+	})
+}
+
+// A message keeps its QoS in another account, and waits there for an absent session.
+func TestQoSAcrossImports(t *testing.T) {
+	each(t, "", `authorization { `+slowLogin+` }, accounts {
+		A { jetstream: enabled, users: [{user: a, password: p}], exports: [{stream: "news.>"}],
+			imports: [{service: {account: B, subject: order}, to: buy}] }
+		B { jetstream: enabled, users: [{user: b, password: p}], exports: [{service: order}],
+			imports: [{stream: {account: A, subject: "news.>"}}] }
+	}`, func(t *testing.T, x *stage) {
+		a, own, low, high := x.as("a"), x.as("a").sub("buy", 1), x.as("b").sub("order", 0), x.as("b").sub("order", 1)
+		a.pub("buy", 1, "tea")
+		own.receive("buy q1: tea")
+		low.receive("order q0: tea")
+		high.receive("order q1: tea")
+		if !x.ours() { // nats-server loses messages of QoS 1 and 2 at a stream import
+			return
+		}
+		stored := login{id: "stored", keep: true, user: "b", password: "p"}
+		x.connect(stored).sub("news/#", 2).sub("order", 2).disconnect()
+		member := x.as("b").sub("$share/g/news/+", 1)
+		a.pub("news/a", 2, "rain")
+		a.pub("buy", 1, "milk")
+		member.receive("news/a q1: rain")
+		high.receive("order q1: milk")
+		x.try(stored, "CONNACK 00 present").receive("news/a q2: rain", "order q1: milk")
+		member.ping()
+		high.ping()
 	})
 }

@@ -12,7 +12,7 @@
 //	                           │                          └─▶ filter.Receive: QoS 0 for an MQTT client
 //	                           └─▶ QoS 1, 2 or RETAIN: event ─▶ home.step ─▶ broker
 //
-//	NATS client, link ─▶ picker.Receive: Nmqtt-Pub is 1 or 2 ─▶ event ─▶ home.step ─▶ broker
+//	NATS client, link, import ─▶ picker.Receive: Nmqtt-Pub is 1 or 2 ─▶ event ─▶ home.step ─▶ broker
 //
 // The topics below $SYS/broker take none of these paths, see status.go.
 //

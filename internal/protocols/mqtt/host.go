@@ -117,13 +117,17 @@ func (o *output) unshare() {
 	}
 }
 
-func (h host) Listen(subject string) (stop func()) { return h.listen(subject, "", h.home) }
-
-func (h host) Watch(subject, group string) (stop func()) {
-	return h.listen(subject, group, picker{h.home})
+func (h host) Listen(subject string) (stop func()) {
+	return h.listen(delivery.Listen, subject, "", h.home)
 }
 
-func (h host) Mark(subject, group string) (stop func()) { return h.listen(subject, group, marker{}) }
+func (h host) Watch(subject, group string) (stop func()) {
+	return h.listen(delivery.Follow, subject, group, picker{h.home})
+}
+
+func (h host) Mark(subject, group string) (stop func()) {
+	return h.listen(delivery.Listen, subject, group, marker{})
+}
 
 func (h host) Replicas(done func(n int)) {
 	go func() {
@@ -141,8 +145,11 @@ func (h host) Flush(done func()) {
 	}
 }
 
-func (h host) listen(subject, group string, r delivery.Receiver) (stop func()) {
-	l, err := delivery.Listen(h.account, subject, group, r)
+// subscriber is delivery.Listen, or delivery.Follow for a receiver that also gets the messages of stream imports.
+type subscriber func(acc *delivery.Account, subject, group string, r delivery.Receiver) (*delivery.Listener, error)
+
+func (h host) listen(subscribe subscriber, subject, group string, r delivery.Receiver) (stop func()) {
+	l, err := subscribe(h.account, subject, group, r)
 	if err != nil {
 		h.Errorf("MQTT in account %q: unable to subscribe to %q: %v", h.account.Name, subject, err)
 		return func() {}
@@ -176,21 +183,13 @@ func (p picker) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delive
 	if m.TraceOnly() || message.MayHaveRank(m.HeaderLen) && p.late(d, m) {
 		return false
 	}
-	qos := qosOf(m)
+	qos := message.QoS(m.Header())
 	return qos > 0 && wanted(m, sub) && p.pick(d, m, sub, qos)
 }
 
 // late reports whether m follows a newer value of its client, see broker.Broker.Late. It runs on the loop of d.
 func (h *home) late(d *delivery.Dispatcher, m *delivery.Message) bool {
 	return h.broker.Late(m.Subject, m.Header(), d.Loop.Now())
-}
-
-// qosOf returns the highest QoS at which a message may be delivered. A message of another account has QoS 0, as in nats-server.
-func qosOf(m *delivery.Message) uint8 {
-	if m.Imported() {
-		return 0
-	}
-	return message.QoS(m.Header())
 }
 
 // wanted reports whether an MQTT filter with the subject of sub gets m. Deliveries of JetStream consumers are left
@@ -202,7 +201,7 @@ func wanted(m *delivery.Message, sub *delivery.Subscription) bool {
 // pick passes a message of QoS 1 or 2 to the target with the subject and the group of sub.
 func (h *home) pick(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription, qos uint8) bool {
 	pick := broker.Pick{Subject: sub.Subject, Group: sub.Queue}
-	if j := h.service.scratch[d.Index].job; j != nil {
+	if j := h.service.scratch[d.Index].job; j != nil && !m.Imported() { // the job belongs to the publisher's account
 		if pick.Group != "" { // the broker finds the other targets itself
 			j.Picks = append(j.Picks, pick)
 		}
@@ -211,7 +210,8 @@ func (h *home) pick(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.S
 	if !h.admits(m.From) {
 		return false
 	}
-	borrowed := message.Message{Subject: m.Subject, Reply: m.Reply, Header: m.Header(), Payload: m.Body()}
+	header, payload := m.Content()
+	borrowed := message.Message{Subject: m.Subject, Reply: m.Reply, Header: header, Payload: payload}
 	j := &broker.Job{Message: borrowed.Clone(), QoS: qos, Picks: []broker.Pick{pick}, Cost: jobCost + borrowed.Size()}
 	h.cost.Add(int64(j.Cost))
 	if h.post(event{kind: publishEvent, job: j}); isClient(m.From) {

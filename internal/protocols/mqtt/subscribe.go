@@ -39,7 +39,7 @@ func (f *filter) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *deliv
 	}
 	qos, detour := uint8(0), false
 	if o.QoS > 0 {
-		qos = qosOf(m)
+		qos = message.QoS(m.Header())
 	}
 	if message.MayHaveRank(m.HeaderLen) && c.home.late(d, m) {
 		return true // no other member of a group may get it instead
