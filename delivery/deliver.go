@@ -39,6 +39,7 @@ type Message struct {
 	Trace  *Trace       // nil: the message is not traced
 	answer bool         // somebody else has chosen the subject, so the message must not command JetStream
 	stray  bool         // see Stray
+	mapped bool         // by RelayMapped
 	// whole is the reply subject for other servers, if it leads back to another cluster; else nil.
 	whole    []byte
 	returned bool // see Anew

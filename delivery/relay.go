@@ -27,8 +27,8 @@ func (d *Dispatcher) Relay(o *Origin, acc *Account, f *codec.Frame, groups codec
 	if g := d.hub.gate.Load(); g != nil && !d.arrives(g, m, groups, r) {
 		return 0
 	}
-	if m.HeaderLen > 0 && AsksForTrace(f.Header()) {
-		m.Trace = d.traceRelayed(o, acc, f)
+	if m.HeaderLen > 0 && !d.traceRelayed(m, acc, f) {
+		return 0
 	}
 	if sh == nil && f.Tail == nil && len(f.Payload) >= shareMin && len(r.Plain)+len(r.Groups) > 1 {
 		m.share()
@@ -80,19 +80,30 @@ func (d *Dispatcher) RelayMapped(o *Origin, acc *Account, f *codec.Frame, sh *lo
 		return false
 	}
 	d.count(o, acc, f)
-	if len(subject) == 0 {
-		return true
-	}
 	d.mapFrame = *f
 	d.mapFrame.Subject = subject
 	m := &d.msg
-	*m = Message{Frame: &d.mapFrame, From: o, shared: sh}
+	*m = Message{Frame: &d.mapFrame, From: o, shared: sh, mapped: true}
+	if m.HeaderLen > 0 && !d.traceRelayed(m, acc, f) {
+		return true
+	}
+	if t := m.Trace; t != nil {
+		t.record.Mapping(string(subject))
+		defer t.Send()
+	}
+	if len(subject) == 0 {
+		return true
+	}
 	if d.senders != nil && o.Kind == account.LeafNodes {
 		if told, _ := o.WithSender(acc, m.Frame, subject); told != m.Frame {
 			m.Frame, m.shared = told, nil
 		}
 	}
-	d.deliverAll(m, d.cache.MatchInto(acc.Interest, subject, &d.scratch))
+	r := d.cache.MatchInto(acc.Interest, subject, &d.scratch)
+	if len(m.Reply) > 0 {
+		d.arrived(m, acc, r)
+	}
+	d.deliverAll(m, r)
 	return true
 }
 
@@ -139,6 +150,11 @@ func (d *Dispatcher) relayGroup(m *Message, g *sublist.Group[Subscription]) {
 // Stray reports whether another server has sent the message for a queue group that has no members here any more. It
 // may go on to a server that has some.
 func (m *Message) Stray() bool { return m.stray }
+
+// CrossedLeafLink reports whether m has come over a leaf link with the subject and the account that it has now.
+func (m *Message) CrossedLeafLink() bool {
+	return m.From != nil && m.From.Kind == account.LeafNodes && !m.mapped && m.hop == nil
+}
 
 // restoreShown separates what Forward has joined: the reply subject of an acknowledgement, and
 // the subject that clients see.

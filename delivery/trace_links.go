@@ -35,21 +35,25 @@ func TraceDest(f *codec.Frame) string {
 	return lines[tracing.DestHeader][0]
 }
 
-// traceRelayed begins the trace of a message that another server has sent. It returns nil if the message is not
-// traced.
-func (d *Dispatcher) traceRelayed(o *Origin, acc *Account, f *codec.Frame) *Trace {
+// traceRelayed begins the trace of m, which another server has sent as f, if its headers ask for one. It returns false
+// for a trace-only message that cannot be traced; the caller drops that message.
+func (d *Dispatcher) traceRelayed(m *Message, acc *Account, f *codec.Frame) (goes bool) {
+	if !AsksForTrace(f.Header()) {
+		return true
+	}
 	lines, external := TraceHeaders(f.Header())
-	if lines == nil || o.Neighbour == nil {
-		return nil
+	if lines == nil {
+		return true
 	}
 	r := tracing.NewRequest(lines, external)
 	if external { // the first server has decided by chance
 		r.Dest = acc.Definition.Load().Trace.Dest
 	}
-	if !sublist.IsValidPublishSubject(r.Dest) {
-		return nil
+	if m.From.Neighbour == nil || !sublist.IsValidPublishSubject(r.Dest) {
+		return !r.Only
 	}
-	return d.hub.newTrace(r, acc, f, o.Neighbour.peer(o.Conn))
+	m.Trace = d.hub.newTrace(r, acc, f, m.From.Neighbour.peer(m.From.Conn))
+	return true
 }
 
 func (n *Neighbour) peer(c *loop.Conn) tracing.Peer {

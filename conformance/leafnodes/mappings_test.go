@@ -1,7 +1,9 @@
 package leafnodes
 
 import (
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -93,5 +95,43 @@ func TestPermissionsOfHub(t *testing.T) {
 		p.relay.Cut(0)
 		harness.Poll(t, "the new permissions hold", func() bool { return denied("yes.a") && allowed("no.a") })
 		return out
+	})
+}
+
+// The hub traces a message whose subject it maps, and does not deliver one that is trace-only.
+func TestTracesOfMappedMessages(t *testing.T) {
+	t.Parallel()
+	compare(t, settings{hub: "mappings { traced: renamed }"}, func(t *testing.T, p *pair) string {
+		hub, leaf := harness.Connect(t, p.hub), harness.Connect(t, p.leaf)
+		events, sub := harness.Subscribe(t, leaf, "events", ""), harness.Subscribe(t, hub, "renamed", "")
+		harness.Heard(t, leaf, hub)
+		harness.Heard(t, hub, leaf)
+		var lines []string
+		for _, only := range []string{"true", "false"} {
+			header := nats.Header{"Nats-Trace-Dest": {"events"}, "Nats-Trace-Only": {only}}
+			if err := leaf.PublishMsg(&nats.Msg{Subject: "traced", Header: header, Data: []byte(only)}); err != nil {
+				t.Fatal(err)
+			}
+			for range 2 {
+				m, err := events.NextMsg(harness.Patience)
+				if err != nil {
+					t.Fatalf("%v after %q", err, lines)
+				}
+				var e struct {
+					Server struct{ Name string }
+					Events []struct{ Type, Subj, To, Sub string }
+				}
+				if err := json.Unmarshal(m.Data, &e); err != nil {
+					t.Fatal(err)
+				}
+				lines = append(lines, fmt.Sprintln(only, e))
+			}
+		}
+		first, err := sub.NextMsg(harness.Patience)
+		if err != nil {
+			t.Fatal(err)
+		}
+		slices.Sort(lines)
+		return fmt.Sprintf("%sthe first delivery is trace-only: %s", lines, first.Data)
 	})
 }
