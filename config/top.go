@@ -126,7 +126,7 @@ var logOptions = []entry[*Options]{
 	boolean("trace", func(o *Options) *bool { return &o.Trace },
 		Spec{Reload: Live, Taken: ByLog, Log: "trace = %v", Flag: commandFlag(LogFlags, "V trace", "", "Trace the raw protocol"), Doc: "Log protocol lines."}),
 	traceToo("trace_verbose", func(o *Options) *bool { return &o.TraceVerbose },
-		Spec{Reload: Live, Log: "trace_verbose = %v", Use: "Trace", Doc: "Log protocol lines, also for the system account. Sets `trace`."}),
+		Spec{Reload: Live, Log: "trace_verbose = %v", Doc: "Log protocol lines, also those of the server's own publishes and subscriptions. Sets `trace`."}),
 	traceToo("trace_headers", func(o *Options) *bool { return &o.TraceHeaders },
 		Spec{Reload: Live, Log: "trace_headers = %v", Doc: "Log protocol lines with headers, but without payloads. Sets `trace`."}),
 	boolean("logtime", func(o *Options) *bool { return &o.Logtime },

@@ -140,6 +140,13 @@ const taskItems = 512
 
 // deliverItems runs as a task, so d.msg and d.scratch are free.
 func (d *Dispatcher) deliverItems(items []batchItem) {
+	if d.Trace {
+		for i := range items {
+			f := &d.mapFrame
+			items[i].frame(f)
+			d.hub.traceOwn("PUB %s %s %d", f.Subject, f.Reply, f.Size)
+		}
+	}
 	for len(items) > 0 {
 		n, r := d.same(items)
 		if n == 1 || !d.deliverSame(items[:n], r) {

@@ -24,6 +24,7 @@ type HubOptions struct {
 
 	Debug, Trace bool
 	TraceHeaders bool // traces show only the headers of messages
+	TraceVerbose bool // with Trace, the server's own publishes and subscriptions are traced too
 }
 
 // HubConfig contains the settings of a Hub.

@@ -160,6 +160,9 @@ func (m *OwnedMessage) frame() (*codec.Frame, *loop.Shared) {
 // publishInternal delivers f and releases shared, which holds f or is nil. It is the
 // only work of its turn, so d.msg and d.scratch are free.
 func (d *Dispatcher) publishInternal(acc *Account, f *codec.Frame, shared *loop.Shared) (reached bool) {
+	if d.Trace {
+		d.hub.traceOwn("PUB %s %s %d", f.Subject, f.Reply, f.Size)
+	}
 	d.msg = Message{Frame: f, shared: shared, answer: true}
 	reached = d.hub.returning.Load() > 0 && d.sendBack(acc, &d.msg)
 	if !reached {
@@ -172,3 +175,19 @@ func (d *Dispatcher) publishInternal(acc *Account, f *codec.Frame, shared *loop.
 	d.flushTally(acc)
 	return reached
 }
+
+// traceOwn logs a protocol line of the server itself, if the options ask for that. Payloads are never logged, because
+// events and requests of an auth callout contain JWTs and passwords. Any goroutine.
+func (h *Hub) traceOwn(format string, args ...any) {
+	if h.tracesOwn() {
+		h.log.Tracef("SYSTEM - <<- [%s]", fmt.Sprintf(format, args...))
+	}
+}
+
+func (h *Hub) tracesOwn() bool {
+	o := h.options()
+	return o.Trace && o.TraceVerbose
+}
+
+// TracesOwn reports whether the log shows the messages that the server publishes in acc. Any goroutine.
+func TracesOwn(acc *Account) bool { return ExchangeOf(acc).hub.tracesOwn() }

@@ -49,6 +49,7 @@ func (l *Listener) open(subject, group string, r Receiver) error {
 		return err
 	}
 	x := ExchangeOf(l.acc)
+	x.hub.traceOwn("SUB %s %s", subject, group)
 	x.ownSubs.Add(1)
 	x.joined(nil, &l.sub)
 	return nil

@@ -52,6 +52,7 @@ type Options struct {
 	Debug        bool `option:"debug"`
 	Trace        bool `option:"trace"`
 	TraceHeaders bool `option:"trace_headers"` // trace lines show only the headers of messages
+	TraceVerbose bool `option:"trace_verbose"` // with Trace, the server's own publishes and subscriptions are traced too
 
 	Loops   int   `option:"peregrine.loops"`    // event loops; 0 is one per usable CPU
 	PinCPUs []int `option:"peregrine.pin_cpus"` // one CPU for each loop; empty: loops are not pinned

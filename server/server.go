@@ -152,7 +152,7 @@ func New(o Options, log Logger) (*Server, error) {
 func hubOptions(o *Options) delivery.HubOptions {
 	return delivery.HubOptions{
 		ServerName: o.ServerName, ClusterName: o.ownCluster(), SystemAccount: o.Directory.System(),
-		Debug: o.Debug, Trace: o.Trace, TraceHeaders: o.TraceHeaders,
+		Debug: o.Debug, Trace: o.Trace, TraceHeaders: o.TraceHeaders, TraceVerbose: o.TraceVerbose,
 	}
 }
 

@@ -89,9 +89,9 @@ func (a *Account) TellAsker(acc *delivery.Account, subject string, build func(*S
 }
 
 // Hears reports whether anybody in acc listens to an event on subject. The name of an
-// account can make such a subject invalid; nobody hears it then.
+// account can make such a subject invalid; nobody hears it then. With trace_verbose, the log listens.
 func Hears(acc *delivery.Account, subject string) bool {
-	return acc.Interest.HasInterest([]byte(subject)) && sublist.IsValidPublishSubject(subject)
+	return (acc.Interest.HasInterest([]byte(subject)) || delivery.TracesOwn(acc)) && sublist.IsValidPublishSubject(subject)
 }
 
 // Subject replaces %s in form by a name.
