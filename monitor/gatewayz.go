@@ -145,11 +145,9 @@ func (r *gatewayzRequest) accounts(g *Gateway) (all []gatewayzAccount) {
 		if r.AccountName != "" && r.AccountName != a.Name {
 			continue
 		}
-		x := gatewayzAccount{Name: a.Name, Mode: a.Mode, Unwanted: a.Unwanted, Threshold: interestOnlyThreshold}
+		x := gatewayzAccount{Name: a.Name, Mode: a.Mode, Unwanted: a.Unwanted, Threshold: interestOnlyThreshold, NumSubs: len(a.Subs)}
 		for _, sub := range a.Subs {
-			if sub.Queue == "" {
-				x.NumSubs++
-			} else {
+			if sub.Queue != "" {
 				x.NumQueues++
 			}
 			switch {

@@ -53,6 +53,22 @@ func TestPages(t *testing.T) {
 	})
 }
 
+// num_subs counts all subscriptions of an account, and num_queue_subs a part of them.
+func TestCountsOfSubscriptions(t *testing.T) {
+	t.Parallel()
+	compare(t, settings{}, func(t *testing.T, a, b *node) string {
+		awaitLinks(t, a, "B")
+		awaitLinks(t, b, "A")
+		x, y := connect(t, a), connect(t, b)
+		harness.Subscribe(t, y, "news", "")
+		harness.Subscribe(t, y, "jobs", "workers")
+		harness.Heard(t, x, y)
+		link := harness.Page(t, a.Server, "/gatewayz?acc_name=$G&subs=1")["outbound_gateways"].(map[string]any)["B"]
+		account := link.(map[string]any)["accounts"].([]any)[0].(map[string]any)
+		return fmt.Sprintln(account["num_subs"] == float64(len(account["subscriptions_list"].([]any))), account["num_queue_subs"])
+	})
+}
+
 // A list of clusters may have the own one, which is not dialled. Addresses in it may lead nowhere if the other cluster dials.
 func TestListOfClusters(t *testing.T) {
 	t.Parallel()
