@@ -231,6 +231,12 @@ func (p *place) Imports(subject string) bool {
 	})
 }
 
+// UsesRemoteAPI reports whether default_js_domain lets the plain API of the account cross leaf links.
+func (p *place) UsesRemoteAPI() bool {
+	domain, set := p.j.srv.options().DefaultDomains[p.acc.Name]
+	return set && domain == ""
+}
+
 // Join implements jetstream.Place.
 func (p *place) Join(pattern string, r jetstream.Receiver) (func(), error) {
 	return p.JoinQueue(pattern, "", r)
@@ -316,7 +322,7 @@ func (r *streamReceiver) Receive(d *delivery.Dispatcher, m *delivery.Message, _ 
 	}
 	*in = jetstream.Incoming{}
 	in.Loop, in.Subject, in.Reply, in.Header, in.Payload, in.Trial = d.Index, subject, m.Reply, m.Kept(header), payload, m.TraceOnly()
-	in.Ticket = m.Ticket()
+	in.Ticket, in.CrossedLeafLink = m.Ticket(), r.asked && m.CrossedLeafLink()
 	if m.Trace != nil {
 		in.Trace = &streamTrace{m.Trace, j.srv.directory().System(), in.Subject}
 	}

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 
 	"peregrine/account"
 	"peregrine/jetstream"
 	"peregrine/jetstream/api"
+	"peregrine/sublist"
 	"peregrine/sublist/transform"
 	"peregrine/system"
 )
@@ -143,14 +145,17 @@ func limitsIn(l *account.JetStreamLimits) api.AccountLimits {
 // and the subjects of JetStream's domain. served is set if a server behind a route or gateway runs JetStream.
 func (o *Options) whole(def *account.Definition, served bool) *account.Definition {
 	full := system.WithServices(o.Directory.System(), def)
-	if domain := o.DefaultDomains[def.Name]; domain != "" && def.JetStream == nil {
-		mappings := api.DomainMappings(domain)
+	domain := o.domain()
+	if other := o.DefaultDomains[def.Name]; other != "" && def.JetStream == nil {
+		mappings := api.DomainMappings(other)
 		for i, m := range mappings {
 			mappings[i] = api.DomainMapping{From: m.To, To: m.From}
 		}
-		return withMappings(full, mappings)
+		full = withMappings(full, mappings)
+		if other == domain {
+			return full
+		}
 	}
-	domain := o.domain()
 	if domain == "" || o.JetStream == nil && !served { // unmapped requests can cross a leaf link to the servers of the domain
 		return full
 	}
@@ -158,10 +163,18 @@ func (o *Options) whole(def *account.Definition, served bool) *account.Definitio
 	switch {
 	case def.Name == o.Directory.System():
 		mappings = []api.DomainMapping{{From: "$JS." + domain + ".API.>", To: "$JS.API.>"}}
-	case limitsOf(def, o.onlyGlobal()) == nil:
-		return full
+	case limitsOf(def, o.onlyGlobal()) == nil: // the account may import the API, with or without the prefix
+		mappings = slices.DeleteFunc(mappings, func(m api.DomainMapping) bool { return importsBelow(def, m.From, "$JS."+domain+".") })
 	}
 	return withMappings(full, mappings)
+}
+
+// importsBelow reports whether the account imports a service under a subject that begins with prefix and overlaps with pattern.
+func importsBelow(def *account.Definition, pattern, prefix string) bool {
+	return slices.ContainsFunc(def.Imports, func(im account.Import) bool {
+		local := cmp.Or(im.Local, im.Subject)
+		return im.Service && strings.HasPrefix(local, prefix) && sublist.SubjectsCollide(local, pattern)
+	})
 }
 
 // withMappings returns a definition with further mappings. The account's own mappings of the same subjects stay.

@@ -1,6 +1,7 @@
 package leafnodes
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 
@@ -63,4 +64,72 @@ func TestSharedDomainWarns(t *testing.T) {
 	f("", "", `url: "nats://sys:x@HUB", account: SYS`, 1)
 	f("hub", "leaf", `url: "nats://sys:x@HUB", account: SYS`, 0)
 	f("hub", "hub", `url: "nats://a:x@HUB", account: A`, 0)
+}
+
+// allAnswers sends a request, and returns the error code or status of each answer. A success is 0.
+func allAnswers(t *testing.T, nc *nats.Conn, subject, body string) (codes []string) {
+	t.Helper()
+	sub := harness.Subscribe(t, nc, nats.NewInbox(), "")
+	if err := nc.PublishRequest(subject, sub.Subject, []byte(body)); err != nil {
+		t.Fatal(err)
+	}
+	for wait := harness.Patience; ; wait = harness.Quiet {
+		m, err := sub.NextMsg(wait)
+		if err != nil {
+			return append(codes, err.Error())
+		}
+		var answer struct {
+			Error struct {
+				Code int `json:"err_code"`
+			}
+		}
+		if err := json.Unmarshal(m.Data, &answer); err != nil {
+			t.Fatal(err)
+		}
+		codes = append(codes, fmt.Sprint(answer.Error.Code))
+	}
+}
+
+// The prefix of the domain stands for $JS.API in accounts without JetStream too, and imports apply to the result.
+func TestDomainPrefixWithoutJetStream(t *testing.T) {
+	t.Parallel()
+	compare(t, settings{
+		hub: `jetstream { domain: hub, store_dir: "STORE" }
+accounts {
+  OWNER { jetstream: enabled, exports: [{service: "$JS.API.>"}] }
+  EDGE { users: [{user: edge, password: x}], imports: [{service: {account: OWNER, subject: "$JS.API.STREAM.NAMES"}}] }
+  PLAIN { users: [{user: plain, password: x}] }
+}`,
+		remote: `url: "nats://edge:x@HUB"`,
+	}, func(t *testing.T, p *pair) string {
+		edge, leaf := harness.Connect(t, p.hub, nats.UserInfo("edge", "x")), harness.Connect(t, p.leaf)
+		harness.Heard(t, leaf, edge)
+		return fmt.Sprintln(allAnswers(t, edge, "$JS.hub.API.STREAM.NAMES", ""), allAnswers(t, leaf, "$JS.hub.API.STREAM.NAMES", ""),
+			allAnswers(t, harness.Connect(t, p.hub, nats.UserInfo("plain", "x")), "$JS.hub.API.INFO", ""))
+	})
+}
+
+// A hub with JetStream for other accounts leaves the plain API to the leaf node, whichever side the client is on.
+func TestEmptyDefaultDomainBesideJetStream(t *testing.T) {
+	t.Parallel()
+	const (
+		top   = "jetstream { store_dir: \"STORE\" }\naccounts { A { jetstream: %s, users: [{user: a, password: x}] } }\nno_auth_user: a\n"
+		empty = `default_js_domain { A: "" }`
+	)
+	for name, onHub := range map[string]string{"on both sides": empty, "on the leaf node": ""} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := settings{hub: fmt.Sprintf(top, "disabled") + onHub, remote: "account: A", leaf: fmt.Sprintf(top, "enabled") + empty}
+			compare(t, s, func(t *testing.T, p *pair) string {
+				hub, leaf := harness.Connect(t, p.hub), harness.Connect(t, p.leaf)
+				harness.Heard(t, hub, leaf)
+				harness.Heard(t, leaf, hub)
+				answers := allAnswers(t, leaf, "$JS.API.STREAM.NAMES", "")
+				if onHub != "" {
+					answers = append(answers, allAnswers(t, hub, "$JS.API.STREAM.NAMES", "")...)
+				}
+				return fmt.Sprintln(answers)
+			})
+		})
+	}
 }

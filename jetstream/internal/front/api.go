@@ -31,6 +31,9 @@ func (r apiReceiver) Take(in *port.Incoming) port.Verdict {
 	if !a.Enabled() && (a.Place.Imports(meta.APIPrefix+"INFO") || a.Place.Imports(string(in.Subject))) {
 		return port.Passed // the account imports the API of another account, or a part of it
 	}
+	if !a.Enabled() && in.CrossedLeafLink {
+		return port.Passed // a JetStream on the client's side may answer
+	}
 	if in.Trace != nil && !pull && !direct {
 		in.Trace.Asks()
 	}

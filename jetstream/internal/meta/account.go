@@ -202,8 +202,16 @@ func (a *Account) rules() *api.Rules {
 	return r
 }
 
-// subscribeAPI begins to take requests to the account's API. Without JetStream, they get an error.
+// subscribeAPI begins to take requests to the account's API. Without JetStream, they get an error, unless
+// they are meant for the JetStream behind a leaf link.
 func (a *Account) subscribeAPI() (err error) {
+	if place, ok := a.shared.Place.(port.LeafPlace); ok && place.UsesRemoteAPI() && !a.shared.Enabled() {
+		if a.unsubscribeAPI != nil {
+			a.unsubscribeAPI()
+			a.unsubscribeAPI = nil
+		}
+		return nil
+	}
 	if a.unsubscribeAPI == nil && !a.m.left {
 		a.unsubscribeAPI, err = a.m.receivers.SubscribeAPI(a.shared)
 	}

@@ -68,6 +68,13 @@ type SenderPlace interface {
 	TellsSender(subject []byte) bool
 }
 
+// LeafPlace is the Place of a server that may have leaf links.
+type LeafPlace interface {
+	Place
+	// UsesRemoteAPI reports whether a JetStream behind a leaf link answers for the account while it has none here.
+	UsesRemoteAPI() bool
+}
+
 // RoutedPlace is the Place of a server with routes.
 type RoutedPlace interface {
 	Place
@@ -98,6 +105,8 @@ type Incoming struct {
 	// Trial asks only whether the message would be taken. It must not be
 	// stored.
 	Trial bool
+	// CrossedLeafLink says that the message had the same subject on the other side of a leaf link.
+	CrossedLeafLink bool
 	// Trace is set if the publisher asked for a trace.
 	Trace Tracer
 	// Client published the message; nil for the server itself.
