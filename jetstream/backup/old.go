@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strings"
 
 	"peregrine/internal/formats/natsstore"
@@ -52,8 +53,8 @@ func (r *Reader) nextOld(m *store.Message) error {
 		if err != nil {
 			return broken("it ends early", err)
 		}
-		if h.Typeflag != tar.TypeReg || h.Size < 0 {
-			return broken(fmt.Sprintf("file %q", h.Name), nil)
+		if h.Typeflag != tar.TypeReg || h.Size < 0 || leavesFolder(h.Name) {
+			return broken(fmt.Sprintf("unexpected content %.200q", h.Name), nil)
 		}
 		o.files++
 		r.in.Reset(o.tar)
@@ -65,6 +66,13 @@ func (r *Reader) nextOld(m *store.Message) error {
 			return err
 		}
 	}
+}
+
+// leavesFolder reports whether the name of a file is absolute or has the element "..", with the separators of any system.
+// No name becomes a path here, but no server writes such an archive.
+func leavesFolder(name string) bool {
+	elements := strings.Split(strings.ReplaceAll(name, `\`, "/"), "/")
+	return elements[0] == "" || slices.Contains(elements, "..")
 }
 
 // oldFile reads a file that is not a block.

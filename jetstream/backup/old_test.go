@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"archive/tar"
 	"bytes"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/klauspost/compress/s2"
 
 	"peregrine/jetstream/store"
 )
@@ -93,4 +96,25 @@ func TestCutOldArchives(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestNamesThatLeaveTheFolder(t *testing.T) {
+	f := func(name string, want error) {
+		t.Helper()
+		var b bytes.Buffer
+		packed := s2.NewWriter(&b)
+		w := tar.NewWriter(packed)
+		if err := errors.Join(w.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeReg}), w.Close(), packed.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if err := readAll(b.Bytes()); !errors.Is(err, want) {
+			t.Errorf("%q: got %v, want %v", name, err, want)
+		}
+	}
+	f("meta.sum", io.EOF)
+	f("msgs/1..blk", io.EOF)
+	f("../meta.sum", ErrArchive)
+	f("msgs/../../1.blk", ErrArchive)
+	f(`..\meta.sum`, ErrArchive)
+	f("/meta.sum", ErrArchive)
 }
