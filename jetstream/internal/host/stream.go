@@ -208,6 +208,8 @@ func (st *Stream) answerAbsent(i *Item) {
 	subject, reply, _, _ := i.Parts()
 	header, pull := noResponders, i.Kind == ItemPull || i.Kind == ItemAbsent && bytes.HasPrefix(subject, []byte(PullPrefix))
 	switch {
+	case i.Kind == ItemPublish && st.handle.Config().NoAck:
+		return // the publisher awaits the answer of another receiver
 	case (i.Kind == ItemPublish || i.Kind == ItemAck) && st.grouped && !st.Leads() && st.replica.Exists():
 		return // the next leader may have this message, too
 	case pull && st.grouped && !st.Leads() && !st.replica.Closed():
