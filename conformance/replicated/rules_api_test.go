@@ -2,6 +2,7 @@ package replicated
 
 import (
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -109,6 +110,14 @@ var placementRules = []apiRule{
 		p.equal("<nil>", p.update(`"num_replicas":1,"placement":{}`).Config["placement"])
 		s := p.other("b")
 		s.says(s.expect(10005, s.stream("CREATE", `"placement":{"tags":["all","ssd"]}`)), "tags not matched ['ssd']")
+		s.create("")
+		s.says(s.expect(10005, s.stream("UPDATE", `"placement":{"tags":["!n0"]}`)), "tags excluded ['n0']")
+		s.equal("no suitable peers for placement, tags not matched ['ssd']",
+			s.expect(10005, s.stream("UPDATE", `"placement":{"tags":["ssd"]}`)).Error.Description)
+		admin := newProbe(p.T, p.cluster, "admin", 0)
+		for body, code := range map[string]int{"": 10005, "{}": 10005, "x": 10025} { // no server is left for a move
+			admin.expect(code, admin.call("ACCOUNT.STREAM.MOVE.A."+s.name, body))
+		}
 		harness.Reload(p.T, p.cluster.Servers[2], "[n2, all]", `[n2, all, "!jetstream"]`)
 		p.await("the exclusion", func() error {
 			s.remove()
@@ -307,6 +316,48 @@ func (p probe) pages(subject, list, name string, n, limit int) {
 }
 
 var answerRules = []apiRule{
+	{"the account counts a consumer from its creation to its deletion", "", false, func(p probe) {
+		p.create("")
+		all := p.everywhere()
+		counts := func(q probe, want int) {
+			m, err := q.nc.Request("$JS.API.INFO", nil, *patience)
+			q.must(err)
+			var info struct{ Consumers int }
+			q.must(json.Unmarshal(m.Data, &info))
+			q.equal(fmt.Sprint(want), info.Consumers)
+		}
+		const n = 6
+		for i := range n {
+			all[i%3].durable(fmt.Sprint("C", i), "")
+			counts(all[i%3], i+1)
+		}
+		for i := range n {
+			all[i%3].deletes(fmt.Sprint("CONSUMER.DELETE.§.C", i), "")
+			counts(all[i%3], n-i-1)
+		}
+	}},
+	{"the create of a named consumer may be repeated", "", false, func(p probe) {
+		p.create("")
+		create := func(config string) *nats.Msg {
+			return p.call("CONSUMER.CREATE.§.C", `{"stream_name":"§","action":"create","config":{"name":"C","deliver_subject":"§-c"`+config+`}}`)
+		}
+		p.listen("§-c", "") // keeps the consumer alive
+		p.expect(0, create(""))
+		p.expect(0, create(""))
+		p.expect(10148, create(`,"description":"another"`))
+	}},
+	{"the position of a replicated consumer passes skipped messages", "", false, func(p probe) {
+		p.create("")
+		p.durable("C", `"filter_subject":"§.mine"`)
+		p.durable("SINGLE", `"filter_subject":"§.mine","num_replicas":1`)
+		p.fill(5, "mine", "other", "other", "other", "other")
+		for name, want := range map[string]string{"C": "5", "SINGLE": "1"} {
+			d := p.receive(p.pull(name, `{"batch":2}`))
+			p.stands(name, want+" 0 1 0")
+			p.settle(delivery{Msg: d}, "+ACK")
+			p.stands(name, want+" "+want+" 0 0")
+		}
+	}},
 	{"pages of streams", "", false, func(p probe) {
 		const n = 1030
 		p.equal("0:1030", p.atOnce(n, func(i int) *nats.Msg {

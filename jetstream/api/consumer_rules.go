@@ -94,6 +94,9 @@ func (r *Rules) CreateConsumer(t Target, req *CreateConsumerRequest, identity st
 	if err = r.CheckConsumer(stream, c, req.Pedantic); err != nil {
 		return d, err
 	}
+	if r.Server.Clustered && old != nil && c.InactiveThreshold <= 0 && temporary(old, c) {
+		c.InactiveThreshold = DefaultInactiveThreshold // a single nats-server compares without this default, and refuses a repeated create
+	}
 	if old != nil {
 		err = r.changeConsumer(stream, all, old, c, req.Action)
 	} else {

@@ -41,6 +41,7 @@ type Consumer struct {
 	counted bool
 	hint    store.Seq // while counted is set, no message from next up to it matches; 0: unknown
 	drained store.Seq // the stream's last sequence when nothing was left to deliver
+	passed  Skipped
 
 	pending       int // messages that wait for an acknowledgement, without spent ones
 	repeated      int // pending messages that were delivered more than once
@@ -465,6 +466,9 @@ func (c *Consumer) Update(cfg *Config, start Start, now int64) {
 	if rekeyed || c.reorders() || cfg.DeadLetters {
 		c.arrange(now)
 	}
+	if c.passed != (Skipped{}) && c.count() > 0 { // the new filter may match skipped messages
+		c.passed = Skipped{}
+	}
 	c.used = now
 }
 
@@ -496,6 +500,7 @@ func (c *Consumer) Reset(seq store.Seq, now int64) store.Seq {
 	c.pendingIndex = &emptyPendingIndex
 	c.ahead = c.ahead.clear()
 	c.start.Next, c.next, c.counted, c.drained = seq, seq, false, 0
+	c.passed = Skipped{}
 	c.replaceBacklog(nil)
 	if c.keys != nil {
 		c.keys = &keyOrder{cache: c.keys.cache}

@@ -316,9 +316,11 @@ func (c *Consumer) following() (candidate, outcome) {
 		if c.counted && c.rest == 0 {
 			c.ahead = c.ahead.release()
 			_, c.drained = c.msgs.Bounds()
+			c.passTo(c.drained)
 			return candidate{}, nothing
 		}
 		if !c.lookAhead() {
+			c.passTo(max(c.next, 1) - 1)
 			return candidate{}, nothing
 		}
 	}

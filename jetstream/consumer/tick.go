@@ -113,6 +113,7 @@ func (c *Consumer) endsAt(now int64) int64 {
 // Info is the state of a consumer for clients.
 type Info struct {
 	Delivered, AckFloor store.Position
+	Skipped             Skipped
 	LastDelivery        int64 // Unix nanoseconds; 0: never
 	LastAck             int64
 	AckPending          int
@@ -126,6 +127,22 @@ type Info struct {
 	PinnedAt            int64
 }
 
+// Skipped has the stream sequences of both positions, moved past the messages that a search has skipped because they do not match.
+// A replicated consumer of nats-server reports these. They are only in memory, and decide nothing.
+type Skipped struct{ Delivered, AckFloor store.Seq }
+
+// passTo notes that a client waits, and that nothing up to last is left to deliver. As in nats-server, a single skipped
+// message does not count, and the floor follows only with an acknowledgement.
+func (c *Consumer) passTo(last store.Seq) {
+	if last <= max(c.passed.Delivered, c.state.Delivered().Stream)+1 {
+		return
+	}
+	c.passed.Delivered = last
+	if c.pending > 0 || c.cfg.Ack == AckNone {
+		c.passed.AckFloor = last
+	}
+}
+
 // Info returns the state at the time now. It drops requests whose clients have left.
 func (c *Consumer) Info(now int64) Info {
 	c.dropUninterested()
@@ -133,6 +150,10 @@ func (c *Consumer) Info(now int64) Info {
 	c.raiseFloor()
 	i := Info{Delivered: c.state.Delivered(), AckFloor: c.state.AckFloor(), LastDelivery: c.lastActive, LastAck: c.lastAck,
 		AckPending: c.pending, Waiting: c.requests.len, Rest: c.count(), Deferred: c.deferred(), Bound: c.cfg.Push() && c.push.active}
+	i.Skipped = Skipped{max(c.passed.Delivered, i.Delivered.Stream), i.AckFloor.Stream}
+	if c.pending == 0 {
+		i.Skipped.AckFloor = max(c.passed.AckFloor, i.AckFloor.Stream)
+	}
 	if c.cfg.MaxDeliver != 1 {
 		i.Redelivered = c.repeated
 	}

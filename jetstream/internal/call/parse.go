@@ -32,13 +32,18 @@ func Optional[T any](c *Call) (any, *api.Error) {
 	return r, c.Decode(r)
 }
 
+// JSON parses the body into a *T whose fields are all optional. The body may be empty, but any other body must be JSON.
+func JSON[T any](c *Call) (any, *api.Error) {
+	r := new(T)
+	return r, c.Decode(r)
+}
+
 // Required parses the body into a *T. An empty body is an error.
 func Required[T any](c *Call) (any, *api.Error) {
 	if _, err := AnyBody(c); err != nil {
 		return nil, err
 	}
-	r := new(T)
-	return r, c.Decode(r)
+	return JSON[T](c)
 }
 
 // Validated is like parse, but also refuses a request whose method Valid returns false.

@@ -53,7 +53,7 @@ var ClusterSystem = newTable([]Endpoint{
 	}},
 
 	{Name: "ACCOUNT.STREAM.MOVE", Args: 2, By: metaLeaderForOperators(meta.MoveStream), Kind: call.Kind{
-		System: true, Parse: call.Required[api.StreamMoveRequest], Response: "stream_update_response", Empty: streamUpdate,
+		System: true, Parse: call.JSON[api.StreamMoveRequest], Response: "stream_update_response", Empty: streamUpdate,
 	}},
 	{Name: "ACCOUNT.STREAM.CANCEL_MOVE", Args: 2, By: metaLeaderForOperators(meta.CancelStreamMove), Kind: call.Kind{
 		System: true, Response: "stream_cancel_move_response", Empty: streamUpdate,

@@ -79,6 +79,9 @@ func (c *Consumer) info(form infoForm) *api.ConsumerInfo {
 		NumAckPending: st.AckPending, NumRedelivered: st.Redelivered, NumWaiting: st.Waiting, NumPending: st.Rest, NumDeferred: st.Deferred,
 		PushBound: st.Bound, Time: time.Unix(0, now).UTC(),
 	}
+	if c.config.ReplicasOn(c.stream.handle.Config()) > 1 && !c.config.Direct && !c.config.Sourcing {
+		i.Delivered.Stream, i.AckFloor.Stream = uint64(st.Skipped.Delivered), uint64(st.Skipped.AckFloor)
+	}
 	if form != formList {
 		config := *c.config
 		config.Metadata = api.Shown(config.Metadata, c.stream.env.Version)

@@ -74,13 +74,16 @@ func (a *Account) changeConsumers(stream string) *api.ConsumerSet {
 // ConsumerChanged implements leader.Meta.
 func (m *Controller) ConsumerChanged(s *directory.Stream, name string, cfg *api.ConsumerConfig) {
 	m.Do(func() {
-		switch a := m.serving(s); {
+		a := m.serving(s)
+		switch {
 		case a == nil:
+			return
 		case cfg == nil:
 			a.changeConsumers(s.Name).Remove(name)
 		default:
 			a.changeConsumers(s.Name).Put(cfg, "")
 		}
+		a.shareConsumers()
 	})
 }
 
@@ -92,6 +95,7 @@ func (m *Controller) ConsumerDeleted(s *directory.Stream, cfg *api.ConsumerConfi
 			if have := consumers.Consumer(cfg.Name); have != nil && have.Equal(cfg) {
 				consumers.Remove(cfg.Name)
 			}
+			a.shareConsumers()
 		}
 	})
 }

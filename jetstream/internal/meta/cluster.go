@@ -152,6 +152,7 @@ func (a *Account) adopt(name string) {
 	case s != nil && old != nil:
 		if a.reserveSize(old, -1); old.Replicas != s.Config.Replicas || old.Retention != s.Config.Retention {
 			a.consumers.change(name) // they count in another tier
+			a.shareConsumers()
 		}
 		fallthrough
 	case s != nil:

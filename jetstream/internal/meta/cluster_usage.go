@@ -10,6 +10,7 @@ type consumerCount struct {
 	tiers   metagroup.ConsumerCount
 	streams map[string]metagroup.ConsumerCount // the parts of tiers, by stream
 	changed map[string]bool                    // streams that must be counted again
+	sharing bool                               // shareConsumers has queued its work
 }
 
 func (c *consumerCount) change(stream string) {
@@ -47,6 +48,21 @@ func (a *Account) recountConsumers() {
 		}
 	}
 	a.consumers.changed = nil
+}
+
+// shareConsumers tells the other servers the new counts without waiting for the next tick. The answer to the change waits for
+// the disk, and the client's next INFO waits for the meta leader, so the counts arrive first. Changes that are queued
+// together make one frame.
+func (a *Account) shareConsumers() {
+	if a.m.node == nil || a.consumers.sharing {
+		return
+	}
+	a.consumers.sharing = true
+	a.m.Do(func() {
+		a.consumers.sharing = false
+		a.recountConsumers()
+		a.m.node.ShareConsumers()
+	})
 }
 
 // localUsage returns the part of the account's usage that this member of a cluster has.

@@ -51,7 +51,10 @@ func (n *Node) SetConsumers(id assignment.ID, count ConsumerCount) {
 	n.consumers.unsent[id] = true
 }
 
-// Consumers counts the consumers of an account on all servers. The counts of other servers may be one tick old.
+// ShareConsumers tells all members the counts that have changed, without waiting for the next tick.
+func (n *Node) ShareConsumers() { n.consumers.share() }
+
+// Consumers counts the consumers of an account on all servers.
 func (n *Node) Consumers(account string) (sum ConsumerCount) {
 	for _, s := range n.view.Streams(account) {
 		if !n.consumers.countsByAccount(n.view.Leader(s.ID)) {

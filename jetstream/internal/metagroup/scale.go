@@ -177,7 +177,9 @@ func (ls *leaderState) moved(s *assignment.Stream, cfg *api.StreamConfig, kept [
 	if len(kept) == len(s.Assigned) {
 		return kept, nil
 	}
-	c, home := ls.candidates(append(ls.down(kept), without(s.Wanted(), kept...)...)...), ls.home(s, cfg.Placement)
+	out := append(ls.down(kept), without(s.Wanted(), kept...)...)
+	c, home := ls.candidates(out...), ls.home(s, cfg.Placement)
+	c.LeftOut = ls.cluster(out).Servers
 	servers, err := c.Complete(home, cfg, kept, nil)
 	if err == nil || cfg.Placement != nil && cfg.Placement.Cluster != "" {
 		return servers, err

@@ -40,10 +40,18 @@ func (c *Cluster) Complete(cluster string, cfg *api.StreamConfig, kept, present 
 			all, taken = append(all, s.ID), append(taken, s)
 		}
 	}
-	if len(all) < replicas {
-		return all, why.err()
+	if len(all) >= replicas {
+		return all, nil
 	}
-	return all, nil
+	for i := range c.LeftOut {
+		if s := &c.LeftOut[i]; c.has(s, cluster) {
+			why.otherCluster = false
+			if s.matches(wish.Tags, &why) && !s.Up {
+				why.offline = true
+			}
+		}
+	}
+	return all, why.err()
 }
 
 // differs reports whether the unique tag allows a server beside each of the others.

@@ -70,6 +70,8 @@ type Cluster struct {
 	Overflow  []string
 	UniqueTag string // the prefix of the tags in which the replicas of a stream must differ; may be empty
 	Servers   []Server
+	// LeftOut are servers that the caller has ruled out. They only add their reasons to the error of Complete.
+	LeftOut []Server
 }
 
 // refusals collects the reasons why servers were left out.
