@@ -179,8 +179,8 @@ func TestMappingsAndImports(t *testing.T) {
 func TestQoSAcrossImports(t *testing.T) {
 	each(t, "", `authorization { `+slowLogin+` }, accounts {
 		A { jetstream: enabled, users: [{user: a, password: p}], exports: [{stream: "news.>"}],
-			imports: [{service: {account: B, subject: order}, to: buy}] }
-		B { jetstream: enabled, users: [{user: b, password: p}], exports: [{service: order}],
+			imports: [{service: {account: B, subject: purchase}, to: buy}] }
+		B { jetstream: enabled, users: [{user: b, password: p}], exports: [{service: purchase}], mappings { purchase: order },
 			imports: [{stream: {account: A, subject: "news.>"}}] }
 	}`, func(t *testing.T, x *stage) {
 		a, own, low, high := x.as("a"), x.as("a").sub("buy", 1), x.as("b").sub("order", 0), x.as("b").sub("order", 1)

@@ -341,7 +341,7 @@ var answerRules = []apiRule{
 		create := func(config string) *nats.Msg {
 			return p.call("CONSUMER.CREATE.§.C", `{"stream_name":"§","action":"create","config":{"name":"C","deliver_subject":"§-c"`+config+`}}`)
 		}
-		p.listen("§-c", "") // keeps the consumer alive
+		harness.Subscribe(p.T, p.nc, p.expand("§-c"), "") // keeps the consumer alive
 		p.expect(0, create(""))
 		p.expect(0, create(""))
 		p.expect(10148, create(`,"description":"another"`))
