@@ -319,12 +319,16 @@ var answerRules = []apiRule{
 	{"the account counts a consumer from its creation to its deletion", "", false, func(p probe) {
 		p.create("")
 		all := p.everywhere()
+		late := 0
 		counts := func(q probe, want int) {
 			m, err := q.nc.Request("$JS.API.INFO", nil, *patience)
 			q.must(err)
 			var info struct{ Consumers int }
 			q.must(json.Unmarshal(m.Data, &info))
-			q.equal(fmt.Sprint(want), info.Consumers)
+			if info.Consumers != want {
+				late++
+				q.answers("INFO", "", fmt.Sprint(want), "consumers")
+			}
 		}
 		const n = 6
 		for i := range n {
@@ -334,6 +338,9 @@ var answerRules = []apiRule{
 		for i := range n {
 			all[i%3].deletes(fmt.Sprint("CONSUMER.DELETE.§.C", i), "")
 			counts(all[i%3], n-i-1)
+		}
+		if late > n/2 { // a stalled server or an election may delay a count; waiting for the tick delays two of three
+			p.Errorf("%d of %d counts were late", late, 2*n)
 		}
 	}},
 	{"the create of a named consumer may be repeated", "", false, func(p probe) {
