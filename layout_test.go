@@ -882,6 +882,7 @@ var edges = map[string]string{
 	"jetstream/internal/salvage → jetstream/internal/repair":     "asks other servers for damaged messages",
 	"jetstream/internal/salvage → jetstream/internal/replica":    "the stored state of streams",
 	"jetstream/internal/salvage → jetstream/internal/timers":     "the timers of a shard",
+	"jetstream/internal/salvage → internal/base/machine":         "a failing device counts as damage",
 	"jetstream/internal/salvage → jetstream/store":               "stored messages and the state of consumers",
 	"jetstream/internal/salvage → jetstream/store/seqset":        "lost messages",
 	"jetstream/internal/salvage → raft":                          "ids and state of the replicas of a group",
@@ -996,6 +997,10 @@ var testEdges = map[string]string{
 	"jetstream/engine → internal/testworld/filled":              "a consumer's state with every piece",
 	"jetstream/internal/joining → internal/testworld/filled":    "a consumer's state with every piece",
 	"jetstream/internal/replica → internal/testworld/filled":    "a consumer's state with every piece",
+	"jetstream → internal/testworld/outage":                     "reads that fail for a while",
+	"jetstream/consumer → internal/testworld/outage":            "reads that fail for a while",
+	"jetstream/store → internal/testworld/outage":               "reads that fail for a while",
+	"jetstream/stream → internal/testworld/outage":              "reads that fail for a while",
 	"jetstream/store → internal/testworld/filled":               "a consumer's state with every piece",
 	"jetstream/internal/replica → vfs":                          "a disk for restores",
 

@@ -1,8 +1,11 @@
 package engine
 
 import (
+	"errors"
+
 	"peregrine/internal/base/minheap"
 	"peregrine/jetstream/internal/nanos"
+	"peregrine/jetstream/store"
 )
 
 // expiryHeap holds the streams with messages that will expire, the earliest
@@ -76,6 +79,8 @@ func (s *Shard) reschedule(st *StreamAsset, now int64) {
 	switch {
 	case !st.expires():
 		at = 0
+	case errors.Is(err, store.ErrUnavailable):
+		at = now + expireRest
 	case err != nil:
 		at = now + 60e9 // the message is damaged, which its readers will notice
 	case !some:
@@ -111,6 +116,11 @@ func (s *Shard) expire(now int64) (more bool) {
 		}
 		switch {
 		case st.removed:
+		case errors.Is(err, store.ErrUnavailable):
+			st.expiring = false
+			if st.expires() {
+				s.timers.set(st, now+expireRest)
+			}
 		case err != nil:
 			s.timers.set(st, 0)
 			s.assetFailed(&st.asset, err)

@@ -247,6 +247,9 @@ func (st *StreamAsset) age(read bool) {
 		st.Messages.Trim(cache)
 	}
 	st.Measure()
+	if !st.busy && st.stale() { // Trim has resumed a compaction
+		s.enqueue(&st.asset)
+	}
 	if s.rested > 0 && !s.closing { // under load, the reads would delay writes
 		if read := st.Messages.Prefetch(most); read != nil {
 			s.submit(read, func() {})

@@ -3,10 +3,12 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"time"
 
+	"peregrine/internal/base/machine"
 	"peregrine/jetstream/commitlog"
 	"peregrine/jetstream/store"
 	"peregrine/vfs"
@@ -184,6 +186,9 @@ func (w *catalogSaver) scrub() {
 			}
 			if err == nil && found.generation != generation {
 				err = fmt.Errorf("it is of writing %d, not %d: %w", found.generation, generation, ErrCorrupt)
+			}
+			if machine.IsSystemError(err) && !machine.IsIOFailure(err) && !errors.Is(err, fs.ErrNotExist) {
+				continue // such as a lack of file descriptors; the next round reads the file
 			}
 			if err != nil {
 				damage = append(damage, fmt.Errorf("engine: %s: %w", name, err))

@@ -212,7 +212,7 @@ func (s *Messages) raw(b *block, slot int) ([]byte, error) {
 		s.spend(stepsChunk)
 		if records, err = s.cache.chunkBytes(b, c); err != nil {
 			var m Message
-			record := sparedRecords(err, b.file, c.place, from-c.start, to-c.start)
+			record, err := sparedRecords(err, b.file, c.place, from-c.start, to-c.start)
 			if recordOf(record, &m, s.identity) != nil {
 				return nil, s.unreadable(b, err)
 			}

@@ -55,12 +55,10 @@ func (f blockFolder) open(file fileKey, flag vfs.Flag) (blockReader, error) {
 	return localFile{opened}, nil
 }
 
-// create opens a file for aligned writes. The name of a new file is durable after syncNames.
+// create opens a file for aligned writes. The name of a new file is durable after a sync of the folder.
 func (f blockFolder) create(file fileKey) (vfs.File, error) {
 	return f.files.FS.Open(f.path(file), vfs.Write|vfs.Create|vfs.Direct)
 }
-
-func (f blockFolder) syncNames() error { return f.files.FS.SyncDir(f.files.Dir) }
 
 // missing reports whether a file is known not to exist.
 func (f blockFolder) missing(file fileKey) bool {
@@ -92,7 +90,7 @@ func (f blockFolder) removeGarbage(list []garbage) error {
 	if len(list) == 0 {
 		return nil
 	}
-	return f.syncNames()
+	return f.files.FS.SyncDir(f.files.Dir)
 }
 
 // localFile is the blockReader of a blockFolder. Only such a file can be mapped, or read from the page cache without waiting.
@@ -136,3 +134,12 @@ func wipe(fsys vfs.FS, name string) (err error) {
 	}
 	return f.Sync()
 }
+
+// permanentError is a former unavailableError that has stopped its stream.
+type permanentError struct {
+	text  string
+	cause error
+}
+
+func (e permanentError) Error() string { return e.text }
+func (e permanentError) Unwrap() error { return e.cause }

@@ -281,7 +281,7 @@ func (cc *chunkCache) takeRead() bool {
 
 // Trim releases memory whose content can be read from disk again: written chunks
 // beyond cacheBytes, and the columns and open files of sealed blocks that were
-// not used since the last call.
+// not used since the last call. It also ends the pause of a compaction whose block was unavailable.
 func (s *Messages) Trim(cacheBytes int) { s.cache.trim(cacheBytes, false) }
 
 // historyMax is the largest number of values that a key-value bucket keeps of one key.
@@ -301,6 +301,9 @@ func (cc *chunkCache) trim(cacheBytes int, keepColumns bool) {
 	cc.evictTo(cacheBytes, nil)
 	s := cc.stream
 	for _, b := range s.blocks {
+		if b.postponed {
+			s.compactor.resume(b)
+		}
 		if b.used {
 			b.used = false
 			continue

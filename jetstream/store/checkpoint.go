@@ -210,12 +210,12 @@ func (cp *checkpointer) isStale() bool {
 func (cp *checkpointer) unsound() bool {
 	s := cp.stream
 	for b := range s.blockFiles.erasing {
-		if !b.bad && b.end > 0 && !s.repairer.awaitsPatch(b) {
+		if !b.unreadable() && b.end > 0 && !s.repairer.awaitsPatch(b) {
 			return true
 		}
 	}
 	for _, b := range s.blocks {
-		if b.heal && !b.bad && b.end > 0 && !s.repairer.awaitsPatch(b) {
+		if b.heal && !b.unreadable() && b.end > 0 && !s.repairer.awaitsPatch(b) {
 			return true
 		}
 	}

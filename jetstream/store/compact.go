@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 
@@ -45,7 +46,7 @@ func (co *compactor) wasteful() []*block {
 		if forced && !b.sealed {
 			s.seal(b)
 		}
-		if b.bad || s.repairer.awaitsPatch(b) || s.direct.blockPending(b) || !b.sealed || (!forced && !co.worth(b, i == 0) && (b.live == 0 || !co.worthReclaiming(b))) || b.end == 0 {
+		if b.unreadable() || s.repairer.awaitsPatch(b) || s.direct.blockPending(b) || !b.sealed || (!forced && !co.worth(b, i == 0) && (b.live == 0 || !co.worthReclaiming(b))) || b.end == 0 {
 			continue
 		}
 		if b.settled() {
@@ -63,6 +64,25 @@ func (co *compactor) wasteful() []*block {
 	}
 	co.waste, co.share = false, 0
 	return nil
+}
+
+// unreadable reports whether the last attempt to read the block for a compaction has failed.
+func (b *block) unreadable() bool { return b.bad || b.postponed }
+
+// fail leaves a block out of compactions after a read has failed. The scrubber checks a damaged one.
+func (co *compactor) fail(b *block, err error) {
+	if errors.Is(err, ErrUnavailable) {
+		b.postponed = true
+	} else {
+		b.bad = true
+	}
+}
+
+// resume lets compaction try a postponed block again.
+func (co *compactor) resume(b *block) {
+	s := co.stream
+	b.postponed, co.waste = false, true
+	s.stale = s.stale || b.heal || s.blockFiles.erasing[b]
 }
 
 // settled reports whether the whole block, with its columns, is on disk.
@@ -87,7 +107,7 @@ func (co *compactor) smallRun(i int) (n int) {
 	bytes, live, largest, full := 0, 0, 0, s.blockBytes(s.options.BlockBytes)
 	for _, b := range s.blocks[i:] {
 		span := uint64(b.next() - s.blocks[i].first)
-		if !b.sealed || b.bad || b.heal || s.blockFiles.erasing[b] || b.live == 0 || !b.settled() || s.direct.blockPending(b) || b.bytes > full/4 ||
+		if !b.sealed || b.unreadable() || b.heal || s.blockFiles.erasing[b] || b.live == 0 || !b.settled() || s.direct.blockPending(b) || b.bytes > full/4 ||
 			bytes+b.bytes > full/2 || span > uint64(min(slotsMax, 1<<16+16*(live+b.live))) {
 			break
 		}
@@ -145,7 +165,8 @@ func (co *compactor) compactJob(blocks []*block) *Job {
 	for _, b := range blocks {
 		if err := s.columns(b); err != nil {
 			s.files.Logf("store: compact: %v", err)
-			b.bad, co.share = true, 0 // the scrubber will check it
+			co.fail(b, err)
+			co.share = 0
 			return nil
 		}
 		size, dead := co.spaceOf(b)
@@ -176,7 +197,7 @@ func (co *compactor) compactJob(blocks []*block) *Job {
 			if vfs.NoRoom(err) {
 				j.folder.remove(c.file()) // frees the space; the next checkpoint tries again
 			}
-			if err != nil && isBroken(err) {
+			if isBroken(err) || errors.Is(err, ErrUnavailable) {
 				c.broken, err = err, nil
 			}
 			return err
@@ -229,7 +250,7 @@ func (c *compaction) run(j *Job) (err error) {
 		return fmt.Errorf("store: write %s: %w", name, err)
 	}
 	c.size = w.at.off
-	return j.folder.syncNames()
+	return j.files.FS.SyncDir(j.files.Dir)
 }
 
 // slotsFew is the number of slots whose columns fit into the padding of a chunk.
@@ -323,7 +344,8 @@ func (c *compaction) records(j *Job, f blockReader, p *part, from *chunk) (raw [
 		err = ErrCorrupt
 	}
 	if err != nil {
-		if spared := sparedRecords(err, f, from.place, 0, from.size); spared != nil {
+		var spared []byte
+		if spared, err = sparedRecords(err, f, from.place, 0, from.size); spared != nil {
 			return spared, false, nil
 		}
 	}
@@ -381,7 +403,7 @@ func (co *compactor) compacted(c *compaction) {
 		s.files.Logf("store: compact: %v", c.broken)
 		s.blockFiles.addGarbage(fresh)
 		for _, p := range c.parts {
-			p.b.bad = true
+			co.fail(p.b, c.broken)
 		}
 		co.eraseAgain(c)
 		return

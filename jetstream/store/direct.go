@@ -169,7 +169,7 @@ func (f *directFile) sync() {
 		f.err = f.file.SyncData()
 	}
 	if f.err == nil && !f.named {
-		f.err = f.folder.syncNames()
+		f.err = f.folder.files.FS.SyncDir(f.folder.files.Dir)
 		f.named = true
 	}
 	if err := f.file.Close(); f.err == nil {

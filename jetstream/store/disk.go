@@ -92,6 +92,7 @@ type blockFile struct {
 	indexDue   bool
 	dirty      bool        // written since its last sync
 	bad        bool        // a part cannot be read, so the block is not compacted
+	postponed  bool        // a part was unavailable, so the block is not compacted before the next Trim
 	heal       bool        // must be rewritten without its damaged parts
 	file       blockReader // for reading; nil if not open
 	bare       bool        // file was opened with vfs.Direct, so reads must be aligned

@@ -55,7 +55,7 @@ func (ex *expiry) nextTTL() (int64, bool) {
 
 // Expire removes messages that are expired at now because of MaxAge or their
 // TTL, at most limit of them; for TTLs the limit is at least ttlBatch. more means that others are left. Options.Removed
-// is called for each.
+// is called for each. After ErrUnavailable, a later call removes the rest.
 func (s *Messages) Expire(now int64, limit int) (more bool, err error) {
 	return s.expiry.expire(now, limit)
 }
@@ -75,7 +75,7 @@ func (ex *expiry) expire(now int64, limit int) (more bool, err error) {
 		s.logSet(s.removing)
 	}
 	if err != nil {
-		s.stop(err)
+		err = s.stopUnlessUnavailable(err)
 	}
 	return more, err
 }
@@ -88,12 +88,19 @@ func (ex *expiry) expireTTL(now int64, most int) (n int, more bool, err error) {
 	if s.options.Limits.IgnoreTTL {
 		return 0, false, nil
 	}
+	var left []timewheel.Entry
 	more = ex.wheel.ExpireSome(now, most, func(e timewheel.Entry) {
 		if err == nil {
 			n++
 			err = s.drop(Seq(e.Seq), ByTTL)
 		}
+		if err != nil {
+			left = append(left, e)
+		}
 	})
+	for _, e := range left {
+		ex.wheel.Add(e.Seq, e.Deadline)
+	}
 	return n, more, err
 }
 
@@ -149,4 +156,24 @@ func (ex *expiry) expireAge(from *Seq, cutoff, future int64, limit int) (more bo
 		}
 		*from = seq + 1
 	}
+}
+
+// strikeTimed is Messages.strike for a message with a TTL, which also leaves the timer wheel. Only its record has its deadline.
+func (ex *expiry) strikeTimed(b *block, slot int) error {
+	s, seq := ex.stream, uint64(b.first+Seq(slot))
+	var m Message
+	unread := s.load(b, slot, &m)
+	if unread != nil && (s.options.Log != nil || !isBroken(unread)) { // a replay needs nothing else of a damaged message
+		return unread
+	}
+	deadline, timed := m.deadline()
+	if err := s.strike(b, slot); err != nil {
+		return err
+	}
+	if unread != nil {
+		ex.wheel.Forget(seq, seq)
+	} else if timed {
+		ex.wheel.Remove(seq, deadline)
+	}
+	return nil
 }

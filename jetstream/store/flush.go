@@ -198,7 +198,7 @@ func (j *Job) write(targets []*target, sync, fresh bool) error {
 		fresh = fresh || t.off == 0
 	}
 	if sync && fresh {
-		return j.folder.syncNames()
+		return j.files.FS.SyncDir(j.files.Dir)
 	}
 	return nil
 }

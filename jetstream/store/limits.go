@@ -1,5 +1,7 @@
 package store
 
+import "errors"
+
 // Admit reports whether Append would store m now. It changes nothing. replaces means
 // that m replaces the present message of its subject; then DiscardNewPerSubject does
 // not refuse it. Errors: ErrMaxMsgs, ErrMaxBytes, ErrMaxMsgsPerSubject, ErrTooLarge,
@@ -121,10 +123,22 @@ func (s *Messages) enforceTotals() error {
 
 // stop refuses further changes, because the state in memory may be incomplete.
 func (s *Messages) stop(err error) error {
+	var passing unavailableError
+	if errors.As(err, &passing) { // no later attempt can succeed now
+		err = permanentError{err.Error(), passing.cause}
+	}
 	if s.stopped == nil {
 		s.stopped = stoppedError{err}
 	}
 	return err
+}
+
+// stopUnlessUnavailable is stop for a change that is logged only as far as it has succeeded. So it may be tried again.
+func (s *Messages) stopUnlessUnavailable(err error) error {
+	if errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	return s.stop(err)
 }
 
 // stoppedError is ErrStopped with its cause.

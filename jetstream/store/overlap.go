@@ -2,6 +2,7 @@ package store
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 )
 
@@ -16,10 +17,11 @@ type Overlap struct {
 	last   Seq // of the stream at the beginning
 	seq    Seq // of the message, until the pin has passed it; 0: none
 	time   int64
+	err    error // the message was unavailable
 }
 
 // Overlap returns the receiver for a Pin, and the sequence with which that has to be made. It may read the disk. If the
-// stream has no message that can be read, nothing is compared.
+// stream has no message that can be read, nothing is compared. If its message is only unavailable, the first CatchUp fails.
 func (s *Messages) Overlap() (o *Overlap, after Seq) { return s.replayer.overlap() }
 
 func (re *replayer) overlap() (o *Overlap, after Seq) {
@@ -33,12 +35,17 @@ func (re *replayer) overlap() (o *Overlap, after Seq) {
 	}
 	if err == nil {
 		o.seq, o.after = seq, seq-1
+	} else if errors.Is(err, ErrUnavailable) {
+		o.err = err
 	}
 	return o, o.after
 }
 
-// CatchUp is like that of Messages. Errors: ErrDiverged, and those of Messages.CatchUp.
+// CatchUp is like that of Messages. Errors: ErrDiverged, ErrUnavailable, and those of Messages.CatchUp.
 func (o *Overlap) CatchUp(from Origin, kind uint8, record []byte, erased bool) (err error) {
+	if o.err != nil {
+		return o.err
+	}
 	switch kind {
 	case pinBegin:
 		record, err = o.begin(record)

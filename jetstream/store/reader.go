@@ -68,7 +68,8 @@ func (r *Reader) Load(v *View, m *Message) error {
 	}
 	if r.chunk == nil || r.block != v.cold || r.index != v.chunk {
 		if err := r.read(v.cold, v.chunk); err != nil {
-			if recordOf(v.spared(err), m, v.bind) == nil && m.Seq == v.seq {
+			record, err := v.spared(err)
+			if recordOf(record, m, v.bind) == nil && m.Seq == v.seq {
 				return nil
 			}
 			return err
@@ -109,10 +110,12 @@ func (r *Reader) Round() {
 func (r *Reader) Chunk() []byte { return r.chunk }
 
 // spared calls sparedRecords for the view's record.
-func (v *View) spared(damage error) []byte {
+func (v *View) spared(damage error) ([]byte, error) {
 	f, err := v.cold.source.open(v.cold.key, 0)
-	if err != nil {
-		return nil // the caller reports the damage
+	if errors.Is(err, ErrUnavailable) {
+		return nil, err
+	} else if err != nil {
+		return nil, damage
 	}
 	defer f.Close()
 	return sparedRecords(damage, f, v.cold.places[v.chunk], v.from, v.to)

@@ -100,7 +100,7 @@ func (rp *repairer) damaged(r *Report, b *block, what string, err error) error {
 func (rp *repairer) scanChunk(b *block, ix *columns, c *chunk, end *uint32) error {
 	records, damage := rp.stream.readChunk(nil, b, kindRecords, c.place)
 	if damage != nil {
-		if records = sparedRecords(damage, b.file, c.place, 0, c.size); records == nil {
+		if records, damage = sparedRecords(damage, b.file, c.place, 0, c.size); records == nil {
 			return damage
 		}
 	}
@@ -182,18 +182,22 @@ func (rp *repairer) scanRecord(b *block, ix *columns, records []byte, offset, en
 
 // sparedRecords returns the unchecked bytes between from and to of a damaged chunk,
 // or nil if the chunk is compressed or encrypted. The caller must check each record.
-// f may have been opened with vfs.Direct.
-func sparedRecords(damage error, f io.ReaderAt, p place, from, to uint32) []byte {
+// f may have been opened with vfs.Direct. The error is damage, or ErrUnavailable if
+// nobody can tell now which records are sound.
+func sparedRecords(damage error, f io.ReaderAt, p place, from, to uint32) ([]byte, error) {
 	if !errors.Is(damage, ErrCorrupt) || f == nil || from > to || to > p.stored {
-		return nil
+		return nil, damage
 	}
 	at := vfs.AlignDown(chunkHead + int64(from))
 	buf := vfs.Buffer(int(vfs.AlignUp(chunkHead+int64(to)) - at))
-	if n, _ := f.ReadAt(buf, p.off+at); n == 0 {
-		return nil // the caller reports the damage
+	switch n, err := f.ReadAt(buf, p.off+at); {
+	case errors.Is(err, ErrUnavailable):
+		return nil, err
+	case n == 0:
+		return nil, damage
 	}
 	// Bytes beyond the end of the file are zero, which is not a record.
-	return buf[chunkHead+int64(from)-at : chunkHead+int64(to)-at]
+	return buf[chunkHead+int64(from)-at : chunkHead+int64(to)-at], damage
 }
 
 // word returns the value of columns.subject for a message.

@@ -85,10 +85,11 @@ func (o *ownRecords) read(slot int) (record []byte, err error) {
 	c := b.chunkAt(from)
 	if c != o.chunk {
 		o.chunk = c
-		if o.raw, err = s.readChunk(nil, b, kindRecords, c.place); err != nil && !isBroken(err) {
+		if o.raw, err = s.readChunk(nil, b, kindRecords, c.place); err != nil {
+			o.raw, err = sparedRecords(err, b.file, c.place, 0, c.size)
+		}
+		if err != nil && !isBroken(err) {
 			return nil, err
-		} else if err != nil {
-			o.raw = sparedRecords(err, b.file, c.place, 0, c.size)
 		}
 	}
 	if int(to-c.start) > len(o.raw) {
@@ -146,7 +147,12 @@ func (s *Messages) Stored(seq Seq) (View, error) {
 		return v, err
 	}
 	b := s.blocks[i]
-	if s.disk != nil && s.blockFiles.tainted(b) || s.columns(b) != nil {
+	if s.disk != nil && s.blockFiles.tainted(b) {
+		return v, err
+	}
+	if unread := s.columns(b); errors.Is(unread, ErrUnavailable) {
+		return v, unread
+	} else if unread != nil {
 		return v, err
 	}
 	slot := int(seq - b.first)

@@ -2,7 +2,7 @@ package store
 
 import "peregrine/jetstream/store/seqset"
 
-// Remove removes a message. Errors: ErrNotFound, ErrStopped.
+// Remove removes a message. Errors: ErrNotFound, ErrUnavailable, ErrStopped.
 func (s *Messages) Remove(seq Seq) error { return s.removeOne(seq, false) }
 
 // Erase removes a message and overwrites its bytes: in memory immediately, on disk
@@ -45,7 +45,7 @@ func (s *Messages) removeOne(seq Seq, erase bool) error {
 		return err
 	}
 	if err := s.remove(b, slot); err != nil {
-		return s.stop(err)
+		return s.stopUnlessUnavailable(err)
 	}
 	if erase {
 		s.erase(b, slot)
@@ -97,23 +97,20 @@ func (s *Messages) drop(seq Seq, reason Reason) error {
 	return nil
 }
 
-// remove removes an existing message. Its block stays until tidy is called.
+// remove removes an existing message. Its block stays until tidy is called. After an error nothing has changed.
 func (s *Messages) remove(b *block, slot int) error {
 	s.spend(stepsRemove)
 	seq := b.first + Seq(slot)
-	word := b.ix.subject[slot]
-	if word&slotTTL != 0 {
-		if err := s.expiry.stopTimer(b, slot); err != nil {
-			return err
-		}
+	var err error
+	if b.ix.subject[slot]&slotTTL != 0 {
+		err = s.expiry.strikeTimed(b, slot)
+	} else {
+		err = s.strike(b, slot)
 	}
-	if err := s.strike(b, slot); err != nil {
-		return err
-	}
-	if s.removing != nil {
+	if err == nil && s.removing != nil {
 		s.removing.Add(uint64(seq), uint64(seq))
 	}
-	return nil
+	return err
 }
 
 // strike removes a message's slot from all figures and indexes except the timer
@@ -132,24 +129,6 @@ func (s *Messages) strike(b *block, slot int) error {
 	b.bytes -= int(to - from)
 	s.miss(seq)
 	s.checkChange(v)
-	return nil
-}
-
-// stopTimer removes a message with a TTL from the timer wheel.
-func (ex *expiry) stopTimer(b *block, slot int) error {
-	var m Message
-	s := ex.stream
-	switch err := s.load(b, slot, &m); {
-	case err != nil && s.options.Log == nil && isBroken(err): // a replay needs nothing else of a damaged message
-		seq := uint64(b.first + Seq(slot))
-		ex.wheel.Forget(seq, seq)
-		return nil
-	case err != nil:
-		return err
-	}
-	if deadline, ok := m.deadline(); ok {
-		ex.wheel.Remove(uint64(m.Seq), deadline)
-	}
 	return nil
 }
 

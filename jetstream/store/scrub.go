@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 
+	"peregrine/internal/base/machine"
 	"peregrine/jetstream/store/seqset"
 	"peregrine/vfs"
 )
@@ -151,7 +152,10 @@ func (p *scrubbed) run(j *Job) {
 		c := &p.chunks[i]
 		at.off = c.place.off
 		if c.bad = p.check(j, f, kindRecords, at, c.place); c.bad != nil {
-			c.raw = sparedRecords(c.bad, f, c.place, 0, c.size)
+			c.raw, c.bad = sparedRecords(c.bad, f, c.place, 0, c.size)
+		}
+		if errors.Is(c.bad, ErrUnavailable) {
+			p.trouble, c.bad = c.bad, nil
 		}
 	}
 	for i := 0; i < len(p.parts) && p.indexBad == nil; i++ {
@@ -206,6 +210,10 @@ func (rp *repairer) scrubbed(sc *Scrub, p *scrubbed) {
 		if c := &p.chunks[i]; c.bad != nil {
 			rp.note(sc, c.bad)
 			err := rp.soundColumns(sc, b)
+			if b.ix == nil && !b.indexDue && errors.Is(err, ErrUnavailable) { // nothing has changed, so the next round does the rest
+				sc.Trouble = append(sc.Trouble, err)
+				break
+			}
 			if err == nil {
 				err = rp.fenceChunk(b, c, lost)
 			}
@@ -456,7 +464,7 @@ func (c *ConsumerState) Scrub(sc *Scrub) *Job {
 // scrubCopies returns a job that checks the copies of one state. decode opens a
 // copy and returns its generation.
 func scrubCopies(sc *Scrub, names []string, most int64, generation uint64, note func(*Scrub, error), stale *bool, decode func(*Job, []byte) (uint64, error)) *Job {
-	var damage []error
+	var damage, trouble []error
 	read := int64(0)
 	return &Job{
 		run: func(j *Job) error {
@@ -469,7 +477,9 @@ func scrubCopies(sc *Scrub, names []string, most int64, generation uint64, note 
 						err = fmt.Errorf("it is of checkpoint %d, not %d: %w", found, generation, ErrCorrupt)
 					}
 				}
-				if err != nil {
+				if isShortage(err) {
+					trouble = append(trouble, fmt.Errorf("store: %s: %w", name, err))
+				} else if err != nil {
 					damage = append(damage, fmt.Errorf("store: %s: %w", name, err))
 				}
 			}
@@ -477,6 +487,7 @@ func scrubCopies(sc *Scrub, names []string, most int64, generation uint64, note 
 		},
 		finish: func(*Job) {
 			sc.Bytes += read
+			sc.Trouble = append(sc.Trouble, trouble...)
 			for _, err := range damage {
 				note(sc, err)
 				*stale = true
@@ -484,3 +495,6 @@ func scrubCopies(sc *Scrub, names []string, most int64, generation uint64, note 
 		},
 	}
 }
+
+// isShortage reports whether a read has failed in the system, and neither in the file nor in the device.
+func isShortage(err error) bool { return machine.IsSystemError(err) && !unreadable(err) }
