@@ -35,7 +35,7 @@ func newColdCore(t *testing.T, cfg api.StreamConfig, n, size int, subject func(s
 		if !strings.HasSuffix(call.Name, ".blk") {
 			return vfs.Fault{}
 		}
-		if call.Op == vfs.OpRead && !strings.Contains(call.Site(), "scrub") {
+		if call.Op == vfs.OpRead && !calledFrom("scrub.go") {
 			c.reads.Add(1)
 			c.bytes.Add(call.Len)
 		}
@@ -214,7 +214,7 @@ func TestReadOfMovedMessage(t *testing.T) {
 	c.consumer("C", `"ack_policy":"none"`)
 	waits, goOn := make(chan string), make(chan struct{})
 	hook := func(call vfs.Call) {
-		if strings.Contains(call.Site(), "picker.go") {
+		if calledFrom("picker.go") {
 			select {
 			case waits <- call.Name:
 				<-goOn

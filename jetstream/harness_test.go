@@ -3,6 +3,7 @@ package jetstream
 import (
 	"encoding/json"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -369,4 +370,19 @@ func (c *testCore) create(cfg api.StreamConfig) *api.StreamInfo {
 		c.t.Fatalf("create %s: %v", cfg.Name, err)
 	}
 	return r.StreamInfo
+}
+
+// calledFrom reports whether a file of package store is among the callers. It is for the hook of a vfs.Faulty, whose
+// Call.Site is the same for all reads of blocks.
+func calledFrom(file string) bool {
+	var pcs [32]uintptr
+	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs[:])])
+	for more := true; more; {
+		var frame runtime.Frame
+		frame, more = frames.Next()
+		if strings.HasSuffix(frame.File, "/store/"+file) {
+			return true
+		}
+	}
+	return false
 }

@@ -68,7 +68,7 @@ func TestGetsWait(t *testing.T) {
 	c := newColdCore(t, api.StreamConfig{}, messages, size, ownSubject)
 	reading, goOn := make(chan bool), make(chan bool)
 	hook := func(call vfs.Call) {
-		if strings.Contains(call.Site(), "picker.go") {
+		if calledFrom("picker.go") {
 			select {
 			case reading <- true:
 				<-goOn

@@ -63,6 +63,8 @@ type Consumer struct {
 	lastAck     int64
 	closed      bool
 	throttled   bool
+	retrying    bool // a message was unavailable since the last Tick
+	halfResumed bool // skip or keys lack messages for that reason
 	floorBehind bool // see raiseFloor
 }
 
@@ -208,6 +210,10 @@ func (c *Consumer) findSkipped(delivered store.Seq) {
 		return
 	}
 	found, err := c.msgs.MultiLast(c.cfg.Filter, c.start.Bound, 0, nil)
+	if c.unavailable(err) {
+		c.halfResumed = true
+		return
+	}
 	if err != nil {
 		found = nil
 	}
@@ -338,12 +344,9 @@ func (c *Consumer) Purged(now int64) {
 		}
 	}
 	c.skip, c.gone = slices.DeleteFunc(c.skip, c.msgs.Missing), nil
-	st, err := c.msgs.State()
-	if err != nil {
-		return
-	}
+	first, _ := c.msgs.Bounds()
 	delivered, floor := c.state.Delivered(), c.state.AckFloor()
-	if before := max(st.First, 1) - 1; before > delivered.Stream && len(c.skip) == 0 {
+	if before := first - 1; before > delivered.Stream && len(c.skip) == 0 {
 		delivered.Stream = before
 		c.next = max(c.next, before+1)
 	}

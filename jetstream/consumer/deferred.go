@@ -114,7 +114,7 @@ func (c *Consumer) findUpcoming() bool {
 		return len(o.upcoming) < upcomingMax
 	}
 	if b := o.backlog; b.unexamined() {
-		if err := b.walk(c, add); err != nil || len(o.upcoming) > 0 {
+		if err := b.walk(c, add); c.failed(err) || len(o.upcoming) > 0 {
 			return len(o.upcoming) > 0
 		}
 		b.rest = 0
@@ -123,7 +123,7 @@ func (c *Consumer) findUpcoming() bool {
 	}
 	last := c.lastStored()
 	if !c.counted || c.rest > 0 {
-		if err := c.msgs.Walk(c.cfg.Filter, c.searchStart(), last, add); err != nil || len(o.upcoming) > 0 {
+		if err := c.msgs.Walk(c.cfg.Filter, c.searchStart(), last, add); c.failed(err) || len(o.upcoming) > 0 {
 			return len(o.upcoming) > 0
 		}
 		c.next, c.rest, c.counted = max(c.next, last+1), 0, true
@@ -231,7 +231,7 @@ func (c *Consumer) searchKey(k *key, all bool) error {
 		n++
 		return all || n < keyNext
 	})
-	if err != nil {
+	if c.failed(err) {
 		return err
 	}
 	if k.next, k.known = next, min(n, keyNext); all || n < keyNext {
@@ -265,7 +265,7 @@ func (c *Consumer) countKeys() bool {
 		}
 		return true
 	})
-	if err != nil || o.backlog.recount(c) != nil {
+	if c.failed(err) || c.failed(o.backlog.recount(c)) {
 		return false
 	}
 	for _, k := range keys {

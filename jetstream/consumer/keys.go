@@ -245,7 +245,9 @@ func (c *Consumer) loadKeys() {
 	}
 	for _, p := range c.state.AllPending(nil) {
 		c.msgs.Spend(2)
-		if subject, ok := c.subjectOf(p.Stream); ok && p.Time != spentTime {
+		if subject, err := c.subjectOf(p.Stream); c.unavailable(err) {
+			c.halfResumed = true
+		} else if err == nil && p.Time != spentTime {
 			c.hold(p.Stream, c.makeKey(subject))
 		}
 	}
@@ -260,14 +262,15 @@ func (c *Consumer) loadKey(name string, value []byte) {
 	c.keys.review(k)
 }
 
-// subjectOf returns the subject of a message that is stored or returned.
-func (c *Consumer) subjectOf(seq store.Seq) (string, bool) {
-	if seq >= returnedFirst {
-		m, ok := c.returnedMessage(seq)
-		return string(m.Subject), ok
+// subjectOf returns the subject of a message that is stored or returned. Errors: those of store.Messages.Subject.
+func (c *Consumer) subjectOf(seq store.Seq) (string, error) {
+	if seq < returnedFirst {
+		return c.msgs.Subject(seq)
 	}
-	subject, err := c.msgs.Subject(seq)
-	return subject, err == nil
+	if m, ok := c.returnedMessage(seq); ok {
+		return string(m.Subject), nil
+	}
+	return "", store.ErrNotFound
 }
 
 // changesKeys reports whether a new configuration may give a deferred message another key.

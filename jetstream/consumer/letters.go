@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"errors"
 	"strings"
 	"unicode/utf8"
 
@@ -97,9 +98,12 @@ func (c *Consumer) makesLetter(seq store.Seq) bool {
 	if !c.cfg.DeadLetters {
 		return false
 	}
-	subject, exists := c.subjectOf(seq)
+	subject, err := c.subjectOf(seq)
+	if errors.Is(err, store.ErrUnavailable) {
+		return true // a letter that circles once more is better than a lost one
+	}
 	port, ok := c.port.(LetterPort)
-	return exists && !(ok && port.Circles(subject))
+	return err == nil && !(ok && port.Circles(subject))
 }
 
 // cause is the stored part of a Failure.

@@ -92,6 +92,8 @@ func (c *Consumer) loadListed(seq store.Seq, soon iter.Seq[store.Seq]) outcome {
 		return c.load(seq)
 	}
 	switch v, err := c.msgs.View(seq); {
+	case c.unavailable(err):
+		return reading
 	case err != nil:
 		return nothing
 	case v.Hot() && v.Load(&c.buffer.message) == nil:

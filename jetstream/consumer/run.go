@@ -15,7 +15,7 @@ const (
 	found     outcome = iota
 	nothing           // there are no messages left
 	gated             // MaxAckPending is reached, or the consumer is throttled
-	reading           // the message is being read from disk
+	reading           // the message is being read from disk, or is unavailable
 	searching         // many messages were deferred, and the search has to go on
 )
 
@@ -48,6 +48,9 @@ const runBytes = 1 << 20
 func (c *Consumer) Run(now int64, budget int) (more bool) {
 	if c.closed || c.halted(now) {
 		c.endNoWait(now)
+		return false
+	}
+	if !c.completeResume(now) {
 		return false
 	}
 	result, bytes := nothing, runBytes
@@ -85,7 +88,7 @@ func (c *Consumer) Run(now int64, budget int) (more bool) {
 		bytes -= c.size()
 		c.deliver(&next, to, r, now)
 	}
-	if result == nothing && budget > 0 {
+	if result == nothing && budget > 0 && !c.retrying {
 		c.endNoWait(now)
 	}
 	return budget == 0 || result == searching
@@ -164,6 +167,9 @@ func (c *Consumer) load(seq store.Seq) outcome {
 		return result
 	}
 	v, err := c.msgs.View(seq)
+	if c.unavailable(err) {
+		return reading
+	}
 	if err != nil {
 		return nothing
 	}
@@ -341,6 +347,11 @@ func (c *Consumer) lookAhead() bool {
 		c.next, c.counted = lost.Last+1, false
 		c.ahead = l
 		return true
+	}
+	if c.unavailable(err) {
+		clear(views)
+		c.ahead = l.release()
+		return false
 	}
 	if err != nil || len(views) == 0 {
 		c.next = max(c.next, next)

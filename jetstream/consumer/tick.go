@@ -12,6 +12,7 @@ func (c *Consumer) Tick(now int64) {
 	if c.closed {
 		return
 	}
+	c.retrying = false // Run sets it again
 	if c.paused != 0 && c.paused <= now {
 		c.paused = 0
 		c.port.Advise(&Advisory{Event: Resumed})
@@ -56,6 +57,9 @@ func (c *Consumer) NextTick(now int64) int64 {
 		}
 	}
 	sooner(c.paused)
+	if c.retrying {
+		sooner(now + retryPause)
+	}
 	sooner(c.requests.soonest)
 	sooner(c.push.beat)
 	sooner(c.push.burstEnd(c))

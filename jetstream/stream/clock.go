@@ -17,6 +17,9 @@ import (
 func (s *Stream) Shift(by, now int64) {
 	s.ids.shift(by)
 	nanos.Shift(by, &s.batches.due, &s.schedules.rest, &s.learning.now)
+	if s.retries != nil {
+		nanos.Shift(by, &s.retries.at)
+	}
 	for _, b := range s.batches.atomic {
 		nanos.Shift(by, &b.deadline)
 	}
@@ -47,7 +50,11 @@ func (s *Stream) advanceSchedules(now int64) {
 	var sooner minheap.Heap[dueAt]
 	for _, due := range s.schedules.heap {
 		var m store.Message
-		if s.messages.Spend(4); s.messages.Load(due.seq, &m) == nil {
+		s.messages.Spend(4)
+		err := s.messages.Load(due.seq, &m)
+		if r := s.postpone(err, now); r != nil {
+			r.advance = true
+		} else if err == nil {
 			var h api.Headers
 			h.Parse(m.Header)
 			if sch, some, _ := scheduleOf(m.Header, &h); some {

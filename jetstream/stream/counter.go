@@ -2,6 +2,7 @@ package stream
 
 import (
 	"encoding/json"
+	"errors"
 	"math/big"
 	"strings"
 
@@ -55,6 +56,9 @@ func (s *Stream) count(batch *staged) (string, *api.Error) {
 		return "", api.ErrMessageIncrMissing.Err()
 	}
 	t, err := s.total(batch)
+	if errors.Is(err, store.ErrUnavailable) {
+		return "", api.ErrStreamStoreFailed.WithError(err)
+	}
 	if err != nil {
 		return "", api.ErrMessageCounterBroken.Err()
 	}

@@ -162,6 +162,9 @@ func (s *Stream) directMulti(g *Get, r *api.MsgGetRequest) (*Get, string) {
 	g.UpTo = store.Seq(r.UpToSeq)
 	if r.UpToTime != nil {
 		seq, err := s.messages.SequenceFromTime(nanos.Of(*r.UpToTime))
+		if unreadable(err) {
+			return nil, notFound(err)
+		}
 		if err != nil || seq <= first {
 			return nil, api.StatusNoResults
 		}
@@ -248,7 +251,9 @@ func (s *Stream) Next(g *Get, out []Found) (_ []Found, more bool) {
 		return out, true
 	}
 	if _, last := s.messages.Bounds(); last > g.end {
-		g.Pending, _ = s.messages.NumPending(g.filter, g.next, false)
+		if pending, err := s.messages.NumPending(g.filter, g.next, false); err == nil {
+			g.Pending = pending
+		}
 	}
 	return out, false
 }

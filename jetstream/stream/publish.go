@@ -2,6 +2,7 @@ package stream
 
 import (
 	"bytes"
+	"errors"
 	"strconv"
 	"time"
 
@@ -357,6 +358,9 @@ func (s *Stream) checkSubjectSequence(batch *staged) *api.Error {
 			return api.ErrStreamWrongLastSequenceConstant.Err()
 		}
 		last, err := s.lastOf(subject)
+		if errors.Is(err, store.ErrUnavailable) {
+			return api.ErrStreamStoreFailed.WithError(err)
+		}
 		if err != nil || uint64(last) != want {
 			return wrongLast(last)
 		}

@@ -103,7 +103,10 @@ func (s *Stream) tellPassed(filter string, purged store.Filter, now int64) {
 		switch {
 		case all:
 			if below == 0 {
-				next, _ := s.messages.Next(purged, first)
+				next, err := s.messages.Next(purged, first)
+				if ignoreMissing(err) != nil {
+					next = first // a matching message may be anywhere
+				}
 				below = cmp.Or(next, last+1)
 			}
 			m.consumer.Passed(below, now)

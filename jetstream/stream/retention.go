@@ -75,6 +75,15 @@ func (s *Stream) Moved(m *Member) {
 // Settled reports that a consumer no longer needs a message. With interest or
 // work-queue retention the message is removed if no other consumer needs it.
 func (s *Stream) Settled(m *Member, seq store.Seq, now int64, out *Effects) error {
+	err := s.removeSettled(m, seq, now, out)
+	if r := s.postpone(err, now); r != nil {
+		r.settled.Add(uint64(seq), uint64(seq))
+		return nil
+	}
+	return err
+}
+
+func (s *Stream) removeSettled(m *Member, seq store.Seq, now int64, out *Effects) error {
 	switch s.config.Retention {
 	case api.RetentionLimits:
 		return nil
@@ -137,17 +146,18 @@ func (s *Stream) Sweep(now int64, most int, out *Effects) (more bool, err error)
 		return false, nil
 	}
 	var gone seqset.Set
-	for ; most > 0; most-- {
+	for ; most > 0 && s.retries == nil; most-- {
 		s.messages.Spend(2)
 		seq, err := s.messages.Next(w.filter, w.next)
 		if err == nil {
-			w.next = seq + 1
 			var subject string
 			if subject, err = s.messages.Subject(seq); err == nil && !s.needed(subject, seq, nil) {
 				gone.Add(uint64(seq), uint64(seq))
 			}
 		}
-		if err != nil {
+		if err == nil {
+			w.next = seq + 1
+		} else if s.postpone(err, now) == nil {
 			*w = sweep{}
 			if err = ignoreMissing(err); err != nil {
 				return false, err
@@ -158,5 +168,5 @@ func (s *Stream) Sweep(now int64, most int, out *Effects) (more bool, err error)
 	if gone.Len() > 0 {
 		_, _, err = s.change(&Op{Kind: OpRemoveSet, Time: now, Payload: gone.Append(nil)}, out)
 	}
-	return w.active, err
+	return w.active && s.retries == nil, err
 }

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"errors"
 	"math"
 	"time"
 
@@ -20,10 +21,10 @@ import (
 type schedules struct {
 	heap minheap.Heap[dueAt] // earliest first
 	full int                 // number of entries at which those without a message are dropped
-	rest int64               // nothing is published before this time, because there was no room
+	rest int64               // nothing is published before this time, after a schedule could not fire
 }
 
-// scheduleRest is the time after which schedules try again that found no room.
+// scheduleRest is the time after which schedules try again that found no room, or their message unavailable.
 const scheduleRest = int64(time.Second)
 
 type dueAt struct {
@@ -146,7 +147,9 @@ func (s *Stream) checkScheduler(batch *staged) *api.Error {
 	if !s.config.AllowMsgSchedules {
 		return api.ErrMessageSchedulesDisabled.Err()
 	}
-	if !s.isSchedule(scheduler, batch) {
+	if is, err := s.isSchedule(scheduler, batch); err != nil {
+		return api.ErrStreamStoreFailed.WithError(err)
+	} else if !is {
 		return api.ErrMessageSchedulesSchedulerInvalid.Err()
 	}
 	return nil
@@ -157,18 +160,22 @@ const scheduleEnds = "purge"
 
 // isSchedule reports whether the last message of a subject is a schedule. A subject
 // without messages counts as one whose schedule has gone.
-func (s *Stream) isSchedule(subject []byte, batch *staged) bool {
+func (s *Stream) isSchedule(subject []byte, batch *staged) (bool, error) {
 	if batch != nil {
 		if v := batch.subjects[string(subject)]; v != nil {
-			return v.schedule
+			return v.schedule, nil
 		}
 	}
 	seq := s.messages.LastOf(subject)
 	if seq == 0 {
-		return true
+		return true, nil
 	}
 	var m store.Message
-	return s.messages.Load(seq, &m) != nil || len(codec.HeaderGet(m.Header, api.HeaderSchedule.String())) > 0
+	err := s.messages.Load(seq, &m)
+	if errors.Is(err, store.ErrUnavailable) {
+		return false, err
+	}
+	return err != nil || len(codec.HeaderGet(m.Header, api.HeaderSchedule.String())) > 0, nil
 }
 
 // schedule records the next time of a message that was just stored, if it is a
@@ -206,11 +213,12 @@ func (s *Stream) runSchedules(now int64, most int, out *Effects) (more bool) {
 }
 
 // fire publishes the copy of a schedule, or of the last message of its source, and finds
-// the schedule's next time. It returns false if the server or the account has no room now.
+// the schedule's next time. It returns false if a message is unavailable, or if the server or the account
+// has no room now.
 func (s *Stream) fire(due dueAt, now int64, out *Effects) bool {
 	var m store.Message
-	if s.messages.Load(due.seq, &m) != nil || s.messages.LastOf(m.Subject) != due.seq {
-		return true
+	if err := s.messages.Load(due.seq, &m); err != nil || s.messages.LastOf(m.Subject) != due.seq {
+		return !errors.Is(err, store.ErrUnavailable)
 	}
 	var h api.Headers
 	h.Parse(m.Header)
@@ -223,7 +231,9 @@ func (s *Stream) fire(due dueAt, now int64, out *Effects) bool {
 	ttl, rollup := string(h.Value(m.Header, api.HeaderScheduleTTL)), string(h.Value(m.Header, api.HeaderScheduleRollup))
 	content := store.Message{Header: append([]byte{}, m.Header...), Payload: append([]byte{}, m.Payload...)}
 	if source := h.Value(m.Header, api.HeaderScheduleSource); source != nil {
-		if seq := s.messages.LastOf(source); seq != 0 && s.messages.Load(seq, &m) == nil {
+		if err := s.messages.Load(s.messages.LastOf(source), &m); errors.Is(err, store.ErrUnavailable) {
+			return false
+		} else if err == nil {
 			content = store.Message{Header: append([]byte{}, m.Header...), Payload: append([]byte{}, m.Payload...)}
 		}
 	}

@@ -57,6 +57,7 @@ type Stream struct {
 	sweep     sweep
 	batches   batches
 	schedules schedules
+	retries   *retries // nil: no work waits for an unavailable message
 
 	removals removals
 

@@ -1,6 +1,10 @@
 package stream
 
-import "peregrine/jetstream/internal/nanos"
+import (
+	"cmp"
+
+	"peregrine/jetstream/internal/nanos"
+)
 
 // These are limits for one call of Tick, so that the shard can go on with other
 // streams.
@@ -15,10 +19,11 @@ const (
 func (s *Stream) Tick(now int64, out *Effects) (more bool, err error) {
 	s.Expired(now, out)
 	s.expireBatches(now, out)
+	failed := s.retry(now, out)
 	more = s.ids.expire(now, tickIDs)
 	more = s.runSchedules(now, tickSchedules, out) || more
 	left, err := s.Sweep(now, tickSweep, out)
-	return more || left, err
+	return more || left, cmp.Or(failed, err)
 }
 
 // Expired is the part of Tick that handles messages that the engine has removed.
@@ -30,12 +35,15 @@ func (s *Stream) Expired(now int64, out *Effects) {
 // NextTick returns the time of the next call of Tick in Unix nanoseconds, or math.MaxInt64
 // if there is none at present.
 func (s *Stream) NextTick() int64 {
-	if s.sweep.active || s.Removals() {
+	if s.sweep.active && s.retries == nil || s.Removals() {
 		return 0
 	}
 	next := s.schedules.next()
 	if at, some := s.ids.next(); some {
 		next = min(next, nanos.Add(at, s.ids.window/8)) // later than necessary, so that many ids expire together
+	}
+	if s.retries != nil {
+		next = min(next, s.retries.at)
 	}
 	if s.batches.due != 0 {
 		next = min(next, s.batches.due)

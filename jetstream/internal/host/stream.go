@@ -228,13 +228,13 @@ func (st *Stream) Receiver(src *leader.Source) port.Receiver {
 }
 
 // Read implements leader.Host. A compaction may move a message before it is read; Read then reads
-// the message in its new place.
+// the message in its new place. A job without Failure also waits for messages that are unavailable.
 func (st *Stream) Read(j reads.Job) {
-	views, done, epoch := j.Views, j.Done, st.epoch
-	if st.replica != nil && j.Failure == nil { // the stream may get a group meanwhile
-		j.Failure = new(error)
+	if j.Failure == nil {
+		r := &retriedRead{stream: st, epoch: st.epoch, views: j.Views, done: j.Done, abandoned: j.Abandoned}
+		j.Failure, j.Done = &r.failure, r.finish
 	}
-	failure := j.Failure
+	views, done, epoch, failure := j.Views, j.Done, st.epoch, j.Failure
 	j.Done = func(msgs []store.Message) {
 		st.Do(func() {
 			st.asset.Measure() // finding the messages may have loaded columns
@@ -266,6 +266,8 @@ func (st *Stream) readMoved(views []store.View, msgs []store.Message, failure *e
 		}
 		if v, err := st.asset.Messages.View(views[i].Seq()); err == nil && (anyway || v.Moved(&views[i])) {
 			moved, at = append(moved, v), append(at, i)
+		} else if errors.Is(err, store.ErrUnavailable) {
+			*failure = err
 		} else if err != nil || !st.grouped {
 			continue
 		} else if errors.Is(*failure, store.ErrCorrupt) && !st.inMemory && st.shard.leaders.Now()-since < int64(repairTimeout) {

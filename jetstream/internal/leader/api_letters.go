@@ -2,6 +2,7 @@ package leader
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 
 	"peregrine/codec"
@@ -90,7 +91,10 @@ func (s *Stream) removeLetters(c *call.Call, r *queues.RemoveRequest) {
 		if replaced || store.Seq(seq) >= newer || messages.Missing(store.Seq(seq)) {
 			continue
 		}
-		if subject, err := messages.Subject(store.Seq(seq)); err == nil && !strings.HasPrefix(subject, queues.Space) {
+		if subject, err := messages.Subject(store.Seq(seq)); errors.Is(err, store.ErrUnavailable) {
+			c.Fail(api.ErrStreamMsgDeleteFailed.WithError(err))
+			return
+		} else if err == nil && !strings.HasPrefix(subject, queues.Space) {
 			continue
 		}
 		if err := s.rules.Delete(&api.MsgDeleteRequest{Seq: seq, NoErase: true}, s.set.now, &s.set.effects); err != nil {

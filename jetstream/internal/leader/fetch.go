@@ -68,6 +68,7 @@ func (c *Consumer) Fetch(views []store.View) {
 	j := f.job(s.shared.Budget)
 	s.fetches.running++
 	s.fetches.charge(f)
+	j.Abandoned = c.ended
 	j.Done = func(msgs []store.Message) {
 		clear(f.views)
 		f.busy = false

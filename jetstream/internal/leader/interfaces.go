@@ -58,6 +58,7 @@ type Host interface {
 	// Offload runs f on another goroutine, and pauses the stream until f has returned.
 	Offload(f func())
 	// Read reads messages from disk, and runs j.Done as a task. j.Views must not change until then.
+	// Without j.Failure, it waits for messages that are unavailable.
 	Read(j reads.Job)
 	// ReadForGet is like Read within the limits for gets. The messages are borrowed until done returns.
 	// An error means that a message exists and could not be read.

@@ -16,6 +16,7 @@ import (
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/queues"
 	"peregrine/jetstream/internal/scripted/shardtest"
+	"peregrine/jetstream/store"
 	"peregrine/jetstream/stream"
 )
 
@@ -177,6 +178,23 @@ func TestRestartKeepsIDsAndPendingMessages(t *testing.T) {
 	s.Ack(st, "c", "")
 	s.Pass(2 * time.Second)
 	s.Want("c: 1")
+}
+
+func TestRestartWaitsForUnavailableIDs(t *testing.T) {
+	s := shardtest.New(t)
+	s.Publish(s.Create(s.NewStream("S", nil)), "p", "1", "Nats-Msg-Id: x")
+	s.Want("p: ack 1")
+	stored := s.Restart()[0]
+	s.HoldReads = true
+	st := s.Host.NewStream(s.Account, &stored.Entry.Config)
+	st.Recover(stored, func(_ host.Recovered, err error) { s.Record("recovered: %v", err) })
+	s.Want()
+	s.FailReads(store.ErrUnavailable)
+	s.Want("warning: JetStream stream 'A > S' cannot read messages, and keeps trying: store: unavailable")
+	s.Pass(time.Second)
+	s.Want("recovered: <nil>")
+	s.Publish(st, "p", "1", "Nats-Msg-Id: x")
+	s.Want("p: duplicate 1")
 }
 
 func TestRefusalsForALimitAreLoggedOnceASecond(t *testing.T) {

@@ -60,7 +60,8 @@ func (r *letterRound) job(done func()) reads.Job {
 	if size := reads.Size(r.sorted); size <= sentBytes {
 		r.buffer = slices.Grow(r.buffer, size)
 	}
-	return reads.Job{Views: r.sorted, Buffer: r.buffer, Done: func(read []store.Message) {
+	// With Failure the job does not wait for an unavailable message, whose letter counts as refused and is sent again.
+	return reads.Job{Views: r.sorted, Buffer: r.buffer, Failure: new(error), Done: func(read []store.Message) {
 		for i, letter := range r.cold {
 			r.msgs[letter.message] = read[i]
 		}

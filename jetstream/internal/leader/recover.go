@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"errors"
 	"math"
 
 	"peregrine/jetstream/api"
@@ -67,6 +68,9 @@ func (s *Stream) ConsumerConfigs() (list []*api.ConsumerConfig) {
 // learn reads stored messages for the stream's tables of message ids and schedules, a part at a time.
 // It calls done when the stream can accept messages, and then reads the rest.
 func (s *Stream) learn(done func(error)) {
+	if s.gone {
+		return
+	}
 	if !s.rules.Learning() {
 		done(nil)
 		done = func(err error) {
@@ -77,7 +81,10 @@ func (s *Stream) learn(done func(error)) {
 	}
 	held, _ := s.journal.Messages().Held()
 	views, err := s.rules.Unlearnt(make([]store.View, 0, min(1024, held+1)))
-	if err != nil || len(views) == 0 {
+	if len(views) == 0 && s.retryLater(err, func() { s.learn(done) }) {
+		return
+	}
+	if err != nil && !errors.Is(err, store.ErrUnavailable) || len(views) == 0 {
 		s.set.timers.Arm(&s.timer, s.rules.NextTick(), s.set.now) // for the schedules
 		done(err)
 		return

@@ -69,9 +69,17 @@ func (s *Stream) scanCopies(from store.Seq, reader *store.Reader, visit func(ori
 		if errors.Is(err, store.ErrNotFound) {
 			break
 		}
-		v, err := s.rules.Messages().View(seq)
+		var v store.View
+		if err == nil {
+			v, err = s.rules.Messages().View(seq)
+		}
+		if err != nil && len(views) > 0 {
+			break // the next call meets the error again
+		}
 		if err != nil {
-			done(err)
+			if !s.retryLater(err, func() { s.scanCopies(from, reader, visit, done) }) {
+				done(err)
+			}
 			return
 		}
 		views, size = append(views, v), size+v.Size()
@@ -113,6 +121,14 @@ func (src *Source) Compare(number int, want origin.Position, m *api.StoredMsg) {
 		}
 	}
 	from, err := s.rules.Messages().SequenceFromTime(nanos.Of(m.Time))
+	again := func() {
+		if !src.gone {
+			src.Compare(number, want, m)
+		}
+	}
+	if s.retryLater(err, again) {
+		return
+	}
 	if err != nil {
 		done(err)
 		return

@@ -17,8 +17,11 @@ type Job struct {
 	// Done receives one message for each view. A message that could not be read has no sequence.
 	// Done is not called if the server stops first.
 	Done func([]store.Message)
-	// Failure, if set, receives the gravest error of a message before Done is called.
+	// Failure, if set, receives the gravest error of a message before Done is called. store.ErrUnavailable
+	// is the gravest one, because it must not be taken for a loss.
 	Failure *error
+	// Abandoned, if set, tells a host that repeats the job that nobody needs the messages any more.
+	Abandoned func() bool
 }
 
 // Run reads the messages and calls Done.
@@ -53,7 +56,7 @@ func (j *Job) load() []store.Message {
 		switch lent, err := j.loadOne(picker, i, &out[i]); {
 		case err != nil:
 			out[i] = store.Message{}
-			if j.Failure != nil && (*j.Failure == nil || errors.Is(err, store.ErrCorrupt)) {
+			if j.Failure != nil && (*j.Failure == nil || gravity(err) >= max(gravity(*j.Failure), 1)) {
 				*j.Failure = err
 			}
 		case !lent:
@@ -63,6 +66,16 @@ func (j *Job) load() []store.Message {
 	picker.Done()
 	pickers.Put(picker)
 	return out
+}
+
+func gravity(err error) int {
+	switch {
+	case errors.Is(err, store.ErrUnavailable):
+		return 2
+	case errors.Is(err, store.ErrCorrupt):
+		return 1
+	}
+	return 0
 }
 
 // loadOne reads the message of view i. Unless it is lent, its content is borrowed until the next call.

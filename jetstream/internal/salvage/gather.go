@@ -185,7 +185,9 @@ func Donate(r Replica, to peers.ServerID, question *repair.Frame) {
 			upTo = end
 		default:
 			upTo = seq
-			if source.Load(seq, &read) == nil && len(read.Subject)+len(read.Header)+len(read.Payload) <= repair.SuppliedMax {
+			if err := source.Load(seq, &read); mayPass(err) {
+				return // an answer would call the message lost here, and the leader asks again
+			} else if err == nil && len(read.Subject)+len(read.Header)+len(read.Payload) <= repair.SuppliedMax {
 				records = store.AppendPatch(records, &read)
 			}
 		}

@@ -1,6 +1,9 @@
 package salvage
 
 import (
+	"errors"
+
+	"peregrine/internal/base/machine"
 	"peregrine/jetstream/consumer"
 	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/assignment"
@@ -8,6 +11,7 @@ import (
 	"peregrine/jetstream/internal/port"
 	"peregrine/jetstream/internal/repair"
 	"peregrine/jetstream/internal/replica"
+	"peregrine/jetstream/internal/timers"
 	"peregrine/jetstream/store"
 )
 
@@ -57,13 +61,16 @@ type Salvage struct {
 	epoch   host.Epoch
 	proceed func(error)
 
-	salvagedTo store.Seq  // the last sequence that was dealt with
-	gathering  *gathering // may be nil
+	salvagedTo store.Seq    // the last sequence that was dealt with
+	gathering  *gathering   // may be nil
+	pause      timers.Timer // after a message was unavailable
 }
 
 // New returns a salvage for the present epoch of a stream. proceed runs as a task when Step can go on, or after an error.
 func New(st *host.Stream, r Replica, proceed func(error)) *Salvage {
-	return &Salvage{stream: st, shard: st.Shard(), replica: r, epoch: st.Epoch(), proceed: proceed}
+	s := &Salvage{stream: st, shard: st.Shard(), replica: r, epoch: st.Epoch(), proceed: proceed}
+	s.pause = timers.New(s)
+	return s
 }
 
 // Step does a part of the work, in a task of the leader. It returns true when the stream has all that can be read.
@@ -72,11 +79,29 @@ func (s *Salvage) Step() (complete bool, err error) {
 		return false, nil
 	}
 	complete, err = s.copyRange()
+	if mayPass(err) {
+		s.stream.ArmIn(&s.pause, repair.Retry)
+		return false, nil
+	}
 	if err == nil && !complete && s.gathering == nil {
 		s.stream.Do(func() { s.proceed(nil) })
 	}
 	return complete, err
 }
+
+// mayPass reports whether a read is worth repeating. A failing device counts as damage here: it is a reason for a salvage.
+func mayPass(err error) bool {
+	return errors.Is(err, store.ErrUnavailable) && !machine.IsIOFailure(err)
+}
+
+// Fire implements timers.Owner.
+func (s *Salvage) Fire() (more bool) {
+	s.stream.Do(func() { s.proceed(nil) })
+	return false
+}
+
+// Title implements timers.Owner.
+func (s *Salvage) Title() string { return s.stream.Title() }
 
 // These bound one task of a salvage, which reads the disk on the shard.
 const (
@@ -107,10 +132,13 @@ func (s *Salvage) copyRange() (complete bool, err error) {
 		case lost:
 			s.gather(seq, end)
 			return false, nil
-		case source.Load(seq, &read[0]) != nil:
-			s.gather(seq, lastUnreadable(source, seq, min(end, seq+salvageMessages)))
-			return false, nil
 		default:
+			if err := source.Load(seq, &read[0]); mayPass(err) {
+				return false, err
+			} else if err != nil {
+				s.gather(seq, lastUnreadable(source, seq, min(end, seq+salvageMessages)))
+				return false, nil
+			}
 			if err := st.Journal().RestoreMessages(s.replica.Assignment().Config, read[:], s.shard.Wall()); err != nil {
 				return false, err
 			}
@@ -122,8 +150,10 @@ func (s *Salvage) copyRange() (complete bool, err error) {
 
 // lastUnreadable returns the end of the unreadable messages that begin at seq, but at most limit.
 func lastUnreadable(source Retired, seq, limit store.Seq) store.Seq {
-	for seq < limit && source.Load(seq+1, new(store.Message)) != nil {
-		seq++
+	for ; seq < limit; seq++ {
+		if err := source.Load(seq+1, new(store.Message)); err == nil || mayPass(err) {
+			break
+		}
 	}
 	return seq
 }

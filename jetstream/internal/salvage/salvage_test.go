@@ -22,6 +22,7 @@ import (
 //
 //	a letter   a message with this payload
 //	?          a message that cannot be read
+//	!          a message that is unavailable
 //	x          a message that is known to be lost
 //	-          a removed message
 type files struct {
@@ -46,6 +47,9 @@ func (f *files) Run(from store.Seq) (first, last store.Seq, lost bool) {
 }
 
 func (f *files) Load(seq store.Seq, m *store.Message) error {
+	if f.text[seq-1] == '!' {
+		return store.ErrUnavailable
+	}
 	if c := f.text[seq-1 : seq]; !strings.Contains("?x-", c) {
 		*m = store.Message{Seq: seq, Time: 1, Subject: []byte("k"), Payload: []byte(c)}
 		return nil
@@ -169,6 +173,22 @@ func TestMessageIsLostOnlyIfNoDonorCanReadIt(t *testing.T) {
 	f("a?c", "axc", "a", "a-c", lost(1, 2, 2))
 	f("a??", "a?", "", "a--", lost(2, 2, 3)) // their sequences are not used again
 	f("a--", "", "", "a--")
+}
+
+func TestUnavailableMessageIsNotLost(t *testing.T) {
+	f := func(own, second string, server int, later, want string) {
+		t.Helper()
+		w := newWorld(t, own, second, "")
+		w.begin()
+		w.Pass(repair.Retry)
+		w.Want()
+		w.servers[server].files.text = later
+		w.Pass(repair.Retry)
+		w.wantEnd(want, 0)
+	}
+	f("a!c", "", 1, "abc", "abc")
+	f("a?!", "ab", 1, "a?c", "abc")
+	f("a?c", "a!c", 2, "abc", "abc")
 }
 
 func TestSoundRangesNeedNoDonor(t *testing.T) {

@@ -1,0 +1,32 @@
+package consumer
+
+import (
+	"errors"
+	"time"
+
+	"peregrine/jetstream/store"
+)
+
+// A message that is unavailable is not gone. The consumer keeps its position, and looks again after retryPause.
+const retryPause = int64(250 * time.Millisecond)
+
+// unavailable reports whether err is store.ErrUnavailable, and then asks for another Tick.
+func (c *Consumer) unavailable(err error) bool {
+	is := err != nil && errors.Is(err, store.ErrUnavailable)
+	c.retrying = c.retrying || is
+	return is
+}
+
+// failed is unavailable for callers that treat all errors alike. It reports whether there is one.
+func (c *Consumer) failed(err error) bool { return c.unavailable(err) || err != nil }
+
+// completeResume repeats the searches of resume that have failed. It returns false while the consumer must deliver nothing.
+func (c *Consumer) completeResume(now int64) bool {
+	if c.halfResumed && !c.retrying {
+		c.halfResumed = false
+		c.uncount()
+		c.findSkipped(c.state.Delivered().Stream)
+		c.arrange(now)
+	}
+	return !c.halfResumed
+}

@@ -1,0 +1,82 @@
+package host
+
+import (
+	"errors"
+	"time"
+
+	"peregrine/jetstream/internal/reads"
+	"peregrine/jetstream/internal/timers"
+	"peregrine/jetstream/store"
+)
+
+// retryPause is the time between two attempts to read a message that is unavailable.
+const retryPause = 250 * time.Millisecond
+
+// A retriedRead is a job whose caller takes a message that was not read for gone. So it ends only when no message that exists
+// is unavailable. A stream with replicas needs no attempts, because its leader steps down and reloads.
+type retriedRead struct {
+	stream    *Stream
+	epoch     Epoch
+	views     []store.View
+	done      func([]store.Message)
+	abandoned func() bool // may be nil
+
+	failure error           // of the last attempt
+	msgs    []store.Message // of all attempts; nil before the first pause
+	timer   timers.Timer
+}
+
+// wanted reports whether the caller still waits for the messages of this store.
+func (r *retriedRead) wanted() bool {
+	return r.stream.epoch == r.epoch && r.stream.stores() && (r.abandoned == nil || !r.abandoned())
+}
+
+// finish runs as a task after each attempt.
+func (r *retriedRead) finish(msgs []store.Message) {
+	st := r.stream
+	if !errors.Is(r.failure, store.ErrUnavailable) || st.grouped || !r.wanted() {
+		r.done(msgs)
+		return
+	}
+	if r.msgs == nil {
+		r.msgs, r.timer = msgs, timers.New(r)
+		st.shard.config.Env.Log.Warnf("JetStream %s cannot read messages, and keeps trying: %v", st.Title(), r.failure)
+	}
+	st.shard.ArmIn(&r.timer, retryPause)
+}
+
+// Fire implements timers.Owner.
+func (r *retriedRead) Fire() (more bool) {
+	r.stream.Do(r.again)
+	return false
+}
+
+// Title implements timers.Owner.
+func (r *retriedRead) Title() string { return "a read of " + r.stream.Title() }
+
+// again reads the missing messages that still exist.
+func (r *retriedRead) again() {
+	r.failure = nil
+	var views []store.View
+	var at []int
+	for i := 0; i < len(r.msgs) && r.failure == nil && r.wanted(); i++ {
+		if r.msgs[i].Seq != 0 {
+			continue
+		}
+		if v, err := r.stream.asset.Messages.View(r.views[i].Seq()); err == nil {
+			views, at = append(views, v), append(at, i)
+		} else if errors.Is(err, store.ErrUnavailable) {
+			r.failure = err
+		}
+	}
+	if len(views) == 0 || r.failure != nil {
+		r.finish(r.msgs)
+		return
+	}
+	r.stream.Read(reads.Job{Views: views, Failure: &r.failure, Done: func(read []store.Message) {
+		for k, i := range at {
+			r.msgs[i] = read[k]
+		}
+		r.finish(r.msgs)
+	}})
+}
