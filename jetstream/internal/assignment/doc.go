@@ -6,7 +6,7 @@
 //
 //	assignment   the wanted configuration and replicas of one stream
 //	tombstone    the order to delete the data of one stream; it stays until all replicas have confirmed that
-//	notice       says that a change of a stream is to cause an advisory
+//	advisory     the event about a change of a stream; the record of the change says that one is due
 //	transition   the time from a change of a stream's replicas until its group has exactly these voters
 //	revision     counts the batches of the meta state, or the configurations of one stream
 //	current      the view has had everything that a meta leader had committed at some time in this run

@@ -74,8 +74,8 @@ type Stream struct {
 	// Offer is set for a stream that a server had before it joined the cluster.
 	Offer *Offer `json:"offer,omitempty"`
 
-	// Notice belongs to the last creation or update. It may be nil.
-	Notice *Notice `json:"notice,omitempty"`
+	// Advisory belongs to the last creation or update. It may be nil.
+	Advisory *Advisory `json:"notice,omitempty"`
 
 	// Restoring marks a stream whose leader still receives an archive. It serves nothing and is in no list.
 	Restoring bool `json:"restoring,omitempty"`
@@ -175,13 +175,13 @@ func (s *Stream) Clone() *Stream {
 
 // Tombstone orders the deletion of a stream's data.
 type Tombstone struct {
-	ID      ID               `json:"id"`
-	Servers []peers.ServerID `json:"servers"` // those that may have data at the time of the deletion
-	Notice  *Notice          `json:"notice,omitempty"`
+	ID       ID               `json:"id"`
+	Servers  []peers.ServerID `json:"servers"` // those that may have data at the time of the deletion
+	Advisory *Advisory        `json:"notice,omitempty"`
 }
 
-// A Notice says that a change is to cause an advisory, and which run of which server has proposed the change.
-type Notice struct {
+// An Advisory says that a change is to cause an event, and which run of which server has proposed the change.
+type Advisory struct {
 	Number uint64         `json:"number"` // random
 	Action string         `json:"action"` // as in the advisory
 	Server peers.ServerID `json:"server"`

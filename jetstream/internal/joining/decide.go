@@ -10,8 +10,8 @@ import (
 	"peregrine/jetstream/store"
 )
 
-// A Report is the knowledge of one server about one stream.
-type Report struct {
+// An Inventory is the knowledge of one server about one stream.
+type Inventory struct {
 	Server string `json:"server"` // peer id
 	// Term and Index are those of storedir.Member.
 	Term    uint64   `json:"term"`
@@ -40,7 +40,7 @@ type Consumer struct {
 type Outcome uint8
 
 const (
-	// Wait means that the reports of Verdict.Missing are needed.
+	// Wait means that the inventories of Verdict.Missing are needed.
 	Wait Outcome = iota
 	// Offer means that the copy is the best one.
 	Offer
@@ -66,15 +66,15 @@ type Verdict struct {
 	Skipped, Unplaced []string
 }
 
-// Decide decides about the copy in own. reports has own and the reports of other servers.
-func Decide(own *Report, reports []*Report, without []string) Verdict {
-	reports = slices.SortedFunc(slices.Values(reports), func(a, b *Report) int {
+// Decide decides about the copy in own. inventories has own and the inventories of other servers.
+func Decide(own *Inventory, inventories []*Inventory, without []string) Verdict {
+	inventories = slices.SortedFunc(slices.Values(inventories), func(a, b *Inventory) int {
 		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index), cmp.Compare(a.Server, b.Server))
 	})
-	newest := reports[0]
+	newest := inventories[0]
 	silent := func(servers []string) []string {
 		return slices.DeleteFunc(slices.Clone(servers), func(server string) bool {
-			return slices.ContainsFunc(reports, func(r *Report) bool { return r.Server == server && !r.Broken })
+			return slices.ContainsFunc(inventories, func(r *Inventory) bool { return r.Server == server && !r.Broken })
 		})
 	}
 	awaited := func(servers []string) []string {
@@ -83,15 +83,15 @@ func Decide(own *Report, reports []*Report, without []string) Verdict {
 	if missing := awaited(newest.Servers); len(missing) > 0 && 2*len(missing) >= len(newest.Servers) {
 		return Verdict{Outcome: Wait, Missing: missing}
 	}
-	same := func(r *Report) bool { return r.Stream != nil && r.Stream.Origin == own.Stream.Origin }
-	if !same(newest) || slices.ContainsFunc(reports, func(r *Report) bool { return same(r) && r.Taken }) {
+	same := func(r *Inventory) bool { return r.Stream != nil && r.Stream.Origin == own.Stream.Origin }
+	if !same(newest) || slices.ContainsFunc(inventories, func(r *Inventory) bool { return same(r) && r.Taken }) {
 		return Verdict{Outcome: Deleted}
 	}
 	servers := newest.Stream.Servers
 	if missing := awaited(servers); len(missing) > 0 {
 		return Verdict{Outcome: Wait, Missing: missing}
 	}
-	copies := slices.DeleteFunc(slices.Clone(reports), func(r *Report) bool {
+	copies := slices.DeleteFunc(slices.Clone(inventories), func(r *Inventory) bool {
 		return !same(r) || r.Stream.Copy == nil || r.Config == nil || !slices.Contains(servers, r.Server)
 	})
 	if len(copies) == 0 {
@@ -108,7 +108,7 @@ func Decide(own *Report, reports []*Report, without []string) Verdict {
 	return v
 }
 
-func compareCopies(a, b *Report) int {
+func compareCopies(a, b *Inventory) int {
 	x, y := a.Stream.Copy, b.Stream.Copy
 	return cmp.Or(cmp.Compare(x.Progress, y.Progress), cmp.Compare(x.Index, y.Index), cmp.Compare(x.Messages, y.Messages),
 		cmp.Compare(lot(a), lot(b)))
@@ -116,10 +116,10 @@ func compareCopies(a, b *Report) int {
 
 // lot decides between equal copies, so that the first leaders are spread over the servers. The converted MQTT streams of
 // an account have one origin, and so get the same lots.
-func lot(r *Report) string { return api.Hash(r.Server+r.Stream.Origin) + r.Server }
+func lot(r *Inventory) string { return api.Hash(r.Server+r.Stream.Origin) + r.Server }
 
 // mergeConsumers returns the consumers that a stream had. copies are ordered from the newest to the oldest.
-func mergeConsumers(stream *storedir.Placed, copies []*Report) (list []Consumer, unplaced []string) {
+func mergeConsumers(stream *storedir.Placed, copies []*Inventory) (list []Consumer, unplaced []string) {
 	merged, placed := map[string]Consumer{}, map[string]bool{}
 	for _, r := range copies {
 		standIns := map[string]bool{}

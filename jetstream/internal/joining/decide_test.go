@@ -15,18 +15,18 @@ import (
 
 var abc = []string{"a", "b", "c"}
 
-// report describes a server with a copy of a stream on a, b and c. Its configuration names the server.
-func report(server string, meta, last uint64) *Report {
-	return &Report{Server: server, Index: meta, Servers: abc, Config: &api.StreamConfig{Description: server},
+// inventory describes a server with a copy of a stream on a, b and c. Its configuration names the server.
+func inventory(server string, meta, last uint64) *Inventory {
+	return &Inventory{Server: server, Index: meta, Servers: abc, Config: &api.StreamConfig{Description: server},
 		Stream: &storedir.Placed{Origin: "first", Servers: abc, Copy: &storedir.Copy{Progress: last}, Consumers: map[string]time.Time{}}}
 }
 
-func (r *Report) with(change func(*Report)) *Report {
+func (r *Inventory) with(change func(*Inventory)) *Inventory {
 	change(r)
 	return r
 }
 
-func (r *Report) consumer(name string, created int64, deliveries store.DeliverySeq, pending int) *Report {
+func (r *Inventory) consumer(name string, created int64, deliveries store.DeliverySeq, pending int) *Inventory {
 	r.Stream.Consumers[name] = time.Unix(created, 0)
 	r.Consumers = append(r.Consumers, Consumer{Name: name, Entry: []byte(r.Server),
 		State: store.ConsumerChange{Delivered: store.Position{Delivery: deliveries}, Pending: make([]store.PendingMessage, pending)}})
@@ -34,41 +34,41 @@ func (r *Report) consumer(name string, created int64, deliveries store.DeliveryS
 }
 
 func TestOutcomes(t *testing.T) {
-	// The first report is the server's own.
-	check := func(want Outcome, about string, without []string, reports ...*Report) {
+	// The first inventory is the server's own.
+	check := func(want Outcome, about string, without []string, inventories ...*Inventory) {
 		t.Helper()
-		v := Decide(reports[0], reports, without)
+		v := Decide(inventories[0], inventories, without)
 		if got := fmt.Sprint(v.Missing, v.Best, v.Skipped); v.Outcome != want || got != about {
 			t.Errorf("outcome %d about %q, want %d about %q", v.Outcome, got, want, about)
 		}
 	}
-	check(Offer, "[][]", nil, report("a", 1, 9), report("b", 2, 8), report("c", 2, 8))
-	check(Yield, "[]c[]", nil, report("a", 2, 8), report("b", 2, 8), report("c", 1, 9))
-	check(Wait, "[c][]", nil, report("a", 1, 9), report("b", 1, 9))
-	check(Offer, "[][c]", []string{"c"}, report("a", 1, 9), report("b", 1, 8))
-	check(Yield, "[]c[]", []string{"c"}, report("a", 1, 9), report("b", 1, 8), report("c", 1, 10))
-	check(Wait, "[c][]", nil, report("a", 1, 9), report("b", 1, 8), report("c", 1, 10).with(func(r *Report) { r.Broken, r.Config = true, nil }))
+	check(Offer, "[][]", nil, inventory("a", 1, 9), inventory("b", 2, 8), inventory("c", 2, 8))
+	check(Yield, "[]c[]", nil, inventory("a", 2, 8), inventory("b", 2, 8), inventory("c", 1, 9))
+	check(Wait, "[c][]", nil, inventory("a", 1, 9), inventory("b", 1, 9))
+	check(Offer, "[][c]", []string{"c"}, inventory("a", 1, 9), inventory("b", 1, 8))
+	check(Yield, "[]c[]", []string{"c"}, inventory("a", 1, 9), inventory("b", 1, 8), inventory("c", 1, 10))
+	check(Wait, "[c][]", nil, inventory("a", 1, 9), inventory("b", 1, 8), inventory("c", 1, 10).with(func(r *Inventory) { r.Broken, r.Config = true, nil }))
 
 	// The longer raft log has a purge. Between equal logs, no message is given up.
-	purged := func(r *Report) { r.Stream.Copy.Index = 5 }
-	fuller := func(r *Report) { r.Stream.Copy.Messages = 9 }
-	check(Yield, "[]b[]", nil, report("a", 1, 9).with(fuller), report("b", 1, 9).with(purged), report("c", 1, 9))
-	check(Offer, "[][]", nil, report("a", 1, 9).with(fuller), report("b", 1, 9), report("c", 1, 9))
+	purged := func(r *Inventory) { r.Stream.Copy.Index = 5 }
+	fuller := func(r *Inventory) { r.Stream.Copy.Messages = 9 }
+	check(Yield, "[]b[]", nil, inventory("a", 1, 9).with(fuller), inventory("b", 1, 9).with(purged), inventory("c", 1, 9))
+	check(Offer, "[][]", nil, inventory("a", 1, 9).with(fuller), inventory("b", 1, 9), inventory("c", 1, 9))
 
 	// A stream with one replica needs a majority, which may know of its deletion.
-	alone := func(r *Report) { r.Stream.Servers = []string{"a"} }
-	check(Wait, "[b c][]", nil, report("a", 1, 9).with(alone))
-	check(Offer, "[][]", nil, report("a", 1, 9).with(alone), report("b", 2, 10).with(alone))
-	check(Deleted, "[][]", nil, report("a", 1, 9).with(alone), report("b", 2, 0).with(func(r *Report) { r.Stream = nil }))
-	check(Deleted, "[][]", nil, report("a", 1, 9), report("b", 2, 1).with(func(r *Report) { r.Stream.Origin = "second" }))
-	check(Deleted, "[][]", nil, report("a", 1, 9), report("b", 1, 1).with(func(r *Report) { r.Taken = true }))
-	check(Stray, "[][]", nil, report("a", 1, 9), report("b", 2, 0).with(func(r *Report) { r.Stream.Servers, r.Stream.Copy = []string{"b"}, nil }))
+	alone := func(r *Inventory) { r.Stream.Servers = []string{"a"} }
+	check(Wait, "[b c][]", nil, inventory("a", 1, 9).with(alone))
+	check(Offer, "[][]", nil, inventory("a", 1, 9).with(alone), inventory("b", 2, 10).with(alone))
+	check(Deleted, "[][]", nil, inventory("a", 1, 9).with(alone), inventory("b", 2, 0).with(func(r *Inventory) { r.Stream = nil }))
+	check(Deleted, "[][]", nil, inventory("a", 1, 9), inventory("b", 2, 1).with(func(r *Inventory) { r.Stream.Origin = "second" }))
+	check(Deleted, "[][]", nil, inventory("a", 1, 9), inventory("b", 1, 1).with(func(r *Inventory) { r.Taken = true }))
+	check(Stray, "[][]", nil, inventory("a", 1, 9), inventory("b", 2, 0).with(func(r *Inventory) { r.Stream.Servers, r.Stream.Copy = []string{"b"}, nil }))
 }
 
 func TestExactlyOneOfEqualCopiesIsOffered(t *testing.T) {
-	reports, offers := []*Report{report("a", 1, 9), report("b", 1, 9), report("c", 1, 9)}, 0
-	for _, own := range reports {
-		if Decide(own, reports, nil).Outcome == Offer {
+	inventories, offers := []*Inventory{inventory("a", 1, 9), inventory("b", 1, 9), inventory("c", 1, 9)}, 0
+	for _, own := range inventories {
+		if Decide(own, inventories, nil).Outcome == Offer {
 			offers++
 		}
 	}
@@ -78,11 +78,11 @@ func TestExactlyOneOfEqualCopiesIsOffered(t *testing.T) {
 }
 
 func TestConsumersComeFromAllServers(t *testing.T) {
-	a := report("a", 1, 9).consumer("ahead", 1, 7, 0).consumer("acked", 1, 5, 3).consumer("deleted", 1, 1, 0).consumer("renewed", 1, 9, 0)
-	b := report("b", 3, 8).consumer("ahead", 1, 6, 0).consumer("acked", 1, 5, 2).consumer("renewed", 2, 1, 0).consumer("single", 1, 0, 0).consumer("unplaced", 1, 0, 0)
-	c := report("c", 2, 8).consumer("acked", 1, 5, 1).consumer("single", 1, 4, 0)
+	a := inventory("a", 1, 9).consumer("ahead", 1, 7, 0).consumer("acked", 1, 5, 3).consumer("deleted", 1, 1, 0).consumer("renewed", 1, 9, 0)
+	b := inventory("b", 3, 8).consumer("ahead", 1, 6, 0).consumer("acked", 1, 5, 2).consumer("renewed", 2, 1, 0).consumer("single", 1, 0, 0).consumer("unplaced", 1, 0, 0)
+	c := inventory("c", 2, 8).consumer("acked", 1, 5, 1).consumer("single", 1, 4, 0)
 	b.Stream.Copy.Unplaced = []string{"single", "unplaced"}
-	v := Decide(a, []*Report{a, b, c}, nil)
+	v := Decide(a, []*Inventory{a, b, c}, nil)
 	got := fmt.Sprint(v.Config.Description, v.Unplaced)
 	for _, c := range v.Consumers {
 		got += fmt.Sprintf(", %s of %s %d %d", c.Name, c.Entry, c.State.Delivered.Delivery, len(c.State.Pending))
@@ -94,14 +94,14 @@ func TestConsumersComeFromAllServers(t *testing.T) {
 
 func TestWholeStateComesFromAnotherServer(t *testing.T) {
 	want := filled.Struct[store.ConsumerChange]("Settled")
-	own, sent := report("a", 1, 9).consumer("C", 1, 0, 0), report("b", 1, 8).consumer("C", 1, 0, 0)
+	own, sent := inventory("a", 1, 9).consumer("C", 1, 0, 0), inventory("b", 1, 8).consumer("C", 1, 0, 0)
 	sent.Consumers[0].State = want
-	var received Report
+	var received Inventory
 	text, err := json.Marshal(sent)
 	if err == nil {
 		err = json.Unmarshal(text, &received)
 	}
-	got := Decide(own, []*Report{own, &received}, []string{"c"}).Consumers
+	got := Decide(own, []*Inventory{own, &received}, []string{"c"}).Consumers
 	if err != nil || len(got) != 1 || !reflect.DeepEqual(got[0].State, want) {
 		t.Errorf("%v\ngot  %+v\nwant %+v", err, got, want)
 	}

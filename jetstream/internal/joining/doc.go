@@ -1,19 +1,19 @@
 // Package joining decides which imported replica of a stream goes on, when the members of a nats-server cluster start as
-// a cluster of Peregrine. It has no state and does no I/O; package metagroup collects the reports and acts on the verdict.
+// a cluster of Peregrine. It has no state and does no I/O; package metagroup collects the inventories and acts on the verdict.
 //
 // # Words
 //
-//	copy      an imported replica of a stream, with the consumers that its server had
-//	report    what one server knew about one stream, and its copy
-//	newest    the report of the server whose meta log is the most advanced
+//	copy       an imported replica of a stream, with the consumers that its server had
+//	inventory  what one server knew about one stream, and its copy
+//	newest     the inventory of the server whose meta log is the most advanced
 //
 // # Rules
 //
-// Each server with a copy decides for itself, from the same reports:
+// Each server with a copy decides for itself, from the same inventories:
 //
-//  1. It needs the reports of a majority of the old servers. The newest of them then knows each committed change of the
+//  1. It needs the inventories of a majority of the old servers. The newest of them then knows each committed change of the
 //     streams and consumers, and so tells whether the stream still existed, on which servers, and with which consumers.
-//  2. It needs the reports of all servers of the stream. A majority is not enough: a message that the leader has
+//  2. It needs the inventories of all servers of the stream. A majority is not enough: a message that the leader has
 //     acknowledged may be only in the raft logs of the others, and those are not imported.
 //  3. The best copy has the highest sequence. Among equals, the one with the longer raft log has the later deletions.
 //  4. Each consumer takes its most advanced state from any server, and its configuration from the newest server that has

@@ -12,8 +12,8 @@ import (
 // The answer to a create or update has the info of the stream, which only its leader knows. The meta leader asks all
 // replicas, because the stream may have no leader yet. The first answer counts.
 
-// asked holds the open questions of this server.
-type asked struct {
+// questions holds the open questions of this server.
+type questions struct {
 	node *Node
 
 	open map[uint64]*question // by number
@@ -27,8 +27,8 @@ type question struct {
 	done     func(*answer)
 }
 
-// asker is a question that waits at a replica.
-type asker struct {
+// openQuestion is a question that waits at a replica.
+type openQuestion struct {
 	ask
 	from     peers.ServerID
 	deadline time.Duration
@@ -40,10 +40,10 @@ func (n *Node) Describe(s *assignment.Stream, done func(*api.StreamInfo, *api.Er
 		done(nil, api.ErrStreamOffline.Err())
 		return
 	}
-	n.asked.ask(s, nil, func(a *answer) { done(a.Info, a.Error) })
+	n.questions.ask(s, nil, func(a *answer) { done(a.Info, a.Error) })
 }
 
-func (qs *asked) ask(s *assignment.Stream, restore *restoreRequest, done func(*answer)) {
+func (qs *questions) ask(s *assignment.Stream, restore *restoreRequest, done func(*answer)) {
 	n := qs.node
 	if qs.last++; qs.last == 1 { // an answer to an earlier run must match no question
 		qs.last = n.env.Random() >> 12
@@ -55,7 +55,7 @@ func (qs *asked) ask(s *assignment.Stream, restore *restoreRequest, done func(*a
 	}
 }
 
-func (qs *asked) repeat(to peers.ServerID) {
+func (qs *questions) repeat(to peers.ServerID) {
 	for _, number := range sortedKeys(qs.open) {
 		if q := qs.open[number]; slices.Contains(q.members, to) {
 			qs.node.send(to, &message{Ask: &q.ask})
@@ -63,43 +63,43 @@ func (qs *asked) repeat(to peers.ServerID) {
 	}
 }
 
-func (qs *asked) hearAnswer(a *answer) {
+func (qs *questions) hearAnswer(a *answer) {
 	if q := qs.open[a.Number]; q != nil && (a.Error != nil || a.Info != nil && q.Restore == nil || a.Subject != "" && q.Restore != nil) {
 		delete(qs.open, a.Number)
 		q.done(a)
 	}
 }
 
-func (qs *asked) expire(now time.Duration) {
+func (qs *questions) expire(now time.Duration) {
 	for _, number := range sortedKeys(qs.open) {
 		if q := qs.open[number]; q != nil && q.deadline <= now {
 			qs.hearAnswer(&answer{Number: number, Error: api.ErrClusterNotAvail.Err()})
 		}
 	}
-	for id, list := range qs.node.local.askers {
-		qs.node.local.keepAskers(id, slices.DeleteFunc(list, func(a asker) bool { return a.deadline <= now }))
+	for id, list := range qs.node.local.questions {
+		qs.node.local.keepQuestions(id, slices.DeleteFunc(list, func(a openQuestion) bool { return a.deadline <= now }))
 	}
 }
 
-func (local *localStreams) keepAskers(id assignment.ID, list []asker) {
-	local.askers[id] = list
+func (local *localStreams) keepQuestions(id assignment.ID, list []openQuestion) {
+	local.questions[id] = list
 	if len(list) == 0 {
-		delete(local.askers, id)
+		delete(local.questions, id)
 	}
 }
 
 func (local *localStreams) hearAsk(from peers.ServerID, a ask) {
-	local.askers[a.ID] = append(local.askers[a.ID], asker{a, from, local.node.config.Clock() + answerTime})
+	local.questions[a.ID] = append(local.questions[a.ID], openQuestion{a, from, local.node.config.Clock() + answerTime})
 	if l := local.streams[a.ID]; l != nil {
-		l.answerAskers()
+		l.answerQuestions()
 	}
 }
 
-// answerAskers answers the questions that the replica can answer now.
-func (l *localStream) answerAskers() {
+// answerQuestions answers the questions that the replica can answer now.
+func (l *localStream) answerQuestions() {
 	n := l.node
-	var waiting []asker
-	for _, a := range n.local.askers[l.id] {
+	var waiting []openQuestion
+	for _, a := range n.local.questions[l.id] {
 		switch {
 		case l.refusal != nil && l.refused == a.Revision:
 			n.send(a.from, &message{Answer: &answer{Number: a.Number, Error: l.refusal}})
@@ -110,7 +110,7 @@ func (l *localStream) answerAskers() {
 		case l.leads && !l.assigned.Restoring && l.revision >= a.Revision:
 			l.replica.Describe(func(info *api.StreamInfo) {
 				if info == nil { // the replica may lead again later
-					n.local.askers[l.id] = append(n.local.askers[l.id], a)
+					n.local.questions[l.id] = append(n.local.questions[l.id], a)
 					return
 				}
 				l.answerAnnounced(a.from, &answer{Number: a.Number, Info: info})
@@ -119,7 +119,7 @@ func (l *localStream) answerAskers() {
 			waiting = append(waiting, a)
 		}
 	}
-	n.local.keepAskers(l.id, waiting)
+	n.local.keepQuestions(l.id, waiting)
 }
 
 // answerAnnounced sends an answer when the routed servers know the subscriptions of the stream. So the first message of

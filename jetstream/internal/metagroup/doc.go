@@ -10,6 +10,18 @@
 //	offer    a stream from before a server joined the cluster, on its way to an assignment; see offer.go and gather.go
 //	sync     waiting until the view has all that the meta leader had proposed
 //
+// # Components
+//
+// Node has the identity, the peers and the changes of streams. Each of these components owns its state:
+//
+//	localStreams      the replicas and the data on this server
+//	preexistingState  offers
+//	syncs, questions  waiting for the meta leader, and for the leader of a stream
+//	advisories        the advisories that are due; dedupeWindow recognises a repeated request
+//	consumerCounts    the numbers of consumers on all servers
+//	featureLevels     the feature levels of the members; clockState compares their clocks
+//	stallState        why there is no meta leader; rescueState and splitBrain are the remedies
+//
 // # Ownership
 //
 // The controller owns a Node. Methods that say "any goroutine" only queue work for it. A Node has no goroutine, and
@@ -20,7 +32,7 @@
 //
 // scale.go changes the servers of a stream, remove.go takes servers away and reconciles their streams. rescue.go and
 // rebootstrap.go deal with groups that have lost their majority or all replicas. stall.go finds out what a server
-// without a meta leader waits for, and rivals.go decides between two clusters. advise.go sends the advisories
+// without a meta leader waits for, and split_brain.go decides between two clusters. advisories.go sends the advisories
 // about changes of streams.
 //
 // # Invariants

@@ -10,8 +10,8 @@ import (
 // A new server with a recorded name is either that server with an empty directory, or a second server with the same name.
 // A second server must never take the place of the first one, whose streams with one replica would begin again empty.
 
-// besideTicks is far longer than a server that has ended can count as up.
-const besideTicks = int(15 * time.Second / tickInterval)
+// duplicateTicksMax is far longer than a server that has ended can count as up.
+const duplicateTicksMax = int(15 * time.Second / tickInterval)
 
 // watchDuplicateNames runs in each tick on all servers, so that a new meta leader knows the result. It counts ticks instead of
 // time, because a pause of this process proves nothing.
@@ -22,7 +22,7 @@ func (n *Node) watchDuplicateNames() {
 			continue
 		}
 		if slices.ContainsFunc(n.view.Servers(), func(s *assignment.Server) bool { return s.Name == p.statement.Name && n.view.Up(s.ID()) }) {
-			if p.beside++; p.beside == besideTicks {
+			if p.duplicateTicks++; p.duplicateTicks == duplicateTicksMax {
 				n.refuseDuplicate(p)
 			}
 		}

@@ -20,8 +20,8 @@ type peer struct {
 	usage     map[string]Usage
 	clock     peerClock
 
-	beside    int  // ticks in which it had no record, and the recorded server with its name was up
-	duplicate bool // it must not replace that server
+	duplicateTicks int  // ticks in which it had no record, and the recorded server with its name was up
+	duplicate      bool // it must not replace that server
 }
 
 // Connected implements peers.Handler.
@@ -102,7 +102,7 @@ func (n *Node) handle(from peers.ServerID, m *message) {
 	if !p.member() {
 		return
 	}
-	n.notices.hear(m.Advised)
+	n.advisories.hear(m.Advised)
 	n.hearState(from, p, m)
 	n.hearStopped(from, m)
 	n.consumers.hear(m.Consumers)
@@ -125,7 +125,7 @@ func (n *Node) handle(from peers.ServerID, m *message) {
 		n.local.hearAsk(from, *m.Ask)
 	}
 	if m.Answer != nil {
-		n.asked.hearAnswer(m.Answer)
+		n.questions.hearAnswer(m.Answer)
 	}
 }
 
@@ -176,7 +176,7 @@ func (n *Node) hearState(from peers.ServerID, p *peer, m *message) {
 	}
 	if m.Greeting {
 		n.clock.ask(from, false)
-		n.asked.repeat(from)
+		n.questions.repeat(from)
 	}
 }
 
@@ -257,7 +257,7 @@ func (n *Node) greet(id peers.ServerID) {
 	}
 	m.Greeting, m.Status = true, new(n.ownStatus())
 	n.transmit(m, id)
-	for numbers := range slices.Chunk(n.notices.recent, itemsMax) {
+	for numbers := range slices.Chunk(n.advisories.recent, itemsMax) {
 		n.transmit(&message{Advised: numbers}, id)
 	}
 	n.repeatStopped(id)
@@ -273,7 +273,7 @@ func (n *Node) greet(id peers.ServerID) {
 	}
 	n.sendUsage(sortedKeys(own.usage), func(m *message) { n.transmit(m, id) })
 	n.consumers.repeat(id)
-	n.asked.repeat(id)
+	n.questions.repeat(id)
 	if id == n.view.Meta().Leader {
 		n.addressLeader()
 	}

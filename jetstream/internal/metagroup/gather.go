@@ -16,8 +16,8 @@ import (
 	"peregrine/jetstream/internal/joining"
 )
 
-// A server with an imported replica asks all imported members for their reports on the stream. Package joining has the
-// rules. A report may exceed a frame, so it is sent in parts, and the receiver asks for each part.
+// A server with an imported replica asks all imported members for their inventories on the stream. Package joining has the
+// rules. An inventory may exceed a frame, so it is sent in chunks, and the receiver asks for each chunk.
 
 // imported is the state of a server whose directory comes from a member of a nats-server cluster.
 type imported struct {
@@ -32,7 +32,7 @@ type imported struct {
 	queue      []*preexistingStream
 	gatherings map[uint64]*preexistingStream // by number
 	number     uint64
-	sending    map[reportKey]*sentReport
+	sending    map[inventoryKey]*sentInventory
 }
 
 // status describes the part of a server in bringing streams into the cluster.
@@ -47,16 +47,16 @@ type joiningStatus struct {
 	Index    uint64 `json:"index,omitempty"`
 }
 
-// gathering collects the reports on one stream.
+// gathering collects the inventories on one stream.
 type gathering struct {
-	number   uint64 // 0 while it is in the queue
-	deadline time.Duration
-	parts    map[peers.ServerID][]byte // of the servers that have not finished
-	reports  []*joining.Report
+	number      uint64 // 0 while it is in the queue
+	deadline    time.Duration
+	chunks      map[peers.ServerID][]byte // of the servers that have not finished
+	inventories []*joining.Inventory
 }
 
-// reportPart asks for the part of a report from an offset on, or answers with it.
-type reportPart struct {
+// inventoryChunk asks for the chunk of an inventory from an offset on, or answers with it.
+type inventoryChunk struct {
 	Number  uint64 `json:"number"`
 	Account string `json:"account,omitempty"`
 	Name    string `json:"name,omitempty"`
@@ -65,20 +65,20 @@ type reportPart struct {
 	Last    bool   `json:"last,omitempty"`
 }
 
-type reportKey struct {
+type inventoryKey struct {
 	to     peers.ServerID
 	number uint64
 }
 
-type sentReport struct {
+type sentInventory struct {
 	text     []byte
 	deadline time.Duration
 }
 
 const (
-	gatheringsMax = 8 // under way at once
-	partBytes     = 128 << 10
-	reportBytes   = 1 << 30
+	gatheringsMax     = 8 // under way at once
+	chunkBytes        = 128 << 10
+	inventoryBytesMax = 1 << 30
 	// gatherRetry is the time after which a server asks again, unless the members change earlier.
 	gatherRetry = 30 * time.Second
 )
@@ -90,7 +90,7 @@ func (pre *preexistingState) startImported() {
 		return
 	}
 	pre.peer, pre.complete = api.Hash(n.env.ServerName), n.identity.Gathered
-	pre.placed, pre.gatherings, pre.sending = map[streamName]*storedir.Placed{}, map[uint64]*preexistingStream{}, map[reportKey]*sentReport{}
+	pre.placed, pre.gatherings, pre.sending = map[streamName]*storedir.Placed{}, map[uint64]*preexistingStream{}, map[inventoryKey]*sentInventory{}
 	for _, s := range m.Streams {
 		pre.placed[streamName{s.Account, s.Name}] = s
 		pre.holders = append(pre.holders, s.Servers...)
@@ -158,7 +158,7 @@ func (pre *preexistingState) reconcileImported(now time.Duration) {
 			b.due = now
 		}
 	}
-	maps.DeleteFunc(pre.sending, func(_ reportKey, r *sentReport) bool { return r.deadline <= now })
+	maps.DeleteFunc(pre.sending, func(_ inventoryKey, r *sentInventory) bool { return r.deadline <= now })
 	if !pre.complete && (complete || !offering && len(pre.awaitedServers()) == 0) {
 		pre.completeImport(members, complete)
 	}
@@ -211,33 +211,33 @@ func (pre *preexistingState) pumpGatherings() {
 			continue
 		}
 		pre.number++
-		g.number, g.deadline, g.parts = n.identity.Start<<32+pre.number, n.config.Clock()+answerTime, map[peers.ServerID][]byte{}
+		g.number, g.deadline, g.chunks = n.identity.Start<<32+pre.number, n.config.Clock()+answerTime, map[peers.ServerID][]byte{}
 		pre.gatherings[g.number] = b
 		for _, id := range pre.importedMembers() {
-			g.parts[id] = nil
-			n.send(id, &message{AskReport: &reportPart{Number: g.number, Account: b.account, Name: b.name}})
+			g.chunks[id] = nil
+			n.send(id, &message{AskInventory: &inventoryChunk{Number: g.number, Account: b.account, Name: b.name}})
 		}
 	}
 }
 
-// hearAskReport sends a part of this server's report.
-func (pre *preexistingState) hearAskReport(from peers.ServerID, q *reportPart) {
-	m, key := pre.node.config.Imported, reportKey{from, q.Number}
+// hearAskInventory sends a chunk of this server's inventory.
+func (pre *preexistingState) hearAskInventory(from peers.ServerID, q *inventoryChunk) {
+	m, key := pre.node.config.Imported, inventoryKey{from, q.Number}
 	if m == nil {
 		return
 	}
 	if q.Offset != 0 {
 		if r := pre.sending[key]; r != nil && q.Offset > 0 && q.Offset < len(r.text) {
-			pre.sendReportPart(key, r.text, q.Offset)
+			pre.sendChunk(key, r.text, q.Offset)
 		}
 		return
 	}
 	name := streamName{q.Account, q.Name}
-	r := &joining.Report{Server: pre.peer, Term: m.Term, Index: m.Index, Servers: m.Servers, Stream: pre.placed[name]}
+	r := &joining.Inventory{Server: pre.peer, Term: m.Term, Index: m.Index, Servers: m.Servers, Stream: pre.placed[name]}
 	send := func(consumers []joining.Consumer) {
 		r.Consumers = consumers
 		if text, err := json.Marshal(r); err == nil { // everything in it comes from JSON
-			pre.sendReportPart(key, text, 0)
+			pre.sendChunk(key, text, 0)
 		}
 	}
 	i := slices.IndexFunc(pre.byName[name], func(b *preexistingStream) bool { return !b.gone && b.placed != nil })
@@ -256,52 +256,52 @@ func (pre *preexistingState) hearAskReport(from peers.ServerID, q *reportPart) {
 	send(nil)
 }
 
-func (pre *preexistingState) sendReportPart(key reportKey, text []byte, offset int) {
-	end := min(offset+partBytes, len(text))
+func (pre *preexistingState) sendChunk(key inventoryKey, text []byte, offset int) {
+	end := min(offset+chunkBytes, len(text))
 	delete(pre.sending, key)
 	if end < len(text) {
-		pre.sending[key] = &sentReport{text, pre.node.config.Clock() + answerTime}
+		pre.sending[key] = &sentInventory{text, pre.node.config.Clock() + answerTime}
 	}
-	pre.node.send(key.to, &message{Report: &reportPart{Number: key.number, Offset: offset, Data: text[offset:end], Last: end == len(text)}})
+	pre.node.send(key.to, &message{Inventory: &inventoryChunk{Number: key.number, Offset: offset, Data: text[offset:end], Last: end == len(text)}})
 }
 
-// hearReport takes a part of a report. A gathering that fails ends at its deadline.
-func (pre *preexistingState) hearReport(from peers.ServerID, part *reportPart) {
+// hearInventory takes a chunk of an inventory. A gathering that fails ends at its deadline.
+func (pre *preexistingState) hearInventory(from peers.ServerID, chunk *inventoryChunk) {
 	n := pre.node
-	b := pre.gatherings[part.Number]
+	b := pre.gatherings[chunk.Number]
 	if b == nil {
 		return
 	}
 	g := b.gathering
-	text, awaited := g.parts[from]
-	if !awaited || part.Offset != len(text) || len(text) > reportBytes {
+	text, awaited := g.chunks[from]
+	if !awaited || chunk.Offset != len(text) || len(text) > inventoryBytesMax {
 		return
 	}
-	g.parts[from], g.deadline = append(text, part.Data...), n.config.Clock()+answerTime
-	if !part.Last {
-		n.send(from, &message{AskReport: &reportPart{Number: part.Number, Offset: len(g.parts[from])}})
+	g.chunks[from], g.deadline = append(text, chunk.Data...), n.config.Clock()+answerTime
+	if !chunk.Last {
+		n.send(from, &message{AskInventory: &inventoryChunk{Number: chunk.Number, Offset: len(g.chunks[from])}})
 		return
 	}
-	r := new(joining.Report)
-	if err := json.Unmarshal(g.parts[from], r); err != nil {
+	r := new(joining.Inventory)
+	if err := json.Unmarshal(g.chunks[from], r); err != nil {
 		n.config.Network.Disconnect(from, fmt.Errorf("report on an imported stream: %w", err))
 		return
 	}
-	delete(g.parts, from)
-	g.reports = append(g.reports, r)
-	if len(g.parts) == 0 {
+	delete(g.chunks, from)
+	g.inventories = append(g.inventories, r)
+	if len(g.chunks) == 0 {
 		pre.endGathering(b)
-		pre.decide(b, g.reports)
+		pre.decide(b, g.inventories)
 		pre.pumpGatherings()
 	}
 }
 
-func (pre *preexistingState) decide(b *preexistingStream, reports []*joining.Report) {
-	i := slices.IndexFunc(reports, func(r *joining.Report) bool { return r.Server == pre.peer && r.Stream != nil })
+func (pre *preexistingState) decide(b *preexistingStream, inventories []*joining.Inventory) {
+	i := slices.IndexFunc(inventories, func(r *joining.Inventory) bool { return r.Server == pre.peer && r.Stream != nil })
 	if i < 0 || b.gone {
 		return
 	}
-	v := joining.Decide(reports[i], reports, pre.without)
+	v := joining.Decide(inventories[i], inventories, pre.without)
 	b.missing, b.yields = v.Missing, v.Outcome == joining.Yield
 	switch v.Outcome {
 	case joining.Wait:

@@ -29,11 +29,11 @@ type leaderState struct {
 	proposals []proposal  // oldest first
 	waiting   []*deletion // with a caller, oldest first
 
-	needy       map[assignment.ID]bool // streams that wait for a suitable server
-	reconcileAt time.Duration
-	resumeAt    time.Duration // then the work of the last leader goes on; 0: it has
-	removal     *removal      // may be nil
-	warnedOf    int           // tombstones, see watchTombstones
+	underReplicated map[assignment.ID]bool // streams that wait for a suitable server
+	reconcileAt     time.Duration
+	resumeAt        time.Duration // then the work of the last leader goes on; 0: it has
+	removal         *removal      // may be nil
+	warnedOf        int           // tombstones, see watchTombstones
 
 	voters, learners []raft.ReplicaID // the last arguments of SetMembers
 	handingOver      bool
@@ -60,7 +60,7 @@ func newLeaderState(n *Node, term raft.Term) *leaderState {
 	ls := &leaderState{node: n, term: term, head: n.view.Head(), servers: map[peers.ServerID]*assignment.Server{},
 		loads: map[peers.ServerID]*placement.Load{}, inFlight: map[assignment.ID]plannedStream{}, deletions: map[assignment.ID]*deletion{},
 		empty: map[assignment.ID]map[peers.ServerID]assignment.Emptiness{}}
-	ls.removed, ls.needy = map[peers.ServerID]*assignment.Server{}, map[assignment.ID]bool{}
+	ls.removed, ls.underReplicated = map[peers.ServerID]*assignment.Server{}, map[assignment.ID]bool{}
 	for _, s := range n.view.Removed() {
 		ls.removed[s.ID()] = s
 	}

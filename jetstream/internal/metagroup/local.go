@@ -15,8 +15,8 @@ import (
 type localStreams struct {
 	node *Node
 
-	streams map[assignment.ID]*localStream
-	askers  map[assignment.ID][]asker
+	streams   map[assignment.ID]*localStream
+	questions map[assignment.ID][]openQuestion
 	// deleting counts the deletions under way. A new stream of the same name waits for them.
 	deleting map[streamName]int
 	loading  map[string]time.Duration // when an account without JetStream is looked for again
@@ -63,7 +63,7 @@ type localStream struct {
 }
 
 func (local *localStreams) init() {
-	local.streams, local.askers = map[assignment.ID]*localStream{}, map[assignment.ID][]asker{}
+	local.streams, local.questions = map[assignment.ID]*localStream{}, map[assignment.ID][]openQuestion{}
 	local.failures = map[assignment.ID]string{}
 	local.deleting, local.loading = map[streamName]int{}, map[string]time.Duration{}
 	local.warned = map[string]bool{}
@@ -192,7 +192,7 @@ func (local *localStreams) match(id assignment.ID) {
 		l.replica.Assign(s)
 		if !s.Restoring {
 			l.finishRestore(s)
-			l.answerAskers()
+			l.answerQuestions()
 		}
 	}
 }
@@ -419,7 +419,7 @@ func (e *replicaEvents) Leads(term raft.Term, revision uint64) {
 		n.owner.Led(e.assigned)
 		n.notify()
 	}
-	e.answerAskers()
+	e.answerQuestions()
 }
 
 func (e *replicaEvents) Follows() {
@@ -432,7 +432,7 @@ func (e *replicaEvents) Refused(revision uint64, kept *api.StreamConfig, err *ap
 	if e.opening == e {
 		e.refused, e.kept, e.refusal = revision, kept, err
 		e.sendReport()
-		e.answerAskers()
+		e.answerQuestions()
 	}
 }
 
@@ -451,7 +451,7 @@ func (e *replicaEvents) Failed(err *api.Error) {
 	if !e.hasData {
 		n.local.retries = append(n.local.retries, retry{e.id, n.config.Clock() + retryTime})
 	}
-	e.answerAskers()
+	e.answerQuestions()
 }
 
 func (e *replicaEvents) Lost(replica raft.ReplicaID, err error) {

@@ -31,10 +31,10 @@ type message struct {
 	Usage    map[string]Usage `json:"usage,omitempty"`
 	Leads    []leadership     `json:"leads,omitempty"`
 	Follows  assignment.ID    `json:"follows,omitempty"`
-	Stopped  []stoppage       `json:"stopped,omitempty"`
+	Stopped  []stoppedReplica `json:"stopped,omitempty"`
 	// Consumers has the numbers of consumers of streams.
 	Consumers []streamConsumers `json:"consumers,omitempty"`
-	// Advised has the numbers of notices that are dealt with.
+	// Advised has the numbers of advisories that are dealt with.
 	Advised []uint64 `json:"advised,omitempty"`
 	// Failures tell the other replicas of streams why the sender does not serve them. An empty text ends a failure.
 	Failures map[assignment.ID]string `json:"failures,omitempty"`
@@ -47,10 +47,10 @@ type message struct {
 
 	Clock *clockMessage `json:"clock,omitempty"`
 
-	Offer     *offer      `json:"offer,omitempty"` // for the meta leader
-	Refusal   *refusal    `json:"refusal,omitempty"`
-	AskReport *reportPart `json:"ask_report,omitempty"`
-	Report    *reportPart `json:"report,omitempty"`
+	Offer        *offer          `json:"offer,omitempty"` // for the meta leader
+	Refusal      *refusal        `json:"refusal,omitempty"`
+	AskInventory *inventoryChunk `json:"ask_report,omitempty"`
+	Inventory    *inventoryChunk `json:"report,omitempty"`
 }
 
 // nodeStatus describes the sender.

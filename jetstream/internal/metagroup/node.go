@@ -111,19 +111,19 @@ type Node struct {
 
 	peers       map[peers.ServerID]*peer // the servers that have connected in this run, and this one
 	syncs       syncs
-	asked       asked
+	questions   questions
 	local       localStreams
 	preexisting preexistingState
 
 	consumers consumerCounts
 
-	levels  featureLevels
-	clock   clockState
-	notices notices
-	effects effects
-	rescue  rescueState
-	stalled stallState
-	rivalry rivalry
+	levels     featureLevels
+	clock      clockState
+	advisories advisories
+	dedupe     dedupeWindow
+	rescue     rescueState
+	stalled    stallState
+	splitBrain splitBrain
 }
 
 const (
@@ -138,8 +138,8 @@ func New(config Config) *Node {
 	n := &Node{config: config, env: config.Env, self: id.Server, view: cmp.Or(config.View, assignment.NewView(id.Server)), identity: id,
 		peers: map[peers.ServerID]*peer{}}
 	n.syncs.node, n.local.node, n.preexisting.node, n.consumers.node, n.levels.node = n, n, n, n, n
-	n.clock.node, n.rescue.node, n.stalled.node, n.rivalry.node = n, n, n, n
-	n.asked = asked{node: n, open: map[uint64]*question{}}
+	n.clock.node, n.rescue.node, n.stalled.node, n.splitBrain.node = n, n, n, n
+	n.questions = questions{node: n, open: map[uint64]*question{}}
 	n.view.SetMeta(assignment.MetaStatus{Since: n.env.Now()})
 	if id.Cluster != 0 {
 		membershipTransitions.Enter(&n.membership, joined)
@@ -147,7 +147,7 @@ func New(config Config) *Node {
 	n.level = ownLevel(n.env)
 	n.env.Levels.Reset()
 	n.local.init()
-	n.notices = notices{node: n, owed: map[uint64]*owedNotice{}, answered: map[uint64]bool{}}
+	n.advisories = advisories{node: n, pending: map[uint64]*pendingAdvisory{}, answered: map[uint64]bool{}}
 	n.preexisting.find()
 	n.bootstrapper = bootstrap.New(bootstrap.Options{
 		Identity: id, Name: n.env.ServerName, Random: n.env.Random, Census: config.Cluster.Census,
@@ -209,7 +209,7 @@ func (n *Node) tick() {
 	n.rescue.tick(now)
 	n.watchDuplicateNames()
 	n.clock.tick()
-	n.rivalry.tick(now)
+	n.splitBrain.tick(now)
 	n.stalled.tick(now)
 	n.renewReplica()
 	n.preexisting.reconcile(now)
@@ -221,10 +221,10 @@ func (n *Node) tick() {
 		}
 	}
 	n.syncs.expire(now)
-	n.asked.expire(now)
+	n.questions.expire(now)
 	n.local.retryFailed(now)
-	n.notices.reconcile()
-	n.effects.forget(now)
+	n.advisories.reconcile()
+	n.dedupe.forget(now)
 	if n.lead != nil {
 		n.lead.tick(now)
 	}
@@ -358,8 +358,8 @@ func (n *Node) apply(d assignment.Delta) {
 			touched = append(touched, s)
 		}
 	}
-	n.notices.noteCommitted(d)
-	n.effects.note(d, n.config.Clock())
+	n.advisories.noteCommitted(d)
+	n.dedupe.note(d, n.config.Clock())
 	floor := n.rescue.floor()
 	n.view.Apply(d)
 	if n.rescue.floor() != floor {
@@ -407,7 +407,7 @@ func (n *Node) serversChanged() {
 	if elected || term != n.syncs.term {
 		n.syncs.term = term
 		n.addressLeader()
-		n.notices.reconcile()
+		n.advisories.reconcile()
 	}
 	n.notify()
 }

@@ -215,10 +215,10 @@ func (pre *preexistingState) hear(from peers.ServerID, m *message) {
 		pre.node.lead.hearOffer(from, m.Offer)
 	case m.Refusal != nil:
 		pre.hearRefusal(m.Refusal)
-	case m.AskReport != nil:
-		pre.hearAskReport(from, m.AskReport)
-	case m.Report != nil:
-		pre.hearReport(from, m.Report)
+	case m.AskInventory != nil:
+		pre.hearAskInventory(from, m.AskInventory)
+	case m.Inventory != nil:
+		pre.hearInventory(from, m.Inventory)
 	}
 }
 

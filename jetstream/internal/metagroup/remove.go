@@ -239,7 +239,7 @@ func (ls *leaderState) reconcileNeedy(now time.Duration) {
 	}
 	if now >= ls.reconcileAt {
 		ls.reconcileAt = now + reconcileInterval
-		for _, id := range sortedKeys(ls.needy) {
+		for _, id := range sortedKeys(ls.underReplicated) {
 			ls.reconcile(id)
 		}
 	}
@@ -248,7 +248,7 @@ func (ls *leaderState) reconcileNeedy(now time.Duration) {
 // reconcile takes a stream off the servers that are removed or evacuated, and fills it. A stream never loses its last replica.
 func (ls *leaderState) reconcile(id assignment.ID) (warnings []string) {
 	old := ls.stream(id)
-	delete(ls.needy, id)
+	delete(ls.underReplicated, id)
 	if old == nil || old.Unsupported != "" {
 		return nil
 	}
@@ -267,7 +267,7 @@ func (ls *leaderState) reconcile(id assignment.ID) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("stream '%s > %s' stays, because no other server suits it", s.Account, s.Name()))
 		case len(servers) == 0:
 			warnings = append(warnings, fmt.Sprintf("stream '%s > %s' loses all messages and consumers when another server suits it", s.Account, s.Name()))
-			ls.needy[id] = true
+			ls.underReplicated[id] = true
 		case evacuates:
 			s = ls.evacuated(s, from, servers)
 		default:
@@ -301,7 +301,7 @@ func (ls *leaderState) filled(s *assignment.Stream) *assignment.Stream {
 
 func (ls *leaderState) noteShort(s *assignment.Stream) {
 	if len(s.Assigned) < s.Config.Replicas {
-		ls.needy[s.ID] = true
+		ls.underReplicated[s.ID] = true
 	}
 }
 

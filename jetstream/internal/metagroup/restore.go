@@ -41,7 +41,7 @@ func (n *Node) Restore(account string, cfg *api.StreamConfig, near []string, cli
 }
 
 // beginRestore answers the question that starts a restore. The question may be a repetition.
-func (l *localStream) beginRestore(a asker) {
+func (l *localStream) beginRestore(a openQuestion) {
 	reply := &answer{Number: a.Number}
 	switch r := &l.restore; {
 	case r.subject != "":

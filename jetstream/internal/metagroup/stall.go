@@ -72,7 +72,7 @@ func (st *stallState) tick(now time.Duration) {
 	blank := len(n.members.Voters) == 0 && len(n.local.streams) == 0
 	st.stall = (stall{})
 	if len(n.members.Voters) > 0 {
-		text, futile = st.countVoters(attendance.Complete).verdict(st.hasFiles)
+		text, futile = st.countVoters(attendance.Complete).diagnose(st.hasFiles)
 		st.Text = text[:min(len(text), stallBytesMax)]
 	} else {
 		text, futile = st.missingState(attendance.Text), blank && attendance.Complete && attendance.Blank
@@ -122,8 +122,8 @@ func (st *stallState) missingState(attendance string) string {
 	return text + "If none of them has any state, they begin again. If some are gone for good, stop the others, and then start them with empty directories"
 }
 
-// electorate has the names of the voters of the meta group.
-type electorate struct {
+// voterNames has the names of the voters of the meta group.
+type voterNames struct {
 	up   []string // they have their state
 	down []string
 	lost []string // their servers are back without their state
@@ -133,7 +133,7 @@ type electorate struct {
 
 // countVoters sorts the voters. During a joint change, it takes the outgoing ones if they lack a majority. complete says that
 // all servers of the configuration are connected.
-func (st *stallState) countVoters(complete bool) electorate {
+func (st *stallState) countVoters(complete bool) voterNames {
 	n := st.node
 	e := st.sortVoters(n.members.Voters, complete)
 	if len(n.members.Outgoing) > 0 && len(e.up) >= e.quorum() {
@@ -148,7 +148,7 @@ func (st *stallState) countVoters(complete bool) electorate {
 	return e
 }
 
-func (st *stallState) sortVoters(voters []raft.ReplicaID, complete bool) (e electorate) {
+func (st *stallState) sortVoters(voters []raft.ReplicaID, complete bool) (e voterNames) {
 	n := st.node
 	records := append(n.view.Servers(), n.view.Removed()...)
 	for _, id := range voters {
@@ -183,10 +183,10 @@ func (st *stallState) returned(s *assignment.Server) bool {
 	return false
 }
 
-func (e electorate) quorum() int { return (len(e.up)+len(e.down)+len(e.lost))/2 + 1 }
+func (e voterNames) quorum() int { return (len(e.up)+len(e.down)+len(e.lost))/2 + 1 }
 
-// verdict says what the cluster waits for. futile means that it may go on without an operator.
-func (e electorate) verdict(hasFiles func() bool) (text string, futile bool) {
+// diagnose says what the cluster waits for. futile means that it may go on without an operator.
+func (e voterNames) diagnose(hasFiles func() bool) (text string, futile bool) {
 	switch {
 	case len(e.up) >= e.quorum():
 		return fmt.Sprintf("the cluster waits for an election among %s, which must reach each other", listNames(e.up)), false

@@ -29,7 +29,7 @@ var membershipTransitions = invariant.Transitions[membership]{
 		joined, // the identity file names a cluster, at the start or after the bootstrap
 	},
 	joined: {
-		leaveDue, // the cluster gives way to another one (rivals.go), or no server has any state (stall.go)
+		leaveDue, // the cluster gives way to another one (split_brain.go), or no server has any state (stall.go)
 	},
 	leaveDue: {
 		leaveStoring, // at once, or in the tick after a failed write

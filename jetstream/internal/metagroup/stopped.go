@@ -10,7 +10,7 @@ import (
 // The meta group knows no consumers. So a replica that cannot serve its stream because of a consumer of a later version
 // tells all servers about that.
 
-type stoppage struct {
+type stoppedReplica struct {
 	ID     assignment.ID `json:"id"`
 	Reason string        `json:"reason,omitempty"` // empty: the stoppage has ended
 }
@@ -18,7 +18,7 @@ type stoppage struct {
 // SetStopped records and announces why the local replica of a stream is stopped. An empty reason ends that.
 func (n *Node) SetStopped(id assignment.ID, reason string) {
 	if n.view.SetStopped(id, n.self, reason) {
-		n.broadcast(&message{Stopped: []stoppage{{id, reason}}})
+		n.broadcast(&message{Stopped: []stoppedReplica{{id, reason}}})
 		n.notify()
 	}
 }
@@ -36,10 +36,10 @@ func (n *Node) hearStopped(from peers.ServerID, m *message) {
 
 // repeatStopped is a part of the greeting.
 func (n *Node) repeatStopped(to peers.ServerID) {
-	var all []stoppage
+	var all []stoppedReplica
 	reasons := n.view.StoppedOn(n.self)
 	for _, id := range sortedKeys(reasons) {
-		all = append(all, stoppage{id, reasons[id]})
+		all = append(all, stoppedReplica{id, reasons[id]})
 	}
 	for part := range slices.Chunk(all, itemsMax) {
 		n.transmit(&message{Stopped: part}, to)

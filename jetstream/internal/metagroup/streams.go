@@ -34,8 +34,8 @@ func (n *Node) Create(account string, cfg *api.StreamConfig, near []string, requ
 		done(nil, err)
 		return
 	}
-	c := n.notices.beginChange(api.ActionCreated, request)
-	s.Notice = c.notice
+	c := n.advisories.beginChange(api.ActionCreated, request)
+	s.Advisory = c.advisory
 	n.lead.putAndAsk(s, nil, func(a *answer) {
 		c.end(s, a.Error)
 		n.answerCreation(s, a, done)
@@ -96,7 +96,7 @@ func (ls *leaderState) await(s *assignment.Stream, restore *restoreRequest, done
 	if s.Revision > 1 && ls.lacksMajority(s) { // the next change of the stream need not wait for an answer in vain
 		done(&answer{Error: api.ErrClusterNotAvail.Err()})
 	} else {
-		ls.node.asked.ask(s, restore, done)
+		ls.node.questions.ask(s, restore, done)
 	}
 }
 
@@ -124,8 +124,8 @@ func (n *Node) Update(id assignment.ID, cfg *api.StreamConfig, request uint64, d
 		if err != nil {
 			return nil, err
 		}
-		proposed, c = next.Clone(), n.notices.beginChange(api.ActionModified, request)
-		proposed.Notice = c.notice
+		proposed, c = next.Clone(), n.advisories.beginChange(api.ActionModified, request)
+		proposed.Advisory = c.advisory
 		return proposed, nil
 	})
 }
@@ -224,20 +224,20 @@ func (n *Node) DeleteAndAdvise(id assignment.ID, request uint64, done func(*api.
 		done(err)
 		return
 	}
-	c := n.notices.beginChange(api.ActionDeleted, request)
-	n.delete(id, c.notice, func(err *api.Error) {
+	c := n.advisories.beginChange(api.ActionDeleted, request)
+	n.delete(id, c.advisory, func(err *api.Error) {
 		c.end(s, err)
 		done(err)
 	})
 }
 
-func (n *Node) delete(id assignment.ID, notice *assignment.Notice, done func(*api.Error)) {
+func (n *Node) delete(id assignment.ID, advisory *assignment.Advisory, done func(*api.Error)) {
 	s, err := n.planned(id)
 	if err != nil {
 		done(err)
 		return
 	}
-	ls, d := n.lead, newDeletion(&assignment.Tombstone{ID: id, Servers: append(s.Servers(), s.Released...), Notice: notice})
+	ls, d := n.lead, newDeletion(&assignment.Tombstone{ID: id, Servers: append(s.Servers(), s.Released...), Advisory: advisory})
 	ls.deletions[id] = d
 	ls.watchTombstones()
 	b := batch{changes: []assignment.Change{d.tombstone.Put()}}

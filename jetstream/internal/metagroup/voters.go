@@ -18,16 +18,16 @@ func (ls *leaderState) spreadVoters(servers []*assignment.Server) (candidates, l
 		leaf[s.Cluster] = leaf[s.Cluster] || s.Leaf
 		votes[s.Cluster] = votes[s.Cluster] || ls.voterOn(s.ID()) != 0
 	}
-	count, rank := map[string]int{}, map[*assignment.Server]int{}
+	count, place := map[string]int{}, map[*assignment.Server]int{}
 	for _, s := range servers {
 		if leaf[s.Cluster] && !votes[s.Cluster] {
 			leaves = append(leaves, s)
 			continue
 		}
 		count[s.Cluster]++
-		candidates, rank[s] = append(candidates, s), count[s.Cluster]
+		candidates, place[s] = append(candidates, s), count[s.Cluster]
 	}
-	slices.SortStableFunc(candidates, func(a, b *assignment.Server) int { return cmp.Compare(rank[a], rank[b]) })
+	slices.SortStableFunc(candidates, func(a, b *assignment.Server) int { return cmp.Compare(place[a], place[b]) })
 	return candidates, leaves
 }
 

@@ -8,27 +8,27 @@ import (
 )
 
 // The server of a client sends a create, update or delete again if the meta leader changes before the answer. All attempts have
-// the same request number, and the notice of the change takes that number. A new leader has all committed changes before it
+// the same request number, and the advisory of the change takes that number. A new leader has all committed changes before it
 // decides, so it knows whether an earlier attempt has had its effect. It then only answers.
 
 // change is a create, update or delete on the meta leader, until its answer.
 type change struct {
-	node   *Node
-	notice *assignment.Notice
-	begun  time.Duration
+	node     *Node
+	advisory *assignment.Advisory
+	begun    time.Duration
 }
 
 // swiftTime is shorter than the silence after which the others elect another leader.
 const swiftTime = 500 * time.Millisecond
 
-// beginChange gives a request its notice. change.end must follow.
-func (t *notices) beginChange(action string, request uint64) change {
-	notice := t.create(action)
+// beginChange gives a request its advisory. change.end must follow.
+func (t *advisories) beginChange(action string, request uint64) change {
+	advisory := t.create(action)
 	if request != 0 {
-		delete(t.answered, notice.Number)
-		notice.Number, t.answered[request] = request, false
+		delete(t.answered, advisory.Number)
+		advisory.Number, t.answered[request] = request, false
 	}
-	return change{t.node, notice, t.node.config.Clock()}
+	return change{t.node, advisory, t.node.config.Clock()}
 }
 
 // end sends the advisory. If the change has taken long, this server may have been paused or cut off, and another leader may
@@ -36,69 +36,69 @@ func (t *notices) beginChange(action string, request uint64) change {
 func (c change) end(s *assignment.Stream, err *api.Error) {
 	n := c.node
 	if err != nil || n.config.Clock()-c.begun < swiftTime {
-		n.notices.endRequest(c.notice, s, err)
+		n.advisories.endRequest(c.advisory, s, err)
 		return
 	}
 	n.syncs.await(func(ok bool) {
 		if !ok {
 			err = api.ErrClusterNotAvail.Err()
 		}
-		n.notices.endRequest(c.notice, s, err)
+		n.advisories.endRequest(c.advisory, s, err)
 	})
 }
 
-// effects holds the committed changes of the last noticeTime, at most recentMax.
-type effects struct {
+// dedupeWindow holds the committed changes of the last advisoryTime, at most recentMax.
+type dedupeWindow struct {
 	byNumber map[uint64]*assignment.Stream // with the change; nil for a deletion
-	order    []effect                      // oldest first
+	order    []dedupeEntry                 // oldest first
 }
 
-type effect struct {
+type dedupeEntry struct {
 	number uint64
 	end    time.Duration
 }
 
 // note runs for each committed batch, and for a loaded state. That state has only the last change of each stream.
-func (e *effects) note(d assignment.Delta, now time.Duration) {
-	note := func(notice *assignment.Notice, s *assignment.Stream) {
-		if notice == nil {
+func (e *dedupeWindow) note(d assignment.Delta, now time.Duration) {
+	note := func(advisory *assignment.Advisory, s *assignment.Stream) {
+		if advisory == nil {
 			return
 		}
-		if _, known := e.byNumber[notice.Number]; known {
+		if _, known := e.byNumber[advisory.Number]; known {
 			return
 		}
 		if e.byNumber == nil {
 			e.byNumber = map[uint64]*assignment.Stream{}
 		}
-		e.byNumber[notice.Number], e.order = s, append(e.order, effect{notice.Number, now + noticeTime})
+		e.byNumber[advisory.Number], e.order = s, append(e.order, dedupeEntry{advisory.Number, now + advisoryTime})
 	}
 	for _, id := range sortedKeys(d.Streams) {
 		if s := d.Streams[id]; s != nil {
-			note(s.Notice, s)
+			note(s.Advisory, s)
 		}
 	}
 	for _, id := range sortedKeys(d.Tombstones) {
 		if t := d.Tombstones[id]; t != nil {
-			note(t.Notice, nil)
+			note(t.Advisory, nil)
 		}
 	}
 	e.forget(now)
 }
 
-func (e *effects) forget(now time.Duration) {
+func (e *dedupeWindow) forget(now time.Duration) {
 	for len(e.order) > recentMax || len(e.order) > 0 && e.order[0].end <= now {
 		delete(e.byNumber, e.order[0].number)
 		e.order = e.order[1:]
 	}
 	if len(e.order) == 0 {
-		*e = effects{}
+		*e = dedupeWindow{}
 	}
 }
 
 // Repeated reports whether the change of a request is committed. done then gets the answer to that request, which has no info
 // for a deletion. It is for the meta leader.
 func (n *Node) Repeated(request uint64, done func(*api.StreamInfo, *api.Error)) bool {
-	s, committed := n.effects.byNumber[request]
+	s, committed := n.dedupe.byNumber[request]
 	switch {
 	case !committed || request == 0:
 		return false

@@ -40,9 +40,9 @@ func TestOneAdvisoryWhateverBecomesOfTheMetaLeader(t *testing.T) {
 		w.await(w.update(refused), api.ErrStreamUpdate)
 		change("modify S", func() { w.update(next) }, func() bool { return w.stream("S").Config.Description == "new" })
 		change("delete S", func() { w.leader.node.DeleteAndAdvise(w.stream("S").ID, 0, func(*api.Error) {}) }, func() bool { return w.stream("S") == nil })
-		w.run(2 * noticeTime)
+		w.run(2 * advisoryTime)
 		for _, r := range w.runs() {
-			if n := r.node.notices; len(n.owed)+len(n.answered)+len(n.recent) > 0 {
+			if n := r.node.advisories; len(n.pending)+len(n.answered)+len(n.recent) > 0 {
 				t.Errorf("%s keeps %+v", r.server.name, n)
 			}
 		}

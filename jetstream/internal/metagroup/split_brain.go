@@ -18,20 +18,20 @@ import (
 //
 // A server leaves only if it has no stream and knows of none, so leaving deletes nothing.
 
-// rivalry compares the cluster of this server with other clusters that the same servers have bootstrapped.
-type rivalry struct {
+// splitBrain compares the cluster of this server with other clusters that the same servers have bootstrapped.
+type splitBrain struct {
 	node *Node
 
 	announced peers.Standing // to the network
-	outranked int            // ticks in a row in which a rival had the higher standing
+	losing    int            // ticks in a row in which a rival had the higher standing
 	split     repeatedLine
 }
 
-// outrankedTicks lets a server that has just started hear the standing of the other members.
-const outrankedTicks = 3
+// losingTicks lets a server that has just started hear the standing of the other members.
+const losingTicks = 3
 
 // standing returns the standing of this server.
-func (sb *rivalry) standing() peers.Standing {
+func (sb *splitBrain) standing() peers.Standing {
 	n := sb.node
 	switch {
 	case n.identity.Cluster == 0:
@@ -55,7 +55,7 @@ func (n *Node) shareStatement() {
 }
 
 // shareStanding tells the peers the standing of this server, and the rivals that of its cluster. It returns the latter.
-func (sb *rivalry) shareStanding() peers.Standing {
+func (sb *splitBrain) shareStanding() peers.Standing {
 	n := sb.node
 	own := sb.standing()
 	if n.bootstrapper.SetStanding(own) {
@@ -75,7 +75,7 @@ func (sb *rivalry) shareStanding() peers.Standing {
 }
 
 // tick runs in each tick.
-func (sb *rivalry) tick(now time.Duration) {
+func (sb *splitBrain) tick(now time.Duration) {
 	n := sb.node
 	network := n.config.Cluster.Network
 	if n.leaving() {
@@ -106,20 +106,20 @@ func (sb *rivalry) tick(now time.Duration) {
 	if sb.split.due(text, now) {
 		n.env.Log.Errorf("JetStream %s (see docs/operations.md#two-clusters)", text)
 	}
-	sb.outranked++
+	sb.losing++
 	if len(stronger) == 0 {
-		sb.outranked = 0
+		sb.losing = 0
 	} else {
 		text = fmt.Sprintf("leaves its cluster, which has no streams, and gives way to the cluster of %s", listNames(stronger))
 	}
 	publish(&n.unfit, text)
-	if sb.outranked >= outrankedTicks {
+	if sb.losing >= losingTicks {
 		n.leave(text)
 	}
 }
 
 // givesWay reports whether a cluster with that standing gives way to the cluster of a rival.
-func (sb *rivalry) givesWay(side peers.Standing, rival peers.Rival) bool {
+func (sb *splitBrain) givesWay(side peers.Standing, rival peers.Rival) bool {
 	switch {
 	case side == peers.StandingStarting || side >= peers.StandingStreams:
 		return false
@@ -147,7 +147,7 @@ func (n *Node) storeLeave() {
 	n.store(func(id *bootstrap.Identity) { id.Leave(n.env.Random) }, func(_ bootstrap.Identity, err error) {
 		if err != nil {
 			membershipTransitions.Enter(&n.membership, leaveDue)
-			if n.rivalry.split.due(err.Error(), n.config.Clock()) {
+			if n.splitBrain.split.due(err.Error(), n.config.Clock()) {
 				n.env.Log.Errorf("JetStream cannot leave its cluster: %v (see docs/operations.md#jetstream-has-stopped)", err)
 			}
 			return
