@@ -40,7 +40,7 @@ type stage uint8
 const (
 	awaitingConnect stage = iota
 	loggingIn
-	awaitingSession // the broker has the link
+	awaitingSession // the broker has the connection
 	connected       // the CONNACK is sent
 )
 
@@ -50,45 +50,45 @@ type Conn struct {
 	client  *delivery.Client
 	session Session
 
-	// Fixed before the broker gets the link, readable anywhere. The broker owns the rest of link.
-	link      broker.Link
-	home      *home
-	version   mqtt.Version
-	packetMax uint32 // of the client
-	clientID  string
+	// Fixed before the broker gets the connection, readable anywhere. The broker owns the rest of brokerConn.
+	brokerConn broker.Conn
+	runner     *runner
+	version    mqtt.Version
+	packetMax  uint32 // of the client
+	clientID   string
 
-	// Shared with the home's loop.
+	// Shared with the runner's loop.
 	cost      atomic.Int64 // of the unfinished events
 	throttled atomic.Bool  // the client is held until cost has fallen
 	recent    recent
 
-	// Owned by the home's loop.
+	// Owned by the runner's loop.
 	staged     int // bytes that the broker has sent in the step stagedStep
 	stagedStep uint64
 
 	// Owned by the connection's loop.
-	parser      mqtt.Parser
-	limits      Limits
-	stage       stage
-	closing     bool
-	parsing     bool // Data is running
-	assignedID  bool
-	v31         bool // see mqtt.Login
-	bridge      bool
-	revoked     bool // a DISCONNECT has dropped the will
-	wantsInbox  bool
-	complained  bool   // the log has a line about a refused filter of the last packet
-	expiry      uint32 // of the session, in seconds
-	keepAlive   time.Duration
-	lastPacket  int64 // loop time
-	timer       loop.Timer
-	aliases     [][]byte // the subject of each topic alias
-	rank        string   // see broker.Resumed
-	received    broker.IDSet
-	suspended   map[string]broker.Subscription // filters of the session that the connection may not have
-	filters     int                            // includes the suspended ones, and so does filterBytes
-	filterBytes int
-	status      *statusFeed // nil: no filter has matched a topic of the status
+	parser       mqtt.Parser
+	limits       Limits
+	stage        stage
+	closing      bool
+	parsing      bool // Data is running
+	assignedID   bool
+	v31          bool // see mqtt.Login
+	bridge       bool
+	revoked      bool // a DISCONNECT has dropped the will
+	wantsInbox   bool
+	complained   bool   // the log has a line about a refused filter of the last packet
+	expiry       uint32 // of the session, in seconds
+	keepAlive    time.Duration
+	lastPacket   int64 // loop time
+	timer        loop.Timer
+	aliases      [][]byte // the subject of each topic alias
+	fencingToken string   // see broker.Resumed
+	received     broker.IDSet
+	suspended    map[string]broker.Subscription // filters of the session that the connection may not have
+	filters      int                            // includes the suspended ones, and so does filterBytes
+	filterBytes  int
+	status       *statusFeed // nil: no filter has matched a topic of the status
 }
 
 // NewConn starts the protocol for a client, on its loop.
@@ -111,7 +111,7 @@ func (c *Conn) Data(b []byte) (consumed, need int) {
 	d, p := c.client.Dispatcher, &c.scratch().packet
 	d.Sender, c.limits, c.parsing = &c.client.Origin, c.session.Limits(), true
 	if c.parser.MaxSize = c.sizeMax(); c.stage == connected {
-		c.checkLease()
+		c.checkReadDeadline()
 	}
 	for consumed < len(b) && !c.closing && !c.client.Held() {
 		size, err := c.parser.Next(b[consumed:], p)
@@ -136,11 +136,11 @@ func (c *Conn) Data(b []byte) (consumed, need int) {
 	return consumed, need
 }
 
-// checkLease holds the connection after a pause of the process, until the broker knows whether the client has moved.
-func (c *Conn) checkLease() {
-	if lease := c.home.lease.Load(); lease != 0 && c.loop().Now() > lease && !c.client.Held() {
+// checkReadDeadline holds the connection after a pause of the process, until the broker knows whether the client has moved.
+func (c *Conn) checkReadDeadline() {
+	if deadline := c.runner.readDeadline.Load(); deadline != 0 && c.loop().Now() > deadline && !c.client.Held() {
 		c.client.Hold()
-		c.home.run(func(b *broker.Broker) { b.AwaitLease(func() { (*peer)(c).onLoop(c.client.Release) }) })
+		c.runner.run(func(b *broker.Broker) { b.AwaitReading(func() { (*peer)(c).onLoop(c.client.Release) }) })
 	}
 }
 
@@ -183,9 +183,9 @@ func (c *Conn) trace(p *mqtt.Packet) {
 
 // post passes an event to the broker. The connection is not read while its events, or those of its account, cost too much.
 func (c *Conn) post(e event, cost int) {
-	c.home.cost.Add(int64(cost))
+	c.runner.cost.Add(int64(cost))
 	c.cost.Add(int64(cost))
-	c.home.post(e)
+	c.runner.post(e)
 	if c.cost.Load() > connCostMax && !c.throttled.Swap(true) {
 		// The broker may have finished everything before it could see the flag.
 		if c.client.Hold(); c.cost.Load() < connCostMax/2 && c.throttled.Swap(false) {
@@ -193,13 +193,13 @@ func (c *Conn) post(e event, cost int) {
 		}
 	}
 	if cost > jobCost {
-		c.home.throttle(&c.client.Origin)
+		c.runner.throttle(&c.client.Origin)
 	}
 }
 
 // answer sends a packet after the answers to all earlier ones.
 func (c *Conn) answer(kind eventKind, t mqtt.Type, id uint16, code mqtt.Code) {
-	c.post(event{kind: kind, job: &broker.Job{Link: &c.link, Answer: t, ID: id, Code: code, Cost: jobCost}}, jobCost)
+	c.post(event{kind: kind, job: &broker.Job{Conn: &c.brokerConn, Answer: t, ID: id, Code: code, Cost: jobCost}}, jobCost)
 }
 
 func (c *Conn) onPing() {
@@ -312,32 +312,32 @@ func (c *Conn) leave() {
 	if c.stage < awaitingSession {
 		return
 	}
-	f := broker.Farewell{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected}
-	c.home.run(func(b *broker.Broker) { b.Gone(&c.link, f) })
+	d := broker.Disconnect{Expiry: c.sessionExpiry(), Will: !c.revoked && c.stage == connected}
+	c.runner.run(func(b *broker.Broker) { b.Gone(&c.brokerConn, d) })
 }
 
-// peer is a Conn as the broker sees it. It implements broker.Peer; the methods run on the home's loop.
+// peer is a Conn as the broker sees it. It implements broker.Peer; the methods run on the runner's loop.
 type peer Conn
 
 func (p *peer) Send(packet []byte) {
-	l := p.home.d.Loop
+	l := p.runner.d.Loop
 	if q := l.Queue(p.client.Conn, len(packet)); q != nil {
 		l.Append(q, packet)
 	}
 }
 
 func (p *peer) SendMessage(head, payload []byte) {
-	h := p.home
-	if p.stagedStep != h.steps {
-		p.staged, p.stagedStep = 0, h.steps
+	r := p.runner
+	if p.stagedStep != r.steps {
+		p.staged, p.stagedStep = 0, r.steps
 	}
 	p.staged += len(head) + len(payload)
-	payload, shared := h.output.share(payload)
-	h.d.QueueEncoded(p.client.Conn, head, payload, shared)
+	payload, shared := r.output.share(payload)
+	r.d.QueueEncoded(p.client.Conn, head, payload, shared)
 }
 
 func (p *peer) Backlog() int {
-	if p.stagedStep != p.home.steps {
+	if p.stagedStep != p.runner.steps {
 		return int(p.client.Conn.Pending())
 	}
 	return int(p.client.Conn.Pending()) + p.staged
@@ -345,7 +345,7 @@ func (p *peer) Backlog() int {
 
 // onLoop runs f on the connection's loop, after the packets of this step.
 func (p *peer) onLoop(f func()) {
-	p.home.d.Loop.AfterFlush(func() { p.client.Dispatcher.Loop.PostTask(f) })
+	p.runner.d.Loop.AfterFlush(func() { p.client.Dispatcher.Loop.PostTask(f) })
 }
 
 func (p *peer) Accept(r broker.Resumed) { p.onLoop(func() { (*Conn)(p).accepted(r) }) }
@@ -355,13 +355,13 @@ func (p *peer) Close(code mqtt.Code, reason string) {
 }
 
 func (p *peer) PublishWill() {
-	p.home.work.Add(1)
+	p.runner.work.Add(1)
 	p.onLoop(func() {
 		c := (*Conn)(p)
 		c.publishWill()
 		c.loop().AfterFlush(func() {
-			c.home.run(func(b *broker.Broker) { b.WillPublished(&c.link) })
-			c.home.work.Add(-1)
+			c.runner.run(func(b *broker.Broker) { b.WillPublished(&c.brokerConn) })
+			c.runner.work.Add(-1)
 		})
 	})
 }

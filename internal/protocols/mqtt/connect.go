@@ -66,7 +66,7 @@ func (c *Conn) onConnect(p *mqtt.Packet) {
 	if c.assignedID = c.clientID == ""; c.assignedID {
 		c.clientID = rand.Text()[:22] // nobody can guess it and take the session
 	}
-	c.link.CleanStart, c.link.AssignedID = in.CleanStart, c.assignedID
+	c.brokerConn.CleanStart, c.brokerConn.AssignedID = in.CleanStart, c.assignedID
 	c.session.Login(string(in.User), string(in.Password))
 }
 
@@ -77,7 +77,7 @@ func (c *Conn) readProperties(all mqtt.Properties) (enhanced mqtt.PropertyID) {
 		case mqtt.SessionExpiry:
 			c.expiry = p.Number
 		case mqtt.ReceiveMaximum:
-			c.link.ReceiveMax = uint16(p.Number)
+			c.brokerConn.ReceiveMax = uint16(p.Number)
 		case mqtt.MaximumPacketSize:
 			c.packetMax = p.Number
 		case mqtt.RequestResponseInformation:
@@ -96,18 +96,18 @@ func (c *Conn) LoggedIn() {
 	if c.closing || c.stage != loggingIn {
 		return
 	}
-	l := &c.link
-	l.Peer, l.ClientID, l.Rules = (*peer)(c), c.clientID, c.client.Rules()
-	l.Version, l.PacketMax, l.Expiry = c.version, c.packetMax, c.sessionExpiry()
+	conn := &c.brokerConn
+	conn.Peer, conn.ClientID, conn.Rules = (*peer)(c), c.clientID, c.client.Rules()
+	conn.Version, conn.PacketMax, conn.Expiry = c.version, c.packetMax, c.sessionExpiry()
 	if who := c.client.Who; who != nil && who.Configured != nil {
-		l.User = who.Configured.ID()
+		conn.User = who.Configured.ID()
 	}
-	if l.Will != nil {
-		l.Will.User, l.WillDenied = l.User, !c.mayStoreWill()
+	if conn.Will != nil {
+		conn.Will.User, conn.WillDenied = conn.User, !c.mayStoreWill()
 	}
-	c.stage, c.home = awaitingSession, c.service.home(c.client.Account)
+	c.stage, c.runner = awaitingSession, c.service.runner(c.client.Account)
 	c.client.Hold()
-	c.home.run(func(b *broker.Broker) { b.Connect(l) })
+	c.runner.run(func(b *broker.Broker) { b.Connect(conn) })
 }
 
 // sessionExpiry returns the expiry interval that the server grants.
@@ -123,7 +123,7 @@ func (c *Conn) accepted(r broker.Resumed) {
 	if c.closing {
 		return
 	}
-	c.stage, c.received, c.rank, c.limits = connected, r.Received, r.Rank, c.session.Limits()
+	c.stage, c.received, c.fencingToken, c.limits = connected, r.Received, r.FencingToken, c.session.Limits()
 	if c.send(mqtt.AppendConnAck(c.scratch().out, c.version, r.Present && !c.v31, mqtt.Success, c.connAckProperties())); c.closing {
 		return
 	}
@@ -134,7 +134,7 @@ func (c *Conn) accepted(r broker.Resumed) {
 		c.subscribeOrSuspend(sub)
 	}
 	denied := c.suspendedFilters()
-	c.home.run(func(b *broker.Broker) { b.Ready(&c.link, denied) })
+	c.runner.run(func(b *broker.Broker) { b.Ready(&c.brokerConn, denied) })
 	c.greetStatus()
 	c.client.Release()
 	if c.lastPacket = c.loop().Now(); c.keepAlive > 0 && !c.closing {

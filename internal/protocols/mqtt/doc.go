@@ -3,23 +3,23 @@
 // # Words
 //
 // A Conn is the protocol of one connection: it parses packets, checks permissions, publishes, and receives messages of QoS 0.
-// Everything with an acknowledgement is the work of the account's broker (package broker). A home runs that broker on
-// the account's loop and connects it with the account's subjects. An event is a packet or a notice that a Conn posts to a home.
+// Everything with an acknowledgement is the work of the account's broker (package broker). A runner runs that broker on
+// the account's loop and connects it with the account's subjects. An event is a packet or a notice that a Conn posts to a runner.
 //
 // # Path of a message
 //
 //	Conn.Data ─▶ Conn.publish ─┬─▶ delivery.Client.Publish ─▶ NATS clients, links, streams
 //	                           │                          └─▶ filter.Receive: QoS 0 for an MQTT client
-//	                           └─▶ QoS 1, 2 or RETAIN: event ─▶ home.step ─▶ broker
+//	                           └─▶ QoS 1, 2 or RETAIN: event ─▶ runner.step ─▶ broker
 //
-//	NATS client, link, import ─▶ picker.Receive: Nmqtt-Pub is 1 or 2 ─▶ event ─▶ home.step ─▶ broker
+//	NATS client, link, import ─▶ picker.Receive: Nmqtt-Pub is 1 or 2 ─▶ event ─▶ runner.step ─▶ broker
 //
 // The topics below $SYS/broker take none of these paths, see status.go.
 //
 // # Ownership
 //
 // A Conn belongs to the loop of its connection, except for the fields that its comment names. A broker belongs to
-// its home's loop, which queues its packets for connections of any loop. A mutex guards the inbox of a home.
+// its runner's loop, which queues its packets for connections of any loop. A mutex guards the inbox of a runner.
 //
 // # Invariants
 //
@@ -32,5 +32,5 @@
 //
 //	connCostMax     the unfinished events of a connection: it is not read
 //	accountCostMax  those of an account: its publishers are not read; at twice as much, messages of other servers are dropped
-//	repliesMax      answers of JetStream that wait for the home: they are dropped, and their requests time out
+//	repliesMax      answers of JetStream that wait for the runner: they are dropped, and their requests time out
 package mqtt

@@ -12,9 +12,9 @@ import (
 	"peregrine/loop"
 )
 
-// host is a home as its broker sees it. It implements broker.Host.
+// host is a runner as its broker sees it. It implements broker.Host.
 type host struct {
-	*home
+	*runner
 	logging.NoticeLog
 }
 
@@ -37,7 +37,7 @@ type batch struct {
 	delivered func()
 }
 
-// Limits of the batches that a home keeps for later steps.
+// Limits of the batches that a runner keeps for later steps.
 const (
 	spareBatches  = 4
 	spareMessages = 4 << 10
@@ -59,8 +59,8 @@ func (h host) Publish(m *message.Message, request uint64) {
 	o.batch.requests = append(o.batch.requests, request)
 }
 
-func (h *home) newBatch() *batch {
-	o := &h.output
+func (r *runner) newBatch() *batch {
+	o := &r.output
 	if n := len(o.spare); n > 0 {
 		b := o.spare[n-1]
 		o.spare = o.spare[:n-1]
@@ -70,9 +70,9 @@ func (h *home) newBatch() *batch {
 	b.delivered = func() {
 		for i, request := range b.requests {
 			if request != 0 && !b.Reached(i) {
-				h.mu.Lock()
-				h.replies.items = append(h.replies.items, reply{unreached: request})
-				h.unlockAndRing()
+				r.mu.Lock()
+				r.replies.items = append(r.replies.items, reply{unreached: request})
+				r.unlockAndRing()
 			}
 		}
 		if b.Reset(); len(o.spare) < spareBatches && len(b.requests) <= spareMessages {
@@ -83,15 +83,15 @@ func (h *home) newBatch() *batch {
 }
 
 // flush ends the output of a step.
-func (h *home) flush() {
-	o := &h.output
+func (r *runner) flush() {
+	o := &r.output
 	if b := o.batch; b != nil {
-		if o.batch = nil; !h.d.Deliver(&b.Batch, b.delivered) {
+		if o.batch = nil; !r.d.Deliver(&b.Batch, b.delivered) {
 			b.Reset()
 		}
 	}
 	o.unshare()
-	h.d.PublishTally(&o.origin)
+	r.d.PublishTally(&o.origin)
 }
 
 // shareMin is the size in bytes from which receivers share a payload.
@@ -118,11 +118,11 @@ func (o *output) unshare() {
 }
 
 func (h host) Listen(subject string) (stop func()) {
-	return h.listen(delivery.Listen, subject, "", h.home)
+	return h.listen(delivery.Listen, subject, "", h.runner)
 }
 
 func (h host) Watch(subject, group string) (stop func()) {
-	return h.listen(delivery.Follow, subject, group, picker{h.home})
+	return h.listen(delivery.Follow, subject, group, picker{h.runner})
 }
 
 func (h host) Mark(subject, group string) (stop func()) {
@@ -161,7 +161,7 @@ func (h host) Fences() bool { return h.service.Fences() }
 
 func (h host) Interested(subject []byte) bool { return delivery.Interested(h.account, subject) }
 
-// Random does not use the source of the home's loop, because broker.New calls it on the loop of the first client.
+// Random does not use the source of the runner's loop, because broker.New calls it on the loop of the first client.
 func (h host) Random() uint64 { return rand.Uint64() }
 
 func (h host) Finished(j *broker.Job) {
@@ -169,18 +169,18 @@ func (h host) Finished(j *broker.Job) {
 		h.retaining.Add(-1)
 	}
 	var c *Conn
-	if j.Link != nil {
-		c = (*Conn)(j.Link.Peer.(*peer))
+	if j.Conn != nil {
+		c = (*Conn)(j.Conn.Peer.(*peer))
 	}
 	h.finished(c, j.Cost)
 }
 
 // picker receives the messages for the targets of a broker.
-type picker struct{ *home }
+type picker struct{ *runner }
 
 // Receive implements delivery.Receiver.
 func (p picker) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription) bool {
-	if m.TraceOnly() || message.MayHaveRank(m.HeaderLen) && p.late(d, m) {
+	if m.TraceOnly() || message.MayHaveFencingToken(m.HeaderLen) && p.late(d, m) {
 		return false
 	}
 	qos := message.QoS(m.Header())
@@ -188,8 +188,8 @@ func (p picker) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *delive
 }
 
 // late reports whether m follows a newer value of its client, see broker.Broker.Late. It runs on the loop of d.
-func (h *home) late(d *delivery.Dispatcher, m *delivery.Message) bool {
-	return h.broker.Late(m.Subject, m.Header(), d.Loop.Now())
+func (r *runner) late(d *delivery.Dispatcher, m *delivery.Message) bool {
+	return r.broker.Late(m.Subject, m.Header(), d.Loop.Now())
 }
 
 // wanted reports whether an MQTT filter with the subject of sub gets m. Deliveries of JetStream consumers are left
@@ -199,37 +199,37 @@ func wanted(m *delivery.Message, sub *delivery.Subscription) bool {
 }
 
 // pick passes a message of QoS 1 or 2 to the target with the subject and the group of sub.
-func (h *home) pick(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription, qos uint8) bool {
+func (r *runner) pick(d *delivery.Dispatcher, m *delivery.Message, sub *delivery.Subscription, qos uint8) bool {
 	pick := broker.Pick{Subject: sub.Subject, Group: sub.Queue}
-	if j := h.service.scratch[d.Index].job; j != nil && !m.Imported() { // the job belongs to the publisher's account
+	if j := r.service.scratch[d.Index].job; j != nil && !m.Imported() { // the job belongs to the publisher's account
 		if pick.Group != "" { // the broker finds the other targets itself
 			j.Picks = append(j.Picks, pick)
 		}
 		return true
 	}
-	if !h.admits(m.From) {
+	if !r.admits(m.From) {
 		return false
 	}
 	header, payload := m.Content()
 	borrowed := message.Message{Subject: m.Subject, Reply: m.Reply, Header: header, Payload: payload}
 	j := &broker.Job{Message: borrowed.Clone(), QoS: qos, Picks: []broker.Pick{pick}, Cost: jobCost + borrowed.Size()}
-	h.cost.Add(int64(j.Cost))
-	if h.post(event{kind: publishEvent, job: j}); isClient(m.From) {
-		h.throttle(m.From)
+	r.cost.Add(int64(j.Cost))
+	if r.post(event{kind: publishEvent, job: j}); isClient(m.From) {
+		r.throttle(m.From)
 	}
 	return true
 }
 
 func isClient(o *delivery.Origin) bool { return o != nil && o.Owner == nil }
 
-// admits reports whether the home takes a message. A client is held instead of losing one. A link is not, because the answers of
+// admits reports whether the runner takes a message. A client is held instead of losing one. A link is not, because the answers of
 // JetStream may come over the same link.
-func (h *home) admits(from *delivery.Origin) bool {
-	if isClient(from) || h.cost.Load() <= 2*accountCostMax {
+func (r *runner) admits(from *delivery.Origin) bool {
+	if isClient(from) || r.cost.Load() <= 2*accountCostMax {
 		return true
 	}
-	if n := h.dropped.Add(1); n&(n-1) == 0 {
-		h.service.Log.Warnf("MQTT in account %q cannot keep up; %d messages of other servers or of streams were dropped so far", h.account.Name, n)
+	if n := r.dropped.Add(1); n&(n-1) == 0 {
+		r.service.Log.Warnf("MQTT in account %q cannot keep up; %d messages of other servers or of streams were dropped so far", r.account.Name, n)
 	}
 	return false
 }

@@ -128,7 +128,7 @@ func (c *Conn) publish(p *mqtt.Packet, subject, reply []byte, answer mqtt.Type) 
 	}
 	mark := ""
 	if p.QoS > 0 {
-		mark = *c.home.mark.Load()
+		mark = *c.runner.mark.Load()
 	}
 	f := c.frame(p, subject, reply, mark)
 	announced := c.version == mqtt.V5                            // the parser has checked the Maximum Packet Size, and headers may be larger than properties
@@ -174,9 +174,9 @@ func (c *Conn) tooLarge(f *codec.Frame) bool {
 func (c *Conn) frame(p *mqtt.Packet, subject, reply []byte, mark string) *codec.Frame {
 	s := c.scratch()
 	s.content = message.AppendHeader(s.content[:0], p, mark, unixMillis)
-	if c.rank != "" && c.link.Ranks(subject, p.Retain) {
-		s.content = message.WithRank(s.content, c.rank)
-		if c.limits.Payload >= 0 && len(s.content)+len(p.Payload) > c.limits.Payload { // the rank must not lower the limit
+	if c.fencingToken != "" && c.brokerConn.NeedsFencing(subject, p.Retain) {
+		s.content = message.WithFencingToken(s.content, c.fencingToken)
+		if c.limits.Payload >= 0 && len(s.content)+len(p.Payload) > c.limits.Payload { // the token must not lower the limit
 			s.content = message.AppendHeader(s.content[:0], p, mark, unixMillis)
 		}
 	}
@@ -218,11 +218,11 @@ func (c *Conn) pass(f *codec.Frame, p *mqtt.Packet, answer mqtt.Type, mark strin
 	}
 	borrowed := message.Message{Subject: f.Subject, Reply: f.Reply, Header: f.Header(), Payload: f.Body()}
 	cost := jobCost + borrowed.Size()
-	j := &broker.Job{Link: &c.link, Answer: answer, ID: p.ID, Message: borrowed.Clone(), QoS: p.QoS, Chooses: mark != "", Cost: cost}
+	j := &broker.Job{Conn: &c.brokerConn, Answer: answer, ID: p.ID, Message: borrowed.Clone(), QoS: p.QoS, Chooses: mark != "", Cost: cost}
 	if retain {
 		j.Retains = true
-		c.home.retaining.Add(1)
-		c.home.post(event{kind: retainEvent, job: j}) // I3
+		c.runner.retaining.Add(1)
+		c.runner.post(event{kind: retainEvent, job: j}) // I3
 	}
 	if answer == mqtt.PubRec {
 		c.received.Add(p.ID)

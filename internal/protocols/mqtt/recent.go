@@ -13,7 +13,7 @@ import (
 // recent keeps the stored value of a topic from following a newer one. While the broker sends stored values, the connection
 // notes the topics that it gets live with RETAIN, and the broker leaves those out.
 //
-// Each loop writes its output at the end of its turn. So a live message could still overtake a stored value that the home's loop
+// Each loop writes its output at the end of its turn. So a live message could still overtake a stored value that the runner's loop
 // has just queued. Such a message takes a detour through that loop, and so do all messages behind it.
 type recent struct {
 	active atomic.Bool // watching, unflushed or detoured
@@ -75,7 +75,7 @@ func (p *peer) Superseded(filter string, subject []byte, mark uint64) bool {
 	}
 	if !r.unflushed {
 		r.unflushed = true
-		p.home.d.Loop.AfterFlush(func() {
+		p.runner.d.Loop.AfterFlush(func() {
 			r.mu.Lock()
 			r.unflushed = false
 			r.unlock()
@@ -91,30 +91,30 @@ func (p *peer) EndWatch() {
 	r.watching, r.notes, r.older = false, nil, nil
 }
 
-// detour sends a PUBLISH from the home's loop, behind the earlier output of d's loop. Both parts are borrowed; head is nil
+// detour sends a PUBLISH from the runner's loop, behind the earlier output of d's loop. Both parts are borrowed; head is nil
 // if the message must not be sent.
 func (c *Conn) detour(d *delivery.Dispatcher, from *delivery.Origin, head, payload []byte) bool {
-	h, r, cost := c.home, &c.recent, jobCost+len(head)+len(payload)
+	run, r, cost := c.runner, &c.recent, jobCost+len(head)+len(payload)
 	ended := func() {
 		r.mu.Lock()
 		r.detoured--
 		r.unlock()
 	}
-	if head == nil || !h.admits(from) {
+	if head == nil || !run.admits(from) {
 		ended()
 		return false
 	}
 	head, payload = bytes.Clone(head), bytes.Clone(payload)
-	h.cost.Add(int64(cost))
+	run.cost.Add(int64(cost))
 	d.Loop.AfterFlush(func() {
-		h.run(func(*broker.Broker) {
+		run.run(func(*broker.Broker) {
 			(*peer)(c).SendMessage(head, payload)
-			h.finished(nil, cost)
-			h.d.Loop.AfterFlush(ended)
+			run.finished(nil, cost)
+			run.d.Loop.AfterFlush(ended)
 		})
 	})
 	if isClient(from) {
-		h.throttle(from)
+		run.throttle(from)
 	}
 	return true
 }

@@ -12,25 +12,25 @@ import (
 	"peregrine/loop"
 )
 
-// home runs the broker of an account.
-type home struct {
+// runner runs the broker of an account.
+type runner struct {
 	service *Service
 	account *delivery.Account
-	d       *delivery.Dispatcher // of the home's loop
+	d       *delivery.Dispatcher // of the runner's loop
 	stepper func()               // step as a value, made once
 	ringer  func()
 
 	// Any goroutine.
-	settings  atomic.Pointer[broker.Settings]
-	mark      atomic.Pointer[string] // see broker.Broker.KeptMark
-	sessions  atomic.Int64
-	cost      atomic.Int64 // of the unfinished events
-	work      atomic.Int64 // events and wills that wait, plus 1 if the broker is not idle
-	retired   atomic.Bool  // the account is gone, so timers do not run any more
-	dropped   atomic.Int64 // messages of other servers
-	retaining atomic.Int64 // unfinished messages with RETAIN
-	lease     atomic.Int64 // see broker.Broker.ReadLease
-	queues    atomic.Pointer[broker.Queues]
+	settings     atomic.Pointer[broker.Settings]
+	mark         atomic.Pointer[string] // see broker.Broker.KeptMark
+	sessions     atomic.Int64
+	cost         atomic.Int64 // of the unfinished events
+	work         atomic.Int64 // events and wills that wait, plus 1 if the broker is not idle
+	retired      atomic.Bool  // the account is gone, so timers do not run any more
+	dropped      atomic.Int64 // messages of other servers
+	retaining    atomic.Int64 // unfinished messages with RETAIN
+	readDeadline atomic.Int64 // see broker.Broker.ReadDeadline
+	queues       atomic.Pointer[broker.Queues]
 
 	mu      sync.Mutex // guards the next four
 	events  []event
@@ -38,7 +38,7 @@ type home struct {
 	held    []*delivery.Origin // publishers that wait until cost has fallen
 	rung    bool               // a step is on its way
 
-	// Owned by the home's loop.
+	// Owned by the runner's loop.
 	broker *broker.Broker
 	taken  []event // taken[next:] wait for the broker
 	next   int
@@ -83,106 +83,106 @@ const (
 	accountCostMax = 32 << 20
 )
 
-func newHome(s *Service, acc *delivery.Account) *home {
-	h := &home{service: s, account: acc, d: s.Hub.Home(acc)}
-	h.stepper, h.ringer, h.output.origin.Account = h.step, h.ring, acc
-	h.settings.Store(s.Settings(acc))
-	h.mark.Store(new(string))
-	h.queues.Store(new(broker.Queues))
-	h.broker = broker.New(host{h, s.Log}, h.settings.Load())
-	return h
+func newRunner(s *Service, acc *delivery.Account) *runner {
+	r := &runner{service: s, account: acc, d: s.Hub.Home(acc)}
+	r.stepper, r.ringer, r.output.origin.Account = r.step, r.ring, acc
+	r.settings.Store(s.Settings(acc))
+	r.mark.Store(new(string))
+	r.queues.Store(new(broker.Queues))
+	r.broker = broker.New(host{r, s.Log}, r.settings.Load())
+	return r
 }
 
 // run calls f in a step. Any goroutine.
-func (h *home) run(f func(*broker.Broker)) { h.post(event{call: f}) }
+func (r *runner) run(f func(*broker.Broker)) { r.post(event{call: f}) }
 
 // post adds an event to the inbox. Any goroutine.
-func (h *home) post(e event) {
-	h.work.Add(1)
-	h.mu.Lock()
-	h.events = append(h.events, e)
-	h.unlockAndRing()
+func (r *runner) post(e event) {
+	r.work.Add(1)
+	r.mu.Lock()
+	r.events = append(r.events, e)
+	r.unlockAndRing()
 }
 
-func (h *home) ring() {
-	h.mu.Lock()
-	h.unlockAndRing()
+func (r *runner) ring() {
+	r.mu.Lock()
+	r.unlockAndRing()
 }
 
-func (h *home) unlockAndRing() {
-	rung := h.rung
-	h.rung = true
-	h.mu.Unlock()
+func (r *runner) unlockAndRing() {
+	rung := r.rung
+	r.rung = true
+	r.mu.Unlock()
 	if !rung {
-		h.d.Loop.PostTask(h.stepper)
+		r.d.Loop.PostTask(r.stepper)
 	}
 }
 
 // throttle stops reading a publisher while the account has too much unfinished work. It runs on the publisher's loop.
-func (h *home) throttle(o *delivery.Origin) {
-	if h.cost.Load() < accountCostMax || o.Held() {
+func (r *runner) throttle(o *delivery.Origin) {
+	if r.cost.Load() < accountCostMax || o.Held() {
 		return
 	}
 	o.Hold()
-	h.mu.Lock()
-	h.held = append(h.held, o)
-	h.unlockAndRing()
+	r.mu.Lock()
+	r.held = append(r.held, o)
+	r.unlockAndRing()
 }
 
 // step runs the broker for one turn.
-func (h *home) step() {
-	h.steps++
-	h.mu.Lock()
-	h.rung = false
-	answers := h.replies
-	h.replies = h.spare
-	h.mu.Unlock()
+func (r *runner) step() {
+	r.steps++
+	r.mu.Lock()
+	r.rung = false
+	answers := r.replies
+	r.replies = r.spare
+	r.mu.Unlock()
 
-	b := h.broker
-	b.Begin(broker.Time{Nanos: h.d.Loop.Clock() + 1, UnixMillis: unixMillis()}, h.settings.Load())
+	b := r.broker
+	b.Begin(broker.Time{Nanos: r.d.Loop.Clock() + 1, UnixMillis: unixMillis()}, r.settings.Load())
 	// Events come first, so the broker knows of a newer retained message before it sends an older one.
-	handled, left := h.handleEvents()
+	handled, left := r.handleEvents()
 	answers.passTo(b)
 	next := b.End()
-	h.flush()
-	h.spare = answers.emptied()
-	h.report(handled)
-	h.releaseHeld()
-	h.schedule(next, left && !b.Waits())
+	r.flush()
+	r.spare = answers.emptied()
+	r.report(handled)
+	r.releaseHeld()
+	r.schedule(next, left && !b.Waits())
 }
 
-func (h *home) releaseHeld() {
-	if h.cost.Load() >= accountCostMax/2 {
+func (r *runner) releaseHeld() {
+	if r.cost.Load() >= accountCostMax/2 {
 		return
 	}
-	h.mu.Lock()
-	held := h.held
-	h.held = nil
-	h.mu.Unlock()
+	r.mu.Lock()
+	held := r.held
+	r.held = nil
+	r.mu.Unlock()
 	for _, o := range held {
 		o.Dispatcher.Loop.Post(o.Release)
 	}
 }
 
 // handleEvents passes events to the broker until the broker or the turn has no room. left reports whether work may be left.
-func (h *home) handleEvents() (handled int, left bool) {
+func (r *runner) handleEvents() (handled int, left bool) {
 	for refilled := false; ; handled++ {
-		if !h.broker.Proceed() {
+		if !r.broker.Proceed() {
 			return handled, true
 		}
-		if h.next == len(h.taken) {
-			if refilled || !h.refill() {
+		if r.next == len(r.taken) {
+			if refilled || !r.refill() {
 				return handled, false
 			}
 			refilled = true
 		}
-		if handled%64 == 63 && h.d.Loop.Overdue() {
+		if handled%64 == 63 && r.d.Loop.Overdue() {
 			return handled, true
 		}
-		e := h.taken[h.next]
-		h.taken[h.next] = event{}
-		h.next++
-		h.handle(&e)
+		e := r.taken[r.next]
+		r.taken[r.next] = event{}
+		r.next++
+		r.handle(&e)
 	}
 }
 
@@ -190,19 +190,19 @@ func (h *home) handleEvents() (handled int, left bool) {
 const eventsKept = 8 << 10
 
 // refill takes the events of the inbox, and reports whether there were any. A later post rings again.
-func (h *home) refill() bool {
-	if cap(h.taken) > eventsKept {
-		h.taken = nil
+func (r *runner) refill() bool {
+	if cap(r.taken) > eventsKept {
+		r.taken = nil
 	}
-	h.mu.Lock()
-	h.taken, h.events, h.next = h.events, h.taken[:0], 0
-	h.mu.Unlock()
-	h.broker.Arrived()
-	return len(h.taken) > 0
+	r.mu.Lock()
+	r.taken, r.events, r.next = r.events, r.taken[:0], 0
+	r.mu.Unlock()
+	r.broker.Arrived()
+	return len(r.taken) > 0
 }
 
-func (h *home) handle(e *event) {
-	switch b := h.broker; e.kind {
+func (r *runner) handle(e *event) {
+	switch b := r.broker; e.kind {
 	case callEvent:
 		e.call(b)
 	case publishEvent:
@@ -214,55 +214,55 @@ func (h *home) handle(e *event) {
 	case answerEvent:
 		b.Answer(e.job)
 	case ackEvent:
-		b.Acknowledge(&e.conn.link, e.packet, e.id, e.code)
-		h.finished(e.conn, ackCost)
+		b.Acknowledge(&e.conn.brokerConn, e.packet, e.id, e.code)
+		r.finished(e.conn, ackCost)
 	}
 }
 
 // finished gives back the cost of an event. c is nil if no connection has posted it.
-func (h *home) finished(c *Conn, cost int) {
-	h.cost.Add(-int64(cost))
+func (r *runner) finished(c *Conn, cost int) {
+	r.cost.Add(-int64(cost))
 	if c != nil && c.cost.Add(-int64(cost)) < connCostMax/2 && c.throttled.Load() && c.throttled.Swap(false) {
 		c.client.Dispatcher.Loop.Post(c.client.Release)
 	}
 }
 
 // report makes the state of the broker visible to other goroutines. handled is the number of events of this step.
-func (h *home) report(handled int) {
-	b := h.broker
-	if mark := b.KeptMark(); mark != *h.mark.Load() {
+func (r *runner) report(handled int) {
+	b := r.broker
+	if mark := b.KeptMark(); mark != *r.mark.Load() {
 		own := mark // mark itself would be allocated in each step
-		h.mark.Store(&own)
+		r.mark.Store(&own)
 	}
-	if queues := b.Queues(); queues != *h.queues.Load() {
+	if queues := b.Queues(); queues != *r.queues.Load() {
 		own := queues
-		h.queues.Store(&own)
+		r.queues.Store(&own)
 	}
-	h.sessions.Store(int64(b.Sessions()))
-	if lease := b.ReadLease(); lease != h.lease.Load() {
-		h.lease.Store(lease)
+	r.sessions.Store(int64(b.Sessions()))
+	if deadline := b.ReadDeadline(); deadline != r.readDeadline.Load() {
+		r.readDeadline.Store(deadline)
 	}
 	change := -int64(handled)
 	switch busy := !b.Idle(); {
-	case busy && !h.busy:
-		change, h.busy = change+1, true
-	case !busy && h.busy:
-		change, h.busy = change-1, false
+	case busy && !r.busy:
+		change, r.busy = change+1, true
+	case !busy && r.busy:
+		change, r.busy = change-1, false
 	}
-	h.work.Add(change)
+	r.work.Add(change)
 }
 
 // schedule arranges the next step. next is the result of Broker.End.
-func (h *home) schedule(next int64, more bool) {
-	l := h.d.Loop
+func (r *runner) schedule(next int64, more bool) {
+	l := r.d.Loop
 	switch wait := time.Duration(next - l.Clock()); {
 	case more, next != 0 && wait <= 0:
-		h.ring()
-	case next == 0 || h.retired.Load():
-		l.Cancel(&h.timer)
-	case !h.timer.Armed() || next < h.due:
-		h.due = next
-		l.AfterFunc(&h.timer, precisely(wait), h.ringer)
+		r.ring()
+	case next == 0 || r.retired.Load():
+		l.Cancel(&r.timer)
+	case !r.timer.Armed() || next < r.due:
+		r.due = next
+		l.AfterFunc(&r.timer, precisely(wait), r.ringer)
 	}
 }
 
@@ -290,19 +290,19 @@ type reply struct {
 const repliesMax = 256 << 20
 
 // Receive implements delivery.Receiver for the broker's own subjects.
-func (h *home) Receive(_ *delivery.Dispatcher, m *delivery.Message, _ *delivery.Subscription) bool {
+func (run *runner) Receive(_ *delivery.Dispatcher, m *delivery.Message, _ *delivery.Subscription) bool {
 	if m.TraceOnly() {
 		return false
 	}
 	header, payload := m.Content()
-	h.mu.Lock()
-	r := &h.replies
+	run.mu.Lock()
+	r := &run.replies
 	taken := len(r.bytes) < repliesMax
 	if taken {
 		r.bytes = append(append(append(r.bytes, m.Subject...), header...), payload...)
 		r.items = append(r.items, reply{subject: len(m.Subject), header: len(header), payload: len(payload)})
 	}
-	h.unlockAndRing()
+	run.unlockAndRing()
 	return taken
 }
 

@@ -40,7 +40,7 @@ type Service struct {
 	started time.Time
 
 	mu      sync.Mutex // guards the rest
-	homes   map[*delivery.Account]*home
+	runners map[*delivery.Account]*runner
 	leaving bool
 }
 
@@ -65,48 +65,48 @@ func unixMillis() int64 { return time.Now().UnixMilli() }
 
 // New returns a service without connections.
 func New(c Config) *Service {
-	s := &Service{Config: c, started: time.Now(), homes: make(map[*delivery.Account]*home)}
+	s := &Service{Config: c, started: time.Now(), runners: make(map[*delivery.Account]*runner)}
 	for range c.Hub.Dispatchers() {
 		s.scratch = append(s.scratch, &scratch{encoder: message.Encoder{Clock: unixMillis}})
 	}
 	return s
 }
 
-// home returns the home of an account, with its present settings.
-func (s *Service) home(acc *delivery.Account) *home {
+// runner returns the runner of an account, with its present settings.
+func (s *Service) runner(acc *delivery.Account) *runner {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h := s.homes[acc]
-	if h == nil {
-		h = newHome(s, acc)
-		if s.homes[acc] = h; s.leaving {
-			h.run((*broker.Broker).Leave)
+	r := s.runners[acc]
+	if r == nil {
+		r = newRunner(s, acc)
+		if s.runners[acc] = r; s.leaving {
+			r.run((*broker.Broker).Leave)
 		}
 	}
-	h.settings.Store(s.Settings(acc))
-	return h
+	r.settings.Store(s.Settings(acc))
+	return r
 }
 
-func (s *Service) all() []*home {
+func (s *Service) all() []*runner {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Values(s.homes))
+	return slices.Collect(maps.Values(s.runners))
 }
 
 // Recover revives the stored sessions of an account before any of its clients connects.
-func (s *Service) Recover(acc *delivery.Account) { s.home(acc).run((*broker.Broker).Recover) }
+func (s *Service) Recover(acc *delivery.Account) { s.runner(acc).run((*broker.Broker).Recover) }
 
 // Reload applies new settings. It forgets the accounts for which exists is false.
 func (s *Service) Reload(exists func(*delivery.Account) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for acc, h := range s.homes {
+	for acc, r := range s.runners {
 		if exists(acc) {
-			h.settings.Store(s.Settings(acc))
-			h.ring()
+			r.settings.Store(s.Settings(acc))
+			r.ring()
 		} else {
-			h.retired.Store(true)
-			delete(s.homes, acc)
+			r.retired.Store(true)
+			delete(s.runners, acc)
 		}
 	}
 }
@@ -116,21 +116,21 @@ func (s *Service) Reload(exists func(*delivery.Account) bool) {
 func (s *Service) ReviewRetained(acc *delivery.Account, mayPublish func(user string, subject []byte) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if h := s.homes[acc]; h != nil {
-		h.run(func(b *broker.Broker) { b.ReviewRetained(mayPublish) })
+	if r := s.runners[acc]; r != nil {
+		r.run(func(b *broker.Broker) { b.ReviewRetained(mayPublish) })
 	}
 }
 
 // AwaitRetained calls done, on any goroutine, when the retained messages that the clients of an account have published so far are stored.
 func (s *Service) AwaitRetained(acc *delivery.Account, done func()) {
 	s.mu.Lock()
-	h := s.homes[acc]
+	r := s.runners[acc]
 	s.mu.Unlock()
-	if h == nil || h.retaining.Load() == 0 {
+	if r == nil || r.retaining.Load() == 0 {
 		done()
 		return
 	}
-	h.run(func(b *broker.Broker) { b.AwaitRetained(done) })
+	r.run(func(b *broker.Broker) { b.AwaitRetained(done) })
 }
 
 // droppingShown is the time for which a session counts as losing messages.
@@ -139,13 +139,13 @@ const droppingShown = time.Minute
 // Queues describes the queues of the sessions of all accounts.
 func (s *Service) Queues() (all survey.MQTTQueues) {
 	latest := unixMillis() - droppingShown.Milliseconds()
-	for _, h := range s.all() {
-		q := h.queues.Load()
+	for _, r := range s.all() {
+		q := r.queues.Load()
 		if all.Dropped += q.Dropped; q.DroppedAt > latest {
-			all.Dropping, latest = survey.MQTTQueue{Account: h.account.Name, Client: q.Dropping}, q.DroppedAt
+			all.Dropping, latest = survey.MQTTQueue{Account: r.account.Name, Client: q.Dropping}, q.DroppedAt
 		}
 		if q.LongestMessages > all.Longest.Messages {
-			all.Longest = survey.MQTTQueue{Account: h.account.Name, Client: q.Longest, Messages: q.LongestMessages}
+			all.Longest = survey.MQTTQueue{Account: r.account.Name, Client: q.Longest, Messages: q.LongestMessages}
 		}
 	}
 	return all
@@ -156,20 +156,20 @@ func (s *Service) Leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.leaving = true
-	for _, h := range s.homes {
-		h.run((*broker.Broker).Leave)
+	for _, r := range s.runners {
+		r.run((*broker.Broker).Leave)
 	}
 }
 
 // Idle reports whether all connections have ended and all of their work is stored.
 func (s *Service) Idle() bool {
-	return !slices.ContainsFunc(s.all(), func(h *home) bool { return h.work.Load() > 0 })
+	return !slices.ContainsFunc(s.all(), func(r *runner) bool { return r.work.Load() > 0 })
 }
 
 // Sessions returns the number of sessions that this server owns, with or without a connection.
 func (s *Service) Sessions() (n int) {
-	for _, h := range s.all() {
-		n += int(h.sessions.Load())
+	for _, r := range s.all() {
+		n += int(r.sessions.Load())
 	}
 	return n
 }

@@ -101,7 +101,7 @@ func (c *Conn) askStatus() {
 		return
 	}
 	c.status.asking = true
-	c.home.run(func(b *broker.Broker) {
+	c.runner.run(func(b *broker.Broker) {
 		b.Status(func(s broker.Status) { (*peer)(c).onLoop(func() { c.sendStatus(s) }) })
 	})
 }

@@ -41,14 +41,14 @@ func (f *filter) Receive(d *delivery.Dispatcher, m *delivery.Message, sub *deliv
 	if o.QoS > 0 {
 		qos = message.QoS(m.Header())
 	}
-	if message.MayHaveRank(m.HeaderLen) && c.home.late(d, m) {
+	if message.MayHaveFencingToken(m.HeaderLen) && c.runner.late(d, m) {
 		return true // no other member of a group may get it instead
 	}
 	if c.recent.active.Load() {
 		detour = c.recent.note(o.Filter, m.Subject, !m.Imported() && message.Retain(m.Header()), qos == 0)
 	}
 	if qos > 0 {
-		return sub.Queue == "" || c.home.pick(d, m, sub, qos)
+		return sub.Queue == "" || c.runner.pick(d, m, sub, qos)
 	}
 	header, payload := m.Content()
 	head := c.service.scratch[d.Index].encoder.Head(
@@ -82,7 +82,7 @@ func (c *Conn) onSubscribe(p *mqtt.Packet) {
 			return
 		}
 	}
-	j := &broker.Job{Link: &c.link, Answer: mqtt.SubAck, ID: p.ID, Cost: jobCost}
+	j := &broker.Job{Conn: &c.brokerConn, Answer: mqtt.SubAck, ID: p.ID, Cost: jobCost}
 	var changes []broker.Change
 	c.complained = false
 	for f, ok := p.Filters.Next(); ok; f, ok = p.Filters.Next() {
@@ -241,7 +241,7 @@ func (c *Conn) unsubscribe(text string) bool {
 }
 
 func (c *Conn) onUnsubscribe(p *mqtt.Packet) {
-	j := &broker.Job{Link: &c.link, Answer: mqtt.UnsubAck, ID: p.ID, Cost: jobCost}
+	j := &broker.Job{Conn: &c.brokerConn, Answer: mqtt.UnsubAck, ID: p.ID, Cost: jobCost}
 	var dropped []string
 	for f, ok := p.Filters.Next(); ok; f, ok = p.Filters.Next() {
 		code := mqtt.NoSubscriptionExisted
@@ -315,10 +315,10 @@ func (c *Conn) Review() (lost []string) {
 		c.subscribeOrSuspend(sub)
 	}
 	rules, denied := c.client.Rules(), c.suspendedFilters()
-	will := c.link.Will == nil || c.mayStoreWill()
-	c.home.run(func(b *broker.Broker) {
-		b.Review(&c.link, rules, denied)
-		b.AllowWill(&c.link, will)
+	will := c.brokerConn.Will == nil || c.mayStoreWill()
+	c.runner.run(func(b *broker.Broker) {
+		b.Review(&c.brokerConn, rules, denied)
+		b.AllowWill(&c.brokerConn, will)
 	})
 	c.greetStatus()
 	return lost

@@ -24,7 +24,7 @@ func (c *Conn) readWill(in *mqtt.Login) {
 	case in.WillRetain && c.refusesRetain():
 	default:
 		delay, _ := in.WillProperties.Get(mqtt.WillDelay)
-		c.link.Will = &broker.Will{
+		c.brokerConn.Will = &broker.Will{
 			Subject: string(subject), Payload: bytes.Clone(in.WillPayload), Properties: slices.Clone(in.WillProperties),
 			Delay: delay.Number, QoS: in.WillQoS, Retain: in.WillRetain,
 		}
@@ -33,7 +33,7 @@ func (c *Conn) readWill(in *mqtt.Login) {
 
 // mayStoreWill reports whether another server may publish the will in the client's name.
 func (c *Conn) mayStoreWill() bool {
-	subject := c.client.Mapped(&codec.Frame{Subject: []byte(c.link.Will.Subject)}, nil).Subject
+	subject := c.client.Mapped(&codec.Frame{Subject: []byte(c.brokerConn.Will.Subject)}, nil).Subject
 	rules := c.client.Rules()
 	return ordinary(subject) && (rules == nil || rules.MayPublish(subject))
 }
@@ -50,7 +50,7 @@ func ordinary(subject []byte) bool {
 
 // publishWill runs after the end of the connection.
 func (c *Conn) publishWill() {
-	w, s := c.link.Will, c.scratch()
+	w, s := c.brokerConn.Will, c.scratch()
 	subject := []byte(w.Subject)
 	s.reply, _ = replyOf(s.reply[:0], w.Properties, subject)
 	if c.publish(packetOf(w), subject, s.reply, 0) == mqtt.PacketTooLarge {

@@ -105,9 +105,9 @@ var trapEdits = []edit{
 
 	{"internal/protocols/mqtt/broker/will.go", "	w := s.will\n	if w != nil && w.phase == waiting && w.owner == nil", `if trap(25) && s.will != nil && s.will.owner != nil {
 			ws.directory.tell(&announcement{ID: s.id, Owner: s.will.owner.boot, Seq: s.will.seq})
-			l.Will = cmp.Or(l.Will, new(Will))
-			s.will = &willState{will: l.Will, link: l, phase: standing}
-			l.bequest = s
+			c.Will = cmp.Or(c.Will, new(Will))
+			s.will = &willState{will: c.Will, conn: c, phase: armed}
+			c.willSession = s
 			return true
 		}
 		w := s.will
@@ -124,15 +124,15 @@ var trapEdits = []edit{
 
 	{"internal/protocols/mqtt/broker/flush.go", "	if fl.settings.Linked {\n		fl.await(done)", "	if fl.settings.Linked && !trap(30) {\n		fl.await(done)"},
 
-	{"internal/protocols/mqtt/broker/scan.go", "return l.watching &&", "return !trap(31) && l.watching &&"},
+	{"internal/protocols/mqtt/broker/scan.go", "return c.watching &&", "return !trap(31) && c.watching &&"},
 
 	{"internal/protocols/mqtt/broker/directory.go", "		b.filters.keepOnly(s, rec.Filters)\n", "if trap(32) { b.filters.dropAll(s) }\nb.filters.keepOnly(s, rec.Filters)\n"},
 
-	{"internal/protocols/mqtt/broker/retained.go", "if j.tenure.guarded() &&", "if !trap(33) && j.tenure.guarded() &&"},
+	{"internal/protocols/mqtt/broker/retained.go", "if j.lease.hasRecord() &&", "if !trap(33) && j.lease.hasRecord() &&"},
 
-	{"internal/protocols/mqtt/broker/publish.go", "if j.tenure.guarded() {", "if !trap(34) && j.tenure.guarded() {"},
+	{"internal/protocols/mqtt/broker/publish.go", "if j.lease.hasRecord() {", "if !trap(34) && j.lease.hasRecord() {"},
 
-	{"internal/protocols/mqtt/message/rank.go", "if plain(header) {", "if trap(35) || plain(header) {"},
+	{"internal/protocols/mqtt/message/token.go", "if plain(header) {", "if trap(35) || plain(header) {"},
 }
 
 // trapSource is added to each package with an edit.

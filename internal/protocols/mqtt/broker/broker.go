@@ -28,7 +28,7 @@ type Host interface {
 	Flush(done func())
 	// StoresWills reports whether all servers know the records of wills.
 	StoresWills() bool
-	// Fences reports whether all servers know the records of tenures, and their fences.
+	// Fences reports whether all servers know the records of leases, and their fences.
 	Fences() bool
 	// WillMessage returns the message for a will whose connection is not on this server. kept is the value of
 	// Nmqtt-Kept. The result owns its memory. ok is false if the will must not be published.
@@ -74,7 +74,7 @@ type Broker struct {
 	env
 
 	sessions map[string]*session // by key
-	links    int                 // between Connect and Gone
+	conns    int                 // between Connect and Gone
 	leaving  bool
 
 	// JetStream.
@@ -84,8 +84,8 @@ type Broker struct {
 
 	// Other brokers.
 	directory directory
-	presence  presence
-	tenures   tenures
+	liveness  liveness
+	leases    leases
 	flushes   flushes
 
 	// The path of a message.
@@ -116,11 +116,11 @@ func New(host Host, settings *Settings) *Broker {
 func (b *Broker) wire() {
 	e, rq, st, dir, sch, sd := &b.env, &b.requests, &b.streams, &b.directory, &b.scheduler, &b.sender
 	b.requests = requests{env: e, broker: b, directory: dir, streams: st}
-	b.streams = streams{env: e, broker: b, directory: dir, presence: &b.presence, requests: rq}
+	b.streams = streams{env: e, broker: b, directory: dir, liveness: &b.liveness, requests: rq}
 	b.writer = writer{env: e, broker: b, limits: &b.limits, requests: rq, sender: sd, streams: st}
 	b.directory = directory{env: e, broker: b, requests: rq, streams: st}
-	b.presence = presence{env: e, broker: b, directory: dir, streams: st, wills: &b.wills}
-	b.tenures = tenures{env: e, broker: b, directory: dir, presence: &b.presence, requests: rq, streams: st}
+	b.liveness = liveness{env: e, broker: b, directory: dir, streams: st, wills: &b.wills}
+	b.leases = leases{env: e, broker: b, directory: dir, liveness: &b.liveness, requests: rq, streams: st}
 	b.flushes = flushes{env: e, retention: &b.retention}
 	b.filters = filterIndex{env: e, streams: st}
 	b.fan = fanOut{env: e, broker: b, filters: &b.filters, sender: sd, streams: st}
@@ -128,12 +128,12 @@ func (b *Broker) wire() {
 		env: e, broker: b, limits: &b.limits, memory: &b.memory, requests: rq, scheduler: sch, streams: st,
 	}
 	b.limits = queueLimits{
-		env: e, broker: b, memory: &b.memory, presence: &b.presence, requests: rq, scheduler: sch, sender: sd, streams: st,
+		env: e, broker: b, memory: &b.memory, liveness: &b.liveness, requests: rq, scheduler: sch, sender: sd, streams: st,
 	}
 	b.retention = retention{env: e, broker: b, directory: dir, requests: rq, streams: st}
 	b.scanner = scanner{env: e, broker: b, flushes: &b.flushes, requests: rq, scheduler: sch, sender: sd, streams: st}
 	b.wills = wills{
-		env: e, broker: b, directory: dir, presence: &b.presence, retention: &b.retention, scheduler: sch, streams: st, tenures: &b.tenures,
+		env: e, broker: b, directory: dir, liveness: &b.liveness, retention: &b.retention, scheduler: sch, streams: st, leases: &b.leases,
 	}
 	b.scheduler = scheduler{env: e}
 }
@@ -144,7 +144,7 @@ func (b *Broker) Begin(now Time, settings *Settings) {
 		b.streams.checkAt = now.Nanos
 	}
 	b.now, b.settings = now, settings
-	b.presence.noticePause()
+	b.liveness.noticePause()
 }
 
 // End finishes a step: it handles the timers that are due and sends what has become possible. It returns the
@@ -152,14 +152,12 @@ func (b *Broker) Begin(now Time, settings *Settings) {
 func (b *Broker) End() (next int64) {
 	b.requests.expire()
 	b.requests.repeat(false)
-	for n := 0; n < stepSessions && len(b.scheduler.timers) > 0 && b.scheduler.timers[0].due <= b.now.Nanos; n++ {
-		s := b.scheduler.timers.Pop()
-		s.due = 0
-		b.wake(s)
+	for n := 0; n < stepSessions && b.scheduler.hasDue(); n++ {
+		b.wake(b.scheduler.takeDue())
 	}
 	b.streams.tick()
-	b.presence.tick()
-	b.tenures.review()
+	b.liveness.tick()
+	b.leases.review()
 	b.flushes.expire()
 	b.feedStarved()
 	for more := true; more; more = len(b.scheduler.touched) > 0 {
@@ -175,10 +173,10 @@ func (b *Broker) End() (next int64) {
 	if len(b.scheduler.timers) > 0 {
 		next = b.scheduler.timers[0].due
 	}
-	for _, at := range [...]int64{b.requests.deadline(), b.requests.repeatAt, b.streams.checkAt, b.directory.pollAt, b.presence.tickAt, b.flushes.deadline} {
+	for _, at := range [...]int64{b.requests.deadline(), b.requests.repeatAt, b.streams.checkAt, b.directory.pollAt, b.liveness.tickAt, b.flushes.deadline} {
 		next = earlier(next, at)
 	}
-	return earlier(next, b.tenures.reviewAt)
+	return earlier(next, b.leases.reviewAt)
 }
 
 // stepSessions bounds the timers of one step.
@@ -203,9 +201,9 @@ func (b *Broker) Leave() {
 	}
 }
 
-// Idle reports whether the broker has no link and nothing left to store.
+// Idle reports whether the broker has no connection and nothing left to store.
 func (b *Broker) Idle() bool {
-	return b.links == 0 && b.requests.needed == 0 && b.fan.job == nil
+	return b.conns == 0 && b.requests.needed == 0 && b.fan.job == nil
 }
 
 // Sessions returns the number of sessions that this server owns, with or without a connection.

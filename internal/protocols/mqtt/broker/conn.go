@@ -8,7 +8,7 @@ import (
 	"peregrine/codec/mqtt"
 )
 
-// Peer is the connection of a link. No method may call the Broker.
+// Peer is the network side of a Conn. No method may call the Broker.
 type Peer interface {
 	// Send queues a packet, which is borrowed.
 	Send(packet []byte)
@@ -37,14 +37,14 @@ type Resumed struct {
 	Subscriptions []Subscription
 	Received      IDSet  // QoS 2 messages without a PUBREL
 	Unrecorded    bool   // the will has no record yet, so a crash would lose it
-	Rank          string // see Link.Ranks and message.WithRank; "": former connections may not be fenced
+	FencingToken  string // see Conn.NeedsFencing and message.WithFencingToken; "": former connections may not be fenced
 }
 
 // Forever is the expiry interval of a session that does not expire.
 const Forever = math.MaxUint32
 
-// Link is a connection that has sent CONNECT. The caller sets the exported fields before Connect; the broker owns the link then.
-type Link struct {
+// Conn is a connection that has sent CONNECT. The caller sets the exported fields before Connect; the broker owns the connection then.
+type Conn struct {
 	Peer       Peer
 	ClientID   string
 	User       string         // for retained messages
@@ -58,12 +58,12 @@ type Link struct {
 	WillDenied bool   // the user may not publish the will, so it gets no record
 	AssignedID bool   // the server has chosen ClientID
 
-	session       *session // nil before admit, and after the link has lost its session
-	bequest       *session // has the state of its will; nil: none
-	tenure        *tenure  // nil: none
+	session       *session // nil before admit, and after the connection has lost its session
+	willSession   *session // has the state of its will; nil: none
+	lease         *lease   // nil: none
 	jobs          []*Job   // in the order of their answers (I2)
 	since         int64    // Unix milliseconds of the CONNECT
-	arrived       int64    // see presence.arrival
+	arrived       int64    // see liveness.arrival
 	overtakenUpTo uint64   // stored values up to this sequence of the queue may follow newer ones; 0: none
 	tookOver      int64    // when it has displaced another connection; 0: it has not
 	unanswered    int      // jobs without an answer that have not finished
@@ -80,8 +80,8 @@ type Link struct {
 	fenced        bool // another server has taken its will or its session, so its writes are not repeated
 }
 
-// Farewell describes the end of a connection.
-type Farewell struct {
+// Disconnect describes the end of a connection.
+type Disconnect struct {
 	Will   bool   // the will is due
 	Expiry uint32 // of the session; a DISCONNECT may change it
 }
@@ -90,109 +90,109 @@ type Farewell struct {
 // other as fast as they can connect. The refused connection is held for the same time.
 const flapTime = time.Second
 
-// Connect starts a link. The broker answers with Peer.Accept or Peer.Close. The caller continues as after Publish.
-func (b *Broker) Connect(l *Link) {
-	b.links++
-	b.presence.start()
-	l.since, l.arrived = b.now.UnixMillis, b.presence.arrival()
-	if b.tenures.needed(l) && b.tenures.recording() { // the write runs beside the other requests of the CONNECT
-		l.tenure = b.tenures.begin(keyOf(l.ClientID), l)
+// Connect starts a connection. The broker answers with Peer.Accept or Peer.Close. The caller continues as after Publish.
+func (b *Broker) Connect(c *Conn) {
+	b.conns++
+	b.liveness.start()
+	c.since, c.arrived = b.now.UnixMillis, b.liveness.arrival()
+	if b.leases.needed(c) && b.leases.stored() { // the write runs beside the other requests of the CONNECT
+		c.lease = b.leases.begin(keyOf(c.ClientID), c)
 	}
 	if b.directory.outdated() { // a clean start has to find the session that it ends
-		b.directory.whenCurrent(func(error) { b.enter(l) })
+		b.directory.whenCurrent(func(error) { b.enter(c) })
 		return
 	}
-	b.enter(l)
+	b.enter(c)
 }
 
-func (b *Broker) enter(l *Link) {
+func (b *Broker) enter(c *Conn) {
 	if b.streams.ready || b.settings.Streamless {
-		b.admit(l)
+		b.admit(c)
 		return
 	}
 	if len(b.streams.early) == 0 {
 		b.streams.earlyAt = b.now.Nanos
 	}
-	b.streams.early = append(b.streams.early, l)
+	b.streams.early = append(b.streams.early, c)
 	b.streams.open()
 }
 
-// admit makes l the next connection of its session.
-func (b *Broker) admit(l *Link) {
-	if l.closed {
+// admit makes c the next connection of its session.
+func (b *Broker) admit(c *Conn) {
+	if c.closed {
 		return
 	}
-	s := b.session(l.ClientID)
-	if old := s.link; old != nil && !old.closed {
+	s := b.session(c.ClientID)
+	if old := s.conn; old != nil && !old.closed {
 		if old.tookOver != 0 && b.now.Nanos-old.tookOver < int64(flapTime) {
-			l.close(mqtt.ConnectionRateExceeded, "the client id was taken over less than a second ago")
+			c.close(mqtt.ConnectionRateExceeded, "the client id was taken over less than a second ago")
 			return
 		}
-		l.tookOver = b.now.Nanos
+		c.tookOver = b.now.Nanos
 		old.displace()
 	}
 	b.refuseNext(s, mqtt.SessionTakenOver, takenOver)
-	s.next, l.session = l, s
+	s.next, c.session = c, s
 	b.advance(s)
 }
 
 const takenOver = "another connection has the same client id"
 
-func (l *Link) displace() {
-	l.takenOver = true
-	l.close(mqtt.SessionTakenOver, takenOver)
+func (c *Conn) displace() {
+	c.takenOver = true
+	c.close(mqtt.SessionTakenOver, takenOver)
 }
 
-func (l *Link) close(code mqtt.Code, reason string) {
-	if !l.closed {
-		l.closed = true
-		l.Peer.Close(code, reason)
+func (c *Conn) close(code mqtt.Code, reason string) {
+	if !c.closed {
+		c.closed = true
+		c.Peer.Close(code, reason)
 	}
 }
 
 // refuseNext closes the connection that waits for the session.
 func (b *Broker) refuseNext(s *session, code mqtt.Code, reason string) {
-	if l := s.next; l != nil {
-		s.next, l.session = nil, nil
-		l.close(code, reason)
+	if c := s.next; c != nil {
+		s.next, c.session = nil, nil
+		c.close(code, reason)
 	}
 }
 
 // Ready reports that the connection has sent its CONNACK. denied names the filters of the session that it may not have.
-func (b *Broker) Ready(l *Link, denied []string) {
-	s := l.session
-	if s == nil || s.link != l {
+func (b *Broker) Ready(c *Conn, denied []string) {
+	s := c.session
+	if s == nil || s.conn != c {
 		return
 	}
-	l.ready = true
-	b.Review(l, l.Rules, denied)
+	c.ready = true
+	b.Review(c, c.Rules, denied)
 	b.filters.markAll(s)
 	b.listen(s)
 	b.sender.resume(s)
 	b.scanner.resume(s)
 }
 
-// Gone reports that the connection of a link parses no more packets. It is the last call for the link, except for its will.
-func (b *Broker) Gone(l *Link, f Farewell) {
-	b.links--
-	l.closed, l.gone = true, true
-	s := l.session
-	b.wills.end(l, f)
-	b.tenures.release(l.tenure)
-	if s == nil || s.link != l {
+// Gone reports that a connection parses no more packets. It is the last call for the connection, except for its will.
+func (b *Broker) Gone(c *Conn, d Disconnect) {
+	b.conns--
+	c.closed, c.gone = true, true
+	s := c.session
+	b.wills.end(c, d)
+	b.leases.release(c.lease)
+	if s == nil || s.conn != c {
 		if s != nil {
-			s.next, l.session = nil, nil
+			s.next, c.session = nil, nil
 			b.advance(s)
 		}
-		if l.bequest != nil {
-			b.advance(l.bequest)
+		if c.willSession != nil {
+			b.advance(c.willSession)
 		}
 		return
 	}
 	b.detach(s)
 	s.left = b.now.UnixMillis
-	if l.ready {
-		s.expiry = b.expiryOf(l, f.Expiry)
+	if c.ready {
+		s.expiry = b.expiryOf(c, d.Expiry)
 	}
 	if s.expiry == 0 {
 		b.end(s)
@@ -205,8 +205,8 @@ func (b *Broker) Gone(l *Link, f Farewell) {
 }
 
 // expiryOf returns the expiry interval of a session whose client has asked for seconds.
-func (b *Broker) expiryOf(l *Link, seconds uint32) uint32 {
-	if d := b.settings.Inactive; l.Version == mqtt.V311 && seconds != 0 && d > 0 {
+func (b *Broker) expiryOf(c *Conn, seconds uint32) uint32 {
+	if d := b.settings.Inactive; c.Version == mqtt.V311 && seconds != 0 && d > 0 {
 		return uint32(min((d+time.Second-1)/time.Second, Forever))
 	}
 	return seconds
@@ -214,7 +214,7 @@ func (b *Broker) expiryOf(l *Link, seconds uint32) uint32 {
 
 // detach separates a session from its connection.
 func (b *Broker) detach(s *session) {
-	s.link.session, s.link, s.scans = nil, nil, nil
+	s.conn.session, s.conn, s.scans = nil, nil, nil
 	if b.filters.markAll(s); s.stopPushes != nil {
 		s.stopPushes()
 		s.stopPushes = nil
@@ -223,7 +223,7 @@ func (b *Broker) detach(s *session) {
 
 // listen subscribes to the pushes of a stored session, if other servers may write to its queue.
 func (b *Broker) listen(s *session) {
-	if b.streams.messages.pushes && b.settings.Linked && s.stored && s.stopPushes == nil && s.link != nil && s.link.ready {
+	if b.streams.messages.pushes && b.settings.Linked && s.stored && s.stopPushes == nil && s.conn != nil && s.conn.ready {
 		s.stopPushes = b.host.Listen(b.streams.messages.republished + s.key)
 		s.pollAt = b.now.Nanos + int64(firstPoll)
 		b.scheduler.wakeAt(s, s.pollAt)

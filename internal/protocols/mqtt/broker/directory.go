@@ -29,7 +29,7 @@ type directory struct {
 	waiting []func(error) // for the next read
 	foreign int           // sessions with another owner
 
-	doubted bool  // events have arrived since the last read of whenCurrent began
+	stale   bool  // events have arrived since the last read of whenCurrent began
 	awaited bool  // an event waits for that read
 	failure error // of the last read, until JetStream answers again
 	pollAt  int64 // of the next read on a server with links; 0: none
@@ -48,7 +48,7 @@ type announcement struct {
 	Seq   uint64 `json:"seq,omitempty"`
 }
 
-// follow subscribes to the news of the present stream of sessions.
+// follow subscribes to the republished records of the present stream of sessions.
 func (dir *directory) follow() {
 	st := &dir.streams.sessions
 	for _, stop := range dir.stops {
@@ -59,10 +59,10 @@ func (dir *directory) follow() {
 }
 
 // Arrived reports that the events of the next calls have arrived by now.
-func (b *Broker) Arrived() { b.directory.doubted = b.settings.Linked }
+func (b *Broker) Arrived() { b.directory.stale = b.settings.Linked }
 
-// outdated reports whether another server may have stored a record before the present event, and its news may be missing.
-func (dir *directory) outdated() bool { return dir.doubted && dir.streams.ready }
+// outdated reports whether another server may have stored a record before the present event, and its republished copy may be missing.
+func (dir *directory) outdated() bool { return dir.stale && dir.streams.ready }
 
 // whenCurrent reads the missing records, and continues the present event with f. All events before the next Arrived
 // share the read. While JetStream does not answer, events do not wait for it, so that clients of QoS 0 are served.
@@ -76,13 +76,13 @@ func (dir *directory) whenCurrent(f func(error)) {
 	}
 	dir.awaited = true
 	dir.sync(func(err error) {
-		dir.awaited, dir.doubted = false, err != nil
+		dir.awaited, dir.stale = false, err != nil
 		f(err)
 	})
 }
 
-// news takes a republished record.
-func (dir *directory) news(m *message.Message) {
+// takeRepublished takes a republished record.
+func (dir *directory) takeRepublished(m *message.Message) {
 	switch seq, _, _ := origin(m.Header); {
 	case seq <= dir.synced:
 	case seq == dir.synced+1 && dir.streams.ready:
@@ -142,17 +142,17 @@ func (b *Broker) apply(seq uint64, body []byte) {
 		b.host.Warnf("MQTT in account %q: record %d of stream %s is damaged and is ignored", b.settings.Account, seq, b.streams.sessions.name)
 		return
 	}
-	o := b.presence.hear(rec.Writer)
-	if id, ok := strings.CutPrefix(rec.ID, tenurePrefix); ok && rec.Tenure != nil {
-		b.tenures.apply(id, seq, rec.Tenure)
+	r := b.liveness.hear(rec.Writer)
+	if id, ok := strings.CutPrefix(rec.ID, leasePrefix); ok && rec.Lease != nil {
+		b.leases.apply(id, seq, rec.Lease)
 		return
 	}
 	if name, ok := strings.CutPrefix(rec.ID, brokerPrefix); ok {
-		b.presence.challenged(name)
+		b.liveness.challenged(name)
 		return
 	}
 	if id, ok := strings.CutPrefix(rec.ID, willPrefix); ok {
-		b.wills.apply(b.session(id), seq, &rec, o)
+		b.wills.apply(b.session(id), seq, &rec, r)
 		return
 	}
 	s := b.session(rec.ID)
@@ -163,10 +163,10 @@ func (b *Broker) apply(seq uint64, body []byte) {
 	if s.saving.seq = seq; rec.Ended && !s.stored {
 		return
 	}
-	b.surrender(s, rec.Ended || rec.Expiry == 0 && rec.Left != 0)
+	b.giveUp(s, rec.Ended || rec.Expiry == 0 && rec.Left != 0)
 	if rec.Left == 0 && !rec.Ended {
 		b.wills.cancel(s)
-		b.noteClaim(s)
+		b.noteRemoteConnect(s)
 	}
 	if !rec.Change {
 		b.filters.keepOnly(s, rec.Filters)
@@ -183,7 +183,7 @@ func (b *Broker) apply(seq uint64, body []byte) {
 	s.expiry, s.left, s.crashed = rec.Expiry, rec.Left, rec.Left == 0
 	own := b.directory.inherits(&rec)
 	if b.setForeign(s, !own); !own {
-		s.owner = o
+		s.owner = r
 	} else if s.left == 0 {
 		s.left = b.now.UnixMillis
 	}
@@ -208,25 +208,25 @@ func (dir *directory) wrote(body []byte) bool {
 	return ok
 }
 
-// surrender gives up all that this server knows about the progress of a session, because another server has changed
+// giveUp gives up all that this server knows about the progress of a session, because another server has changed
 // or ended the session.
-func (b *Broker) surrender(s *session, ended bool) {
-	if l := s.next; l != nil && l.recorded {
+func (b *Broker) giveUp(s *session, ended bool) {
+	if c := s.next; c != nil && c.recorded {
 		b.refuseNext(s, mqtt.SessionTakenOver, takenOver)
 	}
-	switch l := s.link; {
-	case l == nil:
-	case l.accepted || l.recorded || s.next != nil:
-		l.ended, l.fenced = ended, true
-		l.displace()
+	switch c := s.conn; {
+	case c == nil:
+	case c.accepted || c.recorded || s.next != nil:
+		c.ended, c.fenced = ended, true
+		c.displace()
 		b.detach(s)
 	default: // the CONNECT begins again
 		b.detach(s)
-		s.next, l.session = l, s
+		s.next, c.session = c, s
 	}
 	if ended {
 		b.wills.release(s)
-	} else if f := s.flight; f != nil && s.stored { // the new owner need not repeat what the client has acknowledged here
+	} else if f := s.inflight; f != nil && s.stored { // the new owner need not repeat what the client has acknowledged here
 		f.trim()
 		f.urgent = false
 		b.purgeFinished(s)
@@ -253,21 +253,21 @@ func (b *Broker) announced(body []byte) {
 	if b.directory.wrote(body) || json.Unmarshal(body, &a) != nil {
 		return
 	}
-	b.presence.hear(a.Writer)
+	b.liveness.hear(a.Writer)
 	switch s := b.sessions[keyOf(a.ID)]; {
 	case s == nil:
 	case a.Owner == b.boot:
 		b.wills.yield(s, a.Seq)
-	case s.link != nil && s.link.since <= a.At:
-		s.link.displace()
+	case s.conn != nil && s.conn.since <= a.At:
+		s.conn.displace()
 	}
 }
 
 // forgetAll drops all sessions, because their streams have gone.
 func (b *Broker) forgetAll() {
 	for _, s := range b.sortedSessions() {
-		if l := s.link; l != nil {
-			l.close(mqtt.ServerUnavailable, "the stream of the session was deleted")
+		if c := s.conn; c != nil {
+			c.close(mqtt.ServerUnavailable, "the stream of the session was deleted")
 			b.detach(s)
 		}
 		b.refuseNext(s, mqtt.ServerUnavailable, "the stream of the session was deleted")
@@ -278,13 +278,19 @@ func (b *Broker) forgetAll() {
 			b.remove(s)
 		}
 	}
-	for _, list := range b.tenures.byKey { // a CONNECT that waits needs a rank of the new stream
-		for _, t := range list {
-			t.fenced = t.phase != held
+	for _, list := range b.leases.byKey { // a CONNECT that waits needs a token of the new stream
+		for _, l := range list {
+			switch {
+			case l.status == foreign:
+			case l.phase != held:
+				l.status = revoked
+			case l.status == revoked: // the later lease has gone with the stream
+				l.status = valid
+			}
 		}
 	}
-	b.tenures.byKey, b.tenures.reviewAt = nil, 0
-	b.retention.ranks.Reset()
+	b.leases.byKey, b.leases.reviewAt = nil, 0
+	b.retention.tokens.Reset()
 	b.requests.abandon()
 }
 

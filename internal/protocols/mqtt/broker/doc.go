@@ -6,12 +6,29 @@
 //
 // # Words
 //
-// A link is a connection that has sent CONNECT. A session is stored if it has a record in JetStream: it is
-// kept after its connection ends, or its queue has outgrown the memory. The owner of a session is the server that
-// the client has connected to last. An entry is a message in the queue of one session. The window holds the
-// deliveries that the client has not finished. A job is a packet or a message whose work may wait for the disk.
-// A target is the set of filters with one subject and queue group. A push is an entry that the stream republishes.
-// A claim is the message with which a connection begins on a server with links. A flight is the progress of a session in memory.
+//	stored session  has a record in JetStream: it is kept after its connection ends, or its queue has outgrown the memory
+//	owner           of a session: the server that the client has connected to last; of a will: the last writer of its record
+//	entry           a message in the queue of one session
+//	window          the deliveries in flight, which the client has not finished
+//	job             a packet or a message whose work may wait for the disk
+//	target          the set of filters with one subject and queue group
+//	push            an entry that the stream republishes
+//	link            a connection to another server; a Conn is that of a client
+//	claim           the message with which a Conn takes over the stored progress of its session
+//	lease           the right to publish under a client id; a later lease has a higher fencing token
+//
+// # Components
+//
+// Broker has the sessions, their records and their jobs. Each of its components owns a piece of state, and has a field
+// for each other component that it calls.
+//
+//	requests, streams, writer             JetStream's API; the three streams; ordered writes
+//	directory, liveness, leases, flushes  other brokers: their records, their heartbeats, fencing, round trips
+//	filterIndex, fanOut, sender           from a message to its sessions, and from a queue to the client
+//	memoryBudget, queueLimits             the bounds of the queues
+//	retention, scanner                    storing retained messages, and sending them to new subscriptions
+//	wills                                 storing and publishing wills
+//	scheduler                             the sessions with work that is due
 //
 // # Path of a message
 //
@@ -32,9 +49,9 @@
 //	shared.go     the publisher's broker chooses the member of a group of stored sessions
 //	erase.go      the end of a session
 //	will.go       the last writer of a will's record publishes it
-//	presence.go   when a broker takes the will of another one
-//	tenure.go     the connections of a client id have ranks
-//	fence.go      a retained message of a lower rank follows none of a higher rank
+//	liveness.go   when a broker takes the will of another one
+//	lease.go      the connections of a client id have leases with fencing tokens
+//	fence.go      a retained message with a lower token follows none with a higher token
 //	scan.go       a new subscription gets each retained message live or from the stream
 //	queue.go      the size of a queue, and its limit
 //
@@ -48,7 +65,7 @@
 // # Invariants
 //
 //	I1  A PUBACK or PUBREC leaves after the entries of all stored sessions are on disk.
-//	I2  The answers to the packets of a link leave in the order of those packets.
+//	I2  The answers to the packets of a connection leave in the order of those packets.
 //	I3  The entries of a QoS 2 message and its packet id are stored in one atomic batch.
 //	I4  The packet id of a stored entry follows from its sequence, so it is the same after a crash.
 //	I5  A PUBREL leaves after the PUBREC is on disk, and its id is used again after the PUBCOMP is on disk.
@@ -66,7 +83,7 @@
 // This is layout 1. The metadata of both streams names the layout and the id, which is random, so the streams of
 // two JetStream domains never store each other's messages. <key> is 22 digits of the SHA-256 of the client id.
 //
-//	$MQTT_sess    $MQTT.<id>.sess.<key>        records of a session: JSON, see record.go; wills and tenures have other keys
+//	$MQTT_sess    $MQTT.<id>.sess.<key>        records of a session: JSON, see record.go; wills and leases have other keys
 //	              $MQTT.<id>.news.<key>        republished records; every server follows them
 //	              $MQTT.<id>.connect           not stored: heartbeats, and clients that have connected
 //	$MQTT_msgs    $MQTT.<id>.msgs.<key>.q      entries, see entry.go
@@ -74,11 +91,11 @@
 //	              $MQTT.<id>.msgs.<key>.out    the window, see progress.go
 //	              $MQTT.<id>.msgs.<key>.own    the last claim; only its sequence counts
 //	              $MQTT.<id>.msgs.<key>.off-<key of a filter>    entries of a suspended filter, see suspend.go
-//	              $MQTT.<id>.msgs.fence.<tenure>    the fence of a tenure, see fence.go
+//	              $MQTT.<id>.msgs.fence.<lease>    the fence of a lease, see fence.go
 //	              $MQTT.<id>.kept.<subject>    not stored: markers of shared subscriptions
 //	              $MQTT.<id>.push.<key>        republished entries; the server with the connection listens
 //	$MQTT_rmsgs   $MQTT.rmsgs.<subject>        retained messages, in the layout of nats-server
-//	              $MQTT.rmsgs.$MQTT.fence.<tenure>  the same fence for this stream
+//	              $MQTT.rmsgs.$MQTT.fence.<lease>  the same fence for this stream
 //
 // The streams republish only after a server with links has opened them.
 //

@@ -71,11 +71,11 @@ func (e *env) appendTTL(header []byte, expires int64) []byte {
 }
 
 // send sends a packet without a message. packet is e.packet with the bytes appended.
-func (e *env) send(l *Link, packet []byte) {
+func (e *env) send(c *Conn, packet []byte) {
 	e.packet = packet[:0]
-	l.Peer.Send(packet)
+	c.Peer.Send(packet)
 }
 
-func (e *env) sendAck(l *Link, t mqtt.Type, id uint16, code mqtt.Code) {
-	e.send(l, mqtt.AppendAck(e.packet, l.Version, t, id, code))
+func (e *env) sendAck(c *Conn, t mqtt.Type, id uint16, code mqtt.Code) {
+	e.send(c, mqtt.AppendAck(e.packet, c.Version, t, id, code))
 }

@@ -96,7 +96,7 @@ type Change struct {
 // subscriptions. Retained messages follow it.
 func (b *Broker) Subscribe(j *Job, changes []Change) {
 	b.begin(j)
-	s := j.Link.session
+	s := j.Conn.session
 	if s == nil {
 		b.finish(j, nil)
 		return
@@ -129,11 +129,11 @@ func (b *Broker) Subscribe(j *Job, changes []Change) {
 
 // grant stores the filters of a SUBSCRIBE, lets its answer leave, and sends the retained messages for those in wanted.
 func (b *Broker) grant(s *session, j *Job, wanted []*filter) {
-	if j.Link.session != s {
+	if j.Conn.session != s {
 		b.finish(j, errGone)
 		return
 	}
-	g, changed := b.scanner.add(s, wanted, j), []string(nil)
+	bar, changed := b.scanner.add(s, wanted, j), []string(nil)
 	for _, f := range wanted {
 		if f.QoS > 0 && f.Scan != 1 && f.scans > 0 {
 			f.Scan, changed = 1, append(changed, f.Filter)
@@ -144,7 +144,7 @@ func (b *Broker) grant(s *session, j *Job, wanted []*filter) {
 			err = nil
 		}
 		b.flushes.whenKnown(func() {
-			b.scanner.confirm(s, g)
+			b.scanner.confirm(s, bar)
 			b.finish(j, err)
 		})
 	})
@@ -153,7 +153,7 @@ func (b *Broker) grant(s *session, j *Job, wanted []*filter) {
 // Unsubscribe drops filters. The UNSUBACK of j leaves when the record is on disk.
 func (b *Broker) Unsubscribe(j *Job, filters []string) {
 	b.begin(j)
-	s := j.Link.session
+	s := j.Conn.session
 	if s == nil {
 		b.finish(j, nil)
 		return

@@ -15,7 +15,7 @@ func TestLayout(t *testing.T) {
 	for _, id := range []uint16{1, 2, 0xffff} {
 		ids.Add(id)
 	}
-	f := flight{floor: 5, window: []delivery{{seq: 6, qos: 1, phase: sent}, {seq: 8, qos: 2, phase: received}, {seq: 9, qos: 2, phase: completed}}}
+	f := inflight{floor: 5, window: []delivery{{seq: 6, qos: 1, phase: sent}, {seq: 8, qos: 2, phase: received}, {seq: 9, qos: 2, phase: completed}}}
 	e := entry{filter: "a/+", subscriptionID: 300, qos: 2, retain: true}
 	for got, want := range map[string]string{
 		keyOf("device"):             "EBU1Piu5UHPYLK3kzSFn5M",
@@ -41,7 +41,7 @@ func FuzzStoredForms(f *testing.F) {
 		if ids, ok := parseIDSet(b); ok && !bytes.Equal(ids.appendTo(nil), b) {
 			t.Error("the ids have changed")
 		}
-		var first, second flight
+		var first, second inflight
 		if first.parseWindow(b) && (!second.parseWindow(first.appendWindow(nil)) || second.top != first.top || second.open != first.open) {
 			t.Error("the window has changed")
 		}

@@ -10,8 +10,8 @@ import (
 
 // Job is a packet of a client, or a message from elsewhere. The broker owns it until Host.Finished.
 type Job struct {
-	// Link has sent the packet. It is nil for a message that is not from an MQTT client of this server and account.
-	Link *Link
+	// Conn has sent the packet. It is nil for a message that is not from an MQTT client of this server and account.
+	Conn *Conn
 
 	QoS uint8
 	// Chooses makes the broker serve each queue group that Routed does not name.
@@ -28,16 +28,16 @@ type Job struct {
 	Codes  []mqtt.Code
 
 	Message message.Message // owned and immutable
-	// Picks are the queue groups that have chosen a session for the message. Without a Link, they are all of its targets.
+	// Picks are the queue groups that have chosen a session for the message. Without a Conn, they are all of its targets.
 	Picks []Pick
 	// Routed names the queue groups that have taken the message from the messaging core.
 	Routed []string
 	// Cost is for the host.
 	Cost int
 
-	waits   int     // writes and other work that the answer waits for
-	holders int     // entries in memory that refer to Message
-	tenure  *tenure // of a fenced message, see Link.Ranks; nil: none
+	waits   int    // writes and other work that the answer waits for
+	holders int    // entries in memory that refer to Message
+	lease   *lease // of a fenced message, see Conn.NeedsFencing; nil: none
 	err     error
 	done    func(error) // of a job that the broker has made itself, in place of Host.Finished
 }
@@ -49,13 +49,13 @@ func (b *Broker) begin(j *Job) {
 	}
 	j.begun = true
 	if j.waits++; j.Answer != 0 {
-		j.Link.jobs = append(j.Link.jobs, j)
-	} else if j.Link != nil {
-		j.Link.unanswered++
+		j.Conn.jobs = append(j.Conn.jobs, j)
+	} else if j.Conn != nil {
+		j.Conn.unanswered++
 	}
 }
 
-// Answer sends the answer of j after those of the link's earlier packets.
+// Answer sends the answer of j after those of the connection's earlier packets.
 func (b *Broker) Answer(j *Job) {
 	b.begin(j)
 	b.finish(j, nil)
@@ -67,10 +67,10 @@ func (b *Broker) finish(j *Job, err error) {
 		j.err = err
 	}
 	if j.err != nil && j.QoS > 0 && j.Answer != 0 && j.closes() {
-		j.Link.failed = true
+		j.Conn.failed = true
 	}
-	if err != nil && j.tenure != nil && !refused(err) {
-		j.tenure.doubted = true
+	if err != nil && !refused(err) {
+		j.lease.markInDoubt()
 	}
 	if j.waits--; j.waits > 0 {
 		return
@@ -80,52 +80,52 @@ func (b *Broker) finish(j *Job, err error) {
 		return
 	}
 	if j.Answer == 0 {
-		if b.host.Finished(j); j.Link != nil {
-			j.Link.unanswered--
-			b.wills.jobFinished(j.Link, j.err)
-			b.tenures.release(j.Link.tenure)
+		if b.host.Finished(j); j.Conn != nil {
+			j.Conn.unanswered--
+			b.wills.jobFinished(j.Conn, j.err)
+			b.leases.release(j.Conn.lease)
 		}
 		return
 	}
-	l, n := j.Link, 0
-	for ; n < len(l.jobs) && l.jobs[n].waits == 0; n++ {
-		b.answer(l, l.jobs[n])
-		b.host.Finished(l.jobs[n])
-		l.jobs[n] = nil
+	c, n := j.Conn, 0
+	for ; n < len(c.jobs) && c.jobs[n].waits == 0; n++ {
+		b.answer(c, c.jobs[n])
+		b.host.Finished(c.jobs[n])
+		c.jobs[n] = nil
 	}
-	if l.jobs = l.jobs[n:]; len(l.jobs) == 0 {
-		l.jobs = nil
-		b.tenures.release(l.tenure)
+	if c.jobs = c.jobs[n:]; len(c.jobs) == 0 {
+		c.jobs = nil
+		b.leases.release(c.lease)
 	}
 }
 
 // closes reports whether the client has to send the packet of a failed job again on a new connection.
 func (j *Job) closes() bool {
 	_, refused := errors.AsType[*api.Error](j.err)
-	return j.Link.Version != mqtt.V5 || j.Answer != mqtt.PubAck || !refused && j.err != errTooLarge
+	return j.Conn.Version != mqtt.V5 || j.Answer != mqtt.PubAck || !refused && j.err != errTooLarge
 }
 
 const notStored = "JetStream has not stored a message or a change of the session"
 
-func (b *Broker) answer(l *Link, j *Job) {
+func (b *Broker) answer(c *Conn, j *Job) {
 	j.answered = true
 	if j.err != nil {
 		if j.Code = mqtt.QuotaExceeded; j.closes() {
-			l.close(mqtt.UnspecifiedError, notStored)
+			c.close(mqtt.UnspecifiedError, notStored)
 		}
 	}
-	if l.closed {
+	if c.closed {
 		return
 	}
 	switch j.Answer {
 	case mqtt.PingResp:
-		b.send(l, mqtt.AppendPingResp(b.packet))
+		b.send(c, mqtt.AppendPingResp(b.packet))
 	case mqtt.SubAck, mqtt.UnsubAck:
-		b.send(l, mqtt.AppendSubAck(b.packet, l.Version, j.Answer, j.ID, j.Codes))
-		if s := l.session; s != nil {
+		b.send(c, mqtt.AppendSubAck(b.packet, c.Version, j.Answer, j.ID, j.Codes))
+		if s := c.session; s != nil {
 			b.scheduler.touch(s)
 		}
 	default:
-		b.sendAck(l, j.Answer, j.ID, j.Code)
+		b.sendAck(c, j.Answer, j.ID, j.Code)
 	}
 }

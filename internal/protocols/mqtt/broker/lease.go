@@ -8,66 +8,99 @@ import (
 	"peregrine/codec"
 )
 
-// A tenure is the time in which one connection, or one will of a lost server, publishes under a client id. Brokers that share
-// their streams store a record for each tenure. The sequence of that record is the tenure's rank.
-//
-//	recording ─▶ ranked ─ the former will is settled ─▶ ousting ─▶ held
-//
-// A tenure publishes only after it has fenced those with a lower rank (ousting, see fence.go). Usually there are none, because
-// a broker removes the record when the connection has ended and all its writes are answered. If JetStream fails, a tenure is
-// held without a rank, so that clients of QoS 0 are served.
-type tenure struct {
+// A lease lets one connection, or one will of a lost server, publish under a client id. Brokers that share their streams store
+// a record for each lease. The sequence of that record is the lease's fencing token.
+type lease struct {
 	id    string
 	key   string // of the client id
-	rank  uint64 // 0: none
-	link  *Link  // nil: the tenure is foreign, or its will is not published yet
-	due   int64  // when the record is renewed; of a foreign tenure: when its record has expired
-	phase tenurePhase
+	token uint64 // 0: none
+	conn  *Conn  // nil: the lease is foreign, or its will is not published yet
+	due   int64  // when the record is renewed; of a foreign lease: when its record has expired
 
-	foreign bool // this broker does not publish for it, and may have to fence it
-	stored  bool // the stream may have its record
-	writing bool
-	fenced  bool // a later tenure has begun
-	doubted bool // a write may still arrive, so the record stays for the next tenure
+	phase  leasePhase
+	status leaseStatus
+	record recordState
 }
 
-type tenurePhase uint8
+// leasePhase is the progress of acquiring a lease.
+//
+//	requested ─ the record is stored ─▶ granted ─ the former will is settled ─▶ fencing ─ the fences are stored ─▶ held
+//
+// The holder publishes only after it has fenced the leases with a lower token (see fence.go). Usually there are none, because
+// a broker removes the record when the connection has ended and all its writes are answered. If JetStream fails, a lease is
+// held without a token, so that clients of QoS 0 are served.
+type leasePhase uint8
 
 const (
-	recording tenurePhase = iota
-	ranked
-	ousting
+	requested leasePhase = iota
+	granted
+	fencing
 	held
 )
 
-// tenures has the tenures of all brokers.
-type tenures struct {
+// leaseStatus says how a lease ends. It can change in any phase.
+//
+//	valid ─ a write has no certain result ─▶ inDoubt ─ the lease is released ─▶ foreign
+//	valid, inDoubt ─ a later lease begins ─▶ revoked
+type leaseStatus uint8
+
+const (
+	valid   leaseStatus = iota // its release removes the record
+	inDoubt                    // a write may still arrive, so the record stays for the next lease
+	revoked                    // a later lease has begun, so nothing is written for this one any more
+	foreign                    // this broker does not publish for it, and may have to fence it
+)
+
+// recordState is the state of a lease's record.
+type recordState uint8
+
+const (
+	noRecord      recordState = iota
+	recordWriting             // a write has no answer yet
+	recordWritten             // the stream may have the record
+)
+
+// hasRecord reports whether the writes of l have to respect its fences. l may be nil.
+func (l *lease) hasRecord() bool { return l != nil && l.record != noRecord }
+
+// fenced reports whether a later lease has begun. l may be nil.
+func (l *lease) fenced() bool { return l != nil && l.status == revoked }
+
+// markInDoubt notes that an attempt to write for l may still arrive. l may be nil.
+func (l *lease) markInDoubt() {
+	if l != nil && l.status == valid {
+		l.status = inDoubt
+	}
+}
+
+// leases has the leases of all brokers.
+type leases struct {
 	*env
 	broker    *Broker
 	directory *directory
-	presence  *presence
+	liveness  *liveness
 	requests  *requests
 	streams   *streams
 
-	byKey    map[string][]*tenure
+	byKey    map[string][]*lease
 	reviewAt int64 // 0: there are none
 }
 
-// tenureRecord is the part of a record that describes a tenure.
-type tenureRecord struct {
-	Key  string `json:"key"`
-	Rank uint64 `json:"rank,omitempty"` // 0: the sequence of this record
-	Over bool   `json:"over,omitempty"`
+// leaseRecord is the part of a record that describes a lease.
+type leaseRecord struct {
+	Key   string `json:"key"`
+	Token uint64 `json:"rank,omitempty"` // 0: the sequence of this record
+	Ended bool   `json:"over,omitempty"`
 }
 
-// tenurePrefix precedes the id of a tenure in the id of its record. Earlier versions see a challenge for an unknown broker.
-const tenurePrefix = brokerPrefix + willPrefix
+// leasePrefix precedes the id of a lease in the id of its record. Earlier versions see a challenge for an unknown broker.
+const leasePrefix = brokerPrefix + willPrefix
 
 const (
-	// tenureLife is the life of a record and of a fence. No link holds a message for so long.
-	tenureLife    = time.Hour
-	renewInterval = tenureLife / 3
-	// releasedLife is the life of the record with which a broker ends its own tenure. A broker that misses the record only
+	// leaseLife is the life of a record and of a fence. No link holds a message for so long.
+	leaseLife     = time.Hour
+	renewInterval = leaseLife / 3
+	// releasedLife is the life of the record with which a broker ends its own lease. A broker that misses the record only
 	// writes a needless fence.
 	releasedLife   = 10 * time.Second
 	reviewInterval = 10 * time.Second
@@ -75,164 +108,164 @@ const (
 	reviewMax = 4096
 )
 
-// needed reports whether a later connection or a will may follow l under its client id.
-func (ls *tenures) needed(l *Link) bool {
-	return ls.settings.Linked && (!l.AssignedID || l.Will != nil || l.Expiry > 0)
+// needed reports whether a later connection or a will may follow c under its client id.
+func (ls *leases) needed(c *Conn) bool {
+	return ls.settings.Linked && (!c.AssignedID || c.Will != nil || c.Expiry > 0)
 }
 
-// recording reports whether other brokers may share the streams, and all servers know the records.
-func (ls *tenures) recording() bool {
-	shared := ls.settings.Replicated || !ls.settings.Local || len(ls.presence.owners) > 0
+// stored reports whether other brokers may share the streams, and all servers know the records.
+func (ls *leases) stored() bool {
+	shared := ls.settings.Replicated || !ls.settings.Local || len(ls.liveness.remotes) > 0
 	return shared && ls.streams.ready && ls.host.Fences()
 }
 
-// begin starts to write the record of a new tenure. l is nil for a will.
-func (ls *tenures) begin(key string, l *Link) *tenure {
-	t := &tenure{id: ls.newMessageID(), key: key, link: l}
-	contested := slices.ContainsFunc(ls.byKey[key], func(o *tenure) bool { return o.foreign })
-	ls.add(t)
-	if contested || ls.recording() {
-		ls.renew(t)
+// begin starts to write the record of a new lease. c is nil for a will.
+func (ls *leases) begin(key string, c *Conn) *lease {
+	l := &lease{id: ls.newMessageID(), key: key, conn: c}
+	contested := slices.ContainsFunc(ls.byKey[key], func(o *lease) bool { return o.status == foreign })
+	ls.add(l)
+	if contested || ls.stored() {
+		ls.renew(l)
 	} else {
-		t.phase = held
+		l.phase = held
 	}
-	return t
+	return l
 }
 
-func (ls *tenures) add(t *tenure) {
+func (ls *leases) add(l *lease) {
 	if ls.byKey == nil {
-		ls.byKey = make(map[string][]*tenure)
+		ls.byKey = make(map[string][]*lease)
 	}
-	ls.byKey[t.key] = append(ls.byKey[t.key], t)
+	ls.byKey[l.key] = append(ls.byKey[l.key], l)
 	ls.reviewAt = earlier(ls.reviewAt, ls.now.Nanos+int64(reviewInterval))
 }
 
-// remove reports whether the broker has known t.
-func (ls *tenures) remove(t *tenure) bool {
-	list := ls.byKey[t.key]
-	i := slices.Index(list, t)
+// remove reports whether the broker has known l.
+func (ls *leases) remove(l *lease) bool {
+	list := ls.byKey[l.key]
+	i := slices.Index(list, l)
 	switch {
 	case i < 0:
 		return false
 	case len(list) == 1:
-		delete(ls.byKey, t.key)
+		delete(ls.byKey, l.key)
 	default:
-		ls.byKey[t.key] = slices.Delete(list, i, i+1)
+		ls.byKey[l.key] = slices.Delete(list, i, i+1)
 	}
 	return true
 }
 
-// renew writes or renews the record of an own tenure.
-func (ls *tenures) renew(t *tenure) {
-	t.stored, t.writing = true, true
-	ls.write(t, false, tenureLife, func(seq uint64, err error) {
-		t.writing = false
+// renew writes or renews the record of an own lease.
+func (ls *leases) renew(l *lease) {
+	l.record = recordWriting
+	ls.write(l, false, leaseLife, func(seq uint64, err error) {
+		l.record = recordWritten
 		if err == nil {
-			t.due = ls.now.Nanos + int64(renewInterval)
+			l.due = ls.now.Nanos + int64(renewInterval)
 		}
-		ls.release(t)
-		if t.phase == recording && seq > ls.directory.synced+1 { // a missing record may have a lower rank
-			ls.directory.sync(func(err error) { ls.takeToken(t, seq, err) })
+		ls.release(l)
+		if l.phase == requested && seq > ls.directory.synced+1 { // a missing record may have a lower token
+			ls.directory.sync(func(err error) { ls.takeToken(l, seq, err) })
 		} else {
-			ls.takeToken(t, seq, err)
+			ls.takeToken(l, seq, err)
 		}
 	})
 }
 
-func (ls *tenures) takeToken(t *tenure, seq uint64, err error) {
-	if t.phase == recording {
-		t.rank = seq
-		ls.proceed(t, ranked, err)
+func (ls *leases) takeToken(l *lease, seq uint64, err error) {
+	if l.phase == requested {
+		l.token = seq
+		ls.proceed(l, granted, err)
 	}
 }
 
 // proceed takes the result of a phase, and continues the CONNECT or the will that waits for it.
-func (ls *tenures) proceed(t *tenure, next tenurePhase, err error) {
-	t.phase = next
+func (ls *leases) proceed(l *lease, next leasePhase, err error) {
+	l.phase = next
 	if err != nil {
 		ls.complain("fence the former connections of a client", err)
-		t.phase, t.rank = held, 0
+		l.phase, l.token = held, 0
 	}
-	if s := ls.broker.sessions[t.key]; s != nil {
+	if s := ls.broker.sessions[l.key]; s != nil {
 		ls.broker.advance(s)
 	}
 }
 
-// write replaces the record of t. A server that stops does not wait for the answer.
-func (ls *tenures) write(t *tenure, over bool, life time.Duration, done func(seq uint64, err error)) {
-	rec := &record{ID: tenurePrefix + t.id, Writer: ls.boot, Ended: true, Tenure: &tenureRecord{t.key, t.rank, over}}
+// write replaces the record of l. A server that stops does not wait for the answer.
+func (ls *leases) write(l *lease, ended bool, life time.Duration, done func(seq uint64, err error)) {
+	rec := &record{ID: leasePrefix + l.id, Writer: ls.boot, Ended: true, Lease: &leaseRecord{l.key, l.token, ended}}
 	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Rollup", "sub")
 	header = codec.AppendHeaderEnd(codec.AppendHeaderLine(header, "Nats-TTL", life.String()))
 	ls.requests.ask([]byte(ls.streams.sessions.stored+keyOf(rec.ID)), header, encoded(rec), request{kind: syncRequest, stored: done})
 }
 
-// end forgets t, and tells the other brokers with a record that has the given life.
-func (ls *tenures) end(t *tenure, life time.Duration) {
-	if ls.remove(t) && t.stored {
-		ls.write(t, true, life, func(uint64, error) {}) // after a failure, the former record expires
+// end forgets l, and tells the other brokers with a record that has the given life.
+func (ls *leases) end(l *lease, life time.Duration) {
+	if ls.remove(l) && l.hasRecord() {
+		ls.write(l, true, life, func(uint64, error) {}) // after a failure, the former record expires
 	}
 }
 
-// acquire takes the next step of a tenure, and reports whether its wait is over. Otherwise its session advances later.
-func (ls *tenures) acquire(t *tenure) bool {
+// acquire takes the next step of a lease, and reports whether its wait is over. Otherwise its session advances later.
+func (ls *leases) acquire(l *lease) bool {
 	switch {
-	case t.fenced:
+	case l.fenced():
 		return true
-	case t.phase != held && ls.directory.failure != nil:
-		t.phase, t.rank = held, 0
-	case t.phase == ranked:
-		ls.fenceOlder(t)
+	case l.phase != held && ls.directory.failure != nil:
+		l.phase, l.token = held, 0
+	case l.phase == granted:
+		ls.fenceOlder(l)
 	}
-	return t.phase == held
+	return l.phase == held
 }
 
-// acquireFor is establish for the next connection of s. A connection that was fenced while it waited takes a higher rank.
-func (ls *tenures) acquireFor(s *session, l *Link) bool {
-	if !ls.needed(l) {
+// acquireFor is acquire for the next connection of s. A connection that was fenced while it waited takes a higher token.
+func (ls *leases) acquireFor(s *session, c *Conn) bool {
+	if !ls.needed(c) {
 		return true
 	}
-	if old := l.tenure; old == nil || old.fenced {
-		l.tenure = ls.begin(s.key, l)
+	if old := c.lease; old == nil || old.fenced() {
+		c.lease = ls.begin(s.key, c)
 		ls.release(old)
 	}
-	return ls.acquire(l.tenure)
+	return ls.acquire(c.lease)
 }
 
-// inUse reports whether the broker may still write for an own tenure.
-func (ls *tenures) inUse(t *tenure) bool {
-	l := t.link
-	if t.writing || l != nil && l.tenure == t && (!l.gone || len(l.jobs) > 0 || l.unanswered > 0) {
+// inUse reports whether the broker may still write for an own lease.
+func (ls *leases) inUse(l *lease) bool {
+	c := l.conn
+	if l.record == recordWriting || c != nil && c.lease == l && (!c.gone || len(c.jobs) > 0 || c.unanswered > 0) {
 		return true
 	}
-	s := ls.broker.sessions[t.key]
+	s := ls.broker.sessions[l.key]
 	if s == nil || s.will == nil || s.will.phase == noWill {
 		return false
 	}
-	return s.will.tenure == t || s.will.link != nil && s.will.link.tenure == t
+	return s.will.lease == l || s.will.conn != nil && s.will.conn.lease == l
 }
 
-// release ends an own tenure, unless it is in use. t may be nil.
-func (ls *tenures) release(t *tenure) {
+// release ends an own lease, unless it is in use. l may be nil.
+func (ls *leases) release(l *lease) {
 	switch {
-	case t == nil || t.foreign || ls.inUse(t):
-	case t.doubted && t.stored && !t.fenced:
-		t.foreign, t.link, t.due = true, nil, ls.now.Nanos+int64(tenureLife)
+	case l == nil || l.status == foreign || ls.inUse(l):
+	case l.status == inDoubt && l.hasRecord():
+		l.status, l.conn, l.due = foreign, nil, ls.now.Nanos+int64(leaseLife)
 	default:
-		ls.end(t, releasedLife)
+		ls.end(l, releasedLife)
 	}
 }
 
 // apply takes a record that another broker has written.
-func (ls *tenures) apply(id string, seq uint64, rec *tenureRecord) {
-	list, expires := ls.byKey[rec.Key], ls.now.Nanos+int64(tenureLife)
-	i := slices.IndexFunc(list, func(t *tenure) bool { return t.id == id })
+func (ls *leases) apply(id string, seq uint64, rec *leaseRecord) {
+	list, expires := ls.byKey[rec.Key], ls.now.Nanos+int64(leaseLife)
+	i := slices.IndexFunc(list, func(l *lease) bool { return l.id == id })
 	switch {
-	case i < 0 && rec.Over:
+	case i < 0 && rec.Ended:
 	case i < 0:
-		ls.add(&tenure{id: id, key: rec.Key, rank: cmp.Or(rec.Rank, seq), due: expires, foreign: true, stored: true})
-	case !list[i].foreign:
-		list[i].fenced = true
-	case rec.Over:
+		ls.add(&lease{id: id, key: rec.Key, token: cmp.Or(rec.Token, seq), due: expires, status: foreign, record: recordWritten})
+	case list[i].status != foreign:
+		list[i].status = revoked
+	case rec.Ended:
 		ls.remove(list[i])
 	default:
 		list[i].due = expires
@@ -240,31 +273,31 @@ func (ls *tenures) apply(id string, seq uint64, rec *tenureRecord) {
 }
 
 // review renews and removes records, and closes the fenced connections that no announcement has reached.
-func (ls *tenures) review() {
+func (ls *leases) review() {
 	now := ls.now.Nanos
 	if ls.reviewAt == 0 || ls.reviewAt > now {
 		return
 	}
-	var due []*tenure
-	records := ls.recording() && ls.directory.failure == nil
+	var due []*lease
+	records := ls.stored() && ls.directory.failure == nil
 	for _, list := range ls.byKey {
-		for _, t := range list {
-			if t.due <= now && (t.foreign || records) || !t.foreign && (t.fenced || !ls.inUse(t)) {
-				due = append(due, t)
+		for _, l := range list {
+			if l.due <= now && (l.status == foreign || records) || l.status != foreign && (l.fenced() || !ls.inUse(l)) {
+				due = append(due, l)
 			}
 		}
 	}
-	slices.SortFunc(due, func(t, u *tenure) int { return cmp.Or(cmp.Compare(t.due, u.due), cmp.Compare(t.id, u.id)) })
-	for _, t := range due[:min(len(due), reviewMax)] {
+	slices.SortFunc(due, func(l, m *lease) int { return cmp.Or(cmp.Compare(l.due, m.due), cmp.Compare(l.id, m.id)) })
+	for _, l := range due[:min(len(due), reviewMax)] {
 		switch {
-		case t.foreign:
-			ls.remove(t)
-		case !ls.inUse(t):
-			ls.release(t)
-		case t.fenced && t.link != nil && t.link.tenure == t && t.link.accepted:
-			t.link.displace()
-		case !t.fenced && !t.writing:
-			ls.renew(t)
+		case l.status == foreign:
+			ls.remove(l)
+		case !ls.inUse(l):
+			ls.release(l)
+		case l.fenced() && l.conn != nil && l.conn.lease == l && l.conn.accepted:
+			l.conn.displace()
+		case !l.fenced() && l.record != recordWriting:
+			ls.renew(l)
 		}
 	}
 	ls.reviewAt = now + int64(reviewInterval)

@@ -19,8 +19,8 @@ const brokerPrefix = willPrefix + willPrefix
 
 const (
 	beatInterval = time.Second
-	// readLease is the time after a heartbeat for which the connections are read. It is shorter than quietTime.
-	readLease = 1500 * time.Millisecond
+	// readTime is the time after a heartbeat for which the connections are read. It is shorter than quietTime.
+	readTime = 1500 * time.Millisecond
 	// quietTime is the silence after which a CONNECT waits no longer for the owner of its will.
 	quietTime = 2 * time.Second
 	// yieldTime bounds that wait for an owner that sends heartbeats.
@@ -32,28 +32,28 @@ const (
 	answerTime  = 2 * time.Second
 )
 
-// presence is what a broker knows about the others, and about its own pauses.
-type presence struct {
+// liveness is what a broker knows about the others, and about its own pauses.
+type liveness struct {
 	*env
 	broker    *Broker
 	directory *directory
 	streams   *streams
 	wills     *wills
 
-	owners               map[string]*owner // by their boot
-	tickAt               int64             // 0: the broker has no reason to tick
-	beatAt               int64             // when the last heartbeat has left; 0: none is needed
-	tickedAt             int64             // of the last tick, if another one follows
-	stoppedAt, resumedAt int64             // the begin and the end of the last pause
-	disturbedAt          int64             // of the last election
-	paused               bool              // the process has stood still, and the directory has not been read since
-	held                 []func()          // wait for the end of paused
-	unstored             bool              // a will may have no record, because a server has had an older release
+	remotes              map[string]*remote // by their boot
+	tickAt               int64              // 0: the broker has no reason to tick
+	beatAt               int64              // when the last heartbeat has left; 0: none is needed
+	tickedAt             int64              // of the last tick, if another one follows
+	stoppedAt, resumedAt int64              // the begin and the end of the last pause
+	disturbedAt          int64              // of the last election
+	paused               bool               // the process has stood still, and the directory has not been read since
+	waiting              []func()           // wait for the end of paused
+	unstored             bool               // a will may have no record, because a server has had an older release
 	answering            bool
 }
 
-// owner is another broker.
-type owner struct {
+// remote is another broker.
+type remote struct {
 	boot    string
 	heardAt int64
 	wills   int
@@ -63,48 +63,48 @@ type owner struct {
 }
 
 // hear notes a sign of life.
-func (lv *presence) hear(boot string) *owner {
-	o := lv.owners[boot]
-	if o == nil {
-		if o = (&owner{boot: boot}); lv.owners == nil {
-			lv.owners = make(map[string]*owner)
+func (lv *liveness) hear(boot string) *remote {
+	r := lv.remotes[boot]
+	if r == nil {
+		if r = (&remote{boot: boot}); lv.remotes == nil {
+			lv.remotes = make(map[string]*remote)
 		}
 		if lv.settings.Linked {
-			lv.owners[boot] = o
+			lv.remotes[boot] = r
 			lv.start()
 		}
 	}
-	o.heardAt, o.askedAt, o.gone = lv.now.Nanos, 0, false
-	return o
+	r.heardAt, r.askedAt, r.gone = lv.now.Nanos, 0, false
+	return r
 }
 
-func (lv *presence) quiet(o *owner) bool { return lv.now.Nanos-o.heardAt >= int64(quietTime) }
+func (lv *liveness) quiet(r *remote) bool { return lv.now.Nanos-r.heardAt >= int64(quietTime) }
 
-func (lv *presence) start() {
-	if lv.settings.Linked && (lv.tickAt == 0 || lv.beatAt == 0 && lv.broker.links > 0) {
+func (lv *liveness) start() {
+	if lv.settings.Linked && (lv.tickAt == 0 || lv.beatAt == 0 && lv.broker.conns > 0) {
 		lv.tickAt = lv.now.Nanos
 	}
 }
 
 // tick sends the heartbeat, and watches the owners of wills.
-func (lv *presence) tick() {
+func (lv *liveness) tick() {
 	if lv.tickAt == 0 || lv.tickAt > lv.now.Nanos {
 		return
 	}
-	if lv.beatAt, lv.tickAt, lv.tickedAt = 0, 0, 0; !lv.streams.ready && (lv.broker.links > 0 || len(lv.owners) > 0) {
+	if lv.beatAt, lv.tickAt, lv.tickedAt = 0, 0, 0; !lv.streams.ready && (lv.broker.conns > 0 || len(lv.remotes) > 0) {
 		lv.tickAt = lv.now.Nanos + int64(refusalDelay)
 		return
 	}
-	if lv.broker.links > 0 {
+	if lv.broker.conns > 0 {
 		lv.beatAt = lv.now.Nanos
 		lv.directory.tell(new(announcement))
 	}
-	for _, boot := range slices.Sorted(maps.Keys(lv.owners)) {
-		switch o := lv.owners[boot]; {
-		case o.wills > 0 && !lv.broker.leaving:
-			lv.watch(o)
-		case lv.now.Nanos-o.heardAt > int64(repeatTime):
-			delete(lv.owners, boot)
+	for _, boot := range slices.Sorted(maps.Keys(lv.remotes)) {
+		switch r := lv.remotes[boot]; {
+		case r.wills > 0 && !lv.broker.leaving:
+			lv.watch(r)
+		case lv.now.Nanos-r.heardAt > int64(repeatTime):
+			delete(lv.remotes, boot)
 		}
 	}
 	if lv.unstored && lv.host.StoresWills() {
@@ -114,43 +114,43 @@ func (lv *presence) tick() {
 			return w.dirty
 		})
 	}
-	if lv.broker.links > 0 || len(lv.owners) > 0 {
+	if lv.broker.conns > 0 || len(lv.remotes) > 0 {
 		lv.tickAt, lv.tickedAt = lv.now.Nanos+int64(beatInterval), lv.now.Nanos
 	}
 }
 
 // watch takes the next step of a challenge.
-func (lv *presence) watch(o *owner) {
-	began, heardAt, askedAt := lv.now.Nanos, o.heardAt, o.askedAt
+func (lv *liveness) watch(r *remote) {
+	began, heardAt, askedAt := lv.now.Nanos, r.heardAt, r.askedAt
 	switch {
-	case o.busy || o.gone || began-heardAt < int64(suspectTime):
+	case r.busy || r.gone || began-heardAt < int64(suspectTime):
 	case askedAt == 0:
-		o.busy = true
-		lv.writeChallenge(o.boot, func(err error) {
-			if o.busy = false; err == nil && o.heardAt == heardAt {
-				o.askedAt = lv.now.Nanos
+		r.busy = true
+		lv.writeChallenge(r.boot, func(err error) {
+			if r.busy = false; err == nil && r.heardAt == heardAt {
+				r.askedAt = lv.now.Nanos
 			}
 		})
 	case began-askedAt >= int64(answerTime):
-		o.busy = true
+		r.busy = true
 		lv.directory.sync(func(err error) {
 			// An election may have kept the owner from answering.
 			calm := err == nil && lv.now.Nanos-began < int64(beatInterval) && lv.disturbedAt < askedAt
-			if o.busy, o.askedAt, o.gone = false, 0, calm && o.heardAt == heardAt; o.gone {
-				lv.host.Noticef("MQTT in account %q: another server does not answer; this one takes its %d wills", lv.settings.Account, o.wills)
-				lv.wills.wakeEach(func(w *willState) bool { return w.owner == o })
+			if r.busy, r.askedAt, r.gone = false, 0, calm && r.heardAt == heardAt; r.gone {
+				lv.host.Noticef("MQTT in account %q: another server does not answer; this one takes its %d wills", lv.settings.Account, r.wills)
+				lv.wills.wakeEach(func(w *willState) bool { return w.owner == r })
 			}
 		})
 	}
 }
 
-func (lv *presence) writeChallenge(boot string, done func(error)) {
+func (lv *liveness) writeChallenge(boot string, done func(error)) {
 	rec := &record{ID: brokerPrefix + boot, Writer: lv.boot, Ended: true}
 	lv.directory.overwriteRecord(keyOf(rec.ID), rec, encoded(rec), func(_ uint64, err error) { done(err) })
 }
 
 // challenged answers a challenge for this broker.
-func (lv *presence) challenged(boot string) {
+func (lv *liveness) challenged(boot string) {
 	if boot == lv.boot && !lv.answering {
 		lv.answering = true
 		lv.writeChallenge(boot, func(error) { lv.answering = false })
@@ -158,22 +158,22 @@ func (lv *presence) challenged(boot string) {
 }
 
 // noticePause reads the directory after the process has stood still. Clients may have moved meanwhile.
-func (lv *presence) noticePause() {
-	if lv.paused || lv.tickedAt == 0 || lv.now.Nanos-lv.tickedAt < int64(readLease) || lv.directory.failure != nil || !lv.streams.ready {
+func (lv *liveness) noticePause() {
+	if lv.paused || lv.tickedAt == 0 || lv.now.Nanos-lv.tickedAt < int64(readTime) || lv.directory.failure != nil || !lv.streams.ready {
 		return
 	}
 	lv.paused, lv.stoppedAt = true, lv.tickedAt
 	lv.directory.sync(func(error) {
-		held := lv.held
-		lv.paused, lv.held, lv.resumedAt = false, nil, lv.now.Nanos
-		for _, done := range held {
+		waiting := lv.waiting
+		lv.paused, lv.waiting, lv.resumedAt = false, nil, lv.now.Nanos
+		for _, done := range waiting {
 			done()
 		}
 	})
 }
 
 // arrival returns the earliest time at which a CONNECT may have arrived that the broker gets now.
-func (lv *presence) arrival() int64 {
+func (lv *liveness) arrival() int64 {
 	if lv.paused || lv.resumedAt != 0 && lv.now.Nanos-lv.resumedAt < int64(beatInterval) {
 		return lv.stoppedAt
 	}
@@ -182,34 +182,34 @@ func (lv *presence) arrival() int64 {
 
 // abandoned reports whether the client of a CONNECT has probably given up, and has connected to another server. The CONNECT
 // would take the session from that connection. If the client is still there, it connects again.
-func (lv *presence) abandoned(s *session, l *Link) bool {
-	return s.claimedAt > l.arrived && lv.now.Nanos-l.arrived > int64(abandonTime)
+func (lv *liveness) abandoned(s *session, c *Conn) bool {
+	return s.remoteConnectAt > c.arrived && lv.now.Nanos-c.arrived > int64(abandonTime)
 }
 
-// noteClaim notes the record of a connection on another server.
-func (b *Broker) noteClaim(s *session) {
+// noteRemoteConnect notes the record of a connection on another server.
+func (b *Broker) noteRemoteConnect(s *session) {
 	if b.streams.ready {
-		s.claimedAt = b.now.Nanos
+		s.remoteConnectAt = b.now.Nanos
 	}
 }
 
-// ReadLease returns the time until which the connections may be read, or 0 if there is no limit. Afterwards each calls
-// AwaitLease, so that it publishes nothing for a client that has moved (I11).
-func (b *Broker) ReadLease() int64 {
-	switch p := &b.presence; {
+// ReadDeadline returns the time until which the connections may be read, or 0 if there is no limit. Afterwards each calls
+// AwaitReading, so that it publishes nothing for a client that has moved (I11).
+func (b *Broker) ReadDeadline() int64 {
+	switch p := &b.liveness; {
 	case p.paused:
 		return 1
 	case p.beatAt == 0:
 		return 0
 	default:
-		return p.beatAt + int64(readLease)
+		return p.beatAt + int64(readTime)
 	}
 }
 
-// AwaitLease calls done when the connections may be read again. Those of clients that have moved are closed by then.
-func (b *Broker) AwaitLease(done func()) {
-	if p := &b.presence; p.paused {
-		p.held = append(p.held, done)
+// AwaitReading calls done when the connections may be read again. Those of clients that have moved are closed by then.
+func (b *Broker) AwaitReading(done func()) {
+	if p := &b.liveness; p.paused {
+		p.waiting = append(p.waiting, done)
 	} else {
 		done()
 	}

@@ -2,19 +2,19 @@ package broker
 
 // memoryBudget counts the messages in the queues of the sessions that are not stored.
 type memoryBudget struct {
-	bytes int
+	bytes int // of all sessions
 }
 
 // entryCost is the memory of an entry without its message, in bytes.
 const entryCost = 96
 
 // hold counts an entry in memory. Sessions share the message, so the account counts it once.
-func (mem *memoryBudget) hold(f *flight, j *Job) { mem.count(f, j, 1) }
+func (mem *memoryBudget) hold(f *inflight, j *Job) { mem.count(f, j, 1) }
 
 // release reverses hold.
-func (mem *memoryBudget) release(f *flight, j *Job) { mem.count(f, j, -1) }
+func (mem *memoryBudget) release(f *inflight, j *Job) { mem.count(f, j, -1) }
 
-func (mem *memoryBudget) count(f *flight, j *Job, n int) {
+func (mem *memoryBudget) count(f *inflight, j *Job, n int) {
 	size := j.Message.Size() + entryCost
 	f.memoryBytes += n * size
 	mem.bytes += n * entryCost
@@ -23,14 +23,14 @@ func (mem *memoryBudget) count(f *flight, j *Job, n int) {
 	}
 }
 
-func (mem *memoryBudget) dropEntry(f *flight, d *delivery) {
+func (mem *memoryBudget) dropEntry(f *inflight, d *delivery) {
 	if d.entry != nil {
 		mem.release(f, d.entry.job)
 		d.entry = nil
 	}
 }
 
-func (mem *memoryBudget) dropFlight(f *flight) {
+func (mem *memoryBudget) dropInflight(f *inflight) {
 	for i := range f.window {
 		mem.dropEntry(f, &f.window[i])
 	}

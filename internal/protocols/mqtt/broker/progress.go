@@ -16,7 +16,7 @@ const purgeEntries = 16 << 10
 // settle writes the progress of a stored session. Finished entries are removed from the stream. For messages of QoS 1
 // that are acknowledged in order, this is all that is needed.
 func (b *Broker) settle(s *session) {
-	f := s.flight
+	f := s.inflight
 	if f == nil || !s.stored || f.lost {
 		return
 	}
@@ -34,17 +34,17 @@ func (b *Broker) settle(s *session) {
 }
 
 // hasGaps reports whether a finished delivery waits behind an unfinished one.
-func (f *flight) hasGaps() bool { return len(f.byID) < len(f.window) }
+func (f *inflight) hasGaps() bool { return len(f.byID) < len(f.window) }
 
 func (b *Broker) purgeFinished(s *session) {
-	f := s.flight
+	f := s.inflight
 	if f.purging || f.floor <= f.purged || f.urgent && s.online() && f.unpurged < purgeEntries && b.now.Nanos < f.purgeAt {
 		return
 	}
 	floor := f.floor
 	f.purging, f.unpurged, f.purgeAt = true, 0, b.now.Nanos+int64(settleDelay)
 	b.streams.purge(b.streams.subjectOf(s, queueToken), floor+1, func(err error) {
-		if f.purging = false; s.flight != f {
+		if f.purging = false; s.inflight != f {
 			return
 		}
 		if err != nil {
@@ -63,7 +63,7 @@ func (b *Broker) purgeFinished(s *session) {
 const rollupHeader = "NATS/1.0\r\nNats-Rollup: sub\r\n\r\n"
 
 func (b *Broker) writeWindow(s *session) {
-	f := s.flight
+	f := s.inflight
 	f.version++
 	f.writing, f.urgent, f.parked = true, false, !s.online()
 	s.writes++
@@ -73,7 +73,7 @@ func (b *Broker) writeWindow(s *session) {
 		f.writing = false
 		s.writes--
 		switch {
-		case s.flight != f:
+		case s.inflight != f:
 		case err == errFenced:
 			b.lose(s, f, err)
 		case err != nil:
@@ -94,7 +94,7 @@ func (b *Broker) writeWindow(s *session) {
 
 // windowWritten continues the deliveries that have waited for the write.
 func (b *Broker) windowWritten(s *session) {
-	f := s.flight
+	f := s.inflight
 	for i := range f.window {
 		if d := &f.window[i]; (d.phase == received || d.phase == completed) && int32(f.version-d.version) >= 0 {
 			b.sender.recorded(s, d)
@@ -111,7 +111,7 @@ func (b *Broker) windowWritten(s *session) {
 //
 // Shape: version u8 | floor uvarint | (distance from the previous sequence uvarint | 4 × phase + QoS u8) for each delivery.
 // The phase is finished, sent or released.
-func (f *flight) appendWindow(dst []byte) []byte {
+func (f *inflight) appendWindow(dst []byte) []byte {
 	dst = binary.AppendUvarint(append(dst, formatVersion), f.floor)
 	previous := f.floor
 	for i := range f.window {
@@ -131,8 +131,8 @@ func (f *flight) appendWindow(dst []byte) []byte {
 	return dst
 }
 
-// parseWindow reads what appendWindow has written into an empty flight. It returns false for any other bytes.
-func (f *flight) parseWindow(b []byte) bool {
+// parseWindow reads what appendWindow has written into an empty inflight. It returns false for any other bytes.
+func (f *inflight) parseWindow(b []byte) bool {
 	if len(b) == 0 || b[0] != formatVersion {
 		return false
 	}
@@ -163,11 +163,11 @@ func (f *flight) parseWindow(b []byte) bool {
 // load gives a new connection the progress of its session, from memory or from the stream. On a server with links, it
 // claims the session first.
 func (b *Broker) load(s *session, done func(error)) {
-	if f := s.flight; f != nil && f.lost {
-		b.memory.dropFlight(f)
-		s.flight, s.crashed = nil, true
+	if f := s.inflight; f != nil && f.lost {
+		b.memory.dropInflight(f)
+		s.inflight, s.crashed = nil, true
 	}
-	switch f, l := s.flight, s.link; {
+	switch f, c := s.inflight, s.conn; {
 	case b.settings.Linked && (f == nil || f.claim == 0):
 		b.claim(s, func(seq uint64, err error) {
 			switch {
@@ -177,7 +177,7 @@ func (b *Broker) load(s *session, done func(error)) {
 			case f != nil:
 				f.claim = seq
 				done(nil)
-			case s.link == l:
+			case s.conn == c:
 				b.readProgress(s, seq, done)
 			}
 		})
@@ -190,7 +190,7 @@ func (b *Broker) load(s *session, done func(error)) {
 
 // readProgress reads the received ids and the window. claim is the sequence that the last claim must have; 0: any.
 func (b *Broker) readProgress(s *session, claim uint64, done func(error)) {
-	f, l := new(flight), s.link
+	f, c := new(inflight), s.conn
 	var ids IDSet
 	var last uint64
 	request := api.MsgGetRequest{MultiLast: []string{b.streams.subjectOf(s, receivedToken), b.streams.subjectOf(s, windowToken), b.streams.subjectOf(s, claimToken)}}
@@ -201,7 +201,7 @@ func (b *Broker) readProgress(s *session, claim uint64, done func(error)) {
 		} else if bytes.HasSuffix(m.Subject, []byte(receivedToken)) {
 			ids, ok = parseIDSet(m.Payload)
 		} else if ok = f.parseWindow(m.Payload); !ok {
-			f = new(flight)
+			f = new(inflight)
 		}
 		if !ok {
 			b.host.Warnf("MQTT in account %q: the progress of client %q is damaged; it may get messages again", b.settings.Account, s.id)
@@ -216,9 +216,9 @@ func (b *Broker) readProgress(s *session, claim uint64, done func(error)) {
 		}
 		if err != nil {
 			b.complain("read a session", err)
-		} else if s.link == l && s.flight == nil {
-			if s.flight, f.received, f.claim = f, ids, last; s.crashed {
-				f.doubted = b.streams.messages.durable
+		} else if s.conn == c && s.inflight == nil {
+			if s.inflight, f.received, f.claim = f, ids, last; s.crashed {
+				f.maybeSent = b.streams.messages.durable
 			}
 		}
 		done(err)
@@ -238,14 +238,14 @@ func (b *Broker) claim(s *session, done func(seq uint64, err error)) {
 	})
 }
 
-// lose gives up a flight that may differ from the stream. The next connection claims the session and reads its progress.
-func (b *Broker) lose(s *session, f *flight, err error) {
-	if f.lost = true; s.flight != f || s.link == nil || s.link.closed {
+// lose gives up progress that may differ from the stream. The next connection claims the session and reads its progress.
+func (b *Broker) lose(s *session, f *inflight, err error) {
+	if f.lost = true; s.inflight != f || s.conn == nil || s.conn.closed {
 		return
 	}
 	if err == errFenced {
-		s.link.displace()
+		s.conn.displace()
 	} else {
-		s.link.close(mqtt.UnspecifiedError, notStored)
+		s.conn.close(mqtt.UnspecifiedError, notStored)
 	}
 }

@@ -14,9 +14,9 @@ import (
 const (
 	// writingMax bounds the bytes of writes without an answer. Above it, the broker takes no messages.
 	writingMax = 16 << 20
-	// A message goes to its sessions in parts of partEntries entries or partBytes bytes. A part fits into an atomic batch.
-	partEntries = 900
-	partBytes   = 8 << 20
+	// A message goes to its sessions in chunks of chunkEntries entries or chunkBytes bytes. A chunk fits into an atomic batch.
+	chunkEntries = 900
+	chunkBytes   = 8 << 20
 )
 
 // fanOut passes one message at a time to the sessions that want it.
@@ -40,10 +40,10 @@ type fanOut struct {
 func (b *Broker) Publish(j *Job) {
 	b.begin(j)
 	b.fan.job = j
-	if l := j.Link; l != nil && l.Will != nil && l.tenure != nil && message.HasRank(j.Message.Header) {
-		j.tenure = l.tenure
+	if c := j.Conn; c != nil && c.Will != nil && c.lease != nil && message.HasFencingToken(j.Message.Header) {
+		j.lease = c.lease
 	}
-	if j.Link != nil && b.directory.outdated() {
+	if j.Conn != nil && b.directory.outdated() {
 		b.directory.whenCurrent(func(err error) { b.fan.match(j, err) })
 		return
 	}
@@ -53,17 +53,17 @@ func (b *Broker) Publish(j *Job) {
 // match finds the filters for a message. err says why the directory may lack some.
 func (fan *fanOut) match(j *Job, err error) {
 	// The client sends the message again. A message of QoS 2 would arrive twice if its packet id were not stored in the session.
-	if j.Answer != 0 && (err != nil || j.Link.failed || j.Answer == mqtt.PubRec && j.Link.session == nil) {
+	if j.Answer != 0 && (err != nil || j.Conn.failed || j.Answer == mqtt.PubRec && j.Conn.session == nil) {
 		if j.err = errGone; err != nil {
 			fan.complain("read the sessions", err)
 		}
 		return
 	}
-	if j.tenure.lost() || j.Answer != 0 && j.Link.tenure.lost() {
+	if j.lease.fenced() || j.Answer != 0 && j.Conn.lease.fenced() {
 		j.err = errFenced
 		return
 	}
-	if l := j.Link; l != nil {
+	if c := j.Conn; c != nil {
 		if t := fan.filters.targets[Pick{Subject: string(j.Message.Subject)}]; t != nil && !t.indexed() {
 			fan.addMembers(t, j)
 		}
@@ -75,8 +75,8 @@ func (fan *fanOut) match(j *Job, err error) {
 			fan.addUnrouted(j)
 		}
 		fan.copyForNATSServers(j)
-		if s := l.session; s != nil && j.Answer == mqtt.PubRec {
-			if s.flight.received.Add(j.ID); s.stored {
+		if s := c.session; s != nil && j.Answer == mqtt.PubRec {
+			if s.inflight.received.Add(j.ID); s.stored {
 				fan.publisher = s
 			}
 		}
@@ -101,21 +101,21 @@ func (fan *fanOut) addMembers(t *target, j *Job) {
 	if topic.Hides(t.Subject, j.Message.Subject) {
 		return
 	}
-	elsewhere := j.Link == nil
+	elsewhere := j.Conn == nil
 	kept := elsewhere && message.KeptIn(&j.Message, fan.streams.messages.id)
 	for _, f := range t.members {
 		s := f.session
-		if elsewhere && (s.foreign || kept && s.kept()) || !elsewhere && (s.foreign && s.clean || f.NoLocal && s.id == j.Link.ClientID) {
+		if elsewhere && (s.foreign || kept && s.kept()) || !elsewhere && (s.foreign && s.clean || f.NoLocal && s.id == j.Conn.ClientID) {
 			continue
 		}
 		fan.chosen = append(fan.chosen, f)
 	}
 }
 
-// Proceed continues the message of the last Publish by one part. It reports whether the broker takes the next event.
+// Proceed continues the message of the last Publish by one chunk. It reports whether the broker takes the next event.
 func (b *Broker) Proceed() bool {
 	if b.fan.job != nil && !b.Waits() {
-		b.fan.sendPart()
+		b.fan.sendChunk()
 	}
 	return b.fan.job == nil && !b.Waits()
 }
@@ -125,13 +125,13 @@ func (b *Broker) Waits() bool { return b.requests.full() || b.directory.awaited 
 
 func (rq *requests) full() bool { return rq.writing >= writingMax }
 
-func (fan *fanOut) sendPart() {
+func (fan *fanOut) sendChunk() {
 	j := fan.job
-	end := min(len(fan.chosen), fan.next+partEntries, fan.next+1+partBytes/(j.Message.Size()+1))
+	end := min(len(fan.chosen), fan.next+chunkEntries, fan.next+1+chunkBytes/(j.Message.Size()+1))
 	last := end == len(fan.chosen)
 	var batch atomicBatch
 	publisher := fan.publisher
-	if publisher != nil && publisher != j.Link.session { // the session has moved, and the client sends the message again
+	if publisher != nil && publisher != j.Conn.session { // the session has moved, and the client sends the message again
 		fan.end(errGone)
 		return
 	}
@@ -194,7 +194,7 @@ const (
 func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 	j := e.job
 	if !s.stored {
-		f := s.flight
+		f := s.inflight
 		if f.memoryBytes < sessionMemoryMax && b.memory.bytes < accountMemoryMax {
 			b.memory.hold(f, j)
 			f.memory, f.waitingBytes = append(f.memory, *e), f.waitingBytes+int64(j.Message.Size())
@@ -216,8 +216,8 @@ func (b *Broker) enqueue(s *session, e *entry, batch *atomicBatch) {
 	if b.settings.Linked {
 		j.waits++
 		m := message.Message{Subject: b.subject, Header: b.appendEntryTTL(nil, e), Payload: b.payload}
-		if j.tenure.guarded() {
-			m.Header = j.tenure.appendGuard(m.Header, b.streams.messages.stored+entryFence)
+		if j.lease.hasRecord() {
+			m.Header = j.lease.appendCondition(m.Header, b.streams.messages.stored+entryFence)
 		}
 		b.writer.add(write{Message: m, written: written{s, *e}, joined: batch.id != ""})
 		return
@@ -259,7 +259,7 @@ func (b *Broker) entryStored(w *written, seq uint64, err error) {
 // Release handles a PUBREL. The PUBCOMP of j leaves when the id is free on disk.
 func (b *Broker) Release(j *Job) {
 	b.begin(j)
-	if s := j.Link.session; s != nil && s.flight.received.Remove(j.ID) && s.stored {
+	if s := j.Conn.session; s != nil && s.inflight.received.Remove(j.ID) && s.stored {
 		b.writeReceived(s, j, new(atomicBatch))
 	}
 	b.finish(j, nil)
@@ -267,7 +267,7 @@ func (b *Broker) Release(j *Job) {
 
 // writeReceived stores the ids of the QoS 2 messages without a PUBREL. The write commits batch. j waits for it, unless it is nil.
 func (b *Broker) writeReceived(s *session, j *Job, batch *atomicBatch) {
-	f, entries := s.flight, batch.entries
+	f, entries := s.inflight, batch.entries
 	if j != nil {
 		j.waits++
 	}
@@ -296,7 +296,7 @@ func (b *Broker) writeReceived(s *session, j *Job, batch *atomicBatch) {
 	}})
 }
 
-func (b *Broker) receivedWritten(s *session, f *flight, j *Job, err error) {
+func (b *Broker) receivedWritten(s *session, f *inflight, j *Job, err error) {
 	if s.writes--; err != nil {
 		b.complain("store a message of QoS 2", err)
 		f.receivedDirty = true
@@ -304,7 +304,7 @@ func (b *Broker) receivedWritten(s *session, f *flight, j *Job, err error) {
 	}
 	if j != nil {
 		// The client sends a failed message again, and later writes must not make that look like a duplicate.
-		if j.Answer == mqtt.PubRec && (err != nil || j.err != nil) && f.received.Remove(j.ID) && s.flight == f && !f.lost {
+		if j.Answer == mqtt.PubRec && (err != nil || j.err != nil) && f.received.Remove(j.ID) && s.inflight == f && !f.lost {
 			b.writeReceived(s, nil, new(atomicBatch))
 		}
 		b.finish(j, err)

@@ -11,12 +11,12 @@ import (
 // Several brokers may write to the queue of a session, so only the stream knows its size. A broker that has seen entries wait
 // measures the queue. With a limit it reads each entry once for its size, and removes the oldest ones. Otherwise it only counts them.
 
-// queueLimits measures the queues of the sessions, and keeps them within their limits. It owns session.gauge.
+// queueLimits measures the queues of the sessions, and keeps them within their limits. It owns session.queueSize.
 type queueLimits struct {
 	*env
 	broker    *Broker
 	memory    *memoryBudget
-	presence  *presence
+	liveness  *liveness
 	requests  *requests
 	scheduler *scheduler
 	sender    *sender
@@ -25,8 +25,8 @@ type queueLimits struct {
 	figures Queues
 }
 
-// gauge is what a broker knows about the stored entries that wait for a session.
-type gauge struct {
+// queueSize is what a broker knows about the stored entries that wait for a session.
+type queueSize struct {
 	added, addedBytes int64 // since the last measurement began
 	at                int64 // of the next measurement; 0: none is due
 	busy              bool
@@ -72,7 +72,7 @@ func (set *Settings) exceeds(messages, bytes int64) bool {
 
 // limitMemory drops the oldest entries in memory that have no room in the window or the queue.
 func (ql *queueLimits) limitMemory(s *session) {
-	f := s.flight
+	f := s.inflight
 	if !ql.settings.exceeds(int64(len(f.memory)), f.waitingBytes) {
 		return
 	}
@@ -96,7 +96,7 @@ func (ql *queueLimits) dropped(s *session, n int64) {
 
 // served reports whether no stored entry of s waits, or another broker watches the queue.
 func (ql *queueLimits) served(s *session) bool {
-	return !s.stored || s.online() && !s.flight.behind || s.foreign && s.left == 0 && s.owner != nil && !ql.presence.quiet(s.owner)
+	return !s.stored || s.online() && !s.inflight.behind || s.foreign && s.left == 0 && s.owner != nil && !ql.liveness.quiet(s.owner)
 }
 
 // grown notes a stored entry of that size.
@@ -104,24 +104,24 @@ func (ql *queueLimits) grown(s *session, size int) {
 	if ql.served(s) {
 		return
 	}
-	if s.gauge == nil {
-		s.gauge = new(gauge)
+	if s.queueSize == nil {
+		s.queueSize = new(queueSize)
 	}
-	g, set := s.gauge, ql.settings
-	g.added, g.addedBytes = g.added+1, g.addedBytes+int64(size)
+	qs, set := s.queueSize, ql.settings
+	qs.added, qs.addedBytes = qs.added+1, qs.addedBytes+int64(size)
 	switch {
-	case set.exceeds(8*g.added, 8*g.addedBytes):
-		g.at = ql.now.Nanos
-	case g.at == 0 && (set.limited() || g.added >= longQueue):
-		g.at = ql.now.Nanos + int64(measureDelay)
+	case set.exceeds(8*qs.added, 8*qs.addedBytes):
+		qs.at = ql.now.Nanos
+	case qs.at == 0 && (set.limited() || qs.added >= longQueue):
+		qs.at = ql.now.Nanos + int64(measureDelay)
 	default:
 		return
 	}
-	ql.scheduler.wakeAt(s, g.at)
+	ql.scheduler.wakeAt(s, qs.at)
 }
 
-func (ql *queueLimits) dropGauge(s *session) {
-	if s.gauge = nil; ql.figures.Longest == s.id {
+func (ql *queueLimits) forget(s *session) {
+	if s.queueSize = nil; ql.figures.Longest == s.id {
 		ql.figures.Longest, ql.figures.LongestMessages = "", 0
 	}
 }
@@ -130,101 +130,101 @@ func (ql *queueLimits) dropGauge(s *session) {
 func waitingAfter(s *session) uint64 {
 	switch {
 	case s.online():
-		return s.flight.top
-	case s.flight != nil:
-		return s.flight.floor
+		return s.inflight.top
+	case s.inflight != nil:
+		return s.inflight.floor
 	}
 	return 0
 }
 
 // measure begins a measurement if one is due.
 func (ql *queueLimits) measure(s *session) {
-	g := s.gauge
+	qs := s.queueSize
 	switch {
-	case g == nil || g.busy || g.at == 0:
+	case qs == nil || qs.busy || qs.at == 0:
 		return
 	case ql.served(s) || ql.broker.leaving:
-		ql.dropGauge(s)
+		ql.forget(s)
 		return
-	case g.at > ql.now.Nanos:
-		ql.scheduler.wakeAt(s, g.at)
+	case qs.at > ql.now.Nanos:
+		ql.scheduler.wakeAt(s, qs.at)
 		return
 	case ql.requests.fetches >= fetchesMax:
 		ql.scheduler.wakeIn(s, backlogDelay)
 		return
 	}
-	g.busy, g.at, g.added, g.addedBytes = true, 0, 0, 0
+	qs.busy, qs.at, qs.added, qs.addedBytes = true, 0, 0, 0
 	first := uint64(0)
 	request := api.MsgGetRequest{Seq: waitingAfter(s) + 1, NextFor: ql.streams.subjectOf(s, queueToken), Batch: 1}
 	ql.requests.fetch(ql.streams.messages.name, request, func(seq uint64, _ *message.Message) { first = seq }, func(pending uint64, err error) {
 		count := int64(pending + min(first, 1))
-		if err != nil || s.gauge != g {
-			ql.measured(s, g, err)
+		if err != nil || s.queueSize != qs {
+			ql.measured(s, qs, err)
 			return
 		}
 		ql.noteLength(s, count)
-		if g.forget(first); count < int64(len(g.sizes)) || !ql.settings.limited() { // some have expired, or have been read
-			g.sizes, g.bytes, g.last = nil, 0, 0
+		if qs.forget(first); count < int64(len(qs.sizes)) || !ql.settings.limited() { // some have expired, or have been read
+			qs.sizes, qs.bytes, qs.last = nil, 0, 0
 		}
 		if count == 0 || !ql.settings.limited() {
-			ql.measured(s, g, nil)
+			ql.measured(s, qs, nil)
 			return
 		}
-		g.last = max(g.last, first-1)
-		ql.readSizes(s, g)
+		qs.last = max(qs.last, first-1)
+		ql.readSizes(s, qs)
 	})
 }
 
 // forget drops the sizes of the entries before a sequence.
-func (g *gauge) forget(before uint64) {
-	for len(g.sizes) > 0 && g.sizes[0].seq < before {
-		g.bytes, g.sizes = g.bytes-g.sizes[0].size, g.sizes[1:]
+func (qs *queueSize) forget(before uint64) {
+	for len(qs.sizes) > 0 && qs.sizes[0].seq < before {
+		qs.bytes, qs.sizes = qs.bytes-qs.sizes[0].size, qs.sizes[1:]
 	}
 }
 
 func (ql *queueLimits) noteLength(s *session, count int64) {
-	q, g := &ql.figures, s.gauge
+	q, qs := &ql.figures, s.queueSize
 	if most := ql.settings.QueueMessages; most > 0 {
 		count = min(count, most)
 	}
 	if count >= longQueue && (count > q.LongestMessages || q.Longest == s.id) {
-		q.Longest, q.LongestMessages, g.at = s.id, count, earlier(g.at, ql.now.Nanos+int64(reportInterval))
+		q.Longest, q.LongestMessages, qs.at = s.id, count, earlier(qs.at, ql.now.Nanos+int64(reportInterval))
 	} else if q.Longest == s.id {
 		q.Longest, q.LongestMessages = "", 0
 	}
 }
 
 // readSizes reads the next entries, and removes the oldest ones beyond the limits.
-func (ql *queueLimits) readSizes(s *session, g *gauge) {
+func (ql *queueLimits) readSizes(s *session, qs *queueSize) {
 	subject := ql.streams.subjectOf(s, queueToken)
-	ql.requests.fetch(ql.streams.messages.name, api.MsgGetRequest{Seq: g.last + 1, NextFor: subject, Batch: readEntries}, func(seq uint64, m *message.Message) {
-		g.sizes, g.bytes, g.last = append(g.sizes, sized{seq, int64(len(m.Payload))}), g.bytes+int64(len(m.Payload)), seq
+	ql.requests.fetch(ql.streams.messages.name, api.MsgGetRequest{Seq: qs.last + 1, NextFor: subject, Batch: readEntries}, func(seq uint64, m *message.Message) {
+		qs.sizes, qs.bytes, qs.last = append(qs.sizes, sized{seq, int64(len(m.Payload))}), qs.bytes+int64(len(m.Payload)), seq
 	}, func(pending uint64, err error) {
-		if err != nil || s.gauge != g {
-			ql.measured(s, g, err)
+		if err != nil || s.queueSize != qs {
+			ql.measured(s, qs, err)
 			return
 		}
-		g.forget(waitingAfter(s) + 1)
+		qs.forget(waitingAfter(s) + 1)
 		n := int64(0)
-		for ; ql.settings.exceeds(int64(len(g.sizes)), g.bytes); n++ {
-			g.forget(g.sizes[1].seq)
+		for ; ql.settings.exceeds(int64(len(qs.sizes)), qs.bytes); n++ {
+			qs.forget(qs.sizes[1].seq)
 		}
 		if n > 0 {
-			ql.dropOldest(s, g, n)
+			ql.dropOldest(s, qs, n)
 		}
 		if pending > 0 && !ql.broker.leaving {
-			ql.readSizes(s, g)
+			ql.readSizes(s, qs)
 		} else {
-			ql.measured(s, g, nil)
+			ql.measured(s, qs, nil)
 		}
 	})
 }
 
-// dropOldest removes the n entries that have just left g.sizes. Another broker may have removed and counted some.
-func (ql *queueLimits) dropOldest(s *session, g *gauge, n int64) {
-	request := &api.StreamPurgeRequest{Subject: ql.streams.subjectOf(s, queueToken), Sequence: g.sizes[0].seq}
+// dropOldest removes the n entries that have just left qs.sizes. Another broker may have removed and counted some.
+func (ql *queueLimits) dropOldest(s *session, qs *queueSize, n int64) {
+	request := &api.StreamPurgeRequest{Subject: ql.streams.subjectOf(s, queueToken), Sequence: qs.sizes[0].seq}
 	if s.online() {
-		s.flight.cut = request.Sequence
+		s.inflight.cut = request.Sequence
 	}
 	ql.requests.call("STREAM.PURGE."+ql.streams.messages.name, request, func(answer []byte, err error) {
 		var a struct{ Purged int64 }
@@ -235,19 +235,19 @@ func (ql *queueLimits) dropOldest(s *session, g *gauge, n int64) {
 	})
 }
 
-// measured ends the measurement of g. After an error, the queue is measured again.
-func (ql *queueLimits) measured(s *session, g *gauge, err error) {
-	if g != nil {
-		g.busy = false
+// measured ends the measurement of qs. After an error, the queue is measured again.
+func (ql *queueLimits) measured(s *session, qs *queueSize, err error) {
+	if qs != nil {
+		qs.busy = false
 	}
-	if g = s.gauge; g == nil {
+	if qs = s.queueSize; qs == nil {
 		return
 	}
 	if err != nil {
 		ql.complain("measure the queue of a session", err)
-		g.at = ql.now.Nanos + int64(retryDelay)
+		qs.at = ql.now.Nanos + int64(retryDelay)
 	}
-	if g.at != 0 {
-		ql.scheduler.wakeAt(s, g.at)
+	if qs.at != 0 {
+		ql.scheduler.wakeAt(s, qs.at)
 	}
 }

@@ -27,11 +27,11 @@ type record struct {
 	Ended   bool           `json:"ended,omitempty"`   // the session does not exist any more
 
 	// These belong to the records of wills, see will.go.
-	Will  *Will `json:"will,omitempty"`
-	Due   int64 `json:"due,omitempty"`   // Unix milliseconds; 0: the client is connected
-	Lease int64 `json:"lease,omitempty"` // milliseconds within which the writer publishes the will
+	Will   *Will `json:"will,omitempty"`
+	Due    int64 `json:"due,omitempty"`   // Unix milliseconds; 0: the client is connected
+	Within int64 `json:"lease,omitempty"` // milliseconds within which the writer publishes the will
 
-	Tenure *tenureRecord `json:"tenure,omitempty"` // see tenure.go
+	Lease *leaseRecord `json:"tenure,omitempty"` // see lease.go
 }
 
 // saving is the state of a session's records. At most one write is under way; later changes wait and share the next one.

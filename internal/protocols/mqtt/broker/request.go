@@ -42,7 +42,7 @@ type requestKind uint8
 
 const (
 	sessionRequest requestKind = iota // the server does not stop before the answer
-	syncRequest                       // directory.sync, and the records of tenures
+	syncRequest                       // directory.sync, and the records of leases
 	lookupRequest                     // streams.open
 )
 
@@ -186,7 +186,7 @@ func (b *Broker) Receive(m *message.Message) {
 	} else if key, ok := cutPrefix(m.Subject, b.streams.messages.republished); ok {
 		b.pushed(key, m)
 	} else if _, ok := cutPrefix(m.Subject, b.streams.sessions.republished); ok {
-		b.directory.news(m)
+		b.directory.takeRepublished(m)
 	} else if string(m.Subject) == b.directory.announcements {
 		b.announced(m.Payload)
 	} else if _, ok := cutPrefix(m.Subject, electedPrefix); ok {

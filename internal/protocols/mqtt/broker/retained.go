@@ -25,13 +25,13 @@ type retention struct {
 	open        int
 	waiting     []retainedWaiter
 	count       retainedCount
-	ranks       message.Ranks // see Broker.Late
+	tokens      message.FencingTokens // see Broker.Late
 }
 
 // newest is the last value of a topic. A repeated write sends it instead of its own value, which would replace a later one.
 type newest struct {
 	message.Message
-	link   *Link
+	conn   *Conn
 	writes int
 }
 
@@ -44,21 +44,21 @@ type retainedWaiter struct {
 
 // Retain stores the message of j as the retained message of its topic, or clears the topic. The caller
 // passes j to Publish or Answer next.
-func (b *Broker) Retain(j *Job) { b.retention.retain(j, j.Link) }
+func (b *Broker) Retain(j *Job) { b.retention.retain(j, j.Conn) }
 
-// retain is Retain for the publisher l.
-func (rt *retention) retain(j *Job, l *Link) {
+// retain is Retain for the publisher c.
+func (rt *retention) retain(j *Job, c *Conn) {
 	rt.broker.begin(j)
 	m := &j.Message
-	r := message.Retained{Message: *m, QoS: j.QoS, Origin: rt.settings.Origin, User: l.User}
+	r := message.Retained{Message: *m, QoS: j.QoS, Origin: rt.settings.Origin, User: c.User}
 	header := r.AppendHeader(rt.header[:0])
 	if expires := message.Expires(m.Header); expires != 0 && rt.streams.retainedTTL {
 		header = codec.AppendHeaderEnd(rt.appendTTL(reopened(header), expires))
 	}
-	j.tenure = l.tenure
+	j.lease = c.lease
 	// A replicated stream of nats-server refuses a condition while an earlier write with the same one is in flight.
-	if j.tenure.guarded() && !rt.natsServerListens(m.Subject) {
-		header = codec.AppendHeaderEnd(j.tenure.appendGuard(reopened(header), retainedFence))
+	if j.lease.hasRecord() && !rt.natsServerListens(m.Subject) {
+		header = codec.AppendHeaderEnd(j.lease.appendCondition(reopened(header), retainedFence))
 	}
 	if rt.header = header; !rt.fits(len(header) + len(m.Payload)) {
 		rt.complain("store a retained message", errTooLarge)
@@ -68,7 +68,7 @@ func (rt *retention) retain(j *Job, l *Link) {
 	j.waits++
 	j.retaining = true
 	rt.subject = append(append(rt.subject[:0], retainedPrefix...), m.Subject...)
-	rt.write(l, &message.Message{Subject: rt.subject, Header: header, Payload: m.Payload}, func(_ uint64, err error) {
+	rt.write(c, &message.Message{Subject: rt.subject, Header: header, Payload: m.Payload}, func(_ uint64, err error) {
 		j.retaining = false
 		if err != nil {
 			rt.complain("store a retained message", err)
@@ -80,7 +80,7 @@ func (rt *retention) retain(j *Job, l *Link) {
 }
 
 // write stores m, which is borrowed.
-func (rt *retention) write(l *Link, m *message.Message, done func(seq uint64, err error)) {
+func (rt *retention) write(c *Conn, m *message.Message, done func(seq uint64, err error)) {
 	if !rt.settings.Linked {
 		rt.requests.write(m.Subject, m.Header, m.Payload, done)
 		return
@@ -93,7 +93,7 @@ func (rt *retention) write(l *Link, m *message.Message, done func(seq uint64, er
 		n = new(newest)
 		rt.unconfirmed[string(m.Subject)] = n
 	}
-	n.Message, n.link, n.writes = m.Clone(), l, n.writes+1
+	n.Message, n.conn, n.writes = m.Clone(), c, n.writes+1
 	rt.begun, rt.open = rt.begun+1, rt.open+1
 	number, again, answered := rt.begun, new(repetition), false
 	again.send = func(reply []byte, id uint64) {
@@ -101,15 +101,15 @@ func (rt *retention) write(l *Link, m *message.Message, done func(seq uint64, er
 			rt.publish(n.Subject, reply, n.Header, n.Payload, id)
 			return
 		}
-		l.doubt()
+		c.lease.markInDoubt()
 		reply = bytes.Clone(reply)
 		rt.directory.sync(func(err error) { // the client may have moved and published a newer value (I11)
 			switch {
 			case answered || err != nil:
-			case n.link.fenced || n.link.tenure.lost():
+			case n.conn.fenced || n.conn.lease.fenced():
 				rt.requests.answered(id, nil, errFenced)
 			default:
-				n.link.doubt()
+				n.conn.lease.markInDoubt()
 				rt.publish(n.Subject, reply, n.Header, n.Payload, id)
 			}
 		})
@@ -121,7 +121,7 @@ func (rt *retention) write(l *Link, m *message.Message, done func(seq uint64, er
 		if _, fenced := conflictAt(err); fenced {
 			err = errFenced
 			if again.count == 0 { // a repetition may have had the value of another client
-				l.displace()
+				c.displace()
 			}
 		}
 		rt.ended(number)

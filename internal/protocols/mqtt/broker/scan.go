@@ -46,15 +46,15 @@ type scans struct {
 type scan struct {
 	filter  *filter
 	subject string
-	gate    *gate
+	barrier *barrier
 	next    uint64 // the sequence at which the next read of a wildcard begins
 	left    uint64 // messages that may still be sent, plus 1; 0: unknown. It ends a scan of topics that are written all the time.
 	ended   bool
 }
 
-// gate holds the scans of one SUBSCRIBE or CONNECT back.
-type gate struct {
-	link    *Link
+// barrier holds the scans of one SUBSCRIBE or CONNECT back.
+type barrier struct {
+	conn    *Conn
 	filters []*filter
 	suback  *Job // the messages follow its answer; nil: none
 	open    bool
@@ -95,15 +95,15 @@ func (sc *scanner) probe(s *session, wanted []*filter, then func([]*filter)) {
 	}
 }
 
-// add returns the gate of the new scans, or nil if there are none.
-func (sc *scanner) add(s *session, filters []*filter, suback *Job) *gate {
+// add returns the barrier of the new scans, or nil if there are none.
+func (sc *scanner) add(s *session, filters []*filter, suback *Job) *barrier {
 	if len(filters) == 0 {
 		return nil
 	}
 	if s.scans == nil {
 		s.scans = new(scans)
 	}
-	g := &gate{link: s.link, filters: filters, suback: suback}
+	bar := &barrier{conn: s.conn, filters: filters, suback: suback}
 	for _, f := range filters {
 		from := uint64(1)
 		if suback == nil {
@@ -111,11 +111,11 @@ func (sc *scanner) add(s *session, filters []*filter, suback *Job) *gate {
 		}
 		for _, subject := range subjectsOf(f) {
 			if len(s.scans.all) < scansMax {
-				s.scans.all, f.scans = append(s.scans.all, scan{filter: f, subject: subject, gate: g, next: from}), f.scans+1
+				s.scans.all, f.scans = append(s.scans.all, scan{filter: f, subject: subject, barrier: bar, next: from}), f.scans+1
 			}
 		}
 	}
-	return g
+	return bar
 }
 
 // resume continues the scans of earlier connections.
@@ -127,48 +127,48 @@ func (sc *scanner) resume(s *session) {
 		}
 	}
 	slices.SortFunc(due, func(f, g *filter) int { return cmp.Compare(f.Filter, g.Filter) })
-	if g := sc.add(s, due, nil); g != nil {
-		sc.flushes.whenKnown(func() { sc.confirm(s, g) })
+	if bar := sc.add(s, due, nil); bar != nil {
+		sc.flushes.whenKnown(func() { sc.confirm(s, bar) })
 	}
 }
 
-// confirm follows the first flush. g may be nil.
-func (sc *scanner) confirm(s *session, g *gate) {
-	if g == nil || s.link != g.link {
+// confirm follows the first flush. bar may be nil.
+func (sc *scanner) confirm(s *session, bar *barrier) {
+	if bar == nil || s.conn != bar.conn {
 		return
 	}
-	mark := s.link.Peer.WatchRetained()
-	for _, f := range g.filters {
+	mark := s.conn.Peer.WatchRetained()
+	for _, f := range bar.filters {
 		f.mark = mark
 	}
-	s.link.watching, g.filters = true, nil
+	s.conn.watching, bar.filters = true, nil
 	sc.flushes.await(func() {
-		g.open = true
+		bar.open = true
 		sc.scheduler.touch(s)
 	})
 }
 
 // superseded reports whether e is a stored value, and the connection has got a newer one. Only a live message has the header of RETAIN.
-func superseded(l *Link, by *filter, e *entry, m *message.Message) bool {
-	return l.watching && e.retain && by.mark != 0 && !message.Retain(m.Header) && l.Peer.Superseded(by.Filter, m.Subject, by.mark)
+func superseded(c *Conn, by *filter, e *entry, m *message.Message) bool {
+	return c.watching && e.retain && by.mark != 0 && !message.Retain(m.Header) && c.Peer.Superseded(by.Filter, m.Subject, by.mark)
 }
 
 // endWatch ends the notes of the connection when all stored values have left its queue.
 func (sc *scanner) endWatch(s *session) {
-	switch f := s.flight; {
-	case !s.link.watching || s.scans != nil:
-	case f.behind || len(f.memory) > 0 || f.purged < min(s.link.overtakenUpTo, f.top):
+	switch f := s.inflight; {
+	case !s.conn.watching || s.scans != nil:
+	case f.behind || len(f.memory) > 0 || f.purged < min(s.conn.overtakenUpTo, f.top):
 		sc.scheduler.wakeIn(s, settleDelay)
 	default:
-		s.link.watching = false
-		s.link.Peer.EndWatch()
+		s.conn.watching = false
+		s.conn.Peer.EndWatch()
 		sc.endOvertaken(s)
 	}
 }
 
 // endOvertaken removes the positions of the scans that have ended, but had entries behind newer ones.
 func (sc *scanner) endOvertaken(s *session) {
-	if s.link.overtakenUpTo == 0 {
+	if s.conn.overtakenUpTo == 0 {
 		return
 	}
 	var changed []string
@@ -177,7 +177,7 @@ func (sc *scanner) endOvertaken(s *session) {
 			f.overtaken, f.Scan, changed = false, 0, append(changed, text)
 		}
 	}
-	s.link.overtakenUpTo = 0
+	s.conn.overtakenUpTo = 0
 	sc.broker.saveFilters(s, changed, nil)
 }
 
@@ -191,7 +191,7 @@ func (sc *scanner) proceed(s *session) {
 		c.all = c.all[1:]
 	}
 	messages, bytes := sc.readLimits()
-	switch f := s.flight; {
+	switch f := s.inflight; {
 	case len(c.all) == 0:
 		s.scans = nil
 		sc.scheduler.wakeIn(s, settleDelay)
@@ -215,7 +215,9 @@ func (sc *scanner) readLimits() (messages, bytes int) {
 	return half(sc.settings.QueueMessages, scanMessages), half(sc.settings.QueueBytes, fetchBytes)
 }
 
-func (c *scan) ready() bool { return c.gate.open && (c.gate.suback == nil || c.gate.suback.answered) }
+func (c *scan) ready() bool {
+	return c.barrier.open && (c.barrier.suback == nil || c.barrier.suback.answered)
+}
 
 // scanRead is one read of retained messages, with the entries that it has caused.
 type scanRead struct {
@@ -277,7 +279,7 @@ func (sc *scanner) read(s *session, c *scans) {
 		}
 		if err != nil && s.scans == c {
 			sc.complain("read retained messages", err)
-			s.link.close(mqtt.UnspecifiedError, "JetStream has not sent the retained messages")
+			s.conn.close(mqtt.UnspecifiedError, "JetStream has not sent the retained messages")
 		}
 		sc.scanned(r)
 	})
@@ -294,20 +296,20 @@ func (sc *scanner) sendRetained(r *scanRead, seq uint64, m *message.Message) {
 	}
 	s, c := r.session, &r.scans.all[i]
 	value, ok := message.ParseRetained(subject, m.Header, m.Payload)
-	f, l := c.filter, s.link
+	f, conn := c.filter, s.conn
 	e := entry{filter: f.Filter, subscriptionID: f.ID, qos: min(value.QoS, f.QoS), retain: true}
 	switch {
 	case !ok || f.session == nil || topic.Hides(c.subject, subject):
 	case e.qos == 0:
 		sc.sender.deliver(s, f, &e, &value.Message, 0, false)
-	case !superseded(s.link, f, &e, &value.Message):
+	case !superseded(s.conn, f, &e, &value.Message):
 		r.waits++
 		e.job = &Job{Message: value.Clone(), done: func(err error) {
 			if err != nil && err != errTooLarge {
 				r.failed, r.again = uint64(earlier(int64(r.failed), int64(seq))), append(r.again, i)
 			}
-			if r.scans.upTo = sc.streams.messages.durable; sc.settings.Linked && (s.link != l || superseded(l, f, &e, &e.job.Message)) {
-				f.overtaken, l.overtakenUpTo = true, r.scans.upTo
+			if r.scans.upTo = sc.streams.messages.durable; sc.settings.Linked && (s.conn != conn || superseded(conn, f, &e, &e.job.Message)) {
+				f.overtaken, conn.overtakenUpTo = true, r.scans.upTo
 			}
 			sc.scanned(r)
 		}}

@@ -43,3 +43,13 @@ func (sch *scheduler) cancel(s *session) {
 		s.due = 0
 	}
 }
+
+// hasDue reports whether the time of a timer has come.
+func (sch *scheduler) hasDue() bool { return len(sch.timers) > 0 && sch.timers[0].due <= sch.now.Nanos }
+
+// takeDue removes the first timer, and returns its session.
+func (sch *scheduler) takeDue() *session {
+	s := sch.timers.Pop()
+	s.due = 0
+	return s
+}

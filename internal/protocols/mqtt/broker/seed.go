@@ -60,7 +60,7 @@ func (s *Seed) Received(client string, ids map[uint16]bool) (subject string, pay
 
 // Released returns the message of Seed.Messages with the ids for which a client gets a PUBREL. No id is 0.
 func (s *Seed) Released(client string, ids map[uint16]bool) (subject string, payload []byte) {
-	var f flight
+	var f inflight
 	for _, id := range slices.Sorted(maps.Keys(ids)) {
 		f.add(delivery{seq: uint64(id), id: id, qos: 2, phase: released})
 	}

@@ -32,7 +32,7 @@ const (
 
 // pump sends and reads as much as the window of s allows.
 func (b *Broker) pump(s *session) {
-	f := s.flight
+	f := s.inflight
 	if f == nil {
 		return
 	}
@@ -53,7 +53,7 @@ func (b *Broker) pump(s *session) {
 
 // room returns the number of deliveries that s may send now. fresh is false for repetitions, which are in the window already.
 func (sd *sender) room(s *session, fresh bool) int {
-	f, limit := s.flight, sd.windowOf(s.link)
+	f, limit := s.inflight, sd.windowOf(s.conn)
 	n := limit - f.open
 	if fresh {
 		n = min(n, limit+windowSlack-len(f.window), 0xffff-len(f.byID))
@@ -65,7 +65,7 @@ func (sd *sender) room(s *session, fresh bool) int {
 }
 
 func (sd *sender) congested(s *session) bool {
-	if s.link.Peer.Backlog() < backlogMax {
+	if s.conn.Peer.Backlog() < backlogMax {
 		return false
 	}
 	sd.scheduler.wakeIn(s, backlogDelay)
@@ -74,7 +74,7 @@ func (sd *sender) congested(s *session) bool {
 
 // sendMemory sends the entries in memory, repetitions first.
 func (sd *sender) sendMemory(s *session) {
-	f := s.flight
+	f := s.inflight
 	for i := 0; f.repeats > 0 && i < len(f.window) && f.window[i].seq == 0; i++ {
 		if d := &f.window[i]; d.repeat {
 			if sd.room(s, false) == 0 {
@@ -102,7 +102,7 @@ func (sd *sender) sendMemory(s *session) {
 // deliver sends the first PUBLISH of an entry. It returns false if the entry is dropped instead. by is the filter
 // of the entry, or nil if the client has unsubscribed.
 func (sd *sender) deliver(s *session, by *filter, e *entry, m *message.Message, id uint16, dup bool) bool {
-	return by != nil && by.State != suspended && !superseded(s.link, by, e, m) && sd.transmit(s, by.Filter, e, m, id, dup)
+	return by != nil && by.State != suspended && !superseded(s.conn, by, e, m) && sd.transmit(s, by.Filter, e, m, id, dup)
 }
 
 // repeat sends the PUBLISH of a delivery again, also after an UNSUBSCRIBE.
@@ -114,24 +114,24 @@ func (sd *sender) repeat(s *session, d *delivery, e *entry, m *message.Message) 
 		return
 	}
 	d.repeat, d.at = false, sd.now.Nanos
-	s.flight.repeats--
+	s.inflight.repeats--
 }
 
 // transmit sends a PUBLISH, unless the client may not or cannot get it.
 func (sd *sender) transmit(s *session, filter string, e *entry, m *message.Message, id uint16, dup bool) bool {
-	l := s.link
-	if l.Rules != nil && !permits(l.Rules, filter, m.Subject) {
+	c := s.conn
+	if c.Rules != nil && !permits(c.Rules, filter, m.Subject) {
 		return false
 	}
 	head := sd.encoder.Head(m, &message.Delivery{
-		Version: l.Version, QoS: e.qos, Dup: dup, Retain: e.retain, ID: id, SubscriptionID: e.subscriptionID, PacketMax: l.PacketMax,
+		Version: c.Version, QoS: e.qos, Dup: dup, Retain: e.retain, ID: id, SubscriptionID: e.subscriptionID, PacketMax: c.PacketMax,
 	})
 	if head == nil {
 		return false
 	}
-	l.Peer.SendMessage(head, m.Payload)
+	c.Peer.SendMessage(head, m.Payload)
 	if e.qos > 0 {
-		if s.flight.open++; l.Version == mqtt.V311 {
+		if s.inflight.open++; c.Version == mqtt.V311 {
 			sd.scheduler.wakeIn(s, sd.settings.AckWait)
 		}
 	}
@@ -172,8 +172,8 @@ func (sd *sender) handOver(w *written, seq uint64) {
 	if s.stopPushes != nil || !s.online() || !s.stored {
 		return
 	}
-	before := s.flight.pushed
-	if before == 0 && s.flight.behind {
+	before := s.inflight.pushed
+	if before == 0 && s.inflight.behind {
 		before = seq // unknown
 	}
 	sd.arrived(s, seq, before, func() bool { return sd.offer(s, seq, s.filters[w.filter], &w.entry, &w.job.Message) })
@@ -181,7 +181,7 @@ func (sd *sender) handOver(w *written, seq uint64) {
 
 // arrived offers a new entry to the window if the entry before it has been read (I6). Otherwise the session is behind.
 func (sd *sender) arrived(s *session, seq, before uint64, offer func() bool) {
-	f := s.flight
+	f := s.inflight
 	f.pushed = max(f.pushed, seq)
 	if seq > f.read {
 		f.behind = before > f.read || !offer() || f.pushed > seq
@@ -197,7 +197,7 @@ type reading struct {
 
 // readQueue starts a direct get if the session is behind and has room.
 func (sd *sender) readQueue(s *session) {
-	f := s.flight
+	f := s.inflight
 	if !f.behind || f.stuck || f.reading != nil || len(f.memory) > 0 {
 		return
 	}
@@ -207,7 +207,7 @@ func (sd *sender) readQueue(s *session) {
 	}
 	r := &reading{pushed: f.pushed}
 	f.reading = r
-	current := func() bool { return s.flight == f && f.reading == r && s.online() }
+	current := func() bool { return s.inflight == f && f.reading == r && s.online() }
 	request := api.MsgGetRequest{Seq: f.read + 1, NextFor: sd.streams.subjectOf(s, queueToken), Batch: min(room, readEntries)}
 	sd.requests.fetch(sd.streams.messages.name, request, func(seq uint64, m *message.Message) {
 		r.refused = r.refused || !current() || !sd.offerStored(s, seq, m.Payload)
@@ -240,7 +240,7 @@ func (sd *sender) offerStored(s *session, seq uint64, payload []byte) bool {
 		e = storedEntry{}
 	}
 	by := s.filters[string(e.filterText)]
-	if seq <= s.flight.top {
+	if seq <= s.inflight.top {
 		e.filter = string(e.filterText)
 	}
 	return sd.offer(s, seq, by, &e.entry, &e.message)
@@ -248,7 +248,7 @@ func (sd *sender) offerStored(s *session, seq uint64, payload []byte) bool {
 
 // offer passes the next stored entry to the window. It returns false if the entry has to wait. by is as for deliver.
 func (sd *sender) offer(s *session, seq uint64, by *filter, e *entry, m *message.Message) bool {
-	f := s.flight
+	f := s.inflight
 	if seq <= f.read {
 		return true
 	}
@@ -276,7 +276,7 @@ func (sd *sender) offer(s *session, seq uint64, by *filter, e *entry, m *message
 	if by != nil && by.State == suspended {
 		sd.broker.setAside(s, by, seq, *e, m)
 		d.phase = sent
-	} else if sd.deliver(s, by, e, m, id, seq <= f.doubted) {
+	} else if sd.deliver(s, by, e, m, id, seq <= f.maybeSent) {
 		d.phase = sent
 	}
 	f.add(d)
@@ -286,7 +286,7 @@ func (sd *sender) offer(s *session, seq uint64, by *filter, e *entry, m *message
 
 // dropMissing ends the deliveries below seq that still wait for their repetition: the stream has removed their entries.
 func (sd *sender) dropMissing(s *session, seq uint64) {
-	f := s.flight
+	f := s.inflight
 	for i := 0; f.repeats > 0 && i < len(f.window); i++ {
 		if d := &f.window[i]; d.repeat && d.seq != 0 && d.seq < seq {
 			if sd.finishDelivery(s, d); d.seq < f.cut {
@@ -320,7 +320,7 @@ func (b *Broker) feedStarved() {
 // readAgain makes a connected session look for entries whose pushes it has not got.
 func (sd *sender) readAgain(s *session) {
 	if s.online() && s.stored {
-		s.flight.behind, s.flight.reading = true, nil
+		s.inflight.behind, s.inflight.reading = true, nil
 		sd.scheduler.touch(s)
 	}
 }

@@ -12,11 +12,11 @@ import (
 
 // session is the state of one client id.
 //
-//	CONNECT ─▶ next ─▶ the old link is gone ─▶ erase, for a clean start ─▶ wills ─▶ fences ─▶ link ─▶ save ─▶ claim ─▶ load ─▶ Accept ─▶ Ready
+//	CONNECT ─▶ next ─▶ the old one is gone ─▶ erase, for a clean start ─▶ wills ─▶ lease ─▶ conn ─▶ save ─▶ claim ─▶ load ─▶ Accept ─▶ Ready
 type session struct {
 	id, key string
-	link    *Link // nil: no connection on this server
-	next    *Link // waits until link is gone and all writes have ended
+	conn    *Conn // nil: no connection on this server
+	next    *Conn // waits until conn is gone and all writes have ended
 
 	filters map[string]*filter // by their text
 	denied  *account.Rules     // of the last user, as far as they concern shared filters; nil: none
@@ -35,18 +35,18 @@ type session struct {
 	starved bool // in sender.starved
 
 	// epoch changes when the session ends or moves to another server. Answers to earlier requests change nothing then.
-	epoch  uint32
-	saving saving
-	flight *flight // nil if only the stream knows the progress
-	scans  *scans  // nil: the connection waits for no retained message
-	gauge  *gauge  // nil: no stored entry has had to wait
-	writes int     // of the claim, the received ids, the window and moved entries, without an answer
+	epoch     uint32
+	saving    saving
+	inflight  *inflight  // nil if only the stream knows the progress
+	scans     *scans     // nil: the connection waits for no retained message
+	queueSize *queueSize // nil: no stored entry has had to wait
+	writes    int        // of the claim, the received ids, the window and moved entries, without an answer
 
-	will       *willState // nil: none
-	owner      *owner     // of a foreign session
-	claimedAt  int64      // see noteClaim
-	pollAt     int64
-	stopPushes func()
+	will            *willState // nil: none
+	owner           *remote    // of a foreign session
+	remoteConnectAt int64      // see noteRemoteConnect
+	pollAt          int64
+	stopPushes      func()
 
 	due   int64 // 0: not in scheduler.timers
 	index int
@@ -83,7 +83,7 @@ func (b *Broker) session(id string) *session {
 func (b *Broker) remove(s *session) {
 	if b.sessions[s.key] == s {
 		b.setForeign(s, false)
-		b.limits.dropGauge(s)
+		b.limits.forget(s)
 		delete(b.sessions, s.key)
 	}
 	b.scheduler.cancel(s)
@@ -91,23 +91,23 @@ func (b *Broker) remove(s *session) {
 
 // advance takes the next step of a will, and that of a session without a connection if nothing is under way.
 func (b *Broker) advance(s *session) {
-	if s.next != nil && b.presence.abandoned(s, s.next) {
+	if s.next != nil && b.liveness.abandoned(s, s.next) {
 		b.refuseNext(s, mqtt.ServerUnavailable, "the client id has been used on another server while this CONNECT waited")
 	}
 	b.wills.advance(s)
-	if s.link != nil || s.busy || s.saving.writing || s.writes > 0 || !b.streams.ready && s.exists && !b.settings.Streamless {
+	if s.conn != nil || s.busy || s.saving.writing || s.writes > 0 || !b.streams.ready && s.exists && !b.settings.Streamless {
 		return
 	}
-	l := s.next
-	if l != nil && s.exists && (l.CleanStart || s.expiry == 0 || b.expired(s, 0)) {
+	c := s.next
+	if c != nil && s.exists && (c.CleanStart || s.expiry == 0 || b.expired(s, 0)) {
 		b.end(s)
 	}
 	switch {
 	case s.erasing:
 		b.erase(s)
-	case l != nil:
-		if b.wills.exchange(s, l) && b.tenures.acquireFor(s, l) {
-			b.attach(s, l)
+	case c != nil:
+		if b.wills.exchange(s, c) && b.leases.acquireFor(s, c) {
+			b.attach(s, c)
 		}
 	case !s.exists && s.will == nil:
 		b.remove(s)
@@ -115,37 +115,37 @@ func (b *Broker) advance(s *session) {
 }
 
 // attach gives a session its connection.
-func (b *Broker) attach(s *session, l *Link) {
+func (b *Broker) attach(s *session, c *Conn) {
 	present := s.exists
-	s.link, s.next, s.exists = l, nil, true
-	s.expiry, s.left = b.expiryOf(l, l.Expiry), 0
+	s.conn, s.next, s.exists = c, nil, true
+	s.expiry, s.left = b.expiryOf(c, c.Expiry), 0
 	if b.setForeign(s, false); !present {
-		s.flight, s.crashed, s.clean, s.denied = new(flight), false, false, nil
+		s.inflight, s.crashed, s.clean, s.denied = new(inflight), false, false, nil
 	}
 	if s.stored = s.stored || s.expiry > 0; !s.stored {
 		b.directory.announce(s)
-		b.accept(s, l, present)
+		b.accept(s, c, present)
 		return
 	}
 	epoch := s.epoch
-	// step continues the CONNECT after a request, unless the link has lost the session meanwhile.
+	// step continues the CONNECT after a request, unless the connection has lost the session meanwhile.
 	step := func(next func()) func(error) {
 		return func(err error) {
 			switch {
-			case s.link != l || s.epoch != epoch:
+			case s.conn != c || s.epoch != epoch:
 			case err != nil:
 				if !present {
 					s.expiry = 0
 				}
-				l.close(mqtt.ServerUnavailable, "the session cannot be stored")
+				c.close(mqtt.ServerUnavailable, "the session cannot be stored")
 			default:
 				next()
 			}
 		}
 	}
 	loaded := step(func() {
-		l.recorded = true
-		b.load(s, step(func() { b.accept(s, l, present) }))
+		c.recorded = true
+		b.load(s, step(func() { b.accept(s, c, present) }))
 	})
 	b.save(s, func(err error) {
 		if refused(err) && present && !b.settings.Linked { // the disk is full, and the client's acknowledgements make room
@@ -155,9 +155,9 @@ func (b *Broker) attach(s *session, l *Link) {
 	})
 }
 
-func (b *Broker) accept(s *session, l *Link, present bool) {
-	r := Resumed{Present: present, Received: s.flight.received.clone(), Rank: b.tenures.tokenOf(l.tenure)}
-	if w := s.will; l.Will != nil && w != nil {
+func (b *Broker) accept(s *session, c *Conn, present bool) {
+	r := Resumed{Present: present, Received: s.inflight.received.clone(), FencingToken: b.leases.tokenOf(c.lease)}
+	if w := s.will; c.Will != nil && w != nil {
 		r.Unrecorded = !w.recorded
 	}
 	if len(s.filters) > 0 {
@@ -166,8 +166,8 @@ func (b *Broker) accept(s *session, l *Link, present bool) {
 			r.Subscriptions[i].State, r.Subscriptions[i].Scan = active, 0
 		}
 	}
-	l.accepted, l.resumes = true, present
-	l.Peer.Accept(r)
+	c.accepted, c.resumes = true, present
+	c.Peer.Accept(r)
 }
 
 // end ends a session without a connection. advance erases what is stored of it.
@@ -185,10 +185,10 @@ func (b *Broker) end(s *session) {
 // forgetProgress drops the window and all writes that have not begun.
 func (b *Broker) forgetProgress(s *session) {
 	s.epoch++
-	b.limits.dropGauge(s)
-	if f := s.flight; f != nil {
-		b.memory.dropFlight(f)
-		s.flight = nil
+	b.limits.forget(s)
+	if f := s.inflight; f != nil {
+		b.memory.dropInflight(f)
+		s.inflight = nil
 	}
 	r := &s.saving
 	waiting := r.waiting
@@ -239,8 +239,8 @@ func (b *Broker) wake(s *session) {
 	}
 	b.scheduleExpiry(s)
 	b.writeRecord(s)
-	if s.flight != nil {
-		b.tickFlight(s)
+	if s.inflight != nil {
+		b.tickWindow(s)
 	}
 	b.limits.measure(s)
 	b.advance(s)

@@ -74,19 +74,19 @@ func (fan *fanOut) addUnrouted(j *Job) {
 	}
 }
 
-// The ranks of the members of a group.
+// How much a member of a group is preferred.
 const (
-	rankNever = iota
-	rankAbsent
-	rankBusy
-	rankReady
+	preferenceNone = iota
+	preferenceAbsent
+	preferenceBusy
+	preferenceReady
 )
 
 // addOneMember chooses among the sessions of a group in turn. It prefers a session that can take the message now, and
 // then one with a connection. The targets have the same group.
 func (fan *fanOut) addOneMember(targets []*target, j *Job) {
 	var chosen *target
-	best, bestRank, first := 0, rankNever, 0
+	best, bestPreference, first := 0, preferenceNone, 0
 	if len(targets) > 1 {
 		first = int(fan.host.Random() % uint64(len(targets)))
 	}
@@ -95,10 +95,10 @@ func (fan *fanOut) addOneMember(targets []*target, j *Job) {
 		if topic.Hides(t.Subject, j.Message.Subject) {
 			continue
 		}
-		for n := 0; n < len(t.members) && bestRank < rankReady; n++ {
+		for n := 0; n < len(t.members) && bestPreference < preferenceReady; n++ {
 			i := (t.turn + n) % len(t.members)
-			if rank := fan.preference(t.members[i].session, t.Group, j); rank > bestRank {
-				chosen, best, bestRank = t, i, rank
+			if preference := fan.preference(t.members[i].session, t.Group, j); preference > bestPreference {
+				chosen, best, bestPreference = t, i, preference
 			}
 		}
 	}
@@ -110,18 +110,18 @@ func (fan *fanOut) addOneMember(targets []*target, j *Job) {
 
 func (fan *fanOut) preference(s *session, group string, j *Job) int {
 	rules := s.denied
-	if s.link != nil {
-		rules = s.link.Rules
+	if s.conn != nil {
+		rules = s.conn.Rules
 	}
 	switch {
 	case s.foreign && s.clean, rules != nil && !rules.MayReceive(j.Message.Subject, group):
-		return rankNever
-	case s.foreign && s.left == 0, s.online() && s.flight.open+len(s.flight.memory) < fan.sender.windowOf(s.link):
-		return rankReady
+		return preferenceNone
+	case s.foreign && s.left == 0, s.online() && s.inflight.open+len(s.inflight.memory) < fan.sender.windowOf(s.conn):
+		return preferenceReady
 	case s.online():
-		return rankBusy
+		return preferenceBusy
 	}
-	return rankAbsent
+	return preferenceAbsent
 }
 
 // deniedMax bounds the denied subjects in a record, in bytes. With more, a session takes no part in its groups while it is absent.
@@ -158,7 +158,7 @@ func overlapsGroup(subject string, filters map[string]*filter) bool {
 
 // noteDenied remembers what the user of a connected session may not get, for the time of its absence and for other servers.
 func (b *Broker) noteDenied(s *session) {
-	if s.setDenied(deniedFor(s.link.Rules, s.filters)) && s.stored {
+	if s.setDenied(deniedFor(s.conn.Rules, s.filters)) && s.stored {
 		s.saving.dirty = true
 	}
 }

@@ -250,7 +250,7 @@ type device struct {
 type conn struct {
 	*server
 	d        *device
-	link     Link
+	state    Conn
 	in       [][]byte
 	resumed  *Resumed
 	ready    bool
@@ -274,7 +274,7 @@ func (c *conn) end() {
 		c.d.conn = nil
 	}
 	c.conns = slices.DeleteFunc(c.conns, func(other *conn) bool { return other == c })
-	c.do(func(b *Broker) { b.Gone(&c.link, Farewell{Expiry: Forever}) })
+	c.do(func(b *Broker) { b.Gone(&c.state, Disconnect{Expiry: Forever}) })
 }
 
 // cut ends the connection. In a cluster, its server may not notice.
@@ -288,14 +288,14 @@ func (d *device) cut() {
 }
 
 // post passes an event of the present connection to its broker.
-func (d *device) post(event func(*Broker, *Link)) {
+func (d *device) post(event func(*Broker, *Conn)) {
 	c := d.conn
-	c.do(func(b *Broker) { event(b, &c.link) })
+	c.do(func(b *Broker) { event(b, &c.state) })
 }
 
 func (d *device) job(answer mqtt.Type, id uint16) *Job {
 	d.conn.jobs++
-	return &Job{Link: &d.conn.link, Answer: answer, ID: id}
+	return &Job{Conn: &d.conn.state, Answer: answer, ID: id}
 }
 
 func (d *device) act(publishing bool) {
@@ -303,7 +303,7 @@ func (d *device) act(publishing bool) {
 	switch {
 	case c == nil:
 		c = &conn{server: w.servers[w.random.IntN(len(w.servers))], d: d, inFlight: map[uint16]bool{}}
-		c.link = Link{Peer: c, ClientID: fmt.Sprint(d.id), Version: d.version, Expiry: Forever, ReceiveMax: uint16(w.random.IntN(6))}
+		c.state = Conn{Peer: c, ClientID: fmt.Sprint(d.id), Version: d.version, Expiry: Forever, ReceiveMax: uint16(w.random.IntN(6))}
 		w.note("%d: connects to %s", d.id, c.name)
 		d.conn, c.conns = c, append(c.conns, c)
 		d.post((*Broker).Connect)
@@ -328,7 +328,7 @@ func (d *device) begin(c *conn) {
 		w.fail("%d: the session is lost", d.id)
 	}
 	c.ids, c.resumed, c.ready = c.resumed.Received, nil, true
-	d.post(func(b *Broker, l *Link) { b.Ready(l, nil) })
+	d.post(func(b *Broker, bc *Conn) { b.Ready(bc, nil) })
 	if !d.subscribed {
 		j := d.job(mqtt.SubAck, 1)
 		c.do(func(b *Broker) { b.Subscribe(j, []Change{{Subscription: Subscription{Filter: "+", QoS: 2}}}) })
@@ -365,7 +365,7 @@ func (d *device) ack(t mqtt.Type, id uint16) {
 	if t != mqtt.PubRec {
 		delete(d.conn.inFlight, id)
 	}
-	d.post(func(b *Broker, l *Link) { b.Acknowledge(l, t, id, mqtt.Success) })
+	d.post(func(b *Broker, c *Conn) { b.Acknowledge(c, t, id, mqtt.Success) })
 }
 
 func (d *device) handle(packet []byte) {
@@ -394,7 +394,7 @@ func (d *device) take(packet []byte) {
 	}
 	from, n, c := number(p.Topic), number(p.Payload), d.conn
 	d.w.note("%d: gets %d of %d, QoS %d, id %d, dup %t", d.id, n, from, p.QoS, p.ID, p.Dup)
-	if c.inFlight[p.ID] = true; c.link.ReceiveMax > 0 && len(c.inFlight) > int(c.link.ReceiveMax) {
+	if c.inFlight[p.ID] = true; c.state.ReceiveMax > 0 && len(c.inFlight) > int(c.state.ReceiveMax) {
 		d.w.fail("%d: more than its receive maximum", d.id)
 	}
 	switch want := &d.received[from]; {

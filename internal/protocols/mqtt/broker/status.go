@@ -22,7 +22,7 @@ const countLife = time.Second
 // Status calls done with the present numbers, now or in a later step.
 func (b *Broker) Status(done func(Status)) {
 	c := &b.retention.count
-	status := func() Status { return Status{b.links, b.Sessions(), c.messages} }
+	status := func() Status { return Status{b.conns, b.Sessions(), c.messages} }
 	if b.settings.Streamless || b.now.Nanos < c.until {
 		done(status())
 		return

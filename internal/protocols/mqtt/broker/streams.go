@@ -43,7 +43,7 @@ type streams struct {
 	*env
 	broker    *Broker
 	directory *directory
-	presence  *presence
+	liveness  *liveness
 	requests  *requests
 
 	sessions, messages stream
@@ -55,7 +55,7 @@ type streams struct {
 
 	ready   bool    // all records have been read
 	opening bool    // the streams are being looked up
-	early   []*Link // wait for ready
+	early   []*Conn // wait for ready
 	earlyAt int64   // when the first of them has come
 	checkAt int64   // when the streams are looked up again; 0: never
 }
@@ -139,7 +139,7 @@ func (st *streams) adopt(sessions, messages stream, setBack bool) {
 	}
 	if st.messages.pushes = messages.pushes; st.settings.Linked {
 		st.followElections()
-		st.presence.start()
+		st.liveness.start()
 		st.broker.readAllAgain()
 	}
 	st.directory.sync(st.opened)
@@ -174,10 +174,10 @@ func (st *streams) followElections() {
 	}
 }
 
-// elected follows a change of a leader. The former one may have taken requests, pushes and news with it.
+// elected follows a change of a leader. The former one may have taken requests and republished messages with it.
 func (st *streams) elected() {
 	st.requests.repeat(true)
-	st.presence.disturbedAt = st.now.Nanos
+	st.liveness.disturbedAt = st.now.Nanos
 	st.checkAt = earlier(st.checkAt, st.now.Nanos+int64(openDelay))
 }
 
@@ -200,11 +200,11 @@ func (st *streams) opened(err error) {
 	if set := st.settings; err != nil && err != errNoStreams && !st.broker.leaving && (set.Replicated && set.Local || set.Linked && st.ready) {
 		st.checkAt = st.now.Nanos + int64(recoverDelay)
 	}
-	for _, l := range early {
+	for _, c := range early {
 		if st.ready {
-			st.broker.admit(l)
+			st.broker.admit(c)
 		} else {
-			l.close(mqtt.ServerUnavailable, "JetStream is not available for the account")
+			c.close(mqtt.ServerUnavailable, "JetStream is not available for the account")
 		}
 	}
 }
@@ -224,7 +224,7 @@ func (st *streams) comingUp(err error) bool {
 
 // suspect schedules a look at the streams after a request has had no answer: an operator may have deleted one.
 func (st *streams) suspect() {
-	if st.ready && !st.opening && st.checkAt == 0 && st.broker.links > 0 {
+	if st.ready && !st.opening && st.checkAt == 0 && st.broker.conns > 0 {
 		st.checkAt = st.now.Nanos + int64(retryDelay)
 	}
 }
@@ -266,7 +266,7 @@ func (st *streams) openStream(kind *streamKind, then func(stream)) {
 				use(info)
 				return
 			}
-			if st.broker.links > 0 {
+			if st.broker.conns > 0 {
 				st.host.Warnf("MQTT in account %q: stream %s belongs to nats-server and is left as it is; this server uses %s",
 					st.settings.Account, usual, other)
 			}
@@ -351,7 +351,7 @@ func (st *streams) lookUp(name string, found func(*streamInfo), missing func()) 
 }
 
 func (st *streams) create(c *api.StreamConfig, then func(*streamInfo)) {
-	if st.broker.links == 0 {
+	if st.broker.conns == 0 {
 		st.opened(errNoStreams)
 		return
 	}

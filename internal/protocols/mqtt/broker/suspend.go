@@ -23,11 +23,11 @@ const (
 	returning
 )
 
-// Review gives a link new permissions. denied names all filters of the session that the connection may not have.
-func (b *Broker) Review(l *Link, rules *account.Rules, denied []string) {
-	l.Rules = rules
-	s := l.session
-	if s == nil || !l.ready {
+// Review gives a connection new permissions. denied names all filters of the session that the connection may not have.
+func (b *Broker) Review(c *Conn, rules *account.Rules, denied []string) {
+	c.Rules = rules
+	s := c.session
+	if s == nil || !c.ready {
 		return
 	}
 	slices.Sort(denied)
@@ -38,7 +38,7 @@ func (b *Broker) Review(l *Link, rules *account.Rules, denied []string) {
 		}
 	}
 	slices.Sort(changed)
-	s.flight.returning = nil
+	s.inflight.returning = nil
 	for _, text := range changed {
 		sub := s.filters[text].Subscription
 		if _, is := slices.BinarySearch(denied, text); is {
@@ -57,7 +57,7 @@ func (b *Broker) revive(s *session, text string) uint8 {
 	if !s.stored {
 		return active
 	}
-	if f := s.flight; len(f.returning) < FiltersMax || !slices.Contains(f.returning, text) {
+	if f := s.inflight; len(f.returning) < FiltersMax || !slices.Contains(f.returning, text) {
 		f.returning = append(f.returning, text)
 	}
 	b.scheduler.touch(s)
@@ -66,7 +66,7 @@ func (b *Broker) revive(s *session, text string) uint8 {
 
 // move stores a copy of the entry with the sequence seq. The message id prevents a second copy after a crash.
 func (b *Broker) move(s *session, subject string, seq uint64, payload []byte, done func(seq uint64, err error)) {
-	f := s.flight
+	f := s.inflight
 	header := codec.AppendHeaderLine(codec.AppendHeaderStart(nil), "Nats-Msg-Id", "moved-"+strconv.FormatUint(seq, 10))
 	f.moving++
 	s.writes++
@@ -84,11 +84,11 @@ func (b *Broker) move(s *session, subject string, seq uint64, payload []byte, do
 
 // setAside moves an entry of a suspended filter out of the queue. The window treats the entry as sent until the copy is stored.
 func (b *Broker) setAside(s *session, by *filter, seq uint64, e entry, m *message.Message) {
-	f := s.flight
+	f := s.inflight
 	e.filter = by.Filter
 	f.open++
 	b.move(s, b.streams.asideSubject(s, by.Filter), seq, e.appendTo(nil, m), func(_ uint64, err error) {
-		if d := f.find(idOf(seq)); err == nil && s.flight == f && d != nil && d.seq == seq {
+		if d := f.find(idOf(seq)); err == nil && s.inflight == f && d != nil && d.seq == seq {
 			b.sender.finishDelivery(s, d)
 			f.stuck = false
 		}
@@ -97,7 +97,7 @@ func (b *Broker) setAside(s *session, by *filter, seq uint64, e entry, m *messag
 
 // returnEntries moves the next entries of a returning filter to the end of the queue.
 func (b *Broker) returnEntries(s *session) {
-	f := s.flight
+	f := s.inflight
 	for len(f.returning) > 0 && (s.filters[f.returning[0]] == nil || s.filters[f.returning[0]].State != returning) {
 		f.returning = f.returning[1:]
 	}
@@ -110,16 +110,16 @@ func (b *Broker) returnEntries(s *session) {
 	case !b.sender.mayFetch(s):
 		return
 	}
-	r := &returnRead{session: s, flight: f, filter: f.returning[0], waits: 1}
+	r := &returnRead{session: s, inflight: f, filter: f.returning[0], waits: 1}
 	f.moving++
 	request := api.MsgGetRequest{Seq: 1, NextFor: b.streams.asideSubject(s, r.filter), Batch: scanMessages}
 	b.requests.fetch(b.streams.messages.name, request, func(seq uint64, m *message.Message) {
-		if s.flight != f {
+		if s.inflight != f {
 			return
 		}
 		r.last, r.waits = seq, r.waits+1
 		b.move(s, b.streams.subjectOf(s, queueToken), seq, m.Payload, func(seq uint64, err error) {
-			if err == nil && s.flight == f && s.online() {
+			if err == nil && s.inflight == f && s.online() {
 				b.sender.arrived(s, seq, seq, func() bool { return false })
 			}
 			b.returned(r, err)
@@ -129,17 +129,17 @@ func (b *Broker) returnEntries(s *session) {
 
 // returnRead is one read of the entries of a returning filter.
 type returnRead struct {
-	session *session
-	flight  *flight
-	filter  string
-	last    uint64 // the sequence of the last entry that was found
-	waits   int    // the read, and the writes of the copies
-	err     error
+	session  *session
+	inflight *inflight
+	filter   string
+	last     uint64 // the sequence of the last entry that was found
+	waits    int    // the read, and the writes of the copies
+	err      error
 }
 
 // returned ends one thing that r waits for.
 func (b *Broker) returned(r *returnRead, err error) {
-	s, f := r.session, r.flight
+	s, f := r.session, r.inflight
 	if r.err = cmp.Or(r.err, err); r.waits > 1 {
 		r.waits--
 		return
@@ -151,7 +151,7 @@ func (b *Broker) returned(r *returnRead, err error) {
 		b.scheduler.touch(s)
 	}
 	switch by := s.filters[r.filter]; {
-	case r.err != nil || s.flight != f:
+	case r.err != nil || s.inflight != f:
 	case r.last != 0:
 		b.streams.purge(b.streams.asideSubject(s, r.filter), r.last+1, end)
 		return

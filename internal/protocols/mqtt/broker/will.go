@@ -10,11 +10,11 @@ import (
 // A will has a record of its own, so it outlives its server, and a clean session needs no stored queue for it. The record
 // looks like that of an ended session whose id no client can have, so earlier versions ignore it.
 //
-//	standing ─ the connection ends ─▶ waiting ─ the delay ends ─▶ fencing ─▶ sending ─▶ storing ─▶ none
+//	armed ─ the connection ends ─▶ waiting ─ the delay ends ─▶ confirming ─▶ sending ─▶ storing ─▶ none
 //
 // The last writer of the record owns the will. On a server with links, it writes the record once more before it publishes
-// (fencing), which fails if another broker has taken the will. That record has a lease: the writer publishes within this time
-// or not at all, and other brokers wait for longer. presence.go says when a broker takes a will.
+// (confirming), which fails if another broker has taken the will. That record has a time limit: the writer publishes within it
+// or not at all, and other brokers wait for longer. liveness.go says when a broker takes a will.
 
 // willPrefix precedes the client id in the id of a will's record.
 const willPrefix = "\x00"
@@ -35,9 +35,9 @@ type willPhase uint8
 
 const (
 	noWill willPhase = iota
-	standing
+	armed
 	waiting
-	fencing
+	confirming
 	sending // the connection publishes it
 	storing // its entries and its retained message are not on disk yet
 )
@@ -47,95 +47,95 @@ type wills struct {
 	*env
 	broker    *Broker
 	directory *directory
-	presence  *presence
+	liveness  *liveness
 	retention *retention
 	scheduler *scheduler
 	streams   *streams
-	tenures   *tenures
+	leases    *leases
 }
 
 // willState is the will of a client id, and the state of its record.
 type willState struct {
-	will   *Will   // nil in the phase noWill
-	link   *Link   // that has brought it, or has replaced it; nil: it is from a record
-	owner  *owner  // nil: this broker
-	tenure *tenure // of a will without its connection; nil: none yet
-	seq    uint64  // of the last record
+	will  *Will   // nil in the phase noWill
+	conn  *Conn   // that has brought it, or has replaced it; nil: it is from a record
+	owner *remote // nil: this broker
+	lease *lease  // of a will without its connection; nil: none yet
+	seq   uint64  // of the last record
 
-	at      int64 // when a waiting will is due
-	lease   time.Duration
-	leased  int64 // of another owner: when its lease has certainly ended
-	askedAt int64 // when this broker has first asked another owner for it; 0: it has not
-	retryAt int64
+	at            int64         // when a waiting will is due
+	within        time.Duration // the time limit of the next record
+	reservedUntil int64         // of another owner: when its time limit has certainly passed
+	askedAt       int64         // when this broker has first asked another owner for it; 0: it has not
+	retryAt       int64
 
-	phase    willPhase
-	recorded bool // the stream has a record with this will, so another broker may take it
-	exists   bool // the stream may have a record with any will
-	dirty    bool
-	writing  bool
-	failed   bool // the last write
-	lost     bool // the message was not stored
-	ousting  bool // the lease is written again when the tenure is established
-	early    bool // see preview
+	phase     willPhase
+	recorded  bool // the stream has a record with this will, so another broker may take it
+	exists    bool // the stream may have a record with any will
+	dirty     bool
+	writing   bool
+	failed    bool // the last write
+	lost      bool // the message was not stored
+	acquiring bool // the record is written again when the lease is held
+	early     bool // see preview
 }
 
 const (
-	// willLease is the first lease. It doubles while the writes take longer.
-	willLease = time.Second
-	// leaseMargin is the time for the messages of an owner whose lease has just ended.
-	leaseMargin = time.Second
+	// publishTime is the first time limit. It doubles while the writes take longer.
+	publishTime = time.Second
+	// publishMargin is the time for the messages of an owner whose time limit has just passed.
+	publishMargin = time.Second
 )
 
 // storable reports whether the record of a will may have it.
 func (ws *wills) storable(w *willState) bool {
-	return w.will != nil && !ws.settings.Streamless && (w.link == nil || !w.link.WillDenied && (w.exists || ws.host.StoresWills()))
+	return w.will != nil && !ws.settings.Streamless && (w.conn == nil || !w.conn.WillDenied && (w.exists || ws.host.StoresWills()))
 }
 
 func (w *willState) drop() {
 	w.will, w.phase, w.dirty, w.retryAt = nil, noWill, true, 0
-	w.tenure, w.ousting = nil, false
+	w.lease, w.acquiring = nil, false
 }
 
-// exchange settles the will of the former connection, and stores that of l. It reports whether l may go on (I10).
-func (ws *wills) exchange(s *session, l *Link) bool {
+// exchange settles the will of the former connection, and stores that of c. It reports whether c may go on (I10).
+func (ws *wills) exchange(s *session, c *Conn) bool {
 	w := s.will
 	if w != nil && w.phase == waiting && w.owner == nil && !s.exists {
 		ws.release(s)
 		w = s.will
 	}
-	if w == nil || w.link != l {
-		if w != nil && (w.owner != nil || w.phase == standing || w.phase == fencing || w.phase == sending) {
+	if w == nil || w.conn != c {
+		if w != nil && (w.owner != nil || w.phase == armed || w.phase == confirming || w.phase == sending) {
 			return false
 		}
-		if w == nil && l.Will == nil {
+		if w == nil && c.Will == nil {
 			return true
 		}
 		if w == nil {
 			w = new(willState)
 		}
-		if w.drop(); l.Will != nil {
-			l.Will.Quiet = l.Version != mqtt.V5 && !ws.settings.WillOnTakeover
-			w.will, w.phase = l.Will, standing
+		if w.drop(); c.Will != nil {
+			c.Will.Quiet = c.Version != mqtt.V5 && !ws.settings.WillOnTakeover
+			w.will, w.phase = c.Will, armed
 		}
-		w.link, w.recorded, w.failed, w.early, w.lease, s.will, l.bequest = l, false, false, false, 0, w, s
+		w.conn, w.recorded, w.failed, w.early, w.within, s.will, c.willSession = c, false, false, false, 0, w, s
 		ws.advance(s)
 	}
 	// Without links, the answer for the session's record also covers an earlier one. If JetStream fails, the will waits in memory.
-	return !w.dirty && (!w.writing || !ws.settings.Linked && l.Expiry > 0) || w.failed || ws.directory.failure != nil
+	return !w.dirty && (!w.writing || !ws.settings.Linked && c.Expiry > 0) || w.failed || ws.directory.failure != nil
 }
 
 // end decides about the will of a connection that has ended.
-func (ws *wills) end(l *Link, f Farewell) {
-	s := l.bequest
-	if s == nil || s.will == nil || s.will.link != l || s.will.phase != standing {
+func (ws *wills) end(c *Conn, d Disconnect) {
+	s := c.willSession
+	if s == nil || s.will == nil || s.will.conn != c || s.will.phase != armed {
 		return
 	}
-	w, delay := s.will, min(l.Will.Delay, f.Expiry)
-	if l.ended || ws.broker.leaving && !w.recorded {
+	w, delay := s.will, min(c.Will.Delay, d.Expiry)
+	if c.ended || ws.broker.leaving && !w.recorded {
 		delay = 0
 	}
-	resumed := s.link != l && l.takenOver && delay > 0 // on another server
-	if !f.Will || resumed || l.takenOver && l.Version != mqtt.V5 && !ws.settings.WillOnTakeover {
+	resumed := s.conn != c && c.takenOver && delay > 0 // on another server
+	if !d.Will || resumed || c.takenOver && c.Version != mqtt.V5 && !ws.settings.WillOnTakeover {
 		w.drop()
 		return
 	}
@@ -152,15 +152,15 @@ func (ws *wills) release(s *session) {
 
 // cancel drops a delayed will of this server's connection, because the session goes on elsewhere.
 func (ws *wills) cancel(s *session) {
-	if w := s.will; w != nil && w.link != nil && w.phase == waiting && w.at > ws.now.Nanos {
+	if w := s.will; w != nil && w.conn != nil && w.phase == waiting && w.at > ws.now.Nanos {
 		w.drop()
 	}
 }
 
 // AllowWill applies new permissions to the record of a connection's will.
-func (b *Broker) AllowWill(l *Link, allowed bool) {
-	if s := l.bequest; l.WillDenied == allowed {
-		if l.WillDenied = !allowed; s != nil && s.will != nil && s.will.link == l {
+func (b *Broker) AllowWill(c *Conn, allowed bool) {
+	if s := c.willSession; c.WillDenied == allowed {
+		if c.WillDenied = !allowed; s != nil && s.will != nil && s.will.conn == c {
 			s.will.dirty = true
 			b.wills.advance(s)
 		}
@@ -174,7 +174,7 @@ func (ws *wills) advance(s *session) {
 		return
 	}
 	usable := ws.streams.ready || ws.settings.Streamless
-	if !usable && (w.link == nil || w.recorded) { // a later record may replace this one
+	if !usable && (w.conn == nil || w.recorded) { // a later record may replace this one
 		ws.scheduler.wakeIn(s, openDelay)
 		return
 	}
@@ -184,15 +184,15 @@ func (ws *wills) advance(s *session) {
 	if w.phase == waiting && w.at > ws.now.Nanos {
 		ws.scheduler.wakeAt(s, w.at)
 	} else if w.phase == waiting {
-		w.phase, w.lease, w.dirty = fencing, max(w.lease, willLease), w.dirty || ws.settings.Linked
+		w.phase, w.within, w.dirty = confirming, max(w.within, publishTime), w.dirty || ws.settings.Linked
 	}
-	if w.phase == fencing && (!ws.settings.Linked || !w.recorded || s.next != nil && ws.directory.failure != nil) {
+	if w.phase == confirming && (!ws.settings.Linked || !w.recorded || s.next != nil && ws.directory.failure != nil) {
 		ws.publishNow(s, w)
-	} else if w.phase == fencing {
+	} else if w.phase == confirming {
 		ws.preview(w)
 	}
-	if w.ousting && ws.tenures.acquire(w.tenure) {
-		w.ousting, w.dirty = false, true
+	if w.acquiring && ws.leases.acquire(w.lease) {
+		w.acquiring, w.dirty = false, true
 	}
 	switch {
 	case w.writing:
@@ -211,21 +211,21 @@ func (ws *wills) write(s *session, w *willState) {
 	var body []byte
 	if w.dirty = false; ws.storable(w) {
 		will := *w.will
-		if rec.Will = &will; w.link != nil {
-			will.Delay = min(will.Delay, w.link.Expiry)
+		if rec.Will = &will; w.conn != nil {
+			will.Delay = min(will.Delay, w.conn.Expiry)
 		}
-		if w.phase != standing {
+		if w.phase != armed {
 			rec.Due = ws.now.UnixMillis + max(w.at-ws.now.Nanos, 0)/int64(time.Millisecond)
 		}
-		if w.phase >= fencing {
-			rec.Lease = w.lease.Milliseconds()
+		if w.phase >= confirming {
+			rec.Within = w.within.Milliseconds()
 		}
 		if body = encoded(rec); !ws.fits(len(body)) {
 			ws.complain("store a will", errTooLarge)
-			rec.Will, rec.Due, rec.Lease, body = nil, 0, 0, nil
+			rec.Will, rec.Due, rec.Within, body = nil, 0, 0, nil
 		}
-	} else if w.will != nil && !w.link.WillDenied {
-		ws.presence.unstored = true
+	} else if w.will != nil && !w.conn.WillDenied {
+		ws.liveness.unstored = true
 	}
 	if rec.Will == nil && !w.exists {
 		ws.advance(s)
@@ -235,10 +235,10 @@ func (ws *wills) write(s *session, w *willState) {
 		body = encoded(rec)
 	}
 	w.writing, w.exists = true, true
-	link, sent := w.link, ws.now.Nanos
+	conn, sent := w.conn, ws.now.Nanos
 	done := func(err error) {
 		if w.writing = false; s.will == w {
-			ws.written(s, w, rec, link, sent, err)
+			ws.written(s, w, rec, conn, sent, err)
 			ws.broker.advance(s)
 		}
 	}
@@ -249,9 +249,9 @@ func (ws *wills) write(s *session, w *willState) {
 	}
 }
 
-// written takes the answer to the write of rec, which has begun at the time sent for the will of a link.
-func (ws *wills) written(s *session, w *willState, rec *record, link *Link, sent int64, err error) {
-	fence := rec.Lease > 0 && w.phase == fencing && w.link == link
+// written takes the answer to the write of rec, which has begun at the time sent for the will of a connection.
+func (ws *wills) written(s *session, w *willState, rec *record, conn *Conn, sent int64, err error) {
+	confirms := rec.Within > 0 && w.phase == confirming && w.conn == conn
 	switch {
 	case err == errOutdated && w.recorded && w.seq == 0: // another broker has removed the record long ago
 		ws.lose(s)
@@ -260,20 +260,20 @@ func (ws *wills) written(s *session, w *willState, rec *record, link *Link, sent
 	case err != nil:
 		ws.complain("store a will", err)
 		w.dirty, w.failed, w.retryAt = true, true, ws.now.Nanos+int64(retryDelay)
-		if fence && refused(err) { // the record is still this broker's
+		if confirms && refused(err) { // the record is still this broker's
 			ws.publishNow(s, w)
 		}
 	default:
-		w.exists, w.failed, w.recorded = rec.Will != nil, false, rec.Will != nil && w.link == link
+		w.exists, w.failed, w.recorded = rec.Will != nil, false, rec.Will != nil && w.conn == conn
 		switch {
-		case !fence || w.ousting:
-		case w.link == nil && (w.tenure == nil || w.tenure.fenced):
+		case !confirms || w.acquiring:
+		case w.conn == nil && (w.lease == nil || w.lease.fenced()):
 			// Only now is it certain that the former owner does not publish the will, which a fence would suppress.
-			w.tenure, w.ousting = ws.tenures.begin(s.key, nil), true
-		case ws.now.Nanos-sent < int64(w.lease):
+			w.lease, w.acquiring = ws.leases.begin(s.key, nil), true
+		case ws.now.Nanos-sent < int64(w.within):
 			ws.publishNow(s, w)
 		default:
-			w.lease, w.dirty = min(2*w.lease, repeatTime), true
+			w.within, w.dirty = min(2*w.within, repeatTime), true
 		}
 	}
 }
@@ -281,7 +281,7 @@ func (ws *wills) written(s *session, w *willState, rec *record, link *Link, sent
 // preview tells the clients of a leaf node without its hub about a will that cannot be fenced. It stores nothing, because
 // the device may have moved to the hub.
 func (ws *wills) preview(w *willState) {
-	if w.early || w.link == nil || w.link.WillDenied || ws.settings.Replicated || ws.host.Interested([]byte(ws.settings.APIPrefix+"INFO")) {
+	if w.early || w.conn == nil || w.conn.WillDenied || ws.settings.Replicated || ws.host.Interested([]byte(ws.settings.APIPrefix+"INFO")) {
 		return
 	}
 	w.early = true
@@ -292,26 +292,26 @@ func (ws *wills) preview(w *willState) {
 
 // publishNow publishes a will.
 func (ws *wills) publishNow(s *session, w *willState) {
-	if w.phase, w.lost = sending, false; w.link != nil {
-		w.link.Peer.PublishWill()
+	if w.phase, w.lost = sending, false; w.conn != nil {
+		w.conn.Peer.PublishWill()
 		return
 	}
-	// The link stands for the former connection in the writes.
-	w.phase, w.link = storing, &Link{User: w.will.User, Expiry: w.will.Delay, bequest: s, closed: true, gone: true, unanswered: 1}
-	l, will := w.link, w.will
-	if t := w.tenure; t != nil {
-		l.tenure, t.link, w.tenure, w.ousting = t, l, nil, false
+	// This Conn stands for the former connection in the writes.
+	w.phase, w.conn = storing, &Conn{User: w.will.User, Expiry: w.will.Delay, willSession: s, closed: true, gone: true, unanswered: 1}
+	c, will := w.conn, w.will
+	if l := w.lease; l != nil {
+		c.lease, l.conn, w.lease, w.acquiring = l, c, nil, false
 	}
 	j := &Job{QoS: will.QoS, done: func(err error) {
-		l.unanswered--
-		ws.jobFinished(l, err)
+		c.unanswered--
+		ws.jobFinished(c, err)
 	}}
 	ws.broker.begin(j)
 	var ok bool
 	if j.Message, ok = ws.host.WillMessage(will, ws.streams.messages.id); ok {
-		j.tenure, j.Message.Header = l.tenure, message.WithRank(j.Message.Header, ws.tenures.tokenOf(l.tenure))
+		j.lease, j.Message.Header = c.lease, message.WithFencingToken(j.Message.Header, ws.leases.tokenOf(c.lease))
 		if will.Retain {
-			ws.retention.retain(j, l)
+			ws.retention.retain(j, c)
 		}
 		if will.QoS > 0 {
 			ws.broker.storeForKept(j)
@@ -321,46 +321,46 @@ func (ws *wills) publishNow(s *session, w *willState) {
 	ws.broker.finish(j, nil)
 }
 
-// WillPublished reports that the broker and the subscribers have the will of a link. The next connection of its session waits
+// WillPublished reports that the broker and the subscribers have the will of a connection. The next connection of its session waits
 // for that, so its first message follows the will (I10).
-func (b *Broker) WillPublished(l *Link) {
-	if s := l.bequest; s.will != nil && s.will.link == l && s.will.phase == sending {
+func (b *Broker) WillPublished(c *Conn) {
+	if s := c.willSession; s.will != nil && s.will.conn == c && s.will.phase == sending {
 		s.will.phase = storing
-		b.wills.jobFinished(l, nil)
+		b.wills.jobFinished(c, nil)
 		b.advance(s)
 	}
 }
 
 // jobFinished removes the record of a will when its message is stored, or publishes the will again.
-func (ws *wills) jobFinished(l *Link, err error) {
-	s := l.bequest
-	if s == nil || s.will == nil || s.will.link != l || s.will.phase < sending {
+func (ws *wills) jobFinished(c *Conn, err error) {
+	s := c.willSession
+	if s == nil || s.will == nil || s.will.conn != c || s.will.phase < sending {
 		return
 	}
 	w := s.will
-	if w.lost = w.lost || err != nil && err != errTooLarge && !refused(err); w.phase == sending || l.unanswered > 0 {
+	if w.lost = w.lost || err != nil && err != errTooLarge && !refused(err); w.phase == sending || c.unanswered > 0 {
 		return
 	}
 	if w.lost && w.recorded {
 		w.phase, w.at = waiting, ws.now.Nanos
-		if l.Peer == nil || l.tenure.lost() || err == errFenced { // the next attempt needs a new tenure
-			w.link = nil
+		if c.Peer == nil || c.lease.fenced() || err == errFenced { // the next attempt needs a new lease
+			w.conn = nil
 		}
 	} else {
 		w.drop()
 	}
-	ws.tenures.release(l.tenure)
+	ws.leases.release(c.lease)
 	ws.scheduler.wakeAt(s, ws.now.Nanos)
 }
 
 // apply takes the record of a will that another broker has written, or an earlier run of this server.
-func (ws *wills) apply(s *session, seq uint64, rec *record, writer *owner) {
+func (ws *wills) apply(s *session, seq uint64, rec *record, writer *remote) {
 	defer ws.broker.advance(s)
 	if w := s.will; w != nil {
 		switch {
 		case seq <= w.seq:
 			return
-		case rec.Will == nil && w.link != nil && !w.recorded: // this broker has a newer will
+		case rec.Will == nil && w.conn != nil && !w.recorded: // this broker has a newer will
 			w.seq = seq
 			return
 		}
@@ -369,25 +369,25 @@ func (ws *wills) apply(s *session, seq uint64, rec *record, writer *owner) {
 	if rec.Will == nil {
 		return
 	}
-	w := &willState{will: rec.Will, seq: seq, phase: standing, recorded: true, exists: true}
+	w := &willState{will: rec.Will, seq: seq, phase: armed, recorded: true, exists: true}
 	if s.will = w; rec.Due != 0 {
 		w.phase, w.at = waiting, ws.now.Nanos+min(max(rec.Due-ws.now.UnixMillis, 0), Forever*1000)*int64(time.Millisecond)
 	} else {
-		ws.broker.noteClaim(s)
+		ws.broker.noteRemoteConnect(s)
 	}
 	if ws.directory.inherits(rec) && (rec.Server != "" || !ws.settings.Linked) {
 		w.orphan(ws.now.Nanos)
 		return
 	}
-	if w.owner, writer.wills = writer, writer.wills+1; rec.Lease > 0 {
-		w.at, w.leased = ws.now.Nanos, ws.now.Nanos+min(rec.Lease, repeatTime.Milliseconds())*int64(time.Millisecond)+int64(leaseMargin)
+	if w.owner, writer.wills = writer, writer.wills+1; rec.Within > 0 {
+		w.at, w.reservedUntil = ws.now.Nanos, ws.now.Nanos+min(rec.Within, repeatTime.Milliseconds())*int64(time.Millisecond)+int64(publishMargin)
 	}
-	ws.presence.start()
+	ws.liveness.start()
 }
 
 // orphan begins the delay of a will whose connection has ended with its server.
 func (w *willState) orphan(now int64) {
-	if w.phase == standing {
+	if w.phase == armed {
 		w.phase, w.at, w.dirty = waiting, now+int64(w.will.Delay)*int64(time.Second), w.will.Delay > 0
 	}
 }
@@ -398,9 +398,9 @@ func (ws *wills) lose(s *session) {
 	if s.will = nil; w.owner != nil {
 		w.owner.wills--
 	}
-	if l := w.link; l != nil && l != s.next {
-		l.fenced = true
-		l.displace()
+	if c := w.conn; c != nil && c != s.next {
+		c.fenced = true
+		c.displace()
 	}
 }
 
@@ -408,46 +408,46 @@ func (ws *wills) lose(s *session) {
 func (ws *wills) forgetRecord(s *session) {
 	switch w := s.will; {
 	case w == nil:
-	case w.link == nil || w.link.Peer == nil:
+	case w.conn == nil || w.conn.Peer == nil:
 		ws.lose(s)
 	default:
-		s.will = &willState{will: w.will, link: w.link, phase: w.phase, at: ws.now.Nanos}
+		s.will = &willState{will: w.will, conn: w.conn, phase: w.phase, at: ws.now.Nanos}
 		ws.scheduler.wakeAt(s, ws.now.Nanos)
 	}
 }
 
 // takeOver makes the will of another broker this one's, if the time has come. The next write of the record confirms that.
 func (ws *wills) takeOver(s *session, w *willState) bool {
-	now, o := ws.now.Nanos, w.owner
+	now, r := ws.now.Nanos, w.owner
 	switch {
-	case s.next == nil && (!o.gone || ws.broker.leaving):
+	case s.next == nil && (!r.gone || ws.broker.leaving):
 		w.askedAt = 0
 		return false
 	case s.next != nil && ws.directory.failure != nil: // clients of QoS 0 are served without JetStream
 		w.drop()
-	case w.leased > now:
-		ws.scheduler.wakeAt(s, w.leased)
+	case w.reservedUntil > now:
+		ws.scheduler.wakeAt(s, w.reservedUntil)
 		return false
-	case w.phase == standing && !ws.presence.quiet(o) && (w.askedAt == 0 || now-w.askedAt < int64(yieldTime)):
+	case w.phase == armed && !ws.liveness.quiet(r) && (w.askedAt == 0 || now-w.askedAt < int64(yieldTime)):
 		if w.retryAt <= now {
 			w.askedAt, w.retryAt = earlier(w.askedAt, now), now+int64(beatInterval/4)
-			ws.directory.tell(&announcement{ID: s.id, Owner: o.boot, Seq: w.seq})
+			ws.directory.tell(&announcement{ID: s.id, Owner: r.boot, Seq: w.seq})
 		}
 		ws.scheduler.wakeAt(s, w.retryAt)
 		return false
-	case w.phase == standing && w.will.Quiet && !o.gone:
+	case w.phase == armed && w.will.Quiet && !r.gone:
 		w.drop()
 	default:
 		w.orphan(now)
 	}
-	w.owner, w.retryAt, o.wills = nil, 0, o.wills-1
+	w.owner, w.retryAt, r.wills = nil, 0, r.wills-1
 	return true
 }
 
 // yield ends the connection whose will has a record up to seq, because its client has connected to another server.
 func (ws *wills) yield(s *session, seq uint64) {
-	if w := s.will; w != nil && w.owner == nil && w.link != nil && w.phase == standing && w.seq <= seq {
-		w.link.displace()
+	if w := s.will; w != nil && w.owner == nil && w.conn != nil && w.phase == armed && w.seq <= seq {
+		w.conn.displace()
 	}
 }
 

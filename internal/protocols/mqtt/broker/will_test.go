@@ -32,10 +32,10 @@ func TestNextConnectionWaitsForTheWill(t *testing.T) {
 			t.Fatalf("the calls are %q, want %q", peer.calls, want)
 		}
 	}
-	former := &Link{Peer: peer, ClientID: "device", Version: mqtt.V5, Will: new(Will)}
+	former := &Conn{Peer: peer, ClientID: "device", Version: mqtt.V5, Will: new(Will)}
 	b.Connect(former)
-	b.Connect(&Link{Peer: peer, ClientID: "device", Version: mqtt.V5})
-	b.Gone(former, Farewell{Will: true})
+	b.Connect(&Conn{Peer: peer, ClientID: "device", Version: mqtt.V5})
+	b.Gone(former, Disconnect{Will: true})
 	expect("accept", "close", "will")
 	b.WillPublished(former)
 	expect("accept", "close", "will", "accept")

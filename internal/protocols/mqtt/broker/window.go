@@ -32,8 +32,8 @@ type delivery struct {
 	repeat  bool // the PUBLISH has to be sent again
 }
 
-// flight is the progress of a session in both directions.
-type flight struct {
+// inflight is the progress of a session in both directions.
+type inflight struct {
 	window  []delivery     // in the order of their first PUBLISH; the first one is not finished
 	base    int            // the number of deliveries that have left the window
 	byID    map[uint16]int // the index of each unfinished delivery, plus base
@@ -47,16 +47,16 @@ type flight struct {
 	waitingBytes int64   // of the messages in memory
 
 	// The stored entries: floor ≤ top, and read ≤ top.
-	purged  uint64   // the entries up to here are removed
-	floor   uint64   // the entries up to here are finished
-	top     uint64   // the entries up to here have entered the window
-	read    uint64   // the next read begins after this sequence
-	pushed  uint64   // the last entry that has arrived on this connection
-	doubted uint64   // the entries up to here may have been sent before a crash
-	cut     uint64   // a limit has removed the entries before this one, and has not counted those in the window
-	behind  bool     // the stream may have entries after read
-	stuck   bool     // the next entry has to wait for an acknowledgement, a write or the socket
-	reading *reading // nil: no read is under way
+	purged    uint64   // the entries up to here are removed
+	floor     uint64   // the entries up to here are finished
+	top       uint64   // the entries up to here have entered the window
+	read      uint64   // the next read begins after this sequence
+	pushed    uint64   // the last entry that has arrived on this connection
+	maybeSent uint64   // the entries up to here may have been sent before a crash
+	cut       uint64   // a limit has removed the entries before this one, and has not counted those in the window
+	behind    bool     // the stream may have entries after read
+	stuck     bool     // the next entry has to wait for an acknowledgement, a write or the socket
+	reading   *reading // nil: no read is under way
 
 	version     uint32 // of the last write of the window
 	writing     bool
@@ -78,12 +78,12 @@ type flight struct {
 	receivedDirty bool
 }
 
-func (s *session) online() bool { return s.link != nil && s.link.ready && !s.link.closed }
+func (s *session) online() bool { return s.conn != nil && s.conn.ready && !s.conn.closed }
 
 // windowOf returns the number of deliveries that may be unfinished.
-func (sd *sender) windowOf(l *Link) int {
-	if l.ReceiveMax > 0 {
-		return min(int(l.ReceiveMax), sd.settings.MaxAckPending)
+func (sd *sender) windowOf(c *Conn) int {
+	if c.ReceiveMax > 0 {
+		return min(int(c.ReceiveMax), sd.settings.MaxAckPending)
 	}
 	return sd.settings.MaxAckPending
 }
@@ -95,14 +95,14 @@ const windowSlack = 4096
 func idOf(seq uint64) uint16 { return uint16((seq-1)%0xffff) + 1 }
 
 // find returns the unfinished delivery with that packet id, or nil.
-func (f *flight) find(id uint16) *delivery {
+func (f *inflight) find(id uint16) *delivery {
 	if i, ok := f.byID[id]; ok {
 		return &f.window[i-f.base]
 	}
 	return nil
 }
 
-func (f *flight) add(d delivery) {
+func (f *inflight) add(d delivery) {
 	if d.phase != finished {
 		if f.byID == nil {
 			f.byID = make(map[uint16]int)
@@ -113,19 +113,19 @@ func (f *flight) add(d delivery) {
 }
 
 // takeWaiting removes the first entry from memory.
-func (f *flight) takeWaiting() entry {
+func (f *inflight) takeWaiting() entry {
 	e := f.memory[0]
 	f.memory[0], f.memory, f.waitingBytes = entry{}, f.memory[1:], f.waitingBytes-int64(e.job.Message.Size())
 	return e
 }
 
 // Acknowledge handles a PUBACK, PUBREC or PUBCOMP.
-func (b *Broker) Acknowledge(l *Link, t mqtt.Type, id uint16, code mqtt.Code) {
-	s := l.session
+func (b *Broker) Acknowledge(c *Conn, t mqtt.Type, id uint16, code mqtt.Code) {
+	s := c.session
 	if s == nil {
 		return
 	}
-	f := s.flight
+	f := s.inflight
 	d := f.find(id)
 	if d != nil {
 		f.ackedAt = b.now.Nanos
@@ -139,7 +139,7 @@ func (b *Broker) Acknowledge(l *Link, t mqtt.Type, id uint16, code mqtt.Code) {
 	case t != mqtt.PubRec:
 	case d == nil || d.qos != 2 || d.phase == completed:
 		if code < mqtt.UnspecifiedError {
-			b.sendAck(l, mqtt.PubRel, id, mqtt.PacketIDNotFound)
+			b.sendAck(c, mqtt.PubRel, id, mqtt.PacketIDNotFound)
 		}
 	case d.phase == sent && code >= mqtt.UnspecifiedError:
 		b.sender.finishDelivery(s, d)
@@ -150,7 +150,7 @@ func (b *Broker) Acknowledge(l *Link, t mqtt.Type, id uint16, code mqtt.Code) {
 		b.memory.dropEntry(f, d)
 		b.sender.record(s, d, received)
 	case d.phase == released:
-		b.sendAck(l, mqtt.PubRel, id, mqtt.Success)
+		b.sendAck(c, mqtt.PubRel, id, mqtt.Success)
 	}
 	f.stuck = false
 	b.scheduler.touch(s)
@@ -158,7 +158,7 @@ func (b *Broker) Acknowledge(l *Link, t mqtt.Type, id uint16, code mqtt.Code) {
 
 // record moves a delivery of QoS 2 to a phase that has to be on disk before the next one (I5).
 func (sd *sender) record(s *session, d *delivery, p phase) {
-	f := s.flight
+	f := s.inflight
 	if d.phase = p; d.seq == 0 {
 		sd.recorded(s, d)
 		return
@@ -172,13 +172,13 @@ func (sd *sender) recorded(s *session, d *delivery) {
 		return
 	}
 	if d.phase, d.at = released, sd.now.Nanos; s.online() {
-		sd.sendAck(s.link, mqtt.PubRel, d.id, mqtt.Success)
+		sd.sendAck(s.conn, mqtt.PubRel, d.id, mqtt.Success)
 	}
 }
 
 // finishDelivery ends a delivery. The caller touches or trims the session.
 func (sd *sender) finishDelivery(s *session, d *delivery) {
-	f := s.flight
+	f := s.inflight
 	switch {
 	case d.repeat:
 		f.repeats--
@@ -192,7 +192,7 @@ func (sd *sender) finishDelivery(s *session, d *delivery) {
 }
 
 // trim removes the finished deliveries from the front of the window.
-func (f *flight) trim() {
+func (f *inflight) trim() {
 	n := 0
 	for ; n < len(f.window) && f.window[n].phase == finished; n++ {
 		if seq := f.window[n].seq; seq != 0 {
@@ -206,16 +206,16 @@ func (f *flight) trim() {
 
 // resume repeats the last packet of each unfinished delivery on a new connection, and looks for new entries.
 func (sd *sender) resume(s *session) {
-	f := s.flight
+	f := s.inflight
 	sd.repeatUntil(s, sd.now.Nanos)
 	f.reading, f.stuck, f.parked, f.pushed = nil, false, false, 0
-	f.behind = f.behind || s.link.resumes || sd.settings.Linked && s.stored
+	f.behind = f.behind || s.conn.resumes || sd.settings.Linked && s.stored
 	sd.scheduler.touch(s)
 }
 
 // repeatUntil repeats the packets that were sent up to that time. It returns the time of the oldest other packet, or 0.
 func (sd *sender) repeatUntil(s *session, until int64) (oldest int64) {
-	f := s.flight
+	f := s.inflight
 	for i := range f.window {
 		switch d := &f.window[i]; {
 		case d.phase != sent && d.phase != released, d.repeat:
@@ -223,7 +223,7 @@ func (sd *sender) repeatUntil(s *session, until int64) (oldest int64) {
 			oldest = earlier(oldest, d.at)
 		case d.phase == released:
 			d.at, oldest = sd.now.Nanos, earlier(oldest, sd.now.Nanos)
-			sd.sendAck(s.link, mqtt.PubRel, d.id, mqtt.Success)
+			sd.sendAck(s.conn, mqtt.PubRel, d.id, mqtt.Success)
 		default:
 			d.repeat, f.repeats, f.open = true, f.repeats+1, f.open-1
 			if d.seq != 0 {
@@ -237,9 +237,9 @@ func (sd *sender) repeatUntil(s *session, until int64) (oldest int64) {
 // settleDelay is the time for which the progress of a session is collected before it is written.
 const settleDelay = 250 * time.Millisecond
 
-// tickFlight does the timed work of a window.
-func (b *Broker) tickFlight(s *session) {
-	f := s.flight
+// tickWindow does the timed work of a window.
+func (b *Broker) tickWindow(s *session) {
+	f := s.inflight
 	if b.settle(s); len(f.window) == 0 {
 		f.byID = nil
 	}
@@ -248,11 +248,11 @@ func (b *Broker) tickFlight(s *session) {
 	}
 	// Version 5 allows a repetition only on a new connection. A client may not have seen the packet yet if it has a backlog, or
 	// if it still acknowledges earlier ones: the buffers of the kernels hold many.
-	if wait := int64(b.settings.AckWait); s.link.Version == mqtt.V311 && f.open > 0 {
+	if wait := int64(b.settings.AckWait); s.conn.Version == mqtt.V311 && f.open > 0 {
 		oldest := b.now.Nanos
 		if f.ackedAt != 0 && f.ackedAt > b.now.Nanos-wait {
 			oldest = f.ackedAt
-		} else if s.link.Peer.Backlog() == 0 {
+		} else if s.conn.Peer.Backlog() == 0 {
 			oldest = b.sender.repeatUntil(s, b.now.Nanos-wait)
 		}
 		if oldest != 0 {

@@ -32,12 +32,12 @@ type write struct {
 	joined          bool // the next write has to be in the same batch
 	written         written
 
-	flight *flight // whose claim has to be the last one (I8)
-	cause  *Job    // has changed the received ids; nil: none
-	stored func(seq uint64, err error)
+	inflight *inflight // whose claim has to be the last one (I8)
+	cause    *Job      // has changed the received ids; nil: none
+	stored   func(seq uint64, err error)
 }
 
-// Limits of a batch. The writes of one part of a message may exceed the bytes.
+// Limits of a batch. The writes of one chunk of a message may exceed the bytes.
 const (
 	batchWrites = 1000
 	batchBytes  = 1 << 20
@@ -57,19 +57,19 @@ func (wr *writer) add(w write) {
 // writeProgress replaces the received ids or the window of a session. payload is borrowed. cause may be nil.
 func (wr *writer) writeProgress(s *session, token string, payload []byte, cause *Job, stored func(seq uint64, err error)) {
 	lines := codec.AppendHeaderLine(nil, "Nats-Rollup", "sub")
-	lines = codec.AppendHeaderLine(lines, "Nats-Expected-Last-Subject-Sequence", strconv.FormatUint(s.flight.claim, 10))
+	lines = codec.AppendHeaderLine(lines, "Nats-Expected-Last-Subject-Sequence", strconv.FormatUint(s.inflight.claim, 10))
 	lines = codec.AppendHeaderLine(lines, "Nats-Expected-Last-Subject-Sequence-Subject", wr.streams.subjectOf(s, claimToken))
 	m := message.Message{Subject: []byte(wr.streams.subjectOf(s, token)), Header: lines, Payload: payload}
-	wr.add(write{Message: m, flight: s.flight, cause: cause, stored: stored})
+	wr.add(write{Message: m, inflight: s.inflight, cause: cause, stored: stored})
 }
 
-// unitEnd returns the end of the joined writes that begin at from, and whether they must not be sent: their flight or tenure
+// unitEnd returns the end of the joined writes that begin at from, and whether they must not be sent: their progress or lease
 // is lost, or an earlier message of their publisher has failed (I7).
 func (wr *writer) unitEnd(from int) (end int, lost bool) {
 	for end = from; wr.queue[end].joined; end++ {
 	}
-	f, j := wr.queue[end].flight, cmp.Or(wr.queue[from].written.job, wr.queue[end].cause)
-	return end + 1, f != nil && f.lost || j != nil && (j.QoS > 0 && j.Answer != 0 && j.Link.failed || j.tenure.lost())
+	f, j := wr.queue[end].inflight, cmp.Or(wr.queue[from].written.job, wr.queue[end].cause)
+	return end + 1, f != nil && f.lost || j != nil && (j.QoS > 0 && j.Answer != 0 && j.Conn.failed || j.lease.fenced())
 }
 
 // early reports whether w has the packet id of a QoS 2 message whose retained message may still fail. With the id in the
@@ -136,7 +136,7 @@ func (wr *writer) sendBatch(id string) {
 func replaced(batch []write) (indexes map[int]bool) {
 	var last map[string]int
 	for i := range batch {
-		if batch[i].flight == nil {
+		if batch[i].inflight == nil {
 			continue
 		}
 		if last == nil {

@@ -7,7 +7,7 @@
 //	Nmqtt-Pub            the QoS; always the first line, written as nats-server writes it
 //	Nmqtt-Retain         1 if the message was published with RETAIN
 //	Nmqtt-Kept           the id of the streams in which the publisher's server has stored the message for all sessions
-//	Nmqtt-Rank           orders the connections of the publisher, see WithRank
+//	Nmqtt-Rank           orders the connections of the publisher, see WithFencingToken
 //	Nmqtt-Format         the payload format indicator
 //	Nmqtt-Expires        the end of the message expiry interval, in Unix milliseconds
 //	Nmqtt-Content-Type   the content type, escaped like a segment of a URL path if it is no valid header value

@@ -7,14 +7,14 @@ import (
 	"peregrine/codec/mqtt"
 )
 
-func TestRanks(t *testing.T) {
-	var ranks Ranks
+func TestTokens(t *testing.T) {
+	var ranks FencingTokens
 	now := int64(1)
-	f := func(subject, rank string, want bool) {
+	f := func(subject, token string, want bool) {
 		t.Helper()
-		header := WithRank(AppendHeader(nil, &mqtt.Packet{Retain: true}, "", nil), rank)
+		header := WithFencingToken(AppendHeader(nil, &mqtt.Packet{Retain: true}, "", nil), token)
 		if got := ranks.Late([]byte(subject), header, now); got != want {
-			t.Fatalf("%s with the rank %q: late is %t", subject, rank, got)
+			t.Fatalf("%s with the rank %q: late is %t", subject, token, got)
 		}
 	}
 	f("a", "c 9", false)
@@ -25,13 +25,13 @@ func TestRanks(t *testing.T) {
 	for _, other := range []string{"d 9", "", "c", "c x", "c -1"} {
 		f("a", other, false)
 	}
-	now += int64(rankLife)
+	now += int64(tokenLife)
 	f("a", "c 9", true)
-	now += int64(rankLife)
+	now += int64(tokenLife)
 	f("a", "c 9", false)
 	ranks.Reset()
 	f("a", "c 8", false)
-	for i := range 2 * ranksMax {
+	for i := range 2 * tokensMax {
 		f(strconv.Itoa(i), "c 1", false)
 	}
 	f("a", "c 7", false)

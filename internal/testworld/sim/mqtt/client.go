@@ -78,15 +78,15 @@ func (c *client) try() bool {
 		return false
 	}
 	x := &conn{server: c.servers[virtual.Pick(c.random, up...)], client: c, filters: map[string]*filter{}}
-	x.link = broker.Link{Peer: x, ClientID: c.id, Version: c.version, CleanStart: !c.kept || c.fresh}
+	x.state = broker.Conn{Peer: x, ClientID: c.id, Version: c.version, CleanStart: !c.kept || c.fresh}
 	if c.kept {
-		x.link.Expiry = broker.Forever
+		x.state.Expiry = broker.Forever
 	}
 	if c.version == mqtt.V5 {
-		x.link.ReceiveMax = uint16(c.random.IntN(6))
+		x.state.ReceiveMax = uint16(c.random.IntN(6))
 	}
 	if c.conn = x; c.will != nil {
-		x.link.Will = c.will()
+		x.state.Will = c.will()
 	}
 	c.note("connects to %s", x.server.name)
 	x.write(x.connectPacket)

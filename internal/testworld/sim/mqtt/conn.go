@@ -15,7 +15,7 @@ import (
 type conn struct {
 	server *server
 	client *client
-	link   broker.Link
+	state  broker.Conn
 
 	// The server's side.
 	unread     []func()
@@ -35,7 +35,7 @@ type conn struct {
 	silent     bool  // no packet arrives any more, in either direction
 	onRevoke   func()
 	unrecorded bool   // see broker.Resumed
-	rank       string // likewise
+	token      string // likewise
 
 	// The client's side.
 	accepted, present, ended bool
@@ -82,9 +82,9 @@ func (c *conn) turn() {
 	for _, f := range tasks {
 		f()
 	}
-	if lease := s.broker.ReadLease(); len(c.unread) > 0 && c.connected && !c.held && lease != 0 && s.now() > lease {
+	if deadline := s.broker.ReadDeadline(); len(c.unread) > 0 && c.connected && !c.held && deadline != 0 && s.now() > deadline {
 		c.held = true
-		s.post(func() { s.broker.AwaitLease(func() { c.onLoop(func() { c.held = false }) }) })
+		s.post(func() { s.broker.AwaitReading(func() { c.onLoop(func() { c.held = false }) }) })
 	}
 	for len(c.unread) > 0 && !c.held && !c.closed {
 		handle := c.unread[0]
@@ -95,7 +95,7 @@ func (c *conn) turn() {
 
 func (c *conn) connectPacket() {
 	c.held = true
-	c.server.post(func() { c.server.broker.Connect(&c.link) })
+	c.server.post(func() { c.server.broker.Connect(&c.state) })
 }
 
 func (c *conn) Accept(r broker.Resumed) {
@@ -103,12 +103,12 @@ func (c *conn) Accept(r broker.Resumed) {
 		if c.closed {
 			return
 		}
-		c.connected, c.held, c.received, c.unrecorded, c.rank = true, false, r.Received, r.Unrecorded, r.Rank
+		c.connected, c.held, c.received, c.unrecorded, c.token = true, false, r.Received, r.Unrecorded, r.FencingToken
 		c.travel(&c.outbound, func() { c.accepted, c.present = true, r.Present })
 		for _, sub := range r.Subscriptions {
 			c.addFilter(sub)
 		}
-		c.server.post(func() { c.server.broker.Ready(&c.link, nil) })
+		c.server.post(func() { c.server.broker.Ready(&c.state, nil) })
 	})
 }
 
@@ -124,8 +124,8 @@ func (c *conn) end() {
 	for _, text := range sortedKeys(c.filters) {
 		c.filters[text].stop()
 	}
-	if f := (broker.Farewell{Will: c.connected && !c.revoked, Expiry: c.link.Expiry}); c.held || c.connected {
-		c.server.post(func() { c.server.broker.Gone(&c.link, f) })
+	if d := (broker.Disconnect{Will: c.connected && !c.revoked, Expiry: c.state.Expiry}); c.held || c.connected {
+		c.server.post(func() { c.server.broker.Gone(&c.state, d) })
 	}
 }
 
@@ -151,13 +151,13 @@ func (c *conn) addFilter(sub broker.Subscription) {
 			c.notes[[2]string{sub.Filter, m.To}] = c.mark + 1
 		}
 		if min(f.qos, message.QoS(m.Header)) == 0 {
-			c.SendMessage(c.encoder.Head(messageOf(m), &message.Delivery{Version: c.link.Version}), m.Payload)
+			c.SendMessage(c.encoder.Head(messageOf(m), &message.Delivery{Version: c.state.Version}), m.Payload)
 		}
 	})
 }
 
 func (c *conn) subscribePacket(id uint16, qos uint8, filters []string) {
-	j := &broker.Job{Link: &c.link, Answer: mqtt.SubAck, ID: id, Codes: make([]mqtt.Code, len(filters))}
+	j := &broker.Job{Conn: &c.state, Answer: mqtt.SubAck, ID: id, Codes: make([]mqtt.Code, len(filters))}
 	var changes []broker.Change
 	for _, text := range filters {
 		sub := broker.Subscription{Filter: text, QoS: qos}
@@ -171,7 +171,7 @@ var answers = [...]mqtt.Type{0, mqtt.PubAck, mqtt.PubRec}
 
 func (c *conn) publishPacket(p *mqtt.Packet) {
 	if p.QoS == 2 && c.received.Has(p.ID) {
-		c.server.post(func() { c.server.broker.Answer(&broker.Job{Link: &c.link, Answer: mqtt.PubRec, ID: p.ID}) })
+		c.server.post(func() { c.server.broker.Answer(&broker.Job{Conn: &c.state, Answer: mqtt.PubRec, ID: p.ID}) })
 		return
 	}
 	if p.QoS == 2 {
@@ -185,9 +185,9 @@ func (c *conn) publish(p *mqtt.Packet, answer mqtt.Type) {
 	if p.QoS > 0 {
 		kept = s.broker.KeptMark()
 	}
-	j := &broker.Job{Link: &c.link, Answer: answer, ID: p.ID, Message: s.compose(p, kept), QoS: p.QoS, Retains: p.Retain}
-	if c.link.Ranks(j.Message.Subject, p.Retain) {
-		j.Message.Header = message.WithRank(j.Message.Header, c.rank)
+	j := &broker.Job{Conn: &c.state, Answer: answer, ID: p.ID, Message: s.compose(p, kept), QoS: p.QoS, Retains: p.Retain}
+	if c.state.NeedsFencing(j.Message.Subject, p.Retain) {
+		j.Message.Header = message.WithFencingToken(j.Message.Header, c.token)
 	}
 	if p.Retain {
 		s.retaining++
@@ -206,18 +206,18 @@ func (c *conn) publish(p *mqtt.Packet, answer mqtt.Type) {
 func (c *conn) ackPacket(t mqtt.Type, id uint16) {
 	if b := c.server.broker; t == mqtt.PubRel {
 		c.received.Remove(id)
-		c.server.post(func() { b.Release(&broker.Job{Link: &c.link, Answer: mqtt.PubComp, ID: id}) })
+		c.server.post(func() { b.Release(&broker.Job{Conn: &c.state, Answer: mqtt.PubComp, ID: id}) })
 	} else {
-		c.server.post(func() { b.Acknowledge(&c.link, t, id, mqtt.Success) })
+		c.server.post(func() { b.Acknowledge(&c.state, t, id, mqtt.Success) })
 	}
 }
 
 func (c *conn) PublishWill() {
 	c.onLoop(func() {
-		w := c.link.Will
+		w := c.state.Will
 		c.server.run.onWill(w)
 		c.publish(&mqtt.Packet{Topic: []byte(w.Subject), Payload: w.Payload, QoS: w.QoS, Retain: w.Retain}, 0)
-		c.server.post(func() { c.server.broker.WillPublished(&c.link) })
+		c.server.post(func() { c.server.broker.WillPublished(&c.state) })
 	})
 }
 

@@ -54,9 +54,9 @@ func (m *meter) round(random virtual.Random) {
 	m.newest = append(m.newest, len(m.conns)-1)
 }
 
-// fenced reports whether the value old belongs to an earlier connection than the value newer, and both connections have a rank.
+// fenced reports whether the value old belongs to an earlier connection than the value newer, and both connections have a token.
 func (m *meter) fenced(old, newer int) bool {
-	return 0 < old && old < newer && m.conns[old] != m.conns[newer] && m.conns[old].rank != "" && m.conns[newer].rank != ""
+	return 0 < old && old < newer && m.conns[old] != m.conns[newer] && m.conns[old].token != "" && m.conns[newer].token != ""
 }
 
 // watch judges the first copy of each value that is not read from the stream. Values of QoS 0 may overtake the others.

@@ -153,7 +153,7 @@ func (d *device) verify() {
 func (d *device) inDoubt(payload string) bool {
 	word, digits, ok := strings.Cut(payload, " ")
 	a := d.attempts[number([]byte(digits))]
-	fenced := a.conn.rank != "" && d.attempts[len(d.attempts)-1].conn.rank != ""
+	fenced := a.conn.token != "" && d.attempts[len(d.attempts)-1].conn.token != ""
 	return ok && (word == "online" && !a.confirmed && !fenced || a.acceptedAt == 0 || a.conn.unrecorded)
 }
 
