@@ -20,22 +20,22 @@ func (r *Replica) unpause() {
 
 // apply passes the committed entries to the machine, and tells the library how far that has come.
 func (r *Replica) apply() {
-	from, ahead := r.window.applied, r.Ahead()
+	from, ahead := r.tail.applied, r.Ahead()
 	for r.finishCheckpoint(); r.mayApply(); r.finishCheckpoint() {
-		if r.shard.budget <= 0 && r.window.applied > from {
+		if r.shard.budget <= 0 && r.tail.applied > from {
 			r.postponed = true
 			r.shard.postponed = append(r.shard.postponed, r)
 			break
 		}
-		if !r.applyEntry(r.window.at(r.window.applied + 1)) {
+		if !r.applyEntry(r.tail.at(r.tail.applied + 1)) {
 			break
 		}
-		r.window.advance()
+		r.tail.advance()
 	}
 	if ahead && r.serveState == following && !r.Ahead() {
 		r.changeDue = true
 	}
-	if r.running() && r.applyState != installing && r.window.applied > from {
+	if r.running() && r.applyState != installing && r.tail.applied > from {
 		if err := r.reportApplied(from); err != nil {
 			r.stop(err)
 		}
@@ -47,14 +47,14 @@ func (r *Replica) apply() {
 func (r *Replica) reportApplied(from Index) (err error) {
 	defer catch(&err)
 	m := r.shard.applied
-	m.Entries = r.window.between(from, r.window.applied)
+	m.Entries = r.tail.between(from, r.tail.applied)
 	_ = r.node.Step(m)
 	m.Entries = nil
 	return nil
 }
 
 func (r *Replica) mayApply() bool {
-	return r.running() && r.window.applied < r.appliable && r.applyState == applyReady && !r.postponed
+	return r.running() && r.tail.applied < r.appliable && r.applyState == applyReady && !r.postponed
 }
 
 func (r *Replica) applyEntry(e *pb.Entry) (done bool) {
@@ -104,7 +104,7 @@ func (r *Replica) requestReload() {
 		r.demote()
 		if r.running() {
 			applyTransitions.Enter(&r.applyState, reloadRunning)
-			r.machine.Reload(r.window.applied)
+			r.machine.Reload(r.tail.applied)
 		}
 	}
 }
@@ -115,12 +115,12 @@ func (r *Replica) Reloaded(rec *Recovery) error {
 	switch {
 	case !r.running():
 		return r.err
-	case r.applyState != reloadRunning || !rec.reload || rec.upTo != r.window.applied:
+	case r.applyState != reloadRunning || !rec.reload || rec.upTo != r.tail.applied:
 		return fmt.Errorf("%w: not the reload that was asked for", ErrInvalid)
 	}
 	if err := rec.Finish(); err != nil {
 		r.lose(fmt.Sprintf("a reload has failed: %v", err))
-	} else if rec.group != r.group || rec.id != r.id || rec.window.term(rec.upTo) != r.window.term(rec.upTo) {
+	} else if rec.group != r.group || rec.id != r.id || rec.tail.term(rec.upTo) != r.tail.term(rec.upTo) {
 		r.lose("a reload has read other entries")
 	}
 	applyTransitions.Enter(&r.applyState, applyReady)

@@ -29,7 +29,7 @@ const lowPriorityDelay = 10
 func (t *campaignTimer) plan() {
 	r := t.replica
 	able := !r.rebuilding() && r.members.votes(r.id)
-	if t.takeOver && able && r.window.applied == r.commit {
+	if t.takeOver && able && r.tail.applied == r.commit {
 		t.takeOver = false
 		r.step((&body{kind: kindTakeOver, from: r.leader, to: r.id, term: r.term}).toLibrary())
 		r.cause = CauseTransfer

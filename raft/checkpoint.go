@@ -39,7 +39,7 @@ func (r *Replica) BeginCheckpoint() (Index, error) {
 }
 
 func (r *Replica) finishCheckpoint() {
-	if r.running() && r.capturing && r.checkpoint == r.window.applied {
+	if r.running() && r.capturing && r.checkpoint == r.tail.applied {
 		r.capturing, r.applying = false, true
 		r.machine.Checkpoint(r.makeCheckpoint())
 		r.applying = false
@@ -142,8 +142,8 @@ func (r *Replica) readOffer(from ServerID, offer []byte) (*body, error) {
 // beginInstall replaces the log with a snapshot that the library has accepted.
 func (r *Replica) beginInstall(m *pb.Message) {
 	meta := m.Snapshot.GetMetadata()
-	r.window.reset(position{Index(meta.GetIndex()), Term(meta.GetTerm())})
-	r.members, r.appliable, r.installed = membersOf(meta.GetConfState()), r.window.applied, m.Responses
+	r.tail.reset(position{Index(meta.GetIndex()), Term(meta.GetTerm())})
+	r.members, r.appliable, r.installed = membersOf(meta.GetConfState()), r.tail.applied, m.Responses
 	applyTransitions.Enter(&r.applyState, installing)
 	r.capturing, r.changeDue = false, true
 	r.serial++ // later records do not continue any older checkpoint

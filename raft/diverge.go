@@ -37,7 +37,7 @@ func (r *Replica) Roster() uint64 {
 func (r *Replica) diverges(b *body) bool {
 	switch {
 	case b.term < r.term:
-	case b.kind == kindAppendAnswer && b.term == r.term && !b.flag && r.lead.follower(b.from) != nil && b.index > r.window.last():
+	case b.kind == kindAppendAnswer && b.term == r.term && !b.flag && r.lead.follower(b.from) != nil && b.index > r.tail.last():
 		// The member has committed entries that this leader never had. No elected leader has the first term, so the member stops.
 		r.shard.send(r.group, &body{kind: kindBeat, from: r.id, to: b.from, term: r.term, commit: b.index, logTerm: 1})
 	case b.kind == kindBeat:
@@ -55,7 +55,7 @@ func (r *Replica) diverges(b *body) bool {
 
 // differs stops the replica if it has committed other data than its leader sends. A leader from a backup can win a term twice.
 func (r *Replica) differs(leader ReplicaID, index Index, data []byte) (stopped bool) {
-	if index <= r.window.base.index || bytes.Equal(r.window.at(index).Data, data) || !slices.Contains(r.members.all(), leader) {
+	if index <= r.tail.base.index || bytes.Equal(r.tail.at(index).Data, data) || !slices.Contains(r.members.all(), leader) {
 		return false
 	}
 	r.Diverge(fmt.Sprintf("%v has other data in the committed entry %d", leader, index))
@@ -67,7 +67,7 @@ func (r *Replica) meets(leader ReplicaID, at position) (stopped bool) {
 	if at.term == 0 || r.commit == 0 {
 		return false
 	}
-	own, committed := r.window.term(at.index), r.window.term(r.commit)
+	own, committed := r.tail.term(at.index), r.tail.term(r.commit)
 	fits := at.term >= committed
 	if at.index <= r.commit {
 		fits = at.term <= committed && (own == 0 || own == at.term)

@@ -9,7 +9,7 @@
 //	generation  tells a replica from earlier ones of its group on the same server
 //	ahead       the machine holds its own proposals, and they are not known to be committed
 //	reload      rebuilding a machine from its checkpoint and the log, because proposals were overwritten
-//	window      the entries that a replica has in memory; the library reads nothing else
+//	tail        the newest entries of the log, which a replica has in memory; the library reads nothing else
 //	busy        a leader with something to repeat or to wait for; only busy leaders are ticked
 //	up          a peer that hears this server and is heard by it, while neither is stuck
 //
@@ -107,7 +107,7 @@
 //	unapplied entries   MayPropose returns ErrBusy; a follower drops appends, which the leader repeats
 //	the log is full     the same
 //	the disk is full    a follower declines entries that make its machine grow, see room.go
-//	the windows         the largest ones are cut, and members that lag get snapshots
+//	the tails           the largest ones are cut, and members that lag get snapshots
 //	many busy groups    ticks and campaigns are slower by one heartbeat for each 512 groups of a shard that wait
 //	a lane is full      the frame is lost, and the leader repeats it after a tick
 //	a panic             of the library stops only its replica

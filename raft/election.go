@@ -28,7 +28,7 @@ func (r *Replica) setLeader(leader ReplicaID, oldTerm Term) {
 	}
 	r.changeDue = r.changeDue || leader != r.leader
 	r.leader = leader
-	r.window.setLeaderless(leader == 0)
+	r.tail.setLeaderless(leader == 0)
 }
 
 // forgetLeader lets a follower vote and campaign again. Followers are never ticked, so without this call they
@@ -40,8 +40,8 @@ func (r *Replica) forgetLeader(cause Cause) {
 
 // askedForVote draws conclusions from a request for a vote, before the library answers it.
 func (r *Replica) askedForVote(b *body) {
-	last := r.window.last()
-	switch lastTerm := r.window.term(last); {
+	last := r.tail.last()
+	switch lastTerm := r.tail.term(last); {
 	case r.lead != nil:
 		r.wake(b.from)
 	case b.from == r.leader && b.term > r.term:

@@ -12,9 +12,9 @@ const counterMax = 1 << 62
 
 // A reader takes values from hostile bytes. After the first error, bad is set and all values are 0.
 type reader struct {
-	rest   []byte
-	bad    bool
-	spares *spares // for the data of entries; may be nil
+	rest    []byte
+	bad     bool
+	buffers *bufferPool // for the data of entries; may be nil
 }
 
 func (r *reader) fail() { r.rest, r.bad = nil, true }
@@ -122,7 +122,7 @@ func (r *reader) entries(after position, term Term, most int) []*pb.Entry {
 		}
 		after = position{after.index + 1, own}
 		if entries[i] = newEntry(after.index, own, change, nil); len(data) > 0 {
-			entries[i].Data = r.spares.clone(data)
+			entries[i].Data = r.buffers.clone(data)
 		}
 	}
 	return entries

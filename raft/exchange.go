@@ -13,7 +13,7 @@ func (s *Shard) exchange() {
 		return
 	}
 	s.exchangeAt = nextMultiple(s.now, s.options.Exchange)
-	s.spares.age()
+	s.buffers.age()
 	for range min(len(s.list), exchangeReplicas) {
 		if s.exchanged >= len(s.list) {
 			s.exchanged = 0
@@ -31,9 +31,9 @@ func (s *Shard) exchange() {
 	}
 }
 
-// receiveNotice handles the messages that the library does not know. They wake a leader, end the trust in one, or
-// delay reads (read_index.go), so a late notice costs time and never safety.
-func (r *Replica) receiveNotice(b *body) {
+// receiveControl handles the messages that the library does not know. They wake a leader, end the trust in one, or
+// delay reads (read_index.go), so a late message costs time and never safety.
+func (r *Replica) receiveControl(b *body) {
 	f := r.lead.follower(b.from)
 	switch b.kind {
 	case kindLeading:
@@ -42,7 +42,7 @@ func (r *Replica) receiveNotice(b *body) {
 			r.tell(b.from, kindWake, r.term)
 		} else {
 			r.floor = Index(b.extra)
-			r.window.trim(r.floor)
+			r.tail.trim(r.floor)
 		}
 	case kindFollowing:
 		if r.lead == nil || b.term > r.term {

@@ -49,7 +49,7 @@ func replayed(checkpoint []byte, records [][]byte, damageAt int) (string, error)
 		rec.Damage()
 	}
 	err := rec.Finish()
-	fmt.Fprintf(&text, "replica %v, term %d, vote %v, commit %d of %d, %v", rec.id, rec.term, rec.vote, rec.commit, rec.window.last(), rec.members)
+	fmt.Fprintf(&text, "replica %v, term %d, vote %v, commit %d of %d, %v", rec.id, rec.term, rec.vote, rec.commit, rec.tail.last(), rec.members)
 	return text.String(), err
 }
 

@@ -54,12 +54,12 @@ type follower struct {
 	reads         uint64            // the highest count of reads in its answers to beats
 	absent        bool              // its server does not run it
 	wantsSnapshot bool              // Machine.SendSnapshot is due
-	pace          pace
+	catchUp       catchUp
 	question      question
 }
 
 func (r *Replica) becomeLeader() {
-	r.lead = &leaderState{asked: r.round, confirmed: r.round, reported: r.round, tickCommit: r.commit, trimmed: r.window.base.index}
+	r.lead = &leaderState{asked: r.round, confirmed: r.round, reported: r.round, tickCommit: r.commit, trimmed: r.tail.base.index}
 	r.roundOpen = false
 	r.listFollowers()
 }
@@ -141,7 +141,7 @@ func (s *Shard) tick() {
 
 // idle reports whether a leader has nothing to repeat and nothing to wait for.
 func (r *Replica) idle() bool {
-	ls, last := r.lead, r.window.last()
+	ls, last := r.lead, r.tail.last()
 	if r.commit < last || ls.confirmed < r.round || ls.transfer != noTransfer || r.members.joint() || !r.members.quorum(r.reachable) {
 		return false
 	}
@@ -157,12 +157,12 @@ func (r *Replica) idle() bool {
 func (r *Replica) tick() {
 	ls := r.lead
 	ls.stalled++
-	if r.commit > ls.tickCommit || r.commit == r.window.last() {
+	if r.commit > ls.tickCommit || r.commit == r.tail.last() {
 		ls.stalled = 0
 	}
 	ls.olderCommit, ls.tickCommit, ls.rest = ls.tickCommit, r.commit, max(ls.rest-1, 0)
 	for i := range ls.followers {
-		r.timePace(&ls.followers[i])
+		r.timeCatchUp(&ls.followers[i])
 	}
 	ls.asked = ls.confirmed // asks again, because a change of members can leave the library's question open
 	r.keepQuorum()

@@ -23,8 +23,8 @@ func (r *Replica) startLibrary() (err error) {
 	r.node, err = etcd.NewRawNode(&etcd.Config{
 		ID:                        uint64(r.id),
 		Storage:                   (*storage)(r),
-		Applied:                   uint64(r.window.applied),
-		Logger:                    quiet{},
+		Applied:                   uint64(r.tail.applied),
+		Logger:                    discardLogger{},
 		HeartbeatTick:             1,
 		ElectionTick:              electionTicks,
 		MaxSizePerMsg:             uint64(min(appendBytes, o.GroupBytes)),
@@ -135,14 +135,14 @@ func (r *Replica) dispatch(messages []*pb.Message) {
 	r.hold(votes)
 }
 
-// store writes entries to the window and the log. The answers wait for the sync.
+// store writes entries to the tail and the log. The answers wait for the sync.
 func (r *Replica) store(m *pb.Message) {
 	if m.Snapshot != nil {
 		r.beginInstall(m)
 		return
 	}
 	for _, e := range m.Entries {
-		r.window.put(e)
+		r.tail.put(e)
 		r.writeEntry(e)
 	}
 	if r.shard.unanswered {
@@ -201,10 +201,10 @@ func (r *Replica) send(m *pb.Message) {
 	case kindAppendAnswer, kindBeatAnswer:
 		b.commit = r.commit
 	case kindBeat:
-		if f := r.lead.follower(b.to); r.spares(f) || r.omitsBeat(f) {
+		if f := r.lead.follower(b.to); r.skipsInRound(f) || r.omitsBeat(f) {
 			return
 		}
-		b.logTerm, b.index = r.window.term(b.commit), r.commit
+		b.logTerm, b.index = r.tail.term(b.commit), r.commit
 		if f := r.lead.follower(b.to); f != nil && f.state == tracker.StateReplicate {
 			b.index = r.lead.olderCommit // the beat can overtake newer entries
 		}
@@ -237,34 +237,34 @@ func (s *storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	return &pb.HardState{Term: new(uint64(s.term)), Vote: new(uint64(s.vote)), Commit: new(uint64(s.commit))}, s.members.toLibrary(), nil
 }
 
-func (s *storage) FirstIndex() (uint64, error) { return uint64(s.window.base.index) + 1, nil }
-func (s *storage) LastIndex() (uint64, error)  { return uint64(s.window.last()), nil }
+func (s *storage) FirstIndex() (uint64, error) { return uint64(s.tail.base.index) + 1, nil }
+func (s *storage) LastIndex() (uint64, error)  { return uint64(s.tail.last()), nil }
 
 func (s *storage) Term(i uint64) (uint64, error) {
 	switch {
-	case Index(i) < s.window.base.index:
+	case Index(i) < s.tail.base.index:
 		return 0, etcd.ErrCompacted
-	case Index(i) > s.window.last():
+	case Index(i) > s.tail.last():
 		return 0, etcd.ErrUnavailable
 	}
-	return uint64(s.window.term(Index(i))), nil
+	return uint64(s.tail.term(Index(i))), nil
 }
 
 func (s *storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	switch {
-	case Index(lo) <= s.window.base.index:
+	case Index(lo) <= s.tail.base.index:
 		return nil, etcd.ErrCompacted
-	case Index(hi-1) > s.window.last():
+	case Index(hi-1) > s.tail.last():
 		return nil, etcd.ErrUnavailable
 	}
-	entries, size := s.window.between(Index(lo-1), Index(hi-1)), uint64(0)
+	entries, size := s.tail.between(Index(lo-1), Index(hi-1)), uint64(0)
 	for i, e := range entries {
 		if size += uint64(entryBytes(e)); size > maxSize && i > 0 {
 			entries = entries[:i]
 			break
 		}
 	}
-	return slices.Clone(entries), nil // the window clears its slots
+	return slices.Clone(entries), nil // the tail clears its slots
 }
 
 // Snapshot only lets the library ask for a snapshot. The machine sends the real one, which may be newer.
@@ -279,18 +279,18 @@ func snapshotOf(at position, members Members) *pb.Snapshot {
 	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(uint64(at.index)), Term: new(uint64(at.term)), ConfState: members.toLibrary()}}
 }
 
-// quiet drops the library's log lines, which thousands of groups would make useless. Status.Cause replaces them.
-type quiet struct{}
+// discardLogger drops the library's log lines, which thousands of groups would make useless. Status.Cause replaces them.
+type discardLogger struct{}
 
-func (quiet) Debug(...any)                   {}
-func (quiet) Debugf(string, ...any)          {}
-func (quiet) Info(...any)                    {}
-func (quiet) Infof(string, ...any)           {}
-func (quiet) Warning(...any)                 {}
-func (quiet) Warningf(string, ...any)        {}
-func (quiet) Error(...any)                   {}
-func (quiet) Errorf(string, ...any)          {}
-func (quiet) Fatal(v ...any)                 { panic(fmt.Sprint(v...)) }
-func (quiet) Fatalf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
-func (quiet) Panic(v ...any)                 { panic(fmt.Sprint(v...)) }
-func (quiet) Panicf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
+func (discardLogger) Debug(...any)                   {}
+func (discardLogger) Debugf(string, ...any)          {}
+func (discardLogger) Info(...any)                    {}
+func (discardLogger) Infof(string, ...any)           {}
+func (discardLogger) Warning(...any)                 {}
+func (discardLogger) Warningf(string, ...any)        {}
+func (discardLogger) Error(...any)                   {}
+func (discardLogger) Errorf(string, ...any)          {}
+func (discardLogger) Fatal(v ...any)                 { panic(fmt.Sprint(v...)) }
+func (discardLogger) Fatalf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
+func (discardLogger) Panic(v ...any)                 { panic(fmt.Sprint(v...)) }
+func (discardLogger) Panicf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }

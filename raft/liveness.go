@@ -17,7 +17,7 @@ import (
 // grows with the recent delays of the peer's heartbeats and of this server's own timer, see silenceTimeout.
 type Liveness struct {
 	options    LivenessOptions
-	peers      []*contact // by id
+	peers      []*peerLiveness // by id
 	position   uint64
 	progressAt time.Duration
 	beatAt     time.Duration
@@ -59,8 +59,8 @@ type Known struct {
 	Position   uint64 // the highest synced position that the peer has reported
 }
 
-// contact is the state of one peer.
-type contact struct {
+// peerLiveness is the state of one peer.
+type peerLiveness struct {
 	state   PeerState // as last reported
 	known   Known
 	heardAt time.Duration
@@ -124,7 +124,7 @@ func NewLiveness(o LivenessOptions) (*Liveness, error) {
 // Add starts the exchange with a server, unless it runs already. Heartbeats of other servers are ignored.
 func (l *Liveness) Add(server ServerID, known Known) {
 	if i, found := l.find(server); !found && server.Valid() && server != l.options.Identity.Server {
-		l.peers = slices.Insert(l.peers, i, &contact{state: PeerState{Server: server}, known: known, due: true})
+		l.peers = slices.Insert(l.peers, i, &peerLiveness{state: PeerState{Server: server}, known: known, due: true})
 	}
 }
 
@@ -214,7 +214,7 @@ func (l *Liveness) Step(now time.Duration) (next time.Duration) {
 		l.excuse(now, late)
 	}
 	l.stuck = now-l.progressAt >= l.options.Stuck && (l.stuck || now-l.resumedAt >= l.options.Silence)
-	deaf := !slices.ContainsFunc(l.peers, func(c *contact) bool { return now-c.heardAt <= l.options.Silence/2 })
+	deaf := !slices.ContainsFunc(l.peers, func(c *peerLiveness) bool { return now-c.heardAt <= l.options.Silence/2 })
 	all := now >= l.beatAt
 	if all {
 		l.beatAt = nextMultiple(now, l.options.Heartbeat)
@@ -249,7 +249,7 @@ func (l *Liveness) excuse(now, late time.Duration) {
 
 // silenceTimeout returns the silence after which a peer is down. deaf means that all peers are late. The cause is then
 // probably here, and this server could win no election anyway.
-func (l *Liveness) silenceTimeout(now time.Duration, c *contact, deaf bool) time.Duration {
+func (l *Liveness) silenceTimeout(now time.Duration, c *peerLiveness, deaf bool) time.Duration {
 	silence := l.options.Silence
 	if deaf && len(l.peers) > 1 {
 		silence *= 2
@@ -258,7 +258,7 @@ func (l *Liveness) silenceTimeout(now time.Duration, c *contact, deaf bool) time
 		roundTripFactor*c.trips.value().Truncate(defaultHeartbeat/2)
 }
 
-func (l *Liveness) beat(now time.Duration, c *contact) {
+func (l *Liveness) beat(now time.Duration, c *peerLiveness) {
 	own, hears := l.options.Identity, uint64(0)
 	if c.heard {
 		hears = c.known.Run
@@ -273,7 +273,7 @@ func (l *Liveness) beat(now time.Duration, c *contact) {
 	l.options.Transport.Send(c.state.Server, LaneControl, l.frame)
 }
 
-func (l *Liveness) report(c *contact) {
+func (l *Liveness) report(c *peerLiveness) {
 	state := PeerState{c.state.Server, c.known.Run, c.heard && c.willing && !l.stuck && l.err == nil, c.trips.value().Truncate(defaultHeartbeat)}
 	if state != c.state {
 		c.state = state
@@ -282,5 +282,5 @@ func (l *Liveness) report(c *contact) {
 }
 
 func (l *Liveness) find(server ServerID) (int, bool) {
-	return slices.BinarySearchFunc(l.peers, server, func(c *contact, id ServerID) int { return cmp.Compare(c.state.Server, id) })
+	return slices.BinarySearchFunc(l.peers, server, func(c *peerLiveness, id ServerID) int { return cmp.Compare(c.state.Server, id) })
 }

@@ -27,7 +27,7 @@ type Machine interface {
 	// Checkpoint completes Replica.BeginCheckpoint: the captured state is committed now. The machine stores that state
 	// and c.Data in one atomic step. After that step, the log may drop the replica's records up to c.Mark.
 	Checkpoint(c Checkpoint)
-	// SendSnapshot reports that a member needs entries which have left the window. The machine begins a checkpoint,
+	// SendSnapshot reports that a member needs entries which have left the tail. The machine begins a checkpoint,
 	// sends its state with Replica.Offer, and calls Replica.SnapshotSent, also after a failure. The call can come
 	// before Lead, and it replaces an earlier call for the same member.
 	SendSnapshot(to ReplicaID)

@@ -62,7 +62,7 @@ func checkVoters(voters []ReplicaID) error {
 // changeMembers takes the next step of SetVoters.
 func (r *Replica) changeMembers() {
 	ls, m := r.lead, r.members
-	if !r.serving() && !r.mayChangeInRescue() || ls.wanted == nil && !m.joint() || ls.change > r.window.applied || ls.transfer != noTransfer {
+	if !r.serving() && !r.mayChangeInRescue() || ls.wanted == nil && !m.joint() || ls.change > r.tail.applied || ls.transfer != noTransfer {
 		return
 	}
 	switch {
@@ -106,13 +106,13 @@ func (r *Replica) replaceVoters(voters []ReplicaID) {
 func (r *Replica) caughtUp(id ReplicaID) bool {
 	f := r.lead.follower(id)
 	return f == nil || r.reachable(id) && f.state == tracker.StateReplicate && f.match >= r.lead.change &&
-		(f.match >= r.lead.tickCommit || f.pace.kept)
+		(f.match >= r.lead.tickCommit || f.catchUp.kept)
 }
 
-// pace tells whether a follower is only behind by its distance. While a group is busy, a follower whose round trip is longer than
+// catchUp tells whether a follower is only behind by its distance. While a group is busy, a follower whose round trip is longer than
 // a tick never has the commit index of the last tick. So the leader times how long the follower takes to reach a commit
 // index, round after round, as in section 4.2.1 of the raft thesis.
-type pace struct {
+type catchUp struct {
 	goal  Index // the commit index at the beginning of the round; 0: no round has begun
 	ticks int   // since then
 	kept  bool  // the last round was short, and so is this one until now
@@ -121,15 +121,15 @@ type pace struct {
 // paceTicks is the length of a short round, in addition to two round trips.
 const paceTicks = 4
 
-// timePace runs at each tick.
-func (r *Replica) timePace(f *follower) {
-	p, limit := &f.pace, paceTicks
+// timeCatchUp runs at each tick.
+func (r *Replica) timeCatchUp(f *follower) {
+	p, limit := &f.catchUp, paceTicks
 	if server := r.shard.peers[f.id.Server()]; server != nil {
 		limit += int(2 * server.roundTrip / r.shard.options.Heartbeat)
 	}
 	p.ticks++
 	if short := p.ticks <= limit; f.match >= p.goal {
-		*p = pace{goal: r.commit, kept: short && p.goal != 0}
+		*p = catchUp{goal: r.commit, kept: short && p.goal != 0}
 	} else if !short {
 		p.kept = false
 	}
@@ -138,7 +138,7 @@ func (r *Replica) timePace(f *follower) {
 func (r *Replica) proposeChange(change *pb.ConfChangeV2) {
 	ls := r.lead
 	if r.do(func(n *etcd.RawNode) { _ = n.ProposeConfChange(change) }) {
-		ls.change, ls.barrier = r.window.last(), 0
+		ls.change, ls.barrier = r.tail.last(), 0
 	}
 }
 
@@ -148,7 +148,7 @@ func (r *Replica) settle() {
 	switch ls := r.lead; {
 	case ls.barrier == 0:
 		if r.do(func(n *etcd.RawNode) { _ = n.Propose(nil) }) {
-			ls.barrier = r.window.last()
+			ls.barrier = r.tail.last()
 		}
 	case r.commit >= ls.barrier:
 		ls.wanted, ls.settled, r.changeDue = nil, true, true

@@ -29,7 +29,7 @@ type Options struct {
 	// Exchange is the time between two steps of the slow exchange. The default is 1 s.
 	Exchange time.Duration
 	// WindowBytes bounds the applied entries that the shard keeps for members that lag. When it is reached, the
-	// largest windows are cut, and their members get snapshots. The default is 32 MiB.
+	// longest tails of the logs are cut, and their members get snapshots. The default is 32 MiB.
 	WindowBytes int
 	// GroupBytes is the size of a group's unapplied entries at which MayPropose returns ErrBusy. It also
 	// bounds the entries in flight to one member. The default is 4 MiB.

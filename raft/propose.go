@@ -30,10 +30,10 @@ func (r *Replica) MayPropose() error {
 func (r *Replica) hasRoom() bool {
 	// Entries behind an uncommitted change could give the longest log to a member that may not campaign. It would
 	// refuse its vote to all others if the leader failed then.
-	if r.lead.transfer != noTransfer || r.lead.change > r.window.applied {
+	if r.lead.transfer != noTransfer || r.lead.change > r.tail.applied {
 		return false
 	}
-	s, open := r.shard, r.window.own.open
+	s, open := r.shard, r.tail.own.open
 	return !s.full && open < s.options.GroupBytes && (open == 0 || !s.crowded())
 }
 
@@ -54,7 +54,7 @@ func (r *Replica) Propose(data []byte) (Index, error) {
 	case err != nil:
 		err = ErrBusy
 	default:
-		r.tip = position{r.window.last(), r.term}
+		r.tip = position{r.tail.last(), r.term}
 		return r.tip.index, nil
 	}
 	r.Reload()
@@ -63,7 +63,7 @@ func (r *Replica) Propose(data []byte) (Index, error) {
 
 // Tip returns the newest entry that the machine's state depends on. Output that has read the state waits until
 // Machine.Release reaches this index.
-func (r *Replica) Tip() Index { return max(r.tip.index, r.window.applied) }
+func (r *Replica) Tip() Index { return max(r.tip.index, r.tail.applied) }
 
 // Confirm asks a quorum whether the replica still leads, without a write to any disk. A linearizable answer that
 // has no entry of its own, such as a read or a refusal, waits until Machine.Release reaches both the returned round
@@ -95,8 +95,8 @@ func (r *Replica) askForConfirmation() {
 	}
 }
 
-// spares reports whether a round leaves a follower out, because those that have answered later rounds make a quorum.
-func (r *Replica) spares(f *follower) bool {
+// skipsInRound reports whether a round leaves a follower out, because those that have answered later rounds make a quorum.
+func (r *Replica) skipsInRound(f *follower) bool {
 	ls := r.lead
 	return f != nil && ls.sparing && r.members.quorum(func(id ReplicaID) bool {
 		other := ls.follower(id)
@@ -114,7 +114,7 @@ func (r *Replica) promote() {
 	if r.lead == nil || r.serveState != following || r.reloading() {
 		return
 	}
-	if r.window.applied == r.window.last() && !r.Ahead() && !r.stranded() {
+	if r.tail.applied == r.tail.last() && !r.Ahead() && !r.stranded() {
 		serveTransitions.Enter(&r.serveState, leading)
 		r.lead.released = 0
 		r.machine.Lead(r.term)

@@ -13,7 +13,7 @@ func (s *Shard) Receive(m Message) error {
 		s.stats.Dropped++
 		return nil
 	}
-	b := body{spares: &s.spares}
+	b := body{buffers: &s.buffers}
 	if err := b.decode(m, s.options.Identity.Server); err != nil {
 		return err
 	}
@@ -36,12 +36,12 @@ func (s *Shard) admits(m Message) bool {
 }
 
 func (r *Replica) receive(b *body) {
-	if r.shuns(b) {
+	if r.rejects(b) {
 		r.shard.stats.Dropped++
 		return
 	}
 	if b.kind > kindOffer {
-		r.receiveNotice(b)
+		r.receiveControl(b)
 		return
 	}
 	if r.diverges(b) {
@@ -63,7 +63,7 @@ func (r *Replica) receive(b *body) {
 		r.floor = Index(b.extra)
 	case kindBeat:
 		// The leader sends only a commit index that this replica has confirmed.
-		if own := r.window.term(b.commit); b.commit > r.window.last() || own != 0 && b.logTerm != 0 && own != b.logTerm {
+		if own := r.tail.term(b.commit); b.commit > r.tail.last() || own != 0 && b.logTerm != 0 && own != b.logTerm {
 			r.lose(fmt.Sprintf("its log lacks the committed entry %d, which it has confirmed to %v", b.commit, b.from))
 			return
 		}
@@ -117,7 +117,7 @@ func (r *Replica) raiseGoal(term Term, commit Index) {
 // goal returns the newest entry that is known to be committed. A leader's word ends with the first applied entry of a later
 // term: the entries that it has committed are before that one, or a rescue has lost them.
 func (r *Replica) goal() Index {
-	switch h, applied := &r.heard, r.window.term(r.window.applied); {
+	switch h, applied := &r.heard, r.tail.term(r.tail.applied); {
 	case applied > h.term:
 		return 0
 	case applied == h.term:
@@ -133,12 +133,12 @@ func (r *Replica) accepts(b *body) bool {
 	case r.applyState == installing || len(r.held) >= heldMax:
 		return false
 	case b.kind == kindAppendAnswer && r.lead != nil && b.term == r.term:
-		return b.index <= r.window.last()
+		return b.index <= r.tail.last()
 	case b.kind != kindAppend:
 		return true
 	}
 	// Entries that wait for their commit never block more entries, because the commit may need these.
-	behind := r.window.applied < r.commit && r.window.own.open >= 2*r.shard.options.GroupBytes
+	behind := r.tail.applied < r.commit && r.tail.own.open >= 2*r.shard.options.GroupBytes
 	if r.shard.full || behind {
 		for _, e := range b.entries {
 			if len(e.Data) > 0 {
@@ -146,7 +146,7 @@ func (r *Replica) accepts(b *body) bool {
 			}
 		}
 	}
-	return r.ration(b)
+	return r.trimForDisk(b)
 }
 
 // peerDown handles a server that is unreachable, stuck or restarted.

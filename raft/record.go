@@ -17,7 +17,7 @@ import (
 //
 //	state   version | group | replica | serial | term | vote | commit | index | term at index | members | entries
 //
-// An entry replaces all entries from its index on. base is the beginning of the window. A checkpoint is a state.
+// An entry replaces all entries from its index on. base is the beginning of the tail. A checkpoint is a state.
 // The data of a change is the library's ConfChangeV2 in protocol buffers. The commit log adds checksums.
 const (
 	recordFirst = 1
@@ -54,7 +54,7 @@ func (r *Replica) writeVote() {
 func (r *Replica) writeEntry(e *pb.Entry) {
 	index := e.GetIndex()
 	r.write(appendNumbers(r.beginRecord(recordEntry), index, e.GetTerm(), bit(isChange(e)),
-		index-min(index, uint64(r.commit)), index-uint64(r.window.base.index)), e.Data)
+		index-min(index, uint64(r.commit)), index-uint64(r.tail.base.index)), e.Data)
 }
 
 func (r *Replica) writeLost() { r.write(r.beginRecord(recordLost), nil) }
@@ -71,7 +71,7 @@ func (r *Replica) appendState(dst []byte) []byte {
 	at := r.appliedPosition()
 	dst = appendNumbers(dst, stateVersion, uint64(r.group), uint64(r.id), r.serial, uint64(r.term), uint64(r.vote), uint64(r.commit),
 		uint64(at.index), uint64(at.term))
-	return appendEntries(appendMembers(dst, r.members), r.window.between(at.index, r.window.last()))
+	return appendEntries(appendMembers(dst, r.members), r.tail.between(at.index, r.tail.last()))
 }
 
 // readState starts a recovery from a checkpoint or a first record.
@@ -83,12 +83,12 @@ func (rec *Recovery) readState(r *reader) error {
 	rec.term, rec.vote, rec.commit = Term(r.counter()), r.replica(), Index(r.counter())
 	at := position{Index(r.upTo(uint64(rec.commit))), Term(r.upTo(uint64(rec.term)))}
 	rec.members = r.members()
-	rec.window.reset(at)
+	rec.tail.reset(at)
 	for _, e := range r.entries(at, rec.term, math.MaxInt) {
-		rec.window.put(e)
+		rec.tail.put(e)
 	}
 	empty := at.index == 0
-	if !r.done() || rec.id == 0 || rec.term == 0 || rec.commit > rec.window.last() || empty != (at.term == 0) || empty != (len(rec.members.Voters) == 0) {
+	if !r.done() || rec.id == 0 || rec.term == 0 || rec.commit > rec.tail.last() || empty != (at.term == 0) || empty != (len(rec.members.Voters) == 0) {
 		return damaged("its stored state")
 	}
 	rec.begun = true
@@ -105,13 +105,13 @@ func (rec *Recovery) readVote(r *reader) error {
 }
 
 func (rec *Recovery) readEntry(r *reader) error {
-	w := &rec.window
-	index, term, change := Index(r.upTo(uint64(w.last())+1)), Term(r.upTo(uint64(rec.term))), r.flag()
+	t := &rec.tail
+	index, term, change := Index(r.upTo(uint64(t.last())+1)), Term(r.upTo(uint64(rec.term))), r.flag()
 	commit, base := index-Index(r.upTo(uint64(index))), index-Index(r.upTo(uint64(index)))
-	if r.bad || index <= rec.commit || term < max(w.term(index-1), 1) || len(r.rest) > EntryBytesMax {
+	if r.bad || index <= rec.commit || term < max(t.term(index-1), 1) || len(r.rest) > EntryBytesMax {
 		return damaged("the record of an entry")
 	}
-	w.put(newEntry(index, term, change, r.rest))
+	t.put(newEntry(index, term, change, r.rest))
 	rec.commit, rec.floor = max(rec.commit, commit), base
 	return nil
 }

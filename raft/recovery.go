@@ -14,7 +14,7 @@ type Recovery struct {
 	id    ReplicaID
 	apply func(Entry)
 	usage usage
-	floor Index // the beginning of the window when the last entry was written
+	floor Index // the beginning of the tail when the last entry was written
 
 	reload bool
 	upTo   Index // of a reload
@@ -38,7 +38,7 @@ func NewReload(checkpoint []byte, upTo Index, apply func(Entry)) *Recovery {
 }
 
 func newRecovery(rec *Recovery, checkpoint []byte) *Recovery {
-	rec.window.total = &rec.usage
+	rec.tail.total = &rec.usage
 	if checkpoint != nil {
 		rec.err = rec.readState(&reader{rest: checkpoint})
 	}
@@ -108,17 +108,17 @@ func (rec *Recovery) applyTo(index Index) (err error) {
 	if rec.reload {
 		index = min(index, rec.upTo)
 	}
-	for w := &rec.window; w.applied < index; w.advance() {
-		switch e := w.at(w.applied + 1); {
+	for t := &rec.tail; t.applied < index; t.advance() {
+		switch e := t.at(t.applied + 1); {
 		case isChange(e):
 			if rec.members, _, err = rec.members.after(e); err != nil {
 				return fmt.Errorf("%w: %w", ErrLostState, err)
 			}
 		case len(e.Data) > 0:
-			rec.apply(Entry{w.applied + 1, Term(e.GetTerm()), e.Data})
+			rec.apply(Entry{t.applied + 1, Term(e.GetTerm()), e.Data})
 		}
 	}
-	rec.window.trim(rec.floor)
+	rec.tail.trim(rec.floor)
 	return nil
 }
 
@@ -127,7 +127,7 @@ func (rec *Recovery) applyTo(index Index) (err error) {
 // Errors: ErrNoState; ErrVersion; ErrLostState. After damage, the caller must durably discard the replica before the
 // log forgets that damage.
 func (rec *Recovery) Finish() error {
-	switch w := &rec.window; {
+	switch t := &rec.tail; {
 	case rec.err != nil:
 	case rec.doubt:
 		rec.err = fmt.Errorf("%w: the log is damaged after its record %d", ErrLostState, rec.serial)
@@ -135,8 +135,8 @@ func (rec *Recovery) Finish() error {
 		rec.err = ErrNoState
 	case !rec.reload:
 		rec.err = rec.applyTo(rec.commit)
-	case rec.upTo < w.applied || rec.upTo > w.last():
-		rec.err = fmt.Errorf("%w: entry %d is not within %d to %d", ErrLostState, rec.upTo, w.applied, w.last())
+	case rec.upTo < t.applied || rec.upTo > t.last():
+		rec.err = fmt.Errorf("%w: entry %d is not within %d to %d", ErrLostState, rec.upTo, t.applied, t.last())
 	default:
 		rec.err = rec.applyTo(rec.upTo)
 	}
@@ -150,7 +150,7 @@ func (rec *Recovery) Salvage() {
 	if rec.gaps.passed {
 		rec.applyOpen(math.MaxUint64)
 	} else if rec.begun && !rec.reload {
-		_ = rec.applyTo(rec.window.last()) // the entries before a damaged one are all that can be had
+		_ = rec.applyTo(rec.tail.last()) // the entries before a damaged one are all that can be had
 		rec.err = fmt.Errorf("%w: it has applied entries that may not be committed", ErrLostState)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // gaps is the part of a Recovery for that.
 type gaps struct {
 	report  func() // nil: the recovery ends at a gap
-	passed  bool   // a gap was passed, so open has taken the place of the window
+	passed  bool   // a gap was passed, so open has taken the place of the tail
 	open    []Entry
 	applied position
 	missed  uint64 // records since the last entry
@@ -26,19 +26,19 @@ func (rec *Recovery) Applied() (Index, Term) {
 	if rec.gaps.passed {
 		return rec.gaps.applied.index, rec.gaps.applied.term
 	}
-	return rec.window.applied, rec.window.term(rec.window.applied)
+	return rec.tail.applied, rec.tail.term(rec.tail.applied)
 }
 
 // readBehindGap is read for the record that has shown a gap, and for all later ones.
 func (rec *Recovery) readBehindGap(r *reader) {
-	g, w := &rec.gaps, &rec.window
+	g, t := &rec.gaps, &rec.tail
 	recordType, serial := r.number(), r.counter()
 	if recordType == recordLost || !g.passed && serial <= rec.serial {
 		g.missed++ // the record with this number is missing or unusable
 	}
 	if !g.passed {
-		g.passed, g.applied = true, position{w.applied, w.term(w.applied)}
-		for _, e := range w.between(w.applied, w.last()) {
+		g.passed, g.applied = true, position{t.applied, t.term(t.applied)}
+		for _, e := range t.between(t.applied, t.last()) {
 			g.open = append(g.open, openEntry(Index(e.GetIndex()), Term(e.GetTerm()), isChange(e), e.Data))
 		}
 	}

@@ -41,7 +41,7 @@ type Replica struct {
 	declined *declined // may be nil
 
 	// The machine.
-	tip       position      // its newest proposal; the machine is ahead while this is after window.applied
+	tip       position      // its newest proposal; the machine is ahead while this is after tail.applied
 	installed []*pb.Message // the answers to a snapshot, which wait for Restored
 	applying  bool          // the machine is in Apply or Checkpoint
 	changeDue bool          // Machine.Changed is due
@@ -69,8 +69,8 @@ type durable struct {
 	term    Term
 	vote    ReplicaID
 	commit  Index
-	members Members // as of window.applied
-	window  window
+	members Members // as of tail.applied
+	tail    logTail
 }
 
 // Found bootstraps a replica of a new group. All initial replicas need the same voters, and machines with equal
@@ -87,7 +87,7 @@ func (s *Shard) Found(spec Spec, voters []ReplicaID) (*Replica, error) {
 	// The log begins after index 1. So a replica that joins always gets a snapshot, which has the members and
 	// the state from before the bootstrap.
 	state := durable{term: 1, commit: 1, members: Members{Voters: slices.Sorted(slices.Values(voters))}}
-	state.window = window{base: position{1, 1}, applied: 1}
+	state.tail = logTail{base: position{1, 1}, applied: 1}
 	r, err := s.create(spec, state, voters)
 	if err != nil {
 		return nil, err
@@ -141,16 +141,16 @@ func (s *Shard) open(spec Spec, state durable) (*Replica, error) {
 		return nil, fmt.Errorf("%w: it was in the memory of start %d, and this is start %d", ErrLostState, spec.OnlyInStart, local.Start)
 	}
 	r := &Replica{shard: s, group: spec.Group, id: spec.Replica, machine: spec.Machine, log: spec.Log, slot: len(s.list),
-		durable: state, appliable: state.window.applied}
+		durable: state, appliable: state.tail.applied}
 	r.timer.replica, r.readIndex.replica = r, r
 	if err := r.startLibrary(); err != nil {
 		return nil, err
 	}
-	own := r.window.own
-	r.window.own, r.window.total, r.window.leaderless = usage{}, &s.usage, true
-	r.window.count(own.kept, own.open)
+	own := r.tail.own
+	r.tail.own, r.tail.total, r.tail.leaderless = usage{}, &s.usage, true
+	r.tail.count(own.kept, own.open)
 	if spec.Borrows {
-		r.window.spares = &s.spares
+		r.tail.buffers = &s.buffers
 	}
 	s.replicas[r.group], s.list = r, append(s.list, r)
 	r.do(func(*etcd.RawNode) {}) // takes the entries that are committed already
@@ -189,7 +189,7 @@ func (r *Replica) stop(err error) {
 	r.node, r.lead, r.held, r.installed = nil, nil, nil, nil
 	r.err, r.role, r.leader = err, Stopped, 0
 	r.showTerm()
-	r.window.reset(r.appliedPosition())
+	r.tail.reset(r.appliedPosition())
 	r.timer.cancel()
 	r.touch()
 }
@@ -251,11 +251,11 @@ func (r *Replica) trim() {
 			}
 		}
 	}
-	r.window.trim(r.floor)
+	r.tail.trim(r.floor)
 }
 
 func (r *Replica) appliedPosition() position {
-	return position{r.window.applied, r.window.term(r.window.applied)}
+	return position{r.tail.applied, r.tail.term(r.tail.applied)}
 }
 
 // tell sends a message that the library does not know.

@@ -268,7 +268,7 @@ func TestWindowBudgetCutsTheLargestWindow(t *testing.T) {
 			t.Fatalf("%+v", w.servers[0].shards[0].Stats())
 		}
 	}
-	if kept := w.at(0, 1).replica.window.own.kept; kept < budget*3/4 {
+	if kept := w.at(0, 1).replica.tail.own.kept; kept < budget*3/4 {
 		t.Errorf("the busy group keeps only %d bytes", kept)
 	}
 	w.servers[2].start()

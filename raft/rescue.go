@@ -129,7 +129,7 @@ func (r *Replica) askAll(b body) {
 func (r *Replica) addCommitToVotes(answers []*pb.Message) {
 	for _, m := range answers {
 		if t := m.GetType(); (t == pb.MsgPreVoteResp || t == pb.MsgVoteResp) && !m.GetReject() {
-			m.Commit, m.LogTerm = new(uint64(r.commit)), new(uint64(r.window.term(r.commit)))
+			m.Commit, m.LogTerm = new(uint64(r.commit)), new(uint64(r.tail.term(r.commit)))
 		}
 	}
 }
@@ -147,7 +147,7 @@ func (r *Replica) countVote(b *body) {
 	}
 	// The sender has found this log at least as new as its own. So the log can lack a committed entry of the sender only
 	// if it has left the committed ones before that entry, and the sender has all that is of value in it.
-	if own := r.window.term(b.commit); b.commit > r.window.last() || own != 0 && own != b.logTerm {
+	if own := r.tail.term(b.commit); b.commit > r.tail.last() || own != 0 && own != b.logTerm {
 		r.lose(fmt.Sprintf("its log contradicts the committed entry %d of %v", b.commit, b.from))
 		return
 	}
@@ -175,9 +175,9 @@ func (r *Replica) closeVote() {
 	}
 }
 
-// shuns reports whether a message must be dropped: it comes from a lost replica, or asks for a vote in a rescue with
+// rejects reports whether a message must be dropped: it comes from a lost replica, or asks for a vote in a rescue with
 // another list. So the replicas that have voted in a rescue take no late entry from a lost leader.
-func (r *Replica) shuns(b *body) bool {
+func (r *Replica) rejects(b *body) bool {
 	asks := b.kind == kindPreVote || b.kind == kindVote
 	return r.isLost(b.from) || asks && b.extra != 0 && (r.live == nil || b.extra != r.live.digest)
 }
@@ -189,7 +189,7 @@ func (r *Replica) rescuing() bool {
 
 // mayChangeInRescue reports whether a rescue has applied all entries of earlier leaders, which may change the members.
 func (r *Replica) mayChangeInRescue() bool {
-	return r.rescuing() && r.window.term(r.window.applied) == r.term
+	return r.rescuing() && r.tail.term(r.tail.applied) == r.term
 }
 
 // rescue lets the lost voters confirm the entries that all living voters have, and wishes for the new voters.
@@ -204,7 +204,7 @@ func (r *Replica) rescue() {
 		return
 	}
 	ls.wanted = &Members{Voters: r.live.first}
-	stored := r.window.last()
+	stored := r.tail.last()
 	r.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
 		if id := ReplicaID(id); id == r.id || r.members.votes(id) && !r.isLost(id) {
 			stored = min(stored, Index(p.Match))

@@ -171,12 +171,12 @@ func TestRescueKeepsAnEntryThatASurvivorHasApplied(t *testing.T) {
 	elect(c, none)
 	c.crash(true)
 	a.start()
-	at := a.registers[1].replica.window.last()
+	at := a.registers[1].replica.tail.last()
 	elect(a, func(to *server, m *body) bool {
-		return to != d || m.commit >= at && m.index+Index(len(m.entries)) <= at || m.index == at && d.registers[1].replica.window.last() < at
+		return to != d || m.commit >= at && m.index+Index(len(m.entries)) <= at || m.index == at && d.registers[1].replica.tail.last() < at
 	})
 	until(func() bool { return len(d.registers[1].values) == 2 })
-	if last := d.registers[1].replica.window.last(); last != at {
+	if last := d.registers[1].replica.tail.last(); last != at {
 		t.Fatalf("d has entries up to %d, want %d", last, at)
 	}
 	for _, s := range []*server{a, b, e} {
@@ -228,7 +228,7 @@ func (g *group) hasCopyBeside(victim *server) bool {
 		if st := s.disk.replicas[g.id]; st != nil && slices.Contains(g.wanted, st.id) {
 			rec := NewRecovery(st.data, func(Entry) {})
 			if s.disk.replay(st, rec); rec.Finish() == nil {
-				at = position{rec.window.last(), rec.window.term(rec.window.last())}
+				at = position{rec.tail.last(), rec.tail.term(rec.tail.last())}
 			}
 		}
 		return at
@@ -250,7 +250,7 @@ func TestSurvivorForgetsTheLostCommitIndex(t *testing.T) {
 	g.write(t, 30)
 	g.run(time.Second)
 	m := survivor.registers[1]
-	if r := m.replica; r.Horizon() < r.window.last()+30 {
+	if r := m.replica; r.Horizon() < r.tail.last()+30 {
 		t.Fatal(g.describe())
 	}
 	g.renew(g.servers[0])

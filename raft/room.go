@@ -68,23 +68,23 @@ func (r *Replica) Superseded() bool {
 	down := func(id ReplicaID) bool { return !r.reachable(id) }
 	// During an install the library hears of no new leader, and a full disk can keep the install from ending.
 	hasLeader := r.leader != 0 || r.applyState == installing && r.heard.term > r.term
-	return r.role == Follower && hasLeader && r.goal() > r.window.last() && !r.members.joint() && !r.stranded() &&
+	return r.role == Follower && hasLeader && r.goal() > r.tail.last() && !r.members.joint() && !r.stranded() &&
 		!r.Needed() && !slices.ContainsFunc(r.members.Voters, down)
 }
 
-// ration cuts an append before the first entry for which the local disk has no space. It returns false if nothing new is
+// trimForDisk cuts an append before the first entry for which the local disk has no space. It returns false if nothing new is
 // left. Such an append gets no answer, so the leader repeats it only after a tick.
-func (r *Replica) ration(b *body) bool {
+func (r *Replica) trimForDisk(b *body) bool {
 	s := r.shard
 	if !s.DiskFull(r.id.Server()) || b.term < r.term {
 		return true
 	}
 	machine, ok := r.machine.(grower)
-	if !ok || b.index > r.window.last() { // the library rejects an append behind a gap, and stores nothing
+	if !ok || b.index > r.tail.last() { // the library rejects an append behind a gap, and stores nothing
 		return true
 	}
 	isNew := func(e *pb.Entry) bool {
-		return Index(e.GetIndex()) > r.commit && r.window.term(Index(e.GetIndex())) != Term(e.GetTerm())
+		return Index(e.GetIndex()) > r.commit && r.tail.term(Index(e.GetIndex())) != Term(e.GetTerm())
 	}
 	i := slices.IndexFunc(b.entries, func(e *pb.Entry) bool { return isNew(e) && !isChange(e) && machine.Grows(e.Data) })
 	if i < 0 {

@@ -32,7 +32,7 @@ type Shard struct {
 	synced  Mark
 	full    bool
 	usage   usage
-	spares  spares
+	buffers bufferPool
 	budget  int         // bytes that this step may still apply
 	applied *pb.Message // scratch for reportApplied
 	head    []byte      // scratch for records

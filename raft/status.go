@@ -85,7 +85,7 @@ type FollowerStatus struct {
 // Status returns a description of the replica. It allocates.
 func (r *Replica) Status() Status {
 	s := Status{Group: r.group, Replica: r.id, Role: r.role, Term: r.term, Leader: r.leader, Cause: r.cause, Members: r.members.clone(),
-		First: r.window.base.index + 1, Applied: r.window.applied, Commit: r.commit, Last: r.window.last(),
+		First: r.tail.base.index + 1, Applied: r.tail.applied, Commit: r.commit, Last: r.tail.last(),
 		Stranded: r.stranded(), Ahead: r.Ahead(), Reloading: r.reloading(), Installing: r.applyState == installing, Err: r.err}
 	if ls := r.lead; ls != nil {
 		s.Settled, s.Rescued, s.Trimmed = ls.settled, ls.rescue != noRescue, ls.trimmed
@@ -100,16 +100,16 @@ func (r *Replica) Status() Status {
 func (r *Replica) Leader() ReplicaID { return r.leader }
 
 // Ahead reports whether the machine holds its own proposals that are not known to be committed and synced.
-func (r *Replica) Ahead() bool { return r.tip.index > r.window.applied }
+func (r *Replica) Ahead() bool { return r.tip.index > r.tail.applied }
 
 // Current reports whether a follower may answer reads that tolerate a lag: it has a leader, and its machine holds
 // all entries that it knows to be committed, and nothing else.
 func (r *Replica) Current() bool {
-	return r.role == Follower && r.leader != 0 && r.commit > 0 && r.window.applied >= max(r.commit, r.goal()) && !r.Ahead() && !r.rebuilding()
+	return r.role == Follower && r.leader != 0 && r.commit > 0 && r.tail.applied >= max(r.commit, r.goal()) && !r.Ahead() && !r.rebuilding()
 }
 
 // Horizon returns the newest entry that the replica has stored or has heard of, committed or not.
-func (r *Replica) Horizon() Index { return max(r.window.last(), r.goal()) }
+func (r *Replica) Horizon() Index { return max(r.tail.last(), r.goal()) }
 
 // Machine returns the machine of the replica's Spec.
 func (r *Replica) Machine() Machine { return r.machine }

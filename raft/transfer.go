@@ -49,10 +49,10 @@ func (r *Replica) handOver() {
 	if ls == nil || ls.transfer != transferDraining {
 		return
 	}
-	if !r.reloading() && (ls.released < r.window.last() || ls.reported < r.round) { // a machine that reloads holds no output
+	if !r.reloading() && (ls.released < r.tail.last() || ls.reported < r.round) { // a machine that reloads holds no output
 		return
 	}
-	if f := ls.follower(ls.successor); f != nil && f.match == r.window.last() {
+	if f := ls.follower(ls.successor); f != nil && f.match == r.tail.last() {
 		transferTransitions.Enter(&ls.transfer, transferHanding)
 		r.do(func(n *etcd.RawNode) { n.TransferLeader(uint64(ls.successor)) })
 	}

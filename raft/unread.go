@@ -30,7 +30,7 @@ func (r *Replica) omitsCommit(f *follower, commit Index) bool {
 // omitsBeat reports whether a tick has nothing to ask a follower: it has confirmed the last entry since the tick before.
 func (r *Replica) omitsBeat(f *follower) bool {
 	ls := r.lead
-	return f != nil && ls.ticking && f.state == tracker.StateReplicate && f.match > f.tickMatch && f.match == r.window.last() &&
+	return f != nil && ls.ticking && f.state == tracker.StateReplicate && f.match > f.tickMatch && f.match == r.tail.last() &&
 		f.commit != 0 && ls.confirmed == r.round && r.omitsCommit(f, f.match)
 }
 
@@ -40,14 +40,14 @@ const lackedMax = 8
 // LacksOnly reports whether a follower holds its leader's entries up to index, and ignorable is true for each one that the
 // machine lacks. index must be above Tip. data is borrowed.
 func (r *Replica) LacksOnly(index Index, ignorable func(data []byte) bool) bool {
-	w := &r.window
-	if r.role != Follower || r.Ahead() || r.rebuilding() || index <= w.applied || index > w.applied+lackedMax {
+	t := &r.tail
+	if r.role != Follower || r.Ahead() || r.rebuilding() || index <= t.applied || index > t.applied+lackedMax {
 		return false
 	}
-	if term := w.term(index); term == 0 || term < max(r.term, r.heard.term) { // the leader may have other entries there
+	if term := t.term(index); term == 0 || term < max(r.term, r.heard.term) { // the leader may have other entries there
 		return false
 	}
-	for _, e := range w.between(w.applied, index) {
+	for _, e := range t.between(t.applied, index) {
 		if !ignorable(e.Data) {
 			return false
 		}

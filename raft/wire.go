@@ -87,7 +87,7 @@ type body struct {
 	extra    uint64
 	entries  []*pb.Entry
 	members  Members
-	spares   *spares // for decode; may be nil
+	buffers  *bufferPool // for decode; may be nil
 }
 
 // IsHeartbeat reports whether a frame belongs to Liveness.Receive. All other frames belong to Unpack.
@@ -148,7 +148,7 @@ func appendMessage(dst []byte, group GroupID, b *body) []byte {
 
 // decode reads and checks a message that the server local has received. It copies the data of entries.
 func (b *body) decode(m Message, local ServerID) error {
-	r := reader{rest: m.Body, spares: b.spares}
+	r := reader{rest: m.Body, buffers: b.buffers}
 	b.kind = kind(r.upTo(uint64(kindMax)))
 	b.from = NewReplicaID(m.From, uint32(r.upTo(GenerationMax)))
 	b.to = NewReplicaID(local, uint32(r.upTo(GenerationMax)))

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// spares holds the memory of large entries that have left their windows, for the entries of the next frames. Without
+// bufferPool holds the memory of large entries that have left their tails, for the entries of the next frames. Without
 // it, a busy follower would collect garbage many times a second. See Spec.Borrows.
-type spares struct {
+type bufferPool struct {
 	list  [][]byte // oldest first
 	bytes int
 	used  bool // since the last call of age
@@ -20,7 +20,7 @@ const (
 )
 
 // clone returns a copy of data. s may be nil. The copy has at most twice the memory that it needs.
-func (s *spares) clone(data []byte) []byte {
+func (s *bufferPool) clone(data []byte) []byte {
 	if s == nil || len(data) < spareLeast {
 		return bytes.Clone(data)
 	}
@@ -35,7 +35,7 @@ func (s *spares) clone(data []byte) []byte {
 }
 
 // put takes memory that nobody reads any more. s may be nil.
-func (s *spares) put(b []byte) {
+func (s *bufferPool) put(b []byte) {
 	if s == nil || !s.used || cap(b) < spareLeast || cap(b) > sparesBytes {
 		return
 	}
@@ -45,15 +45,15 @@ func (s *spares) put(b []byte) {
 	}
 }
 
-func (s *spares) remove(i int) {
+func (s *bufferPool) remove(i int) {
 	s.bytes -= cap(s.list[i])
 	s.list = slices.Delete(s.list, i, i+1)
 }
 
 // age frees all memory if none was asked for since the last call.
-func (s *spares) age() {
+func (s *bufferPool) age() {
 	if !s.used {
-		*s = spares{}
+		*s = bufferPool{}
 	}
 	s.used = false
 }

@@ -25,7 +25,7 @@ func TestFollowersReuseTheMemoryOfEntries(t *testing.T) {
 		leader, follower := c.replicas[0][0], c.replicas[1][0]
 		seen := checker{c.members[1], map[*byte]bool{}}
 		if follower.machine = seen; borrows {
-			follower.window.spares = &follower.shard.spares
+			follower.tail.buffers = &follower.shard.buffers
 		}
 		for i := range entries {
 			if _, err := leader.Propose(bytes.Repeat([]byte{byte(leader.Tip() + 1)}, spareLeast+i*997%9000)); err != nil {
@@ -34,8 +34,8 @@ func TestFollowersReuseTheMemoryOfEntries(t *testing.T) {
 			c.run(ms)
 		}
 		c.run(3000 * ms)
-		if n := len(seen.memory); borrows && n > entries/10 || !borrows && n != entries || follower.shard.spares.list != nil {
-			t.Errorf("borrows: %v; %d entries used %d buffers, and %d are left", borrows, entries, n, len(follower.shard.spares.list))
+		if n := len(seen.memory); borrows && n > entries/10 || !borrows && n != entries || follower.shard.buffers.list != nil {
+			t.Errorf("borrows: %v; %d entries used %d buffers, and %d are left", borrows, entries, n, len(follower.shard.buffers.list))
 		}
 	}
 }
