@@ -99,26 +99,26 @@ func (s *Links) Extensions(remotes []*LeafRemote) []string {
 }
 
 // Flush calls done when the routed servers know the subscriptions of an account so far, and all messages that were published
-// before they knew them have been delivered here. With away, that holds for the servers behind gateways and behind the leaf
+// before they knew them have been delivered here. With otherClusters, that holds for the servers behind gateways and behind the leaf
 // links of an extended domain, too. routes may be nil. It is only for package server.
-func (s *Links) Flush(routes *Routes, account string, away bool, done func()) {
-	s.flush(routes, account, away, done, func(end func()) { route.Flush(routes, account, away, end) })
+func (s *Links) Flush(routes *Routes, account string, otherClusters bool, done func()) {
+	s.flush(routes, account, otherClusters, done, func(end func()) { route.Flush(routes, account, otherClusters, end) })
 }
 
-// FlushRetained is Flush with away, and includes Config.AwaitRetained on the routed servers. It is only for package server.
+// FlushRetained is Flush with otherClusters, and includes Config.AwaitRetained on the routed servers. It is only for package server.
 func (s *Links) FlushRetained(routes *Routes, account string, done func()) {
 	s.flush(routes, account, true, done, func(end func()) { route.FlushRetained(routes, account, end) })
 }
 
-func (s *Links) flush(routes *Routes, account string, away bool, done func(), flushRoutes func(end func())) {
+func (s *Links) flush(routes *Routes, account string, otherClusters bool, done func(), flushRoutes func(end func())) {
 	r := s.registry
 	r.AfterTurns(func() {
 		b := link.NewBarrier(func() { r.AfterTurns(done) })
 		if routes != nil {
 			flushRoutes(b.Add())
 		}
-		if away {
-			r.FlushAway(account, b.Add())
+		if otherClusters {
+			r.FlushOtherClusters(account, b.Add())
 		}
 		b.End()
 	})

@@ -5,16 +5,16 @@ import "peregrine/delivery/internal/tracing"
 // Bridge connects the subscriptions of another server in an account with the stream imports of that account. It
 // subscribes in the exporting accounts, as shadows do for the subscriptions of clients.
 //
-//	exporter's interest: "s.>" ──▶ span ──▶ link: "p.s.>" of the importer
+//	exporter's interest: "s.>" ──▶ bridge ──▶ link: "p.s.>" of the importer
 //
 // A message crosses the link once for each import, however many subscriptions it matches. The loop of the link owns
 // the bridge; any loop delivers to it.
 type Bridge struct {
-	into  *Account
-	to    Passage
-	index int // of the link's loop
-	tell  func(acc *Account, subject, queue string, weight int32)
-	spans []*span
+	into    *Account
+	to      Passage
+	index   int // of the link's loop
+	tell    func(acc *Account, subject, queue string, weight int32)
+	imports []*bridgeImport
 }
 
 // Passage is the way to the other server. Any loop may call it.
@@ -25,36 +25,36 @@ type Passage interface {
 	Admits(m *Message, from *Account, sub *Subscription) bool
 }
 
-// span brings the messages of one stream import.
-type span struct {
+// bridgeImport brings the messages of one stream import.
+type bridgeImport struct {
 	b      *Bridge
 	source streamSource
-	subs   map[group]*spanSub // by what they subscribe to in the exporting account
-	loops  []spanTurn         // by loop, each owned by it
+	subs   map[group]*bridgeSub // by what they subscribe to in the exporting account
+	loops  []bridgeTurn         // by loop, each owned by it
 }
 
-// spanSub is a subscription in the exporting account.
-type spanSub struct {
+// bridgeSub is a subscription in the exporting account.
+type bridgeSub struct {
 	sub     Subscription
 	weights map[string]int32 // numbers of subscribers, by the subject in the importing account
 }
 
 // weight returns the number of all subscribers.
-func (e *spanSub) weight() (n int32) {
+func (e *bridgeSub) weight() (n int32) {
 	for _, w := range e.weights {
 		n += w
 	}
 	return n
 }
 
-// spanTurn is the state of a span on one loop.
-type spanTurn struct {
-	waiting []spanWaiting // messages that are being delivered: the last one within the others
-	end     func()        // sends the last one
+// bridgeTurn is the state of a bridgeImport on one loop.
+type bridgeTurn struct {
+	waiting []bridgeWaiting // messages that are being delivered: the last one within the others
+	end     func()          // sends the last one
 	_       [64]byte
 }
 
-type spanWaiting struct {
+type bridgeWaiting struct {
 	m    *Message
 	subs []*Subscription
 }
@@ -67,7 +67,7 @@ func NewBridge(d *Dispatcher, into *Account, to Passage, tell func(acc *Account,
 
 // Set changes the number of the other server's subscribers. 0 is the end.
 func (b *Bridge) Set(d *Dispatcher, subject, queue string, weight int32) {
-	for _, s := range b.spans {
+	for _, s := range b.imports {
 		s.set(d, subject, queue, weight)
 	}
 }
@@ -75,19 +75,19 @@ func (b *Bridge) Set(d *Dispatcher, subject, queue string, weight int32) {
 // Renew follows a change of the account's stream imports. each calls its argument for everything that the other server
 // has subscribed to.
 func (b *Bridge) Renew(d *Dispatcher, each func(set func(subject, queue string, weight int32))) {
-	old := make(map[streamSource]*span, len(b.spans))
-	for _, s := range b.spans {
+	old := make(map[streamSource]*bridgeImport, len(b.imports))
+	for _, s := range b.imports {
 		old[s.source] = s
 	}
-	b.spans = nil
+	b.imports = nil
 	for _, source := range ExchangeOf(b.into).streams() {
 		if s := old[source]; s != nil {
-			b.spans = append(b.spans, s)
+			b.imports = append(b.imports, s)
 			delete(old, source)
 			continue
 		}
-		s := b.newSpan(d, source)
-		b.spans = append(b.spans, s)
+		s := b.newImport(d, source)
+		b.imports = append(b.imports, s)
 		each(func(subject, queue string, weight int32) { s.set(d, subject, queue, weight) })
 	}
 	for _, s := range old {
@@ -95,8 +95,8 @@ func (b *Bridge) Renew(d *Dispatcher, each func(set func(subject, queue string, 
 	}
 }
 
-func (b *Bridge) newSpan(d *Dispatcher, source streamSource) *span {
-	s := &span{b: b, source: source, subs: make(map[group]*spanSub), loops: make([]spanTurn, len(d.hub.dispatchers))}
+func (b *Bridge) newImport(d *Dispatcher, source streamSource) *bridgeImport {
+	s := &bridgeImport{b: b, source: source, subs: make(map[group]*bridgeSub), loops: make([]bridgeTurn, len(d.hub.dispatchers))}
 	for i, d := range d.hub.dispatchers {
 		t := &s.loops[i]
 		t.end = func() { s.send(d, t) }
@@ -106,7 +106,7 @@ func (b *Bridge) newSpan(d *Dispatcher, source streamSource) *span {
 
 // weight returns the number of subscribers to a subject of an exporting account, over all imports.
 func (b *Bridge) weight(from *Exchange, key group) (n int32) {
-	for _, s := range b.spans {
+	for _, s := range b.imports {
 		if e := s.subs[key]; e != nil && s.source.from == from {
 			n += e.weight()
 		}
@@ -115,7 +115,7 @@ func (b *Bridge) weight(from *Exchange, key group) (n int32) {
 }
 
 // set changes the number of subscribers to a subject of the importing account.
-func (s *span) set(d *Dispatcher, subject, queue string, weight int32) {
+func (s *bridgeImport) set(d *Dispatcher, subject, queue string, weight int32) {
 	there, ok := s.source.im.Source(subject)
 	if !ok {
 		return
@@ -124,7 +124,7 @@ func (s *span) set(d *Dispatcher, subject, queue string, weight int32) {
 	e := s.subs[key]
 	isNew := e == nil
 	if isNew {
-		e = &spanSub{weights: make(map[string]int32)}
+		e = &bridgeSub{weights: make(map[string]int32)}
 		e.sub = Subscription{Via: s, Subject: there, Queue: queue, Remote: true, Distance: ViaLeaf, Began: Began(d.Loop.Now())}
 		s.subs[key] = e
 	}
@@ -145,7 +145,7 @@ func (s *span) set(d *Dispatcher, subject, queue string, weight int32) {
 }
 
 // Receive implements Receiver.
-func (s *span) Receive(d *Dispatcher, m *Message, sub *Subscription) bool {
+func (s *bridgeImport) Receive(d *Dispatcher, m *Message, sub *Subscription) bool {
 	h := s.enter(d, m)
 	if h == nil {
 		return false
@@ -157,7 +157,7 @@ func (s *span) Receive(d *Dispatcher, m *Message, sub *Subscription) bool {
 	}
 	t := &s.loops[d.Index]
 	if n := len(t.waiting); n == 0 || t.waiting[n-1].m != m {
-		t.waiting = append(t.waiting, spanWaiting{m: m})
+		t.waiting = append(t.waiting, bridgeWaiting{m: m})
 		d.AtMessageEnd(m, t.end)
 	}
 	w := &t.waiting[len(t.waiting)-1]
@@ -166,7 +166,7 @@ func (s *span) Receive(d *Dispatcher, m *Message, sub *Subscription) bool {
 }
 
 // enter returns m as the importing account sees it, or nil if the import does not pass it on.
-func (s *span) enter(d *Dispatcher, m *Message) *hop {
+func (s *bridgeImport) enter(d *Dispatcher, m *Message) *hop {
 	if m.crossed() {
 		return nil
 	}
@@ -182,10 +182,10 @@ func (s *span) enter(d *Dispatcher, m *Message) *hop {
 }
 
 // send sends the last waiting message.
-func (s *span) send(d *Dispatcher, t *spanTurn) {
+func (s *bridgeImport) send(d *Dispatcher, t *bridgeTurn) {
 	last := len(t.waiting) - 1
 	w := t.waiting[last]
-	t.waiting[last] = spanWaiting{}
+	t.waiting[last] = bridgeWaiting{}
 	t.waiting = t.waiting[:last]
 	h := s.enter(d, w.m)
 	if h == nil {

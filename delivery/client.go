@@ -21,7 +21,7 @@ type Client struct {
 	NoResponders bool                     // the client gets an error if its request has no receiver
 	Subs         map[string]*Subscription // by sid; only Subscribe and DropSub change the map
 	perms        permissions
-	ahead        int8 // number of messages that PublishSeries examines; below 0, it skips that many calls
+	lookahead    int8 // number of messages that PublishSeries examines; below 0, it skips that many calls
 }
 
 // Publish delivers a message that the client is allowed to publish. sh is the buffer that

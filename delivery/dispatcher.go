@@ -24,33 +24,33 @@ type Dispatcher struct {
 	// These fields select what is logged; see HubOptions.
 	Debug, Trace bool
 
-	hub        *Hub
-	noBodies   bool           // traces show only headers
-	senders    senderSubjects // nil: none
-	counters   *account.Counters
-	cache      *sublist.Cache[Subscription]
-	sweeper    sweeper
-	scratch    Receivers
-	recent     Receivers // of fresh
-	returnRoom []byte    // of ForwardAway
-	verdicts   verdicts
-	msg        Message     // the message being published; it is stored here because receivers get a pointer to it
-	hops       []*hop      // the message behind account boundaries, by depth
-	depth      int         // number of hops in use
-	mapFrame   codec.Frame // a message of a batch, or a publish with its mapped subject, which is in mapRoom
-	mapRoom    []byte
-	ends       []messageEnd
-	fan        int  // plain receivers of the message being delivered
-	once       once // shared copy of the message being delivered
-	run        Run
-	series     series
-	parts      inParts
-	head       []byte   // memory for the head of a message
-	stamps     [][]byte // by depth: the header of a message that is stamped, see offerGet
-	tally      tally
-	across     [account.LinkKinds]across
-	fetched    int64 // see fetch
-	rng        *rand.PCG
+	hub         *Hub
+	noBodies    bool           // traces show only headers
+	senders     senderSubjects // nil: none
+	counters    *account.Counters
+	cache       *sublist.Cache[Subscription]
+	sweeper     sweeper
+	scratch     Receivers
+	recent      Receivers // of fresh
+	returnRoom  []byte    // of ForwardAway
+	verdicts    verdicts
+	msg         Message     // the message being published; it is stored here because receivers get a pointer to it
+	hops        []*hop      // the message behind account boundaries, by depth
+	depth       int         // number of hops in use
+	mapFrame    codec.Frame // a message of a batch, or a publish with its mapped subject, which is in mapRoom
+	mapRoom     []byte
+	ends        []messageEnd
+	fan         int  // plain receivers of the message being delivered
+	once        once // shared copy of the message being delivered
+	run         Run
+	series      series
+	parts       partQueue
+	head        []byte   // memory for the head of a message
+	stamps      [][]byte // by depth: the header of a message that is stamped, see offerGet
+	tally       tally
+	linkTallies [account.LinkKinds]linkTally
+	fetched     int64 // see fetch
+	rng         *rand.PCG
 }
 
 // Receivers contains the subscriptions that match a subject.

@@ -22,8 +22,8 @@ const (
 	partMin = 4 * fetchEach
 )
 
-// parted is a message, or a run of them, that is delivered in parts.
-type parted struct {
+// partedMessage is a message, or a run of them, that is delivered in parts.
+type partedMessage struct {
 	from    *Client
 	account *Account
 	bytes   *loop.Shared // contains the frames
@@ -37,10 +37,10 @@ type parted struct {
 	reached bool      // a subscriber has taken it
 }
 
-// inParts contains the messages that are delivered in parts. The dispatcher owns it.
-type inParts struct {
-	queue []*parted // in the order in which they will be delivered; the first one has begun
-	spare *parted
+// partQueue contains the messages that are delivered in parts. The dispatcher owns it.
+type partQueue struct {
+	queue []*partedMessage // in the order in which they will be delivered; the first one has begun
+	spare *partedMessage
 	next  func()      // Dispatcher.nextPart
 	part  func() bool // Dispatcher.deliverPart
 }
@@ -78,7 +78,7 @@ func (c *Client) publishInParts(m *Message, r *Receivers, in []byte, repeats int
 	q := &d.parts
 	p := q.spare
 	if q.spare = nil; p == nil {
-		p = new(parted)
+		p = new(partedMessage)
 	}
 	n := m.length()
 	p.from, p.account, p.to, p.groups = c, c.Account, r.Plain, len(r.Groups) > 0
@@ -155,7 +155,7 @@ func (d *Dispatcher) deliverPart() (more bool) {
 }
 
 // deliverToOthers delivers the message to its queue groups and to the receivers that are no clients. A run has none.
-func (d *Dispatcher) deliverToOthers(p *parted) {
+func (d *Dispatcher) deliverToOthers(p *partedMessage) {
 	if p.groups { // the first result may have been in d.scratch
 		p.others.Groups = d.cache.MatchInto(p.account.Interest, p.frame.Subject, &d.scratch).Groups
 	}
@@ -166,7 +166,7 @@ func (d *Dispatcher) deliverToOthers(p *parted) {
 }
 
 // end releases the memory of the message and continues to read its publisher.
-func (p *parted) end() {
+func (p *partedMessage) end() {
 	c := p.from
 	if !p.reached && len(p.frame.Reply) > 0 && c.NoResponders {
 		c.noResponders(&p.frame)
@@ -175,6 +175,6 @@ func (p *parted) end() {
 	p.run.end()
 	p.bytes.Release()
 	clear(p.others.Plain)
-	*p = parted{run: Run{head: p.run.head[:0]}, others: Receivers{Plain: p.others.Plain[:0]}}
+	*p = partedMessage{run: Run{head: p.run.head[:0]}, others: Receivers{Plain: p.others.Plain[:0]}}
 	c.Release()
 }

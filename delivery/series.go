@@ -27,7 +27,7 @@ type series struct {
 	from   *Client
 	parser *codec.Parser
 	bytes  []byte // borrowed
-	seen   [seriesMax]ahead
+	seen   [seriesMax]seriesItem
 
 	// shared is the neighbours being delivered, encoded for receivers whose lines have
 	// middle behind the subject. It is made when the first of several receivers needs it.
@@ -36,8 +36,8 @@ type series struct {
 	middle string
 }
 
-// ahead is one message of a series.
-type ahead struct {
+// seriesItem is one message of a series.
+type seriesItem struct {
 	codec.Ahead
 	at int // where the frame begins
 	to *Receivers
@@ -51,8 +51,8 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 	if len(b) == 0 {
 		return 0
 	}
-	if c.ahead < 0 {
-		c.ahead++
+	if c.lookahead < 0 {
+		c.lookahead++
 		return 0
 	}
 	if c.perms.rules != nil && c.perms.rules.LimitsPublish() {
@@ -64,8 +64,8 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 	}
 	s := &d.series
 	s.from, s.parser, s.bytes = c, p, b
-	window := max(int(c.ahead), seriesMin)
-	known := s.look(window)
+	most := max(int(c.lookahead), seriesMin)
+	known := s.look(most)
 	done := 0
 	for done < known {
 		next := done + 1
@@ -83,11 +83,11 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 	}
 	switch done {
 	case 0:
-		c.ahead = -seriesRest
-	case window:
-		c.ahead = int8(min(2*window, seriesMax))
+		c.lookahead = -seriesRest
+	case most:
+		c.lookahead = int8(min(2*most, seriesMax))
 	default:
-		c.ahead = int8(done)
+		c.lookahead = int8(done)
 	}
 	s.from, s.parser, s.bytes = nil, nil, nil
 	return consumed
@@ -95,8 +95,8 @@ func (c *Client) PublishSeries(p *codec.Parser, b []byte) (consumed int) {
 
 // look finds the next messages, window at most, and who receives them. It returns how
 // many there are.
-func (s *series) look(window int) int {
-	n := s.parse(window)
+func (s *series) look(most int) int {
+	n := s.parse(most)
 	cache, interest := s.from.Dispatcher.cache, s.from.Account.Interest
 	cache.Fetch(interest, n, s.subject)
 	mappings := s.from.Account.Mappings.Load()
@@ -113,9 +113,9 @@ func (s *series) look(window int) int {
 }
 
 // parse finds the frames of the next messages, window at most, and returns their number.
-func (s *series) parse(window int) (n int) {
+func (s *series) parse(most int) (n int) {
 	var a codec.Ahead
-	for at, alike := 0, 0; n < window && at < runMax; at, n = at+a.End, n+1 {
+	for at, alike := 0, 0; n < most && at < runMax; at, n = at+a.End, n+1 {
 		if alike > 0 {
 			alike--
 		} else {
@@ -124,7 +124,7 @@ func (s *series) parse(window int) (n int) {
 				break
 			}
 			if a.End == end {
-				alike = a.Alike(s.bytes[at:], window-n-1)
+				alike = a.Alike(s.bytes[at:], most-n-1)
 			}
 		}
 		if first := s.bytes[at+codec.AheadSubject]; first == '_' || first == '$' { // perhaps reserved
@@ -144,7 +144,7 @@ func (s *series) subject(i int) []byte {
 
 // deliverNeighbours delivers messages that have the same receivers. It is false, and
 // nothing has happened, if some of these are no clients.
-func (d *Dispatcher) deliverNeighbours(seen []ahead) bool {
+func (d *Dispatcher) deliverNeighbours(seen []seriesItem) bool {
 	to := seen[0].to
 	if len(to.Groups) > 0 || !onlyClients(to) {
 		return false
@@ -167,7 +167,7 @@ func (d *Dispatcher) deliverNeighbours(seen []ahead) bool {
 }
 
 // deliverSeries queues messages with size bytes of payload for one subscription.
-func (d *Dispatcher) deliverSeries(seen []ahead, size int, sub *Subscription, fan int) {
+func (d *Dispatcher) deliverSeries(seen []seriesItem, size int, sub *Subscription, fan int) {
 	s, to := &d.series, sub.Client
 	if to == s.from && !to.Echo {
 		return
@@ -207,7 +207,7 @@ func (d *Dispatcher) deliverSeries(seen []ahead, size int, sub *Subscription, fa
 
 // deliverSeen delivers messages one by one: the receiver has permissions, or is near a
 // limit.
-func (d *Dispatcher) deliverSeen(seen []ahead, sub *Subscription) {
+func (d *Dispatcher) deliverSeen(seen []seriesItem, sub *Subscription) {
 	s, m := &d.series, &d.msg
 	d.fan = 1
 	for i := range seen {
@@ -221,7 +221,7 @@ func (d *Dispatcher) deliverSeen(seen []ahead, sub *Subscription) {
 }
 
 // copySeries copies messages, length bytes in all, to the queue.
-func (d *Dispatcher) copySeries(q *loop.Queue, seen []ahead, length int, middle string) {
+func (d *Dispatcher) copySeries(q *loop.Queue, seen []seriesItem, length int, middle string) {
 	for len(seen) > 0 {
 		room := seen[0].End + len(middle) // for one message at least
 		if q.Room() < room {
@@ -236,7 +236,7 @@ func (d *Dispatcher) copySeries(q *loop.Queue, seen []ahead, length int, middle 
 
 // shareSeries queues messages by reference and reports whether it could: clients number
 // their subscriptions from 1, so the receivers of a fan-out mostly have the same lines.
-func (d *Dispatcher) shareSeries(q *loop.Queue, seen []ahead, length int, middle string) bool {
+func (d *Dispatcher) shareSeries(q *loop.Queue, seen []seriesItem, length int, middle string) bool {
 	s := &d.series
 	switch {
 	case s.shared == nil:
@@ -258,7 +258,7 @@ func (d *Dispatcher) shareSeries(q *loop.Queue, seen []ahead, length int, middle
 
 // encode appends the lines of messages to out as far as it has room. It returns how many
 // it has appended.
-func (s *series) encode(out []byte, seen []ahead, middle string) ([]byte, int) {
+func (s *series) encode(out []byte, seen []seriesItem, middle string) ([]byte, int) {
 	var padded [8]byte
 	short := copy(padded[:], middle) == len(middle)
 	for i := range seen {

@@ -61,20 +61,20 @@ func (d *Dispatcher) flushTally(acc *Account) {
 		account.Bump(&k.OutBytes, own.bytes)
 	}
 	*t = tally{}
-	for kind := range d.across {
+	for kind := range d.linkTallies {
 		d.flushAcross(account.LinkKind(kind))
 	}
 }
 
-// across counts messages of one account that went to other servers. The tally has them, too.
-type across struct {
+// linkTally counts messages of one account that went to other servers. The tally has them, too.
+type linkTally struct {
 	acc *Account
 	counted
 }
 
 // crossed counts messages that go to another server.
 func (d *Dispatcher) crossed(e *Envelope, msgs, bytes int64) {
-	a := &d.across[e.Kind]
+	a := &d.linkTallies[e.Kind]
 	if a.acc != e.Account {
 		d.flushAcross(e.Kind)
 		a.acc = e.Account
@@ -84,7 +84,7 @@ func (d *Dispatcher) crossed(e *Envelope, msgs, bytes int64) {
 }
 
 func (d *Dispatcher) flushAcross(kind account.LinkKind) {
-	if a := &d.across[kind]; a.msgs > 0 {
+	if a := &d.linkTallies[kind]; a.msgs > 0 {
 		k := &a.acc.Loop(d.Index).Links[kind]
 		account.Bump(&k.OutMsgs, a.msgs)
 		account.Bump(&k.OutBytes, a.bytes)

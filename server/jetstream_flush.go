@@ -7,7 +7,7 @@ func (p *place) Flush(done func()) { p.flush(false, done) }
 // FlushAway is Flush for the servers of other clusters, too.
 func (p *place) FlushAway(done func()) { p.flush(true, done) }
 
-func (p *place) flush(away bool, done func()) {
+func (p *place) flush(otherClusters bool, done func()) {
 	s := p.j.srv
-	s.links.Flush(s.routes.Load(), p.acc.Name, away, done)
+	s.links.Flush(s.routes.Load(), p.acc.Name, otherClusters, done)
 }

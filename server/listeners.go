@@ -13,8 +13,8 @@ import (
 
 // listenerTable has all listeners for clients. The server goes through them in this order; at the start, by rank first.
 var listenerTable = []listenerSpec{
-	{name: "Client", create: newNATSListener, settings: natsSettings, rank: startsLast},
-	{name: "Websocket", create: newWebSocketListener, settings: webSocketSettings, complete: completeWebSocket, rank: startsBeforeLinks},
+	{name: "Client", create: newNATSListener, settings: natsSettings, order: startsLast},
+	{name: "Websocket", create: newWebSocketListener, settings: webSocketSettings, complete: completeWebSocket, order: startsBeforeLinks},
 	{name: "MQTT", create: newMQTTListener, settings: mqttSettings, complete: completeMQTT, checkReload: checkMQTTReload},
 	{name: "HTTP", create: newHTTPListener, settings: httpSettings, complete: completeHTTP, checkReload: checkHTTPReload, adaptTLS: adaptHTTPTLS},
 }
@@ -26,19 +26,19 @@ type listenerSpec struct {
 	settings func(*Options) clientSettings // also runs on loops
 
 	// The rest is optional.
-	rank        startRank
+	order       startOrder
 	complete    func(*Options) error               // replaces the block by a checked copy with defaults
 	checkReload func(before, after *Options) error // refuses changes that need a restart
 	adaptTLS    func(*listenerTLS)                 // changes a new state of TLS before its first use
 }
 
-// startRank is the place of a listener in Server.startParts.
-type startRank uint8
+// startOrder is the place of a listener in Server.startParts.
+type startOrder uint8
 
 const (
-	startsAfterLinks  startRank = iota
-	startsBeforeLinks           // other servers connect to its port, too
-	startsLast                  // its open port is the sign that the server is up
+	startsAfterLinks  startOrder = iota
+	startsBeforeLinks            // other servers connect to its port, too
+	startsLast                   // its open port is the sign that the server is up
 )
 
 // clientSettings are the options that the server applies to the sessions of one listener.
@@ -77,10 +77,10 @@ func listenerOf[L listener.Listener](s *Server) L {
 }
 
 // startStep returns a function that calls step for the listeners of one rank, up to the first error.
-func (s *Server) startStep(step func(listener.Listener) error, rank startRank) func() error {
+func (s *Server) startStep(step func(listener.Listener) error, order startOrder) func() error {
 	return func() error {
 		for _, e := range s.endpoints {
-			if e.spec.rank != rank {
+			if e.spec.order != order {
 				continue
 			}
 			if err := step(e.listener); err != nil {

@@ -69,35 +69,35 @@ func (f *flushState) end() {
 	}
 }
 
-// A Barrier calls a function when all its parts have ended. Any goroutine may end a part.
+// A Barrier calls a function when all its tasks have ended. Any goroutine may end a task.
 type Barrier struct {
 	left atomic.Int32
 	done func()
 }
 
-// NewBarrier returns a barrier with one part, which the caller ends after it has added the others.
+// NewBarrier returns a barrier with one task, which the caller ends after it has added the others.
 func NewBarrier(done func()) *Barrier {
 	b := &Barrier{done: done}
 	b.left.Store(1)
 	return b
 }
 
-// Add adds a part, and returns the function that ends it.
+// Add adds a task, and returns the function that ends it.
 func (b *Barrier) Add() (end func()) {
 	b.left.Add(1)
 	return b.End
 }
 
-// End ends one part.
+// End ends one task.
 func (b *Barrier) End() {
 	if b.left.Add(-1) == 0 {
 		b.done()
 	}
 }
 
-// Post adds a part that begins on a loop. If the loop has stopped, the part ends at once.
-func (b *Barrier) Post(on *loop.Loop, part func(end func())) {
-	if end := b.Add(); !on.Post(func() { part(end) }) {
+// Post adds a task that begins on a loop. If the loop has stopped, the task ends at once.
+func (b *Barrier) Post(on *loop.Loop, task func(end func())) {
+	if end := b.Add(); !on.Post(func() { task(end) }) {
 		end()
 	}
 }
@@ -111,19 +111,19 @@ func (s *Registry) AfterTurns(done func()) {
 	b.End()
 }
 
-// FlushAway calls done when each link that brings the messages of an account from another cluster of the domain has made a
+// FlushOtherClusters calls done when each link that brings the messages of an account from another cluster of the domain has made a
 // round trip or has ended. Any goroutine may call it, and done may run on any goroutine.
-func (s *Registry) FlushAway(account string, done func()) {
-	var away []*Link
+func (s *Registry) FlushOtherClusters(account string, done func()) {
+	var links []*Link
 	s.mu.Lock()
 	for l := range s.all {
 		if (l.Traits.Type == TypeGateway || l.Shared) && l.dialect.Carries(l, account) {
-			away = append(away, l)
+			links = append(links, l)
 		}
 	}
 	s.mu.Unlock()
 	b := NewBarrier(done)
-	for _, l := range away {
+	for _, l := range links {
 		b.Post(l.Dispatcher.Loop, l.Flush)
 	}
 	b.End()

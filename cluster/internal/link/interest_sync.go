@@ -13,8 +13,8 @@ type interestSync struct {
 	accounts []*delivery.Account // accounts that have not begun
 	table    *InterestTable      // of the present account
 	stripe   int                 // index of the next stripe
-	parts    []*tablePart        // remaining parts of the present stripe
-	keys     []Interest          // unsent keys of the present part
+	nodes    []*trieNode         // remaining nodes of the present stripe
+	keys     []Interest          // unsent keys of the present node
 	wake     loop.Timer
 }
 
@@ -48,11 +48,11 @@ func (l *Link) continueSync(t *interestSync) {
 			l.sendInterest(t.table, t.keys[:n])
 			t.keys = t.keys[n:]
 			seen += n
-		case len(t.parts) > 0:
-			t.keys = t.table.stripes.Load()[t.stripe-1].keys(t.parts[0])
-			t.parts = t.parts[1:]
+		case len(t.nodes) > 0:
+			t.keys = t.table.stripes.Load()[t.stripe-1].keys(t.nodes[0])
+			t.nodes = t.nodes[1:]
 		case t.table != nil && t.table.stripes.Load() != nil && t.stripe < tableStripes:
-			t.parts = t.table.stripes.Load()[t.stripe].all()
+			t.nodes = t.table.stripes.Load()[t.stripe].all()
 			t.stripe++
 		case t.table != nil:
 			if l.OnAccountSync != nil {
@@ -77,21 +77,21 @@ func (l *Link) continueSync(t *interestSync) {
 	}
 }
 
-// all returns the parts of the stripe that have entries now.
-func (s *tableStripe) all() (parts []*tablePart) {
+// all returns the nodes of the stripe that have entries now.
+func (s *tableStripe) all() (nodes []*trieNode) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.walk(func(p *tablePart) { parts = append(parts, p) })
-	return parts
+	s.walk(func(n *trieNode) { nodes = append(nodes, n) })
+	return nodes
 }
 
-// keys returns the present keys of a part of the stripe.
-func (s *tableStripe) keys(p *tablePart) (keys []Interest) {
+// keys returns the present keys of a node of the stripe.
+func (s *tableStripe) keys(n *trieNode) (keys []Interest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p.walk(func(p *tablePart) { // it may have been divided meanwhile
-		keys = slices.Grow(keys, len(p.entries))
-		for i := range p.entries {
+	n.walk(func(n *trieNode) { // it may have been divided meanwhile
+		keys = slices.Grow(keys, len(n.entries))
+		for i := range n.entries {
 			keys = append(keys, i)
 		}
 	})
@@ -157,8 +157,8 @@ func (l *Link) SendFilterChange(table *InterestTable, before, now func(subject s
 	for n := range stripes {
 		s := &stripes[n]
 		s.mu.Lock()
-		s.walk(func(p *tablePart) {
-			for i, e := range p.entries {
+		s.walk(func(node *trieNode) {
+			for i, e := range node.entries {
 				if had, has := before(i.Subject), now(i.Subject); had != has {
 					l.sendFiltered(table, i, &e, has, line)
 				}

@@ -7,23 +7,23 @@ import (
 
 const (
 	tableStripes = 32
-	// partMax is the number of entries from which a part is divided, so that a turn of a loop can copy all keys of
-	// a part.
-	partMax    = 512
-	partFanout = 16 // parts that take the place of one
-	partDepth  = 6  // a part is divided so often at most. Entries with one subject stay together
+	// nodeEntriesMax is the number of entries from which a node is divided, so that a turn of a loop can copy all keys of
+	// a node.
+	nodeEntriesMax = 512
+	nodeFanout     = 16 // nodes that take the place of one
+	nodeDepthMax   = 6  // a node is divided so often at most. Entries with one subject stay together
 )
 
 // tableStripe is one part of an interest table. Its lock guards the whole stripe.
 type tableStripe struct {
 	mu sync.Mutex
-	tablePart
+	trieNode
 }
 
-// tablePart has the entries of subjects whose hashes have some bits in common.
-type tablePart struct {
-	entries map[Interest]Entry
-	parts   *[partFanout]tablePart // by the next bits of the hash; nil: the part is not divided
+// trieNode is a node of a hash trie. It has the entries of subjects whose hashes have some bits in common.
+type trieNode struct {
+	entries  map[Interest]Entry
+	children *[nodeFanout]trieNode // by the next bits of the hash; nil: the node is not divided
 }
 
 var tableSeed = maphash.MakeSeed()
@@ -39,61 +39,61 @@ func (table *InterestTable) at(i Interest) (s *tableStripe, hash uint64) {
 	return &all[hash%tableStripes], hash / tableStripes
 }
 
-// part returns the part for a hash, the rest of the hash, and how often the part was divided.
-func (p *tablePart) part(hash uint64) (_ *tablePart, rest uint64, depth int) {
-	for ; p.parts != nil; depth++ {
-		p, hash = &p.parts[hash%partFanout], hash/partFanout
+// leaf returns the node for a hash, the rest of the hash, and how often the node was divided.
+func (n *trieNode) leaf(hash uint64) (_ *trieNode, rest uint64, depth int) {
+	for ; n.children != nil; depth++ {
+		n, hash = &n.children[hash%nodeFanout], hash/nodeFanout
 	}
-	return p, hash, depth
+	return n, hash, depth
 }
 
-func (p *tablePart) get(hash uint64, i Interest) Entry {
-	p, _, _ = p.part(hash)
-	return p.entries[i]
+func (n *trieNode) get(hash uint64, i Interest) Entry {
+	n, _, _ = n.leaf(hash)
+	return n.entries[i]
 }
 
-func (p *tablePart) set(hash uint64, i Interest, e Entry) {
-	p, _, depth := p.part(hash)
+func (n *trieNode) set(hash uint64, i Interest, e Entry) {
+	n, _, depth := n.leaf(hash)
 	if e.Own == 0 && len(e.Behind) == 0 {
-		if delete(p.entries, i); len(p.entries) == 0 {
-			p.entries = nil
+		if delete(n.entries, i); len(n.entries) == 0 {
+			n.entries = nil
 		}
 		return
 	}
-	if p.entries == nil {
-		p.entries = make(map[Interest]Entry)
+	if n.entries == nil {
+		n.entries = make(map[Interest]Entry)
 	}
-	if p.entries[i] = e; len(p.entries) > partMax && depth < partDepth {
-		p.divide(depth)
+	if n.entries[i] = e; len(n.entries) > nodeEntriesMax && depth < nodeDepthMax {
+		n.divide(depth)
 	}
 }
 
-// divide moves the entries to new parts.
-func (p *tablePart) divide(depth int) {
-	old := p.entries
-	p.entries, p.parts = nil, new([partFanout]tablePart)
+// divide moves the entries to new nodes.
+func (n *trieNode) divide(depth int) {
+	old := n.entries
+	n.entries, n.children = nil, new([nodeFanout]trieNode)
 	for i, e := range old {
 		hash := maphash.String(tableSeed, i.Subject) / tableStripes
 		for range depth {
-			hash /= partFanout
+			hash /= nodeFanout
 		}
-		to := &p.parts[hash%partFanout]
+		to := &n.children[hash%nodeFanout]
 		if to.entries == nil {
-			to.entries = make(map[Interest]Entry, partMax/partFanout)
+			to.entries = make(map[Interest]Entry, nodeEntriesMax/nodeFanout)
 		}
 		to.entries[i] = e
 	}
 }
 
-// walk calls f for all parts with entries.
-func (p *tablePart) walk(f func(p *tablePart)) {
-	if p.parts == nil {
-		if len(p.entries) > 0 {
-			f(p)
+// walk calls f for all nodes with entries.
+func (n *trieNode) walk(f func(n *trieNode)) {
+	if n.children == nil {
+		if len(n.entries) > 0 {
+			f(n)
 		}
 		return
 	}
-	for i := range p.parts {
-		p.parts[i].walk(f)
+	for i := range n.children {
+		n.children[i].walk(f)
 	}
 }

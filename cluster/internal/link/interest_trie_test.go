@@ -8,19 +8,19 @@ import (
 	"peregrine/internal/testworld/seeds"
 )
 
-// The parts of an interest table have what a single map has, and stay small enough for one turn of a loop.
-func TestInterestTableParts(t *testing.T) {
+// The nodes of an interest table have what a single map has, and stay small enough for one turn of a loop.
+func TestInterestTableTrie(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seeds.Of(t, 1), 0))
 	g, want := new(InterestTable), make(map[Interest]Entry)
 	check := func(when string) {
 		t.Helper()
 		n := 0
 		for s := range g.stripes.Load() {
-			for _, p := range g.stripes.Load()[s].all() {
-				if len(p.entries) > partMax {
-					t.Errorf("%s: a part has %d entries", when, len(p.entries))
+			for _, node := range g.stripes.Load()[s].all() {
+				if len(node.entries) > nodeEntriesMax {
+					t.Errorf("%s: a node has %d entries", when, len(node.entries))
 				}
-				n += len(g.stripes.Load()[s].keys(p))
+				n += len(g.stripes.Load()[s].keys(node))
 			}
 		}
 		if n != len(want) {
@@ -48,7 +48,7 @@ func TestInterestTableParts(t *testing.T) {
 		set(i, 0)
 	}
 	check("none")
-	for n := range 3 * partMax { // they cannot be divided
+	for n := range 3 * nodeEntriesMax { // they cannot be divided
 		i := Interest{Subject: "a", Queue: fmt.Sprint(n)}
 		s, hash := g.at(i)
 		s.set(hash, i, Entry{Own: 1})

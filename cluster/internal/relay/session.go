@@ -22,7 +22,7 @@ type session struct {
 	epoch, theirEpoch uint64
 	open              bool
 	in                [peers.Lanes]inbox
-	window            window
+	window            congestionWindow
 	stamp, seen       uint64 // see segment
 	seenAt            time.Duration
 	gaps              uint8
@@ -64,7 +64,7 @@ var errPosition = errors.New("the position of a lane is impossible")
 
 func (n *Network) newSession(node nodeID, peer peers.Peer, theirEpoch uint64) *session {
 	n.router.epoch++
-	s := &session{network: n, node: node, peer: peer, epoch: n.router.epoch, theirEpoch: theirEpoch, window: window{bytes: windowFirst}, answerDue: true}
+	s := &session{network: n, node: node, peer: peer, epoch: n.router.epoch, theirEpoch: theirEpoch, window: congestionWindow{bytes: windowFirst}, answerDue: true}
 	for i := range s.in {
 		s.in[i].credit = creditBytes
 	}

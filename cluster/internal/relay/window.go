@@ -6,9 +6,9 @@ import (
 	"peregrine/internal/seams/peers"
 )
 
-// window bounds the bytes that are under way outside the control lane. All lanes share the connections on their path, so
+// congestionWindow bounds the bytes that are under way outside the control lane. All lanes share the connections on their path, so
 // a queue there would delay heartbeats. The window shrinks when the round trip shows such a queue.
-type window struct {
+type congestionWindow struct {
 	bytes  uint64
 	filled bool       // since the last change
 	shrunk bool       // it has been too large once
@@ -29,7 +29,7 @@ const (
 )
 
 // adapt takes a round trip. It changes the window at most once in that time.
-func (w *window) adapt(now, roundTrip time.Duration) {
+func (w *congestionWindow) adapt(now, roundTrip time.Duration) {
 	if w.shortest == 0 || roundTrip < w.shortest {
 		w.shortest = max(roundTrip, 1)
 	}

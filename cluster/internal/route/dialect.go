@@ -24,7 +24,7 @@ type dialect struct {
 	spoke  bool       // the other server has sent the CONNECT of a route; owned by the loop
 	// weights has the queue groups of the other server with more than one member, until the interest tables have them. Owned by the loop.
 	weights map[remoteGroup]int32
-	flushes awayFlushes
+	flushes flushRequests
 	joined  atomic.Pointer[Joined] // nil until the handshake is over
 }
 

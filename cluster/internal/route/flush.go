@@ -12,21 +12,21 @@ import (
 // for a round trip on its links to other clusters. The request follows the interest on the account's route, and the answer
 // follows the messages. Both are INFO lines, and only servers that announce RouteInfo.FlushesAway get the request.
 
-// awayFlush is a request, or the answer with the same number.
-type awayFlush struct {
+// flushRequest is a request, or the answer with the same number.
+type flushRequest struct {
 	Number  uint64 `json:"peregrine_flush"`
 	Account string `json:"account,omitempty"` // "": the answer
 	// Retained also asks for link.Config.AwaitRetained.
 	Retained bool `json:"retained,omitempty"`
 }
 
-var awayFlushPrefix = []byte(`{"peregrine_flush":`)
+var flushRequestPrefix = []byte(`{"peregrine_flush":`)
 
-// awayFlushesMax bounds the requests of one route that this server works on. It answers further ones at once.
-const awayFlushesMax = 1 << 14
+// flushRequestsMax bounds the requests of one route that this server works on. It answers further ones at once.
+const flushRequestsMax = 1 << 14
 
-// awayFlushes are those of one route. The route's loop owns them.
-type awayFlushes struct {
+// flushRequests are those of one route. The route's loop owns them.
+type flushRequests struct {
 	last    uint64
 	waiting map[uint64]func() // the requests of this server
 	serving int               // counts the open requests of the other server
@@ -36,24 +36,24 @@ type awayFlushes struct {
 // may run on any goroutine.
 func (r *Routes) Flush(account string, done func()) { Flush(r, account, false, done) }
 
-// Flush is Routes.Flush. With away, each round trip includes link.Registry.FlushAway on the other server, if that server can do it.
-func Flush(r *Routes, account string, away bool, done func()) {
-	r.flush(awayFlush{Account: account}, away, done)
+// Flush is Routes.Flush. With otherClusters, each round trip includes link.Registry.FlushOtherClusters on the other server, if that server can do it.
+func Flush(r *Routes, account string, otherClusters bool, done func()) {
+	r.flush(flushRequest{Account: account}, otherClusters, done)
 }
 
-// FlushRetained is Flush with away. The other servers also wait for the retained messages that they are storing.
+// FlushRetained is Flush with otherClusters. The other servers also wait for the retained messages that they are storing.
 func FlushRetained(r *Routes, account string, done func()) {
-	r.flush(awayFlush{Account: account, Retained: true}, true, done)
+	r.flush(flushRequest{Account: account, Retained: true}, true, done)
 }
 
-func (r *Routes) flush(request awayFlush, away bool, done func()) {
+func (r *Routes) flush(request flushRequest, otherClusters bool, done func()) {
 	b := link.NewBarrier(done)
 	for l, t := range r.conns.All() {
 		b.Post(l.Dispatcher.Loop, func(end func()) {
 			switch {
 			case !l.IsReady() || l.IsClosing() || l.Silent() || !t.Carries(l, request.Account):
 				end()
-			case away && t.joined.Load().Peer.FlushesAway:
+			case otherClusters && t.joined.Load().Peer.FlushesAway:
 				t.flushes.ask(l, request, end)
 			default:
 				l.Flush(end)
@@ -63,7 +63,7 @@ func (r *Routes) flush(request awayFlush, away bool, done func()) {
 	b.End()
 }
 
-func (f *awayFlushes) ask(l *link.Link, request awayFlush, done func()) {
+func (f *flushRequests) ask(l *link.Link, request flushRequest, done func()) {
 	if f.waiting == nil {
 		f.waiting = map[uint64]func(){}
 		l.OnAbandon(f.end)
@@ -74,9 +74,9 @@ func (f *awayFlushes) ask(l *link.Link, request awayFlush, done func()) {
 }
 
 // take handles the JSON of an INFO line. It returns false if that is no request and no answer.
-func (f *awayFlushes) take(l *link.Link, arg []byte) bool {
-	var line awayFlush
-	if !l.IsReady() || !bytes.HasPrefix(arg, awayFlushPrefix) || json.Unmarshal(arg, &line) != nil {
+func (f *flushRequests) take(l *link.Link, arg []byte) bool {
+	var line flushRequest
+	if !l.IsReady() || !bytes.HasPrefix(arg, flushRequestPrefix) || json.Unmarshal(arg, &line) != nil {
 		return false
 	}
 	if line.Account == "" {
@@ -88,16 +88,16 @@ func (f *awayFlushes) take(l *link.Link, arg []byte) bool {
 	}
 	answer := func() {
 		f.serving--
-		l.Send(wire.InfoLine(awayFlush{Number: line.Number}))
+		l.Send(wire.InfoLine(flushRequest{Number: line.Number}))
 	}
-	if f.serving++; f.serving > awayFlushesMax {
+	if f.serving++; f.serving > flushRequestsMax {
 		answer()
 		return true
 	}
 	s := l.Registry
 	s.AfterTurns(func() {
 		b := link.NewBarrier(func() { s.AfterTurns(func() { l.Dispatcher.Loop.Post(answer) }) })
-		if s.FlushAway(line.Account, b.Add()); line.Retained && s.Config.AwaitRetained != nil {
+		if s.FlushOtherClusters(line.Account, b.Add()); line.Retained && s.Config.AwaitRetained != nil {
 			s.Config.AwaitRetained(line.Account, b.Add())
 		}
 		b.End()
@@ -106,7 +106,7 @@ func (f *awayFlushes) take(l *link.Link, arg []byte) bool {
 }
 
 // end is called when the route has ended or is silent.
-func (f *awayFlushes) end() {
+func (f *flushRequests) end() {
 	waiting := f.waiting
 	f.waiting = nil
 	for _, done := range waiting {
