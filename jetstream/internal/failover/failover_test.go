@@ -55,8 +55,8 @@ func TestNextLeaderAnswersEachWaitingPullOnce(t *testing.T) {
 func TestPullsDoNotExpireAfterTheLeadersLastSignOfLife(t *testing.T) {
 	w := following(t)
 	w.keep("a", oneSecond)
-	w.Pass(3 * time.Second)
-	w.silent = 2500 * time.Millisecond
+	w.Pass(copyMargin + time.Millisecond)
+	w.silent = copyMargin
 	w.elect(0)
 	w.Pass(time.Hour)
 	w.win()
@@ -219,4 +219,23 @@ func TestDeliveriesInUncommittedEntriesAreRepeated(t *testing.T) {
 	f(raft.Status{Applied: 5, Commit: 5, Last: 6}) // only the leader's own entry is open
 	f(raft.Status{Applied: 4, Commit: 5, Last: 7}) // the state at the election is not that of the commit index
 	f(raft.Status{Applied: 5, Commit: 5, Last: 7, Cause: raft.CauseTransfer})
+}
+
+// The acknowledgements have probably gone to the failed leader.
+func TestConsumerAtItsLimitRepeatsTheLastDeliveries(t *testing.T) {
+	for idle, want := range map[time.Duration][]string{0: {"new: 2", "new: 3"}, time.Second: nil} {
+		w := following(t)
+		w.replica.Lead()
+		w.deliver("1", true)
+		w.deliver("2", false)
+		w.deliver("3", false)
+		w.Pass(idle)
+		w.replica.Follow()
+		w.win()
+		w.Pull(w.stream, "new", `{"batch":2}`)
+		w.Pass(reviewDelay - time.Millisecond)
+		w.Want()
+		w.Pass(time.Second)
+		w.Want(want...)
+	}
 }

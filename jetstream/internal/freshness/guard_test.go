@@ -231,6 +231,20 @@ func TestGetOfAnotherServerBringsItsWatermark(t *testing.T) {
 	w.Want(answered)
 }
 
+func TestLeaderOfAnEarlierReleaseIsNotAsked(t *testing.T) {
+	w := following(t)
+	w.Env.Levels = new(peers.Levels)
+	w.writes.Changed("A", "S")
+	w.get()
+	w.Want(answered)
+	w.acknowledge("2")
+	w.get()
+	w.Pass(lagTimeout)
+	w.Want()
+	w.Pass(2 * currentRetry)
+	w.Want("subscribed false", passedOn)
+}
+
 // The other servers may have elected another leader.
 func TestSilenceNeedsAReadIndex(t *testing.T) {
 	for _, w := range []*world{leading(t, nil), following(t)} {

@@ -120,6 +120,7 @@ func TestPausedStreamHoldsOnlyItsOwnWork(t *testing.T) {
 	slow, other := s.Create(s.NewStream("S", inMemory)), s.Create(s.NewStream("T", inMemory))
 	end := pause(s, slow)
 	s.Publish(slow, "first", "1")
+	s.Step() // the next batch may use the same memory
 	s.Get(slow, "get")
 	s.Publish(slow, "second", "2")
 	s.Publish(other, "other", "")

@@ -1,6 +1,7 @@
 package shardtest
 
 import (
+	"peregrine/jetstream/engine"
 	"peregrine/jetstream/internal/host"
 	"peregrine/jetstream/internal/leader"
 	"peregrine/jetstream/internal/output"
@@ -22,14 +23,15 @@ type Replica struct {
 	// Deliveries, if set, gives the result of Failover.
 	Deliveries func() *leader.Failover
 
-	shard  *Shard
-	stream *host.Stream
+	shard    *Shard
+	stream   *host.Stream
+	activity activity
 }
 
 // Join makes a new stream a stream of a cluster, and creates it as the leader. With a nil guard, only a leader answers gets.
 func (s *Shard) Join(st *host.Stream, guard host.GetGuard) *Replica {
 	s.T.Helper()
-	r := &Replica{shard: s, stream: st}
+	r := &Replica{shard: s, stream: st, activity: activity{}}
 	if guard == nil {
 		guard = leaderGets{}
 	}
@@ -65,17 +67,17 @@ func (r *Replica) Lead() {
 	})
 }
 
-func (r *Replica) Admit() bool                     { return !r.Busy }
-func (r *Replica) Follows() bool                   { return !r.stream.Led() }
-func (r *Replica) Closed() bool                    { return r.Deleted }
-func (r *Replica) Exists() bool                    { return !r.Deleted }
-func (r *Replica) OnlyLeader() bool                { return !r.Contested }
-func (r *Replica) ReadMark() output.Mark           { return 0 }
-func (r *Replica) AwaitRepair(store.Seq, func())   { r.shard.Record("await repair") }
-func (r *Replica) CompleteOptions(*leader.Options) {}
-func (r *Replica) Active() bool                    { return r.Overlapping }
-func (r *Replica) Note([]host.Item)                {}
-func (r *Replica) Intercept(*host.Item) bool       { return false }
+func (r *Replica) Admit() bool                       { return !r.Busy }
+func (r *Replica) Follows() bool                     { return !r.stream.Led() }
+func (r *Replica) Closed() bool                      { return r.Deleted }
+func (r *Replica) Exists() bool                      { return !r.Deleted }
+func (r *Replica) OnlyLeader() bool                  { return !r.Contested }
+func (r *Replica) ReadMark() output.Mark             { return 0 }
+func (r *Replica) AwaitRepair(store.Seq, func())     { r.shard.Record("await repair") }
+func (r *Replica) CompleteOptions(o *leader.Options) { o.Activity = r.activity }
+func (r *Replica) Active() bool                      { return r.Overlapping }
+func (r *Replica) Note([]host.Item)                  {}
+func (r *Replica) Intercept(*host.Item) bool         { return false }
 
 func (r *Replica) PublishOnce(i *host.Item) bool {
 	if r.Once != nil {
@@ -89,6 +91,17 @@ func (r *Replica) Failover() *leader.Failover {
 		return nil
 	}
 	return r.Deliveries()
+}
+
+// activity implements leader.Activity.
+type activity map[engine.ID][2]int64
+
+func (a activity) KeepActivity(c *engine.ConsumerAsset, delivery, ack int64) {
+	a[c.ID()] = [2]int64{delivery, ack}
+}
+
+func (a activity) Activity(c *engine.ConsumerAsset) (delivery, ack int64) {
+	return a[c.ID()][0], a[c.ID()][1]
 }
 
 // leaderGets is a host.GetGuard that holds no get.
