@@ -57,7 +57,7 @@ var order = []string{
 	// Replication.
 	"jetstream/internal/fabric", "raft", "internal/seams/peers",
 	// Small packages below the server.
-	"internal/base/invariant", "internal/base/fair", "internal/base/share", "internal/base/step", "internal/seams/survey", "internal/base/watchdog", "internal/base/logging", "internal/formats/storedir", "internal/base/base62", "internal/base/nonce", "internal/base/postquantum", "vfs", "internal/base/machine/aio", "internal/base/park", "internal/base/minheap",
+	"internal/base/invariant", "internal/base/fair", "internal/base/share", "internal/base/step", "internal/seams/survey", "internal/base/watchdog", "internal/base/logging", "internal/formats/storedir", "internal/base/base62", "internal/base/nonce", "internal/base/postquantum", "internal/testworld/outage", "vfs", "internal/base/machine/aio", "internal/base/park", "internal/base/minheap",
 	// The system.
 	"internal/base/machine", "internal/base/machine/poller", "internal/base/machine/probe", "internal/base/machine/rawsock", "internal/base/machine/systemlog",
 }
@@ -304,6 +304,7 @@ var edges = map[string]string{
 	"internal/testworld/sim/node → jetstream/engine":                "runs it on the scheduler, with small sizes",
 	"internal/testworld/sim/node → jetstream/store":                 "ciphers",
 	"internal/testworld/sim/node → sublist":                         "matches subjects",
+	"internal/testworld/outage → vfs":                               "wraps a disk in memory",
 	"internal/testworld/sim/node → vfs":                             "the disk that crashes",
 	"internal/testworld/sim/virtual → internal/base/minheap":        "the queue of events",
 	"internal/testworld/sim/virtual → internal/base/step":           "runs actors",

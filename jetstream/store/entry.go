@@ -52,7 +52,11 @@ func (s *Messages) ShortenEntry(dst, entry []byte, offsets []int, from uint64, s
 }
 
 func (dw *directWriter) shortenEntry(dst, entry []byte, offsets []int, from uint64, stored bool, add func(d *Direct, n int)) []byte {
-	if dw == nil || dw.stream.stopped != nil || dw.stream.full || dw.stream.checkpoints.partial.held || !dw.stream.plain() || len(offsets) == 0 {
+	if dw == nil {
+		return nil
+	}
+	s := dw.stream
+	if s.stopped != nil || s.full || s.checkpoints.partial.held || !s.plain() || len(offsets) == 0 {
 		return nil
 	}
 	records := make([]entryRecord, len(offsets))
@@ -89,9 +93,9 @@ func (dw *directWriter) shortenEntry(dst, entry []byte, offsets []int, from uint
 
 // makeDirect lets the log write the chunks that have these records. It leaves out those that a job has taken.
 func (dw *directWriter) makeDirect(entry []byte, records []entryRecord) (chunks []entryChunk) {
+	s := dw.stream
 	dw.settle()
 	var last *chunk // of chunks
-	s := dw.stream
 	for _, r := range records {
 		b, c, within := dw.holderOf(entry[r.at:][:r.size])
 		if c == nil || c != last && (c.taken || c.place.written() || len(c.mem) > directEntryMax) {

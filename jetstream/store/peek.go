@@ -82,7 +82,11 @@ const (
 func (s *Messages) Prefetch(most int64) func() { return s.cache.prefetch(most) }
 
 func (cc *chunkCache) prefetch(most int64) func() {
-	if cc == nil || cc.stream.options.Limits.MaxMsgsPerSubject <= 0 || cc.stream.bytes > uint64(most) || cc.stream.bytes > cc.stream.msgs*peekMax || cc.stream.placed == cc.prefetched || cc.stream.busy != nil {
+	if cc == nil {
+		return nil
+	}
+	s := cc.stream
+	if s.options.Limits.MaxMsgsPerSubject <= 0 || s.bytes > uint64(most) || s.bytes > s.msgs*peekMax || s.placed == cc.prefetched || s.busy != nil {
 		return nil
 	}
 	type span struct {
@@ -91,7 +95,6 @@ func (cc *chunkCache) prefetch(most int64) func() {
 	}
 	var spans []span
 	total := int64(0)
-	s := cc.stream
 	for _, b := range s.blocks {
 		if b.warm.generation != b.generation {
 			b.warm = warmth{generation: b.generation}

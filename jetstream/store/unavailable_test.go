@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"syscall"
 	"testing"
 	"time"
 
@@ -194,7 +195,7 @@ func TestScrubFencesNothingDuringAnOutage(t *testing.T) {
 			reads++
 		}
 		if c.Op == vfs.OpRead && c.Name == name && c.Off == 0 && reads == 3 || c.Op == vfs.OpOpen && c.Name == "s/state.a" {
-			return vfs.Fault{Err: outage.Err}
+			return vfs.Fault{Err: syscall.EMFILE}
 		}
 		return vfs.Fault{}
 	})

@@ -1,15 +1,15 @@
 package outage
 
 import (
+	"errors"
 	"strings"
 	"sync/atomic"
-	"syscall"
 
 	"peregrine/vfs"
 )
 
 // Err is the error of a refused read. It says nothing about the file.
-var Err error = syscall.ENOMEM
+var Err = errors.New("the disk is out of order for a while")
 
 // A Disk is a disk in memory. Any goroutine may use it.
 type Disk struct {
