@@ -235,7 +235,8 @@ func TestAccountsCannotBePromisedMoreThanTheServerHas(t *testing.T) {
 	s.enable(s.Place, limits) // its own promise does not count twice
 	s.enable(other, limits)
 	got := s.Take()
-	if len(got) != 3 || got[1] != "ready: <nil>" || !strings.Contains(got[2], "insufficient storage") || s.Directory.Account("B").Enabled() {
+	refused := len(got) == 3 && got[1] == "ready: <nil>" && strings.Contains(got[2], "insufficient storage")
+	if !refused || s.Directory.Account("B").Enabled() {
 		t.Errorf("effects %q", got)
 	}
 	s.enable(s.Place, shardtest.Unlimited())

@@ -120,13 +120,13 @@ func TestStalledLane(t *testing.T) {
 	c.set.Seal()
 	c.expect("other")
 	if c.set.Room() != room || barrier.Held() == 0 {
-		t.Errorf("the shard has lost %d bytes of room, the lane holds %d", room-c.set.Room(), barrier.Held())
+		t.Errorf("the shard has lost %d bytes of room, the barrier holds %d", room-c.set.Room(), barrier.Held())
 	}
 	barrier.Close()
 	log.safe = 1
 	barrier.Release()
 	stalled.AddAfter(0, 0, to("late"))
-	stalled.Then(func() { t.Error("a function of a closed lane runs") })
+	stalled.Then(func() { t.Error("a function of a closed barrier runs") })
 	c.set.Seal()
 	c.expect("")
 }

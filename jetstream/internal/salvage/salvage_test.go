@@ -259,7 +259,8 @@ func TestAnswerToAnotherQuestionIsIgnored(t *testing.T) {
 	w := newWorld(t, "a?c", "a?c", "abc")
 	w.servers[3].down = true
 	w.begin()
-	for _, f := range []repair.Frame{{Last: 2, Seqs: []store.Seq{1}}, {Last: 1, Seqs: []store.Seq{2}}, {Last: 2, Seqs: []store.Seq{2, 2}}, {}} {
+	others := []repair.Frame{{Last: 2, Seqs: []store.Seq{1}}, {Last: 1, Seqs: []store.Seq{2}}, {Last: 2, Seqs: []store.Seq{2, 2}}, {}}
+	for _, f := range others {
 		w.Do(w.stream, func() { w.salvage.Take(3, &f) })
 	}
 	w.Want()
