@@ -36,6 +36,8 @@ type dialect struct {
 
 	// Owned by the loop.
 	timer              loop.Timer                               // ends a handshake that takes too long
+	encrypted          bool                                     // TLS has begun
+	login              *wire.Connect                            // of a server that has dialled; nil before its CONNECT
 	connected          bool                                     // CONNECT has arrived
 	checking           bool                                     // the password of a CONNECT is being checked
 	optimistic         bool                                     // the other server does not send all of its interest
@@ -120,20 +122,48 @@ func (t *dialect) connect(l *link.Link, arg []byte) {
 		l.Close(link.ProtocolViolation)
 		return
 	}
-	o := t.g.o()
-	switch {
-	case c.Gateway == "":
+	if c.Gateway == "" {
 		l.Refuse(link.WrongPort, "attempted to connect to gateway port")
 		return
-	case o.User == "" || o.ByCertificate:
-		t.admit(l, &c, true)
+	}
+	t.login = &c
+	t.checkLogin(l)
+}
+
+// checkLogin compares the login of a server that has dialled with the present options.
+func (t *dialect) checkLogin(l *link.Link) {
+	o, c := t.g.o(), t.login
+	if o.User == "" || o.ByCertificate {
+		t.admit(l, c, true)
 		return
 	}
 	t.checking = true
 	l.CheckPassword(o.Password, c.Password, func(ok bool) {
 		t.checking = false
-		t.admit(l, &c, ok && c.User == o.User)
+		if o.sameLogin(t.g.o()) {
+			t.admit(l, c, ok && c.User == o.User)
+		} else {
+			t.checkLogin(l)
+		}
 	})
+}
+
+// review ends the link unless it meets the options that have replaced old.
+func (t *dialect) review(l *link.Link, old *Options) {
+	o, side := t.g.o(), t.g.tlsFor(t.dial)
+	if t.encrypted != (side != nil) {
+		l.Close(link.ClientClosed)
+		return
+	}
+	if !l.RecheckCertificate(side) || t.dial != nil {
+		return
+	}
+	if _, secured := l.Conn.TLSState(); secured && o.ByCertificate && !l.CheckKnownHost(o.Known) {
+		return
+	}
+	if t.connected && !t.checking && !o.sameLogin(old) {
+		t.checkLogin(l)
+	}
 }
 
 // admit answers the CONNECT of a server. ok is set if the credentials are right.
@@ -141,6 +171,7 @@ func (t *dialect) admit(l *link.Link, c *wire.Connect, ok bool) {
 	switch {
 	case !ok:
 		l.Refuse(link.AuthenticationFailure, "Authorization Violation")
+	case t.connected: // the login is still valid after a reload
 	case t.g.mesh.rejects(c.Gateway):
 		l.Refuse(link.WrongGateway, fmt.Sprintf("Connection to gateway %q rejected", t.g.o().Name))
 	default:

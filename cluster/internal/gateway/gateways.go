@@ -135,15 +135,22 @@ func (g *Gateways) step(at *link.Link, event func(m *Mesh, out []Effect) []Effec
 	}
 }
 
-// Reload applies new settings of TLS. All others stay.
+// Reload applies new settings of TLS and of the login, and ends the links that they refuse. All other settings stay.
 func (g *Gateways) Reload(o Options) {
-	now := *g.o()
+	old, now := g.o(), *g.o()
 	g.registry.WarnInsecure(now.TLS, o.TLS, "gateways")
+	now.User, now.Password, now.AuthTimeout = o.User, o.Password, o.AuthTimeout
+	now.Self.AuthRequired, now.Self.TLSRequired, now.Self.TLSVerify = o.User != "", o.Self.TLSRequired, o.Self.TLSVerify
 	now.TLS, now.RemoteTLS, now.Known, now.ByCertificate = o.TLS, o.RemoteTLS, o.Known, o.ByCertificate
 	g.options.Store(&now)
 	for l, t := range g.conns.All() {
-		l.Dispatcher.Loop.Post(func() { l.RecheckCertificate(g.tlsFor(t.dial)) })
+		l.Dispatcher.Loop.Post(func() { t.review(l, old) })
 	}
+}
+
+// sameLogin reports whether both options ask the same of a server that dials.
+func (o *Options) sameLogin(p *Options) bool {
+	return o.User == p.User && o.Password == p.Password && o.ByCertificate == p.ByCertificate
 }
 
 // adopt opens a link on a loop.
@@ -154,6 +161,7 @@ func (g *Gateways) adopt(fd int, peer netip.AddrPort, d *dialAttempt) {
 		c.SetLimits(g.limits)
 		g.conns.Add(l.ID(), l, t)
 		if side := g.tlsFor(d); side != nil {
+			t.encrypted = true
 			l.Conn.StartTLS(side, l.Peer.Addr(), nil)
 		} else {
 			t.Opened(l)
@@ -186,7 +194,9 @@ func (g *Gateways) tlsFor(d *dialAttempt) *loop.TLS {
 func (g *Gateways) info() Info {
 	g.conns.Mu.Lock()
 	defer g.conns.Mu.Unlock()
-	return g.mesh.Info()
+	i, now := g.mesh.Info(), &g.o().Self // the mesh has the options of the start
+	i.AuthRequired, i.TLSRequired, i.TLSVerify = now.AuthRequired, now.TLSRequired, now.TLSVerify
+	return i
 }
 
 // dial connects to a server of a cluster after a pause. It tries all of them once.
