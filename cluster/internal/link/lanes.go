@@ -17,6 +17,8 @@ type Lanes interface {
 	Accept(c *loop.Conn, from netip.AddrPort, login *wire.Connect, arg []byte)
 	// RoutesChanged is called when a route has become ready.
 	RoutesChanged()
+	// Drop closes the lanes to the servers with these ids, whose routes a reload has closed.
+	Drop(processes []string)
 	// CheckLogins closes the accepted lanes whose login is not valid any more. valid may take long.
 	CheckLogins(valid func(login *wire.Connect) bool)
 }

@@ -37,5 +37,5 @@
 //	the queue of a lane     4 to 32 MiB: Send returns false, and Handler.Room follows
 //	the receiver            the lane is not read
 //	a silent lane           the session ends after 10 s
-//	no route to the server  the session ends after 6 s, so a reload that removes a server also removes its lanes
+//	no route to the server  the session ends after 6 s, or at once if a reload has removed the URL
 package peer

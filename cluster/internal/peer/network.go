@@ -56,6 +56,7 @@ type session struct {
 var (
 	errStopped  = errors.New("this server shuts down")
 	errReplaced = errors.New("newer connections replace them")
+	errDropped  = errors.New("a reload has closed the routes to the server")
 	errLogin    = errors.New("the login is not valid any more")
 )
 
@@ -137,6 +138,17 @@ func (n *Network) SetCluster(id peers.ClusterID) {
 			n.tellCluster(s)
 		}
 	})
+}
+
+// Drop implements link.Lanes.
+func (n *Network) Drop(processes []string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, process := range processes {
+		if s := n.sessions[process]; s != nil {
+			n.endLocked(s, errDropped)
+		}
+	}
 }
 
 // CheckLogins implements link.Lanes.

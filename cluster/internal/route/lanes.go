@@ -65,10 +65,15 @@ func (t *dialect) connectLane(l *link.Link, lanes link.Lanes, c *wire.Connect, a
 
 func (o *Options) asksForLogin() bool { return o.User != "" && !o.ByCertificate }
 
-// recheckLanes closes the lanes whose login a reload has made invalid. Lanes also end soon after the last route to
-// their server, which covers all other changes.
-func (r *Routes) recheckLanes(old, o *Options) {
-	if lanes := r.registry.Lanes(); lanes != nil && o.asksForLogin() && (!old.asksForLogin() || old.User != o.User || old.Password != o.Password) {
+// recheckLanes closes the lanes to the dropped servers, and those whose login a reload has made invalid. Lanes also end soon
+// after the last route to their server, which covers all other changes.
+func (r *Routes) recheckLanes(old, o *Options, dropped []string) {
+	lanes := r.registry.Lanes()
+	if lanes == nil {
+		return
+	}
+	lanes.Drop(dropped)
+	if o.asksForLogin() && (!old.asksForLogin() || old.User != o.User || old.Password != o.Password) {
 		lanes.CheckLogins(func(c *wire.Connect) bool { return c.User == o.User && account.SamePassword(o.Password, c.Password) })
 	}
 }
@@ -92,7 +97,7 @@ func (c clusterView) LaneTargets() (all []link.LaneTarget) {
 		}
 		target := link.LaneTarget{Process: id}
 		for _, route := range p.routes() {
-			if l, _ := r.conns.FindLocked(route.id); l != nil && route.solicited && route.dial != nil {
+			if l, _ := r.conns.FindLocked(route.id); l != nil && route.solicited && route.dial != nil && !route.closing {
 				d := *route.dial
 				r.mesh.setLogin(&d)
 				target.User, target.Password, target.TLS = d.User, d.Password, r.clientTLS(&d)

@@ -228,3 +228,37 @@ func TestAccountRoutesFollowReloads(t *testing.T) {
 		}
 	}
 }
+
+// A reload closes the routes of a URL that is gone. They come back if another URL leads to the server.
+func TestReloadClosesRemovedRoutes(t *testing.T) {
+	w := scene(t, 2, func(i, j int) bool { return i == 0 && j == 1 })
+	w.start()
+	w.run(10 * time.Second)
+	from := w.servers[0]
+	reload := func(routes ...*url.URL) (closed int) {
+		from.o.Routes = routes
+		out := from.mesh.Reload(from.o, nil, false, false, nil)
+		for _, e := range out {
+			if e.Do == Refuse {
+				closed++
+			}
+		}
+		from.carryOut(out)
+		return closed
+	}
+	all, u := from.routes(), *from.o.Routes[0]
+	if closed := reload(new(u)); closed != 0 {
+		t.Errorf("the same URL closes %d routes", closed)
+	}
+	u.User = url.UserPassword("other", "login")
+	if closed := reload(&u); closed != all {
+		t.Errorf("another login closes %d of %d routes", closed, all)
+	}
+	w.run(20 * time.Second)
+	w.check("with another login")
+	reload()
+	w.run(30 * time.Second)
+	if from.routes() != 0 {
+		t.Errorf("%d routes without a URL", from.routes())
+	}
+}

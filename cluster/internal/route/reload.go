@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"maps"
 	"net/url"
 	"slices"
@@ -40,11 +41,17 @@ func (r *Routes) Reload(o Options) {
 	if rules { // before the other servers get the new rules and send their interest again
 		r.setRules(o.Import, o.Export)
 	}
+	var dropped []string
 	r.step(nil, func(m *Mesh, out []Effect) []Effect {
+		if (old.TLS == nil) == (o.TLS == nil) {
+			dropped = m.serversOf(removedHosts(m.o.Routes, o.Routes))
+		} else {
+			dropped = slices.Collect(maps.Keys(m.peers))
+		}
 		r.set(o)
 		return m.Reload(o.MeshOptions, refused, again, rules, out)
 	})
-	r.recheckLanes(old, &o)
+	r.recheckLanes(old, &o, dropped)
 	r.registry.WarnInsecure(old.TLS, o.TLS, "routes")
 	r.each(func(l *link.Link, t *dialect) {
 		l.Conn.SetLimits(r.limits.Load())
@@ -106,10 +113,42 @@ func (m *Mesh) announce(out []Effect) []Effect {
 	return out
 }
 
+// removedHosts returns "host:port" of the URLs that are gone, or have another login now.
+func removedHosts(before, now []*url.URL) (hosts []string) {
+	for _, old := range before {
+		if !slices.ContainsFunc(now, func(u *url.URL) bool { return dialOf(u) == dialOf(old) }) {
+			hosts = append(hosts, old.Host)
+		}
+	}
+	return hosts
+}
+
+// belongsTo reports whether the connection stands for a URL of the configuration with one of these hosts.
+func (r *conn) belongsTo(hosts []string) bool {
+	return r.dial != nil && r.dial.Explicit && slices.Contains(hosts, r.dial.Address)
+}
+
+// serversOf returns the ids of the servers with a route that belongs to one of the hosts.
+func (m *Mesh) serversOf(hosts []string) (ids []string) {
+	for id, p := range m.peers {
+		if slices.ContainsFunc(p.routes(), func(r *conn) bool { return r.belongsTo(hosts) }) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// leadsTo reports whether one of the servers has last answered at a host of the configuration.
+func (m *Mesh) leadsTo(host string, servers []string) bool {
+	return slices.ContainsFunc(m.addressesOf(host), func(at string) bool { return slices.Contains(servers, m.found[cmp.Or(at, host)]) })
+}
+
 // Reload applies new options. The connections in refused have sent a wrong password. If again is set, all routes
 // are made again. If update is set, the other servers get a new INFO line.
 func (m *Mesh) Reload(o MeshOptions, refused map[link.ID]bool, again, update bool, out []Effect) []Effect {
 	before, single := m.o.Routes, m.o.Accounts
+	removed := removedHosts(before, o.Routes)
+	dropped := m.serversOf(removed)
 	renamed := o.Name != m.o.Name && !o.Dynamic
 	if o.Dynamic {
 		o.Name, o.Dynamic = m.o.Name, m.o.Dynamic
@@ -122,14 +161,19 @@ func (m *Mesh) Reload(o MeshOptions, refused map[link.ID]bool, again, update boo
 		case r.closing:
 		case refused[id]:
 			out = m.refuse(r, link.AuthenticationFailure, "Authorization Violation", out)
-		case again:
+		case r.peer != nil && slices.Contains(dropped, r.peer.info.ID): // all its routes, because a pool with gaps loses messages
+			if r.dial != nil && !r.dial.Explicit {
+				r.dial = nil
+			}
+			out = m.refuse(r, link.RouteRemoved, "", out)
+		case again, r.belongsTo(removed):
 			out = m.refuse(r, link.RouteRemoved, "", out)
 		case renamed:
 			out = m.refuse(r, link.ClusterNameConflict, "", out)
 		}
 	}
 	for _, u := range o.Routes {
-		if !slices.ContainsFunc(before, func(old *url.URL) bool { return old.Host == u.Host }) {
+		if !slices.ContainsFunc(before, func(old *url.URL) bool { return old.Host == u.Host }) || m.leadsTo(u.Host, dropped) {
 			out = m.dialConfigured(dialOf(u), out)
 			continue
 		}
