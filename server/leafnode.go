@@ -9,6 +9,7 @@ import (
 	"peregrine/certs"
 	"peregrine/cluster"
 	"peregrine/delivery"
+	"peregrine/loop"
 )
 
 // LeafNodeOptions configure the leaf nodes of this server, and the servers whose leaf node it is.
@@ -165,6 +166,9 @@ func (s *Server) leafOptions() cluster.LeafOptions {
 	}
 	c.Self.WSConnectURLs = s.info.webSocketURLs()
 	c.Self.JetStream, c.Self.Domain = o.JetStream != nil, o.domain()
+	if w := o.WebSocket; w != nil && w.TLS != nil {
+		c.WebTLS = &loop.TLS{Verify: w.TLS.verifyPinned}
+	}
 	if t := l.TLS; t != nil {
 		c.TLS = s.linkTLS.Load().leaf.side()
 		c.HandshakeFirst, c.HandshakeFallback = t.HandshakeFirst, t.HandshakeFallback

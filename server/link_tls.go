@@ -81,11 +81,14 @@ func (s *Server) prepareLink(o *Options, t *TLSOptions, kind string) (*listenerT
 		}
 		c.peers, config.VerifyConnection = true, s.peersOf(o, p, false).Verify
 	}
-	c.loop = &loop.TLS{Config: config, Timeout: cmp.Or(t.Timeout, DefaultTLSTimeout), Verify: func(peer tls.ConnectionState) error {
-		_, err := t.CheckPinned(peer.PeerCertificates)
-		return err
-	}}
+	c.loop = &loop.TLS{Config: config, Timeout: cmp.Or(t.Timeout, DefaultTLSTimeout), Verify: t.verifyPinned}
 	return c, nil
+}
+
+// verifyPinned refuses a peer whose key is not pinned.
+func (t *TLSOptions) verifyPinned(peer tls.ConnectionState) error {
+	_, err := t.CheckPinned(peer.PeerCertificates)
+	return err
 }
 
 // known returns what decides about servers that connect, or nil if any may. With Map, a certificate that names user is accepted, too.

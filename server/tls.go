@@ -382,16 +382,20 @@ func peerCert(cert *x509.Certificate) PeerCert {
 	return PeerCert{Subject: cert.Subject.String(), KeySum: certs.KeySum(cert), CertSum: hex.EncodeToString(sum[:])}
 }
 
-// recheckPinned closes the listener's connections whose keys are no longer pinned. Connections over WebSocket stay.
+// recheckPinned closes the sessions that have made their handshake with this listener, and whose keys are no longer pinned.
 func (e *endpoint) recheckPinned(old, new *TLSOptions) {
-	if old == nil || new == nil || slices.Equal(old.Pinned, new.Pinned) {
+	if new == nil || old != nil && slices.Equal(old.Pinned, new.Pinned) {
 		return
 	}
+	web := e.srv.webSocket().endpoint
 	for _, w := range e.srv.workers {
 		w.Loop.Post(func() {
 			w.each(func(c *session) {
-				upgraded := c.preface.tls == nil && c.pipe() == nil // a handshake, if any, was part of the upgrade
-				if state := c.tlsState(); state != nil && !c.stage.closing && c.endpoint == e && !upgraded {
+				secured := c.endpoint
+				if c.preface.tls == nil && c.pipe() == nil { // a handshake, if any, was part of the upgrade
+					secured = web
+				}
+				if state := c.tlsState(); state != nil && !c.stage.closing && secured == e {
 					c.isPinned(new, state)
 				}
 			})

@@ -139,16 +139,20 @@ func (u *webUpgrade) startTLS(b []byte) {
 // Secured implements loop.SecureHandler.
 func (u *webUpgrade) Secured(_ *loop.Conn, err error) {
 	u.secure = false
-	if err == nil {
+	u.checkHandshake(err)
+}
+
+// checkHandshake closes the connection if its handshake has failed with err, or if its key is not pinned now.
+func (u *webUpgrade) checkHandshake(err error) (ok bool) {
+	if o := u.w.srv.options().WebSocket.TLS; err == nil && o != nil {
 		state, _ := u.conn.TLSState()
-		if o := u.w.srv.options().WebSocket.TLS; o != nil {
-			_, err = o.CheckPinned(state.PeerCertificates)
-		}
+		err = o.verifyPinned(state)
 	}
 	if err != nil {
 		u.w.srv.log.Errorf("websocket: TLS handshake error from %s: %v", u.peer, err)
 		u.conn.Close(err)
 	}
+	return err == nil
 }
 
 func (u *webUpgrade) send(b []byte) {
@@ -187,6 +191,9 @@ func (u *webUpgrade) answer(b []byte) (left []byte) {
 func (u *webUpgrade) accept(p *websocket.Peer) {
 	s := u.w.srv
 	u.end()
+	if !u.checkHandshake(nil) { // a reload may have come since the handshake
+		return
+	}
 	if p.Kind != websocket.NATS && s.leaving.Load() {
 		u.conn.Close(io.EOF)
 		return

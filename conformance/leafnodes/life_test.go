@@ -31,7 +31,11 @@ func TestRulesOfHub(t *testing.T) {
 		if err := y.Publish("old.a", make([]byte, 5000)); err != nil {
 			t.Fatal(err)
 		}
-		hub.Await(`(?i)Maximum (Message )?Payload (Violation|Exceeded)`)
+		if leaf.Seat == harness.Peregrine {
+			leaf.Await(`exceeds the max_payload of the remote`)
+		} else {
+			hub.Await(`(?i)Maximum (Message )?Payload (Violation|Exceeded)`)
+		}
 		arrives := func(subject string, sub *nats.Subscription) {
 			t.Helper()
 			harness.Poll(t, subject+" crosses", func() bool {

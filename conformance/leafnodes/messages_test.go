@@ -180,3 +180,31 @@ func TestTree(t *testing.T) {
 		})
 	}
 }
+
+// A message that the hub refuses because of its trace or its size is dropped, and the link stays.
+func TestRefusedMessageKeepsLink(t *testing.T) {
+	t.Parallel()
+	s := settings{remote: `url: "nats://u:p@HUB"`, hub: `accounts { A { limits { max_payload: 1000 }, users: [
+		{user: a, password: a}, {user: u, password: p, permissions: {publish: ["up.>", "probe.>"]}} ] } }`}
+	h, port := startHub(t, harness.Peregrine, s)
+	hub, leaf := harness.Connect(t, h, nats.UserInfo("a", "a")), harness.Connect(t, startLeaf(t, harness.Peregrine, "leaf", s, port))
+	sub := harness.Subscribe(t, hub, "up.>", "")
+	harness.Heard(t, leaf, hub)
+	for _, refused := range []*nats.Msg{
+		{Subject: "up.traced", Header: nats.Header{"Nats-Trace-Dest": {"_INBOX.trace"}}},
+		{Subject: "up.large", Data: make([]byte, 1001)},
+	} {
+		for _, m := range []*nats.Msg{refused, {Subject: "up.next"}} {
+			if err := leaf.PublishMsg(m); err != nil {
+				t.Fatal(err)
+			}
+		}
+		m, err := sub.NextMsg(harness.Patience)
+		if err != nil || m.Subject != "up.next" {
+			t.Fatalf("after %s: %v, %v", refused.Subject, m, err)
+		}
+	}
+	if n := h.Log.Count(`Leafnode connection closed`); n > 0 {
+		t.Errorf("the link has ended %d times", n)
+	}
+}

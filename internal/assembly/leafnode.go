@@ -114,10 +114,11 @@ func leafRemote(l *config.LeafNode, m *config.LeafRemote) (*cluster.LeafRemote, 
 			r.TLSTimeout = t.Timeout
 		}
 		if len(t.PinnedCerts) > 0 {
-			r.TLS.VerifyConnection = func(s tls.ConnectionState) error {
+			r.CheckPinned = func(s tls.ConnectionState) error {
 				_, err := of.CheckPinned(s.PeerCertificates)
 				return err
 			}
+			r.TLS.VerifyConnection = r.CheckPinned
 		}
 	}
 	switch {

@@ -49,6 +49,7 @@ type session struct {
 	rules      *leafRules
 	answers    *delivery.Answers // replies that the other server may send beyond the rules; nil: none
 	maxPayload int32             // of the account on this server
+	farPayload int32             // of the account on a server that this one has dialled; 0: unknown
 	hub        bool              // this server is the hub
 	isolated   bool              // the other server gets neither the interest nor the messages of other leaf nodes
 	headers    bool              // the other server understands headers
@@ -172,6 +173,10 @@ func (t *dialect) Passes(l *link.Link, m *delivery.Message) bool {
 		l.Errorf("MQTT message on %q dropped: with its properties as headers it exceeds max_payload", m.Subject) // it would close the link
 		return false
 	}
+	if j.farPayload > 0 && m.Size > int(j.farPayload) && m.From != &l.Origin {
+		l.Errorf("Message on %q dropped: it exceeds the max_payload of the remote, %d", m.Subject, j.farPayload) // it would close the link
+		return false
+	}
 	if m.From == nil || m.From == &l.Origin {
 		return m.From == nil || m.Anew()
 	}
@@ -209,14 +214,19 @@ func (t *dialect) handleMessage(l *link.Link, acc *delivery.Account, f *codec.Li
 		subject = reply
 	}
 	r := j.rules
-	for i, subject := range [][]byte{subject, []byte(delivery.TraceDest(&f.Frame))} {
-		if len(subject) > 0 && !r.admits(subject) && (i > 0 || !j.answers.Take(subject, l.Dispatcher.Loop.Now())) {
-			if r.strict {
-				l.Errorf("Publish Violation on %q", subject)
-				t.violated(l, fmt.Sprintf("Permissions Violation for Publish to %q", subject))
-			}
-			return true
+	if len(subject) > 0 && !r.admits(subject) && !j.answers.Take(subject, l.Dispatcher.Loop.Now()) {
+		if r.strict {
+			l.Errorf("Publish Violation on %q", subject)
+			t.violated(l, fmt.Sprintf("Permissions Violation for Publish to %q", subject))
 		}
+		return true
+	}
+	// A client chooses the destination of a trace, and its server does not check it against the link's permissions. So the link stays.
+	if dest := delivery.TraceDest(&f.Frame); dest != "" && !r.admits([]byte(dest)) {
+		if r.strict {
+			l.Errorf("Publish Violation - Subject %q", dest)
+		}
+		return true
 	}
 	own := delivery.AskedBy(&f.Frame, acc.Name)
 	if l.Dispatcher.TellsSenders() {

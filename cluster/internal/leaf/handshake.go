@@ -349,7 +349,7 @@ func (t *dialect) welcome(l *link.Link, c *Connect, id *account.Identity, acc *d
 		publish, subscribe = p.Publish, p.Subscribe
 	}
 	i := t.n.info()
-	i.ClientID = l.Conn.ID()
+	i.ClientID, i.MaxPayload = l.Conn.ID(), t.n.o().MaxPayload(acc)
 	i.ConnectInfo, i.RemoteAccount, i.SystemAccount = true, acc.Name, t.n.system(acc)
 	i.Import, i.Export, i.Compression, i.Answer = ruleOf(subscribe), ruleOf(publish), "", a
 	if a == nil {
@@ -397,7 +397,7 @@ func (t *dialect) join(l *link.Link, i *Info) {
 	t.ready(l, &session{
 		leafPeer: leafPeer{account: acc.Name, name: hello.Name, cluster: hello.Cluster, remoteAccount: name, dialled: true},
 		acc:      acc, hub: r.Hub, isolated: r.Isolate || t.n.o().Isolate, headers: hello.Headers && t.n.o().Self.Headers, proto: hello.Proto,
-		offer: offer, answer: *a,
+		offer: offer, answer: *a, farPayload: i.MaxPayload,
 		rules: newLeafRules(denying(permissionOf(i.Export), withAccountNames(r.DenyExports, acc.Name, name)),
 			denying(permissionOf(i.Import), withAccountNames(r.DenyImports, acc.Name, name)), t.n.deniedStreamSubjects(acc, *a), t.n.localStreamSubjects(hello.Domain), r.Hub),
 	}, hello.Domain, hello.JetStream)
@@ -405,6 +405,9 @@ func (t *dialect) join(l *link.Link, i *Info) {
 
 // ready makes the link carry interest and messages. The other server has a JetStream domain, and runs JetStream if streams is set.
 func (t *dialect) ready(l *link.Link, j *session, domain string, streams bool) {
+	if !l.RecheckCertificate(t.pins()) { // a reload may have come during the handshake
+		return
+	}
 	old, replaces, looped := t.n.register(l.ID(), j.leafPeer)
 	switch {
 	case looped:

@@ -33,6 +33,7 @@ type Options struct {
 	Advertise         string
 	NoAdvertise       bool // leaf nodes do not get the address of this server
 	TLS               *loop.TLS
+	WebTLS            *loop.TLS     // its Verify decides which leaf nodes may stay on the WebSocket port; nil: all
 	HandshakeFirst    bool          // TLS comes before INFO
 	HandshakeFallback time.Duration // INFO comes first for leaf nodes that send nothing within this time; 0: never
 	AuthTimeout       time.Duration
@@ -74,7 +75,8 @@ type Remote struct {
 	DenyImports      []string
 	DenyExports      []string
 	NoRandomize      bool
-	TLS              *tls.Config // nil: TLS only if the hub asks for it
+	TLS              *tls.Config                     // nil: TLS only if the hub asks for it
+	CheckPinned      func(tls.ConnectionState) error // decides whether an open link may stay; it must not wait. nil: all may
 	TLSTimeout       time.Duration
 	HandshakeFirst   bool
 	Compression      string
@@ -235,8 +237,7 @@ func (n *Nodes) Reload(o Options) {
 			if l.Who != nil && l.Who.ProxyKey != "" && !slices.Contains(o.TrustedProxies, l.Who.ProxyKey) {
 				l.Refuse(proxyNotTrusted, "Authorization Violation")
 			}
-			if t.dial == nil {
-				l.RecheckCertificate(o.TLS)
+			if l.RecheckCertificate(t.pins()) && t.dial == nil {
 				t.recheckExtension(l)
 			}
 			t.sendExtras(l)
@@ -247,10 +248,24 @@ func (n *Nodes) Reload(o Options) {
 // proxyNotTrusted ends the link of a leaf node whose proxy has left the configuration.
 const proxyNotTrusted link.Reason = "Proxy Not Trusted"
 
-// outdated reports whether the remote was removed or has another compression since this server has dialled.
+// outdated reports whether the remote was removed, has another compression, or has got TLS since this server has dialled.
 func (t *dialect) outdated() bool {
-	now := t.n.settings(t.dial.remote)
-	return now == nil || now.Compression != t.dial.remote.Compression
+	was, now := t.dial.remote, t.n.settings(t.dial.remote)
+	return now == nil || now.Compression != was.Compression || now.TLS != nil && was.TLS == nil
+}
+
+// pins returns the present settings that decide about the key of the other server, or nil.
+func (t *dialect) pins() *loop.TLS {
+	switch {
+	case t.web:
+		return t.n.o().WebTLS
+	case t.dial == nil:
+		return t.n.o().TLS
+	}
+	if now := t.n.settings(t.dial.remote); now != nil {
+		return &loop.TLS{Verify: now.CheckPinned}
+	}
+	return nil
 }
 
 // settings returns the present settings of a remote, or nil if a reload has removed it. If another reload has added it again,
