@@ -103,7 +103,7 @@ func checkMQTTReload(before, after *Options) error {
 func newMQTTListener(e *endpoint) listener.Listener {
 	s := e.srv
 	return mqttlistener.New(mqttlistener.Config{
-		Host: e, Hub: s.hub, Log: s.log, Version: Version,
+		Host: e, Hub: s.hub, Log: s.log, Version: Version, Directory: s.directory,
 		Server: s.describeForMQTT, Accounts: s.accounts.all, Account: s.accounts.find, JetStream: s.streamsIn,
 		Flush: func(a *liveAccount, done func()) { s.links.FlushRetained(s.routes.Load(), a.Name, done) },
 		Options: func() *mqttlistener.Options {

@@ -115,6 +115,35 @@ func TestStoredWillObeysPermissions(t *testing.T) {
 	})
 }
 
+// A will that waits for its delay needs the rights that its user has at the end of the delay, also after a crash.
+func TestDelayedWillObeysReload(t *testing.T) {
+	t.Parallel()
+	const gone = ", {user: gone, password: p}"
+	users := `{user: a}, {user: allowed, password: p}, {user: denied, password: p, permissions: {publish: {deny: status.x}}}` + gone
+	x := start(t, harness.Peregrine, "", "no_auth_user: a, authorization { users: ["+users+"] }").plain(t, 5)
+	names := []string{"allowed", "denied", "gone"}
+	for _, user := range names {
+		for _, when := range []string{"now", "later"} {
+			l := device(when+"/"+user, true, pWillDelay, 100_000)
+			l.user, l.password, l.props = user, "p", forever
+			x.online(l).conn.Close()
+		}
+	}
+	harness.Poll(t, "the devices have left", func() bool { return harness.Page(t, x.Server, "/connz")["num_connections"] == 0.0 })
+	harness.Reload(t, x.Server, "status.x}}}"+gone, `"status.>"}}}`)
+	endDelays := func(when string) {
+		for _, user := range names {
+			x.clean(when + "/" + user) // ends the session, and so the delay
+		}
+		x.awaitOffline(when + "/allowed")
+		x.expectStatus("online", when+"/denied", when+"/gone")
+	}
+	endDelays("now")
+	x.Kill()
+	x = x.at(x.again(t))
+	endDelays("later")
+}
+
 // TestWillsInACluster takes devices through takeovers, a pause, a partition and a crash. Those of a sound server keep their connections.
 func TestWillsInACluster(t *testing.T) {
 	t.Parallel()

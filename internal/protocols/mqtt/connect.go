@@ -103,7 +103,10 @@ func (c *Conn) LoggedIn() {
 		conn.User = who.Configured.ID()
 	}
 	if conn.Will != nil {
-		conn.Will.User, conn.WillDenied = conn.User, !c.mayStoreWill()
+		conn.WillDenied = !c.mayStoreWill()
+		if conn.User != "" && !c.client.Who.ByService && c.service.User(c.client.Account, conn.User) != nil {
+			conn.Will.User = conn.User // the configuration gives its rights
+		}
 	}
 	c.stage, c.runner = awaitingSession, c.service.runner(c.client.Account)
 	c.client.Hold()

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"peregrine/account"
 	"peregrine/codec"
 	"peregrine/codec/mqtt"
 	"peregrine/delivery"
@@ -27,6 +28,8 @@ type Config struct {
 	Replicas func() int
 	// Flush does the part of broker.Host.Flush that concerns other servers. done may run on any goroutine.
 	Flush func(acc *delivery.Account, done func())
+	// User returns the user that the configuration has now in an account, or nil. Any goroutine calls it.
+	User func(acc *delivery.Account, id string) *account.User
 	// StoresWills is broker.Host.StoresWills.
 	StoresWills func() bool
 	// Fences is broker.Host.Fences.

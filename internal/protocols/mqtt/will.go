@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"peregrine/account"
 	"peregrine/codec"
 	"peregrine/codec/mqtt"
 	"peregrine/delivery"
@@ -38,7 +39,7 @@ func (c *Conn) mayStoreWill() bool {
 	return ordinary(subject) && (rules == nil || rules.MayPublish(subject))
 }
 
-// ordinary reports whether a message on subject commands no server. A stored will has no user whose rights could be checked.
+// ordinary reports whether a message on subject commands no server. The user of a stored will may be unknown here.
 func ordinary(subject []byte) bool {
 	for _, prefix := range [...]string{"$JS.", "$MQTT.", "$NRG.", "$GR.", "_GR_.", "$SYS."} {
 		if bytes.HasPrefix(subject, []byte(prefix)) {
@@ -52,11 +53,23 @@ func ordinary(subject []byte) bool {
 func (c *Conn) publishWill() {
 	w, s := c.brokerConn.Will, c.scratch()
 	subject := []byte(w.Subject)
+	if w.User != "" { // a reload does not reach the permissions of a closed connection
+		mapped := c.client.Mapped(&codec.Frame{Subject: subject}, nil).Subject
+		if len(mapped) > 0 && !mayPublish(c.service.User(c.client.Account, w.User), mapped) {
+			c.client.Errorf("Publish Violation - Subject %q", mapped)
+			return
+		}
+	}
 	s.reply, _ = replyOf(s.reply[:0], w.Properties, subject)
 	if c.publish(packetOf(w), subject, s.reply, 0) == mqtt.PacketTooLarge {
 		c.client.Errorf("The will is not published, because it exceeds the maximum payload")
 	}
 	c.client.Dispatcher.PublishTally(&c.client.Origin)
+}
+
+// mayPublish reports whether u exists and may publish to subject.
+func mayPublish(u *account.User, subject []byte) bool {
+	return u != nil && (u.Permissions.Rules() == nil || u.Permissions.Rules().MayPublish(subject))
 }
 
 func packetOf(w *broker.Will) *mqtt.Packet {
@@ -81,6 +94,13 @@ func (h host) WillMessage(w *broker.Will, kept string) (m message.Message, ok bo
 	if ms := h.account.Mappings.Load(); ms != nil {
 		if mapped, changed := ms.Map(nil, m.Subject, "", nil); changed {
 			m.Subject = mapped
+		}
+	}
+	if w.User != "" {
+		// Servers with links need not have the same users, so a missing one says nothing there.
+		if u := h.service.User(h.account, w.User); (u != nil || !h.settings.Load().Linked) && !mayPublish(u, m.Subject) {
+			h.Warnf("MQTT in account %q: a stored will is dropped, because its user may not publish to %q now", h.account.Name, m.Subject)
+			return m, false
 		}
 	}
 	m.Header, m.Payload = message.AppendHeader(nil, p, kept, unixMillis), p.Payload

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"time"
 
+	"peregrine/account"
 	"peregrine/delivery"
 	"peregrine/internal/base/logging"
 	"peregrine/internal/protocols/mqtt/broker"
@@ -24,6 +25,7 @@ type Config struct {
 	Options   func() *Options // the present ones; nil: MQTT is off
 	Server    func() Server
 	Accounts  func() []*delivery.Account
+	Directory func() *account.Directory           // the present one
 	Account   func(name string) *delivery.Account // nil: there is none
 	JetStream func(*delivery.Account) bool        // reports whether the account has JetStream on this server
 	Flush     func(*delivery.Account, func())     // see mqtt.Config.Flush
@@ -80,6 +82,14 @@ func (c *Config) settings(a *delivery.Account) *broker.Settings {
 		b.StoredMax = max(s.MaxPayload-storedRoom, storedRoom)
 	}
 	return b
+}
+
+// user implements mqtt.Config.User.
+func (c *Config) user(a *delivery.Account, id string) *account.User {
+	if u := c.Directory().User(id); u != nil && u.AccountName() == a.Name {
+		return u
+	}
+	return nil
 }
 
 // streamsHere reports whether this server has the streams of an account's sessions.

@@ -42,7 +42,7 @@ func (l *Listener) Open() error {
 	}
 	l.service.Store(mqtt.New(mqtt.Config{
 		Hub: c.Hub, Log: c.Log, Version: "peregrine (nats-server " + c.Version + ")",
-		Settings: c.settings, Replicas: c.replicas, Flush: c.Flush,
+		Settings: c.settings, Replicas: c.replicas, Flush: c.Flush, User: c.user,
 		StoresWills: func() bool { return l.allHave(peers.LevelWills) },
 		Fences:      func() bool { return l.allHave(peers.LevelFences) },
 	}))
