@@ -45,6 +45,7 @@ func (c *session) reviewLogin(before, after *Options) {
 	})
 	switch verdict {
 	case login.Reconnect:
+		c.explainToHTTP(after)
 		c.close(ClientClosed)
 	case login.Reauthenticate:
 		c.authenticate(c.protocol.ReviewSubscriptions)
@@ -55,6 +56,17 @@ func (c *session) reviewLogin(before, after *Options) {
 		} else if c.Rules() != rules {
 			c.protocol.ReviewSubscriptions()
 		}
+	}
+}
+
+// explainToHTTP tells a session of the HTTP API why a reload closes it, so that its events get an end.
+func (c *session) explainToHTTP(after *Options) {
+	switch p := c.pipe(); {
+	case p == nil:
+	case c.Who.Configured != nil && c.directoryOf(after).User(c.Who.Configured.ID()) == nil:
+		c.sendErr(errAuthorization)
+	case !p.shared: // the login may work again, so the status is 503
+		c.sendErr("Login Changed By A Reload")
 	}
 }
 

@@ -140,6 +140,15 @@ func TestReloadReachesOpenSubscriptions(t *testing.T) {
 	}
 }
 
+func TestEventsOfARemovedUserGetAnEnd(t *testing.T) {
+	t.Parallel()
+	s := start(t, onlyAPI+twoAccounts)
+	e := s.listen(subjects+"open.a", as("narrow").header())
+	harness.Reload(t, s.Server, "user: narrow,", "user: renamed,")
+	last := e.next()
+	contains(t, last.name+last.data, "end", `"code":401`)
+}
+
 func TestUsersOfAnOperatorAreRevokedAndExpire(t *testing.T) {
 	t.Parallel()
 	operator, system, account := harness.NewKey(t, nkeys.PrefixByteOperator), harness.NewKey(t, nkeys.PrefixByteAccount), harness.NewKey(t, nkeys.PrefixByteAccount)
