@@ -126,7 +126,10 @@ func TestDelayedWillObeysReload(t *testing.T) {
 		for _, when := range []string{"now", "later"} {
 			l := device(when+"/"+user, true, pWillDelay, 100_000)
 			l.user, l.password, l.props = user, "p", forever
-			x.online(l).conn.Close()
+			x.insist(l).conn.Close()
+			c := x.clean("")
+			c.retain(l.will.topic, 1, "online") // the reload would delete a value of the device
+			c.disconnect()
 		}
 	}
 	harness.Poll(t, "the devices have left", func() bool { return harness.Page(t, x.Server, "/connz")["num_connections"] == 0.0 })
