@@ -204,7 +204,7 @@ var partOptions = []entry[*Options]{
 	nested("cluster", "Expected map to define cluster, got %s", func(o *Options) **Cluster { return &o.Cluster }, &clusterBlock,
 		Spec{Unset: "none", Reload: Partly, ReloadNote: "adding, removing and moving it is refused", Part: PartCluster, Varz: "cluster", Doc: "Routes to other servers."}),
 	nested("gateway", "Expected gateway to be a map, got %s", func(o *Options) **Gateway { return &o.Gateway }, &gatewayBlock,
-		Spec{Unset: "none", Reload: Partly, ReloadNote: "only certificates", Part: PartGateway, Varz: "gateway", Doc: "Links between clusters."}),
+		Spec{Unset: "none", Reload: Partly, ReloadNote: "see the keys", Part: PartGateway, Varz: "gateway", Doc: "Links between clusters."}),
 	nested("leafnodes", "Expected map to define a leafnode, got %s", func(o *Options) **LeafNode { return &o.LeafNode }, &leafBlock,
 		Spec{Aliases: []string{"leaf"}, Unset: "none", Reload: Partly, ReloadNote: "TLS, compression and the list of remotes",
 			Part: PartLeafNode, Varz: "leaf", Doc: "Links that extend an account to other servers."}),
