@@ -247,6 +247,7 @@ var edges = map[string]string{
 	"server/internal/mqttlistener → jetstream/api":                  "the prefix of the API",
 	"server/internal/mqttlistener → loop":                           "the bytes of a connection",
 
+	"internal/protocols/mqtt → account":                                "a will needs the present permissions of its user",
 	"internal/protocols/mqtt → codec":                                  "a PUBLISH becomes a frame with headers",
 	"internal/protocols/mqtt → codec/mqtt":                             "parses and encodes packets",
 	"internal/protocols/mqtt → delivery":                               "publishes and subscribes in accounts",
