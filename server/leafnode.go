@@ -24,6 +24,8 @@ type LeafNodeOptions struct {
 
 	// Users may connect as leaf nodes. Without any, the users of the server may.
 	Users []*account.User
+	// NeedsName makes a leaf node send the name of its user, also if its certificate selects that user.
+	NeedsName bool
 	// Account is for leaf nodes that need not log in; "" is the global account.
 	Account     string
 	AuthTimeout time.Duration

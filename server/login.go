@@ -116,9 +116,15 @@ func (s *Server) authenticateLeaf(link *loop.Conn, c *account.Client, done func(
 	l := o.LeafNode
 	users := login.LinkUsers{Directory: l.directoryFor(c.Type), Own: len(l.Users) > 0}
 	s.logins.AuthenticateLink(link, users, c, func(id *account.Identity, err error) {
+		if err == nil && id == nil {
+			err = account.Denied("no identity")
+		}
+		if err == nil && l.NeedsName && id.Configured != nil && id.Configured.Name != c.User {
+			id, err = nil, account.Denied("the leaf node has not sent the name of its user")
+		}
 		if err != nil {
 			s.tellLeafRefused(c, denialOf(err))
-		} else if id != nil && !id.ByService && !o.login().Required(users.Directory) {
+		} else if !id.ByService && !o.login().Required(users.Directory) {
 			proxy := id.ProxyKey
 			id = account.NewIdentity(l.Account)
 			id.ProxyKey = proxy

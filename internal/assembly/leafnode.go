@@ -35,8 +35,10 @@ func leafNodeOptions(o *config.Options) (*server.LeafNodeOptions, error) {
 	out.Compression, out.Thresholds = linkCompression(l.Compression)
 	if a := l.Authorization; a != nil {
 		out.Account, out.AuthTimeout = a.Account, a.Timeout
-		if a.User != "" || a.Nkey != "" {
-			out.Users = []*account.User{{Name: a.User, Password: a.Password, Nkey: a.Nkey, Account: a.Account, ProxyRequired: a.ProxyRequired}}
+		if a.User != "" { // as in nats-server, an nkey beside it has no effect
+			out.Users, out.NeedsName = []*account.User{{Name: a.User, Password: a.Password, Account: a.Account, ProxyRequired: a.ProxyRequired}}, true
+		} else if a.Nkey != "" {
+			out.Users = []*account.User{{Nkey: a.Nkey, Account: a.Account, ProxyRequired: a.ProxyRequired}}
 		}
 		for _, u := range a.Users {
 			out.Users = append(out.Users, &account.User{Name: u.Name, Password: u.Password, Account: u.Account, ProxyRequired: u.ProxyRequired || a.ProxyRequired})
