@@ -19,6 +19,7 @@ type authState struct {
 	timer    loop.Timer // until CONNECT, and after the login until the identity expires
 	nonce    string
 	awaiting bool            // only CONNECT is accepted
+	again    bool            // a reload has begun the present login
 	told     bool            // the connect event was published
 	attempt  *login.Attempt  // the login that waits for its decision; nil: none
 	maxSubs  int64           // account.NoLimit: none
@@ -150,6 +151,12 @@ func (c *session) authenticate(after func()) {
 // decided gives the session its identity and calls after, or closes the
 // connection if err is set or the identity cannot be used.
 func (c *session) decided(id *account.Identity, err error, after func()) {
+	again := c.auth.again
+	c.auth.again = false
+	if again && err == nil && id != nil && c.w.srv.accounts.find(id.Account) != c.Account {
+		c.close(ClientClosed) // the subscriptions belong to the old account
+		return
+	}
 	if err == nil {
 		err = c.become(id)
 	}

@@ -48,6 +48,7 @@ func (c *session) reviewLogin(before, after *Options) {
 		c.explainToHTTP(after)
 		c.close(ClientClosed)
 	case login.Reauthenticate:
+		c.auth.again = true
 		c.authenticate(c.protocol.ReviewSubscriptions)
 	case login.Update:
 		rules := c.Rules()

@@ -210,3 +210,19 @@ func TestAccountsDefinedDuringReload(t *testing.T) {
 		}
 	}
 }
+
+// A session must not take its subscriptions into another account.
+func TestReloadClosesAClientThatWouldChangeItsAccount(t *testing.T) {
+	c := account.Contents{
+		Accounts: []*account.Definition{account.NewDefinition("A")}, NoAuthUser: "staff",
+		Users: []*account.User{{Name: "staff", Password: "x", Account: "A"}, {Name: "guest", Password: "x"}},
+	}
+	s, _ := startServer(t, withUsers(t, c))
+	named, anonymous := dialRaw(t, s).as("staff"), greeted(t, s)
+	anonymous.send(connectLine("", ""))
+	anonymous.sync()
+	c.NoAuthUser = "guest"
+	reloaded(t, s, c)
+	named.sync()
+	anonymous.ended()
+}

@@ -84,6 +84,8 @@ func reviewIssuers(before, after Settings, m Member) (v Verdict, decided bool) {
 	was, byToken := oidc.IssuerOf(m.Identity, before.Issuers)
 	is, _ := oidc.IssuerOf(m.Identity, after.Issuers)
 	switch {
+	case byToken && m.After.Contents().ProxyRequired && m.Identity.ProxyKey == "":
+		return Reconnect, true
 	case byToken && was != nil && was.SameLogins(is):
 		return Keep, true
 	case byToken, len(after.Issuers) > 0 && !before.Required(m.Before):

@@ -48,7 +48,7 @@ type Verdict uint8
 const (
 	Keep           Verdict = iota // the identity stays
 	Update                        // the client gets another identity in the same account
-	Reauthenticate                // the client logs in again, with the credentials that it has sent
+	Reauthenticate                // the client logs in again, with the credentials that it has sent; it cannot change its account
 	Reconnect                     // the connection closes without an error, as in nats-server; the client learns the outcome when it returns
 )
 
@@ -93,11 +93,20 @@ func reviewUser(m Member) (Verdict, *account.Identity) {
 		return Reconnect, nil
 	case is.Password != was.Password || is.ConnectionTypes != was.ConnectionTypes || is.ProxyRequired != was.ProxyRequired:
 		return Reauthenticate, nil
+	case !sameSelection(m.Before, m.After):
+		return Reauthenticate, nil
 	}
 	id := *m.Identity
 	id.Configured = is
 	id.SetPermissions(is.Permissions)
 	return Update, &id
+}
+
+// sameSelection reports whether both directories are certain to select the same user for a client. With certificates
+// they are not, because a new user may match a certificate first.
+func sameSelection(old, new *account.Directory) bool {
+	a, b := old.Contents(), new.Contents()
+	return !a.CertificateMap && !b.CertificateMap && a.MappedTypes == b.MappedTypes && a.NoAuthUser == b.NoAuthUser
 }
 
 // sameForAll reports whether both directories treat clients that are no

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"peregrine/account"
+	"peregrine/internal/auth/oidc"
 )
 
 func directoryOf(t *testing.T, c account.Contents) *account.Directory {
@@ -70,4 +71,32 @@ func TestQuestionNamesTheKindOfClient(t *testing.T) {
 	f(account.WebSocket, "", "websocket")
 	f(account.MQTT, "lamp", "mqtt")
 	f(account.MQTTWS, "lamp", "mqtt")
+}
+
+func TestReviewOfAUserThatTheServerHasSelected(t *testing.T) {
+	users := []*account.User{{Name: "u"}, {Name: "v"}}
+	f := func(before, after account.Contents) {
+		t.Helper()
+		before.Users, after.Users = users, users
+		old, d := directoryOf(t, before), directoryOf(t, after)
+		m := Member{Identity: &account.Identity{Configured: users[0]}, Account: account.Global, Before: old, After: d}
+		if got, _ := Review(Settings{Directory: old}, Settings{Directory: d}, m); got != Reauthenticate {
+			t.Errorf("verdict %d", got)
+		}
+	}
+	f(account.Contents{CertificateMap: true}, account.Contents{CertificateMap: true})
+	f(account.Contents{}, account.Contents{MappedTypes: account.MQTT})
+	f(account.Contents{NoAuthUser: "u"}, account.Contents{NoAuthUser: "v"})
+}
+
+func TestReviewOfATokenWhenAProxyBecomesRequired(t *testing.T) {
+	issuers := []*oidc.Issuer{{Source: oidc.Source{URL: "https://example.com"}}}
+	old := directoryOf(t, account.Contents{})
+	for required, want := range map[bool]Verdict{false: Keep, true: Reconnect} {
+		d := directoryOf(t, account.Contents{ProxyRequired: required})
+		m := Member{Identity: &account.Identity{Label: "oidc:u", IssuedBy: issuers[0].URL}, Account: account.Global, Before: old, After: d}
+		if got, _ := Review(Settings{Directory: old, Issuers: issuers}, Settings{Directory: d, Issuers: issuers}, m); got != want {
+			t.Errorf("proxy_required %v: verdict %d, want %d", required, got, want)
+		}
+	}
 }
