@@ -25,8 +25,9 @@ type turns struct {
 	fresh   []*check
 	workers int
 
-	choosing sync.Mutex // guards the rest; only workers lock it
-	waiting  []*check   // oldest first
+	choosing sync.Mutex       // guards the rest; only workers lock it
+	waiting  []*check         // oldest first
+	running  map[*failure]int // checks of this queue in progress, by address
 	odd      bool
 }
 
@@ -39,7 +40,7 @@ type check struct {
 }
 
 // An address with failuresTolerated failures runs at most checksOfFailing checks
-// at the same time, even if max allows more, because services such as an auth
+// of a queue at the same time, even if max allows more, because services such as an auth
 // callout have limits of their own.
 const (
 	failuresTolerated = 8
@@ -62,7 +63,17 @@ func (q *turns) work() {
 		if k.there() {
 			k.run()
 		}
-		k.all.running.Add(-1)
+		q.ended(k)
+	}
+}
+
+func (q *turns) ended(k *check) {
+	k.all.running.Add(-1)
+	q.choosing.Lock()
+	defer q.choosing.Unlock()
+	q.running[k.all]--
+	if q.running[k.all] == 0 {
+		delete(q.running, k.all)
 	}
 }
 
@@ -78,6 +89,10 @@ func (q *turns) next() *check {
 		q.fresh = nil
 		q.mu.Unlock()
 		if k := q.choose(); k != nil {
+			if q.running == nil {
+				q.running = make(map[*failure]int)
+			}
+			q.running[k.all]++
 			k.all.running.Add(1)
 			return k
 		}
@@ -100,7 +115,7 @@ func (q *turns) choose() *check {
 	best, least := -1, uint64(0)
 	for i, k := range q.waiting {
 		failed := k.all.count(now)
-		if failed >= failuresTolerated && k.all.running.Load() >= checksOfFailing {
+		if failed >= failuresTolerated && q.running[k.all] >= checksOfFailing {
 			continue
 		}
 		rank := uint64(failed)<<32 | uint64(k.named.count(now))

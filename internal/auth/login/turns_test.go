@@ -201,3 +201,26 @@ func TestProofsTakeTurns(t *testing.T) {
 		<-all
 	}
 }
+
+// Only a worker of its own queue finds a check that has had to wait, so the checks of another queue must not hold it back.
+func TestChecksOfAnotherQueueHoldNoCheckBack(t *testing.T) {
+	f := newFailures()
+	all, named := f.of(netip.MustParseAddr("127.0.0.1"), "u")
+	for range failuresTolerated {
+		all.fail(f.now())
+	}
+	queued := func(q *turns) *check {
+		q.fresh, q.workers = []*check{{all: all, named: named, gone: new(atomic.Bool)}}, q.workers+1
+		return q.next()
+	}
+	callouts, lookups := &turns{failures: f}, &turns{failures: f}
+	for range checksOfFailing {
+		queued(callouts)
+	}
+	if queued(callouts) != nil {
+		t.Error("an address with many failures has no limit")
+	}
+	if queued(lookups) == nil {
+		t.Error("a look-up waits for questions to a service")
+	}
+}
