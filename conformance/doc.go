@@ -28,6 +28,8 @@
 //	smoke      a request and a stream with that client, for make quick
 //	secure     TLS: handshakes, certificates that are users, OCSP, hostile
 //	           records, PROXY headers
+//	logins     who gets in by which listener; for in-process connections it also
+//	           runs both servers within the test
 //	config     a corpus of configuration files, checked by both binaries
 //	operator   flags, signals, files and log lines in both seats
 //	jetstream  recorded requests to the JetStream API, over the wire
