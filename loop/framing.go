@@ -112,6 +112,10 @@ func (s *secure) answer(l *Loop) {
 func (s *secure) frame(l *Loop, q *Queue) {
 	to, t := s.below(), &l.frames
 	for !q.empty() && to.bytes < sealAhead {
+		if q.bytes == 0 { // room that a writer has reserved and not used
+			q.sent(l, 0)
+			return
+		}
 		head, n, packs := s.frames.Next(t.head[:0], min(q.bytes, sealAhead))
 		t.head = head
 		if !packs {

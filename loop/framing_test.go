@@ -306,3 +306,23 @@ func TestFramingKeepsOrderUnderLoad(t *testing.T) {
 		}
 	})
 }
+
+// A writer may reserve room and then add nothing, as a link does for interest that it may not send.
+func TestFramingOfUnusedRoom(t *testing.T) {
+	simTLS(t, 1, func(s *sim) {
+		k := s.adopt(0, nil)
+		k.framed(false)
+		k.window = 0
+		l, waiting := k.conn.loop, -1
+		l.Post(func() {
+			q := l.Queue(k.conn, 10)
+			l.Commit(q, l.Reserve(q, 10))
+			k.conn.tls.frame(l, q)
+			_, waiting = k.conn.tls.waiting()
+		})
+		s.settle()
+		if waiting != 0 {
+			t.Errorf("%d bytes of empty frames", waiting)
+		}
+	})
+}
