@@ -1,6 +1,10 @@
 package raft
 
-import "time"
+import (
+	"time"
+
+	"peregrine/internal/base/minheap"
+)
 
 // campaignTimer decides when a replica without a leader asks for votes.
 type campaignTimer struct {
@@ -40,7 +44,7 @@ func (t *campaignTimer) plan() {
 		t.cancel()
 	case t.heapSlot == 0:
 		t.at = r.shard.now + t.delay()*stretch(len(r.shard.campaigns))
-		r.shard.campaigns.Push(t)
+		minheap.Push(&r.shard.campaigns, t)
 	}
 }
 
@@ -80,7 +84,7 @@ func (t *campaignTimer) postpone() {
 
 func (t *campaignTimer) cancel() {
 	if t.heapSlot != 0 {
-		t.replica.shard.campaigns.Remove(t.heapSlot - 1)
+		minheap.Remove(&t.replica.shard.campaigns, t.heapSlot-1)
 		t.heapSlot = 0
 	}
 }

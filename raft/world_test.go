@@ -72,13 +72,15 @@ func newWorld(seed uint64, servers int, s settings) *world {
 
 func (w *world) tick() int64 { w.counter++; return w.counter }
 
-func (w *world) after(d time.Duration, f func()) { w.events.Push(&event{w.now + d, w.tick(), f}) }
+func (w *world) after(d time.Duration, f func()) {
+	minheap.Push(&w.events, &event{w.now + d, w.tick(), f})
+}
 
 // run lets time pass, up to the first violation.
 func (w *world) run(d time.Duration) {
 	end := w.now + d
 	for len(w.events) > 0 && w.events[0].at <= end && w.violation == nil {
-		e := w.events.Pop()
+		e := minheap.Pop(&w.events)
 		w.now = e.at
 		e.run()
 	}

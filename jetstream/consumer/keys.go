@@ -176,11 +176,11 @@ func (o *keyOrder) review(k *key) {
 func place[T minheap.Element[T]](h *minheap.Heap[T], e T, at *int, wanted bool) {
 	switch {
 	case wanted && *at == 0:
-		h.Push(e)
+		minheap.Push(h, e)
 	case wanted:
-		h.Fix(*at - 1)
+		minheap.Fix(*h, *at-1)
 	case *at != 0:
-		h.Remove(*at - 1)
+		minheap.Remove(h, *at-1)
 		*at = 0
 	}
 }

@@ -52,10 +52,10 @@ func (due) SetIndex(int)            {}
 // deadline of the message itself counts.
 type dueHeap minheap.Heap[due]
 
-func (h *dueHeap) push(d due) { (*minheap.Heap[due])(h).Push(d) }
+func (h *dueHeap) push(d due) { minheap.Push((*minheap.Heap[due])(h), d) }
 
 func (h *dueHeap) pop() due {
-	d := (*minheap.Heap[due])(h).Pop()
+	d := minheap.Pop((*minheap.Heap[due])(h))
 	if len(*h) == 0 && cap(*h) > keepMax {
 		*h = nil
 	}

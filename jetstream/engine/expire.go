@@ -25,11 +25,11 @@ func (h *expiryHeap) set(st *StreamAsset, at int64) {
 	switch {
 	case at == old:
 	case at == 0:
-		heap.Remove(st.heapIndex)
+		minheap.Remove(heap, st.heapIndex)
 	case old == 0:
-		heap.Push(expiryEntry{st})
+		minheap.Push(heap, expiryEntry{st})
 	default:
-		heap.Fix(st.heapIndex)
+		minheap.Fix(*heap, st.heapIndex)
 	}
 }
 

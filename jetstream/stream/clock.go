@@ -61,7 +61,7 @@ func (s *Stream) advanceSchedules(now int64) {
 				due.at = soonEnough(sch, due.at, now)
 			}
 		}
-		sooner.Push(due)
+		minheap.Push(&sooner, due)
 	}
 	s.schedules.heap = sooner
 }

@@ -293,7 +293,7 @@ func (s *Stream) compactSchedules() {
 	q.heap = kept
 	for i := len(kept)/2 - 1; i >= 0; i-- {
 		s.messages.Spend(1)
-		q.heap.Down(i)
+		minheap.Down(q.heap, i)
 	}
 	q.full = 2 * len(kept)
 }
@@ -304,7 +304,7 @@ func (e dueAt) Before(other dueAt) bool {
 
 func (dueAt) SetIndex(int) {}
 
-func (q *schedules) add(e dueAt) { q.heap.Push(e) }
+func (q *schedules) add(e dueAt) { minheap.Push(&q.heap, e) }
 
 // next returns the time of the next call of runSchedules, or math.MaxInt64 if there is none.
 func (q *schedules) next() int64 {
@@ -315,4 +315,4 @@ func (q *schedules) next() int64 {
 }
 
 // take removes and returns the first entry.
-func (q *schedules) take() dueAt { return q.heap.Pop() }
+func (q *schedules) take() dueAt { return minheap.Pop(&q.heap) }

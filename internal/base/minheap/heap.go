@@ -13,37 +13,37 @@ type Element[T any] interface {
 type Heap[T Element[T]] []T
 
 // Push adds e.
-func (h *Heap[T]) Push(e T) {
+func Push[T Element[T]](h *Heap[T], e T) {
 	*h = append(*h, e)
-	h.up(len(*h) - 1)
+	up(*h, len(*h)-1)
 }
 
 // Pop removes and returns the least element. The heap must not be empty.
-func (h *Heap[T]) Pop() T { return h.Remove(0) }
+func Pop[T Element[T]](h *Heap[T]) T { return Remove(h, 0) }
 
 // Remove removes and returns the element at index i.
-func (h *Heap[T]) Remove(i int) T {
+func Remove[T Element[T]](h *Heap[T], i int) T {
 	s, last := *h, len(*h)-1
 	removed := s[i]
 	s[i] = s[last]
 	clear(s[last:])
 	*h = s[:last]
 	if i < last {
-		h.Fix(i)
+		Fix(*h, i)
 	}
 	return removed
 }
 
 // Fix restores the order after the element at index i has changed.
-func (h Heap[T]) Fix(i int) {
-	if h.Down(i) == i {
-		h.up(i)
+func Fix[T Element[T]](h Heap[T], i int) {
+	if Down(h, i) == i {
+		up(h, i)
 	}
 }
 
 // Down moves the element at index i behind all lesser ones, and returns its new index. Calls for
 // the indexes from len(h)/2-1 down to 0 make a heap of any slice.
-func (h Heap[T]) Down(i int) int {
+func Down[T Element[T]](h Heap[T], i int) int {
 	e := h[i]
 	for child := 2*i + 1; child < len(h); child = 2*i + 1 {
 		if child+1 < len(h) && h[child+1].Before(h[child]) {
@@ -52,27 +52,27 @@ func (h Heap[T]) Down(i int) int {
 		if !h[child].Before(e) {
 			break
 		}
-		h.put(i, h[child])
+		put(h, i, h[child])
 		i = child
 	}
-	h.put(i, e)
+	put(h, i, e)
 	return i
 }
 
-func (h Heap[T]) up(i int) {
+func up[T Element[T]](h Heap[T], i int) {
 	e := h[i]
 	for i > 0 {
 		parent := (i - 1) / 2
 		if !e.Before(h[parent]) {
 			break
 		}
-		h.put(i, h[parent])
+		put(h, i, h[parent])
 		i = parent
 	}
-	h.put(i, e)
+	put(h, i, e)
 }
 
-func (h Heap[T]) put(i int, e T) {
+func put[T Element[T]](h Heap[T], i int, e T) {
 	h[i] = e
 	e.SetIndex(i)
 }

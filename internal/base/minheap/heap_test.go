@@ -21,21 +21,21 @@ func TestHeapAgreesWithAList(t *testing.T) {
 		switch op := r.IntN(6); {
 		case op < 3 || len(list) == 0:
 			e := &item{key: r.IntN(100)}
-			h.Push(e)
+			Push(&h, e)
 			list = append(list, e)
 		case op == 3:
 			e := list[r.IntN(len(list))]
 			e.key = r.IntN(100)
-			h.Fix(e.index)
+			Fix(h, e.index)
 		case op == 4:
 			e := list[r.IntN(len(list))]
-			if got := h.Remove(e.index); got != e {
+			if got := Remove(&h, e.index); got != e {
 				t.Fatalf("removed %v, want %v", got, e)
 			}
 			drop(e)
 		default:
 			want := slices.MinFunc(list, func(a, b *item) int { return a.key - b.key })
-			got := h.Pop()
+			got := Pop(&h)
 			if got.key != want.key {
 				t.Fatalf("popped %d, want %d", got.key, want.key)
 			}
@@ -53,10 +53,10 @@ func TestDownMakesAHeap(t *testing.T) {
 		h = append(h, &item{key: key})
 	}
 	for i := len(h)/2 - 1; i >= 0; i-- {
-		h.Down(i)
+		Down(h, i)
 	}
 	for want := range 100 {
-		if got := h.Pop().key; got != want {
+		if got := Pop(&h).key; got != want {
 			t.Fatalf("popped %d, want %d", got, want)
 		}
 	}

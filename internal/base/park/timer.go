@@ -51,7 +51,7 @@ func (t *timer) Reset(d time.Duration) (running bool) {
 	all := t.all
 	all.mu.Lock()
 	running, t.due = t.remove(), monotonic()+min(d, timerMax)
-	all.heap.Push(t)
+	minheap.Push(&all.heap, t)
 	earlier := all.wakeAt == 0 || t.due < all.wakeAt
 	all.mu.Unlock()
 	if earlier {
@@ -71,7 +71,7 @@ func (t *timer) remove() bool {
 	if t.index < 0 {
 		return false
 	}
-	t.all.heap.Remove(t.index)
+	minheap.Remove(&t.all.heap, t.index)
 	t.index = -1
 	return true
 }

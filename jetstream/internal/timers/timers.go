@@ -82,9 +82,9 @@ func (h *Heap) Move(t *Timer, at, now int64) {
 func (h *Heap) set(t *Timer, at int64) {
 	armed := t.at != 0
 	if t.at = at; armed {
-		h.armed.Fix(int(t.index))
+		minheap.Fix(h.armed, int(t.index))
 	} else {
-		h.armed.Push(t)
+		minheap.Push(&h.armed, t)
 	}
 }
 
@@ -98,7 +98,7 @@ func (h *Heap) Shift(by int64) {
 // Disarm stops t.
 func (h *Heap) Disarm(t *Timer) {
 	if t.at != 0 {
-		h.armed.Remove(int(t.index))
+		minheap.Remove(&h.armed, int(t.index))
 		t.at = 0
 	}
 }

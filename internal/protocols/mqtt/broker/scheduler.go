@@ -29,17 +29,17 @@ func (sch *scheduler) wakeAt(s *session, at int64) {
 	switch {
 	case s.due == 0:
 		s.due = at
-		sch.timers.Push(s)
+		minheap.Push(&sch.timers, s)
 	case at < s.due:
 		s.due = at
-		sch.timers.Fix(s.index)
+		minheap.Fix(sch.timers, s.index)
 	}
 }
 
 // cancel removes the timer of s.
 func (sch *scheduler) cancel(s *session) {
 	if s.due != 0 {
-		sch.timers.Remove(s.index)
+		minheap.Remove(&sch.timers, s.index)
 		s.due = 0
 	}
 }
@@ -49,7 +49,7 @@ func (sch *scheduler) hasDue() bool { return len(sch.timers) > 0 && sch.timers[0
 
 // takeDue removes the first timer, and returns its session.
 func (sch *scheduler) takeDue() *session {
-	s := sch.timers.Pop()
+	s := minheap.Pop(&sch.timers)
 	s.due = 0
 	return s
 }

@@ -74,7 +74,7 @@ func (s *Scheduler) At(at int64, f func()) { s.push(at, f, nil) }
 
 func (s *Scheduler) push(at int64, f func(), owner *Process) {
 	s.added++
-	s.events.Push(event{max(at, s.now), s.added, f, owner})
+	minheap.Push(&s.events, event{max(at, s.now), s.added, f, owner})
 }
 
 // After runs f when d has passed.
@@ -122,7 +122,7 @@ func (s *Scheduler) advance() {
 	next := min(s.wakeActors(), s.wakeWaiters())
 	switch {
 	case len(s.events) > 0 && s.events[0].at <= next:
-		e := s.events.Pop()
+		e := minheap.Pop(&s.events)
 		s.now = e.at
 		s.Progress.Steps.Add(1)
 		e.run()
