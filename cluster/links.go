@@ -48,11 +48,11 @@ func (s *Links) ListenLeafNodes(o LeafOptions, group *loop.Group) (*LeafNodes, e
 func (s *Links) Peers(group *loop.Group, at peers.Place) (c *peers.Cluster, stop func()) {
 	near := peer.New(s.registry, group)
 	all := peer.NewDomain(near, s.registry.Router().NewNetwork(relay.Endpoint{ClusterName: at.Cluster, Domain: at.Domain, Routed: at.Routes}), at.Joined)
-	c = &peers.Cluster{Network: all, Census: near.Census, Suspect: s.registry.Suspect}
+	c = &peers.Cluster{Network: all, CountServers: near.CountServers, Suspect: s.registry.Suspect}
 	if at.Routes {
 		s.useRoutes(c, near)
 	} else {
-		c.Census = func() peers.Census { return peers.Census{Configured: 1, Routed: 1, Alone: true} }
+		c.CountServers = func() peers.ServerCount { return peers.ServerCount{Configured: 1, Routed: 1, Alone: true} }
 	}
 	if at.Gateways {
 		c.Gateways = func() []peers.Gateway {

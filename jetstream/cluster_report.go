@@ -47,7 +47,7 @@ func (m *member) Meta() *survey.Meta {
 	}
 	servers := view.Servers()
 	if meta.Size = len(servers); meta.Size == 0 { // the cluster is not founded yet
-		meta.Size = m.Census().Configured
+		meta.Size = m.CountServers().Configured
 	}
 	meta.Quorum = cmp.Or(len(status.Members.Voters), meta.Size)/2 + 1
 	for _, s := range servers {

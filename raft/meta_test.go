@@ -20,17 +20,17 @@ type group struct {
 	retired       map[ReplicaID]bool // may be deleted, and is never created again
 	stable        bool               // the wanted voters have settled
 
-	leaders    map[Term]ReplicaID
-	promises   map[ReplicaID]promise
-	ledger     map[int]uint64 // the value at each place that anybody has seen committed
-	operations []*operation
-	latest     uint64 // the value in the newest answer
+	leaders     map[Term]ReplicaID
+	promises    map[ReplicaID]promise
+	committedAt map[int]uint64 // the value at each place that anybody has seen committed
+	operations  []*operation
+	latest      uint64 // the value in the newest answer
 }
 
 // found plans a group on some servers, which create their replicas.
 func (w *world) found(inMemory bool, servers ...*server) *group {
 	g := &group{world: w, id: GroupID(len(w.groups) + 1), inMemory: inMemory, issuedIn: map[ReplicaID]uint64{}, retired: map[ReplicaID]bool{},
-		leaders: map[Term]ReplicaID{}, promises: map[ReplicaID]promise{}, ledger: map[int]uint64{}}
+		leaders: map[Term]ReplicaID{}, promises: map[ReplicaID]promise{}, committedAt: map[int]uint64{}}
 	w.groups = append(w.groups, g)
 	g.place(servers...)
 	g.initialVoters = slices.Clone(g.wanted)
@@ -231,10 +231,10 @@ func (m *register) request(kind opKind, padding int) *operation {
 
 // committed records that a value is at a place for good.
 func (g *group) committed(m *register, place int, value uint64) {
-	if other, ok := g.ledger[place]; ok && other != value {
+	if other, ok := g.committedAt[place]; ok && other != value {
 		g.violate("replica %v of group %d has value %d at place %d, where %d was committed", m.stored.id, g.id, value, place, other)
 	}
-	g.ledger[place] = value
+	g.committedAt[place] = value
 }
 
 func (g *group) answer(m *register, op *operation) {

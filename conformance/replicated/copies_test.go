@@ -195,7 +195,7 @@ var copying = []behaviour{
 	{"a mirror and a source in another account (ADR-59)", func(c *client) {
 		c.create("")
 		n := sized(1000, 3000)
-		c.pour(n, func(int) *nats.Msg { return c.entry("a", "") })
+		c.publishMany(n, func(int) *nats.Msg { return c.entry("a", "") })
 		far := c.loggedIn("copier", 1)
 		mirror, target := far.sibling("m"), far.sibling("s")
 		mirror.create(c.expand(`"subjects":null,"mirror":{"name":"§","external":{"api":"own.API","deliver":"shared.§m"}}`))
@@ -208,7 +208,7 @@ var copying = []behaviour{
 		for i := range 10 {
 			origin := c.sibling(fmt.Sprint("o", i))
 			origin.create(`"num_replicas":1`)
-			origin.pour(n, func(int) *nats.Msg { return origin.entry("a", "") })
+			origin.publishMany(n, func(int) *nats.Msg { return origin.entry("a", "") })
 			names = append(names, `{"name":"`+origin.name+`"}`)
 		}
 		c.create(`"num_replicas":2,"sources":[` + strings.Join(names, ",") + `]`)

@@ -309,7 +309,7 @@ var releasing = []behaviour{
 		c.durable("C", "")
 		c.durable("ODD", `"filter_subject":"§.odd"`)
 		n := sized(1000, 100_000)
-		c.pour(n, func(i int) *nats.Msg { return c.entry([]string{"even", "odd"}[i%2], "") })
+		c.publishMany(n, func(i int) *nats.Msg { return c.entry([]string{"even", "odd"}[i%2], "") })
 		c.api("CONSUMER.DELETE.§.C", "")
 		c.await("half of the messages", func() error { return c.differs(fmt.Sprint(n/2), c.info().State.Msgs) })
 		c.api("CONSUMER.DELETE.§.ODD", "")

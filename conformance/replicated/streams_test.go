@@ -82,9 +82,9 @@ func (c *client) beside() *client {
 	return c.via((c.leader(theStream) + 1) % c.cluster.Size)
 }
 
-// pour sends n messages in rounds of 500, and repeats those without a final answer. It returns the error codes with
+// publishMany sends n messages in rounds of 500, and repeats those without a final answer. It returns the error codes with
 // their counts, such as "map[0:10]".
-func (c *client) pour(n int, message func(i int) *nats.Msg) string {
+func (c *client) publishMany(n int, message func(i int) *nats.Msg) string {
 	c.Helper()
 	codes := map[int]int{}
 	for first := 0; first < n; first += 500 {
@@ -92,12 +92,12 @@ func (c *client) pour(n int, message func(i int) *nats.Msg) string {
 		for i := first; i < min(first+500, n); i++ {
 			open[fmt.Sprint(i)] = message(i)
 		}
-		c.await("the answers to many messages", func() error { return c.pourOnce(open, codes) })
+		c.await("the answers to many messages", func() error { return c.publishRound(open, codes) })
 	}
 	return fmt.Sprint(codes)
 }
 
-func (c *client) pourOnce(open map[string]*nats.Msg, codes map[int]int) error {
+func (c *client) publishRound(open map[string]*nats.Msg, codes map[int]int) error {
 	inbox := nats.NewInbox() + "."
 	sub, err := c.nc.SubscribeSync(inbox + "*")
 	c.must(err)
@@ -138,7 +138,7 @@ var storing = []behaviour{
 	{"many duplicates cause no warning", func(c *client) {
 		c.create("")
 		n := sized(2000, 20_000)
-		c.equal(fmt.Sprint(map[int]int{0: n}), c.beside().pour(n, func(int) *nats.Msg { return c.entry("a", "", "Nats-Msg-Id: one") }))
+		c.equal(fmt.Sprint(map[int]int{0: n}), c.beside().publishMany(n, func(int) *nats.Msg { return c.entry("a", "", "Nats-Msg-Id: one") }))
 		c.agree("1 1 1")
 		for _, s := range c.cluster.Servers {
 			c.equal("0", s.Log.Count(`\[(WRN|ERR)\].* > `+c.name+`'.* lag`))

@@ -72,7 +72,7 @@ var survivors = []survivor{
 		return func(c *client) {
 			last++
 			c.equal(fmt.Sprint(last), c.publish("a", "", fmt.Sprint("Nats-Msg-Id: kept ", last)).Seq)
-			c.equal("map[0:150 10071:150]", c.pour(300, func(i int) *nats.Msg {
+			c.equal("map[0:150 10071:150]", c.publishMany(300, func(i int) *nats.Msg {
 				return c.entry("a", "", []string{"Nats-Msg-Id: kept 1", "Nats-Expected-Last-Sequence: 999"}[i%2])
 			}))
 			c.holds(fmt.Sprint(last, 1, last))

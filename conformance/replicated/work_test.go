@@ -79,7 +79,7 @@ func TestLongSnapshotCausesNoElection(t *testing.T) {
 	cluster.Kill(2)
 	cluster.Wipe(2)
 	body := strings.Repeat("x", 16<<10)
-	c.pour(1<<30/len(body), func(int) *nats.Msg { return c.entry("a", body) })
+	c.publishMany(1<<30/len(body), func(int) *nats.Msg { return c.entry("a", body) })
 	elections := func() int {
 		return cluster.Servers[0].Log.Count("new .* leader") + cluster.Servers[1].Log.Count("new .* leader")
 	}
@@ -147,7 +147,7 @@ func footprint(cluster *harness.Cluster) (text string) {
 func manyKeys(c *client) {
 	kv, keys := c.bucket(), sized(5000, 1_000_000)
 	write := func(n int) {
-		c.equal(fmt.Sprint(map[int]int{0: n}), c.pour(n, func(i int) *nats.Msg { return c.message(fmt.Sprintf("$KV.%s.%d.%d", kv.Bucket(), i%100, i), "value") }))
+		c.equal(fmt.Sprint(map[int]int{0: n}), c.publishMany(n, func(i int) *nats.Msg { return c.message(fmt.Sprintf("$KV.%s.%d.%d", kv.Bucket(), i%100, i), "value") }))
 	}
 	write(keys)
 	var watchers []jetstream.KeyWatcher
@@ -224,7 +224,7 @@ func fullStream(c *client) {
 		return errors.Join(err, c.differs("0", a.Error.Code))
 	})
 	n := 3 * limit / len(body)
-	c.equal(fmt.Sprint(map[int]int{0: n}), c.pour(n, func(int) *nats.Msg { return c.entry("a", body) }))
+	c.equal(fmt.Sprint(map[int]int{0: n}), c.publishMany(n, func(int) *nats.Msg { return c.entry("a", body) }))
 	want := c.info().State
 	c.onEach(func() { c.equal(fmt.Sprint(want), c.info().State) })
 	c.await("disks within max_file_store, and 30 % and 16 MiB for the log", func() error {
@@ -242,7 +242,7 @@ func idlePulls(c *client) {
 	c.create(`"max_msgs":10`)
 	c.durable("C", `"filter_subject":"§.never"`)
 	for range sized(2, 100) {
-		c.pour(500, func(int) *nats.Msg { return c.entry("a", "") })
+		c.publishMany(500, func(int) *nats.Msg { return c.entry("a", "") })
 		for range 50 {
 			c.dry("C")
 		}

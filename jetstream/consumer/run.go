@@ -19,7 +19,7 @@ const (
 	searching         // many messages were deferred, and the search has to go on
 )
 
-// candidate describes the message in c.desk.message, which could be delivered now.
+// candidate describes the message in c.buffer.message, which could be delivered now.
 type candidate struct {
 	seq     store.Seq
 	pending store.PendingMessage // set if it was delivered before
@@ -108,7 +108,7 @@ func (c *Consumer) ready(now int64) bool {
 	return c.requests.len > 0
 }
 
-// size returns the size of c.desk.message for limits in bytes.
+// size returns the size of c.buffer.message for limits in bytes.
 func (c *Consumer) size() int {
 	m := &c.buffer.message
 	return len(m.Subject) + len(c.buffer.ack) + len(m.Header) + len(m.Payload)
@@ -157,7 +157,7 @@ func (c *Consumer) find(now int64) (candidate, outcome) {
 	return c.following()
 }
 
-// load reads one message into c.desk.message. The outcome is nothing if it was
+// load reads one message into c.buffer.message. The outcome is nothing if it was
 // removed.
 func (c *Consumer) load(seq store.Seq) outcome {
 	if c.letters != nil && c.letters.Returned(seq, &c.buffer.message) {
@@ -227,7 +227,7 @@ func (c *Consumer) appendAck(next *candidate) {
 	})
 }
 
-// deliver sends c.desk.message and records the delivery.
+// deliver sends c.buffer.message and records the delivery.
 func (c *Consumer) deliver(next *candidate, to string, r *request, now int64) {
 	d := &c.buffer.delivery
 	*d = Delivery{To: to, Message: &c.buffer.message, Ack: c.buffer.ack, Count: next.pending.Deliveries + 1, HeadersOnly: c.cfg.HeadersOnly}

@@ -101,7 +101,7 @@ func (n *Nodes) expectsRoutes() bool {
 	if !ok || time.Since(n.started) >= routesPatience {
 		return false
 	}
-	c := routes.Census()
+	c := routes.CountServers()
 	return c.Routed <= c.Configured/2 || c.Routed < c.Configured && n.o().Self.Domain != ""
 }
 

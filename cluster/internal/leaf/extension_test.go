@@ -14,7 +14,9 @@ type loneServer struct {
 	link.LaneRoutes
 }
 
-func (loneServer) Census() peers.Census { return peers.Census{Configured: 3, Routed: 1} }
+func (loneServer) CountServers() peers.ServerCount {
+	return peers.ServerCount{Configured: 3, Routed: 1}
+}
 
 func TestHubWaitsForItsRoutesOnlyAfterItsStart(t *testing.T) {
 	n := &Nodes{registry: link.NewRegistry(), started: time.Now().Add(time.Hour)}

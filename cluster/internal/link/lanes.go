@@ -29,8 +29,8 @@ type LaneRoutes interface {
 	Process() (id, cluster string)
 	// LaneTargets returns the servers with a route that have announced lanes, by id.
 	LaneTargets() []LaneTarget
-	// Census counts the servers of the cluster.
-	Census() peers.Census
+	// CountServers counts the servers of the cluster.
+	CountServers() peers.ServerCount
 }
 
 // A LaneTarget is a server that accepts lanes.

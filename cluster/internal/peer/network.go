@@ -87,14 +87,14 @@ func (n *Network) UseRoutes(r link.LaneRoutes) {
 	n.routes = r
 }
 
-// Census counts the servers of the cluster. All numbers are 0 until the port for routes is open.
-func (n *Network) Census() peers.Census {
+// CountServers counts the servers of the cluster. All numbers are 0 until the port for routes is open.
+func (n *Network) CountServers() peers.ServerCount {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	if n.routes == nil {
-		return peers.Census{}
+		return peers.ServerCount{}
 	}
-	return n.routes.Census()
+	return n.routes.CountServers()
 }
 
 // Close ends all sessions and all attempts to connect. The handler gets no call afterwards. Close must not be

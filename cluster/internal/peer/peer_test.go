@@ -81,10 +81,10 @@ func TestServersThatDialEachOther(t *testing.T) {
 	}
 	meet(a, b, c)
 	plain := start(t, setup{noLanes: true, change: to("", a)})
-	want := peers.Census{Configured: 3, Routed: 4, WithoutJetStream: 1, Unlisted: 1}
-	for deadline := time.Now().Add(patience); b.network.Census() != want; time.Sleep(time.Millisecond) {
+	want := peers.ServerCount{Configured: 3, Routed: 4, WithoutJetStream: 1, Unlisted: 1}
+	for deadline := time.Now().Add(patience); b.network.CountServers() != want; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("census %+v, want %+v", b.network.Census(), want)
+			t.Fatalf("count %+v, want %+v", b.network.CountServers(), want)
 		}
 	}
 	plain.stop()
@@ -260,7 +260,7 @@ func TestRouteToAnotherJetStreamIsRefused(t *testing.T) {
 	d := start(t, server(2, to("", c)))
 	c.awaitLog("runs the JetStream of nats-server")
 	start(t, server(3, to("", a), func(o *route.Options) { o.Self.Domain = "other" })).awaitLog("need the same domain")
-	if a.network.Census().Routed+d.network.Census().Routed != 2 {
+	if a.network.CountServers().Routed+d.network.CountServers().Routed != 2 {
 		t.Error("a route stays")
 	}
 }

@@ -114,18 +114,18 @@ func (c clusterView) LaneTargets() (all []link.LaneTarget) {
 	return all
 }
 
-// Census implements link.LaneRoutes.
-func (c clusterView) Census() peers.Census {
+// CountServers implements link.LaneRoutes.
+func (c clusterView) CountServers() peers.ServerCount {
 	r := c.r
 	r.conns.Mu.Lock()
-	census, silent := r.mesh.census(time.Since(r.started))
+	count, silent := r.mesh.countServers(time.Since(r.started))
 	news := slices.ContainsFunc(silent, func(at string) bool { return !slices.Contains(r.silent, at) })
 	r.silent = silent
 	r.conns.Mu.Unlock()
 	if news {
 		r.registry.Config.Log.Warnf("These addresses of routes have never answered, and no longer count as servers of the cluster: %v", silent)
 	}
-	return census
+	return count
 }
 
 // clientTLS returns the settings for a connection that this server dials, or nil without TLS.

@@ -63,7 +63,7 @@ type Routes struct {
 
 	mesh    *Mesh
 	started time.Time // of the mesh; zero before Start
-	silent  []string  // of the last census
+	silent  []string  // of the last count of servers
 }
 
 // o returns the present options, which do not change.

@@ -110,9 +110,9 @@ type Cluster struct {
 	Levels Levels
 	// Tags returns the server_tags, which a reload can change. Any goroutine may call it.
 	Tags func() []string
-	// Census counts the servers as they are now. Any goroutine may call it, but not from within a Handler.
-	Census func() Census
-	// Gateways returns the other clusters. It is nil without a port for gateways, and is called like Census.
+	// CountServers counts the servers as they are now. Any goroutine may call it, but not from within a Handler.
+	CountServers func() ServerCount
+	// Gateways returns the other clusters. It is nil without a port for gateways, and is called like CountServers.
 	Gateways func() []Gateway
 	// Leaf reports whether this server extends the domain of a hub, or waits for a hub's answer. Such a server founds no
 	// cluster, and does not vote in the meta group. Leaf may be nil. Any goroutine may call it.
@@ -149,8 +149,8 @@ type Cluster struct {
 	Avoid func(accounts []string)
 }
 
-// A Census counts the servers of a cluster, for its founding. Each number is 0 until the port for routes is open.
-type Census struct {
+// A ServerCount counts the servers of a cluster, for its founding. Each number is 0 until the port for routes is open.
+type ServerCount struct {
 	// Configured counts this server and the different routes of the configuration that do not lead to it. It is too
 	// high by one until the server has dialled its own address. It is at least the number of servers behind any one name.
 	// An address of a name that has never answered counts only for a while after the start.

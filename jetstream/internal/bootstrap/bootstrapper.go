@@ -39,10 +39,10 @@ type Options struct {
 	Name     string
 	Random   func() uint64
 	Site     string // see Statement
-	// Census, Gateways and Leaf are those of peers.Cluster.
-	Census   func() peers.Census
-	Gateways func() []peers.Gateway
-	Leaf     func() bool
+	// CountServers, Gateways and Leaf are those of peers.Cluster.
+	CountServers func() peers.ServerCount
+	Gateways     func() []peers.Gateway
+	Leaf         func() bool
 	// Store runs File.Update elsewhere, and then done on the owner.
 	Store func(change func(*Identity), done func(Identity, error))
 	// Changed reports that all peers need Bootstrapper.Statement again.
@@ -180,8 +180,8 @@ func (b *Bootstrapper) decide(others []peers.ServerID) {
 }
 
 // expect reads how many servers the own site has.
-func (b *Bootstrapper) expect() peers.Census {
-	c := b.options.Census()
+func (b *Bootstrapper) expect() peers.ServerCount {
+	c := b.options.CountServers()
 	b.expected = max(2, max(c.Configured+c.Unlisted, c.Routed)-c.WithoutJetStream)
 	if c.Alone {
 		b.expected = 1

@@ -19,7 +19,7 @@ type world struct {
 	now     time.Duration
 	servers []*server
 	links   map[[2]int][]Statement // by sender and receiver; an absent key is a closed link
-	census  peers.Census
+	count   peers.ServerCount
 	failing int // percent of the writes that report an error after they have happened
 }
 
@@ -31,7 +31,7 @@ type server struct {
 }
 
 func newWorld(t *testing.T, seed uint64, n int) *world {
-	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), links: map[[2]int][]Statement{}, census: peers.Census{Configured: n, Routed: 1}}
+	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), links: map[[2]int][]Statement{}, count: peers.ServerCount{Configured: n, Routed: 1}}
 	for i := range n {
 		w.servers = append(w.servers, &server{disk: vfs.NewMem()})
 		w.start(i)
@@ -50,7 +50,7 @@ func (w *world) start(i int) {
 	}
 	s.file, s.writes = file, nil
 	s.bootstrapper = New(Options{
-		Identity: file.Identity(), Name: fmt.Sprint("s", i), Random: w.random.Uint64, Census: func() peers.Census { return w.census },
+		Identity: file.Identity(), Name: fmt.Sprint("s", i), Random: w.random.Uint64, CountServers: func() peers.ServerCount { return w.count },
 		Joined: func(Identity) {}, Logf: func(string, ...any) {},
 		Store: func(change func(*Identity), done func(Identity, error)) {
 			s.writes = append(s.writes, func() {
@@ -163,18 +163,18 @@ func TestMinorityNeverBootstrapsAndLateServersJoin(t *testing.T) {
 
 func TestServersWithoutJetStreamDoNotCount(t *testing.T) {
 	w := newWorld(t, 1, 3)
-	w.census = peers.Census{Configured: 7, Routed: 3}
+	w.count = peers.ServerCount{Configured: 7, Routed: 3}
 	w.connect(0, 1, 2)
 	w.run(15 * time.Second)
 	w.want(0, 0)
-	w.census = peers.Census{Configured: 7, Routed: 7, WithoutJetStream: 4}
+	w.count = peers.ServerCount{Configured: 7, Routed: 7, WithoutJetStream: 4}
 	w.run(5 * time.Second)
 	w.want(3, 3)
 }
 
 func TestUnlistedServersWithoutJetStreamDoNotLowerTheMajority(t *testing.T) {
 	w := newWorld(t, 1, 5)
-	w.census = peers.Census{Configured: 5, Routed: 5, WithoutJetStream: 3, Unlisted: 3}
+	w.count = peers.ServerCount{Configured: 5, Routed: 5, WithoutJetStream: 3, Unlisted: 3}
 	w.connect(0, 1)
 	w.run(15 * time.Second)
 	w.want(0, 0)

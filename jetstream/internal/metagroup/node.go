@@ -32,7 +32,7 @@ type Config struct {
 	// Do runs f on the controller, in the order of the calls. Any goroutine may call it.
 	Do      func(f func())
 	Network Network
-	Cluster *peers.Cluster // for tags, the census and Announce
+	Cluster *peers.Cluster // for tags, the count of servers and Announce
 	File    *bootstrap.File
 	View    *assignment.View // nil: a new one
 	Group   assignment.Group
@@ -150,7 +150,7 @@ func New(config Config) *Node {
 	n.advisories = advisories{node: n, pending: map[uint64]*pendingAdvisory{}, answered: map[uint64]bool{}}
 	n.preexisting.find()
 	n.bootstrapper = bootstrap.New(bootstrap.Options{
-		Identity: id, Name: n.env.ServerName, Random: n.env.Random, Census: config.Cluster.Census,
+		Identity: id, Name: n.env.ServerName, Random: n.env.Random, CountServers: config.Cluster.CountServers,
 		Site: n.env.ClusterName, Gateways: config.Cluster.Gateways, Leaf: config.Cluster.Leaf,
 		Store: n.store, Changed: n.greetAll, Joined: n.joined, Logf: n.env.Log.Warnf,
 	}, config.Clock())

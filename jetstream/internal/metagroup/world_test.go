@@ -116,7 +116,7 @@ func (w *world) start(s *server) {
 		Env:   &port.Env{Settings: port.Settings{ServerName: s.name, ClusterName: "east"}, Runtime: r, Log: r},
 		Clock: func() time.Duration { return w.now }, Do: r.do, Network: r, File: file, Group: group{r}, Host: r,
 		Cluster: &peers.Cluster{Tags: func() []string { return r.tags },
-			Census: func() peers.Census { return peers.Census{Configured: len(w.servers), Routed: len(w.runs())} }},
+			CountServers: func() peers.ServerCount { return peers.ServerCount{Configured: len(w.servers), Routed: len(w.runs())} }},
 		Advise:      func(_, stream, action string) { w.advised = append(w.advised, action+" "+stream) },
 		LoadAccount: func(name string) { r.loaded = append(r.loaded, name) },
 	})

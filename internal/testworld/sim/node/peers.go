@@ -54,8 +54,8 @@ func (p *process) newCluster() *peers.Cluster {
 		Tags:         func() []string { return nil },
 		Gateways:     func() []peers.Gateway { return gateways },
 		Leaf:         func() bool { return p.node.settings.Leaf },
-		Census: func() peers.Census {
-			c := peers.Census{Configured: max(servers, configured), Routed: 1}
+		CountServers: func() peers.ServerCount {
+			c := peers.ServerCount{Configured: max(servers, configured), Routed: 1}
 			for _, e := range p.account.routes.ends {
 				if p.node.near(e.other.process.node) {
 					c.Routed++

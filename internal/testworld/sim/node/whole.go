@@ -12,7 +12,7 @@ import (
 // Whole reports whether the cluster has made up for all lost replicas: all servers run, each group has a leader, and
 // its voters are exactly the replicas that run and follow this leader. It cannot see damage that no server has found.
 func (n *Network) Whole() bool {
-	groups := map[raft.GroupID]*census{}
+	groups := map[raft.GroupID]*groupReplicas{}
 	for _, node := range n.nodes {
 		if node.Unwell() || node.Failing(n.s.Now()) || !node.process.addReplicas(groups) {
 			return false
@@ -27,15 +27,15 @@ func (n *Network) Whole() bool {
 	return true
 }
 
-// census has the replicas of one group.
-type census struct {
+// countServers has the replicas of one group.
+type groupReplicas struct {
 	running []raft.Status
 	wanted  int  // number of replicas in the leader's configuration
 	sound   bool // a server without a loss has data of the group
 }
 
 // addReplicas adds the replicas of the process to their groups, and reports whether one of them runs.
-func (p *process) addReplicas(groups map[raft.GroupID]*census) (some bool) {
+func (p *process) addReplicas(groups map[raft.GroupID]*groupReplicas) (some bool) {
 	if p.engine == nil {
 		return false
 	}
@@ -45,7 +45,7 @@ func (p *process) addReplicas(groups map[raft.GroupID]*census) (some bool) {
 			if g == nil {
 				return
 			}
-			c := cmp.Or(groups[g.Spec().Group], &census{})
+			c := cmp.Or(groups[g.Spec().Group], &groupReplicas{})
 			groups[g.Spec().Group], c.sound = c, c.sound || !p.node.damaged
 			if g.Err() == nil && g.Raft() != nil {
 				c.running, some = append(c.running, g.Raft().Status()), true
@@ -58,7 +58,7 @@ func (p *process) addReplicas(groups map[raft.GroupID]*census) (some bool) {
 	return some
 }
 
-func (c *census) whole() bool {
+func (c *groupReplicas) whole() bool {
 	i := slices.IndexFunc(c.running, func(s raft.Status) bool { return s.Role == raft.Leader })
 	if i < 0 {
 		return false

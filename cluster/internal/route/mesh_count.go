@@ -13,10 +13,10 @@ import (
 // It may be a stale record, or a host's address on which no server listens.
 const addressPatience = 30 * time.Second
 
-// census counts the servers of the cluster. A count that is too low lets a minority found a JetStream cluster, and one that
+// countServers counts the servers of the cluster. A count that is too low lets a minority found a JetStream cluster, and one that
 // is too high prevents the founding. So the addresses of several names are not added up: a host often has several.
 // age is the time since the start. silent has the addresses that no longer count, if the count is lower without them.
-func (m *Mesh) census(age time.Duration) (c peers.Census, silent []string) {
+func (m *Mesh) countServers(age time.Duration) (c peers.ServerCount, silent []string) {
 	c.Routed = 1 + len(m.peers)
 	withSilent := 0
 	others, listed := map[string]bool{}, map[string]bool{}

@@ -11,8 +11,8 @@ import (
 )
 
 // The servers of these worlds run no JetStream.
-func TestCensusCountsTheServersBehindAName(t *testing.T) {
-	check := func(running int, want peers.Census, addresses func(all []*simServer) []string) {
+func TestServerCountCountsTheServersBehindAName(t *testing.T) {
+	check := func(running int, want peers.ServerCount, addresses func(all []*simServer) []string) {
 		t.Helper()
 		w := named(t, rand.New(rand.NewPCG(1, 2)), 5, 5)
 		w.servers[1].second = "127.0.0.2:1"
@@ -21,23 +21,23 @@ func TestCensusCountsTheServersBehindAName(t *testing.T) {
 			s.start()
 		}
 		w.run(10 * time.Second)
-		if got, _ := w.servers[0].mesh.census(10 * time.Second); got != want {
+		if got, _ := w.servers[0].mesh.countServers(10 * time.Second); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
-	check(2, peers.Census{Configured: 5, Routed: 2, WithoutJetStream: 1}, func(all []*simServer) []string {
+	check(2, peers.ServerCount{Configured: 5, Routed: 2, WithoutJetStream: 1}, func(all []*simServer) []string {
 		return []string{all[0].address, all[1].address, all[2].address, all[3].address, all[4].address}
 	})
-	check(2, peers.Census{Configured: 2, Routed: 2, WithoutJetStream: 1}, func(all []*simServer) []string {
+	check(2, peers.ServerCount{Configured: 2, Routed: 2, WithoutJetStream: 1}, func(all []*simServer) []string {
 		return []string{all[0].address, all[1].address, all[1].second, "[::1]:1", "[::2]:1"}
 	})
-	check(3, peers.Census{Configured: 2, Routed: 3, WithoutJetStream: 2, Unlisted: 1}, func(all []*simServer) []string {
+	check(3, peers.ServerCount{Configured: 2, Routed: 3, WithoutJetStream: 2, Unlisted: 1}, func(all []*simServer) []string {
 		return []string{all[0].address, all[1].address}
 	})
 }
 
 // Three servers are no majority of six addresses, so they could never found a cluster.
-func TestCensusGivesUpAddressesThatNeverAnswer(t *testing.T) {
+func TestServerCountGivesUpAddressesThatNeverAnswer(t *testing.T) {
 	w := named(t, rand.New(rand.NewPCG(1, 2)), 6, 6)
 	var addresses []string
 	for _, s := range w.servers {
@@ -49,17 +49,17 @@ func TestCensusGivesUpAddressesThatNeverAnswer(t *testing.T) {
 	}
 	w.run(addressPatience)
 	for _, s := range w.servers[:3] {
-		if c, silent := s.mesh.census(addressPatience - 1); c.Configured != 6 || silent != nil {
+		if c, silent := s.mesh.countServers(addressPatience - 1); c.Configured != 6 || silent != nil {
 			t.Errorf("early: %+v without %v", c, silent)
 		}
-		if c, silent := s.mesh.census(addressPatience); c.Configured != 3 || !slices.Equal(silent, slices.Sorted(slices.Values(addresses[3:]))) {
+		if c, silent := s.mesh.countServers(addressPatience); c.Configured != 3 || !slices.Equal(silent, slices.Sorted(slices.Values(addresses[3:]))) {
 			t.Errorf("late: %+v without %v", c, silent)
 		}
 	}
 }
 
 // A listed server is known as such, whichever side has dialled the route that stays.
-func TestCensusKnowsTheListedServers(t *testing.T) {
+func TestServerCountKnowsTheListedServers(t *testing.T) {
 	seeds.Each(t, 50, func(t *testing.T, seed uint64) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		w := newWorld(t, rng, 4, func(_, to int) bool { return to < 3 })
@@ -68,7 +68,7 @@ func TestCensusKnowsTheListedServers(t *testing.T) {
 		}
 		w.run(time.Minute)
 		for _, s := range w.servers[:3] {
-			if c, _ := s.mesh.census(time.Minute); c != (peers.Census{Configured: 3, Routed: 4, WithoutJetStream: 3, Unlisted: 1}) {
+			if c, _ := s.mesh.countServers(time.Minute); c != (peers.ServerCount{Configured: 3, Routed: 4, WithoutJetStream: 3, Unlisted: 1}) {
 				t.Fatalf("%+v", c)
 			}
 		}
