@@ -1016,6 +1016,7 @@ var testEdges = map[string]string{
 	"jetstream/internal/host → jetstream/internal/scripted/shardtest":      "scripted tests on a real shard",
 	"jetstream/internal/leader → jetstream/internal/host":                  "the streams of the shard",
 	"jetstream/internal/leader → jetstream/internal/scripted/shardtest":    "scripted tests on a real shard",
+	"jetstream/internal/lifecycle → jetstream/internal/scripted/shardtest": "scripted tests on a real shard",
 	"jetstream/internal/meta → jetstream/internal/front":                   "brings requests to the controller",
 	"jetstream/internal/meta → jetstream/internal/scripted/shardtest":      "scripted tests on a real shard",
 	"jetstream/internal/salvage → jetstream/internal/scripted/shardtest":   "scripted tests on a real shard",

@@ -61,6 +61,54 @@ func TestHeldPublishesAreDroppedWithoutACompleteTransfer(t *testing.T) {
 	}
 }
 
+// If the votes are slow, the successor's first campaigns time out, and it wins in a later term.
+func TestHeldPublishesOutliveSlowVotes(t *testing.T) {
+	_, next := standingBy(t)
+	next.get(publish("1"), publish("2"))
+	for range 2 {
+		next.status.Leader, next.status.Cause = 0, raft.CauseTransfer
+		next.status.Term++
+		next.ReviewLeader()
+		next.Pass(time.Second)
+	}
+	next.win(raft.CauseTransfer)
+	next.Want("serve 1", "serve 2", "flush")
+	if _, from, completed := next.Inherited(); from != a || !completed {
+		t.Errorf("inherited from %v, completed %v", from, completed)
+	}
+}
+
+// Behind a busy gateway, each of the three round trips before the transfer can take seconds.
+func TestHandOverWaitsForADistantSuccessor(t *testing.T) {
+	const roundTrip = 3 * time.Second
+	old, next := newSide(t, a), newSide(t, b)
+	old.far, next.far = true, true
+	pass := func(d time.Duration) {
+		t.Helper()
+		for _, s := range []*side{old, next} {
+			s.Pass(d)
+			s.Want()
+		}
+	}
+	old.begin(b, nil)
+	old.Want("tell stand by", "watch")
+	pass(roundTrip / 2)
+	old.replicate(next)
+	next.Want("stands by true", "resubscribe", "flush far")
+	pass(roundTrip)
+	next.endFlush()
+	next.Want("signal")
+	pass(roundTrip / 2)
+	old.ready()
+	old.Want("flush far")
+	next.get(publish("1"))
+	pass(roundTrip)
+	old.endFlush()
+	old.Want("transfer to 2")
+	next.win(raft.CauseTransfer)
+	next.Want("serve 1", "flush far")
+}
+
 func TestPullRequestsAreHeldOnceAndRedirected(t *testing.T) {
 	_, next := standingBy(t)
 	next.get(item(host.ItemAbsent, "p", "pull"), item(host.ItemAbsent, "p", "pull"), item(host.ItemDirect, "g", "get"))
