@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"peregrine/internal/base/fair"
-	"peregrine/internal/base/machine"
 )
 
 // proofs runs the checks of signatures and tokens on workers. These checks are too
@@ -14,8 +13,9 @@ import (
 // checks go through turns. Worker goroutines exist only while there is work. A
 // connection has at most one job, so the number of connections bounds the queue.
 type proofs struct {
-	workers func() int  // returns the number of jobs that may run at the same time
-	late    atomic.Bool // the job that has begun last had waited for more than yieldWait
+	workers     func() int  // returns the number of jobs that may run at the same time
+	yieldThread func()      // machine.YieldThread, except in tests
+	late        atomic.Bool // the job that has begun last had waited for more than yieldWait
 
 	mu      sync.Mutex // guards the rest
 	jobs    fair.Queue[proof]
@@ -57,7 +57,7 @@ func (p *proofs) work() {
 // yield lets a loop run that waits for the worker's CPU. It would otherwise wait for the end of the worker's time slice.
 func (p *proofs) yield() {
 	if !p.late.Load() {
-		machine.YieldThread()
+		p.yieldThread()
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"peregrine/internal/auth/oidc"
 	"peregrine/internal/auth/resolver"
 	"peregrine/internal/base/logging"
+	"peregrine/internal/base/machine"
 )
 
 // Authenticator decides the identity of a client in the place of the server's own
@@ -121,7 +122,7 @@ func New(c Config) (*Service, error) {
 	return &Service{
 		host: c.Host, accounts: c.Accounts, log: c.Log, quit: c.Quit, pair: c.Key, xkey: xkey, curve: curve,
 		failures: f, linkPasswords: account.NewPasswords(),
-		proofs:   proofs{workers: c.Workers},
+		proofs:   proofs{workers: c.Workers, yieldThread: machine.YieldThread},
 		hashes:   turns{failures: f, max: c.Workers()},
 		lookups:  turns{failures: f, max: resolver.FetchesMax},
 		callouts: turns{failures: f, max: calloutsMax},

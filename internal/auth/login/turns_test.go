@@ -160,7 +160,7 @@ func TestFailuresAreForgotten(t *testing.T) {
 // Clients that have left cost nothing.
 func TestProofsTakeTurns(t *testing.T) {
 	const workers = 2
-	p := proofs{workers: func() int { return workers }}
+	p := proofs{workers: func() int { return workers }, yieldThread: func() {}}
 	from := func(address string) *decision {
 		return &decision{client: &account.Client{Peer: netip.AddrPortFrom(netip.MustParseAddr(address), 1)}}
 	}
