@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -50,6 +51,7 @@ type house struct {
 	listener *loop.Listener
 	accounts map[string]*Account
 	end      func()
+	newest   atomic.Pointer[guest]
 }
 
 // newHouse starts a server with the accounts defs until the test ends. Clients are in
@@ -94,6 +96,7 @@ func newHouse(t testing.TB, defs ...*account.Definition) *house {
 			g.Dispatcher, g.Conn, g.Peer, g.Account = c.Loop().Local.(*Dispatcher), c, peer, first
 			g.Echo, g.NoResponders = true, true
 			g.Headers.Store(true)
+			h.newest.Store(g)
 			return g
 		})
 	}, func(err error, _ time.Duration) { t.Error(err) })

@@ -64,3 +64,39 @@ func TestGroupLeavesAtOnce(t *testing.T) {
 		b.mu.Unlock()
 	}
 }
+
+// slowLedger needs the rest of a turn for each subscription that ends.
+type slowLedger struct{ turns chan int64 }
+
+func (slowLedger) Joined(*Dispatcher, string, string) {}
+
+func (l slowLedger) Left(d *Dispatcher, _, _ string, _ int32) {
+	for !d.Loop.Overdue() {
+	}
+	l.turns <- d.Loop.Now()
+}
+
+// The end of one subscription takes long if many links have to hear of it.
+func TestLeavingClientStopsAtTheEndOfATurn(t *testing.T) {
+	const each = 4
+	h, ledger := newHouse(t), slowLedger{make(chan int64, 2*each)}
+	ExchangeOf(h.accounts["A"]).ledger = ledger
+	for _, d := range h.hub.Dispatchers() {
+		d.Loop.Post(func() {}) // the race detector sees no order in a socket
+	}
+	p := h.connect("A")
+	for i := range each {
+		p.send(fmt.Sprintf("SUB plain.%d p%[1]d\r\nSUB group.%[1]d g g%[1]d\r\n", i))
+	}
+	p.sync()
+	if err := p.Close(); err != nil {
+		t.Fatal(err)
+	}
+	turns := map[int64]bool{}
+	for range 2 * each {
+		turns[recv(t, ledger.turns)] = true
+	}
+	if len(turns) != 2*each {
+		t.Errorf("%d slow subscriptions have ended in %d turns", 2*each, len(turns))
+	}
+}
