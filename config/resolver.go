@@ -305,7 +305,11 @@ func (o *Options) checkOperators() error {
 		if !op.StrictSigning {
 			o.TrustedKeys = append(o.TrustedKeys, op.Subject)
 		}
-		o.TrustedKeys = append(o.TrustedKeys, op.SigningKeys...)
+		for _, key := range op.SigningKeys {
+			if key != op.Subject || !op.StrictSigning { // a strict operator's own key signs nothing, even if it is listed
+				o.TrustedKeys = append(o.TrustedKeys, key)
+			}
+		}
 	}
 	for _, key := range o.TrustedKeys {
 		if !isKey(nkeyOperator, key) {
@@ -365,7 +369,7 @@ func (o *Options) checkOperatorSystem() error {
 
 // compatible is the version of nats-server with which this server is
 // compatible.
-var compatible = [3]int{2, 15, 2}
+var compatible = [3]int{2, 15, 3}
 
 // checkVersion returns an error if the operator needs a newer server.
 func (op *OperatorJWT) checkVersion() error {

@@ -174,6 +174,9 @@ func (t *dialect) handleHubInfo(l *link.Link, i *Info) {
 			l.Close(link.WrongPort)
 			return
 		}
+		if !validClusterName(l, i.Cluster) {
+			return
+		}
 		s.info = *i
 		if t.frames != nil {
 			t.frames.limit(i.MaxPayload)
@@ -195,6 +198,15 @@ func (t *dialect) handleHubInfo(l *link.Link, i *Info) {
 		s.info.Nonce = i.Nonce
 		t.login(l)
 	}
+}
+
+// validClusterName refuses the link if the other server's cluster has a name that would break the lines sent to routes.
+func validClusterName(l *link.Link, name string) bool {
+	if strings.ContainsAny(name, " \t\r\n") {
+		l.Refuse(link.ProtocolViolation, "cluster name cannot contain spaces")
+		return false
+	}
+	return true
 }
 
 // negotiateCompression chooses the compression, and logs in.
@@ -288,8 +300,7 @@ func (t *dialect) connect(l *link.Link, arg []byte) {
 	case c.Gateway != "":
 		l.Refuse(link.WrongGateway, fmt.Sprintf("Rejecting connection from gateway %q on the leafnode port", c.Gateway))
 		return
-	case strings.ContainsAny(c.Cluster, " \t\r\n"):
-		l.Refuse(link.ProtocolViolation, "cluster name cannot contain spaces")
+	case !validClusterName(l, c.Cluster):
 		return
 	case c.Cluster != "" && c.Cluster == t.n.cluster():
 		l.Refuse(link.ClusterNamesIdentical, "remote leafnode has same cluster name")
