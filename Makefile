@@ -243,6 +243,21 @@ windows: ## test peregrine.exe under Wine (needs Debian's wine64 and gcc-mingw-w
 arm: ## test the programs for arm64 and for ARMv7 under QEMU (needs Debian's qemu-user-static)
 	GO=$(GO) tools/emulate arm64 arm
 
+# The newest nats-server needs a newer Go than go.mod names. The go command fetches that toolchain as a module.
+NEXT_GO ?= go1.27.3
+NEXT_REFERENCE ?= v2.15.4
+next next-reference: export GOTOOLCHAIN := $(NEXT_GO)
+
+.PHONY: next-reference
+next-reference: ## build bin/next/nats-server, the release NEXT_REFERENCE (v2.15.4)
+	CGO_ENABLED=0 GOBIN="$(abspath $(BIN))/next" $(GO) install $(REFERENCE_PACKAGE)@$(NEXT_REFERENCE)
+
+.PHONY: next
+next: next-reference ## all tests under NEXT_GO (go1.27.3), and against that nats-server
+	$(GO) version
+	$(BIN)/next/nats-server --version
+	env -u PEREGRINE_BIN REFERENCE_BIN="$(abspath $(BIN))/next/nats-server" $(SUBMAKE) suites
+
 LAST_RELEASE ?= 75665f8b
 .PHONY: update
 update: ## update a cluster under load from LAST_RELEASE and from the oldest release that may run beside this one, and go back (needs git)

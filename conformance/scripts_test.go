@@ -56,8 +56,8 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// widerFilters names the scripts in which a filter "x.>" meets a permission for "x.*", with their x. The reference takes
-// the one for the other; nats-server 2.15.4 and Peregrine do not. For "x.*.>", the reference gives the right answers.
+// widerFilters names the scripts in which a filter "x.>" meets a permission for "x.*", with their x. nats-server 2.15.3 takes
+// the one for the other; 2.15.4 and Peregrine do not. For "x.*.>", 2.15.3 gives the right answers.
 var widerFilters = map[string]string{
 	"auth_perm_allow_and_deny_same": "b", "auth_perm_allow_not_checked_again": "a", "auth_perm_queue_wildcard_subject": "a",
 	"auth_perm_queue_wildcards": "bar", "auth_perm_sub_deny": "b", "auth_perm_sub_list": "b", "config_permissions": "foo",
@@ -67,7 +67,7 @@ var widerFilters = map[string]string{
 func expected(t *testing.T, s *script.Script, name, path string) script.Transcript {
 	t.Helper()
 	x, ok := widerFilters[name]
-	if !ok {
+	if !ok || !harness.Before(t, harness.Reference, "2.15.4") {
 		return play(t, s, harness.Reference)
 	}
 	text, err := os.ReadFile(path)

@@ -146,7 +146,7 @@ authorization { timeout: 5, auth_callout { issuer: %s, account: AUTH, auth_users
 			"restricted", "expired", "outside", "elsewhere", "here", "empty", "garbage",
 		} {
 			user := name
-			if sealed && name == "wrong signer" && seat == harness.Reference { // before 2.15.4, it accepts any signer of a sealed answer
+			if sealed && name == "wrong signer" && harness.Before(t, seat, "2.15.4") { // it accepts any signer of a sealed answer
 				user = "denied"
 			}
 			fmt.Fprintf(&out, "%s: %s\n", name, outcome(s, nats.UserInfo(user, "x")))

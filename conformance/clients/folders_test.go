@@ -92,6 +92,9 @@ func TestDamagedFolder(t *testing.T) {
 				}
 				a.ask("list", "$SYS.REQ.CLAIMS.LIST", "")
 				for _, name := range cases {
+					if (name == "swapped" || name == "user") && harness.Since(t, seat, "2.15.4") {
+						rewrite(t, filepath.Join(dir, keys[name]+".jwt"), "") // it replaces no token of another subject
+					}
 					a.ask("mend "+name, "$SYS.REQ.CLAIMS.UPDATE", tokens[name])
 					a.note("  %s", outcome(s, users[name]))
 				}

@@ -15,7 +15,7 @@ import (
 	"peregrine/conformance/harness"
 )
 
-// The tests of this file follow nats-server 2.15.4, which cannot be the reference server yet.
+// The tests of this file follow nats-server 2.15.4, which is the reference server of `make next`.
 
 func startWithStreams(t *testing.T, seat harness.Seat) (*harness.Server, *nats.Conn) {
 	t.Helper()
@@ -23,7 +23,7 @@ func startWithStreams(t *testing.T, seat harness.Seat) (*harness.Server, *nats.C
 	return s, connect(t, s)
 }
 
-// Each request has the answer of the reference server and that of 2.15.4.
+// Each request has the answer of 2.15.3 and that of 2.15.4.
 func TestRequestsOfLaterRelease(t *testing.T) {
 	t.Parallel()
 	consumer := func(stream, name, config string) [2]string {
@@ -56,7 +56,7 @@ func TestRequestsOfLaterRelease(t *testing.T) {
 		_, nc := startWithStreams(t, seat)
 		for _, step := range steps {
 			want := step.after
-			if seat == harness.Reference {
+			if harness.Before(t, seat, "2.15.4") {
 				want = step.before
 			}
 			expectAnswer(t, nc, "$JS.API."+step.request[0], step.request[1], want)

@@ -270,7 +270,7 @@ func TestOperatorFullResolver(t *testing.T) {
 		ask("lookup", of(r.accKey, "LOOKUP"), "")
 		ask("list", "$SYS.REQ.CLAIMS.LIST", "")
 		want := "account JWT issuer is not trusted"
-		if seat == harness.Reference { // before 2.15.4, it replaces the trusted token
+		if harness.Before(t, seat, "2.15.4") { // it replaces the trusted token
 			want = "jwt updated"
 		}
 		expectAnswer(t, nc, "$SYS.REQ.CLAIMS.UPDATE", foreign, want)

@@ -12,6 +12,12 @@ import (
 // missingPart is how Peregrine refuses a configuration that is ahead of it.
 const missingPart = ", which this version does not have yet"
 
+// earlierWords turns the texts of nats-server 2.15.4 into those of 2.15.3, which Peregrine keeps.
+var earlierWords = strings.NewReplacer(
+	"a valid account NKey ID starting", "a 56 character public key, starting",
+	"not a valid account ID", "not a valid public account nkey",
+)
+
 // TestStartRefusals compares why servers do not start with files that -t accepts.
 func TestStartRefusals(t *testing.T) {
 	inTestdata(t)
@@ -24,7 +30,7 @@ func TestStartRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	inParallel(t, files, nameOf, func(t *testing.T, file string) {
-		reference := refusal(t, harness.Reference, file)
+		reference := earlierWords.Replace(refusal(t, harness.Reference, file))
 		if line := file + ": " + reference + "\n"; !strings.Contains(string(golden), line) {
 			t.Errorf("start.txt does not have %q", line)
 		}

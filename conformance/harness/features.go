@@ -2,10 +2,12 @@ package harness
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -35,6 +37,59 @@ func HasFlag(tb testing.TB, seat Seat, flag string) bool {
 	}
 	return listed
 }
+
+// Version is the release of nats-server that Peregrine reports. The reference server may be a later one.
+const Version = "2.15.3"
+
+// referenceVersion returns the release of the reference server.
+var referenceVersion = sync.OnceValues(func() (string, error) {
+	path, err := built[Reference]()
+	if err != nil {
+		return "", err
+	}
+	out, err := exec.Command(path, "-v").Output()
+	_, version, _ := strings.Cut(string(out), ": v")
+	version, _, _ = strings.Cut(strings.TrimSpace(version), " ")
+	return version, err
+})
+
+// Before reports whether the seat has a nats-server that is older than a release, such as "2.15.4". A test uses it where
+// that release has changed a behaviour, so that it passes with either reference.
+func Before(tb testing.TB, seat Seat, release string) bool {
+	tb.Helper()
+	if seat != Reference {
+		return false
+	}
+	numbers := func(version string) []int {
+		n := make([]int, 3)
+		if _, err := fmt.Sscanf(version, "%d.%d.%d", &n[0], &n[1], &n[2]); err != nil {
+			tb.Fatalf("the version %q: %v", version, err)
+		}
+		return n
+	}
+	version, err := referenceVersion()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return slices.Compare(numbers(version), numbers(release)) < 0
+}
+
+// Since reports whether the seat has a nats-server of a release or a later one. A test uses it where Peregrine differs from that release.
+func Since(tb testing.TB, seat Seat, release string) bool {
+	tb.Helper()
+	return seat == Reference && !Before(tb, seat, release)
+}
+
+// SameVersion replaces the release of the reference server by Version.
+func SameVersion(text string) string {
+	if version, err := referenceVersion(); err == nil && version != "" {
+		return strings.ReplaceAll(text, version, Version)
+	}
+	return text // a test that starts the reference server reports the error
+}
+
+// NewInVarz are the keys that /varz has from nats-server 2.15.4 on, and Peregrine lacks by default.
+var NewInVarz = []string{"key_algorithms", "max_connect_line"}
 
 // ask runs the binary to its end and returns what it printed.
 func ask(tb testing.TB, path string, args ...string) string {

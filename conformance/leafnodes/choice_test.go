@@ -233,7 +233,11 @@ func TestIsolation(t *testing.T) {
 // nats-server stops such a message from 2.15.4 on.
 func checkIsolated(t *testing.T, hub harness.Seat, got int) {
 	t.Helper()
-	if want := map[harness.Seat]int{harness.Reference: 1, harness.Peregrine: 0}[hub]; got != want {
+	want := 0
+	if harness.Before(t, hub, "2.15.4") {
+		want = 1
+	}
+	if got != want {
 		t.Errorf("an isolated leaf node of %s has got %d messages, expected are %d", hub, got, want)
 	}
 }

@@ -390,3 +390,19 @@ func TestReplacedLink(t *testing.T) {
 		}
 	})
 }
+
+// The name of a hub's cluster becomes a part of lines to routes.
+func TestClusterNameOfAHubHasNoWhitespace(t *testing.T) {
+	t.Parallel()
+	harness.EachFrom(t, "2.15.4", func(t *testing.T, seat harness.Seat) {
+		for name, accepted := range map[string]bool{"ab": true, "a b": false, "a\tb": false, "a\r\nb": false} {
+			ln := listen(t)
+			startLeaf(t, seat, "leaf", settings{remote: "\ncompression: off\nfirst_info_timeout: \"1h\"\n"}, ln.Addr().String())
+			hub := accept(t, ln)
+			hub.Send("INFO {\"server_id\":\"NH\",\"client_id\":5,\"leafnode_urls\":[\"127.0.0.1:1\"],\"cluster\":%q}\r\n", name)
+			if line := hub.Next(); strings.HasPrefix(line, "CONNECT") != accepted {
+				t.Errorf("the answer to the name %q is %q", name, line)
+			}
+		}
+	})
+}
