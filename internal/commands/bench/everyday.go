@@ -43,7 +43,7 @@ var everydayScenarios = concat(
 func onOneAndThree(name, title, doc string, work func(*day)) []*Scenario {
 	one := Scenario{Name: "everyday-" + name, Title: title, Doc: doc, Main: "cpu_us_per_msg", Group: groupEveryday, AtLeast: everydayTime}
 	if name == "rest" {
-		one.Main = "rss_all_mb"
+		one.Main = "own_all_mb"
 	}
 	one.run = func(r *run) error {
 		return withQueue(r, func(q *queue) error {
@@ -303,5 +303,6 @@ func (d *day) rest() {
 	seen, err := d.across(func() error { return d.pause(d.Duration) })
 	d.check(err)
 	d.values["idle_cpu_pct"] = 100 * seen.exact.Seconds() / seen.wall.Seconds()
-	d.values["rss_all_mb"] = float64(d.costs().resident) / mebibyte
+	c := d.costs()
+	d.values["own_all_mb"], d.values["rss_all_mb"] = float64(c.private)/mebibyte, float64(c.resident)/mebibyte
 }

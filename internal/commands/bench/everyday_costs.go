@@ -12,6 +12,7 @@ import (
 type costs struct {
 	switches, written int64
 	resident, peak    int64
+	private           int64         // the part of resident that belongs to no file
 	unused            time.Duration // time in which the machine's processors were idle or taken by the host
 }
 
@@ -21,6 +22,7 @@ func (d *day) costs() (c costs) {
 		resident, peak, errMemory := probe.ReadMemory(pid)
 		d.check(errors.Join(errWritten, errMemory))
 		c.switches, c.written, c.resident, c.peak = c.switches+probe.ReadSwitches(pid), c.written+written, c.resident+resident, c.peak+peak
+		c.private += probe.ReadPrivateMemory(pid)
 	}
 	m, err := probe.ReadMachine()
 	d.check(err)

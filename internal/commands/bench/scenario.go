@@ -68,6 +68,7 @@ var Metrics = append(failoverMetrics(), []Metric{
 	{Name: "machine_us_per_msg", Title: "CPU of the whole machine per message, with the clients", Short: "machine's CPU per message", Unit: "µs", Lower: true},
 	{Name: "switches_per_msg", Title: "context switches per message", Short: "switches per message", Unit: "switches", Lower: true},
 	{Name: "written_kib_per_msg", Title: "bytes written per message", Short: "written per message", Unit: "KiB", Lower: true},
+	{Name: "own_all_mb", Title: "private memory of all servers", Short: "private memory", Unit: "MiB", Lower: true},
 	{Name: "rss_all_mb", Title: "resident memory of all servers", Short: "memory of all servers", Unit: "MiB", Lower: true},
 	{Name: "cpu_user_us_per_msg", Title: "· user", Unit: "µs", Lower: true},
 	{Name: "cpu_sys_us_per_msg", Title: "· system", Unit: "µs", Lower: true},
