@@ -112,7 +112,7 @@ func (a *arena) compare(steps []string, ours []verdict[string]) string {
 	inexact := regexp.MustCompile(`<time( \d+)?>(\.\d+$)?`)
 	untimed := func(answer string) string { return inexact.ReplaceAllString(answer, "<time>") }
 	for i, step := range steps {
-		want := untimed(players[harness.Reference].play(steps[i : i+1])[i])
+		want := harness.SameVersion(untimed(players[harness.Reference].play(steps[i : i+1])[i]))
 		got := ours[i].counted(untimed(players[harness.Peregrine].play(steps[i : i+1])[i]))
 		if want != got && !strings.HasPrefix(step, "loose ") {
 			return differing(want, got)

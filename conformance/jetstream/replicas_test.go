@@ -92,9 +92,10 @@ func (o outcomes) differences() (text string) {
 		report, accepted := "", strings.HasPrefix(got, "loose ") || slices.Contains(ownAnswers, strings.TrimSpace(got))
 		for s, name := range []string{"one nats-server", "three nats-servers"} {
 			if i < len(o[s]) {
-				answer := sameTimes(o[s][i], got, times[s])
-				accepted = accepted || answer == o[s][i]
-				report += "\n" + name + ": " + differing(o[s][i], answer)
+				want := harness.SameVersion(o[s][i])
+				answer := sameTimes(want, got, times[s])
+				accepted = accepted || answer == want
+				report += "\n" + name + ": " + differing(want, answer)
 			}
 		}
 		if !accepted {

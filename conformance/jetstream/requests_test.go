@@ -66,7 +66,7 @@ func playTable(t *testing.T, file, text string, ours *verdict[*recorder]) (diffe
 	got = ours.counted(got)
 	differ = compare(text, want.table.String()) + compare(text, got.table.String())
 	for i := range min(len(want.answers), len(got.answers)) { // whole answers; the tables have parts of them
-		if want.answers[i] != got.answers[i] {
+		if harness.SameVersion(want.answers[i]) != got.answers[i] {
 			differ += "\n" + differing(want.answers[i], got.answers[i])
 		}
 	}
