@@ -80,12 +80,17 @@ func Since(tb testing.TB, seat Seat, release string) bool {
 	return seat == Reference && !Before(tb, seat, release)
 }
 
-// SameVersion replaces the release of the reference server by Version.
+// jsonError matches the texts of package encoding/json, up to a quote. Go 1.27 has changed them.
+var jsonError = regexp.MustCompile(`(invalid JSON|json): (?:[^"\\\n]|\\.)*`)
+
+// SameVersion prepares a text of either server for a comparison with a later reference server. It replaces that server's
+// release by Version, and removes the details of errors in JSON.
 func SameVersion(text string) string {
-	if version, err := referenceVersion(); err == nil && version != "" {
-		return strings.ReplaceAll(text, version, Version)
+	version, err := referenceVersion()
+	if err != nil || version == "" || version == Version { // a test that starts the reference server reports the error
+		return text
 	}
-	return text // a test that starts the reference server reports the error
+	return jsonError.ReplaceAllString(strings.ReplaceAll(text, version, Version), "$1: <details>")
 }
 
 // NewInVarz are the keys that /varz has from nats-server 2.15.4 on, and Peregrine lacks by default.

@@ -114,7 +114,7 @@ func (a *arena) compare(steps []string, ours []verdict[string]) string {
 	for i, step := range steps {
 		want := harness.SameVersion(untimed(players[harness.Reference].play(steps[i : i+1])[i]))
 		got := ours[i].counted(untimed(players[harness.Peregrine].play(steps[i : i+1])[i]))
-		if want != got && !strings.HasPrefix(step, "loose ") {
+		if want != harness.SameVersion(got) && !strings.HasPrefix(step, "loose ") {
 			return differing(want, got)
 		}
 	}

@@ -93,7 +93,7 @@ func (o outcomes) differences() (text string) {
 		for s, name := range []string{"one nats-server", "three nats-servers"} {
 			if i < len(o[s]) {
 				want := harness.SameVersion(o[s][i])
-				answer := sameTimes(want, got, times[s])
+				answer := sameTimes(want, harness.SameVersion(got), times[s])
 				accepted = accepted || answer == want
 				report += "\n" + name + ": " + differing(want, answer)
 			}
