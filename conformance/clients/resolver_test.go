@@ -145,6 +145,7 @@ func TestURLResolverTLS(t *testing.T) {
 // TestResolverReload goes from one web server to another, and to a list in the
 // configuration.
 func TestResolverReload(t *testing.T) {
+	harness.SkipSince(t, "2.15.4", "refuses more changes of the resolver in a reload")
 	r := newRealm(t)
 	next, nextKey := key(t, nkeys.CreateAccount)
 	last, lastKey := key(t, nkeys.CreateAccount)
@@ -271,6 +272,7 @@ func (r *realm) opKey() string {
 }
 
 func TestFullResolverFolder(t *testing.T) {
+	harness.SkipSince(t, "2.15.4", "keeps other files for deletions, and checks a request before allow_delete")
 	r := newRealm(t)
 	keys, tokens, users := r.others()
 	customer, sysUser := r.user(r.acc, nil), r.user(r.sys, nil)

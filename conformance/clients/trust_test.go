@@ -97,6 +97,7 @@ func TestWhoIsTrusted(t *testing.T) {
 				}
 				return a.out.String()
 			})
+			harness.SkipSince(t, "2.15.4", "stores no JWT of an unknown issuer, and lets every operator delete")
 			harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
 				dir := t.TempDir()
 				file := filepath.Join(dir, "server.conf")
@@ -179,6 +180,9 @@ func TestOperatorsRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if name == "expired" || name == "preload swapped" || name == "strict without any" {
+				harness.SkipSince(t, "2.15.4", "checks operators and preloads in another way")
+			}
 			harness.Compare(t, func(t *testing.T, seat harness.Seat) string {
 				path := filepath.Join(t.TempDir(), "server.conf")
 				rewrite(t, path, config)

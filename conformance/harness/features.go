@@ -80,6 +80,15 @@ func Since(tb testing.TB, seat Seat, release string) bool {
 	return seat == Reference && !Before(tb, seat, release)
 }
 
+// SkipSince ends a test in which the reference server differs from Peregrine since a release. docs/compatibility.md must
+// list the difference. The test still runs with an earlier reference.
+func SkipSince(tb testing.TB, release, difference string) {
+	tb.Helper()
+	if Since(tb, Reference, release) {
+		tb.Skipf("since %s, nats-server %s", release, difference)
+	}
+}
+
 // jsonError matches the texts of package encoding/json, up to a quote. Go 1.27 has changed them.
 var jsonError = regexp.MustCompile(`(invalid JSON|json): (?:[^"\\\n]|\\.)*`)
 
