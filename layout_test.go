@@ -1,10 +1,14 @@
-// Package peregrine_test checks which packages import which.
+// Package peregrine_test checks which packages import which, and the size of types.
 package peregrine_test
 
 import (
 	"bufio"
+	"bytes"
+	"fmt"
+	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"os"
 	"path"
@@ -1233,6 +1237,85 @@ func TestInternalShowsItsLayers(t *testing.T) {
 			t.Errorf("%q: internal/base imports only itself", edge)
 		}
 	}
+}
+
+// methodsMax is the number of methods that no type may exceed. From methodsMany on, a type is in the list largeTypes.
+const methodsMax, methodsMany = 150, 100
+
+// largeTypes has the number of methods of each large type. A number may only fall: give new methods to a part with state of its own.
+var largeTypes = map[string]int{
+	"jetstream/consumer.Consumer": 146,
+	"raft.Replica":                142,
+	"server.Server":               135,
+	"jetstream/store.Messages":    128,
+	"jetstream/stream.Stream":     125,
+	"jetstream/engine.Group":      120,
+	"server.session":              113,
+	"loop.Loop":                   110,
+}
+
+// Promised methods that only forward do not count, because they cannot be removed.
+func TestLargeTypesDoNotGrow(t *testing.T) {
+	promised, err := os.ReadFile("conformance/promise/names_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	methods := map[string]map[string]bool{} // the files of different systems repeat names
+	for _, s := range sources(t) {
+		if s.test {
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), s.file, s.text, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, d := range file.Decls {
+			f, ok := d.(*ast.FuncDecl)
+			if !ok || f.Recv == nil {
+				continue
+			}
+			receiver, _, _ := strings.Cut(strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*"), "[")
+			if forwards(f) && bytes.Contains(promised, fmt.Appendf(nil, "%s.%s).%s\n", file.Name, receiver, f.Name)) {
+				continue
+			}
+			name := s.folder + "." + receiver
+			if methods[name] == nil {
+				methods[name] = map[string]bool{}
+			}
+			methods[name][f.Name.Name] = true
+		}
+	}
+	for name, all := range methods {
+		switch n, listed := len(all), largeTypes[name]; {
+		case n > methodsMax || n > max(listed, methodsMany):
+			t.Errorf("%s has grown to %d methods: move some to a part that owns their state", name, n)
+		case n < listed:
+			t.Errorf("%s has only %d methods: lower its number in largeTypes, or remove it at %d", name, n, methodsMany)
+		}
+	}
+	for name := range largeTypes {
+		if methods[name] == nil {
+			t.Errorf("%s is in largeTypes, but has no methods", name)
+		}
+	}
+}
+
+// forwards reports whether f is exported, and does nothing but call a method or a function of another package.
+func forwards(f *ast.FuncDecl) bool {
+	if !f.Name.IsExported() || f.Body == nil || len(f.Body.List) != 1 {
+		return false
+	}
+	var only ast.Expr
+	switch statement := f.Body.List[0].(type) {
+	case *ast.ExprStmt:
+		only = statement.X
+	case *ast.ReturnStmt:
+		if len(statement.Results) == 1 {
+			only = statement.Results[0]
+		}
+	}
+	call, isCall := only.(*ast.CallExpr)
+	return isCall && strings.Contains(types.ExprString(call.Fun), ".")
 }
 
 // systemFolders may have code that differs by system, and use the system's own interfaces.
